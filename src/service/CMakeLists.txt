@@ -8,6 +8,7 @@ seshat_layer(service
     include/seshat/service/join_messages.h
     include/seshat/service/memory_limit.h
     include/seshat/service/service.h
+    include/seshat/service/shard_changes.h
     include/seshat/service/state_audit.h
     include/seshat/service/state_inspection.h
     include/seshat/service/state_marks.h
@@ -65,6 +66,7 @@ seshat_layer(service
     script_runner.cc
     server_commands.cc
     service.cc
+    shard_changes.cc
     shard_group.cc
     snapshot_commands.cc
     stage.cc

@@ -76,6 +76,18 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
     for (NodeId replica : shard.replicas) out.add_replicas(replica.value());
     for (NodeId founder : shard.founders) out.add_founders(founder.value());
     out.set_placed_at(shard.placed_at.value());
+    for (NodeId node : shard.wanted) out.add_wanted(node.value());
+    out.set_reason(shard.reason);
+  }
+  map.set_splits(state.last_group.value() - kFirstDataGroup.value());
+  for (const SlotMove& move : state.moves) {
+    v1::SlotMove& out = *map.add_moves();
+    out.set_id(move.id);
+    out.set_from(move.from.value());
+    out.set_to(move.to.value());
+    out.set_slots(move.slots.Encode());
+    out.set_handed_over(move.is_handed_over);
+    out.set_reason(move.reason);
   }
   return map;
 }
@@ -109,15 +121,46 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
                                                      std::to_string(range.first()) + "-" +
                                                      std::to_string(range.last()) + " is invalid");
       }
-      shard.slots.push_back({Slot(static_cast<std::uint16_t>(range.first())),
-                             Slot(static_cast<std::uint16_t>(range.last()))});
+      shard.slots.Add(SlotRange{Slot(static_cast<std::uint16_t>(range.first())),
+                                Slot(static_cast<std::uint16_t>(range.last()))});
     }
     shard.replicas = NodeIds(in.replicas());
     shard.founders = NodeIds(in.founders());
     shard.placed_at = LogIndex(in.placed_at());
+    shard.wanted = NodeIds(in.wanted());
+    shard.reason = in.reason();
     state.shards.push_back(std::move(shard));
   }
+  state.last_group = GroupId(kFirstDataGroup.value() + map.splits());
+  state.moves.clear();
+  for (const v1::SlotMove& in : map.moves()) {
+    const std::optional<SlotSet> slots = SlotSet::Decode(in.slots());
+    if (!slots || !state.FindShard(GroupId(in.from())) || !state.FindShard(GroupId(in.to()))) {
+      return MakeError(ErrorCode::kCorruption, "shard map: a move of slots is invalid");
+    }
+    state.moves.push_back({.id = in.id(),
+                           .from = GroupId(in.from()),
+                           .to = GroupId(in.to()),
+                           .slots = *slots,
+                           .is_handed_over = in.handed_over(),
+                           .reason = in.reason()});
+  }
   return {};
+}
+
+Result<SystemCommand> ToShardChange(const v1::ChangeShards& in) {
+  const std::optional<SlotSet> slots = SlotSet::Decode(in.slots());
+  if (!slots || in.kind() == 0 ||
+      in.kind() > static_cast<std::uint32_t>(ShardChange::Kind::kRemove)) {
+    return MakeError(ErrorCode::kCorruption, "system command: a change of shards is invalid");
+  }
+  return ShardChange{.kind = static_cast<ShardChange::Kind>(in.kind()),
+                     .shard = GroupId(in.shard()),
+                     .to = GroupId(in.to()),
+                     .slots = *slots,
+                     .replicas = NodeIds(in.replicas()),
+                     .move = in.move(),
+                     .reason = in.reason()};
 }
 
 void TakeSettings(const v1::ReplicatedSettings& settings, ClusterState& state) {
@@ -256,6 +299,20 @@ std::string EncodeForgetNode(NodeId node) {
   return Serialize(command);
 }
 
+std::string EncodeShardChange(const ShardChange& change) {
+  v1::SystemCommand command;
+  command.set_version(kVersion);
+  v1::ChangeShards& out = *command.mutable_shards();
+  out.set_kind(static_cast<std::uint32_t>(change.kind));
+  out.set_shard(change.shard.value());
+  out.set_to(change.to.value());
+  out.set_slots(change.slots.Encode());
+  for (const NodeId replica : change.replicas) out.add_replicas(replica.value());
+  out.set_move(change.move);
+  out.set_reason(change.reason);
+  return Serialize(command);
+}
+
 std::string EncodeReportState(const StateReport& report) {
   v1::SystemCommand command;
   command.set_version(kVersion);
@@ -294,6 +351,7 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
                        .node = NodeId(report.node_id()),
                        .digest = report.digest()};
   }
+  if (command.has_shards()) return ToShardChange(command.shards());
   if (command.has_add()) return AddNodeCommand{FromProto(command.add().node())};
   if (command.has_remove()) return RemoveNodeCommand{NodeId(command.remove().node_id())};
   if (command.has_forget()) return ForgetNodeCommand{NodeId(command.forget().node_id())};

@@ -9,6 +9,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/service/cluster_state.h"
+#include "seshat/service/shard_changes.h"
 #include "seshat/service/state_reports.h"
 
 namespace seshat {
@@ -51,7 +52,7 @@ struct ForgetNodeCommand {
 };
 using SystemCommand =
     std::variant<BootstrapClusterCommand, RegisterNodeCommand, StateReport, AddNodeCommand,
-                 RemoveNodeCommand, ReplicaPlacement, ForgetNodeCommand>;
+                 RemoveNodeCommand, ReplicaPlacement, ForgetNodeCommand, ShardChange>;
 
 // Errors: kCorruption; kFailedPrecondition for a newer version or an unknown kind.
 Result<SystemCommand> DecodeSystemCommand(std::string_view bytes);

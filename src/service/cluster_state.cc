@@ -14,6 +14,17 @@ bool ClusterState::WasRemoved(NodeId node) const {
   return std::ranges::binary_search(removed, node);
 }
 
+const ShardPlacement* ClusterState::FindShard(GroupId group) const {
+  const auto it = std::ranges::lower_bound(shards, group, {}, &ShardPlacement::group);
+  return it == shards.end() || it->group != group ? nullptr : &*it;
+}
+
+const SlotMove* ClusterState::MoveOf(GroupId group) const {
+  const auto it = std::ranges::find_if(
+      moves, [&](const SlotMove& move) { return move.from == group || move.to == group; });
+  return it == moves.end() ? nullptr : &*it;
+}
+
 bool ClusterState::IsPlaced(NodeId node) const {
   return std::ranges::all_of(shards, [&](const ShardPlacement& shard) {
     return std::ranges::binary_search(shard.replicas, node);
@@ -38,6 +49,7 @@ bool ClusterState::operator==(const ClusterState& other) const {
   return cluster_id == other.cluster_id && membership_version == other.membership_version &&
          members == other.members && removed == other.removed &&
          shard_map_version == other.shard_map_version && shards == other.shards &&
+         last_group == other.last_group && moves == other.moves &&
          feature_level == other.feature_level &&
          limits.key_bytes_max == other.limits.key_bytes_max &&
          limits.value_bytes_max == other.limits.value_bytes_max;
@@ -47,7 +59,7 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
                                  const ReplicatedLimits& limits) {
   std::ranges::sort(members, {}, &ClusterMember::id);
   ShardPlacement shard;
-  shard.slots = {{Slot(0), Slot(kSlotCount - 1)}};
+  shard.slots = SlotSet::All();
   for (const ClusterMember& member : members) shard.replicas.push_back(member.id);
   return {.cluster_id = std::move(cluster_id),
           .membership_version = 1,

@@ -30,9 +30,7 @@ std::expected<const ShardRoute*, Reply> RoutingTable::Find(const CommandSpec& sp
                                                            Arguments arguments) const {
   if (!state_->IsBootstrapped()) return std::unexpected(NotFoundedYet());
   // The usual cluster has one shard, and then nobody needs to know keys or slots.
-  const bool single =
-      shards_.size() == 1 && state_->shards.front().slots.size() == 1 &&
-      state_->shards.front().slots.front() == SlotRange{Slot(0), Slot(kSlotCount - 1)};
+  const bool single = shards_.size() == 1 && state_->shards.front().slots.IsAll();
   if (single) return &shards_.front();
   const std::vector<std::string_view> keys = KeysOf(spec, arguments);
   if (keys.empty()) {

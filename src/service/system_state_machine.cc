@@ -112,6 +112,9 @@ Result<Reply> SystemStateMachine::ApplyCommand(std::string_view bytes) {
   if (const auto* forget = std::get_if<ForgetNodeCommand>(&*command)) {
     return ForgetMember(forget->node, state_);
   }
+  if (const auto* change = std::get_if<ShardChange>(&*command)) {
+    return ChangeShards(*change, state_);
+  }
   return RegisterMember(std::get<RegisterNodeCommand>(*command).member, state_);
 }
 

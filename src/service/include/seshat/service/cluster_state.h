@@ -11,7 +11,7 @@
 
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
-#include "seshat/base/slot.h"
+#include "seshat/base/slot_set.h"
 #include "seshat/commands/replicated_limits.h"
 
 namespace seshat {
@@ -30,25 +30,33 @@ struct ClusterMember {
   bool operator==(const ClusterMember&) const = default;
 };
 
-struct SlotRange {
-  Slot first;
-  Slot last;  // inclusive
-
-  bool operator==(const SlotRange&) const = default;
-};
-
 // A shard: which group has which slots, and where its replicas are.
 struct ShardPlacement {
   GroupId group = kFirstDataGroup;
-  std::vector<SlotRange> slots;       // ascending
+  SlotSet slots;
   std::vector<NodeId> replicas;       // ascending; the group's voters, as its leader told last
   std::vector<NodeId> founders = {};  // its first voters; empty: they are the replicas still
   LogIndex placed_at = {};  // of the group's entry that made the replicas so; 0: the founders
+  // Ascending; who are to be its voters. Empty for shard 1, which is on every node.
+  std::vector<NodeId> wanted = {};
+  std::string reason = {};  // why `wanted` was changed last
 
   // Whom a node that opens the group for the first time takes for its voters.
   const std::vector<NodeId>& Founders() const { return founders.empty() ? replicas : founders; }
 
   bool operator==(const ShardPlacement&) const = default;
+};
+
+// Slots on their way to another shard. A shard has a part in one move at a time.
+struct SlotMove {
+  std::uint64_t id = 0;  // later moves have higher ones
+  GroupId from;
+  GroupId to;
+  SlotSet slots;
+  bool is_handed_over = false;  // `to` serves them, and `from` removes their keys
+  std::string reason = {};
+
+  bool operator==(const SlotMove&) const = default;
 };
 
 // Who a data group's voters are, by its entry at `index`.
@@ -68,7 +76,9 @@ struct ClusterState {
   std::vector<ClusterMember> members;  // ascending by id
   std::vector<NodeId> removed;         // ascending; their ids are never used again
   std::uint64_t shard_map_version = 0;
-  std::vector<ShardPlacement> shards;  // ascending by group
+  std::vector<ShardPlacement> shards;    // ascending by group
+  GroupId last_group = kFirstDataGroup;  // the highest id that a shard ever had
+  std::vector<SlotMove> moves = {};      // ascending by id
   FeatureLevel feature_level = kFeatureLevelMin;
   ReplicatedLimits limits;
 
@@ -76,6 +86,11 @@ struct ClusterState {
   // Null when `node` is not a member. Lifetime: that of this object.
   const ClusterMember* FindMember(NodeId node) const;
   bool WasRemoved(NodeId node) const;
+  // Null: there is none. Lifetime: that of this object.
+  const ShardPlacement* FindShard(GroupId group) const;
+  const SlotMove* MoveOf(GroupId group) const;  // from it, or to it
+  // Whether there was such a shard, and is none any more.
+  bool HasEnded(GroupId group) const { return group <= last_group && FindShard(group) == nullptr; }
   // Whether every shard, or any, has a replica on `node` that votes.
   bool IsPlaced(NodeId node) const;
   bool HasReplica(NodeId node) const;

@@ -48,6 +48,9 @@ struct DataGroupInfo {
   std::atomic<std::uint64_t> waiting_clients{0};  // of all nodes
   // Whether clients of this node shall hear of every change (ClientEvents::changes).
   std::atomic<bool> reports_keys{false};
+  // What this node has copied to another shard in the move of slots that it drives now.
+  std::atomic<std::uint64_t> keys_moved{0};
+  std::atomic<std::uint64_t> bytes_moved{0};
 };
 
 struct DataStateMachineOptions {

@@ -71,6 +71,9 @@ struct ServiceOptions {
   Duration request_timeout = std::chrono::seconds(30);
   Duration state_comparison_interval = std::chrono::seconds(60);
   std::size_t forward_bytes_max = 64 << 20;  // received from one peer and not yet answered
+  // A move of slots: the rows in one log command, and how fast they are copied; 0: no limit.
+  std::size_t move_chunk_bytes = 256 << 10;
+  std::uint64_t move_bytes_per_second_max = 0;
 
   // More parameters for CONFIG GET, such as {"dir", "/var/lib/seshat"}.
   std::vector<std::pair<std::string, std::string>> config_parameters;
@@ -96,6 +99,8 @@ struct ServicePorts {
   std::function<std::optional<std::string>()> write_refusal;
   // What clients write into the node's log: redis.log, DEBUG LOG. May be empty; on any thread.
   std::function<void(LogLevel level, std::string_view text)> log_of_clients;
+  // What happens to shards, for operators; likewise.
+  std::function<void(LogLevel level, GroupId shard, std::string_view text)> log_of_shards;
   // CONFIG SET loglevel, likewise.
   std::function<void(LogLevel level)> set_log_level;
   // CONFIG SET maxmemory: how much memory the node may take, in bytes; 0: as much as there is.
