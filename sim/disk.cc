@@ -31,10 +31,18 @@ std::vector<GroupId> SimDisk::Groups() const {
 Status SimDisk::CreateGroup(GroupId group, std::string snapshot_row) {
   GroupImage image;
   image.snapshot_row = std::move(snapshot_row);
+  if (auto tombstone = tombstones_.extract(group)) image.state_row = std::move(tombstone.mapped());
   if (!current_.emplace(group, image).second) {
     return MakeError(ErrorCode::kFailedPrecondition, "the group exists");
   }
   durable_.emplace(group, std::move(image));
+  return {};
+}
+
+Status SimDisk::DropGroup(GroupId group, std::string tombstone) {
+  if (current_.erase(group) == 0) return MakeError(ErrorCode::kNotFound, "no such group");
+  durable_.erase(group);
+  tombstones_[group] = std::move(tombstone);
   return {};
 }
 

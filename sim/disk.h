@@ -32,6 +32,7 @@ class SimDisk : public LogStore, public StateStore {
   // LogStore
   std::vector<GroupId> Groups() const override;
   Status CreateGroup(GroupId group, std::string snapshot_row) override;
+  Status DropGroup(GroupId group, std::string tombstone) override;
   Result<LogContents> Load(GroupId group) override;
   Result<std::vector<LogRecord>> Read(GroupId group, LogIndex first, LogIndex end,
                                       std::size_t bytes_max) override;
@@ -110,7 +111,8 @@ class SimDisk : public LogStore, public StateStore {
   UniqueFunction<void()> failure_observer_;
   Image durable_;
   Image current_;
-  std::deque<Operation> unsynced_;  // what current_ has on top of durable_, oldest first
+  std::map<GroupId, std::string> tombstones_;  // durable
+  std::deque<Operation> unsynced_;             // what current_ has on top of durable_, oldest first
   std::vector<QueuedWrite> queue_;
   bool is_syncing_ = false;
   bool is_paused_ = false;

@@ -10,7 +10,7 @@ seshat_layer(node
   SOURCES
     cluster_steward.cc config_rewrite.cc config_values.cc data_directory.cc directory_inspection.cc
     directory_recovery.cc directory_rewrite.cc disk_guard.cc group_host.cc joining.cc
-    member_dialer.cc member_steward.cc node.cc node_config.cc node_health.cc open_files.cc
+    member_dialer.cc node.cc node_config.cc node_health.cc open_files.cc
     operator_requests.cc peer_admission.cc peer_dispatch.cc real_ports.cc snapshot_inspection.cc
     snapshot_restore.cc thread_executor.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
@@ -20,7 +20,7 @@ seshat_layer(node
     tomlplusplus::tomlplusplus
   TESTS
     cluster_steward_test.cc data_directory_test.cc directory_inspection_test.cc disk_guard_test.cc
-    join_test.cc member_dialer_test.cc member_reconciler_test.cc
+    join_test.cc member_dialer_test.cc
     member_requests_test.cc node_config_test.cc node_health_test.cc node_test.cc
     offline_commands_test.cc open_files_test.cc peer_admission_test.cc snapshot_requests_test.cc
     thread_executor_test.cc

@@ -39,14 +39,17 @@ ClusterSteward::ClusterSteward(const NodeConfig& config, NodeIdentity identity,
           },
           [transport = ports.transport](NodeId peer) { transport->RemovePeer(peer); },
           [transport = ports.transport](NodeId peer) { return transport->Connected(peer); }),
-      members_({.groups = &ports.groups->registry(),
-                .executor = &executor_,
-                .clock = ports.clock,
-                .propose =
-                    [this](std::string what, std::string command) {
-                      Propose(std::move(what), std::move(command));
-                    }},
-               std::chrono::milliseconds(config.election_timeout_min_ms)),
+      replicas_({.node = config.node_id,
+                 .catch_up_max = std::chrono::milliseconds(config.election_timeout_min_ms)},
+                {.clock = ports.clock,
+                 .executor = &executor_,
+                 .log = &ports.engine->log(),
+                 .groups = &ports.groups->registry(),
+                 .cluster = ports.cluster,
+                 .service = ports.service,
+                 .open = std::bind_front(&GroupHost::OpenDataGroup, ports.groups),
+                 .on_closed = std::bind_front(&GroupHost::OnClosed, ports.groups),
+                 .log_of_shards = LogOfShard}),
       progress_logged_at_(ports.clock->Now()),
       last_round_ns_(ports.clock->Now().since_boot.count()),
       executor_("steward", *ports.clock) {
@@ -121,10 +124,9 @@ Status ClusterSteward::Advance() {
   if (!state->IsBootstrapped()) return AwaitState();
   if (Status adopted = AdoptClusterId(state->cluster_id); !adopted) return adopted;
   if (Status stays = CheckNotRemoved(*state); !stays) return stays;
-  if (Status opened = OpenGroups(*state); !opened) return opened;
+  if (Status kept = replicas_.Round(); !kept) return kept;
   RegisterIfNeeded(*state);
   CompareWithJoin();
-  members_.Round(*state);
   return {};
 }
 
@@ -255,19 +257,6 @@ Status ClusterSteward::AdoptClusterId(const std::string& cluster_id) {
   ports_.transport->SetIdentity(DescribeSelf(config_, identity_));
   ports_.admission->SetClusterId(cluster_id);
   Log(LogLevel::kInfo, "node", "part of a cluster", {{"cluster_id", ToHex(cluster_id)}});
-  return {};
-}
-
-Status ClusterSteward::OpenGroups(const ClusterState& state) {
-  for (const ShardPlacement& shard : state.shards) {
-    // Every member has a replica of every shard; one that joins has to be there to be fed.
-    if (open_data_groups_.contains(shard.group)) continue;
-    Result<HostedDataGroup> hosted = ports_.groups->OpenDataGroup(shard, state.limits);
-    if (!hosted) return std::unexpected(hosted.error());
-    ports_.service->AddDataGroup(shard.group, hosted->driver, hosted->info);
-    open_data_groups_.insert(shard.group);
-    Log(LogLevel::kInfo, "node", "serving a shard", {}, {.group = shard.group});
-  }
   return {};
 }
 

@@ -10,8 +10,8 @@
 //   5. The node registers its addresses and store id, and again whenever they change.
 // A node that joins asks a member to be let in instead of 1 to 3 (docs/adr/0016-membership.md),
 // takes the cluster's id from the answer, and opens its groups without voters: the leaders feed it.
-// From then on it does its part when members join and leave (MemberSteward), until it is removed
-// itself.
+// From then on it keeps the replicas that the shard map gives it (ReplicaSteward), until it is
+// removed itself.
 #pragma once
 
 #include <atomic>
@@ -27,13 +27,13 @@
 #include "group_host.h"
 #include "joining.h"
 #include "member_dialer.h"
-#include "member_steward.h"
 #include "peer_admission.h"
 #include "seshat/base/mutex.h"
 #include "seshat/node/node_config.h"
 #include "seshat/node/thread_executor.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/ports/metrics.h"
+#include "seshat/service/replica_steward.h"
 #include "seshat/service/service.h"
 #include "seshat/service/state_reports.h"
 #include "seshat/storage/identity_file.h"
@@ -101,7 +101,6 @@ class ClusterSteward {
   Status OpenSystemGroup();
   // Until the system group's first entry is applied here.
   Status AwaitState();
-  Status OpenGroups(const ClusterState& state);
   Status AdoptClusterId(const std::string& cluster_id);
   void ProposeCluster();
   void RegisterIfNeeded(const ClusterState& state);
@@ -129,8 +128,7 @@ class ClusterSteward {
   std::set<NodeId> founders_met_;
   bool has_joined_ = false;
   bool has_compared_ = false;
-  std::set<GroupId> open_data_groups_;
-  MemberSteward members_;
+  ReplicaSteward replicas_;
   bool is_proposing_ = false;
   MonotonicTime propose_not_before_;
   MonotonicTime progress_logged_at_;

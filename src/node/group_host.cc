@@ -135,6 +135,10 @@ void LogSnapshot(const Status& taken, const std::string& name, Duration took) {
 
 }  // namespace
 
+void LogOfShard(LogLevel level, GroupId shard, std::string_view text) {
+  Log(level, "node", text, {}, {.group = shard});
+}
+
 GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
     : config_(config), ports_(ports) {
   for (std::size_t i = 0; i < LaneCount(); ++i) {
@@ -183,31 +187,32 @@ Status GroupHost::OpenSystemGroup(const std::vector<NodeId>& voters, ClusterStat
   return {};
 }
 
-Result<HostedDataGroup> GroupHost::OpenDataGroup(const ShardPlacement& shard,
-                                                 const ReplicatedLimits& limits) {
-  // A node that joins knows no voters: the leader tells it.
-  const bool is_founder = std::ranges::count(shard.Founders(), config_.node_id) > 0;
-  const std::vector<NodeId> voters = is_founder ? shard.Founders() : std::vector<NodeId>{};
-  if (Status created = CreateIfMissing(shard.group, voters); !created) {
-    return std::unexpected(created.error());
-  }
+Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const ReplicatedLimits& limits) {
+  ++data_groups_;
   DataStateMachineOptions options;
-  options.group = shard.group;
+  options.group = group;
   options.limits = limits;
   options.key_count = &ports_.metrics->GetGauge(
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},
-       {"shard", std::to_string(shard.group.value())}});
+       {"shard", std::to_string(group.value())}});
   Result<std::unique_ptr<DataStateMachine>> machine =
       DataStateMachine::Open(*ports_.state, options);
   if (!machine) return std::unexpected(machine.error());
   HostedDataGroup hosted;
   hosted.info = (*machine)->info();
-  Result<std::shared_ptr<GroupDriver>> driver = OpenDriver(shard.group, *std::move(machine));
+  Result<std::shared_ptr<GroupDriver>> driver = OpenDriver(group, *std::move(machine));
   if (!driver) return std::unexpected(driver.error());
   hosted.driver = *std::move(driver);
-  Start(shard.group, hosted.driver);
+  Start(group, hosted.driver);
   return hosted;
+}
+
+void GroupHost::OnClosed(GroupId group) {
+  --data_groups_;
+  const std::string id = std::to_string(group.value());
+  ports_.metrics->Remove("raft_", {"raft_group", "shard_" + id});
+  ports_.metrics->Remove("storage_num_keys", {"shard", id});
 }
 
 void GroupHost::Start(GroupId group, const std::shared_ptr<GroupDriver>& driver) {

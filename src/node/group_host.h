@@ -1,9 +1,11 @@
 // GroupHost: the Raft groups that this node has replicas of, and the threads they run on.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string_view>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -17,7 +19,9 @@
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/service/cluster_state.h"
 #include "seshat/service/data_state_machine.h"
+#include "seshat/service/replica_steward.h"
 #include "seshat/service/state_reports.h"
+#include "seshat/telemetry/metric_registry.h"
 
 namespace seshat {
 
@@ -30,15 +34,13 @@ struct GroupHostPorts {
   StateStore* state = nullptr;
   Transport* transport = nullptr;
   FatalHandler* fatal = nullptr;
-  Metrics* metrics = nullptr;
+  MetricRegistry* metrics = nullptr;
   Tracer* tracer = nullptr;                   // null: nothing is traced
   std::function<Status()> may_take_snapshot;  // as SnapshotKeeperPorts::may_take
 };
 
-struct HostedDataGroup {
-  std::shared_ptr<GroupDriver> driver;
-  std::shared_ptr<DataGroupInfo> info;
-};
+// For ServicePorts::log_of_shards.
+void LogOfShard(LogLevel level, GroupId shard, std::string_view text);
 
 // Threads: groups are opened and the host is stopped by one thread at a time; the registry is
 // thread-safe.
@@ -53,11 +55,9 @@ class GroupHost {
   // Errors: as GroupDriver::Open and LogStore::CreateGroup.
   Status OpenSystemGroup(const std::vector<NodeId>& voters, ClusterStateSource& source,
                          StateReports::Listener on_odd);
-  // Opens a data group, creating it with its founders as first voters, or with none where this node
-  // is not one of them, registers and starts it.
-  // The caller introduces it to the service.
-  Result<HostedDataGroup> OpenDataGroup(const ShardPlacement& shard,
-                                        const ReplicatedLimits& limits);
+  // As ReplicaStewardPorts::open and on_closed.
+  Result<HostedDataGroup> OpenDataGroup(GroupId group, const ReplicatedLimits& limits);
+  void OnClosed(GroupId group);
 
   GroupRegistry& registry() { return registry_; }
   SnapshotKeeper& snapshot_keeper() { return *keeper_; }
@@ -78,6 +78,7 @@ class GroupHost {
 
   const NodeConfig config_;
   const GroupHostPorts ports_;
+  std::atomic<std::size_t> data_groups_{0};  // that are open
   // One raft and one apply thread for each lane; a group's id picks its lane.
   std::vector<std::unique_ptr<ThreadExecutor>> raft_lanes_;
   std::vector<std::unique_ptr<ThreadExecutor>> apply_lanes_;

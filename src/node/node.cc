@@ -348,6 +348,7 @@ void Node::Impl::MakeService() {
   ports.background = background_.get();
   ports.scripts = scripts_.get();
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
+  ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;
   ports.set_memory_max = [this](std::uint64_t bytes) {
     background_->Post([this, bytes] {

@@ -139,7 +139,11 @@ void Core::TakeWrite(Ready& ready) {
   const bool is_moved = !ready.entries.empty() || ready.install.has_value();
   const bool carries_commit = is_moved && log_.commit() != written_.commit;
   if (!IsHardStateUnwritten() && !carries_commit) return;
-  written_ = {.term = term_, .vote = vote_, .commit = log_.commit(), .promise = promise_};
+  written_ = {.term = term_,
+              .vote = vote_,
+              .commit = log_.commit(),
+              .promise = promise_,
+              .dropped = written_.dropped};
   ready.hard_state = written_;
   hard_writes_.push_back({.number = ready.number, .state = written_});
 }

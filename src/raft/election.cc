@@ -10,8 +10,15 @@ namespace seshat {
 // A node that an uncommitted configuration leaves out may be the only one that can lead, because it
 // alone has that very entry (trap 2). Once the entry is committed the others can do without it.
 bool Core::MayCampaign() const {
+  if (LogEnd{log_.last_term(), log_.last_index()} < written_.dropped) return false;
   return std::ranges::any_of(LiveConfigurations(),
                              [this](const auto& at) { return at.second.IsVoter(options_.id); });
+}
+
+// Whether a candidate's log holds all that this node may have acknowledged.
+bool Core::HasLogToLead(const Message& request) const {
+  return log_.IsUpToDate(request.log_index, request.log_term) &&
+         LogEnd{request.log_term, request.log_index} >= written_.dropped;
 }
 
 MonotonicTime Core::QuorumContact() const {
@@ -140,8 +147,7 @@ void Core::BecomeLeader() {
 }
 
 void Core::OnPreVoteRequest(const Message& message) {
-  const bool grant =
-      message.term > term_ && !IsSticky() && log_.IsUpToDate(message.log_index, message.log_term);
+  const bool grant = message.term > term_ && !IsSticky() && HasLogToLead(message);
   Message answer = NewMessage(MessageType::kPreVoteResponse, message.from);
   answer.reject = !grant;
   // A refusal carries our own term: a candidate that is behind catches up with it, and so two nodes
@@ -159,7 +165,7 @@ void Core::OnPreVoteResponse(const Message& message) {
 void Core::OnVoteRequest(const Message& message) {
   const bool is_free = vote_ == message.from || (vote_ == kNoNode && leader_ == kNoNode);
   const bool grant = is_free && role_ != Role::kLeader && (message.transfer || !IsSticky()) &&
-                     log_.IsUpToDate(message.log_index, message.log_term);
+                     HasLogToLead(message);
   if (grant) {
     vote_ = message.from;
     ResetElectionTimer();

@@ -82,6 +82,11 @@ void Core::Acknowledge() {
 
 void Core::OnHeartbeatRequest(const Message& message) {
   if (!FollowLeader(message.from)) return;
+  // This leader counts on entries that went with a dropped replica, and would never send them
+  // again. The leader of the next term asks anew.
+  if (written_.dropped != LogEnd{} && message.commit > log_.last_index()) {
+    return BecomeFollower(term_.Next(), kNoNode);
+  }
   // The leader knows that we hold this much of its log, so no match has to be shown first.
   CommitTo(std::min(message.commit, log_.last_index()));
   Message answer = NewMessage(MessageType::kHeartbeatResponse, message.from);

@@ -33,6 +33,7 @@ class ReadOnlyLog final : public LogStore {
  public:
   std::vector<GroupId> Groups() const override { return {kFirstDataGroup}; }
   Status CreateGroup(GroupId, std::string) override { return NotHere(); }
+  Status DropGroup(GroupId, std::string) override { return NotHere(); }
   Result<LogContents> Load(GroupId) override { return contents; }
   Result<std::vector<LogRecord>> Read(GroupId, LogIndex first, LogIndex end, std::size_t) override {
     std::vector<LogRecord> read;

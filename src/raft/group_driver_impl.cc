@@ -49,6 +49,7 @@ GroupDriverImpl::GroupDriverImpl(GroupId group, const GroupDriverOptions& option
     : group_(group),
       options_(options),
       ports_(ports),
+      applied_at_open_(loaded.restored.applied),
       budget_(options.proposals_max, options.proposal_bytes_max),
       time_(state_machine->GroupClock(), ports.clock->Now()),
       state_machine_(std::move(state_machine)),
@@ -95,6 +96,7 @@ void GroupDriverImpl::Cycle() {
   HandleNotices(inbox, now);
   StepMessages(inbox.messages, now);
   if (now >= core_.NextDeadline()) core_.Tick(now);
+  if (inbox.campaigns && core_.role() != Role::kCandidate) core_.Campaign(now);
   BeginTransfers(inbox.transfers, now);
   BeginMemberChanges(inbox.member_changes, now);
   LeaveJointIfDue(now);
@@ -548,6 +550,7 @@ void GroupDriverImpl::Halt() {
   const Error why(ErrorCode::kCancelled, "the node is stopping");
   Inbox inbox = TakeInbox();
   if (fetch_) fetch_->Cancel();
+  for (DescribeRequest& request : inbox.describes) request.done(std::nullopt);
   FailTransfers(inbox.transfers, why);
   FailMemberChanges(inbox.member_changes, why);
   Refuse(inbox.proposals, 0, inbox.proposals.size(), why);

@@ -47,6 +47,7 @@ class GroupDriverImpl final : public GroupDriver,
   void WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) override;
   void WhenReplicated(LogIndex index, std::size_t wanted, MonotonicTime until,
                       UniqueFunction<void(Result<std::size_t>)> done) override;
+  void Campaign() override;
   void TransferLeadership(NodeId to, TransferDone done, TransferReason reason) override;
   void ChangeMembers(std::vector<NodeId> voters, std::vector<NodeId> learners,
                      ChangeDone done) override;
@@ -54,6 +55,7 @@ class GroupDriverImpl final : public GroupDriver,
     return state_machine_->Describe(view);
   }
   void DescribeAt(LogIndex index, DescribeDone done) override;
+  LogIndex AppliedAtOpen() const override { return applied_at_open_; }
   void OnSnapshotKept(SnapshotDescriptor snapshot) override;
   void OnMessages(std::vector<Message> messages) override;
   UnixMillis CurrentStamp() const override { return time_.AtLeast(ports_.clock->Now()); }
@@ -119,6 +121,7 @@ class GroupDriverImpl final : public GroupDriver,
     std::vector<DescribeRequest> describes;
     std::optional<SnapshotDescriptor> kept;
     std::optional<FetchedState> fetched_state;
+    bool campaigns = false;
     bool is_reopened = false;  // the state machine stands on the installed state
     std::vector<ReplicationWait> replication_waits;
   };
@@ -224,6 +227,7 @@ class GroupDriverImpl final : public GroupDriver,
   const GroupId group_;
   const GroupDriverOptions options_;
   const GroupPorts ports_;
+  const LogIndex applied_at_open_;
 
   // Thread-safe.
   GroupView view_;

@@ -11,6 +11,10 @@
 
 namespace seshat {
 
+void GroupDriverImpl::Campaign() {
+  Enqueue(Urgency::kBatched, [](Inbox& inbox) { inbox.campaigns = true; });
+}
+
 void GroupDriverImpl::ChangeMembers(std::vector<NodeId> voters, std::vector<NodeId> learners,
                                     ChangeDone done) {
   MemberChange change;

@@ -18,9 +18,10 @@ namespace seshat {
 // --- any thread ---
 
 void GroupDriverImpl::DescribeAt(LogIndex index, DescribeDone done) {
-  Enqueue(Urgency::kBatched, [&](Inbox& inbox) {
+  const bool is_running = Enqueue(Urgency::kBatched, [&](Inbox& inbox) {
     inbox.describes.push_back({.index = index, .done = std::move(done)});
   });
+  if (!is_running) done(std::nullopt);
 }
 
 void GroupDriverImpl::OnSnapshotKept(SnapshotDescriptor snapshot) {

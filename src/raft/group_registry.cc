@@ -1,8 +1,12 @@
 #include "seshat/raft/group_registry.h"
 
+#include <algorithm>
+
 #include "message_codec.h"
 #include "seshat/base/check.h"
+#include "seshat/base/try.h"
 #include "state_codec.h"
+#include "stored_log.h"
 
 namespace seshat {
 
@@ -12,10 +16,33 @@ std::string InitialSnapshotRow(const Configuration& configuration, UnixMillis cr
   return EncodeSnapshotMetadata(snapshot, created_at);
 }
 
+Result<std::string> TombstoneOf(GroupId group, LogStore& log) {
+  SESHAT_TRY_ASSIGN(const LogContents contents, log.Load(group));
+  RestoredState restored;
+  SESHAT_TRY(RestoreHardState(group, contents, restored));
+  SESHAT_TRY(RestoreSnapshot(group, contents, restored));
+  LogEnd end{.term = restored.snapshot.term, .index = restored.last_index};
+  if (end.index > restored.snapshot.index) {
+    SESHAT_TRY_ASSIGN(const std::vector<Entry> last,
+                      ReadEntries(group, log, end.index, end.index.Next(), 1));
+    end.term = last.front().term;
+  }
+  HardState state = restored.hard_state;
+  state.commit = LogIndex{};
+  state.dropped = std::max(state.dropped, end);
+  return EncodeHardState(state);
+}
+
 void GroupRegistry::Add(GroupId group, std::shared_ptr<GroupDriver> driver) {
   MutexLock lock(mutex_);
   const bool is_new = groups_.emplace(group, std::move(driver)).second;
   SESHAT_CHECK_MSG(is_new, "the group is registered already");
+}
+
+void GroupRegistry::Remove(GroupId group) {
+  const std::shared_ptr<GroupDriver> driver = Find(group);  // freed outside the lock
+  MutexLock lock(mutex_);
+  groups_.erase(group);
 }
 
 std::shared_ptr<GroupDriver> GroupRegistry::Find(GroupId group) const {

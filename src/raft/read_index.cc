@@ -126,6 +126,9 @@ void Core::StartReadRound() {
 void Core::BroadcastHeartbeats() {
   heartbeats_due_ = false;
   heartbeat_due_ = now_ + options_.heartbeat_interval;
+  if (options_.aligns_heartbeats) {
+    heartbeat_due_ = heartbeat_due_ - now_.since_boot % options_.heartbeat_interval;
+  }
   for (const Progress& follower : followers_) {
     Message request = NewMessage(MessageType::kHeartbeatRequest, follower.id);
     request.commit = std::min(follower.match, log_.commit());

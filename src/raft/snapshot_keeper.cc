@@ -18,13 +18,20 @@ SnapshotKeeper::SnapshotKeeper(const SnapshotPolicy& policy, const SnapshotKeepe
 
 SnapshotKeeper::~SnapshotKeeper() = default;
 
-void SnapshotKeeper::Introduce(GroupId group, GroupDriver& driver) const {
+// The snapshot may be of a replica that was dropped since. It must not make this one cut its log
+// above its durable state, and only at the first opening is all that is applied durable.
+void SnapshotKeeper::Introduce(GroupId group, GroupDriver& driver) {
+  {
+    const MutexLock lock(mutex_);
+    if (!introduced_.insert(group).second) return;
+  }
   const auto kept = ports_.store->Kept();
   if (kept.empty()) return;
   for (const GroupSnapshot& held : kept.front()->groups()) {
     if (held.group != group) continue;
     Result<SnapshotDescriptor> snapshot = DecodeSnapshotMetadata(held.metadata);
-    if (snapshot) driver.OnSnapshotKept(*std::move(snapshot));
+    if (snapshot && snapshot->index <= driver.AppliedAtOpen())
+      driver.OnSnapshotKept(*std::move(snapshot));
   }
 }
 
@@ -73,10 +80,12 @@ void SnapshotKeeper::Check() {
 bool SnapshotKeeper::IsDue(MonotonicTime now) const {
   if (now < not_before_) return false;
   const auto groups = ports_.groups->All();
+  std::uint64_t log_bytes = 0;
   return std::ranges::any_of(groups, [&](const auto& each) {
     const GroupStatus status = each.second->GetStatus();
     if (status.core.needs_snapshot) return true;
-    if (status.log_bytes_since_snapshot >= policy_.log_bytes) return true;
+    log_bytes += status.log_bytes_since_snapshot;
+    if (log_bytes >= policy_.log_bytes) return true;
     return status.entries_since_snapshot >= policy_.entries &&
            now >= last_begun_at_ + policy_.interval;
   });
@@ -95,7 +104,10 @@ void SnapshotKeeper::Take(Done done) {
   taking->begun_at = ports_.clock->Now();
   last_begun_at_ = taking->begun_at;
   // Before the picture: a group that comes meanwhile is in it, but nobody asks for it.
-  for (const auto& each : ports_.groups->All()) taking->groups.push_back(each.first);
+  for (const auto& [group, driver] : ports_.groups->All()) {
+    taking->groups.push_back(group);
+    taking->drivers[group] = driver;
+  }
   if (ports_.may_take) {
     if (Status may = ports_.may_take(); !may) return Finish(*taking, may, nullptr);
   }
@@ -110,7 +122,7 @@ void SnapshotKeeper::Take(Done done) {
 void SnapshotKeeper::DescribeNext(const std::shared_ptr<Taking>& taking) {
   if (taking->next == taking->groups.size()) return Keep(taking);
   const GroupId group = taking->groups[taking->next++];
-  const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
+  const std::shared_ptr<GroupDriver> driver = taking->drivers[group].lock();
   if (driver == nullptr) return DescribeNext(taking);
   const Result<std::unique_ptr<StateView>> view = taking->snapshot->View(group);
   // A group whose families are made this moment is in the next one.
@@ -138,6 +150,10 @@ void SnapshotKeeper::DescribeNext(const std::shared_ptr<Taking>& taking) {
 }
 
 void SnapshotKeeper::Keep(const std::shared_ptr<Taking>& taking) {
+  // Groups that have stopped would be missing.
+  if (is_stopped()) {
+    return Finish(*taking, MakeError(ErrorCode::kCancelled, "the node is stopping"), nullptr);
+  }
   if (taking->described.empty()) {
     return Finish(*taking, MakeError(ErrorCode::kFailedPrecondition, "nothing is applied yet"),
                   nullptr);
@@ -154,7 +170,8 @@ void SnapshotKeeper::Keep(const std::shared_ptr<Taking>& taking) {
       ports_.store->Keep(std::move(taking->snapshot), highest, std::move(groups));
   if (!kept) return Finish(*taking, std::unexpected(std::move(kept).error()), nullptr);
   for (auto& [group, snapshot] : taking->described) {
-    if (const auto driver = ports_.groups->Find(group)) driver->OnSnapshotKept(std::move(snapshot));
+    if (const auto driver = taking->drivers[group].lock())
+      driver->OnSnapshotKept(std::move(snapshot));
   }
   Finish(*taking, {}, *std::move(kept));
 }

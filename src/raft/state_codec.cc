@@ -57,6 +57,8 @@ std::string EncodeHardState(const HardState& state) {
   message.set_commit(state.commit.value());
   const auto promise = std::chrono::ceil<std::chrono::milliseconds>(state.promise);
   message.set_promise_ms(static_cast<std::uint64_t>(promise.count()));
+  message.set_dropped_term(state.dropped.term.value());
+  message.set_dropped_index(state.dropped.index.value());
   return message.SerializeAsString();
 }
 
@@ -69,6 +71,7 @@ Result<HardState> DecodeHardState(std::string_view bytes) {
   state.vote = NodeId(message.vote());
   state.commit = LogIndex(message.commit());
   state.promise = std::chrono::milliseconds(message.promise_ms());
+  state.dropped = {Term(message.dropped_term()), LogIndex(message.dropped_index())};
   return state;
 }
 

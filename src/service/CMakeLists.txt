@@ -7,6 +7,7 @@ seshat_layer(service
     include/seshat/service/expiry_schedule.h
     include/seshat/service/join_messages.h
     include/seshat/service/memory_limit.h
+    include/seshat/service/replica_steward.h
     include/seshat/service/service.h
     include/seshat/service/shard_changes.h
     include/seshat/service/state_audit.h
@@ -80,6 +81,8 @@ seshat_layer(service
     user_rules.cc
     users.cc
     write_stage.cc
+    member_steward.cc
+    replica_steward.cc
   PUBLIC seshat::base seshat::ports seshat::resp seshat::commands seshat::raft
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
@@ -106,4 +109,5 @@ seshat_layer(service
     transactions_test.cc
     users_test.cc
     write_outcomes_test.cc
+    member_reconciler_test.cc
   TEST_LIBRARIES seshat::test_support)

@@ -78,6 +78,7 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
     out.set_placed_at(shard.placed_at.value());
     for (NodeId node : shard.wanted) out.add_wanted(node.value());
     out.set_reason(shard.reason);
+    for (NodeId learner : shard.learners) out.add_learners(learner.value());
   }
   map.set_splits(state.last_group.value() - kFirstDataGroup.value());
   for (const SlotMove& move : state.moves) {
@@ -129,6 +130,7 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
     shard.placed_at = LogIndex(in.placed_at());
     shard.wanted = NodeIds(in.wanted());
     shard.reason = in.reason();
+    shard.learners = NodeIds(in.learners());
     state.shards.push_back(std::move(shard));
   }
   state.last_group = GroupId(kFirstDataGroup.value() + map.splits());
@@ -288,6 +290,7 @@ std::string EncodePlaceReplicas(const ReplicaPlacement& placement) {
   v1::PlaceReplicas& place = *command.mutable_place();
   place.set_group_id(placement.group.value());
   for (const NodeId replica : placement.replicas) place.add_replicas(replica.value());
+  for (const NodeId learner : placement.learners) place.add_learners(learner.value());
   place.set_index(placement.index.value());
   return Serialize(command);
 }
@@ -359,7 +362,8 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
     const v1::PlaceReplicas& place = command.place();
     return ReplicaPlacement{.group = GroupId(place.group_id()),
                             .replicas = NodeIds(place.replicas()),
-                            .index = LogIndex(place.index())};
+                            .index = LogIndex(place.index()),
+                            .learners = NodeIds(place.learners())};
   }
   return MakeError(ErrorCode::kFailedPrecondition,
                    "system command: of a kind that this version of Seshat does not know");

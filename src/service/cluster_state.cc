@@ -5,6 +5,11 @@
 
 namespace seshat {
 
+bool ShardPlacement::Names(NodeId node) const {
+  return std::ranges::binary_search(replicas, node) || std::ranges::binary_search(wanted, node) ||
+         std::ranges::binary_search(learners, node);
+}
+
 const ClusterMember* ClusterState::FindMember(NodeId node) const {
   const auto it = std::ranges::find(members, node, &ClusterMember::id);
   return it == members.end() ? nullptr : &*it;
@@ -26,14 +31,23 @@ const SlotMove* ClusterState::MoveOf(GroupId group) const {
 }
 
 bool ClusterState::IsPlaced(NodeId node) const {
-  return std::ranges::all_of(shards, [&](const ShardPlacement& shard) {
-    return std::ranges::binary_search(shard.replicas, node);
-  });
+  const ShardPlacement* const first = FindShard(kFirstDataGroup);
+  if (first == nullptr) return false;
+  if (std::ranges::binary_search(first->replicas, node)) return true;
+  // One that an operator has added is a learner before it has come.
+  const ClusterMember* const member = FindMember(node);
+  return first->replicas.size() >= kMembersMax && first->Names(node) && member != nullptr &&
+         !member->store_id.empty();
 }
 
 bool ClusterState::HasReplica(NodeId node) const {
+  return std::ranges::any_of(shards,
+                             [&](const ShardPlacement& shard) { return shard.Names(node); });
+}
+
+bool ClusterState::HasShardsToGiveAway(NodeId node) const {
   return std::ranges::any_of(shards, [&](const ShardPlacement& shard) {
-    return std::ranges::binary_search(shard.replicas, node);
+    return !shard.IsOnEveryNode() && shard.Names(node);
   });
 }
 

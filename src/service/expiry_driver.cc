@@ -59,7 +59,7 @@ bool ExpiryDriver::ProposeDue() {
   Result<DueKeys> due = view ? CollectDueKeys(**view, *from, now, kExpiringKeysMax)
                              : Result<DueKeys>(std::unexpected(std::move(view).error()));
   if (!due) {
-    stopped_.store(true, std::memory_order_release);
+    if (stopped_.exchange(true)) return false;  // the replica may have been dropped
     ports_.fatal->StopNode(std::move(due).error().WithContext("expiry index"));
     return false;
   }

@@ -27,6 +27,8 @@ Reply OneAtATime(const std::string& other) {
 std::optional<std::string> ChangeUnderWay(const ClusterState& state, NodeId but = kNoNode) {
   for (const ClusterMember& member : state.members) {
     if (member.id == but) continue;
+    // That takes long, and may need a new member to take them.
+    if (member.is_leaving && state.HasShardsToGiveAway(member.id)) continue;
     if (member.is_leaving) return fmt::format("node {} is leaving", member.id.value());
     if (!state.IsPlaced(member.id)) {
       return fmt::format("node {} is joining; removing it calls it back", member.id.value());
@@ -50,6 +52,17 @@ std::optional<std::string> Clash(const ClusterMember& node, const ClusterState& 
       node.id.value(), node.feature_level_max.value(), state.feature_level.value());
 }
 
+// Has those leave whose place has been taken.
+void RetireReplaced(ClusterState& state) {
+  for (ClusterMember& member : state.members) {
+    if (member.replaces == kNoNode || member.is_leaving || !state.IsPlaced(member.id)) continue;
+    const auto former = std::ranges::find(state.members, member.replaces, &ClusterMember::id);
+    if (former != state.members.end()) former->is_leaving = true;
+    member.replaces = kNoNode;
+    ++state.membership_version;
+  }
+}
+
 // What a member says of itself, for the first time or again.
 Reply Update(ClusterMember& member, ClusterMember reported, ClusterState& state) {
   const std::uint64_t id = member.id.value();
@@ -70,6 +83,7 @@ Reply Update(ClusterMember& member, ClusterMember reported, ClusterState& state)
   if (member == reported) return Reply::Ok();
   member = std::move(reported);
   ++state.membership_version;
+  RetireReplaced(state);
   return Reply::Ok();
 }
 
@@ -100,17 +114,6 @@ std::optional<Reply> Replace(std::vector<ClusterMember>::iterator known, const C
   return Reply::Ok();
 }
 
-// Has those leave whose place has been taken.
-void RetireReplaced(ClusterState& state) {
-  for (ClusterMember& member : state.members) {
-    if (member.replaces == kNoNode || member.is_leaving || !state.IsPlaced(member.id)) continue;
-    const auto former = std::ranges::find(state.members, member.replaces, &ClusterMember::id);
-    if (former != state.members.end()) former->is_leaving = true;
-    member.replaces = kNoNode;
-    ++state.membership_version;
-  }
-}
-
 }  // namespace
 
 Reply RegisterMember(const ClusterMember& reported, ClusterState& state) {
@@ -138,12 +141,6 @@ Reply AddMember(const ClusterMember& added, ClusterState& state) {
   }
   if (const auto clash = Clash(added, state)) return Refusal(*clash);
   if (const auto other = ChangeUnderWay(state)) return OneAtATime(*other);
-  const std::size_t goes = added.replaces == kNoNode ? 0 : 1;
-  if (state.members.size() - goes >= kMembersMax) {
-    return Refusal(
-        fmt::format("this cluster has {} members, and more are not allowed: remove or replace one",
-                    state.members.size()));
-  }
   state.members.insert(std::ranges::upper_bound(state.members, id, {}, &ClusterMember::id), added);
   ++state.membership_version;
   return Reply::Ok();
@@ -156,7 +153,7 @@ Reply RemoveMember(NodeId node, ClusterState& state) {
     return Refusal(fmt::format("node {} is not a member of this cluster", node.value()));
   }
   if (member->is_leaving) return Reply::Ok();
-  if (state.members.size() == 1) {
+  if (state.DesiredVoters().size() == 1) {
     return Refusal(fmt::format("node {} is the only member of this cluster", node.value()));
   }
   // One that is joining may be called back.
@@ -174,6 +171,7 @@ Reply PlaceReplicas(const ReplicaPlacement& placement, ClusterState& state) {
   if (placement.replicas.empty() || placement.index <= shard->placed_at) return Reply::Ok();
   if (shard->founders.empty()) shard->founders = shard->replicas;
   shard->replicas = placement.replicas;
+  shard->learners = placement.learners;
   shard->placed_at = placement.index;
   ++state.shard_map_version;
   RetireReplaced(state);

@@ -160,7 +160,7 @@ TEST_F(MemberChangesTest, ANodeThatIsTooOldForTheClusterIsRefused) {
   EXPECT_THAT(AddMember(MakeMember(4, "s4"), state).text, HasSubstr("feature level"));
 }
 
-TEST_F(MemberChangesTest, MoreThanSevenMembersAreRefused) {
+TEST_F(MemberChangesTest, TheEighthMemberIsPlacedAsALearnerOnceItHasCome) {
   for (std::uint64_t id = 4; id <= kMembersMax; ++id) {
     ASSERT_EQ(AddMember(MakeMember(id, "s" + std::to_string(id)), state).text, "OK");
     std::vector<std::uint64_t> voters(id);
@@ -168,10 +168,31 @@ TEST_F(MemberChangesTest, MoreThanSevenMembersAreRefused) {
     Place(voters, 10 * id);
   }
 
-  EXPECT_THAT(AddMember(MakeMember(8, "s8"), state).text, HasSubstr("has 7 members"));
-  ClusterMember newcomer = MakeMember(8, "s8");
+  ClusterMember newcomer = MakeMember(8);
   newcomer.replaces = NodeId(1);
   EXPECT_EQ(AddMember(newcomer, state).text, "OK");
+  PlaceReplicas({kFirstDataGroup, state.shards[0].replicas, LogIndex(80), Nodes({8})}, state);
+  EXPECT_FALSE(state.IsPlaced(NodeId(8)));
+
+  RegisterMember(MakeMember(8, "s8"), state);
+
+  EXPECT_TRUE(state.IsPlaced(NodeId(8)));
+  EXPECT_TRUE(state.FindMember(NodeId(1))->is_leaving);
+}
+
+TEST_F(MemberChangesTest, OneThatGivesShardsAwayHoldsNobodyUpAndIsForgottenAfterwards) {
+  state.shards.push_back(
+      {.group = GroupId(2), .slots = {}, .replicas = Nodes({1}), .wanted = Nodes({3})});
+  RemoveMember(NodeId(3), state);
+  Place({1, 2}, 20);
+
+  EXPECT_EQ(AddMember(MakeMember(4, "s4"), state).text, "OK");
+  EXPECT_TRUE(ForgetMember(NodeId(3), state).IsError()) << "wanted";
+  state.shards[1].wanted = Nodes({1});
+  PlaceReplicas({GroupId(2), Nodes({1}), LogIndex(5), Nodes({3})}, state);
+  EXPECT_TRUE(ForgetMember(NodeId(3), state).IsError()) << "a learner";
+  PlaceReplicas({GroupId(2), Nodes({1}), LogIndex(6)}, state);
+  EXPECT_EQ(ForgetMember(NodeId(3), state).text, "OK");
 }
 
 TEST_F(MemberChangesTest, OneThatIsReplacedLeavesAsSoonAsTheOtherIsPlaced) {

@@ -60,6 +60,12 @@ void Router::AddReplica(GroupId group, GroupReplica replica) {
   replicas_version_.fetch_add(1, std::memory_order_release);
 }
 
+GroupReplica Router::RemoveReplica(GroupId group) {
+  MutexLock lock(mutex_);
+  replicas_version_.fetch_add(1, std::memory_order_release);
+  return std::move(replicas_.extract(group).mapped());
+}
+
 // Both only grow, so the sum changes when either does.
 std::uint64_t Router::Version() const {
   return source_.version() + replicas_version_.load(std::memory_order_acquire);

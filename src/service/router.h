@@ -74,6 +74,7 @@ class Router {
  public:
   explicit Router(const ClusterStateSource& source) : source_(source) {}
 
+  GroupReplica RemoveReplica(GroupId group) SESHAT_EXCLUDES(mutex_);  // Pre: it was added
   void AddReplica(GroupId group, GroupReplica replica) SESHAT_EXCLUDES(mutex_);
 
   // The newest table.

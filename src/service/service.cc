@@ -147,6 +147,12 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
   comparer->Start();
 }
 
+void Service::RemoveDataGroup(GroupId group) {
+  const GroupReplica replica = context_->router.RemoveReplica(group);
+  replica.expiry->Stop();
+  replica.comparer->Stop();
+}
+
 Status Service::SetParameters(const std::map<std::string, std::string>& parameters) {
   if (parameters.empty()) return {};
   std::vector<std::string_view> arguments{"config", "set"};

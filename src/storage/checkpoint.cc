@@ -51,7 +51,9 @@ Status Flush(Database& database, rocksdb::ColumnFamilyHandle* family) {
 // Those of `groups`, but for `done`.
 Status FlushState(Database& database, const std::vector<GroupId>& groups, Families& done) {
   for (const GroupId group : groups) {
-    const std::shared_ptr<const Family> family = database.Find(group)->family(FamilyKind::kKv);
+    const std::shared_ptr<const GroupFamilies> families = database.Find(group);
+    if (families == nullptr) continue;  // dropped meanwhile
+    const std::shared_ptr<const Family> family = families->family(FamilyKind::kKv);
     if (std::ranges::find(done, family) != done.end()) continue;
     SESHAT_TRY(Flush(database, family->handle()));
     done.push_back(family);

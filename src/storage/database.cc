@@ -22,6 +22,10 @@ namespace {
 constexpr std::string_view kMapPrefix = "family:";
 constexpr std::uint32_t kMapVersion = 1;
 
+std::string MapRowKey(GroupId group, FamilyKind kind) {
+  return fmt::format("{}{}", kMapPrefix, FamilyName({.group = group, .kind = kind}));
+}
+
 Result<std::uint64_t> DecodeMapRow(std::string_view path, std::string_view name,
                                    const rocksdb::Slice& value) {
   v1::FamilyMapping row;
@@ -245,8 +249,7 @@ void Database::AddMapRow(const GroupFamilies& families, FamilyKind kind,
   v1::FamilyMapping row;
   row.set_version(kMapVersion);
   row.set_generation(families.family(kind)->generation());
-  const std::string key =
-      fmt::format("{}{}", kMapPrefix, FamilyName({.group = families.group, .kind = kind}));
+  const std::string key = MapRowKey(families.group, kind);
   SESHAT_CHECK(batch.Put(default_family(), key, row.SerializeAsString()).ok());
 }
 
@@ -262,12 +265,28 @@ void Database::Publish(std::shared_ptr<const GroupFamilies> families) {
   }
 }
 
+bool Database::DropGroup(const GroupFamilies& families, rocksdb::WriteBatch& batch) {
+  for (const FamilyKind kind : kFamilyKinds) {
+    SESHAT_CHECK(batch.Delete(default_family(), MapRowKey(families.group, kind)).ok());
+  }
+  const MutexLock changes(family_changes_);
+  // After a crash from here on, the next start drops the families: no row names them.
+  if (!Write(batch, "cannot drop a group") || !Sync()) return false;
+  {
+    const MutexLock lock(mutex_);
+    std::erase_if(groups_, [&](const auto& each) { return each->group == families.group; });
+  }
+  for (const std::shared_ptr<const Family>& family : families.families) Drop(*family);
+  return !stop_.stopped();
+}
+
 void Database::SetMemory(const StorageMemory& memory) {
   options_.SetMemory(memory);
   row_memory_->SetMax(memory.row_cache_bytes);
   const rocksdb::WriteBufferManager& buffers = *options_.db().write_buffer_manager;
   for (const GroupId id : Groups()) {
     const std::shared_ptr<const GroupFamilies> group = Find(id);
+    if (group == nullptr) continue;  // dropped meanwhile
     group->family(FamilyKind::kKv)->rows().MakeRoom();
     for (const std::shared_ptr<const Family>& family : group->families) {
       // RocksDB would only look at the next write, and there may be none.

@@ -28,6 +28,9 @@
 
 namespace seshat {
 
+// Of the rows in the default family that dropped groups leave; the id follows.
+inline constexpr std::string_view kTombstoneRowPrefix = "dropped:";
+
 // A physical column family. It stays readable while anyone holds it, even after it was dropped.
 // Threads: immutable, but for redo_time.
 class Family {
@@ -110,6 +113,9 @@ class Database {
   void AddMapRow(const GroupFamilies& families, FamilyKind kind, rocksdb::WriteBatch& batch);
   // From now on Find gives these. Pre: their map rows are durable.
   void Publish(std::shared_ptr<const GroupFamilies> families);
+  // Writes and syncs `batch` with the removal of the group's map rows, then drops its families.
+  // False: the node is stopping.
+  bool DropGroup(const GroupFamilies& families, rocksdb::WriteBatch& batch);
   void SetMemory(const StorageMemory& memory);
   // Removes a family that no map row names; readers that hold it are not disturbed.
   void Drop(const Family& family);

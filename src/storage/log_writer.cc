@@ -76,6 +76,11 @@ void LogWriter::AddGroup(const GroupFamilies& families, LogIndex first, LogIndex
   bounds_[families.group] = Bounds{.first = first, .next = next, .durable = durable};
 }
 
+void LogWriter::RemoveGroup(GroupId group) {
+  const MutexLock lock(mutex_);
+  bounds_.erase(group);
+}
+
 LogWriter::DurableStart LogWriter::DurableStartOf(GroupId group) {
   const MutexLock lock(mutex_);
   const auto bounds = bounds_.find(group);

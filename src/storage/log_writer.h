@@ -52,6 +52,8 @@ class LogWriter {
 
   // A group's log must be known before it is written. `next`: the index after the last record.
   void AddGroup(const GroupFamilies& families, LogIndex first, LogIndex next);
+  // Pre: none of its writes is queued.
+  void RemoveGroup(GroupId group);
 
   // Where the group's log begins durably, and in which generation of its log family.
   // Pre: the group is known.

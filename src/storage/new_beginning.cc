@@ -44,16 +44,15 @@ Change Add(Database& database, const NewBeginning& group, rocksdb::WriteBatch& b
   return change;
 }
 
-Status ForgetPeers(Database& database, rocksdb::WriteBatch& batch) {
+Status ForgetRows(Database& database, std::string_view prefix, rocksdb::WriteBatch& batch) {
   rocksdb::ColumnFamilyHandle* const family = database.default_family();
   const std::unique_ptr<rocksdb::Iterator> rows(
       database.rocks().NewIterator(IterationOptions(), family));
-  for (rows->Seek(kPeerRowPrefix); rows->Valid() && rows->key().starts_with(kPeerRowPrefix);
-       rows->Next()) {
+  for (rows->Seek(prefix); rows->Valid() && rows->key().starts_with(prefix); rows->Next()) {
     SESHAT_CHECK(batch.Delete(family, rows->key()).ok());
   }
   if (rows->status().ok()) return {};
-  return database.ReadFailed(rows->status(), "cannot read the rows of peers");
+  return database.ReadFailed(rows->status(), "cannot read the rows about the former cluster");
 }
 
 }  // namespace
@@ -64,7 +63,9 @@ Status WriteNewBeginnings(Database& database, LogWriter& writer,
   rocksdb::WriteBatch batch;
   std::vector<Change> changes;
   for (const NewBeginning& group : groups) changes.push_back(Add(database, group, batch));
-  if (Status forgotten = ForgetPeers(database, batch); !forgotten) return forgotten;
+  for (const std::string_view prefix : {kPeerRowPrefix, kTombstoneRowPrefix}) {
+    if (Status forgotten = ForgetRows(database, prefix, batch); !forgotten) return forgotten;
+  }
   if (!database.Write(batch, "cannot begin anew") || !database.Sync()) {
     return MakeError(ErrorCode::kIo, "cannot write to " + database.path().string());
   }

@@ -22,6 +22,10 @@ std::unexpected<Error> NotInLog(GroupId group, LogIndex index) {
                                                      index.value(), group.value()));
 }
 
+std::string TombstoneKey(GroupId group) {
+  return fmt::format("{}{}", kTombstoneRowPrefix, group.value());
+}
+
 rocksdb::ReadOptions LogReadOptions() {
   rocksdb::ReadOptions options = IterationOptions();
   options.fill_cache = false;  // a follower that catches up must not push out clients' data
@@ -55,6 +59,12 @@ Status RocksLogStore::CreateGroup(GroupId group, std::string snapshot_row) {
   rocksdb::ColumnFamilyHandle* const state = families->handle(FamilyKind::kState);
   SESHAT_CHECK(batch.Put(state, kSnapshotRow, snapshot_row).ok());
   SESHAT_CHECK(batch.Put(state, kLogStartRow, EncodeLogStart(LogIndex(1))).ok());
+  SESHAT_TRY_ASSIGN(const std::optional<std::string> tombstone,
+                    database_.ReadRow(database_.default_family(), TombstoneKey(group)));
+  if (tombstone) {
+    SESHAT_CHECK(batch.Put(state, kStateRow, *tombstone).ok());
+    SESHAT_CHECK(batch.Delete(database_.default_family(), TombstoneKey(group)).ok());
+  }
   for (const FamilyKind kind : kFamilyKinds) database_.AddMapRow(*families, kind, batch);
   const MutexLock changes(database_.family_changes());
   if (!database_.Write(batch, "cannot create a group") || !database_.Sync()) {
@@ -63,6 +73,22 @@ Status RocksLogStore::CreateGroup(GroupId group, std::string snapshot_row) {
   writer_.RecordSync();
   writer_.AddGroup(*families, LogIndex(1), LogIndex(1));
   database_.Publish(std::move(families));
+  return {};
+}
+
+Status RocksLogStore::DropGroup(GroupId group, std::string tombstone) {
+  const MutexLock lock(create_mutex_);
+  const std::shared_ptr<const GroupFamilies> families = database_.Find(group);
+  if (families == nullptr) return UnknownGroup(group);
+  rocksdb::WriteBatch batch;
+  SESHAT_CHECK(batch.Put(database_.default_family(), TombstoneKey(group), tombstone).ok());
+  if (!database_.DropGroup(*families, batch)) {
+    return MakeError(ErrorCode::kIo, fmt::format("cannot drop group {}", group.value()));
+  }
+  writer_.RecordSync();
+  const MutexLock clearing(cleared_mutex_);  // RemoveCompacted may still ask the writer
+  cleared_.erase(group);
+  writer_.RemoveGroup(group);
   return {};
 }
 
@@ -146,14 +172,14 @@ Result<std::vector<LogRecord>> RocksLogStore::Read(GroupId group, LogIndex first
 }
 
 void RocksLogStore::RemoveCompacted(GroupId group) {
+  const MutexLock lock(cleared_mutex_);
   const std::shared_ptr<const GroupFamilies> families = database_.Find(group);
-  SESHAT_CHECK_MSG(families != nullptr, "an unknown group's log is cleared");
+  if (families == nullptr) return;  // dropped meanwhile
   const Family& log = *families->family(FamilyKind::kLog);
   const LogWriter::DurableStart start = writer_.DurableStartOf(group);
   // An installation is replacing the log: the new one has nothing to remove.
   if (start.generation != log.generation()) return;
 
-  const MutexLock lock(cleared_mutex_);
   Cleared& cleared = cleared_[group];
   if (cleared.end == LogIndex(0) || cleared.generation != log.generation()) {
     const std::unique_ptr<rocksdb::Iterator> it(

@@ -25,6 +25,7 @@ class RocksLogStore : public LogStore {
 
   std::vector<GroupId> Groups() const override { return database_.Groups(); }
   Status CreateGroup(GroupId group, std::string snapshot_row) override;
+  Status DropGroup(GroupId group, std::string tombstone) override;
   Result<LogContents> Load(GroupId group) override;
   Result<std::vector<LogRecord>> Read(GroupId group, LogIndex first, LogIndex end,
                                       std::size_t bytes_max) override;

@@ -159,6 +159,15 @@ Histogram& MetricRegistry::GetHistogram(const std::string& name, const std::stri
   return histogram;
 }
 
+void MetricRegistry::Remove(const std::string& prefix, const MetricLabels::value_type& label) {
+  MutexLock lock(mutex_);
+  for (const auto& [name, family] : families_) {
+    if (!name.starts_with(prefix)) continue;
+    std::erase_if(family->series,
+                  [&](const auto& series) { return std::ranges::count(series.first, label) > 0; });
+  }
+}
+
 void MetricRegistry::SetRefresh(std::function<void()> refresh) {
   MutexLock lock(refresh_mutex_);
   refresh_ = std::move(refresh);

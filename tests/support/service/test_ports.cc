@@ -33,6 +33,13 @@ std::vector<GroupId> MemoryLogStore::Groups() const {
 
 Status MemoryLogStore::CreateGroup(GroupId group, std::string snapshot_row) {
   groups_[group].snapshot_row = std::move(snapshot_row);
+  if (auto tombstone = tombstones_.extract(group)) groups_[group].state_row = tombstone.mapped();
+  return {};
+}
+
+Status MemoryLogStore::DropGroup(GroupId group, std::string tombstone) {
+  groups_.erase(group);
+  tombstones_[group] = std::move(tombstone);
   return {};
 }
 

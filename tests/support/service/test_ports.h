@@ -61,6 +61,7 @@ class MemoryLogStore final : public LogStore {
 
   std::vector<GroupId> Groups() const override;
   Status CreateGroup(GroupId group, std::string snapshot_row) override;
+  Status DropGroup(GroupId group, std::string tombstone) override;
   Result<LogContents> Load(GroupId group) override;
   Result<std::vector<LogRecord>> Read(GroupId group, LogIndex first, LogIndex end,
                                       std::size_t bytes_max) override;
@@ -76,6 +77,7 @@ class MemoryLogStore final : public LogStore {
   };
   TestLoop& loop_;
   std::map<GroupId, Group> groups_;
+  std::map<GroupId, std::string> tombstones_;
 };
 
 // Threads: owned by the test.

@@ -61,10 +61,18 @@ class LogStore {
   // Groups that exist on this node, ascending.
   virtual std::vector<GroupId> Groups() const = 0;
 
-  // Creates a group's families, with `snapshot_row` as its row `snapshot`.
+  // Creates a group's families, with `snapshot_row` as its row `snapshot`. If the group has
+  // left a tombstone here, that becomes its row `state`.
   // Errors:     kFailedPrecondition if it exists.
   // Durability: synced at return.
   virtual Status CreateGroup(GroupId group, std::string snapshot_row) = 0;
+
+  // Removes a group's log and applied state, and keeps `tombstone` for the next CreateGroup. Views
+  // of the state stay readable.
+  // Pre:        all writes of the group are durable, and nobody reads its log.
+  // Errors:     kNotFound; kIo.
+  // Durability: atomic, and synced at return.
+  virtual Status DropGroup(GroupId group, std::string tombstone) = 0;
 
   // Errors: kNotFound; kCorruption when a row or the log's bounds cannot be read.
   virtual Result<LogContents> Load(GroupId group) = 0;

@@ -212,6 +212,7 @@ class Core {
   // election.cc
   Role PassiveRole() const;
   bool MayCampaign() const;
+  bool HasLogToLead(const Message& request) const;
   bool IsSticky() const;
   MonotonicTime QuorumContact() const;
   void SetTerm(Term term, NodeId vote);

@@ -24,6 +24,8 @@ struct CoreOptions {
   NodeId id;
   std::uint64_t seed = 0;  // of the election timeouts
   Duration heartbeat_interval = std::chrono::milliseconds(100);
+  // Heartbeats are due at multiples of the interval, so that those of many groups leave together.
+  bool aligns_heartbeats = false;
   Duration election_timeout_min = std::chrono::milliseconds(500);
   Duration election_timeout_max = std::chrono::milliseconds(1000);  // exclusive
   // How long this node, after hearing from a leader, promises to vote for nobody else.

@@ -34,6 +34,14 @@ struct Entry {
   static constexpr std::size_t kOverheadBytes = 32;
 };
 
+// The last entry of a log. The greater one is more up to date (Raft paper, section 5.4.1).
+struct LogEnd {
+  Term term = {};
+  LogIndex index = {};
+
+  auto operator<=>(const LogEnd&) const = default;
+};
+
 // Source: Raft paper, figure 2, "Persistent state".
 struct HardState {
   Term term;
@@ -41,6 +49,9 @@ struct HardState {
   LogIndex commit;  // a hint: may lag what was committed
   // The longest vote promise that may still bind this node (read rule 7).
   Duration promise{0};
+  // Of the log that went with an earlier replica of the group on this node. Leaders may have
+  // counted on it, so this node helps nobody to lead who has less (docs/adr/0035-placement.md).
+  LogEnd dropped = {};
 
   bool operator==(const HardState&) const = default;
 };

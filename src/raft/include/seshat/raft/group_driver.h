@@ -30,6 +30,8 @@
 
 namespace seshat {
 
+class HeartbeatBatcher;
+
 struct SnapshotFetchOptions {
   Duration call_timeout = std::chrono::seconds(10);  // of one chunk
   Duration retry_delay = std::chrono::milliseconds(200);
@@ -166,6 +168,10 @@ struct GroupPorts {
   std::function<void(const SnapshotEvent&)> on_snapshot = {};
   std::function<void(const SlowDiskEvent&)> on_slow_disk = {};  // likewise
   Transport* transport = nullptr;
+  // Takes the heartbeats that no read waits for, and their answers. Null: `transport` does.
+  HeartbeatBatcher* heartbeats = nullptr;
+  // How many groups share cached_bytes_max and log_tail_bytes evenly. Null: they are this group's.
+  const std::atomic<std::size_t>* sharing_groups = nullptr;
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;  // null: none are kept
   Tracer* tracer = nullptr;    // null: nothing is traced
@@ -228,6 +234,9 @@ class GroupDriver {
   virtual void WhenReplicated(LogIndex index, std::size_t wanted, MonotonicTime until,
                               UniqueFunction<void(Result<std::size_t>)> done) = 0;
 
+  // Asks for votes without waiting for the election timeout. Promises are kept.
+  virtual void Campaign() = 0;
+
   // Hands leadership over to `to`; kNoNode: to whom it suits best. `done` is told when this node
   // leads no more, or why it still does: errors of Core::TransferLeadership; kUnavailable also when
   // the other did not take over in time. Meanwhile writes are refused, untouched.
@@ -244,10 +253,12 @@ class GroupDriver {
 
   // What `view`, of this group's state, amounts to. May block. Errors: see StateMachine.
   virtual Result<StateFacts> Describe(const StateView& view) const = 0;
-  // What a snapshot at `index` says of the log. `done` runs on the raft executor; not at all when
-  // the driver is stopping.
+  // What a snapshot at `index` says of the log. `done` runs on the raft executor. When the driver
+  // is stopping it is told nothing, perhaps inside the call.
   virtual void DescribeAt(LogIndex index,
                           UniqueFunction<void(std::optional<SnapshotDescriptor>)> done) = 0;
+  // Where the state machine stood when the driver was opened.
+  virtual LogIndex AppliedAtOpen() const = 0;
   // `snapshot` is on this node's disk, for good: it is offered to followers that need it, and the
   // log is cut up to it but for a tail.
   virtual void OnSnapshotKept(SnapshotDescriptor snapshot) = 0;
@@ -259,7 +270,8 @@ class GroupDriver {
   virtual UnixMillis CurrentStamp() const = 0;
 
   virtual const GroupView& view() const = 0;
-  // A recent, consistent picture for operators and CLUSTER commands; at most ~100 ms old.
+  // A recent, consistent picture for operators and CLUSTER commands; at most ~100 ms old. With
+  // GroupPorts::heartbeats, what heartbeats alone change (contacts, times) is up to a second old.
   virtual GroupStatus GetStatus() const = 0;
   // Calls `listener` on the raft executor when leadership or term changes. Set before Start.
   virtual void OnLeadershipChange(UniqueFunction<void(bool is_leader, Term term)> listener) = 0;

@@ -16,11 +16,18 @@ namespace seshat {
 // A new group's row `snapshot`: index 0 and its first configuration (docs/formats.md).
 std::string InitialSnapshotRow(const Configuration& configuration, UnixMillis created_at);
 
+// What must outlive this node's replica of `group`, for LogStore::DropGroup: term, vote, promise,
+// and where the log ended. May block.
+// Pre:    no driver runs the group, and all its writes are durable.
+// Errors: as GroupDriver::Open.
+Result<std::string> TombstoneOf(GroupId group, LogStore& log);
+
 // Threads: thread-safe.
 class GroupRegistry {
  public:
   // Pre: no group of that id is registered.
   void Add(GroupId group, std::shared_ptr<GroupDriver> driver);
+  void Remove(GroupId group);
   // Null when this node has no such group.
   std::shared_ptr<GroupDriver> Find(GroupId group) const;
   std::vector<std::pair<GroupId, std::shared_ptr<GroupDriver>>> All() const;  // ascending

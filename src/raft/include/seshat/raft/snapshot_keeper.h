@@ -8,8 +8,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,8 +27,8 @@
 
 namespace seshat {
 
-// A snapshot is due when a group has so many entries and the last one is so long ago, or when it
-// has so many bytes of log since then. Source: docs/adr/0011-snapshot-pause.md.
+// A snapshot is due when a group has so many entries and the last one is so long ago, or when all
+// groups together have so many bytes of log since then. Source: docs/adr/0011-snapshot-pause.md.
 struct SnapshotPolicy {
   std::uint64_t entries = 10'000;
   Duration interval = std::chrono::seconds(30);
@@ -67,8 +69,8 @@ class SnapshotKeeper {
   SnapshotKeeper(const SnapshotPolicy& policy, const SnapshotKeeperPorts& ports);
   ~SnapshotKeeper();
 
-  // Tells `driver` what is kept already; call it when a group is opened.
-  void Introduce(GroupId group, GroupDriver& driver) const;
+  // Tells `driver` what was kept before the start; call it when a group is opened.
+  void Introduce(GroupId group, GroupDriver& driver) SESHAT_EXCLUDES(mutex_);
   // Looks from now on whether one is due.
   void Start();
   // Takes one now, whatever the policy says. False: one is being taken already, and `done` has been
@@ -85,7 +87,9 @@ class SnapshotKeeper {
   struct Taking {
     std::shared_ptr<Snapshot> snapshot;
     std::vector<GroupId> groups;  // by id: what waits in a driver must not own it
-    std::size_t next = 0;         // of `groups`, to be described
+    // A group that is dropped and made anew meanwhile has another driver, and another state.
+    std::map<GroupId, std::weak_ptr<GroupDriver>> drivers;
+    std::size_t next = 0;  // of `groups`, to be described
     std::vector<std::pair<GroupId, SnapshotDescriptor>> described;
     MonotonicTime begun_at;
     Done done;
@@ -113,6 +117,7 @@ class SnapshotKeeper {
 
   mutable Mutex mutex_;
   SnapshotKeeperStatus status_ SESHAT_GUARDED_BY(mutex_);
+  std::set<GroupId> introduced_ SESHAT_GUARDED_BY(mutex_);
   bool is_stopped_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 

@@ -39,7 +39,12 @@ struct ShardPlacement {
   LogIndex placed_at = {};  // of the group's entry that made the replicas so; 0: the founders
   // Ascending; who are to be its voters. Empty for shard 1, which is on every node.
   std::vector<NodeId> wanted = {};
-  std::string reason = {};  // why `wanted` was changed last
+  std::string reason = {};            // why `wanted` was changed last
+  std::vector<NodeId> learners = {};  // ascending; its other members, told with `replicas`
+
+  bool IsOnEveryNode() const { return wanted.empty(); }
+  // Whether `node` is one of its voters or learners, or is wanted.
+  bool Names(NodeId node) const;
 
   // Whom a node that opens the group for the first time takes for its voters.
   const std::vector<NodeId>& Founders() const { return founders.empty() ? replicas : founders; }
@@ -59,14 +64,15 @@ struct SlotMove {
   bool operator==(const SlotMove&) const = default;
 };
 
-// Who a data group's voters are, by its entry at `index`.
+// Who a data group's members are, by its entry at `index`.
 struct ReplicaPlacement {
   GroupId group;
   std::vector<NodeId> replicas;  // ascending
   LogIndex index;
+  std::vector<NodeId> learners = {};  // ascending
 };
 
-// Each has a replica of every group, and each costs every write a message and a sync.
+// The most voters of a group: every write waits for a majority of them.
 inline constexpr std::size_t kMembersMax = 7;
 
 // Threads: a value type; immutable once published.
@@ -91,10 +97,12 @@ struct ClusterState {
   const SlotMove* MoveOf(GroupId group) const;  // from it, or to it
   // Whether there was such a shard, and is none any more.
   bool HasEnded(GroupId group) const { return group <= last_group && FindShard(group) == nullptr; }
-  // Whether every shard, or any, has a replica on `node` that votes.
+  // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
   bool IsPlaced(NodeId node) const;
+  // Whether any shard names `node`; and any that is not on every node.
   bool HasReplica(NodeId node) const;
-  // Whom every group is to have for a voter: members that are not leaving.
+  bool HasShardsToGiveAway(NodeId node) const;
+  // Who may be a voter of a group: the members that are not leaving.
   std::vector<NodeId> DesiredVoters() const;
 
   bool operator==(const ClusterState&) const;

@@ -127,6 +127,8 @@ class Service final : public RequestHandlerFactory {
   // The same for tests, which have groups of their own making.
   void AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                     std::shared_ptr<DataGroupInfo> info);
+  // This node has no replica of the group any more. Call it before the driver stops.
+  void RemoveDataGroup(GroupId group);
 
   // Sets parameters as CONFIG SET does, by name. Errors: kInvalidArgument, in its words.
   Status SetParameters(const std::map<std::string, std::string>& parameters);

@@ -33,6 +33,11 @@ class MetricRegistry final : public Metrics {
   Histogram& GetHistogram(const std::string& name, const std::string& help,
                           const MetricLabels& labels, const std::vector<double>& bounds) override;
 
+  // Removes the series with this label whose names begin with `prefix`.
+  // Pre: nobody uses their instruments any more.
+  void Remove(const std::string& prefix, const MetricLabels::value_type& label)
+      SESHAT_EXCLUDES(mutex_);
+
   // Has `refresh` called before each Collect, to set what is only looked up now and then. Waits for
   // one that runs. Empty: nothing is called.
   void SetRefresh(std::function<void()> refresh) SESHAT_EXCLUDES(refresh_mutex_);

@@ -2,13 +2,12 @@
 // leave.
 //
 // The system group says who the members are to be; each group's leader moves its Raft configuration
-// there (MemberReconciler) and reports who its voters are now; once nobody has a replica on a
+// there (MemberReconciler) and reports who its members are now; once nobody has a replica on a
 // leaving member, the system group's leader has it forgotten. Each step is one that may be
 // repeated, and whoever leads next goes on from what it finds.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -16,12 +15,23 @@
 
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
-#include "seshat/ports/executor.h"
 #include "seshat/raft/core_values.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/service/cluster_state.h"
+#include "seshat/service/replica_steward.h"
 
 namespace seshat {
+
+struct WantedMembers {
+  std::vector<NodeId> voters = {};    // ascending
+  std::vector<NodeId> learners = {};  // ascending
+};
+
+// Whom the leader, `status`, wants in a group that is on every node. Up to kMembersMax vote, and
+// those that do go on unless they leave, or have been silent since `silent_since` while a learner
+// answers. A leaving member learns until it has given its other shards away: it needs the map.
+WantedMembers WantedOnEveryNode(const ClusterState& state, const CoreStatus& status,
+                                MonotonicTime silent_since);
 
 struct MembersStep {
   enum class Kind {
@@ -51,8 +61,8 @@ class MemberReconciler {
   MemberReconciler(Duration round_max, std::uint64_t lag_max)
       : round_max_(round_max), lag_max_(lag_max) {}
 
-  // What this leader, `status`, does next so that `desired` (ascending) become the voters.
-  MembersStep Next(const std::vector<NodeId>& desired, const CoreStatus& status, MonotonicTime now);
+  // What this leader, `status`, does next so that the members become those that are wanted.
+  MembersStep Next(const WantedMembers& wanted, const CoreStatus& status, MonotonicTime now);
 
  private:
   // How a learner comes along.
@@ -70,45 +80,40 @@ class MemberReconciler {
   std::map<NodeId, CatchUp> learners_;
 };
 
-// Lifetime: all of it outlives the steward.
-struct MemberStewardPorts {
-  GroupRegistry* groups = nullptr;
-  Executor* executor = nullptr;  // that Round is called on
-  const Clock* clock = nullptr;
-  // Proposes a command of the system group; `what` completes "cannot ...". It may be dropped.
-  std::function<void(std::string what, std::string command)> propose = {};
-};
-
-// Threads: owned by its executor.
-class MemberSteward {
+// Threads: owned by ports.executor. Lifetime: options and ports outlive it.
+class MemberSteward : public std::enable_shared_from_this<MemberSteward> {
  public:
-  // `round_max`: see MemberReconciler.
-  MemberSteward(const MemberStewardPorts& ports, Duration round_max);
+  MemberSteward(const ReplicaStewardOptions& options, const ReplicaStewardPorts& ports)
+      : options_(options), ports_(ports) {}
 
   // Looks at every group that this node leads. To be called many times a second.
   void Round(const ClusterState& state);
 
  private:
+  // A group during one term of this node's leadership.
   struct Led {
-    explicit Led(Duration round_max);
+    Led(Term its_term, Duration round_max);
 
+    const Term term;
     MemberReconciler reconciler;
-    bool is_changing = false;
-    MonotonicTime not_before;  // the driver's status may be older than the last step
+    bool is_busy = false;               // a step or a command is under way
+    MonotonicTime not_before;           // after one that failed
+    LogIndex committed;                 // after the last step: a status with less is too old
+    std::uint64_t settled_version = 0;  // of a shard map that leaves nothing to do
   };
 
-  void Lead(GroupId group, GroupDriver& driver, const ClusterState& state);
+  void Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state);
   void Take(GroupId group, Led& led, GroupDriver& driver, const MembersStep& step);
-  void OnChanged(GroupId group, const Status& status);
-  void ReportVoters(GroupId group, const CoreStatus& status, const ClusterState& state);
-  void ForgetWhoHasLeft(const CoreStatus& system, const ClusterState& state);
-  bool IsMemberOfAnyGroup(NodeId node) const;
+  void Propose(GroupId group, Led& led, std::string command);
+  // Marks `led` as busy until what this gives is called, on any thread.
+  UniqueFunction<void(Status)> Begin(GroupId group, Led& led, Duration pause);
+  void OnDone(GroupId group, Duration pause, const Status& status);
+  void ForgetWhoHasLeft(Led& system, const ClusterState& state);
+  bool IsMemberOfCommonGroup(NodeId node) const;
 
-  const MemberStewardPorts ports_;
-  const Duration round_max_;
+  const ReplicaStewardOptions& options_;
+  const ReplicaStewardPorts& ports_;
   std::map<GroupId, Led> led_;
-  // What is under way outlives the steward at most as a word that nobody hears.
-  const std::shared_ptr<MemberSteward*> self_ = std::make_shared<MemberSteward*>(this);
 };
 
 }  // namespace seshat

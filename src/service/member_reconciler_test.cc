@@ -48,7 +48,7 @@ struct MemberReconcilerTest : ::testing::Test {
     }
   }
   MembersStep Next(std::initializer_list<std::uint64_t> desired) {
-    return reconciler.Next(Nodes(desired), status, now);
+    return reconciler.Next({.voters = Nodes(desired)}, status, now);
   }
   static MembersStep Change(std::initializer_list<std::uint64_t> voters,
                             std::initializer_list<std::uint64_t> learners = {}) {
