@@ -24,6 +24,10 @@ seshat_layer(commands
     include/seshat/commands/replicated_limits.h
     include/seshat/commands/script_round.h
     include/seshat/commands/row_digest.h
+    include/seshat/commands/gathered_rows.h
+    include/seshat/commands/read_hints.h
+    include/seshat/commands/shard_state.h
+    include/seshat/commands/slot_copy.h
   SOURCES
     applied_state.cc
     argument_reading.cc
@@ -81,6 +85,11 @@ seshat_layer(commands
     value.cc
     waiting_clients.cc
     wire_format.cc
+    gathered_rows.cc
+    read_hints.cc
+    shard_commands.cc
+    shard_state.cc
+    slot_copy.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

@@ -22,6 +22,29 @@ Result<AppliedState> FromRow(Result<Lookup> row) {
   return DecodeAppliedState(row->value);
 }
 
+void EncodeShard(const ShardState& shard, v1::AppliedState& message) {
+  if (!shard.foreign.empty()) message.set_foreign_slots(shard.foreign.Encode());
+  for (const SlotLock& lock : shard.locks) *message.add_locks() = ToProto(lock);
+  for (const TransactionId& id : shard.decisions) *message.add_decisions() = ToProto(id);
+  if (shard.importing != TransactionId()) *message.mutable_importing() = ToProto(shard.importing);
+  message.set_last_move(shard.last_move);
+}
+
+Result<ShardState> DecodeShard(const v1::AppliedState& message) {
+  std::optional<SlotSet> foreign = SlotSet::Decode(message.foreign_slots());
+  if (!foreign) return MakeError(ErrorCode::kCorruption, "row \"applied\" has malformed slots");
+  ShardState shard{.foreign = *std::move(foreign),
+                   .importing = FromProto(message.importing()),
+                   .last_move = message.last_move()};
+  for (const v1::SlotLock& encoded : message.locks()) {
+    std::optional<SlotLock> lock = FromProto(encoded);
+    if (!lock) return MakeError(ErrorCode::kCorruption, "row \"applied\" has a malformed lock");
+    shard.locks.push_back(*std::move(lock));
+  }
+  for (const v1::TransactionId& id : message.decisions()) shard.decisions.push_back(FromProto(id));
+  return shard;
+}
+
 }  // namespace
 
 int DatabasePlaces::DatabaseAt(int place) const {
@@ -45,6 +68,10 @@ std::uint64_t AppliedState::KeyCount() const {
   std::uint64_t count = 0;
   for (const DatabaseState& database : databases) count += database.key_count;
   return count;
+}
+
+bool AppliedState::HasForeignKeys() const {
+  return std::ranges::any_of(databases, [](const auto& each) { return each.foreign_count > 0; });
 }
 
 std::uint64_t AppliedState::Digest() const {
@@ -72,7 +99,9 @@ std::string EncodeAppliedState(const AppliedState& state) {
     written.set_key_count(database.key_count);
     written.set_volatile_count(database.volatile_count);
     written.set_digest(database.digest);
+    written.set_foreign_count(database.foreign_count);
   }
+  EncodeShard(state.shard, message);
   return message.SerializeAsString();
 }
 
@@ -107,13 +136,19 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
     }
     state.databases[database.number()] = {.key_count = database.key_count(),
                                           .volatile_count = database.volatile_count(),
-                                          .digest = database.digest()};
+                                          .digest = database.digest(),
+                                          .foreign_count = database.foreign_count()};
   }
+  SESHAT_TRY_ASSIGN(state.shard, DecodeShard(message));
   return state;
 }
 
 Result<AppliedState> ReadAppliedState(const StateStore& store, GroupId group) {
-  return FromRow(store.Get(group, kAppliedRowKey, ReadTier::kAnywhere));
+  Result<AppliedState> state = FromRow(store.Get(group, kAppliedRowKey, ReadTier::kAnywhere));
+  if (state && state->index == LogIndex() && group > kFirstDataGroup) {
+    state->shard.foreign = SlotSet::All();
+  }
+  return state;
 }
 
 Result<AppliedState> ReadAppliedState(const StateView& view) {

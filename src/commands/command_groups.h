@@ -18,6 +18,7 @@ std::span<const CommandSpec> ListCommands();
 std::span<const CommandSpec> MemoryUsageCommands();
 std::span<const CommandSpec> RevisionCommands();
 std::span<const CommandSpec> SetCommands();
+std::span<const CommandSpec> ShardCommands();
 std::span<const CommandSpec> SortCommands();
 std::span<const CommandSpec> SortedSetAlgebraCommands();
 std::span<const CommandSpec> SortedSetCommands();

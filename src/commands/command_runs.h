@@ -3,10 +3,17 @@
 // (command_stops.h).
 #pragma once
 
+#include <optional>
+
 #include "seshat/commands/executor.h"
 
 namespace seshat {
 
+// Why the shard turns the command away. Nothing: it may run.
+std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows);
+// A blocking command of a client. Throws MustWait when it finds nothing.
+Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                         bool has_waited);
 // Whether it has run before is the caller's to know.
 Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options);
 // After each command that may have changed what clients wait for.

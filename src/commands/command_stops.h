@@ -11,6 +11,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
+#include "seshat/commands/shard_state.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -29,6 +30,14 @@ struct KeyDue {
   std::string key = {};
   UnixMillis expires_at = {};
   Revision revision = {};
+};
+
+// A read waits until more has been applied, and runs again.
+struct NotYet {};
+
+// A script, or a command on gathered rows, needs what is not here. Its run does not count.
+struct Interrupted {
+  TurnedAway why = TurnedAway::kElsewhere;
 };
 
 // A read that has to change something after all: it goes through the log.

@@ -29,7 +29,8 @@ enum DataCommandField : std::uint32_t {
   kNodeField = 9,
   kFinishedRunsField = 10,
   kRunsScriptsField = 11,
-  kUserField = 12
+  kUserField = 12,
+  kFollowsField = 13
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -240,6 +241,7 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendNumberField(command, kAnsweredBelowField, origin.answered_below);
   AppendNumberField(command, kNodeField, origin.node);
   AppendBytesField(command, kUserField, origin.user);
+  AppendNumberField(command, kFollowsField, origin.follows ? 1 : 0);
   AppendNumberField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
@@ -315,6 +317,7 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
     if (field.number == kNumberField) command.origin.number = field.varint;
     if (field.number == kAnsweredBelowField) command.origin.answered_below = field.varint;
     if (field.number == kNodeField) command.origin.node = field.varint;
+    if (field.number == kFollowsField) command.origin.follows = field.varint != 0;
     if (field.number == kUserField) command.origin.user = field.bytes;
     if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
   }

@@ -15,6 +15,7 @@
 #include "command_stops.h"
 #include "key_events.h"
 #include "seshat/base/check.h"
+#include "seshat/base/try.h"
 #include "seshat/commands/command_table.h"
 #include "seshat/commands/error_replies.h"
 #include "seshat/commands/key_layout.h"
@@ -133,16 +134,20 @@ Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& row
                          .limits = options.limits,
                          .may_write = true,
                          .has_waited = has_waited,
+                         .random_seed = options.random_seed,
                          .reply_bytes_max = kAppliedReplyBytesMax});
+  const bool is_of_client = !Has(spec.flags, CommandFlag::kBetweenNodes);
   Reply reply;
   try {
-    CheckArgumentSizes(command.arguments, options.limits);
+    if (is_of_client) CheckArgumentSizes(command.arguments, options.limits);
     reply = spec.run(txn, command.arguments);
   } catch (CommandError& error) {
     reply = std::move(error.reply);
+  } catch (const NotYet&) {
+    reply = ReplyOf(TurnedAway::kNotYet);
   }
   CountLookups(spec, txn, options.lookups);
-  if (rows.reports_keys()) {
+  if (rows.reports_keys() && is_of_client) {
     NameEvents(spec, command.arguments, std::span(rows.events().changes).subspan(first_change));
   }
   return reply;
@@ -180,8 +185,7 @@ Reply RunClientCommand(const DataCommand& command, Keyspace& rows, const ApplyOp
 std::optional<Reply> RunWaitingCommand(const DataCommand& command, Keyspace& rows,
                                        const ApplyOptions& options) {
   try {
-    const CommandSpec& spec = **DataCommandTable().Resolve(command.arguments);
-    return RunSpec(spec, command, rows, options, true);
+    return RunBlockingCommand(command, rows, options, true);
   } catch (const MustWait&) {
     return std::nullopt;
   }
@@ -240,6 +244,8 @@ Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOp
   Transaction txn(rows, {.now = UnixMillis{0}, .limits = options.limits, .may_write = true});
   std::int64_t removed = 0;
   for (const ExpiringKey& key : keys) {
+    const Slot slot = SlotOf(key.key);
+    if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) continue;
     txn.SelectPlace(key.place);
     Row* const row = txn.Find(key.key);
     if (row == nullptr) continue;
@@ -259,12 +265,24 @@ Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
   if (origin.session == 0) return run();
   KeptReplies replies(rows, origin.session);
   if (std::optional<Reply> kept = replies.Find(origin.number)) return *std::move(kept);
-  Reply reply = run();
+  Reply reply = replies.IsBehindTurnedAway(origin) ? ReplyOf(TurnedAway::kBehind) : run();
   replies.Keep(origin, EncodeKept(reply));
   return reply;
 }
 
 }  // namespace
+
+std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows) {
+  const ShardState& shard = rows.applied().shard;
+  if (shard.TakesEverything()) return std::nullopt;
+  return shard.Check(ScopeOf(command, DataCommandTable()));
+}
+
+Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                         bool has_waited) {
+  const CommandSpec& spec = **DataCommandTable().Resolve(command.arguments);
+  return RunSpec(spec, command, rows, options, has_waited);
+}
 
 Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
   switch (command.kind) {
@@ -303,8 +321,10 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
   }
   const std::size_t first_change = rows.events().changes.size();
   try {
-    Reply reply =
-        RunOnce(scratch.origin, rows, [&] { return RunDataCommand(scratch, rows, options); });
+    Reply reply = RunOnce(scratch.origin, rows, [&] {
+      const std::optional<TurnedAway> why = WhyNotRun(scratch, rows);
+      return why ? ReplyOf(*why) : RunDataCommand(scratch, rows, options);
+    });
     if (scratch.origin.session != 0) SignChanges(rows, first_change, scratch.origin);
     ServeWaitingClients(rows, options);
     return reply;
@@ -352,7 +372,7 @@ namespace {
 
 // Throws ReadRows::Outdated.
 Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const ReadableRows& rows,
-                            const ReadOptions& options, bool may_be_swapped, ReplyBudget& budget) {
+                            const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
   // Most reads need no more than this, and then nothing from the allocator but the value.
   std::array<std::byte, 768> buffer;
   std::pmr::monotonic_buffer_resource memory(buffer.data(), buffer.size());
@@ -367,7 +387,12 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
                              .other_reply_bytes = budget.bytes,
                              .encodings = options.encodings});
   try {
-    if (may_be_swapped) txn.FindPlaces();
+    if (!skips_applied) {
+      txn.LoadApplied();
+      if (const auto why = keyspace.applied().shard.Check(ScopeOf(spec, arguments))) {
+        return ReadOutcome{.reply = ReplyOf(*why)};
+      }
+    }
     Reply reply = spec.run(txn, arguments);
     budget.bytes += txn.reply_bytes();
     CountLookups(spec, txn, options.lookups);
@@ -377,6 +402,8 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
     return ReadOutcome{.reply = std::move(error.reply)};
   } catch (const NotInMemory&) {
     return ReadOutcome{.kind = ReadOutcome::Kind::kWouldBlock};
+  } catch (const NotYet&) {
+    return ReadOutcome{.kind = ReadOutcome::Kind::kNotYet};
   } catch (const NeedsLog&) {
     return ReadOutcome{.kind = ReadOutcome::Kind::kNeedsLog};
   } catch (MustWait& wait) {
@@ -392,31 +419,45 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
   }
 }
 
+// Nothing: it has to run on a view, and look at the row `applied`.
+std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Arguments arguments,
+                                               const ReadableRows& rows, const ReadOptions& options,
+                                               ReplyBudget& budget) {
+  if (options.hints == nullptr) return std::nullopt;
+  const std::uint64_t version = options.hints->version();
+  if (!options.hints->MaySkipApplied(spec, arguments)) return std::nullopt;
+  const ReplyBudget before = budget;
+  try {
+    Result<ReadOutcome> outcome = RunRead(spec, arguments, rows, options, true, budget);
+    if (options.hints->version() == version) return outcome;
+    budget = before;
+    return std::nullopt;
+  } catch (const ReadRows::Outdated&) {
+    return std::nullopt;
+  }
+}
+
+Result<ReadOutcome> ReadFromView(const CommandSpec& spec, Arguments arguments, ReadableRows rows,
+                                 const ReadOptions& options, ReplyBudget& budget) {
+  std::unique_ptr<StateView> pinned;
+  if (rows.view == nullptr) {
+    SESHAT_TRY_ASSIGN(pinned, rows.store->View(rows.group));
+    rows.view = pinned.get();
+  }
+  return RunRead(spec, arguments, rows, options, false, budget);
+}
+
 }  // namespace
 
 Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments,
                                 const ReadableRows& rows, const ReadOptions& options,
                                 ReplyBudget& budget) {
-  std::unique_ptr<StateView> pinned;
-  ReadableRows readable = rows;
-  const auto swaps = [&] { return options.swapped == nullptr ? 1 : options.swapped->changes(); };
-  for (bool needs_view = false;;) {
-    const std::uint64_t swaps_before = swaps();
-    const bool may_be_swapped = swaps_before % 2 != 0;
-    if ((needs_view || may_be_swapped) && readable.view == nullptr) {
-      Result<std::unique_ptr<StateView>> view = rows.store->View(rows.group);
-      if (!view) return std::unexpected(std::move(view).error());
-      pinned = *std::move(view);
-      readable.view = pinned.get();
-    }
-    try {
-      Result<ReadOutcome> outcome =
-          RunRead(spec, arguments, readable, options, may_be_swapped, budget);
-      if (may_be_swapped || swaps() == swaps_before) return outcome;
-    } catch (const ReadRows::Outdated&) {
-      needs_view = true;
-    }
+  std::optional<Result<ReadOutcome>> outcome = ReadByHints(spec, arguments, rows, options, budget);
+  if (!outcome) outcome = ReadFromView(spec, arguments, rows, options, budget);
+  if (options.hints != nullptr && options.hints->is_closed()) {
+    return ReadOutcome{.reply = ReplyOf(TurnedAway::kElsewhere)};
   }
+  return *std::move(outcome);
 }
 
 }  // namespace seshat

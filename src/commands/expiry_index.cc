@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "seshat/base/try.h"
+#include "seshat/commands/applied_state.h"
 #include "seshat/commands/key_layout.h"
 #include "value.h"
 
@@ -34,6 +36,7 @@ std::optional<UnixMillis> ExpiryOf(std::string_view value_row) {
 
 Result<DueKeys> CollectDueKeys(const StateView& view, UnixMillis from, UnixMillis now,
                                std::size_t keys_max) {
+  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(view));
   DueKeys due;
   for (int place = 0; place < kDatabaseCount; ++place) {
     std::string first = RowPrefix(RowKind::kExpiry, place);
@@ -51,6 +54,7 @@ Result<DueKeys> CollectDueKeys(const StateView& view, UnixMillis from, UnixMilli
             if (!due.next || row->expires_at < *due.next) due.next = row->expires_at;
             return false;
           }
+          if (applied.shard.foreign.Contains(SlotOf(row->user_key))) return true;
           due.keys.push_back(
               {.place = place, .key = std::string(row->user_key), .expires_at = row->expires_at});
           return true;

@@ -274,7 +274,7 @@ Reply DbSize(Transaction& txn, Arguments /*args*/) {
 Reply Keys(Transaction& txn, Arguments args) {
   const std::string prefix = RowPrefix(RowKind::kValue, txn.place());
   std::vector<Reply> keys;
-  txn.rows().Scan(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view bytes) {
+  txn.ScanKeys(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view bytes) {
     const std::string_view key = UserKeyOf(row_key);
     if (ReadHead(bytes).IsDue(txn.now()) || !MatchesGlob(args[1], key, LetterCase::kExact)) {
       return true;
@@ -292,11 +292,17 @@ Reply Scan(Transaction& txn, Arguments args) {
   constexpr std::uint64_t kPlaces = std::uint64_t{1} << 48;
   const std::uint64_t cursor = ToScanCursor(args[1]);
   const ScanOptions options = ToScanOptions(args.subspan(2), true);
-  if (cursor >= kPlaces) return ScanReply(0, {});
+  if (cursor >> 32 >= kSlotCount) return ScanReply(0, {});
   const std::string first = RowPrefix(RowKind::kValue, txn.place());
   std::string place;
   AppendBigEndian64(place, cursor);
-  std::uint64_t next = 0;
+  // It ends where another shard's slots begin, and the next call goes there.
+  const Slot slot(static_cast<std::uint16_t>(cursor >> 32));
+  const SlotSet beyond = txn.rows().applied().shard.foreign.Without({SlotRange{Slot(0), slot}});
+  const std::string end = beyond.empty()
+                              ? PrefixEnd(first)
+                              : RowsOfSlots(RowKind::kValue, txn.place(), *beyond.begin()).first;
+  std::uint64_t next = beyond.empty() ? 0 : std::uint64_t{beyond.begin()->first.value()} << 32;
   std::uint64_t last = 0;
   std::uint64_t visited = 0;
   std::vector<Reply> keys;
@@ -318,7 +324,7 @@ Reply Scan(Transaction& txn, Arguments args) {
     keys.push_back(Reply::Bulk(std::string(key)));
     return true;
   };
-  txn.rows().Scan(first + place.substr(2), PrefixEnd(first), visit);
+  txn.ScanKeys(first + place.substr(2), end, visit);
   return ScanReply(next, std::move(keys));
 }
 
@@ -340,8 +346,8 @@ Reply RandomKey(Transaction& txn, Arguments /*args*/) {
     if (txn.random().Below(++seen) == 0) picked = UserKeyOf(row_key);
     return true;
   };
-  txn.rows().Scan(start, PrefixEnd(first), visit);
-  if (seen < kSampleMin) txn.rows().Scan(first, start, visit);
+  txn.ScanKeys(start, PrefixEnd(first), visit);
+  if (seen < kSampleMin) txn.ScanKeys(first, start, visit);
   if (seen == 0) return Reply::Null();
   txn.CountReply(picked.size());
   return Reply::Bulk(std::move(picked));

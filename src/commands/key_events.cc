@@ -127,9 +127,9 @@ void NameEvents(const CommandSpec& spec, Arguments arguments, std::span<KeyChang
         continue;
       case KeyFate::kRemoved:
         if (name.ends_with("_from")) {
-          events = {{'g', name}};
+          events = {{'g', std::string(name)}};
         } else {
-          if (TakesElements(kind, name)) events.push_back({kind, name});
+          if (TakesElements(kind, name)) events.push_back({kind, std::string(name)});
           events.push_back({'g', "del"});
         }
         continue;
@@ -143,8 +143,8 @@ void NameEvents(const CommandSpec& spec, Arguments arguments, std::span<KeyChang
     const bool is_within_one =
         IsOneOf(spec.full_name, {"lmove", "blmove", "rpoplpush", "brpoplpush"}) &&
         arguments[1] == arguments[2];
-    if (is_within_one) events.push_back({kind, NameOf(spec, arguments, false, false)});
-    if (!name.empty()) events.push_back({kind, name});
+    if (is_within_one) events.push_back({kind, std::string(NameOf(spec, arguments, false, false))});
+    if (!name.empty()) events.push_back({kind, std::string(name)});
     if (change.gets_lifetime && kind == '$') events.push_back({'g', "expire"});
   }
 }

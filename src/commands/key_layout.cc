@@ -25,6 +25,40 @@ std::string RowPrefix(RowKind kind, int database) {
   return {static_cast<char>(kind), static_cast<char>(database)};
 }
 
+std::string InDatabase(std::string_view row_key, int database) {
+  std::string other(row_key);
+  other[1] = static_cast<char>(database);
+  return other;
+}
+
+bool IsRootKey(std::string_view row_key) {
+  return !row_key.empty() && KindOf(row_key) <= RowKind::kMembers && ParseRowKey(row_key);
+}
+
+std::optional<Slot> SlotOfPrefix(std::string_view prefix) {
+  const std::size_t open = prefix.find('{');
+  const std::size_t close = open == std::string_view::npos ? open : prefix.find('}', open);
+  if (close == std::string_view::npos || close == open + 1) return std::nullopt;
+  return SlotOf(prefix);
+}
+
+RowRange RowsOfSlots(RowKind kind, int database, SlotRange slots) {
+  RowRange rows{RowPrefix(kind, database), RowPrefix(kind, database)};
+  AppendBigEndian16(rows.first, slots.first.value());
+  AppendBigEndian16(rows.end, static_cast<std::uint16_t>(slots.last.value() + 1));
+  return rows;
+}
+
+std::vector<RowRange> RootRanges(const SlotSet& slots) {
+  std::vector<RowRange> ranges;
+  for (RowKind kind : {RowKind::kValue, RowKind::kMembers}) {
+    for (int database = 0; database < kDatabaseCount; ++database) {
+      for (const SlotRange& range : slots) ranges.push_back(RowsOfSlots(kind, database, range));
+    }
+  }
+  return ranges;
+}
+
 std::string PrefixEnd(std::string_view prefix) {
   std::string end(prefix);
   while (!end.empty() && end.back() == '\xff') end.pop_back();

@@ -16,10 +16,6 @@ namespace {
 // What a row costs beside its bytes: node, key and bucket.
 constexpr std::size_t kRowOverheadBytes = 160;
 
-RowKind KindOf(std::string_view row_key) {
-  return static_cast<RowKind>(row_key[0]);
-}
-
 // The page that has the digest of its tree's other pages.
 bool IsDigestPage(std::string_view row_key) {
   return row_key.ends_with(std::string_view("\0\0\0\0\0\0\0\0", 8));

@@ -76,11 +76,9 @@ RangeOptions ToRangeOptions(Arguments args) {
 
 // Where the keys with this prefix lie: in one slot if it has a whole hash tag.
 std::string RowsOfPrefix(int database, std::string_view prefix) {
-  const std::size_t open = prefix.find('{');
-  const std::size_t close = open == std::string_view::npos ? open : prefix.find('}', open);
-  std::string rows = RowPrefix(RowKind::kValue, database);
-  if (close == std::string_view::npos || close == open + 1) return rows;
-  return ValueRowKey(RowKind::kValue, database, prefix).substr(0, rows.size() + 2);
+  const std::optional<Slot> slot = SlotOfPrefix(prefix);
+  if (!slot) return RowPrefix(RowKind::kValue, database);
+  return RowsOfSlots(RowKind::kValue, database, {*slot, *slot}).first;
 }
 
 Reply Range(Transaction& txn, Arguments args) {
@@ -94,7 +92,7 @@ Reply Range(Transaction& txn, Arguments args) {
     std::ranges::nth_element(keys, keys.begin() + static_cast<std::ptrdiff_t>(options.limit));
     keys.resize(options.limit);
   };
-  txn.rows().Scan(rows, PrefixEnd(rows), [&](std::string_view row_key, std::string_view bytes) {
+  txn.ScanKeys(rows, PrefixEnd(rows), [&](std::string_view row_key, std::string_view bytes) {
     const std::string_view key = UserKeyOf(row_key);
     const ValueHead head = ReadHead(bytes);
     if (!key.starts_with(prefix) || key <= options.after || head.type != ValueType::kString ||

@@ -1,6 +1,5 @@
 #include "seshat/commands/script_round.h"
 
-#include <array>
 #include <utility>
 
 #include "command_runs.h"
@@ -9,6 +8,7 @@
 #include "seshat/base/try.h"
 #include "seshat/commands/command_table.h"
 #include "seshat/commands/key_layout.h"
+#include "seshat/v1/shard.pb.h"
 #include "sessions.h"
 #include "transaction.h"
 
@@ -38,6 +38,34 @@ auto Guarded(const Run& run) -> Result<decltype(run())> {
     return std::unexpected(std::move(failure.error));
   }
 }
+
+// Texts come from shard 1, all other rows from the shard that runs or from what was gathered.
+// Threads: owned by its round.
+class RoundRows final : public RowSource {
+ public:
+  RoundRows(const StateStore& store, GroupId group, RowSource* gathered)
+      : texts_(MakeStoreRows(store, kFirstDataGroup)),
+        stored_(MakeStoreRows(store, group)),
+        others_(gathered != nullptr ? *gathered : *stored_) {}
+
+  std::string Read(std::string_view row_key) override { return SourceOf(row_key).Read(row_key); }
+  void Scan(std::string_view first, std::string_view end,
+            const std::function<bool(std::string_view, std::string_view)>& visit) override {
+    SourceOf(first).Scan(first, end, visit);
+  }
+
+ private:
+  RowSource& SourceOf(std::string_view row_key) {
+    const bool is_text = row_key.starts_with(kScriptRowPrefix) ||
+                         row_key.starts_with(kLibraryRowPrefix) ||
+                         row_key.starts_with(kUserRowPrefix);
+    return is_text ? *texts_ : others_;
+  }
+
+  const std::unique_ptr<RowSource> texts_;
+  const std::unique_ptr<RowSource> stored_;
+  RowSource& others_;
+};
 
 Reply SetTextCommand(Transaction& txn, Arguments args) {
   Keyspace& rows = txn.rows();
@@ -76,12 +104,23 @@ Reply Publish(Transaction& txn, Arguments args) {
 Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
                                                         const Options& options) {
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(store, options.group));
-  return std::unique_ptr<ScriptRound>(new ScriptRound(store, options, applied));
+  return std::unique_ptr<ScriptRound>(new ScriptRound(store, nullptr, options, applied));
 }
 
-ScriptRound::ScriptRound(const StateStore& store, const Options& options,
+std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
+                                                const ReplicatedLimits& limits) {
+  std::unique_ptr<ScriptRound> round(
+      new ScriptRound(store, &gathered, {.limits = limits}, gathered.Applied()));
+  round->random_seed_ = round->options_.random_seed = gathered.seed() - round->begun_at_.value();
+  round->rows_.SpanShards();
+  round->rows_.ReportKeys(true);  // clients of any node may listen
+  return round;
+}
+
+ScriptRound::ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
                          const AppliedState& applied)
-    : source_(MakeStoreRows(store, options.group)),
+    : gathered_(gathered),
+      source_(std::make_unique<RoundRows>(store, options.group, gathered)),
       rows_(*source_, applied),
       begun_at_(applied.revision),
       options_{.entry_time = rows_.BeginEntry(options.stamp, options.term),
@@ -93,6 +132,32 @@ Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) 
   return Guarded([&] { return KeptReplies(rows_, origin.session).Find(origin.number); });
 }
 
+Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
+  return Guarded([&] {
+    const ShardState& shard = rows_.applied().shard;
+    if (KeptReplies(rows_, command.origin.session).IsBehindTurnedAway(command.origin)) {
+      interruption_ = TurnedAway::kBehind;
+    } else if (!shard.TakesEverything()) {
+      interruption_ = shard.Check(ScopeOf(command, table));
+    }
+    return !interruption_;
+  });
+}
+
+template <typename Scope, typename Function>
+Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
+  const ShardState& shard = rows_.applied().shard;
+  if (!interruption_ && !shard.TakesEverything()) interruption_ = shard.Check(scope());
+  if (interruption_) return ReplyOf(*interruption_);
+  try {
+    if (gathered_ != nullptr) gathered_->Require(scope());
+    return Guarded(run);
+  } catch (const Interrupted& interrupted) {
+    interruption_ = interrupted.why;
+    return ReplyOf(interrupted.why);
+  }
+}
+
 Result<Reply> ScriptRound::Run(std::string_view encoded) {
   DataCommand command;
   SESHAT_TRY(DecodeDataCommand(encoded, command));
@@ -101,31 +166,61 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
     if (!spec) return spec.error();
     if (!(*spec)->IsWrite()) return Call(**spec, command.database, command.arguments);
   }
-  writes_.emplace_back(encoded);
-  written_bytes_ += encoded.size();
-  return Guarded([&] { return RunDataCommand(command, rows_, options_); });
+  return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
+                   [&] {
+                     if (gathered_ == nullptr) writes_.emplace_back(encoded);
+                     written_bytes_ += encoded.size();
+                     return RunDataCommand(command, rows_, options_);
+                   });
 }
 
 Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
   if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
   rows_.DropReadRows();
   reads_keys_ = true;
+  // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.
   Transaction txn(rows_, {.database = database,
                           .now = now(),
                           .limits = options_.limits,
-                          .due_is_gone = true,
+                          .may_write = gathered_ != nullptr,
+                          .due_is_gone = gathered_ == nullptr,
                           .random_seed = ++random_seed_});
+  const auto read = [&]() -> Reply {
+    try {
+      return spec.run(txn, arguments);
+    } catch (CommandError& error) {
+      return std::move(error.reply);
+    } catch (MustWait& wait) {
+      return std::move(wait.if_it_cannot);
+    } catch (const NeedsLog&) {
+      return Reply::NullArray();  // XREAD that would wait
+    }
+  };
+  return RunWithin([&] { return ScopeOf(spec, arguments); }, read);
+}
+
+Result<Reply> ScriptRound::RunOrWait(const DataCommand& command, bool has_waited,
+                                     std::optional<NothingYet>& wait) {
   try {
-    return spec.run(txn, arguments);
-  } catch (CommandError& error) {
-    return std::move(error.reply);
-  } catch (MustWait& wait) {
-    return std::move(wait.if_it_cannot);
-  } catch (const NeedsLog&) {
-    return Reply::NullArray();  // XREAD that would wait
-  } catch (StoreFailure& failure) {
-    return std::unexpected(std::move(failure.error));
+    return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
+                     [&] { return RunBlockingCommand(command, rows_, options_, has_waited); });
+  } catch (const MustWait& must) {
+    std::vector<std::string_view> next = command.arguments;
+    if (!must.arguments.empty()) next.assign(must.arguments.begin(), must.arguments.end());
+    wait = NothingYet{EncodeClientCommand(command.database, next), must.timeout_ms};
+    return Reply::NullArray();
   }
+}
+
+void ScriptRound::TakeWrites(const GatheredRows::ShardOf& shard_of,
+                             std::map<GroupId, v1::ShardWrite>& writes) {
+  gathered_->TakeWrites(rows_, shard_of, writes);
+  // Where texts have changed, shard 1 has a part and is the first.
+  for (const std::string& command : writes_) writes.begin()->second.add_commands(command);
+}
+
+std::string ScriptRound::EncodeKeptReply(const Reply& reply) {
+  return EncodeKept(reply);
 }
 
 Result<bool> ScriptRound::IsUnchanged(const WatchedKey& watched) {
@@ -140,6 +235,7 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
   FinishedRun run{.origin = origin, .reply = kept, .reads_keys = std::exchange(reads_keys_, false)};
   run.writes.assign(writes_.begin(), writes_.end());
   runs_.push_back(EncodeFinishedRun(run));
+  interruption_.reset();
   writes_.clear();
   written_bytes_ = 0;
   return Guarded([&] {
@@ -168,24 +264,24 @@ Result<std::vector<std::string>> ScriptRound::Texts(TextKind kind) {
   });
 }
 
+Result<Reply> ScriptRound::RunOwn(const std::vector<std::string_view>& arguments) {
+  const std::string encoded = EncodeClientCommand(0, arguments);
+  if (gathered_ != nullptr) writes_.push_back(encoded);
+  return Run(encoded);
+}
+
 Result<Reply> ScriptRound::SetText(TextKind kind, std::string_view name, std::string_view text) {
-  if (kind == TextKind::kUser) {
-    return Run(EncodeClientCommand(0, std::array{std::string_view("seshat.setuser"), name, text}));
-  }
-  return Run(EncodeClientCommand(
-      0, std::vector<std::string_view>{"seshat.settext", WordOf(kind), name, text}));
+  if (kind == TextKind::kUser) return RunOwn({"seshat.setuser", name, text});
+  return RunOwn({"seshat.settext", WordOf(kind), name, text});
 }
 
 Result<Reply> ScriptRound::ClearTexts(TextKind kind) {
-  return Run(
-      EncodeClientCommand(0, std::vector<std::string_view>{"seshat.cleartexts", WordOf(kind)}));
+  return RunOwn({"seshat.cleartexts", WordOf(kind)});
 }
 
 Result<Reply> ScriptRound::Publish(bool is_for_shard, std::string_view channel,
                                    std::string_view text) {
-  return Run(EncodeClientCommand(
-      0, std::vector<std::string_view>{is_for_shard ? "seshat.spublish" : "seshat.publish", channel,
-                                       text}));
+  return RunOwn({is_for_shard ? "seshat.spublish" : "seshat.publish", channel, text});
 }
 
 std::string ScriptRound::Encode() const {

@@ -161,6 +161,11 @@ std::string SessionRowKey(std::uint64_t session) {
   return row_key;
 }
 
+bool IsKeptAsTurnedAway(std::string_view reply) {
+  return reply.starts_with(static_cast<char>(Reply::Type::kError)) &&
+         WhyTurnedAway(ReadReply(reply));
+}
+
 Reply NoLongerKept() {
   return Reply::Error("UNKNOWN outcome: the reply is no longer kept");
 }
@@ -257,6 +262,17 @@ std::optional<Reply> KeptReplies::Find(std::uint64_t number) const {
   return std::nullopt;
 }
 
+bool KeptReplies::IsBehindTurnedAway(const CommandOrigin& origin) const {
+  if (!origin.follows || !row_.exists()) return false;
+  // Nearly always it is the one that was kept last.
+  std::string_view last = std::string_view(row_.bytes).substr(ReadSession(row_.bytes).last_run);
+  if (const Run run = last.empty() ? Run() : ReadRun(last); run.end() == origin.number) {
+    return IsKeptAsTurnedAway(run.reply);
+  }
+  const std::optional<Reply> before = Find(origin.number - 1);
+  return before && WhyTurnedAway(*before);
+}
+
 void KeptReplies::Begin(std::size_t sessions_max) {
   ForgetIdleSessions(rows_, sessions_max);
   std::string& row = rows_.Edit(row_);
@@ -267,6 +283,10 @@ void KeptReplies::Begin(std::size_t sessions_max) {
 }
 
 void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
+  if (IsKeptAsTurnedAway(encoded)) {
+    if (is_client_) return;  // it comes again with the same number
+    rows_.BeginCommand();    // a round of scripts that has run a copy of it must not count
+  }
   if (!row_.exists()) ForgetIdleSessions(rows_, SIZE_MAX);
   std::string& row = rows_.Edit(row_);
   SessionHead head{.trim_at = kTrimBytesMin, .last_run = kHeadBytes};

@@ -33,6 +33,8 @@ class KeptReplies {
 
   // The reply to a command that has run before, or why it must not run. Nothing: it has to run now.
   std::optional<Reply> Find(std::uint64_t number) const;
+  // Whether the command before this one in its pipeline was turned away (shard_state.h).
+  bool IsBehindTurnedAway(const CommandOrigin& origin) const;
   // Begins a client's session. If there are `sessions_max` already, the longest unused one is
   // forgotten.
   void Begin(std::size_t sessions_max);

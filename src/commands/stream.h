@@ -92,7 +92,9 @@ class Stream {
   void Create();  // Pre: !exists(). It exists without entries, too
 
   // See Transaction::Report.
-  void Report(std::string_view event) { txn_.Report(*row_, {.kind = 't', .name = event}); }
+  void Report(std::string_view event) {
+    txn_.Report(*row_, {.kind = 't', .name = std::string(event)});
+  }
 
   StreamState state() const;
   void SetState(const StreamState& state);  // Pre: exists()

@@ -212,6 +212,11 @@ Row& Transaction::MembersOf(const Row& row) {
 void Transaction::Rename(Row& from, std::string_view key) {
   RequireWrites();
   CheckKeySize(key);
+  if (rows_.spans_shards()) {
+    for (Row* root : {&from, &MembersOf(from)}) {
+      if (root->exists()) CopyPages(*root, *root);
+    }
+  }
   const std::string bytes = from.bytes;
   std::string members;
   if (Row& row = MembersOf(from); row.exists()) members = std::exchange(rows_.Edit(row), {});
@@ -264,8 +269,8 @@ AppliedState Transaction::ReadApplied() {
   return *std::move(state);
 }
 
-void Transaction::FindPlaces() {
-  rows_.applied().places = ReadApplied().places;
+void Transaction::LoadApplied() {
+  if (!options_.may_write && rows_.applied().index == LogIndex()) rows_.applied() = ReadApplied();
   SelectDatabase(options_.database);
 }
 
@@ -280,7 +285,20 @@ std::uint64_t Transaction::KeyCount() {
   // A script's reads see what it has written; only they take what is due as gone.
   const bool is_known = options_.may_write || options_.due_is_gone;
   const AppliedState applied = is_known ? rows_.applied() : ReadApplied();
-  return applied.databases[static_cast<std::size_t>(place_)].key_count;
+  return applied.databases[static_cast<std::size_t>(place_)].ServedCount();
+}
+
+void Transaction::ScanKeys(const std::string& first, const std::string& end,
+                           const std::function<bool(std::string_view, std::string_view)>& visit) {
+  bool goes_on = true;
+  for (const SlotRange& slots : rows_.applied().shard.foreign.Complement()) {
+    const RowRange served = RowsOfSlots(RowKind::kValue, DatabaseOf(first), slots);
+    if (!goes_on || served.end <= first || served.first >= end) continue;
+    rows_.Scan(std::max(first, served.first), std::min(end, served.end),
+               [&](std::string_view row_key, std::string_view row) {
+                 return goes_on = visit(row_key, row);
+               });
+  }
 }
 
 Revision Transaction::Watch(std::string_view key) {

@@ -8,6 +8,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <string>
 #include <string_view>
 
 #include "seshat/base/ids.h"
@@ -53,8 +55,8 @@ class Transaction {
   int PlaceOf(int database) const { return rows_.applied().places.PlaceOf(database); }
   void SelectDatabase(int database) { place_ = PlaceOf(database); }
   void SelectPlace(int place) { place_ = place; }
-  // For a read, whose keyspace does not know the places: looks them up.
-  void FindPlaces();
+  // For a read, whose keyspace does not know places, slots and locks: looks them up.
+  void LoadApplied();
   void SwapDatabases(int one, int other);
   Keyspace& rows() { return rows_; }
   // In writes the same numbers on every replica.
@@ -91,17 +93,21 @@ class Transaction {
   // The root of the second tree that a large sorted set has. Empty if it has none.
   Row& MembersOf(const Row& row);
   // Gives `from`'s value and lifetime to `key`, in the place of what is there. `from` is gone.
-  // Costs the same for every size. Pre: they are not the same key.
+  // Costs the same for every size, within one shard. Pre: they are not the same key.
   void Rename(Row& from, std::string_view key);
   // The same, but `from` stays, and every page is copied. `key` may be in another database.
   void Copy(const Row& from, int place, std::string_view key);
 
   std::uint64_t KeyCount();  // of the selected database
+  // As Keyspace::Scan, over values of one database, without those in foreign slots.
+  void ScanKeys(const std::string& first, const std::string& end,
+                const std::function<bool(std::string_view row_key, std::string_view row)>& visit);
 
   // WATCH: a number that a later IsUnchanged(key, number) compares with. A change of the key makes
   // them differ, also when it was absent, came to be and is gone again.
   Revision Watch(std::string_view key);
   bool IsUnchanged(std::string_view key, Revision watched);
+  void ForgetAbsence(std::string_view key);  // the key has come to be
 
   // Counts bytes of values that the reply will have; past the limit it throws an error reply.
   void CountReply(std::size_t bytes);
@@ -112,7 +118,6 @@ class Transaction {
   AppliedState ReadApplied();             // in a read
   // Removes what a value has in other rows than its own.
   void ErasePages(const Row& row);
-  void ForgetAbsence(std::string_view key);
   void CopyPages(const Row& from, Row& to);
   void Remove(Row& row, KeyFate fate);
   void Report(const Row& row, KeyFate fate, bool gets_lifetime = false);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "argument_reading.h"
+#include "command_runs.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/command_table.h"
@@ -110,6 +111,14 @@ void NoteChanges(Keyspace& rows, const DataCommand& command) {
   }
 }
 
+void Defer(Keyspace& rows, std::uint64_t number) {
+  Row& deferred = rows.Find(kDeferredRowKey);
+  for (std::string_view rest = deferred.bytes; !rest.empty(); rest.remove_prefix(kNumberBytes)) {
+    if (ReadBigEndian64(rest) == number) return;
+  }
+  AppendBigEndian64(rows.Edit(deferred), number);
+}
+
 // False: nobody behind it is served now.
 bool Serve(Keyspace& rows, std::uint64_t number, const RunWaiting& run) {
   const std::string bytes = ClientRow(rows, number).bytes;
@@ -118,6 +127,10 @@ bool Serve(Keyspace& rows, std::uint64_t number, const RunWaiting& run) {
   if (waiting.term != rows.applied().term.value()) return false;
   DataCommand command;
   Decode(waiting.command, command);
+  if (WhyNotRun(command, rows)) {
+    Defer(rows, number);
+    return false;
+  }
   std::optional<Reply> reply = run(command);
   if (!reply) return true;
   Remove(rows, number, command);
@@ -135,6 +148,8 @@ Reply EndWaiting(Transaction& txn, Arguments args) {
   DataCommand command;
   Decode(waiting.command, command);
   Remove(rows, number, command);
+  // Others may have stood behind it while it was deferred.
+  if (rows.Find(kDeferredRowKey).exists()) NoteChanges(rows, command);
   if (args[2] == "GONE") return Reply::Integer(1);
   rows.events().served.push_back(
       {.session = waiting.session,
@@ -144,24 +159,28 @@ Reply EndWaiting(Transaction& txn, Arguments args) {
   return Reply::Integer(1);
 }
 
+// Number and row of each, ascending.
+std::vector<std::pair<std::uint64_t, std::string>> AllWaiting(Keyspace& rows) {
+  std::vector<std::pair<std::uint64_t, std::string>> clients;
+  rows.Scan(kWaitingRowPrefix, PrefixEnd(kWaitingRowPrefix),
+            [&](std::string_view key, std::string_view row) {
+              clients.emplace_back(ReadBigEndian64(key.substr(kWaitingRowPrefix.size())), row);
+              return true;
+            });
+  return clients;
+}
+
 Reply KeepWaiting(Transaction& txn, Arguments args) {
   const auto node = static_cast<std::uint64_t>(ToInteger(args[1]));
   const auto first_session = std::stoull(std::string(args[2]));
   Keyspace& rows = txn.rows();
-  std::vector<std::pair<std::uint64_t, std::string>> clients;
-  rows.Scan(kWaitingRowPrefix, PrefixEnd(kWaitingRowPrefix),
-            [&](std::string_view key, std::string_view row) {
-              if (ReadWaiting(row).node == node) {
-                clients.emplace_back(ReadBigEndian64(key.substr(kWaitingRowPrefix.size())), row);
-              }
-              return true;
-            });
   std::string term;
   AppendBigEndian64(term, rows.applied().term.value());
   std::int64_t kept = 0;
   DataCommand command;
-  for (const auto& [number, bytes] : clients) {
+  for (const auto& [number, bytes] : AllWaiting(rows)) {
     const Waiting waiting = ReadWaiting(bytes);
+    if (waiting.node != node) continue;
     Decode(waiting.command, command);
     if (waiting.session - first_session < kSessionsOfANode) {
       rows.Edit(ClientRow(rows, number)).replace(kTermAt, term.size(), term);
@@ -200,6 +219,35 @@ Reply BeginWaiting(Keyspace& rows, const CommandSpec& spec, const DataCommand& c
   }
   ++rows.applied().waiting_clients;
   return Reply::Simple(fmt::format("WAITING {} {}", number, wait.timeout_ms));
+}
+
+void ResumeWaiting(Keyspace& rows) {
+  Row& row = rows.Find(kDeferredRowKey);
+  if (!row.exists()) return;
+  const std::string deferred = std::exchange(rows.Edit(row), {});
+  DataCommand command;
+  for (std::string_view rest = deferred; !rest.empty(); rest.remove_prefix(kNumberBytes)) {
+    const Row& client = ClientRow(rows, ReadBigEndian64(rest));
+    if (!client.exists()) continue;
+    Decode(ReadWaiting(client.bytes).command, command);
+    NoteChanges(rows, command);
+  }
+}
+
+void TurnAwayWaiting(Keyspace& rows) {
+  DataCommand command;
+  for (const auto& [number, bytes] : AllWaiting(rows)) {
+    const Waiting waiting = ReadWaiting(bytes);
+    Decode(waiting.command, command);
+    if (WhyNotRun(command, rows) != TurnedAway::kElsewhere) continue;
+    Remove(rows, number, command);
+    NoteChanges(rows, command);  // for those who stand behind it
+    rows.events().served.push_back(
+        {.session = waiting.session,
+         .number = number,
+         .reply = Reply::Array(
+             {ReplyOf(TurnedAway::kElsewhere), Reply::Bulk(std::string(waiting.command))})});
+  }
 }
 
 bool IsWaiting(Keyspace& rows, std::uint64_t number) {

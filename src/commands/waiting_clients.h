@@ -32,6 +32,12 @@ using RunWaiting = std::function<std::optional<Reply>(const DataCommand& command
 // After a command has changed keys: serves who waits for them, first come, first served.
 void ServeWaiting(Keyspace& rows, const RunWaiting& run);
 
+// A lock has ended: those whom a lock has kept from being served get their turn.
+void ResumeWaiting(Keyspace& rows);
+// Slots have become foreign. Who waits for a key in them is served with an array: the reply of
+// TurnedAway::kElsewhere, and the command that its node has to route again.
+void TurnAwayWaiting(Keyspace& rows);
+
 bool IsWaiting(Keyspace& rows, std::uint64_t number);
 
 // Commands that nodes send for their clients, and that no client can send.

@@ -222,7 +222,7 @@ class Node::Impl {
   std::vector<std::unique_ptr<ThreadExecutor>> read_pool_;
   std::unique_ptr<ThreadExecutor> background_;
   std::unique_ptr<ThreadExecutor> scripts_;
-  std::unique_ptr<ThreadExecutor> calls_;  // of gRPC
+  std::unique_ptr<ThreadExecutor> calls_;  // of gRPC, and reads of other nodes
   std::unique_ptr<TcpServer> clients_;
   std::unique_ptr<ClusterSteward> steward_;
   std::unique_ptr<NodeHealth> health_;
@@ -347,6 +347,7 @@ void Node::Impl::MakeService() {
   ports.fatal = &fatal_;
   ports.background = background_.get();
   ports.scripts = scripts_.get();
+  ports.peers = calls_.get();
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
   ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;

@@ -83,6 +83,16 @@ seshat_layer(service
     write_stage.cc
     member_steward.cc
     replica_steward.cc
+    client_observation.cc
+    coordinator.cc
+    recent_scripts.cc
+    routing_stage.cc
+    scattered_reads.cc
+    script_libraries.cc
+    shard_calls.cc
+    shard_transaction.cc
+    shard_upkeep.cc
+    slot_mover.cc
   PUBLIC seshat::base seshat::ports seshat::resp seshat::commands seshat::raft
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
@@ -111,3 +121,15 @@ seshat_layer(service
     write_outcomes_test.cc
     member_reconciler_test.cc
   TEST_LIBRARIES seshat::test_support)
+
+if(SESHAT_TESTS)
+  seshat_test(shards_test
+    SOURCES
+      shards_test.cc
+      ${SESHAT_SUPPORT}/commands/random_commands.cc
+      ${SESHAT_SUPPORT}/commands/test_shard.cc
+      ${SESHAT_SUPPORT}/service/test_node.cc
+      ${SESHAT_SUPPORT}/service/test_ports.cc
+    LIBRARIES seshat::service seshat::proto seshat::scripting seshat::test_support fmt::fmt)
+  target_include_directories(shards_test PRIVATE ${SESHAT_SUPPORT}/commands ../commands)
+endif()

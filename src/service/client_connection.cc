@@ -16,6 +16,7 @@
 #include "outcome_replies.h"
 #include "queued_transaction.h"
 #include "request_traces.h"
+#include "routing_stage.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/data_command.h"
@@ -35,6 +36,14 @@ std::size_t BytesOf(Arguments arguments) {
   std::size_t bytes = 0;
   for (std::string_view argument : arguments) bytes += argument.size();
   return bytes;
+}
+
+std::expected<const ShardRoute*, Reply> RouteOf(const QueuedTransaction& queued,
+                                                const RoutingTable& table) {
+  if (table.shards().size() == 1) return &table.shards().front();
+  DataCommand transaction;
+  SESHAT_CHECK(DecodeDataCommand(queued.encoded, transaction).has_value());
+  return table.Find(ScopeOf(transaction, AllCommands()));
 }
 
 }  // namespace
@@ -70,6 +79,7 @@ void ClientConnection::OnClosed() {
   EndObservation(session_);
   if (stage_ != nullptr) stage_->Abandon();
   stage_ = nullptr;
+  stage_waits_ = false;
   if (waiting_ != nullptr) {
     waiting_->owner = nullptr;
     waiting_->shard->End(waiting_->number, WaitingEnd::kGone);
@@ -84,7 +94,7 @@ void ClientConnection::Obey(ClientOrder order) {
     if (MayListen(session_)) return;
     order = ClientOrder::kClose;
   }
-  if (order == ClientOrder::kCloseAfterReply && stage_ != nullptr) {
+  if (order == ClientOrder::kCloseAfterReply && stage_ != nullptr && !stage_waits_) {
     closing_ = true;
     return;
   }
@@ -93,6 +103,12 @@ void ClientConnection::Obey(ClientOrder order) {
     return sink_.CloseAfterFlush();
   }
   if (order == ClientOrder::kGoOn) return GoOn();
+  if (stage_waits_) {
+    return std::shared_ptr(stage_)->StopWaiting(
+        order == ClientOrder::kStopWaiting
+            ? Reply::NullArray()
+            : Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
+  }
   if (waiting_ == nullptr) return;
   waiting_->shard->End(waiting_->number, order == ClientOrder::kStopWaiting ? WaitingEnd::kTimeout
                                                                             : WaitingEnd::kError);
@@ -187,20 +203,6 @@ bool ClientConnection::Refuse(const CommandSpec* spec, Reply why) {
   return true;
 }
 
-void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments) {
-  if (context_->monitors.any() && !Has(spec.flags, CommandFlag::kAdmin)) {
-    context_->monitors.Tell(context_->ports.clock->WallNow(), session_.database,
-                            session_.record->address.remote, spec, arguments);
-  }
-  if (session_.in_transaction) return;
-  if (!spec.full_name.starts_with("client|")) session_.caching_is_said = false;
-  if (stage_ != nullptr) return;  // which notes it when it is answered
-  const MonotonicTime now = context_->ports.clock->Now();
-  TraceCommand(*context_, spec, taken_at_, now);
-  const Duration took = now - std::exchange(taken_at_, now);
-  if (spec.full_name != "exec") NoteIfSlow(*context_, *session_.record, spec, arguments, took);
-}
-
 bool ClientConnection::Begin(const CommandSpec& spec, Arguments arguments) {
   if (stage_ != nullptr && Has(spec.flags, CommandFlag::kAlone)) return false;
   if (spec.serve != nullptr) {
@@ -265,8 +267,6 @@ bool ClientConnection::TakeExec(const CommandSpec& spec) {
   if (session_.is_transaction_broken) {
     return end(Reply::Error("EXECABORT Transaction discarded because of previous errors."));
   }
-  const auto route = RouteOfQueued(session_, *table_);
-  if (!route) return end(route.error());
   std::size_t argument_count = 0;
   for (const QueuedCommand& queued : session_.queued) {
     argument_count += queued.arguments.view().size();
@@ -274,15 +274,18 @@ bool ClientConnection::TakeExec(const CommandSpec& spec) {
   }
   const bool is_long = argument_count > kInlineReadArgumentsMax;
   QueuedTransaction transaction = EncodeQueued(session_);
+  const auto route = RouteOf(transaction, *table_);
+  if (!route) return end(route.error());
   if (transaction.only_reads && (writes_ == nullptr || is_long)) {
     const std::array<std::string_view, 2> arguments{spec.full_name, transaction.encoded};
-    if (!ReadFrom(**route, spec, arguments, is_long)) return false;
+    if (!ReadFrom(*route, spec, arguments, is_long)) return false;
   } else {
     if (std::optional<Reply> refusal = WriteRefusal()) return end(*std::move(refusal));
-    WriteStage* const writes = WritesTo(**route, session_.queued_bytes);
-    if (writes == nullptr) return false;
-    writes->Add(spec, std::move(transaction.encoded), transaction.runs_scripts,
-                std::exchange(session_.retry, {}));
+    if (!HasRoomFor(*route, spec, session_.retry, session_.queued_bytes)) return false;
+    AddWrite(*route, spec,
+             {.encoded = std::move(transaction.encoded),
+              .runs_scripts = transaction.runs_scripts,
+              .retry = session_.retry});
     own_commands_ = std::move(transaction.own_commands);
     for (const QueuedCommand& queued : session_.queued) {
       RememberKeysOfScript(*queued.spec, queued.arguments.view());
@@ -301,16 +304,42 @@ std::optional<Reply> ClientConnection::WriteRefusal() const {
   return why ? std::optional(WritesRefused(*why)) : std::nullopt;
 }
 
-WriteStage* ClientConnection::WritesTo(const ShardRoute& route, std::size_t command_bytes) {
+bool ClientConnection::HasRoomFor(const ShardRoute* route, const CommandSpec& spec,
+                                  const CommandNumber& retry, std::size_t command_bytes) const {
+  if (stage_ == nullptr) return true;
+  return writes_ != nullptr && retry.session == 0 &&
+         !table_->NeedsCoordinator(route, spec, retry) && writes_->group() == route->id &&
+         writes_->HasRoomFor(command_bytes);
+}
+
+void ClientConnection::AddWrite(const ShardRoute* route, const CommandSpec& spec,
+                                UnsentCommand command) {
+  if (table_->NeedsCoordinator(route, spec, command.retry))
+    return RouteAnew(spec, std::move(command));
   if (stage_ == nullptr) {
-    auto stage = std::make_shared<WriteStage>(SetUpStage(route));
+    auto stage = std::make_shared<WriteStage>(SetUpStage(*route));
     writes_ = stage.get();
     stage_ = std::move(stage);
   }
-  if (writes_ == nullptr || writes_->group() != route.id || !writes_->HasRoomFor(command_bytes)) {
-    return nullptr;
+  writes_->Add(spec, std::move(command.encoded), command.runs_scripts, command.retry);
+}
+
+void ClientConnection::RouteAnew(const CommandSpec& spec, UnsentCommand command) {
+  std::vector<Stage::Answer> answers;
+  answers.push_back({.spec = &spec, .unsent = std::make_unique<UnsentCommand>(std::move(command))});
+  RouteAnew(std::move(answers));
+}
+
+void ClientConnection::RouteAnew(std::vector<Stage::Answer> answers) {
+  for (const Stage::Answer& answer : answers) {
+    if (answer.unsent == nullptr) continue;
+    RememberKeysOfScripts(*answer.unsent);
+    if (!Has(answer.spec->flags, CommandFlag::kBlocking)) continue;
+    may_wait_ = true;
+    alone_.reset();
   }
-  return writes_;
+  stage_ = std::make_shared<RoutingStage>(SetUpStage(table_->shards().front()), std::move(answers),
+                                          waits_until_);
 }
 
 bool ClientConnection::TakeWrite(const CommandSpec& spec, Arguments arguments) {
@@ -318,16 +347,14 @@ bool ClientConnection::TakeWrite(const CommandSpec& spec, Arguments arguments) {
   if (!route) return Refuse(&spec, route.error());
   if (std::optional<Reply> refusal = WriteRefusal()) return Refuse(&spec, *std::move(refusal));
   const bool may_wait = Has(spec.flags, CommandFlag::kBlocking);
-  if (may_wait && (*route)->replica.blocked == nullptr) {
-    Answer(&spec, NotApplied("this node has no replica of the shard yet"));
-    return true;
-  }
-  WriteStage* const writes = WritesTo(**route, BytesOf(arguments));
-  if (writes == nullptr) return false;
   const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
-  writes->Add(spec, EncodeForShard(session_.database, spec, arguments),
-              Has(spec.flags, CommandFlag::kRunsScripts),
-              may_retry ? std::exchange(session_.retry, {}) : CommandNumber());
+  const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
+  if (!HasRoomFor(*route, spec, retry, BytesOf(arguments))) return false;
+  if (may_retry) session_.retry = {};
+  AddWrite(*route, spec,
+           {.encoded = EncodeForShard(*context_, session_.database, spec, arguments),
+            .runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts),
+            .retry = retry});
   may_wait_ = may_wait;
   if (may_wait) alone_.reset();
   if (Has(spec.flags, CommandFlag::kRunsScripts) && Has(spec.flags, CommandFlag::kAlone)) {
@@ -346,16 +373,16 @@ bool ClientConnection::TakeIdempotency(const CommandSpec& spec, Arguments argume
   return true;
 }
 
-const ShardRoute* ClientConnection::RouteUnlessRefused(const CommandSpec& spec,
-                                                       Arguments arguments) {
+std::optional<const ShardRoute*> ClientConnection::RouteUnlessRefused(const CommandSpec& spec,
+                                                                      Arguments arguments) {
   if (context_->stopping.load(std::memory_order_acquire)) {
     Answer(&spec, Unreadable("this node is stopping"));
-    return nullptr;
+    return std::nullopt;
   }
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
   if (route) return *route;
   Answer(&spec, route.error());
-  return nullptr;
+  return std::nullopt;
 }
 
 bool ClientConnection::TakeRead(const CommandSpec& spec, Arguments arguments) {
@@ -365,16 +392,22 @@ bool ClientConnection::TakeRead(const CommandSpec& spec, Arguments arguments) {
   if (writes_ != nullptr && Has(spec.flags, CommandFlag::kFast) && !is_long) {
     return TakeWrite(spec, arguments);
   }
-  const ShardRoute* const route = RouteUnlessRefused(spec, arguments);
-  if (route == nullptr) return true;
+  const std::optional<const ShardRoute*> route = RouteUnlessRefused(spec, arguments);
+  if (!route) return true;
   if (Has(spec.flags, CommandFlag::kAlone)) alone_.emplace(arguments);
   return ReadFrom(*route, spec, arguments, is_long);
 }
 
-bool ClientConnection::ReadFrom(const ShardRoute& route, const CommandSpec& spec,
+bool ClientConnection::ReadFrom(const ShardRoute* route, const CommandSpec& spec,
                                 Arguments arguments, bool is_long) {
-  if (stage_ == nullptr) return ReadOnTheSpot(spec, arguments, route, is_long);
-  if (reads_ == nullptr || reads_->IsFull() || reads_->group() != route.id) return false;
+  if (route == nullptr) {
+    if (stage_ != nullptr) return false;
+    RouteAnew(spec, {.encoded = EncodeRead(session_.database, spec, arguments),
+                     .kind = ForwardKind::kReads});
+    return true;
+  }
+  if (stage_ == nullptr) return ReadOnTheSpot(spec, arguments, *route, is_long);
+  if (reads_ == nullptr || reads_->IsFull() || reads_->group() != route->id) return false;
   reads_->Add(spec, arguments, OptionsOfNextRead(), is_long);
   return true;
 }
@@ -398,14 +431,14 @@ bool ClientConnection::ReadOnTheSpot(const CommandSpec& spec, Arguments argument
     ReplyBudget budget{.bytes_max = context_->options.reply_bytes_max};
     options.read_time = permit.leader_time;
     options.lookups = &route.replica.info->lookups;
-    options.swapped = &route.replica.info->swapped;
+    options.hints = &route.replica.info->hints;
     Result<ReadOutcome> outcome = ExecuteRead(spec, arguments, rows, options, budget);
     if (!outcome) {
       context_->ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
       Answer(&spec, Unreadable("this node is stopping"));
       return true;
     }
-    if (outcome->kind == ReadOutcome::Kind::kReply) {
+    if (outcome->kind == ReadOutcome::Kind::kReply && !WhyTurnedAway(outcome->reply)) {
       Answer(&spec, std::move(outcome->reply));
       return true;
     }
@@ -426,9 +459,8 @@ bool ClientConnection::TakeLeader(const CommandSpec& spec, Arguments arguments) 
     Answer(&spec, *std::move(error));
     return true;
   }
-  const ShardRoute* const route = RouteUnlessRefused(spec, arguments);
-  if (route != nullptr) {
-    stage_ = std::make_shared<LeaderStage>(SetUpStage(*route), spec, arguments);
+  if (const std::optional<const ShardRoute*> route = RouteUnlessRefused(spec, arguments)) {
+    stage_ = std::make_shared<LeaderStage>(SetUpStage(**route), spec, arguments);
   }
   return true;
 }
@@ -475,8 +507,14 @@ void ClientConnection::OnStageDone() {
   const std::shared_ptr<Stage> stage = std::move(stage_);
   stage_ = nullptr;
   launched_ = false;
+  if (std::exchange(stage_waits_, false)) SetWaiting(false);
   if (stage->answers().front().needs_log) {  // it is alone in its stage
     TakeWrite(*stage->answers().front().spec, alone_->view());
+  } else if (std::ranges::any_of(stage->answers(),
+                                 [](const auto& answer) { return answer.unsent != nullptr; })) {
+    TraceStage(*context_, *stage, now_);
+    RouteAnew(stage->TakeAnswers());
+    return LaunchStage();
   } else {
     EncodeStage(*stage);
     SendHeldMessages();
@@ -489,69 +527,6 @@ void ClientConnection::OnStageDone() {
   Flush();
   TraceStage(*context_, *stage, now_);
   if (paused_before && !closed_ && WantsMore()) sink_.ResumeReading();
-}
-
-bool ClientConnection::IsPaused(const CommandSpec& spec, Arguments arguments) const {
-  const TrafficPause& pause = context_->pause;
-  if (!pause.IsOn(now_) || spec.full_name == "client|unpause") return false;
-  if (pause.pauses_reads()) return true;
-  return spec.full_name == "exec"
-             ? std::ranges::any_of(session_.queued,
-                                   [](const QueuedCommand& queued) {
-                                     return MayWrite(*queued.spec, queued.arguments.view());
-                                   })
-             : MayWrite(spec, arguments);
-}
-
-bool ClientConnection::BeginsToSleep(Arguments arguments) {
-  if (session_.has_slept) return false;
-  const Duration time = SleepOf(session_, arguments);
-  if (time <= Duration::zero()) return false;
-  session_.has_slept = true;
-  context_->pause.Begin(now_, time, /*only_writes=*/false);
-  WaitForPauseToEnd();
-  return true;
-}
-
-void ClientConnection::WaitForPauseToEnd() {
-  session_.record->is_waiting.store(true, std::memory_order_relaxed);
-  lane_->PushAt(context_->pause.until(), [weak = std::weak_ptr(session_.inbox)] {
-    if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kGoOn);
-  });
-}
-
-void ClientConnection::GoOn() {
-  if (stage_ != nullptr || waiting_ != nullptr) return;
-  const bool paused_before = !WantsMore();
-  BeginTurn();
-  session_.record->is_waiting.store(false, std::memory_order_relaxed);
-  TakeBlocked();
-  Flush();
-  if (paused_before && !closed_ && WantsMore()) sink_.ResumeReading();
-}
-
-bool ClientConnection::TracksReads() const {
-  using Choice = TrackingOptions::Choice;
-  const std::optional<TrackingOptions>& tracking = session_.tracking;
-  if (!tracking || tracking->broadcasts) return false;
-  return tracking->choice == Choice::kAllReads ||
-         (tracking->choice == Choice::kOptIn) == session_.caching_is_said;
-}
-
-void ClientConnection::RememberKeys(const CommandSpec& spec, Arguments arguments) {
-  if (!TracksReads() || !Has(spec.flags, CommandFlag::kReadOnly) ||
-      Has(spec.flags, CommandFlag::kRunsScripts)) {
-    return;
-  }
-  const std::vector<std::string_view> keys = KeysOf(spec, arguments);
-  if (keys.empty()) return;
-  context_->tracking.Remember(session_.record->id, keys,
-                              context_->settings.tracked_keys_max.load());
-}
-
-void ClientConnection::RememberKeysOfScript(const CommandSpec& spec, Arguments arguments) {
-  if (!TracksReads() || writes_ == nullptr || !Has(spec.flags, CommandFlag::kRunsScripts)) return;
-  context_->tracking.RememberIfRead(session_.record->id, writes_->last(), KeysOf(spec, arguments));
 }
 
 void ClientConnection::TakeBlocked() {

@@ -43,8 +43,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool WantsMore() const override;
   std::size_t RequestBytesMax() const override;
   bool NeedsAuthentication() const override { return !session_.IsAuthenticated(); }
-  std::size_t InFlight() const override { return waiting_ != nullptr ? 0 : in_flight_; }
-  bool IsListening() const override { return waiting_ != nullptr || session_.IsSubscribed(); }
+  std::size_t InFlight() const override { return IsWaiting() ? 0 : in_flight_; }
+  bool IsListening() const override { return IsWaiting() || session_.IsSubscribed(); }
 
  private:
   // An answer that has left the service and is yet to be counted.
@@ -55,6 +55,10 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   };
 
   void OnStageDone() override;
+  void OnStageWaits() override;
+  bool IsWaiting() const { return waiting_ != nullptr || stage_waits_; }
+  // A command that waits does not count as in flight.
+  void SetWaiting(bool is_waiting);
   void Obey(ClientOrder order);
   void BeginTurn();
 
@@ -80,22 +84,28 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   void RememberKeys(const CommandSpec& spec, Arguments arguments);
   // Pre: it is the last in the stage that is being made.
   void RememberKeysOfScript(const CommandSpec& spec, Arguments arguments);
+  // Across shards every script counts as one that reads.
+  void RememberKeysOfScripts(const UnsentCommand& unsent);
   // Between MULTI and EXEC.
   void Queue(const CommandSpec& spec, Arguments arguments);
   bool TakeExec(const CommandSpec& spec);
   bool TakeWrite(const CommandSpec& spec, Arguments arguments);
   bool TakeIdempotency(const CommandSpec& spec, Arguments arguments);
-  // The stage that takes a write of so many bytes to `route`; null: it has to wait for the stage in
-  // flight.
-  WriteStage* WritesTo(const ShardRoute& route, std::size_t command_bytes);
+  // A `route` that is null stands for several shards. False: the write has to wait for the stage.
+  bool HasRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
+                  std::size_t command_bytes) const;
+  void AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command);
+  // Makes a RoutingStage. Pre: there is no stage.
+  void RouteAnew(const CommandSpec& spec, UnsentCommand command);
+  void RouteAnew(std::vector<Stage::Answer> answers);
   // The error reply while no write is taken, or nothing.
   std::optional<Reply> WriteRefusal() const;
   bool TakeRead(const CommandSpec& spec, Arguments arguments);
   // False when the command has to wait for the stage.
-  bool ReadFrom(const ShardRoute& route, const CommandSpec& spec, Arguments arguments,
+  bool ReadFrom(const ShardRoute* route, const CommandSpec& spec, Arguments arguments,
                 bool is_long);
-  // Where a command belongs; null when it has been answered with an error.
-  const ShardRoute* RouteUnlessRefused(const CommandSpec& spec, Arguments arguments);
+  // Where a command belongs; nothing when it has been answered with an error.
+  std::optional<const ShardRoute*> RouteUnlessRefused(const CommandSpec& spec, Arguments arguments);
   bool TakeLeader(const CommandSpec& spec, Arguments arguments);
   bool TakeSlow(const CommandSpec& spec, SlowStage::Work work);
   void TakeNodes(const CommandSpec& spec, Arguments arguments);
@@ -155,6 +165,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
     MonotonicTime started_at;
   };
   std::shared_ptr<Waiting> waiting_;
+  bool stage_waits_ = false;                  // the same on several shards
+  std::optional<MonotonicTime> waits_until_;  // it stays when the command's slot moves
   // Of an EXEC: the commands that this node runs itself, by their place among the others. They run
   // once it is certain that the transaction has.
   std::vector<std::pair<std::size_t, QueuedCommand>> own_commands_;

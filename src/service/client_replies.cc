@@ -7,7 +7,6 @@
 #include "outcome_replies.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
-#include "seshat/resp/reply_decoder.h"
 #include "seshat/resp/reply_encoder.h"
 
 namespace seshat {
@@ -16,14 +15,6 @@ namespace {
 // Replies are handed on once they are this long: the sink drops what is over the client's limit, so
 // that a turn full of reads of large values does not gather them all here first.
 constexpr std::size_t kSendBytes = 1 << 20;
-
-Reply Decoded(std::string_view encoded) {
-  RespDecoder decoder;
-  decoder.Feed(encoded);
-  Result<std::optional<Reply>> reply = decoder.Next();
-  if (!reply || !*reply) return OutcomeUnknown("another node's answer does not decode");
-  return **std::move(reply);
-}
 
 }  // namespace
 
@@ -53,7 +44,7 @@ Reply ClientConnection::RememberWatched(const Reply& revisions) {
 }
 
 Reply ClientConnection::Complete(const Stage::Answer& answer) {
-  Reply reply = answer.encoded.empty() ? answer.reply : Decoded(answer.encoded);
+  Reply reply = answer.Decoded();
   if (alone_) return RememberWatched(reply);
   const auto own_commands = std::exchange(own_commands_, {});
   if (reply.type != Reply::Type::kArray) return reply;  // not run, or nobody knows
@@ -84,7 +75,8 @@ void ClientConnection::Deliver(const Reply& message) {
   if (!message.items.empty()) kind = message.items.front().text;
   const bool is_invalidation = kind == "invalidate";
   // It may be about a command that this client waits for. Its reply goes first.
-  if (is_invalidation && stage_ != nullptr) return held_messages_.push_back(message);
+  if (is_invalidation && stage_ != nullptr && !stage_waits_)
+    return held_messages_.push_back(message);
   std::string bytes;
   if (session_.version == RespVersion::kResp3 ||
       (!is_invalidation && kind != "tracking-redir-broken")) {
@@ -111,6 +103,7 @@ void ClientConnection::EncodeStage(const Stage& stage) {
   for (const Stage::Answer& answer : stage.answers()) {
     const bool is_last = &answer == &stage.answers().back();
     if (is_last && std::exchange(may_wait_, false) && BeginWaiting(stage)) return;
+    if (is_last) waits_until_.reset();
     if (is_last && (alone_ || !own_commands_.empty())) {
       Encode(answer.spec, Complete(answer), stage.started_at());
       continue;
@@ -139,22 +132,32 @@ bool ClientConnection::BeginWaiting(const Stage& stage) {
                                                .number = reply->number,
                                                .spec = answer.spec,
                                                .started_at = stage.started_at()});
-  session_.record->is_waiting.store(true, std::memory_order_relaxed);
-  --in_flight_;
-  context_->metrics.RemoveInFlight(1);
+  SetWaiting(true);
   waiting_->shard->Wait(reply->number, [waiting = waiting_, lane = lane_](Reply result) {
     lane->Push([waiting, result = std::move(result)] {
       if (waiting->owner != nullptr) waiting->owner->OnWaitingDone(result);
     });
   });
-  if (reply->timeout_ms == 0) return true;
-  lane_->PushAt(now_ + std::chrono::milliseconds(reply->timeout_ms),
-                [weak = std::weak_ptr(waiting_)] {
-                  const std::shared_ptr<Waiting> waiting = weak.lock();
-                  if (waiting == nullptr || waiting->owner == nullptr) return;
-                  waiting->shard->End(waiting->number, WaitingEnd::kTimeout);
-                });
+  if (!waits_until_) waits_until_ = EndOfWaiting(now_, reply->timeout_ms);
+  if (*waits_until_ == kNever) return true;
+  lane_->PushAt(*waits_until_, [weak = std::weak_ptr(waiting_)] {
+    const std::shared_ptr<Waiting> waiting = weak.lock();
+    if (waiting == nullptr || waiting->owner == nullptr) return;
+    waiting->shard->End(waiting->number, WaitingEnd::kTimeout);
+  });
   return true;
+}
+
+void ClientConnection::OnStageWaits() {
+  stage_waits_ = true;
+  SetWaiting(true);
+  SendHeldMessages();
+}
+
+void ClientConnection::SetWaiting(bool is_waiting) {
+  session_.record->is_waiting.store(is_waiting, std::memory_order_relaxed);
+  in_flight_ = is_waiting ? in_flight_ - 1 : in_flight_ + 1;
+  is_waiting ? context_->metrics.RemoveInFlight(1) : context_->metrics.AddInFlight(1);
 }
 
 void ClientConnection::OnWaitingDone(const Reply& reply) {
@@ -162,9 +165,12 @@ void ClientConnection::OnWaitingDone(const Reply& reply) {
   BeginTurn();
   const std::shared_ptr<Waiting> waiting = std::exchange(waiting_, nullptr);
   waiting->owner = nullptr;
-  session_.record->is_waiting.store(false, std::memory_order_relaxed);
-  ++in_flight_;
-  context_->metrics.AddInFlight(1);
+  SetWaiting(false);
+  if (reply.items.size() == 2 && WhyTurnedAway(reply.items[0])) {  // its slot has moved
+    RouteAnew(*waiting->spec, {.encoded = reply.items[1].text});
+    return LaunchStage();
+  }
+  waits_until_.reset();
   Encode(waiting->spec, reply, waiting->started_at);
   TakeBlocked();
   Flush();

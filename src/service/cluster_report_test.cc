@@ -119,7 +119,7 @@ TEST(RouterTest, KeysOfDifferentSlotsWorkTogetherInOneShard) {
   EXPECT_EQ(client.Run({"MGET", "a", "b"}), "*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
 }
 
-TEST(RouterTest, KeysOfDifferentShardsAreCrossslot) {
+TEST(RouterTest, KeysOfDifferentShardsHaveNoSingleRoute) {
   ClusterState state = InitialClusterState(std::string(16, 'c'), {}, {});
   state.shards = {{.group = GroupId(1), .slots = {{Slot(0), Slot(8191)}}, .replicas = {}},
                   {.group = GroupId(2), .slots = {{Slot(8192), Slot(16383)}}, .replicas = {}}};
@@ -131,8 +131,7 @@ TEST(RouterTest, KeysOfDifferentShardsAreCrossslot) {
   const auto crossing = table.Find(mget, apart);
   const auto routed = table.Find(mget, together);
 
-  ASSERT_FALSE(crossing.has_value());
-  EXPECT_EQ(crossing.error().text, "CROSSSLOT Keys in request don't hash to the same slot");
+  EXPECT_EQ(crossing.value(), nullptr);
   ASSERT_TRUE(routed.has_value());
   EXPECT_EQ((*routed)->id, GroupId(2));
 }

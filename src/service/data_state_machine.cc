@@ -46,7 +46,8 @@ Status DataStateMachine::Reopen() {
   Result<std::optional<UnixMillis>> expiry = EarliestExpiry(store_, options_.group);
   if (!expiry) return std::unexpected(std::move(expiry).error());
   keyspace_.emplace(*rows_, *applied);
-  info_->swapped.Set(applied->places.AreSwapped());
+  info_->hints.Reopen(*applied);
+  if (const auto changed = info_->changed_rows.load()) changed->LoseTrack();
   info_->expiries.Clear();
   info_->expiries.Lower(*expiry);
   PublishCounts();
@@ -68,7 +69,7 @@ Result<StateFacts> DataStateMachine::Describe(const StateView& view) const {
 }
 
 std::unique_ptr<StateAudit> DataStateMachine::NewAudit() const {
-  info_->swapped.Set(true);  // what is to be audited may take the place of the state
+  info_->hints.ExpectSnapshot();
   return MakeStateAudit(AuditedRows::kData);
 }
 
@@ -125,10 +126,19 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry, std::vector<Answer>& 
 
 void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   KeyspaceBatch batch = keyspace_->TakeBatch(index, term);
-  if (applied().places.AreSwapped()) info_->swapped.Set(true);
+  info_->hints.BeforeWrite(applied());
+  const std::shared_ptr<ChangedRows> changed = info_->changed_rows.load();
+  std::vector<std::string> changed_keys;
+  if (changed != nullptr) changed_keys = changed->Select(batch.writes);
   // However soon the node starts again, nobody gets in with rights that were taken back.
   batch.writes.is_durable = !batch.events.users.empty();
   store_.Write(options_.group, std::move(batch.writes));
+  if (changed != nullptr) changed->Add(std::move(changed_keys));
+  info_->hints.AfterWrite(applied());
+  // Keys that were due while they were foreign have been passed over.
+  if (std::exchange(last_move_, applied().shard.last_move) != applied().shard.last_move) {
+    batch.earliest_expiry = UnixMillis{1};
+  }
 
   // Only now: whoever scans after it was lowered must see what lowered it.
   info_->expiries.Lower(batch.earliest_expiry);
@@ -156,9 +166,13 @@ void DataStateMachine::PublishCounts() {
   for (std::size_t i = 0; i < info_->databases.size(); ++i) {
     const int place = applied().places.PlaceOf(static_cast<int>(i));
     const DatabaseState& database = applied().databases[static_cast<std::size_t>(place)];
-    info_->databases[i].key_count.store(database.key_count, std::memory_order_relaxed);
+    info_->databases[i].key_count.store(database.ServedCount(), std::memory_order_relaxed);
     info_->databases[i].volatile_count.store(database.volatile_count, std::memory_order_relaxed);
   }
+  const ShardState& shard = applied().shard;
+  info_->needs_upkeep.store(
+      !shard.locks.empty() || !shard.decisions.empty() || applied().HasForeignKeys(),
+      std::memory_order_relaxed);
   info_->waiting_clients.store(applied().waiting_clients, std::memory_order_relaxed);
   if (options_.key_count != nullptr) {
     options_.key_count->Set(static_cast<double>(applied().KeyCount()));

@@ -35,6 +35,7 @@ std::string EncodeForwardRequest(const ForwardRequest& request) {
   const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(request.time_left);
   message.set_deadline_ms(static_cast<std::uint64_t>(std::max<std::int64_t>(0, left.count())));
   message.set_request_id(request.request_id);
+  message.set_kind(static_cast<std::uint32_t>(request.kind));
   if (request.trace.IsSet()) message.set_trace_parent(ToTraceParent(request.trace));
   return message.SerializeAsString();
 }
@@ -59,6 +60,9 @@ Result<ForwardRequest> DecodeForwardRequest(std::string_view bytes) {
     return MakeError(ErrorCode::kCorruption,
                      "forwarded request: RESP version " + std::to_string(message.resp_version()));
   }
+  if (message.kind() > static_cast<std::uint32_t>(ForwardKind::kIsOpen)) {
+    return MakeError(ErrorCode::kCorruption, "forwarded request: unknown kind");
+  }
   ForwardRequest request{
       .group = GroupId(message.group_id()),
       .commands = {std::make_move_iterator(message.mutable_commands()->begin()),
@@ -67,7 +71,8 @@ Result<ForwardRequest> DecodeForwardRequest(std::string_view bytes) {
       .user = message.user(),
       .time_left = std::chrono::milliseconds(message.deadline_ms()),
       .request_id = message.request_id(),
-      .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext())};
+      .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext()),
+      .kind = static_cast<ForwardKind>(message.kind())};
   if (request.commands.empty()) {
     return MakeError(ErrorCode::kCorruption, "forwarded request: no commands");
   }

@@ -15,6 +15,14 @@
 
 namespace seshat {
 
+// The numbers are on the wire.
+enum class ForwardKind {
+  kWrites = 0,
+  kUpkeep = 1,  // writes that end what is under way: also a nearly full disk takes them
+  kReads = 2,   // to any replica, from a node that has none. An empty reply: it needs the log
+  kIsOpen = 3,  // to a coordinator, with the name of a transaction; kDone says yes
+};
+
 struct ForwardRequest {
   GroupId group;
   std::vector<std::string> commands;  // as they go into the log: DataCommand or SystemCommand
@@ -23,6 +31,7 @@ struct ForwardRequest {
   Duration time_left{0};
   std::uint64_t request_id = 0;
   TraceContext trace = {};
+  ForwardKind kind = ForwardKind::kWrites;
 };
 
 struct ForwardReply {

@@ -12,6 +12,7 @@
 #include "nodes_stage.h"
 #include "outcome_replies.h"
 #include "proposal_batch.h"
+#include "read_stage.h"
 #include "seshat/commands/command_table.h"
 #include "seshat/resp/reply_encoder.h"
 
@@ -43,11 +44,41 @@ std::string NotLeader(NodeId leader) {
       {.status = ForwardReply::Status::kNotLeader, .leader = leader, .replies = {}, .message = {}});
 }
 
+bool OnlyReads(std::string_view bytes) {
+  DataCommand command;
+  if (!DecodeDataCommand(bytes, command)) return false;
+  std::size_t reads = 0;
+  ForEachCommand(command, DataCommandTable(), [&](const CommandSpec& spec, const DataCommand&) {
+    if (spec.run != nullptr && !spec.IsWrite()) ++reads;
+  });
+  return reads == (command.kind == DataCommand::Kind::kTransaction ? command.commands.size() : 1);
+}
+
+std::string AnswerToReads(const std::vector<Stage::Answer>& answers, RespVersion version,
+                          NodeId leader) {
+  constexpr std::size_t kBytesMax = 64 << 20;  // what a transport takes at once
+  ForwardReply reply{
+      .status = ForwardReply::Status::kDone, .leader = leader, .replies = {}, .message = {}};
+  std::size_t bytes = 0;
+  for (const Stage::Answer& answer : answers) {
+    reply.replies.push_back(answer.needs_log ? "" : Encoded(answer.reply, version));
+    bytes += reply.replies.back().size();
+  }
+  if (bytes <= kBytesMax) return EncodeForwardReply(reply);
+  return Refusal(
+      Reply::Error("ERR replies from another node may have 64 MiB together; ask a node "
+                   "that has the shard (CLUSTER SHARDS)"));
+}
+
 }  // namespace
 
 void ForwardReceiver::OnCall(NodeId from, std::string request, SendReply reply) {
   Result<ForwardRequest> decoded = DecodeForwardRequest(request);
   if (!decoded) return reply(Refusal(NotApplied(decoded.error().message())));
+  if (decoded->kind == ForwardKind::kIsOpen) {
+    const bool is_open = context_.transactions.Has(decoded->commands.front());
+    return reply(is_open ? AnswerToReads({}, decoded->version, kNoNode) : Refusal({}));
+  }
   if (!TakeBytes(from, request.size())) {
     return reply(Busy(fmt::format(
         "{} bytes of commands forwarded by node {} are in flight on node {}, its limit",
@@ -62,6 +93,16 @@ void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardReques
     ReleaseBytes(from, size_bytes);
     reply(std::move(answer));
   };
+  if (request.kind == ForwardKind::kReads) {
+    SendReply release = [self = shared_from_this(), from, size_bytes,
+                         reply = std::move(reply)](std::string answer) mutable {
+      self->ReleaseBytes(from, size_bytes);
+      reply(std::move(answer));
+    };
+    return lane_->Push(
+        [self = shared_from_this(), request = std::move(request),
+         release = std::move(release)]() mutable { self->Read(request, std::move(release)); });
+  }
   if (std::optional<std::string> answer = AnswerAsNode(request)) {
     return refuse(*std::move(answer));
   }
@@ -74,8 +115,9 @@ void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardReques
   const bool is_system = request.group == kSystemGroup;
   if (ExecuteAsLeader(from, size_bytes, request, group, reply)) return;
   const TraceContext trace = context_.ports.tracer == nullptr ? TraceContext() : request.trace;
+  const bool needs_room = !is_system && request.kind == ForwardKind::kWrites;
   Work work = Prepare(std::move(request));
-  if (const auto& refusal = context_.ports.write_refusal; refusal && !is_system) {
+  if (const auto& refusal = context_.ports.write_refusal; refusal && needs_room) {
     if (const std::optional<std::string> why = refusal())
       return refuse(Refusal(WritesRefused(*why)));
   }
@@ -90,6 +132,31 @@ void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardReques
   };
   if (is_system) return ProposeBatch(*group, std::move(commands), trace, std::move(done));
   replica.gate->Propose(std::move(commands), trace, std::move(done));
+}
+
+void ForwardReceiver::Read(const ForwardRequest& request, SendReply reply) {
+  if (!std::ranges::all_of(request.commands, OnlyReads))
+    return reply(Refusal(Unreadable("what was forwarded is no read")));
+  const std::shared_ptr<const RoutingTable> table = lane_->Table(context_.router);
+  const ShardRoute* const route = table->FindGroup(request.group);
+  const NodeId leader = route == nullptr || route->replica.group == nullptr
+                            ? kNoNode
+                            : route->replica.group->Leader();
+  if (leader == kNoNode || context_.stopping.load(std::memory_order_acquire))
+    return reply(NotLeader(kNoNode));
+  const auto stage =
+      std::make_shared<ReadStage>(StageSetup{.context = shared_context_.lock(),
+                                             .lane = lane_,
+                                             .table = table,
+                                             .route = route,
+                                             .version = request.version,
+                                             .started_at = context_.ports.clock->Now(),
+                                             .is_for_peer = true});
+  for (const std::string& command : request.commands) stage->AddEncoded(command);
+  stage->Launch([version = request.version, leader,
+                 reply = std::move(reply)](const std::vector<Stage::Answer>& answers) mutable {
+    reply(AnswerToReads(answers, version, leader));
+  });
 }
 
 std::optional<std::string> ForwardReceiver::AnswerAsNode(const ForwardRequest& request) {
@@ -146,9 +213,7 @@ GroupReplica ForwardReceiver::FindReplica(GroupId group) {
     std::shared_ptr<GroupDriver> driver = context_.ports.groups->Find(kSystemGroup);
     return {.group = driver == nullptr ? nullptr : MakeShardGroup(std::move(driver))};
   }
-  const auto replicas = context_.router.Replicas();
-  const auto it = replicas.find(group);
-  return it == replicas.end() ? GroupReplica() : it->second;
+  return context_.router.FindReplica(group);
 }
 
 ForwardReceiver::Work ForwardReceiver::Prepare(ForwardRequest request) {
@@ -170,16 +235,16 @@ Status ForwardReceiver::Check(GroupId group, std::string_view bytes) {
   }
   DataCommand command;
   if (Status decoded = DecodeDataCommand(bytes, command); !decoded) return decoded;
-  if (command.kind != DataCommand::Kind::kTransaction) return CheckClientCommand(group, command);
+  if (command.kind != DataCommand::Kind::kTransaction) return CheckClientCommand(command);
   DataCommand part;
   for (std::string_view part_bytes : command.commands) {
     if (Status decoded = DecodeDataCommand(part_bytes, part); !decoded) return decoded;
-    if (Status checked = CheckClientCommand(group, part); !checked) return checked;
+    if (Status checked = CheckClientCommand(part); !checked) return checked;
   }
   return {};
 }
 
-Status ForwardReceiver::CheckClientCommand(GroupId group, const DataCommand& command) {
+Status ForwardReceiver::CheckClientCommand(const DataCommand& command) {
   if (command.kind != DataCommand::Kind::kClient) {
     return MakeError(ErrorCode::kInvalidArgument, "a node forwards only what clients asked for");
   }
@@ -189,12 +254,7 @@ Status ForwardReceiver::CheckClientCommand(GroupId group, const DataCommand& com
     if (other && Has((*other)->flags, CommandFlag::kRunsScripts)) spec = other;
   }
   if (!spec) return MakeError(ErrorCode::kInvalidArgument, spec.error().text);
-  const std::shared_ptr<const RoutingTable> table = context_.router.Table();
-  const std::expected<const ShardRoute*, Reply> route = table->Find(**spec, command.arguments);
-  if (!route) return MakeError(ErrorCode::kInvalidArgument, route.error().text);
-  if ((*route)->id == group) return {};
-  return MakeError(ErrorCode::kInvalidArgument,
-                   fmt::format("shard {} does not have the key", group.value()));
+  return {};
 }
 
 ForwardReply ForwardReceiver::Conclude(Work work, std::vector<CommandOutcome> outcomes) {

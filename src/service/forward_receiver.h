@@ -1,6 +1,7 @@
-// ForwardReceiver: commands that another node brings to the leader of their group.
+// ForwardReceiver: commands that another node brings to the leader of their group, and reads that
+// it brings to a replica.
 //
-// It executes only if this node leads, and never passes them on: one hop.
+// It writes only if this node leads, and never passes them on: one hop.
 #pragma once
 
 #include <atomic>
@@ -11,6 +12,7 @@
 #include <string_view>
 
 #include "forward_envelope.h"
+#include "io_lane.h"
 #include "service_context.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
@@ -24,7 +26,9 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
  public:
   using SendReply = UniqueFunction<void(std::string)>;
 
-  explicit ForwardReceiver(ServiceContext& context) : context_(context) {}
+  // Reads run on `lane`.
+  ForwardReceiver(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane)
+      : context_(*context), shared_context_(context), lane_(std::move(lane)) {}
 
   void OnCall(NodeId from, std::string request, SendReply reply);
   // Calls that were taken and not yet answered.
@@ -39,6 +43,7 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
   };
 
   void Receive(NodeId from, std::size_t size_bytes, ForwardRequest request, SendReply reply);
+  void Read(const ForwardRequest& request, SendReply reply);
   // What each node answers for its clients. Nothing: the request is no such thing.
   std::optional<std::string> AnswerAsNode(const ForwardRequest& request);
   // What is asked of the leader itself (leader_commands.h). False: the request is no such thing.
@@ -48,13 +53,15 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
   GroupReplica FindReplica(GroupId group);
   Work Prepare(ForwardRequest request);
   Status Check(GroupId group, std::string_view bytes);
-  Status CheckClientCommand(GroupId group, const DataCommand& command);
+  Status CheckClientCommand(const DataCommand& command);
   static ForwardReply Conclude(Work work, std::vector<CommandOutcome> outcomes);
 
   bool TakeBytes(NodeId from, std::size_t bytes) SESHAT_EXCLUDES(mutex_);
   void ReleaseBytes(NodeId from, std::size_t bytes) SESHAT_EXCLUDES(mutex_);
 
   ServiceContext& context_;
+  const std::weak_ptr<ServiceContext> shared_context_;  // the same
+  const std::shared_ptr<IoLane> lane_;
   std::atomic<std::size_t> in_flight_{0};
 
   Mutex mutex_;

@@ -117,11 +117,7 @@ void InfoReport::Memory() {
         fmt::format("{:.2f}", static_cast<double>(usage_.resident_bytes) / allocated));
   Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage_.resident_bytes) -
                                        static_cast<std::int64_t>(usage_.allocated_bytes));
-  std::size_t scripts = 0;
-  for (const auto& [group, replica] : context_.router.Replicas()) {
-    scripts += replica.gate->script_count();
-  }
-  Field("number_of_cached_scripts", scripts);
+  Field("number_of_cached_scripts", context_.scripts->script_count());
   // What is removed is gone at once; its room on the disk comes back by compaction.
   Field("lazyfree_pending_objects", 0);
   Field("lazyfreed_objects", 0);

@@ -60,7 +60,9 @@ void IoLane::OnDeadlines() {
   for (const std::shared_ptr<Stage>& stage : watched_) {
     if (stage->deadline() <= now) late.push_back(stage);
   }
-  for (const std::shared_ptr<Stage>& stage : late) stage->OnDeadline();
+  for (const std::shared_ptr<Stage>& stage : late) {
+    if (!stage->finished()) stage->OnDeadline();
+  }
   ArmDeadlines();
 }
 

@@ -17,6 +17,17 @@ Reply OutcomeUnknown(std::string_view why) {
   return ErrorQuoting(fmt::format("UNKNOWN outcome: {}", why));
 }
 
+bool IsNotApplied(const Reply& reply) {
+  return reply.IsError() && reply.text.contains("; not applied");
+}
+
+Reply AsNotApplied(Reply error) {
+  const std::string unknown = OutcomeUnknown("").text;
+  if (error.text.starts_with(unknown)) return NotApplied(error.text.substr(unknown.size()));
+  if (!IsNotApplied(error)) error.text += "; not applied";
+  return error;
+}
+
 Reply NotFoundedYet() {
   return NotApplied("the cluster has not been founded yet");
 }

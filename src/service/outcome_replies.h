@@ -26,4 +26,9 @@ Reply NotAppliedBecause(const Error& error);
 // The same for a read.
 Reply UnreadableBecause(const Error& error);
 
+bool IsNotApplied(const Reply& reply);
+// For the error of a step after which the client's command is certainly not applied, whatever has
+// become of the step itself.
+Reply AsNotApplied(Reply error);
+
 }  // namespace seshat

@@ -34,10 +34,7 @@ CommandOutcome Busy() {
 
 ProposalGate::ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
                            const ReplicatedLimits& limits, Executor& scripts)
-    : context_(context),
-      group_(std::move(group)),
-      scripts_(scripts),
-      runner_(context, id, limits) {}
+    : context_(context), group_(std::move(group)), scripts_(scripts), id_(id), limits_(limits) {}
 
 void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
                            Done done) {
@@ -53,7 +50,18 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
   }
   Batch batch{.commands = std::move(commands), .done = std::move(done), .trace = trace};
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
-  if (PassOrHold(batch)) return Send(std::move(batch));
+  if (!batch.has_scripts || id_ == kFirstDataGroup) {
+    if (PassOrHold(batch)) Send(std::move(batch));
+    return;
+  }
+  // Shard 1 has the scripts that were loaded, and the users.
+  context_.router.CatchUp(kFirstDataGroup, [self = shared_from_this(), batch = std::move(batch)](
+                                               const Status& status) mutable {
+    if (!status)
+      return batch.done(
+          {batch.commands.size(), CommandOutcome::NotApplied(status.error(), kNoNode)});
+    self->PassOrHold(batch);
+  });
 }
 
 bool ProposalGate::PassOrHold(Batch& batch) {
@@ -137,6 +145,7 @@ ProposalGate::Batches ProposalGate::TakeScripts() {
 
 void ProposalGate::RunRound() {
   Batches round = TakeScripts();
+  if (round.empty()) return EndRound();  // refused while another shard's script ran
   std::vector<std::string> commands;
   for (const Batch& batch : round) {
     commands.insert(commands.end(), batch.commands.begin(), batch.commands.end());
@@ -147,9 +156,11 @@ void ProposalGate::RunRound() {
             std::move(round), {});
     return EndRound();
   }
-  Result<ScriptRunner::Outcome> outcome = runner_.Run(commands, *group_);
+  Result<ScriptRunner::Outcome> outcome = context_.scripts->Run(commands, id_, *group_, limits_);
   if (!outcome) {
-    context_.ports.fatal->StopNode(std::move(outcome).error().WithContext("scripts"));
+    const bool has_moved = outcome.error().code() == ErrorCode::kNotFound;  // the replica
+    if (!has_moved)
+      context_.ports.fatal->StopNode(std::move(outcome).error().WithContext("scripts"));
     OnRound(
         CommandOutcome::NotApplied(Error(ErrorCode::kCancelled, "this node is stopping"), kNoNode),
         std::move(round), {});

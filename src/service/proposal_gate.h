@@ -37,7 +37,6 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   // its own client has given up.
   void LookAfterScripts() SESHAT_EXCLUDES(mutex_);
 
-  std::size_t script_count() const { return runner_.script_count(); }
   // Of commands on their way through the log.
   std::size_t bytes_in_flight() const { return bytes_in_flight_.load(std::memory_order_relaxed); }
 
@@ -74,7 +73,8 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   ServiceContext& context_;
   const std::shared_ptr<ShardGroup> group_;
   Executor& scripts_;
-  ScriptRunner runner_;
+  const GroupId id_;
+  const ReplicatedLimits limits_;
   std::atomic<std::size_t> bytes_in_flight_{0};
 
   Mutex mutex_;

@@ -5,9 +5,9 @@
 
 #include "admission.h"
 #include "node_commands.h"
-#include "outcome_replies.h"
 #include "permissions.h"
 #include "seshat/commands/data_command.h"
+#include "seshat/scripting/script_text.h"
 
 namespace seshat {
 namespace {
@@ -18,12 +18,31 @@ constexpr CommandSpec kDenied{.full_name = "denied",
                                 return Reply::Error(std::string(arguments[0]));
                               }};
 
+// With several shards: see RecentScripts.
+std::string EncodeScript(RecentScripts& recent, int database, std::string_view name,
+                         Arguments arguments) {
+  if (name == "script|flush") recent.Clear();
+  if (name == "eval" || name == "eval_ro") {
+    if (const Result<LuaScript> script = ReadScript(arguments[1])) recent.Add(*script);
+  }
+  const auto script = name.starts_with("evalsha") ? recent.Find(arguments[1]) : nullptr;
+  if (script == nullptr) return EncodeClientCommand(database, arguments);
+  std::vector<std::string_view> with_text(arguments.begin(), arguments.end());
+  with_text[0] = name == "evalsha" ? "eval" : "eval_ro";
+  with_text[1] = script->body;
+  return EncodeClientCommand(database, with_text);
+}
+
 }  // namespace
 
-std::string EncodeForShard(int database, const CommandSpec& spec, Arguments arguments) {
-  const bool has_passwords =
-      Has(spec.flags, CommandFlag::kRunsScripts) && spec.full_name == "acl|setuser";
-  if (!has_passwords) return EncodeClientCommand(database, arguments);
+std::string EncodeForShard(ServiceContext& context, int database, const CommandSpec& spec,
+                           Arguments arguments) {
+  if (!Has(spec.flags, CommandFlag::kRunsScripts)) return EncodeClientCommand(database, arguments);
+  if (spec.full_name != "acl|setuser") {
+    return context.ports.cluster->Get()->shards.size() == 1
+               ? EncodeClientCommand(database, arguments)
+               : EncodeScript(context.recent_scripts, database, spec.full_name, arguments);
+  }
   const std::vector<std::string> hashed = WithoutPasswords(arguments);
   return EncodeClientCommand(database, std::vector<std::string_view>(hashed.begin(), hashed.end()));
 }
@@ -52,7 +71,7 @@ QueuedTransaction EncodeQueued(const Session& session) {
     transaction.runs_scripts |= runs_scripts;
     transaction.only_reads &=
         !runs_scripts && !spec.IsWrite() && !Has(spec.flags, CommandFlag::kAlone);
-    commands.push_back(EncodeForShard(database, spec, arguments));
+    commands.push_back(EncodeForShard(*session.context, database, spec, arguments));
   }
   std::vector<WatchedKey> watched;
   for (const WatchedByClient& key : session.watched) {
@@ -60,23 +79,6 @@ QueuedTransaction EncodeQueued(const Session& session) {
   }
   transaction.encoded = EncodeTransaction(watched, commands);
   return transaction;
-}
-
-std::expected<const ShardRoute*, Reply> RouteOfQueued(const Session& session,
-                                                      const RoutingTable& table) {
-  const ShardRoute* route = nullptr;
-  for (const QueuedCommand& queued : session.queued) {
-    if (!IsForLog(*queued.spec)) continue;
-    const auto found = table.Find(*queued.spec, queued.arguments.view());
-    if (!found) return found;
-    if (route != nullptr && route != *found) {
-      return std::unexpected(Reply::Error("CROSSSLOT Keys in request don't hash to the same slot"));
-    }
-    route = *found;
-  }
-  if (route == nullptr && !table.shards().empty()) route = &table.shards().front();
-  if (route == nullptr) return std::unexpected(NotFoundedYet());
-  return route;
 }
 
 }  // namespace seshat

@@ -2,12 +2,10 @@
 #pragma once
 
 #include <cstddef>
-#include <expected>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "router.h"
 #include "session.h"
 
 namespace seshat {
@@ -23,11 +21,9 @@ struct QueuedTransaction {
 
 QueuedTransaction EncodeQueued(const Session& session);
 
-// A client's command for the log, or for the leader that runs it before: without passwords.
-std::string EncodeForShard(int database, const CommandSpec& spec, Arguments arguments);
-
-// The shard that has all its keys, or what EXEC answers.
-std::expected<const ShardRoute*, Reply> RouteOfQueued(const Session& session,
-                                                      const RoutingTable& table);
+// A client's command for the log, or for the leader that runs it before: without passwords, and
+// with the text of a script that only this node knows.
+std::string EncodeForShard(ServiceContext& context, int database, const CommandSpec& spec,
+                           Arguments arguments);
 
 }  // namespace seshat

@@ -2,19 +2,51 @@
 
 #include <fmt/format.h>
 
+#include <array>
 #include <chrono>
 
+#include "node_commands.h"
 #include "outcome_replies.h"
 #include "request_traces.h"
 #include "seshat/base/check.h"
 #include "seshat/ports/fatal.h"
 
 namespace seshat {
+namespace {
+
+constexpr std::size_t kShortBytesMax = 4 << 10;
+// Then its caller asks again: it may have gone, or this replica may have lost its leader.
+constexpr Duration kAwaitingMax = std::chrono::milliseconds(500);
+
+}  // namespace
+
+std::string EncodeRead(int database, const CommandSpec& spec, Arguments arguments) {
+  return spec.run == ReadTransaction ? std::string(arguments[1])
+                                     : EncodeClientCommand(database, arguments);
+}
 
 void ReadStage::Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options,
                     bool is_long) {
   is_long_ |= is_long;
   open_.push_back({AddOpen(spec), OwnedArguments(arguments), options});
+}
+
+void ReadStage::AddEncoded(std::string_view command) {
+  DataCommand decoded;
+  SESHAT_CHECK(DecodeDataCommand(command, decoded).has_value());
+  const ReadOptions options{.database = decoded.database,
+                            .random_seed = context().NextSeed(),
+                            .encodings = context().settings.Encodings()};
+  const bool is_long = command.size() > kShortBytesMax;
+  if (decoded.kind == DataCommand::Kind::kTransaction) {
+    const CommandSpec& exec = *AllCommands().Find("exec");
+    return Add(exec, std::array{exec.full_name, command}, options, is_long);
+  }
+  Add(**DataCommandTable().Resolve(decoded.arguments), decoded.arguments, options, is_long);
+}
+
+std::string ReadStage::Encode(const Open& open) const {
+  return EncodeRead(open.options.database, *answers_[open.index].spec, open.arguments.view());
 }
 
 void ReadStage::Start() {
@@ -24,13 +56,19 @@ void ReadStage::Start() {
 
 void ReadStage::AskPermit() {
   if (replica() == nullptr) {
+    if (group() != kFirstDataGroup && !is_for_peer()) return Forward();
     // It is being opened, as after a start.
     return WaitForLeader(
         Error(ErrorCode::kUnavailable,
               fmt::format("this node has no replica of shard {} yet", group().value())));
   }
-  if (context().options.reads_are_stale) {
+  const bool is_of_client =
+      !Has(answers_[open_.front().index].spec->flags, CommandFlag::kBetweenNodes);
+  if (context().options.reads_are_stale && is_of_client) {
     return OnPermit(ReadPermit{replica()->CurrentStamp(), replica()->AppliedIndex()});
+  }
+  if (ReadPermit permit; client() == nullptr && replica()->TryLeaseRead(permit)) {
+    return OnPermit(permit);
   }
   asked_at_ = context().ports.clock->Now();
   replica()->RequestRead([self = std::static_pointer_cast<ReadStage>(shared_from_this())](
@@ -40,6 +78,46 @@ void ReadStage::AskPermit() {
       stage->OnPermit(std::move(permit));
     });
   });
+}
+
+void ReadStage::Forward() {
+  const NodeId to = LeaderToAsk(kNoNode);
+  if (to == kNoNode) return OnForwarded(std::string());
+  ForwardRequest request{.group = group(),
+                         .commands = {},
+                         .version = version(),
+                         .user = "",
+                         .kind = ForwardKind::kReads};
+  for (const Open& open : std::span(open_).subspan(next_)) request.commands.push_back(Encode(open));
+  context().ports.transport->Call(
+      to, CallKind::kForward, EncodeForwardRequest(request), deadline(),
+      [self = std::static_pointer_cast<ReadStage>(shared_from_this())](
+          Result<std::string> answer) mutable {
+        IoLane& lane = self->lane();
+        lane.Push(
+            [stage = std::move(self), answer = std::move(answer)] { stage->OnForwarded(answer); });
+      });
+}
+
+void ReadStage::OnForwarded(const Result<std::string>& answer) {
+  if (finished()) return;
+  Result<ForwardReply> reply = DecodeForwardReply(answer ? std::string_view(*answer) : "");
+  if (reply && reply->status == ForwardReply::Status::kRefused)
+    return SettleAll(Reply::Error(reply->message));
+  if (!reply || reply->replies.size() != open_.size() - next_) {
+    return WaitForLeader(
+        Error(ErrorCode::kUnavailable,
+              fmt::format("no replica of shard {} can serve reads", group().value())));
+  }
+  context().router.NoteLeader(group(), reply->leader);
+  for (std::string& encoded : reply->replies) {
+    const Open& open = open_[next_++];
+    answers_[open.index].needs_log =
+        encoded.empty() && Has(answers_[open.index].spec->flags, CommandFlag::kAlone);
+    SettleEncoded(open.index, std::move(encoded));
+    OnSettled(open);
+  }
+  Finish();
 }
 
 void ReadStage::OnPermit(Result<ReadPermit> permit) {
@@ -53,7 +131,10 @@ void ReadStage::OnPermit(Result<ReadPermit> permit) {
 }
 
 void ReadStage::WaitForLeader(const Error& why) {
-  if (why.code() != ErrorCode::kUnavailable) return SettleAll(UnreadableBecause(why));
+  // The node that asked may find a better replica.
+  if (is_for_peer()) return SettleAll(ReplyOf(TurnedAway::kElsewhere));
+  const bool has_moved = replica() != nullptr && route().replica.info->hints.is_closed();
+  if (why.code() != ErrorCode::kUnavailable && !has_moved) return SettleAll(UnreadableBecause(why));
   switch (Park(open_.size())) {
     case Parking::kParked:
       return;
@@ -68,7 +149,9 @@ void ReadStage::WaitForLeader(const Error& why) {
 }
 
 void ReadStage::Retry() {
+  const std::shared_ptr<ShardGroup> before = route().replica.group;
   Unpark();
+  if (replica() != before.get()) permit_.reset();
   if (finished()) return;
   if (permit_.has_value()) return Continue();
   AskPermit();
@@ -80,10 +163,12 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     Open& open = open_[next_];
     open.options.read_time = permit_->leader_time;
     open.options.lookups = &route().replica.info->lookups;
-    open.options.swapped = &route().replica.info->swapped;
+    open.options.hints = &route().replica.info->hints;
     const LogIndex applied_before = replica()->AppliedIndex();
     Result<ReadOutcome> outcome =
-        ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows, open.options, budget_);
+        is_turned_away_ ? ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)}
+                        : ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows,
+                                      open.options, budget_);
     if (!outcome) {
       context().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
       return {.pause = Pause::kFailed, .applied_before = {}, .due = {}};
@@ -91,7 +176,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     switch (outcome->kind) {
       case ReadOutcome::Kind::kReply:
         Settle(open.index, std::move(outcome->reply));
-        NoteIfSlow(open);
+        OnSettled(open);
         break;
       case ReadOutcome::Kind::kWouldBlock:
         SESHAT_CHECK(tier == ReadTier::kMemory);
@@ -100,6 +185,8 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
         return {.pause = Pause::kKeyDue,
                 .applied_before = applied_before,
                 .due = std::move(outcome->due)};
+      case ReadOutcome::Kind::kNotYet:
+        return {.pause = Pause::kNotYet, .applied_before = applied_before, .due = {}};
       case ReadOutcome::Kind::kNeedsLog:
         answers_[open.index].needs_log = true;
         Settle(open.index, {});
@@ -109,12 +196,18 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
   return {};
 }
 
-void ReadStage::NoteIfSlow(const Open& open) const {
+void ReadStage::OnSettled(const Open& open) {
+  if (answers_[open.index].WhyTurnedAway()) {
+    is_turned_away_ = true;
+    answers_[open.index].unsent = std::make_unique<UnsentCommand>(
+        UnsentCommand{.encoded = Encode(open), .kind = ForwardKind::kReads});
+  }
+  if (is_turned_away_ || client() == nullptr) return;
   const CommandSpec& spec = *answers_[open.index].spec;
   if (spec.full_name == "exec") {
-    seshat::NoteIfSlow(context(), *client(), open.arguments.view()[1], age());
+    NoteIfSlow(context(), *client(), open.arguments.view()[1], age());
   } else {
-    seshat::NoteIfSlow(context(), *client(), spec, open.arguments.view(), age());
+    NoteIfSlow(context(), *client(), spec, open.arguments.view(), age());
   }
 }
 
@@ -125,9 +218,7 @@ void ReadStage::Continue() {
 
 void ReadStage::ContinueOnPool() {
   on_pool_ = true;
-  const std::vector<Executor*>& pool = context().ports.read_pool;
-  const std::size_t turn = context().next_reader.fetch_add(1, std::memory_order_relaxed);
-  pool[turn % pool.size()]->Post(
+  context().NextReader().Post(
       [self = std::static_pointer_cast<ReadStage>(shared_from_this())]() mutable {
         Walk walk = self->Execute(ReadTier::kAnywhere);
         IoLane& lane = self->lane();
@@ -146,15 +237,17 @@ void ReadStage::OnWalked(Walk walk) {
     case Pause::kWouldBlock:
       return ContinueOnPool();
     case Pause::kKeyDue:
-      return WaitForExpiry(std::move(walk));
+    case Pause::kNotYet:
+      return WaitForMore(std::move(walk));
     case Pause::kFailed:
       return SettleAll(Unreadable("this node is stopping"));
   }
 }
 
-void ReadStage::WaitForExpiry(Walk walk) {
+void ReadStage::WaitForMore(Walk walk) {
+  awaits_change_ = walk.pause == Pause::kNotYet;
   if (context().ports.clock->Now() >= deadline()) return OnDeadline();
-  if (const auto& expiry = route().replica.expiry; expiry != nullptr) {
+  if (const auto& expiry = route().replica.expiry; expiry != nullptr && !awaits_change_) {
     expiry->ExpireNow(std::move(walk.due));
   }
   replica()->WhenAppliedPast(walk.applied_before,
@@ -172,8 +265,13 @@ void ReadStage::WaitForExpiry(Walk walk) {
                              });
 }
 
+MonotonicTime ReadStage::deadline() const {
+  return awaits_change_ ? started_at() + kAwaitingMax : Stage::deadline();
+}
+
 void ReadStage::OnDeadline() {
   if (on_pool_) return;  // the disk answers, or its failure stops the node
+  if (awaits_change_) return SettleAll(ReplyOf(TurnedAway::kNotYet));
   const auto limit = std::chrono::duration<double>(context().options.request_timeout).count();
   SettleAll(Unreadable(fmt::format("not possible within {} s", limit)));
 }

@@ -1,5 +1,5 @@
 // ReadStage: reads that could not be served on the spot: they need a read index, or the disk, or a
-// due key's expiry to be applied.
+// due key's expiry to be applied. A node without a replica of the shard forwards them to one.
 //
 // One permit serves them all. They are executed in order, so a connection never sees time go back.
 #pragma once
@@ -15,6 +15,9 @@
 
 namespace seshat {
 
+// As a DataCommand. Those of EXEC are its name and the encoded transaction.
+std::string EncodeRead(int database, const CommandSpec& spec, Arguments arguments);
+
 // Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
 class ReadStage final : public Stage {
  public:
@@ -25,11 +28,14 @@ class ReadStage final : public Stage {
   // Before Launch. When to read as of is not known yet, so `options` needs no `read_time`.
   // `is_long`: it goes to the read pool at once, and the others of the stage with it.
   void Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options, bool is_long);
+  // The same for a DataCommand. Pre: it only reads.
+  void AddEncoded(std::string_view command);
   // All its replies are in memory at once: what is left goes next.
   bool IsFull() const { return open_.size() >= kCommandsMax; }
   // Before Launch: a permit that is there already.
   void UsePermit(const ReadPermit& permit) { permit_ = permit; }
 
+  MonotonicTime deadline() const override;
   void OnDeadline() override;
   void Retry() override;
 
@@ -42,25 +48,28 @@ class ReadStage final : public Stage {
     ReadOptions options;
   };
   // Why a walk over the open reads ended.
-  enum class Pause { kNone, kWouldBlock, kKeyDue, kFailed };
+  enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kFailed };
   struct Walk {
     Pause pause = Pause::kNone;
-    LogIndex applied_before;  // kKeyDue: as of before the read
+    LogIndex applied_before;  // kKeyDue, kNotYet: as of before the read
     DueKey due;               // kKeyDue
   };
 
   void Start() override;
 
   void AskPermit();
+  void Forward();
+  void OnForwarded(const Result<std::string>& answer);
+  std::string Encode(const Open& open) const;
   void OnPermit(Result<ReadPermit> permit);
   void WaitForLeader(const Error& why);
   // Executes open reads from `next_` on, in order, until one cannot be served.
   Walk Execute(ReadTier tier);
-  void NoteIfSlow(const Open& open) const;
+  void OnSettled(const Open& open);
   void Continue();
   void ContinueOnPool();
   void OnWalked(Walk walk);
-  void WaitForExpiry(Walk walk);
+  void WaitForMore(Walk walk);
 
   std::vector<Open> open_;
   std::size_t next_ = 0;  // into open_
@@ -69,6 +78,8 @@ class ReadStage final : public Stage {
   MonotonicTime asked_at_;  // for the permit; 0: nobody had to be asked
   bool is_long_ = false;
   bool on_pool_ = false;
+  bool is_turned_away_ = false;  // one of them, and so all behind it
+  bool awaits_change_ = false;
 };
 
 }  // namespace seshat

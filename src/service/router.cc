@@ -9,14 +9,19 @@
 namespace seshat {
 
 RoutingTable::RoutingTable(std::shared_ptr<const ClusterState> state,
-                           const std::map<GroupId, GroupReplica>& replicas)
-    : state_(std::move(state)) {
-  shard_of_slot_.fill(kUnassigned);
+                           const std::map<GroupId, GroupReplica>& replicas, NodeId node)
+    : state_(std::move(state)), replicas_(replicas) {
   for (const ShardPlacement& placement : state_->shards) {
     const auto index = static_cast<std::uint16_t>(shards_.size());
     const auto replica = replicas.find(placement.group);
+    // A replica that its group has removed hears nothing any more.
+    const bool is_usable =
+        replica != replicas.end() &&
+        (placement.group == kFirstDataGroup ||
+         std::ranges::count(placement.replicas, node) + std::ranges::count(placement.wanted, node) >
+             0);
     shards_.push_back({.id = placement.group,
-                       .replica = replica == replicas.end() ? GroupReplica{} : replica->second,
+                       .replica = is_usable ? replica->second : GroupReplica{},
                        .replicas = placement.replicas});
     for (const SlotRange& range : placement.slots) {
       for (std::uint32_t slot = range.first.value(); slot <= range.last.value(); ++slot) {
@@ -28,30 +33,42 @@ RoutingTable::RoutingTable(std::shared_ptr<const ClusterState> state,
 
 std::expected<const ShardRoute*, Reply> RoutingTable::Find(const CommandSpec& spec,
                                                            Arguments arguments) const {
-  if (!state_->IsBootstrapped()) return std::unexpected(NotFoundedYet());
-  // The usual cluster has one shard, and then nobody needs to know keys or slots.
-  const bool single = shards_.size() == 1 && state_->shards.front().slots.IsAll();
-  if (single) return &shards_.front();
-  const std::vector<std::string_view> keys = KeysOf(spec, arguments);
-  if (keys.empty()) {
-    if (shards_.size() == 1) return &shards_.front();
-    return std::unexpected(
-        Reply::Error("CROSSSLOT " + std::string(spec.full_name) + " cannot span shards"));
-  }
-  const std::uint16_t index = shard_of_slot_[SlotOf(keys[0]).value()];
-  for (std::size_t i = 1; i < keys.size(); ++i) {
-    if (shard_of_slot_[SlotOf(keys[i]).value()] != index) {
-      return std::unexpected(Reply::Error("CROSSSLOT Keys in request don't hash to the same slot"));
+  // With one shard nobody needs to know keys or slots.
+  if (shards_.size() == 1) return &shards_.front();
+  return Find(ScopeOf(spec, arguments));
+}
+
+std::expected<const ShardRoute*, Reply> RoutingTable::Find(const CommandScope& scope) const {
+  if (shards_.empty()) return std::unexpected(NotFoundedYet());
+  const std::size_t index =
+      scope.texts || scope.slots.empty() ? 0 : shard_of_slot_[scope.slots.begin()->first.value()];
+  return state_->shards[index].slots.Contains(scope.slots) ? &shards_[index] : nullptr;
+}
+
+bool RoutingTable::NeedsCoordinator(const ShardRoute* route, const CommandSpec& spec,
+                                    const CommandNumber& retry) const {
+  if (route == nullptr) return true;
+  if (shards_.size() == 1) return false;
+  // Shard 1 has the sessions of clients, and this node their recent scripts.
+  return (retry.session != 0 && route->id != kFirstDataGroup) || spec.full_name == "script|exists";
+}
+
+ShardScopes RoutingTable::Split(const CommandScope& scope) const {
+  ShardScopes scopes;
+  if (scope.texts) scopes[kFirstDataGroup].texts = true;
+  for (const SlotRange& range : scope.slots) {
+    Slot first = range.first;
+    for (Slot slot = first; slot <= range.last; slot = slot.Next()) {
+      if (slot < range.last && ShardOf(slot.Next()) == ShardOf(slot)) continue;
+      scopes[ShardOf(slot)].slots.Add(SlotRange{std::exchange(first, slot.Next()), slot});
     }
   }
-  if (index == kUnassigned)
-    return std::unexpected(Reply::Error("CLUSTERDOWN Hash slot not served"));
-  return &shards_[index];
+  return scopes;
 }
 
 const ShardRoute* RoutingTable::FindGroup(GroupId group) const {
-  const auto it = std::ranges::find(shards_, group, &ShardRoute::id);
-  return it == shards_.end() ? nullptr : &*it;
+  const auto it = std::ranges::lower_bound(shards_, group, {}, &ShardRoute::id);
+  return it == shards_.end() || it->id != group ? nullptr : &*it;
 }
 
 void Router::AddReplica(GroupId group, GroupReplica replica) {
@@ -62,8 +79,40 @@ void Router::AddReplica(GroupId group, GroupReplica replica) {
 
 GroupReplica Router::RemoveReplica(GroupId group) {
   MutexLock lock(mutex_);
+  const auto removed = replicas_.extract(group);
   replicas_version_.fetch_add(1, std::memory_order_release);
-  return std::move(replicas_.extract(group).mapped());
+  return removed.empty() ? GroupReplica() : removed.mapped();
+}
+
+GroupReplica Router::FindReplica(GroupId group) const {
+  MutexLock lock(mutex_);
+  const auto replica = replicas_.find(group);
+  return replica == replicas_.end() ? GroupReplica() : replica->second;
+}
+
+void Router::CatchUp(GroupId group, UniqueFunction<void(Status)> done) const {
+  const std::shared_ptr<ShardGroup> replica = FindReplica(group).group;
+  if (replica == nullptr) {
+    return done(MakeError(ErrorCode::kUnavailable,
+                          "this node has no replica of shard " + std::to_string(group.value())));
+  }
+  if (ReadPermit permit; replica->TryLeaseRead(permit)) return done({});
+  replica->RequestRead([done = std::move(done)](const Result<ReadPermit>& permit) mutable {
+    done(permit ? Status() : std::unexpected(permit.error()));
+  });
+}
+
+NodeId Router::LeaderOf(GroupId group) const {
+  MutexLock lock(mutex_);
+  const auto replica = replicas_.find(group);
+  const NodeId followed = replica == replicas_.end() ? kNoNode : replica->second.group->Leader();
+  const auto noted = leaders_.find(group);
+  return followed != kNoNode || noted == leaders_.end() ? followed : noted->second;
+}
+
+void Router::NoteLeader(GroupId group, NodeId leader) {
+  MutexLock lock(mutex_);
+  leaders_[group] = leader;
 }
 
 // Both only grow, so the sum changes when either does.
@@ -75,8 +124,10 @@ std::shared_ptr<const RoutingTable> Router::Table() {
   MutexLock lock(mutex_);
   const std::uint64_t version = Version();
   if (table_ == nullptr || table_version_ != version) {
-    table_ = std::make_shared<const RoutingTable>(source_.Get(), replicas_);
+    table_ = std::make_shared<const RoutingTable>(source_.Get(), replicas_, node_);
     table_version_ = version;
+    const ClusterState& state = table_->state();
+    std::erase_if(leaders_, [&](const auto& noted) { return state.HasEnded(noted.first); });
   }
   return table_;
 }

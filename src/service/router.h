@@ -16,6 +16,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/base/slot.h"
 #include "seshat/commands/command_spec.h"
+#include "seshat/commands/shard_state.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
 #include "seshat/service/cluster_state.h"
@@ -44,38 +45,58 @@ struct ShardRoute {
   std::vector<NodeId> replicas;  // of the whole cluster
 };
 
+// What a command needs of each shard.
+using ShardScopes = std::map<GroupId, CommandScope>;
+
 // Threads: immutable.
 class RoutingTable {
  public:
+  // `replicas` are those of `node`.
   RoutingTable(std::shared_ptr<const ClusterState> state,
-               const std::map<GroupId, GroupReplica>& replicas);
+               const std::map<GroupId, GroupReplica>& replicas, NodeId node = kNoNode);
 
-  // The shard that has all keys of the command. A command without keys goes to the one shard there
-  // is. The error is the client's reply: CROSSSLOT, when keys lie in different groups; CLUSTERDOWN,
-  // when a slot is served by nobody or the cluster has not been founded yet.
+  // The shard that has all that the command needs; shard 1 if it needs nothing; null if it needs
+  // several. The error is the client's reply: the cluster has not been founded yet.
   // Lifetime: that of this table.
   std::expected<const ShardRoute*, Reply> Find(const CommandSpec& spec, Arguments arguments) const;
+  std::expected<const ShardRoute*, Reply> Find(const CommandScope& scope) const;
+  // Whether this node has to coordinate a command for which Find gave `route`. `retry`: as
+  // UnsentCommand's.
+  bool NeedsCoordinator(const ShardRoute* route, const CommandSpec& spec,
+                        const CommandNumber& retry) const;
+  // Pre: the cluster is founded.
+  GroupId ShardOf(Slot slot) const { return shards_[shard_of_slot_[slot.value()]].id; }
+  ShardScopes Split(const CommandScope& scope) const;
   // Null: no such shard.
   const ShardRoute* FindGroup(GroupId group) const;
 
   const ClusterState& state() const { return *state_; }
   const std::vector<ShardRoute>& shards() const { return shards_; }
+  const std::map<GroupId, GroupReplica>& replicas() const { return replicas_; }
 
  private:
-  static constexpr std::uint16_t kUnassigned = 0xffff;
-
   const std::shared_ptr<const ClusterState> state_;
-  std::vector<ShardRoute> shards_;                       // ascending by id
-  std::array<std::uint16_t, kSlotCount> shard_of_slot_;  // index into shards_
+  const std::map<GroupId, GroupReplica> replicas_;
+  std::vector<ShardRoute> shards_;                         // ascending by id
+  std::array<std::uint16_t, kSlotCount> shard_of_slot_{};  // index into shards_
 };
 
 // Threads: thread-safe.
 class Router {
  public:
-  explicit Router(const ClusterStateSource& source) : source_(source) {}
+  Router(const ClusterStateSource& source, NodeId node) : source_(source), node_(node) {}
 
-  GroupReplica RemoveReplica(GroupId group) SESHAT_EXCLUDES(mutex_);  // Pre: it was added
   void AddReplica(GroupId group, GroupReplica replica) SESHAT_EXCLUDES(mutex_);
+  // Both give an empty one when there is none.
+  GroupReplica RemoveReplica(GroupId group) SESHAT_EXCLUDES(mutex_);
+  GroupReplica FindReplica(GroupId group) const SESHAT_EXCLUDES(mutex_);
+  // Calls back, on any thread or inside the call, when this node's replica has applied all that
+  // was acknowledged before. Errors: as GroupDriver::RequestRead; kUnavailable without a replica.
+  void CatchUp(GroupId group, UniqueFunction<void(Status)> done) const SESHAT_EXCLUDES(mutex_);
+
+  // As this node's replica knows it, else as was noted last. kNoNode: unknown.
+  NodeId LeaderOf(GroupId group) const SESHAT_EXCLUDES(mutex_);
+  void NoteLeader(GroupId group, NodeId leader) SESHAT_EXCLUDES(mutex_);
 
   // The newest table.
   std::shared_ptr<const RoutingTable> Table() SESHAT_EXCLUDES(mutex_);
@@ -89,10 +110,12 @@ class Router {
   std::uint64_t Version() const;
 
   const ClusterStateSource& source_;
+  const NodeId node_;
   std::atomic<std::uint64_t> replicas_version_{0};
 
   mutable Mutex mutex_;
   std::map<GroupId, GroupReplica> replicas_ SESHAT_GUARDED_BY(mutex_);
+  std::map<GroupId, NodeId> leaders_ SESHAT_GUARDED_BY(mutex_);
   std::shared_ptr<const RoutingTable> table_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t table_version_ SESHAT_GUARDED_BY(mutex_) = 0;
 };

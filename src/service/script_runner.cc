@@ -13,14 +13,11 @@
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/error_replies.h"
-#include "seshat/commands/glob_pattern.h"
 #include "seshat/commands/integer_text.h"
 
 namespace seshat {
 namespace {
 
-// Scripts of EVAL that EVALSHA finds on this node. Those of SCRIPT LOAD are in the state.
-constexpr std::size_t kRecentScriptsMax = 1000;
 // Of the scripts that are loaded, and of the libraries.
 constexpr std::size_t kTextBytesMax = 64 << 20;
 // Of one script: all of it has to fit into one entry of the log.
@@ -60,19 +57,6 @@ Reply NeedsMemory() {
   return Reply::Error(
       "OOM allow-oom flag is not set on the script, can not run it when used memory > "
       "'maxmemory'");
-}
-
-Reply FlagNames(const ScriptFlags& flags) {
-  std::vector<Reply> names;
-  const auto add = [&](bool is_set, std::string_view name) {
-    if (is_set) names.push_back(Reply::Simple(name));
-  };
-  add(flags.no_writes, "no-writes");
-  add(flags.allow_oom, "allow-oom");
-  add(flags.allow_stale, "allow-stale");
-  add(flags.no_cluster, "no-cluster");
-  add(flags.allow_cross_slot_keys, "allow-cross-slot-keys");
-  return Reply::Set(std::move(names));
 }
 
 bool IsFlushOption(Arguments arguments) {
@@ -134,7 +118,9 @@ class ScriptRunner::Host final : public ScriptHost {
       runner_.stop().store(true, std::memory_order_relaxed);
       return Reply::Error("ERR this script writes too much");
     }
-    return runner_.Take(runner_.round_->Call(spec, database_, arguments));
+    Reply reply = runner_.Take(runner_.round_->Call(spec, database_, arguments));
+    if (runner_.round_->interruption()) runner_.stop().store(true, std::memory_order_relaxed);
+    return reply;
   }
 
   std::optional<bool> MayCall(Arguments arguments) override {
@@ -185,28 +171,51 @@ class ScriptRunner::Host final : public ScriptHost {
   const bool may_use_memory_;
 };
 
-ScriptRunner::ScriptRunner(ServiceContext& context, GroupId group, const ReplicatedLimits& limits)
-    : context_(context), group_(group), limits_(limits), random_(context.options.first_session) {}
+ScriptRunner::ScriptRunner(ServiceContext& context)
+    : context_(context), random_(context.options.first_session) {}
 ScriptRunner::~ScriptRunner() = default;
 
 std::atomic<bool>& ScriptRunner::stop() {
   return context_.running_script.stop();
 }
 
-Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<std::string>& commands,
-                                                const ShardGroup& replica) {
+std::size_t ScriptRunner::script_count() const {
+  return loaded_count_.load(std::memory_order_relaxed) + context_.recent_scripts.size();
+}
+
+void ScriptRunner::BeginRound(ScriptRound& round) {
   if (engine_ == nullptr) engine_ = std::make_unique<ScriptEngine>();
+  round_ = &round;
+  libraries_are_read_ = false;
+}
+
+Result<Reply> ScriptRunner::RunGathered(ScriptRound& round, std::string_view command,
+                                        std::string_view user, bool& was_stopped) {
+  BeginRound(round);
+  DataCommand decoded;
+  SESHAT_CHECK(DecodeDataCommand(command, decoded));
+  decoded.origin = {.runs_scripts = true, .user = user};
+  user_ = context_.users.CallerOf(decoded.origin);
+  Reply reply = RunCommand(decoded, command);
+  was_stopped = stop().exchange(false, std::memory_order_relaxed) && !round.interruption();
+  round_ = nullptr;
+  if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
+  return reply;
+}
+
+Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<std::string>& commands,
+                                                GroupId group, const ShardGroup& replica,
+                                                const ReplicatedLimits& limits) {
   Replies stopped;
   for (;;) {
     SESHAT_TRY_ASSIGN(
         const std::unique_ptr<ScriptRound> round,
-        ScriptRound::Begin(*context_.ports.store, {.group = group_,
+        ScriptRound::Begin(*context_.ports.store, {.group = group,
                                                    .term = replica.GetStatus().core.term,
                                                    .stamp = replica.CurrentStamp(),
-                                                   .limits = limits_,
+                                                   .limits = limits,
                                                    .random_seed = random_.Next()}));
-    round_ = round.get();
-    libraries_are_read_ = false;
+    BeginRound(*round);
     std::optional<std::vector<Reply>> replies = RunAll(commands, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
@@ -228,21 +237,18 @@ std::optional<std::vector<Reply>> ScriptRunner::RunAll(const std::vector<std::st
       continue;
     }
     const auto known = stopped.find(i);
-    replies.push_back(known == stopped.end() ? RunCommand(command, commands[i]) : known->second);
-    const bool was_stopped = stop().exchange(false, std::memory_order_relaxed);
+    replies.push_back(known == stopped.end() ? Reply() : known->second);
+    if (known == stopped.end() && Take(round_->Admit(command, AllCommands()))) {
+      replies.back() = RunCommand(command, commands[i]);
+    }
+    const std::optional<TurnedAway> why = round_->interruption();
+    if (why) replies.back() = ReplyOf(*why);
+    const bool was_stopped = stop().exchange(false, std::memory_order_relaxed) || why;
     if (was_stopped && round_->written_bytes() > 0) stopped.emplace(i, replies.back());
     if (failure_ || (was_stopped && round_->written_bytes() > 0)) return std::nullopt;
     Take(round_->EndRun(origin, replies.back()));
   }
   return replies;
-}
-
-template <typename T>
-T ScriptRunner::Take(Result<T> result) {
-  if (result) return *std::move(result);
-  if (!failure_) failure_ = std::move(result).error();
-  stop().store(true, std::memory_order_relaxed);
-  return T();
 }
 
 Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view bytes) {
@@ -287,7 +293,9 @@ Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_vie
   const auto* const found = std::ranges::find(kFunctions, (*spec)->full_name,
                                               &std::pair<std::string_view, Function>::first);
   SESHAT_CHECK(found != std::end(kFunctions));
-  return (this->*found->second)(command.arguments);
+  Reply reply = (this->*found->second)(command.arguments);
+  if (WhyTurnedAway(reply)) reply.text.insert(0, "ERR ");  // or it would be sent again
+  return reply;
 }
 
 // --- Scripts.
@@ -295,18 +303,8 @@ Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_vie
 Reply ScriptRunner::Eval(Arguments arguments) {
   const Result<LuaScript> script = ReadScript(arguments[1]);
   if (!script) return Reply::Error(script.error().message());
-  const Reply reply = RunScript(*script, arguments);
-  if (!recent_by_sha1_.contains(script->sha1)) {
-    recent_.push_back(*script);
-    recent_by_sha1_[script->sha1] = std::prev(recent_.end());
-    script_count_.fetch_add(1, std::memory_order_relaxed);
-    if (recent_.size() > kRecentScriptsMax) {
-      recent_by_sha1_.erase(recent_.front().sha1);
-      recent_.pop_front();
-      script_count_.fetch_sub(1, std::memory_order_relaxed);
-    }
-  }
-  return reply;
+  if (context_.ports.cluster->Get()->shards.size() == 1) context_.recent_scripts.Add(*script);
+  return RunScript(*script, arguments);
 }
 
 Reply ScriptRunner::EvalSha(Arguments arguments) {
@@ -318,8 +316,7 @@ Reply ScriptRunner::EvalSha(Arguments arguments) {
 std::optional<LuaScript> ScriptRunner::FindScript(std::string_view sha1) {
   std::string name(sha1);
   std::ranges::transform(name, name.begin(), ToLower);
-  const auto recent = recent_by_sha1_.find(name);
-  if (recent != recent_by_sha1_.end()) return *recent->second;
+  if (const auto recent = context_.recent_scripts.Find(name)) return *recent;
   const std::optional<std::string> text = Take(round_->FindText(TextKind::kScript, name));
   if (!text) return std::nullopt;
   const Result<LuaScript> script = ReadScript(*text);
@@ -338,7 +335,7 @@ Reply ScriptRunner::RunScript(const LuaScript& script, Arguments arguments) {
   return engine_->Run(script,
                       {.keys = split->keys,
                        .arguments = split->others,
-                       .random_seed = static_cast<std::uint32_t>(random_.Next()),
+                       .random_seed = static_cast<std::uint32_t>(round_->NextSeed()),
                        .stop = &stop()},
                       host);
 }
@@ -357,7 +354,7 @@ Reply ScriptRunner::LoadScript(Arguments arguments) {
   if (!known) {
     if (std::optional<Reply> refusal = RefusalOf(TextKind::kScript, arguments[2])) return *refusal;
     Take(round_->SetText(TextKind::kScript, script->sha1, arguments[2]));
-    script_count_.fetch_add(1, std::memory_order_relaxed);
+    loaded_count_.fetch_add(1, std::memory_order_relaxed);
   }
   return Reply::Bulk(script->sha1);
 }
@@ -383,9 +380,8 @@ Reply ScriptRunner::FlushScripts(Arguments arguments) {
   if (!IsFlushOption(arguments)) {
     return Reply::Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   }
-  recent_.clear();
-  recent_by_sha1_.clear();
-  script_count_.store(0, std::memory_order_relaxed);
+  context_.recent_scripts.Clear();
+  loaded_count_.store(0, std::memory_order_relaxed);
   Take(round_->ClearTexts(TextKind::kScript));
   return Reply::Ok();
 }
@@ -442,7 +438,7 @@ Reply ScriptRunner::CallFunction(Arguments arguments) {
   return engine_->Run(found.library->text, found.function->name,
                       {.keys = split->keys,
                        .arguments = split->others,
-                       .random_seed = static_cast<std::uint32_t>(random_.Next()),
+                       .random_seed = static_cast<std::uint32_t>(round_->NextSeed()),
                        .stop = &stop()},
                       host);
 }
@@ -497,92 +493,6 @@ Reply ScriptRunner::FlushLibraries(Arguments arguments) {
   }
   libraries_.clear();
   Take(round_->ClearTexts(TextKind::kLibrary));
-  return Reply::Ok();
-}
-
-Reply ScriptRunner::ListLibraries(Arguments arguments) {
-  std::optional<std::string_view> pattern;
-  bool has_code = false;
-  for (std::size_t i = 2; i < arguments.size(); ++i) {
-    const bool is_code = EqualsIgnoringCase(arguments[i], "withcode") && !has_code;
-    if (is_code) {
-      has_code = true;
-    } else if (!EqualsIgnoringCase(arguments[i], "libraryname") || pattern) {
-      return Reply::Error("ERR Unknown argument " + std::string(arguments[i]));
-    } else if (i + 1 == arguments.size()) {
-      return Reply::Error("ERR library name argument was not given");
-    } else {
-      pattern = arguments[++i];
-    }
-  }
-  ReadLibraries();
-  std::vector<Reply> libraries;
-  for (const auto& [name, library] : libraries_) {
-    if (pattern && !MatchesGlob(*pattern, name, LetterCase::kIgnored)) continue;
-    std::vector<Reply> functions;
-    for (const ScriptFunction& function : library.functions) {
-      functions.push_back(
-          Reply::Map({Reply::Bulk("name"), Reply::Bulk(function.name), Reply::Bulk("description"),
-                      function.description ? Reply::Bulk(*function.description) : Reply::Null(),
-                      Reply::Bulk("flags"), FlagNames(function.flags)}));
-    }
-    std::vector<Reply> facts = {Reply::Bulk("library_name"), Reply::Bulk(name),
-                                Reply::Bulk("engine"),       Reply::Bulk("LUA"),
-                                Reply::Bulk("functions"),    Reply::Array(std::move(functions))};
-    if (has_code) {
-      facts.push_back(Reply::Bulk("library_code"));
-      facts.push_back(Reply::Bulk(library.text.body));
-    }
-    libraries.push_back(Reply::Map(std::move(facts)));
-  }
-  return Reply::Array(std::move(libraries));
-}
-
-Reply ScriptRunner::CountFunctions(Arguments /*arguments*/) {
-  ReadLibraries();
-  return ScriptStatistics(Reply::Null(), CountLibraries());
-}
-
-LibraryCounts ScriptRunner::CountLibraries() const {
-  LibraryCounts counts{.libraries = libraries_.size()};
-  for (const auto& [name, library] : libraries_) counts.functions += library.functions.size();
-  return counts;
-}
-
-Reply ScriptRunner::DumpLibraries(Arguments /*arguments*/) {
-  return Reply::Bulk(DumpTexts(Take(round_->Texts(TextKind::kLibrary))));
-}
-
-// All of them, or none.
-Reply ScriptRunner::RestoreLibraries(Arguments arguments) {
-  if (arguments.size() > 4) {
-    return Reply::Error(
-        "ERR unknown subcommand or wrong number of arguments for 'restore'. Try FUNCTION HELP.");
-  }
-  const std::string_view policy = arguments.size() == 4 ? arguments[3] : "append";
-  const bool flushes = EqualsIgnoringCase(policy, "flush");
-  const bool replaces = EqualsIgnoringCase(policy, "replace");
-  if (!flushes && !replaces && !EqualsIgnoringCase(policy, "append")) {
-    return Reply::Error(
-        "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
-  }
-  const std::expected<std::vector<std::string>, Reply> texts = ReadDumpedTexts(arguments[2]);
-  if (!texts) return texts.error();
-  ReadLibraries();
-  const std::vector<std::string> old = Take(round_->Texts(TextKind::kLibrary));
-  const auto clear = [&] {
-    libraries_.clear();
-    Take(round_->ClearTexts(TextKind::kLibrary));
-  };
-  if (flushes) clear();
-  for (const std::string& text : *texts) {
-    Reply added = AddLibrary(text, replaces);
-    if (!added.IsError()) continue;
-    std::erase(added.text, '\'');  // as Redis words it here
-    clear();
-    for (const std::string& before : old) AddLibrary(before, false);
-    return added;
-  }
   return Reply::Ok();
 }
 

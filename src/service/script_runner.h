@@ -1,17 +1,16 @@
-// ScriptRunner: EVAL, FCALL and their like, on the leader of a data group. What they write is for
-// the log (commands' script_round.h). Source: Redis 7.0.15, eval.c, functions.c, script.c.
+// ScriptRunner: EVAL, FCALL and their like, on the leader of a data group or on a coordinator. What
+// they write is for the log (commands' script_round.h). Source: Redis 7.0.15, eval.c, functions.c,
+// script.c.
 #pragma once
 
 #include <atomic>
 #include <cstddef>
 #include <expected>
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <vector>
 
 #include "running_script.h"
@@ -29,7 +28,7 @@ struct ServiceContext;
 class ScriptRunner {
  public:
   // Lifetime: `context` outlives it.
-  ScriptRunner(ServiceContext& context, GroupId group, const ReplicatedLimits& limits);
+  explicit ScriptRunner(ServiceContext& context);
   ~ScriptRunner();
 
   struct Outcome {
@@ -39,10 +38,15 @@ class ScriptRunner {
   // Runs encoded commands one after the other.
   // Pre: all that was proposed to `replica` has been applied, and it leads.
   // Errors: the store's; the node must stop.
-  Result<Outcome> Run(const std::vector<std::string>& commands, const ShardGroup& replica);
+  Result<Outcome> Run(const std::vector<std::string>& commands, GroupId group,
+                      const ShardGroup& replica, const ReplicatedLimits& limits);
+  // One command on gathered rows, with the rights of `user`. `was_stopped`: it was killed, and what
+  // it has written must not count.
+  Result<Reply> RunGathered(ScriptRound& round, std::string_view command, std::string_view user,
+                            bool& was_stopped);
 
   // Of those that EVAL brought, for INFO. Thread-safe.
-  std::size_t script_count() const { return script_count_.load(std::memory_order_relaxed); }
+  std::size_t script_count() const;
 
  private:
   class Host;
@@ -68,6 +72,7 @@ class ScriptRunner {
     RunningScript& script_;
   };
 
+  void BeginRound(ScriptRound& round);
   // Set: the script that runs has to end.
   std::atomic<bool>& stop();
   // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
@@ -108,14 +113,9 @@ class ScriptRunner {
   Reply ChangeUsers(Arguments arguments);
 
   ServiceContext& context_;
-  const GroupId group_;
-  const ReplicatedLimits limits_;
   Random random_;
   std::unique_ptr<ScriptEngine> engine_;  // made when first needed
 
-  // Scripts of EVAL, for EVALSHA: the newest last.
-  std::list<LuaScript> recent_;
-  std::unordered_map<std::string, std::list<LuaScript>::iterator> recent_by_sha1_;
   std::map<std::string, Library, std::less<>> libraries_;
 
   // Of the round that runs.
@@ -125,7 +125,15 @@ class ScriptRunner {
   std::shared_ptr<const User> user_;  // whose rights its scripts have; null: all rights
   bool libraries_are_read_ = false;
 
-  std::atomic<std::size_t> script_count_{0};  // since this node leads: in recent_, and loaded
+  std::atomic<std::size_t> loaded_count_{0};  // by this node
 };
+
+template <typename T>
+T ScriptRunner::Take(Result<T> result) {
+  if (result) return *std::move(result);
+  if (!failure_) failure_ = std::move(result).error();
+  stop().store(true, std::memory_order_relaxed);
+  return T();
+}
 
 }  // namespace seshat

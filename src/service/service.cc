@@ -16,6 +16,8 @@
 #include "seshat/base/check.h"
 #include "seshat/resp/reply_decoder.h"
 #include "seshat/service/system_state_machine.h"
+#include "shard_transaction.h"
+#include "shard_upkeep.h"
 
 namespace seshat {
 namespace {
@@ -92,11 +94,20 @@ void TakeSamples(const std::shared_ptr<ServiceContext>& context) {
                                     });
 }
 
+ReleaseShards ReleaseOf(const ShardCalls& calls, const std::shared_ptr<ShardTransaction>& locks) {
+  return [calls, locks](UniqueFunction<void(Status)> released) {
+    calls.lane().Push([locks, released = std::move(released)]() mutable {
+      locks->Commit({}, [released = std::move(released)](const Reply& reply) mutable {
+        released(reply.IsError() ? MakeError(ErrorCode::kUnavailable, reply.text) : Status());
+      });
+    });
+  };
+}
+
 }  // namespace
 
 Service::Service(const ServiceOptions& options, const ServicePorts& ports)
-    : context_(std::make_shared<ServiceContext>(options, ports)),
-      forwards_(std::make_shared<ForwardReceiver>(*context_)) {
+    : context_(std::make_shared<ServiceContext>(options, ports)) {
   SESHAT_CHECK_MSG(ports.store != nullptr && ports.transport != nullptr &&
                        ports.groups != nullptr && ports.fatal != nullptr &&
                        ports.background != nullptr && ports.scripts != nullptr &&
@@ -104,6 +115,14 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports)
                    "every port of ServicePorts but snapshots and the functions must be set");
   context_->ReadUsers(kFirstDataGroup);  // before anybody connects
   TakeSamples(context_);
+  forwards_ = std::make_shared<ForwardReceiver>(
+      context_, LaneOf(ports.peers != nullptr ? *ports.peers : *ports.background));
+  upkeep_ = std::make_shared<ShardUpkeep>(
+      ShardCalls(context_, LaneOf(*ports.background)),
+      [this](std::string command, UniqueFunction<void(Result<Reply>)> done) {
+        ProposeSystemCommand(std::move(command), std::move(done));
+      });
+  upkeep_->Start();
 }
 
 Service::~Service() {
@@ -149,8 +168,35 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
 
 void Service::RemoveDataGroup(GroupId group) {
   const GroupReplica replica = context_->router.RemoveReplica(group);
+  if (replica.group == nullptr) return;
+  replica.info->hints.Close();
   replica.expiry->Stop();
   replica.comparer->Stop();
+}
+
+void Service::NoteLeader(GroupId group, NodeId leader) {
+  context_->router.NoteLeader(group, leader);
+}
+
+void Service::HoldShards(UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)> held) {
+  if (!context_->ports.cluster->Get()->IsBootstrapped()) {
+    return held(MakeError(ErrorCode::kUnavailable, "the cluster has not been founded yet"),
+                nullptr);
+  }
+  const ShardCalls calls(context_, LaneOf(*context_->ports.background));
+  auto on_held = [calls, held = std::move(held)](
+                     const Reply& reply, const std::shared_ptr<ShardTransaction>& locks) mutable {
+    if (reply.IsError()) return held(MakeError(ErrorCode::kUnavailable, reply.text), nullptr);
+    std::vector<HeldShard> shards;
+    for (const auto& [group, fetched] : locks->fetched()) {
+      shards.push_back({group, SlotSet::Decode(fetched.foreign_slots())->Complement(),
+                        LogIndex(fetched.index())});
+    }
+    held(std::move(shards), ReleaseOf(calls, locks));
+  };
+  calls.lane().Push([calls, on_held = std::move(on_held)]() mutable {
+    HoldAllShards(calls, std::move(on_held));
+  });
 }
 
 Status Service::SetParameters(const std::map<std::string, std::string>& parameters) {

@@ -13,7 +13,9 @@
 #include "client_registry.h"
 #include "command_watch.h"
 #include "key_tracking.h"
+#include "open_transactions.h"
 #include "process_usage.h"
+#include "recent_scripts.h"
 #include "request_metrics.h"
 #include "router.h"
 #include "running_script.h"
@@ -154,7 +156,7 @@ struct ServiceContext {
         clients(service_options.clients_max),
         users(clients, service_options.password, service_options.default_user_recovery),
         tracking(clients),
-        router(*service_ports.cluster) {
+        router(*service_ports.cluster, service_options.node) {
     // Redis has no level for errors alone.
     const LogLevel level = std::min(options.log_level, LogLevel::kWarn);
     settings.log_level = std::ranges::find(kLogLevelsOfRedis, level) - kLogLevelsOfRedis.begin();
@@ -178,10 +180,28 @@ struct ServiceContext {
   Router router;
   RuntimeSettings settings;
   RunningScript running_script;
+  RecentScripts recent_scripts;
+  const std::unique_ptr<ScriptRunner> scripts =
+      std::make_unique<ScriptRunner>(*this);  // on ports.scripts
+  OpenTransactions transactions{options.node, options.first_session};
   std::atomic<std::size_t> parked_commands{0};
   std::atomic<std::uint64_t> last_request_id{0};
   std::atomic<std::size_t> next_reader{0};  // round robin over ports.read_pool
   std::atomic<bool> stopping{false};
+
+  Executor& NextReader() {
+    return *ports.read_pool[next_reader.fetch_add(1, std::memory_order_relaxed) %
+                            ports.read_pool.size()];
+  }
+  std::uint64_t NextSeed() { return Random(options.first_session + ++last_request_id).Next(); }
+  // For what is slow anyway: it looks the counter up each time.
+  void Count(const char* name, const char* help) const {
+    ports.metrics->GetCounter(name, help, {{"node_id", std::to_string(options.node.value())}})
+        .Increment();
+  }
+  void LogOfShard(LogLevel level, GroupId shard, std::string_view text) const {
+    if (ports.log_of_shards) ports.log_of_shards(level, shard, text);
+  }
 
   // Of the first data group; others have none.
   void ReadUsers(GroupId group) {

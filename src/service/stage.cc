@@ -3,10 +3,49 @@
 #include <algorithm>
 #include <utility>
 
+#include "outcome_replies.h"
 #include "request_traces.h"
 #include "seshat/base/check.h"
+#include "seshat/resp/reply_decoder.h"
 
 namespace seshat {
+
+namespace {
+
+// Threads: as StageOwner.
+class CallbackOwner final : public StageOwner {
+ public:
+  CallbackOwner(Stage& stage, UniqueFunction<void(std::vector<Stage::Answer>)> done)
+      : stage_(stage), done_(std::move(done)) {}
+  void OnStageDone() override { std::exchange(done_, nullptr)(stage_.TakeAnswers()); }
+
+ private:
+  Stage& stage_;  // it keeps this
+  UniqueFunction<void(std::vector<Stage::Answer>)> done_;
+};
+
+}  // namespace
+
+MonotonicTime EndOfWaiting(MonotonicTime start, std::int64_t timeout_ms) {
+  constexpr std::int64_t kCenturyMs = std::int64_t{100} * 365 * 24 * 3600 * 1000;
+  return timeout_ms == 0 || timeout_ms >= kCenturyMs
+             ? kNever
+             : start + std::chrono::milliseconds(timeout_ms);
+}
+
+Reply Stage::Answer::Decoded() const {
+  if (encoded.empty()) return reply;
+  RespDecoder decoder;
+  decoder.Feed(encoded);
+  Result<std::optional<Reply>> decoded = decoder.Next();
+  if (!decoded || !*decoded) return OutcomeUnknown("another node's answer does not decode");
+  return **std::move(decoded);
+}
+
+std::optional<TurnedAway> Stage::Answer::WhyTurnedAway() const {
+  if (!encoded.starts_with('-')) return seshat::WhyTurnedAway(reply);
+  return seshat::WhyTurnedAway(std::string_view(encoded).substr(1, encoded.size() - 3));
+}
 
 Stage::Stage(StageSetup setup) : setup_(std::move(setup)) {}
 
@@ -31,8 +70,15 @@ void Stage::Launch() {
   launching_ = false;
 }
 
+void Stage::Launch(UniqueFunction<void(std::vector<Answer>)> done) {
+  setup_.kept_owner = std::make_shared<CallbackOwner>(*this, std::move(done));
+  setup_.owner = setup_.kept_owner.get();
+  Launch();
+}
+
 void Stage::Abandon() {
   setup_.owner = nullptr;
+  OnAbandoned();
 }
 
 Duration Stage::age() const {
@@ -61,14 +107,14 @@ void Stage::SettleAll(const Reply& reply) {
 void Stage::Finish() {
   SESHAT_CHECK(!finished_);
   finished_ = true;
+  const std::shared_ptr<Stage> self = shared_from_this();  // the lane may have the last one
   if (watched_) lane().Unwatch(*this);
   watched_ = false;
   if (launching_) {
     // The owner is still in the middle of launching: it is told on the next turn.
-    lane().Push([self = shared_from_this()] { self->TellOwner(); });
+    lane().Push([self] { self->TellOwner(); });
     return;
   }
-  const std::shared_ptr<Stage> self = shared_from_this();
   TellOwner();
 }
 
@@ -92,13 +138,15 @@ Stage::Parking Stage::Park(std::size_t open_commands) {
   return Parking::kParked;
 }
 
-NodeId Stage::LeaderToAsk(NodeId hint) const {
+NodeId Stage::LeaderToAsk(NodeId hint) {
   NodeId leader = hint;
   if (leader == kNoNode && replica() != nullptr) leader = replica()->Leader();
   if (leader == kNoNode && replica() == nullptr) {
-    const auto other = std::ranges::find_if(
-        route().replicas, [&](NodeId node) { return node != context().options.node; });
-    if (other != route().replicas.end()) leader = *other;
+    std::vector<NodeId> others = route().replicas;
+    std::erase(others, context().options.node);
+    if (guesses_ == 0) leader = context().router.LeaderOf(group());
+    if (leader == kNoNode && !others.empty()) leader = others[guesses_ % others.size()];
+    ++guesses_;
   }
   return leader == context().options.node ? kNoNode : leader;
 }
@@ -106,9 +154,12 @@ NodeId Stage::LeaderToAsk(NodeId hint) const {
 void Stage::Unpark() {
   context().parked_commands.fetch_sub(parked_commands_);
   parked_commands_ = 0;
+  UseShard(group());
+}
+
+void Stage::UseShard(GroupId group) {
   const std::shared_ptr<const RoutingTable>& newest = lane().Table(context().router);
-  if (newest == setup_.table) return;
-  const ShardRoute* const route = newest->FindGroup(group());
+  const ShardRoute* const route = newest->FindGroup(group);
   if (route == nullptr) return;
   setup_.table = newest;
   setup_.route = route;

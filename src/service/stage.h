@@ -7,10 +7,12 @@
 
 #include <cstddef>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "forward_envelope.h"
 #include "io_lane.h"
 #include "service_context.h"
 #include "seshat/base/time.h"
@@ -31,7 +33,21 @@ class StageOwner {
 
   // Every reply is there. Never called inside Stage::Launch.
   virtual void OnStageDone() = 0;
+  // Its last command has found nothing in several shards, and waits.
+  virtual void OnStageWaits() {}
 };
+
+// A command that has yet to be routed.
+struct UnsentCommand {
+  std::string encoded = {};  // a DataCommand without an origin
+  ForwardKind kind = ForwardKind::kWrites;
+  bool runs_scripts = false;
+  CommandNumber retry = {};     // the client's own session and number (CLIENT IDEMPOTENCY), or none
+  bool may_be_applied = false;  // by an earlier attempt with `retry`
+};
+
+// Of a blocking command that began at `start`. A timeout of 0 gives kNever.
+MonotonicTime EndOfWaiting(MonotonicTime start, std::int64_t timeout_ms);
 
 // What a stage needs, the same for writes and reads.
 struct StageSetup {
@@ -46,6 +62,7 @@ struct StageSetup {
   MonotonicTime started_at;
   MonotonicTime received_at = {};  // its bytes; 0: they waited behind another stage
   TraceContext trace = {};
+  bool is_for_peer = false;  // another node has forwarded it, so it goes no further
 };
 
 // Threads: owned by the lane's executor.
@@ -58,6 +75,10 @@ class Stage : public std::enable_shared_from_this<Stage> {
     Reply reply = {};
     std::string encoded = {};  // when not empty, instead of `reply`: another node has encoded it
     bool needs_log = false;    // a read that has to change something: it has no reply yet
+    std::unique_ptr<UnsentCommand> unsent = {};  // it was turned away: the reply only says why
+
+    Reply Decoded() const;
+    std::optional<TurnedAway> WhyTurnedAway() const;
   };
 
   explicit Stage(StageSetup setup);
@@ -68,6 +89,8 @@ class Stage : public std::enable_shared_from_this<Stage> {
   // Before Launch: a command that is answered already keeps its place among the others.
   void AddSettled(const CommandSpec* spec, Reply reply);
   void Launch();
+  // For a stage without an owner.
+  void Launch(UniqueFunction<void(std::vector<Answer>)> done);
   // The owner is gone: what is in flight goes on, nobody is told, and no write is begun any more.
   void Abandon();
 
@@ -75,6 +98,8 @@ class Stage : public std::enable_shared_from_this<Stage> {
   virtual void OnDeadline() = 0;
   // It was parked: try again.
   virtual void Retry() = 0;
+  // CLIENT UNBLOCK, after StageOwner::OnStageWaits.
+  virtual void StopWaiting(Reply /*reply*/) {}
 
   GroupId group() const { return setup_.route->id; }
   MonotonicTime started_at() const { return setup_.started_at; }
@@ -83,6 +108,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
   virtual MonotonicTime deadline() const;
   // One for each command, in order. Complete when the owner is told.
   const std::vector<Answer>& answers() const { return answers_; }
+  std::vector<Answer> TakeAnswers() { return std::move(answers_); }
 
  protected:
   virtual void Start() = 0;
@@ -92,6 +118,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
   // Since the stage began, for NoteIfSlow.
   Duration age() const;
   const ClientRecord* client() const { return setup_.client.get(); }
+  const std::shared_ptr<const ClientRecord>& shared_client() const { return setup_.client; }
   void SettleEncoded(std::size_t index, std::string encoded);
   // Gives every open command this reply and finishes.
   void SettleAll(const Reply& reply);
@@ -102,6 +129,8 @@ class Stage : public std::enable_shared_from_this<Stage> {
   enum class Parking { kParked, kTooMany, kTooLong };
   // It has finished, and its client has gone.
   virtual void OnUnclaimed() {}
+  virtual void OnAbandoned() {}
+  void TellOwnerOfWaiting() { setup_.owner->OnStageWaits(); }
 
   // Has Retry called in a moment, unless the bounds on waiting for a leader forbid it.
   Parking Park(std::size_t open_commands);
@@ -109,16 +138,19 @@ class Stage : public std::enable_shared_from_this<Stage> {
   void RetrySoon() { lane().Park(shared_from_this()); }
   // First thing in Retry. Also looks up the route anew: a replica may have been opened here.
   void Unpark();
+  // route() is the newest one to this shard from now on, if there is one.
+  void UseShard(GroupId group);
 
-  // Whom to ask when this node does not lead: `hint`, else whom our replica follows, else any other
-  // replica, which knows more; ours, if there is to be one, is not open yet. kNoNode: nobody now.
-  NodeId LeaderToAsk(NodeId hint) const;
+  // Whom to ask when this node does not lead: `hint`, else whom our replica follows. Without a
+  // replica first who led last, then each replica in turn. kNoNode: nobody now.
+  NodeId LeaderToAsk(NodeId hint);
 
   ServiceContext& context() const { return *setup_.context; }
   IoLane& lane() const { return *setup_.lane; }
   const ShardRoute& route() const { return *setup_.route; }
   // This node's replica, or null.
   ShardGroup* replica() const { return setup_.route->replica.group.get(); }
+  bool is_for_peer() const { return setup_.is_for_peer; }
   RespVersion version() const { return setup_.version; }
 
   std::vector<Answer> answers_;
@@ -131,6 +163,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
   StageSetup setup_;
   std::size_t watch_index_ = 0;  // the lane's
   std::size_t parked_commands_ = 0;
+  std::size_t guesses_ = 0;  // of LeaderToAsk
   MonotonicTime leaderless_since_ = kNever;
   bool launching_ = false;
   bool watched_ = false;

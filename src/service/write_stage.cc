@@ -46,9 +46,16 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
   if (user != nullptr && !user->MayDoEverything()) origin.user = user->name;
   if (Has(spec.flags, CommandFlag::kBlocking) && retry.session == 0)
     origin.node = context().options.node.value();
+  origin.follows = !open_.empty();
+  ++unanswered_;
+  const std::size_t origin_at = command.size();
   AppendOrigin(command, origin);
   open_bytes_ += command.size();
-  open_.push_back({AddOpen(spec), {origin.session, origin.number}, std::move(command)});
+  open_.push_back({AddOpen(spec),
+                   {origin.session, origin.number},
+                   std::move(command),
+                   origin_at,
+                   runs_scripts});
 }
 
 void WriteStage::Attempt() {
@@ -117,7 +124,8 @@ void WriteStage::Forward(NodeId leader) {
                          .version = version(),
                          .user = "default",
                          .time_left = deadline() - forwarded_at_,
-                         .request_id = context().last_request_id.fetch_add(1) + 1};
+                         .request_id = context().last_request_id.fetch_add(1) + 1,
+                         .kind = kind_};
   if (trace().IsSet()) request.trace = PartOf(trace(), RequestPart::kForward, ++forwards_);
   request.commands.reserve(open_.size());
   for (const Open& open : open_) request.commands.push_back(open.command);
@@ -163,6 +171,7 @@ void WriteStage::OnForwardReply(NodeId leader, std::string_view bytes) {
     case ForwardReply::Status::kDone:
       break;
   }
+  if (replica() == nullptr) context().router.NoteLeader(group(), leader);
   if (reply->replies.size() != open_.size()) {
     return End(OutcomeUnknown(fmt::format("node {} answered {} of {} commands", leader.value(),
                                           reply->replies.size(), open_.size())));
@@ -203,8 +212,21 @@ void WriteStage::Answer(const Open& open, Reply reply) {
 }
 
 void WriteStage::OnAnswered(const Open& open) {
-  if (open.number.session == lane().session()) lane().Release(open.number.number);
-  if (client() != nullptr) NoteIfSlow(context(), *client(), open.command, age());
+  const bool is_of_lane = open.number.session == lane().session();
+  if (answers_[open.index].WhyTurnedAway()) {
+    answers_[open.index].unsent = std::make_unique<UnsentCommand>(
+        UnsentCommand{.encoded = open.command.substr(0, open.origin_at),
+                      .runs_scripts = open.runs_scripts,
+                      .retry = is_of_lane ? CommandNumber() : open.number,
+                      .may_be_applied = !is_of_lane && may_be_applied_});
+    if (is_of_lane) turned_away_.push_back(open.number.number);
+  } else {
+    if (is_of_lane) lane().Release(open.number.number);
+    if (client() != nullptr) NoteIfSlow(context(), *client(), open.command, age());
+  }
+  // The shard needs these replies as long as a command behind them may come again.
+  if (--unanswered_ > 0) return;
+  for (const std::uint64_t number : turned_away_) lane().Release(number);
 }
 
 void WriteStage::End(const Reply& reply) {
@@ -250,7 +272,9 @@ void WriteStage::WaitForRoom(const Error& why) {
 
 void WriteStage::OnUnclaimed() {
   const Stage::Answer& last = answers_.back();
-  if (!Has(last.spec->flags, CommandFlag::kBlocking) || route().replica.blocked == nullptr) return;
+  if (last.spec == nullptr || !Has(last.spec->flags, CommandFlag::kBlocking) ||
+      route().replica.blocked == nullptr)
+    return;
   if (const auto waiting = ReadWaitingReply(last.reply, last.encoded)) {
     route().replica.blocked->End(waiting->number, WaitingEnd::kGone);
   }

@@ -18,20 +18,22 @@ namespace seshat {
 // Threads: as Stage.
 class WriteStage final : public Stage {
  public:
-  explicit WriteStage(StageSetup setup) : Stage(std::move(setup)) {}
+  explicit WriteStage(StageSetup setup, ForwardKind kind = ForwardKind::kWrites)
+      : Stage(std::move(setup)), kind_(kind) {}
 
   bool IsWrite() const override { return true; }
   // Before Launch. `command` is a DataCommand. A read may stand behind a write: it runs at its
   // place in the log.
-  // `retry`: the client's own session and number (CLIENT IDEMPOTENCY), or none.
+  // `retry`: the client's own session and number (CLIENT IDEMPOTENCY), or none. Such a command is
+  // alone in its stage, because no other can follow its number.
   void Add(const CommandSpec& spec, std::string command, bool runs_scripts = false,
            const CommandNumber& retry = {});
   // One connection does not fill a group's queue at the others' expense: what is left goes next.
   // Only a command that is alone may be larger than the bound: together with others the largest
   // would no longer fit into what a transport takes at once.
   bool HasRoomFor(std::size_t command_bytes) const {
-    return open_.empty() ||
-           (open_.size() < kCommandsMax && open_bytes_ + command_bytes <= kBytesMax);
+    return open_.empty() || (first().session == lane().session() && open_.size() < kCommandsMax &&
+                             open_bytes_ + command_bytes <= kBytesMax);
   }
 
   // Of its first and its last command. Pre: it has not been launched.
@@ -47,9 +49,11 @@ class WriteStage final : public Stage {
 
   // A command without its result.
   struct Open {
-    std::size_t index = 0;  // into answers_
-    CommandNumber number;   // the lane's, or the client's own
-    std::string command;    // kept, because a refused proposal does not come back
+    std::size_t index = 0;      // into answers_
+    CommandNumber number;       // the lane's, or the client's own
+    std::string command;        // kept, because a refused proposal does not come back
+    std::size_t origin_at = 0;  // in `command`
+    bool runs_scripts = false;
   };
   enum class Phase { kIdle, kProposed, kForwarded };
 
@@ -74,7 +78,10 @@ class WriteStage final : public Stage {
   // A queue on the way is full: a little later it is not, or the client is told.
   void WaitForRoom(const Error& why);
 
+  const ForwardKind kind_;
   std::vector<Open> open_;
+  std::size_t unanswered_ = 0;
+  std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet
   std::size_t open_bytes_ = 0;
   MonotonicTime full_since_ = kNever;
   Phase phase_ = Phase::kIdle;

@@ -109,6 +109,7 @@ bool IsAny(std::string_view name, std::span<const std::string_view> of) {
 RandomCommands::RandomCommands(std::uint64_t seed, RandomExpiries expiries)
     : random_(seed), expiries_(expiries) {
   const auto add = [&](const CommandSpec& spec) {
+    if (Has(spec.flags, CommandFlag::kBetweenNodes)) return;
     if (spec.IsWrite()) writes_.push_back(&spec);
     if (Has(spec.flags, CommandFlag::kReadOnly)) reads_.push_back(&spec);
   };

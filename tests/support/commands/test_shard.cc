@@ -46,7 +46,7 @@ Reply TestShard::Run(const std::vector<std::string>& words) {
                               .read_time = now,
                               .limits = limits,
                               .random_seed = ++reads_,
-                              .swapped = &swapped_};
+                              .hints = &hints_};
     ReadOutcome outcome = Must(ExecuteRead(
         **spec, arguments, {.store = &store_, .group = kTestGroup, .tier = ReadTier::kAnywhere},
         options, budget));
@@ -86,7 +86,7 @@ std::string TestShard::Inconsistency() const {
 
 std::optional<UnixMillis> TestShard::Flush() {
   KeyspaceBatch batch = keyspace_.TakeBatch(LogIndex(++index_), Term(term));
-  swapped_.Set(applied().places.AreSwapped());
+  hints_.Reopen(applied());
   store_.Write(kTestGroup, std::move(batch.writes));
   served.insert(served.end(), batch.events.served.begin(), batch.events.served.end());
   return batch.earliest_expiry;

@@ -58,7 +58,7 @@ class TestShard {
   MemoryStateStore store_;
   const std::unique_ptr<RowSource> source_;
   Keyspace keyspace_;
-  SwappedDatabases swapped_;
+  ReadHints hints_;
   std::uint64_t index_ = 0;
   std::uint64_t reads_ = 0;
   std::optional<UnixMillis> earliest_expiry_;

@@ -12,9 +12,9 @@ std::string EncodedCommand(const std::vector<std::string>& arguments, int databa
   return EncodeClientCommand(database, views);
 }
 
-TestGroup::TestGroup(TestLoop& loop, MemoryStateStore& store) : loop_(loop) {
-  store.AddGroup(kFirstDataGroup);
-  auto opened = DataStateMachine::Open(store, {});
+TestGroup::TestGroup(TestLoop& loop, MemoryStateStore& store, GroupId id) : loop_(loop) {
+  store.AddGroup(id);
+  auto opened = DataStateMachine::Open(store, {.group = id, .limits = {}});
   SESHAT_CHECK(opened.has_value());
   machine = *std::move(opened);
 }

@@ -31,7 +31,7 @@ std::string EncodedCommand(const std::vector<std::string>& arguments, int databa
 // Threads: owned by the test.
 class TestGroup final : public ShardGroup {
  public:
-  TestGroup(TestLoop& loop, MemoryStateStore& store);
+  TestGroup(TestLoop& loop, MemoryStateStore& store, GroupId id = kFirstDataGroup);
 
   bool IsLeader() const override { return leader == self; }
   NodeId Leader() const override { return leader; }

@@ -12,6 +12,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/key_layout.h"
+#include "seshat/commands/shard_state.h"
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
@@ -20,7 +21,9 @@ struct DatabaseState {
   std::uint64_t key_count = 0;
   std::uint64_t volatile_count = 0;  // keys that have an expiry
   std::uint64_t digest = 0;          // of its values and pages (row_digest.h)
+  std::uint64_t foreign_count = 0;   // those of key_count that lie in foreign slots
 
+  std::uint64_t ServedCount() const { return key_count - foreign_count; }
   bool operator==(const DatabaseState&) const = default;
 };
 
@@ -61,9 +64,11 @@ struct AppliedState {
   std::uint64_t steady_ms = 0;
   std::array<DatabaseState, kDatabaseCount> databases = {};  // by place
   DatabasePlaces places = {};
+  ShardState shard = {};
 
   // Of all databases together.
   std::uint64_t KeyCount() const;
+  bool HasForeignKeys() const;
   std::uint64_t Digest() const;
 
   bool operator==(const AppliedState&) const = default;
@@ -74,8 +79,9 @@ std::string EncodeAppliedState(const AppliedState& state);
 // Errors: kCorruption; kFailedPrecondition when another version of Seshat wrote it.
 Result<AppliedState> DecodeAppliedState(std::string_view bytes);
 
-// What `group` holds; a group that has applied nothing gives the default state. May block.
-// Errors: those of StateStore::Get and of DecodeAppliedState.
+// What `group` holds; a group that has applied nothing gives the default state, without slots
+// unless it is the first shard. May block. Errors: those of StateStore::Get and of
+// DecodeAppliedState.
 Result<AppliedState> ReadAppliedState(const StateStore& store, GroupId group);
 // The same of a view.
 Result<AppliedState> ReadAppliedState(const StateView& view);

@@ -31,8 +31,8 @@ enum class KeyFate { kCreated, kWritten, kGivenLifetime, kMadeLasting, kRemoved,
 
 // As Redis names it in keyspace events.
 struct KeyEvent {
-  char kind = 'g';             // a letter of notify-keyspace-events
-  std::string_view name = {};  // lives for ever
+  char kind = 'g';  // a letter of notify-keyspace-events
+  std::string name = {};
 };
 
 // What a command did to a key. Only while somebody wants to know (Keyspace::ReportKeys).

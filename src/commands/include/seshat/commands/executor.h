@@ -18,6 +18,7 @@
 #include "seshat/commands/encoding_limits.h"
 #include "seshat/commands/expiry_index.h"
 #include "seshat/commands/keyspace.h"
+#include "seshat/commands/read_hints.h"
 #include "seshat/commands/replicated_limits.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/resp/reply.h"
@@ -41,6 +42,7 @@ struct ApplyOptions {
   UnixMillis entry_time = {};  // from Keyspace::BeginEntry
   ReplicatedLimits limits = {};
   KeyLookups* lookups = nullptr;  // null: not counted
+  std::uint64_t random_seed = 0;  // is added to the revision; 0 in the log
 };
 
 // Decodes and runs one command of a log entry, as one revision. `scratch` saves allocations between
@@ -69,6 +71,7 @@ struct ReadOutcome {
     kWouldBlock,  // not in memory: run it again with ReadTier::kAnywhere where blocking is allowed
     kKeyDue,      // wait until the expiry of `due` has been applied, then run it again
     kNeedsLog,    // it has to change something: propose it as a write
+    kNotYet,      // wait until more has been applied, then run it again
   };
   Kind kind = Kind::kReply;
   Reply reply = {};  // kReply
@@ -82,32 +85,15 @@ struct ReplyBudget {
   std::size_t bytes = 0;  // of those so far
 };
 
-// Whether SWAPDB may have changed the places of databases, so that a read has to look them up.
-// Threads: thread-safe.
-class SwappedDatabases {
- public:
-  // Call it before the state that it is about can be read.
-  void Set(bool may_be) {
-    std::uint64_t now = changes_.load();
-    while ((now % 2 != 0) != may_be && !changes_.compare_exchange_weak(now, now + 1)) {
-    }
-  }
-  // Odd: they may be swapped. What was read while it did not change was read at the right places.
-  std::uint64_t changes() const { return changes_.load(); }
-
- private:
-  std::atomic<std::uint64_t> changes_{0};
-};
-
 // Threads: a value type.
 struct ReadOptions {
   int database = 0;
   UnixMillis read_time = {};  // the leader's time that came with the read index or the lease
   ReplicatedLimits limits = {};
-  std::uint64_t random_seed = 0;  // another for each read: HRANDFIELD and the like pick by it
-  KeyLookups* lookups = nullptr;  // null: not counted
-  EncodingLimits encodings = {};  // this node's; in the log the defaults hold
-  const SwappedDatabases* swapped = nullptr;  // null: they may be
+  std::uint64_t random_seed = 0;     // another for each read: HRANDFIELD and the like pick by it
+  KeyLookups* lookups = nullptr;     // null: not counted
+  EncodingLimits encodings = {};     // this node's; in the log the defaults hold
+  const ReadHints* hints = nullptr;  // null: it looks at the row `applied`
 };
 
 // What EXEC's row runs: arguments[1] is from EncodeTransaction.
@@ -115,9 +101,9 @@ struct ReadOptions {
 Reply ReadTransaction(Transaction& txn, Arguments arguments);
 
 // Runs one read. It sees one state, however many rows it reads. A reply that is over the budget
-// becomes an error as soon as that is known, and takes nothing of it.
-// Pre:    spec.run is set, and spec is no write; arguments[0] names it.
-// Errors: those of the store; the node is stopping or must.
+// becomes an error as soon as that is known, and takes nothing of it. The shard may turn it away
+// (shard_state.h). Pre:    spec.run is set, and spec is no write; arguments[0] names it. Errors:
+// those of the store; the node is stopping or must.
 Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments,
                                 const ReadableRows& rows, const ReadOptions& options,
                                 ReplyBudget& budget);

@@ -32,9 +32,9 @@ struct DueKeys {
   std::optional<UnixMillis> next = {};  // the earliest expiry that is not in `keys`
 };
 
-// The keys that are due at `now`, at most `keys_max`. Nothing is due before `from`: what was
-// removed there need not be passed over once more. May block. Errors: those of the view;
-// kCorruption for a malformed row or an index row without its key.
+// The keys that are due at `now`, at most `keys_max`, without those in foreign slots. Nothing is
+// due before `from`: what was removed there need not be passed over once more. May block. Errors:
+// those of the view; kCorruption for a malformed row or an index row without its key.
 Result<DueKeys> CollectDueKeys(const StateView& view, UnixMillis from, UnixMillis now,
                                std::size_t keys_max);
 

@@ -14,11 +14,14 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "seshat/base/big_endian.h"
 #include "seshat/base/error.h"
-#include "seshat/base/slot.h"
+#include "seshat/base/slot_set.h"
 #include "seshat/base/time.h"
 
 namespace seshat {
@@ -63,9 +66,21 @@ inline constexpr std::string_view kUserRowPrefix{
     "\xff\xff"
     "user"};
 
+// Behind it the id of a transaction across shards: what the other shards are to write.
+inline constexpr std::string_view kDecisionRowPrefix{
+    "\xff\xff"
+    "decision"};
+// The numbers of waiting clients that a lock has kept from being served.
+inline constexpr std::string_view kDeferredRowKey{
+    "\xff\xff"
+    "deferred"};
+
 // All rows of a kind in a database begin with this. Pre: 0 <= database < kDatabaseCount.
 std::string RowPrefix(RowKind kind, int database);
 // Of a row of any of these kinds.
+inline RowKind KindOf(std::string_view row_key) {
+  return static_cast<RowKind>(row_key[0]);
+}
 inline int DatabaseOf(std::string_view row_key) {
   return static_cast<unsigned char>(row_key[1]);
 }
@@ -73,6 +88,32 @@ inline int DatabaseOf(std::string_view row_key) {
 inline std::string_view UserKeyOf(std::string_view row_key) {
   return row_key.substr(8);
 }
+inline Slot SlotOfRow(std::string_view row_key) {
+  return Slot(ReadBigEndian16(row_key.substr(2)));
+}
+// Of a row of kPage.
+inline std::uint64_t TreeOfRow(std::string_view row_key) {
+  return ReadBigEndian64(row_key.substr(2));
+}
+inline std::uint64_t PageOfRow(std::string_view row_key) {
+  return ReadBigEndian64(row_key.substr(10));
+}
+// The same row in another database.
+std::string InDatabase(std::string_view row_key, int database);
+// Whether it is the well-formed key of a root: a row of kValue or kMembers.
+bool IsRootKey(std::string_view row_key);
+// The slot of all users' keys that begin so. Nothing: `prefix` has no whole hash tag.
+std::optional<Slot> SlotOfPrefix(std::string_view prefix);
+
+struct RowRange {
+  std::string first = {};
+  std::string end = {};  // exclusive
+};
+// Pre: kind is kValue or kMembers.
+RowRange RowsOfSlots(RowKind kind, int database, SlotRange slots);
+// Where the roots of these slots lie, in all databases; ascending.
+std::vector<RowRange> RootRanges(const SlotSet& slots);
+
 // Behind all keys that begin with `prefix`. Pre: it has a byte below 0xFF.
 std::string PrefixEnd(std::string_view prefix);
 

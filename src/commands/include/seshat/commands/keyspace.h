@@ -85,6 +85,12 @@ class Keyspace {
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view key, std::string_view value)>& visit);
 
+  // Since the last batch.
+  const std::vector<Row*>& changed() const { return changed_; }
+  // Whether its rows are those of several shards. Pages cannot go from one key to another then.
+  void SpanShards() { spans_shards_ = true; }
+  bool spans_shards() const { return spans_shards_; }
+
   // A number that no tree of this group had before.
   std::uint64_t NewTree() { return ++applied_.last_tree; }
   // Removes all pages of a tree without reading them.
@@ -159,6 +165,7 @@ class Keyspace {
   std::vector<std::string> noted_changes_;
   ClientEvents events_;
   bool reports_keys_ = false;
+  bool spans_shards_ = false;
   bool all_erased_ = false;  // likewise, everything but the group's own rows
   std::size_t held_bytes_ = 0;
   std::size_t changed_bytes_ = 0;

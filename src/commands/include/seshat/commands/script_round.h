@@ -3,12 +3,15 @@
 // A script may do what no two machines do alike, so only one runs it, and the log has what it
 // wrote. Others apply that in the place of the script, if nothing else has changed since; else the
 // whole round runs again. Source: docs/adr/0026-scripts.md.
+//
+// The coordinator of a transaction across shards runs its command the same way, on gathered rows.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,10 +19,12 @@
 #include <vector>
 
 #include "seshat/base/error.h"
+#include "seshat/base/random.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/commands/data_command.h"
 #include "seshat/commands/executor.h"
+#include "seshat/commands/gathered_rows.h"
 #include "seshat/commands/keyspace.h"
 #include "seshat/resp/reply.h"
 
@@ -28,7 +33,13 @@ namespace seshat {
 // Texts that a group keeps for its clients. Of a user: his rules.
 enum class TextKind { kScript, kLibrary, kUser };
 
-// Errors are the store's: the node must stop.
+// A blocking command on gathered rows has found nothing.
+struct NothingYet {
+  std::string command = {};     // what runs when one of its keys has changed
+  std::int64_t timeout_ms = 0;  // 0: for ever
+};
+
+// Texts are read from this node's replica of shard 1. Errors are the store's: the node must stop.
 // Threads: owned by its user. Lifetime: must not outlive its store.
 class ScriptRound {
  public:
@@ -42,13 +53,22 @@ class ScriptRound {
   // Pre: all that was proposed before has been applied. May block, as all that follows.
   static Result<std::unique_ptr<ScriptRound>> Begin(const StateStore& store,
                                                     const Options& options);
+  // Lifetime: must not outlive `gathered`.
+  static std::unique_ptr<ScriptRound> Begin(const StateStore& store, GatheredRows& gathered,
+                                            const ReplicatedLimits& limits);
 
   UnixMillis now() const { return options_.entry_time; }
+  // Another one each time, for a script's own random numbers.
+  std::uint64_t NextSeed() { return Random(++random_seed_ + begun_at_.value()).Next(); }
 
   // --- One run: what one command of a client comes to.
 
   // The reply that the command had when it ran before.
   Result<std::optional<Reply>> FindKept(const CommandOrigin& origin);
+  // Whether the shard takes the command. If not, the run is interrupted.
+  Result<bool> Admit(const DataCommand& command, const CommandTable& table);
+  // Set: the run has needed what is not here, and must not count. Nothing more runs until EndRun.
+  std::optional<TurnedAway> interruption() const { return interruption_; }
   // A command as it came from a client, on its own or in a transaction.
   Result<Reply> Run(std::string_view encoded);
   // A command that a script calls. Pre: spec.run is set.
@@ -72,9 +92,27 @@ class ScriptRound {
   // For the log.
   std::string Encode() const;
 
- private:
-  ScriptRound(const StateStore& store, const Options& options, const AppliedState& applied);
+  // --- On gathered rows.
 
+  // In the place of Run, for a blocking command whose client can wait.
+  Result<Reply> RunOrWait(const DataCommand& command, bool has_waited,
+                          std::optional<NothingYet>& wait);
+  // In the place of EndRun and Encode; as GatheredRows::TakeWrites.
+  void TakeWrites(const GatheredRows::ShardOf& shard_of, std::map<GroupId, v1::ShardWrite>& writes);
+  // As a client's session keeps it.
+  static std::string EncodeKeptReply(const Reply& reply);
+
+ private:
+  ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
+              const AppliedState& applied);
+
+  // What `run` gives, unless the run is interrupted. `scope` gives what it needs.
+  template <typename Scope, typename Function>
+  Result<Reply> RunWithin(const Scope& scope, const Function& run);
+  // One of RoundCommands.
+  Result<Reply> RunOwn(const std::vector<std::string_view>& arguments);
+
+  GatheredRows* const gathered_;  // null: it runs on one shard
   const std::unique_ptr<RowSource> source_;
   Keyspace rows_;
   const Revision begun_at_;
@@ -82,7 +120,8 @@ class ScriptRound {
   std::uint64_t random_seed_;
   std::vector<std::string> writes_;  // of this run
   std::size_t written_bytes_ = 0;
-  bool reads_keys_ = false;  // likewise
+  bool reads_keys_ = false;                 // likewise
+  std::optional<TurnedAway> interruption_;  // likewise
   std::vector<std::string> runs_;
 };
 

@@ -17,6 +17,7 @@
 #include "seshat/commands/executor.h"
 #include "seshat/commands/keyspace.h"
 #include "seshat/commands/replicated_limits.h"
+#include "seshat/commands/slot_copy.h"
 #include "seshat/ports/metrics.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/raft/state_machine.h"
@@ -40,7 +41,9 @@ struct DataGroupInfo {
   std::atomic<std::uint64_t> commands_applied{0};  // since start; marks do not count
   std::atomic<std::uint64_t> keys_expired{0};      // since start
   KeyLookups lookups;                              // by this node, since start
-  SwappedDatabases swapped;
+  ReadHints hints;
+  std::atomic<bool> needs_upkeep{false};  // it has locks, decisions or foreign keys
+  std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
   ExpirySchedule expiries;
   StateMarks marks;
   // Of this node's clients. Set it before the group has any.
@@ -102,7 +105,8 @@ class DataStateMachine final : public StateMachine {
   std::optional<Keyspace> keyspace_;  // empty only while it is opened
   const std::shared_ptr<DataGroupInfo> info_;
   DataCommand scratch_;
-  Term told_term_;  // the last one that clients know of
+  std::uint64_t last_move_ = 0;  // as of the last batch
+  Term told_term_;               // the last one that clients know of
   std::size_t commands_in_batch_ = 0;
   std::size_t bytes_in_batch_ = 0;  // of its commands
   bool is_marked_ = false;          // by the entry that was applied last

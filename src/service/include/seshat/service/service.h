@@ -41,6 +41,7 @@ class ForwardReceiver;
 class IoLane;
 struct ServiceContext;
 class ShardGroup;
+class ShardUpkeep;
 
 struct ServiceOptions {
   NodeId node;
@@ -94,6 +95,7 @@ struct ServicePorts {
   std::vector<Executor*> read_pool;     // may block on the disk
   Executor* background = nullptr;       // may block: scans for what expires
   Executor* scripts = nullptr;          // may block for ever: a script need not end
+  Executor* peers = nullptr;            // reads of nodes without a replica; null: `background`
   // A reason to refuse writes, such as a disk that is nearly full; called for every batch of
   // writes on any thread, so it must be cheap. May be empty.
   std::function<std::optional<std::string>()> write_refusal;
@@ -112,6 +114,15 @@ struct ServicePorts {
   std::function<void()> request_stop;  // SHUTDOWN: begins an orderly stop of the node. Never blocks
 };
 
+// A shard in which nothing changes for now. Every replica that has applied `index` has its keys.
+struct HeldShard {
+  GroupId group = {};
+  SlotSet slots = {};
+  LogIndex index = {};
+};
+// Lets clients go on. `released` gets OK only if all shards were held until now.
+using ReleaseShards = UniqueFunction<void(UniqueFunction<void(Status)> released)>;
+
 // Threads: thread-safe.
 class Service final : public RequestHandlerFactory {
  public:
@@ -127,8 +138,14 @@ class Service final : public RequestHandlerFactory {
   // The same for tests, which have groups of their own making.
   void AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                     std::shared_ptr<DataGroupInfo> info);
-  // This node has no replica of the group any more. Call it before the driver stops.
+  // This node's replica is about to be stopped and dropped: requests go to the others from now on.
   void RemoveDataGroup(GroupId group);
+  // Who leads a shard, by the word of another node.
+  void NoteLeader(GroupId group, NodeId leader);
+
+  // Locks all slots, users and scripts: every client waits until the release. The callbacks run
+  // on `background`. Errors: kUnavailable, as while slots are handed over: try again.
+  void HoldShards(UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)> held);
 
   // Sets parameters as CONFIG SET does, by name. Errors: kInvalidArgument, in its words.
   Status SetParameters(const std::map<std::string, std::string>& parameters);
@@ -166,7 +183,8 @@ class Service final : public RequestHandlerFactory {
   std::shared_ptr<IoLane> LaneOf(Executor& executor) SESHAT_EXCLUDES(mutex_);
 
   const std::shared_ptr<ServiceContext> context_;
-  const std::shared_ptr<ForwardReceiver> forwards_;
+  std::shared_ptr<ForwardReceiver> forwards_;  // immutable after the constructor
+  std::shared_ptr<ShardUpkeep> upkeep_;        // likewise
 
   Mutex mutex_;
   std::map<Executor*, std::shared_ptr<IoLane>> lanes_ SESHAT_GUARDED_BY(mutex_);

@@ -1,0 +1,131 @@
+// What a shard serves and what is locked in it, and which commands it therefore turns away.
+// Source: docs/adr/0034-shards.md.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "seshat/base/ids.h"
+#include "seshat/base/slot_set.h"
+#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command.h"
+#include "seshat/resp/reply.h"
+
+namespace seshat {
+
+namespace v1 {
+class SlotLock;
+class TransactionId;
+}  // namespace v1
+
+// Of a transaction across shards. All zero: none.
+struct TransactionId {
+  NodeId node = {};           // its coordinator
+  std::uint64_t session = 0;  // of this start of the node
+  std::uint64_t number = 0;
+  GroupId home = {};  // the shard that decides it
+
+  auto operator<=>(const TransactionId&) const = default;
+};
+
+// What a command needs, as far as its arguments tell.
+struct CommandScope {
+  SlotSet slots = {};
+  bool texts = false;          // users, scripts and functions, which shard 1 has
+  bool ignores_locks = false;  // it is right whether or not it sees a transaction under way
+
+  void Add(const CommandScope& other) {
+    slots.Add(other.slots);
+    texts = texts || other.texts;
+  }
+  bool Overlaps(const CommandScope& other) const {
+    return (texts && other.texts) || slots.Overlaps(other.slots);
+  }
+  bool operator==(const CommandScope&) const = default;
+};
+
+CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments);
+// Of a client's command or transaction. Commands that `table` does not have need nothing.
+CommandScope ScopeOf(const DataCommand& command, const CommandTable& table);
+// Calls `visit` with a client's command, or with each one of a transaction.
+template <typename Visit>
+void ForEachCommand(const DataCommand& command, const CommandTable& table, const Visit& visit) {
+  const auto resolve = [&](const DataCommand& one) {
+    if (one.kind != DataCommand::Kind::kClient) return;
+    if (const auto spec = table.Resolve(one.arguments)) visit(**spec, one);
+  };
+  resolve(command);
+  DataCommand part;
+  for (std::string_view bytes : command.commands) {
+    if (DecodeDataCommand(bytes, part)) resolve(part);
+  }
+}
+
+struct SlotLock {
+  TransactionId holder = {};
+  CommandScope scope = {};
+  bool is_alone = false;  // its holder locks no other shard
+
+  bool operator==(const SlotLock&) const = default;
+};
+
+// Why a shard did not run a command. Its node routes it again.
+enum class TurnedAway {
+  kElsewhere,    // the shard does not serve one of its slots
+  kLocked,       // by a transaction across shards
+  kLockedAlone,  // only by locks that are alone
+  kBehind,       // the command before it was turned away
+  kNotYet,       // a read has waited for a while for a lock or a change
+};
+
+// An error reply that no command and no script can give.
+Reply ReplyOf(TurnedAway why);
+// `error` is the text of an error reply. Nothing: it is another one.
+std::optional<TurnedAway> WhyTurnedAway(std::string_view error);
+inline std::optional<TurnedAway> WhyTurnedAway(const Reply& reply) {
+  return reply.IsError() ? WhyTurnedAway(reply.text) : std::nullopt;
+}
+
+// A part of the row `applied`.
+// Threads: a value type.
+struct ShardState {
+  SlotSet foreign = {};  // not served here. Keys in them are coming or going, and nobody sees them
+  // Oldest first. A lock holds when no older one overlaps it.
+  std::vector<SlotLock> locks = {};
+  std::vector<TransactionId> decisions = {};  // that other shards may not have yet
+  TransactionId importing = {};               // who may write keys into foreign slots
+  std::uint64_t last_move = 0;                // the newest move that has changed `foreign`
+
+  bool TakesEverything() const { return foreign.empty() && locks.empty(); }
+  // Nothing: the command may run.
+  std::optional<TurnedAway> Check(const CommandScope& scope) const;
+  // Null: it has none.
+  const SlotLock* LockOf(const TransactionId& holder) const;
+  bool Holds(const TransactionId& holder) const;
+
+  bool operator==(const ShardState&) const = default;
+};
+
+// The commands that nodes send to shards, and that no client can send
+// (proto/seshat/v1/shard.proto).
+inline constexpr std::string_view kShardStep = "seshat.shard";  // ShardStep
+inline constexpr std::string_view kFetch = "seshat.fetch";      // FetchRequest -> FetchReply
+// row_key revision [row_key revision ...]: waits until one differs; an absent key has 0.
+inline constexpr std::string_view kAwaitChange = "seshat.awaitchange";
+// command...: a read of all keys, run on those of one shard -> [its slots, its number of keys,
+// reply]
+inline constexpr std::string_view kReadPart = "seshat.readpart";
+
+std::string DecisionRowKey(const TransactionId& id);
+
+v1::TransactionId ToProto(const TransactionId& id);
+TransactionId FromProto(const v1::TransactionId& id);
+v1::SlotLock ToProto(const SlotLock& lock);
+// Nothing: it is malformed.
+std::optional<SlotLock> FromProto(const v1::SlotLock& lock);
+
+}  // namespace seshat

@@ -1,0 +1,168 @@
+#include "seshat/commands/shard_state.h"
+
+#include <algorithm>
+#include <array>
+
+#include "collection_scan.h"
+#include "command_stops.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/big_endian.h"
+#include "seshat/base/check.h"
+#include "seshat/commands/executor.h"
+#include "seshat/commands/key_layout.h"
+#include "seshat/v1/storage.pb.h"
+
+namespace seshat {
+namespace {
+
+// In the order of TurnedAway. They are in kept replies, so they must not change. A client gets one
+// when its request has run out of time.
+constexpr std::array<std::string_view, 5> kTurnedAwayTexts = {
+    "TRYAGAIN a slot is moving to another shard; not applied",
+    "TRYAGAIN a slot is locked by a transaction across shards; not applied",
+    "TRYAGAIN a slot is locked; not applied",
+    "TRYAGAIN an earlier command had to wait for its slot; not applied",
+    "TRYAGAIN a slot is still locked; not applied",
+};
+
+// Where the keys lie that begin so: in one slot if there is a whole hash tag.
+SlotSet SlotsOfPrefix(std::string_view prefix) {
+  const std::optional<Slot> slot = SlotOfPrefix(prefix);
+  return slot ? SlotSet{SlotRange{*slot, *slot}} : SlotSet::All();
+}
+
+// SORT's BY and GET.
+void AddPatterns(Arguments arguments, SlotSet& slots) {
+  for (std::size_t i = 3; i < arguments.size(); ++i) {
+    const std::size_t star = arguments[i].find('*');
+    const bool is_pattern =
+        EqualsIgnoringCase(arguments[i - 1], "by") || EqualsIgnoringCase(arguments[i - 1], "get");
+    if (is_pattern && star != std::string_view::npos) {
+      slots.Add(SlotsOfPrefix(arguments[i].substr(0, star)));
+    }
+  }
+}
+
+CommandScope ScopeOfScan(std::string_view cursor) {
+  try {
+    const std::uint64_t number = ToScanCursor(cursor) >> 32;
+    if (number >= kSlotCount) return {};
+    const Slot slot(static_cast<std::uint16_t>(number));
+    return {.slots = {SlotRange{slot, slot}}, .ignores_locks = true};
+  } catch (const CommandError&) {
+    return {};  // any shard gives the error
+  }
+}
+
+CommandScope ScopeWithoutKeys(const CommandSpec& spec, Arguments arguments) {
+  constexpr std::array<std::string_view, 6> kAboutAllKeys = {"dbsize", "flushall",  "flushdb",
+                                                             "keys",   "randomkey", "swapdb"};
+  const std::string_view name = spec.full_name;
+  if (std::ranges::count(kAboutAllKeys, name) > 0) return {.slots = SlotSet::All()};
+  if (name == "scan") return ScopeOfScan(arguments[1]);
+  if (name == "seshat.range") return {.slots = SlotsOfPrefix(arguments[1])};
+  if (spec.run == ReadTransaction) {
+    DataCommand transaction;
+    SESHAT_CHECK(DecodeDataCommand(arguments[1], transaction).has_value());
+    return ScopeOf(transaction, DataCommandTable());
+  }
+  return {.texts = Has(spec.flags, CommandFlag::kRunsScripts) && spec.keys.count_at == 0};
+}
+
+}  // namespace
+
+CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments) {
+  CommandScope scope;
+  for (std::string_view key : KeysOf(spec, arguments)) scope.slots.Add(SlotOf(key));
+  if (scope.slots.empty()) return ScopeWithoutKeys(spec, arguments);
+  if (spec.full_name.starts_with("sort")) AddPatterns(arguments, scope.slots);
+  // A transaction under way makes EXEC fail, as if it had come after WATCH.
+  scope.ignores_locks = spec.full_name == "watch";
+  return scope;
+}
+
+CommandScope ScopeOf(const DataCommand& command, const CommandTable& table) {
+  CommandScope scope;
+  for (const WatchedKey& watched : command.watched) scope.slots.Add(SlotOf(watched.key));
+  ForEachCommand(command, table, [&](const CommandSpec& spec, const DataCommand& one) {
+    if (&one == &command) {
+      scope = ScopeOf(spec, one.arguments);
+    } else {
+      scope.Add(ScopeOf(spec, one.arguments));
+    }
+  });
+  return scope;
+}
+
+Reply ReplyOf(TurnedAway why) {
+  return Reply::Error(std::string(kTurnedAwayTexts.at(static_cast<std::size_t>(why))));
+}
+
+std::optional<TurnedAway> WhyTurnedAway(std::string_view error) {
+  const auto* const found = std::ranges::find(kTurnedAwayTexts, error);
+  if (found == kTurnedAwayTexts.end()) return std::nullopt;
+  return static_cast<TurnedAway>(found - kTurnedAwayTexts.begin());
+}
+
+std::optional<TurnedAway> ShardState::Check(const CommandScope& scope) const {
+  if (foreign.Overlaps(scope.slots)) return TurnedAway::kElsewhere;
+  std::optional<TurnedAway> why;
+  for (const SlotLock& lock : locks) {
+    if (scope.ignores_locks || !lock.scope.Overlaps(scope)) continue;
+    if (!lock.is_alone) return TurnedAway::kLocked;
+    why = TurnedAway::kLockedAlone;
+  }
+  return why;
+}
+
+const SlotLock* ShardState::LockOf(const TransactionId& holder) const {
+  const auto lock = std::ranges::find(locks, holder, &SlotLock::holder);
+  return lock == locks.end() ? nullptr : &*lock;
+}
+
+bool ShardState::Holds(const TransactionId& holder) const {
+  const SlotLock* const lock = LockOf(holder);
+  return lock != nullptr && std::none_of(locks.data(), lock, [&](const SlotLock& older) {
+           return older.scope.Overlaps(lock->scope);
+         });
+}
+
+std::string DecisionRowKey(const TransactionId& id) {
+  std::string row_key(kDecisionRowPrefix);
+  for (std::uint64_t part : {id.node.value(), id.session, id.number}) {
+    AppendBigEndian64(row_key, part);
+  }
+  return row_key;
+}
+
+v1::TransactionId ToProto(const TransactionId& id) {
+  v1::TransactionId message;
+  message.set_node(id.node.value());
+  message.set_session(id.session);
+  message.set_number(id.number);
+  message.set_home(id.home.value());
+  return message;
+}
+
+TransactionId FromProto(const v1::TransactionId& id) {
+  return {NodeId(id.node()), id.session(), id.number(), GroupId(id.home())};
+}
+
+v1::SlotLock ToProto(const SlotLock& lock) {
+  v1::SlotLock message;
+  *message.mutable_holder() = ToProto(lock.holder);
+  message.set_slots(lock.scope.slots.Encode());
+  message.set_texts(lock.scope.texts);
+  message.set_alone(lock.is_alone);
+  return message;
+}
+
+std::optional<SlotLock> FromProto(const v1::SlotLock& lock) {
+  std::optional<SlotSet> slots = SlotSet::Decode(lock.slots());
+  if (!slots) return std::nullopt;
+  return SlotLock{.holder = FromProto(lock.holder()),
+                  .scope = {.slots = *std::move(slots), .texts = lock.texts()},
+                  .is_alone = lock.alone()};
+}
+
+}  // namespace seshat

@@ -1,0 +1,77 @@
+// RoutingStage: commands that need several shards, or that a shard has turned away. It takes them
+// one after the other, and routes each again until it has a reply.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "shard_calls.h"
+#include "stage.h"
+
+namespace seshat {
+
+class Coordinator;
+
+// Threads: as Stage.
+class RoutingStage final : public Stage {
+ public:
+  // It runs those of `answers` that have an `unsent` command, and keeps the others in their places.
+  // `waits_until`: set when the last one is a blocking command that has waited elsewhere already.
+  RoutingStage(StageSetup setup, std::vector<Answer> answers,
+               std::optional<MonotonicTime> waits_until);
+
+  bool IsWrite() const override { return true; }
+  // Each of its calls has a deadline of its own.
+  MonotonicTime deadline() const override { return kNever; }
+  void OnDeadline() override {}
+  void Retry() override;
+  void StopWaiting(Reply reply) override;
+
+ private:
+  // What it knows of the command whose turn it is.
+  struct Turn {
+    MonotonicTime until = {};
+    std::size_t attempts = 0;
+    std::size_t lock_conflicts = 0;
+    bool needs_coordinator = false;  // although its arguments name one shard
+    bool has_waited = false;
+    std::shared_ptr<Coordinator> coordinator = {};
+  };
+
+  void Start() override { TakeNext(); }
+  void OnAbandoned() override;
+  // A callback that calls `function` unless the stage has finished by then.
+  template <typename Function>
+  auto WhileRunning(Function function);
+
+  void TakeNext();
+  void SendTo(const ShardRoute& route);
+  void OnAnswer(Answer answer);
+  void Coordinate(bool is_in_one_shard);
+  void OnReply(Reply reply);
+  void OnTurnedAway(TurnedAway why);
+  void Conclude(Answer answer);
+
+  void BeginWaiting(const Coordinator& coordinator);
+  void AwaitChange(GroupId group, std::vector<std::string> arguments);
+
+  const CommandSpec& spec() const { return *answers_[next_].spec; }
+  UnsentCommand& command() { return *answers_[next_].unsent; }
+
+  const ShardCalls calls_;
+  std::size_t next_ = 0;  // into answers_
+  Turn turn_;
+  std::weak_ptr<Stage> call_;  // the one to a single shard
+
+  // Of a blocking command on several shards.
+  std::optional<MonotonicTime> waits_until_;
+  std::optional<Reply> end_of_waiting_;  // its reply, as soon as no attempt is under way
+  bool is_waiting_ = false;              // for a change of its keys
+  std::uint64_t waits_ = 0;              // answers to earlier ones are ignored
+};
+
+}  // namespace seshat
