@@ -241,7 +241,7 @@ void Keyspace::LetRowsGo() {
     held_bytes_ -= entry->second.counted_bytes_;
     entry = rows_.erase(entry);
   }
-  if (held_bytes_ <= kHeldBytesMax / 2) return;
+  if (held_bytes_ <= held_bytes_max_ / 2) return;
   rows_.clear();
   held_bytes_ = 0;
 }
@@ -288,7 +288,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
 
   batch.events = std::exchange(events_, {});
   changed_bytes_ = 0;
-  if (held_bytes_ > kHeldBytesMax) LetRowsGo();
+  if (held_bytes_ > held_bytes_max_) LetRowsGo();
   return batch;
 }
 

@@ -100,6 +100,7 @@ void ClusterSteward::Round() {
   if (now - measured_at_ >= kMeasureInterval) {
     measured_at_ = now;
     ports_.service->RefreshMetrics();
+    ports_.engine->AgeRowCaches();
     MeasureDisk();
   }
   if (Status advanced = Advance(); !advanced) {

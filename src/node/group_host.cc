@@ -40,6 +40,7 @@ GroupDriverOptions DriverOptions(const NodeConfig& config, std::uint64_t seed) {
   options.core.id = config.node_id;
   options.core.seed = seed;
   options.core.heartbeat_interval = std::chrono::milliseconds(config.heartbeat_ms);
+  options.core.aligns_heartbeats = true;
   options.core.election_timeout_min = std::chrono::milliseconds(config.election_timeout_min_ms);
   options.core.election_timeout_max = std::chrono::milliseconds(config.election_timeout_max_ms);
   options.core.stickiness = options.core.election_timeout_min;
@@ -147,6 +148,8 @@ GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
     apply_lanes_.push_back(
         std::make_unique<ThreadExecutor>(fmt::format("apply-{}", i), *ports_.clock));
   }
+  heartbeats_ =
+      std::make_unique<HeartbeatBatcher>(*ports_.transport, *raft_lanes_.front(), *ports_.clock);
   log_reader_ = std::make_unique<ThreadExecutor>("log-reader", *ports_.clock);
   snapshot_worker_ =
       std::make_unique<ThreadExecutor>("snapshots", *ports_.clock, ThreadPriority::kBackground);
@@ -192,6 +195,7 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
   DataStateMachineOptions options;
   options.group = group;
   options.limits = limits;
+  options.sharing_groups = &data_groups_;
   options.key_count = &ports_.metrics->GetGauge(
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},
@@ -288,6 +292,8 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   ports.on_snapshot = LogSnapshotEvent;
   ports.on_slow_disk = LogSlowDisk;
   ports.transport = ports_.transport;
+  if (group > kFirstDataGroup) ports.heartbeats = heartbeats_.get();
+  if (group != kSystemGroup) ports.sharing_groups = &data_groups_;
   ports.fatal = ports_.fatal;
   ports.metrics = ports_.metrics;
   ports.tracer = ports_.tracer;

@@ -15,6 +15,7 @@
 #include "seshat/ports/rng.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"
+#include "seshat/raft/heartbeat_batcher.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/service/cluster_state.h"
@@ -87,6 +88,7 @@ class GroupHost {
   // Takes snapshots and writes those that come in; and reads those that others ask for.
   std::unique_ptr<ThreadExecutor> snapshot_worker_;
   std::unique_ptr<ThreadExecutor> snapshot_reader_;
+  std::unique_ptr<HeartbeatBatcher> heartbeats_;
   GroupRegistry registry_;
   std::unique_ptr<SnapshotKeeper> keeper_;
   std::unique_ptr<SnapshotSender> sender_;

@@ -44,6 +44,22 @@ std::string ProblemOf(const GroupStatus& status, const v1::GroupReport& report) 
                      status.fetching ? ": fetching a snapshot from the leader" : "");
 }
 
+const char* StateOfMember(const ClusterMember& member, const ClusterState& state) {
+  if (member.is_leaving) return "leaving";
+  if (!state.IsPlaced(member.id)) return "joining";
+  const bool votes =
+      std::ranges::binary_search(state.FindShard(kFirstDataGroup)->replicas, member.id);
+  return votes ? "voter" : "learner";
+}
+
+// No client depends on a replica that is on its way here or away, or on a shard without slots.
+bool ServesClients(const v1::GroupReport& group, const ClusterState& state, NodeId node) {
+  if (group.group_id() <= kFirstDataGroup.value()) return true;
+  const ShardPlacement* const shard = state.FindShard(GroupId(group.group_id()));
+  return shard != nullptr && !shard->slots.empty() &&
+         std::ranges::binary_search(shard->replicas, node);
+}
+
 }  // namespace
 
 v1::GroupReport ReportOf(const GroupStatus& status) {
@@ -118,7 +134,8 @@ HealthAnswer NodeHealth::GetReadiness() const {
   if (is_stopping_) answer.reasons.push_back("shutting down");
   std::ranges::move(ports_.steward->Obstacles(), std::back_inserter(answer.reasons));
   for (const v1::GroupReport& group : Groups()) {
-    if (group.problem().empty()) continue;
+    if (group.problem().empty() || !ServesClients(group, *ports_.cluster->Get(), config_.node_id))
+      continue;
     answer.reasons.push_back(fmt::format("{}: {}", NameInReason(group), group.problem()));
   }
   return answer;
@@ -130,6 +147,7 @@ HealthAnswer NodeHealth::GetHealth() const {
   if (groups.empty()) answer.reasons = ports_.steward->Obstacles();
   for (const v1::GroupReport& group : groups) {
     if (group.has_quorum() && group.leader() != 0) continue;
+    if (!ServesClients(group, *ports_.cluster->Get(), config_.node_id)) continue;
     answer.reasons.push_back(fmt::format("{}: {}", NameInReason(group), group.problem()));
   }
   if (answer.IsGood()) return answer;
@@ -159,7 +177,8 @@ v1::StatusReport NodeHealth::GetStatus() const {
   }
   for (const NodeId removed : state->removed) report.add_removed_nodes(removed.value());
   for (v1::GroupReport& group : Groups()) {
-    is_healthy = is_healthy && group.problem().empty();
+    if (!group.problem().empty() && ServesClients(group, *state, config_.node_id))
+      is_healthy = false;
     *report.add_groups() = std::move(group);
   }
   for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
@@ -186,7 +205,7 @@ std::vector<v1::MemberReport> NodeHealth::Members() const {
     row.set_client_address(member.client_address);
     row.set_internal_address(member.internal_address);
     row.set_admin_address(member.admin_address);
-    row.set_state(member.is_leaving ? "leaving" : state->IsPlaced(member.id) ? "voter" : "joining");
+    row.set_state(StateOfMember(member, *state));
     row.set_is_self(member.id == config_.node_id);
     row.set_is_connected(row.is_self() || ports_.transport->Connected(member.id));
     if (!row.is_connected()) {

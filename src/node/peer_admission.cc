@@ -11,6 +11,9 @@ std::unexpected<Error> RefusePeer(std::string message) {
   return MakeError(ErrorCode::kPermissionDenied, std::move(message));
 }
 
+// A node that was away may find many new members, and any of them may lead.
+constexpr std::size_t kNewcomersMax = 1024;
+
 constexpr std::string_view kWipedDisk = "is known with another store id";
 constexpr std::string_view kRemoved = "was removed from this cluster";
 
@@ -115,7 +118,7 @@ Status PeerAdmission::CheckNewcomer(const PeerHello& peer, const ClusterState& s
   std::erase_if(newcomers_, [&state](NodeId node) {
     return state.FindMember(node) != nullptr || state.WasRemoved(node);
   });
-  if (!newcomers_.contains(peer.node_id) && newcomers_.size() >= kMembersMax) {
+  if (!newcomers_.contains(peer.node_id) && newcomers_.size() >= kNewcomersMax) {
     return RefusePeer(
         fmt::format("node {} is not a member of this cluster as far as node {} knows, and "
                     "neither are {} others that it speaks with",

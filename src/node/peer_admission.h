@@ -74,7 +74,7 @@ class PeerAdmission final : public HandshakePolicy {
   std::string cluster_id_ SESHAT_GUARDED_BY(mutex_);
   std::map<NodeId, std::string> recorded_store_ids_ SESHAT_GUARDED_BY(mutex_);
   std::map<NodeId, std::string> cluster_ids_ SESHAT_GUARDED_BY(mutex_);
-  // Not members as far as is known; at most kMembersMax.
+  // Not members as far as is known; their number is bounded.
   std::set<NodeId> newcomers_ SESHAT_GUARDED_BY(mutex_);
   std::map<NodeId, std::string> announced_ SESHAT_GUARDED_BY(mutex_);
 };

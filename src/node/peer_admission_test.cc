@@ -88,16 +88,16 @@ TEST_F(PeerAdmissionTest, AMemberOfWhomThisNodeHasNotHeardIsLetInAndSaysWhereItI
   EXPECT_THAT(admission_.Announced(state), IsEmpty());
 }
 
-TEST_F(PeerAdmissionTest, NoMoreNewcomersAreLetInThanAClusterHasMembers) {
+TEST_F(PeerAdmissionTest, TheNumberOfNewcomersIsBounded) {
   FoundCluster();
   PeerHello newcomer = Hello(10, "s");
   newcomer.identity.cluster_id = "cluster";
-  for (std::size_t i = 0; i < kMembersMax; ++i) {
+  for (std::size_t i = 0; i < 1024; ++i) {
     EXPECT_TRUE(admission_.Admit(newcomer).has_value());
     newcomer.node_id = NodeId(newcomer.node_id.value() + 1);
   }
 
-  EXPECT_THAT(Refusal(newcomer), HasSubstr("neither are 7 others"));
+  EXPECT_THAT(Refusal(newcomer), HasSubstr("neither are 1024 others"));
   EXPECT_FALSE(recorded_.contains(newcomer.node_id));
 }
 

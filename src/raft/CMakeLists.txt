@@ -8,6 +8,7 @@ seshat_layer(raft
     include/seshat/raft/group_beginning.h
     include/seshat/raft/group_driver.h
     include/seshat/raft/group_registry.h
+    include/seshat/raft/heartbeat_batcher.h
     include/seshat/raft/message.h
     include/seshat/raft/progress.h
     include/seshat/raft/raft_log.h
@@ -50,6 +51,7 @@ seshat_layer(raft
     state_codec.cc
     stored_log.cc
     wire_codec.cc
+    heartbeat_batcher.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto fmt::fmt PkgConfig::liblz4 PkgConfig::xxhash
   TESTS

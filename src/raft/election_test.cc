@@ -325,5 +325,46 @@ TEST(ElectionTest, AnEntryOfTermZeroIsDropped) {
   EXPECT_EQ(group.core(2).GetStatus().last_index, LogIndex(0));
 }
 
+// Node 1 of these founders, in term 3, which has dropped a log that ended with entry 10 of term 2.
+Core CoreAfterADrop(std::vector<NodeId> founders) {
+  RestoredState restored;
+  restored.hard_state.term = Term(3);
+  restored.hard_state.dropped = {Term(2), LogIndex(10)};
+  restored.snapshot.configuration.voters = std::move(founders);
+  return Core({.id = NodeId(1)}, restored, MonotonicTime{});
+}
+
+TEST(ElectionTest, ANodeVotesForNobodyWithLessThanTheLogItDropped) {
+  for (const std::uint64_t last : {9U, 10U}) {
+    Core core = CoreAfterADrop({});
+
+    core.Step(VoteRequest(MessageType::kVoteRequest, 2, 1, 4, last, 2), MonotonicTime{});
+
+    const HardState state = core.TakeReady().hard_state.value_or(HardState{});
+    EXPECT_EQ(state.vote, last == 10 ? NodeId(2) : kNoNode);
+    EXPECT_EQ(state.dropped.index, LogIndex(10));
+  }
+}
+
+TEST(ElectionTest, AFounderThatDroppedItsLogDoesNotFoundTheGroupAgain) {
+  Core core = CoreAfterADrop({NodeId(1)});
+
+  core.Tick(MonotonicTime{milliseconds(5000)});
+
+  EXPECT_EQ(core.role(), Role::kFollower);
+}
+
+TEST(ElectionTest, ALeaderThatCountsOnADroppedLogIsDeposed) {
+  Core core = CoreAfterADrop({});
+  Message heartbeat = VoteRequest(MessageType::kHeartbeatRequest, 2, 1, 3, 0, 0);
+  core.Step(heartbeat, MonotonicTime{});
+  EXPECT_EQ(core.term(), Term(3));
+
+  heartbeat.commit = LogIndex(10);
+  core.Step(heartbeat, MonotonicTime{});
+
+  EXPECT_EQ(core.term(), Term(4));
+}
+
 }  // namespace
 }  // namespace seshat

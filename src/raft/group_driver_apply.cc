@@ -180,6 +180,7 @@ void GroupDriverImpl::WhenAppliedPast(LogIndex index, UniqueFunction<void()> don
 
 void GroupDriverImpl::OnMessages(std::vector<Message> messages) {
   Enqueue(Urgency::kNow, [&](Inbox& inbox) {
+    if (std::ranges::all_of(messages, IsPlainHeartbeat)) --inbox.news;
     for (Message& message : messages) {
       std::size_t bytes = sizeof(Message);
       for (const Entry& entry : message.entries) bytes += entry.SizeBytes();

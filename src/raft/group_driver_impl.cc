@@ -10,6 +10,7 @@
 #include "entry_codec.h"
 #include "seshat/base/check.h"
 #include "seshat/base/random.h"
+#include "seshat/raft/heartbeat_batcher.h"
 #include "state_codec.h"
 #include "stored_log.h"
 
@@ -19,6 +20,7 @@ namespace {
 // A payload is closed once it is this long; one larger append goes alone.
 constexpr std::size_t kPayloadBytes = 512 * 1024;
 constexpr Duration kStatusInterval = std::chrono::milliseconds(100);
+constexpr Duration kIdleStatusInterval = std::chrono::milliseconds(750);
 // Less than a round takes where it matters, and more than one between processes of one machine.
 constexpr Duration kGatheringMax = std::chrono::milliseconds(1);
 
@@ -118,7 +120,7 @@ void GroupDriverImpl::Cycle() {
   FinishMemberChange();
   FinishReads(now);
   FinishReplicationWaits(now);
-  PublishStatus(now);
+  PublishStatus(inbox.news > 0, now);
   ArmTimer();
 }
 
@@ -357,6 +359,10 @@ void GroupDriverImpl::Send(std::vector<Message>& messages) {
           in_flight_.SampledTrace(message.entries.front().index, message.entries.back().index);
       if (command.IsSet()) message.trace = FollowerTrace(command);
     }
+    if (ports_.heartbeats != nullptr && IsPlainHeartbeat(message)) {
+      ports_.heartbeats->Add(group_, message);
+      continue;
+    }
     auto it = std::find_if(outgoing_.begin(), outgoing_.end(), [&](const Outgoing& out) {
       return out.to == to && out.channel == channel;
     });
@@ -478,12 +484,15 @@ void GroupDriverImpl::CallBack(std::vector<ReplicationWaits::Finished> finished)
   for (ReplicationWaits::Finished& wait : finished) wait.done(std::move(wait.result));
 }
 
-void GroupDriverImpl::PublishStatus(MonotonicTime now) {
+void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
+  const bool is_idle = ports_.heartbeats != nullptr && !has_news && status_due_ == kNever;
+  if (is_idle && now < status_at_ + kIdleStatusInterval) return;
   const bool is_due =
       status_at_.since_boot == Duration::min() || now >= status_at_ + kStatusInterval;
   status_due_ = is_due ? kNever : status_at_ + kStatusInterval;
   if (!is_due) return;
   status_at_ = now;
+  core_.LimitCache(ShareOf(options_.core.cached_bytes_max));
 
   GroupStatus status;
   status.group = group_;
@@ -529,10 +538,15 @@ void GroupDriverImpl::PublishStatus(MonotonicTime now) {
 }
 
 void GroupDriverImpl::ArmTimer() {
-  const MonotonicTime next =
+  MonotonicTime next =
       std::min({core_.NextDeadline(), reads_.NextDeadline(), in_flight_.NextDeadline(),
                 replication_waits_.NextDeadline(), status_due_, gather_until_});
   if (next >= timer_at_) return;
+  if (options_.core.aligns_heartbeats) {
+    // A far deadline has mostly moved on by then: look at it when the thread is awake anyway.
+    const MonotonicTime beat = next - next.since_boot % options_.core.heartbeat_interval;
+    if (beat > ports_.clock->Now()) next = beat;
+  }
   timer_at_ = next;
   ports_.raft->PostAt(next, [weak = weak_from_this(), next] {
     if (const auto self = weak.lock()) self->OnTimer(next);

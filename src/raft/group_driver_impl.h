@@ -28,6 +28,12 @@
 
 namespace seshat {
 
+// A heartbeat that no read waits for, or the answer to one.
+inline bool IsPlainHeartbeat(const Message& message) {
+  return message.read_context == 0 && (message.type == MessageType::kHeartbeatRequest ||
+                                       message.type == MessageType::kHeartbeatResponse);
+}
+
 class GroupDriverImpl final : public GroupDriver,
                               public std::enable_shared_from_this<GroupDriverImpl> {
  public:
@@ -121,6 +127,7 @@ class GroupDriverImpl final : public GroupDriver,
     std::vector<DescribeRequest> describes;
     std::optional<SnapshotDescriptor> kept;
     std::optional<FetchedState> fetched_state;
+    std::size_t news = 0;  // how often it got something other than plain heartbeats
     bool campaigns = false;
     bool is_reopened = false;  // the state machine stands on the installed state
     std::vector<ReplicationWait> replication_waits;
@@ -208,7 +215,9 @@ class GroupDriverImpl final : public GroupDriver,
   void FinishReads(MonotonicTime now);
   void FinishReplicationWaits(MonotonicTime now);
   void CallBack(std::vector<ReplicationWaits::Finished> finished);
-  void PublishStatus(MonotonicTime now);
+  // This group's part of what GroupPorts::sharing_groups share.
+  std::uint64_t ShareOf(std::uint64_t bytes) const;
+  void PublishStatus(bool has_news, MonotonicTime now);
   void ArmTimer();
   void OnTimer(MonotonicTime when);
   void Halt();
@@ -295,6 +304,7 @@ bool GroupDriverImpl::Enqueue(Urgency urgency, Fill fill) {
   {
     MutexLock lock(mutex_);
     if (state_ != State::kRunning) return false;
+    ++inbox_.news;
     fill(inbox_);
     if (urgency == Urgency::kGathered && is_gathering_ && !IsWorthABatch(inbox_.proposals.size())) {
       return true;

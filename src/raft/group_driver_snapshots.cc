@@ -5,6 +5,7 @@
 // state machine, and when it has come to rest the core drops its log; one write of the log store
 // swaps state and log, in order with all log writes before and after it; the state machine begins
 // anew; applying goes on. A crash anywhere leaves the old state or the new.
+#include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
@@ -42,10 +43,15 @@ void GroupDriverImpl::HandleSnapshots(Inbox& inbox, MonotonicTime now) {
   InstallIfIdle(now);
 }
 
+std::uint64_t GroupDriverImpl::ShareOf(std::uint64_t bytes) const {
+  if (ports_.sharing_groups == nullptr) return bytes;
+  return bytes / std::max<std::size_t>(ports_.sharing_groups->load(std::memory_order_relaxed), 1);
+}
+
 void GroupDriverImpl::OnKept(SnapshotDescriptor snapshot) {
   if (snapshot.index < snapshot_index_) return;  // one that came in has overtaken it
   const LogIndex to =
-      std::min(snapshot.index, log_sizes_.TailStart(options_.log_tail_bytes).Previous());
+      std::min(snapshot.index, log_sizes_.TailStart(ShareOf(options_.log_tail_bytes)).Previous());
   snapshot_index_ = snapshot.index;
   bytes_since_snapshot_ = log_sizes_.BytesFrom(snapshot.index.Next());
   core_.OnSnapshotKept(std::move(snapshot));

@@ -120,6 +120,8 @@ seshat_layer(service
     users_test.cc
     write_outcomes_test.cc
     member_reconciler_test.cc
+    replica_steward_test.cc
+    shard_changes_test.cc
   TEST_LIBRARIES seshat::test_support)
 
 if(SESHAT_TESTS)

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
+#include <limits>
 #include <optional>
 #include <utility>
 
@@ -16,6 +18,11 @@ constexpr Duration kFollowerInterval = std::chrono::milliseconds(100);
 constexpr Duration kIntervalMax = std::chrono::seconds(1);
 // After a refusal: not at once again.
 constexpr Duration kRetryInterval = std::chrono::milliseconds(20);
+
+// The timers of all groups then wake the thread once.
+MonotonicTime NextMultiple(MonotonicTime now, Duration interval) {
+  return now + (interval - now.since_boot % interval);
+}
 
 }  // namespace
 
@@ -38,10 +45,9 @@ void ExpiryDriver::ExpireNow(DueKey key) {
 
 void ExpiryDriver::Wake() {
   if (stopped_.load(std::memory_order_acquire)) return;
-  if (!group_->IsLeader()) {
-    ArmAt(ports_.clock->Now() + kFollowerInterval);
-    return;
-  }
+  if (!info_->expiries.Earliest())
+    return WakeWhenEarlier({std::numeric_limits<std::int64_t>::max()});
+  if (!group_->IsLeader()) return ArmAt(NextMultiple(ports_.clock->Now(), kFollowerInterval));
   do {
     // A group that stops, or whose queue is full, refuses before Propose returns.
     const MonotonicTime retry_at{Duration(retry_at_ns_.load(std::memory_order_acquire))};
@@ -109,13 +115,17 @@ void ExpiryDriver::Arm() {
   }
   const UnixMillis stamp = group_->CurrentStamp();
   std::chrono::milliseconds wait =
-      std::chrono::duration_cast<std::chrono::milliseconds>(kIntervalMax);
+      std::chrono::ceil<std::chrono::milliseconds>(NextMultiple(now, kIntervalMax) - now);
   if (const auto earliest = info_->expiries.Earliest(); earliest.has_value()) {
     wait = std::clamp(std::chrono::milliseconds(earliest->value - stamp.value),
                       std::chrono::milliseconds(0), wait);
   }
   ArmAt(now + wait);
-  info_->expiries.WakeWhenEarlier({stamp.value + wait.count()}, [weak = weak_from_this()] {
+  WakeWhenEarlier({stamp.value + wait.count()});
+}
+
+void ExpiryDriver::WakeWhenEarlier(UnixMillis than) {
+  info_->expiries.WakeWhenEarlier(than, [weak = weak_from_this()] {
     const std::shared_ptr<ExpiryDriver> self = weak.lock();
     if (self != nullptr) self->ports_.background->Post([self] { self->Wake(); });
   });

@@ -53,6 +53,7 @@ class ExpiryDriver : public std::enable_shared_from_this<ExpiryDriver> {
   void Propose(const std::vector<DueKey>& keys);
   void OnOutcome(const CommandOutcome& outcome, std::size_t key_count, UnixMillis earliest);
   void Arm();
+  void WakeWhenEarlier(UnixMillis than);
   void ArmAt(MonotonicTime when);
 
   const GroupId id_;

@@ -45,13 +45,14 @@ VoterRank RankOf(NodeId node, const CoreStatus& status, MonotonicTime silent_sin
 
 }  // namespace
 
-WantedMembers WantedOnEveryNode(const ClusterState& state, const CoreStatus& status,
+WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const CoreStatus& status,
                                 MonotonicTime silent_since) {
   std::vector<std::pair<VoterRank, NodeId>> ranked;
   for (const ClusterMember& member : state.members) {
     if (!member.is_leaving) {
       ranked.emplace_back(RankOf(member.id, status, silent_since), member.id);
-    } else if (state.HasShardsToGiveAway(member.id)) {
+    } else if (group == kSystemGroup ? state.HasReplica(member.id)
+                                     : state.HasShardsToGiveAway(member.id)) {
       ranked.emplace_back(VoterRank::kUnfit, member.id);
     }
   }
@@ -159,7 +160,7 @@ void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const Clu
   }
   const bool is_everywhere = shard == nullptr || shard->IsOnEveryNode();
   const WantedMembers wanted =
-      is_everywhere ? WantedOnEveryNode(state, status, now - options_.voter_silence_max)
+      is_everywhere ? WantedOnEveryNode(group, state, status, now - options_.voter_silence_max)
                     : WantedMembers{.voters = shard->wanted};
   const MembersStep step = led.reconciler.Next(wanted, status, now);
   if (step.kind != MembersStep::Kind::kNone) return Take(group, led, driver, step);

@@ -29,8 +29,9 @@ struct WantedMembers {
 
 // Whom the leader, `status`, wants in a group that is on every node. Up to kMembersMax vote, and
 // those that do go on unless they leave, or have been silent since `silent_since` while a learner
-// answers. A leaving member learns until it has given its other shards away: it needs the map.
-WantedMembers WantedOnEveryNode(const ClusterState& state, const CoreStatus& status,
+// answers. A leaving member stays a learner: of shard 1 until it has given its other shards away,
+// and of the system group until the end, because it needs the map to hand over.
+WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const CoreStatus& status,
                                 MonotonicTime silent_since);
 
 struct MembersStep {

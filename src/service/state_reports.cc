@@ -23,6 +23,9 @@ void StateReports::Add(const StateReport& report, std::span<const NodeId> replic
   if (report.index < round.index) return;
   if (report.index > round.index) round = {.index = report.index, .digests = {}, .told = {}};
   round.digests[report.node] = report.digest;
+  // The replicas may have moved since the round began.
+  std::erase_if(round.digests,
+                [&](const auto& each) { return std::ranges::count(replicas, each.first) == 0; });
 
   const auto tell = [&](StateVerdict::Kind kind, NodeId node) {
     if (!round.told.insert(node).second || !listener_) return;

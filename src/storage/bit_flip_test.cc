@@ -30,7 +30,6 @@ constexpr std::array kKinds{
     Kind{"WAL", [](const fs::path& p) { return p.extension() == ".log" && InRocksDb(p); }, 4},
     Kind{"MANIFEST", [](const fs::path& p) { return p.string().contains("MANIFEST-"); }, 4},
     Kind{"CURRENT", [](const fs::path& p) { return p.filename() == "CURRENT"; }, 1},
-    Kind{"OPTIONS", [](const fs::path& p) { return p.string().contains("OPTIONS-"); }, 1},
     Kind{"rocksdb/IDENTITY",
          [](const fs::path& p) { return p.filename() == "IDENTITY" && InRocksDb(p); }, 1},
     Kind{"IDENTITY", [](const fs::path& p) { return p.filename() == "IDENTITY" && !InRocksDb(p); },

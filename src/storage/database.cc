@@ -295,6 +295,15 @@ void Database::SetMemory(const StorageMemory& memory) {
   }
 }
 
+void Database::AgeRowCaches() {
+  const std::vector<GroupId> groups = Groups();
+  const bool has_one_shard = groups.size() <= 2;
+  if (has_one_shard || !row_memory_->IsNearlyFull()) return;
+  for (const GroupId id : groups) {
+    if (const auto group = Find(id)) group->family(FamilyKind::kKv)->rows().Age();
+  }
+}
+
 void Database::Drop(const Family& family) {
   const rocksdb::Status status = db_->DropColumnFamily(family.handle());
   if (!status.ok()) stop_.Stop(ErrorFrom(status, "cannot drop a column family"));

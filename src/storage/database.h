@@ -117,6 +117,7 @@ class Database {
   // False: the node is stopping.
   bool DropGroup(const GroupFamilies& families, rocksdb::WriteBatch& batch);
   void SetMemory(const StorageMemory& memory);
+  void AgeRowCaches();
   // Removes a family that no map row names; readers that hold it are not disturbed.
   void Drop(const Family& family);
   // To be held from before a map row is written until Publish and Drop are done, and by whoever

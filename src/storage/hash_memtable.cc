@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <bit>
 #include <cstdint>
@@ -33,6 +34,10 @@ constexpr std::size_t kOlderBytes = sizeof(Version);
 // Sorted at once, while they are in the processor's cache.
 constexpr std::size_t kRunRows = 1024;
 constexpr std::size_t kBytesPerBucket = 256;
+// A memtable begins with a small table, as a node has hundreds of them. It gets the large one when
+// its rows, which count against the write buffers, take about as much memory as that.
+constexpr std::size_t kSmallBuckets = 8192;
+constexpr std::size_t kSmallRowsMax = 3 * kSmallBuckets;
 
 struct InternalKey {
   explicit InternalKey(const rocksdb::Slice& bytes) : key(bytes.data(), bytes.size() - kTagBytes) {
@@ -64,7 +69,7 @@ Version Older(Version version) {
 struct Row {
   std::string_view key() const { return KeyOf(newest.load(std::memory_order_acquire)).key; }
 
-  Row* const next;  // in its bucket
+  std::array<Row*, 2> next = {};  // in its bucket of the small table, and of the large one
   const std::uint64_t hash;
   std::atomic<Version> newest;
 };
@@ -239,13 +244,9 @@ class RowsInOrder final : private FreedAtItsEnd, public rocksdb::MemTableRep::It
 class HashMemtable final : public rocksdb::MemTableRep {
  public:
   HashMemtable(rocksdb::Allocator* allocator, std::size_t buckets, std::uint64_t seed)
-      : rocksdb::MemTableRep(allocator),
-        seed_(seed),
-        bucket_count_(buckets),
-        buckets_(static_cast<std::atomic<Row*>*>(std::calloc(buckets, sizeof(std::atomic<Row*>)))) {
-    SESHAT_CHECK_MSG(buckets_ != nullptr, "out of memory");
+      : rocksdb::MemTableRep(allocator), seed_(seed), large_buckets_(buckets) {
+    tables_[0] = Table(std::min(buckets, kSmallBuckets));
   }
-  ~HashMemtable() override { std::free(buckets_); }
   HashMemtable(const HashMemtable&) = delete;
   HashMemtable& operator=(const HashMemtable&) = delete;
 
@@ -303,20 +304,38 @@ class HashMemtable final : public rocksdb::MemTableRep {
 
   void MarkReadOnly() override { is_read_only_.store(true); }
   std::size_t ApproximateMemoryUsage() override {
-    return sizeof *this + bucket_count_ * sizeof(Row*) +
+    return sizeof *this + tables_[level_.load(std::memory_order_acquire)].size() * sizeof(Row*) +
            row_count_.load(std::memory_order_relaxed) * sizeof(const Row*);
   }
   bool IsMergeOperatorSupported() const override { return false; }
 
  private:
+  using Table = std::vector<std::atomic<Row*>>;
+
   std::uint64_t HashOf(std::string_view key) const {
     return XXH3_64bits_withSeed(key.data(), key.size(), seed_);
   }
 
   Row* Find(std::uint64_t hash, std::string_view key) const {
-    Row* row = buckets_[hash % bucket_count_].load(std::memory_order_acquire);
-    while (row != nullptr && (row->hash != hash || row->key() != key)) row = row->next;
+    const std::size_t level = level_.load(std::memory_order_acquire);
+    Row* row = tables_[level][hash % tables_[level].size()].load(std::memory_order_acquire);
+    while (row != nullptr && (row->hash != hash || row->key() != key)) row = row->next[level];
     return row;
+  }
+
+  void Link(Row& row, std::size_t level) {
+    std::atomic<Row*>& bucket = tables_[level][row.hash % tables_[level].size()];
+    row.next[level] = bucket.load(std::memory_order_relaxed);
+    bucket.store(&row, std::memory_order_release);
+  }
+
+  // The small table stays as it is, for those who are reading it.
+  void Grow() {
+    tables_[1] = Table(large_buckets_);
+    for (const std::atomic<Row*>& bucket : tables_[0]) {
+      for (Row* row = bucket.load(); row != nullptr; row = row->next[0]) Link(*row, 1);
+    }
+    level_.store(1, std::memory_order_release);
   }
 
   void AddRow(std::uint64_t hash, Version version) {
@@ -325,11 +344,9 @@ class HashMemtable final : public rocksdb::MemTableRep {
     void* place = memory;
     std::size_t room = sizeof(Row) + alignof(Row) - 1;
     std::align(alignof(Row), sizeof(Row), place, room);
-    std::atomic<Row*>& bucket = buckets_[hash % bucket_count_];
-    Row* const row = new (place)
-        Row{.next = bucket.load(std::memory_order_relaxed), .hash = hash, .newest = version};
-    bucket.store(row, std::memory_order_release);
-    row_count_.fetch_add(1, std::memory_order_relaxed);
+    Row* const row = new (place) Row{.next = {}, .hash = hash, .newest = version};
+    Link(*row, level_.load(std::memory_order_relaxed));
+    if (row_count_.fetch_add(1, std::memory_order_relaxed) == kSmallRowsMax) Grow();
 
     const MutexLock lock(added_mutex_);
     if (added_.empty() || added_.back().size() == kRunRows) added_.emplace_back().reserve(kRunRows);
@@ -377,8 +394,9 @@ class HashMemtable final : public rocksdb::MemTableRep {
   }
 
   const std::uint64_t seed_;
-  const std::size_t bucket_count_;
-  std::atomic<Row*>* const buckets_;  // zeroed pages, which take no memory until they are used
+  const std::size_t large_buckets_;
+  std::array<Table, 2> tables_;        // the small one and the large one
+  std::atomic<std::size_t> level_{0};  // which of them has all rows
   std::atomic<std::size_t> row_count_{0};
   std::atomic<bool> is_read_only_{false};
   Mutex insert_mutex_;

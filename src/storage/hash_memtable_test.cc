@@ -168,5 +168,17 @@ TEST_F(HashMemtableTest, ReadersSeeWholeBatchesWhileRowsAreAdded) {
   writer.join();
 }
 
+TEST_F(HashMemtableTest, ReadersFindEveryRowWhileTheTableGrows) {
+  constexpr std::uint64_t kRows = 30'000;
+  Put(Key(0), "v");
+  const std::jthread reader([&](const std::stop_token& stop) {
+    while (!stop.stop_requested()) ASSERT_EQ(Get(Key(0)), "v");
+  });
+
+  for (std::uint64_t i = 1; i < kRows; ++i) Put(Key(i), "v");
+
+  for (std::uint64_t i = 0; i < kRows; ++i) ASSERT_EQ(Get(Key(i)), "v") << i;
+}
+
 }  // namespace
 }  // namespace seshat

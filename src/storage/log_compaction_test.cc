@@ -166,5 +166,27 @@ TEST_F(LogCompactionDeathTest, AStartThatGoesBackOrBeyondTheEndIsOurBug) {
       "beyond its end");
 }
 
+TEST_F(LogCompactionTest, ADroppedGroupLeavesOnlyItsTombstoneAndOpenViews) {
+  OpenWithGroup();
+  WriteRecords(5);
+  engine_->state().Write(kFirstDataGroup, Puts({{"key", "value"}}));
+  std::unique_ptr<StateView> view = engine_->state().View(kFirstDataGroup).value();
+
+  ASSERT_TRUE(engine_->log().DropGroup(kFirstDataGroup, "first"));
+  engine_->log().RemoveCompacted(kFirstDataGroup);  // may come late
+  ASSERT_TRUE(engine_->log().CreateGroup(kFirstDataGroup, "snapshot"));
+
+  EXPECT_EQ(view->Get("key", ReadTier::kAnywhere)->value, "value");
+  EXPECT_EQ(Get("key"), std::nullopt);
+  view.reset();
+  WriteRecords(2);
+  ASSERT_TRUE(engine_->log().DropGroup(kFirstDataGroup, "second"));
+  Reopen();
+  EXPECT_TRUE(engine_->log().Groups().empty());
+  ASSERT_TRUE(engine_->log().CreateGroup(kFirstDataGroup, "snapshot"));
+  EXPECT_EQ(engine_->log().Load(kFirstDataGroup)->state_row, "second");
+  EXPECT_TRUE(ReadLog().empty());
+}
+
 }  // namespace
 }  // namespace seshat

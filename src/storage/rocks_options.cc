@@ -36,6 +36,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
   db_.write_buffer_manager =
       std::make_shared<rocksdb::WriteBufferManager>(options.memory.write_buffer_bytes);
   db_.max_open_files = options.open_tables_max;
+  db_.fail_if_options_file_error = false;  // wal_file_system.h refuses them
   db_.max_background_jobs = 4;
   db_.bytes_per_sync = kMebibyte;
   db_.info_log_level = rocksdb::InfoLogLevel::WARN_LEVEL;
@@ -53,6 +54,8 @@ void RocksOptions::SetMemory(const StorageMemory& memory) {
 rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   rocksdb::ColumnFamilyOptions family;
   family.write_buffer_size = 64 * kMebibyte;
+  // Each family that is written takes a whole block of the write buffers; the default is 1 MiB.
+  family.arena_block_size = kind == FamilyKind::kState ? 4 << 10 : 32 << 10;
   family.max_write_buffer_number = 3;
   family.target_file_size_base = 64 * kMebibyte;
   family.compaction_style = rocksdb::kCompactionStyleLevel;

@@ -16,6 +16,7 @@ namespace {
 
 constexpr std::size_t kFirstBuckets = 16;
 constexpr std::size_t kBucketsSearched = 64;  // for room, at a time
+constexpr std::size_t kAgingSteps = 32;       // once around
 
 }  // namespace
 
@@ -139,16 +140,25 @@ void RowCache::Remove(Part& part, Row** place) {
 }
 
 // A clock: a row goes when the hand comes by and it was not used since the last time.
-void RowCache::MakeRoom(Part& part, std::size_t buckets_searched) {
-  for (std::size_t i = 0; memory_->IsFull() && i < buckets_searched; ++i) {
-    part.hand = (part.hand + 1) & (part.buckets.size() - 1);
-    for (Row** place = &part.buckets[part.hand]; *place != nullptr;) {
-      if ((*place)->is_changing || std::exchange((*place)->is_used, false)) {
-        place = &(*place)->next;
-      } else {
-        Remove(part, place);
-      }
+void RowCache::AdvanceHand(Part& part) {
+  part.hand = (part.hand + 1) & (part.buckets.size() - 1);
+  for (Row** place = &part.buckets[part.hand]; *place != nullptr;) {
+    if ((*place)->is_changing || std::exchange((*place)->is_used, false)) {
+      place = &(*place)->next;
+    } else {
+      Remove(part, place);
     }
+  }
+}
+
+void RowCache::MakeRoom(Part& part, std::size_t buckets_searched) {
+  for (std::size_t i = 0; memory_->IsFull() && i < buckets_searched; ++i) AdvanceHand(part);
+}
+
+void RowCache::Age() {
+  for (Part& part : parts_) {
+    const MutexLock lock(part.mutex);
+    for (std::size_t i = 0; i < part.buckets.size(); i += kAgingSteps) AdvanceHand(part);
   }
 }
 

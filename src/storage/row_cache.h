@@ -27,6 +27,9 @@ class RowMemory {
   explicit RowMemory(std::size_t bytes_max);
 
   bool IsFull() const { return bytes() > bytes_max_.load(std::memory_order_relaxed); }
+  bool IsNearlyFull() const {
+    return bytes() > bytes_max_.load(std::memory_order_relaxed) / 16 * 15;
+  }
   void SetMax(std::size_t bytes) { bytes_max_.store(bytes, std::memory_order_relaxed); }
   std::size_t bytes() const { return bytes_.load(std::memory_order_relaxed); }
   void Add(std::size_t bytes) { bytes_.fetch_add(bytes, std::memory_order_relaxed); }
@@ -56,6 +59,9 @@ class RowCache {
 
   // For a memory that has become smaller.
   void MakeRoom();
+  // Lets some of the rows go that were not used lately. A cache makes room only among its own rows,
+  // so without this an idle one would keep for ever what busy ones need.
+  void Age();
 
   // Around the write of a batch to the family. Lifetime: the batch stays until EndChange.
   void BeginChange(const StateBatch& batch);
@@ -89,6 +95,7 @@ class RowCache {
   void Insert(Part& part, Row* row) SESHAT_REQUIRES(part.mutex);
   void Remove(Part& part, Row** place) SESHAT_REQUIRES(part.mutex);
   void MakeRoom(Part& part, std::size_t buckets_searched) SESHAT_REQUIRES(part.mutex);
+  void AdvanceHand(Part& part) SESHAT_REQUIRES(part.mutex);
   void RemovePrefix(std::string_view prefix);
 
   const std::shared_ptr<RowMemory> memory_;

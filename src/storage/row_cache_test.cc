@@ -167,5 +167,17 @@ TEST_F(RowCacheTest, ReadersNeverSeeABatchInOneRowAndMissItInTheOther) {
   for (std::thread& reader : readers) reader.join();
 }
 
+TEST_F(RowCacheTest, AgingLetsOnlyRowsGoThatNobodyReads) {
+  Read(cache_, "idle", Found("1"));
+  Read(cache_, "busy", Found("2"));
+
+  for (int step = 0; step < 64; ++step) {
+    cache_.Age();
+    ASSERT_EQ(Ask(cache_, "busy"), "2");
+  }
+
+  EXPECT_EQ(Ask(cache_, "idle"), "?");
+}
+
 }  // namespace
 }  // namespace seshat

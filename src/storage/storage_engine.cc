@@ -252,6 +252,10 @@ void StorageEngine::SetMemory(const StorageMemory& memory) {
   impl_->database->SetMemory(memory);
 }
 
+void StorageEngine::AgeRowCaches() {
+  impl_->database->AgeRowCaches();
+}
+
 Result<DiskSpace> StorageEngine::MeasureDisk() const {
   SESHAT_TRY_ASSIGN(struct statvfs facts, FileSystemOf(impl_->options.data_dir));
   const DiskSpace space{.free_bytes = FreeBytes(facts),

@@ -74,6 +74,9 @@ class WalFileSystem : public rocksdb::FileSystemWrapper {
   IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                            std::unique_ptr<rocksdb::FSWritableFile>* file,
                            IODebugContext* context) override {
+    if (path.substr(path.rfind('/') + 1).starts_with("OPTIONS-")) {
+      return IOStatus::NotSupported("Seshat keeps no options file");
+    }
     const IOStatus status = FileSystemWrapper::NewWritableFile(path, options, file, context);
     if (!status.ok() || !path.ends_with(".log")) return status;
     std::unique_ptr<rocksdb::FSRandomRWFile> same_file;

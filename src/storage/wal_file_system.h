@@ -7,6 +7,9 @@
 //
 // The first sync of a block that was only set aside also has to note that it is in use now. So
 // zeros are written some way ahead of the log, and most syncs find blocks that are in use.
+//
+// It refuses OPTIONS files, which nothing reads. For each family that is made or dropped, RocksDB
+// would write and parse the options of all families while every write waits.
 #pragma once
 
 #include <rocksdb/env.h>

@@ -453,3 +453,16 @@ def test_three_nodes_become_five_and_three_others_linearizably(closed):
             clients.let_them_run(500)
     assert len(closed.nodes) == 3
     clients.check()
+
+
+def test_six_nodes_that_start_at_once_all_join_and_seven_vote(closed):
+    closed.nodes[0].client().set("key", "value")
+
+    joining = [closed.start_joining(node_id, closed.nodes[0]) for node_id in range(4, 10)]
+
+    closed.wait_ready(joining, 2 * JOIN_DEADLINE_S)
+    wait_until(lambda: sorted(members(closed.nodes[0]).values()) == 2 * ["learner"] + 7 * ["voter"],
+               JOIN_DEADLINE_S, "seven voters and two learners")
+    for count, node in enumerate(joining, 1):
+        assert node.client().strlen("key") == 5
+        assert node.client().incr("count") == count

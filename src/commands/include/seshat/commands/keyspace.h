@@ -123,6 +123,8 @@ class Keyspace {
   // Everything since the last call, with the row `applied` saying that entries up to `index` are
   // in. The caller writes it to the store before the next Find.
   KeyspaceBatch TakeBatch(LogIndex index, Term term);
+  // So many keyspaces, 1 or more, share the memory for rows evenly. It changes no result.
+  void ShareMemory(std::size_t keyspaces) { held_bytes_max_ = kHeldBytesMax / keyspaces; }
 
   const AppliedState& applied() const { return applied_; }
   AppliedState& applied() { return applied_; }
@@ -168,6 +170,7 @@ class Keyspace {
   bool spans_shards_ = false;
   bool all_erased_ = false;  // likewise, everything but the group's own rows
   std::size_t held_bytes_ = 0;
+  std::size_t held_bytes_max_ = kHeldBytesMax;
   std::size_t changed_bytes_ = 0;
 };
 

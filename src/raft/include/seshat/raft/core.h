@@ -121,6 +121,8 @@ class Core {
   void OnPersisted(std::uint64_t number, MonotonicTime now);
   // The state machine holds everything up to `index`.
   void OnApplied(LogIndex index);
+  // In the place of CoreOptions::cached_bytes_max.
+  void LimitCache(std::size_t bytes) { log_.LimitCache(bytes); }
   // The answer to a FetchRequest. Empty when they could not be read (the follower is probed again).
   void OnFetched(NodeId follower, std::vector<Entry> entries, MonotonicTime now);
 

@@ -76,6 +76,12 @@ class RaftLog {
   std::size_t CachedBytes(LogIndex first, LogIndex last) const;
   std::size_t cached_bytes_total() const { return cached_bytes_; }
 
+  // In the place of `applied_bytes_max`.
+  void LimitCache(std::size_t bytes) {
+    applied_bytes_max_ = bytes;
+    Evict();
+  }
+
  private:
   struct InFlightWrite {
     std::uint64_t number = 0;

@@ -61,6 +61,8 @@ struct DataStateMachineOptions {
   // From the replicated settings, fixed when the cluster was founded: replicas must agree.
   ReplicatedLimits limits;
   Gauge* key_count = nullptr;  // storage_num_keys; null: not reported
+  // How many data groups share the node's memory, this one included. Null: it is alone.
+  const std::atomic<std::size_t>* sharing_groups = nullptr;
 };
 
 // Threads: as StateMachine.

@@ -124,6 +124,8 @@ class StorageEngine {
 
   // From now on so much is kept in memory. What is more goes, or is flushed. May take seconds.
   void SetMemory(const StorageMemory& memory);
+  // Has idle shards give memory of the row cache back to busy ones. Call it every few seconds.
+  void AgeRowCaches();
 
   // Asks the file system of `data_dir` and sets `storage_disk_free_bytes`. Errors: kIo.
   Result<DiskSpace> MeasureDisk() const;
