@@ -3,7 +3,8 @@ add_executable(seshat
   answer_output.cc allocator_settings.cc child_processes.cc cluster_command.cc
   inspect_command.cc inspection_output.cc leader_command.cc main.cc member_progress.cc
   node_command.cc port_owner.cc recover_command.cc restore_command.cc serve_command.cc
-  snapshot_command.cc snapshot_create_command.cc snapshot_fetch_command.cc status_command.cc)
+  snapshot_command.cc snapshot_create_command.cc snapshot_fetch_command.cc status_command.cc
+  shard_command.cc)
 target_link_libraries(seshat PRIVATE seshat::admin seshat::node seshat::rpc seshat::service
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

@@ -109,4 +109,12 @@ int PrintAnswer(std::string_view command, const Result<OperatorAnswer>& answer,
   return is_done ? 0 : 1;
 }
 
+std::string SizeText(std::uint64_t bytes) {
+  const auto value = static_cast<double>(bytes);
+  if (bytes < 1 << 10) return fmt::format("{} bytes", bytes);
+  if (bytes < 1 << 20) return fmt::format("{:.1f} KiB", value / (1 << 10));
+  if (bytes < 1 << 30) return fmt::format("{:.1f} MiB", value / (1 << 20));
+  return fmt::format("{:.1f} GiB", value / (1 << 30));
+}
+
 }  // namespace seshat

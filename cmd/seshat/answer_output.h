@@ -1,6 +1,7 @@
 // How the commands that ask a running node print what it answers.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -23,5 +24,8 @@ int PrintNoAnswer(std::string_view command, const Error& why);
 // when no node has answered.
 int PrintAnswer(std::string_view command, const Result<OperatorAnswer>& answer,
                 const google::protobuf::Message* response, std::string_view good, bool as_json);
+
+// "12 bytes", "1.5 MiB".
+std::string SizeText(std::uint64_t bytes);
 
 }  // namespace seshat

@@ -18,6 +18,7 @@
 #include "child_processes.h"
 #include "port_owner.h"
 #include "seshat/admin/admin_client.h"
+#include "seshat/base/slot.h"
 #include "seshat/service/memory_limit.h"
 
 namespace seshat {
@@ -51,6 +52,10 @@ void Complain(const std::string& line) {
 bool CheckOptions(const ClusterOptions& options) {
   if (options.nodes < 1 || options.nodes > 7) {
     Complain(fmt::format("--nodes {}: allowed: 1 to 7", options.nodes));
+    return false;
+  }
+  if (options.shards > kSlotCount) {
+    Complain(fmt::format("--shards {}: allowed: 1 to {}", options.shards, kSlotCount));
     return false;
   }
   const std::pair<const char*, std::uint64_t> ranges[] = {
@@ -304,6 +309,9 @@ int RunCluster(const ClusterOptions& options) {
   // Each would take a quarter of the machine's memory for rows.
   const std::string share = std::to_string(MemoryLimit() / 4 / nodes.size());
   setenv("SESHAT_STORAGE_ROW_CACHE_BYTES", share.c_str(), 0);
+  if (options.shards > 0) {
+    setenv("SESHAT_SHARDS_COUNT_MIN", std::to_string(options.shards).c_str(), 1);
+  }
   return Supervisor(std::move(nodes)).Run();
 }
 

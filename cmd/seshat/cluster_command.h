@@ -8,6 +8,7 @@ namespace seshat {
 
 struct ClusterOptions {
   std::uint64_t nodes = 3;                    // 1 to 7
+  std::uint64_t shards = 0;                   // at least so many; 0: as configured
   std::string data_dir = "./seshat-cluster";  // holds node-1, node-2, ...
   std::uint64_t client_port = 6379;           // of node 1; node N has N - 1 more
   std::uint64_t internal_port = 7379;

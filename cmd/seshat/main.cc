@@ -17,6 +17,7 @@
 #include "seshat/admin/group_names.h"
 #include "seshat/node/node_config.h"
 #include "seshat/rpc/operator_client.h"
+#include "shard_command.h"
 #include "snapshot_command.h"
 #include "snapshot_create_command.h"
 #include "snapshot_fetch_command.h"
@@ -118,6 +119,7 @@ CLI::App* AddCluster(CLI::App& app, ClusterOptions& options) {
   CLI::App* const cluster =
       app.add_subcommand("cluster", "Run several nodes on this machine in the foreground");
   cluster->add_option("--nodes", options.nodes, "how many, 1 to 7")->capture_default_str();
+  cluster->add_option("--shards", options.shards, "split until there are so many");
   cluster->add_option("--data-dir", options.data_dir, "holds node-1, node-2, ...")
       ->capture_default_str();
   cluster->add_option("--client-port", options.client_port, "RESP port of node 1; the next for 2")
@@ -130,13 +132,18 @@ CLI::App* AddCluster(CLI::App& app, ClusterOptions& options) {
 }
 
 // The library's own names the whole range of its numbers in its refusal.
-CLI::Validator NodeNumber() {
-  return {[](const std::string& text) {
+CLI::Validator IdOf(const std::string& what) {
+  return {[what](const std::string& text) {
             const bool is_number = !text.empty() && text.size() < 20 && text.front() != '0' &&
                                    text.find_first_not_of("0123456789") == std::string::npos;
-            return is_number ? std::string() : text + ": allowed: a node's number, 1 and above";
+            return is_number ? std::string()
+                             : text + ": allowed: a " + what + "'s number, 1 and above";
           },
           ""};
+}
+
+CLI::Validator NodeNumber() {
+  return IdOf("node");
 }
 
 CLI::App* AddLeaderTransfer(CLI::App& app, LeaderTransferOptions& options, OperatorFlags& flags) {
@@ -164,6 +171,7 @@ struct NodeCommands {
   CLI::App* list = nullptr;
   CLI::App* add = nullptr;
   CLI::App* remove = nullptr;
+  CLI::App* drain = nullptr;
   CLI::App* replace = nullptr;
 };
 
@@ -175,6 +183,8 @@ NodeCommands AddNode(CLI::App& app, NodeCommandOptions& options, OperatorFlags& 
       .add =
           node->add_subcommand("add", "Let a node join, and make it a voter once it has the data"),
       .remove = node->add_subcommand("remove", "Have a member leave, and wait until it is gone"),
+      .drain = node->add_subcommand(
+          "drain", "Move all replicas off a member, then remove it; the same as remove"),
       .replace = node->add_subcommand(
           "replace", "Have a new node join, then the old one leave, and wait for both")};
   commands.add->add_option("node", options.node, "the new node's id")->option_text("N");
@@ -184,9 +194,11 @@ NodeCommands AddNode(CLI::App& app, NodeCommandOptions& options, OperatorFlags& 
       ->option_text("H:P");
   commands.add->add_flag("--wait", options.waits, "wait until it is a voter of every group");
   commands.remove->add_option("node", options.node, "the member's id")->option_text("N");
+  commands.drain->add_option("node", options.node, "the member's id")->option_text("N");
   commands.replace->add_option("old", options.node, "the member that goes")->option_text("OLD");
   commands.replace->add_option("new", options.by, "the node that comes")->option_text("NEW");
-  for (CLI::App* const command : {commands.list, commands.add, commands.remove, commands.replace}) {
+  for (CLI::App* const command :
+       {commands.list, commands.add, commands.remove, commands.drain, commands.replace}) {
     for (CLI::Option* const id : command->get_options()) {
       if (id->get_positional()) id->required()->check(NodeNumber());
     }
@@ -199,8 +211,46 @@ int RunNode(const NodeCommands& commands, const OperatorClient& asked,
             const NodeCommandOptions& options, bool as_json) {
   if (commands.list->parsed()) return RunNodeList(asked, as_json);
   if (commands.add->parsed()) return RunNodeAdd(asked, options, as_json);
-  if (commands.remove->parsed()) return RunNodeRemove(asked, options, as_json);
+  if (commands.remove->parsed()) return RunNodeRemove("node remove", asked, options, as_json);
+  if (commands.drain->parsed()) return RunNodeRemove("node drain", asked, options, as_json);
   return RunNodeReplace(asked, options, as_json);
+}
+
+CLI::App* AddShard(CLI::App& app, ShardCommandOptions& options, OperatorFlags& flags) {
+  CLI::App* const shard = app.add_subcommand("shard", "The shards of a cluster");
+  shard->require_subcommand(1);
+  CLI::App* const list = shard->add_subcommand("list", "Show the shards and their moves");
+  CLI::App* const split = shard->add_subcommand("split", "Give slots of a shard to a new one");
+  CLI::App* const move =
+      shard->add_subcommand("move", "Move a replica to another node, or slots to another shard");
+  CLI::App* const merge = shard->add_subcommand("merge", "Give all slots of a shard to another");
+  const auto add_id = [](CLI::App* command, const char* name, std::uint64_t& id, const char* of,
+                         const char* meaning) {
+    return command->add_option(name, id, meaning)->option_text("N")->check(IdOf(of));
+  };
+  for (CLI::App* const command : {split, move, merge}) {
+    add_id(command, "shard", options.shard, "shard", "the shard's id")->required();
+  }
+  split->add_option("--slots", options.slots, "as 0-99,120; default: the upper half")
+      ->option_text("SLOTS");
+  add_id(merge, "into", options.to_shard, "shard", "the shard that gets its slots")->required();
+  CLI::Option* const from =
+      add_id(move, "--from", options.from, "node", "the node that has the replica");
+  add_id(move, "--to", options.to, "node", "the node that gets it")->needs(from);
+  CLI::Option* const slots = move->add_option("--slots", options.slots, "as 0-99,120")
+                                 ->option_text("SLOTS")
+                                 ->excludes(from);
+  add_id(move, "--to-shard", options.to_shard, "shard", "the shard that gets them")->needs(slots);
+  for (CLI::App* const command : {list, split, move, merge}) AddOperatorFlags(*command, flags);
+  return shard;
+}
+
+int RunShard(const CLI::App& shard, const OperatorClient& asked, const ShardCommandOptions& options,
+             bool as_json) {
+  if (shard.got_subcommand("list")) return RunShardList(asked, as_json);
+  if (shard.got_subcommand("split")) return RunShardSplit(asked, options, as_json);
+  if (shard.got_subcommand("move")) return RunShardMove(asked, options, as_json);
+  return RunShardMerge(asked, options, as_json);
 }
 
 CLI::App* AddInspect(CLI::App& app, InspectCommandOptions& options) {
@@ -303,6 +353,7 @@ int Main(int argc, char** argv) {
   ClusterOptions cluster_options;
   LeaderTransferOptions transfer_options;
   NodeCommandOptions node_options;
+  ShardCommandOptions shard_options;
   InspectCommandOptions inspect_options;
   BackupOptions fetch_options;
   SnapshotCommandOptions snapshot_options;
@@ -313,6 +364,7 @@ int Main(int argc, char** argv) {
   const CLI::App* const cluster = AddCluster(app, cluster_options);
   const CLI::App* const transfer = AddLeaderTransfer(app, transfer_options, operator_flags);
   const NodeCommands node = AddNode(app, node_options, operator_flags);
+  const CLI::App* const shard = AddShard(app, shard_options, operator_flags);
   const CLI::App* const inspect = AddInspect(app, inspect_options);
   const SnapshotCommands snapshot =
       AddSnapshot(app, operator_flags, fetch_options, snapshot_options, restore_options);
@@ -341,6 +393,7 @@ int Main(int argc, char** argv) {
   if (snapshot.create->parsed()) return RunSnapshotCreate(*asked, as_json);
   if (snapshot.fetch->parsed()) return RunSnapshotFetch(*asked, fetch_options);
   if (status->parsed()) return RunStatus(*asked, as_json);
+  if (shard->parsed()) return RunShard(*shard, *asked, shard_options, as_json);
   return RunNode(node, *asked, node_options, as_json);
 }
 

@@ -4,13 +4,23 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdio>
+#include <thread>
+
+#include "answer_output.h"
+#include "seshat/admin/group_names.h"
+#include "status_command.h"
 
 namespace seshat {
 namespace {
 
 bool Has(const google::protobuf::RepeatedField<std::uint64_t>& nodes, std::uint64_t node) {
   return std::ranges::count(nodes, node) > 0;
+}
+
+bool IsOnEveryNode(const v1::GroupReport& group) {
+  return group.group_id() <= kFirstDataGroup.value();
 }
 
 const v1::GroupReport* FindGroup(const v1::StatusReport& status, std::uint64_t group) {
@@ -78,9 +88,11 @@ const v1::MemberReport* FindMember(const v1::StatusReport& status, std::uint64_t
 
 bool IsVoter(const v1::StatusReport& status, std::uint64_t node) {
   const v1::MemberReport* const member = FindMember(status, node);
+  if (member != nullptr && member->state() == "learner") return true;
   return member != nullptr && member->state() == "voter" && !status.groups().empty() &&
          std::ranges::all_of(status.groups(), [&](const v1::GroupReport& group) {
-           return Has(group.voters(), node) && !Has(group.learners(), node);
+           return !IsOnEveryNode(group) ||
+                  (Has(group.voters(), node) && !Has(group.learners(), node));
          });
 }
 
@@ -94,7 +106,15 @@ MemberProgress ProgressOf(const OperatorClient& asked, const v1::StatusReport& s
   if (!is_leaving && member->admin_address().empty()) {
     return {.text = fmt::format("waiting for node {} to join", node), .done = std::nullopt};
   }
+  const auto left = std::ranges::count_if(status.shards(), [&](const v1::ShardReport& shard) {
+    return shard.shard_id() != kFirstDataGroup.value() && Has(shard.replicas(), node);
+  });
+  if (is_leaving && left > 0) {
+    return {.text = fmt::format("node {}: replicas left to move: {}", node, left),
+            .done = std::nullopt};
+  }
   for (const v1::GroupReport& group : status.groups()) {
+    if (!IsOnEveryNode(group)) continue;
     const bool is_voter = Has(group.voters(), node);
     if (is_leaving && (is_voter || Has(group.learners(), node))) {
       return {.text = fmt::format("node {} leaves group {}", node, group.name()),
@@ -103,6 +123,18 @@ MemberProgress ProgressOf(const OperatorClient& asked, const v1::StatusReport& s
     if (!is_leaving && !is_voter) return LearnerProgress({asked, status}, node, group);
   }
   return {.text = fmt::format("node {}: the cluster takes note", node), .done = std::nullopt};
+}
+
+MemberProgress ReplicaProgress(const OperatorClient& asked, const v1::StatusReport& status,
+                               const v1::ShardReport& shard) {
+  v1::GroupReport group;
+  group.set_group_id(shard.shard_id());
+  group.set_name(GroupName(GroupId(shard.shard_id())));
+  for (const std::uint64_t node : shard.wanted()) {
+    if (Has(shard.replicas(), node)) continue;
+    if (auto fetch = FetchProgress({asked, status}, node, group)) return *std::move(fetch);
+  }
+  return {.text = ReplicaMoveText(shard), .done = std::nullopt};
 }
 
 ProgressLine::ProgressLine() : is_terminal_(::isatty(STDERR_FILENO) == 1) {}
@@ -126,12 +158,25 @@ void ProgressLine::Show(const MemberProgress& progress) {
   std::fflush(stderr);
 }
 
-std::string SizeText(std::uint64_t bytes) {
-  const auto value = static_cast<double>(bytes);
-  if (bytes < 1 << 10) return fmt::format("{} bytes", bytes);
-  if (bytes < 1 << 20) return fmt::format("{:.1f} KiB", value / (1 << 10));
-  if (bytes < 1 << 30) return fmt::format("{:.1f} MiB", value / (1 << 20));
-  return fmt::format("{:.1f} GiB", value / (1 << 30));
+Result<OperatorAnswer> AwaitChange(
+    const OperatorClient& asked,
+    const std::function<std::optional<MemberProgress>(const v1::StatusReport&)>& progress_of) {
+  constexpr std::chrono::seconds kSilenceMax{30};
+  ProgressLine line;
+  auto heard_at = std::chrono::steady_clock::now();
+  while (true) {
+    const Result<v1::StatusReport> status = asked.GetStatus();
+    const auto now = std::chrono::steady_clock::now();
+    if (status) {
+      heard_at = now;
+      const std::optional<MemberProgress> progress = progress_of(*status);
+      if (!progress) return OperatorAnswer{ControlOutcome::kDone, "", ""};
+      line.Show(*progress);
+    } else if (now - heard_at > kSilenceMax) {
+      return std::unexpected(status.error());
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(500));
+  }
 }
 
 }  // namespace seshat

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -10,7 +11,8 @@
 
 namespace seshat {
 
-// Whether every group that `status` shows counts `node` as a voter, and the cluster knows it.
+// Whether `node` votes in the system group and shard 1, and the cluster knows it; or it stays their
+// learner, because they have all the voters that they may have.
 bool IsVoter(const v1::StatusReport& status, std::uint64_t node);
 
 // Null when `node` is no member. Lifetime: that of `status`.
@@ -26,6 +28,9 @@ struct MemberProgress {
 // can be reached.
 MemberProgress ProgressOf(const OperatorClient& asked, const v1::StatusReport& status,
                           std::uint64_t node);
+// The same for a shard whose replicas move.
+MemberProgress ReplicaProgress(const OperatorClient& asked, const v1::StatusReport& status,
+                               const v1::ShardReport& shard);
 
 // Shows the progress of one change on standard error: a line with a bar on a terminal, else a line
 // whenever the words change.
@@ -45,7 +50,10 @@ class ProgressLine {
   std::string last_text_;
 };
 
-// "12 bytes", "1.5 MiB".
-std::string SizeText(std::uint64_t bytes);
+// Shows what `progress_of` makes of the status of `asked`, until that is nothing: then it is done.
+// Errors: `asked` has been silent for 30 s.
+Result<OperatorAnswer> AwaitChange(
+    const OperatorClient& asked,
+    const std::function<std::optional<MemberProgress>(const v1::StatusReport&)>& progress_of);
 
 }  // namespace seshat

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdio>
 #include <functional>
+#include <optional>
 #include <thread>
 
 #include "answer_output.h"
@@ -17,10 +18,6 @@ namespace {
 
 constexpr std::chrono::milliseconds kLookInterval{500};
 constexpr Duration kLeaderWaitMax = std::chrono::seconds(5);
-// A node that is silent for longer is given up.
-constexpr Duration kSilenceMax = std::chrono::seconds(30);
-
-const OperatorAnswer kDone{.outcome = ControlOutcome::kDone, .problem = "", .leader_address = ""};
 
 // Waits for a leader as a client's command does: an election is no reason to ask again. Nor is an
 // unknown outcome: to add or remove a member twice is to do it once.
@@ -60,20 +57,9 @@ Result<OperatorAnswer> AskUntilItsTurn(const OperatorClient& asked, const Reques
 // Shows how `node` comes along until `is_done`. Errors: the node that is asked is silent.
 Result<OperatorAnswer> Await(const OperatorClient& asked, std::uint64_t node,
                              const std::function<bool(const v1::StatusReport&)>& is_done) {
-  ProgressLine line;
-  auto heard_at = std::chrono::steady_clock::now();
-  while (true) {
-    const Result<v1::StatusReport> status = asked.GetStatus();
-    const auto now = std::chrono::steady_clock::now();
-    if (status) {
-      heard_at = now;
-      if (is_done(*status)) return kDone;
-      line.Show(ProgressOf(asked, *status, node));
-    } else if (now - heard_at > kSilenceMax) {
-      return std::unexpected(status.error());
-    }
-    std::this_thread::sleep_for(kLookInterval);
-  }
+  return AwaitChange(asked, [&](const v1::StatusReport& status) {
+    return is_done(status) ? std::nullopt : std::optional(ProgressOf(asked, status, node));
+  });
 }
 
 // From where a removal is watched: not from the node that goes, which stops.
@@ -136,13 +122,14 @@ int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, b
   return PrintAnswer("node add", answer, nullptr, good, as_json);
 }
 
-int RunNodeRemove(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json) {
+int RunNodeRemove(std::string_view command, const OperatorClient& asked,
+                  const NodeCommandOptions& options, bool as_json) {
   const OperatorClient watched = WatchFrom(asked, options.node);
   v1::RemoveMemberRequest request;
   request.set_node_id(options.node);
   Result<OperatorAnswer> answer = Ask(asked, request);
   if (answer && answer->outcome == ControlOutcome::kDone) answer = AwaitGone(watched, options.node);
-  return PrintAnswer("node remove", answer, nullptr,
+  return PrintAnswer(command, answer, nullptr,
                      fmt::format("node {} is no member any more", options.node), as_json);
 }
 

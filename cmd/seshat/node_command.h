@@ -1,8 +1,9 @@
-// `seshat node list|add|remove|replace`: the members of a cluster, from any of its nodes.
+// `seshat node list|add|remove|drain|replace`: the members of a cluster, from any of its nodes.
 #pragma once
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "seshat/rpc/operator_client.h"
 
@@ -20,7 +21,8 @@ struct NodeCommandOptions {
 // itself.
 int RunNodeList(const OperatorClient& asked, bool as_json);
 int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json);
-int RunNodeRemove(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json);
+int RunNodeRemove(std::string_view command, const OperatorClient& asked,
+                  const NodeCommandOptions& options, bool as_json);
 int RunNodeReplace(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json);
 
 }  // namespace seshat

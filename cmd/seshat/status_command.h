@@ -12,8 +12,14 @@ namespace seshat {
 // why), 2 when nobody answers.
 int RunStatus(const OperatorClient& node, bool as_json);
 
-// The tables that it prints, and the one of `seshat node list`.
+// The tables that it prints, and those of `seshat node list` and `seshat shard list`.
 std::string ToTable(const v1::StatusReport& report);
 std::string ToMemberTable(const google::protobuf::RepeatedPtrField<v1::MemberReport>& members);
+std::string ToShardTable(const google::protobuf::RepeatedPtrField<v1::ShardReport>& shards);
+
+// A shard's moves in words.
+bool AreReplicasMoving(const v1::ShardReport& shard);
+std::string ReplicaMoveText(const v1::ShardReport& shard);
+std::string SlotMoveText(const v1::ShardReport& shard);
 
 }  // namespace seshat

@@ -13,11 +13,12 @@ seshat_layer(node
     member_dialer.cc node.cc node_config.cc node_health.cc open_files.cc
     operator_requests.cc peer_admission.cc peer_dispatch.cc real_ports.cc snapshot_inspection.cc
     snapshot_restore.cc thread_executor.cc
+    shard_requests.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::commands seshat::protocol seshat::raft seshat::resp seshat::rpc seshat::service
     seshat::service_proto seshat::storage seshat::transport fmt::fmt OpenSSL::Crypto
-    tomlplusplus::tomlplusplus
+    seshat::balance tomlplusplus::tomlplusplus
   TESTS
     cluster_steward_test.cc data_directory_test.cc directory_inspection_test.cc disk_guard_test.cc
     join_test.cc member_dialer_test.cc

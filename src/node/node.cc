@@ -23,6 +23,7 @@
 #include "peer_admission.h"
 #include "peer_dispatch.h"
 #include "seshat/admin/admin_server.h"
+#include "seshat/balance/balancer.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/node/thread_executor.h"
 #include "seshat/protocol/file_limit.h"
@@ -88,12 +89,27 @@ ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
   options.parked_commands_max = config.limits.parked_commands_max;
   options.request_timeout = std::chrono::milliseconds(config.limits.request_ms_max);
   options.forward_bytes_max = config.limits.forward_bytes_max;
+  options.move_bytes_per_second_max = config.shards.move_bytes_per_second_max;
   std::error_code ignored;
   options.config_parameters = {
       {"dir", std::filesystem::weakly_canonical(config.data_dir, ignored).string()},
       {"port", std::to_string(config.client_addr.port)},
       {"bind", config.client_addr.host}};
   return options;
+}
+
+BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
+  const ShardSettings& shards = config.shards;
+  return {.replicas = shards.replicas,
+          .count_min = shards.count_min,
+          .is_on = shards.balance,
+          .split_bytes = shards.split_bytes,
+          .split_load = shards.split_commands_per_second,
+          .moves_max = shards.moves_max,
+          .dead_after = std::chrono::seconds(shards.dead_node_seconds),
+          .rest = std::chrono::seconds(shards.rest_seconds),
+          .remove_after = std::chrono::milliseconds(2 * config.limits.request_ms_max),
+          .slow_sync = std::chrono::milliseconds(config.slow_disk.sync_ms_min)};
 }
 
 TcpServerOptions TcpServerOptionsOf(const NodeConfig& config) {
@@ -190,6 +206,7 @@ class Node::Impl {
   Status OpenIdentity();
   Status OpenTransport();
   void MakeService();
+  void StartBalancer();
   Status OpenDoors();
   Status CheckRoomForSnapshot() const;
   void WaitUntilIdle() const;
@@ -223,6 +240,9 @@ class Node::Impl {
   std::unique_ptr<ThreadExecutor> background_;
   std::unique_ptr<ThreadExecutor> scripts_;
   std::unique_ptr<ThreadExecutor> calls_;  // of gRPC, and reads of other nodes
+  std::unique_ptr<ThreadExecutor> compactions_;
+  std::unique_ptr<ThreadExecutor> balancing_;
+  std::shared_ptr<Balancer> balancer_;
   std::unique_ptr<TcpServer> clients_;
   std::unique_ptr<ClusterSteward> steward_;
   std::unique_ptr<NodeHealth> health_;
@@ -241,6 +261,12 @@ Status Node::Impl::Start() {
   if (Status opened = OpenIdentity(); !opened) return opened;
   if (Status opened = OpenTransport(); !opened) return opened;
   MakeService();
+  StartBalancer();
+  dispatch_.Connect({.groups = &groups_->registry(),
+                     .service = service_.get(),
+                     .snapshots = &groups_->snapshot_sender(),
+                     .joins = joins_.get(),
+                     .balancer = balancer_.get()});
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
@@ -371,10 +397,30 @@ void Node::Impl::MakeService() {
       [this](std::string command, UniqueFunction<void(Result<Reply>)> done) {
         service_->ProposeSystemCommand(std::move(command), std::move(done));
       });
-  dispatch_.Connect({.groups = &groups_->registry(),
-                     .service = service_.get(),
-                     .snapshots = &groups_->snapshot_sender(),
-                     .joins = joins_.get()});
+}
+
+void Node::Impl::StartBalancer() {
+  compactions_ = std::make_unique<ThreadExecutor>("compact", clock_);
+  balancing_ = std::make_unique<ThreadExecutor>("balancer", clock_);
+  BalancerPorts ports{.clock = &clock_,
+                      .executor = balancing_.get(),
+                      .transport = transport_.get(),
+                      .groups = &groups_->registry(),
+                      .cluster = &cluster_,
+                      .service = service_.get(),
+                      .metrics = &metrics_};
+  ports.bytes_of = [this](GroupId shard) { return engine_->StateBytes(shard); };
+  ports.compact = [this](GroupId shard, UniqueFunction<void()> done) {
+    compactions_->Post([this, shard, done = std::move(done)]() mutable {
+      if (!disk_.Refusal()) engine_->CompactState(shard);  // it needs room before it frees any
+      done();
+    });
+  };
+  ports.is_full = [this] { return disk_.Refusal().has_value(); };
+  ports.log = [](GroupId shard, std::string_view step) {
+    Log(LogLevel::kInfo, "balancer", step, {}, {.group = shard});
+  };
+  balancer_ = Balancer::Start(config_.node_id, BalanceOptionsOf(config_), std::move(ports));
 }
 
 // What is in memory goes to the disk for a snapshot, and a flush that fails stops the node.
@@ -414,7 +460,8 @@ Status Node::Impl::OpenDoors() {
                                                          .cluster = &cluster_,
                                                          .transport = transport_.get(),
                                                          .steward = steward_.get(),
-                                                         .disk = &disk_});
+                                                         .disk = &disk_,
+                                                         .balancer = balancer_.get()});
   metrics_.SetRefresh([this] { health_->ExportMetrics(metrics_); });
   requests_ = std::make_unique<OperatorRequests>(
       config_.node_id,
@@ -427,7 +474,9 @@ Status Node::Impl::OpenDoors() {
           .propose =
               [this](std::string command, UniqueFunction<void(Result<Reply>)> done) {
                 service_->ProposeSystemCommand(std::move(command), std::move(done));
-              }});
+              },
+          .balancer = balancer_.get(),
+          .replicas = config_.shards.replicas});
   SetRpcLog([](std::string_view text) { Log(LogLevel::kWarn, "rpc", text); });
   Result<std::unique_ptr<RpcServer>> rpc =
       RpcServer::Start({.address = config_.internal_addr.ToString(),
@@ -459,6 +508,7 @@ void Node::Impl::Stop() {
   if (std::exchange(is_stopped_, true)) return;
   if (health_) health_->SetStopping();
   if (requests_) requests_->Stop();
+  if (balancing_) balancing_->Stop();
   if (steward_) steward_->Stop();
   // A successor that is told so saves the cluster the wait until an election begins by itself.
   if (groups_) groups_->HandOverLeadership();
@@ -475,6 +525,8 @@ void Node::Impl::Stop() {
   if (background_) background_->Stop();
   if (scripts_) scripts_->Stop();
   if (calls_) calls_->Stop();
+  if (engine_) engine_->StopCompacting();
+  if (compactions_) compactions_->Stop();
   if (engine_) engine_->Stop();
   admin_.reset();
   SetLogListener({});

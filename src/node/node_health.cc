@@ -181,11 +181,50 @@ v1::StatusReport NodeHealth::GetStatus() const {
       is_healthy = false;
     *report.add_groups() = std::move(group);
   }
+  AddShards(*state, report);
   for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
   if (is_stopping_) report.add_problems("shutting down");
   if (const auto refusal = ports_.disk->Refusal()) report.add_problems(*refusal);
   report.set_healthy(is_healthy && report.problems().empty());
   return report;
+}
+
+void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) const {
+  ShardOverview overview = ports_.balancer->Overview();
+  for (const std::string& step : overview.steps) report.add_balancer_steps(step);
+  for (const ShardPlacement& shard : state.shards) {
+    const ShardFigures& figures = overview.shards[shard.group];
+    const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(shard.group);
+    const bool is_here = driver && std::ranges::binary_search(shard.replicas, config_.node_id);
+    v1::ShardReport& row = *report.add_shards();
+    row.set_shard_id(shard.group.value());
+    row.set_slots(shard.slots.ToString());
+    row.set_slot_count(shard.slots.Count());
+    row.set_leader(is_here ? driver->view().leader.load() : figures.leader.value());
+    std::size_t reachable = 0;
+    for (const NodeId node : shard.replicas) {
+      row.add_replicas(node.value());
+      if (node == config_.node_id || ports_.transport->Connected(node)) ++reachable;
+    }
+    if (!is_here && 2 * reachable <= shard.replicas.size()) {
+      report.add_problems(fmt::format("shard {}: only {} of its {} nodes can be reached",
+                                      shard.group.value(), reachable, shard.replicas.size()));
+    }
+    for (const NodeId node : shard.wanted.empty() ? shard.replicas : shard.wanted) {
+      row.add_wanted(node.value());
+    }
+    row.set_wanted_reason(shard.reason);
+    row.set_keys(figures.keys);
+    row.set_bytes(figures.bytes);
+    row.set_commands_per_second(figures.load);
+    const SlotMove* const move = state.MoveOf(shard.group);
+    if (move == nullptr || move->from != shard.group) continue;
+    row.set_moving_to(move->to.value());
+    row.set_moving_slots(move->slots.ToString());
+    row.set_moving_reason(move->reason);
+    row.set_keys_moved(figures.keys_moved);
+    row.set_is_handed_over(move->is_handed_over);
+  }
 }
 
 std::vector<v1::GroupReport> NodeHealth::Groups() const {

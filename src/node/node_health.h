@@ -8,6 +8,7 @@
 #include "cluster_steward.h"
 #include "disk_guard.h"
 #include "seshat/admin/health_source.h"
+#include "seshat/balance/balancer.h"
 #include "seshat/node/node_config.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
@@ -26,6 +27,7 @@ struct NodeHealthPorts {
   const TcpTransport* transport = nullptr;
   const ClusterSteward* steward = nullptr;
   const DiskGuard* disk = nullptr;
+  const Balancer* balancer = nullptr;
 };
 
 // One group's picture from what its driver says; the problem, if any, in words.
@@ -50,6 +52,7 @@ class NodeHealth final : public HealthSource {
  private:
   std::vector<v1::GroupReport> Groups() const;
   std::vector<v1::MemberReport> Members() const;
+  void AddShards(const ClusterState& state, v1::StatusReport& report) const;
 
   const NodeConfig config_;
   const std::string store_id_;

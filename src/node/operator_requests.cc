@@ -14,12 +14,14 @@
 #include "seshat/node/node_config.h"
 #include "seshat/service/system_state_machine.h"
 #include "seshat/telemetry/log.h"
+#include "shard_requests.h"
 
 namespace seshat {
 namespace {
 
 // A transfer ends by itself before that; but not in a node that has failed.
 constexpr Duration kTransferMax = std::chrono::seconds(8);
+constexpr Duration kCatchUpMax = std::chrono::seconds(2);
 constexpr Duration kPollInterval = std::chrono::milliseconds(5);
 
 bool Leads(const GroupDriver& driver) {
@@ -61,6 +63,9 @@ SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeper
 
 TransferAnswer OperatorRequests::Transfer(GroupId group, NodeId to) {
   const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
+  if (driver == nullptr && ports_.cluster->Get()->FindShard(group) != nullptr) {
+    return PointToLeader(group, ports_.balancer->Overview().shards[group].leader);
+  }
   if (driver == nullptr) {
     return AnswerTransfer(ControlOutcome::kRefused, kNoNode,
                           fmt::format("node {} has no group {}", self_.value(), GroupName(group)));
@@ -234,6 +239,31 @@ std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& st
       node.value(), remaining, self_.value(), missing.size(), fmt::join(missing, ", "));
 }
 
+MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
+  if (!CatchUp()) return MemberAnswer{ControlOutcome::kFailed, "the system group does not answer"};
+  const Result<ShardChange> change = ResolveShardRequest(
+      request, *ports_.cluster->Get(), ports_.replicas,
+      [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
+  if (!change) return MemberAnswer{ControlOutcome::kRefused, change.error().message()};
+  MemberAnswer answer = Decide(EncodeShardChange(*change));
+  Log(LogLevel::kInfo, "node", "asked to change a shard", {{"problem", answer.problem}},
+      {.group = request.shard});
+  // A caller who finds no move in this node's status takes it for finished.
+  if (answer.outcome != ControlOutcome::kDone || CatchUp()) return answer;
+  return MemberAnswer{ControlOutcome::kUnknown,
+                      "the move was decided, but this node cannot tell how far it has come"};
+}
+
+bool OperatorRequests::CatchUp() const {
+  const std::shared_ptr<GroupDriver> system = ports_.groups->Find(kSystemGroup);
+  if (system == nullptr) return false;
+  const auto word = std::make_shared<std::promise<bool>>();
+  std::future<bool> is_level = word->get_future();
+  system->RequestRead(
+      [word](const Result<ReadPermit>& permit) { word->set_value(permit.has_value()); });
+  return Await(is_level, kCatchUpMax) && is_level.get();
+}
+
 MemberAnswer OperatorRequests::Decide(std::string command) {
   if (is_deciding_.exchange(true)) {
     return MemberAnswer{
@@ -260,7 +290,10 @@ MemberAnswer OperatorRequests::AwaitDecision(std::string command) const {
     return MemberAnswer{is_unknown ? ControlOutcome::kUnknown : ControlOutcome::kFailed,
                         reply.error().message()};
   }
-  if (!reply->IsError()) return MemberAnswer{ControlOutcome::kDone, ""};
+  if (!reply->IsError()) {
+    return MemberAnswer{ControlOutcome::kDone, "",
+                        GroupId(static_cast<GroupId::Value>(reply->integer))};
+  }
   const bool is_for_now = reply->text.starts_with(kTryAgain);
   return MemberAnswer{is_for_now ? ControlOutcome::kTryAgain : ControlOutcome::kRefused,
                       RefusalText(*reply)};

@@ -1,5 +1,5 @@
 // OperatorRequests: what operators ask of this node: leadership handed over, a snapshot taken,
-// members added and removed.
+// members added and removed, shards changed.
 //
 // Nothing depends on it: a node that stops hands over by itself (GroupHost::HandOverLeadership),
 // the SnapshotKeeper decides when a snapshot is due, and the groups follow the members that are
@@ -12,6 +12,7 @@
 #include <string>
 
 #include "seshat/admin/node_control.h"
+#include "seshat/balance/balancer.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
@@ -35,6 +36,8 @@ struct OperatorRequestPorts {
   std::function<bool(NodeId peer)> is_connected = {};
   // A command to the system group; `done` runs once, or never where the node stops.
   std::function<void(std::string command, UniqueFunction<void(Result<Reply>)> done)> propose = {};
+  const Balancer* balancer = nullptr;
+  std::size_t replicas = 3;  // of a new shard
 
   // Beyond it a snapshot goes on, but nobody waits for it.
   Duration snapshot_wait_max = std::chrono::minutes(5);
@@ -54,6 +57,7 @@ class OperatorRequests final : public NodeControl {
   MemberAnswer AddMember(NodeId node, const std::string& internal_address) override;
   MemberAnswer ReplaceMember(NodeId node, NodeId by) override;
   MemberAnswer RemoveMember(NodeId node) override;
+  MemberAnswer ChangeShard(const ShardRequest& request) override;
 
   // Nobody waits for a snapshot or a decision any more, now or later. Before those stop who would
   // bring them, which tells nobody.
@@ -74,6 +78,8 @@ class OperatorRequests final : public NodeControl {
 
   // Why `node` may not leave; empty: it may.
   std::string RemovalRefusal(NodeId node, const ClusterState& state) const;
+  // Waits until this node knows all that the system group has decided. False: not in time.
+  bool CatchUp() const;
   // What the cluster makes of the command.
   MemberAnswer Decide(std::string command);
   MemberAnswer AwaitDecision(std::string command) const;

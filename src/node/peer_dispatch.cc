@@ -40,6 +40,9 @@ void PeerDispatch::OnCall(NodeId from, CallKind kind, std::string request, Reply
   if (!is_connected_) return;
   switch (kind) {
     case CallKind::kForward:
+      if (Balancer::IsItsCall(request)) {
+        return services_.balancer->OnCall(from, request, std::move(reply));
+      }
       return services_.service->OnCall(from, std::move(request), std::move(reply));
     case CallKind::kSnapshot:
       return services_.snapshots->OnCall(from, std::move(request), std::move(reply));

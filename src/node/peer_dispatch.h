@@ -6,6 +6,7 @@
 #include <string>
 
 #include "joining.h"
+#include "seshat/balance/balancer.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/transport.h"
 #include "seshat/raft/group_registry.h"
@@ -21,6 +22,7 @@ struct PeerServices {
   Service* service = nullptr;
   SnapshotSender* snapshots = nullptr;
   const JoinRequests* joins = nullptr;
+  Balancer* balancer = nullptr;
 };
 
 // The transport starts before what stands on it: until Connect, messages are dropped and calls

@@ -165,4 +165,23 @@ Result<OperatorAnswer> OperatorClient::Change(const v1::RemoveMemberRequest& req
   return Call("/seshat.v1.Cluster/RemoveMember", request, response, kChangeTimeout);
 }
 
+Result<v1::ListShardsResponse> OperatorClient::ListShards() const {
+  return Read<v1::ListShardsResponse>("/seshat.v1.Cluster/ListShards", v1::ListShardsRequest());
+}
+
+Result<OperatorAnswer> OperatorClient::SplitShard(const v1::SplitShardRequest& request,
+                                                  v1::SplitShardResponse& response) const {
+  return Call("/seshat.v1.Cluster/SplitShard", request, response, kChangeTimeout);
+}
+
+Result<OperatorAnswer> OperatorClient::Change(const v1::MoveSlotsRequest& request) const {
+  v1::MoveSlotsResponse response;
+  return Call("/seshat.v1.Cluster/MoveSlots", request, response, kChangeTimeout);
+}
+
+Result<OperatorAnswer> OperatorClient::Change(const v1::MoveReplicaRequest& request) const {
+  v1::MoveReplicaResponse response;
+  return Call("/seshat.v1.Cluster/MoveReplica", request, response, kChangeTimeout);
+}
+
 }  // namespace seshat

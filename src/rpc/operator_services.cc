@@ -175,6 +175,49 @@ grpc::Status ClusterService::RemoveMember(grpc::ServerContext* context,
   return Conclude(*context, ports_.control.RemoveMember(NodeId(request->node_id())));
 }
 
+grpc::Status ClusterService::ListShards(grpc::ServerContext* context,
+                                        const v1::ListShardsRequest* /*request*/,
+                                        v1::ListShardsResponse* response) {
+  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ListShards", ports_);
+  if (!admitted.ok()) return admitted;
+  response->mutable_shards()->Swap(ports_.health.GetStatus().mutable_shards());
+  return admitted;
+}
+
+grpc::Status ClusterService::SplitShard(grpc::ServerContext* context,
+                                        const v1::SplitShardRequest* request,
+                                        v1::SplitShardResponse* response) {
+  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/SplitShard", ports_);
+  if (!admitted.ok()) return admitted;
+  const MemberAnswer answer = ports_.control.ChangeShard({.kind = ShardRequest::Kind::kSplit,
+                                                          .shard = GroupId(request->shard_id()),
+                                                          .slots = request->slots()});
+  response->set_shard_id(answer.new_shard.value());
+  return Conclude(*context, answer);
+}
+
+grpc::Status ClusterService::MoveSlots(grpc::ServerContext* context,
+                                       const v1::MoveSlotsRequest* request,
+                                       v1::MoveSlotsResponse* /*response*/) {
+  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveSlots", ports_);
+  if (!admitted.ok()) return admitted;
+  return Conclude(*context, ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveSlots,
+                                                        .shard = GroupId(request->shard_id()),
+                                                        .slots = request->slots(),
+                                                        .to_shard = GroupId(request->to_shard())}));
+}
+
+grpc::Status ClusterService::MoveReplica(grpc::ServerContext* context,
+                                         const v1::MoveReplicaRequest* request,
+                                         v1::MoveReplicaResponse* /*response*/) {
+  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveReplica", ports_);
+  if (!admitted.ok()) return admitted;
+  return Conclude(*context, ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveReplica,
+                                                        .shard = GroupId(request->shard_id()),
+                                                        .from = NodeId(request->from_node()),
+                                                        .to = NodeId(request->to_node())}));
+}
+
 grpc::Status ClusterService::TransferLeadership(grpc::ServerContext* context,
                                                 const v1::TransferLeadershipRequest* request,
                                                 v1::TransferLeadershipResponse* response) {

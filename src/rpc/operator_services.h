@@ -49,6 +49,14 @@ class ClusterService final : public v1::Cluster::Service {
   grpc::Status TransferLeadership(grpc::ServerContext* context,
                                   const v1::TransferLeadershipRequest* request,
                                   v1::TransferLeadershipResponse* response) override;
+  grpc::Status ListShards(grpc::ServerContext* context, const v1::ListShardsRequest* request,
+                          v1::ListShardsResponse* response) override;
+  grpc::Status SplitShard(grpc::ServerContext* context, const v1::SplitShardRequest* request,
+                          v1::SplitShardResponse* response) override;
+  grpc::Status MoveSlots(grpc::ServerContext* context, const v1::MoveSlotsRequest* request,
+                         v1::MoveSlotsResponse* response) override;
+  grpc::Status MoveReplica(grpc::ServerContext* context, const v1::MoveReplicaRequest* request,
+                           v1::MoveReplicaResponse* response) override;
 
  private:
   const OperatorPorts ports_;

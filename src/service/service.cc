@@ -283,6 +283,12 @@ void Service::ProposeSystemCommand(std::shared_ptr<ShardGroup> group, std::strin
                                   });
 }
 
+std::shared_ptr<const DataGroupInfo> Service::InfoOf(GroupId group) const {
+  const std::shared_ptr<const RoutingTable> table = context_->router.Table();
+  const ShardRoute* const route = table->FindGroup(group);
+  return route == nullptr ? nullptr : route->replica.info;
+}
+
 void Service::RefreshMetrics() const {
   Metrics& metrics = *context_->ports.metrics;
   const MetricLabels labels{{"node_id", fmt::to_string(context_->options.node.value())}};

@@ -272,6 +272,36 @@ Status StorageEngine::KeepReserve() {
   return impl_->reserve.Keep();
 }
 
+std::uint64_t StorageEngine::StateBytes(GroupId group) const {
+  const std::shared_ptr<const GroupFamilies> families = impl_->database->Find(group);
+  if (families == nullptr) return 0;
+  const auto read = [&](const std::string& property) {
+    std::uint64_t value = 0;
+    impl_->database->rocks().GetIntProperty(families->handle(FamilyKind::kKv), property, &value);
+    return value;
+  };
+  return read(rocksdb::DB::Properties::kLiveSstFilesSize) +
+         read(rocksdb::DB::Properties::kCurSizeAllMemTables);
+}
+
+void StorageEngine::CompactState(GroupId group) {
+  const std::shared_ptr<const GroupFamilies> families = impl_->database->Find(group);
+  if (families == nullptr) return;
+  rocksdb::CompactRangeOptions options;
+  options.exclusive_manual_compaction = false;
+  // Otherwise a file may only be moved to the last level, with all its tombstones.
+  options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+  // It ends early when the group is dropped. A failing disk is a background error, as in any
+  // compaction.
+  impl_->database->rocks()
+      .CompactRange(options, families->handle(FamilyKind::kKv), nullptr, nullptr)
+      .PermitUncheckedError();
+}
+
+void StorageEngine::StopCompacting() {
+  impl_->database->rocks().DisableManualCompaction();
+}
+
 void StorageEngine::RefreshMetrics() {
   impl_->db_size.Set(static_cast<double>(SizeOf(impl_->rocksdb_dir)));
   impl_->RefreshDatabaseMetrics();

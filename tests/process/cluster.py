@@ -204,6 +204,10 @@ class Node:
         output = self.ask("status", "--json").stdout
         return json.loads(output) if output else None
 
+    def shards(self):
+        """All shards of the cluster, as this node knows them; none when nobody answers."""
+        return (self.status() or {}).get("shards", [])
+
     def metrics(self):
         """The page of metrics, once a node that runs answers."""
         def page():
@@ -228,9 +232,11 @@ class Node:
 class Cluster:
     """Several nodes that bootstrap together. A context manager: leaves no process behind."""
 
-    def __init__(self, directory, count=3, extra=(), network=None):
+    def __init__(self, directory, count=3, extra=(), network=None, shards=1, environment=()):
         self.directory = pathlib.Path(directory)
-        self.extra = extra
+        self.extra = [*extra, "--shards", str(shards)] if shards > 1 else extra
+        self.shard_count = shards
+        self.environment = environment  # of every node
         self.network = network
         ports = free_ports(3 * count)
         self.nodes = [self._make_node(i + 1, ports[3 * i:3 * i + 3]) for i in range(count)]
@@ -239,6 +245,7 @@ class Cluster:
 
     def _make_node(self, node_id, ports, join=None):
         node = Node(node_id, self.directory / f"node-{node_id}", ports, None, self.extra, join)
+        node.environment.update(self.environment)
         if self.network:
             self.network.place(node)
         return node
@@ -248,6 +255,8 @@ class Cluster:
             for node in self.nodes:
                 node.start()
             self.wait_ready()
+            if self.shard_count > 1:
+                self.wait_shards(self.shard_count)
         except BaseException:
             self.__exit__()
             raise
@@ -272,6 +281,25 @@ class Cluster:
                 assert node.is_running(), f"node {node.id} exited:\n{node.log_tail()}"
                 return node.is_ready()
             wait_until(ready_or_dead, deadline_s, f"node {node.id} ready; {node.admin('/ready')}")
+
+    def wait_shards(self, count, deadline_s=60):
+        """The shards with slots, once there are `count` or more, every running node knows their
+        leaders, and nothing has moved for longer than the balancer takes to plan."""
+        last, since = None, 0
+
+        def settled():
+            nonlocal last, since
+            time.sleep(0.2)  # each look starts a process for each node
+            views = [node.shards() for node in self.nodes if node.is_running()]
+            maps = [[(each["slots"], each["replicas"], each["leader"]) for each in view]
+                    for view in views]
+            if any(each != last for each in maps) or any(
+                    each["moving_to"] or each["wanted"] != each["replicas"] or not each["leader"]
+                    for each in views[0]):
+                last, since = maps[0], time.monotonic()
+            serving = [each for each in views[0] if each["slot_count"]]
+            return len(serving) >= count and time.monotonic() - since > 1.5 and serving
+        return wait_until(settled, deadline_s, f"{count} shards at rest")
 
     def node(self, node_id):
         return next(node for node in self.nodes if node.id == node_id)

@@ -12,8 +12,8 @@ import subprocess
 import pytest
 
 PORTS = (6379, 7379, 9090)  # each node has all ports for itself
-NODES_MAX = 8
-NETWORKS_MAX = 31  # at a time on this machine
+NODES_MAX = 9
+NETWORKS_MAX = 28  # at a time on this machine
 
 
 def reserve_number():

@@ -37,11 +37,23 @@ struct SnapshotAnswer {
   std::string problem;  // in words; empty exactly when done
 };
 
-// One node's answer to a change of the cluster's members. A change that is done is decided, and
-// goes on by itself: the status tells how far it has come.
+// One node's answer to a change of the cluster's members or shards. A change that is done is
+// decided, and goes on by itself: the status tells how far it has come.
 struct MemberAnswer {
   ControlOutcome outcome = ControlOutcome::kFailed;
-  std::string problem;  // in words; empty exactly when done
+  std::string problem;     // in words; empty exactly when done
+  GroupId new_shard = {};  // of a split
+};
+
+// A change of a shard by hand. The requests of cluster.proto explain the fields.
+struct ShardRequest {
+  enum class Kind { kSplit, kMoveSlots, kMoveReplica };
+  Kind kind = Kind::kSplit;
+  GroupId shard = {};
+  std::string slots = {};
+  GroupId to_shard = {};
+  NodeId from = {};
+  NodeId to = {};
 };
 
 // Threads: thread-safe; blocks. Each of the three kinds of requests lets one caller wait at a time.
@@ -65,6 +77,7 @@ class NodeControl {
   virtual MemberAnswer ReplaceMember(NodeId node, NodeId by) = 0;
   // `node` is to leave: refused where too few of those that would remain can be reached.
   virtual MemberAnswer RemoveMember(NodeId node) = 0;
+  virtual MemberAnswer ChangeShard(const ShardRequest& request) = 0;
 };
 
 }  // namespace seshat

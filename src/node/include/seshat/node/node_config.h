@@ -87,6 +87,19 @@ struct SlowDiskSettings {
   std::uint64_t pause_seconds = 30;
 };
 
+// What the balancer aims at. Source: docs/adr/0036-balancing.md.
+struct ShardSettings {
+  std::uint64_t replicas = 3;
+  std::uint64_t count_min = 1;
+  bool balance = true;
+  std::uint64_t split_bytes = std::uint64_t{8} << 30;
+  std::uint64_t split_commands_per_second = 100'000;
+  std::uint64_t rest_seconds = 300;
+  std::uint64_t dead_node_seconds = 600;
+  std::uint64_t moves_max = 4;
+  std::uint64_t move_bytes_per_second_max = 256 << 20;  // 0: no bound
+};
+
 // Where metrics, traces and logs go, and which requests are traced.
 struct TelemetrySettings {
   std::string otlp_endpoint;  // empty: nothing is sent
@@ -126,6 +139,7 @@ struct NodeConfig {
   NodeLimits limits;
   SnapshotSettings snapshots;
   SlowDiskSettings slow_disk;
+  ShardSettings shards;
   TelemetrySettings telemetry;
   std::uint64_t heartbeat_ms = 100;
   std::uint64_t election_timeout_min_ms = 500;

@@ -18,8 +18,13 @@ namespace seshat {
 namespace v1 {
 class AddMemberRequest;
 class ListMembersResponse;
+class ListShardsResponse;
+class MoveReplicaRequest;
+class MoveSlotsRequest;
 class RemoveMemberRequest;
 class ReplaceMemberRequest;
+class SplitShardRequest;
+class SplitShardResponse;
 class StatusReport;
 class TransferLeadershipRequest;
 class TransferLeadershipResponse;
@@ -63,6 +68,11 @@ class OperatorClient {
   Result<OperatorAnswer> Change(const v1::AddMemberRequest& request) const;
   Result<OperatorAnswer> Change(const v1::ReplaceMemberRequest& request) const;
   Result<OperatorAnswer> Change(const v1::RemoveMemberRequest& request) const;
+  Result<v1::ListShardsResponse> ListShards() const;
+  Result<OperatorAnswer> SplitShard(const v1::SplitShardRequest& request,
+                                    v1::SplitShardResponse& response) const;
+  Result<OperatorAnswer> Change(const v1::MoveSlotsRequest& request) const;
+  Result<OperatorAnswer> Change(const v1::MoveReplicaRequest& request) const;
 
  private:
   // Proves the secret for a call of `method` that begins now.

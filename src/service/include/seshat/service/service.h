@@ -167,6 +167,9 @@ class Service final : public RequestHandlerFactory {
   void ProposeSystemCommand(std::shared_ptr<ShardGroup> group, std::string command,
                             UniqueFunction<void(Result<Reply>)> done);
 
+  // Of this node's replica of a shard; null: it has none.
+  std::shared_ptr<const DataGroupInfo> InfoOf(GroupId group) const;
+
   // Sets the gauges of memory, of clients that wait and of snapshots. Asks the allocator: call it
   // every few seconds.
   void RefreshMetrics() const;

@@ -129,6 +129,12 @@ class StorageEngine {
 
   // Asks the file system of `data_dir` and sets `storage_disk_free_bytes`. Errors: kIo.
   Result<DiskSpace> MeasureDisk() const;
+  // What a group's applied state takes in files and write buffers. Rows that were overwritten or
+  // removed count until they are compacted. 0: there is no such group.
+  std::uint64_t StateBytes(GroupId group) const;
+  // Frees the room of such rows. Blocks until that is done, or until StopCompacting.
+  void CompactState(GroupId group);
+  void StopCompacting();
 
   // A file in `data_dir` that is removed when the disk is too full to start: its size, and a call
   // that makes it unless it is there. For whoever knows that so much can be spared.

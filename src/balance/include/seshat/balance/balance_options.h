@@ -1,0 +1,34 @@
+// BalanceOptions: what the balancer aims at. Those of the system group's leader count.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+#include "seshat/base/time.h"
+
+namespace seshat {
+
+// The reason of every change by hand. The balancer lets such a shard rest.
+inline constexpr std::string_view kByOperator = "an operator asked for it";
+
+// Threads: a value type.
+struct BalanceOptions {
+  std::size_t replicas = 3;
+  std::size_t count_min = 1;  // of shards that have slots
+  // Off: it only keeps `replicas` and `count_min`, and ends shards without slots.
+  bool is_on = true;
+  std::uint64_t split_bytes = std::uint64_t{8} << 30;  // above 0
+  std::uint64_t split_load = 100'000;                  // commands a second; above 0
+  std::size_t moves_max = 4;                           // of slots and replicas, at a time
+  Duration dead_after = std::chrono::minutes(10);      // of silence
+  // How long a load must last, and how long a shard that has changed is left alone.
+  Duration rest = std::chrono::minutes(5);
+  // How long a shard stays without slots. Nodes may ask it for kept replies: at least twice
+  // ServiceOptions::request_timeout.
+  Duration remove_after = std::chrono::minutes(1);
+  Duration slow_sync = std::chrono::milliseconds(50);  // SlowDiskOptions::sync_min
+};
+
+}  // namespace seshat

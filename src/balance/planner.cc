@@ -1,0 +1,447 @@
+#include "planner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "distribution.h"
+#include "seshat/base/check.h"
+
+namespace seshat {
+namespace {
+
+// Hashing spreads keys evenly. So a shard with this many times the mean bytes or load per slot owes
+// them to a few keys or hash tags, and no split divides those.
+constexpr double kDensityMax = 3;
+
+bool Includes(const std::vector<NodeId>& nodes, NodeId node) {
+  return std::ranges::find(nodes, node) != nodes.end();
+}
+
+std::string ListText(const std::vector<NodeId>& nodes) {
+  std::string text;
+  for (const NodeId node : nodes)
+    text += fmt::format("{}{}", text.empty() ? "" : ",", node.value());
+  return text;
+}
+
+std::string WeightText(std::size_t weight, double value) {
+  return weight == 0 ? fmt::format("{:.0f} MiB", value / (1 << 20))
+                     : fmt::format("{:.0f} commands/s", value);
+}
+
+// One run of PlanSteps. Each step changes its picture, so that the next one reckons with it.
+class Plan {
+ public:
+  Plan(const ClusterState& state, const ClusterCondition& condition, const BalanceOptions& options);
+
+  std::vector<BalanceStep> Make() &&;
+
+ private:
+  // A member that reports and is not leaving.
+  struct Host {
+    NodeId id;
+    NodeCondition condition;
+    std::size_t replicas = 0;
+  };
+  struct Shard {
+    const ShardPlacement* placement = nullptr;
+    ShardCondition condition;
+    std::vector<NodeId> nodes;  // once its replicas have moved
+    std::size_t slots = 0;      // once its slots have moved
+    bool is_moving = false;     // slots or replicas
+    bool is_whole = false;      // it has a leader, and all its nodes are hosts
+    bool has_step = false;
+
+    GroupId id() const { return placement->group; }
+    bool IsFirst() const { return id() == kFirstDataGroup; }
+    bool IsFree() const { return !is_moving && !has_step && condition.leader != kNoNode; }
+    Weights weights() const {
+      return {static_cast<double>(condition.bytes), static_cast<double>(condition.load)};
+    }
+  };
+  using Take = std::function<void(const Distribution::Shift&, std::string_view cause,
+                                  const std::string& reason)>;
+
+  void RemoveIfUnused(Shard& shard);
+  void Repair(Shard& shard);
+  void SplitForCount();
+  void SplitForWeights();
+  void VacateFirst();
+  void EvenReplicas();
+  void EvenLeaders();
+
+  void Split(Shard& shard, std::size_t slots, std::string_view cause, const std::string& reason);
+  void Place(Shard& shard, std::vector<NodeId> nodes, std::string_view cause,
+             const std::string& reason);
+  void Add(Shard& shard, BalanceStep step, const std::string& reason);
+  // Takes the shifts of one remedy. False: there is none.
+  bool Even(Distribution& distribution, bool of_leaders, const Distribution::IsAllowed& is_allowed,
+            const Take& take);
+  // Adds the hosts with the fewest replicas, until there are enough or no host is left.
+  void FillUp(std::vector<NodeId>& nodes) const;
+  void CountReplicas(const std::vector<NodeId>& nodes, bool are_added);
+  bool MayMove() const { return replica_moves_ + slot_moves_ < options_.moves_max; }
+  Shard& ShardOf(GroupId group) {
+    return *std::ranges::lower_bound(shards_, group, {}, &Shard::id);
+  }
+  Weights Floor() const {
+    return {static_cast<double>(options_.split_bytes) / 2,
+            static_cast<double>(options_.split_load) / 10};
+  }
+
+  const ClusterState& state_;
+  const BalanceOptions& options_;
+  std::vector<Host> hosts_;
+  std::map<NodeId, std::size_t> host_of_;
+  std::map<NodeId, Duration> dead_;  // and for how long they have been silent
+  std::size_t replicas_ = 0;         // that a shard can have, once silent nodes are back
+  std::vector<Shard> shards_;
+  std::size_t serving_ = 0;  // shards with slots
+  std::size_t replica_moves_ = 0;
+  std::size_t slot_moves_ = 0;
+  std::vector<BalanceStep> steps_;
+};
+
+Plan::Plan(const ClusterState& state, const ClusterCondition& condition,
+           const BalanceOptions& options)
+    : state_(state), options_(options) {
+  for (std::size_t i = 0; i < state.members.size(); ++i) {
+    const NodeId id = state.members[i].id;
+    const NodeCondition& node = condition.nodes[i];
+    if (state.members[i].is_leaving) continue;
+    if (node.silence < kSilentAfter) {
+      host_of_[id] = hosts_.size();
+      hosts_.push_back({.id = id, .condition = node});
+    } else if (node.silence >= options.dead_after) {
+      dead_[id] = node.silence;
+      continue;
+    }
+    replicas_ = std::min(replicas_ + 1, options.replicas);
+  }
+  for (std::size_t i = 0; i < state.shards.size(); ++i) {
+    Shard& shard = shards_.emplace_back();
+    shard.placement = &state.shards[i];
+    shard.condition = condition.shards[i];
+    shard.nodes = shard.IsFirst() ? shard.placement->replicas : shard.placement->wanted;
+    shard.slots = shard.placement->slots.Count();
+    shard.is_moving = shard.nodes != shard.placement->replicas;
+    shard.is_whole =
+        shard.condition.leader != kNoNode &&
+        std::ranges::all_of(shard.nodes, [&](NodeId n) { return host_of_.contains(n); });
+    // A move that waits for a silent node must not hold up the others.
+    const bool is_stuck =
+        shard.condition.leader == kNoNode || std::ranges::any_of(shard.nodes, [&](NodeId n) {
+          return !host_of_.contains(n) && !Includes(shard.placement->replicas, n);
+        });
+    if (shard.is_moving && !is_stuck) ++replica_moves_;
+  }
+  for (const SlotMove& move : state.moves) {
+    ++slot_moves_;
+    ShardOf(move.from).is_moving = true;
+    ShardOf(move.to).is_moving = true;
+    if (move.is_handed_over) continue;
+    ShardOf(move.from).slots -= move.slots.Count();
+    ShardOf(move.to).slots += move.slots.Count();
+  }
+  for (const Shard& shard : shards_) {
+    if (shard.slots == 0) continue;
+    ++serving_;
+    if (!shard.IsFirst()) CountReplicas(shard.nodes, true);
+  }
+}
+
+std::vector<BalanceStep> Plan::Make() && {
+  if (hosts_.empty()) return {};
+  for (Shard& shard : shards_) {
+    if (shard.IsFirst()) continue;
+    RemoveIfUnused(shard);
+    Repair(shard);
+  }
+  SplitForCount();
+  if (options_.is_on) {
+    SplitForWeights();
+    VacateFirst();
+    // The picture lacks the shards that these steps make.
+    if (steps_.empty()) EvenReplicas();
+    if (steps_.empty()) EvenLeaders();
+  }
+  return std::move(steps_);
+}
+
+void Plan::RemoveIfUnused(Shard& shard) {
+  if (shard.slots > 0 || shard.condition.unchanged_for <= options_.remove_after ||
+      state_.MoveOf(shard.id()) != nullptr) {
+    return;
+  }
+  Add(shard,
+      {.change = ShardChange{.kind = ShardChange::Kind::kRemove},
+       .cause = "unused",
+       .text = "ends"},
+      "it has no slots");
+}
+
+void Plan::Repair(Shard& shard) {
+  // Without a leader nobody could carry it out. Moves of slots do not count here: repairs go first.
+  if (shard.has_step || shard.condition.leader == kNoNode) return;
+  if (shard.is_whole && shard.nodes.size() == replicas_) return;
+  if (shard.nodes == shard.placement->replicas && replica_moves_ >= options_.moves_max) return;
+  std::string_view cause = "replica_count";
+  std::string reason = fmt::format("shards.replicas is {}", options_.replicas);
+  std::vector<NodeId> nodes;
+  std::vector<NodeId> dead;
+  for (const NodeId node : shard.nodes) {
+    const ClusterMember* const member = state_.FindMember(node);
+    if (member == nullptr || member->is_leaving) {
+      cause = "leaving_node";
+      reason = fmt::format("node {} is leaving", node.value());
+    } else {
+      (dead_.contains(node) ? dead : nodes).push_back(node);
+    }
+  }
+  if (shard.is_whole && nodes.size() > replicas_) {
+    std::ranges::sort(nodes, {}, [&](NodeId n) { return hosts_[host_of_.at(n)].replicas; });
+    nodes.resize(replicas_);
+  }
+  FillUp(nodes);
+  // A dead node that nobody can replace keeps its replica: it may come back.
+  for (const NodeId node : dead) {
+    if (nodes.size() < options_.replicas) {
+      nodes.push_back(node);
+      continue;
+    }
+    cause = "dead_node";
+    reason = fmt::format("node {} has been silent for {} s", node.value(),
+                         dead_.at(node) / std::chrono::seconds(1));
+  }
+  // Wait for a node that is silent or full rather than go on with fewer replicas.
+  if (nodes.size() < std::min(replicas_, shard.nodes.size())) return;
+  const auto alive = std::ranges::count_if(nodes, [&](NodeId n) { return host_of_.contains(n); });
+  if (2 * static_cast<std::size_t>(alive) <= nodes.size()) return;
+  std::ranges::sort(nodes);
+  if (nodes != shard.nodes) Place(shard, std::move(nodes), cause, reason);
+}
+
+void Plan::SplitForCount() {
+  if (serving_ >= options_.count_min) return;
+  std::vector<Shard*> largest;
+  largest.reserve(shards_.size());
+  for (Shard& shard : shards_) largest.push_back(&shard);
+  std::ranges::sort(largest, std::greater(), &Shard::slots);
+  for (Shard* const shard : largest) {
+    if (serving_ >= options_.count_min || !MayMove()) return;
+    // How many shards of the final size it is to become.
+    std::size_t parts = (shard->slots * options_.count_min + kSlotCount / 2) / kSlotCount;
+    if (parts < 2 && shard->slots < largest.front()->slots) return;
+    parts = std::max<std::size_t>(parts, 2);
+    Split(*shard, shard->slots * (parts / 2) / parts, "shard_count",
+          fmt::format("shards.count_min is {}", options_.count_min));
+  }
+}
+
+void Plan::SplitForWeights() {
+  Weights total = {};
+  for (const Shard& shard : shards_) {
+    for (std::size_t w = 0; w < total.size(); ++w) total[w] += shard.weights()[w];
+  }
+  for (Shard& shard : shards_) {
+    const ShardCondition& condition = shard.condition;
+    if (condition.is_held) continue;
+    const Weights own = shard.weights();
+    const double share_max = kDensityMax * static_cast<double>(shard.slots) / kSlotCount;
+    // A split helps against load only if it brings nodes into play that have less to do.
+    const bool can_spread =
+        hosts_.size() > options_.replicas && own[1] * static_cast<double>(hosts_.size()) > total[1];
+    if (condition.bytes > options_.split_bytes && !condition.is_shrinking &&
+        own[0] < share_max * total[0]) {
+      Split(shard, shard.slots / 2, "large_shard",
+            fmt::format("it has {}, more than shards.split_bytes", WeightText(0, own[0])));
+    } else if (condition.is_hot && can_spread && own[1] < share_max * total[1]) {
+      Split(shard, shard.slots / 2, "hot_shard",
+            fmt::format("it takes {}, more than shards.split_commands_per_second",
+                        WeightText(1, own[1])));
+    }
+  }
+}
+
+void Plan::VacateFirst() {
+  Shard& first = shards_.front();
+  if (serving_ < std::max<std::size_t>(2, options_.count_min) ||
+      hosts_.size() <= options_.replicas || first.condition.is_held) {
+    return;
+  }
+  Split(first, first.slots, "first_shard", "shard 1 takes room on every node");
+}
+
+void Plan::EvenReplicas() {
+  if (!MayMove()) return;
+  std::vector<Distribution::Item> items;
+  for (std::size_t i = 0; i < shards_.size(); ++i) {
+    if (shards_[i].IsFirst() || shards_[i].slots == 0) continue;
+    for (const NodeId node : shards_[i].nodes) {
+      const auto host = host_of_.find(node);
+      if (host != host_of_.end()) items.push_back({i, host->second, shards_[i].weights()});
+    }
+  }
+  Distribution distribution(hosts_.size(), std::move(items), Floor());
+  const auto is_allowed = [this](const Distribution::Shift& shift) {
+    const Shard& shard = shards_[shift.shard];
+    const Host& to = hosts_[shift.to];
+    return shard.IsFree() && shard.is_whole && !shard.condition.is_held && !to.condition.is_full &&
+           !Includes(shard.nodes, to.id);
+  };
+  const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
+                           const std::string& reason) {
+    std::vector<NodeId> nodes = shards_[shift.shard].nodes;
+    std::ranges::replace(nodes, hosts_[shift.from].id, hosts_[shift.to].id);
+    std::ranges::sort(nodes);
+    Place(shards_[shift.shard], std::move(nodes), cause, reason);
+  };
+  while (MayMove() && Even(distribution, false, is_allowed, take)) {
+  }
+}
+
+void Plan::EvenLeaders() {
+  std::vector<Distribution::Item> items;
+  for (std::size_t i = 0; i < shards_.size(); ++i) {
+    const auto host = host_of_.find(shards_[i].condition.leader);
+    if (shards_[i].slots == 0 || host == host_of_.end()) continue;
+    items.push_back({i, host->second, {0, shards_[i].weights()[1]}});
+  }
+  Distribution distribution(hosts_.size(), std::move(items), Floor());
+  const auto is_allowed = [this](const Distribution::Shift& shift) {
+    const Shard& shard = shards_[shift.shard];
+    const Host& to = hosts_[shift.to];
+    // It would hand back what it got. 2 is the least that slow_disk.factor can be.
+    const bool is_slow = to.condition.log_sync >= options_.slow_sync &&
+                         to.condition.log_sync >= 2 * hosts_[shift.from].condition.log_sync;
+    return shard.IsFree() && !shard.condition.is_leader_held && !is_slow && !to.condition.is_full &&
+           Includes(shard.nodes, to.id);
+  };
+  const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
+                           const std::string& reason) {
+    const NodeId to = hosts_[shift.to].id;
+    Add(shards_[shift.shard],
+        {.leader = to,
+         .cause = cause,
+         .text = fmt::format("moves its leader from node {} to {}", hosts_[shift.from].id.value(),
+                             to.value())},
+        reason);
+  };
+  while (steps_.size() < options_.moves_max && Even(distribution, true, is_allowed, take)) {
+  }
+}
+
+bool Plan::Even(Distribution& distribution, bool of_leaders,
+                const Distribution::IsAllowed& is_allowed, const Take& take) {
+  // A relay of replicas would copy data more than once.
+  Distribution::Remedy remedy = distribution.ForCounts(is_allowed, of_leaders);
+  std::string_view cause = of_leaders ? "leaders" : "replicas";
+  std::string more = fmt::format("{} {}", distribution.CountOf(remedy.from), cause);
+  std::string less = fmt::to_string(distribution.CountOf(remedy.to));
+  if (remedy.shifts.empty()) {
+    // While slots move, their keys count twice.
+    if (slot_moves_ > 0) return false;
+    remedy = distribution.ForWeights([&](const Distribution::Shift& shift) {
+      const ShardCondition& shard = shards_[shift.shard].condition;
+      return shard.unchanged_for >= options_.rest && !shard.is_shrinking &&
+             (!of_leaders || shard.led_for >= options_.rest) && is_allowed(shift);
+    });
+    // An exchange waits until there is room for both halves, or nothing else moves.
+    if (!of_leaders && replica_moves_ > 0 &&
+        replica_moves_ + remedy.shifts.size() > options_.moves_max) {
+      return false;
+    }
+    cause = remedy.weight == 0 ? "bytes" : "load";
+    more = WeightText(remedy.weight, distribution.WeightOf(remedy.from, remedy.weight));
+    less = WeightText(remedy.weight, distribution.WeightOf(remedy.to, remedy.weight));
+  }
+  for (const Distribution::Shift& shift : remedy.shifts) {
+    take(shift, cause,
+         fmt::format("node {} has {}, node {} has {}", hosts_[remedy.from].id.value(), more,
+                     hosts_[remedy.to].id.value(), less));
+    distribution.Apply(shift);
+  }
+  return !remedy.shifts.empty();
+}
+
+void Plan::Split(Shard& shard, std::size_t slots, std::string_view cause,
+                 const std::string& reason) {
+  if (slots == 0 || !shard.IsFree() || !MayMove()) return;
+  ShardChange change{.slots = shard.placement->slots.Highest(slots)};
+  FillUp(change.replicas);
+  if (change.replicas.size() < replicas_) return;
+  std::ranges::sort(change.replicas);
+  CountReplicas(change.replicas, true);
+  ++slot_moves_;
+  if (slots < shard.slots) ++serving_;
+  std::string text = fmt::format("gives slots {} to a new shard on nodes {}",
+                                 change.slots.ToString(), ListText(change.replicas));
+  Add(shard, {.change = std::move(change), .cause = cause, .text = std::move(text)}, reason);
+}
+
+void Plan::Place(Shard& shard, std::vector<NodeId> nodes, std::string_view cause,
+                 const std::string& reason) {
+  ++replica_moves_;
+  if (shard.slots > 0) {
+    CountReplicas(shard.nodes, false);
+    CountReplicas(nodes, true);
+  }
+  Add(shard,
+      {.change = ShardChange{.kind = ShardChange::Kind::kMoveReplicas, .replicas = nodes},
+       .cause = cause,
+       .text = fmt::format("moves from nodes {} to {}", ListText(shard.nodes), ListText(nodes))},
+      reason);
+  shard.nodes = std::move(nodes);
+}
+
+void Plan::Add(Shard& shard, BalanceStep step, const std::string& reason) {
+  shard.has_step = true;
+  step.shard = shard.id();
+  step.text = fmt::format("shard {} {}: {}", shard.id().value(), step.text, reason);
+  if (step.change) {
+    step.change->shard = shard.id();
+    step.change->reason = reason;
+  }
+  steps_.push_back(std::move(step));
+}
+
+void Plan::FillUp(std::vector<NodeId>& nodes) const {
+  while (nodes.size() < replicas_) {
+    // Among equals the choice varies. Otherwise the same nodes would share all their shards, and
+    // two of them would take all the work of a third that fails.
+    const std::size_t start = (state_.shard_map_version + steps_.size()) * (nodes.size() + 1);
+    const Host* best = nullptr;
+    for (std::size_t i = 0; i < hosts_.size(); ++i) {
+      const Host& host = hosts_[(start + i) % hosts_.size()];
+      if (best != nullptr && host.replicas >= best->replicas) continue;
+      if (!host.condition.is_full && !Includes(nodes, host.id)) best = &host;
+    }
+    if (best == nullptr) return;
+    nodes.push_back(best->id);
+  }
+}
+
+void Plan::CountReplicas(const std::vector<NodeId>& nodes, bool are_added) {
+  for (const NodeId node : nodes) {
+    const auto host = host_of_.find(node);
+    if (host == host_of_.end()) continue;
+    std::size_t& count = hosts_[host->second].replicas;
+    count = are_added ? count + 1 : count - 1;
+  }
+}
+
+}  // namespace
+
+std::vector<BalanceStep> PlanSteps(const ClusterState& state, const ClusterCondition& condition,
+                                   const BalanceOptions& options) {
+  SESHAT_CHECK(condition.nodes.size() == state.members.size() &&
+               condition.shards.size() == state.shards.size());
+  return Plan(state, condition, options).Make();
+}
+
+}  // namespace seshat

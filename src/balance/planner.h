@@ -1,0 +1,60 @@
+// The planner: from the shard map and what is known of nodes and shards to the next steps.
+//
+// It is a pure function. What needs a memory or a clock is in survey.h.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "seshat/balance/balance_options.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/time.h"
+#include "seshat/service/cluster_state.h"
+#include "seshat/service/shard_changes.h"
+
+namespace seshat {
+
+// A node that has not reported for so long gets nothing new.
+inline constexpr Duration kSilentAfter = std::chrono::seconds(3);
+
+struct NodeCondition {
+  Duration silence{0};
+  Duration log_sync{0};
+  bool is_full = false;
+};
+
+struct ShardCondition {
+  NodeId leader = {};  // or who was told to take over; kNoNode: none has reported lately
+  std::uint64_t bytes = 0;
+  std::uint64_t load = 0;
+  bool is_shrinking = false;    // ShardFigures::is_shrinking
+  bool is_hot = false;          // its load has been above `split_load` for `rest`
+  Duration unchanged_for{0};    // its slots and replicas
+  bool is_held = false;         // an operator has changed those lately
+  Duration led_for{0};          // by `leader`
+  bool is_leader_held = false;  // somebody else has chosen `leader` lately, or it is taking over
+};
+
+// In the order of ClusterState::members and ClusterState::shards.
+struct ClusterCondition {
+  std::vector<NodeCondition> nodes = {};
+  std::vector<ShardCondition> shards = {};
+};
+
+struct BalanceStep {
+  GroupId shard = {};
+  std::optional<ShardChange> change = {};  // nothing: `leader` is to lead the shard
+  NodeId leader = {};
+  std::string_view cause = {};  // a literal, for metrics: "dead_node"
+  std::string text = {};        // what is done and why
+};
+
+// At most one step for each shard. All may be taken at once.
+std::vector<BalanceStep> PlanSteps(const ClusterState& state, const ClusterCondition& condition,
+                                   const BalanceOptions& options);
+
+}  // namespace seshat

@@ -1,0 +1,319 @@
+#include "planner.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <map>
+#include <random>
+#include <string>
+#include <vector>
+
+namespace seshat {
+namespace {
+
+using std::chrono::hours;
+using std::chrono::seconds;
+
+// A cluster in which every step works. Bytes and load belong to slots, and move with them.
+struct ModelCluster {
+  ModelCluster(std::uint64_t node_count, std::size_t shard_count) {
+    state.shards.emplace_back().slots = SlotSet::All();
+    options.count_min = shard_count;
+    Grow(node_count);
+  }
+
+  void Grow(std::uint64_t node_count) {
+    while (state.members.size() < node_count) {
+      const NodeId id(state.members.size() + 1);
+      state.members.emplace_back().id = id;
+      if (id.value() <= kMembersMax) state.shards[0].replicas.push_back(id);
+    }
+  }
+
+  ShardCondition ConditionOf(const ShardPlacement& shard) {
+    NodeId& leader = leaders[shard.group];
+    if (!std::ranges::binary_search(shard.replicas, leader)) leader = shard.replicas.front();
+    ShardCondition condition{.leader = leader, .unchanged_for = hours(1), .led_for = hours(1)};
+    for (const SlotRange& range : shard.slots) {
+      for (std::size_t slot = range.first.value(); slot <= range.last.value(); ++slot) {
+        condition.bytes += bytes[slot];
+        condition.load += load[slot];
+      }
+    }
+    condition.is_hot = condition.load > options.split_load;
+    if (distort) distort(condition);
+    return condition;
+  }
+
+  // Plans once, and begins the steps.
+  std::vector<BalanceStep> Step() {
+    ClusterCondition condition;
+    for (const ClusterMember& each : state.members)
+      condition.nodes.push_back(nodes[each.id.value()]);
+    for (const ShardPlacement& each : state.shards) condition.shards.push_back(ConditionOf(each));
+    std::vector<BalanceStep> steps = PlanSteps(state, condition, options);
+    for (const BalanceStep& step : steps) {
+      if (step.change) {
+        EXPECT_FALSE(ChangeShards(*step.change, state).IsError()) << step.text;
+      } else {
+        leaders[step.shard] = step.leader;
+      }
+    }
+    return steps;
+  }
+
+  void FinishMoves() {
+    while (!state.moves.empty()) {
+      ChangeShards({.kind = ShardChange::Kind::kFinishMove, .move = state.moves[0].id}, state);
+    }
+    for (ShardPlacement& shard : state.shards) {
+      if (!shard.wanted.empty()) shard.replicas = shard.wanted;
+    }
+  }
+
+  // The number of steps until nothing is left to do, by cause.
+  std::map<std::string_view, int> Settle() {
+    std::map<std::string_view, int> causes;
+    for (int round = 0; round < 500; ++round) {
+      FinishMoves();
+      const std::vector<BalanceStep> steps = Step();
+      if (steps.empty()) return causes;
+      for (const BalanceStep& step : steps) ++causes[step.cause];
+    }
+    ADD_FAILURE() << "it does not come to rest";
+    return causes;
+  }
+
+  // Of each node: "replicas", "bytes", "leaders" and "load".
+  std::map<std::string, std::vector<double>> Shares() {
+    std::map<std::string, std::vector<double>> shares;
+    const auto add = [&](const char* what, NodeId node, std::uint64_t amount) {
+      shares[what].resize(state.members.size());
+      shares[what][node.value() - 1] += static_cast<double>(amount);
+    };
+    for (const ShardPlacement& shard : state.shards) {
+      if (shard.slots.empty()) continue;
+      const ShardCondition condition = ConditionOf(shard);
+      add("leaders", condition.leader, 1);
+      add("load", condition.leader, condition.load);
+      for (const NodeId node : shard.replicas) {
+        add("replicas", node, 1);
+        add("bytes", node, condition.bytes);
+      }
+    }
+    return shares;
+  }
+
+  void ExpectEven() {
+    for (const auto& [what, shares] : Shares()) {
+      double mean = 0;
+      for (const double share : shares) mean += share / static_cast<double>(shares.size());
+      for (const double share : shares)
+        EXPECT_NEAR(share, mean, std::max(0.2 * mean, 0.99)) << what;
+    }
+  }
+
+  ClusterState state;
+  BalanceOptions options;
+  std::map<std::uint64_t, NodeCondition> nodes;
+  std::map<GroupId, NodeId> leaders;
+  std::vector<std::uint64_t> bytes = std::vector<std::uint64_t>(kSlotCount);
+  std::vector<std::uint64_t> load = std::vector<std::uint64_t>(kSlotCount);
+  std::function<void(ShardCondition&)> distort;
+};
+
+ModelCluster Settled(std::uint64_t nodes, std::size_t shards) {
+  ModelCluster cluster(nodes, shards);
+  cluster.Settle();
+  return cluster;
+}
+
+TEST(PlannerTest, OneSmallShardIsLeftAlone) {
+  for (std::uint64_t nodes = 1; nodes <= 9; ++nodes)
+    EXPECT_TRUE(ModelCluster(nodes, 1).Step().empty());
+}
+
+TEST(PlannerTest, SplitsIntoEqualShardsAndVacatesTheFirstWhereThereAreMoreNodes) {
+  for (const std::uint64_t nodes : {1u, 3u, 5u, 9u}) {
+    for (const std::size_t count : {2u, 3u, 7u, 16u, 25u}) {
+      SCOPED_TRACE(testing::Message() << nodes << " nodes, " << count << " shards");
+      ModelCluster cluster = Settled(nodes, count);
+
+      EXPECT_EQ(cluster.state.shards[0].slots.empty(), nodes > 3);
+      EXPECT_EQ(cluster.state.shards.size(), nodes > 3 ? count + 1 : count);
+      for (const ShardPlacement& shard : cluster.state.shards) {
+        EXPECT_LE(shard.slots.Count(), kSlotCount / count + 1);
+      }
+      cluster.ExpectEven();
+    }
+  }
+}
+
+TEST(PlannerTest, GrowsByFewMovesAtATimeAndNoNeedlessOne) {
+  ModelCluster cluster = Settled(4, 16);
+  cluster.Grow(8);
+  cluster.distort = [](ShardCondition& shard) { shard.is_leader_held = true; };
+
+  EXPECT_EQ(cluster.Step().size(), 4u);
+  EXPECT_TRUE(cluster.Step().empty());
+  cluster.distort = nullptr;
+  EXPECT_EQ(cluster.Settle()["replicas"], 20);
+  cluster.ExpectEven();
+}
+
+TEST(PlannerTest, ReplacesLeavingNodesAtOnceAndDeadOnesLaterAlsoWhenOff) {
+  ModelCluster cluster = Settled(6, 8);
+  cluster.options.is_on = false;
+  cluster.nodes[2].silence = cluster.options.dead_after - seconds(1);
+  EXPECT_TRUE(cluster.Step().empty());
+
+  cluster.state.members[0].is_leaving = true;
+  EXPECT_EQ(cluster.Settle()["leaving_node"], 4);
+  cluster.nodes[2].silence += seconds(1);
+  EXPECT_EQ(cluster.Settle()["dead_node"], 4);
+
+  const std::vector<double> replicas = cluster.Shares()["replicas"];
+  EXPECT_EQ(replicas[2] + replicas[3] + replicas[4] + replicas[5], 24);
+}
+
+TEST(PlannerTest, KeepsADeadNodeThatNobodyCanReplace) {
+  ModelCluster cluster = Settled(3, 3);
+  cluster.nodes[3].silence = hours(1);
+
+  EXPECT_TRUE(cluster.Step().empty());
+}
+
+TEST(PlannerTest, ADrainWaitsForASilentOrFullNodeRatherThanLoseAReplica) {
+  for (const NodeCondition node :
+       {NodeCondition{.silence = seconds(9)}, NodeCondition{.is_full = true}}) {
+    ModelCluster cluster = Settled(4, 8);
+    cluster.state.members[0].is_leaving = true;
+    cluster.nodes[4] = node;
+    cluster.Settle();
+
+    EXPECT_EQ(cluster.Shares()["replicas"][0], 2);
+    EXPECT_EQ(cluster.Shares()["replicas"][3], 6);
+  }
+}
+
+TEST(PlannerTest, TheNumberOfReplicasFollowsMembersAndOptions) {
+  ModelCluster cluster = Settled(1, 2);
+  const auto replicas = [&] {
+    cluster.Settle();
+    return cluster.state.shards[1].replicas.size();
+  };
+  cluster.Grow(3);
+  EXPECT_EQ(replicas(), 3u);
+  cluster.state.members[2].is_leaving = true;
+  EXPECT_EQ(replicas(), 2u);
+  cluster.options.replicas = 1;
+  EXPECT_EQ(replicas(), 1u);
+}
+
+TEST(PlannerTest, ALargeShardSplitsOnceItsSizeIsTrue) {
+  ModelCluster cluster(3, 1);
+  std::ranges::fill(cluster.bytes, 5 * cluster.options.split_bytes / kSlotCount);
+  cluster.distort = [](ShardCondition& shard) { shard.is_shrinking = true; };
+  EXPECT_TRUE(cluster.Step().empty());
+
+  cluster.distort = nullptr;
+  EXPECT_EQ(cluster.Settle()["large_shard"], 7);
+}
+
+TEST(PlannerTest, AHotShardSplitsOnlyWhileOtherNodesCanHelp) {
+  ModelCluster cluster(3, 1);
+  std::ranges::fill(cluster.load, 1000);
+  EXPECT_TRUE(cluster.Step().empty());
+
+  cluster.Grow(8);
+  EXPECT_EQ(cluster.Settle()["hot_shard"], 7);
+  cluster.ExpectEven();
+}
+
+TEST(PlannerTest, OneHotOrHugeKeyCausesTwoSplits) {
+  ModelCluster hot(9, 1);
+  ModelCluster huge(9, 1);
+  hot.load[77] = 9 * hot.options.split_load;
+  huge.bytes[77] = 9 * huge.options.split_bytes;
+
+  EXPECT_EQ(hot.Settle()["hot_shard"], 2);
+  EXPECT_EQ(huge.Settle()["large_shard"], 2);
+}
+
+TEST(PlannerTest, LeavesAloneWhatIsHeld) {
+  ModelCluster cluster = Settled(3, 9);
+  cluster.Grow(6);
+  cluster.leaders.clear();
+  cluster.distort = [](ShardCondition& shard) { shard.is_held = shard.is_leader_held = true; };
+
+  EXPECT_TRUE(cluster.Step().empty());
+}
+
+TEST(PlannerTest, GivesNoLeadershipToASlowDisk) {
+  ModelCluster cluster(3, 8);
+  cluster.nodes[3].log_sync = seconds(1);
+  cluster.Settle();
+
+  EXPECT_EQ(cluster.Shares()["leaders"], (std::vector<double>{4, 4, 0}));
+}
+
+TEST(PlannerTest, AShardWithoutSlotsEndsWhenNobodyCanAskItAnyMore) {
+  ModelCluster cluster = Settled(1, 2);
+  cluster.options.count_min = 1;
+  ChangeShards({.kind = ShardChange::Kind::kMoveSlots,
+                .shard = GroupId(2),
+                .to = kFirstDataGroup,
+                .slots = cluster.state.shards[1].slots},
+               cluster.state);
+  EXPECT_TRUE(cluster.Step().empty());
+  cluster.options.remove_after = hours(1);
+  EXPECT_TRUE(cluster.Settle().empty());
+
+  cluster.options.remove_after -= seconds(1);
+  EXPECT_EQ(cluster.Settle()["unused"], 1);
+}
+
+TEST(PlannerTest, UnevenBytesAndLoadAreEvenedOutAndNoiseThenMovesLittle) {
+  std::map<std::string_view, int> causes;
+  for (std::uint64_t seed = 0; seed < 12; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937_64 random(seed);
+    ModelCluster cluster = Settled(4 + seed % 6, 64);
+    for (std::size_t slot = 0; slot < kSlotCount; slot += 256) {
+      cluster.bytes[slot] = cluster.options.split_bytes >> random() % 6;
+      cluster.load[slot] = cluster.options.split_load / 2 >> random() % 5;
+    }
+    causes.merge(cluster.Settle());
+    cluster.ExpectEven();
+
+    cluster.distort = [&](ShardCondition& shard) {
+      shard.load += shard.load * (random() % 10) / 100;
+    };
+    std::size_t steps = 0;
+    for (int round = 0; round < 50; ++round) {
+      steps += cluster.Step().size();
+      cluster.FinishMoves();
+    }
+    EXPECT_LE(steps, 12u);
+  }
+  EXPECT_GT(causes["bytes"], 0);
+  EXPECT_GT(causes["load"], 0);
+}
+
+TEST(PlannerTest, SpreadsFiveThousandShardsOverAHundredNodes) {
+  ModelCluster cluster(90, 5000);
+  cluster.options.moves_max = 500;
+  cluster.Settle();
+  cluster.Grow(100);
+  std::ranges::fill(cluster.bytes, 1 << 30);
+  std::ranges::fill(cluster.load, 1000);
+
+  EXPECT_LE(cluster.Settle()["replicas"], 1500);
+  EXPECT_EQ(cluster.state.shards.size(), 5001u);
+  cluster.ExpectEven();
+}
+
+}  // namespace
+}  // namespace seshat

@@ -1,0 +1,78 @@
+// Survey: what the system group's leader remembers of the nodes' reports during one term.
+//
+// None of it is in a log. The next leader begins anew, so all waiting times begin anew, too.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "planner.h"
+#include "reports.h"
+#include "seshat/balance/balance_options.h"
+#include "seshat/service/cluster_state.h"
+
+namespace seshat {
+
+// Threads: owned by one thread. It reads no clock.
+class Survey {
+ public:
+  // `steps`: those of earlier leaders, as far as they are known.
+  Survey(const BalanceOptions& options, Term term, std::vector<std::string> steps);
+
+  Term term() const { return term_; }
+
+  // Call it before the others, and several times a second.
+  void Observe(std::shared_ptr<const ClusterState> state, MonotonicTime now);
+  Briefing OnReport(NodeId from, const NodeReport& report);
+  // A change was decided, or a leader is to be told to hand over.
+  void OnStep(const BalanceStep& step);
+
+  // Whether every node has reported, or has had the time.
+  bool IsComplete() const;
+  // For the state that was observed last.
+  ClusterCondition Condition() const;
+
+ private:
+  struct NodeRecord {
+    NodeCondition condition;
+    bool has_reported = false;
+    MonotonicTime heard_at;
+    MonotonicTime present_since;  // without a restart or a silence
+    std::size_t next_shard = 0;   // whose figures it is told next
+  };
+  struct ShardRecord {
+    ShardFigures figures;
+    std::uint64_t version = 0;  // at which its leader became known
+    MonotonicTime heard_at;
+    MonotonicTime cool_at;  // when its load was last below the limit
+    ShardPlacement placement;
+    bool is_moving = false;
+    MonotonicTime changed_at;
+    bool is_changed_by_hand = false;
+    MonotonicTime led_since;
+    NodeId lost_by;    // the former leader, unless it was told to hand over
+    NodeId successor;  // who is to lead
+    bool is_leader_told = false;
+    MonotonicTime ordered_at;
+  };
+
+  void ObserveChanges();
+  void Take(const ShardFigures& figures, Briefing& briefing);
+  ShardCondition ConditionOf(const ShardRecord& shard) const;
+
+  const BalanceOptions options_;
+  const Term term_;
+  std::shared_ptr<const ClusterState> state_;
+  MonotonicTime now_;
+  MonotonicTime began_at_;
+  std::uint64_t version_ = 1;
+  std::map<NodeId, NodeRecord> nodes_;     // the members of state_
+  std::map<GroupId, ShardRecord> shards_;  // the shards of state_
+  std::vector<std::string> steps_;
+};
+
+}  // namespace seshat
