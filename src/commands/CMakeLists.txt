@@ -90,6 +90,7 @@ seshat_layer(commands
     shard_commands.cc
     shard_state.cc
     slot_copy.cc
+    slot_commands.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

@@ -131,6 +131,7 @@ const CommandTable& DataCommandTable() {
     rows.push_back(RoundCommands());
     rows.push_back(SessionCommands());
     rows.push_back(ShardCommands());
+    rows.push_back(SlotCommands());
     rows.push_back(WaitingCommands());
     return rows;
   }());

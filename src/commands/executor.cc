@@ -333,14 +333,6 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
   }
 }
 
-Result<bool> IsClientWaiting(Keyspace& rows, std::uint64_t number) {
-  try {
-    return IsWaiting(rows, number);
-  } catch (StoreFailure& failure) {
-    return std::unexpected(std::move(failure.error));
-  }
-}
-
 Reply ReadTransaction(Transaction& txn, Arguments arguments) {
   DataCommand transaction;
   DataCommand command;

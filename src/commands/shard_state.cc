@@ -9,6 +9,7 @@
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/executor.h"
+#include "seshat/commands/integer_text.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/v1/storage.pb.h"
 
@@ -54,12 +55,20 @@ CommandScope ScopeOfScan(std::string_view cursor) {
   }
 }
 
+CommandScope ScopeOfSlot(std::string_view text) {
+  const auto number = static_cast<std::uint64_t>(ParseInteger(text).value_or(-1));
+  if (number >= kSlotCount) return {};  // any shard gives the error
+  const Slot slot(static_cast<std::uint16_t>(number));
+  return {.slots = {SlotRange{slot, slot}}};
+}
+
 CommandScope ScopeWithoutKeys(const CommandSpec& spec, Arguments arguments) {
   constexpr std::array<std::string_view, 6> kAboutAllKeys = {"dbsize", "flushall",  "flushdb",
                                                              "keys",   "randomkey", "swapdb"};
   const std::string_view name = spec.full_name;
   if (std::ranges::count(kAboutAllKeys, name) > 0) return {.slots = SlotSet::All()};
   if (name == "scan") return ScopeOfScan(arguments[1]);
+  if (name.ends_with("keysinslot")) return ScopeOfSlot(arguments[2]);
   if (name == "seshat.range") return {.slots = SlotsOfPrefix(arguments[1])};
   if (spec.run == ReadTransaction) {
     DataCommand transaction;

@@ -15,6 +15,7 @@
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/command_table.h"
+#include "seshat/commands/executor.h"
 #include "seshat/commands/key_layout.h"
 #include "transaction.h"
 
@@ -159,6 +160,19 @@ Reply EndWaiting(Transaction& txn, Arguments args) {
   return Reply::Integer(1);
 }
 
+// The client's node has missed events. If the true reply was not among them, it comes before this.
+Reply CheckWaiting(Transaction& txn, Arguments args) {
+  const auto number = static_cast<std::uint64_t>(ToInteger(args[1]));
+  const auto session = static_cast<std::uint64_t>(ToInteger(args[2]));
+  if (ClientRow(txn.rows(), number).exists()) return Reply::Integer(1);
+  txn.rows().events().served.push_back(
+      {.session = session,
+       .number = number,
+       .reply =
+           Reply::Error("UNKNOWN outcome: this node was so far behind that it missed the reply")});
+  return Reply::Integer(0);
+}
+
 // Number and row of each, ascending.
 std::vector<std::pair<std::uint64_t, std::string>> AllWaiting(Keyspace& rows) {
   std::vector<std::pair<std::uint64_t, std::string>> clients;
@@ -250,8 +264,24 @@ void TurnAwayWaiting(Keyspace& rows) {
   }
 }
 
-bool IsWaiting(Keyspace& rows, std::uint64_t number) {
-  return ClientRow(rows, number).exists();
+Result<std::vector<WaitingClient>> ReadWaitingClients(const StateView& view, std::uint64_t after) {
+  std::string first(kWaitingRowPrefix);
+  AppendBigEndian64(first, after + 1);
+  std::vector<WaitingClient> clients;
+  const auto visit = [&](std::string_view key, std::string_view row) {
+    const Waiting waiting = ReadWaiting(row);
+    clients.push_back({.number = ReadBigEndian64(key.substr(kWaitingRowPrefix.size())),
+                       .node = NodeId(waiting.node),
+                       .session = waiting.session});
+    return true;
+  };
+  try {
+    const Status scanned = view.Scan(first, PrefixEnd(kWaitingRowPrefix), visit);
+    if (!scanned) return std::unexpected(scanned.error());
+  } catch (StoreFailure& failure) {
+    return std::unexpected(std::move(failure.error));
+  }
+  return clients;
 }
 
 void ServeWaiting(Keyspace& rows, const RunWaiting& run) {
@@ -272,6 +302,7 @@ void ServeWaiting(Keyspace& rows, const RunWaiting& run) {
 
 std::span<const CommandSpec> WaitingCommands() {
   static constexpr CommandSpec kCommands[] = {
+      {"seshat.checkwaiting", 3, CommandFlag::kWrite, {}, {}, CheckWaiting},
       {"seshat.endwaiting", 3, CommandFlag::kWrite, {}, {}, EndWaiting},
       {"seshat.keepwaiting", 3, CommandFlag::kWrite, {}, {}, KeepWaiting},
   };

@@ -2,8 +2,8 @@
 //
 // They wait in the state, in the order in which they came, so a change of leader loses neither them
 // nor their order. The command that gives a key what one of them waits for serves it in the same
-// log entry: nobody else sees the element in between. The client's node learns of it by applying
-// that entry (client_events.h).
+// log entry: nobody else sees the element in between. The client's node learns of it from the
+// events of that entry (client_events.h).
 //
 // A client whose node has died must not get an element. So after a change of leader each node first
 // says that its clients still wait, and until then who stands behind them waits too.
@@ -38,12 +38,12 @@ void ResumeWaiting(Keyspace& rows);
 // TurnedAway::kElsewhere, and the command that its node has to route again.
 void TurnAwayWaiting(Keyspace& rows);
 
-bool IsWaiting(Keyspace& rows, std::uint64_t number);
-
 // Commands that nodes send for their clients, and that no client can send.
 //   SESHAT.ENDWAITING number TIMEOUT|ERROR|GONE   -> 1, or 0 if it has been served
 //   SESHAT.KEEPWAITING node first_session         -> how many of the node's clients still wait:
 //                                                    those of this start; 0: of none
+//   SESHAT.CHECKWAITING number session            -> 1 if it waits; else it is told that its reply
+//                                                    was lost
 std::span<const CommandSpec> WaitingCommands();
 
 }  // namespace seshat

@@ -74,7 +74,8 @@ PeerAddress PeerOf(const grpc::ServerContextBase& context) {
   const std::string host = SplitHostPort(remote).host;
   return {.remote = remote,
           .local = "grpc",
-          .is_loopback = host.starts_with("127.") || host == "::1" || host == "::ffff:127.0.0.1"};
+          .is_loopback = host.starts_with("127.") || host == "::1" || host == "::ffff:127.0.0.1",
+          .can_be_redirected = false};
 }
 
 }  // namespace seshat

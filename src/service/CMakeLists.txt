@@ -4,6 +4,7 @@ seshat_layer(service
     include/seshat/service/cluster_state.h
     include/seshat/service/command_waiter.h
     include/seshat/service/data_state_machine.h
+    include/seshat/service/event_log.h
     include/seshat/service/expiry_schedule.h
     include/seshat/service/join_messages.h
     include/seshat/service/memory_limit.h
@@ -93,6 +94,15 @@ seshat_layer(service
     shard_transaction.cc
     shard_upkeep.cc
     slot_mover.cc
+    event_feeds.cc
+    event_log.cc
+    held_polls.cc
+    leaders_stage.cc
+    node_survey.cc
+    peer_questions.cc
+    preparation.cc
+    redirection.cc
+    shard_feed.cc
   PUBLIC seshat::base seshat::ports seshat::resp seshat::commands seshat::raft
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
@@ -122,6 +132,7 @@ seshat_layer(service
     member_reconciler_test.cc
     replica_steward_test.cc
     shard_changes_test.cc
+    event_feeds_test.cc
   TEST_LIBRARIES seshat::test_support)
 
 if(SESHAT_TESTS)

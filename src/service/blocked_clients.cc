@@ -4,14 +4,15 @@
 #include <chrono>
 #include <utility>
 
+#include "event_feeds.h"
 #include "io_lane.h"
-#include "keyspace_events.h"
+#include "node_survey.h"
 #include "outcome_replies.h"
 #include "service_context.h"
-#include "seshat/commands/command_table.h"
 #include "seshat/commands/data_command.h"
+#include "seshat/commands/executor.h"
 #include "seshat/commands/integer_text.h"
-#include "write_stage.h"
+#include "shard_calls.h"
 
 namespace seshat {
 namespace {
@@ -21,53 +22,25 @@ constexpr Duration kPauseAfterFailure = std::chrono::milliseconds(100);
 constexpr std::size_t kEarlyMax = 10'000;
 // A new leader has not heard of the others yet.
 constexpr Duration kPatienceOfNewLeader = std::chrono::seconds(1);
+// A stream between two nodes that breaks is back sooner.
+constexpr Duration kPatienceWithSilence = std::chrono::milliseconds(700);
 
-// A command that the node itself sends, until it is applied.
-// Threads: owned by the lane's executor.
-class InternalCommand final : public StageOwner,
-                              public std::enable_shared_from_this<InternalCommand> {
- public:
-  InternalCommand(std::shared_ptr<ServiceContext> context, std::shared_ptr<IoLane> lane,
-                  GroupId group, std::vector<std::string> arguments)
-      : context_(std::move(context)),
-        lane_(std::move(lane)),
-        group_(group),
-        arguments_(std::move(arguments)) {}
+Reply ReplyOfEndedShard() {
+  return OutcomeUnknown("the shard has ended, and this node missed the reply");
+}
 
-  void Send() {
-    const std::shared_ptr<const RoutingTable> table = lane_->Table(context_->router);
-    const ShardRoute* const route = table->FindGroup(group_);
-    if (route == nullptr) return;
-    const std::vector<std::string_view> arguments(arguments_.begin(), arguments_.end());
-    auto stage =
-        std::make_shared<WriteStage>(StageSetup{.context = context_,
-                                                .lane = lane_,
-                                                .table = table,
-                                                .route = route,
-                                                .owner = this,
-                                                .kept_owner = shared_from_this(),
-                                                .version = RespVersion::kResp3,
-                                                .started_at = context_->ports.clock->Now()});
-    stage->Add(*DataCommandTable().Find(arguments[0]), EncodeClientCommand(0, arguments));
-    stage_ = stage.get();
-    stage->Launch();
-  }
-
-  void OnStageDone() override {
-    const Stage::Answer& answer = stage_->answers().front();
-    const bool has_failed = answer.reply.IsError() || answer.encoded.starts_with('-');
-    if (!has_failed || context_->stopping.load(std::memory_order_acquire)) return;
-    lane_->PushAt(context_->ports.clock->Now() + kPauseAfterFailure,
-                  [self = shared_from_this()] { self->Send(); });
-  }
-
- private:
-  const std::shared_ptr<ServiceContext> context_;
-  const std::shared_ptr<IoLane> lane_;
-  const GroupId group_;
-  const std::vector<std::string> arguments_;
-  Stage* stage_ = nullptr;  // it keeps this
-};
+// Pre: on the lane.
+void WriteUntilApplied(const ShardCalls& calls, GroupId group,
+                       const std::vector<std::string>& command) {
+  if (calls.table()->FindGroup(group) == nullptr) return;
+  calls.Write(group, 0, std::vector<std::string_view>(command.begin(), command.end()),
+              [calls, group, command](const Reply& reply) {
+                if (!reply.IsError() || calls.is_stopping()) return;
+                calls.lane().PushAt(calls.Now() + kPauseAfterFailure, [calls, group, command] {
+                  WriteUntilApplied(calls, group, command);
+                });
+              });
+}
 
 std::string_view NameOf(WaitingEnd why) {
   switch (why) {
@@ -110,14 +83,18 @@ void BlockedClients::Wait(std::uint64_t number, OnReply done) {
   {
     MutexLock lock(mutex_);
     const auto early = early_.find(number);
-    if (early == early_.end()) {
-      waiting_.emplace(number, std::move(done));
-      return;
+    if (early != early_.end()) {
+      reply = std::move(early->second);
+      early_.erase(early);
+    } else if (has_ended_) {
+      reply = ReplyOfEndedShard();
+    } else {
+      waiting_.emplace(number, std::exchange(done, {}));
+      if (number <= lost_through_.value()) CheckWaiting(number);
     }
-    reply = std::move(early->second);
-    early_.erase(early);
   }
-  done(*std::move(reply));
+  if (reply) return done(*std::move(reply));
+  if (const auto context = context_.lock()) context->feeds->OnWaiting(group_);
 }
 
 void BlockedClients::End(std::uint64_t number, WaitingEnd why) {
@@ -137,7 +114,7 @@ std::size_t BlockedClients::size() const {
 void BlockedClients::Send(std::vector<std::string> arguments) {
   lane_->Push([weak = context_, lane = lane_, group = group_, arguments = std::move(arguments)] {
     if (std::shared_ptr<ServiceContext> context = weak.lock()) {
-      std::make_shared<InternalCommand>(std::move(context), lane, group, arguments)->Send();
+      WriteUntilApplied(ShardCalls(std::move(context), lane), group, arguments);
     }
   });
 }
@@ -146,7 +123,70 @@ void BlockedClients::KeepWaiting(NodeId node, std::uint64_t first_session) {
   Send({"seshat.keepwaiting", std::to_string(node.value()), std::to_string(first_session)});
 }
 
-void BlockedClients::ForgetAbsentNodes(ShardGroup& group, MonotonicTime now) {
+void BlockedClients::CheckWaiting(std::uint64_t number) {
+  Send({"seshat.checkwaiting", std::to_string(number),
+        std::to_string(static_cast<std::int64_t>(first_session_))});
+}
+
+void BlockedClients::ForgetAbsentNodes(ServiceContext& context, ShardGroup& group) {
+  if (group_ == kFirstDataGroup) return ForgetAbsentFollowers(group, context.ports.clock->Now());
+  if (!group.IsLeader()) return;
+  for (NodeId node : FindWaitingNodes(context, group.GetStatus().core.term)) {
+    AskNode(context, node, {},
+            [weak = weak_from_this(), node](const std::optional<NodeAnswer>& answer) {
+              if (const auto self = weak.lock())
+                self->OnNodeAnswer(node, answer ? answer->first_session : 0);
+            });
+  }
+}
+
+std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Term term) {
+  std::uint64_t after = 0;
+  {
+    MutexLock lock(mutex_);
+    if (std::exchange(term_, term) != term) {
+      nodes_.clear();
+      last_number_ = 0;
+    }
+    after = last_number_;
+  }
+  const Result<std::unique_ptr<StateView>> view = context.ports.store->View(group_);
+  if (!view) return {};  // the replica has just gone
+  const Result<std::vector<WaitingClient>> clients = ReadWaitingClients(**view, after);
+  if (!clients) {
+    context.ports.fatal->StopNode(Error(clients.error()).WithContext("waiting clients"));
+    return {};
+  }
+  const WaitingNode unknown{.heard_at = context.ports.clock->Now()};
+  MutexLock lock(mutex_);
+  for (const WaitingClient& client : *clients) {
+    auto& kept = nodes_.try_emplace(client.node, unknown).first->second.kept_session;
+    if (kept && client.session - *kept >= kSessionsOfANode) kept.reset();  // of another start
+    last_number_ = client.number;
+  }
+  std::vector<NodeId> nodes;
+  for (const auto& [node, known] : nodes_) nodes.push_back(node);
+  return nodes;
+}
+
+void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
+  const std::shared_ptr<ServiceContext> context = context_.lock();
+  if (context == nullptr) return;
+  const MonotonicTime now = context->ports.clock->Now();
+  MutexLock lock(mutex_);
+  const auto known = nodes_.find(node);
+  if (known == nodes_.end()) return;
+  if (first_session == 0) {
+    if (now - known->second.heard_at < kPatienceWithSilence) return;
+    nodes_.erase(known);
+  } else {
+    known->second.heard_at = now;
+    if (std::exchange(known->second.kept_session, first_session) == first_session) return;
+  }
+  KeepWaiting(node, first_session);
+}
+
+void BlockedClients::ForgetAbsentFollowers(ShardGroup& group, MonotonicTime now) {
   const GroupStatus status = group.GetStatus();
   if (!group.IsLeader() || now - status.leader_since < kPatienceOfNewLeader) {
     MutexLock lock(mutex_);
@@ -174,63 +214,41 @@ void BlockedClients::OnNewTerm() {
   KeepWaiting(node_, first_session_);
 }
 
-void BlockedClients::OnClientEvents(ClientEvents events) {
-  if (const auto context = context_.lock(); context && !events.users.empty()) {
-    context->users.Change(events.users);
-  }
-  if (const auto context = context_.lock(); context && !events.messages.empty()) {
-    for (const PublishedMessage& message : events.messages) {
-      if (message.is_for_shard) {
-        context->subscriptions.PublishToShard(message.channel, message.text);
-      } else {
-        context->subscriptions.Publish(message.channel, message.text);
-      }
-    }
-  }
-  for (ServedClient& served : events.served) {
+void BlockedClients::OnServed(std::span<const ServedClient> clients) {
+  for (const ServedClient& served : clients) {
     if (served.session - first_session_ >= kSessionsOfANode) continue;
     OnReply done;
     {
       MutexLock lock(mutex_);
       const auto waiting = waiting_.find(served.number);
       if (waiting == waiting_.end()) {
-        early_.emplace(served.number, std::move(served.reply));
+        early_.emplace(served.number, served.reply);
         if (early_.size() > kEarlyMax) early_.erase(early_.begin());
         continue;
       }
       done = std::move(waiting->second);
       waiting_.erase(waiting);
     }
-    done(std::move(served.reply));
-  }
-  if (const auto context = context_.lock()) {
-    context->tracking.OnScriptsThatRead(events.reading_scripts);
-    context->tracking.OnChanges(events.changes);
-    PublishKeyEvents(events.changes, context->settings.keyspace_events.load(),
-                     context->subscriptions);
+    done(served.reply);
   }
 }
 
-void BlockedClients::OnStateReplaced(const std::function<bool(std::uint64_t)>& still_waits) {
-  std::vector<OnReply> lost;
+void BlockedClients::OnRepliesLost(Revision through) {
+  MutexLock lock(mutex_);
+  lost_through_ = std::max(lost_through_, through);
+  for (const auto& [number, done] : waiting_) {
+    if (number <= through.value()) CheckWaiting(number);
+  }
+}
+
+void BlockedClients::OnShardEnded() {
+  std::map<std::uint64_t, OnReply> lost;
   {
     MutexLock lock(mutex_);
-    for (auto waiting = waiting_.begin(); waiting != waiting_.end();) {
-      if (still_waits(waiting->first)) {
-        ++waiting;
-        continue;
-      }
-      lost.push_back(std::move(waiting->second));
-      waiting = waiting_.erase(waiting);
-    }
+    has_ended_ = true;
+    lost.swap(waiting_);
   }
-  for (OnReply& done : lost) {
-    done(OutcomeUnknown("this node was so far behind that it missed the reply"));
-  }
-  if (const auto context = context_.lock()) {
-    context->tracking.OnChanges({{{.is_flush = true}}});
-    context->ReadUsers(group_);
-  }
+  for (auto& [number, done] : lost) done(ReplyOfEndedShard());
 }
 
 }  // namespace seshat

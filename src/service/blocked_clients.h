@@ -1,15 +1,15 @@
 // BlockedClients: this node's clients whose blocking command found nothing in a shard. They wait in
-// the shard's state (commands' waiting_clients.h); their replies come when later log entries are
-// applied here.
+// the shard's state (commands' waiting_clients.h); their replies are events of later log entries
+// (shard_feed.h).
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -38,7 +38,7 @@ std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_vie
 enum class WaitingEnd { kTimeout, kError, kGone };
 
 // Threads: thread-safe.
-class BlockedClients final : public ClientEventListener {
+class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
  public:
   using OnReply = UniqueFunction<void(Reply)>;
 
@@ -46,7 +46,7 @@ class BlockedClients final : public ClientEventListener {
   BlockedClients(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane,
                  GroupId group);
 
-  // Calls `done` once: with the reply, on the thread that applies it, or before this returns if it
+  // Calls `done` once: with the reply, on any thread, or before this returns if it
   // has come already.
   void Wait(std::uint64_t number, OnReply done) SESHAT_EXCLUDES(mutex_);
   // Tells the shard, as often as it takes. kGone: no reply comes any more, and the client takes
@@ -54,17 +54,30 @@ class BlockedClients final : public ClientEventListener {
   void End(std::uint64_t number, WaitingEnd why) SESHAT_EXCLUDES(mutex_);
   std::size_t size() const SESHAT_EXCLUDES(mutex_);
 
-  // Now and then: on the leader, has the clients of nodes that do not answer forgotten.
-  void ForgetAbsentNodes(ShardGroup& group, MonotonicTime now) SESHAT_EXCLUDES(mutex_);
+  // Now and then: on the leader, has the clients of nodes that do not answer forgotten. May block.
+  void ForgetAbsentNodes(ServiceContext& context, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
   // The node stops: its clients get an error, and wait no more.
   void Leave();
 
-  void OnClientEvents(ClientEvents events) override SESHAT_EXCLUDES(mutex_);
-  void OnStateReplaced(const std::function<bool(std::uint64_t)>& still_waits) override
-      SESHAT_EXCLUDES(mutex_);
-  void OnNewTerm() override;
+  void OnServed(std::span<const ServedClient> clients) SESHAT_EXCLUDES(mutex_);
+  // Events were missed. Clients that began to wait up to `through` may have been served by them.
+  void OnRepliesLost(Revision through) SESHAT_EXCLUDES(mutex_);
+  void OnShardEnded() SESHAT_EXCLUDES(mutex_);
+  void OnNewTerm();
 
  private:
+  // A node whose clients have waited in this term, as the leader knows it.
+  struct WaitingNode {
+    MonotonicTime heard_at = {};
+    std::optional<std::uint64_t> kept_session = {};  // what the shard was told last
+  };
+
+  // In shard 1, which all nodes follow, Raft knows who is there. Other leaders have to ask.
+  void ForgetAbsentFollowers(ShardGroup& group, MonotonicTime now) SESHAT_EXCLUDES(mutex_);
+  std::vector<NodeId> FindWaitingNodes(ServiceContext& context, Term term) SESHAT_EXCLUDES(mutex_);
+  // `first_session` 0: it did not answer.
+  void OnNodeAnswer(NodeId node, std::uint64_t first_session) SESHAT_EXCLUDES(mutex_);
+  void CheckWaiting(std::uint64_t number);
   void Send(std::vector<std::string> arguments);
   void KeepWaiting(NodeId node, std::uint64_t first_session);
 
@@ -76,9 +89,16 @@ class BlockedClients final : public ClientEventListener {
 
   mutable Mutex mutex_;
   std::map<std::uint64_t, OnReply> waiting_ SESHAT_GUARDED_BY(mutex_);
-  // Applied here before the connection knew its number. The oldest go when there are too many:
+  // Served before the connection knew its number. The oldest go when there are too many:
   // their clients have gone.
   std::map<std::uint64_t, Reply> early_ SESHAT_GUARDED_BY(mutex_);
+  Revision lost_through_ SESHAT_GUARDED_BY(mutex_);
+  bool has_ended_ SESHAT_GUARDED_BY(mutex_) = false;
+
+  // On the leader.
+  Term term_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t last_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // of the clients that nodes_ is about
+  std::map<NodeId, WaitingNode> nodes_ SESHAT_GUARDED_BY(mutex_);
   std::set<NodeId> absent_ SESHAT_GUARDED_BY(mutex_);  // nodes whose clients are forgotten
 };
 

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "event_feeds.h"
 #include "node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/commands/error_replies.h"
@@ -358,7 +359,7 @@ Reply ClientTracking(Session& session, Arguments arguments) {
   }
   session.tracking = options;
   session.context->tracking.Begin(session.record->id, std::move(options));
-  session.context->ReportKeysWhereWanted();
+  session.context->feeds->Refresh();
   return Reply::Ok();
 }
 
@@ -379,6 +380,16 @@ Reply ClientCaching(Session& session, Arguments arguments) {
                     is_yes ? "YES" : "NO", is_yes ? "OPTIN" : "OPTOUT"));
   }
   session.caching_is_said = true;
+  return Reply::Ok();
+}
+
+// CLIENT REDIRECT ON|OFF
+Reply ClientRedirect(Session& session, Arguments arguments) {
+  const bool is_on = EqualsIgnoringCase(arguments[2], "on");
+  if (!is_on && !EqualsIgnoringCase(arguments[2], "off")) {
+    return Reply::Error("ERR CLIENT REDIRECT takes ON or OFF");
+  }
+  session.redirects = is_on;
   return Reply::Ok();
 }
 
@@ -440,7 +451,7 @@ void EndTracking(Session& session) {
   session.tracking.reset();
   session.caching_is_said = false;
   session.context->tracking.End(session.record->id);
-  session.context->ReportKeysWhereWanted();
+  session.context->feeds->Refresh();
 }
 
 std::span<const CommandSpec> ClientCommands() {
@@ -464,6 +475,7 @@ std::span<const CommandSpec> ClientCommands() {
       {"client|list", -2, kAdmin, kConnection, {}, nullptr, ClientList},
       {"client|no-evict", 3, kAdmin, kConnection, {}, nullptr, ClientNoEvict},
       {"client|pause", -3, kAdmin | CommandFlag::kAlone, kConnection, {}, nullptr, ClientPause},
+      {"client|redirect", 3, kClient, kConnection, {}, nullptr, ClientRedirect},
       {"client|reply", 3, kOrdered, kConnection, {}, nullptr, ClientReply},
       {"client|setinfo", 4, kClient, kConnection, {}, nullptr, ClientSetInfo},
       {"client|setname", 3, kClient, kConnection, {}, nullptr, ClientSetName},

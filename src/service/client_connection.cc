@@ -10,11 +10,13 @@
 #include "admission.h"
 #include "config_report.h"
 #include "leader_commands.h"
-#include "leader_stage.h"
+#include "leaders_stage.h"
 #include "node_commands.h"
 #include "nodes_stage.h"
 #include "outcome_replies.h"
+#include "preparation.h"
 #include "queued_transaction.h"
+#include "redirection.h"
 #include "request_traces.h"
 #include "routing_stage.h"
 #include "seshat/base/ascii_case.h"
@@ -187,6 +189,8 @@ bool ClientConnection::Take(Arguments arguments) {
     WaitForPauseToEnd();
     return false;
   }
+  if (!IsPrepared(session_, *lane_, *table_, spec, arguments, stage_ == nullptr)) return false;
+  if (auto moved = RedirectionOf(session_, *table_, spec, arguments)) return Refuse(&spec, *moved);
   if (session_.in_transaction && !RunsInMulti(spec)) {
     Queue(spec, arguments);
   } else if (!Begin(spec, arguments)) {
@@ -460,7 +464,7 @@ bool ClientConnection::TakeLeader(const CommandSpec& spec, Arguments arguments) 
     return true;
   }
   if (const std::optional<const ShardRoute*> route = RouteUnlessRefused(spec, arguments)) {
-    stage_ = std::make_shared<LeaderStage>(SetUpStage(**route), spec, arguments);
+    stage_ = std::make_shared<LeadersStage>(SetUpStage(**route), spec, arguments);
   }
   return true;
 }

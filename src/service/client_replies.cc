@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client_connection.h"
+#include "event_feeds.h"
 #include "node_commands.h"
 #include "outcome_replies.h"
 #include "seshat/base/ascii_case.h"
@@ -125,10 +126,8 @@ bool ClientConnection::BeginWaiting(const Stage& stage) {
   const Stage::Answer& answer = stage.answers().back();
   const std::optional<WaitingReply> reply = ReadWaitingReply(answer.reply, answer.encoded);
   if (!reply) return false;
-  const ShardRoute* const route = table_->FindGroup(stage.group());
-  SESHAT_CHECK(route != nullptr);
   waiting_ = std::make_shared<Waiting>(Waiting{.owner = this,
-                                               .shard = route->replica.blocked,
+                                               .shard = context_->feeds->BlockedIn(stage.group()),
                                                .number = reply->number,
                                                .spec = answer.spec,
                                                .started_at = stage.started_at()});

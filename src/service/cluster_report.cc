@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <cstdint>
 #include <cstdlib>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include "node_commands.h"
+#include "node_survey.h"
 #include "seshat/base/host_port.h"
 #include "seshat/commands/error_replies.h"
 #include "session.h"
@@ -29,30 +31,31 @@ struct ShardPicture {
 struct ClusterPicture {
   std::shared_ptr<const RoutingTable> table;
   std::vector<ShardPicture> shards;
-  bool healthy = false;  // every slot has a leader
+  std::set<NodeId> silent = {};  // nodes that do not answer
+  bool healthy = false;          // every slot has a leader
 };
 
 ClusterPicture TakePicture(ServiceContext& context) {
   ClusterPicture picture{.table = context.router.Table(), .shards = {}, .healthy = true};
   const ClusterState& state = picture.table->state();
   std::uint32_t slots = 0;
+  const NodeSurvey& survey = *context.survey;
+  for (const ClusterMember& member : state.members) {
+    if (state.shards.size() > 1 && survey.IsSilent(member.id)) picture.silent.insert(member.id);
+  }
   for (const ShardPlacement& placement : state.shards) {
+    if (placement.slots.empty()) continue;
     ShardPicture shard;
     shard.placement = &placement;
-    const ShardRoute* route = picture.table->FindGroup(placement.group);
-    if (route != nullptr && route->replica.group != nullptr) {
-      shard.leader = route->replica.group->Leader();
-      shard.term = route->replica.group->GetStatus().core.term.value();
-    }
+    const ShardRoute& route = *picture.table->FindGroup(placement.group);
+    shard.leader = survey.LeaderOf(route, context.options.node);
+    shard.term = survey.TermOf(route, context.options.node).value();
     picture.healthy = picture.healthy && shard.leader != kNoNode;
     // Clients want a master for every slot. While there is no leader, any node takes their
     // commands and keeps them until there is one.
     NodeId master = shard.leader;
-    if (state.FindMember(master) == nullptr) {
-      const bool here =
-          std::ranges::find(placement.replicas, context.options.node) != placement.replicas.end();
-      master =
-          here || placement.replicas.empty() ? context.options.node : placement.replicas.front();
+    if (state.FindMember(master) == nullptr || picture.silent.contains(master)) {
+      master = context.options.node;
     }
     shard.master = state.FindMember(master);
     for (NodeId replica : placement.replicas) {
@@ -84,15 +87,17 @@ Reply Slots(const ClusterPicture& picture) {
       std::vector<Reply> entry{Reply::Integer(range.first.value()),
                                Reply::Integer(range.last.value()), SlotsNode(state, *shard.master)};
       for (const ClusterMember* replica : shard.replicas) {
-        entry.push_back(SlotsNode(state, *replica));
+        if (!picture.silent.contains(replica->id)) entry.push_back(SlotsNode(state, *replica));
       }
       ranges.push_back(Reply::Array(std::move(entry)));
     }
   }
+  std::ranges::sort(ranges, {}, [](const Reply& range) { return range.items.front().integer; });
   return Reply::Array(std::move(ranges));
 }
 
-Reply ShardsNode(const ClusterState& state, const ClusterMember& member, bool is_master) {
+Reply ShardsNode(const ClusterPicture& picture, const ClusterMember& member, bool is_master) {
+  const ClusterState& state = picture.table->state();
   const HostPort address = SplitHostPort(member.client_address);
   return Reply::Map({
       Reply::Bulk("id"),
@@ -108,12 +113,11 @@ Reply ShardsNode(const ClusterState& state, const ClusterMember& member, bool is
       Reply::Bulk("replication-offset"),
       Reply::Integer(0),  //
       Reply::Bulk("health"),
-      Reply::Bulk("online"),
+      Reply::Bulk(picture.silent.contains(member.id) ? "fail" : "online"),
   });
 }
 
 Reply Shards(const ClusterPicture& picture) {
-  const ClusterState& state = picture.table->state();
   std::vector<Reply> shards;
   for (const ShardPicture& shard : picture.shards) {
     std::vector<Reply> slots;
@@ -122,9 +126,9 @@ Reply Shards(const ClusterPicture& picture) {
       slots.push_back(Reply::Integer(range.last.value()));
     }
     std::vector<Reply> nodes;
-    if (shard.master != nullptr) nodes.push_back(ShardsNode(state, *shard.master, true));
+    if (shard.master != nullptr) nodes.push_back(ShardsNode(picture, *shard.master, true));
     for (const ClusterMember* replica : shard.replicas) {
-      nodes.push_back(ShardsNode(state, *replica, false));
+      nodes.push_back(ShardsNode(picture, *replica, false));
     }
     shards.push_back(Reply::Map({Reply::Bulk("slots"), Reply::Array(std::move(slots)),
                                  Reply::Bulk("nodes"), Reply::Array(std::move(nodes))}));
@@ -158,19 +162,21 @@ std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member,
   const ShardPicture* const shard = place.leads != nullptr ? place.leads : place.follows;
   const HostPort client = SplitHostPort(member.client_address);
   const HostPort internal = SplitHostPort(member.internal_address);
+  const bool is_silent = picture.silent.contains(member.id);
   std::string line = fmt::format(
-      "{} {}:{}@{} {}{} {} 0 0 {} connected", ClusterNodeName(state.cluster_id, member.id),
-      client.host, client.port, internal.port, member.id == self ? "myself," : "",
-      place.IsReplica() ? "slave" : "master",
+      "{} {}:{}@{} {}{}{} {} 0 0 {} {}", ClusterNodeName(state.cluster_id, member.id), client.host,
+      client.port, internal.port, member.id == self ? "myself," : "",
+      place.IsReplica() ? "slave" : "master", is_silent ? ",fail" : "",
       place.IsReplica() ? ClusterNodeName(state.cluster_id, place.follows->master->id) : "-",
-      shard != nullptr ? shard->term : 0);
+      shard != nullptr ? shard->term : 0, is_silent ? "disconnected" : "connected");
+  SlotSet slots;
   for (const ShardPicture& led : picture.shards) {
-    if (led.master != &member) continue;
-    for (const SlotRange& range : led.placement->slots) {
-      line += range.first == range.last
-                  ? fmt::format(" {}", range.first.value())
-                  : fmt::format(" {}-{}", range.first.value(), range.last.value());
-    }
+    if (led.master == &member) slots.Add(led.placement->slots);
+  }
+  for (const SlotRange& range : slots) {
+    line += range.first == range.last
+                ? fmt::format(" {}", range.first.value())
+                : fmt::format(" {}-{}", range.first.value(), range.last.value());
   }
   return line;
 }
@@ -210,7 +216,9 @@ Reply Info(const ClusterPicture& picture) {
   std::uint32_t assigned = 0;
   std::uint32_t served = 0;
   std::uint64_t epoch = 0;
+  std::set<const ClusterMember*> masters;
   for (const ShardPicture& shard : picture.shards) {
+    masters.insert(shard.master);
     epoch = std::max(epoch, shard.term);
     for (const SlotRange& range : shard.placement->slots) {
       const std::uint32_t count = 1u + range.last.value() - range.first.value();
@@ -225,7 +233,7 @@ Reply Info(const ClusterPicture& picture) {
                   "cluster_stats_messages_sent:0\r\ncluster_stats_messages_received:0\r\n"
                   "total_cluster_links_buffer_limit_exceeded:0\r\n",
                   picture.healthy ? "ok" : "fail", assigned, served, assigned - served,
-                  state.members.size(), state.shards.size(), epoch, epoch));
+                  state.members.size(), masters.size(), epoch, epoch));
 }
 
 Reply KeySlot(Session& /*session*/, Arguments arguments) {
@@ -257,8 +265,10 @@ std::span<const CommandSpec> ClusterCommands() {
   constexpr auto kStale = CommandFlag::kStale;
   constexpr auto kAdmin = CommandFlag::kAdmin | CommandFlag::kStale;
 
-  static constexpr CommandSpec kClusterCommands[] = {
+  static const CommandSpec kClusterCommands[] = {
+      *DataCommandTable().FindByFullName("cluster|countkeysinslot"),
       {"cluster|failover", -2, kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kAsksLeader},
+      *DataCommandTable().FindByFullName("cluster|getkeysinslot"),
       {"cluster|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, {}, nullptr, TellHelp},
       {"cluster|info", 2, kStale, {}, {}, nullptr, Report<Info>},
       {"cluster|keyslot", 3, kStale, {}, {}, nullptr, KeySlot},
@@ -270,7 +280,7 @@ std::span<const CommandSpec> ClusterCommands() {
       {"cluster|slots", 2, kStale, {}, {}, nullptr, Report<Slots>},
   };
 
-  static constexpr CommandSpec kCommands[] = {
+  static const CommandSpec kCommands[] = {
       {.full_name = "cluster", .arity = -2, .subcommands = kClusterCommands},
   };
   return kCommands;

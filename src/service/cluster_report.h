@@ -1,7 +1,7 @@
 // CLUSTER: this cluster as a Redis Cluster client understands it.
 //
 // A shard's leader is its master, the other replicas are its replicas, and the leader has the
-// shard's slots. No client is ever sent elsewhere: any node serves any key.
+// shard's slots. So a node can be the master of some slots and a replica of others.
 // Source: Redis 7.0.15, cluster.c, for the shapes of the replies.
 #pragma once
 

@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "event_feeds.h"
 #include "keyspace_events.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/commands/error_replies.h"
@@ -38,6 +39,7 @@ struct Setting {
 };
 // Those that are no numbers.
 constexpr std::string_view kEvents = "notify-keyspace-events";
+constexpr std::string_view kRedirect = "cluster-redirect";
 constexpr std::string_view kLogLevel = "loglevel";
 constexpr std::array<std::string_view, kLogLevelsOfRedis.size()> kLogLevelNames = {
     "debug", "verbose", "notice", "warning"};
@@ -46,6 +48,7 @@ constexpr std::array<std::string_view, kLogLevelsOfRedis.size()> kLogLevelNames 
 constexpr Setting kSettings[] = {
     {"acllog-max-len", &RuntimeSettings::access_log_entries},
     {"busy-reply-threshold", &RuntimeSettings::busy_after_ms},
+    {kRedirect, &RuntimeSettings::redirects},
     {"hash-max-listpack-entries", &RuntimeSettings::hash_entries},
     {"hash-max-listpack-value", &RuntimeSettings::hash_value_bytes, true},
     {"hash-max-ziplist-entries", &RuntimeSettings::hash_entries},
@@ -110,6 +113,7 @@ constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
 
 std::string TextOf(const Setting& setting, std::uint64_t value) {
   if (setting.name == kEvents) return EventKindsText(value);
+  if (setting.name == kRedirect) return value != 0 ? "yes" : "no";
   if (setting.name == kLogLevel) return std::string(kLogLevelNames.at(value));
   return setting.is_signed ? std::to_string(static_cast<std::int64_t>(value))
                            : std::to_string(value);
@@ -188,6 +192,11 @@ std::expected<std::uint64_t, std::string_view> ParseValue(const Setting& setting
                                                           std::string_view text) {
   if (setting.name == kEvents) return ParseEventKinds(text);
   if (setting.name == kLogLevel) return ParseLogLevel(text);
+  if (setting.name == kRedirect) {
+    if (EqualsIgnoringCase(text, "yes")) return 1;
+    if (EqualsIgnoringCase(text, "no")) return 0;
+    return std::unexpected("argument must be 'yes' or 'no'");
+  }
   std::optional<std::uint64_t> value;
   if (setting.is_bytes) {
     value = ParseBytes(text);
@@ -305,7 +314,7 @@ Reply ExecuteConfigSet(Arguments arguments, ServiceContext& context) {
   for (auto& [name, value] : without_effect) context.settings.SetWithoutEffect(name, value);
   for (const auto& [name, text] : noted) context.settings.NoteChange(name, text);
   context.tracking.LimitKeys(context.settings.tracked_keys_max.load());
-  context.ReportKeysWhereWanted();
+  context.feeds->Refresh();
   return Reply::Ok();
 }
 

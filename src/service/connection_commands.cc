@@ -101,6 +101,7 @@ Reply Reset(Session& session, Arguments /*arguments*/) {
   EndSubscriptions(session);
   EndObservation(session);
   session.replies_to_drop = 0;
+  session.redirects.reset();
   return Reply::Simple("RESET");
 }
 

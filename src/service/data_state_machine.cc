@@ -1,5 +1,6 @@
 #include "seshat/service/data_state_machine.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "entry_checks.h"
@@ -13,6 +14,11 @@ namespace {
 // what it holds in memory stays bounded when many small entries touch many large values.
 constexpr std::size_t kBatchCommandsMax = 4096;
 constexpr std::size_t kBatchBytesMax = 64 << 20;
+
+// Shard 1 is on every node, so no other node polls its events.
+std::size_t EventBytesMax(GroupId group) {
+  return group == kFirstDataGroup ? 0 : 16 << 20;
+}
 
 // When the first key is due; empty: none has an expiry.
 Result<std::optional<UnixMillis>> EarliestExpiry(const StateStore& store, GroupId group) {
@@ -29,7 +35,7 @@ DataStateMachine::DataStateMachine(StateStore& store, const DataStateMachineOpti
     : store_(store),
       rows_(MakeStoreRows(store, options.group)),
       options_(options),
-      info_(std::make_shared<DataGroupInfo>(options.limits)) {}
+      info_(std::make_shared<DataGroupInfo>(options.limits, EventBytesMax(options.group))) {}
 
 Result<std::unique_ptr<DataStateMachine>> DataStateMachine::Open(
     StateStore& store, const DataStateMachineOptions& options) {
@@ -51,11 +57,8 @@ Status DataStateMachine::Reopen() {
   info_->expiries.Clear();
   info_->expiries.Lower(*expiry);
   PublishCounts();
-  if (const auto clients = info_->clients.load()) {
-    clients->OnStateReplaced([this](std::uint64_t number) {
-      return IsClientWaiting(*keyspace_, number).value_or(true);
-    });
-  }
+  info_->events.Reset(applied->index, applied->revision);
+  if (const auto clients = info_->clients.load().lock()) clients->OnStateReplaced();
   return {};
 }
 
@@ -82,6 +85,7 @@ Status DataStateMachine::Apply(std::vector<CommittedEntry> entries) {
       return std::unexpected(
           std::move(status).error().WithContext(EntryName(options_.group, entry.index)));
     }
+    CollectEvents(entry.index);
     if (i + 1 == entries.size() || is_marked_ || commands_in_batch_ >= kBatchCommandsMax ||
         keyspace_->changed_bytes() + bytes_in_batch_ >= kBatchBytesMax) {
       WriteBatch(entry.index, entry.term);
@@ -132,7 +136,8 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   std::vector<std::string> changed_keys;
   if (changed != nullptr) changed_keys = changed->Select(batch.writes);
   // However soon the node starts again, nobody gets in with rights that were taken back.
-  batch.writes.is_durable = !batch.events.users.empty();
+  batch.writes.is_durable = std::ranges::any_of(
+      events_, [](const EntryEvents& entry) { return !entry.events->users.empty(); });
   store_.Write(options_.group, std::move(batch.writes));
   if (changed != nullptr) changed->Add(std::move(changed_keys));
   info_->hints.AfterWrite(applied());
@@ -144,22 +149,32 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   // Only now: whoever scans after it was lowered must see what lowered it.
   info_->expiries.Lower(batch.earliest_expiry);
   PublishCounts();
-  TellClients(std::move(batch.events));
+  TellClients();
   info_->commands_applied.fetch_add(commands_in_batch_, std::memory_order_relaxed);
   commands_in_batch_ = 0;
   bytes_in_batch_ = 0;
 }
 
-void DataStateMachine::TellClients(ClientEvents events) {
+// By entry, because replicas end their batches at different entries.
+void DataStateMachine::CollectEvents(LogIndex index) {
+  ClientEvents& events = keyspace_->events();
+  if (events.empty()) return;
+  events_.push_back({.index = index,
+                     .revision = applied().revision,
+                     .events = std::make_shared<const ClientEvents>(std::exchange(events, {}))});
+}
+
+void DataStateMachine::TellClients() {
+  const bool has_events = !events_.empty();
+  const bool lacks_keys = commands_in_batch_ > 0 && !keyspace_->reports_keys();
+  info_->events.Append(std::exchange(events_, {}), applied().index, lacks_keys);
   // Somebody began to listen while this batch was made, and may have read what was there before it.
-  if (info_->reports_keys.load() && !keyspace_->reports_keys()) {
-    events.changes.push_back({.is_flush = true});
-  }
+  const bool has_news = has_events || (lacks_keys && info_->reports_keys.load());
   const bool is_new_term = std::exchange(told_term_, applied().term) != applied().term;
-  if (events.empty() && (!is_new_term || applied().waiting_clients == 0)) return;
-  const std::shared_ptr<ClientEventListener> clients = info_->clients.load();
+  if (!has_news && (!is_new_term || applied().waiting_clients == 0)) return;
+  const std::shared_ptr<ClientEventListener> clients = info_->clients.load().lock();
   if (clients == nullptr) return;
-  if (!events.empty()) clients->OnClientEvents(std::move(events));
+  if (has_news) clients->OnEvents();
   if (is_new_term && applied().waiting_clients > 0) clients->OnNewTerm();
 }
 

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <utility>
 
+#include "node_survey.h"
 #include "process_usage.h"
 #include "replication_report.h"
 #include "seshat/base/ascii_case.h"
@@ -237,17 +238,9 @@ void InfoReport::Cluster() {
 
 void InfoReport::Keyspace() {
   Heading("Keyspace");
-  for (std::size_t i = 0; i < kDatabaseCount; ++i) {
-    std::uint64_t keys = 0;
-    std::uint64_t expires = 0;
-    for (const auto& [group, replica] : context_.router.Replicas()) {
-      const DataGroupInfo::Database& database = replica.info->databases[i];
-      keys += database.key_count.load(std::memory_order_relaxed);
-      expires += database.volatile_count.load(std::memory_order_relaxed);
-    }
-    if (keys > 0) {
-      Field(fmt::format("db{}", i), fmt::format("keys={},expires={},avg_ttl=0", keys, expires));
-    }
+  for (const auto& [database, keys] : context_.survey->CountKeys(context_)) {
+    Field(fmt::format("db{}", database),
+          fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry));
   }
 }
 
@@ -315,6 +308,10 @@ bool IsWanted(const Section& section, Arguments wanted) {
 }
 
 }  // namespace
+
+bool ShowsKeyspace(Arguments arguments) {
+  return IsWanted({.name = "keyspace"}, arguments.subspan(1));
+}
 
 Reply ExecuteInfo(Arguments arguments, ServiceContext& context) {
   InfoReport report(context);

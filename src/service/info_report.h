@@ -11,4 +11,7 @@ namespace seshat {
 // Pre: arguments are those of INFO: the name, then sections; none means the default ones.
 Reply ExecuteInfo(Arguments arguments, ServiceContext& context);
 
+// Whether INFO with these arguments has the section about keys.
+bool ShowsKeyspace(Arguments arguments);
+
 }  // namespace seshat

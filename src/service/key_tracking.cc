@@ -169,6 +169,11 @@ void KeyTracking::Broadcast(std::span<const KeyChange> changes) {
   }
 }
 
+bool KeyTracking::HasClients() const {
+  MutexLock lock(mutex_);
+  return !clients_.empty();
+}
+
 KeyTracking::Counts KeyTracking::GetCounts() const {
   MutexLock lock(mutex_);
   std::set<std::string_view> prefixes;

@@ -1,6 +1,6 @@
 // KeyTracking: which keys this node's clients have read and may keep in memory, so that they hear
-// when one changes (CLIENT TRACKING). Every node applies every change, so each tells its own
-// clients. Source: Redis 7.0.15, tracking.c.
+// when one changes (CLIENT TRACKING). Each node tells its own clients
+// (shard_feed.h). Source: Redis 7.0.15, tracking.c.
 #pragma once
 
 #include <cstddef>
@@ -67,6 +67,7 @@ class KeyTracking {
   void OnScriptsThatRead(std::span<const CommandNumber> scripts) SESHAT_EXCLUDES(mutex_);
   void OnChanges(std::span<const KeyChange> changes) SESHAT_EXCLUDES(mutex_);
 
+  bool HasClients() const SESHAT_EXCLUDES(mutex_);
   Counts GetCounts() const SESHAT_EXCLUDES(mutex_);
 
  private:

@@ -33,6 +33,10 @@ std::expected<std::uint64_t, std::string_view> ParseEventKinds(std::string_view 
   return kinds;
 }
 
+bool IsEventKind(char letter) {
+  return kLetters.contains(letter);
+}
+
 std::string EventKindsText(std::uint64_t kinds) {
   const bool has_all = (kinds & BitsOf(kAll)) == BitsOf(kAll);
   std::string text = has_all ? "A" : "";

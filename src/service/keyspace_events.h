@@ -1,5 +1,5 @@
-// Keyspace events: messages about what happens to keys. Every node applies every change, so each
-// tells its own subscribers. Source: Redis 7.0.15, notify.c.
+// Keyspace events: messages about what happens to keys. Each node tells its own subscribers
+// (shard_feed.h). Source: Redis 7.0.15, notify.c.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@ namespace seshat {
 
 // notify-keyspace-events as bits, or what is wrong with it in Redis's words.
 std::expected<std::uint64_t, std::string_view> ParseEventKinds(std::string_view letters);
+bool IsEventKind(char letter);
 std::string EventKindsText(std::uint64_t kinds);
 
 void PublishKeyEvents(std::span<const KeyChange> changes, std::uint64_t kinds,

@@ -109,6 +109,10 @@ void LeaderStage::OnForwardReply(NodeId leader, std::string_view bytes) {
   switch (reply->status) {
     case ForwardReply::Status::kNotLeader:
       if (reply->leader != leader) hint_ = reply->leader;
+      // Without a replica the first node was a guess, and WAIT's timeout may be short.
+      if (replica() == nullptr && hint_ != kNoNode && !std::exchange(has_guessed_, true)) {
+        return Attempt();
+      }
       return WaitForLeader();
     case ForwardReply::Status::kRefused:
       return Answer(Reply::Error(std::move(reply->message)));
@@ -131,6 +135,7 @@ void LeaderStage::OnForwardReply(NodeId leader, std::string_view bytes) {
 }
 
 void LeaderStage::AwaitLeadership() {
+  if (replica() == nullptr) return WaitForLeader();  // it was taken from this node meanwhile
   if (replica()->IsLeader()) return Answer(Reply::Ok());
   const NodeId leader = replica()->Leader();
   if (leader != kNoNode && leader != former_leader_ && leader != context().options.node) {

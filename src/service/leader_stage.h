@@ -44,6 +44,7 @@ class LeaderStage final : public Stage {
   const MonotonicTime until_;  // when the leader answers at the latest
   NodeId hint_;                // who leads, by the word of another node
   NodeId former_leader_;       // it has let go in our favour
+  bool has_guessed_ = false;
 };
 
 }  // namespace seshat

@@ -33,7 +33,6 @@ struct GroupReplica {
   std::shared_ptr<DataGroupInfo> info = {};
   std::shared_ptr<ExpiryDriver> expiry = {};
   std::shared_ptr<StateComparer> comparer = {};
-  std::shared_ptr<BlockedClients> blocked = {};
   std::shared_ptr<ProposalGate> gate = {};
 };
 

@@ -8,8 +8,10 @@
 
 #include "client_connection.h"
 #include "config_report.h"
+#include "event_feeds.h"
 #include "forward_receiver.h"
 #include "io_lane.h"
+#include "node_survey.h"
 #include "outcome_replies.h"
 #include "proposal_batch.h"
 #include "service_context.h"
@@ -81,10 +83,8 @@ void TakeSamples(const std::shared_ptr<ServiceContext>& context) {
   context->metrics.Sample(now);
   for (const auto& [group, replica] : context->router.Replicas()) {
     replica.gate->LookAfterScripts();
-    if (replica.info->waiting_clients.load(std::memory_order_relaxed) > 0) {
-      replica.blocked->ForgetAbsentNodes(*replica.group, now);
-    }
   }
+  context->feeds->Tick();
   if (context->settings.memory_bytes_max.load(std::memory_order_relaxed) != 0) {
     context->settings.MeasureMemory();
   }
@@ -114,6 +114,8 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports)
                        !ports.read_pool.empty(),
                    "every port of ServicePorts but snapshots and the functions must be set");
   context_->ReadUsers(kFirstDataGroup);  // before anybody connects
+  context_->feeds = std::make_shared<EventFeeds>(context_, LaneOf(*ports.background));
+  context_->survey = std::make_shared<NodeSurvey>();
   TakeSamples(context_);
   forwards_ = std::make_shared<ForwardReceiver>(
       context_, LaneOf(ports.peers != nullptr ? *ports.peers : *ports.background));
@@ -138,9 +140,6 @@ void Service::AddDataGroup(GroupId group, std::shared_ptr<GroupDriver> driver,
 void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                            std::shared_ptr<DataGroupInfo> info) {
   const ServicePorts& ports = context_->ports;
-  auto blocked = std::make_shared<BlockedClients>(context_, LaneOf(*ports.background), id);
-  info->clients.store(blocked);
-  context_->ReadUsers(id);  // what was applied before nobody was told
   auto gate = std::make_shared<ProposalGate>(*context_, id, group, info->limits, *ports.scripts);
   auto expiry = std::make_shared<ExpiryDriver>(id, group, info,
                                                ExpiryPorts{.clock = ports.clock,
@@ -159,9 +158,9 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                                    .info = std::move(info),
                                    .expiry = expiry,
                                    .comparer = comparer,
-                                   .blocked = std::move(blocked),
                                    .gate = std::move(gate)});
-  context_->ReportKeysWhereWanted();
+  context_->feeds->Refresh();
+  context_->ReadUsers(id);  // what was applied before nobody was told
   expiry->Start();
   comparer->Start();
 }
@@ -243,6 +242,7 @@ void Service::CountTraffic(std::size_t bytes_in, std::size_t bytes_out) {
 }
 
 void Service::OnCall(NodeId from, std::string request, UniqueFunction<void(std::string)> reply) {
+  if (IsPeerQuestion(request)) return context_->feeds->OnQuestion(from, request, std::move(reply));
   forwards_->OnCall(from, std::move(request), std::move(reply));
 }
 
@@ -323,8 +323,8 @@ void Service::RefreshMetrics() const {
 void Service::StopAccepting() {
   context_->stopping.store(true, std::memory_order_release);
   context_->running_script.StopAll();
+  context_->feeds->Leave();
   for (const auto& [group, replica] : context_->router.Replicas()) {
-    replica.blocked->Leave();
     replica.expiry->Stop();
     replica.comparer->Stop();
   }

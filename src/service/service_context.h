@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -29,6 +30,9 @@
 #include "users.h"
 
 namespace seshat {
+
+class EventFeeds;
+class NodeSurvey;
 
 // Redis's levels debug, verbose, notice and warning, in this order, as levels of this node's log.
 inline constexpr std::array kLogLevelsOfRedis = {LogLevel::kDebug, LogLevel::kDebug,
@@ -76,6 +80,7 @@ class RuntimeSettings {
   Value slow_log_entries{128};
   Value access_log_entries{128};
   Value tracked_keys_max{1'000'000};
+  Value redirects{0};  // 1: MOVED for connections that have not said CLIENT REDIRECT
   Value log_level{0};  // of kLogLevelsOfRedis
 
   // What was set of Redis's parameters that change nothing here, by name.
@@ -171,6 +176,8 @@ struct ServiceContext {
   ClientRegistry clients;
   Users users;
   KeyTracking tracking;
+  std::shared_ptr<EventFeeds> feeds;  // the Service sets these two
+  std::shared_ptr<NodeSurvey> survey;
   Subscriptions subscriptions;
   Monitors monitors;
   SlowLog slow_log;
@@ -209,12 +216,6 @@ struct ServiceContext {
     if (const Status read = users.Read(*ports.store, group); !read) {
       ports.fatal->StopNode(Error(read.error()).WithContext("users"));
     }
-  }
-
-  // Call it when somebody may have begun or ceased to listen to changes of keys.
-  void ReportKeysWhereWanted() {
-    const bool wanted = settings.keyspace_events.load() != 0 || tracking.GetCounts().clients > 0;
-    for (const auto& [group, replica] : router.Replicas()) replica.info->reports_keys.store(wanted);
   }
 };
 

@@ -63,6 +63,15 @@ struct Session {
   bool is_monitor = false;
   bool has_slept = false;  // DEBUG SLEEP, whose reply comes when it ends
 
+  std::optional<MonotonicTime> held_since = {};  // the next command waits (preparation.h)
+
+  // CLIENT REDIRECT. Nothing: as the node is configured.
+  std::optional<bool> redirects = {};
+  bool WantsRedirection() const {
+    return redirects.value_or(context->settings.redirects.load(std::memory_order_relaxed) != 0 &&
+                              record->address.can_be_redirected);
+  }
+
   // CLIENT IDEMPOTENCY: the number of the next write.
   CommandNumber retry = {};
 

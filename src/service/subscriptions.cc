@@ -75,4 +75,9 @@ std::size_t Subscriptions::size(ChannelKind kind) const {
   return by_name_[static_cast<std::size_t>(kind)].size();
 }
 
+bool Subscriptions::empty() const {
+  MutexLock lock(mutex_);
+  return std::ranges::all_of(by_name_, [](const ByName& names) { return names.empty(); });
+}
+
 }  // namespace seshat

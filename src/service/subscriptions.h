@@ -38,6 +38,7 @@ class Subscriptions {
   std::size_t SubscriberCount(ChannelKind kind, std::string_view name) const
       SESHAT_EXCLUDES(mutex_);
   std::size_t size(ChannelKind kind) const SESHAT_EXCLUDES(mutex_);
+  bool empty() const SESHAT_EXCLUDES(mutex_);
 
  private:
   using Inboxes = std::vector<std::shared_ptr<Inbox>>;

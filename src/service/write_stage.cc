@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "event_feeds.h"
 #include "forward_envelope.h"
 #include "outcome_replies.h"
 #include "request_traces.h"
@@ -272,11 +273,9 @@ void WriteStage::WaitForRoom(const Error& why) {
 
 void WriteStage::OnUnclaimed() {
   const Stage::Answer& last = answers_.back();
-  if (last.spec == nullptr || !Has(last.spec->flags, CommandFlag::kBlocking) ||
-      route().replica.blocked == nullptr)
-    return;
+  if (last.spec == nullptr || !Has(last.spec->flags, CommandFlag::kBlocking)) return;
   if (const auto waiting = ReadWaitingReply(last.reply, last.encoded)) {
-    route().replica.blocked->End(waiting->number, WaitingEnd::kGone);
+    context().feeds->BlockedIn(group())->End(waiting->number, WaitingEnd::kGone);
   }
 }
 

@@ -23,7 +23,7 @@ GroupStatus TestGroup::GetStatus() const {
   GroupStatus status;
   status.core.role = IsLeader() ? Role::kLeader : Role::kFollower;
   status.core.leader = leader;
-  status.core.term = Term(7);
+  status.core.term = term;
   status.applied_index = AppliedIndex();
   if (IsLeader()) status.core.followers = followers;
   return status;
@@ -87,7 +87,7 @@ void TestGroup::ApplyFromElsewhere(std::string command) {
 void TestGroup::Apply(std::vector<std::string> commands,
                       std::vector<std::unique_ptr<ProposalWaiter>> waiters) {
   CommittedEntry entry;
-  entry.term = Term(7);
+  entry.term = term;
   entry.index = AppliedIndex().Next();
   entry.stamp = loop_.WallNow();
   entry.commands.assign(commands.begin(), commands.end());
@@ -116,7 +116,7 @@ void TestGroup::RefuseReads(const Error& why) {
 }
 
 TestNode::TestNode(ServiceOptions options, bool has_replica) {
-  options.node = NodeId(1);
+  if (options.node == kNoNode) options.node = NodeId(1);
   options.seshat_version = "0.1.0";
   options.run_id = std::string(40, 'a');
   group = std::make_shared<TestGroup>(loop, store);

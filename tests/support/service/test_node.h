@@ -70,6 +70,7 @@ class TestGroup final : public ShardGroup {
 
   NodeId self{1};
   NodeId leader{1};
+  Term term{7};
   bool has_lease = true;
   bool applies_at_once = true;
   bool grants_at_once = true;

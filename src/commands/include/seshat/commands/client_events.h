@@ -1,10 +1,9 @@
-// What applying log entries has to tell the clients of a node, besides their replies. Every node
+// What applying log entries has to tell the clients of a node, besides their replies. Every replica
 // makes its own from the entries that it applies: it is no part of the state.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -73,21 +72,6 @@ struct ClientEvents {
     return served.empty() && messages.empty() && changes.empty() && reading_scripts.empty() &&
            users.empty();
   }
-};
-
-// Threads: called by the group's applier.
-class ClientEventListener {
- public:
-  virtual ~ClientEventListener() = default;
-
-  // Those of a batch, after it has been written; never empty.
-  virtual void OnClientEvents(ClientEvents events) = 0;
-  // A snapshot took the place of the state, and entries were skipped. `still_waits` tells of a
-  // waiting client's number whether it waits in the new one.
-  virtual void OnStateReplaced(const std::function<bool(std::uint64_t)>& still_waits) = 0;
-  // The first entry of another leader was applied, or the first one since the start, and clients
-  // wait: say which ones still do.
-  virtual void OnNewTerm() = 0;
 };
 
 }  // namespace seshat

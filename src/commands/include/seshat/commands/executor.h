@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -52,8 +53,13 @@ struct ApplyOptions {
 Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const ApplyOptions& options,
                                DataCommand& scratch);
 
-// Whether the client of this number (ServedClient) still waits.
-Result<bool> IsClientWaiting(Keyspace& rows, std::uint64_t number);
+struct WaitingClient {
+  std::uint64_t number = 0;  // ServedClient
+  NodeId node = {};
+  std::uint64_t session = 0;
+};
+// Those whose numbers are above `after`, ascending. May block. Errors: kCorruption.
+Result<std::vector<WaitingClient>> ReadWaitingClients(const StateView& view, std::uint64_t after);
 
 // A group's rows for reads: those of a view or, for reads of one row, straight from the store.
 // Threads: immutable. Lifetime: must not outlive its store or view.

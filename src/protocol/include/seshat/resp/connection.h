@@ -63,6 +63,7 @@ struct PeerAddress {
   std::string remote;  // "127.0.0.1:52011"
   std::string local;   // "127.0.0.1:6379"
   bool is_loopback = false;
+  bool can_be_redirected = true;  // false: its protocol has nothing like MOVED
 };
 
 // Makes the service's side of a new connection. Null refuses it: `refusal` is then sent, as Redis

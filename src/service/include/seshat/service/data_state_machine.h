@@ -22,6 +22,7 @@
 #include "seshat/ports/state_store.h"
 #include "seshat/raft/state_machine.h"
 #include "seshat/service/command_waiter.h"
+#include "seshat/service/event_log.h"
 #include "seshat/service/expiry_schedule.h"
 #include "seshat/service/state_marks.h"
 
@@ -30,7 +31,8 @@ namespace seshat {
 // What others may see of a data group's applied state.
 // Threads: thread-safe.
 struct DataGroupInfo {
-  explicit DataGroupInfo(const ReplicatedLimits& its_limits = {}) : limits(its_limits) {}
+  explicit DataGroupInfo(const ReplicatedLimits& its_limits = {}, std::size_t event_bytes_max = 0)
+      : limits(its_limits), events(event_bytes_max) {}
 
   const ReplicatedLimits limits;
   struct Database {
@@ -46,10 +48,10 @@ struct DataGroupInfo {
   std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
   ExpirySchedule expiries;
   StateMarks marks;
-  // Of this node's clients. Set it before the group has any.
-  std::atomic<std::shared_ptr<ClientEventListener>> clients;
+  EventLog events;
+  std::atomic<std::weak_ptr<ClientEventListener>> clients;
   std::atomic<std::uint64_t> waiting_clients{0};  // of all nodes
-  // Whether clients of this node shall hear of every change (ClientEvents::changes).
+  // Whether clients of some node shall hear of every change (ClientEvents::changes).
   std::atomic<bool> reports_keys{false};
   // What this node has copied to another shard in the move of slots that it drives now.
   std::atomic<std::uint64_t> keys_moved{0};
@@ -97,7 +99,8 @@ class DataStateMachine final : public StateMachine {
 
   Status ApplyEntry(CommittedEntry& entry, std::vector<Answer>& answers);
   void WriteBatch(LogIndex index, Term term);
-  void TellClients(ClientEvents events);
+  void CollectEvents(LogIndex index);
+  void TellClients();
   void PublishCounts();
   const AppliedState& applied() const { return keyspace_->applied(); }
 
@@ -107,8 +110,9 @@ class DataStateMachine final : public StateMachine {
   std::optional<Keyspace> keyspace_;  // empty only while it is opened
   const std::shared_ptr<DataGroupInfo> info_;
   DataCommand scratch_;
-  std::uint64_t last_move_ = 0;  // as of the last batch
-  Term told_term_;               // the last one that clients know of
+  std::uint64_t last_move_ = 0;      // as of the last batch
+  std::vector<EntryEvents> events_;  // of the batch
+  Term told_term_;                   // the last one that clients know of
   std::size_t commands_in_batch_ = 0;
   std::size_t bytes_in_batch_ = 0;  // of its commands
   bool is_marked_ = false;          // by the entry that was applied last

@@ -1,0 +1,71 @@
+#include "preparation.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "event_feeds.h"
+#include "info_report.h"
+#include "node_survey.h"
+#include "redirection.h"
+#include "seshat/base/ascii_case.h"
+
+namespace seshat {
+namespace {
+
+// Long enough to give up on one replica. A shard that is down must not stop these commands.
+constexpr Duration kPreparationMax = std::chrono::seconds(3);
+constexpr Duration kPreparationPauseMin = std::chrono::milliseconds(1);
+
+Interest InterestOf(const ServiceContext& context, std::string_view name, Arguments arguments) {
+  if (name == "subscribe" || name == "psubscribe" || name == "ssubscribe") {
+    return context.settings.keyspace_events.load() != 0 ? Interest::kKeys : Interest::kMessages;
+  }
+  if (name == "client|tracking" && EqualsIgnoringCase(arguments[2], "on")) return Interest::kKeys;
+  const bool sets_events =
+      name == "config|set" && std::ranges::any_of(arguments, [](std::string_view word) {
+        return EqualsIgnoringCase(word, "notify-keyspace-events");
+      });
+  return sets_events && !context.subscriptions.empty() ? Interest::kKeys : Interest::kReplies;
+}
+
+bool ShowsSurvey(std::string_view name, Arguments arguments) {
+  if (name == "info") return ShowsKeyspace(arguments);
+  return name == "cluster|slots" || name == "cluster|shards" || name == "cluster|nodes" ||
+         name == "cluster|info" || name == "cluster|replicas" || name == "cluster|slaves";
+}
+
+}  // namespace
+
+bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const CommandSpec& spec,
+                Arguments arguments, bool is_next) {
+  const std::optional<MonotonicTime> held_since = std::exchange(session.held_since, std::nullopt);
+  if (table.shards().size() <= 1) return true;
+  if (spec.serve == nullptr && !session.WantsRedirection()) return true;
+
+  ServiceContext& context = *session.context;
+  const MonotonicTime now = context.ports.clock->Now();
+  const MonotonicTime since = held_since.value_or(now);
+  bool is_prepared = true;
+  if (const Interest interest = InterestOf(context, spec.full_name, arguments);
+      interest != Interest::kReplies) {
+    is_prepared = is_next && context.feeds->PrepareFor(interest);
+  } else if (ShowsSurvey(spec.full_name, arguments)) {
+    is_prepared = is_next && context.survey->IsAsOf(context, since);
+  } else if (RedirectsBySurvey(session, table, spec, arguments)) {
+    is_prepared = context.survey->IsRecent(context);
+  }
+  if (is_prepared || now - since >= kPreparationMax) return true;
+  if (!is_next) return false;
+  session.held_since = since;
+  lane.PushAt(now + std::max(kPreparationPauseMin, (now - since) / 4),
+              [weak = std::weak_ptr(session.inbox)] {
+                if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kGoOn);
+              });
+  return false;
+}
+
+}  // namespace seshat
