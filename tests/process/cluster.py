@@ -321,6 +321,20 @@ class Cluster:
     def others(self, node):
         return [each for each in self.nodes if each is not node]
 
+    def replicas_of(self, key):
+        """The nodes that have the key's shard, its leader first."""
+        client = next(node for node in self.nodes if node.is_running()).client()
+        wait_until(lambda: b"cluster_state:ok" in client.execute_command("CLUSTER", "INFO"), 10,
+                   "a leader of every shard")
+        slot = client.execute_command("CLUSTER", "KEYSLOT", key)
+        by_port = {node.client_port: node for node in self.nodes}
+        return next([by_port[replica[1]] for replica in replicas]
+                    for first, last, *replicas in client.execute_command("CLUSTER", "SLOTS")
+                    if first <= slot <= last)
+
+    def leader_of(self, key):
+        return self.replicas_of(key)[0]
+
     def leader(self, among=None, deadline_s=10):
         """The node that leads the data group, by what the running nodes `among` say."""
         def find():

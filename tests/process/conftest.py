@@ -1,10 +1,15 @@
 """Fixtures shared by the process tests, and their order."""
 
+import os
 import random
 
 import pytest
 
 from cluster import Cluster
+
+# SESHAT_TEST_SHARDS=16 gives the fixtures five nodes with so many shards (docs/testing.md).
+SHARDS = int(os.environ.get("SESHAT_TEST_SHARDS", "1"))
+SIZE = {"count": 5, "shards": SHARDS} if SHARDS > 1 else {}
 
 
 def pytest_addoption(parser):
@@ -20,12 +25,12 @@ def pytest_collection_modifyitems(config, items):
 @pytest.fixture
 def cluster(tmp_path):
     """Three fresh nodes, ready."""
-    with Cluster(tmp_path) as running:
+    with Cluster(tmp_path, **SIZE) as running:
         yield running
 
 
 @pytest.fixture(scope="module")
 def shared_cluster(tmp_path_factory):
     """Three nodes for all the tests of a file that only read, or use keys of their own."""
-    with Cluster(tmp_path_factory.mktemp("cluster")) as running:
+    with Cluster(tmp_path_factory.mktemp("cluster"), **SIZE) as running:
         yield running

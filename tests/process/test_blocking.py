@@ -44,8 +44,9 @@ def wait_blocked(node, count):
 
 
 def test_first_come_first_served_at_all_nodes_and_through_a_change_of_leader(cluster):
-    leader = cluster.leader()
-    others = cluster.others(leader)
+    leader = cluster.leader_of("queue")
+    replicas = cluster.replicas_of("queue")
+    others = sorted(cluster.others(leader), key=lambda node: node in replicas)
     waiters = []
     for i in range(6):
         node = others[i % 2]

@@ -32,17 +32,17 @@ def test_subscribers_of_all_nodes_get_each_message_once(cluster):
     by_pattern = subscribe(cluster.nodes[0], patterns=["n?ws"])
 
     for i in range(50):
-        assert cluster.nodes[i % 3].client().publish("news", i) == 4
+        assert cluster.nodes[i % 3].client().publish("news", i) == len(listeners) + 1
     for listener in [*listeners, by_pattern]:
         assert receive(listener, 50) == [str(i).encode() for i in range(50)]
     client = cluster.nodes[1].client()
     assert client.pubsub_channels() == [b"news"]
-    assert client.pubsub_numsub("news", "none") == [(b"news", 3), (b"none", 0)]
+    assert client.pubsub_numsub("news", "none") == [(b"news", len(listeners)), (b"none", 0)]
     assert client.pubsub_numpat() == 1
 
 
 def test_who_gets_a_message_sees_what_its_publisher_wrote_before(cluster):
-    writer, reader = cluster.others(cluster.leader())
+    writer, reader, *_ = cluster.others(cluster.leader())
     listener = subscribe(reader, "written")
     for i in range(50):
         pipeline = writer.client().pipeline(transaction=False)
@@ -52,7 +52,7 @@ def test_who_gets_a_message_sees_what_its_publisher_wrote_before(cluster):
 
 def test_subscribers_of_nodes_that_live_are_not_cut_off(cluster):
     leader = cluster.leader()
-    publisher, node = cluster.others(leader)
+    publisher, node, *_ = cluster.others(leader)
     listener = subscribe(node, "c")
     leader.kill()
     assert publisher.client().publish("c", "still here") == 1

@@ -25,7 +25,7 @@ def wait_for_commands(node):
 
 def test_programs_go_on_when_the_leader_dies(cluster):
     leader = cluster.leader()
-    followers = cluster.others(leader)
+    followers = cluster.others(leader)[:2]
     environment = dict(os.environ, NODE_PATH=str(CACHE / "seshat/npm-clients/node_modules"))
     programs = [
         subprocess.Popen([*command, str(node.client_port)], env=environment, text=True,
@@ -35,7 +35,7 @@ def test_programs_go_on_when_the_leader_dies(cluster):
     for node in followers:
         wait_for_commands(node)
     leader.kill()
-    cluster.leader(among=followers, deadline_s=DEADLINE_S)
+    cluster.leader(among=cluster.others(leader), deadline_s=DEADLINE_S)
     for node in followers:
         wait_for_commands(node)
     outputs = [program.communicate(timeout=180)[0] for program in programs]  # closes their input

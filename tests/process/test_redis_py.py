@@ -188,5 +188,5 @@ def test_cluster_mode(shared_cluster):
         assert client.get(f"c:{i}") == b"%d" % i
     assert client.cluster_keyslot("foo") == 12182
     assert client.cluster_info(target_nodes=RedisCluster.RANDOM)["cluster_state"] == "ok"
-    assert len(client.get_nodes()) == 3
+    assert len(client.get_nodes()) == len(shared_cluster.nodes)
     client.close()

@@ -10,7 +10,7 @@ INCREMENT = "return redis.call('incr', KEYS[1])"
 
 
 def test_scripts_count_once_while_the_leader_is_killed(cluster):
-    leader = cluster.leader()
+    leader = cluster.leader_of("counter")
     others = cluster.others(leader)
     counts = [0] * 4
     errors = []
@@ -41,7 +41,7 @@ def test_scripts_count_once_while_the_leader_is_killed(cluster):
 
 
 def test_a_script_that_never_ends_is_stopped_and_has_changed_nothing(cluster):
-    leader = cluster.leader()
+    leader = cluster.leader_of("k")
     other = cluster.others(leader)[0]
     other.client().set("k", "before")
     ended = []
@@ -49,7 +49,7 @@ def test_a_script_that_never_ends_is_stopped_and_has_changed_nothing(cluster):
     def loop():
         try:
             client = other.client(socket_timeout=60)
-            client.eval("redis.call('set', 'k', 'during') while true do end", 0)
+            client.eval("redis.call('set', KEYS[1], 'during') while true do end", 1, "k")
         except redis.ResponseError as error:
             ended.append(str(error))
 
@@ -88,5 +88,5 @@ def test_functions_are_there_after_a_change_of_leader(cluster):
     )
     leader = cluster.leader()
     leader.kill()
-    for node in cluster.others(leader):
-        assert node.client().fcall("add", 1, "k", 2) in (2, 4)
+    for calls, node in enumerate(cluster.others(leader), 1):
+        assert node.client().fcall("add", 1, "k", 2) == 2 * calls

@@ -11,13 +11,13 @@ def users_of(node, **login):
 
 def test_users_are_the_same_on_all_nodes_whoever_leads(cluster):
     leader = cluster.leader()
-    first, second = cluster.others(leader)
+    first, second, *_ = cluster.others(leader)
     first.client().execute_command("ACL", "SETUSER", "shop", "on", ">secret", "~cart:*", "+set", "+eval")
     shop = first.client(username="shop", password="secret")
     assert shop.set("cart:1", "apples")
 
     leader.kill()
-    wait_until(lambda: cluster.leader([first, second]), 30, "another leader")
+    wait_until(lambda: cluster.leader(cluster.others(leader)), 30, "another leader")
     second.client().execute_command("ACL", "SETUSER", "shop", "+get")
     assert second.client(username="shop", password="secret").get("cart:1") == b"apples"
     for node in (first, second):
