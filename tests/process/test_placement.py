@@ -1,0 +1,36 @@
+"""A shard's replica that leaves a node and comes back."""
+
+from cluster import Cluster, wait_until
+
+BY_HAND = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_REPLICAS": "1",
+           "SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
+
+
+def ask(node, *arguments):
+    done = node.ask(*arguments)
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_only_replica_comes_back_to_a_node_that_has_an_old_snapshot_of_it(tmp_path):
+    with Cluster(tmp_path, environment=BY_HAND) as cluster:
+        ask(cluster.nodes[0], "shard", "split", 1)
+        source = cluster.node(cluster.wait_shards(2)[1]["replicas"][0])
+        target, other = cluster.others(source)
+        keys = [f"key:{number}" for number in range(20)]
+
+        for count in (1, 2):
+            assert [other.client().incr(key) for key in keys] == [count] * len(keys)
+            source.client().save()
+
+            ask(other, "shard", "move", 2, "--from", source.id, "--to", target.id)
+
+            wait_until(lambda: "dropped this node's replica" in source.log_tail(), 30, "the drop")
+            assert 'raft_group="shard_2"' not in source.admin("/metrics")[1]
+            for node in (source, target):
+                node.kill()
+                node.start()
+            cluster.wait_ready()
+            source, target = target, source
+
+        for node in cluster.nodes:
+            assert [int(value) for value in node.client().mget(keys)] == [2] * len(keys)
