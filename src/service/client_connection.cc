@@ -18,7 +18,6 @@
 #include "queued_transaction.h"
 #include "redirection.h"
 #include "request_traces.h"
-#include "routing_stage.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/data_command.h"
@@ -157,7 +156,10 @@ std::size_t ClientConnection::RequestBytesMax() const {
 
 std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   std::size_t taken = 0;
-  while (taken < requests.size() && !closing_ && Take(requests[taken])) ++taken;
+  for (; taken < requests.size() && !closing_; ++taken) {
+    requests_left_ = requests.size() - taken;
+    if (!Take(requests[taken])) break;
+  }
   LaunchStage();
   return taken;
 }
@@ -170,6 +172,7 @@ void ClientConnection::LaunchStage() {
   launched_ = true;
   writes_ = nullptr;
   reads_ = nullptr;
+  bundle_ = nullptr;
   stage_->Launch();
 }
 
@@ -353,6 +356,9 @@ bool ClientConnection::TakeWrite(const CommandSpec& spec, Arguments arguments) {
   const bool may_wait = Has(spec.flags, CommandFlag::kBlocking);
   const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
   const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
+  if (UsesBundle(*route, spec, retry)) {
+    return bundle_->Add(spec, EncodeClientCommand(session_.database, arguments));
+  }
   if (!HasRoomFor(*route, spec, retry, BytesOf(arguments))) return false;
   if (may_retry) session_.retry = {};
   AddWrite(*route, spec,
@@ -365,6 +371,19 @@ bool ClientConnection::TakeWrite(const CommandSpec& spec, Arguments arguments) {
     alone_.emplace(arguments);
   }
   return true;
+}
+
+bool ClientConnection::UsesBundle(const ShardRoute* route, const CommandSpec& spec,
+                                  const CommandNumber& retry) {
+  const bool has_changed = std::exchange(
+      changes_shard_, writes_ != nullptr && route != nullptr && route->id != writes_->group());
+  if ((!has_changed && bundle_ == nullptr) || !RoutingStage::FitsInBundle(spec, retry))
+    return false;
+  if (stage_ == nullptr && requests_left_ >= RoutingStage::kBundleCommandsMin) {
+    RouteAnew({});
+    bundle_ = static_cast<RoutingStage*>(stage_.get());
+  }
+  return bundle_ != nullptr;
 }
 
 bool ClientConnection::TakeIdempotency(const CommandSpec& spec, Arguments arguments) {
@@ -393,7 +412,8 @@ bool ClientConnection::TakeRead(const CommandSpec& spec, Arguments arguments) {
   // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that
   // mixes both costs one round of consensus, not one for each change.
   const bool is_long = arguments.size() > kInlineReadArgumentsMax;
-  if (writes_ != nullptr && Has(spec.flags, CommandFlag::kFast) && !is_long) {
+  if ((writes_ != nullptr || bundle_ != nullptr) && Has(spec.flags, CommandFlag::kFast) &&
+      !is_long) {
     return TakeWrite(spec, arguments);
   }
   const std::optional<const ShardRoute*> route = RouteUnlessRefused(spec, arguments);

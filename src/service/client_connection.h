@@ -18,6 +18,7 @@
 #include "io_lane.h"
 #include "owned_arguments.h"
 #include "read_stage.h"
+#include "routing_stage.h"
 #include "seshat/base/random.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/resp/connection.h"
@@ -90,6 +91,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   void Queue(const CommandSpec& spec, Arguments arguments);
   bool TakeExec(const CommandSpec& spec);
   bool TakeWrite(const CommandSpec& spec, Arguments arguments);
+  // Whether the write goes into `bundle_`, which it may have begun.
+  bool UsesBundle(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry);
   bool TakeIdempotency(const CommandSpec& spec, Arguments arguments);
   // A `route` that is null stands for several shards. False: the write has to wait for the stage.
   bool HasRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
@@ -145,9 +148,12 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   Session session_;
   Random random_;  // gives each read its seed
 
-  std::shared_ptr<Stage> stage_;  // being made or in flight
-  WriteStage* writes_ = nullptr;  // the stage being made, if it is one of writes
-  ReadStage* reads_ = nullptr;    // likewise
+  std::shared_ptr<Stage> stage_;    // being made or in flight
+  WriteStage* writes_ = nullptr;    // the stage being made, if it is one of writes
+  ReadStage* reads_ = nullptr;      // likewise
+  RoutingStage* bundle_ = nullptr;  // likewise, writes to any shards
+  std::size_t requests_left_ = 0;   // in this turn
+  bool changes_shard_ = false;      // the last write had to wait because it is for another shard
   bool launched_ = false;
   std::deque<OwnedArguments> blocked_;  // behind the stage
   std::size_t blocked_bytes_ = 0;

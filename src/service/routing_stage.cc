@@ -21,6 +21,9 @@ constexpr std::size_t kDoublingsMax = 5;
 constexpr std::size_t kLockConflictsMax = 3;
 constexpr Duration kPauseWithoutShard = std::chrono::milliseconds(100);
 
+constexpr std::size_t kBundleCommandsMax = 512;
+constexpr std::size_t kBundleBytesMax = 1 << 20;
+
 }  // namespace
 
 RoutingStage::RoutingStage(StageSetup setup, std::vector<Answer> answers,
@@ -40,10 +43,58 @@ void RoutingStage::TakeNext() {
   while (next_ < answers_.size() && answers_[next_].unsent == nullptr) ++next_;
   if (next_ == answers_.size()) return Finish();
   turn_ = {.until = calls_.Now() + context().options.request_timeout};
+  if (TakeBundle()) return;
   const Answer& answer = answers_[next_];
   const std::optional<TurnedAway> why = answer.WhyTurnedAway();
   if (why && why != TurnedAway::kBehind) return OnTurnedAway(*why);
   Retry();
+}
+
+bool RoutingStage::FitsInBundle(const CommandSpec& spec, const CommandNumber& retry) {
+  // Scripts and EXEC have no key at a fixed place.
+  return spec.keys.first != 0 && retry.session == 0 &&
+         !Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone);
+}
+
+bool RoutingStage::Add(const CommandSpec& spec, std::string command) {
+  if (answers_.size() >= kBundleCommandsMax || added_bytes_ >= kBundleBytesMax) return false;
+  added_bytes_ += command.size();
+  answers_.push_back(
+      {.spec = &spec,
+       .unsent = std::make_unique<UnsentCommand>(UnsentCommand{.encoded = std::move(command)})});
+  return true;
+}
+
+bool RoutingStage::TakeBundle() {
+  if (next_ < single_until_) return false;
+  std::vector<std::string> commands;
+  for (const Answer& answer : std::span(answers_).subspan(next_)) {
+    // Those that were turned away are settled. Their locks would turn others away in turn.
+    if (answer.settled || !FitsInBundle(*answer.spec, answer.unsent->retry)) break;
+    commands.push_back(answer.unsent->encoded);
+  }
+  single_until_ = next_ + commands.size();
+  if (commands.size() < kBundleCommandsMin) return false;
+  turn_.coordinator =
+      std::make_shared<Coordinator>(calls_, *AllCommands().Find("exec"),
+                                    UnsentCommand{.encoded = EncodeTransaction({}, commands)}, "");
+  RunBundle(commands.size());
+  return true;
+}
+
+void RoutingStage::RunBundle(std::size_t count) {
+  turn_.coordinator->Attempt(false, WhileRunning([this, count](Reply reply) {
+                               if (WhyTurnedAway(reply) && turn_.attempts++ == 0)
+                                 return RunBundle(count);
+                               if (IsNotApplied(reply))
+                                 return TakeNext();  // one by one: most of them may work
+                               for (std::size_t i = 0; i < count; ++i) {
+                                 answers_[next_ + i].unsent.reset();
+                                 Settle(next_ + i,
+                                        reply.IsError() ? reply : std::move(reply.items[i]));
+                               }
+                               TakeNext();
+                             }));
 }
 
 void RoutingStage::Retry() {

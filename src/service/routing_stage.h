@@ -1,5 +1,8 @@
 // RoutingStage: commands that need several shards, or that a shard has turned away. It takes them
 // one after the other, and routes each again until it has a reply.
+//
+// Many plain writes in a row are one transaction, a bundle. That keeps their order too, and costs a
+// few rounds of consensus for all of them.
 #pragma once
 
 #include <cstddef>
@@ -23,6 +26,11 @@ class RoutingStage final : public Stage {
   // `waits_until`: set when the last one is a blocking command that has waited elsewhere already.
   RoutingStage(StageSetup setup, std::vector<Answer> answers,
                std::optional<MonotonicTime> waits_until);
+
+  static constexpr std::size_t kBundleCommandsMin = 32;
+  static bool FitsInBundle(const CommandSpec& spec, const CommandNumber& retry);
+  // Before Launch. False: it is full.
+  bool Add(const CommandSpec& spec, std::string command);
 
   bool IsWrite() const override { return true; }
   // Each of its calls has a deadline of its own.
@@ -49,6 +57,9 @@ class RoutingStage final : public Stage {
   auto WhileRunning(Function function);
 
   void TakeNext();
+  // False: the next commands make no bundle.
+  bool TakeBundle();
+  void RunBundle(std::size_t count);
   void SendTo(const ShardRoute& route);
   void OnAnswer(Answer answer);
   void Coordinate(bool is_in_one_shard);
@@ -65,7 +76,9 @@ class RoutingStage final : public Stage {
   const ShardCalls calls_;
   std::size_t next_ = 0;  // into answers_
   Turn turn_;
-  std::weak_ptr<Stage> call_;  // the one to a single shard
+  std::size_t added_bytes_ = 0;
+  std::size_t single_until_ = 0;  // into answers_: those before it make no bundle
+  std::weak_ptr<Stage> call_;     // the one to a single shard
 
   // Of a blocking command on several shards.
   std::optional<MonotonicTime> waits_until_;

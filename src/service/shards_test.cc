@@ -187,6 +187,19 @@ TEST_F(ShardsTest, ReadsOfAllKeysSeeEachKeyOnceBeforeItsOldCopyIsRemoved) {
   EXPECT_EQ(client_.Run({"EVAL", "return #redis.call('keys', '*')", "0"}), ":2\r\n");
 }
 
+TEST_F(ShardsTest, ALongPipelineAcrossShardsTakesAFewRounds) {
+  std::vector<Words> pipeline;
+  std::string replies;
+  for (int i = 1; i <= 100; ++i) {
+    pipeline.insert(pipeline.end(), {{"INCR", "a"}, {"INCR", "c"}, {"EXISTS", "a"}});
+    replies += ":" + std::to_string(i) + "\r\n:" + std::to_string(i) + "\r\n:1\r\n";
+  }
+  const std::size_t before = groups_[1]->batches;
+
+  EXPECT_EQ(client_.Pipeline(pipeline), replies);
+  EXPECT_LT(groups_[1]->batches - before, 5U);
+}
+
 TEST_F(ShardsTest, AScriptMayMakeUpKeysFromRandomNumbers) {
   EXPECT_EQ(
       client_.Run(
