@@ -275,7 +275,9 @@ Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
 std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows) {
   const ShardState& shard = rows.applied().shard;
   if (shard.TakesEverything()) return std::nullopt;
-  return shard.Check(ScopeOf(command, DataCommandTable()));
+  CommandScope scope = ScopeOf(command, DataCommandTable());
+  scope.ignores_locks = false;  // in the log even WATCH removes a key that is due
+  return shard.Check(scope);
 }
 
 Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,

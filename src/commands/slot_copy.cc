@@ -61,14 +61,13 @@ SlotCopy::SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots)
   for (RowRange& range : RootRanges(slots)) ranges_.push_back(std::move(range));
 }
 
-Status SlotCopy::BeginPass() {
+Status SlotCopy::BeginPass(const DatabasePlaces& places) {
   const bool is_first = view_ == nullptr;
-  const DatabasePlaces places = applied_.places;
   // In this order: what the view has beyond these changes is in the next pass again.
   std::optional<std::set<std::string>> changed = changes_->Take();
   SESHAT_TRY_ASSIGN(view_, store_.View(group_));
   SESHAT_TRY_ASSIGN(applied_, ReadAppliedState(*view_));
-  if (!changed || (!is_first && applied_.places != places)) {
+  if (!changed || applied_.places != places) {
     return MakeError(ErrorCode::kUnavailable, "whole databases, or too many keys, have changed");
   }
   if (is_first) return {};

@@ -250,19 +250,16 @@ void ReadStage::WaitForMore(Walk walk) {
   if (const auto& expiry = route().replica.expiry; expiry != nullptr && !awaits_change_) {
     expiry->ExpireNow(std::move(walk.due));
   }
-  replica()->WhenAppliedPast(walk.applied_before,
-                             [self = std::static_pointer_cast<ReadStage>(shared_from_this()),
-                              before = walk.applied_before]() mutable {
-                               IoLane& lane = self->lane();
-                               lane.Push([stage = std::move(self), before] {
-                                 if (stage->finished()) return;
-                                 // Called early, because too many wait or the group has stopped: do
-                                 // not spin.
-                                 if (stage->replica()->AppliedIndex() <= before)
-                                   return stage->RetrySoon();
-                                 stage->Continue();
-                               });
-                             });
+  // An idle shard keeps the callback for long. The lane keeps the stage until it has finished.
+  auto go_on = [weak = weak_from_this(), this, before = walk.applied_before] {
+    if (const auto alive = weak.lock(); alive && !finished()) {
+      // Called early, because too many wait or the group has stopped: do not spin.
+      replica()->AppliedIndex() <= before ? RetrySoon() : Continue();
+    }
+  };
+  replica()->WhenAppliedPast(walk.applied_before, [weak = lane().weak_from_this(), go_on] {
+    if (const auto alive = weak.lock()) alive->Push(go_on);
+  });
 }
 
 MonotonicTime ReadStage::deadline() const {

@@ -152,6 +152,11 @@ void RoutingStage::Coordinate(bool is_in_one_shard) {
 
 void RoutingStage::OnReply(Reply reply) {
   if (const std::optional<TurnedAway> why = WhyTurnedAway(reply)) return OnTurnedAway(*why);
+  // It has only queued for a lock. In its own shard there is no such limit.
+  if (turn_.lock_conflicts >= kLockConflictsMax && reply == TooLargeAcrossShards()) {
+    turn_ = {.until = turn_.until, .has_waited = turn_.has_waited, .is_too_large = true};
+    return Retry();
+  }
   if (!turn_.has_waited) NoteIfSlow(context(), *client(), command().encoded, age());
   Conclude({.reply = std::move(reply)});
 }
@@ -161,9 +166,9 @@ void RoutingStage::OnTurnedAway(TurnedAway why) {
                   "Attempts that found a slot locked or in another shard, and were repeated.");
   if (calls_.Now() >= turn_.until) return Conclude({.reply = ReplyOf(why)});
   // A script may have asked for a key that its arguments do not name.
-  const bool must_lock =
-      (why == TurnedAway::kElsewhere && command().runs_scripts) ||
-      (why == TurnedAway::kLocked && ++turn_.lock_conflicts >= kLockConflictsMax);
+  const bool must_lock = (why == TurnedAway::kElsewhere && command().runs_scripts) ||
+                         (why == TurnedAway::kLocked && !IsScattered(spec()) &&
+                          !turn_.is_too_large && ++turn_.lock_conflicts >= kLockConflictsMax);
   if (must_lock && !std::exchange(turn_.needs_coordinator, true)) return Retry();
   const Duration pause = kFirstPause * (1 << std::min(turn_.attempts++, kDoublingsMax));
   lane().PushAt(calls_.Now() + pause, WhileRunning([this] { Retry(); }));

@@ -47,6 +47,7 @@ class RoutingStage final : public Stage {
     std::size_t lock_conflicts = 0;
     bool needs_coordinator = false;  // although its arguments name one shard
     bool has_waited = false;
+    bool is_too_large = false;  // for a coordinator
     std::shared_ptr<Coordinator> coordinator = {};
   };
 

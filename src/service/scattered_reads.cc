@@ -18,6 +18,17 @@
 namespace seshat {
 namespace {
 
+// As a read, which no lock holds up. Only absent keys need the log.
+void WatchInShard(const ShardCalls& calls, GroupId group, int database, Arguments watch,
+                  ShardCalls::Done done) {
+  calls.Read(group, database, watch,
+             [calls, group, database, again = OwnedArguments(watch),
+              done = std::move(done)](Reply reply) mutable {
+               if (!reply.IsNull()) return done(std::move(reply));
+               calls.Write(group, database, again.view(), std::move(done));
+             });
+}
+
 void WatchInEachShard(const ShardCalls& calls, const DataCommand& command, ShardCalls::Done done) {
   const Arguments keys = Arguments(command.arguments).subspan(1);
   std::map<GroupId, std::vector<std::size_t>> shards;  // which of the keys each one has
@@ -30,13 +41,13 @@ void WatchInEachShard(const ShardCalls& calls, const DataCommand& command, Shard
   for (const auto& [group, places] : shards) {
     std::vector<std::string_view> watch = {"watch"};
     for (std::size_t place : places) watch.push_back(keys[place]);
-    calls.Write(group, command.database, watch,
-                [revisions, at = places, part = all.Part()](Reply reply) mutable {
-                  for (std::size_t i = 0; i < std::min(at.size(), reply.items.size()); ++i) {
-                    (*revisions)[at[i]] = reply.items[i];
-                  }
-                  part(std::move(reply));
-                });
+    WatchInShard(calls, group, command.database, watch,
+                 [revisions, at = places, part = all.Part()](Reply reply) mutable {
+                   for (std::size_t i = 0; i < std::min(at.size(), reply.items.size()); ++i) {
+                     (*revisions)[at[i]] = reply.items[i];
+                   }
+                   part(std::move(reply));
+                 });
   }
 }
 

@@ -29,7 +29,7 @@ class ShardCalls {
   // A client's command, through the log or as a read.
   std::weak_ptr<Stage> Send(GroupId group, const CommandSpec& spec, const UnsentCommand& command,
                             std::shared_ptr<const ClientRecord> client, OnAnswer done) const;
-  // A command of DataCommandTable.
+  // A command of DataCommandTable. A read that needs the log gives null.
   void Read(GroupId group, int database, Arguments arguments, Done done) const;
   void Write(GroupId group, int database, Arguments arguments, Done done) const;
   // A leader whose disk is nearly full refuses it only if it `needs_room`.

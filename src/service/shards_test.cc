@@ -295,6 +295,25 @@ TEST_F(ShardsTest, TheHomesLeaderDeliversWhatALostCoordinatorHasDecided) {
   EXPECT_TRUE(Applied(2).shard.decisions.empty());
 }
 
+TEST_F(ShardsTest, ALockedKeyDoesNotExpireEvenByWatch) {
+  client_.Run({"SET", "a", "1", "PX", "10"});
+  Lock(3, "a", lost_);
+  Pass(20);
+
+  groups_[2]->ApplyFromElsewhere(EncodedCommand({"WATCH", "a"}));
+
+  EXPECT_EQ(Applied(3).KeyCount(), 1U);
+}
+
+TEST_F(ShardsTest, ACopyOfSlotsEndsWhenDatabasesWereSwappedBeforeItsFirstPass) {
+  SlotCopy copy(node_.store, GroupId(3), SlotSet::All());
+  const DatabasePlaces before = Applied(3).places;
+
+  client_.Run({"SWAPDB", "0", "1"});
+
+  EXPECT_FALSE(copy.BeginPass(before));
+}
+
 TEST_F(ShardsTest, AMalformedStepChangesNothing) {
   Lock(2, "c", lost_);
   v1::ShardStep step = StepOf(lost_);

@@ -69,6 +69,7 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
     const Result<AppliedState> applied = ReadSource();
     if (!applied) return Fail(applied.error().message());
     if (applied->shard.last_move >= move_.id) return ReportHandOver();
+    places_ = applied->places;
     Log(fmt::format("copying slots {} to shard {}: {}", move_.slots.ToString(), move_.to.value(),
                     move_.reason));
     v1::ShardStep step = StepOf(transaction_->id());
@@ -83,7 +84,8 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
   void BeginPass() {
     ++passes_;
     chunks_ = 0;
-    if (const Status begun = copy_->BeginPass(); !begun) return Fail(begun.error().message());
+    if (const Status begun = copy_->BeginPass(places_); !begun)
+      return Fail(begun.error().message());
     SendChunk();
   }
 
@@ -214,6 +216,7 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
   ShardCalls::Done done_;
   std::shared_ptr<ShardTransaction> transaction_;
   std::optional<SlotCopy> copy_;
+  DatabasePlaces places_;
   Reply reply_;  // to the step before
   v1::HandOver hand_over_;
   std::size_t passes_ = 0;

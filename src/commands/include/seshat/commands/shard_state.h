@@ -36,7 +36,7 @@ struct TransactionId {
 struct CommandScope {
   SlotSet slots = {};
   bool texts = false;          // users, scripts and functions, which shard 1 has
-  bool ignores_locks = false;  // it is right whether or not it sees a transaction under way
+  bool ignores_locks = false;  // as a read it need not see a transaction under way
 
   void Add(const CommandScope& other) {
     slots.Add(other.slots);

@@ -56,8 +56,9 @@ class SlotCopy {
   // The applier must tell it of every batch that is written after the first pass has begun.
   const std::shared_ptr<ChangedRows>& changes() const { return changes_; }
 
+  // `places` are the source's from before the target began to import.
   // Errors: kUnavailable: a new copy is needed, as after FLUSHDB; those of the store.
-  Status BeginPass();
+  Status BeginPass(const DatabasePlaces& places);
   bool IsPassDone() const { return roots_.empty() && ranges_.empty(); }
   // Adds roots to `chunk` until it has about `bytes_max` or the pass is done. Errors: the store's.
   Status Fill(std::size_t bytes_max, v1::ShardWrite& chunk);
