@@ -1,0 +1,258 @@
+"""What shards cost: more of them, commands across them, moves of slots, and idle ones.
+
+Processor time is that of three nodes together. What is compared is measured in turn, and the median
+of the rounds counts.
+"""
+
+import argparse
+import binascii
+import concurrent.futures
+import contextlib
+import itertools
+import json
+import pathlib
+import random
+import selectors
+import socket
+import statistics
+import sys
+import tempfile
+import time
+
+from compare import machine, resident_mib
+from probes import MB, Probe, latency, synced_write_mb_s, write_keys
+from servers import KEYS, ROOT, VALUE, processor_us, resp
+
+from cluster import Cluster, run, wait_until  # noqa: E402 (servers.py has set the path)
+
+CLIENTS = 50
+SLOTS = 16_384
+# Nothing moves unless it is told to, and then at full speed.
+SETTINGS = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_MOVE_BYTES_PER_SECOND_MAX": "0",
+            "SESHAT_SHARDS_MOVES_MAX": "16"}
+
+
+@contextlib.contextmanager
+def started(shards, leader=1):
+    """Three nodes. `leader` leads all shards, so that their number alone makes a difference."""
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory, \
+            Cluster(directory, shards=shards, environment=SETTINGS) as cluster:
+        def leads_all():
+            node = cluster.node(leader)
+            others = [group["group_id"] for group in node.status()["groups"]
+                      if group["leader"] != leader]
+            for group in others:
+                node.ask("leader", "transfer", "--group", group, "--to", leader)
+            return not others
+        if leader:
+            wait_until(leads_all, 30, f"node {leader} leads all shards")
+        yield cluster
+
+
+def change_shards(node, *arguments):
+    """When it began and when it had ended."""
+    begun = time.monotonic()
+    result = run(node.command_to_ask("shard", *arguments), deadline_s=1800)
+    if result.returncode != 0:
+        sys.exit(result.stderr)
+    return begun, time.monotonic()
+
+
+def drive(cluster, node, pipeline, command, seconds):
+    """Commands a second, and processor time of each. `command` makes one for a client's number.
+    redis-benchmark cannot choose keys by their shard."""
+    pids = [each.process.pid for each in cluster.nodes]
+    with selectors.DefaultSelector() as selector:
+        batches, owed = {}, {}
+        for number in range(CLIENTS):
+            client = socket.create_connection(("127.0.0.1", node.client_port))
+            selector.register(client, selectors.EVENT_READ)
+            batches[client] = itertools.cycle([b"".join(command(number) for _ in range(pipeline))
+                                               for _ in range(KEYS // CLIENTS // pipeline)])
+
+        def send(client):
+            client.sendall(next(batches[client]))
+            owed[client] = pipeline
+        count, before, begun = 0, processor_us(pids), time.monotonic()
+        for client in batches:
+            send(client)
+        while any(owed.values()):
+            for ready, _ in selector.select():
+                replies = ready.fileobj.recv(1 << 16)
+                if not replies or b"-" in replies:
+                    sys.exit(f"a command failed: {replies!r}")
+                count += replies.count(b"\n")
+                owed[ready.fileobj] -= replies.count(b"\n")
+                if not owed[ready.fileobj] and time.monotonic() - begun < seconds:
+                    send(ready.fileobj)
+        found = count / (time.monotonic() - begun), (processor_us(pids) - before) / count
+    for client in batches:
+        client.close()
+    return found
+
+
+def in_turn(arguments, cases):
+    """A row for each of {name: arguments of drive}, with its ratio to the first."""
+    rounds = [[drive(*case, arguments.seconds) for case in cases.values()]
+              for _ in range(arguments.rounds)]
+    return {name: {"a second": statistics.median(each[i][0] for each in rounds),
+                   "processor us": statistics.median(each[i][1] for each in rounds),
+                   "ratio": statistics.median(each[i][1] / each[0][1] for each in rounds)}
+            for i, name in enumerate(cases)}
+
+
+def set_anywhere(_client):
+    return resp(b"SET", b"key:%012d" % random.randrange(KEYS), VALUE)
+
+
+def set_in_own_slot(client):
+    return resp(b"SET", b"{%02d}%012d" % (client, random.randrange(KEYS // CLIENTS)), VALUE)
+
+
+def measure_count(arguments):
+    """SET, 50 clients, pipeline of 16. Asked for: a ratio of at most 1.15."""
+    found = {}
+    with contextlib.ExitStack() as stack:
+        clusters = {count: stack.enter_context(started(count)) for count in arguments.counts}
+        for keys, command in (("random keys", set_anywhere), ("a slot a client", set_in_own_slot)):
+            found |= in_turn(arguments, {f"{count} shards, {keys}": (each, each.node(1), 16, command)
+                                         for count, each in clusters.items()})
+    return found
+
+
+def measure_forward(arguments):
+    """SET, 50 clients, 4 shards. Asked for: a ratio of at most 1.6."""
+    found = {}
+    with started(4) as cluster:
+        for pipeline in (1, 16):
+            found |= in_turn(arguments, {
+                f"led {where}, pipeline {pipeline}": (cluster, cluster.node(node), pipeline, set_anywhere)
+                for where, node in (("here", 1), ("elsewhere", 2))})
+    return found
+
+
+def measure_mset(arguments):
+    """50 clients, 4 shards. Asked for: a ratio of at most 4."""
+    with started(4) as cluster:
+        node = cluster.node(1)
+        keys = [b"key:%012d" % number for number in range(KEYS)]
+        ranges = [tuple(map(int, shard["slots"].split("-"))) for shard in node.shards()]
+        by_shard = [[key for key in keys if first <= binascii.crc_hqx(key, 0) % SLOTS <= last]
+                    for first, last in ranges]
+
+        def mset(_client):
+            return resp(b"MSET", *(word for own in by_shard for word in (random.choice(own), VALUE)))
+        return in_turn(arguments, {"SET": (cluster, node, 1, set_anywhere),
+                                   "MSET on 4 shards": (cluster, node, 1, mset)})
+
+
+def quiet_window(seconds):
+    begun = time.monotonic()
+    time.sleep(seconds)
+    return begun, time.monotonic()
+
+
+def measure_move(arguments):
+    """All slots go to a new shard, until the source has removed their keys. Three replicas share
+    the disk. Asked for: at least 0.5 of the disk's speed, and p99 at most doubled."""
+    value_bytes = 1000
+    keys = arguments.bytes // value_bytes
+    with started(1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        node = cluster.node(1)
+        disk = synced_write_mb_s(cluster.directory, arguments.bytes)
+        write_keys(node.client_port, range(keys), value_bytes, seed=1)
+        probes = {kind: Probe(kind, [node.client_port], keys, value_bytes)
+                  for kind in ("write", "read")}
+        quiet_window(2 * arguments.seconds)  # for compactions of what was written
+        before = quiet_window(2 * arguments.seconds)
+        move = pool.submit(change_shards, node, "split", 1, "--slots", f"0-{SLOTS - 1}")
+        while not move.done() and node.shards()[0]["slot_count"]:
+            time.sleep(0.5)
+        handed_over = time.monotonic()
+        begun, ended = move.result()
+        times = {kind: probe.finish() for kind, probe in probes.items()}
+    found = {}
+    for name, end in (("until the hand-over", handed_over), ("until the end", ended)):
+        speed = arguments.bytes / MB / (end - begun)
+        found[name] = {"s": end - begun, "MB/s": speed, "disk MB/s": disk, "ratio": speed / disk}
+        for kind, each in times.items():
+            meanwhile = latency(each, [(begun, end)])
+            found[name] |= {f"{kind} p99 ms before": latency(each, [before])["p99_ms"],
+                            f"{kind} p99 ms": meanwhile["p99_ms"],
+                            f"{kind} max ms": meanwhile["max_ms"]}
+    return found
+
+
+def measure_idle(arguments):
+    """Each node has all shards. Asked for: under 2% of a core with 200."""
+    found = {}
+    for count in (1, arguments.idle_shards):
+        with started(count, leader=None) as cluster:
+            leaders = [shard["leader"] for shard in cluster.node(1).shards()]
+            quiet_window(3 * arguments.seconds)
+            before = {node: processor_us([node.process.pid]) for node in cluster.nodes}
+            begun, ended = quiet_window(5 * arguments.seconds)
+            for node, used in before.items():
+                found[f"{count} shards, node {node.id}"] = {
+                    "leads": leaders.count(node.id),
+                    "% of a core": (processor_us([node.process.pid]) - used) / (ended - begun) / 1e4,
+                    "resident MiB": resident_mib(node.process.pid)}
+    return found
+
+
+def measure_hand_over(arguments):
+    """The longest SET of one client while half of the slots move. Asked for: under 100 ms."""
+    keys = 10_000
+    with started(2) as cluster:
+        node = cluster.node(1)
+        write_keys(node.client_port, range(keys), len(VALUE), seed=1)
+        probes = {each.id: Probe("write", [each.client_port], keys, len(VALUE))
+                  for each in cluster.nodes[:2]}
+        before = quiet_window(arguments.seconds)
+        moves = [change_shards(node, "move", source, "--slots", "1-8191", "--to-shard", target)
+                 for source, target in [(1, 2), (2, 1)] * arguments.rounds]
+        found = {}
+        for through, probe in probes.items():
+            times = probe.finish()
+            longest = [latency(times, [move])["max_ms"] for move in moves]
+            found[f"through node {through}"] = {
+                "ms without a move": latency(times, [before])["max_ms"],
+                "median of the moves": statistics.median(longest), "worst move": max(longest)}
+    return found
+
+
+PARTS = {"count": measure_count, "forward": measure_forward, "mset": measure_mset,
+         "move": measure_move, "idle": measure_idle, "hand-over": measure_hand_over}
+
+
+def print_table(part, rows):
+    columns = [part, *next(iter(rows.values()))]
+    print(f"\n{' '.join(PARTS[part].__doc__.split())}\n")
+    print(f"| {' | '.join(columns)} |\n{'|---' * len(columns)}|")
+    for name, row in rows.items():
+        figures = (f"{each:,.0f}" if each >= 100 else f"{each:.3g}" for each in row.values())
+        print(f"| {name} | {' | '.join(figures)} |", flush=True)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS),
+                        help="others stay as they were found last")
+    parser.add_argument("--rounds", type=int, default=3, help="of each case")
+    parser.add_argument("--seconds", type=float, default=2, help="of a case in a round")
+    parser.add_argument("--counts", type=int, nargs="+", default=[1, 4, 16, 64], help="of shards")
+    parser.add_argument("--bytes", type=int, default=1000 * MB, help="that move")
+    parser.add_argument("--idle-shards", type=int, default=200, help="on each node")
+    parser.add_argument("--json", type=pathlib.Path, default=ROOT / "build/bench-shards.json")
+    arguments = parser.parse_args()
+    found = json.loads(arguments.json.read_text()) if arguments.json.exists() else {}
+    print(machine())
+    for part in arguments.parts:
+        found[part] = PARTS[part](arguments)
+        print_table(part, found[part])
+        arguments.json.write_text(json.dumps(found, indent=1) + "\n")
+
+
+if __name__ == "__main__":
+    main()
