@@ -120,11 +120,18 @@ def test_a_tracking_client_hears_of_the_keys_of_all_shards(cluster):
     listener = subscribe(node, "__redis__:invalidate")
     reader = node.client(single_connection_client=True)
     reader.client_tracking_on(max(int(each["id"]) for each in reader.client_list("pubsub")))
-    reader.mget(KEYS)
 
-    cluster.nodes[1].client().mset(dict.fromkeys(KEYS, 1))
-
-    assert sorted(key for keys in receive(listener, len(KEYS)) for key in keys) == sorted(KEYS)
+    def hears_of_each_key():
+        reader.mget(KEYS)
+        cluster.nodes[1].client().mset(dict.fromkeys(KEYS, 1))
+        missing = set(KEYS)
+        while missing:
+            keys, = receive(listener, 1)
+            if keys is None:  # all at once: a shard was applying a write as tracking began
+                return False
+            missing -= set(keys)
+        return True
+    wait_until(hears_of_each_key, 10, "a message for each key")
 
 
 @pytest.mark.parametrize("script", ["ioredis_test.js", "node_redis_test.js"])

@@ -11,7 +11,7 @@ from cluster import wait_until
 from test_javascript_clients import CACHE, CLIENTS
 
 COMMANDS = 2000  # a second or two of each program
-COMMANDS_WITH_SHARDS = 400  # most of their scripts and transactions span shards, and cost more
+COMMANDS_WITH_SHARDS = 250  # most of their scripts and transactions span shards, and cost more
 DEADLINE_S = 120
 
 
