@@ -1,7 +1,9 @@
 #include "preparation.h"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -32,6 +34,21 @@ Interest InterestOf(const ServiceContext& context, std::string_view name, Argume
   return sets_events && !context.subscriptions.empty() ? Interest::kKeys : Interest::kReplies;
 }
 
+// A follower applies a write after it was acknowledged. Who begins to listen in between would hear
+// of a change that is older than its command.
+bool HaveReplicasCaughtUp(Session& session, const RoutingTable& table, bool is_first_look) {
+  auto& behind = session.replicas_behind;
+  if (is_first_look || behind == nullptr) {
+    behind = std::make_shared<std::atomic<std::size_t>>(0);
+    for (const ShardRoute& shard : table.shards()) {
+      if (!HasCurrentReplica(shard, session.context->options.node)) continue;
+      ++*behind;
+      session.context->router.CatchUp(shard.id, [count = behind](const Status&) { --*count; });
+    }
+  }
+  return *behind == 0;
+}
+
 bool ShowsSurvey(std::string_view name, Arguments arguments) {
   if (name == "info") return ShowsKeyspace(arguments);
   return name == "cluster|slots" || name == "cluster|shards" || name == "cluster|nodes" ||
@@ -53,6 +70,9 @@ bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const
   if (const Interest interest = InterestOf(context, spec.full_name, arguments);
       interest != Interest::kReplies) {
     is_prepared = is_next && context.feeds->PrepareFor(interest);
+    if (is_next && interest == Interest::kKeys) {
+      is_prepared &= HaveReplicasCaughtUp(session, table, !held_since);
+    }
   } else if (ShowsSurvey(spec.full_name, arguments)) {
     is_prepared = is_next && context.survey->IsAsOf(context, since);
   } else if (RedirectsBySurvey(session, table, spec, arguments)) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -64,6 +65,7 @@ struct Session {
   bool has_slept = false;  // DEBUG SLEEP, whose reply comes when it ends
 
   std::optional<MonotonicTime> held_since = {};  // the next command waits (preparation.h)
+  std::shared_ptr<std::atomic<std::size_t>> replicas_behind = {};  // for which it waits
 
   // CLIENT REDIRECT. Nothing: as the node is configured.
   std::optional<bool> redirects = {};
