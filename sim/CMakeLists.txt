@@ -36,10 +36,19 @@ add_library(seshat_sim_lib STATIC
   snapshots.cc
   totals.cc
   workload.cc
-  write_census.cc)
+  write_census.cc
+  world.cc
+  story.cc
+  database_story.cc
+  order_story.cc
+  relay_story.cc
+  shard_checks.cc
+  shard_operator.cc
+  shard_simulation.cc)
 target_include_directories(seshat_sim_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(seshat_sim_lib
-  PUBLIC seshat::base seshat::ports seshat::proto seshat::raft seshat::resp seshat::service
+  PUBLIC seshat::balance seshat::base seshat::ports seshat::proto seshat::raft seshat::resp
+    seshat::service
   PRIVATE fmt::fmt nlohmann_json::nlohmann_json)
 
 add_executable(seshat-sim arguments.cc main.cc)
@@ -86,4 +95,8 @@ if(SESHAT_TESTS)
       COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes ${nodes} --mode ${mode} --jobs 2)
     set_tests_properties(sim.${nodes}_nodes_${mode} PROPERTIES TIMEOUT 1200 COST 500 LABELS sim)
   endforeach()
+  math(EXPR last_seed "${first_seed} + ${SESHAT_SIM_SEEDS} / 4")
+  add_test(NAME sim.4_nodes_shards
+    COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode shards --jobs 2)
+  set_tests_properties(sim.4_nodes_shards PROPERTIES TIMEOUT 1200 COST 500 LABELS sim)
 endif()

@@ -26,6 +26,19 @@ CommandText TextOfOne(const AppendOperation& operation) {
   return {"RPUSH", operation.key, std::to_string(operation.values.front())};
 }
 
+CommandText ScriptOf(const AppendTransaction& transaction) {
+  CommandText text = {"EVAL",
+                      "local r = {} for i = 1, #ARGV, 2 do r[#r + 1] = ARGV[i + 1] == '' and "
+                      "redis.call('LRANGE', ARGV[i], 0, -1) or "
+                      "redis.call('RPUSH', ARGV[i], ARGV[i + 1]) end return r",
+                      "0"};
+  for (const AppendOperation& operation : transaction.operations) {
+    text.push_back(operation.key);
+    text.push_back(operation.is_append ? std::to_string(operation.values.front()) : "");
+  }
+  return text;
+}
+
 }  // namespace
 
 AppendRequest AppendWorkload::Next(Random& random, bool may_append) {
@@ -33,17 +46,20 @@ AppendRequest AppendWorkload::Next(Random& random, bool may_append) {
   std::vector<AppendOperation>& operations = request.transaction.operations;
   for (std::uint64_t i = 0, count = 1 + random.Below(4); i < count; ++i) {
     AppendOperation& operation = operations.emplace_back();
-    operation.key = fmt::format("{{l}}{}{}", "abc"[random.Below(3)], last_value_ / kValuesOfLists);
+    operation.key = fmt::format("{}{}{}", spreads_keys_ ? "l" : "{l}", "abc"[random.Below(3)],
+                                last_value_ / kValuesOfLists);
     if (random.Chance(1, 2) && may_append) {
       operation.is_append = true;
       operation.values = {++last_value_};
     }
   }
   request.watches = !operations.front().is_append && random.Chance(1, 2);
+  request.is_script = spreads_keys_ && !request.watches && random.Chance(1, 3);
   return request;
 }
 
 std::vector<CommandText> TextOf(const AppendRequest& request) {
+  if (request.is_script) return {ScriptOf(request.transaction)};
   std::vector<CommandText> texts;
   std::span<const AppendOperation> queued = request.transaction.operations;
   if (request.watches) {

@@ -10,12 +10,14 @@
 
 #include <fmt/format.h>
 
+#include "seshat/base/slot.h"
+
 namespace seshat {
 namespace {
 
 constexpr std::string_view kUsage =
     "usage: seshat-sim --seed N | --seeds A..B [--nodes N] [--seconds N] "
-    "[--mode safety|liveness] [--jobs N] [--trace] "
+    "[--mode safety|liveness|shards] [--shards N] [--jobs N] [--trace] "
     "[--without FAULT]... [--only FAULT[,FAULT]...]\n"
     "       seshat-sim --list-faults\n"
     "       seshat-sim --script FILE|-\n"
@@ -73,8 +75,9 @@ bool ParseOption(std::string_view name, std::string_view value, Arguments& argum
   }
   if (name == "--only") return ParseOnly(value, arguments);
   if (name == "--mode") {
-    arguments.options.mode = value == "liveness" ? SimMode::kLiveness : SimMode::kSafety;
-    return value == "liveness" || value == "safety";
+    const std::optional<SimMode> mode = ParseMode(value);
+    if (mode) arguments.options.mode = *mode;
+    return mode.has_value();
   }
   const auto number = ParseNumber(value);
   if (!number) return false;
@@ -82,7 +85,10 @@ bool ParseOption(std::string_view name, std::string_view value, Arguments& argum
     arguments.first_seed = arguments.last_seed = *number;
   } else if (name == "--nodes") {
     arguments.options.nodes = *number;
-    return *number >= 1 && *number <= 9;
+    return *number >= 1 && *number <= 1000;
+  } else if (name == "--shards") {
+    arguments.options.shards = *number;
+    return *number >= 1 && *number <= kSlotCount;
   } else if (name == "--seconds") {
     arguments.options.faults_for = std::chrono::seconds(*number);
     return *number >= 1 && *number <= 3600;
@@ -114,6 +120,11 @@ std::optional<Arguments> ParseArguments(int argc, char** argv) {
       return std::nullopt;
     }
     ++i;
+  }
+  const SimOptions& options = arguments.options;
+  if (options.mode != SimMode::kShards && (options.nodes > 9 || options.shards > 1)) {
+    fmt::print(stderr, "more than 9 nodes or 1 shard need --mode shards\n");
+    return std::nullopt;
   }
   return arguments;
 }

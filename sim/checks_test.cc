@@ -225,11 +225,7 @@ class PromiseChecksTest : public testing::Test {
     return message;
   }
   // From node 1.
-  void Send(const v1::RaftMessage& message) {
-    v1::RaftMessageBatch batch;
-    *batch.add_messages() = message;
-    checks.OnSend(NodeId(1), batch.SerializeAsString());
-  }
+  void Send(const v1::RaftMessage& message) { checks.OnMessage(NodeId(1), message); }
 
   // To node 2, in term 3.
   void PromiseTenSeconds() {

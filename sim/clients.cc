@@ -6,6 +6,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace seshat {
 namespace {
@@ -13,26 +14,32 @@ namespace {
 // A few seconds' work. Few histories need more, and say so: many unknown writes that fit one reply.
 constexpr std::size_t kPossibilitiesMax = 10'000;
 
-bool IsUnknown(const Reply& reply) {
-  return reply.IsError() && reply.text.starts_with("UNKNOWN outcome");
-}
-
-// Replies of the cluster, not of the command: nothing was executed.
-bool IsNotApplied(const Reply& reply) {
-  return reply.IsError() &&
-         (reply.text.starts_with("CLUSTERDOWN ") || reply.text.starts_with("TRYAGAIN ") ||
-          reply.text.starts_with("EXECABORT "));
+std::string ShortText(const std::vector<CommandText>& commands) {
+  std::string text;
+  for (const CommandText& command : commands) {
+    text += fmt::format("{}{:.24}", text.empty() ? "" : "; ", fmt::join(command, " "));
+  }
+  return text;
 }
 
 }  // namespace
 
 SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes,
                        SimClientOptions options, std::function<void(std::string)> fail)
-    : scheduler_(scheduler), nodes_(std::move(nodes)), options_(options), fail_(std::move(fail)) {
+    : scheduler_(scheduler),
+      nodes_(std::move(nodes)),
+      options_(options),
+      fail_(std::move(fail)),
+      workload_(options.spreads_keys),
+      append_workload_(options.spreads_keys) {
   clients_.reserve(options.clients);  // they are referred to
   for (std::size_t i = 0; i < options.clients; ++i) {
-    clients_.push_back(
-        {.number = i + 1, .node = nodes_[i % nodes_.size()], .queue = QueueStory(queue_)});
+    clients_.push_back({.number = i + 1,
+                        .node = nodes_[i % nodes_.size()],
+                        .probe = Probe(options.spreads_keys),
+                        .queue = QueueStory(queue_),
+                        .order = OrderStory(order_),
+                        .relay = RelayStory(relays_)});
   }
 }
 
@@ -55,6 +62,19 @@ void SimClients::UseOnly(const std::vector<SimNode*>& nodes) {
   options_.lulls = false;
   is_lull_ = false;
   for (Client& client : clients_) GiveUp(client);
+}
+
+void SimClients::DemandReplies() {
+  is_stopped_ = false;
+  demands_replies_ = true;
+  options_.patience = std::chrono::seconds(5);
+  for (Client& client : clients_) GiveUp(client);
+}
+
+bool SimClients::IsAwaitingReplies() const {
+  return std::ranges::any_of(clients_, [](const Client& client) {
+    return client.story != nullptr || !client.under_way.empty();
+  });
 }
 
 void SimClients::Next(Client& client) {
@@ -90,8 +110,19 @@ KeyCommand SimClients::ChooseCommand(const Client& client) {
           .keys = std::move(command.keys)};
 }
 
+Story* SimClients::ChooseStoryOfSlots(Client& client) {
+  const std::uint64_t choice = scheduler_.random().Below(8);
+  if (choice == 0) return &client.retries;
+  if (choice < 3) return &client.relay;
+  if (choice < 5 && !spares_databases_ && !client.database.HasEnded()) return &client.database;
+  return &client.order;
+}
+
 Story* SimClients::ChooseStory(Client& client) {
   Random& random = scheduler_.random();
+  if (options_.spreads_keys && random.Chance(1, 3) && MayWrite(client)) {
+    return ChooseStoryOfSlots(client);
+  }
   if (client.probe.IsUnderWay()) return is_lull_ ? nullptr : &client.probe;
   if (!random.Chance(1, 12) || !MayWrite(client)) return nullptr;
   switch (random.Below(4)) {
@@ -117,7 +148,7 @@ std::vector<CommandText> SimClients::ChooseCommands(Client& client) {
     const std::string where =
         fmt::format("client {}, node {}", client.number, client.node->id().value());
     std::vector<CommandText> texts;
-    if (random.Chance(1, 8)) {
+    if (random.Chance(options_.spreads_keys ? 2 : 1, 8)) {
       request.appends = append_workload_.Next(random, MayWrite(client));
       request.appends->transaction.called = scheduler_.now();
       request.appends->transaction.where = where;
@@ -140,14 +171,28 @@ std::vector<CommandText> SimClients::ChooseCommands(Client& client) {
 void SimClients::BeginPipeline(Client& client) {
   if (!Connect(client)) return Next(client);
   scheduler_.After(options_.patience, [this, &client, pipeline = client.pipeline] {
-    if (client.pipeline == pipeline) GiveUp(client);
+    if (client.pipeline != pipeline) return;
+    if (!client.demanded.empty()) fail_("a healed cluster does not answer " + client.demanded);
+    GiveUp(client);
   });
   std::vector<CommandText> commands = ChooseCommands(client);
   if (on_send_) std::ranges::for_each(commands, on_send_);
+  if (demands_replies_) client.demanded = ShortText(commands);
+  if (scheduler_.prints_trace()) {
+    scheduler_.Print(fmt::format("client {} sends {}", client.number, ShortText(commands)),
+                     client.node->id());
+  }
   client.connection->Send(std::move(commands));
 }
 
 void SimClients::OnReply(Client& client, Reply reply) {
+  if (scheduler_.prints_trace()) {
+    scheduler_.Print(fmt::format("client {} gets {:.200}", client.number, ToString(reply)),
+                     client.node->id());
+  }
+  if (!client.demanded.empty() && IsOfCluster(reply)) {
+    fail_(fmt::format("a healed cluster answers {} to {}", reply.text, client.demanded));
+  }
   if (client.story != nullptr) {
     if (const auto wrong = client.story->OnReply(reply)) fail_(*wrong);
     if (client.story->IsAwaitingReply()) return;
@@ -169,8 +214,8 @@ void SimClients::Finish(Request request) {
   if (!request.appends) {
     reply = ToModel(request.operation.command, request.is_transaction, std::move(reply));
   }
-  if (IsUnknown(reply)) return CountUnknown(std::move(request));
-  if (IsNotApplied(reply)) {
+  if (SaysUnknown(reply)) return CountUnknown(std::move(request));
+  if (SaysNotApplied(reply)) {
     ++not_applied_;
     if (!request.appends) return;
     request.appends->transaction.outcome = TransactionOutcome::kNotApplied;

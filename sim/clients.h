@@ -13,10 +13,13 @@
 
 #include "append_history.h"
 #include "append_workload.h"
+#include "database_story.h"
 #include "linearizability.h"
 #include "node.h"
+#include "order_story.h"
 #include "probe.h"
 #include "queue_story.h"
+#include "relay_story.h"
 #include "retry_story.h"
 #include "workload.h"
 
@@ -28,6 +31,7 @@ struct SimClientOptions {
   bool lulls = false;                                  // now and then nobody writes for a while
   Duration pause_max = std::chrono::milliseconds(20);  // between pipelines of a client
   Duration patience = std::chrono::seconds(1);         // then it hangs up
+  bool spreads_keys = false;  // commands use keys of different slots together
 };
 
 // Each client has one connection and one pipeline of a few commands under way at a time. When its
@@ -45,6 +49,12 @@ class SimClients {
   void Start();
   // From now on only these nodes are asked, and by as many writes as usual.
   void UseOnly(const std::vector<SimNode*>& nodes);
+  // No more FLUSHDB and SWAPDB: each makes the moves of slots begin again.
+  void SpareDatabases() { spares_databases_ = true; }
+  // Goes on after Stop. Every command must now be answered in time, and none be refused.
+  // Pre: !IsAwaitingReplies().
+  void DemandReplies();
+  bool IsAwaitingReplies() const;
   // Commands under way go on; no new ones begin.
   void Stop() { is_stopped_ = true; }
 
@@ -75,10 +85,14 @@ class SimClients {
     std::shared_ptr<SimConnection> connection = {};
     std::deque<Request> under_way = {};  // in the order of their replies
     std::uint64_t pipeline = 0;          // counts them
-    Probe probe = {};
+    Probe probe;
     RetryStory retries = {};
     QueueStory queue;
-    Story* story = nullptr;  // that awaits replies
+    OrderStory order;
+    RelayStory relay;
+    DatabaseStory database = {};
+    Story* story = nullptr;     // that awaits replies
+    std::string demanded = {};  // the pipeline under way, if it must be answered
   };
 
   void EndOrBeginLull();
@@ -89,6 +103,7 @@ class SimClients {
   bool MayWrite(const Client& client);
   // Null: none now.
   Story* ChooseStory(Client& client);
+  Story* ChooseStoryOfSlots(Client& client);
   KeyCommand ChooseCommand(const Client& client);
   void OnReply(Client& client, Reply reply);
   void Finish(Request request);
@@ -104,9 +119,13 @@ class SimClients {
   std::function<void(const CommandText&)> on_send_;
   bool is_stopped_ = false;
   bool is_lull_ = false;
+  bool spares_databases_ = false;
+  bool demands_replies_ = false;
   Workload workload_;
   AppendWorkload append_workload_;
   SharedQueue queue_;
+  SharedOrder order_;
+  Relays relays_;
   std::vector<Client> clients_;
   std::vector<ClientOperation> history_;
   std::vector<AppendTransaction> append_history_;

@@ -71,7 +71,8 @@ std::optional<std::string> SimDisk::DurableRecord(GroupId group, LogIndex index)
 }
 
 LogIndex SimDisk::DurableFirst(GroupId group) const {
-  return durable_.at(group).first_index;
+  const auto image = durable_.find(group);
+  return image == durable_.end() ? LogIndex(1) : image->second.first_index;
 }
 
 LogIndex SimDisk::CurrentFirst(GroupId group) const {

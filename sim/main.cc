@@ -1,7 +1,7 @@
 // seshat-sim: runs simulations by seed.
 //
-//   seshat-sim --seed N | --seeds A..B  [--nodes 3] [--seconds 20] [--mode safety|liveness]
-//              [--jobs 1] [--trace] [--without FAULT]... [--only FAULT[,FAULT]...]
+//   seshat-sim --seed N | --seeds A..B  [--nodes 3] [--seconds 20] [--mode safety|liveness|shards]
+//              [--shards 1] [--jobs 1] [--trace] [--without FAULT]... [--only FAULT[,FAULT]...]
 //   seshat-sim --list-faults
 //   seshat-sim --script FILE|-
 //   seshat-sim --check-appends FILE
@@ -64,11 +64,11 @@ bool RunSeed(SimOptions options, std::uint64_t seed, bool is_verbose, Totals& to
   } else if (is_verbose) {
     fmt::print(
         "ok: seed {}: {} events, {} entries committed, {} writes acknowledged, {} reads, "
-        "{} outcomes unknown, {} not applied, recovered in {} ms, trace {:016x}\n",
+        "{} outcomes unknown, {} not applied, recovered in {} ms, trace {:016x}\n{}",
         seed, report.events, report.entries_committed, report.writes_acknowledged,
         report.reads_answered, report.outcomes_unknown, report.not_applied,
         std::chrono::duration_cast<std::chrono::milliseconds>(report.recovery).count(),
-        report.trace_hash);
+        report.trace_hash, DescribeShards(report.shards));
   }
   std::fflush(stdout);
   return !report.failure;

@@ -35,9 +35,8 @@ SimNode& Nemesis::AnyNode() {
 }
 
 SimNode* Nemesis::Leader() {
-  const auto leader = std::ranges::find_if(nodes_, [](SimNode* node) {
-    return node->is_running() && node->driver().view().is_leader.load();
-  });
+  const auto leader =
+      std::ranges::find_if(nodes_, [this](SimNode* node) { return node->Leads(group_); });
   return leader == nodes_.end() ? nullptr : *leader;
 }
 
@@ -60,12 +59,14 @@ void Nemesis::Isolate(const SimNode& chosen) {
 void Nemesis::Start() {
   scheduler_.After(scheduler_.Between(milliseconds(10), personality_.calm_max), [this] {
     if (is_stopped_) return;
-    Strike();
+    StrikeAt(choose_group_());
     Start();
   });
 }
 
-void Nemesis::Strike() {
+void Nemesis::StrikeAt(GroupId group) {
+  if (is_stopped_) return;
+  group_ = group;
   const Fault fault = personality_.faults[scheduler_.random().Below(personality_.faults.size())];
   ++struck_[fault];
   switch (fault) {
@@ -162,7 +163,7 @@ void Nemesis::CrashAtCall(SimNode& node) {
 void Nemesis::Ambush() {
   ambushes_left_ = 1 + scheduler_.random().Below(4);
   for (SimNode* node : nodes_) {
-    if (node->is_running() && node->driver().view().is_leader.load()) {
+    if (node->Leads(group_)) {
       node->Crash(true);
       RestartLater(*node);
     } else if (scheduler_.random().Chance(1, 4)) {
@@ -187,10 +188,7 @@ void Nemesis::Restore(SimNode& successor, NodeId former) {
         HealNetwork();
         if (successor.is_running() && scheduler_.random().Chance(1, 2)) {
           scheduler_.After(scheduler_.Between(milliseconds(1), milliseconds(150)),
-                           [&successor, former] {
-                             if (!successor.is_running()) return;
-                             successor.driver().TransferLeadership(former, [](const Status&) {});
-                           });
+                           [this, &successor, former] { HandOver(successor, former); });
           return;
         }
         const bool is_at_once = scheduler_.random().Chance(1, 2);
@@ -199,8 +197,8 @@ void Nemesis::Restore(SimNode& successor, NodeId former) {
       });
 }
 
-void Nemesis::OnLeader(NodeId leader) {
-  if (is_stopped_) return;
+void Nemesis::OnLeader(NodeId leader, GroupId group) {
+  if (is_stopped_ || group != group_) return;
   if (cut_off_leader_ != nullptr && cut_off_leader_->id() != leader) {
     const NodeId former = std::exchange(cut_off_leader_, nullptr)->id();
     Restore(NodeOf(leader), former);
@@ -228,13 +226,19 @@ void Nemesis::StopOne() {
   scheduler_.After(milliseconds(50), [this, &node] { RestartLater(node); });
 }
 
+void Nemesis::HandOver(SimNode& node, NodeId to) {
+  if (GroupDriver* const driver = node.FindDriver(group_)) {
+    driver->TransferLeadership(to, [](const Status&) {});
+  }
+}
+
 void Nemesis::Transfer() {
   SimNode* const leader = Leader();
   if (leader == nullptr) return;
   SimNode& target = AnyNode();
   const NodeId to = scheduler_.random().Chance(1, 4) ? kNoNode : target.id();
   scheduler_.Note("hands over", leader->id(), to.value());
-  leader->driver().TransferLeadership(to, [](const Status&) {});
+  HandOver(*leader, to);
   switch (scheduler_.random().Below(4)) {
     case 0:
       return CrashSoon(*leader, milliseconds(20));
@@ -444,8 +448,7 @@ void Nemesis::OvertakeSnapshot() {
   scheduler_.After(back / 2, [leader] { leader->TakeSnapshot(); });
   scheduler_.After(back, [this] { HealNetwork(); });
   scheduler_.After(back + scheduler_.Between(Duration(0), milliseconds(300)), [this, leader] {
-    if (is_stopped_ || !leader->is_running()) return;
-    leader->driver().TransferLeadership(kNoNode, [](const Status&) {});
+    if (!is_stopped_) HandOver(*leader, kNoNode);
   });
 }
 

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <vector>
 
@@ -27,7 +28,11 @@ class Nemesis {
   // Faults from now on, at random times.
   void Start();
   // A node has become leader.
-  void OnLeader(NodeId leader);
+  void OnLeader(NodeId leader, GroupId group = kSimGroup);
+  // From now on each fault aims at the leader of the group that `choose` names.
+  void AimBy(std::function<GroupId()> choose) { choose_group_ = std::move(choose); }
+  // One more fault at once, aimed at `group`: for moments that are too short to be met by chance.
+  void StrikeAt(GroupId group);
   // No new faults. Those under way stay until healed.
   void Stop() { is_stopped_ = true; }
 
@@ -42,7 +47,6 @@ class Nemesis {
   std::vector<SimNode*> PickMajority();
 
  private:
-  void Strike();
   void Ambush();
   void Usurp();
   void Restore(SimNode& successor, NodeId former);
@@ -50,6 +54,7 @@ class Nemesis {
   void CrashSoon(SimNode& node, Duration within);
   void Blink(SimNode& node);
   void Transfer();
+  void HandOver(SimNode& node, NodeId to);
   void ChangeMembers();
   Configuration DrawMembers(const Configuration& present, NodeId leader);
   void LeaveTo(const SimNode& leader, const Configuration& present, const Configuration& next);
@@ -84,6 +89,8 @@ class Nemesis {
   const Personality personality_;
   std::map<NodeId, Duration> usual_sync_latency_;  // at most
   std::map<Fault, std::uint64_t> struck_;
+  std::function<GroupId()> choose_group_ = [] { return kSimGroup; };
+  GroupId group_ = kSimGroup;  // whose leader is meant
   bool is_stopped_ = false;
   std::uint64_t ambushes_left_ = 0;    // of the next leaders
   SimNode* cut_off_leader_ = nullptr;  // that is to come back once it has a successor

@@ -64,6 +64,14 @@ SimTime SimNetwork::NextArrival(const Link& link, CallKind kind) {
              last, scheduler_.now() + scheduler_.Between(quality_.delay_low, quality_.delay_high));
 }
 
+void SimNetwork::Lose(CallDone done) {
+  if (!silence_max_) return;
+  scheduler_.After(scheduler_.Between(Duration(0), *silence_max_),
+                   [done = std::move(done)]() mutable {
+                     done(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
+                   });
+}
+
 // The acceptor's end of a call: brings the answer back, or, dropped without one, that there is
 // none.
 class SimNetwork::CallInFlight {
@@ -93,7 +101,8 @@ class SimNetwork::CallInFlight {
  private:
   void Answer(Result<std::string> result) {
     CallDone done = std::exchange(done_, nullptr);
-    if (!done || network_.IsLost(back_)) return;
+    if (!done) return;
+    if (network_.IsLost(back_)) return network_.Lose(std::move(done));
     network_.scheduler_.At(network_.NextArrival(back_, kind_),
                            [done = std::move(done), result = std::move(result)]() mutable {
                              done(std::move(result));
@@ -115,11 +124,14 @@ void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request
       scheduler_.random().Chance(1, 2)) {
     return done(MakeError(ErrorCode::kUnavailable, "not connected"));
   }
-  if (IsLost(link)) return scheduler_.Note("drop call to", from, to.value());
+  if (IsLost(link)) {
+    scheduler_.Note("drop call to", from, to.value());
+    return Lose(std::move(done));
+  }
   scheduler_.At(NextArrival(link, kind), [this, link, back, kind, request = std::move(request),
                                           done = std::move(done)]() mutable {
     const auto receiver = receivers_.find(link.second);
-    if (cuts_.contains(link)) return;
+    if (cuts_.contains(link)) return Lose(std::move(done));
     if (receiver == receivers_.end()) {
       return done(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
     }

@@ -62,6 +62,9 @@ class SimNetwork {
   // Errors: as Transport::Call.
   void Call(NodeId from, NodeId to, CallKind kind, std::string request, CallDone done);
 
+  // From now on a call that is lost ends within `silence_max`, as when a keepalive fails.
+  void BreakLostCalls(Duration silence_max) { silence_max_ = silence_max; }
+
   // Runs `observer` once, when the next call reaches `to`.
   void OnNextCall(NodeId to, UniqueFunction<void()> observer) {
     call_observers_[to] = std::move(observer);
@@ -78,10 +81,12 @@ class SimNetwork {
 
   void Deliver(const Link& link, std::string payload, SimTime when);
   bool IsLost(const Link& link);
+  void Lose(CallDone done);
   SimTime NextArrival(const Link& link, CallKind kind);
 
   SimScheduler& scheduler_;
   LinkQuality quality_;
+  std::optional<Duration> silence_max_;
   std::function<void(NodeId, const std::string&)> observer_;
   std::map<NodeId, UniqueFunction<void()>> call_observers_;
   std::map<NodeId, Receiver> receivers_;

@@ -1,19 +1,25 @@
 #include "node.h"
 
 #include <chrono>
+#include <map>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
 
 #include "executor.h"
+#include "seshat/balance/balancer.h"
 #include "seshat/base/check.h"
 #include "seshat/base/random.h"
+#include "seshat/base/try.h"
 #include "seshat/raft/group_registry.h"
+#include "seshat/raft/heartbeat_batcher.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/service/data_state_machine.h"
+#include "seshat/service/replica_steward.h"
 #include "seshat/service/service.h"
+#include "seshat/service/system_state_machine.h"
 #include "silent_metrics.h"
 
 namespace seshat {
@@ -29,18 +35,20 @@ Duration DrawStickiness(const SimNodeOptions& node, std::uint64_t seed) {
          Duration(random.Below(static_cast<std::uint64_t>(spread.count()) + 1));
 }
 
-GroupDriverOptions DriverOptions(const SimNodeOptions& node, std::uint64_t start) {
+GroupDriverOptions DriverOptions(const SimNodeOptions& node, std::uint64_t start,
+                                 std::uint64_t opened) {
   GroupDriverOptions options;
   options.core.id = node.id;
-  options.core.seed = node.seed + start;
+  options.core.seed = node.seed + start + (opened << 32);
   options.core.election_timeout_max = options.core.election_timeout_min + node.election_spread;
   options.core.leases = node.leases;
-  options.core.stickiness = DrawStickiness(node, options.core.seed);
+  options.core.aligns_heartbeats = node.founded != nullptr;
+  options.core.stickiness = DrawStickiness(node, node.seed + start);
   // Small bounds, so that a run of seconds reaches them.
   options.core.append_bytes_max = node.append_bytes_max;
   options.core.inflight_messages_max = node.inflight_messages_max;
   options.core.inflight_bytes_max = 16 << 10;
-  options.core.uncommitted_bytes_max = 64 << 10;
+  options.core.uncommitted_bytes_max = node.founded ? 1 << 20 : 64 << 10;
   options.core.cached_bytes_max = node.cached_bytes_max;
   options.outcome_wait = std::chrono::milliseconds(options.core.seed % 2 == 0 ? 300 : 1000);
   options.entry_bytes_max = 256;
@@ -64,10 +72,24 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   // some while there is no other leader yet, some from the next.
   const bool is_hasty = Random(node.seed - start).Chance(1, 2);
   options.leaderless_wait = std::chrono::milliseconds(is_hasty ? 300 : 2000);
+  options.move_chunk_bytes = node.move_chunk_bytes;
+  options.move_bytes_per_second_max = node.move_bytes_per_second_max;
   return options;
 }
 
-// What the system group's state machine would publish: founding is not simulated.
+// A shard that the cluster was founded with begins with its slots, as if they had moved there.
+void GiveFirstSlots(const ClusterState& founded, GroupId group, SimDisk& disk) {
+  const ShardPlacement* const shard = founded.FindShard(group);
+  if (shard == nullptr || shard->slots.IsAll() || !disk.CopyRows(group)->empty()) return;
+  AppliedState applied;
+  applied.shard.foreign = shard->slots.Complement();
+  StateBatch batch;
+  batch.ops.push_back({std::string(kAppliedRowKey), EncodeAppliedState(applied)});
+  disk.Write(group, std::move(batch));
+}
+
+}  // namespace
+
 ClusterState FoundedCluster(std::size_t nodes) {
   std::vector<ClusterMember> members;
   for (std::uint64_t id = 1; id <= nodes; ++id) {
@@ -78,8 +100,6 @@ ClusterState FoundedCluster(std::size_t nodes) {
   }
   return InitialClusterState(std::string(16, 'c'), std::move(members), {});
 }
-
-}  // namespace
 
 // What dies with the process.
 // Threads: owned by the simulation's thread.
@@ -93,11 +113,12 @@ class SimNode::Process {
         reads_(node.scheduler_, node.clock_),
         background_(node.scheduler_, node.clock_),
         snapshot_worker_(node.scheduler_, node.clock_),
-        transport_(node.network_, node.id(), io_) {}
+        transport_(node.network_, node.id(), io_),
+        heartbeats_(transport_, raft_, node.clock_) {}
   ~Process();
 
-  // False, and the node's observer told, when it does not start from the node's disk.
-  bool Start(SimNode& node);
+  // Errors: it does not start from the node's disk.
+  Status Start(SimNode& node);
 
   void SetPaused(bool is_paused) {
     for (SimExecutor* executor : Executors()) executor->SetPaused(is_paused);
@@ -109,18 +130,33 @@ class SimNode::Process {
   }
 
   SimExecutor& io() { return io_; }
-  GroupDriver& driver() { return *driver_; }
+  GroupDriver* FindDriver(GroupId group) {
+    const auto driver = drivers_.find(group);
+    return driver == drivers_.end() ? nullptr : driver->second.get();
+  }
+  const ClusterStateSource& cluster() const { return cluster_; }
+  void OnCall(NodeId from, CallKind kind, std::string request, SimNetwork::Replier reply);
+  void StopBalancing() { balancer_.reset(); }
+  void StopPlacing() { steward_.reset(); }
   GroupRegistry& registry() { return registry_; }
   Service& service() { return *service_; }
-  SnapshotSender& sender() { return *sender_; }
   SnapshotKeeper& keeper() { return *keeper_; }
 
  private:
   std::vector<SimExecutor*> Executors() {
     return {&raft_, &apply_, &log_reader_, &io_, &reads_, &background_, &snapshot_worker_};
   }
-  void StartSnapshots(SimNode& node);
-  GroupPorts PortsOfDriver(SimNode& node);
+  void PrepareSnapshots(SimNode& node);
+  // The driver is registered, and not started yet.
+  Result<std::shared_ptr<GroupDriver>> OpenDriver(SimNode& node, GroupId group,
+                                                  std::unique_ptr<StateMachine> machine);
+  Result<HostedDataGroup> OpenDataGroup(SimNode& node, GroupId group);
+  void StartDriver(GroupId group);
+  Status StartOnlyGroup(SimNode& node);
+  Status StartSystemGroup(SimNode& node);
+  void PlaceReplicas(SimNode& node);
+  void StartBalancer(SimNode& node, const BalanceOptions& options);
+  GroupPorts PortsOfDriver(SimNode& node, GroupId group);
   ServicePorts PortsOfService(SimNode& node);
 
   SimExecutor raft_;
@@ -132,11 +168,16 @@ class SimNode::Process {
   SimExecutor snapshot_worker_;
   SilentMetrics metrics_;
   SimTransport transport_;
+  HeartbeatBatcher heartbeats_;
   ClusterStateSource cluster_;
   // Behind the driver, which hands it what was in flight when it dies.
   std::unique_ptr<Service> service_;
   GroupRegistry registry_;
-  std::shared_ptr<GroupDriver> driver_;
+  std::map<GroupId, std::shared_ptr<GroupDriver>> drivers_;
+  std::vector<std::shared_ptr<GroupDriver>> closed_;  // the service may still refer to them
+  std::uint64_t opened_ = 0;                          // drivers so far
+  std::unique_ptr<ReplicaSteward> steward_;
+  std::shared_ptr<Balancer> balancer_;
   std::unique_ptr<SnapshotSender> sender_;
   std::unique_ptr<SnapshotKeeper> keeper_;
   std::vector<std::weak_ptr<SimConnection>> connections_;
@@ -150,8 +191,9 @@ SimNode::Process::~Process() {
   }
 }
 
-GroupPorts SimNode::Process::PortsOfDriver(SimNode& node) {
+GroupPorts SimNode::Process::PortsOfDriver(SimNode& node, GroupId group) {
   GroupPorts ports;
+  if (group > kFirstDataGroup) ports.heartbeats = &heartbeats_;
   ports.raft = &raft_;
   ports.apply = &apply_;
   ports.log_reader = &log_reader_;
@@ -176,42 +218,126 @@ ServicePorts SimNode::Process::PortsOfService(SimNode& node) {
   ports.read_pool = {&reads_};
   ports.background = &background_;
   ports.scripts = &background_;
+  ports.log_of_shards = [&node](LogLevel, GroupId group, std::string_view text) {
+    node.scheduler_.Note(text, node.id(), 0, 0, group);
+  };
   return ports;
 }
 
-bool SimNode::Process::Start(SimNode& node) {
-  const auto fails = [&](const Error& why) {
-    node.observer_.on_failure(fmt::format("node {} does not start from its own disk: {}",
-                                          node.id().value(), why.message()));
-    return false;
-  };
-  auto machine = DataStateMachine::Open(node.disk_, {});
-  if (!machine) return fails(machine.error());
-  const std::shared_ptr<DataGroupInfo> info = (*machine)->info();
-  auto observed = std::make_unique<ObservedMachine>(
-      *std::move(machine), node.disk_, kSimGroup,
-      [&node](const AppliedFact& fact) { node.observer_.on_applied(node.id(), fact); });
-  auto driver = GroupDriver::Open(kSimGroup, DriverOptions(node.options_, node.starts_),
-                                  PortsOfDriver(node), std::move(observed));
-  if (!driver) return fails(driver.error());
-  driver_ = *std::move(driver);
-  driver_->OnLeadershipChange([&node](bool is_leader, Term term) {
-    node.scheduler_.Note(is_leader ? "leads in term" : "follows in term", node.id(), term.value());
-    if (!is_leader) return;
-    node.observer_.on_leader(node.id(), term, LogIndex(node.driver().view().commit.load()));
-  });
-  registry_.Add(kSimGroup, driver_);
-  cluster_.Publish(FoundedCluster(node.options_.nodes));
+Status SimNode::Process::Start(SimNode& node) {
+  if (!node.options_.founded) cluster_.Publish(FoundedCluster(node.options_.nodes));
   service_ = std::make_unique<Service>(OptionsOfService(node.options_, node.starts_),
                                        PortsOfService(node));
-  // Not as an owner: calls that are in flight at death would keep the driver alive.
-  service_->AddDataGroup(kSimGroup, {std::shared_ptr<void>(), driver_.get()}, info);
-  driver_->Start();
-  StartSnapshots(node);
-  return true;
+  PrepareSnapshots(node);
+  SESHAT_TRY(node.options_.founded ? StartSystemGroup(node) : StartOnlyGroup(node));
+  keeper_->Start();
+  if (node.options_.balance) StartBalancer(node, *node.options_.balance);
+  return {};
 }
 
-void SimNode::Process::StartSnapshots(SimNode& node) {
+Result<std::shared_ptr<GroupDriver>> SimNode::Process::OpenDriver(
+    SimNode& node, GroupId group, std::unique_ptr<StateMachine> machine) {
+  auto observed = std::make_unique<ObservedMachine>(
+      std::move(machine), node.disk_, group,
+      [&node](const AppliedFact& fact) { node.observer_.on_applied(node.id(), fact); });
+  SESHAT_TRY_ASSIGN(std::shared_ptr<GroupDriver> driver,
+                    GroupDriver::Open(group, DriverOptions(node.options_, node.starts_, opened_++),
+                                      PortsOfDriver(node, group), std::move(observed)));
+  driver->OnLeadershipChange([&node, group, view = &driver->view()](bool is_leader, Term term) {
+    node.scheduler_.Note(is_leader ? "leads in term" : "follows in term", node.id(), term.value(),
+                         0, group);
+    if (is_leader) node.observer_.on_leader(node.id(), group, term, LogIndex(view->commit.load()));
+  });
+  drivers_[group] = driver;
+  // Others do not own it: calls that are in flight at death would keep it alive.
+  std::shared_ptr<GroupDriver> lent(driver.get(), [](GroupDriver*) {});
+  registry_.Add(group, lent);
+  return lent;
+}
+
+Result<HostedDataGroup> SimNode::Process::OpenDataGroup(SimNode& node, GroupId group) {
+  DataStateMachineOptions options;
+  options.group = group;
+  SESHAT_TRY_ASSIGN(auto machine, DataStateMachine::Open(node.disk_, options));
+  HostedDataGroup hosted{.info = machine->info()};
+  SESHAT_TRY_ASSIGN(hosted.driver, OpenDriver(node, group, std::move(machine)));
+  return hosted;
+}
+
+void SimNode::Process::StartDriver(GroupId group) {
+  drivers_.at(group)->Start();
+  keeper_->Introduce(group, *drivers_.at(group));
+}
+
+Status SimNode::Process::StartOnlyGroup(SimNode& node) {
+  SESHAT_TRY_ASSIGN(const HostedDataGroup hosted, OpenDataGroup(node, kSimGroup));
+  service_->AddDataGroup(kSimGroup, hosted.driver, hosted.info);
+  StartDriver(kSimGroup);
+  return {};
+}
+
+Status SimNode::Process::StartSystemGroup(SimNode& node) {
+  // Invariants compares the replicas at every entry.
+  SESHAT_TRY_ASSIGN(auto machine,
+                    SystemStateMachine::Open(node.disk_, cluster_, [](const auto&...) {}));
+  SESHAT_TRY(OpenDriver(node, kSystemGroup, std::move(machine)));
+  StartDriver(kSystemGroup);
+  ReplicaStewardPorts ports{.clock = &node.clock_,
+                            .executor = &background_,
+                            .log = &node.disk_,
+                            .groups = &registry_,
+                            .cluster = &cluster_,
+                            .service = service_.get()};
+  ports.open = [this, &node](GroupId group, const ReplicatedLimits&) {
+    GiveFirstSlots(*node.options_.founded, group, node.disk_);
+    Result<HostedDataGroup> hosted = OpenDataGroup(node, group);
+    if (hosted) StartDriver(group);
+    return hosted;
+  };
+  ports.on_closed = [this](GroupId group) { closed_.push_back(drivers_.extract(group).mapped()); };
+  ports.log_of_shards = PortsOfService(node).log_of_shards;
+  steward_ = std::make_unique<ReplicaSteward>(
+      ReplicaStewardOptions{.node = node.id(),
+                            .drop_delay = std::chrono::milliseconds(200),
+                            .voter_silence_max = std::chrono::seconds(2)},
+      std::move(ports));
+  background_.Post([this, &node] { PlaceReplicas(node); });
+  return {};
+}
+
+void SimNode::Process::PlaceReplicas(SimNode& node) {
+  if (!steward_) return;
+  if (const Status placed = steward_->Round(); !placed) return node.StopNode(placed.error());
+  background_.PostAt(node.clock_.Now() + std::chrono::milliseconds(50),
+                     [this, &node] { PlaceReplicas(node); });
+}
+
+void SimNode::Process::StartBalancer(SimNode& node, const BalanceOptions& options) {
+  BalancerPorts ports{.clock = &node.clock_,
+                      .executor = &background_,
+                      .transport = &transport_,
+                      .groups = &registry_,
+                      .cluster = &cluster_,
+                      .service = service_.get(),
+                      .metrics = &metrics_};
+  ports.log = [&node](GroupId group, std::string_view step) {
+    node.scheduler_.Note(step, node.id(), 0, 0, group);
+  };
+  balancer_ = Balancer::Start(node.id(), options, std::move(ports));
+}
+
+void SimNode::Process::OnCall(NodeId from, CallKind kind, std::string request,
+                              SimNetwork::Replier reply) {
+  if (kind == CallKind::kSnapshot) {
+    sender_->OnCall(from, std::move(request), std::move(reply));
+  } else if (!Balancer::IsItsCall(request)) {
+    service_->OnCall(from, std::move(request), std::move(reply));
+  } else if (balancer_) {
+    balancer_->OnCall(from, request, std::move(reply));
+  }
+}
+
+void SimNode::Process::PrepareSnapshots(SimNode& node) {
   SnapshotSenderOptions sending;
   sending.node = node.id();
   sending.chunk_bytes = node.options_.snapshot_chunk_bytes;
@@ -228,8 +354,6 @@ void SimNode::Process::StartSnapshots(SimNode& node) {
     node.scheduler_.Note(taken ? "kept " + name : taken.error().message(), node.id());
   };
   keeper_ = std::make_unique<SnapshotKeeper>(node.options_.snapshots, keeping);
-  keeper_->Introduce(kSimGroup, *driver_);
-  keeper_->Start();
 }
 
 SimNode::SimNode(SimScheduler& scheduler, SimNetwork& network, SimNodeOptions options,
@@ -242,13 +366,25 @@ SimNode::SimNode(SimScheduler& scheduler, SimNetwork& network, SimNodeOptions op
       snapshots_(scheduler, disk_),
       clock_(scheduler, options_.clock_at_start, options_.clock_drift_ppm) {
   const Status created =
-      disk_.CreateGroup(kSimGroup, InitialSnapshotRow(options_.configuration, clock_.WallNow()));
+      disk_.CreateGroup(options_.founded ? kSystemGroup : kSimGroup,
+                        InitialSnapshotRow(options_.configuration, clock_.WallNow()));
   SESHAT_CHECK(created.has_value());
+  if (options_.founded) {
+    StateBatch founding;
+    founding.ops = ClusterRows(*options_.founded);
+    disk_.Write(kSystemGroup, std::move(founding));
+    disk_.Crash(false);  // makes it durable
+  }
   snapshots_.SetFullOneIn(options_.disk_full_one_in);
 }
 
 void SimNode::TakeSnapshot() {
   if (is_running()) process_->keeper().TakeNow([](const Status&) {});
+}
+
+void SimNode::StopBalancing() {
+  options_.balance.reset();
+  if (is_running()) process_->StopBalancing();
 }
 
 SimNode::~SimNode() = default;
@@ -259,7 +395,10 @@ void SimNode::Start() {
   scheduler_.Note("start", id(), starts_);
   process_ = std::make_unique<Process>(*this);
   is_paused_ = false;
-  if (!process_->Start(*this)) return;
+  if (const Status started = process_->Start(*this); !started) {
+    return observer_.on_failure(fmt::format("node {} does not start from its own disk: {}",
+                                            id().value(), started.error().message()));
+  }
   // The process's own threads take what arrives: when it is frozen, the kernel keeps the bytes.
   Process* const process = process_.get();
   SimNetwork::Receiver receiver;
@@ -273,11 +412,7 @@ void SimNode::Start() {
                                SimNetwork::Replier reply) {
     process->io().Post(
         [process, from, kind, request = std::move(request), reply = std::move(reply)]() mutable {
-          if (kind == CallKind::kForward) {
-            process->service().OnCall(from, std::move(request), std::move(reply));
-          } else {
-            process->sender().OnCall(from, std::move(request), std::move(reply));
-          }
+          process->OnCall(from, kind, std::move(request), std::move(reply));
         });
   };
   network_.Attach(id(), std::move(receiver));
@@ -297,11 +432,17 @@ void SimNode::StopGracefully() {
   scheduler_.Note("stops", id());
   network_.Detach(id());
   process_->service().StopAccepting();
-  process_->driver().BeginStop([this, start = starts_] {
-    scheduler_.After(Duration(0), [this, start] {
-      if (starts_ == start) Crash(false);
+  process_->StopPlacing();
+  const auto groups = process_->registry().All();
+  const auto running = std::make_shared<std::size_t>(groups.size());
+  for (const auto& [group, its_driver] : groups) {
+    its_driver->BeginStop([this, running, start = starts_] {
+      if (--*running > 0) return;
+      scheduler_.After(Duration(0), [this, start] {
+        if (starts_ == start) Crash(false);
+      });
     });
-  });
+  }
 }
 
 void SimNode::SetPaused(bool is_paused) {
@@ -314,8 +455,26 @@ void SimNode::SetPaused(bool is_paused) {
 }
 
 GroupDriver& SimNode::driver() {
-  SESHAT_CHECK(is_running());
-  return process_->driver();
+  GroupDriver* const found = FindDriver(kSimGroup);
+  SESHAT_CHECK(found != nullptr);
+  return *found;
+}
+
+GroupDriver* SimNode::FindDriver(GroupId group) {
+  return is_running() ? process_->FindDriver(group) : nullptr;
+}
+
+bool SimNode::Leads(GroupId group) {
+  const GroupDriver* const found = FindDriver(group);
+  return found != nullptr && found->view().is_leader.load();
+}
+
+Service& SimNode::service() {
+  return process_->service();
+}
+
+std::shared_ptr<const ClusterState> SimNode::cluster() const {
+  return process_->cluster().Get();
 }
 
 std::shared_ptr<SimConnection> SimNode::Connect(ConnectionListener listener) {

@@ -1,10 +1,11 @@
 // SimNode: one machine with its disk and clock, and the process on it that comes and goes: the real
-// driver of one data group, its state machine, and the service that clients and other nodes ask.
+// drivers of its groups, their state machines, and the service that clients and other nodes ask.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "connection.h"
@@ -12,9 +13,12 @@
 #include "machine_clock.h"
 #include "network.h"
 #include "observed_machine.h"
+#include "seshat/balance/balance_options.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/snapshot_keeper.h"
+#include "seshat/service/cluster_state.h"
+#include "seshat/service/service.h"
 #include "snapshots.h"
 
 namespace seshat {
@@ -42,12 +46,21 @@ struct SimNodeOptions {
   Duration stickiness_min = CoreOptions().stickiness;
   Duration stickiness_max = CoreOptions().stickiness;
   SlowDiskOptions slow_disk;
+  // What the system group begins with; `configuration` is then that group's. Null: there is no
+  // system group, and kSimGroup is the only one.
+  std::shared_ptr<const ClusterState> founded;
+  std::size_t move_chunk_bytes = ServiceOptions().move_chunk_bytes;
+  std::uint64_t move_bytes_per_second_max = 0;
+  std::optional<BalanceOptions> balance;  // empty: it has no balancer
 };
+
+// A new cluster of the nodes 1, 2, ...: founding is not simulated.
+ClusterState FoundedCluster(std::size_t nodes);
 
 // What the world outside wants to know of a node.
 struct SimNodeObserver {
   // `commit`: the commit index as its term begins.
-  std::function<void(NodeId node, Term term, LogIndex commit)> on_leader;
+  std::function<void(NodeId node, GroupId group, Term term, LogIndex commit)> on_leader;
   std::function<void(NodeId node, const AppliedFact& fact)> on_applied;
   std::function<void()> on_resumed;                  // goes on after a pause
   std::function<void(std::string what)> on_failure;  // a bug: the node could not go on
@@ -69,6 +82,8 @@ class SimNode : public FatalHandler {
   void StopGracefully();
   // SIGSTOP and SIGCONT; or the machine is suspended, which CLOCK_BOOTTIME counts.
   void SetPaused(bool is_paused);
+  // For good, so that the shards come to rest.
+  void StopBalancing();
 
   bool is_running() const { return process_ != nullptr; }
   bool is_paused() const { return is_paused_; }
@@ -78,7 +93,12 @@ class SimNode : public FatalHandler {
   void TakeSnapshot();
   SimClock& clock() { return clock_; }
   // Pre: is_running().
-  GroupDriver& driver();
+  GroupDriver& driver();  // of kSimGroup
+  Service& service();
+  std::shared_ptr<const ClusterState> cluster() const;
+  // Null: no replica of it runs here.
+  GroupDriver* FindDriver(GroupId group);
+  bool Leads(GroupId group);
   // A client's connection; null when no process listens. It breaks when the process dies.
   std::shared_ptr<SimConnection> Connect(ConnectionListener listener);
 
@@ -89,7 +109,7 @@ class SimNode : public FatalHandler {
 
   SimScheduler& scheduler_;
   SimNetwork& network_;
-  const SimNodeOptions options_;
+  SimNodeOptions options_;
   const SimNodeObserver observer_;
   SimDisk disk_;
   SimSnapshots snapshots_;

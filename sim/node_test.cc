@@ -27,7 +27,7 @@ class NodesTest : public testing::Test {
   }
 
   static SimNodeObserver Observer() {
-    return {.on_leader = [](NodeId, Term, LogIndex) {},
+    return {.on_leader = [](NodeId, GroupId, Term, LogIndex) {},
             .on_applied = [](NodeId, const AppliedFact&) {},
             .on_resumed = [] {},
             .on_failure = [](const std::string& what) { ADD_FAILURE() << what; }};

@@ -11,7 +11,8 @@ ObservedMachine::ObservedMachine(std::unique_ptr<StateMachine> machine, const Si
 Status ObservedMachine::Apply(std::vector<CommittedEntry> entries) {
   std::vector<AppliedFact> facts;
   facts.reserve(entries.size());
-  for (const CommittedEntry& entry : entries) facts.push_back({entry.term, entry.index, {}});
+  for (const CommittedEntry& entry : entries)
+    facts.push_back({entry.term, entry.index, {}, false, group_});
   if (Status applied = machine_->Apply(std::move(entries)); !applied) return applied;
   if (!facts.empty()) facts.back().state_digest = disk_.StateDigest(group_);
   for (const AppliedFact& fact : facts) observer_(fact);
@@ -24,7 +25,7 @@ Status ObservedMachine::Reopen() {
   if (!view) return std::unexpected(view.error());
   const Result<StateFacts> facts = machine_->Describe(**view);
   if (!facts) return std::unexpected(facts.error());
-  observer_({facts->term, facts->index, disk_.StateDigest(group_), true});
+  observer_({facts->term, facts->index, disk_.StateDigest(group_), true, group_});
   return {};
 }
 

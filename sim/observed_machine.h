@@ -19,6 +19,7 @@ struct AppliedFact {
   // Of every row of the group. Empty: the next entry was applied together with this one.
   std::optional<std::uint64_t> state_digest;
   bool is_installed = false;  // not applied here: a snapshot brought it
+  GroupId group = kFirstDataGroup;
 };
 
 // Threads: owned by the group's apply executor.

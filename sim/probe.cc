@@ -26,10 +26,6 @@ Reply Texts(const std::deque<std::string>& texts) {
 
 }  // namespace
 
-bool IsOfCluster(const Reply& reply) {
-  return reply.IsError() && !reply.text.starts_with("ERR ") && !reply.text.starts_with("WRONGTYPE");
-}
-
 void Probe::TellOfExpiry(Random& random) {
   const std::string soon = fmt::to_string(1 + random.Below(40));
   if (random.Chance(1, 2)) {
@@ -183,42 +179,60 @@ void Probe::TellOfScript(Random& random) {
   steps_.push_back({{"DEL"}, Reply::Integer(1)});
 }
 
+void Probe::Tell(Random& random) {
+  switch (random.Below(12)) {
+    case 0:
+      return TellOfHash(random);
+    case 1:
+      return TellOfSortedSet(random);
+    case 2:
+      return TellOfString(random);
+    case 3:
+      return TellOfList(random);
+    case 4:
+      return TellOfSet(random);
+    case 5:
+      return TellOfStream(random);
+    case 6:
+      return TellOfScript(random);
+    default:
+      return TellOfExpiry(random);
+  }
+}
+
+void Probe::NameKeys(Random& random, std::size_t client) {
+  const auto new_key = [&] { return fmt::format("probe:{}:{}", client, ++probes_); };
+  const bool wanders = wanders_ && steps_.front().command.front() != "EVAL";
+  if (wanders && random.Chance(1, 2)) {
+    steps_.back().command = {"PEXPIRE", fmt::to_string(1 + random.Below(3000))};
+  }
+  std::string key = new_key();
+  for (Step& step : std::exchange(steps_, {})) {
+    if (wanders && random.Chance(1, 8)) {
+      const std::string former = std::exchange(key, new_key());
+      const bool copies = random.Chance(1, 3);
+      steps_.push_back({{copies ? "COPY" : "RENAME", former, key}});
+      steps_.push_back({{"DEL", former}, copies ? std::nullopt : std::optional(Count(0))});
+    }
+    const auto place = std::ranges::find(step.command, "KEY");
+    if (place == step.command.end()) {
+      step.command.insert(step.command.begin() + 1, key);
+    } else {
+      *place = key;
+    }
+    if (wanders && random.Chance(1, 8)) {
+      step.command.insert(step.command.begin(),
+                          {"EVAL", "redis.call('INCR', KEYS[1]) return redis.call(unpack(ARGV))",
+                           "1", fmt::format("steps:{}", client)});
+    }
+    steps_.push_back(std::move(step));
+  }
+}
+
 std::vector<CommandText> Probe::NextCommands(Random& random, std::size_t client) {
   if (steps_.empty()) {
-    key_ = fmt::format("probe:{}:{}", client, ++probes_);
-    switch (random.Below(12)) {
-      case 0:
-        TellOfHash(random);
-        break;
-      case 1:
-        TellOfSortedSet(random);
-        break;
-      case 2:
-        TellOfString(random);
-        break;
-      case 3:
-        TellOfList(random);
-        break;
-      case 4:
-        TellOfSet(random);
-        break;
-      case 5:
-        TellOfStream(random);
-        break;
-      case 6:
-        TellOfScript(random);
-        break;
-      default:
-        TellOfExpiry(random);
-    }
-    for (Step& step : steps_) {
-      const auto place = std::ranges::find(step.command, "KEY");
-      if (place == step.command.end()) {
-        step.command.insert(step.command.begin() + 1, key_);
-      } else {
-        *place = key_;
-      }
-    }
+    Tell(random);
+    NameKeys(random, client);
   }
   is_awaiting_reply_ = true;
   return {steps_.front().command};

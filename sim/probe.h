@@ -14,6 +14,10 @@ namespace seshat {
 // Threads: owned by the simulation's thread.
 class Probe final : public Story {
  public:
+  // `wanders`: between the steps the key is renamed or copied to other slots, some steps run in a
+  // script that writes to another slot too, and the key is left to expire.
+  explicit Probe(bool wanders = false) : wanders_(wanders) {}
+
   // The next command of the probe that is under way, or the first of a new one.
   std::vector<CommandText> NextCommands(Random& random, std::size_t client) override;
   bool IsUnderWay() const { return !steps_.empty(); }
@@ -36,10 +40,12 @@ class Probe final : public Story {
   void TellOfSet(Random& random);
   void TellOfStream(Random& random);
   void TellOfScript(Random& random);
+  void Tell(Random& random);
+  void NameKeys(Random& random, std::size_t client);
 
+  bool wanders_;
   std::deque<Step> steps_;  // the first is the next, or under way
   bool is_awaiting_reply_ = false;
-  std::string key_;
   std::uint64_t probes_ = 0;
 };
 

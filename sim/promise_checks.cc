@@ -24,14 +24,6 @@ v1::RaftHardState PromiseChecks::DurableState(NodeId node) const {
   return state;
 }
 
-void PromiseChecks::OnSend(NodeId from, std::string_view payload) {
-  v1::RaftMessageBatch batch;
-  if (!batch.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
-    return fail_(fmt::format("node {} sends what does not decode", from.value()));
-  }
-  for (const v1::RaftMessage& message : batch.messages()) OnMessage(from, message);
-}
-
 void PromiseChecks::OnMessage(NodeId from, const v1::RaftMessage& message) {
   switch (message.type()) {
     case v1::VOTE_REQUEST:

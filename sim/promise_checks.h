@@ -14,7 +14,6 @@
 #include <map>
 #include <set>
 #include <string>
-#include <string_view>
 #include <utility>
 
 #include "disk.h"
@@ -39,7 +38,7 @@ class PromiseChecks {
                 const Memberships& memberships, std::function<void(std::string)> fail);
 
   // What a node sends, whether it arrives or not.
-  void OnSend(NodeId from, std::string_view payload);
+  void OnMessage(NodeId from, const v1::RaftMessage& message);
   void OnLeader(NodeId node, Term term);
 
  private:
@@ -49,7 +48,6 @@ class PromiseChecks {
     MonotonicTime until;  // on the leader's clock
   };
 
-  void OnMessage(NodeId from, const v1::RaftMessage& message);
   void OnVote(NodeId from, const v1::RaftMessage& message, NodeId candidate);
   void OnAcknowledged(NodeId from, const v1::RaftMessage& message);
   void OnPromise(NodeId from, const v1::RaftMessage& message);

@@ -13,10 +13,11 @@ constexpr Duration kPauseMax = std::chrono::milliseconds(100);  // between quest
 
 }  // namespace
 
-ReadAudit::ReadAudit(SimScheduler& scheduler, std::vector<SimNode*> nodes,
+ReadAudit::ReadAudit(SimScheduler& scheduler, GroupId group, std::vector<SimNode*> nodes,
                      std::function<LogIndex()> highest_committed,
                      std::function<void(std::string)> fail)
     : scheduler_(scheduler),
+      group_(group),
       nodes_(std::move(nodes)),
       highest_committed_(std::move(highest_committed)),
       fail_(std::move(fail)) {}
@@ -31,13 +32,13 @@ void ReadAudit::Start() {
 void ReadAudit::AskAll() {
   CheckLeases();
   for (SimNode* node : nodes_) {
-    if (node->is_running()) Ask(*node);
+    if (node->FindDriver(group_) != nullptr) Ask(*node);
   }
 }
 
 void ReadAudit::Ask(SimNode& node) {
   const LogIndex asked_at = highest_committed_();
-  node.driver().RequestRead([this, id = node.id(), asked_at](Result<ReadPermit> permit) {
+  node.FindDriver(group_)->RequestRead([this, id = node.id(), asked_at](Result<ReadPermit> permit) {
     if (!permit || permit->applied >= asked_at) return;
     fail_(fmt::format("node {} would read at {} what was asked for when {} was committed",
                       id.value(), permit->applied.value(), asked_at.value()));
@@ -52,12 +53,13 @@ void ReadAudit::OnLeader(Term term) {
 void ReadAudit::CheckLeases() {
   for (SimNode* node : nodes_) {
     ReadPermit permit;
-    if (!node->is_running() || !node->driver().TryLeaseRead(permit)) continue;
+    const GroupDriver* const driver = node->FindDriver(group_);
+    if (driver == nullptr || !driver->TryLeaseRead(permit)) continue;
     if (permit.applied < highest_committed_()) {
       fail_(fmt::format("node {} would read at {} by its lease while {} is committed",
                         node->id().value(), permit.applied.value(), highest_committed_().value()));
     }
-    const Term term(node->driver().view().term.load());
+    const Term term(driver->view().term.load());
     if (term >= newest_term_) continue;
     fail_(fmt::format("node {} has a lease of term {} though there is a leader of term {}",
                       node->id().value(), term.value(), newest_term_.value()));

@@ -19,7 +19,7 @@ namespace seshat {
 class ReadAudit {
  public:
   // `highest_committed`: what is known to be; `fail` is told of each violation.
-  ReadAudit(SimScheduler& scheduler, std::vector<SimNode*> nodes,
+  ReadAudit(SimScheduler& scheduler, GroupId group, std::vector<SimNode*> nodes,
             std::function<LogIndex()> highest_committed, std::function<void(std::string)> fail);
 
   // From now on every node is asked every now and then.
@@ -33,6 +33,7 @@ class ReadAudit {
   void Ask(SimNode& node);
 
   SimScheduler& scheduler_;
+  const GroupId group_;
   const std::vector<SimNode*> nodes_;
   const std::function<LogIndex()> highest_committed_;
   const std::function<void(std::string)> fail_;

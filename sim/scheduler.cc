@@ -1,6 +1,7 @@
 #include "scheduler.h"
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include <fmt/format.h>
@@ -43,14 +44,20 @@ void SimScheduler::RunUntil(SimTime until) {
   if (!is_halted_) now_ = std::max(now_, until);
 }
 
-void SimScheduler::Note(std::string_view what, NodeId node, std::uint64_t a, std::uint64_t b) {
+void SimScheduler::Note(std::string_view what, NodeId node, std::uint64_t a, std::uint64_t b,
+                        GroupId group) {
   for (const char c : what) trace_hash_ = Mix(trace_hash_, static_cast<unsigned char>(c));
   for (const std::uint64_t value : {static_cast<std::uint64_t>(now_.count()), node.value(), a, b}) {
     trace_hash_ = Mix(trace_hash_, value);
   }
   if (!prints_trace_) return;
-  fmt::print("{:>12.6f} node {} {} {} {}\n", static_cast<double>(now_.count()) / 1e9, node.value(),
-             what, a, b);
+  const std::string where =
+      group == kFirstDataGroup ? "" : fmt::format(" in group {}", group.value());
+  Print(fmt::format("{} {} {}{}", what, a, b, where), node);
+}
+
+void SimScheduler::Print(std::string_view what, NodeId node) const {
+  fmt::print("{:>12.6f} node {} {}\n", static_cast<double>(now_.count()) / 1e9, node.value(), what);
 }
 
 void SimScheduler::Clear() {

@@ -42,8 +42,12 @@ class SimScheduler {
   void Clear();
   bool is_halted() const { return is_halted_; }
 
-  // Adds a fact to the trace.
-  void Note(std::string_view what, NodeId node, std::uint64_t a = 0, std::uint64_t b = 0);
+  // Adds a fact to the trace. Its line names any group but the first data group.
+  void Note(std::string_view what, NodeId node, std::uint64_t a = 0, std::uint64_t b = 0,
+            GroupId group = kFirstDataGroup);
+  // A line for people that is no part of the hash. Pre: prints_trace().
+  void Print(std::string_view what, NodeId node) const;
+  bool prints_trace() const { return prints_trace_; }
   std::uint64_t trace_hash() const { return trace_hash_; }
   std::uint64_t events_run() const { return events_run_; }
 

@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "personality.h"
@@ -15,17 +16,32 @@ namespace seshat {
 enum class SimMode {
   kSafety,    // after the faults everything heals
   kLiveness,  // after the faults only a majority heals; the others stay cut off
+  kShards,    // as kSafety, with the system group and shards that split, move and merge
 };
+
+// "safety", "liveness", "shards".
+std::optional<SimMode> ParseMode(std::string_view name);
 
 struct SimOptions {
   std::uint64_t seed = 0;
   std::size_t nodes = 3;
+  std::size_t shards = 1;  // at the start; more only with kShards
   Duration faults_for = std::chrono::seconds(20);
   // After healing: a leader, a write and on every healed node a read within this.
   Duration recovery_max = std::chrono::seconds(10);
   SimMode mode = SimMode::kSafety;
   std::vector<Fault> without;  // faults that do not happen
   bool prints_trace = false;
+};
+
+// What has happened to shards.
+struct ShardCounts {
+  std::uint64_t moves = 0;       // of slots, handed over
+  std::uint64_t splits = 0;      // of these: to a shard without slots
+  std::uint64_t merges = 0;      // of these: of all slots of a shard
+  std::uint64_t placements = 0;  // a shard got other replicas
+  std::uint64_t removals = 0;
+  std::uint64_t commits = 0;  // of clients' transactions across shards
 };
 
 struct SimReport {
@@ -39,6 +55,7 @@ struct SimReport {
   std::uint64_t not_applied = 0;
   std::uint64_t outcomes_unknown = 0;
   std::uint64_t snapshots_installed = 0;
+  ShardCounts shards;
   Duration simulated{0};                  // how long the run took on its own clock
   std::map<Fault, std::uint64_t> faults;  // how often each struck
   Duration recovery{0};                   // how long healing took to show

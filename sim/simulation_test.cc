@@ -36,6 +36,22 @@ TEST(SimulationTest, TheSameSeedGivesTheSameTrace) {
   EXPECT_EQ(first.events, second.events);
 }
 
+TEST(SimulationTest, ARunWithShardsMovesSlotsAndIsDecidedByItsSeed) {
+  SimOptions options;
+  options.seed = 5;
+  options.mode = SimMode::kShards;
+  options.shards = 3;
+  options.faults_for = std::chrono::seconds(4);
+  options.without.assign(Faults().begin(), Faults().end());
+
+  const SimReport report = RunSimulation(options);
+
+  EXPECT_EQ(report.failure, std::nullopt);
+  EXPECT_GT(report.shards.moves, 0u);
+  EXPECT_GT(report.shards.commits, 0u);
+  EXPECT_EQ(report.trace_hash, RunSimulation(options).trace_hash);
+}
+
 TEST(SimulationTest, AnotherSeedGivesAnotherTrace) {
   SimOptions options;
   options.faults_for = std::chrono::seconds(1);
@@ -69,7 +85,7 @@ TEST(SimulationTest, KeptSeedsHold) {
     std::string mode;
     ASSERT_TRUE(fields >> options.seed >> options.nodes >> seconds >> mode) << line;
     options.faults_for = std::chrono::seconds(seconds);
-    options.mode = mode == "liveness" ? SimMode::kLiveness : SimMode::kSafety;
+    options.mode = ParseMode(mode).value_or(SimMode::kSafety);
 
     const SimReport report = RunSimulation(options);
 

@@ -31,6 +31,10 @@ class Story {
 };
 
 // Replies of the cluster, not of the command.
-bool IsOfCluster(const Reply& reply);
+bool SaysUnknown(const Reply& reply);
+bool SaysNotApplied(const Reply& reply);
+inline bool IsOfCluster(const Reply& reply) {
+  return SaysUnknown(reply) || SaysNotApplied(reply);
+}
 
 }  // namespace seshat

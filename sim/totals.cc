@@ -18,7 +18,25 @@ Duration ProcessorTime() {
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
 }
 
+void AddShards(const ShardCounts& more, ShardCounts& sum) {
+  sum.moves += more.moves;
+  sum.splits += more.splits;
+  sum.merges += more.merges;
+  sum.placements += more.placements;
+  sum.removals += more.removals;
+  sum.commits += more.commits;
+}
+
 }  // namespace
+
+std::string DescribeShards(const ShardCounts& counts) {
+  if (counts.moves + counts.commits == 0) return "";
+  return fmt::format(
+      "shards: {} moves of slots ({} splits, {} merges), {} moves of replicas, {} removals, {} "
+      "commits across shards\n",
+      counts.moves, counts.splits, counts.merges, counts.placements, counts.removals,
+      counts.commits);
+}
 
 void Totals::Add(const SimReport& report) {
   ++runs;
@@ -28,6 +46,7 @@ void Totals::Add(const SimReport& report) {
   operations += report.writes_acknowledged + report.reads_answered + report.outcomes_unknown +
                 report.not_applied;
   snapshots_installed += report.snapshots_installed;
+  AddShards(report.shards, shards);
   for (const auto& [fault, count] : report.faults) {
     faults.at(static_cast<std::size_t>(fault)) += count;
   }
@@ -40,6 +59,7 @@ Totals& Totals::operator+=(const Totals& other) {
   processor += other.processor;
   operations += other.operations;
   snapshots_installed += other.snapshots_installed;
+  AddShards(other.shards, shards);
   for (std::size_t i = 0; i < faults.size(); ++i) faults[i] += other.faults[i];
   return *this;
 }
@@ -53,7 +73,7 @@ std::string Totals::Describe() const {
   for (const Fault fault : Faults()) {
     text += fmt::format(" {} {}", faults.at(static_cast<std::size_t>(fault)), ToString(fault));
   }
-  return text + "\n";
+  return text + "\n" + DescribeShards(shards);
 }
 
 }  // namespace seshat

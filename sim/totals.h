@@ -9,12 +9,15 @@
 
 namespace seshat {
 
+// One line; empty if nothing has happened.
+std::string DescribeShards(const ShardCounts& counts);
+
 // Plain numbers, so that it may lie in memory that processes share.
 // Threads: owned by its user.
 struct Totals {
   void Add(const SimReport& report);
   Totals& operator+=(const Totals& other);
-  // Two lines: simulated time and operations, by the processor's time; and faults by kind.
+  // A line each: simulated time and operations, by the processor's time; faults by kind; shards.
   std::string Describe() const;
 
   std::uint64_t runs = 0;
@@ -23,6 +26,7 @@ struct Totals {
   Duration processor{0};  // of this process until the last Add
   std::uint64_t operations = 0;
   std::uint64_t snapshots_installed = 0;
+  ShardCounts shards;
   std::array<std::uint64_t, 32> faults{};  // by Fault
 };
 

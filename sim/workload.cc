@@ -152,10 +152,10 @@ KeyCommand Workload::OfCounter(Random& random) {
 
 KeyCommand Workload::OfSeveral(Random& random) {
   KeyCommand command;
-  for (const char* key : {"{m}a", "{m}b", "{m}h.f", "{m}z.m"}) {
-    if (random.Chance(1, 2)) command.keys.emplace_back(key);
+  for (const char* key : {"a", "b", "h.f", "z.m"}) {
+    if (random.Chance(1, 2)) command.keys.push_back(tag_ + key);
   }
-  if (command.keys.empty()) command.keys = {"{m}a"};
+  if (command.keys.empty()) command.keys = {tag_ + "a"};
   const std::uint64_t choice = random.Below(32);
   if (choice < 16) {
     command.kind = Kind::kMGet;

@@ -17,6 +17,9 @@ namespace seshat {
 // Threads: owned by the simulation's thread.
 class Workload {
  public:
+  // `spreads_keys`: those that are used together lie in different slots.
+  explicit Workload(bool spreads_keys = false) : tag_(spreads_keys ? "m" : "{m}") {}
+
   KeyCommand Next(Random& random);
 
  private:
@@ -25,6 +28,7 @@ class Workload {
   KeyCommand OfSeveral(Random& random);
   std::string NewValue() { return "v" + std::to_string(++last_value_); }
 
+  const std::string tag_;
   std::uint64_t last_value_ = 0;
 };
 

@@ -145,7 +145,8 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
 
 Result<AppliedState> ReadAppliedState(const StateStore& store, GroupId group) {
   Result<AppliedState> state = FromRow(store.Get(group, kAppliedRowKey, ReadTier::kAnywhere));
-  if (state && state->index == LogIndex() && group > kFirstDataGroup) {
+  if (state && state->index == LogIndex() && group > kFirstDataGroup &&
+      state->shard.foreign.empty()) {
     state->shard.foreign = SlotSet::All();
   }
   return state;

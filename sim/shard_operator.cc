@@ -1,0 +1,66 @@
+#include "shard_operator.h"
+
+#include <algorithm>
+#include <chrono>
+#include <set>
+#include <utility>
+
+namespace seshat {
+
+ShardOperator::ShardOperator(SimScheduler& scheduler, std::vector<SimNode*> nodes,
+                             std::size_t shards, std::function<bool(GroupId)> may_remove)
+    : scheduler_(scheduler),
+      nodes_(std::move(nodes)),
+      may_remove_(std::move(may_remove)),
+      shards_max_(shards + 1 + scheduler.random().Below(4)),
+      pause_max_(std::chrono::milliseconds(60 << scheduler.random().Below(4))) {}
+
+void ShardOperator::Start() {
+  scheduler_.After(scheduler_.Between(Duration(0), pause_max_), [this] {
+    if (is_stopped_) return;
+    Start();
+    SimNode& node = *nodes_[scheduler_.random().Below(nodes_.size())];
+    if (!node.is_running() || node.is_paused()) return;
+    const ShardChange change = DrawChange(*node.cluster());
+    node.service().ProposeSystemCommand(EncodeShardChange(change), [](const Result<Reply>&) {});
+  });
+}
+
+// Many are refused, which is a test too.
+ShardChange ShardOperator::DrawChange(const ClusterState& state) {
+  using Kind = ShardChange::Kind;
+  Random& random = scheduler_.random();
+  const ShardPlacement& shard = state.shards[random.Below(state.shards.size())];
+  if (shard.slots.empty() && may_remove_(shard.group))
+    return {.kind = Kind::kRemove, .shard = shard.group};
+  if (state.shards.size() < shards_max_ && random.Chance(1, 2)) {
+    return {.kind = Kind::kSplit,
+            .shard = shard.group,
+            .slots = DrawSlots(shard.slots),
+            .replicas = DrawReplicas()};
+  }
+  if (random.Chance(1, 6))
+    return {.kind = Kind::kMoveReplicas, .shard = shard.group, .replicas = DrawReplicas()};
+  return {.kind = Kind::kMoveSlots,
+          .shard = shard.group,
+          .to = state.shards[random.Below(state.shards.size())].group,
+          .slots = random.Chance(1, 6) ? shard.slots : DrawSlots(shard.slots)};
+}
+
+SlotSet ShardOperator::DrawSlots(const SlotSet& slots) {
+  Random& random = scheduler_.random();
+  const std::size_t count = random.Below(slots.Count() + 1);
+  const std::size_t above = random.Below(slots.Count() - count + 1);
+  return slots.Highest(count + above).Without(slots.Highest(above));
+}
+
+std::vector<NodeId> ShardOperator::DrawReplicas() {
+  Random& random = scheduler_.random();
+  const std::size_t count = random.Chance(2, 3) ? 3 : 1 + random.Below(2);
+  std::set<NodeId> chosen;
+  while (chosen.size() < std::min(count, nodes_.size()))
+    chosen.insert(nodes_[random.Below(nodes_.size())]->id());
+  return {chosen.begin(), chosen.end()};
+}
+
+}  // namespace seshat

@@ -1,0 +1,38 @@
+// ShardOperator: somebody who splits, merges and removes shards and moves slots and replicas, at
+// random, through any node and by that node's view of the map.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <vector>
+
+#include "node.h"
+#include "scheduler.h"
+#include "seshat/service/shard_changes.h"
+
+namespace seshat {
+
+// Threads: owned by the simulation's thread. Lifetime: the nodes outlive it.
+class ShardOperator {
+ public:
+  // `shards`: how many there are at first. `may_remove` is asked about shards without slots.
+  ShardOperator(SimScheduler& scheduler, std::vector<SimNode*> nodes, std::size_t shards,
+                std::function<bool(GroupId)> may_remove);
+
+  void Start();
+  void Stop() { is_stopped_ = true; }
+
+ private:
+  ShardChange DrawChange(const ClusterState& state);
+  SlotSet DrawSlots(const SlotSet& slots);
+  std::vector<NodeId> DrawReplicas();
+
+  SimScheduler& scheduler_;
+  const std::vector<SimNode*> nodes_;
+  const std::function<bool(GroupId)> may_remove_;
+  const std::size_t shards_max_;
+  const Duration pause_max_;
+  bool is_stopped_ = false;
+};
+
+}  // namespace seshat

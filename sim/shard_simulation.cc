@@ -1,0 +1,269 @@
+#include "shard_simulation.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "seshat/v1/command.pb.h"
+#include "seshat/v1/shard.pb.h"
+#include "shard_checks.h"
+#include "shard_operator.h"
+#include "world.h"
+
+namespace seshat {
+namespace {
+
+// The slots in equal parts, each on three nodes.
+ClusterState FoundedWithShards(std::size_t nodes, std::size_t shards) {
+  ClusterState state = FoundedCluster(nodes);
+  state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
+  for (std::size_t i = 1; i < shards; ++i) {
+    std::set<NodeId> chosen;
+    for (std::size_t j = 0; j < 3; ++j)
+      chosen.insert(NodeId(1 + (i + j * (1 + i / nodes % 7)) % nodes));
+    const std::vector<NodeId> replicas(chosen.begin(), chosen.end());
+    SlotSet& left = state.shards.front().slots;
+    const SlotSet slots = left.Highest(left.Count() / (shards - i + 1));
+    left = left.Without(slots);
+    state.last_group = state.last_group.Next();
+    state.shards.push_back(
+        {.group = state.last_group, .slots = slots, .replicas = replicas, .wanted = replicas});
+  }
+  return state;
+}
+
+// It does in seconds what would take minutes.
+BalanceOptions HastyBalance(std::size_t shards) {
+  return {.count_min = shards + 2,
+          .split_load = 100,
+          .dead_after = std::chrono::seconds(2),
+          .rest = std::chrono::seconds(1),
+          .remove_after = std::chrono::seconds(1)};
+}
+
+std::vector<std::string> CommandsOf(SimNode& node, const AppliedFact& fact) {
+  v1::VersionedLogEntry entry;
+  v1::ProposalBatch batch;
+  if (!entry.ParseFromString(node.disk().CurrentRecord(fact.group, fact.index).value_or("")) ||
+      entry.entry_type() != v1::LOG_ENTRY_TYPE_NORMAL || !batch.ParseFromString(entry.data())) {
+    return {};
+  }
+  return {batch.commands().begin(), batch.commands().end()};
+}
+
+// For the trace.
+std::string DescribeCommand(const std::string& bytes) {
+  v1::DataCommand command;
+  if (!command.ParseFromString(bytes)) return "what does not decode";
+  v1::ShardStep step;
+  const auto& arguments = command.client().arguments();
+  const bool is_step =
+      arguments.size() == 2 && arguments[0] == kShardStep && step.ParseFromString(arguments[1]);
+  return is_step ? step.ShortDebugString() : command.ShortDebugString();
+}
+
+class ShardSimulation final : public SimWorld {
+ public:
+  explicit ShardSimulation(const SimOptions& options)
+      : SimWorld(options),
+        map_(std::make_shared<ClusterState>(FoundedWithShards(options.nodes, options.shards))),
+        shard_checks_(*map_, report_.shards, failure_handler()),
+        aims_at_moves_(scheduler_.random().Chance(1, 2)) {
+    Random& random = scheduler_.random();
+    const std::size_t chunk_bytes = std::size_t{64} << random.Below(8);
+    const std::uint64_t bytes_per_second = random.Chance(1, 2) ? 50'000 : 0;
+    const bool balances = random.Chance(1, 4) || options.shards > 1;
+    const std::vector<NodeId>& voters = map_->shards.front().replicas;
+    Populate(options.nodes, [&](SimNodeOptions& node) {
+      if (node.id <= voters.back()) node.configuration.voters = voters;
+      node.founded = map_;
+      if (balances) node.balance = HastyBalance(options.shards);
+      node.move_chunk_bytes = chunk_bytes;
+      node.move_bytes_per_second_max = bytes_per_second;
+      node.snapshot_chunk_bytes *= 16;
+    });
+    network_.BreakLostCalls(std::chrono::milliseconds(random.Chance(1, 4) ? 3000 : 200));
+    Watch(kSystemGroup, voters);
+    OnMap(map_);
+    operator_ = std::make_unique<ShardOperator>(
+        scheduler_, nodes_, options.shards,
+        [this](GroupId group) { return shard_checks_.IsIdle(group); });
+    nemesis_->AimBy([this] {
+      const std::size_t place = scheduler_.random().Below(map_->shards.size() + 1);
+      return place == 0 ? kSystemGroup : map_->shards[place - 1].group;
+    });
+  }
+
+ private:
+  void Begin() override { operator_->Start(); }
+
+  void OnCommitted(SimNode& node, const AppliedFact& fact) override {
+    if (scheduler_.prints_trace()) PrintEntry(node, fact);
+    const bool is_alone = std::exchange(has_batch_ended_, fact.state_digest.has_value());
+    if (!has_batch_ended_) return;
+    if (fact.group == kSystemGroup) return OnMap(node.cluster());
+    const std::uint64_t moves_before = report_.shards.moves;
+    const bool is_step = shard_checks_.OnState(fact.group, *node.disk().CopyRows(fact.group));
+    const SlotMove* const move = map_->MoveOf(fact.group);
+    if (!is_step || move == nullptr) return;
+    if (report_.shards.moves > moves_before && is_alone && CommandsOf(node, fact).size() == 1)
+      CheckCopy(*move, node);
+    if (!aims_at_moves_ || !scheduler_.random().Chance(1, 8)) return;
+    const GroupId group = scheduler_.random().Chance(2, 3) ? move->from : move->to;
+    scheduler_.After(scheduler_.Between(Duration(0), 10 * personality_.links.delay_high),
+                     [this, group] { nemesis_->StrikeAt(group); });
+  }
+
+  void CheckCopy(const SlotMove& move, SimNode& target) const {
+    const LogIndex newest = checks_.at(move.from).invariants.highest_committed();
+    for (SimNode* source : nodes_) {
+      const GroupDriver* const driver = source->FindDriver(move.from);
+      if (driver == nullptr || LogIndex(driver->view().applied.load()) != newest) continue;
+      return shard_checks_.CheckCopy(move.slots, *source->disk().CopyRows(move.from),
+                                     *target.disk().CopyRows(move.to));
+    }
+  }
+
+  void PrintEntry(SimNode& node, const AppliedFact& fact) const {
+    for (const std::string& bytes : CommandsOf(node, fact)) {
+      v1::SystemCommand system;
+      const bool is_system = fact.group == kSystemGroup && system.ParseFromString(bytes);
+      scheduler_.Print(fmt::format("group {} commits {:.600}", fact.group.value(),
+                                   is_system ? system.ShortDebugString() : DescribeCommand(bytes)),
+                       node.id());
+    }
+  }
+
+  void OnMap(std::shared_ptr<const ClusterState> map) {
+    for (const ShardPlacement& shard : map->shards) {
+      Watch(shard.group, shard.Founders());
+      const ShardPlacement* const before = map_->FindShard(shard.group);
+      if (before != nullptr && before->replicas != shard.replicas) ++report_.shards.placements;
+    }
+    map_ = std::move(map);
+    report_.shards.removals = map_->last_group.value() - map_->shards.size();
+  }
+
+  // Moves must end while clients go on. Then everything comes to rest, and from there on no command
+  // may fail.
+  void Recover() override {
+    operator_->Stop();
+    clients_->SpareDatabases();
+    for (SimNode* node : nodes_) node->StopBalancing();
+    scheduler_.Note("healing", kNoNode);
+    const SimTime healed_at = scheduler_.now();
+    nemesis_->Heal(nodes_);
+    Await([this] { return FindMove(); });
+    clients_->Stop();
+    Await([this] { return FindUnrest(); });
+    report_.recovery = scheduler_.now() - healed_at;
+    clients_->DemandReplies();
+    scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(200));
+    clients_->Stop();
+    Await([this] { return FindUnrest(); });
+  }
+
+  void Await(const std::function<std::optional<std::string>()>& find_obstacle) {
+    const SimTime deadline = scheduler_.now() + 2 * options_.recovery_max;
+    while (!scheduler_.is_halted()) {
+      scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(100));
+      for (SimNode* node : nodes_) {
+        if (!node->is_running()) node->Start();  // it was stopping
+      }
+      const std::optional<std::string> obstacle = find_obstacle();
+      if (!obstacle) return;
+      if (scheduler_.now() >= deadline) Fail("long after healing " + *obstacle);
+    }
+  }
+
+  // 0 while it has no leader.
+  UnixMillis TimeOf(GroupId group) const {
+    const auto leader =
+        std::ranges::find_if(nodes_, [&](SimNode* node) { return node->Leads(group); });
+    return leader == nodes_.end() ? UnixMillis() : (*leader)->FindDriver(group)->CurrentStamp();
+  }
+
+  // Keys with lifetimes do not move to a shard whose clock is ahead: they would expire early.
+  bool WaitsForClocks(const SlotMove& move) const {
+    const UnixMillis source = TimeOf(move.from);
+    return !move.is_handed_over && source != UnixMillis() &&
+           TimeOf(move.to).value > source.value + 450;
+  }
+
+  std::optional<std::string> FindMove() const {
+    const auto found = std::ranges::find_if_not(
+        map_->moves, [this](const SlotMove& each) { return WaitsForClocks(each); });
+    if (found == map_->moves.end()) return std::nullopt;
+    const SlotMove& move = *found;
+    return fmt::format("slots still move from shard {} to shard {}", move.from.value(),
+                       move.to.value());
+  }
+
+  std::optional<std::string> FindUnrest() const {
+    if (clients_->IsAwaitingReplies()) return "clients wait";
+    if (auto move = FindMove()) return move;
+    if (auto lag = FindLag(kSystemGroup, map_->DesiredVoters())) return "the system group " + *lag;
+    for (const ShardPlacement& shard : map_->shards) {
+      if (const auto unrest = FindUnrest(shard))
+        return fmt::format("shard {} {}", shard.group.value(), *unrest);
+    }
+    for (SimNode* node : nodes_) {
+      for (const GroupId group : node->disk().Groups()) {
+        const ShardPlacement* const shard = map_->FindShard(group);
+        if (group == kSystemGroup || (shard != nullptr && shard->Names(node->id()))) continue;
+        return fmt::format("node {} keeps a replica of shard {}", node->id().value(),
+                           group.value());
+      }
+    }
+    return std::nullopt;
+  }
+
+  std::optional<std::string> FindUnrest(const ShardPlacement& shard) const {
+    const bool is_everywhere = shard.group == kFirstDataGroup;
+    if (!std::ranges::equal(checks_.at(shard.group).memberships.present().voters, shard.replicas) ||
+        (!is_everywhere && shard.replicas != shard.wanted)) {
+      return "has other voters than the map wants";
+    }
+    if (auto lag = FindLag(shard.group, is_everywhere ? map_->DesiredVoters() : shard.replicas))
+      return lag;
+    if (map_->MoveOf(shard.group) != nullptr) return std::nullopt;  // it waits for the clocks
+    SimNode& node = *nodes_[shard.replicas.front().value() - 1];
+    return shard_checks_.FindUnrest(shard, *node.disk().CopyRows(shard.group), TimeOf(shard.group));
+  }
+
+  std::optional<std::string> FindLag(GroupId group, const std::vector<NodeId>& replicas) const {
+    const LogIndex committed = checks_.at(group).invariants.highest_committed();
+    for (const NodeId id : replicas) {
+      const GroupDriver* const driver = nodes_[id.value() - 1]->FindDriver(group);
+      if (driver == nullptr || LogIndex(driver->view().applied.load()) != committed) {
+        return fmt::format("lags on node {}", id.value());
+      }
+      const std::uint64_t leader = driver->view().leader.load();
+      if (leader == 0 || !nodes_[leader - 1]->Leads(group))
+        return fmt::format("has no leader that node {} knows", id.value());
+    }
+    return std::nullopt;
+  }
+
+  std::shared_ptr<const ClusterState> map_;  // the newest that any node has
+  ShardChecks shard_checks_;
+  const bool aims_at_moves_;
+  bool has_batch_ended_ = true;  // with the entry that was committed last
+  std::unique_ptr<ShardOperator> operator_;
+};
+
+}  // namespace
+
+SimReport RunShardSimulation(const SimOptions& options) {
+  return ShardSimulation(options).Run();
+}
+
+}  // namespace seshat

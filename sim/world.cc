@@ -1,0 +1,195 @@
+#include "world.h"
+
+#include <chrono>
+#include <cstdint>
+#include <utility>
+
+#include <fmt/format.h>
+
+namespace seshat {
+namespace {
+
+// A majority that is left alone must go on: not one of members that change just then. With shards
+// the nodes themselves change the members.
+std::vector<Fault> FaultsToSpare(const SimOptions& options) {
+  std::vector<Fault> spared = options.without;
+  if (options.mode != SimMode::kSafety) spared.push_back(Fault::kChangeMembers);
+  return spared;
+}
+
+// In millionths.
+std::int64_t DrawDrift(Random& random, bool is_at_bound) {
+  constexpr std::int64_t kBound = 10'000;
+  if (is_at_bound) return random.Chance(1, 2) ? kBound : -kBound;
+  return static_cast<std::int64_t>(random.Below(2 * kBound + 1)) - kBound;
+}
+
+}  // namespace
+
+SimWorld::GroupChecks::GroupChecks(SimWorld& world, GroupId group,
+                                   const std::vector<NodeId>& founders)
+    : memberships(founders),
+      invariants(group, world.disks_, memberships, world.FailureHandlerOf(group)),
+      promises(group, world.machines_, memberships, world.FailureHandlerOf(group)),
+      reads(
+          world.scheduler_, group, world.nodes_, [this] { return invariants.highest_committed(); },
+          world.FailureHandlerOf(group)) {}
+
+SimWorld::SimWorld(const SimOptions& options)
+    : options_(options),
+      scheduler_(options.seed, options.prints_trace),
+      network_(scheduler_),
+      personality_(DrawPersonality(scheduler_, FaultsToSpare(options))) {
+  network_.OnSend([this](NodeId from, const std::string& payload) { OnSend(from, payload); });
+}
+
+SimReport SimWorld::Run() {
+  for (SimNode* node : nodes_) node->Start();
+  clients_->Start();
+  Begin();
+  nemesis_->Start();
+  scheduler_.RunUntil(options_.faults_for);
+  nemesis_->Stop();
+  if (!report_.failure) Recover();
+  if (!report_.failure) CheckHistories();
+  SimReport report = report_;
+  report.trace_hash = scheduler_.trace_hash();
+  report.events = scheduler_.events_run();
+  report.writes_acknowledged = clients_->writes_acknowledged();
+  report.reads_answered = clients_->reads_answered();
+  report.not_applied = clients_->not_applied();
+  report.outcomes_unknown = clients_->outcomes_unknown();
+  report.simulated = scheduler_.now();
+  report.faults = nemesis_->struck();
+  for (SimNode* node : nodes_) node->Crash(false);
+  scheduler_.Clear();
+  return report;
+}
+
+void SimWorld::CheckHistories() {
+  LinearizabilityReport history = clients_->CheckHistory();
+  report_.is_undecided = history.verdict == LinearizabilityVerdict::kUndecided;
+  if (history.verdict == LinearizabilityVerdict::kAnomaly) {
+    report_.failure = std::move(history.explanation);
+  } else {
+    report_.failure = clients_->FindAppendAnomaly();
+  }
+}
+
+void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptions&)>& adjust) {
+  for (std::size_t i = 1; i <= count; ++i) {
+    const NodeId id(i);
+    SimNodeOptions options = DrawNode(id);
+    options.nodes = count;
+    adjust(options);
+    SimNode& node = *owned_nodes_.emplace_back(
+        std::make_unique<SimNode>(scheduler_, network_, options, Observer()));
+    nodes_.push_back(&node);
+    disks_[id] = &node.disk();
+    machines_[id] = {.disk = &node.disk(), .clock = &node.clock()};
+    node.disk().OnLogWrite([this, id](const LogWrite& write) {
+      checks_.at(write.group).invariants.OnLogWrite(id, write);
+    });
+  }
+  SimClientOptions clients;
+  clients.patience = personality_.patience;
+  clients.spreads_keys = options_.mode == SimMode::kShards;
+  if (!clients.spreads_keys) {
+    clients.writes_permille = personality_.writes_permille;
+    clients.lulls = personality_.lulls;
+  }
+  clients_ = std::make_unique<SimClients>(scheduler_, nodes_, clients, failure_handler());
+  nemesis_ = std::make_unique<Nemesis>(scheduler_, network_, nodes_, personality_);
+}
+
+SimNodeOptions SimWorld::DrawNode(NodeId id) {
+  SimNodeOptions node;
+  node.id = id;
+  node.seed = scheduler_.random().Next();
+  node.clock_drift_ppm = DrawDrift(scheduler_.random(), personality_.drifts_at_bound);
+  node.clock_at_start =
+      MonotonicTime{scheduler_.Between(std::chrono::seconds(1), std::chrono::hours(100))};
+  node.append_bytes_max = personality_.append_bytes_max;
+  node.inflight_messages_max = personality_.inflight_messages_max;
+  node.election_spread = personality_.election_spread;
+  node.cached_bytes_max = personality_.cached_bytes_max;
+  node.leases = personality_.leases;
+  // One may still have in its log what others have cut off.
+  const bool keeps_log = scheduler_.random().Chance(1, 3);
+  node.snapshots.entries = keeps_log ? UINT64_MAX : personality_.snapshot_entries;
+  node.snapshots.interval = personality_.snapshot_interval;
+  node.snapshots.check_interval = std::chrono::milliseconds(100);
+  node.snapshots.retry_delay = std::chrono::milliseconds(200);
+  node.log_tail_bytes = personality_.log_tail_bytes;
+  node.snapshot_chunk_bytes = personality_.snapshot_chunk_bytes;
+  node.disk_full_one_in = personality_.disk_full_one_in;
+  node.stickiness_min = personality_.stickiness_min;
+  node.stickiness_max = personality_.stickiness_max;
+  return node;
+}
+
+SimWorld::GroupChecks& SimWorld::Watch(GroupId group, const std::vector<NodeId>& founders) {
+  return checks_.try_emplace(group, *this, group, founders).first->second;
+}
+
+SimNodeObserver SimWorld::Observer() {
+  SimNodeObserver observer;
+  observer.on_leader = [this](NodeId node, GroupId group, Term term, LogIndex commit) {
+    GroupChecks& checks = checks_.at(group);
+    checks.invariants.OnLeader(node, term, commit);
+    checks.promises.OnLeader(node, term);
+    checks.reads.OnLeader(term);
+    OnLeader();
+    nemesis_->OnLeader(node, group);
+  };
+  observer.on_applied = [this](NodeId node, const AppliedFact& fact) { OnApplied(node, fact); };
+  observer.on_resumed = [this] {
+    for (auto& [group, checks] : checks_) checks.reads.CheckLeases();
+  };
+  observer.on_failure = failure_handler();
+  return observer;
+}
+
+void SimWorld::OnApplied(NodeId node, const AppliedFact& fact) {
+  if (fact.is_installed) ++report_.snapshots_installed;
+  scheduler_.Note(fact.is_installed ? "installed" : "applied", node, fact.index.value(),
+                  fact.state_digest.value_or(0), fact.group);
+  GroupChecks& checks = checks_.at(fact.group);
+  const bool is_first = fact.index > checks.invariants.highest_committed();
+  checks.invariants.OnApplied(node, fact);
+  if (is_first) {
+    ++report_.entries_committed;
+    OnCommitted(*nodes_[node.value() - 1], fact);
+  }
+  checks.reads.CheckLeases();
+}
+
+void SimWorld::OnSend(NodeId from, const std::string& payload) {
+  if (!sent_.ParseFromString(payload)) {
+    return Fail(fmt::format("node {} sends what does not decode", from.value()));
+  }
+  for (const v1::RaftMessage& message : sent_.messages()) {
+    checks_.at(GroupId(message.group_id())).promises.OnMessage(from, message);
+  }
+}
+
+void SimWorld::Fail(std::string what) {
+  if (report_.failure) return;
+  report_.failure =
+      fmt::format("at {:.6f} s: {}", static_cast<double>(scheduler_.now().count()) / 1e9, what);
+  scheduler_.Note("FAILURE: " + *report_.failure, kNoNode);
+  scheduler_.Halt();
+}
+
+std::function<void(std::string)> SimWorld::failure_handler() {
+  return [this](std::string what) { Fail(std::move(what)); };
+}
+
+std::function<void(std::string)> SimWorld::FailureHandlerOf(GroupId group) {
+  if (options_.mode != SimMode::kShards) return failure_handler();
+  return [this, group](const std::string& what) {
+    Fail(fmt::format("group {}: {}", group.value(), what));
+  };
+}
+
+}  // namespace seshat
