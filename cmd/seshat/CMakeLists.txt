@@ -1,6 +1,6 @@
 # The one binary. CLI11 is header-only and found by its header alone.
 add_executable(seshat
-  answer_output.cc allocator_settings.cc child_processes.cc cluster_command.cc
+  answer_output.cc allocator_settings.cc backup_command.cc child_processes.cc cluster_command.cc
   inspect_command.cc inspection_output.cc leader_command.cc main.cc member_progress.cc
   node_command.cc port_owner.cc recover_command.cc restore_command.cc serve_command.cc
   snapshot_command.cc snapshot_create_command.cc snapshot_fetch_command.cc status_command.cc

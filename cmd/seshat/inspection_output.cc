@@ -103,6 +103,10 @@ void AddGroup(const InspectedGroup& group, Lines out) {
                  group.applied.value(), group.applied_term.value(), TimeText(group.clock),
                  group.revision);
   fmt::format_to(out, "  state        {} keys, digest {}\n", group.key_count, Digest(group.digest));
+  if (!group.slots.empty()) {
+    fmt::format_to(out, "  slots        {}; {} keys in others, {} locks, {} decisions\n",
+                   group.slots, group.foreign_keys, group.locks, group.decisions);
+  }
   for (const InspectedEntry& entry : group.entries) AddEntry(entry, out);
 }
 
@@ -190,6 +194,11 @@ Json GroupJson(const InspectedGroup& group) {
             {"revision", group.revision},
             {"key_count", group.key_count},
             {"digest", Digest(group.digest)}}},
+          {"shard", group.slots.empty() ? Json()
+                                        : Json{{"slots", group.slots},
+                                               {"foreign_keys", group.foreign_keys},
+                                               {"locks", group.locks},
+                                               {"decisions", group.decisions}}},
           {"entries", std::move(entries)}};
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "backup_command.h"
 #include "cluster_command.h"
 #include "inspect_command.h"
 #include "leader_command.h"
@@ -281,7 +282,9 @@ struct SnapshotCommands {
 CLI::App* AddSnapshotRestore(CLI::App& snapshot, RestoreCommandOptions& options) {
   CLI::App* const restore = snapshot.add_subcommand(
       "restore", "Make the data directory of a member of a new cluster from one");
-  restore->add_option("--from", options.snapshot, "its folder, in a node's snapshots or a copy")
+  restore
+      ->add_option("--from", options.snapshot,
+                   "its folder, in a node's snapshots or a copy; or a backup's")
       ->option_text("SNAPSHOT-DIR")
       ->required();
   restore->add_option("--data-dir", options.data_dir, "the member's data directory, empty or new")
@@ -300,6 +303,10 @@ CLI::App* AddSnapshotRestore(CLI::App& snapshot, RestoreCommandOptions& options)
                    "the same for each; another one for each time a snapshot is restored to the "
                    "same members")
       ->option_text("NAME");
+  restore
+      ->add_option("--replicas", options.replicas, "of each shard, the same for each; default: 3")
+      ->option_text("N")
+      ->check(CLI::Range(1, 7));
   return restore;
 }
 
@@ -326,12 +333,25 @@ SnapshotCommands AddSnapshot(CLI::App& app, OperatorFlags& online, BackupOptions
       ->required();
   commands.verify->add_option("name", offline.name, "this one alone")->option_text("NAME");
   for (CLI::App* const command : {commands.list, commands.verify}) {
-    command->add_option("--data-dir", offline.data_dir, "the node's data directory")
+    command
+        ->add_option("--data-dir", offline.data_dir,
+                     command == commands.list ? "the node's data directory"
+                                              : "the node's data directory, or a backup's folder")
         ->option_text("DIR")
         ->required();
     command->add_flag("--json", offline.as_json, "as JSON");
   }
   return commands;
+}
+
+CLI::App* AddBackup(CLI::App& app, BackupOptions& options, OperatorFlags& flags) {
+  CLI::App* const backup =
+      app.add_subcommand("backup", "Copy all shards of a running cluster as of one moment");
+  backup->add_option("--to", options.to, "where the backup's folder is made")
+      ->option_text("DIR")
+      ->required();
+  AddOperatorFlags(*backup, flags);
+  return backup;
 }
 
 CLI::App* AddRecover(CLI::App& app, RecoverCommandOptions& options) {
@@ -342,6 +362,8 @@ CLI::App* AddRecover(CLI::App& app, RecoverCommandOptions& options) {
       ->required();
   recover->add_flag("--accept-data-loss", options.accepts_data_loss,
                     "do it; without this flag it only says what it would do");
+  recover->add_flag("--accept-partial-transactions", options.accepts_partial_transactions,
+                    "needed too where there are several shards");
   return recover;
 }
 
@@ -368,6 +390,7 @@ int Main(int argc, char** argv) {
   const CLI::App* const inspect = AddInspect(app, inspect_options);
   const SnapshotCommands snapshot =
       AddSnapshot(app, operator_flags, fetch_options, snapshot_options, restore_options);
+  const CLI::App* const backup = AddBackup(app, fetch_options, operator_flags);
   const CLI::App* const recover = AddRecover(app, recover_options);
   CLI::App* const status = app.add_subcommand("status", "Show how a node and its cluster are");
   AddOperatorFlags(*status, operator_flags);
@@ -391,6 +414,7 @@ int Main(int argc, char** argv) {
   const bool as_json = operator_flags.as_json;
   if (transfer->parsed()) return RunLeaderTransfer(*asked, transfer_options, as_json);
   if (snapshot.create->parsed()) return RunSnapshotCreate(*asked, as_json);
+  if (backup->parsed()) return RunBackup(*asked, fetch_options.to, as_json);
   if (snapshot.fetch->parsed()) return RunSnapshotFetch(*asked, fetch_options);
   if (status->parsed()) return RunStatus(*asked, as_json);
   if (shard->parsed()) return RunShard(*shard, *asked, shard_options, as_json);

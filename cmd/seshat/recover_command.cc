@@ -40,6 +40,12 @@ void PrintWarning(const RecoveryPlan& plan) {
       "the\n"
       "survivor whose last entries are of the highest term, then of the highest index.\n",
       plan.node.value());
+  if (!plan.has_several_shards) return;
+  fmt::print(
+      "TRANSACTIONS MAY COUNT IN PART: this node's shards may end at different moments, so a "
+      "command\n"
+      "on several shards may be in some and not in others. A backup is older, but of one "
+      "moment.\n");
 }
 
 }  // namespace
@@ -49,10 +55,12 @@ int RunRecover(const RecoverCommandOptions& options) {
   if (!plan) return PrintFailure("seshat recover", plan.error());
   PrintPlan(*plan);
   PrintWarning(*plan);
-  if (!options.accepts_data_loss) {
+  if (!options.accepts_data_loss ||
+      (plan->has_several_shards && !options.accepts_partial_transactions)) {
     fflush(stdout);
     fmt::print(stderr,
-               "seshat recover: nothing was changed: allowed: --accept-data-loss, once you do\n");
+               "seshat recover: nothing was changed: allowed: --accept-data-loss{}, once you do\n",
+               plan->has_several_shards ? " --accept-partial-transactions" : "");
     return kExitRefused;
   }
   const Result<RecoveredDirectory> recovered = RecoverDirectory(options.data_dir);

@@ -8,6 +8,7 @@ namespace seshat {
 struct RecoverCommandOptions {
   std::string data_dir;
   bool accepts_data_loss = false;
+  bool accepts_partial_transactions = false;  // needed too where there are several shards
 };
 
 // Without `accepts_data_loss` it only shows what it would do. Gives the exit status: 0 exactly when

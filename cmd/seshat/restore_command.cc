@@ -30,9 +30,15 @@ void Print(const RestoreOptions& options, const RestoredDirectory& restored) {
   fmt::print("  cluster    {}, new; it was {}\n", restored.cluster_id, restored.former_cluster_id);
   fmt::print("  members    {}\n", ListOf(options.members));
   for (const InspectedSnapshotGroup& group : restored.groups) {
-    fmt::print("  {:<10} {} keys, digest {:016x}, as of index {}, term {}\n",
+    std::string nodes;
+    if (restored.replicas.contains(group.group)) {
+      for (const NodeId node : restored.replicas.at(group.group)) {
+        nodes += fmt::format("{}{}", nodes.empty() ? "; on nodes " : ",", node.value());
+      }
+    }
+    fmt::print("  {:<10} {} keys, digest {:016x}, as of index {}, term {}{}\n",
                GroupName(group.group), group.key_count, group.digest, group.index.value(),
-               group.term.value());
+               group.term.value(), nodes);
   }
   if (options.members.size() == 1) return;
   fmt::print(
@@ -46,7 +52,8 @@ int RunRestore(const RestoreCommandOptions& options) {
                          .data_dir = options.data_dir,
                          .node = NodeId(options.node_id),
                          .members = {},
-                         .cluster_name = options.cluster_name};
+                         .cluster_name = options.cluster_name,
+                         .replicas = options.replicas};
   if (options.initial_members.empty()) {
     restore.members = {{restore.node, NodeConfig().internal_addr}};
   } else {

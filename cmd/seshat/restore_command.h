@@ -1,6 +1,7 @@
 // `seshat snapshot restore`: a new cluster's data directory from a snapshot.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 
@@ -12,6 +13,7 @@ struct RestoreCommandOptions {
   std::uint64_t node_id = 1;
   std::string initial_members;  // "ID=H:P,..."; empty: this node alone
   std::string cluster_name;
+  std::size_t replicas = 3;
 };
 
 // Gives the exit status: 0 exactly when the directory is ready; 1 when the snapshot is damaged

@@ -1,5 +1,6 @@
 seshat_layer(node
   HEADERS
+    include/seshat/node/cluster_backup.h
     include/seshat/node/directory_inspection.h
     include/seshat/node/directory_recovery.h
     include/seshat/node/node.h
@@ -14,6 +15,7 @@ seshat_layer(node
     operator_requests.cc peer_admission.cc peer_dispatch.cc real_ports.cc snapshot_inspection.cc
     snapshot_restore.cc thread_executor.cc
     shard_requests.cc
+    backup_requests.cc cluster_backup.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::commands seshat::protocol seshat::raft seshat::resp seshat::rpc seshat::service

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <memory>
 #include <string_view>
+#include <system_error>
 #include <utility>
 
 #include "data_directory.h"
@@ -12,6 +13,7 @@
 #include "seshat/service/state_inspection.h"
 #include "seshat/storage/directory_reader.h"
 #include "seshat/storage/identity_file.h"
+#include "seshat/storage/snapshot_source.h"
 #include "snapshot_inspection.h"
 
 namespace seshat {
@@ -129,6 +131,12 @@ void DirectoryInspector::InspectRows(InspectedGroup& group,
   group.clock = state->applied->clock;
   group.revision = state->applied->revision.value();
   applied = GroupAudit::Applied{.index = group.applied, .term = group.applied_term};
+  if (group.group == kSystemGroup) return;
+  group.slots = ServedSlots(group.group, *state->applied).ToString();
+  for (const DatabaseState& each : state->applied->databases)
+    group.foreign_keys += each.foreign_count;
+  group.locks = state->applied->shard.locks.size();
+  group.decisions = state->applied->shard.decisions.size();
 }
 
 // A crash may leave either without it: IDENTITY is written after the row, but the row is not
@@ -215,6 +223,16 @@ void DirectoryInspector::AddEntry(const AuditedEntry& entry, InspectedGroup& gro
   if (is_shown) group.entries.push_back(std::move(shown));
 }
 
+SnapshotsInspection VerifyFolder(const std::filesystem::path& folder) {
+  const Result<std::unique_ptr<SnapshotSource>> source = SnapshotSource::Open(folder);
+  if (!source) return {.snapshots = {}, .damage = {source.error().message()}};
+  DirectoryFindings findings;
+  const InspectedSnapshot described = DescribeSnapshot((*source)->snapshot(), findings);
+  (*source)->CheckTables(findings);
+  VerifyState((*source)->snapshot(), findings);
+  return {.snapshots = {described}, .damage = std::move(findings.damage)};
+}
+
 }  // namespace
 
 Result<DirectoryInspection> InspectDirectory(const InspectionOptions& options) {
@@ -237,6 +255,9 @@ Result<SnapshotsInspection> ListSnapshots(const std::filesystem::path& data_dir)
 
 Result<SnapshotsInspection> VerifySnapshots(const std::filesystem::path& data_dir,
                                             const std::string& name) {
+  std::error_code unknown;
+  if (name.empty() && std::filesystem::exists(data_dir / "METADATA", unknown))
+    return VerifyFolder(data_dir);
   const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(data_dir);
   if (!reader) return std::unexpected(reader.error());
   SnapshotsInspection inspection;

@@ -9,12 +9,14 @@
 
 #include "data_directory.h"
 #include "directory_rewrite.h"
+#include "seshat/base/try.h"
 #include "seshat/node/directory_inspection.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/service/data_state_machine.h"
 #include "seshat/service/system_state_machine.h"
 #include "seshat/storage/directory_reader.h"
+#include "seshat/storage/scratch_directory.h"
 #include "seshat/telemetry/metric_registry.h"
 
 namespace seshat {
@@ -56,9 +58,11 @@ Status CheckRecoverable(const fs::path& data_dir, const DirectoryInspection& ins
                   "allowed: a new cluster on empty directories");
   }
   for (const ShardPlacement& shard : cluster.shards) {
+    if (shard.slots.empty() && shard.group != kFirstDataGroup) continue;
     if (std::ranges::count(inspection.groups, shard.group, &InspectedGroup::group) > 0) continue;
     return Refuse(data_dir, fmt::format("it holds no replica of group {}, so its keys would be "
-                                        "lost: allowed: the directory of a node that has one",
+                                        "lost: allowed: the directory of a node that has one "
+                                        "of each shard; else restore what `seshat backup` has made",
                                         shard.group.value()));
   }
   if (inspection.identity->unfinished.empty() && IsAlone(inspection, cluster)) {
@@ -70,11 +74,13 @@ Status CheckRecoverable(const fs::path& data_dir, const DirectoryInspection& ins
 }
 
 RecoveryPlan PlanOf(const DirectoryInspection& inspection, const ClusterState& cluster) {
-  RecoveryPlan plan{.node = inspection.identity->node,
-                    .cluster_id = ToHex(cluster.cluster_id),
-                    .is_resumed = !inspection.identity->unfinished.empty(),
-                    .members = {},
-                    .groups = {}};
+  RecoveryPlan plan{
+      .node = inspection.identity->node,
+      .cluster_id = ToHex(cluster.cluster_id),
+      .is_resumed = !inspection.identity->unfinished.empty(),
+      .members = {},
+      .groups = {},
+      .has_several_shards = cluster.shards.size() > 1 || inspection.groups.size() > 2};
   for (const ClusterMember& member : cluster.members) {
     plan.members.push_back({.node = member.id, .internal_address = member.internal_address});
   }
@@ -128,6 +134,45 @@ Status ReplayDataGroups(StorageEngine& engine, const ReplicatedLimits& limits,
   return {};
 }
 
+// A directory once all its logs are applied.
+struct ReplayedGroups {
+  ClusterState cluster;
+  std::vector<MovingGroup> groups;
+  SlotsByShard shards;
+};
+
+Result<ReplayedGroups> ReplayAll(const fs::path& data_dir, StorageEngine& engine) {
+  ReplayedGroups all;
+  SESHAT_TRY_ASSIGN(all.cluster, ReplaySystemGroup(engine, all.groups));
+  SESHAT_TRY(ReplayDataGroups(engine, all.cluster.limits, all.groups));
+  for (const MovingGroup& each : all.groups) {
+    if (each.group == kSystemGroup) continue;
+    all.shards[each.group] = ServedSlots(each.group, each.applied);
+  }
+  if (const Status whole = CheckSlots(all.shards); !whole) {
+    return Refuse(data_dir,
+                  fmt::format("{}, as it has missed a part of a move: allowed: the directory "
+                              "of another node; else restore what `seshat backup` has made",
+                              whole.error().message()));
+  }
+  // Other locks and the decisions stay: leaders finish them as after any crash.
+  for (MovingGroup& each : all.groups) {
+    std::erase_if(each.applied.shard.locks,
+                  [&](const auto& lock) { return !all.shards.contains(lock.holder.home); });
+  }
+  return all;
+}
+
+// Which slots the shards have shows only when their logs are applied, and that cannot be undone.
+Status ReplayOnACopy(const OfflinePorts& ports, const fs::path& data_dir) {
+  SESHAT_TRY_ASSIGN(const auto scratch, ScratchDirectory::Make(data_dir / "recovery.partial"));
+  SESHAT_TRY(scratch->CopyDatabase(data_dir));
+  SESHAT_TRY_ASSIGN(const auto engine, StorageEngine::Open({.data_dir = scratch->data_dir()},
+                                                           *ports.fatal, *ports.metrics, kNoNode));
+  SESHAT_TRY(ReplayAll(data_dir, *engine));
+  return {};
+}
+
 // As it goes on alone, with the addresses that it had.
 ClusterMember Survivor(const ClusterState& former, const NodeIdentity& identity) {
   ClusterMember survivor;
@@ -162,9 +207,8 @@ Result<RecoveryPlan> PlanRecovery(const fs::path& data_dir) {
 Result<RecoveredDirectory> RecoverDirectoryOn(const OfflinePorts& ports, const fs::path& data_dir) {
   const Result<std::optional<NodeIdentity>> on_disk = ReadIdentity(data_dir);
   if (!on_disk) return std::unexpected(on_disk.error());
-  if (const Result<RecoveryPlan> plan = PlanRecovery(data_dir); !plan) {
-    return std::unexpected(plan.error());
-  }
+  SESHAT_TRY_ASSIGN(const RecoveryPlan plan, PlanRecovery(data_dir));
+  if (plan.has_several_shards) SESHAT_TRY(ReplayOnACopy(ports, data_dir));
   NodeIdentity marked = **on_disk;  // a plan needs one
   marked.store_id = NewStoreId(*ports.rng);
   // Nobody who still has the former list of founding members may found a cluster with this node.
@@ -173,14 +217,9 @@ Result<RecoveredDirectory> RecoverDirectoryOn(const OfflinePorts& ports, const f
   Result<DirectoryRewrite> rewrite = DirectoryRewrite::Begin(data_dir, *on_disk, marked, ports);
   if (!rewrite) return std::unexpected(rewrite.error());
 
-  std::vector<MovingGroup> groups;
-  const Result<ClusterState> former = ReplaySystemGroup(rewrite->engine(), groups);
-  if (!former) return std::unexpected(former.error());
-  if (Status done = ReplayDataGroups(rewrite->engine(), former->limits, groups); !done) {
-    return std::unexpected(done.error());
-  }
+  SESHAT_TRY_ASSIGN(ReplayedGroups former, ReplayAll(data_dir, rewrite->engine()));
   RecoveredDirectory recovered;
-  for (const MovingGroup& group : groups) {
+  for (const MovingGroup& group : former.groups) {
     recovered.groups.push_back({.group = group.group,
                                 .key_count = group.applied.KeyCount(),
                                 .applied = group.applied.index,
@@ -190,8 +229,9 @@ Result<RecoveredDirectory> RecoverDirectoryOn(const OfflinePorts& ports, const f
                                 .term = group.highest});
   }
   const ClusterState cluster =
-      RefoundedClusterState(*former, NewClusterId(*ports.rng), {Survivor(*former, marked)});
-  if (Status done = rewrite->Finish(cluster, std::move(groups)); !done) {
+      RefoundWithShards(former.cluster, former.shards, NewClusterId(*ports.rng),
+                        {Survivor(former.cluster, marked)}, /*replicas=*/1);
+  if (Status done = rewrite->Finish(cluster, std::move(former.groups)); !done) {
     return std::unexpected(done.error());
   }
   recovered.cluster_id = ToHex(cluster.cluster_id);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -15,7 +16,8 @@ namespace {
 
 NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMillis now) {
   Configuration members;
-  for (const ClusterMember& member : cluster.members) members.voters.push_back(member.id);
+  // The system group has the voters of shard 1.
+  members.voters = cluster.FindShard(std::max(group.group, kFirstDataGroup))->replicas;
   GroupBeginning beginning = BeginBehind(group.applied.index, group.highest, members, now);
   NewBeginning written{.group = group.group,
                        .state = std::move(group.state),
@@ -24,6 +26,8 @@ NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMil
                        .snapshot_row = std::move(beginning.snapshot_row),
                        .state_row = std::move(beginning.state_row)};
   if (group.group == kSystemGroup) written.rows = ClusterRows(cluster);
+  group.applied.shard.importing = {};
+  group.applied.shard.last_move = 0;
   group.applied.index = beginning.index;
   group.applied.term = beginning.term;
   written.rows.push_back(
@@ -32,6 +36,41 @@ NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMil
 }
 
 }  // namespace
+
+Status CheckSlots(const SlotsByShard& shards) {
+  SlotSet served;
+  for (const auto& [group, slots] : shards) {
+    if (served.Overlaps(slots)) {
+      return MakeError(ErrorCode::kFailedPrecondition,
+                       fmt::format("slots {} are in shard {} and in another one",
+                                   served.Intersection(slots).ToString(), group.value()));
+    }
+    served.Add(slots);
+  }
+  if (served.IsAll()) return {};
+  return MakeError(ErrorCode::kFailedPrecondition, fmt::format("slots {} are in none of its shards",
+                                                               served.Complement().ToString()));
+}
+
+ClusterState RefoundWithShards(ClusterState former, const SlotsByShard& shards,
+                               std::string cluster_id, std::vector<ClusterMember> members,
+                               std::size_t replicas) {
+  former.shards.clear();
+  for (const auto& [group, slots] : shards) {
+    former.shards.push_back({.group = group, .slots = slots, .replicas = {}});
+  }
+  ClusterState cluster = RefoundedClusterState(former, std::move(cluster_id), std::move(members));
+  cluster.last_group = std::max(former.last_group, cluster.shards.back().group);
+  std::size_t turn = 0;
+  for (ShardPlacement& shard : cluster.shards) {
+    if (shard.group == kFirstDataGroup) continue;
+    shard.replicas.resize(std::min(replicas, cluster.members.size()));
+    for (NodeId& node : shard.replicas) node = cluster.members[turn++ % cluster.members.size()].id;
+    std::ranges::sort(shard.replicas);
+    shard.wanted = shard.replicas;
+  }
+  return cluster;
+}
 
 DirectoryRewrite::DirectoryRewrite(std::filesystem::path data_dir, NodeIdentity marked,
                                    const OfflinePorts& ports, std::unique_ptr<StorageEngine> engine)

@@ -6,6 +6,8 @@
 // Why the new cluster is another one: docs/adr/0017-restore-and-recovery.md.
 #pragma once
 
+#include <cstddef>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -22,6 +24,7 @@
 #include "seshat/ports/metrics.h"
 #include "seshat/ports/rng.h"
 #include "seshat/service/cluster_state.h"
+#include "seshat/service/state_inspection.h"
 #include "seshat/storage/identity_file.h"
 #include "seshat/storage/storage_engine.h"
 
@@ -37,6 +40,18 @@ struct OfflinePorts {
   Metrics* metrics = nullptr;
   rocksdb::Env* env = nullptr;  // null: RocksDB's own; tests put a faulty disk here
 };
+
+// What the shards' own states say. The shard map may be of another moment.
+using SlotsByShard = std::map<GroupId, SlotSet>;
+
+// Errors: kFailedPrecondition, naming the slots, unless each is in exactly one shard.
+Status CheckSlots(const SlotsByShard& shards);
+
+// As RefoundedClusterState, with `shards` in the place of the former ones. Each but shard 1 is on
+// `replicas` of the members, which take turns, or on all where they are fewer.
+ClusterState RefoundWithShards(ClusterState former, const SlotsByShard& shards,
+                               std::string cluster_id, std::vector<ClusterMember> members,
+                               std::size_t replicas);
 
 // A group's replica on its way into the new cluster.
 struct MovingGroup {
@@ -59,7 +74,8 @@ class DirectoryRewrite {
 
   StorageEngine& engine() { return *engine_; }
 
-  // Gives the groups to `cluster`, its members their voters, and IDENTITY the cluster's id.
+  // Gives the groups to `cluster`, with the voters that it names, and IDENTITY the cluster's id.
+  // No move of slots goes on.
   // Pre:        every group of the engine is among them; `cluster` has this node as a member, with
   //             the marked store id or none.
   // Errors:     kIo.

@@ -12,6 +12,7 @@
 #include <thread>
 #include <vector>
 
+#include "backup_requests.h"
 #include "cluster_steward.h"
 #include "config_rewrite.h"
 #include "data_directory.h"
@@ -208,6 +209,7 @@ class Node::Impl {
   void MakeService();
   void StartBalancer();
   Status OpenDoors();
+  Status OpenOperatorDoors();
   Status CheckRoomForSnapshot() const;
   void WaitUntilIdle() const;
   // Null: nothing is traced.
@@ -247,6 +249,7 @@ class Node::Impl {
   std::unique_ptr<ClusterSteward> steward_;
   std::unique_ptr<NodeHealth> health_;
   std::unique_ptr<OperatorRequests> requests_;
+  std::unique_ptr<BackupRequests> backups_;
   std::unique_ptr<RpcServer> rpc_;
   std::unique_ptr<AdminServer> admin_;
 };
@@ -477,6 +480,17 @@ Status Node::Impl::OpenDoors() {
               },
           .balancer = balancer_.get(),
           .replicas = config_.shards.replicas});
+  return OpenOperatorDoors();
+}
+
+Status Node::Impl::OpenOperatorDoors() {
+  backups_ = std::make_unique<BackupRequests>(
+      config_.node_id, BackupRequestPorts{.clock = &clock_,
+                                          .state = &engine_->state(),
+                                          .cluster = &cluster_,
+                                          .service = service_.get(),
+                                          .transport = transport_.get(),
+                                          .cluster_secret = config_.cluster_secret});
   SetRpcLog([](std::string_view text) { Log(LogLevel::kWarn, "rpc", text); });
   Result<std::unique_ptr<RpcServer>> rpc =
       RpcServer::Start({.address = config_.internal_addr.ToString(),
@@ -488,7 +502,8 @@ Status Node::Impl::OpenDoors() {
                         .clock = clock_,
                         .health = *health_,
                         .control = *requests_,
-                        .snapshots = engine_->snapshots()});
+                        .snapshots = engine_->snapshots(),
+                        .backups = backups_.get()});
   if (!rpc) return std::unexpected(std::move(rpc).error().WithContext("internal_addr"));
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();
@@ -507,6 +522,7 @@ Status Node::Impl::OpenDoors() {
 void Node::Impl::Stop() {
   if (std::exchange(is_stopped_, true)) return;
   if (health_) health_->SetStopping();
+  if (backups_) backups_->Stop();
   if (requests_) requests_->Stop();
   if (balancing_) balancing_->Stop();
   if (steward_) steward_->Stop();

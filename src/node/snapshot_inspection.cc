@@ -76,10 +76,11 @@ void VerifySnapshot(const DirectoryReader& reader, const Snapshot& snapshot,
 }
 
 void VerifyState(const Snapshot& snapshot, DirectoryFindings& findings) {
+  Result<std::unique_ptr<StateView>> view;  // keeps the files open from one group to the next
   for (const GroupSnapshot& group : snapshot.groups()) {
     const Result<SnapshotDescriptor> promised = DescribeGroupSnapshot(group);
     if (!promised) continue;  // DescribeSnapshot has said so
-    const Result<std::unique_ptr<StateView>> view = snapshot.View(group.group);
+    view = snapshot.View(group.group);
     if (!view) {
       AddDamage(snapshot, view.error().message(), findings);
       continue;

@@ -10,6 +10,7 @@
 
 #include "data_directory.h"
 #include "directory_rewrite.h"
+#include "seshat/base/try.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/raft/group_audit.h"
@@ -78,8 +79,39 @@ std::vector<ClusterMember> MembersOf(const std::vector<FoundingMember>& founders
 // A snapshot that was read and found whole, and what it holds.
 struct VerifiedSnapshot {
   ClusterState cluster;
-  std::vector<InspectedSnapshotGroup> groups;
+  std::vector<InspectedSnapshotGroup> groups;  // that are restored
+  SlotsByShard shards;
+  std::unique_ptr<StateView> system;  // keeps the files open from one group to the next
 };
+
+// A node's snapshot has each shard as of another moment. So it will do only if shard 1 has all
+// keys.
+Status ChooseShards(const Snapshot& snapshot, VerifiedSnapshot& verified) {
+  const bool is_backup = verified.groups.front().members.voters.empty();
+  if (!is_backup) {
+    std::erase_if(verified.groups, [](const auto& each) { return each.group > kFirstDataGroup; });
+  }
+  for (const InspectedSnapshotGroup& each : verified.groups) {
+    if (each.group == kSystemGroup) continue;
+    SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, snapshot.View(each.group));
+    SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
+    verified.shards[each.group] = ServedSlots(each.group, applied);
+  }
+  // A group that came in from another node while the snapshot was taken is not in it.
+  if (!verified.shards.contains(kFirstDataGroup)) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("{} does not hold group 1, which the cluster has: allowed: a "
+                                 "snapshot of all groups",
+                                 snapshot.name()));
+  }
+  Status whole = CheckSlots(verified.shards);
+  if (whole || is_backup) return whole;
+  return MakeError(ErrorCode::kFailedPrecondition,
+                   fmt::format("{} is one node's snapshot of a cluster with several shards, so it "
+                               "may lack shards and is not of one moment: allowed: a folder that "
+                               "`seshat backup` has made",
+                               snapshot.name()));
+}
 
 Result<VerifiedSnapshot> Verify(const SnapshotSource& source) {
   const Snapshot& snapshot = source.snapshot();
@@ -91,20 +123,9 @@ Result<VerifiedSnapshot> Verify(const SnapshotSource& source) {
 
   VerifiedSnapshot verified;
   verified.groups = std::move(described.groups);
-  const Result<std::unique_ptr<StateView>> system = snapshot.View(kSystemGroup);
-  if (!system) return std::unexpected(system.error());
-  Result<ClusterState> cluster = ReadClusterState(**system);
-  if (!cluster) return std::unexpected(cluster.error());
-  verified.cluster = *std::move(cluster);
-  // A group that came in from another node while the snapshot was taken is not in it.
-  for (const ShardPlacement& shard : verified.cluster.shards) {
-    if (std::ranges::count(verified.groups, shard.group, &InspectedSnapshotGroup::group) > 0)
-      continue;
-    return MakeError(ErrorCode::kFailedPrecondition,
-                     fmt::format("{} does not hold group {}, which the cluster has: allowed: a "
-                                 "snapshot of all groups",
-                                 snapshot.name(), shard.group.value()));
-  }
+  SESHAT_TRY_ASSIGN(verified.system, snapshot.View(kSystemGroup));
+  SESHAT_TRY_ASSIGN(verified.cluster, ReadClusterState(*verified.system));
+  SESHAT_TRY(ChooseShards(snapshot, verified));
   return verified;
 }
 
@@ -124,6 +145,7 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
   Status added;
   const Status scanned =
       (*view)->Scan("", kRowsEnd, [&](std::string_view key, std::string_view value) {
+        if (key.starts_with(kDecisionRowPrefix)) return true;
         audit->Add(key, value);
         added = (*state)->Add(key, value);
         return added.has_value();
@@ -144,6 +166,9 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
   if (Status finished = (*state)->Finish(); !finished) return std::unexpected(finished.error());
   Result<AppliedState> applied = ReadAppliedState(**view);
   if (!applied) return std::unexpected(applied.error());
+  // At the moment of a backup each transaction is applied in all of its shards or in none.
+  applied->shard.locks.clear();
+  applied->shard.decisions.clear();
   return MovingGroup{.group = wanted.group,
                      .applied = *applied,
                      .highest = wanted.term,
@@ -163,6 +188,7 @@ std::string RestoredClusterHash(const RestoreOptions& options, const std::string
     text += fmt::format("{} {} {} {} {:016x}\n", group.group.value(), group.index.value(),
                         group.term.value(), group.key_count, group.digest);
   }
+  if (groups.size() > 2) text += fmt::format("{} replicas\n", options.replicas);
   return Sha256(text);
 }
 
@@ -183,8 +209,9 @@ Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
 
   const std::string hash =
       RestoredClusterHash(options, verified->cluster.cluster_id, verified->groups);
-  const ClusterState cluster = RefoundedClusterState(
-      verified->cluster, hash.substr(0, kClusterIdBytes), MembersOf(options.members));
+  const ClusterState cluster =
+      RefoundWithShards(verified->cluster, verified->shards, hash.substr(0, kClusterIdBytes),
+                        MembersOf(options.members), options.replicas);
   Result<DirectoryRewrite> rewrite =
       DirectoryRewrite::Begin(options.data_dir, *target,
                               {.node_id = options.node,
@@ -196,7 +223,12 @@ Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
                               ports);
   if (!rewrite) return std::unexpected(rewrite.error());
   std::vector<MovingGroup> groups;
+  std::map<GroupId, std::vector<NodeId>> replicas;
   for (const InspectedSnapshotGroup& wanted : verified->groups) {
+    if (wanted.group > kFirstDataGroup) {
+      replicas[wanted.group] = cluster.FindShard(wanted.group)->replicas;
+      if (!std::ranges::binary_search(replicas[wanted.group], options.node)) continue;
+    }
     Result<MovingGroup> copied =
         CopyGroup(rewrite->engine(), (*source)->snapshot(), wanted, ports.clock->WallNow());
     if (!copied) return std::unexpected(copied.error());
@@ -212,7 +244,8 @@ Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
   return RestoredDirectory{.snapshot = (*source)->snapshot().name(),
                            .former_cluster_id = ToHex(verified->cluster.cluster_id),
                            .cluster_id = ToHex(cluster.cluster_id),
-                           .groups = verified->groups};
+                           .groups = verified->groups,
+                           .replicas = std::move(replicas)};
 }
 
 Result<RestoredDirectory> RestoreSnapshot(const RestoreOptions& options) {

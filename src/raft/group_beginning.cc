@@ -26,6 +26,13 @@ GroupBeginning BeginBehind(LogIndex applied, Term highest, const Configuration& 
   return beginning;
 }
 
+std::string BackupMetadata(const StateFacts& facts, UnixMillis moment) {
+  SnapshotDescriptor described{.index = facts.index, .term = facts.term, .configuration = {}};
+  described.key_count = facts.key_count;
+  described.digest = facts.digest;
+  return EncodeSnapshotMetadata(described, moment);
+}
+
 Result<Term> ReplayLog(GroupId group, LogStore& log, StateMachine& machine) {
   SESHAT_TRY_ASSIGN(const LoadedGroup loaded, LoadGroup(group, log, machine.AppliedIndex()));
   const RestoredState& restored = loaded.restored;

@@ -124,11 +124,12 @@ void SnapshotKeeper::DescribeNext(const std::shared_ptr<Taking>& taking) {
   const GroupId group = taking->groups[taking->next++];
   const std::shared_ptr<GroupDriver> driver = taking->drivers[group].lock();
   if (driver == nullptr) return DescribeNext(taking);
-  const Result<std::unique_ptr<StateView>> view = taking->snapshot->View(group);
+  Result<std::unique_ptr<StateView>> view = taking->snapshot->View(group);
   // A group whose families are made this moment is in the next one.
   if (!view && view.error().code() == ErrorCode::kNotFound) return DescribeNext(taking);
   if (!view) return Finish(*taking, std::unexpected(view.error()), nullptr);
-  const Result<StateFacts> facts = driver->Describe(**view);
+  taking->view = *std::move(view);
+  const Result<StateFacts> facts = driver->Describe(*taking->view);
   if (!facts) return Finish(*taking, std::unexpected(facts.error()), nullptr);
   driver->DescribeAt(facts->index, [this, taking, group,
                                     facts = *facts](std::optional<SnapshotDescriptor> described) {
@@ -192,6 +193,7 @@ void SnapshotKeeper::Finish(Taking& taking, const Status& status,
       ++status_.taken;
     }
   }
+  taking.view.reset();
   taking.snapshot.reset();
   if (ports_.on_taken) {
     ports_.on_taken(status, kept == nullptr ? "" : kept->name(), now - taking.begun_at);

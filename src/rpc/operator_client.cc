@@ -12,6 +12,7 @@
 #include "call_status.h"
 #include "chunk_checksum.h"
 #include "operator_proof.h"
+#include "seshat/base/try.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
 
@@ -22,6 +23,7 @@ namespace {
 constexpr std::chrono::seconds kStatusTimeout{5};
 constexpr std::chrono::seconds kChangeTimeout{15};
 constexpr std::chrono::minutes kSnapshotTimeout{6};
+constexpr std::chrono::milliseconds kPinTimeout{1500};  // all clients wait meanwhile
 
 // The inverse of ToStatus. Errors: `status` is not a node's word, or it does not serve the caller.
 Result<ControlOutcome> OutcomeOf(const grpc::Status& status, const grpc::ClientContext& call) {
@@ -57,7 +59,16 @@ std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address) {
   // A node that has gone without a word is noticed within half a minute.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 10'000);
+  arguments.SetMaxReceiveMessageSize(1 << 30);  // a row may be as large as a request
   return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+}
+
+Status StatusOfStep(const Result<OperatorAnswer>& answer) {
+  if (!answer) return std::unexpected(answer.error());
+  if (answer->outcome == ControlOutcome::kDone) return {};
+  const bool is_for_now = answer->outcome == ControlOutcome::kTryAgain;
+  return MakeError(is_for_now ? ErrorCode::kUnavailable : ErrorCode::kFailedPrecondition,
+                   answer->problem);
 }
 
 }  // namespace
@@ -116,6 +127,26 @@ Result<OperatorAnswer> OperatorClient::TransferLeadership(
 Result<OperatorAnswer> OperatorClient::TakeSnapshot(v1::TakeSnapshotResponse& response) const {
   return Call("/seshat.v1.Snapshots/TakeSnapshot", v1::TakeSnapshotRequest(), response,
               kSnapshotTimeout);
+}
+
+Result<v1::BeginBackupResponse> OperatorClient::BeginBackup() const {
+  v1::BeginBackupResponse response;
+  SESHAT_TRY(StatusOfStep(Call("/seshat.v1.Snapshots/BeginBackup", v1::BeginBackupRequest(),
+                               response, kSnapshotTimeout)));
+  return response;
+}
+
+Status OperatorClient::PinGroups(const v1::PinGroupsRequest& request) const {
+  v1::PinGroupsResponse response;
+  return StatusOfStep(Call("/seshat.v1.Snapshots/PinGroups", request, response, kPinTimeout));
+}
+
+Result<v1::ReadRowsResponse> OperatorClient::ReadRows(const v1::ReadRowsRequest& request) const {
+  v1::ReadRowsResponse response;
+  SESHAT_TRY(
+      StatusOfStep(Call("/seshat.v1.Snapshots/ReadRows", request, response, kSnapshotTimeout)));
+  if (RowsChecksum(response) == response.crc32()) return response;
+  return MakeError(ErrorCode::kUnavailable, "rows were damaged on their way");
 }
 
 Status OperatorClient::ReadSnapshot(

@@ -283,6 +283,45 @@ grpc::Status SnapshotsService::ReadSnapshot(grpc::ServerContext* context,
   return grpc::Status::OK;  // which the caller may never get: it can still ask again
 }
 
+template <typename Step>
+grpc::Status SnapshotsService::ServeBackup(grpc::ServerContext& context, std::string_view method,
+                                           Step step) {
+  grpc::Status admitted = Admit(context, method, ports_);
+  if (!admitted.ok()) return admitted;
+  if (ports_.backups == nullptr) return {grpc::StatusCode::UNIMPLEMENTED, "no backups here"};
+  const Turn turn(readers_);
+  if (turn.number > kReadersMax) {
+    return Refuse(context, grpc::StatusCode::UNAVAILABLE,
+                  fmt::format("{} callers read snapshots already", kReadersMax));
+  }
+  const Status done = step();
+  return done ? admitted : Refuse(context, grpc::StatusCode::ABORTED, done.error().message());
+}
+
+grpc::Status SnapshotsService::BeginBackup(grpc::ServerContext* context,
+                                           const v1::BeginBackupRequest* /*request*/,
+                                           v1::BeginBackupResponse* response) {
+  return ServeBackup(*context, "/seshat.v1.Snapshots/BeginBackup",
+                     [&] { return ports_.backups->Begin(*response); });
+}
+
+grpc::Status SnapshotsService::PinGroups(grpc::ServerContext* context,
+                                         const v1::PinGroupsRequest* request,
+                                         v1::PinGroupsResponse* /*response*/) {
+  return ServeBackup(*context, "/seshat.v1.Snapshots/PinGroups",
+                     [&] { return ports_.backups->Pin(*request); });
+}
+
+grpc::Status SnapshotsService::ReadRows(grpc::ServerContext* context,
+                                        const v1::ReadRowsRequest* request,
+                                        v1::ReadRowsResponse* response) {
+  return ServeBackup(*context, "/seshat.v1.Snapshots/ReadRows", [&] {
+    Status read = ports_.backups->Read(*request, *response);
+    response->set_crc32(RowsChecksum(*response));
+    return read;
+  });
+}
+
 std::shared_ptr<const Snapshot> SnapshotsService::Find(const std::string& name) {
   const std::vector<std::shared_ptr<const Snapshot>> kept = ports_.snapshots.Kept();
   MutexLock lock(mutex_);
@@ -295,6 +334,7 @@ std::shared_ptr<const Snapshot> SnapshotsService::Find(const std::string& name) 
 }
 
 void SnapshotsService::ForgetReaders() {
+  if (ports_.backups != nullptr) ports_.backups->ForgetReaders();
   MutexLock lock(mutex_);
   if (readers_ > 0) last_read_at_ = ports_.clock.Now();
   if (ports_.clock.Now() - last_read_at_ > kReaderPatience) last_read_ = nullptr;

@@ -10,12 +10,14 @@
 #include <filesystem>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "seshat/admin/health_source.h"
 #include "seshat/admin/node_control.h"
 #include "seshat/base/mutex.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/snapshot_store.h"
+#include "seshat/rpc/backup_source.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
 
@@ -29,6 +31,7 @@ struct OperatorPorts {
   const std::string& cluster_secret;  // empty: only callers on this machine are served
   const SnapshotStore& snapshots;
   std::filesystem::path snapshots_dir;  // has a folder for each that is kept, by its name
+  BackupSource* backups = nullptr;      // null: the node has no part in backups
 };
 
 // Threads: thread-safe.
@@ -71,10 +74,18 @@ class SnapshotsService final : public v1::Snapshots::Service {
                             v1::TakeSnapshotResponse* response) override;
   grpc::Status ReadSnapshot(grpc::ServerContext* context, const v1::ReadSnapshotRequest* request,
                             grpc::ServerWriter<v1::BackupChunk>* writer) override;
+  grpc::Status BeginBackup(grpc::ServerContext* context, const v1::BeginBackupRequest* request,
+                           v1::BeginBackupResponse* response) override;
+  grpc::Status PinGroups(grpc::ServerContext* context, const v1::PinGroupsRequest* request,
+                         v1::PinGroupsResponse* response) override;
+  grpc::Status ReadRows(grpc::ServerContext* context, const v1::ReadRowsRequest* request,
+                        v1::ReadRowsResponse* response) override;
   // Call it now and then: lets go of a snapshot whose reader has not come back.
   void ForgetReaders() SESHAT_EXCLUDES(mutex_);
 
  private:
+  template <typename Step>
+  grpc::Status ServeBackup(grpc::ServerContext& context, std::string_view method, Step step);
   std::shared_ptr<const Snapshot> Find(const std::string& name) SESHAT_EXCLUDES(mutex_);
 
   const OperatorPorts ports_;

@@ -36,9 +36,9 @@ class RpcServer::Impl : public std::enable_shared_from_this<Impl> {
   const RpcServerOptions options_;
   const RpcServerPorts ports_;
   KeyValueService key_values_{ports_.node, ports_.executor};
-  const OperatorPorts for_operators_{ports_.health,    ports_.control,
-                                     ports_.clock,     options_.cluster_secret,
-                                     ports_.snapshots, options_.snapshots_dir};
+  const OperatorPorts for_operators_{
+      ports_.health,    ports_.control,         ports_.clock,  options_.cluster_secret,
+      ports_.snapshots, options_.snapshots_dir, ports_.backups};
   ClusterService cluster_{for_operators_};
   SnapshotsService snapshots_{for_operators_};
   int port_ = 0;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -14,6 +15,8 @@
 #include "seshat/commands/expiry_index.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/commands/row_digest.h"
+#include "seshat/commands/shard_state.h"
+#include "seshat/v1/shard.pb.h"
 
 namespace seshat {
 namespace {
@@ -28,6 +31,7 @@ class StateInspector {
   void Visit(std::string_view key, std::string_view value) {
     if (key == kAppliedRowKey) return TakeApplied(value);
     if (group_ == kSystemGroup) return TakeSystemRow(key, value);
+    if (key.starts_with(kDecisionRowPrefix)) return TakeDecision(key, value);
     if (!key.starts_with(kGroupRowPrefix)) TakeDataRow(key, value);
   }
 
@@ -63,6 +67,12 @@ class StateInspector {
     } else {
       AddProblem(applied.error().message());
     }
+  }
+
+  void TakeDecision(std::string_view key, std::string_view value) {
+    decisions_.emplace(key);
+    if (v1::Decision().ParseFromArray(value.data(), static_cast<int>(value.size()))) return;
+    AddProblem(fmt::format("row {} does not decode", PrintableKey(key)));
   }
 
   void TakeDataRow(std::string_view key, std::string_view value) {
@@ -102,6 +112,10 @@ class StateInspector {
   }
 
   void CompareWithApplied() {
+    std::set<std::string> named;
+    for (const TransactionId& id : state_.applied->shard.decisions)
+      named.insert(DecisionRowKey(id));
+    if (named != decisions_) AddProblem("the decisions are not those that the row applied names");
     state_.digest += state_.applied->places.Digest();
     if (state_.applied->KeyCount() != state_.key_count) {
       AddProblem(fmt::format("the row applied tells of {} keys, there are {}",
@@ -116,6 +130,7 @@ class StateInspector {
   const GroupId group_;
   InspectedState state_;
   ClusterState cluster_;
+  std::set<std::string> decisions_;  // their row keys
   bool has_applied_row_ = false;
   std::uint64_t expiries_wanted_ = 0;
   std::uint64_t expiries_found_ = 0;
@@ -135,10 +150,40 @@ InspectedCommand ClientCommand(const std::vector<std::string_view>& arguments) {
   return inspected;
 }
 
+// Such as "(lock 2.17 of shard 1, slots 5-9)": the coordinator, its transaction, and the home.
+InspectedCommand InspectShardStep(std::string_view bytes) {
+  v1::ShardStep step;
+  if (!step.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+      step.kind_case() == v1::ShardStep::KIND_NOT_SET) {
+    return {.name = "(malformed step)", .keys = {}, .arguments = {}};  // applying refuses it
+  }
+  InspectedCommand inspected;
+  std::string slots = step.has_lock() ? step.lock().slots() : step.extend().slots();
+  const auto take = [&](const v1::ShardWrite& write) {
+    if (write.has_hand_over()) slots = write.hand_over().slots();
+    for (const v1::Root& root : write.roots()) {
+      const Result<RowKeyParts> row = ParseRowKey(root.row_key());
+      if (row && row->kind == RowKind::kValue) inspected.keys.emplace_back(row->user_key);
+    }
+  };
+  take(step.has_finish() ? step.finish() : step.import());
+  std::ranges::for_each(step.decide().writes(), take);
+  std::string words = v1::ShardStep::descriptor()->FindFieldByNumber(step.kind_case())->name();
+  if (const v1::TransactionId& id = step.id(); id.node() != 0) {
+    words += fmt::format(" {}.{} of shard {}", id.node(), id.number(), id.home());
+  }
+  if (!slots.empty()) words += ", slots " + SlotSet::Decode(slots).value_or(SlotSet()).ToString();
+  inspected.name = fmt::format("({})", words);
+  return inspected;
+}
+
 Result<InspectedCommand> InspectDataCommand(std::string_view bytes) {
   DataCommand command;
   if (const Status decoded = DecodeDataCommand(bytes, command); !decoded) {
     return std::unexpected(decoded.error());
+  }
+  if (command.arguments.size() == 2 && command.arguments[0] == kShardStep) {
+    return InspectShardStep(command.arguments[1]);
   }
   if (command.kind == DataCommand::Kind::kClient) return ClientCommand(command.arguments);
   InspectedCommand inspected;
@@ -177,6 +222,12 @@ Result<InspectedState> InspectState(GroupId group, const StateView& view) {
   });
   if (!scanned) return std::unexpected(scanned.error());
   return inspector.Finish();
+}
+
+SlotSet ServedSlots(GroupId group, const AppliedState& applied) {
+  // A new shard has no such row yet, and no slots.
+  if (group != kFirstDataGroup && applied.index == LogIndex()) return {};
+  return applied.shard.foreign.Complement();
 }
 
 Result<InspectedCommand> InspectCommand(GroupId group, std::string_view bytes) {

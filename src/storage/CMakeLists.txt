@@ -3,6 +3,7 @@ seshat_layer(storage
     include/seshat/storage/directory_reader.h
     include/seshat/storage/identity_file.h
     include/seshat/storage/replace_file.h
+    include/seshat/storage/scratch_directory.h
     include/seshat/storage/snapshot_source.h
     include/seshat/storage/storage_engine.h
   SOURCES
@@ -13,7 +14,7 @@ seshat_layer(storage
     rocks_options.cc rocks_snapshot.cc rocks_snapshot_store.cc rocks_state_store.cc
     rocks_status.cc rocksdb_files.cc row_cache.cc snapshot_folder.cc snapshot_source.cc state_reads.cc
     storage_engine.cc synced_manifest.cc torn_tail.cc wal_check.cc wal_file_system.cc
-    wal_reader.cc wal_record.cc
+    wal_reader.cc wal_record.cc scratch_directory.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto RocksDB::rocksdb-shared fmt::fmt PkgConfig::xxhash Threads::Threads
   TESTS

@@ -77,6 +77,12 @@ struct InspectedGroup {
   std::uint64_t key_count = 0;
   std::uint64_t digest = 0;
 
+  // Of a shard.
+  std::string slots;               // that it serves: "0-99,120"
+  std::uint64_t foreign_keys = 0;  // those of key_count that lie in other slots, from a move
+  std::uint64_t locks = 0;
+  std::uint64_t decisions = 0;  // of transactions, which other shards may not have yet
+
   std::vector<InspectedEntry> entries;  // those asked for
 };
 
@@ -129,7 +135,8 @@ Result<DirectoryInspection> InspectDirectory(const InspectionOptions& options);
 Result<SnapshotsInspection> ListSnapshots(const std::filesystem::path& data_dir);
 
 // Reads every file of the snapshot with that name, or of all when `name` is empty, and compares
-// what it holds with its metadata. Errors: as InspectDirectory; kNotFound for an unknown name.
+// what it holds with its metadata. `data_dir` may also be the folder of one snapshot or backup.
+// Errors: as InspectDirectory; kNotFound for an unknown name.
 Result<SnapshotsInspection> VerifySnapshots(const std::filesystem::path& data_dir,
                                             const std::string& name);
 

@@ -35,6 +35,8 @@ struct RecoveryPlan {
   bool is_resumed = false;              // an interrupted recovery goes on
   std::vector<RecoveryMember> members;  // of the cluster as this node knows it, ascending
   std::vector<RecoveryGroup> groups;    // ascending
+  // The node's shards may end at different moments, so a command on several may count in part.
+  bool has_several_shards = false;
 };
 
 // Reads and checks the whole directory and changes nothing. May block for long.
@@ -50,7 +52,8 @@ struct RecoveredDirectory {
 
 // Applies all that the log holds, and founds a new cluster on it, of this node alone. Writes that
 // only others held are lost. The same call after an interruption finishes it.
-// Errors:     as PlanRecovery. From when the first byte was changed on, no node starts on the
+// Errors:     as PlanRecovery; kFailedPrecondition: its shards do not have each slot once.
+//             From when the first byte was changed on, no node starts on the
 //             directory before this has succeeded.
 // Durability: synced at return.
 // A disk that fails ends the process, exit status 70.

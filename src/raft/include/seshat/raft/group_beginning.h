@@ -30,6 +30,10 @@ struct GroupBeginning {
 GroupBeginning BeginBehind(LogIndex applied, Term highest, const Configuration& members,
                            UnixMillis now);
 
+// GroupSnapshot::metadata of a group in a backup. It names no voters, which tells a backup from a
+// node's snapshot: that leaves out groups without voters.
+std::string BackupMetadata(const StateFacts& facts, UnixMillis moment);
+
 // Applies to `machine` everything that the group's log holds beyond it, committed or not. Gives the
 // highest term that its rows and its log know. May block for long.
 // Pre:    the group exists in `log`, and no driver runs it.

@@ -86,7 +86,8 @@ class SnapshotKeeper {
   // One that is being taken, group after group.
   struct Taking {
     std::shared_ptr<Snapshot> snapshot;
-    std::vector<GroupId> groups;  // by id: what waits in a driver must not own it
+    std::unique_ptr<StateView> view;  // keeps its files open from one group to the next
+    std::vector<GroupId> groups;      // by id: what waits in a driver must not own it
     // A group that is dropped and made anew meanwhile has another driver, and another state.
     std::map<GroupId, std::weak_ptr<GroupDriver>> drivers;
     std::size_t next = 0;  // of `groups`, to be described

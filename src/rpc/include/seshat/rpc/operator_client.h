@@ -30,6 +30,10 @@ class TransferLeadershipRequest;
 class TransferLeadershipResponse;
 class ReadSnapshotRequest;
 class BackupChunk;
+class BeginBackupResponse;
+class PinGroupsRequest;
+class ReadRowsRequest;
+class ReadRowsResponse;
 class TakeSnapshotResponse;
 }  // namespace v1
 
@@ -65,6 +69,10 @@ class OperatorClient {
   //         no such snapshot; kCorruption: the node cannot read it; those of all calls.
   Status ReadSnapshot(const v1::ReadSnapshotRequest& request,
                       const std::function<Status(const v1::BackupChunk&)>& take) const;
+  // The steps of a backup. Errors: kFailedPrecondition: the node says why not; those of all calls.
+  Result<v1::BeginBackupResponse> BeginBackup() const;
+  Status PinGroups(const v1::PinGroupsRequest& request) const;
+  Result<v1::ReadRowsResponse> ReadRows(const v1::ReadRowsRequest& request) const;
   Result<OperatorAnswer> Change(const v1::AddMemberRequest& request) const;
   Result<OperatorAnswer> Change(const v1::ReplaceMemberRequest& request) const;
   Result<OperatorAnswer> Change(const v1::RemoveMemberRequest& request) const;

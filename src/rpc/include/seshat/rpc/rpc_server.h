@@ -1,5 +1,5 @@
-// RpcServer: the gRPC services of a node, for programs and operators. Nodes do not use them among
-// themselves (docs/adr/0013-peer-connections.md).
+// RpcServer: the gRPC services of a node, for programs and operators. Nodes use them among
+// themselves for backups only (docs/adr/0013-peer-connections.md).
 //
 //   seshat.v1.KeyValue        proto/seshat/v1/key_value.proto
 //   seshat.v1.Cluster         proto/seshat/v1/cluster.proto
@@ -22,6 +22,7 @@
 #include "seshat/ports/executor.h"
 #include "seshat/ports/snapshot_store.h"
 #include "seshat/resp/connection.h"
+#include "seshat/rpc/backup_source.h"
 
 namespace seshat {
 
@@ -40,6 +41,7 @@ struct RpcServerPorts {
   const HealthSource& health;  // asked once a second, on `executor`, and by operators
   NodeControl& control;        // what operators ask for; called on threads that may block
   const SnapshotStore& snapshots;
+  BackupSource* backups = nullptr;  // null: the node has no part in backups
 };
 
 // Threads: thread-safe. gRPC brings its own threads.

@@ -12,6 +12,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/slot_set.h"
 #include "seshat/commands/applied_state.h"
 #include "seshat/ports/state_store.h"
 
@@ -28,6 +29,9 @@ struct InspectedState {
 
 // May block for long. Errors: those of StateView::Scan: the rest cannot be read.
 Result<InspectedState> InspectState(GroupId group, const StateView& view);
+
+// The slots that a shard serves, by its row `applied`.
+SlotSet ServedSlots(GroupId group, const AppliedState& applied);
 
 // A command of a log entry.
 struct InspectedCommand {
