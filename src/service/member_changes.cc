@@ -23,10 +23,9 @@ Reply OneAtATime(const std::string& other) {
   return Later("one change of members at a time: " + other);
 }
 
-// Why no change of members but `but`'s may begin now.
-std::optional<std::string> ChangeUnderWay(const ClusterState& state, NodeId but = kNoNode) {
+// Why no change of members may begin now.
+std::optional<std::string> ChangeUnderWay(const ClusterState& state) {
   for (const ClusterMember& member : state.members) {
-    if (member.id == but) continue;
     // That takes long, and may need a new member to take them.
     if (member.is_leaving && state.HasShardsToGiveAway(member.id)) continue;
     if (member.is_leaving) return fmt::format("node {} is leaving", member.id.value());
@@ -156,8 +155,10 @@ Reply RemoveMember(NodeId node, ClusterState& state) {
   if (state.DesiredVoters().size() == 1) {
     return Refusal(fmt::format("node {} is the only member of this cluster", node.value()));
   }
-  // One that is joining may be called back.
-  if (const auto other = ChangeUnderWay(state, node)) return OneAtATime(*other);
+  // One that is joining may always be called back. There are several when a voter has left and no
+  // learner answers to take its place, and they must not wait for each other.
+  const std::optional<std::string> other = ChangeUnderWay(state);
+  if (other && state.IsPlaced(node)) return OneAtATime(*other);
   member->is_leaving = true;
   ++state.membership_version;
   return Reply::Ok();

@@ -109,6 +109,15 @@ TEST_F(MemberChangesTest, OneThatIsJoiningMayBeCalledBack) {
   EXPECT_THAT(state.removed, ElementsAre(NodeId(4)));
 }
 
+TEST_F(MemberChangesTest, LearnersThatNeverVoteDoNotKeepEachOtherFromLeaving) {
+  state.members.push_back(MakeMember(8, "s8"));
+  state.members.push_back(MakeMember(9, "s9"));
+  state.shards[0].learners = Nodes({8, 9});
+
+  EXPECT_EQ(RemoveMember(NodeId(8), state).text, "OK");
+  EXPECT_EQ(RemoveMember(NodeId(9), state).text, "OK");
+}
+
 TEST_F(MemberChangesTest, AnIdIsNeverUsedAgain) {
   RemoveMember(NodeId(3), state);
   Place({1, 2}, 20);
