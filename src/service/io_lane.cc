@@ -8,7 +8,7 @@
 namespace seshat {
 namespace {
 
-constexpr Duration kDeadlineInterval = std::chrono::milliseconds(500);
+constexpr Duration kDeadlineInterval = std::chrono::milliseconds(100);
 constexpr Duration kParkedInterval = std::chrono::milliseconds(10);
 
 }  // namespace
@@ -58,10 +58,15 @@ void IoLane::OnDeadlines() {
   const MonotonicTime now = clock_.Now();
   std::vector<std::shared_ptr<Stage>> late;
   for (const std::shared_ptr<Stage>& stage : watched_) {
-    if (stage->deadline() <= now) late.push_back(stage);
+    if (stage->deadline() <= now || stage->call_.overdue_at <= now) late.push_back(stage);
   }
   for (const std::shared_ptr<Stage>& stage : late) {
-    if (!stage->finished()) stage->OnDeadline();
+    if (stage->finished()) continue;
+    if (stage->deadline() <= now) {
+      stage->OnDeadline();
+    } else if (stage->call_.overdue_at <= now) {
+      stage->OnCallOverdue();
+    }
   }
   ArmDeadlines();
 }

@@ -89,14 +89,7 @@ void ReadStage::Forward() {
                          .user = "",
                          .kind = ForwardKind::kReads};
   for (const Open& open : std::span(open_).subspan(next_)) request.commands.push_back(Encode(open));
-  context().ports.transport->Call(
-      to, CallKind::kForward, EncodeForwardRequest(request), deadline(),
-      [self = std::static_pointer_cast<ReadStage>(shared_from_this())](
-          Result<std::string> answer) mutable {
-        IoLane& lane = self->lane();
-        lane.Push(
-            [stage = std::move(self), answer = std::move(answer)] { stage->OnForwarded(answer); });
-      });
+  CallLeader(to, request, [this](const Result<std::string>& answer) { OnForwarded(answer); });
 }
 
 void ReadStage::OnForwarded(const Result<std::string>& answer) {

@@ -12,6 +12,9 @@ namespace seshat {
 
 namespace {
 
+// A leader that has handed over answers sooner.
+constexpr Duration kPatienceWithLeader = std::chrono::milliseconds(300);
+
 // Threads: as StageOwner.
 class CallbackOwner final : public StageOwner {
  public:
@@ -149,6 +152,39 @@ NodeId Stage::LeaderToAsk(NodeId hint) {
     ++guesses_;
   }
   return leader == context().options.node ? kNoNode : leader;
+}
+
+void Stage::CallLeader(NodeId to, const ForwardRequest& request,
+                       UniqueFunction<void(Result<std::string>)> done) {
+  call_.to = to;
+  call_.done = std::move(done);
+  // With several shards every node leads some, so any silent node would hold up all clients.
+  if (setup_.table->shards().size() > 1) {
+    call_.overdue_at = context().ports.clock->Now() + kPatienceWithLeader;
+  }
+  context().ports.transport->Call(
+      to, CallKind::kForward, EncodeForwardRequest(request), deadline(),
+      [self = shared_from_this(), number = call_.number](Result<std::string> answer) mutable {
+        IoLane& lane = self->lane();
+        lane.Push([stage = std::move(self), number, answer = std::move(answer)]() mutable {
+          if (stage->call_.number == number) stage->EndCall(std::move(answer));
+        });
+      });
+}
+
+void Stage::EndCall(Result<std::string> answer) {
+  ++call_.number;
+  call_.overdue_at = kNever;
+  std::exchange(call_.done, nullptr)(std::move(answer));
+}
+
+void Stage::OnCallOverdue() {
+  const NodeId leader = context().router.LeaderOf(group());
+  // Once for each leader: if the router is wrong, a long command must still come to its end.
+  if (leader == kNoNode || leader == call_.to || leader == call_.given_up_for) return;
+  call_.given_up_for = leader;
+  guesses_ = 0;
+  EndCall(MakeError(ErrorCode::kOutcomeUnknown, "another node leads by now"));
 }
 
 void Stage::Unpark() {

@@ -144,6 +144,11 @@ class Stage : public std::enable_shared_from_this<Stage> {
   // Whom to ask when this node does not lead: `hint`, else whom our replica follows. Without a
   // replica first who led last, then each replica in turn. kNoNode: nobody now.
   NodeId LeaderToAsk(NodeId hint);
+  // As Transport::Call, one at a time; `done` runs on the lane. It gets kOutcomeUnknown early when
+  // `to` is silent and another node leads by now: the transport takes seconds to notice a pause or
+  // a cut.
+  void CallLeader(NodeId to, const ForwardRequest& request,
+                  UniqueFunction<void(Result<std::string>)> done);
 
   ServiceContext& context() const { return *setup_.context; }
   IoLane& lane() const { return *setup_.lane; }
@@ -158,9 +163,20 @@ class Stage : public std::enable_shared_from_this<Stage> {
  private:
   friend class IoLane;
 
+  struct LeaderCall {
+    std::uint64_t number = 0;
+    NodeId to;
+    MonotonicTime overdue_at = kNever;
+    UniqueFunction<void(Result<std::string>)> done;  // empty: none is under way
+    NodeId given_up_for;
+  };
+
   void TellOwner();
+  void EndCall(Result<std::string> answer);
+  void OnCallOverdue();
 
   StageSetup setup_;
+  LeaderCall call_;
   std::size_t watch_index_ = 0;  // the lane's
   std::size_t parked_commands_ = 0;
   std::size_t guesses_ = 0;  // of LeaderToAsk

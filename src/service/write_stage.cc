@@ -130,15 +130,9 @@ void WriteStage::Forward(NodeId leader) {
   if (trace().IsSet()) request.trace = PartOf(trace(), RequestPart::kForward, ++forwards_);
   request.commands.reserve(open_.size());
   for (const Open& open : open_) request.commands.push_back(open.command);
-  context().ports.transport->Call(
-      leader, CallKind::kForward, EncodeForwardRequest(request), deadline(),
-      [self = std::static_pointer_cast<WriteStage>(shared_from_this()),
-       leader](Result<std::string> answer) mutable {
-        IoLane& lane = self->lane();
-        lane.Push([stage = std::move(self), leader, answer = std::move(answer)]() mutable {
-          stage->OnForwarded(leader, std::move(answer));
-        });
-      });
+  CallLeader(leader, request, [this, leader](Result<std::string> answer) {
+    OnForwarded(leader, std::move(answer));
+  });
 }
 
 void WriteStage::OnForwarded(NodeId leader, Result<std::string> answer) {
