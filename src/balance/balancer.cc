@@ -195,7 +195,8 @@ NodeReport NodeBalancer::MakeReport() {
                     .log_sync = log_sync_,
                     .is_full = ports_.is_full && ports_.is_full(),
                     .known_term = known_.first,
-                    .known_version = known_.second};
+                    .known_version = known_.second,
+                    .replicas = options_.replicas};
   for (const auto& [group, driver] : ports_.groups->All()) {
     const Term term(driver->view().term);
     if (!driver->view().is_leader) continue;

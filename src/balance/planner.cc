@@ -141,7 +141,12 @@ Plan::Plan(const ClusterState& state, const ClusterCondition& condition,
     if (shard.is_moving && !is_stuck) ++replica_moves_;
   }
   for (const SlotMove& move : state.moves) {
-    ++slot_moves_;
+    // Nor must a move whose shard has lost its majority. A new shard needs time to elect.
+    const auto is_lost = [&](GroupId group) {
+      const ShardCondition& shard = ShardOf(group).condition;
+      return shard.leader == kNoNode && shard.silence >= options.dead_after;
+    };
+    if (!is_lost(move.from) && !is_lost(move.to)) ++slot_moves_;
     ShardOf(move.from).is_moving = true;
     ShardOf(move.to).is_moving = true;
     if (move.is_handed_over) continue;
@@ -441,7 +446,12 @@ std::vector<BalanceStep> PlanSteps(const ClusterState& state, const ClusterCondi
                                    const BalanceOptions& options) {
   SESHAT_CHECK(condition.nodes.size() == state.members.size() &&
                condition.shards.size() == state.shards.size());
-  return Plan(state, condition, options).Make();
+  // One node with a lower setting must not take copies from all shards when it comes to lead.
+  BalanceOptions agreed = options;
+  for (const NodeCondition& node : condition.nodes) {
+    agreed.replicas = std::max(agreed.replicas, std::min<std::size_t>(node.replicas, kMembersMax));
+  }
+  return Plan(state, condition, agreed).Make();
 }
 
 }  // namespace seshat

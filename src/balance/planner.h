@@ -25,10 +25,12 @@ struct NodeCondition {
   Duration silence{0};
   Duration log_sync{0};
   bool is_full = false;
+  std::uint64_t replicas = 0;  // NodeReport::replicas
 };
 
 struct ShardCondition {
-  NodeId leader = {};  // or who was told to take over; kNoNode: none has reported lately
+  NodeId leader = {};   // or who was told to take over; kNoNode: none has reported lately
+  Duration silence{0};  // since a leader reported it, or since it began
   std::uint64_t bytes = 0;
   std::uint64_t load = 0;
   bool is_shrinking = false;    // ShardFigures::is_shrinking

@@ -209,6 +209,9 @@ TEST(PlannerTest, TheNumberOfReplicasFollowsMembersAndOptions) {
   cluster.state.members[2].is_leaving = true;
   EXPECT_EQ(replicas(), 2u);
   cluster.options.replicas = 1;
+  cluster.nodes[2].replicas = 3;
+  EXPECT_EQ(replicas(), 2u);
+  cluster.nodes[2].replicas = 1;
   EXPECT_EQ(replicas(), 1u);
 }
 
@@ -240,6 +243,20 @@ TEST(PlannerTest, OneHotOrHugeKeyCausesTwoSplits) {
 
   EXPECT_EQ(hot.Settle()["hot_shard"], 2);
   EXPECT_EQ(huge.Settle()["large_shard"], 2);
+}
+
+TEST(PlannerTest, AMoveToALostShardDoesNotHoldUpOthers) {
+  ModelCluster cluster = Settled(1, 2);
+  std::ranges::fill(cluster.bytes, 1);
+  cluster.options.count_min = 4;
+  cluster.options.moves_max = 1;
+  EXPECT_EQ(cluster.Step().size(), 1u);
+  EXPECT_TRUE(cluster.Step().empty());
+
+  cluster.distort = [](ShardCondition& shard) {
+    if (shard.bytes == 0) shard = {.silence = hours(1)};
+  };
+  EXPECT_EQ(cluster.Step().size(), 1u);
 }
 
 TEST(PlannerTest, LeavesAloneWhatIsHeld) {

@@ -43,6 +43,7 @@ std::string EncodeNodeReport(const NodeReport& report) {
   message.set_is_full(report.is_full);
   message.set_known_term(report.known_term.value());
   message.set_known_version(report.known_version);
+  message.set_replicas(report.replicas);
   std::string bytes(1, kReportMark);
   message.AppendToString(&bytes);
   return bytes;
@@ -59,7 +60,8 @@ std::optional<NodeReport> DecodeNodeReport(std::string_view bytes) {
       .log_sync = std::chrono::milliseconds(message.log_sync_ms()),
       .is_full = message.is_full(),
       .known_term = Term(message.known_term()),
-      .known_version = message.known_version()};
+      .known_version = message.known_version(),
+      .replicas = message.replicas()};
   for (const v1::ShardFigures& each : message.led()) report.led.push_back(ReadFigures(each));
   return report;
 }

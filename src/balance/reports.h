@@ -24,6 +24,7 @@ struct NodeReport {
   // Of the last briefing that it got.
   Term known_term = {};
   std::uint64_t known_version = 0;
+  std::uint64_t replicas = 0;  // its BalanceOptions::replicas
 
   bool operator==(const NodeReport&) const = default;
 };

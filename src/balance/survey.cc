@@ -44,6 +44,7 @@ void Survey::ObserveChanges() {
   for (const ShardPlacement& placement : state_->shards) {
     const auto [at, is_new] = shards_.try_emplace(placement.group);
     ShardRecord& shard = at->second;
+    if (is_new) shard.heard_at = now_;
     const SlotMove* const move = state_->MoveOf(placement.group);
     if (!is_new && move == nullptr && !shard.is_moving && placement == shard.placement) continue;
     if (move != nullptr) {
@@ -69,7 +70,8 @@ Briefing Survey::OnReport(NodeId from, const NodeReport& report) {
   node.present_since = std::max(node.present_since, now_ - report.uptime);
   node.has_reported = true;
   node.heard_at = now_;
-  node.condition = {.log_sync = report.log_sync, .is_full = report.is_full};
+  node.condition = {
+      .log_sync = report.log_sync, .is_full = report.is_full, .replicas = report.replicas};
 
   Briefing briefing{.term = term_};
   for (const ShardFigures& figures : report.led) {
@@ -144,6 +146,7 @@ ShardCondition Survey::ConditionOf(const ShardRecord& shard) const {
   const ShardFigures& figures = shard.figures;
   ShardCondition condition{
       .leader = now_ - shard.heard_at < kSilentAfter ? figures.leader : kNoNode,
+      .silence = now_ - shard.heard_at,
       .bytes = figures.bytes,
       .load = figures.load,
       .is_shrinking =

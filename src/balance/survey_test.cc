@@ -132,7 +132,7 @@ TEST_F(SurveyTest, ItsOwnPauseIsNotTheSilenceOfOthers) {
 
 TEST(ReportsTest, ComeBackFromTheirBytesAndOtherBytesAreRefused) {
   const ShardFigures figures{GroupId(2), NodeId(3), Term(4), 5, 6, 7, 8, true};
-  const NodeReport report{{figures}, seconds(1), seconds(2), true, Term(3), 4};
+  const NodeReport report{{figures}, seconds(1), seconds(2), true, Term(3), 4, 5};
   const Briefing briefing{Term(1), 2, {figures}, {{GroupId(2), NodeId(1)}}, {"step"}};
 
   EXPECT_EQ(DecodeNodeReport(EncodeNodeReport(report)), report);
