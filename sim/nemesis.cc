@@ -111,6 +111,20 @@ void Nemesis::StrikeAt(GroupId group) {
   }
 }
 
+void Nemesis::Interrupt(NodeId coordinator, NodeId leader) {
+  constexpr Fault kWays[] = {Fault::kBlink, Fault::kPause, Fault::kCutLinks, Fault::kCutLinks};
+  const Fault fault = kWays[scheduler_.random().Below(std::size(kWays))];
+  if (is_stopped_ || std::ranges::count(personality_.faults, fault) == 0) return;
+  ++struck_[fault];
+  if (fault == Fault::kBlink) return Blink(NodeOf(coordinator));
+  if (fault == Fault::kPause) return Pause(NodeOf(coordinator));
+  const NodeId other = coordinator == leader ? AnyNode().id() : leader;
+  scheduler_.Note("loses its link to", coordinator, other.value());
+  network_.Cut(coordinator, other);
+  network_.Cut(other, coordinator);
+  scheduler_.After(scheduler_.Between(milliseconds(300), seconds(1)), [this] { HealNetwork(); });
+}
+
 void Nemesis::HealNetwork() {
   if (is_stopped_) return;
   scheduler_.Note("links heal", kNoNode);

@@ -33,6 +33,8 @@ class Nemesis {
   void AimBy(std::function<GroupId()> choose) { choose_group_ = std::move(choose); }
   // One more fault at once, aimed at `group`: for moments that are too short to be met by chance.
   void StrikeAt(GroupId group);
+  // A coordinator dies, sleeps, or loses the leader that has just taken a step of its transaction.
+  void Interrupt(NodeId coordinator, NodeId leader);
   // No new faults. Those under way stay until healed.
   void Stop() { is_stopped_ = true; }
 

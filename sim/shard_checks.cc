@@ -86,15 +86,20 @@ bool ShardChecks::OnState(GroupId group, const Rows& rows) {
   const auto row = rows.find(kAppliedRowKey);
   SESHAT_CHECK(row != rows.end() && applied_.ParseFromString(row->second));
   Shard now{.served = SlotsIn(applied_.foreign_slots()).Complement(),
-            .has_locks = !applied_.locks().empty(),
             .is_importing = applied_.has_importing()};
-  for (const v1::SlotLock& lock : applied_.locks()) now.locked.Add(SlotsIn(lock.slots()));
+  for (const v1::SlotLock& lock : applied_.locks()) {
+    now.locked.Add(SlotsIn(lock.slots()));
+    now.holders.insert(FromProto(lock.holder()));
+  }
   Shard& known = shards_[group];
   const SlotSet taken = now.served.Without(known.served);
   const SlotSet given = known.served.Without(now.served);
-  for (const v1::TransactionId& id : applied_.decisions()) {
-    const std::string& name = *now.decisions.insert(id.SerializeAsString()).first;
-    if (taken.empty() && !known.decisions.contains(name)) ++counts_.commits;
+  for (const v1::TransactionId& decision : applied_.decisions()) {
+    const TransactionId id = FromProto(decision);
+    now.decisions.insert(id);
+    if (known.decisions.contains(id)) continue;
+    if (taken.empty()) ++counts_.commits;
+    OnDecided(id, rows);
   }
   if (!taken.empty()) OnTaken(group, taken);
   if (!known.leaving.Contains(given)) {
@@ -109,7 +114,29 @@ bool ShardChecks::OnState(GroupId group, const Rows& rows) {
   const bool is_step = now.served != known.served || now.is_importing != known.is_importing;
   known = std::move(now);
   CheckRevisions(group, known, rows);
+  CheckUndelivered();
   return is_step;
+}
+
+void ShardChecks::OnStep(GroupId group, const v1::ShardStep& step) {
+  if (step.finish().shard() != 0) undelivered_.erase({FromProto(step.id()), group});
+}
+
+void ShardChecks::OnDecided(const TransactionId& id, const Rows& rows) {
+  v1::Decision decision;
+  SESHAT_CHECK(decision.ParseFromString(rows.at(DecisionRowKey(id))));
+  for (const v1::ShardWrite& write : decision.writes())
+    undelivered_.emplace(id, GroupId(write.shard()));
+}
+
+void ShardChecks::CheckUndelivered() const {
+  for (const auto& [id, group] : undelivered_) {
+    if (!shards_.at(group).holders.contains(id)) {
+      fail_(fmt::format("shard {} has unlocked without its part of a decision", group.value()));
+    } else if (!shards_.at(id.home).decisions.contains(id)) {
+      fail_(fmt::format("a decision is forgotten before shard {} has its part", group.value()));
+    }
+  }
 }
 
 void ShardChecks::OnTaken(GroupId group, const SlotSet& slots) {
@@ -148,7 +175,7 @@ void ShardChecks::CheckCopy(const SlotSet& slots, const Rows& source, const Rows
 
 bool ShardChecks::IsIdle(GroupId group) const {
   const auto shard = shards_.find(group);
-  return shard != shards_.end() && !shard->second.has_locks && shard->second.decisions.empty();
+  return shard != shards_.end() && shard->second.holders.empty() && shard->second.decisions.empty();
 }
 
 std::optional<std::string> ShardChecks::FindUnrest(const ShardPlacement& placement,

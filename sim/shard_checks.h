@@ -2,6 +2,7 @@
 //
 //   - every slot is served, and by two shards only while the one that gives it away has it locked;
 //   - slots arrive with exactly the keys, revisions, expiries and pages that they had;
+//   - a decided transaction has its locks until each shard has its part, and is kept until then;
 //   - the revision of a key never goes back, wherever it moves;
 //   - at rest no lock, decision or foreign key is left, no key is overdue, no page is without its
 //     key, and the shard map agrees with the shards.
@@ -15,11 +16,13 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "rows.h"
 #include "seshat/base/slot_set.h"
+#include "seshat/commands/shard_state.h"
 #include "seshat/service/cluster_state.h"
-#include "seshat/v1/storage.pb.h"
+#include "seshat/v1/shard.pb.h"
 #include "simulation.h"
 
 namespace seshat {
@@ -31,6 +34,8 @@ class ShardChecks {
   ShardChecks(const ClusterState& founded, ShardCounts& counts,
               std::function<void(std::string)> fail);
 
+  // What a shard has committed, before OnState shows the result.
+  void OnStep(GroupId group, const v1::ShardStep& step);
   // The newest state of a shard. True: a move has just begun or ended in it.
   bool OnState(GroupId group, const Rows& rows);
   // Pre: `target` has just taken `slots` and done nothing since.
@@ -45,20 +50,23 @@ class ShardChecks {
   struct Shard {
     SlotSet served = {};
     SlotSet leaving = {};  // of these: another shard has taken them
-    std::set<std::string> decisions = {};
-    bool has_locks = false;
+    std::set<TransactionId> decisions = {};
+    std::set<TransactionId> holders = {};  // of locks
     bool is_importing = false;
     SlotSet locked = {};
   };
 
+  void OnDecided(const TransactionId& id, const Rows& rows);
+  void CheckUndelivered() const;
   void OnTaken(GroupId group, const SlotSet& slots);
   void CheckRevisions(GroupId group, const Shard& shard, const Rows& rows);
 
   ShardCounts& counts_;
   const std::function<void(std::string)> fail_;
   std::map<GroupId, Shard> shards_;
-  std::map<std::string, std::uint64_t> revisions_;  // by row key, of database 0
-  v1::AppliedState applied_;                        // that OnState was given last
+  std::set<std::pair<TransactionId, GroupId>> undelivered_;  // parts of decisions
+  std::map<std::string, std::uint64_t> revisions_;           // by row key, of database 0
+  v1::AppliedState applied_;                                 // that OnState was given last
 };
 
 }  // namespace seshat

@@ -59,15 +59,20 @@ std::vector<std::string> CommandsOf(SimNode& node, const AppliedFact& fact) {
   return {batch.commands().begin(), batch.commands().end()};
 }
 
+std::optional<v1::ShardStep> StepIn(const std::string& bytes) {
+  DataCommand command;
+  v1::ShardStep step;
+  const bool is_step = DecodeDataCommand(bytes, command) && command.arguments.size() == 2 &&
+                       command.arguments[0] == kShardStep &&
+                       step.ParseFromString(std::string(command.arguments[1]));
+  return is_step ? std::optional(std::move(step)) : std::nullopt;
+}
+
 // For the trace.
 std::string DescribeCommand(const std::string& bytes) {
+  if (const auto step = StepIn(bytes)) return step->ShortDebugString();
   v1::DataCommand command;
-  if (!command.ParseFromString(bytes)) return "what does not decode";
-  v1::ShardStep step;
-  const auto& arguments = command.client().arguments();
-  const bool is_step =
-      arguments.size() == 2 && arguments[0] == kShardStep && step.ParseFromString(arguments[1]);
-  return is_step ? step.ShortDebugString() : command.ShortDebugString();
+  return command.ParseFromString(bytes) ? command.ShortDebugString() : "what does not decode";
 }
 
 class ShardSimulation final : public SimWorld {
@@ -107,6 +112,7 @@ class ShardSimulation final : public SimWorld {
 
   void OnCommitted(SimNode& node, const AppliedFact& fact) override {
     if (scheduler_.prints_trace()) PrintEntry(node, fact);
+    if (fact.group != kSystemGroup) WatchSteps(node, fact);
     const bool is_alone = std::exchange(has_batch_ended_, fact.state_digest.has_value());
     if (!has_batch_ended_) return;
     if (fact.group == kSystemGroup) return OnMap(node.cluster());
@@ -120,6 +126,23 @@ class ShardSimulation final : public SimWorld {
     const GroupId group = scheduler_.random().Chance(2, 3) ? move->from : move->to;
     scheduler_.After(scheduler_.Between(Duration(0), 10 * personality_.links.delay_high),
                      [this, group] { nemesis_->StrikeAt(group); });
+  }
+
+  // Runs that do not aim faults at moves aim them at transactions.
+  void WatchSteps(SimNode& node, const AppliedFact& fact) {
+    for (const std::string& bytes : CommandsOf(node, fact)) {
+      const std::optional<v1::ShardStep> step = StepIn(bytes);
+      if (!step) continue;
+      shard_checks_.OnStep(fact.group, *step);
+      const bool decides = step->decide().writes_size() > 1;
+      if (aims_at_moves_ || (!decides && !step->has_lock()) ||
+          !scheduler_.random().Chance(1, decides ? 20 : 200))
+        continue;
+      scheduler_.After(Duration(0),
+                       [this, coordinator = NodeId(step->id().node()), leader = node.id()] {
+                         nemesis_->Interrupt(coordinator, leader);
+                       });
+    }
   }
 
   void CheckCopy(const SlotMove& move, SimNode& target) const {
