@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 
 import pytest
 
@@ -20,6 +21,14 @@ def pytest_collection_modifyitems(config, items):
     seed = config.getoption("order_seed")
     if seed is not None:
         random.Random(seed).shuffle(items)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def remove_data_after_success(request, tmp_path_factory):
+    """Each node sets hundreds of megabytes aside, and refuses writes on a disk that is nearly full."""
+    yield
+    if not request.session.testsfailed:
+        shutil.rmtree(tmp_path_factory.getbasetemp(), ignore_errors=True)
 
 
 @pytest.fixture
