@@ -14,6 +14,7 @@
 
 #include "member_progress.h"
 #include "seshat/base/try.h"
+#include "seshat/v1/cluster.pb.h"
 #include "seshat/v1/snapshots.pb.h"
 
 namespace seshat {
@@ -142,6 +143,14 @@ Result<fs::path> Fetch(const OperatorClient& node, const BackupOptions& options)
 }  // namespace
 
 int RunSnapshotFetch(const OperatorClient& node, const BackupOptions& options) {
+  // A cluster splits by itself. A job that has fetched backups until then must not seem to go on.
+  if (const auto listed = node.ListShards(); listed && listed->shards_size() > 1) {
+    fmt::print(stderr,
+               "seshat snapshot fetch: this cluster has {} shards, so one node's snapshot cannot "
+               "be restored; use `seshat backup --to DIR`\n",
+               listed->shards_size());
+    return 1;
+  }
   const Result<fs::path> copied = Fetch(node, options);
   if (copied) {
     fmt::print("{}\n", copied->string());

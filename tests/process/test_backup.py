@@ -206,3 +206,10 @@ def test_recover_of_several_shards_needs_its_own_consent(old, tmp_path):
         survivor.members = None
         cluster.wait_ready([survivor.start()])
         assert total(survivor.client()) == len(ACCOUNTS)
+
+
+def test_fetching_a_snapshot_of_several_shards_fails(tmp_path):
+    with Cluster(tmp_path, 1, shards=2) as cluster:
+        result = cluster.node(1).ask("snapshot", "fetch", "--to", str(tmp_path / "fetched"))
+    assert result.returncode == 1
+    assert "`seshat backup" in result.stderr
