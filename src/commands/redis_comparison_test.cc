@@ -606,6 +606,8 @@ TEST_F(RedisComparisonTest, KeysAreWhereRedisFindsThem) {
   for (int i = 0; i < 3000; ++i) {
     Words words = i % 2 == 0 ? commands.NextRead() : commands.NextWrite();
     if (words.size() == 1 || words[0].starts_with(kOurOwn)) continue;
+    // Redis runs PFMERGE without a source, but cannot tell its key.
+    if (words.size() == 2 && words[0] == "pfmerge") continue;
     words.insert(words.begin(), {"COMMAND", "GETKEYSANDFLAGS"});
     ASSERT_EQ(Ask(FindKeysAndFlagsOfCommand, words), Ask(redis, words))
         << testing::PrintToString(words);

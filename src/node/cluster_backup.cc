@@ -42,7 +42,7 @@ class BackupCopy {
     v1::PinGroupsRequest none;
     none.set_backup(backup_.backup());
     for (const v1::BackupPart& part : backup_.parts()) {
-      static_cast<void>(asked_.At(part.internal_address()).PinGroups(none));
+      [[maybe_unused]] const auto answer = asked_.At(part.internal_address()).PinGroups(none);
     }
   }
   BackupCopy(const BackupCopy&) = delete;
@@ -119,7 +119,7 @@ class BackupCopy {
     for (const v1::BackupPart& part : backup_.parts()) {
       if (part.groups().empty()) continue;
       nothing.set_group_id(part.groups(0).group_id());
-      static_cast<void>(asked_.At(part.internal_address()).ReadRows(nothing));
+      [[maybe_unused]] const auto answer = asked_.At(part.internal_address()).ReadRows(nothing);
     }
     reminded_at_ = std::chrono::steady_clock::now();
   }

@@ -39,17 +39,6 @@ ClusterSteward::ClusterSteward(const NodeConfig& config, NodeIdentity identity,
           },
           [transport = ports.transport](NodeId peer) { transport->RemovePeer(peer); },
           [transport = ports.transport](NodeId peer) { return transport->Connected(peer); }),
-      replicas_({.node = config.node_id,
-                 .catch_up_max = std::chrono::milliseconds(config.election_timeout_min_ms)},
-                {.clock = ports.clock,
-                 .executor = &executor_,
-                 .log = &ports.engine->log(),
-                 .groups = &ports.groups->registry(),
-                 .cluster = ports.cluster,
-                 .service = ports.service,
-                 .open = std::bind_front(&GroupHost::OpenDataGroup, ports.groups),
-                 .on_closed = std::bind_front(&GroupHost::OnClosed, ports.groups),
-                 .log_of_shards = LogOfShard}),
       progress_logged_at_(ports.clock->Now()),
       last_round_ns_(ports.clock->Now().since_boot.count()),
       executor_("steward", *ports.clock) {
@@ -74,6 +63,19 @@ ClusterSteward::~ClusterSteward() {
 }
 
 void ClusterSteward::Start() {
+  replicas_.emplace(
+      ReplicaStewardOptions{
+          .node = config_.node_id,
+          .catch_up_max = std::chrono::milliseconds(config_.election_timeout_min_ms)},
+      ReplicaStewardPorts{.clock = ports_.clock,
+                          .executor = &executor_,
+                          .log = &ports_.engine->log(),
+                          .groups = &ports_.groups->registry(),
+                          .cluster = ports_.cluster,
+                          .service = ports_.service,
+                          .open = std::bind_front(&GroupHost::OpenDataGroup, ports_.groups),
+                          .on_closed = std::bind_front(&GroupHost::OnClosed, ports_.groups),
+                          .log_of_shards = LogOfShard});
   executor_.Post([this] { Round(); });
 }
 
@@ -125,7 +127,7 @@ Status ClusterSteward::Advance() {
   if (!state->IsBootstrapped()) return AwaitState();
   if (Status adopted = AdoptClusterId(state->cluster_id); !adopted) return adopted;
   if (Status stays = CheckNotRemoved(*state); !stays) return stays;
-  if (Status kept = replicas_.Round(); !kept) return kept;
+  if (Status kept = replicas_->Round(); !kept) return kept;
   RegisterIfNeeded(*state);
   CompareWithJoin();
   return {};

@@ -128,7 +128,7 @@ class ClusterSteward {
   std::set<NodeId> founders_met_;
   bool has_joined_ = false;
   bool has_compared_ = false;
-  ReplicaSteward replicas_;
+  std::optional<ReplicaSteward> replicas_;  // from Start on
   bool is_proposing_ = false;
   MonotonicTime propose_not_before_;
   MonotonicTime progress_logged_at_;

@@ -19,7 +19,8 @@ ScratchDirectory::ScratchDirectory(std::filesystem::path folder, DirectoryLock l
 ScratchDirectory::~ScratchDirectory() {
   std::error_code ignored;  // the next one removes what is left
   std::filesystem::remove_all(data_dir(), ignored);
-  static_cast<void>(RemoveFolder(folder_));  // with the lock, which goes last
+  // With the lock, which goes last.
+  [[maybe_unused]] const Status removed = RemoveFolder(folder_);
 }
 
 Result<std::unique_ptr<ScratchDirectory>> ScratchDirectory::Make(

@@ -49,6 +49,8 @@ def main():
             _, task = celery_app()
             count = 0
             while not select.select([sys.stdin], [], [], 0.02)[0]:
+                if len(queue) > 50:  # on a busy machine the worker would never catch up
+                    continue
                 queue.enqueue("jobs.note", "rq", count)
                 task.delay("celery", count)
                 count += 1
