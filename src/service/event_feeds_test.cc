@@ -33,6 +33,7 @@ class RemoteShardTest : public ::testing::Test {
   }
   ~RemoteShardTest() override {
     for (auto& [id, replica] : replicas_) replica->DropWaiting();
+    if (lost_leader_ != nullptr) lost_leader_->DropWaiting();
   }
 
   void StartNode(std::uint64_t id) {
@@ -72,7 +73,7 @@ class RemoteShardTest : public ::testing::Test {
   }
   void LoseLeader() {
     cut_off_.insert(2);
-    replicas_.erase(2);
+    lost_leader_ = replicas_.extract(2).mapped();
     replicas_[3]->leader = NodeId(3);
     replicas_[3]->term = Term(8);
   }
@@ -146,6 +147,7 @@ class RemoteShardTest : public ::testing::Test {
 
   std::map<std::uint64_t, std::unique_ptr<TestNode>> nodes_;
   std::map<std::uint64_t, std::shared_ptr<TestGroup>> replicas_;
+  std::shared_ptr<TestGroup> lost_leader_;
   std::vector<std::string> log_;
   std::set<std::uint64_t> cut_off_;
   bool loses_polls_ = false;
