@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "answer_output.h"
 #include "member_progress.h"
 #include "seshat/node/cluster_backup.h"
 

@@ -11,6 +11,13 @@
 namespace seshat {
 namespace {
 
+class UnusedTransport final : public Transport {
+ public:
+  void Send(NodeId, Channel, std::string) override {}
+  void Call(NodeId, CallKind, std::string, MonotonicTime,
+            UniqueFunction<void(Result<std::string>)>) override {}
+};
+
 // The admin endpoint is there before the first round, and whoever asks it must not be told that
 // the node is ready, nor that it hangs.
 TEST(ClusterStewardTest, BeforeItsFirstRoundTheNodeIsStarting) {
@@ -18,7 +25,9 @@ TEST(ClusterStewardTest, BeforeItsFirstRoundTheNodeIsStarting) {
   MemoryStateStore state;
   MemorySnapshotStore snapshots(state);
   const NodeConfig config;
+  UnusedTransport transport;
   GroupHostPorts host_ports;
+  host_ports.transport = &transport;
   host_ports.clock = &clock;
   host_ports.snapshots = &snapshots;
   GroupHost groups(config, host_ports);

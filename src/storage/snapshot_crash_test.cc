@@ -78,7 +78,7 @@ class SnapshotCrashTest : public testing::Test {
     const int stride = static_cast<int>(NumberFromEnvironment("SESHAT_CRASH_STRIDE", 8));
     Random random(NumberFromEnvironment("SESHAT_FIRST_SEED", 1));
     int power_failures = 0;
-    for (int nth = 1;; nth += stride) {
+    for (int nth = 1;; nth += 1 + stride / 4) {  // a story has only some 30 operations
       SCOPED_TRACE("power failure at operation " + std::to_string(nth));
       const bool came = Live(
           story, check, random, [&](FaultyDisk& disk) { disk.CutPowerAt(nth); },
