@@ -30,7 +30,8 @@ enum DataCommandField : std::uint32_t {
   kFinishedRunsField = 10,
   kRunsScriptsField = 11,
   kUserField = 12,
-  kFollowsField = 13
+  kFollowsField = 13,
+  kIsMonitoredField = 14
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -242,6 +243,7 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendNumberField(command, kNodeField, origin.node);
   AppendBytesField(command, kUserField, origin.user);
   AppendNumberField(command, kFollowsField, origin.follows ? 1 : 0);
+  AppendNumberField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
   AppendNumberField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
@@ -318,6 +320,7 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
     if (field.number == kAnsweredBelowField) command.origin.answered_below = field.varint;
     if (field.number == kNodeField) command.origin.node = field.varint;
     if (field.number == kFollowsField) command.origin.follows = field.varint != 0;
+    if (field.number == kIsMonitoredField) command.origin.is_monitored = field.varint != 0;
     if (field.number == kUserField) command.origin.user = field.bytes;
     if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
   }

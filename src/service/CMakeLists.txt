@@ -64,6 +64,7 @@ seshat_layer(service
     request_traces.cc
     router.cc
     running_script.cc
+    script_calls.cc
     script_commands.cc
     script_runner.cc
     server_commands.cc

@@ -11,8 +11,8 @@ namespace seshat {
 
 void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments) {
   if (context_->monitors.any() && !Has(spec.flags, CommandFlag::kAdmin)) {
-    context_->monitors.Tell(context_->ports.clock->WallNow(), session_.database,
-                            session_.record->address.remote, spec, arguments);
+    context_->monitors.Tell(Monitors::Line(context_->ports.clock->WallNow(), session_.database,
+                                           session_.record->address.remote, spec, arguments));
   }
   if (session_.in_transaction) return;
   if (!spec.full_name.starts_with("client|")) session_.caching_is_said = false;

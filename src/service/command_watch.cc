@@ -87,15 +87,19 @@ void Monitors::Remove(const std::shared_ptr<Inbox>& inbox) {
   any_.store(!inboxes_.empty(), std::memory_order_relaxed);
 }
 
-void Monitors::Tell(UnixMillis now, int database, std::string_view caller, const CommandSpec& spec,
-                    Arguments arguments) {
+std::string Monitors::Line(UnixMillis now, int database, std::string_view caller,
+                           const CommandSpec& spec, Arguments arguments) {
   std::string line =
       fmt::format("{}.{:03}000 [{} {}]", now.value / 1000, now.value % 1000, database, caller);
   for (std::string_view argument : ShownArguments(spec, arguments)) {
     line += ' ';
     AppendQuoted(line, argument);
   }
-  const auto message = std::make_shared<const Reply>(Reply::Simple(line));
+  return line;
+}
+
+void Monitors::Tell(std::string line) {
+  const auto message = std::make_shared<const Reply>(Reply::Simple(std::move(line)));
   MutexLock lock(mutex_);
   for (const std::shared_ptr<Inbox>& inbox : inboxes_) inbox->Put(message);
 }

@@ -32,8 +32,9 @@ class Monitors {
   void Remove(const std::shared_ptr<Inbox>& inbox) SESHAT_EXCLUDES(mutex_);
   bool any() const { return any_.load(std::memory_order_relaxed); }
   // `caller`: the client's address, or "lua" for what a script calls.
-  void Tell(UnixMillis now, int database, std::string_view caller, const CommandSpec& spec,
-            Arguments arguments) SESHAT_EXCLUDES(mutex_);
+  static std::string Line(UnixMillis now, int database, std::string_view caller,
+                          const CommandSpec& spec, Arguments arguments);
+  void Tell(std::string line) SESHAT_EXCLUDES(mutex_);
 
  private:
   std::atomic<bool> any_{false};  // so that who asks before each command needs no lock

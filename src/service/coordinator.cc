@@ -39,6 +39,7 @@ void Coordinator::Attempt(bool has_waited, ShardCalls::Done done) {
   has_waited_ = has_waited;
   has_run_ = false;
   decision_.Clear();
+  script_calls_.clear();
   rows_.Forget();
   ShardScopes scopes = Scopes();
   transaction_ = std::make_shared<ShardTransaction>(calls_, scopes.begin()->first, may_write_);
@@ -110,7 +111,10 @@ Result<Reply> Coordinator::Run() {
   nothing_yet_.reset();
   bool was_stopped = false;
   if (command_.runs_scripts) {
-    SESHAT_TRY_ASSIGN(reply_, context.scripts->RunGathered(*round, command, user_, was_stopped));
+    SESHAT_TRY_ASSIGN(CommandOutcome run,
+                      context.scripts->RunGathered(*round, command, user_, was_stopped));
+    reply_ = std::move(run.reply);
+    script_calls_ = std::move(run.script_calls);
   } else if (Has(spec_.flags, CommandFlag::kBlocking) && command_.retry.session == 0) {
     SESHAT_TRY_ASSIGN(reply_, round->RunOrWait(decoded_, has_waited_, nothing_yet_));
   } else {
@@ -155,6 +159,7 @@ void Coordinator::Commit() {
     if (reply.IsError()) return self->End(self->may_write_ ? reply : AsNotApplied(reply));
     self->calls_.context().Count("cross_shard_transactions_total",
                                  "Commands of this node's clients that have locked slots.");
+    if (reply.items.empty()) ReportScriptCalls(self->calls_.context(), self->script_calls_);
     self->End(std::move(reply.items.empty() ? self->reply_ : reply.items.front()));
   });
 }

@@ -63,6 +63,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   bool has_run_ = false;
   bool is_final_ = false;  // the last run needs no other
   Reply reply_;
+  std::string script_calls_;  // of the last run
   v1::Decision decision_;
   std::optional<NothingYet> nothing_yet_;
 };

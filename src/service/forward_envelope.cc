@@ -47,6 +47,7 @@ std::string EncodeForwardReply(const ForwardReply& reply) {
   message.set_leader_hint(reply.leader.value());
   for (const std::string& bytes : reply.replies) message.add_replies(bytes);
   message.set_message(reply.message);
+  if (!reply.script_calls.empty()) message.set_script_calls(reply.script_calls);
   return message.SerializeAsString();
 }
 
@@ -92,7 +93,8 @@ Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
                       .leader = NodeId(message.leader_hint()),
                       .replies = {std::make_move_iterator(message.mutable_replies()->begin()),
                                   std::make_move_iterator(message.mutable_replies()->end())},
-                      .message = message.message()};
+                      .message = message.message(),
+                      .script_calls = message.script_calls()};
 }
 
 }  // namespace seshat

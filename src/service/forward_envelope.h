@@ -46,6 +46,7 @@ struct ForwardReply {
   NodeId leader;
   std::vector<std::string> replies;  // RESP, in the request's version
   std::string message;
+  std::string script_calls = {};  // as in CommandOutcome, of all commands
 };
 
 std::string EncodeForwardRequest(const ForwardRequest& request);

@@ -291,6 +291,7 @@ ForwardReply ForwardReceiver::Conclude(Work work, std::vector<CommandOutcome> ou
     const CommandOutcome& outcome = outcomes[next++];
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
       reply = Encoded(outcome.reply, work.version);
+      answer.script_calls += outcome.script_calls;
     } else {
       answer.message = outcome.error.message();
     }

@@ -172,8 +172,8 @@ void ProposalGate::RunRound() {
       {.command = std::move(outcome->finished),
        .waiter = MakeCommandWaiter(
            [self = shared_from_this(), round = std::move(round),
-            replies = std::move(outcome->replies)](const CommandOutcome& applied) mutable {
-             self->OnRound(applied, std::move(round), std::move(replies));
+            runs = std::move(outcome->commands)](const CommandOutcome& applied) mutable {
+             self->OnRound(applied, std::move(round), std::move(runs));
              self->OnSent();
            }),
        .trace = trace});
@@ -204,7 +204,7 @@ void ProposalGate::EndRound() {
 }
 
 void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
-                           std::vector<Reply> replies) {
+                           std::vector<CommandOutcome> runs) {
   // Something has changed under the scripts, such as a key that was due.
   if (outcome.kind == CommandOutcome::Kind::kApplied && outcome.reply.IsNull()) {
     const MutexLock lock(mutex_);
@@ -213,11 +213,11 @@ void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
     if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
     return;
   }
-  auto next = replies.begin();
+  auto next = runs.begin();
   for (Batch& batch : round) {
     std::vector<CommandOutcome> outcomes(batch.commands.size(), outcome);
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
-      for (CommandOutcome& each : outcomes) each.reply = std::move(*next++);
+      for (CommandOutcome& each : outcomes) each = std::move(*next++);
     }
     batch.done(std::move(outcomes));
   }

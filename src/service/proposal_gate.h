@@ -67,7 +67,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   Batches TakeScripts() SESHAT_EXCLUDES(mutex_);
   // Lets the others go on.
   void EndRound() SESHAT_EXCLUDES(mutex_);
-  void OnRound(const CommandOutcome& outcome, Batches round, std::vector<Reply> replies)
+  void OnRound(const CommandOutcome& outcome, Batches round, std::vector<CommandOutcome> runs)
       SESHAT_EXCLUDES(mutex_);
 
   ServiceContext& context_;

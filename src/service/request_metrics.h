@@ -55,8 +55,9 @@ class RequestMetrics {
 
   RequestMetrics(Metrics& metrics, NodeId node);
 
-  // A request was answered. Null: it named no command.
-  void Record(const CommandSpec* spec, bool is_error, Duration took);
+  // A request was answered. Null: it named no command. Several `calls`, 1 and up, `took` so long
+  // together.
+  void Record(const CommandSpec* spec, bool is_error, Duration took, std::uint32_t calls = 1);
   // Writes were forwarded to the leader, which has answered, or the call failed.
   void RecordForward(Duration took);
   // An error reply of these words left. Only for its first word, and only so many different ones.

@@ -87,12 +87,13 @@ class ScriptRunner::Host final : public ScriptHost {
     }
     const CommandSpec& spec = **found;
     ServiceContext& context = runner_.context_;
-    if (context.monitors.any()) {
-      context.monitors.Tell(context.ports.clock->WallNow(), database_, "lua", spec, arguments);
+    if (runner_.is_monitored_) {
+      runner_.calls_.AddLine(
+          Monitors::Line(context.ports.clock->WallNow(), database_, "lua", spec, arguments));
     }
     const MonotonicTime begun_at = context.ports.clock->Now();
     Reply reply = Run(spec, arguments);
-    context.metrics.Record(&spec, reply.IsError(), context.ports.clock->Now() - begun_at);
+    runner_.calls_.Count(spec, reply.IsError(), context.ports.clock->Now() - begun_at);
     return reply;
   }
 
@@ -187,20 +188,28 @@ void ScriptRunner::BeginRound(ScriptRound& round) {
   if (engine_ == nullptr) engine_ = std::make_unique<ScriptEngine>();
   round_ = &round;
   libraries_are_read_ = false;
+  calls_.BeginRound();
 }
 
-Result<Reply> ScriptRunner::RunGathered(ScriptRound& round, std::string_view command,
-                                        std::string_view user, bool& was_stopped) {
+CommandOutcome ScriptRunner::WithCalls(Reply reply) {
+  CommandOutcome outcome = CommandOutcome::Applied(std::move(reply));
+  std::string calls = calls_.Take();
+  if (!round_->interruption()) outcome.script_calls = std::move(calls);  // else it will run again
+  return outcome;
+}
+
+Result<CommandOutcome> ScriptRunner::RunGathered(ScriptRound& round, std::string_view command,
+                                                 std::string_view user, bool& was_stopped) {
   BeginRound(round);
   DataCommand decoded;
   SESHAT_CHECK(DecodeDataCommand(command, decoded));
-  decoded.origin = {.runs_scripts = true, .user = user};
+  decoded.origin = {.runs_scripts = true, .user = user, .is_monitored = context_.monitors.any()};
   user_ = context_.users.CallerOf(decoded.origin);
-  Reply reply = RunCommand(decoded, command);
+  CommandOutcome outcome = WithCalls(RunCommand(decoded, command));
   was_stopped = stop().exchange(false, std::memory_order_relaxed) && !round.interruption();
   round_ = nullptr;
   if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
-  return reply;
+  return outcome;
 }
 
 Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<std::string>& commands,
@@ -216,16 +225,16 @@ Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<std::string>& 
                                                    .limits = limits,
                                                    .random_seed = random_.Next()}));
     BeginRound(*round);
-    std::optional<std::vector<Reply>> replies = RunAll(commands, stopped);
+    std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
-    if (replies) return Outcome{.replies = *std::move(replies), .finished = round->Encode()};
+    if (outcomes) return Outcome{.commands = *std::move(outcomes), .finished = round->Encode()};
   }
 }
 
-std::optional<std::vector<Reply>> ScriptRunner::RunAll(const std::vector<std::string>& commands,
-                                                       Replies& stopped) {
-  std::vector<Reply> replies;
+std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
+    const std::vector<std::string>& commands, Replies& stopped) {
+  std::vector<CommandOutcome> outcomes;
   DataCommand command;
   for (std::size_t i = 0; i < commands.size(); ++i) {
     const Status decoded = DecodeDataCommand(commands[i], command);
@@ -233,25 +242,27 @@ std::optional<std::vector<Reply>> ScriptRunner::RunAll(const std::vector<std::st
     const CommandOrigin origin = command.origin;
     user_ = context_.users.CallerOf(origin);
     if (std::optional<Reply> kept = Take(round_->FindKept(origin))) {
-      replies.push_back(*std::move(kept));
+      outcomes.push_back(CommandOutcome::Applied(*std::move(kept)));
       continue;
     }
     const auto known = stopped.find(i);
-    replies.push_back(known == stopped.end() ? Reply() : known->second);
+    outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
     if (known == stopped.end() && Take(round_->Admit(command, AllCommands()))) {
-      replies.back() = RunCommand(command, commands[i]);
+      outcomes.back() = WithCalls(RunCommand(command, commands[i]));
     }
+    Reply& reply = outcomes.back().reply;
     const std::optional<TurnedAway> why = round_->interruption();
-    if (why) replies.back() = ReplyOf(*why);
+    if (why) reply = ReplyOf(*why);
     const bool was_stopped = stop().exchange(false, std::memory_order_relaxed) || why;
-    if (was_stopped && round_->written_bytes() > 0) stopped.emplace(i, replies.back());
+    if (was_stopped && round_->written_bytes() > 0) stopped.emplace(i, reply);
     if (failure_ || (was_stopped && round_->written_bytes() > 0)) return std::nullopt;
-    Take(round_->EndRun(origin, replies.back()));
+    Take(round_->EndRun(origin, reply));
   }
-  return replies;
+  return outcomes;
 }
 
 Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view bytes) {
+  is_monitored_ = command.origin.is_monitored;
   if (command.kind != DataCommand::Kind::kTransaction) return RunClientCommand(command, bytes);
   if (!command.origin.runs_scripts) return Take(round_->Run(bytes));
   for (const WatchedKey& watched : command.watched) {

@@ -14,9 +14,11 @@
 #include <vector>
 
 #include "running_script.h"
+#include "script_calls.h"
 #include "seshat/base/random.h"
 #include "seshat/commands/script_round.h"
 #include "seshat/scripting/script_engine.h"
+#include "seshat/service/command_waiter.h"
 #include "shard_group.h"
 #include "users.h"
 
@@ -32,8 +34,8 @@ class ScriptRunner {
   ~ScriptRunner();
 
   struct Outcome {
-    std::vector<Reply> replies;  // one for each command
-    std::string finished;        // for the log
+    std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
+    std::string finished;                  // for the log
   };
   // Runs encoded commands one after the other.
   // Pre: all that was proposed to `replica` has been applied, and it leads.
@@ -42,8 +44,8 @@ class ScriptRunner {
                       const ShardGroup& replica, const ReplicatedLimits& limits);
   // One command on gathered rows, with the rights of `user`. `was_stopped`: it was killed, and what
   // it has written must not count.
-  Result<Reply> RunGathered(ScriptRound& round, std::string_view command, std::string_view user,
-                            bool& was_stopped);
+  Result<CommandOutcome> RunGathered(ScriptRound& round, std::string_view command,
+                                     std::string_view user, bool& was_stopped);
 
   // Of those that EVAL brought, for INFO. Thread-safe.
   std::size_t script_count() const;
@@ -77,8 +79,9 @@ class ScriptRunner {
   std::atomic<bool>& stop();
   // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
   // `stopped` then, and all has to run anew without it.
-  std::optional<std::vector<Reply>> RunAll(const std::vector<std::string>& commands,
-                                           Replies& stopped);
+  std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<std::string>& commands,
+                                                    Replies& stopped);
+  CommandOutcome WithCalls(Reply reply);
   Reply RunCommand(const DataCommand& command, std::string_view bytes);
   Reply RunClientCommand(const DataCommand& command, std::string_view bytes);
   // The result, or anything when the store has failed: then the round has, too.
@@ -124,6 +127,8 @@ class ScriptRunner {
   int database_ = 0;
   std::shared_ptr<const User> user_;  // whose rights its scripts have; null: all rights
   bool libraries_are_read_ = false;
+  bool is_monitored_ = false;
+  ScriptCalls calls_;
 
   std::atomic<std::size_t> loaded_count_{0};  // by this node
 };

@@ -10,6 +10,7 @@
 #include "forward_envelope.h"
 #include "outcome_replies.h"
 #include "request_traces.h"
+#include "script_calls.h"
 #include "seshat/commands/data_command.h"
 
 namespace seshat {
@@ -42,6 +43,7 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                                                             .number = retry.number,
                                                             .answered_below = retry.number};
   origin.runs_scripts = runs_scripts;
+  origin.is_monitored = runs_scripts && context().monitors.any();
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
   if (user != nullptr && !user->MayDoEverything()) origin.user = user->name;
@@ -97,6 +99,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
     CommandOutcome& outcome = outcomes[i];
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
+      ReportScriptCalls(context(), outcome.script_calls);
       Answer(open_[i], std::move(outcome.reply));
       continue;
     }
@@ -171,6 +174,7 @@ void WriteStage::OnForwardReply(NodeId leader, std::string_view bytes) {
     return End(OutcomeUnknown(fmt::format("node {} answered {} of {} commands", leader.value(),
                                           reply->replies.size(), open_.size())));
   }
+  ReportScriptCalls(context(), reply->script_calls);
   // What the leader did not take is the end of the batch: it goes next.
   const Error why(ErrorCode::kResourceExhausted, std::move(reply->message));
   std::vector<Open> still_open;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -32,6 +33,7 @@ struct CommandOutcome {
   Reply reply = {};
   Error error{ErrorCode::kCancelled, ""};
   NodeId leader = kNoNode;
+  std::string script_calls = {};  // with kApplied: what its scripts have called, encoded
 
   static CommandOutcome Applied(Reply reply);
   static CommandOutcome NotApplied(Error why, NodeId leader);
