@@ -222,7 +222,12 @@ Reply Decide(Transaction& txn, const TransactionId& id, v1::Decision& decision) 
 
 Reply FinishTransaction(Transaction& txn, const TransactionId& id, const v1::ShardWrite& write) {
   CheckWrite(write);
+  std::vector<KeyChange>& changes = txn.rows().events().changes;
+  const std::size_t first_change = changes.size();
   if (txn.rows().applied().shard.Holds(id)) ApplyWrite(txn, write);
+  for (KeyChange& change : std::span(changes).subspan(first_change)) {
+    change.is_repeated = change.is_flush;
+  }
   Unlock(txn.rows(), id);
   return Accepted(true);
 }

@@ -166,9 +166,6 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
 
 void ClientConnection::LaunchStage() {
   if (stage_ == nullptr) return;
-  if (writes_ != nullptr && session_.tracking && session_.tracking->skips_own) {
-    context_->tracking.NoteWrites(session_.record->id, writes_->first(), writes_->last());
-  }
   launched_ = true;
   writes_ = nullptr;
   reads_ = nullptr;
@@ -512,6 +509,7 @@ Reply ClientConnection::RunOwn(const QueuedCommand& command) {
 }
 
 StageSetup ClientConnection::SetUpStage(const ShardRoute& route) {
+  const bool skips_own = session_.tracking && session_.tracking->skips_own;
   return {.context = context_,
           .lane = lane_,
           .table = table_,
@@ -521,7 +519,8 @@ StageSetup ClientConnection::SetUpStage(const ShardRoute& route) {
           .version = session_.version,
           .started_at = now_,
           .received_at = received_at_,
-          .trace = BeginTrace(*context_)};
+          .trace = BeginTrace(*context_),
+          .noloop_client = skips_own ? session_.record->id : 0};
 }
 
 void ClientConnection::OnStageDone() {

@@ -58,6 +58,12 @@ void EventFeeds::OnWaiting(GroupId group) {
   if (const std::shared_ptr<ShardFeed> feed = Find(group)) feed->Poll();
 }
 
+void EventFeeds::AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) {
+  const std::shared_ptr<ShardFeed> feed = Find(group);
+  if (feed == nullptr) return done();
+  feed->AwaitChanges(context_, through, std::move(done));
+}
+
 bool EventFeeds::PrepareFor(Interest interest) {
   bool is_new = false;
   {
@@ -76,6 +82,7 @@ void EventFeeds::FollowShards(MonotonicTime now) {
   for (const auto& [interest, until] : prepared_until_) {
     if (now < until) wanted_ = std::max(wanted_, interest);
   }
+  wants_keys_.store(wanted_ == Interest::kKeys, std::memory_order_relaxed);
   const std::map<GroupId, GroupReplica> replicas = context_.router.Replicas();
   for (const auto& [group, replica] : replicas) {
     replica.info->clients.store(FeedOf(group));

@@ -2,6 +2,7 @@
 // a replica here, or once a client wants its events. Source: docs/adr/0037-event-feeds.md.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <string>
@@ -33,6 +34,13 @@ class EventFeeds {
 
   // A client is about to listen. False: some shard's events would still be missed; ask again soon.
   bool PrepareFor(Interest interest) SESHAT_EXCLUDES(mutex_);
+  // Whether clients of this node hear of changes of keys.
+  bool wants_keys() const { return wants_keys_.load(std::memory_order_relaxed); }
+  // Another node has applied a write. Calls `done` once this node's clients have been told of the
+  // shard's changes `through` that index, or the shard is out of reach. `done` runs on any thread,
+  // maybe under a lock: it must only hand work on.
+  void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done)
+      SESHAT_EXCLUDES(mutex_);
   // Call it when a replica has come, or somebody may have begun or ceased to listen to keys.
   void Refresh() SESHAT_EXCLUDES(mutex_);
   // Call it a few times a second. May block.
@@ -57,6 +65,7 @@ class EventFeeds {
   ServiceContext& context_;  // it has this object
   const std::weak_ptr<ServiceContext> shared_context_;
   const std::shared_ptr<IoLane> lane_;
+  std::atomic<bool> wants_keys_{false};
 
   mutable Mutex mutex_;
   Feeds feeds_ SESHAT_GUARDED_BY(mutex_);

@@ -243,6 +243,19 @@ TEST_F(RemoteShardTest, ATrackingClientForgetsAllKeysAfterAGap) {
   EXPECT_EQ(Heard(client), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
 }
 
+TEST_F(RemoteShardTest, AReplyWaitsForItsInvalidationButNotForEver) {
+  TestClient reader(*nodes_[1]);
+  TestClient writer(*nodes_[1]);
+  Ask(reader, {"HELLO", "3"});
+  ASSERT_EQ(Ask(reader, {"CLIENT", "TRACKING", "ON", "BCAST"}), "+OK\r\n");
+  loses_polls_ = true;
+
+  writer.Run({"SET", "a", "1"});
+
+  EXPECT_EQ(Heard(writer, 150ms), "");
+  EXPECT_EQ(Heard(writer, 1s), "+OK\r\n");
+}
+
 TEST_F(RemoteShardTest, TrackingBeginsWithoutAShardThatIsDownAndForgetsAllWhenItIsBack) {
   TestClient client(*nodes_[1]);
   Ask(client, {"HELLO", "3"});

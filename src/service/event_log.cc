@@ -40,11 +40,17 @@ void EventLog::Append(std::vector<EntryEvents> entries, LogIndex applied, bool l
   while (!entries.empty() && bytes_ > bytes_max_) DropFirst();
   for (EntryEvents& entry : entries) {
     const std::size_t bytes = MemoryOf(*entry.events);
+    if (!entry.events->changes.empty()) last_change_ = entry.index;
     kept_.push_back({std::move(entry), bytes});
     bytes_ += bytes;
   }
   applied_ = applied;
   if (lacks_keys) lacks_keys_through_ = applied;
+}
+
+LogIndex EventLog::last_change() const {
+  MutexLock lock(mutex_);
+  return last_change_;
 }
 
 void EventLog::DropOld() {

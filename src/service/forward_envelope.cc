@@ -47,6 +47,7 @@ std::string EncodeForwardReply(const ForwardReply& reply) {
   message.set_leader_hint(reply.leader.value());
   for (const std::string& bytes : reply.replies) message.add_replies(bytes);
   message.set_message(reply.message);
+  message.set_last_change(reply.last_change.value());
   if (!reply.script_calls.empty()) message.set_script_calls(reply.script_calls);
   return message.SerializeAsString();
 }
@@ -94,7 +95,8 @@ Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
                       .replies = {std::make_move_iterator(message.mutable_replies()->begin()),
                                   std::make_move_iterator(message.mutable_replies()->end())},
                       .message = message.message(),
-                      .script_calls = message.script_calls()};
+                      .script_calls = message.script_calls(),
+                      .last_change = LogIndex(message.last_change())};
 }
 
 }  // namespace seshat

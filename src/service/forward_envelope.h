@@ -47,6 +47,7 @@ struct ForwardReply {
   std::vector<std::string> replies;  // RESP, in the request's version
   std::string message;
   std::string script_calls = {};  // as in CommandOutcome, of all commands
+  LogIndex last_change = {};      // of the leader's EventLog
 };
 
 std::string EncodeForwardRequest(const ForwardRequest& request);

@@ -126,9 +126,12 @@ void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardReques
   }
   std::vector<std::string> commands = std::exchange(work.commands, {});
   auto done = [self = shared_from_this(), from, size_bytes, work = std::move(work),
+               info = replica.info,
                reply = std::move(reply)](std::vector<CommandOutcome> outcomes) mutable {
     self->ReleaseBytes(from, size_bytes);
-    reply(EncodeForwardReply(Conclude(std::move(work), std::move(outcomes))));
+    ForwardReply answer = Conclude(std::move(work), std::move(outcomes));
+    if (info != nullptr) answer.last_change = info->events.last_change();
+    reply(EncodeForwardReply(answer));
   };
   if (is_system) return ProposeBatch(*group, std::move(commands), trace, std::move(done));
   replica.gate->Propose(std::move(commands), trace, std::move(done));

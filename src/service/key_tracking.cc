@@ -112,6 +112,7 @@ void KeyTracking::OnChanges(std::span<const KeyChange> changes) {
   MutexLock lock(mutex_);
   if (clients_.empty()) return;
   for (const KeyChange& change : changes) {
+    if (change.is_repeated) continue;
     change.is_flush ? InvalidateAll() : Invalidate(change.key, &change);
   }
   Broadcast(changes);

@@ -69,6 +69,7 @@ void WriteEvents(const ClientEvents& events, const EventPoll& poll, v1::EventPag
     out.set_database(static_cast<std::uint32_t>(change.database));
     out.set_key(change.key);
     out.set_is_flush(change.is_flush);
+    out.set_is_repeated(change.is_repeated);
     out.set_session(change.session);
     out.set_number(change.number);
     for (const KeyEvent& event : change.events) {
@@ -94,6 +95,7 @@ bool ReadEvents(const v1::EventPage::Entry& entry, ClientEvents& events) {
     events.changes.push_back({.database = static_cast<int>(in.database()),
                               .key = in.key(),
                               .is_flush = in.is_flush(),
+                              .is_repeated = in.is_repeated(),
                               .session = in.session(),
                               .number = in.number()});
     for (std::string_view event : in.events()) {

@@ -28,7 +28,9 @@ constexpr std::size_t kBundleBytesMax = 1 << 20;
 
 RoutingStage::RoutingStage(StageSetup setup, std::vector<Answer> answers,
                            std::optional<MonotonicTime> waits_until)
-    : Stage(setup), calls_(setup.context, setup.lane, setup.version), waits_until_(waits_until) {
+    : Stage(setup),
+      calls_(setup.context, setup.lane, setup.version, setup.noloop_client),
+      waits_until_(waits_until) {
   answers_ = std::move(answers);
 }
 

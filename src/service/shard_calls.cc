@@ -20,7 +20,8 @@ std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
                    .table = table(),
                    .client = std::move(client),
                    .version = version_,
-                   .started_at = Now()};
+                   .started_at = Now(),
+                   .noloop_client = noloop_client_};
   setup.route = setup.table->FindGroup(group);
   if (setup.route == nullptr) {
     lane_->Push([done = std::move(done)]() mutable {

@@ -23,8 +23,11 @@ class ShardCalls {
   using OnAnswer = UniqueFunction<void(Stage::Answer)>;
 
   ShardCalls(std::shared_ptr<ServiceContext> context, std::shared_ptr<IoLane> lane,
-             RespVersion version = RespVersion::kResp3)
-      : context_(std::move(context)), lane_(std::move(lane)), version_(version) {}
+             RespVersion version = RespVersion::kResp3, std::uint64_t noloop_client = 0)
+      : context_(std::move(context)),
+        lane_(std::move(lane)),
+        version_(version),
+        noloop_client_(noloop_client) {}
 
   // A client's command, through the log or as a read.
   std::weak_ptr<Stage> Send(GroupId group, const CommandSpec& spec, const UnsentCommand& command,
@@ -49,6 +52,7 @@ class ShardCalls {
   std::shared_ptr<ServiceContext> context_;
   std::shared_ptr<IoLane> lane_;
   RespVersion version_;
+  std::uint64_t noloop_client_;  // as in StageSetup
 };
 
 // Joins calls that are on their way together: `done` gets the first error, or OK, when all parts

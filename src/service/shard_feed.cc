@@ -15,6 +15,8 @@ namespace {
 // A replica that lives answers within a second.
 constexpr Duration kPatienceWithPoll = std::chrono::seconds(2);
 constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
+// A feed that has lost its source must not hold up writes for long.
+constexpr Duration kWaitForChangesMax = std::chrono::milliseconds(200);
 
 void InvalidateAllKeys(ServiceContext& context) {
   context.tracking.OnChanges({{{.is_flush = true}}});
@@ -32,6 +34,7 @@ ShardFeed::ShardFeed(const std::shared_ptr<ServiceContext>& context, std::shared
 
 void ShardFeed::Follow(ServiceContext& context, const ShardRoute& route, Interest wanted) {
   MutexLock lock(mutex_);
+  ReleaseWriters(context);
   wanted_ = wanted;
   interest_ = std::min(interest_, wanted);
   others_ = route.replicas;
@@ -138,12 +141,39 @@ void ShardFeed::Deliver(ServiceContext& context, const EventPage& page) {
     blocked_->OnServed(events->served);
     context.tracking.OnScriptsThatRead(events->reading_scripts);
     context.tracking.OnChanges(events->changes);
+    // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
+    if (context.options.reads_are_stale &&
+        std::ranges::any_of(events->changes, &KeyChange::is_repeated)) {
+      InvalidateAllKeys(context);
+    }
     PublishKeyEvents(events->changes, context.settings.keyspace_events.load(),
                      context.subscriptions);
   }
   if (page.lost_through) blocked_->OnRepliesLost(*page.lost_through);
   if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys(context);
   delivered_ = page.through;
+  ReleaseWriters(context);
+}
+
+void ShardFeed::AwaitChanges(ServiceContext& context, LogIndex through,
+                             UniqueFunction<void()> done) {
+  {
+    MutexLock lock(mutex_);
+    if (local_ == nullptr) {
+      writers_.push_back(
+          {through, context.ports.clock->Now() + kWaitForChangesMax, std::move(done)});
+      return ReleaseWriters(context);
+    }
+  }
+  context.router.CatchUp(group_, [done = std::move(done)](const Status&) mutable { done(); });
+}
+
+void ShardFeed::ReleaseWriters(ServiceContext& context) {
+  while (!writers_.empty() && (writers_.front().through <= delivered_ ||
+                               writers_.front().until <= context.ports.clock->Now())) {
+    writers_.front().done();
+    writers_.pop_front();
+  }
 }
 
 void ShardFeed::OnPoll(ServiceContext& context, NodeId from, const EventPoll& poll,

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -32,6 +33,9 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   void Poll() SESHAT_EXCLUDES(mutex_);
   // No event of this kind that happens from now on is missed.
   Interest interest() const SESHAT_EXCLUDES(mutex_);
+  // As EventFeeds::AwaitChanges.
+  void AwaitChanges(ServiceContext& context, LogIndex through, UniqueFunction<void()> done)
+      SESHAT_EXCLUDES(mutex_);
 
   // The other end: a node polls this node's replica.
   void OnPoll(ServiceContext& context, NodeId from, const EventPoll& poll, HeldPolls::Send send);
@@ -44,6 +48,13 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   void OnNewTerm() override;
 
  private:
+  struct Writer {
+    LogIndex through;
+    MonotonicTime until;
+    UniqueFunction<void()> done;
+  };
+
+  void ReleaseWriters(ServiceContext& context) SESHAT_REQUIRES(mutex_);
   bool IsWanted() const SESHAT_REQUIRES(mutex_);
   void OnPage(std::uint64_t number, const std::optional<PolledPage>& polled)
       SESHAT_EXCLUDES(mutex_);
@@ -57,6 +68,7 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
 
   mutable Mutex mutex_;
   LogIndex delivered_ SESHAT_GUARDED_BY(mutex_);
+  std::deque<Writer> writers_ SESHAT_GUARDED_BY(mutex_);  // the oldest first
   Interest interest_ SESHAT_GUARDED_BY(mutex_);
   Interest wanted_ SESHAT_GUARDED_BY(mutex_);                       // at least interest_
   std::shared_ptr<DataGroupInfo> local_ SESHAT_GUARDED_BY(mutex_);  // null: others are polled

@@ -62,7 +62,8 @@ struct StageSetup {
   MonotonicTime started_at;
   MonotonicTime received_at = {};  // its bytes; 0: they waited behind another stage
   TraceContext trace = {};
-  bool is_for_peer = false;  // another node has forwarded it, so it goes no further
+  bool is_for_peer = false;         // another node has forwarded it, so it goes no further
+  std::uint64_t noloop_client = 0;  // it tracks keys, but is not told of these writes; 0: none
 };
 
 // Threads: owned by the lane's executor.
@@ -156,6 +157,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
   // This node's replica, or null.
   ShardGroup* replica() const { return setup_.route->replica.group.get(); }
   bool is_for_peer() const { return setup_.is_for_peer; }
+  std::uint64_t noloop_client() const { return setup_.noloop_client; }
   RespVersion version() const { return setup_.version; }
 
   std::vector<Answer> answers_;

@@ -61,6 +61,11 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                    runs_scripts});
 }
 
+void WriteStage::Start() {
+  if (noloop_client() != 0) context().tracking.NoteWrites(noloop_client(), first(), last());
+  Attempt();
+}
+
 void WriteStage::Attempt() {
   // Its client may have written the same key again by another way: late, this would undo that.
   if (abandoned()) return End(OutcomeUnknown("the client has gone"));
@@ -187,22 +192,24 @@ void WriteStage::OnForwardReply(NodeId leader, std::string_view bytes) {
     OnAnswered(open_[i]);
   }
   open_ = std::move(still_open);
-  if (open_.empty()) return FinishForwarded();
+  if (open_.empty()) return FinishForwarded(reply->last_change);
   WaitForRoom(why);
 }
 
-// Clients of this node have to find what ACL SETUSER has changed, so it must be applied here, too.
-void WriteStage::FinishForwarded() {
+// Before the reply, this node has to know what ACL SETUSER has changed. And as with Redis, its
+// clients hear of changed keys first.
+void WriteStage::FinishForwarded(LogIndex last_change) {
   const bool changes_users =
       answers_.back().spec != nullptr && answers_.back().spec->full_name.starts_with("acl|");
-  if (!changes_users || replica() == nullptr) return Finish();
-  replica()->RequestRead([self = std::static_pointer_cast<WriteStage>(shared_from_this())](
-                             const Result<ReadPermit>& /*permit*/) mutable {
-    IoLane& lane = self->lane();
-    lane.Push([stage = std::move(self)] {
-      if (!stage->finished()) stage->Finish();
-    });
-  });
+  if (!changes_users && !context().feeds->wants_keys()) return Finish();
+  context().feeds->AwaitChanges(
+      group(), last_change,
+      [self = std::static_pointer_cast<WriteStage>(shared_from_this())]() mutable {
+        IoLane& lane = self->lane();
+        lane.Push([stage = std::move(self)] {
+          if (!stage->finished()) stage->Finish();
+        });
+      });
 }
 
 void WriteStage::Answer(const Open& open, Reply reply) {

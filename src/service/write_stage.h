@@ -57,7 +57,7 @@ class WriteStage final : public Stage {
   };
   enum class Phase { kIdle, kProposed, kForwarded };
 
-  void Start() override { Attempt(); }
+  void Start() override;
   void OnUnclaimed() override;
   void Attempt();
   void ProposeHere();
@@ -66,7 +66,7 @@ class WriteStage final : public Stage {
   void OnForwarded(NodeId leader, Result<std::string> answer);
   void OnForwardReply(NodeId leader, std::string_view bytes);
   // Everything is answered by the leader.
-  void FinishForwarded();
+  void FinishForwarded(LogIndex last_change);
   void Answer(const Open& open, Reply reply);
   void OnAnswered(const Open& open);
   // Gives every open command this reply and finishes.

@@ -3,6 +3,8 @@
 The tests share one cluster. SESHAT_TEST_SHARDS runs those of other files on such a cluster.
 """
 
+import itertools
+
 import pytest
 import redis
 from redis.cluster import RedisCluster
@@ -132,6 +134,45 @@ def test_a_tracking_client_hears_of_the_keys_of_all_shards(cluster):
             missing -= set(keys)
         return True
     wait_until(hears_of_each_key, 10, "a message for each key")
+
+
+def heard_until_now(listener):
+    listener.ping()
+    messages = iter(lambda: listener.get_message(timeout=60), None)
+    return [each["data"] for each in itertools.takewhile(lambda m: m["type"] != "pong", messages)]
+
+
+def test_a_node_tells_of_a_write_once_before_its_reply_and_not_the_writer(cluster):
+    node = cluster.nodes[0]
+    listener = subscribe(node, "__redis__:invalidate")
+    own, other = node.client(single_connection_client=True), node.client()
+    own.client_tracking_on(max(int(each["id"]) for each in own.client_list("pubsub")),
+                           bcast=True, noloop=True)
+
+    def is_exact():
+        heard = []
+        for key in KEYS[:20]:
+            other.set(key, 1)
+            heard.append(heard_until_now(listener))
+        own.mset(dict.fromkeys(KEYS, 2))
+        other.flushall()
+        return heard == [[[key]] for key in KEYS[:20]] and heard_until_now(listener) == [None]
+    # A reply does not wait for ever, and a busy machine may take longer.
+    wait_until(lambda: heard_until_now(listener) == [] and is_exact(), 10, "exact messages")
+
+
+def test_what_a_script_calls_is_shown_once_on_the_node_of_its_client(cluster):
+    node = cluster.nodes[0]
+    key, client = key_elsewhere(cluster, node), node.client()
+    client.config_resetstat()
+    with node.client().monitor() as monitor:
+        client.eval("redis.call('INCR', KEYS[1])", 1, key)
+        client.eval("for i = 1, 9 do redis.call('INCR', 'made-up:' .. i) end", 0)
+        client.echo("end")
+        shown = itertools.takewhile(lambda each: each["command"] != "ECHO end", monitor.listen())
+        assert [each["command"] for each in shown if each["client_type"] == "lua"] == [
+            f"INCR {key.decode()}", *(f"INCR made-up:{i}" for i in range(1, 10))]
+    assert client.info("commandstats")["cmdstat_incr"]["calls"] == 10
 
 
 @pytest.mark.parametrize("script", ["ioredis_test.js", "node_redis_test.js"])

@@ -41,6 +41,7 @@ struct KeyChange {
   KeyFate fate = KeyFate::kWritten;
   bool gets_lifetime = false;  // together with its value
   bool is_flush = false;       // all keys are gone, or may have changed: there is no key here
+  bool is_repeated = false;    // of a flush: the home of its transaction reports it, too
   std::uint64_t session = 0;   // of the command (CommandOrigin); 0: not known, or nobody's
   std::uint64_t number = 0;
   std::vector<KeyEvent> events = {};  // in Redis's order; some changes have none

@@ -49,6 +49,8 @@ class EventLog {
 
   // The page ends with the entry that takes it past `bytes_max`.
   EventPage Read(LogIndex after, std::size_t bytes_max = SIZE_MAX) const SESHAT_EXCLUDES(mutex_);
+  // The newest entry with recorded changes of keys; 0: none.
+  LogIndex last_change() const SESHAT_EXCLUDES(mutex_);
 
  private:
   struct Kept {
@@ -64,6 +66,7 @@ class EventLog {
   std::deque<Kept> kept_ SESHAT_GUARDED_BY(mutex_);  // only entries that have events
   std::size_t bytes_ SESHAT_GUARDED_BY(mutex_) = 0;
   LogIndex applied_ SESHAT_GUARDED_BY(mutex_);
+  LogIndex last_change_ SESHAT_GUARDED_BY(mutex_);
   LogIndex old_through_ SESHAT_GUARDED_BY(mutex_);
   LogIndex lost_index_ SESHAT_GUARDED_BY(mutex_);
   Revision lost_revision_ SESHAT_GUARDED_BY(mutex_);
