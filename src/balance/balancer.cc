@@ -126,6 +126,7 @@ void NodeBalancer::Round() {
   survey_->Observe(state, now);
   Follow(survey_->OnReport(self_, MakeReport()));
   const bool is_due = now >= plan_at_ || state->shard_map_version != planned_version_;
+  if (!state->CheckAllKnowShards()) return;
   if (is_due && proposals_ == 0 && survey_->IsComplete()) TakeSteps(*state);
 }
 

@@ -80,6 +80,7 @@ Result<std::vector<NodeId>> WithReplicaMoved(const ShardRequest& request,
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
                                         std::size_t replicas,
                                         const std::function<bool(NodeId)>& is_reachable) {
+  SESHAT_TRY(state.CheckAllKnowShards());
   const ShardPlacement* const shard = state.FindShard(request.shard);
   if (shard == nullptr) return BadRequest("there is no shard {}", request.shard.value());
   ShardChange change{.shard = request.shard, .reason = std::string(kByOperator)};

@@ -30,6 +30,17 @@ const SlotMove* ClusterState::MoveOf(GroupId group) const {
   return it == moves.end() ? nullptr : &*it;
 }
 
+Status ClusterState::CheckAllKnowShards() const {
+  for (const ClusterMember& member : members) {
+    // One that has not come yet is checked in its handshake.
+    if (member.store_id.empty() || member.feature_level_max >= kFeatureLevelShards) continue;
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     "node " + std::to_string(member.id.value()) +
+                         " runs a version without shards: upgrade or remove it first");
+  }
+  return {};
+}
+
 bool ClusterState::IsPlaced(NodeId node) const {
   const ShardPlacement* const first = FindShard(kFirstDataGroup);
   if (first == nullptr) return false;

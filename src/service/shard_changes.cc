@@ -64,6 +64,7 @@ void BeginMove(const ShardChange& change, GroupId to, ClusterState& state) {
 Reply SplitShard(const ShardChange& change, ClusterState& state) {
   if (auto refusal = RefusalOfSource(change, state)) return *refusal;
   if (auto refusal = RefusalOfReplicas(change.replicas, state)) return *refusal;
+  state.feature_level = std::max(state.feature_level, kFeatureLevelShards);
   state.last_group = state.last_group.Next();
   state.shards.push_back({.group = state.last_group,
                           .slots = {},

@@ -41,6 +41,16 @@ struct ShardChangesTest : testing::Test {
   SlotSet slots;
 };
 
+TEST_F(ShardChangesTest, ShardsAndOlderVersionsExcludeEachOther) {
+  EXPECT_EQ(state.feature_level, kFeatureLevelShards);
+
+  state.members[1].store_id = "reported";
+  ASSERT_FALSE(state.CheckAllKnowShards());
+  EXPECT_THAT(state.CheckAllKnowShards().error().message(), testing::HasSubstr("node 2 runs"));
+  state.members[1].feature_level_max = kFeatureLevelShards;
+  EXPECT_TRUE(state.CheckAllKnowShards());
+}
+
 TEST_F(ShardChangesTest, SlotsChangeTheirShardAtTheHandOver) {
   EXPECT_TRUE(state.FindShard(kNew)->slots.empty());
 

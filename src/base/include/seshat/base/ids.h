@@ -28,6 +28,7 @@ using Revision = StrongId<struct RevisionTag, std::uint64_t>;
 // The cluster-wide format and behaviour level that log entries are written at. Source: ADR 0008.
 using FeatureLevel = StrongId<struct FeatureLevelTag, std::uint32_t>;
 inline constexpr FeatureLevel kFeatureLevelMin{1};
-inline constexpr FeatureLevel kFeatureLevelMax{1};
+inline constexpr FeatureLevel kFeatureLevelShards{2};
+inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelShards;
 
 }  // namespace seshat

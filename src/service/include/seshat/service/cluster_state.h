@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/slot_set.h"
@@ -97,6 +98,9 @@ struct ClusterState {
   const SlotMove* MoveOf(GroupId group) const;  // from it, or to it
   // Whether there was such a shard, and is none any more.
   bool HasEnded(GroupId group) const { return group <= last_group && FindShard(group) == nullptr; }
+  // Call it before proposing a change of shards or a lock: an older version stops at such an entry.
+  // Errors: kFailedPrecondition, which names a member that runs such a version.
+  Status CheckAllKnowShards() const;
   // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
   bool IsPlaced(NodeId node) const;
   // Whether any shard names `node`; and any that is not on every node.
