@@ -215,7 +215,8 @@ void Plan::Repair(Shard& shard) {
   FillUp(nodes);
   // A dead node that nobody can replace keeps its replica: it may come back.
   for (const NodeId node : dead) {
-    if (nodes.size() < options_.replicas) {
+    if (nodes.size() < options_.replicas &&
+        std::ranges::binary_search(shard.placement->replicas, node)) {
       nodes.push_back(node);
       continue;
     }

@@ -185,6 +185,18 @@ TEST(PlannerTest, KeepsADeadNodeThatNobodyCanReplace) {
   EXPECT_TRUE(cluster.Step().empty());
 }
 
+TEST(PlannerTest, ADrainGoesOnWithoutATargetThatHasDied) {
+  ModelCluster cluster = Settled(3, 2);
+  cluster.Grow(4);
+  cluster.state.members[2].is_leaving = true;
+  cluster.state.shards[1].wanted = {NodeId(1), NodeId(2), NodeId(4)};
+  cluster.nodes[4].silence = hours(1);
+
+  cluster.Step();
+
+  EXPECT_EQ(cluster.state.shards[1].wanted, (std::vector{NodeId(1), NodeId(2)}));
+}
+
 TEST(PlannerTest, ADrainWaitsForASilentOrFullNodeRatherThanLoseAReplica) {
   for (const NodeCondition node :
        {NodeCondition{.silence = seconds(9)}, NodeCondition{.is_full = true}}) {

@@ -223,16 +223,26 @@ MemberAnswer OperatorRequests::RemoveMember(NodeId node) {
 }
 
 std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& state) const {
+  const ShardPlacement* const first = state.FindShard(kFirstDataGroup);
+  const auto votes = [&](NodeId id) {
+    return first != nullptr && std::ranges::binary_search(first->replicas, id);
+  };
   std::size_t remaining = 0;
+  std::size_t spare = 0;  // learners that can take its place
   std::vector<std::uint64_t> missing;
-  for (const NodeId voter : state.DesiredVoters()) {
-    if (voter == node || !state.IsPlaced(voter)) continue;
-    ++remaining;
-    if (voter != self_ && !ports_.is_connected(voter)) missing.push_back(voter.value());
+  for (const NodeId other : state.DesiredVoters()) {
+    if (other == node || !state.IsPlaced(other)) continue;
+    const bool is_reached = other == self_ || ports_.is_connected(other);
+    if (votes(other)) {
+      ++remaining;
+      if (!is_reached) missing.push_back(other.value());
+    } else if (is_reached) {
+      ++spare;
+    }
   }
+  remaining = std::max(remaining, std::min(remaining + spare, kMembersMax));
   // Who is no member, or the last one, is the cluster's to refuse.
-  const bool is_member = state.FindMember(node) != nullptr && state.IsPlaced(node);
-  if (!is_member || remaining == 0 || 2 * (remaining - missing.size()) > remaining) return "";
+  if (!votes(node) || remaining == 0 || 2 * (remaining - missing.size()) > remaining) return "";
   return fmt::format(
       "without node {} the cluster would have {} voters, and node {} cannot reach {} of them (node "
       "{}): no majority; allowed: bring them back, or remove or replace them first",

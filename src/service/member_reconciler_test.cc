@@ -95,6 +95,16 @@ TEST_F(MemberReconcilerTest, ALearnerVotesAfterTwoRoundsTheLastOfThemQuick) {
   EXPECT_EQ(Next({1, 2, 3, 4}), Change({1, 2, 3, 4}));
 }
 
+TEST_F(MemberReconcilerTest, ALearnerThatKeepsUpSlowlyVotesInTheEnd) {
+  SetMembers({1, 2, 3}, {4});
+  for (int round = 1; round < 20; ++round) {
+    ASSERT_EQ(Next({1, 2, 3, 4}), MembersStep{}) << round;
+    now = now + 2 * kRoundMax;
+  }
+
+  EXPECT_EQ(Next({1, 2, 3, 4}), Change({1, 2, 3, 4}));
+}
+
 TEST_F(MemberReconcilerTest, ALearnerWhoseRoundsAreSlowWaits) {
   SetMembers({1, 2, 3}, {4});
   for (std::uint64_t index = 5000; index < 5010; ++index) {

@@ -12,6 +12,8 @@ namespace seshat {
 namespace {
 
 constexpr int kRounds = 2;
+// On overloaded machines no round is quick. A drain must end there, too.
+constexpr int kSlowRounds = 20;
 
 bool Has(const std::vector<NodeId>& nodes, NodeId node) {
   return std::ranges::binary_search(nodes, node);
@@ -77,8 +79,8 @@ bool MemberReconciler::HasCaughtUp(const FollowerStatus& learner, const CoreStat
     catch_up.began_at = now;
   }
   const std::uint64_t lag = status.last_index.value() - learner.match.value();
-  return learner.recently_active && catch_up.rounds >= kRounds && catch_up.was_quick &&
-         lag < lag_max_;
+  return learner.recently_active &&
+         catch_up.rounds >= (catch_up.was_quick ? kRounds : kSlowRounds) && lag < lag_max_;
 }
 
 MembersStep MemberReconciler::Next(const WantedMembers& wanted, const CoreStatus& status,

@@ -58,7 +58,8 @@ struct MembersStep {
 class MemberReconciler {
  public:
   // A learner votes when it was level twice with what the log held when the round began, the last
-  // round took no longer than `round_max`, and it lacks fewer than `lag_max` entries.
+  // round took no longer than `round_max`, and it lacks fewer than `lag_max` entries. After 20
+  // rounds they may be slow.
   MemberReconciler(Duration round_max, std::uint64_t lag_max)
       : round_max_(round_max), lag_max_(lag_max) {}
 
