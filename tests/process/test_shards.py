@@ -6,9 +6,11 @@ SESHAT_TEST_FULL=1 grows to nine nodes with 16 shards and does it slowly; `-s` s
 import collections
 import itertools
 import json
+import math
 import os
 import subprocess
 import time
+import types
 
 import redis
 
@@ -170,31 +172,41 @@ class Producer(appends.Client):
 
 
 class Prober(appends.Client):
-    """Writes and reads keys of all shards in turn, each until it works, and notes the time taken."""
+    """Writes and reads keys of all shards in turn, alone and across shards. It repeats each request
+    until it works, and notes how long that took."""
+
+    SWAP = "redis.call('SET', ARGV[1], redis.call('GETSET', KEYS[1], 1) or 1)"
 
     def take_turn(self, connection):
-        key = f"probe:{self.done // 2 % 100}"
+        key, other = (f"probe:{self.number}:{(self.done // 5 + i) % 100}" for i in (0, 50))
+        command = [("SET", key, 1), ("GET", key), ("MSET", key, 1, other, 1), ("MGET", key, other),
+                   ("EVAL", self.SWAP, 1, key, other)][self.done % 5]
         if len(self.history) == self.done:
-            self.history.append([time.monotonic(), None])
+            self.stop_requested.wait(0.02)
+            self.history.append(types.SimpleNamespace(
+                node=self.node.id, command=command[0], began=time.monotonic(), wait=0, attempts=0))
+        request = self.history[-1]
+        request.attempts += 1
         try:
-            reply, = appends.ask(connection, ("GET", key) if self.done % 2 else ("SET", key, 1))
+            reply, = appends.ask(connection, command)
         finally:
-            self.history[-1][1] = time.monotonic() - self.history[-1][0]
+            request.wait = time.monotonic() - request.began
         self.done += not isinstance(reply, redis.ResponseError)
 
 
 class MixedLoad(appends.Clients):
-    """All kinds of clients. The first node suffers no fault: waiting is measured there."""
+    """All kinds of clients, on every node."""
 
     def __init__(self, cluster):
         super().__init__(cluster)
-        self.clients = [kind(cluster.nodes[0], 0, self.values) for kind in (Prober, Producer)]
+        self.clients = [Producer(cluster.nodes[0], 0, self.values)]
+        self.outages = []  # (node id, from, until)
         for node in cluster.nodes:
             self.add(node)
 
     def add(self, node):
         added = [kind(node, node.id, self.values)
-                 for kind in (appends.Client, ScriptClient, Consumer)]
+                 for kind in (appends.Client, ScriptClient, Consumer, Prober)]
         added.append(registers.Client(node, node.id))
         self.clients += added
         return added
@@ -207,6 +219,12 @@ class MixedLoad(appends.Clients):
 
     def history(self):
         return self.noted_by(appends.Client, ScriptClient)
+
+    def probes(self):
+        """Those through nodes that were well at the time, the slowest last."""
+        return sorted((each for each in self.noted_by(Prober) if not any(
+            node == each.node and began < each.began + each.wait and each.began < until
+            for node, began, until in self.outages)), key=lambda each: each.wait)
 
     def let_each_kind_run(self):
         def count(kind):
@@ -248,8 +266,10 @@ def test_a_cluster_grows_and_shrinks_under_load_and_faults(tmp_path):
             load.let_each_kind_run()
             end(node)
             cluster.wait_ready([node])
-            waits = [wait or 0 for at, wait in load.noted_by(Prober) if at + (wait or 0) > began]
-            print(f"{name} of node {node.id} of {len(cluster.nodes)}: waited {max(waits):.2f} s")
+            load.outages.append((node.id, began, time.monotonic()))
+            slowest = [each for each in load.probes() if each.began + each.wait > began][-1]
+            print(f"{name} of node {node.id} of {len(cluster.nodes)}: {slowest.command} through "
+                  f"node {slowest.node} took {slowest.wait:.2f} s")
 
         with MixedLoad(cluster) as load:
             for node_id in range(4, nodes + 1):
@@ -261,6 +281,7 @@ def test_a_cluster_grows_and_shrinks_under_load_and_faults(tmp_path):
             wait_until(lambda: is_even(cluster), 60, "replicas and leaders spread evenly")
             print(first.ask("status").stdout)
             for leaving in cluster.nodes[1:-2]:
+                load.outages.append((leaving.id, time.monotonic(), math.inf))  # it may stop now
                 with subprocess.Popen(first.command_to_ask("node", "drain", leaving.id)) as drain:
                     try:
                         wait_until(lambda: not is_staying(leaving, first), 30, "the drain begun")
@@ -276,10 +297,12 @@ def test_a_cluster_grows_and_shrinks_under_load_and_faults(tmp_path):
         load.check(tmp_path / "history")
         for node in cluster.nodes:
             assert_has(node, values)
-        longest = max(wait for _, wait in load.noted_by(Prober))
-        print(f"{sum(each.done for each in load.clients)} requests, longest wait {longest:.2f} s")
+        probes = load.probes()
+        refused = [each for each in probes if each.attempts > 1]
+        print(f"{sum(each.done for each in load.clients)} requests; of {len(probes)} timed ones "
+              f"{len(refused)} were refused. The slowest:", *probes[-10:], sep="\n")
         # A vote may be split, and then takes a second round.
-        assert longest < 2 * ELECTION_S * PATIENCE
+        assert probes[-1].wait < 2 * ELECTION_S * PATIENCE
 
 
 def is_staying(node, asked):
