@@ -3,6 +3,8 @@
 import json
 import random
 
+import redis
+
 from cluster import seshat, wait_until
 
 
@@ -13,9 +15,24 @@ def create(node, *arguments):
 
 def take(node):
     """Has `node` take a snapshot; returns once it is kept, with the name."""
-    result = create(node)
+    def answer():  # a node refuses while it takes one by itself
+        result = create(node)
+        return "being taken already" not in result.stderr and result
+    result = wait_until(answer, 30, f"the end of another snapshot on node {node.id}")
     assert result.returncode == 0, result.stderr
     return result.stdout.split()[0]
+
+
+def save(node):
+    """Like `take`, but by SAVE."""
+    def is_saved():
+        try:
+            return node.client().save()
+        except redis.ResponseError as error:
+            if "already in progress" not in str(error) and "taken already" not in str(error):
+                raise
+            return False
+    wait_until(is_saved, 30, f"the end of another snapshot on node {node.id}")
 
 
 def kept_snapshots(node):

@@ -15,6 +15,7 @@ import types
 import pytest
 
 from cluster import Cluster, seshat, wait_until
+from snapshots import save
 
 ACCOUNTS = [f"account:{i}" for i in range(64)]
 BALANCE = 100
@@ -96,7 +97,7 @@ def old(tmp_path_factory):
             backup = back_up(asked, directory / "backups")
         client.set("later", "is not in it")
         wait_until(lambda: asked.ask("snapshot", "create").returncode == 0, 30, "a snapshot")
-        assert client.save()
+        save(asked)
         cluster.node(1).kill()
         without_one = back_up(asked, directory / "backups")
         cluster.node(2).kill()

@@ -1,6 +1,7 @@
 """A shard's replica that leaves a node and comes back."""
 
 from cluster import Cluster, wait_until
+from snapshots import save
 
 BY_HAND = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_REPLICAS": "1",
            "SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
@@ -20,7 +21,7 @@ def test_the_only_replica_comes_back_to_a_node_that_has_an_old_snapshot_of_it(tm
 
         for count in (1, 2):
             assert [other.client().incr(key) for key in keys] == [count] * len(keys)
-            source.client().save()
+            save(source)
 
             ask(other, "shard", "move", 2, "--from", source.id, "--to", target.id)
 
