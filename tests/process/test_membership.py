@@ -350,9 +350,11 @@ def test_a_member_that_moves_is_found_where_it_is(closed):
     moved.start()
     closed.wait_ready([moved])
 
-    known = {each["node_id"]: each for each in closed.node(1).status()["nodes"]}
-    assert known[3]["internal_address"] == moved.internal_address
-    assert known[3]["client_address"] == f"127.0.0.1:{moved.client_port}"
+    def known():
+        return [(each["node_id"], each["internal_address"], each["client_address"])
+                for each in (closed.node(1).status() or {}).get("nodes", [])]
+    wanted = (3, moved.internal_address, f"127.0.0.1:{moved.client_port}")
+    wait_until(lambda: wanted in known(), 10, "node 1 knows the new addresses")
 
 
 def test_who_is_called_back_while_it_joins_takes_no_majority_along(tmp_path, secret):

@@ -26,7 +26,7 @@ def test_the_only_replica_comes_back_to_a_node_that_has_an_old_snapshot_of_it(tm
             ask(other, "shard", "move", 2, "--from", source.id, "--to", target.id)
 
             wait_until(lambda: "dropped this node's replica" in source.log_tail(), 30, "the drop")
-            assert 'raft_group="shard_2"' not in source.admin("/metrics")[1]
+            wait_until(lambda: 'raft_group="shard_2"' not in source.metrics(), 10, "no metrics")
             for node in (source, target):
                 node.kill()
                 node.start()

@@ -8,6 +8,8 @@ import pytest
 import redis
 from redis.cluster import ClusterNode, RedisCluster
 
+from cluster import wait_until
+
 
 @pytest.fixture
 def clients(shared_cluster):
@@ -89,7 +91,7 @@ def test_expiry_is_exact_and_final_on_every_node(shared_cluster, clients):
     for node in shared_cluster.nodes:
         assert node.client().get("gone") is None
         assert node.client().ttl("gone") == -2
-    assert next(clients).dbsize() == 0
+    wait_until(lambda: next(clients).dbsize() == 0, 10, "the leader removes it")
 
 
 def test_expire_variants(clients):

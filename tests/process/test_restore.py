@@ -69,6 +69,7 @@ def old(tmp_path_factory):
         client = cluster.node(1).client()
         write_all_kinds(client)
         wait_until(lambda: client.get("soon") is None, 10, "a key expires")
+        wait_until(lambda: client.dbsize() == KEYS + 3, 10, "the leader removes it")
         # A read there: the node whose snapshot it is has applied everything.
         assert holds_all(cluster.node(2).client())
         snapshot = take_snapshot(cluster.node(2))

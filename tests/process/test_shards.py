@@ -91,10 +91,11 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
             assert refused.returncode != 0 and words in refused.stderr, refused
 
         wait_until(lambda: len(first.shards()) == 2, 20, "the end of shard 3")
-        assert sum(each["keys"] for each in first.shards()) == len(values)
+        wait_until(lambda: sum(each["keys"] for each in first.shards()) == len(values), 10,
+                   "each key counted once")
         assert "2,3,4" in done(first, "shard", "list").stdout
-        assert "shard 3 ends: it has no slots" in "".join(
-            node.log_tail(1000) for node in cluster.nodes)
+        wait_until(lambda: "shard 3 ends: it has no slots" in "".join(
+            node.log_tail(1000) for node in cluster.nodes), 10, "the reason in a log")
         for node in cluster.nodes:
             assert_has(node, values)
 
@@ -109,7 +110,8 @@ def test_a_large_shard_splits_once_and_gives_its_room_back(tmp_path):
             return len(shards) > 1 and shards[0]["bytes"] < 20 << 20
         wait_until(has_shrunk, 30, "a split, and half of the bytes gone")
         assert len(node.shards()) == 2
-        assert "more than shards.split_bytes" in done(node, "status").stdout
+        wait_until(lambda: "more than shards.split_bytes" in done(node, "status").stdout, 10,
+                   "the reason in the status")
         assert 'balancer_steps_total{reason="large_shard"} 1' in node.metrics()
         assert_has(node, values)
 

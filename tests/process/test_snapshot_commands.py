@@ -83,7 +83,7 @@ def test_info_and_metrics_count_what_came_since(shared_cluster):
 
     # Nothing is written meanwhile but what nodes tell each other about themselves.
     wait_until(lambda: persistence(node)["rdb_changes_since_last_save"] < 10, 10, "a fresh count")
-    assert metric(node, "raft_log_entries_since_snapshot") < 10
+    wait_until(lambda: metric(node, "raft_log_entries_since_snapshot") < 10, 10, "a fresh metric")
     assert metric(node, "raft_snapshot_fetching") == 0
     assert metric(node, "raft_snapshots_installed_total") == 0
     raft = client.info("raft")

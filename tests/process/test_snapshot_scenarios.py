@@ -66,7 +66,7 @@ def test_a_follower_that_was_away_for_many_entries(tmp_path, monkeypatch):
         left_at = last_index(leader)
         fill(leader, AWAY_ENTRIES)
         for node in (leader, other):
-            wait_until(lambda: data_group(node)["snapshot"] > left_at, 30, "a snapshot by itself")
+            wait_until(lambda: node.group()["snapshot"] > left_at, 30, "a snapshot by itself")
         keys = leader.client().dbsize()
 
         away.start()
@@ -116,13 +116,13 @@ def test_a_database_that_never_had_a_key(cluster):
     away = cluster.others(cluster.leader())[0]
     away.kill()
     others = cluster.others(away)
-    seen = data_group(others[0])["applied"]
+    seen = others[0].group()["applied"]
     for _ in range(3):
         leader = cluster.leader(among=others)
         leader.kill()
         leader.start()
         cluster.wait_ready(others)
-    assert data_group(others[0])["applied"] > seen
+    wait_until(lambda: others[0].group()["applied"] > seen, 10, "the entry of a new leader")
     snapshot_and_cut(others)
 
     away.start()
@@ -189,7 +189,7 @@ def test_a_snapshot_overtaken_while_it_is_installed(tmp_path, monkeypatch):
             take(leader)
         assert fetched_index(away) == offered
         assert sent in kept_snapshots(leader) and len(kept_snapshots(leader)) == 3
-        assert data_group(leader)["snapshot"] > offered
+        wait_until(lambda: leader.group()["snapshot"] > offered, 10, "a newer snapshot")
         cluster.wait_ready([away])
 
         wait_for_installation(away)
@@ -221,7 +221,7 @@ def test_logs_are_cut_while_a_follower_streams_within_the_tail(tmp_path, monkeyp
                 committed = data_group(leader)["commit"]
                 slow.resume()
                 # What it says itself of its lag may be from before the pause.
-                wait_until(lambda: data_group(slow)["applied"] >= committed, 30, "caught up")
+                wait_until(lambda: slow.group()["applied"] >= committed, 30, "caught up")
             wait_until(lambda: log_bytes(leader) < 1.5 * tail, 30, "a log with nothing but a tail")
             load.stop()
         cluster.wait_ready()

@@ -40,7 +40,7 @@ def test_a_log_is_cut_and_a_restart_finds_everything(cluster):
         with node.client() as client:
             assert client.dbsize() == keys
             assert client.get("key:999") == b"v" * 100
-        assert len(kept_snapshots(node)) <= 2
+        wait_until(lambda: len(kept_snapshots(node)) <= 2, 10, "no more than two snapshots")
 
 
 def test_a_node_that_was_away_gets_the_state(cluster):

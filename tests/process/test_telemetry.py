@@ -36,17 +36,18 @@ def test_a_write_through_a_follower_is_one_trace_over_all_nodes(watched):
     leader = cluster.leader()
     follower, other = cluster.others(leader)
     assert follower.client().set("key", "value")
+    disks = [f"{part} on node {node.id}"
+             for node in (leader, follower, other) for part in ("write", "sync")]
+    names = ["set", "parse", "forward", "propose", "queue", "quorum", "apply", "reply", *disks]
 
     def find():
         requests = [span for span in collector.spans if span.name == "set"]
         trace = collector.trace_of(requests[0]) if requests else []
-        return trace if {span.node for span in trace} == {1, 2, 3} else None
+        # The spans of one node may come in several batches.
+        return len(trace) >= len(names) and {span.node for span in trace} == {1, 2, 3} and trace
 
     trace = wait_until(find, 30 * PATIENCE, "the spans of all nodes")
-    disks = [f"{part} on node {node.id}"
-             for node in (leader, follower, other) for part in ("write", "sync")]
-    assert sorted(span.name for span in trace) == sorted(
-        ["set", "parse", "forward", "propose", "queue", "quorum", "apply", "reply", *disks])
+    assert sorted(span.name for span in trace) == sorted(names)
     by_id = {span.id: span for span in trace}
     for span in trace:
         assert span.name == "set" or span.parent in by_id, span
