@@ -336,16 +336,13 @@ class Cluster:
         return self.replicas_of(key)[0]
 
     def leader(self, among=None, deadline_s=10):
-        """The node that leads the data group, by what the running nodes `among` say."""
+        """The running node `among` these that says it leads the data group, in the latest term.
+        One node's status alone may still name the leader before."""
         def find():
-            for node in among or self.nodes:
-                if not node.is_running():
-                    continue
-                status = node.status()
-                for group in (status or {}).get("groups", []):
-                    if group["name"] == "data" and group["leader"]:
-                        leader = self.node(group["leader"])
-                        if among is None or leader in among:
-                            return leader
-            return None
+            views = {node: group for node in among or self.nodes if node.is_running()
+                     for group in (node.status() or {}).get("groups", [])
+                     if group["name"] == "data"}
+            term = max((group["term"] for group in views.values()), default=0)
+            return next((node for node, group in views.items()
+                         if group["role"] == "leader" and group["term"] == term), None)
         return wait_until(find, deadline_s, "a leader of the data group")
