@@ -189,7 +189,7 @@ class Node:
         """(status, body) of an admin page; (None, reason) when nobody answers."""
         url = f"http://{self.admin_address}{path}"
         try:
-            with urllib.request.urlopen(url, timeout=2) as answer:
+            with urllib.request.urlopen(url, timeout=2 * PATIENCE) as answer:
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()

@@ -4,7 +4,7 @@ import threading
 
 import redis
 
-from cluster import wait_until
+from cluster import PATIENCE, wait_until
 
 INCREMENT = "return redis.call('incr', KEYS[1])"
 
@@ -74,7 +74,7 @@ def test_a_script_that_never_ends_is_stopped_and_has_changed_nothing(cluster):
             return False
 
     wait_until(kill, 10, "the script is there to be killed")
-    thread.join(10)
+    thread.join(10 * PATIENCE)
     assert "Script killed by user" in ended[0]
     assert other.client().get("k") == b"before"
     assert other.client().set("k", "after")
