@@ -11,6 +11,7 @@ from cluster import Cluster
 # SESHAT_TEST_SHARDS=16 gives the fixtures five nodes with so many shards (docs/testing.md).
 SHARDS = int(os.environ.get("SESHAT_TEST_SHARDS", "1"))
 SIZE = {"count": 5, "shards": SHARDS} if SHARDS > 1 else {}
+HAS_FAILED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser):
@@ -21,6 +22,16 @@ def pytest_collection_modifyitems(config, items):
     seed = config.getoption("order_seed")
     if seed is not None:
         random.Random(seed).shuffle(items)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Removes the data of a test that has passed, once its fixtures have stopped their nodes."""
+    report = (yield).get_result()
+    if report.failed:
+        item.stash[HAS_FAILED] = True
+    if report.when == "teardown" and HAS_FAILED not in item.stash and "tmp_path" in item.funcargs:
+        shutil.rmtree(item.funcargs["tmp_path"], ignore_errors=True)
 
 
 @pytest.fixture(scope="session", autouse=True)
