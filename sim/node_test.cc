@@ -219,6 +219,22 @@ TEST_F(NodesTest, ALeaderThatIsRemovedAnswersAndLeadsNoMore) {
   EXPECT_NE(WaitForLeader().id(), leader.id());
 }
 
+TEST_F(NodesTest, ALeaderThatIsLeftAloneBeforeItKnowsTheTimeTakesTheWritesThatWaited) {
+  nodes[2]->Crash(false);
+  const std::unique_ptr<SimNode> away = std::move(nodes.back());
+  nodes.pop_back();
+  nodes[0]->clock().JumpWall(std::chrono::hours(1));
+  SimNode& leader = WaitForLeader();
+  Wait(milliseconds(150));
+  const auto connection = leader.Connect({});
+  connection->Send(std::vector<CommandText>{{"SET", "key", "value"}});
+
+  ASSERT_EQ(ChangeMembers(leader, {leader.id()}), "done");
+
+  EXPECT_GT(Applied(leader), leader.driver().GetStatus().core.configuration_index);
+  connection->HangUp();
+}
+
 TEST_F(NodesTest, OneChangeOfMembersAtATime) {
   SimNode& leader = WaitForLeader();
   Wait(milliseconds(500));

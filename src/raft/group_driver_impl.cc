@@ -226,7 +226,10 @@ void GroupDriverImpl::ProposeQueued(std::vector<Proposal>& proposals, MonotonicT
   if (proposals.empty()) return;
   if (core_.role() == Role::kLeader) {
     // Nobody knew the time. The first answers to our heartbeats tell it; until then they wait.
-    if (time_.Current(now).value == 0) return PutBack(proposals, since, false);
+    if (time_.Current(now).value == 0) {
+      gather_until_ = now + kStatusInterval;  // a leader that is left alone gets no more answers
+      return PutBack(proposals, since, false);
+    }
     if (!IsWorthABatch(proposals.size()) && now < since + kGatheringMax) {
       gather_until_ = since + kGatheringMax;
       return PutBack(proposals, since, true);
