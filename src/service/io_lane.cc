@@ -8,7 +8,7 @@
 namespace seshat {
 namespace {
 
-constexpr Duration kDeadlineInterval = std::chrono::milliseconds(100);
+constexpr Duration kDeadlineInterval = std::chrono::milliseconds(50);
 constexpr Duration kParkedInterval = std::chrono::milliseconds(10);
 
 }  // namespace

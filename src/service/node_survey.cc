@@ -12,6 +12,7 @@ namespace {
 
 constexpr Duration kPatienceWithNode = std::chrono::seconds(1);
 constexpr Duration kSurveyLifetime = std::chrono::seconds(1);
+constexpr Duration kQuestionPause = std::chrono::milliseconds(40);
 
 std::map<int, KeyCounts> KeyCountsOf(const DataGroupInfo& info) {
   std::map<int, KeyCounts> databases;
@@ -111,6 +112,21 @@ void NodeSurvey::OnAnswer(std::uint64_t round, NodeId node, const std::optional<
   missing_nodes_ = 0;
   as_of_ = began_at_;
   ended_at_ = now;
+}
+
+void NodeSurvey::FindLeadersOn(const std::shared_ptr<ServiceContext>& context, NodeId node) {
+  const MonotonicTime now = context->ports.clock->Now();
+  {
+    MutexLock lock(mutex_);
+    std::erase_if(next_question_, [&](const auto& next) { return next.second <= now; });
+    if (!next_question_.emplace(node, now + kQuestionPause).second) return;
+  }
+  AskNode(*context, node, {.wants_shards = true},
+          [weak = std::weak_ptr(context), node](const std::optional<NodeAnswer>& answer) {
+            const std::shared_ptr<ServiceContext> alive = weak.lock();
+            if (alive == nullptr || !answer) return;
+            for (const auto& [group, shard] : answer->led) alive->router.NoteLeader(group, node);
+          });
 }
 
 NodeId NodeSurvey::LeaderOf(const ShardRoute& route, NodeId self) const {

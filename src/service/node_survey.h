@@ -36,6 +36,9 @@ class NodeSurvey : public std::enable_shared_from_this<NodeSurvey> {
   // within the last second. If not, one is on its way.
   bool IsAsOf(ServiceContext& context, MonotonicTime time) SESHAT_EXCLUDES(mutex_);
   bool IsRecent(ServiceContext& context) SESHAT_EXCLUDES(mutex_);
+  // Asks `node` which shards it leads, and tells the router. Does nothing if it was just asked.
+  void FindLeadersOn(const std::shared_ptr<ServiceContext>& context, NodeId node)
+      SESHAT_EXCLUDES(mutex_);
 
   // By this node's current replica, else by the last survey. kNoNode, 0: unknown.
   NodeId LeaderOf(const ShardRoute& route, NodeId self) const SESHAT_EXCLUDES(mutex_);
@@ -58,6 +61,7 @@ class NodeSurvey : public std::enable_shared_from_this<NodeSurvey> {
   mutable Mutex mutex_;
   std::map<GroupId, Surveyed> shards_ SESHAT_GUARDED_BY(mutex_);
   std::set<NodeId> silent_ SESHAT_GUARDED_BY(mutex_);
+  std::map<NodeId, MonotonicTime> next_question_ SESHAT_GUARDED_BY(mutex_);  // of FindLeadersOn
   // Of the last survey that has ended.
   std::optional<MonotonicTime> as_of_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime ended_at_ SESHAT_GUARDED_BY(mutex_);

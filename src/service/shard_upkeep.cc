@@ -30,7 +30,11 @@ void ShardUpkeep::Round() {
   const std::shared_ptr<const RoutingTable> table = calls_.table();
   std::set<Leftover> seen;
   for (const auto& [group, replica] : table->replicas()) {
-    if (replica.group->IsLeader()) LookAfter(group, replica, table->state().MoveOf(group), seen);
+    if (replica.group->IsLeader()) {
+      LookAfter(group, replica, table->state().MoveOf(group), seen);
+    } else {
+      WatchLeader(group, replica, seen);
+    }
   }
   std::erase_if(leftovers_, [&](const auto& known) { return !seen.contains(known.first); });
   for (const Leftover& leftover : seen) {
@@ -58,6 +62,24 @@ void ShardUpkeep::LookAfter(GroupId group, const GroupReplica& replica, const Sl
   if (applied->HasForeignKeys() && move == nullptr && !work_.contains(group)) {
     PurgeForeignKeys(calls_, group, {}, BeginWork(group));
   }
+}
+
+void ShardUpkeep::WatchLeader(GroupId group, const GroupReplica& replica,
+                              std::set<Leftover>& seen) {
+  if (!replica.info->needs_upkeep.load(std::memory_order_relaxed)) return;
+  const ServiceContext& context = calls_.context();
+  const std::shared_ptr<const RoutingTable> table = calls_.table();
+  const ShardRoute* const route = table->FindGroup(group);
+  if (route == nullptr || !std::ranges::binary_search(route->replicas, context.options.node))
+    return;
+  const Result<AppliedState> applied = ReadAppliedState(*context.ports.store, group);
+  if (!applied) return;
+  const NodeId leader = replica.group->Leader();
+  const auto watch = [&](const TransactionId& id) {
+    if (id.node == leader || leftovers_.contains({group, id})) seen.emplace(group, id);
+  };
+  for (const SlotLock& lock : applied->shard.locks) watch(lock.holder);
+  for (const TransactionId& id : applied->shard.decisions) watch(id);
 }
 
 ShardCalls::Done ShardUpkeep::BeginWork(GroupId group) {

@@ -29,6 +29,9 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   void Round();
   void LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,
                  std::set<Leftover>& seen);
+  // A coordinator may die together with the leader. Then its locks must not cost the time of an
+  // election and that of asking it, one after the other. So the other voters ask it, too.
+  void WatchLeader(GroupId group, const GroupReplica& replica, std::set<Leftover>& seen);
   // It keeps the shard from more such work until it is called.
   ShardCalls::Done BeginWork(GroupId group);
   void AskCoordinator(const TransactionId& id, UniqueFunction<void(bool is_open)> done);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "node_survey.h"
 #include "outcome_replies.h"
 #include "request_traces.h"
 #include "seshat/base/check.h"
@@ -179,6 +180,12 @@ void Stage::EndCall(Result<std::string> answer) {
 }
 
 void Stage::OnCallOverdue() {
+  // The balancer tells of a new leader too, but later, and it may have lost its own.
+  if (!HasCurrentReplica(route(), context().options.node)) {
+    for (const NodeId node : route().replicas) {
+      if (node != call_.to) context().survey->FindLeadersOn(setup_.context, node);
+    }
+  }
   const NodeId leader = context().router.LeaderOf(group());
   // Once for each leader: if the router is wrong, a long command must still come to its end.
   if (leader == kNoNode || leader == call_.to || leader == call_.given_up_for) return;

@@ -180,7 +180,7 @@ class Prober(appends.Client):
     SWAP = "redis.call('SET', ARGV[1], redis.call('GETSET', KEYS[1], 1) or 1)"
 
     def take_turn(self, connection):
-        key, other = (f"probe:{self.number}:{(self.done // 5 + i) % 100}" for i in (0, 50))
+        key, other = (f"probe:{(self.done // 5 + 7 * self.number + i) % 100}" for i in (0, 50))
         command = [("SET", key, 1), ("GET", key), ("MSET", key, 1, other, 1), ("MGET", key, other),
                    ("EVAL", self.SWAP, 1, key, other)][self.done % 5]
         if len(self.history) == self.done:
