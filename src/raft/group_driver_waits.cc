@@ -46,9 +46,8 @@ void ReadQueue::Ask(Core& core, MonotonicTime now) {
 }
 
 void ReadQueue::OnLeaderKnown() {
-  for (Round& round : rounds_) {
-    if (round.contexts.empty()) round.ask_at = MonotonicTime{};
-  }
+  // What was sent to the leader before will hardly be answered.
+  for (Round& round : rounds_) round.ask_at = MonotonicTime{};
 }
 
 void ReadQueue::OnGranted(const ReadGrant& grant, UnixMillis leader_time) {

@@ -36,7 +36,7 @@ class ReadQueue {
   void Add(PendingRead read) { waiting_.push_back(std::move(read)); }
   // Starts a round for what waits, and asks again what got no answer.
   void Ask(Core& core, MonotonicTime now);
-  // Asks at the next chance what no leader could be asked before.
+  // Asks again at the next chance: the leader is a new one.
   void OnLeaderKnown();
   // `leader_time`: by which the reads are to be judged.
   void OnGranted(const ReadGrant& grant, UnixMillis leader_time);

@@ -161,7 +161,7 @@ void Stage::CallLeader(NodeId to, const ForwardRequest& request,
   call_.done = std::move(done);
   // With several shards every node leads some, so any silent node would hold up all clients.
   if (setup_.table->shards().size() > 1) {
-    call_.overdue_at = context().ports.clock->Now() + kPatienceWithLeader;
+    call_.overdue_at = context().ports.clock->Now() + call_.patience * kPatienceWithLeader;
   }
   context().ports.transport->Call(
       to, CallKind::kForward, EncodeForwardRequest(request), deadline(),
@@ -187,9 +187,8 @@ void Stage::OnCallOverdue() {
     }
   }
   const NodeId leader = context().router.LeaderOf(group());
-  // Once for each leader: if the router is wrong, a long command must still come to its end.
-  if (leader == kNoNode || leader == call_.to || leader == call_.given_up_for) return;
-  call_.given_up_for = leader;
+  if (leader == kNoNode || leader == call_.to) return;
+  call_.patience *= 2;  // if the router is wrong, a long command must still come to its end
   guesses_ = 0;
   EndCall(MakeError(ErrorCode::kOutcomeUnknown, "another node leads by now"));
 }

@@ -170,7 +170,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
     NodeId to;
     MonotonicTime overdue_at = kNever;
     UniqueFunction<void(Result<std::string>)> done;  // empty: none is under way
-    NodeId given_up_for;
+    int patience = 1;                                // doubled whenever a call is given up
   };
 
   void TellOwner();
