@@ -36,6 +36,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void Send(std::string bytes) override;
   void CloseAfterFlush() override;
   void ResumeReading() override;
+  void OnNothingOwed() override { Touch(); }
   MonotonicTime LastRead() const override { return last_read_; }
 
   // Has EndTurn() called at the end of this turn.

@@ -157,6 +157,7 @@ void ClientConnection::SetWaiting(bool is_waiting) {
   session_.record->is_waiting.store(is_waiting, std::memory_order_relaxed);
   in_flight_ = is_waiting ? in_flight_ - 1 : in_flight_ + 1;
   is_waiting ? context_->metrics.RemoveInFlight(1) : context_->metrics.AddInFlight(1);
+  if (is_waiting) sink_.OnNothingOwed();
 }
 
 void ClientConnection::OnWaitingDone(const Reply& reply) {

@@ -85,6 +85,18 @@ def test_a_client_that_times_out_or_leaves_takes_nothing(cluster):
     wait_until(stays, 10, "nobody waits any more")
 
 
+def test_a_client_that_hangs_up_before_it_waits_is_closed_at_once(cluster):
+    """Or it would take an element with it. The sweep of idle connections would need 30 s here."""
+    node = cluster.nodes[0]
+    started = time.monotonic()
+    for _ in range(30):
+        with socket.create_connection((node.host, node.client_port), timeout=60) as client:
+            client.sendall(b"BLPOP queue 0\r\n")
+            client.shutdown(socket.SHUT_WR)
+            assert client.recv(1) == b""
+    assert time.monotonic() - started < 15
+
+
 def test_each_element_goes_to_one_client(cluster):
     got = []
     producers_done = threading.Event()

@@ -26,6 +26,8 @@ class ReplySink {
   virtual void CloseAfterFlush() = 0;
   // Reading pauses while RequestHandler::WantsMore() is false; call this when it is true again.
   virtual void ResumeReading() = 0;
+  // RequestHandler::InFlight() has fallen without a reply. A client that has hung up is closed now.
+  virtual void OnNothingOwed() {}
   // When bytes of the client came last; 0: not known.
   virtual MonotonicTime LastRead() const { return {}; }
 };
