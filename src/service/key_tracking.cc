@@ -140,6 +140,7 @@ void KeyTracking::Invalidate(std::string_view key, const KeyChange* change) {
     const auto client = clients_.find(id);
     if (client == clients_.end() || client->second.options.broadcasts) continue;
     if (change != nullptr && client->second.options.skips_own && IsOwn(client->second, *change)) {
+      AddReader(std::string(key), id);  // its read may stand behind its write in a pipeline
       continue;
     }
     Tell(id, client->second, Reply::Array({Reply::Bulk(std::string(key))}));

@@ -154,6 +154,22 @@ TEST(TrackingTest, AnOwnChangeIsToldBehindItsReplyOrNotAtAll) {
   EXPECT_EQ(client.Run({"SET", "k", "w"}), "+OK\r\n");
 }
 
+TEST(TrackingTest, AReadBehindAnOwnWriteStaysTrackedWithNoloop) {
+  TestNode node;
+  TestClient writer(node);
+  TestClient reader(node);
+  Track(reader);
+  reader.Run({"CLIENT", "TRACKING", "ON", "NOLOOP"});
+  reader.Run({"MULTI"});
+  reader.Run({"SET", "k", "1"});
+  reader.Run({"GET", "k"});
+  reader.Run({"EXEC"});
+
+  writer.Run({"SET", "k", "2"});
+
+  EXPECT_EQ(reader.Received(), kInvalidK);
+}
+
 TEST(TrackingTest, AScriptCountsIfItReads) {
   TestNode node;
   TestClient writer(node);
