@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <map>
 #include <memory>
 #include <string>
@@ -19,6 +20,9 @@
 namespace seshat {
 
 class ShardFeed;
+
+// A feed that lags must not hold up replies, and with them locks, for long.
+inline constexpr Duration kWaitForChangesMax = std::chrono::milliseconds(200);
 
 // Threads: thread-safe. Its lock comes before that of a feed.
 class EventFeeds {

@@ -55,8 +55,8 @@ class RequestMetrics {
 
   RequestMetrics(Metrics& metrics, NodeId node);
 
-  // A request was answered. Null: it named no command. Several `calls`, 1 and up, `took` so long
-  // together.
+  // A request was answered. Null: it named no command. Several `calls` of a script `took` so long
+  // together; Prometheus's histogram gets their mean, once.
   void Record(const CommandSpec* spec, bool is_error, Duration took, std::uint32_t calls = 1);
   // Writes were forwarded to the leader, which has answered, or the call failed.
   void RecordForward(Duration took);

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "event_feeds.h"
 #include "keyspace_events.h"
 #include "node_survey.h"
 #include "service_context.h"
@@ -15,8 +16,6 @@ namespace {
 // A replica that lives answers within a second.
 constexpr Duration kPatienceWithPoll = std::chrono::seconds(2);
 constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
-// A feed that has lost its source must not hold up writes for long.
-constexpr Duration kWaitForChangesMax = std::chrono::milliseconds(200);
 
 void InvalidateAllKeys(ServiceContext& context) {
   context.tracking.OnChanges({{{.is_flush = true}}});

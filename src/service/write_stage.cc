@@ -202,14 +202,13 @@ void WriteStage::FinishForwarded(LogIndex last_change) {
   const bool changes_users =
       answers_.back().spec != nullptr && answers_.back().spec->full_name.starts_with("acl|");
   if (!changes_users && !context().feeds->wants_keys()) return Finish();
-  context().feeds->AwaitChanges(
-      group(), last_change,
-      [self = std::static_pointer_cast<WriteStage>(shared_from_this())]() mutable {
-        IoLane& lane = self->lane();
-        lane.Push([stage = std::move(self)] {
-          if (!stage->finished()) stage->Finish();
-        });
-      });
+  if (!changes_users) replies_due_at_ = context().ports.clock->Now() + kWaitForChangesMax;
+  const auto finish = [weak = weak_from_this(), this] {
+    if (const auto alive = weak.lock(); alive && !finished()) Finish();
+  };
+  context().feeds->AwaitChanges(group(), last_change, [weak = lane().weak_from_this(), finish] {
+    if (const auto alive = weak.lock()) alive->Push(finish);
+  });
 }
 
 void WriteStage::Answer(const Open& open, Reply reply) {

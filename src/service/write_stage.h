@@ -5,6 +5,7 @@
 // bring back the reply of the first time. Source: docs/adr/0023-sessions.md.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -40,6 +41,7 @@ class WriteStage final : public Stage {
   const CommandNumber& first() const { return open_.front().number; }
   const CommandNumber& last() const { return open_.back().number; }
 
+  MonotonicTime deadline() const override { return std::min(Stage::deadline(), replies_due_at_); }
   void OnDeadline() override;
   void Retry() override;
 
@@ -84,6 +86,7 @@ class WriteStage final : public Stage {
   std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet
   std::size_t open_bytes_ = 0;
   MonotonicTime full_since_ = kNever;
+  MonotonicTime replies_due_at_ = kNever;  // all are there, and wait for their events
   Phase phase_ = Phase::kIdle;
   MonotonicTime forwarded_at_;
   std::uint64_t forwards_ = 0;    // that were traced
