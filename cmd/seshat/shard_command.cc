@@ -36,7 +36,8 @@ Result<OperatorAnswer> AskInTurn(const std::function<Result<OperatorAnswer>()>& 
 
 // Shows the progress of the move that was answered, and then where the shard `target` is.
 int FollowMove(std::string_view command, const OperatorClient& asked, Result<OperatorAnswer> answer,
-               std::uint64_t source, std::uint64_t target, bool as_json) {
+               std::uint64_t source, std::uint64_t target, bool as_json,
+               std::uint64_t to_node = 0) {
   v1::ShardReport result;
   if (answer && answer->outcome == ControlOutcome::kDone) {
     answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
@@ -52,6 +53,13 @@ int FollowMove(std::string_view command, const OperatorClient& asked, Result<Ope
       }
       return progress;
     });
+  }
+  if (answer && answer->outcome == ControlOutcome::kDone && to_node != 0 &&
+      std::count(result.replicas().begin(), result.replicas().end(), to_node) == 0) {
+    answer->outcome = ControlOutcome::kFailed;
+    answer->problem =
+        fmt::format("the cluster has put shard {} on nodes {} instead: see `seshat status`", target,
+                    fmt::join(result.replicas(), ","));
   }
   return PrintAnswer(command, answer, &result,
                      fmt::format("shard {} has slots {} on nodes {}", target, result.slots(),
@@ -88,7 +96,9 @@ int RunShardSplit(const OperatorClient& asked, const ShardCommandOptions& option
 }
 
 int RunShardMove(const OperatorClient& asked, const ShardCommandOptions& options, bool as_json) {
-  if (options.to_shard != 0) return MoveSlots("shard move", asked, options, as_json);
+  if (options.to_shard != 0 && !options.slots.empty()) {
+    return MoveSlots("shard move", asked, options, as_json);
+  }
   if (options.to == 0) {
     fmt::print(stderr, "seshat shard move: allowed: --from and --to, or --slots and --to-shard\n");
     return 2;
@@ -98,7 +108,7 @@ int RunShardMove(const OperatorClient& asked, const ShardCommandOptions& options
   request.set_from_node(options.from);
   request.set_to_node(options.to);
   return FollowMove("shard move", asked, AskInTurn([&] { return asked.Change(request); }),
-                    options.shard, options.shard, as_json);
+                    options.shard, options.shard, as_json, options.to);
 }
 
 int RunShardMerge(const OperatorClient& asked, const ShardCommandOptions& options, bool as_json) {

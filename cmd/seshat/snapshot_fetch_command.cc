@@ -140,19 +140,24 @@ Result<fs::path> Fetch(const OperatorClient& node, const BackupOptions& options)
   }
 }
 
+// A cluster splits by itself. A job that has fetched backups until then must not seem to go on.
+bool WarnsOfShards(const OperatorClient& node) {
+  const auto listed = node.ListShards();
+  if (!listed || listed->shards_size() <= 1) return false;
+  fmt::print(stderr,
+             "seshat snapshot fetch: this cluster has {} shards, so one node's snapshot cannot "
+             "be restored; use `seshat backup --to DIR`\n",
+             listed->shards_size());
+  return true;
+}
+
 }  // namespace
 
 int RunSnapshotFetch(const OperatorClient& node, const BackupOptions& options) {
-  // A cluster splits by itself. A job that has fetched backups until then must not seem to go on.
-  if (const auto listed = node.ListShards(); listed && listed->shards_size() > 1) {
-    fmt::print(stderr,
-               "seshat snapshot fetch: this cluster has {} shards, so one node's snapshot cannot "
-               "be restored; use `seshat backup --to DIR`\n",
-               listed->shards_size());
-    return 1;
-  }
+  if (WarnsOfShards(node)) return 1;
   const Result<fs::path> copied = Fetch(node, options);
   if (copied) {
+    if (WarnsOfShards(node)) return 1;  // the node may not have answered before
     fmt::print("{}\n", copied->string());
     return 0;
   }

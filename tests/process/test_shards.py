@@ -8,6 +8,7 @@ import itertools
 import json
 import math
 import os
+import shlex
 import subprocess
 import time
 import types
@@ -86,8 +87,9 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
                 ("move 1 --from 1 --to 2", "on every node"),
                 ("move 2 --from 2 --to 3", "is on nodes 2,3,4"),
                 ("move 2 --from 2 --to 9", "node 9 cannot be reached"),
+                ("move 2 --to-shard 1 --slots ''", "or --slots and --to-shard"),
                 ("move 2", "allowed: --from and --to")]:
-            refused = first.ask("shard", *arguments.split())
+            refused = first.ask("shard", *shlex.split(arguments))
             assert refused.returncode != 0 and words in refused.stderr, refused
 
         wait_until(lambda: len(first.shards()) == 2, 20, "the end of shard 3")
