@@ -31,7 +31,8 @@ enum DataCommandField : std::uint32_t {
   kRunsScriptsField = 11,
   kUserField = 12,
   kFollowsField = 13,
-  kIsMonitoredField = 14
+  kIsMonitoredField = 14,
+  kIsOutOfMemoryField = 15
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -244,6 +245,7 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendBytesField(command, kUserField, origin.user);
   AppendNumberField(command, kFollowsField, origin.follows ? 1 : 0);
   AppendNumberField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
+  AppendNumberField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
   AppendNumberField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
@@ -321,6 +323,7 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
     if (field.number == kNodeField) command.origin.node = field.varint;
     if (field.number == kFollowsField) command.origin.follows = field.varint != 0;
     if (field.number == kIsMonitoredField) command.origin.is_monitored = field.varint != 0;
+    if (field.number == kIsOutOfMemoryField) command.origin.is_out_of_memory = field.varint != 0;
     if (field.number == kUserField) command.origin.user = field.bytes;
     if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
   }

@@ -105,8 +105,7 @@ class ScriptRunner::Host final : public ScriptHost {
     }
     if (spec.run == nullptr) return CallNode(spec, arguments);
     if (Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
-    if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ &&
-        runner_.context_.settings.IsOutOfMemory()) {
+    if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ && runner_.is_out_of_memory_) {
       return Reply::Error("OOM command not allowed when used memory > 'maxmemory'.");
     }
     if (Has(spec.flags, CommandFlag::kBlocking) && spec.full_name.starts_with("xread") &&
@@ -263,6 +262,7 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
 
 Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view bytes) {
   is_monitored_ = command.origin.is_monitored;
+  is_out_of_memory_ = command.origin.is_out_of_memory || context_.settings.IsOutOfMemory();
   if (command.kind != DataCommand::Kind::kTransaction) return RunClientCommand(command, bytes);
   if (!command.origin.runs_scripts) return Take(round_->Run(bytes));
   for (const WatchedKey& watched : command.watched) {
@@ -352,7 +352,7 @@ Reply ScriptRunner::RunScript(const LuaScript& script, Arguments arguments) {
 }
 
 bool ScriptRunner::IsOutOfMemory(const ScriptFlags& flags) const {
-  return !flags.allow_oom && !flags.no_writes && context_.settings.IsOutOfMemory();
+  return !flags.allow_oom && !flags.no_writes && is_out_of_memory_;
 }
 
 Reply ScriptRunner::LoadScript(Arguments arguments) {

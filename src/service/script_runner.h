@@ -128,6 +128,7 @@ class ScriptRunner {
   std::shared_ptr<const User> user_;  // whose rights its scripts have; null: all rights
   bool libraries_are_read_ = false;
   bool is_monitored_ = false;
+  bool is_out_of_memory_ = false;  // this node, or that of the client
   ScriptCalls calls_;
 
   std::atomic<std::size_t> loaded_count_{0};  // by this node

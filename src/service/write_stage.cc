@@ -44,6 +44,7 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                                                             .answered_below = retry.number};
   origin.runs_scripts = runs_scripts;
   origin.is_monitored = runs_scripts && context().monitors.any();
+  origin.is_out_of_memory = runs_scripts && context().settings.IsOutOfMemory();
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
   if (user != nullptr && !user->MayDoEverything()) origin.user = user->name;

@@ -32,7 +32,8 @@ def cluster(started):
             node.start()
             started.wait_ready()
             started.wait_shards(16)
-        node.client().config_set("cluster-redirect", "no", "notify-keyspace-events", "")
+        node.client().config_set("cluster-redirect", "no", "notify-keyspace-events", "",
+                                 "maxmemory", 0)
     started.nodes[0].client().flushall()
     return started
 
@@ -173,6 +174,14 @@ def test_what_a_script_calls_is_shown_once_on_the_node_of_its_client(cluster):
         assert [each["command"] for each in shown if each["client_type"] == "lua"] == [
             f"INCR {key.decode()}", *(f"INCR made-up:{i}" for i in range(1, 10))]
     assert client.info("commandstats")["cmdstat_incr"]["calls"] == 10
+
+
+def test_a_script_obeys_maxmemory_of_the_node_of_its_client(cluster):
+    node = cluster.nodes[0]
+    key, client = key_elsewhere(cluster, node), node.client()
+    client.config_set("maxmemory", 1)
+    with pytest.raises(redis.ResponseError, match="maxmemory"):
+        client.eval("redis.call('SET', KEYS[1], 1)", 1, key)
 
 
 @pytest.mark.parametrize("script", ["ioredis_test.js", "node_redis_test.js"])

@@ -55,8 +55,9 @@ struct CommandOrigin {
   std::uint64_t node = 0;            // whose client may wait; 0: it cannot
   bool runs_scripts = false;         // it must run at the leader before it is in the log
   std::string_view user = {};        // with runs_scripts: whose rights it has; empty: all rights
-  bool follows = false;       // it is turned away if the command with the number before it was
-  bool is_monitored = false;  // with runs_scripts: a client of its node has sent MONITOR
+  bool follows = false;           // it is turned away if the command with the number before it was
+  bool is_monitored = false;      // with runs_scripts: a client of its node has sent MONITOR
+  bool is_out_of_memory = false;  // with runs_scripts: its node is over maxmemory
 
   bool operator==(const CommandOrigin&) const = default;
 };
