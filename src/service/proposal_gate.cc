@@ -98,6 +98,12 @@ void ProposalGate::LookAfterScripts() {
   }
 }
 
+void ProposalGate::Clear() {
+  std::deque<Batch> dropped;  // destroyed outside of the lock
+  const MutexLock lock(mutex_);
+  dropped.swap(held_);
+}
+
 void ProposalGate::Send(Batch batch) {
   std::size_t bytes = 0;
   for (const std::string& command : batch.commands) bytes += command.size();

@@ -37,6 +37,9 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   // its own client has given up.
   void LookAfterScripts() SESHAT_EXCLUDES(mutex_);
 
+  // The service ends. Drops the commands that wait: their stages keep this gate alive.
+  void Clear() SESHAT_EXCLUDES(mutex_);
+
   // Of commands on their way through the log.
   std::size_t bytes_in_flight() const { return bytes_in_flight_.load(std::memory_order_relaxed); }
 

@@ -128,6 +128,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports)
 }
 
 Service::~Service() {
+  for (const auto& [group, replica] : context_->router.Replicas()) replica.gate->Clear();
   MutexLock lock(mutex_);
   for (auto& [executor, lane] : lanes_) lane->Clear();
 }
