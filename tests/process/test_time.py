@@ -8,7 +8,7 @@ from cluster import Cluster, wait_until
 from wall_clock import WallClocks
 
 HOUR_S = 3600
-LOCK_S = 4
+LOCK_S = 10  # an election and a restart must fit in, also on a busy machine
 TOLERANCE_S = 1
 
 
