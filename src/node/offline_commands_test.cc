@@ -224,7 +224,7 @@ void OfflineCommandsTest::FailEverywhere(const std::function<void()>& prepare,
   // Each of the last ones, in which the groups are moved and IDENTITY is written.
   constexpr int kLastOperations = 24;
   for (int nth = 1; nth <= operations && !HasFailure();
-       nth += nth + kLastOperations > operations ? 1 : stride) {
+       nth += std::clamp(operations - kLastOperations + 1 - nth, 1, stride)) {
     SCOPED_TRACE("power failure at operation " + std::to_string(nth) + " of " +
                  std::to_string(operations));
     live([&](FaultyDisk& disk) { disk.CutPowerAt(nth); },
