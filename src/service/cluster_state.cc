@@ -36,7 +36,7 @@ Status ClusterState::CheckAllKnowShards() const {
     if (member.store_id.empty() || member.feature_level_max >= kFeatureLevelShards) continue;
     return MakeError(ErrorCode::kFailedPrecondition,
                      "node " + std::to_string(member.id.value()) +
-                         " runs a version without shards: upgrade or remove it first");
+                         " runs a version without shards: upgrade it first");
   }
   return {};
 }

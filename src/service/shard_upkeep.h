@@ -1,5 +1,5 @@
-// ShardUpkeep: what this node does for the shards that it leads. It ends transactions whose
-// coordinator has gone, moves slots as the shard map says, and removes keys that were left behind.
+// ShardUpkeep: ends transactions whose coordinator has gone. For the shards that this node leads it
+// also moves slots as the shard map says, and removes keys that were left behind.
 // Source: docs/adr/0034-shards.md.
 #pragma once
 
@@ -29,8 +29,8 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   void Round();
   void LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,
                  std::set<Leftover>& seen);
-  // A coordinator may die together with the leader. Then its locks must not cost the time of an
-  // election and that of asking it, one after the other. So the other voters ask it, too.
+  // A follower watches the transactions that its leader coordinates. If the leader dies, their
+  // recovery begins during the election.
   void WatchLeader(GroupId group, const GroupReplica& replica, std::set<Leftover>& seen);
   // It keeps the shard from more such work until it is called.
   ShardCalls::Done BeginWork(GroupId group);

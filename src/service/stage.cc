@@ -180,7 +180,7 @@ void Stage::EndCall(Result<std::string> answer) {
 }
 
 void Stage::OnCallOverdue() {
-  // The balancer tells of a new leader too, but later, and it may have lost its own.
+  // The balancer tells of a new leader too, but only after its next round of reports.
   if (!HasCurrentReplica(route(), context().options.node)) {
     for (const NodeId node : route().replicas) {
       if (node != call_.to) context().survey->FindLeadersOn(setup_.context, node);
