@@ -152,8 +152,10 @@ void Invariants::OnApplied(NodeId node, const AppliedFact& fact) {
   }
   if (fact.index == highest_committed().Next()) {
     memberships_.OnCommitted(fact.index, fact.term);
-    CheckQuorum(fact);
-    CheckOwnTerm(node, fact.index);
+    if (!has_ended_) {
+      CheckQuorum(fact);
+      CheckOwnTerm(node, fact.index);
+    }
     committed_.push_back({fact.term, fact.state_digest});
     return;
   }

@@ -39,6 +39,9 @@ class Invariants {
   // Before it takes effect on the node's disk.
   void OnLogWrite(NodeId node, const LogWrite& write);
   void OnApplied(NodeId node, const AppliedFact& fact);
+  // The group is a shard without slots that has left the map. Each node drops its replica when it
+  // hears of that, so a node that has not heard yet may apply what other disks no longer have.
+  void OnEnded() { has_ended_ = true; }
 
   LogIndex highest_committed() const { return LogIndex(committed_.size()); }
 
@@ -77,6 +80,7 @@ class Invariants {
   std::map<Term, Leadership> leaders_;
   std::map<EntryId, EntryFact> entries_;  // every entry ever written anywhere
   std::vector<Committed> committed_;      // index 1 first
+  bool has_ended_ = false;
 };
 
 }  // namespace seshat

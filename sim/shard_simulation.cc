@@ -171,6 +171,9 @@ class ShardSimulation final : public SimWorld {
       const ShardPlacement* const before = map_->FindShard(shard.group);
       if (before != nullptr && before->replicas != shard.replicas) ++report_.shards.placements;
     }
+    for (const ShardPlacement& shard : map_->shards) {
+      if (map->HasEnded(shard.group)) checks_.at(shard.group).invariants.OnEnded();
+    }
     map_ = std::move(map);
     report_.shards.removals = map_->last_group.value() - map_->shards.size();
   }
