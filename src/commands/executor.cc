@@ -14,6 +14,7 @@
 #include "command_runs.h"
 #include "command_stops.h"
 #include "key_events.h"
+#include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/command_table.h"
@@ -275,9 +276,7 @@ Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
 std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows) {
   const ShardState& shard = rows.applied().shard;
   if (shard.TakesEverything()) return std::nullopt;
-  CommandScope scope = ScopeOf(command, DataCommandTable());
-  scope.ignores_locks = false;  // in the log even WATCH removes a key that is due
-  return shard.Check(scope);
+  return shard.Check(ScopeOf(command, DataCommandTable()));
 }
 
 Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
@@ -364,6 +363,38 @@ Reply ReadTransaction(Transaction& txn, Arguments arguments) {
 
 namespace {
 
+// Throws NotYet until the locks have ended that the read met first: their transactions may be
+// acknowledged already. Later ones are concurrent with the read, and may never leave a gap.
+void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
+                       std::vector<TransactionId>* awaited) {
+  const bool is_first = awaited == nullptr || awaited->empty();
+  std::vector<TransactionId> holders;
+  for (const SlotLock& lock : shard.locks) {
+    if (is_first ? lock.scope.slots.Overlaps(slots) && shard.Holds(lock.holder)
+                 : std::ranges::count(*awaited, lock.holder) > 0) {
+      holders.push_back(lock.holder);
+    }
+  }
+  if (holders.empty()) return;
+  if (awaited != nullptr) *awaited = std::move(holders);
+  throw NotYet{};
+}
+
+// A lock turns most reads away. Those that promise no single instant only wait. Throws NotYet.
+std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments arguments,
+                                     const ShardState& shard, const ReadOptions& options) {
+  // SESHAT.RANGE holds all locks itself.
+  if (spec.full_name == kReadPart && !EqualsIgnoringCase(arguments[1], "seshat.range")) {
+    AwaitEarlierLocks(shard, SlotSet::All(), options.awaited_locks);
+  }
+  const CommandScope scope = ScopeOf(spec, arguments);
+  const std::optional<TurnedAway> why = shard.Check(scope);
+  const bool only_waits = spec.full_name == "scan" || spec.full_name == "watch";
+  if (!only_waits || why == TurnedAway::kElsewhere) return why;
+  AwaitEarlierLocks(shard, scope.slots, options.awaited_locks);
+  return std::nullopt;
+}
+
 // Throws ReadRows::Outdated.
 Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const ReadableRows& rows,
                             const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
@@ -383,7 +414,7 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
   try {
     if (!skips_applied) {
       txn.LoadApplied();
-      if (const auto why = keyspace.applied().shard.Check(ScopeOf(spec, arguments))) {
+      if (const auto why = WhyNotRead(spec, arguments, keyspace.applied().shard, options)) {
         return ReadOutcome{.reply = ReplyOf(*why)};
       }
     }

@@ -296,9 +296,10 @@ Reply Scan(Transaction& txn, Arguments args) {
   const std::string first = RowPrefix(RowKind::kValue, txn.place());
   std::string place;
   AppendBigEndian64(place, cursor);
-  // It ends where another shard's slots begin, and the next call goes there.
+  // It ends at a slot that is another shard's or locked. The next call goes there, or waits.
   const Slot slot(static_cast<std::uint16_t>(cursor >> 32));
-  const SlotSet beyond = txn.rows().applied().shard.foreign.Without({SlotRange{Slot(0), slot}});
+  const SlotSet beyond =
+      txn.rows().applied().shard.ForeignOrLocked().Without({SlotRange{Slot(0), slot}});
   const std::string end = beyond.empty()
                               ? PrefixEnd(first)
                               : RowsOfSlots(RowKind::kValue, txn.place(), *beyond.begin()).first;

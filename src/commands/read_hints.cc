@@ -6,10 +6,7 @@ namespace seshat {
 namespace {
 
 SlotSet SlotsToLookUp(const AppliedState& applied) {
-  if (applied.places.AreSwapped()) return SlotSet::All();
-  SlotSet slots = applied.shard.foreign;
-  for (const SlotLock& lock : applied.shard.locks) slots.Add(lock.scope.slots);
-  return slots;
+  return applied.places.AreSwapped() ? SlotSet::All() : applied.shard.ForeignOrLocked();
 }
 
 }  // namespace

@@ -49,7 +49,7 @@ CommandScope ScopeOfScan(std::string_view cursor) {
     const std::uint64_t number = ToScanCursor(cursor) >> 32;
     if (number >= kSlotCount) return {};
     const Slot slot(static_cast<std::uint16_t>(number));
-    return {.slots = {SlotRange{slot, slot}}, .ignores_locks = true};
+    return {.slots = {SlotRange{slot, slot}}};
   } catch (const CommandError&) {
     return {};  // any shard gives the error
   }
@@ -85,8 +85,6 @@ CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments) {
   for (std::string_view key : KeysOf(spec, arguments)) scope.slots.Add(SlotOf(key));
   if (scope.slots.empty()) return ScopeWithoutKeys(spec, arguments);
   if (spec.full_name.starts_with("sort")) AddPatterns(arguments, scope.slots);
-  // A transaction under way makes EXEC fail, as if it had come after WATCH.
-  scope.ignores_locks = spec.full_name == "watch";
   return scope;
 }
 
@@ -113,11 +111,17 @@ std::optional<TurnedAway> WhyTurnedAway(std::string_view error) {
   return static_cast<TurnedAway>(found - kTurnedAwayTexts.begin());
 }
 
+SlotSet ShardState::ForeignOrLocked() const {
+  SlotSet slots = foreign;
+  for (const SlotLock& lock : locks) slots.Add(lock.scope.slots);
+  return slots;
+}
+
 std::optional<TurnedAway> ShardState::Check(const CommandScope& scope) const {
   if (foreign.Overlaps(scope.slots)) return TurnedAway::kElsewhere;
   std::optional<TurnedAway> why;
   for (const SlotLock& lock : locks) {
-    if (scope.ignores_locks || !lock.scope.Overlaps(scope)) continue;
+    if (!lock.scope.Overlaps(scope)) continue;
     if (!lock.is_alone) return TurnedAway::kLocked;
     why = TurnedAway::kLockedAlone;
   }

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "permissions.h"
+#include "seshat/base/ascii_case.h"
 #include "seshat/scripting/script_text.h"
 
 namespace seshat {
@@ -35,6 +36,17 @@ bool RunsWhileSubscribed(const CommandSpec& spec) {
 
 bool RunsInMulti(const CommandSpec& spec) {
   return IsOneOf({"exec", "discard", "multi", "watch", "quit", "reset"}, spec);
+}
+
+bool BlocksOnStream(const CommandSpec& spec, Arguments arguments) {
+  return Has(spec.flags, CommandFlag::kBlocking) && spec.full_name.starts_with("xread") &&
+         std::ranges::any_of(arguments,
+                             [](auto word) { return EqualsIgnoringCase(word, "block"); });
+}
+
+bool IsSureToWait(const CommandSpec& spec, Arguments arguments) {
+  return BlocksOnStream(spec, arguments) && arguments.back() == "$" &&
+         EqualsIgnoringCase(arguments[arguments.size() - 3], "streams");
 }
 
 bool MayWrite(const CommandSpec& spec, Arguments arguments) {

@@ -17,6 +17,11 @@ inline bool IsForLog(const CommandSpec& spec) {
 // Whether CLIENT PAUSE WRITE holds it back.
 bool MayWrite(const CommandSpec& spec, Arguments arguments);
 
+// Whether it is XREAD or XREADGROUP with BLOCK.
+bool BlocksOnStream(const CommandSpec& spec, Arguments arguments);
+// Whether it blocks for what comes after `$` in one stream. A read could find nothing.
+bool IsSureToWait(const CommandSpec& spec, Arguments arguments);
+
 // While a script runs for too long on this node.
 std::optional<Reply> BusyReply(const ServiceContext& context);
 

@@ -409,10 +409,9 @@ bool ClientConnection::TakeRead(const CommandSpec& spec, Arguments arguments) {
   // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that
   // mixes both costs one round of consensus, not one for each change.
   const bool is_long = arguments.size() > kInlineReadArgumentsMax;
-  if ((writes_ != nullptr || bundle_ != nullptr) && Has(spec.flags, CommandFlag::kFast) &&
-      !is_long) {
-    return TakeWrite(spec, arguments);
-  }
+  const bool is_short = Has(spec.flags, CommandFlag::kFast) && !is_long;
+  if (is_short && (writes_ != nullptr || bundle_ != nullptr)) return TakeWrite(spec, arguments);
+  if (IsSureToWait(spec, arguments)) return TakeWrite(spec, arguments);  // waiting needs the log
   const std::optional<const ShardRoute*> route = RouteUnlessRefused(spec, arguments);
   if (!route) return true;
   if (Has(spec.flags, CommandFlag::kAlone)) alone_.emplace(arguments);

@@ -157,6 +157,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     open.options.read_time = permit_->leader_time;
     open.options.lookups = &route().replica.info->lookups;
     open.options.hints = &route().replica.info->hints;
+    open.options.awaited_locks = &open.awaited_locks;
     const LogIndex applied_before = replica()->AppliedIndex();
     Result<ReadOutcome> outcome =
         is_turned_away_ ? ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)}
@@ -261,7 +262,13 @@ MonotonicTime ReadStage::deadline() const {
 
 void ReadStage::OnDeadline() {
   if (on_pool_) return;  // the disk answers, or its failure stops the node
-  if (awaits_change_) return SettleAll(ReplyOf(TurnedAway::kNotYet));
+  if (awaits_change_) {
+    for (const Open& open : std::span(open_).subspan(next_)) {
+      Settle(open.index, ReplyOf(is_turned_away_ ? TurnedAway::kBehind : TurnedAway::kNotYet));
+      OnSettled(open);
+    }
+    return Finish();
+  }
   const auto limit = std::chrono::duration<double>(context().options.request_timeout).count();
   SettleAll(Unreadable(fmt::format("not possible within {} s", limit)));
 }

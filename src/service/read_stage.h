@@ -1,5 +1,6 @@
 // ReadStage: reads that could not be served on the spot: they need a read index, or the disk, or a
-// due key's expiry to be applied. A node without a replica of the shard forwards them to one.
+// due key's expiry or the end of a lock to be applied. A node without a replica of the shard
+// forwards them to one.
 //
 // One permit serves them all. They are executed in order, so a connection never sees time go back.
 #pragma once
@@ -46,6 +47,7 @@ class ReadStage final : public Stage {
     std::size_t index = 0;  // into answers_
     OwnedArguments arguments;
     ReadOptions options;
+    std::vector<TransactionId> awaited_locks = {};
   };
   // Why a walk over the open reads ended.
   enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kFailed };

@@ -18,7 +18,7 @@
 namespace seshat {
 namespace {
 
-// As a read, which no lock holds up. Only absent keys need the log.
+// As a read, which no lock turns away. Only absent keys need the log.
 void WatchInShard(const ShardCalls& calls, GroupId group, int database, Arguments watch,
                   ShardCalls::Done done) {
   calls.Read(group, database, watch,

@@ -6,6 +6,7 @@
 #include <expected>
 #include <utility>
 
+#include "admission.h"
 #include "node_commands.h"
 #include "permissions.h"
 #include "service_context.h"
@@ -108,9 +109,7 @@ class ScriptRunner::Host final : public ScriptHost {
     if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ && runner_.is_out_of_memory_) {
       return Reply::Error("OOM command not allowed when used memory > 'maxmemory'.");
     }
-    if (Has(spec.flags, CommandFlag::kBlocking) && spec.full_name.starts_with("xread") &&
-        std::ranges::any_of(arguments,
-                            [](auto word) { return EqualsIgnoringCase(word, "block"); })) {
+    if (BlocksOnStream(spec, arguments)) {
       return Reply::Error(fmt::format(
           "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
     }

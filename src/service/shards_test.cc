@@ -295,6 +295,76 @@ TEST_F(ShardsTest, TheHomesLeaderDeliversWhatALostCoordinatorHasDecided) {
   EXPECT_TRUE(Applied(2).shard.decisions.empty());
 }
 
+// The coordinator acknowledges a decided transaction also when it cannot reach a shard.
+TEST_F(ShardsTest, ReadsOfAllKeysWaitForADecidedTransaction) {
+  const std::string cursor = std::to_string(std::uint64_t{SlotOf("a").value()} << 32);
+  TransactionId id = lost_;
+  for (const Words& read :
+       {Words{"DBSIZE"}, Words{"KEYS", "*"}, Words{"RANDOMKEY"}, Words{"SCAN", cursor},
+        Words{"EVAL", "return redis.call('scan', ARGV[1])", "0", cursor}}) {
+    const std::string without_a = client_.Run(read);
+    client_.Run({"SET", "a", "1"});
+    ++id.number;
+    Lock(2, "c", id);
+    Lock(3, "a", id);
+    DecideToDeleteA(id);
+
+    EXPECT_EQ(client_.Run(read), "") << read[0];
+    Pass(500);
+
+    EXPECT_EQ(client_.Received(), without_a) << read[0];
+  }
+}
+
+TEST_F(ShardsTest, ScanEndsItsPageBeforeALockedSlot) {
+  client_.Run({"SET", "a", "1"});
+  Lock(3, "a", lost_);
+
+  EXPECT_THAT(client_.Run({"SCAN", std::to_string(10000ULL << 32)}),
+              HasSubstr(std::to_string(std::uint64_t{SlotOf("a").value()} << 32) + "\r\n*0"));
+}
+
+TEST_F(ShardsTest, DbsizeAndWatchDoNotWaitForTheLocksThatFollow) {
+  client_.Run({"SET", "a", "1"});
+  Lock(3, "a", lost_);
+  Lock(3, "a", {NodeId(1), 99, 2, GroupId(2)});
+  EXPECT_EQ(client_.Run({"DBSIZE"}), "");
+  EXPECT_EQ(other_.Run({"WATCH", "a"}), "");
+
+  v1::ShardStep unlock = StepOf(lost_);
+  unlock.mutable_finish();
+  Step(3, unlock);
+  Pass(1);
+
+  EXPECT_EQ(client_.Received(), ":1\r\n");
+  EXPECT_EQ(other_.Received(), "+OK\r\n");
+}
+
+TEST_F(ShardsTest, AReadWaitsOnWhenALockLastsForLong) {
+  client_.Run({"SET", "a", "1"});
+  Lock(3, "a", lost_);
+  groups_[1]->applies_at_once = false;  // the home cannot abort it
+  client_.Run({"WATCH", "a"});
+  Pass(1500);
+  EXPECT_EQ(client_.Received(), "");
+
+  groups_[1]->ApplyAll();
+  Pass(100);
+
+  EXPECT_EQ(client_.Received(), "+OK\r\n");
+}
+
+TEST_F(ShardsTest, WaitingForNewEntriesOfAStreamBeginsWithoutAReadIndex) {
+  Pass(1000);  // until the node follows the events of its new shards
+  groups_[2]->has_lease = false;
+  groups_[2]->grants_at_once = false;
+
+  EXPECT_EQ(client_.Run({"XREAD", "BLOCK", "0", "STREAMS", "a", "$"}), "");
+  EXPECT_THAT(other_.Run({"XADD", "a", "7", "field", "value"}), HasSubstr("7-0"));
+
+  EXPECT_THAT(client_.Received(), HasSubstr("7-0"));
+}
+
 TEST_F(ShardsTest, ALockedKeyDoesNotExpireEvenByWatch) {
   client_.Run({"SET", "a", "1", "PX", "10"});
   Lock(3, "a", lost_);

@@ -100,6 +100,9 @@ struct ReadOptions {
   KeyLookups* lookups = nullptr;     // null: not counted
   EncodingLimits encodings = {};     // this node's; in the log the defaults hold
   const ReadHints* hints = nullptr;  // null: it looks at the row `applied`
+  // Empty at first. The caller keeps it from one run of a read to the next. Null: it runs only
+  // once.
+  std::vector<TransactionId>* awaited_locks = nullptr;
 };
 
 // What EXEC's row runs: arguments[1] is from EncodeTransaction.

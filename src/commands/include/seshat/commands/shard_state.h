@@ -35,8 +35,7 @@ struct TransactionId {
 // What a command needs, as far as its arguments tell.
 struct CommandScope {
   SlotSet slots = {};
-  bool texts = false;          // users, scripts and functions, which shard 1 has
-  bool ignores_locks = false;  // as a read it need not see a transaction under way
+  bool texts = false;  // users, scripts and functions, which shard 1 has
 
   void Add(const CommandScope& other) {
     slots.Add(other.slots);
@@ -101,6 +100,7 @@ struct ShardState {
   std::uint64_t last_move = 0;                // the newest move that has changed `foreign`
 
   bool TakesEverything() const { return foreign.empty() && locks.empty(); }
+  SlotSet ForeignOrLocked() const;
   // Nothing: the command may run.
   std::optional<TurnedAway> Check(const CommandScope& scope) const;
   // Null: it has none.
