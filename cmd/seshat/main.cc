@@ -193,7 +193,7 @@ NodeCommands AddNode(CLI::App& app, NodeCommandOptions& options, OperatorFlags& 
       ->add_option("--internal-addr", options.internal_address,
                    "its internal address; default: it tells when it joins")
       ->option_text("H:P");
-  commands.add->add_flag("--wait", options.waits, "wait until it is a voter of every group");
+  commands.add->add_flag("--wait", options.waits, "wait until it has joined");
   commands.remove->add_option("node", options.node, "the member's id")->option_text("N");
   commands.drain->add_option("node", options.node, "the member's id")->option_text("N");
   commands.replace->add_option("old", options.node, "the member that goes")->option_text("OLD");

@@ -117,7 +117,7 @@ int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, b
           : fmt::format("node {} may join: {}", options.node, HowToJoin(asked, options.node));
   if (answer && answer->outcome == ControlOutcome::kDone && options.waits) {
     answer = AwaitVoter(asked, options.node);
-    good = fmt::format("node {} is a voter of every group", options.node);
+    good = fmt::format("node {} has joined", options.node);
   }
   return PrintAnswer("node add", answer, nullptr, good, as_json);
 }

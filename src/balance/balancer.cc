@@ -119,7 +119,9 @@ void NodeBalancer::Round() {
   const GroupView& view = system->view();
   if (!view.is_leader) {
     survey_.reset();
-    return Report(NodeId(view.leader));
+    // A version without shards answers with an error, which would be taken for a briefing.
+    if (state->shards.size() > 1 || state->CheckAllKnowShards()) Report(NodeId(view.leader));
+    return;
   }
   const Term term(view.term);
   if (!survey_ || survey_->term() != term) survey_.emplace(options_, term, Overview().steps);

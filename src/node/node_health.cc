@@ -10,6 +10,7 @@
 
 #include "data_directory.h"
 #include "seshat/admin/group_names.h"
+#include "shard_requests.h"
 
 namespace seshat {
 namespace {
@@ -150,6 +151,7 @@ HealthAnswer NodeHealth::GetHealth() const {
     if (!ServesClients(group, *ports_.cluster->Get(), config_.node_id)) continue;
     answer.reasons.push_back(fmt::format("{}: {}", NameInReason(group), group.problem()));
   }
+  std::ranges::move(ProblemsOfOtherShards(), std::back_inserter(answer.reasons));
   if (answer.IsGood()) return answer;
   for (const v1::MemberReport& member : Members()) {
     if (member.problem().empty()) continue;
@@ -182,6 +184,7 @@ v1::StatusReport NodeHealth::GetStatus() const {
     *report.add_groups() = std::move(group);
   }
   AddShards(*state, report);
+  for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
   for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
   if (is_stopping_) report.add_problems("shutting down");
   if (const auto refusal = ports_.disk->Refusal()) report.add_problems(*refusal);
@@ -200,16 +203,9 @@ void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) 
     row.set_shard_id(shard.group.value());
     row.set_slots(shard.slots.ToString());
     row.set_slot_count(shard.slots.Count());
-    row.set_leader(is_here ? driver->view().leader.load() : figures.leader.value());
-    std::size_t reachable = 0;
-    for (const NodeId node : shard.replicas) {
-      row.add_replicas(node.value());
-      if (node == config_.node_id || ports_.transport->Connected(node)) ++reachable;
-    }
-    if (!is_here && 2 * reachable <= shard.replicas.size()) {
-      report.add_problems(fmt::format("shard {}: only {} of its {} nodes can be reached",
-                                      shard.group.value(), reachable, shard.replicas.size()));
-    }
+    const NodeId leader = is_here ? NodeId(driver->view().leader.load()) : figures.leader;
+    if (IsReachable(leader)) row.set_leader(leader.value());
+    for (const NodeId node : shard.replicas) row.add_replicas(node.value());
     for (const NodeId node : shard.wanted.empty() ? shard.replicas : shard.wanted) {
       row.add_wanted(node.value());
     }
@@ -225,6 +221,21 @@ void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) 
     row.set_keys_moved(figures.keys_moved);
     row.set_is_handed_over(move->is_handed_over);
   }
+}
+
+bool NodeHealth::IsReachable(NodeId node) const {
+  return node == config_.node_id || ports_.transport->Connected(node);
+}
+
+std::vector<std::string> NodeHealth::ProblemsOfOtherShards() const {
+  std::vector<std::string> problems;
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  for (const ShardPlacement& shard : state->shards) {
+    if (std::ranges::binary_search(shard.replicas, config_.node_id)) continue;
+    const Status majority = CheckMajority(shard, [this](NodeId node) { return IsReachable(node); });
+    if (!majority) problems.push_back(majority.error().message());
+  }
+  return problems;
 }
 
 std::vector<v1::GroupReport> NodeHealth::Groups() const {
@@ -246,7 +257,7 @@ std::vector<v1::MemberReport> NodeHealth::Members() const {
     row.set_admin_address(member.admin_address);
     row.set_state(StateOfMember(member, *state));
     row.set_is_self(member.id == config_.node_id);
-    row.set_is_connected(row.is_self() || ports_.transport->Connected(member.id));
+    row.set_is_connected(IsReachable(member.id));
     if (!row.is_connected()) {
       const std::string why = ports_.transport->LastError(member.id);
       row.set_problem(why.empty() ? "not connected" : "not connected: " + why);

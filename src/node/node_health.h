@@ -52,6 +52,9 @@ class NodeHealth final : public HealthSource {
  private:
   std::vector<v1::GroupReport> Groups() const;
   std::vector<v1::MemberReport> Members() const;
+  bool IsReachable(NodeId node) const;
+  // Of those in which this node does not vote.
+  std::vector<std::string> ProblemsOfOtherShards() const;
   void AddShards(const ClusterState& state, v1::StatusReport& report) const;
 
   const NodeConfig config_;

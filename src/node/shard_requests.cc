@@ -77,17 +77,35 @@ Result<std::vector<NodeId>> WithReplicaMoved(const ShardRequest& request,
 
 }  // namespace
 
+Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeId)>& is_reachable) {
+  const auto reachable = std::ranges::count_if(shard.replicas, is_reachable);
+  if (2 * reachable > std::ssize(shard.replicas)) return {};
+  return BadRequest("shard {}: only {} of its {} nodes can be reached", shard.group.value(),
+                    reachable, shard.replicas.size());
+}
+
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
                                         std::size_t replicas,
                                         const std::function<bool(NodeId)>& is_reachable) {
   SESHAT_TRY(state.CheckAllKnowShards());
   const ShardPlacement* const shard = state.FindShard(request.shard);
   if (shard == nullptr) return BadRequest("there is no shard {}", request.shard.value());
+  if (request.kind != ShardRequest::Kind::kMoveReplica) {
+    if (shard->slots.empty()) return BadRequest("shard {} has no slots", request.shard.value());
+    // The move would wait, and nobody could call it back.
+    SESHAT_TRY(CheckMajority(*shard, is_reachable));
+  }
   ShardChange change{.shard = request.shard, .reason = std::string(kByOperator)};
   if (request.kind == ShardRequest::Kind::kMoveReplica) {
+    if (state.FindMember(request.to) == nullptr) {
+      return BadRequest("node {} is not a member", request.to.value());
+    }
     change.kind = ShardChange::Kind::kMoveReplicas;
     SESHAT_TRY_ASSIGN(change.replicas, WithReplicaMoved(request, *shard, is_reachable(request.to)));
   } else if (request.kind == ShardRequest::Kind::kMoveSlots) {
+    if (const ShardPlacement* const target = state.FindShard(request.to_shard)) {
+      SESHAT_TRY(CheckMajority(*target, is_reachable));
+    }
     change.kind = ShardChange::Kind::kMoveSlots;
     change.to = request.to_shard;
     change.slots = shard->slots;

@@ -11,6 +11,9 @@
 
 namespace seshat {
 
+// Errors: kInvalidArgument, when no majority of the shard's voters can be reached.
+Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeId)>& is_reachable);
+
 // A new shard gets `replicas` of the reachable members, those that have the fewest.
 // Errors: kInvalidArgument, saying what is allowed. The system group checks the rest.
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,

@@ -46,6 +46,9 @@ Result<ControlOutcome> OutcomeOf(const grpc::Status& status, const grpc::ClientC
     case grpc::StatusCode::UNAVAILABLE:
       if (trailer.contains(kOutcomeKey)) return ControlOutcome::kTryAgain;
       return MakeError(ErrorCode::kUnavailable, status.error_message());
+    case grpc::StatusCode::UNIMPLEMENTED:
+      return MakeError(ErrorCode::kFailedPrecondition,
+                       "does not know this request: it is no Seshat node, or needs an upgrade");
     default:
       return MakeError(ErrorCode::kFailedPrecondition,
                        fmt::format("answers, but not as a Seshat node of this version: {}",

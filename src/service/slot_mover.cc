@@ -32,8 +32,6 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
         copy_(std::in_place, *calls.context().ports.store, move.from, move.slots) {}
 
   void Start() {
-    source_.info->keys_moved = 0;
-    source_.info->bytes_moved = 0;
     source_.info->changed_rows.store(copy_->changes());
     // It changes nothing. Once it is applied here, the applier tells of every change.
     v1::ShardStep step = StepOf(transaction_->id());
@@ -102,7 +100,6 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
     if (!filled) return Fail(filled.error().message());
     ++chunks_;
     const std::uint64_t bytes = step.ByteSizeLong();
-    source_.info->bytes_moved += bytes;
     const std::uint64_t rate = context.options.move_bytes_per_second_max;
     next_chunk_at_ =
         calls_.Now() + std::chrono::microseconds(rate == 0 ? 0 : bytes * 1'000'000 / rate);
@@ -206,6 +203,7 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
 
   void End(Reply reply) {
     EndCopy();
+    source_.info->keys_moved = 0;
     done_(std::move(reply));
   }
 

@@ -93,7 +93,7 @@ Status CheckIdentity(const LocalEnd& local, const PeerHello& peer, bool is_join)
   if (is_join || mine.bootstrap_hash == theirs.bootstrap_hash) return {};
   return Refuse(
       fmt::format("nodes {} and {} were given different lists of initial members (or cluster "
-                  "names)",
+                  "names), or one of them has not finished joining",
                   local.node_id.value(), peer.node_id.value()));
 }
 

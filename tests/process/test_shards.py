@@ -86,7 +86,7 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
                 ("merge 2 2", "another shard"),
                 ("move 1 --from 1 --to 2", "on every node"),
                 ("move 2 --from 2 --to 3", "is on nodes 2,3,4"),
-                ("move 2 --from 2 --to 9", "node 9 cannot be reached"),
+                ("move 2 --from 2 --to 9", "node 9 is not a member"),
                 ("move 2 --to-shard 1 --slots ''", "or --slots and --to-shard"),
                 ("move 2", "allowed: --from and --to")]:
             refused = first.ask("shard", *shlex.split(arguments))
@@ -100,6 +100,23 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
             node.log_tail(1000) for node in cluster.nodes), 10, "the reason in a log")
         for node in cluster.nodes:
             assert_has(node, values)
+
+
+def test_a_shard_without_a_majority_is_reported_by_a_node_without_it_and_does_not_move(tmp_path):
+    with Cluster(tmp_path, count=5, environment=settings(balance="no")) as cluster:
+        last = cluster.node(5)
+        fill(last, 100, 10)
+        assert "on nodes 1,2,3" in done(last, "shard", "split", 1).stdout
+        leader = wait_until(lambda: last.shards()[1]["leader"], 10, "a leader")
+        lost = [leader, leader % 3 + 1]
+        for node_id in lost:
+            cluster.node(node_id).kill()
+
+        problem = "shard 2: only 1 of its 3 nodes can be reached"
+        wait_until(lambda: problem in str(last.admin("/health")), 30, "an alarm")
+        assert last.shards()[1]["leader"] not in lost
+        for arguments in ("split", 2), ("merge", 1, 2):
+            assert problem in last.ask("shard", *arguments).stderr
 
 
 def test_a_large_shard_splits_once_and_gives_its_room_back(tmp_path):

@@ -55,7 +55,6 @@ struct DataGroupInfo {
   std::atomic<bool> reports_keys{false};
   // What this node has copied to another shard in the move of slots that it drives now.
   std::atomic<std::uint64_t> keys_moved{0};
-  std::atomic<std::uint64_t> bytes_moved{0};
 };
 
 struct DataStateMachineOptions {
