@@ -1,5 +1,5 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
-.PHONY: run test check check-full bench format
+.PHONY: run test check check-full lint bench format
 
 run:
 	./scripts/run
@@ -12,6 +12,9 @@ check: test
 
 check-full: check
 	./scripts/check-full
+
+lint:
+	./scripts/lint
 
 bench:
 	./scripts/bench

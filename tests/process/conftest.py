@@ -24,10 +24,24 @@ def pytest_collection_modifyitems(config, items):
         random.Random(seed).shuffle(items)
 
 
+def fail_if_skipped_in_ci(report):
+    """CTest sees only pytest's exit status, so it would report a skipped test as passed."""
+    if report.skipped and os.environ.get("CI"):
+        report.outcome = "failed"
+        report.longrepr = f"CI allows no skipped test: {report.longrepr}"
+        vars(report).pop("wasxfail", None)  # or pytest would not count the failure
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report():
+    fail_if_skipped_in_ci((yield).get_result())
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item):
     """Removes the data of a test that has passed, once its fixtures have stopped their nodes."""
     report = (yield).get_result()
+    fail_if_skipped_in_ci(report)
     if report.failed:
         item.stash[HAS_FAILED] = True
     if report.when == "teardown" and HAS_FAILED not in item.stash and "tmp_path" in item.funcargs:
