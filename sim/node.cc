@@ -95,6 +95,7 @@ ClusterState FoundedCluster(std::size_t nodes) {
   for (std::uint64_t id = 1; id <= nodes; ++id) {
     ClusterMember member;
     member.id = NodeId(id);
+    member.feature_level_max = kFeatureLevelMax;
     member.client_address = fmt::format("10.0.0.{}:6379", id);
     members.push_back(std::move(member));
   }
@@ -194,6 +195,7 @@ SimNode::Process::~Process() {
 GroupPorts SimNode::Process::PortsOfDriver(SimNode& node, GroupId group) {
   GroupPorts ports;
   if (group > kFirstDataGroup) ports.heartbeats = &heartbeats_;
+  if (group != kSystemGroup) ports.entry_rules = [this] { return cluster_.Get()->Rules(); };
   ports.raft = &raft_;
   ports.apply = &apply_;
   ports.log_reader = &log_reader_;

@@ -3,6 +3,7 @@ seshat_layer(base
     include/seshat/base/ascii_case.h
     include/seshat/base/big_endian.h
     include/seshat/base/check.h
+    include/seshat/base/entry_rules.h
     include/seshat/base/error.h
     include/seshat/base/hmac.h
     include/seshat/base/host_port.h
@@ -10,6 +11,7 @@ seshat_layer(base
     include/seshat/base/log_level.h
     include/seshat/base/mutex.h
     include/seshat/base/random.h
+    include/seshat/base/size_limits.h
     include/seshat/base/slot.h
     include/seshat/base/slot_set.h
     include/seshat/base/strong_id.h

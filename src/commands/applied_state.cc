@@ -13,8 +13,6 @@
 namespace seshat {
 namespace {
 
-constexpr std::uint32_t kStateVersion = 2;
-
 Result<AppliedState> FromRow(Result<Lookup> row) {
   if (!row) return std::unexpected(std::move(row).error());
   SESHAT_CHECK(row->outcome != Lookup::Outcome::kWouldBlock);
@@ -82,7 +80,13 @@ std::uint64_t AppliedState::Digest() const {
 
 std::string EncodeAppliedState(const AppliedState& state) {
   v1::AppliedState message;
-  message.set_version(kStateVersion);
+  message.set_version(kDataFormatMin);
+  if (state.feature_level >= kFeatureLevelBounded) {
+    message.set_version(kDataFormatMax);
+    message.set_feature_level(state.feature_level.value());
+    message.set_command_bytes_max(state.command_bytes_max);
+    message.set_next_entry_commands(state.next_entry_commands);
+  }
   message.set_index(state.index.value());
   message.set_term(state.term.value());
   message.set_clock_ms(state.clock.value);
@@ -111,22 +115,31 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
       message.version() == 0 || message.clock_ms() < 0) {
     return MakeError(ErrorCode::kCorruption, "row \"applied\" does not decode");
   }
-  if (message.version() != kStateVersion) {
+  if (message.version() < kDataFormatMin || message.version() > kDataFormatMax) {
     return MakeError(ErrorCode::kFailedPrecondition,
                      fmt::format("the data has format {}, this node knows format {}: {}",
-                                 message.version(), kStateVersion,
-                                 message.version() > kStateVersion
+                                 message.version(), kDataFormatMax,
+                                 message.version() > kDataFormatMax
                                      ? "it was written by a newer Seshat"
                                      : "it was written by a version of Seshat before its first "
                                        "release, and cannot be read any more"));
   }
-  AppliedState state{.index = LogIndex(message.index()),
-                     .term = Term(message.term()),
-                     .clock = UnixMillis{message.clock_ms()},
-                     .revision = Revision(message.revision()),
-                     .last_tree = message.last_tree(),
-                     .waiting_clients = message.waiting_clients(),
-                     .steady_ms = message.steady_ms()};
+  AppliedState state{
+      .index = LogIndex(message.index()),
+      .term = Term(message.term()),
+      .clock = UnixMillis{message.clock_ms()},
+      .revision = Revision(message.revision()),
+      .last_tree = message.last_tree(),
+      .waiting_clients = message.waiting_clients(),
+      .steady_ms = message.steady_ms(),
+      .feature_level = std::max(kFeatureLevelMin, FeatureLevel(message.feature_level())),
+      .command_bytes_max = message.command_bytes_max(),
+      .next_entry_commands = message.next_entry_commands()};
+  if (state.feature_level > kFeatureLevelMax) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("the data has feature level {}: it was written by a newer Seshat",
+                                 state.feature_level.value()));
+  }
   if (!message.places().empty()) {
     SESHAT_TRY_ASSIGN(state.places, DatabasePlaces::Decode(message.places()));
   }

@@ -2,6 +2,7 @@
 //
 // Every file starts with an empty shard at time 1000000. `@advance MS` lets time pass, `@expire`
 // runs the expiry events that are due, `@rows` shows the bytes of all that is stored.
+// `@level N` sets the feature level of the entries that follow; the default is the highest.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -22,6 +23,10 @@ std::string RunGoldenLine(TestShard& shard, const std::string& line) {
   const std::vector<std::string> words = SplitLine(line);
   if (words[0] == "@advance") {
     shard.now.value += std::stoll(words.at(1));
+    return "";
+  }
+  if (words[0] == "@level") {
+    shard.level = FeatureLevel(static_cast<std::uint32_t>(std::stoul(words.at(1))));
     return "";
   }
   if (words[0] == "@expire") return "expired " + std::to_string(shard.ExpireDue()) + "\n";

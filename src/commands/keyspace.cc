@@ -175,6 +175,15 @@ std::vector<std::string> Keyspace::TakeChanges() {
   return std::exchange(noted_changes_, {});
 }
 
+void Keyspace::AdoptRules(const EntryRules& rules) {
+  if (rules.level < std::max(applied_.feature_level, kFeatureLevelBounded)) return;
+  if (rules == EntryRules{applied_.feature_level, applied_.command_bytes_max}) return;
+  applied_.feature_level = rules.level;
+  applied_.command_bytes_max = rules.command_bytes_max;
+  // A new revision makes the leader repeat any script that it ran under the previous rules.
+  BeginCommand();
+}
+
 UnixMillis Keyspace::BeginEntry(UnixMillis stamp, Term term) {
   const UnixMillis before = applied_.clock;
   applied_.term = term;

@@ -6,6 +6,8 @@
 #include <chrono>
 
 #include "data_directory.h"
+#include "seshat/base/size_limits.h"
+#include "seshat/service/memory_limit.h"
 #include "seshat/service/system_state_machine.h"
 #include "seshat/telemetry/log.h"
 
@@ -23,6 +25,11 @@ std::vector<NodeId> NodesOf(const std::vector<FoundingMember>& members) {
   return nodes;
 }
 
+std::uint64_t CommandBytesMax(const NodeLimits& limits) {
+  if (limits.command_bytes_max != 0) return limits.command_bytes_max;
+  return std::max<std::uint64_t>(kCommandBytesFloor, MemoryLimit() / 8);
+}
+
 }  // namespace
 
 ClusterSteward::ClusterSteward(const NodeConfig& config, NodeIdentity identity,
@@ -31,6 +38,7 @@ ClusterSteward::ClusterSteward(const NodeConfig& config, NodeIdentity identity,
     : config_(config),
       ports_(ports),
       on_failure_(std::move(on_failure)),
+      command_bytes_max_(CommandBytesMax(config.limits)),
       identity_(std::move(identity)),
       dialer_(
           config.node_id, config.initial_members,
@@ -127,8 +135,10 @@ Status ClusterSteward::Advance() {
   if (!state->IsBootstrapped()) return AwaitState();
   if (Status adopted = AdoptClusterId(state->cluster_id); !adopted) return adopted;
   if (Status stays = CheckNotRemoved(*state); !stays) return stays;
+  if (Status allowed = CheckLevel(*state); !allowed) return allowed;
   if (Status kept = replicas_->Round(); !kept) return kept;
   RegisterIfNeeded(*state);
+  RaiseLevelIfSupported(*state);
   CompareWithJoin();
   return {};
 }
@@ -319,6 +329,7 @@ void ClusterSteward::ProposeCluster() {
     ClusterMember member;
     member.id = founder.node;
     member.internal_address = founder.internal_address.ToString();
+    member.feature_level_max = ports_.admission->LevelOf(founder.node);
     if (founder.node == config_.node_id) member = OwnEntry();
     members.push_back(std::move(member));
   }
@@ -330,6 +341,8 @@ void ClusterSteward::ProposeCluster() {
 
 void ClusterSteward::RegisterIfNeeded(const ClusterState& state) {
   ClusterMember own = OwnEntry();
+  // An older release would drop the field, and its membership row would differ.
+  if (state.feature_level >= kFeatureLevelBounded) own.command_bytes_max = command_bytes_max_;
   const ClusterMember* const known = state.FindMember(config_.node_id);
   if (known != nullptr) {
     own.is_leaving = known->is_leaving;
@@ -339,8 +352,34 @@ void ClusterSteward::RegisterIfNeeded(const ClusterState& state) {
     SetObstacles({});
     return;
   }
-  SetObstacles({"the cluster does not know this node's addresses yet"});
   Propose("register this node", EncodeRegisterNode(own));
+  // A budget that is not registered yet does not make the node unready.
+  if (known != nullptr) own.command_bytes_max = known->command_bytes_max;
+  if (known != nullptr && *known == own) return;
+  SetObstacles({"the cluster does not know this node's addresses yet"});
+}
+
+Status ClusterSteward::CheckLevel(const ClusterState& state) const {
+  if (state.feature_level.value() <= config_.feature_level_max) return {};
+  return MakeError(
+      ErrorCode::kFailedPrecondition,
+      fmt::format("feature_level_max = {}, but the cluster is already at feature level {}, "
+                  "which cannot be lowered: remove the setting",
+                  config_.feature_level_max, state.feature_level.value()));
+}
+
+void ClusterSteward::RaiseLevelIfSupported(const ClusterState& state) {
+  const FeatureLevel level = state.SupportedLevel();
+  if (level <= state.feature_level || level < kFeatureLevelBounded) return;
+  if (level.value() > config_.feature_level_max) return;
+  if (!ports_.groups->registry().Find(kSystemGroup)->view().is_leader) return;
+  // A member may have been downgraded since it registered.
+  for (const ClusterMember& member : state.members) {
+    if (member.id == config_.node_id) continue;
+    if (!ports_.transport->Connected(member.id) || ports_.admission->LevelOf(member.id) < level)
+      return;
+  }
+  Propose("raise the feature level", EncodeRaiseFeatureLevel(level));
 }
 
 void ClusterSteward::Propose(std::string what, std::string command) {
@@ -394,7 +433,7 @@ ClusterMember ClusterSteward::OwnEntry() const {
   own.client_address = config_.AdvertisedClient().ToString();
   own.internal_address = config_.AdvertisedInternal().ToString();
   own.admin_address = config_.AdvertisedAdmin().ToString();
-  own.feature_level_max = kFeatureLevelMax;
+  own.feature_level_max = FeatureLevel(static_cast<std::uint32_t>(config_.feature_level_max));
   return own;
 }
 

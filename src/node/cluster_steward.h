@@ -104,6 +104,9 @@ class ClusterSteward {
   Status AdoptClusterId(const std::string& cluster_id);
   void ProposeCluster();
   void RegisterIfNeeded(const ClusterState& state);
+  // Errors: the cluster's level is above the configured feature_level_max.
+  Status CheckLevel(const ClusterState& state) const;
+  void RaiseLevelIfSupported(const ClusterState& state);
   // Errors: the cluster has removed this node.
   Status CheckNotRemoved(const ClusterState& state) const;
   void Propose(std::string what, std::string command);
@@ -119,6 +122,7 @@ class ClusterSteward {
   NodeConfig config_;  // immutable from Start on
   const StewardPorts ports_;
   const std::function<void(const Error&)> on_failure_;
+  const std::uint64_t command_bytes_max_;
 
   // Owned by `executor_`.
   NodeIdentity identity_;

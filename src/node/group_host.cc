@@ -180,6 +180,7 @@ GroupHost::~GroupHost() {
 
 Status GroupHost::OpenSystemGroup(const std::vector<NodeId>& voters, ClusterStateSource& source,
                                   StateReports::Listener on_odd) {
+  cluster_ = &source;
   if (Status created = CreateIfMissing(kSystemGroup, voters); !created) return created;
   Result<std::unique_ptr<SystemStateMachine>> machine =
       SystemStateMachine::Open(*ports_.state, source, std::move(on_odd));
@@ -293,7 +294,10 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   ports.on_slow_disk = LogSlowDisk;
   ports.transport = ports_.transport;
   if (group > kFirstDataGroup) ports.heartbeats = heartbeats_.get();
-  if (group != kSystemGroup) ports.sharing_groups = &data_groups_;
+  if (group != kSystemGroup) {
+    ports.sharing_groups = &data_groups_;
+    ports.entry_rules = [cluster = cluster_] { return cluster->Get()->Rules(); };
+  }
   ports.fatal = ports_.fatal;
   ports.metrics = ports_.metrics;
   ports.tracer = ports_.tracer;

@@ -79,7 +79,8 @@ class GroupHost {
 
   const NodeConfig config_;
   const GroupHostPorts ports_;
-  std::atomic<std::size_t> data_groups_{0};  // that are open
+  const ClusterStateSource* cluster_ = nullptr;  // set when the system group opens
+  std::atomic<std::size_t> data_groups_{0};      // that are open
   // One raft and one apply thread for each lane; a group's id picks its lane.
   std::vector<std::unique_ptr<ThreadExecutor>> raft_lanes_;
   std::vector<std::unique_ptr<ThreadExecutor>> apply_lanes_;

@@ -54,8 +54,8 @@ TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch
   options.node_id = config.node_id;
   options.listen_address = config.PeerAddressOf(config.internal_addr).ToString();
   options.cluster_secret = config.cluster_secret;
-  options.payload_bytes_max =
-      std::max<std::size_t>(options.payload_bytes_max, config.limits.request_bytes_max + (1 << 20));
+  options.payload_bytes_max = std::max<std::size_t>(
+      options.payload_bytes_max, PeerPayloadBytesMax(config.limits.request_bytes_max));
   options.append_queue_bytes_max =
       std::max<std::size_t>(options.append_queue_bytes_max, options.payload_bytes_max);
   options.forward_queue_bytes_max =

@@ -39,6 +39,7 @@ PeerIdentity DescribeSelf(const NodeConfig& config, const NodeIdentity& identity
   return {.store_id = identity.store_id,
           .cluster_id = identity.cluster_id,
           .bootstrap_hash = identity.bootstrap_hash,
+          .feature_level_max = FeatureLevel(static_cast<std::uint32_t>(config.feature_level_max)),
           .internal_address = config.AdvertisedInternal().ToString()};
 }
 
@@ -58,8 +59,9 @@ Status PeerAdmission::Admit(const PeerHello& peer) {
   }
   if (Status checked = CheckMember(peer, *state); !checked) return checked;
   if (Status checked = CheckStoreId(peer); !checked) return checked;
-  if (peer.identity.internal_address.empty()) return {};
   const MutexLock lock(mutex_);
+  levels_[peer.node_id] = peer.identity.feature_level_max;
+  if (peer.identity.internal_address.empty()) return {};
   announced_[peer.node_id] = peer.identity.internal_address;
   return {};
 }
@@ -73,6 +75,12 @@ std::string PeerAdmission::ClusterIdOf(NodeId peer) const {
   const MutexLock lock(mutex_);
   const auto known = cluster_ids_.find(peer);
   return known == cluster_ids_.end() ? "" : known->second;
+}
+
+FeatureLevel PeerAdmission::LevelOf(NodeId peer) const {
+  const MutexLock lock(mutex_);
+  const auto known = levels_.find(peer);
+  return known == levels_.end() ? kFeatureLevelMin : known->second;
 }
 
 Status PeerAdmission::CheckMember(const PeerHello& peer, const ClusterState& state) {

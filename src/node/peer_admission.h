@@ -59,6 +59,9 @@ class PeerAdmission final : public HandshakePolicy {
   // The cluster id that `peer` last showed us; empty when it has none, or has not been met.
   std::string ClusterIdOf(NodeId peer) const SESHAT_EXCLUDES(mutex_);
 
+  // The highest level that `peer` offered in its last handshake; the lowest if there was none.
+  FeatureLevel LevelOf(NodeId peer) const SESHAT_EXCLUDES(mutex_);
+
  private:
   Status CheckMember(const PeerHello& peer, const ClusterState& state) SESHAT_EXCLUDES(mutex_);
   Status CheckNewcomer(const PeerHello& peer, const ClusterState& state) SESHAT_EXCLUDES(mutex_);
@@ -77,6 +80,7 @@ class PeerAdmission final : public HandshakePolicy {
   // Not members as far as is known; their number is bounded.
   std::set<NodeId> newcomers_ SESHAT_GUARDED_BY(mutex_);
   std::map<NodeId, std::string> announced_ SESHAT_GUARDED_BY(mutex_);
+  std::map<NodeId, FeatureLevel> levels_ SESHAT_GUARDED_BY(mutex_);
 };
 
 }  // namespace seshat

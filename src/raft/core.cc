@@ -66,11 +66,11 @@ MonotonicTime Core::NextDeadline() const {
   return std::min({heartbeat_due_, QuorumContact() + options_.election_timeout_max, transfer});
 }
 
-Result<ProposalPosition> Core::Propose(Payload data, MonotonicTime now) {
+Result<ProposalPosition> Core::Propose(Payload data, MonotonicTime now, FeatureLevel level) {
   AdvanceTime(now);
   const std::size_t bytes = Entry::kOverheadBytes + (data ? data->size() : 0);
   if (Status may = CheckMayPropose(bytes); !may) return std::unexpected(may.error());
-  AppendAsLeader(EntryType::kNormal, std::move(data));
+  AppendAsLeader(EntryType::kNormal, std::move(data), nullptr, level);
   return ProposalPosition{.term = term_, .index = log_.last_index()};
 }
 

@@ -22,7 +22,12 @@ enum EntryField : std::uint32_t {
   kEntryData = 6,
 };
 
-enum BatchField : std::uint32_t { kBatchVersion = 1, kBatchStamp = 2, kBatchCommands = 3 };
+enum BatchField : std::uint32_t {
+  kBatchVersion = 1,
+  kBatchStamp = 2,
+  kBatchCommands = 3,
+  kBatchCommandBytesMax = 4,
+};
 
 }  // namespace
 
@@ -90,10 +95,12 @@ Result<Entry> DecodeEntry(std::string_view bytes) {
   return entry;
 }
 
-Payload EncodeProposalBatch(UnixMillis stamp, std::span<const std::string_view> commands) {
+Payload EncodeProposalBatch(UnixMillis stamp, std::span<const std::string_view> commands,
+                            std::uint64_t command_bytes_max) {
   const auto stamp_bits = static_cast<std::uint64_t>(stamp.value);
-  std::size_t size =
-      VarintFieldSize(kBatchVersion, kRecordVersion) + VarintFieldSize(kBatchStamp, stamp_bits);
+  std::size_t size = VarintFieldSize(kBatchVersion, kRecordVersion) +
+                     VarintFieldSize(kBatchStamp, stamp_bits) +
+                     VarintFieldSize(kBatchCommandBytesMax, command_bytes_max);
   for (const std::string_view command : commands)
     size += BytesFieldSize(kBatchCommands, command.size());
 
@@ -105,6 +112,7 @@ Payload EncodeProposalBatch(UnixMillis stamp, std::span<const std::string_view> 
     AppendBytesHeader(*out, kBatchCommands, command.size());
     out->append(command);
   }
+  AppendVarintField(*out, kBatchCommandBytesMax, command_bytes_max);
   return out;
 }
 
@@ -114,9 +122,10 @@ Result<ProposalBatchView> DecodeProposalBatch(std::string_view bytes) {
     view.commands.push_back(field.bytes);
     return Status();
   };
-  SESHAT_TRY_ASSIGN(const auto values,
-                    ReadRecord<kBatchCommands, kBatchCommands>(kBatchRecord, bytes, add_command));
+  SESHAT_TRY_ASSIGN(const auto values, ReadRecord<kBatchCommandBytesMax, kBatchCommands>(
+                                           kBatchRecord, bytes, add_command));
   view.stamp.value = static_cast<std::int64_t>(values[kBatchStamp]);
+  view.command_bytes_max = values[kBatchCommandBytesMax];
   return view;
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <span>
 #include <string>
 #include <string_view>
@@ -33,10 +34,12 @@ Result<EntryView> DecodeEntryView(std::string_view bytes);
 Result<Entry> DecodeEntry(std::string_view bytes);
 
 // A ProposalBatch, the data of a normal entry.
-Payload EncodeProposalBatch(UnixMillis stamp, std::span<const std::string_view> commands);
+Payload EncodeProposalBatch(UnixMillis stamp, std::span<const std::string_view> commands,
+                            std::uint64_t command_bytes_max = 0);
 
 struct ProposalBatchView {
   UnixMillis stamp;
+  std::uint64_t command_bytes_max = 0;
   std::vector<std::string_view> commands;  // views into the bytes decoded
 };
 

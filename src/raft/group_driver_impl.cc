@@ -252,8 +252,10 @@ void GroupDriverImpl::ProposeQueued(std::vector<Proposal>& proposals, MonotonicT
       bytes += size;
     }
 
+    const EntryRules rules = ports_.entry_rules ? ports_.entry_rules() : EntryRules();
     const Result<ProposalPosition> position =
-        core_.Propose(EncodeProposalBatch(time_.Current(now), commands), now);
+        core_.Propose(EncodeProposalBatch(time_.Current(now), commands, rules.command_bytes_max),
+                      now, rules.level);
     if (!position) return Refuse(proposals, first, proposals.size(), position.error());
     ProposalWaiters waiters;
     waiters.reserve(end - first);

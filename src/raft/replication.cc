@@ -50,12 +50,13 @@ Status Core::CheckMayPropose(std::size_t bytes) const {
 }
 
 void Core::AppendAsLeader(EntryType type, Payload data,
-                          std::shared_ptr<const Configuration> configuration) {
+                          std::shared_ptr<const Configuration> configuration, FeatureLevel level) {
   SESHAT_CHECK(role_ == Role::kLeader);
   Entry entry;
   entry.term = term_;
   entry.index = log_.last_index().Next();
   entry.type = type;
+  entry.feature_level = level;
   entry.data = std::move(data);
   entry.configuration = std::move(configuration);
   uncommitted_bytes_ += entry.SizeBytes();

@@ -132,6 +132,7 @@ Status DecodeCommands(GroupId group, CommittedEntry& entry) {
         fmt::format("group {}, log entry {}", group.value(), entry.index.value())));
   }
   entry.stamp = view->stamp;
+  entry.command_bytes_max = view->command_bytes_max;
   entry.commands = std::move(view->commands);
   return {};
 }

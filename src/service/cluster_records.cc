@@ -183,6 +183,7 @@ v1::NodeInfo ToProto(const ClusterMember& member) {
   info.set_feature_level_max(member.feature_level_max.value());
   info.set_leaving(member.is_leaving);
   info.set_replaces(member.replaces.value());
+  info.set_command_bytes_max(member.command_bytes_max);
   return info;
 }
 
@@ -194,7 +195,8 @@ ClusterMember FromProto(const v1::NodeInfo& info) {
           .admin_address = info.admin_address(),
           .feature_level_max = FeatureLevel(info.feature_level_max()),
           .is_leaving = info.leaving(),
-          .replaces = NodeId(info.replaces())};
+          .replaces = NodeId(info.replaces()),
+          .command_bytes_max = info.command_bytes_max()};
 }
 
 std::string EncodeMembershipRow(const ClusterState& state) {
@@ -302,6 +304,13 @@ std::string EncodeForgetNode(NodeId node) {
   return Serialize(command);
 }
 
+std::string EncodeRaiseFeatureLevel(FeatureLevel level) {
+  v1::SystemCommand command;
+  command.set_version(kVersion);
+  command.mutable_raise()->set_level(level.value());
+  return Serialize(command);
+}
+
 std::string EncodeShardChange(const ShardChange& change) {
   v1::SystemCommand command;
   command.set_version(kVersion);
@@ -355,6 +364,7 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
                        .digest = report.digest()};
   }
   if (command.has_shards()) return ToShardChange(command.shards());
+  if (command.has_raise()) return RaiseFeatureLevelCommand{FeatureLevel(command.raise().level())};
   if (command.has_add()) return AddNodeCommand{FromProto(command.add().node())};
   if (command.has_remove()) return RemoveNodeCommand{NodeId(command.remove().node_id())};
   if (command.has_forget()) return ForgetNodeCommand{NodeId(command.forget().node_id())};

@@ -50,9 +50,12 @@ struct RemoveNodeCommand {
 struct ForgetNodeCommand {
   NodeId node;
 };
-using SystemCommand =
-    std::variant<BootstrapClusterCommand, RegisterNodeCommand, StateReport, AddNodeCommand,
-                 RemoveNodeCommand, ReplicaPlacement, ForgetNodeCommand, ShardChange>;
+struct RaiseFeatureLevelCommand {
+  FeatureLevel level;
+};
+using SystemCommand = std::variant<BootstrapClusterCommand, RegisterNodeCommand, StateReport,
+                                   AddNodeCommand, RemoveNodeCommand, ReplicaPlacement,
+                                   ForgetNodeCommand, ShardChange, RaiseFeatureLevelCommand>;
 
 // Errors: kCorruption; kFailedPrecondition for a newer version or an unknown kind.
 Result<SystemCommand> DecodeSystemCommand(std::string_view bytes);

@@ -1,4 +1,5 @@
 #include "seshat/service/cluster_state.h"
+#include "seshat/base/size_limits.h"
 
 #include <algorithm>
 #include <utility>
@@ -39,6 +40,22 @@ Status ClusterState::CheckAllKnowShards() const {
                          " runs a version without shards: upgrade it first");
   }
   return {};
+}
+
+FeatureLevel ClusterState::SupportedLevel() const {
+  if (members.empty()) return kFeatureLevelMin;
+  return std::ranges::min_element(members, {}, &ClusterMember::feature_level_max)
+      ->feature_level_max;
+}
+
+EntryRules ClusterState::Rules() const {
+  if (feature_level < kFeatureLevelBounded) return {};
+  std::uint64_t lowest = UINT64_MAX;
+  for (const ClusterMember& member : members) {
+    if (member.command_bytes_max != 0) lowest = std::min(lowest, member.command_bytes_max);
+  }
+  return {.level = feature_level,
+          .command_bytes_max = lowest == UINT64_MAX ? kCommandBytesFloor : lowest};
 }
 
 bool ClusterState::IsPlaced(NodeId node) const {
@@ -86,14 +103,16 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
   ShardPlacement shard;
   shard.slots = SlotSet::All();
   for (const ClusterMember& member : members) shard.replicas.push_back(member.id);
-  return {.cluster_id = std::move(cluster_id),
-          .membership_version = 1,
-          .members = std::move(members),
-          .removed = {},
-          .shard_map_version = 1,
-          .shards = {std::move(shard)},
-          .feature_level = kFeatureLevelMin,
-          .limits = limits};
+  ClusterState state{.cluster_id = std::move(cluster_id),
+                     .membership_version = 1,
+                     .members = std::move(members),
+                     .removed = {},
+                     .shard_map_version = 1,
+                     .shards = {std::move(shard)},
+                     .feature_level = kFeatureLevelMin,
+                     .limits = limits};
+  if (state.SupportedLevel() >= kFeatureLevelBounded) state.feature_level = state.SupportedLevel();
+  return state;
 }
 
 ClusterState RefoundedClusterState(const ClusterState& former, std::string cluster_id,

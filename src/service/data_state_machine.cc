@@ -103,6 +103,7 @@ Status DataStateMachine::Apply(std::vector<CommittedEntry> entries) {
 Status DataStateMachine::ApplyEntry(CommittedEntry& entry, std::vector<Answer>& answers) {
   if (Status status = CheckEntry(options_.group, entry); !status) return status;
   if (entry.type != EntryType::kNormal) return {};
+  keyspace_->AdoptRules({entry.feature_level, entry.command_bytes_max});
   const UnixMillis time = keyspace_->BeginEntry(entry.stamp, entry.term);
   for (std::size_t i = 0; i < entry.commands.size(); ++i) {
     const bool has_waiter = !entry.waiters.empty() && entry.waiters[i] != nullptr;

@@ -79,6 +79,8 @@ Reply Update(ClusterMember& member, ClusterMember reported, ClusterState& state)
   }
   reported.is_leaving = member.is_leaving;
   reported.replaces = member.replaces;
+  // A repeated join request has no budget in it.
+  if (reported.command_bytes_max == 0) reported.command_bytes_max = member.command_bytes_max;
   if (member == reported) return Reply::Ok();
   member = std::move(reported);
   ++state.membership_version;

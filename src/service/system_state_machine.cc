@@ -21,6 +21,15 @@ Reply Bootstrap(const BootstrapClusterCommand& command, ClusterState& state) {
   return Reply::Ok();
 }
 
+Reply RaiseFeatureLevel(FeatureLevel level, ClusterState& state) {
+  if (state.SupportedLevel() < level) {
+    return Reply::Error("ERR a member does not support feature level " +
+                        std::to_string(level.value()));
+  }
+  state.feature_level = std::max(state.feature_level, level);
+  return Reply::Ok();
+}
+
 }  // namespace
 
 std::string RefusalText(const Reply& reply) {
@@ -83,6 +92,7 @@ Status SystemStateMachine::Apply(std::vector<CommittedEntry> entries) {
   }
   applied_.index = entries.back().index;
   applied_.term = entries.back().term;
+  applied_.feature_level = state_.feature_level;
 
   StateBatch batch;
   AppendChangedRows(before, batch);
@@ -114,6 +124,9 @@ Result<Reply> SystemStateMachine::ApplyCommand(std::string_view bytes) {
   }
   if (const auto* change = std::get_if<ShardChange>(&*command)) {
     return ChangeShards(*change, state_);
+  }
+  if (const auto* raise = std::get_if<RaiseFeatureLevelCommand>(&*command)) {
+    return RaiseFeatureLevel(raise->level, state_);
   }
   return RegisterMember(std::get<RegisterNodeCommand>(*command).member, state_);
 }

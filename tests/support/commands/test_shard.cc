@@ -59,6 +59,9 @@ Reply TestShard::Run(const std::vector<std::string>& words) {
 
 Reply TestShard::Apply(std::string_view command) {
   DataCommand scratch;
+  keyspace_.AdoptRules({level, command_bytes_max});
+  // The first command has revision 1 at every level.
+  if (index_ == 0) keyspace_.applied().revision = Revision();
   const UnixMillis entry_time = keyspace_.BeginEntry(now, Term(term));
   Reply reply = Must(
       ApplyDataCommand(command, keyspace_, {.entry_time = entry_time, .limits = limits}, scratch));

@@ -40,6 +40,9 @@ class TestShard {
   UnixMillis now{1'000'000};
   int database = 0;
   ReplicatedLimits limits;
+  FeatureLevel level =
+      kFeatureLevelMax;  // of the next entries; it can only rise once one is applied
+  std::uint64_t command_bytes_max = std::uint64_t{1} << 30;
   std::vector<ServedClient> served;  // all that were
   std::uint64_t term = 1;            // the leader's
 

@@ -14,6 +14,13 @@ std::string EncodedCommand(const std::vector<std::string>& arguments, int databa
 
 TestGroup::TestGroup(TestLoop& loop, MemoryStateStore& store, GroupId id) : loop_(loop) {
   store.AddGroup(id);
+  // The shard is at the highest level from the start, and stays there.
+  AppliedState applied = ReadAppliedState(store, id).value();
+  applied.feature_level = kFeatureLevelMax;
+  applied.command_bytes_max = kCommandBytesFloor;
+  StateBatch batch;
+  batch.ops.push_back({std::string(kAppliedRowKey), EncodeAppliedState(applied)});
+  store.Write(id, std::move(batch));
   auto opened = DataStateMachine::Open(store, {.group = id, .limits = {}});
   SESHAT_CHECK(opened.has_value());
   machine = *std::move(opened);

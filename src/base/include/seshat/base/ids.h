@@ -29,6 +29,7 @@ using Revision = StrongId<struct RevisionTag, std::uint64_t>;
 using FeatureLevel = StrongId<struct FeatureLevelTag, std::uint32_t>;
 inline constexpr FeatureLevel kFeatureLevelMin{1};
 inline constexpr FeatureLevel kFeatureLevelShards{2};
-inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelShards;
+inline constexpr FeatureLevel kFeatureLevelBounded{3};
+inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelBounded;
 
 }  // namespace seshat

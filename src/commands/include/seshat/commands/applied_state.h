@@ -17,6 +17,11 @@
 
 namespace seshat {
 
+// The data formats that open without migration. A group moves to the second one with its first
+// entry of kFeatureLevelBounded, so that a release that does not know that level refuses the data.
+inline constexpr std::uint32_t kDataFormatMin = 2;
+inline constexpr std::uint32_t kDataFormatMax = 3;
+
 struct DatabaseState {
   std::uint64_t key_count = 0;
   std::uint64_t volatile_count = 0;  // keys that have an expiry
@@ -65,6 +70,10 @@ struct AppliedState {
   std::array<DatabaseState, kDatabaseCount> databases = {};  // by place
   DatabasePlaces places = {};
   ShardState shard = {};
+  FeatureLevel feature_level = kFeatureLevelMin;  // the highest of the entries applied
+  std::uint64_t command_bytes_max = 0;            // see EntryRules
+  // Not 0 while the entry after `index` is written in parts: so many of its commands are applied.
+  std::uint32_t next_entry_commands = 0;
 
   // Of all databases together.
   std::uint64_t KeyCount() const;

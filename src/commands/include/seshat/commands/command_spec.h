@@ -9,6 +9,7 @@
 #include <type_traits>
 #include <vector>
 
+#include "seshat/base/ids.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
 
@@ -111,6 +112,8 @@ struct CommandSpec {
   SessionFunction serve = nullptr;
   KeyFinder find_keys = nullptr;
   std::span<const CommandSpec> subcommands = {};
+  // Refused until the cluster has this level, since a replica stops at a command it does not know.
+  FeatureLevel level = kFeatureLevelMin;
 
   // "setname" of "client|setname".
   std::string_view Name() const { return full_name.substr(full_name.find('|') + 1); }

@@ -17,6 +17,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "seshat/base/entry_rules.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
@@ -115,6 +116,11 @@ class Keyspace {
 
   // --- Entries; for the applier.
 
+  // Call it before BeginEntry. Rules of a lower level than an earlier entry's are ignored: a new
+  // leader may not have learned yet that the cluster's level has risen.
+  void AdoptRules(const EntryRules& rules);
+  // In a read, valid only after Transaction::LoadApplied.
+  bool AtLevel(FeatureLevel level) const { return applied_.feature_level >= level; }
   // Starts an entry that the leader of `term` stamped with `stamp`. Returns the entry's time: the
   // stamp, or the group clock when that is ahead, for it never goes back.
   UnixMillis BeginEntry(UnixMillis stamp, Term term);

@@ -4,11 +4,13 @@
 
 #include <cstdint>
 
+#include "seshat/base/size_limits.h"
+
 namespace seshat {
 
 struct ReplicatedLimits {
-  std::uint64_t key_bytes_max = std::uint64_t{64} << 10;
-  std::uint64_t value_bytes_max = std::uint64_t{16} << 20;
+  std::uint64_t key_bytes_max = kDefaultKeyBytesMax;
+  std::uint64_t value_bytes_max = kDefaultValueBytesMax;
 };
 
 }  // namespace seshat

@@ -16,6 +16,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/telemetry/log.h"
 #include "seshat/telemetry/otlp_exporter.h"
 
@@ -48,10 +49,11 @@ enum class DebugAccess { kNo, kYes, kLocal };
 // Bounds of docs/operating.md; all are enforced. Units last.
 struct NodeLimits {
   // Replicated: fixed for the cluster when it is founded.
-  std::uint64_t key_bytes_max = 64 << 10;
-  std::uint64_t value_bytes_max = 16 << 20;
+  std::uint64_t key_bytes_max = kDefaultKeyBytesMax;
+  std::uint64_t value_bytes_max = kDefaultValueBytesMax;
 
-  std::uint64_t request_bytes_max = 64 << 20;
+  std::uint64_t request_bytes_max = kDefaultRequestBytesMax;
+  std::uint64_t command_bytes_max = 0;  // 0: derived from the memory limit
   std::uint64_t clients_max = 10'000;
   std::uint64_t client_output_hard_bytes_max = 64 << 20;
   std::uint64_t client_output_soft_bytes_max = 16 << 20;
@@ -133,6 +135,7 @@ struct NodeConfig {
   DebugAccess enable_debug_command = DebugAccess::kNo;
   ReadMode read_mode = ReadMode::kLease;
   std::uint64_t state_comparison_seconds = 60;
+  std::uint64_t feature_level_max = kFeatureLevelMax.value();
   LogLevel log_level = LogLevel::kInfo;
   LogFormatSetting log_format = LogFormatSetting::kAuto;
 

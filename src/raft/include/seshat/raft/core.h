@@ -77,7 +77,8 @@ class Core {
   // Appends an entry if this node leads.
   // Errors: kUnavailable: not the leader (see Status().leader); kResourceExhausted: more than
   //         uncommitted_bytes_max is uncommitted. In both cases nothing was done.
-  Result<ProposalPosition> Propose(Payload data, MonotonicTime now);
+  Result<ProposalPosition> Propose(Payload data, MonotonicTime now,
+                                   FeatureLevel level = kFeatureLevelMin);
 
   // Appends the entry that makes `next` the group's configuration; `data` is its encoding. It takes
   // effect at once, as Raft's configurations do. From a joint one only LeaveJoint's leads on; to
@@ -238,7 +239,8 @@ class Core {
   void RebuildProgress();
   Status CheckMayPropose(std::size_t bytes) const;
   void AppendAsLeader(EntryType type, Payload data,
-                      std::shared_ptr<const Configuration> configuration = nullptr);
+                      std::shared_ptr<const Configuration> configuration = nullptr,
+                      FeatureLevel level = kFeatureLevelMin);
   void AppendToLog(Entry entry);
   void TruncateLog(LogIndex from);
   void CommitTo(LogIndex index);

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "seshat/base/entry_rules.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
@@ -172,6 +173,8 @@ struct GroupPorts {
   HeartbeatBatcher* heartbeats = nullptr;
   // How many groups share cached_bytes_max and log_tail_bytes evenly. Null: they are this group's.
   const std::atomic<std::size_t>* sharing_groups = nullptr;
+  // The rules of new entries. Called on the raft executor; must not block. Empty: the defaults.
+  std::function<EntryRules()> entry_rules = {};
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;  // null: none are kept
   Tracer* tracer = nullptr;    // null: nothing is traced

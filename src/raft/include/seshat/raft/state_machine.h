@@ -36,6 +36,7 @@ struct CommittedEntry {
   LogIndex index;
   EntryType type = EntryType::kNormal;
   FeatureLevel feature_level = kFeatureLevelMin;
+  std::uint64_t command_bytes_max = 0;  // normal entries: see EntryRules
   UnixMillis stamp;  // normal entries: the leader's time; may be below the group clock
   std::vector<std::string_view> commands;  // normal entries; views into `data`
   Payload data;

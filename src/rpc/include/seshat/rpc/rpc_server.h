@@ -18,6 +18,7 @@
 #include "seshat/admin/health_source.h"
 #include "seshat/admin/node_control.h"
 #include "seshat/base/error.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
 #include "seshat/ports/snapshot_store.h"
@@ -27,8 +28,9 @@
 namespace seshat {
 
 struct RpcServerOptions {
-  std::string address;                       // "host:port"; port 0: any free one
-  std::size_t request_bytes_max = 64 << 20;  // a larger one is refused with RESOURCE_EXHAUSTED
+  std::string address;  // "host:port"; port 0: any free one
+  std::size_t request_bytes_max =
+      kDefaultRequestBytesMax;               // a larger one is refused with RESOURCE_EXHAUSTED
   std::string cluster_secret = {};           // which operators prove; empty: there is none
   std::filesystem::path snapshots_dir = {};  // has a folder for each that the node keeps
 };

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "seshat/base/entry_rules.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
@@ -27,6 +28,8 @@ struct ClusterMember {
   FeatureLevel feature_level_max = kFeatureLevelMin;
   bool is_leaving = false;  // the groups are to do without it
   NodeId replaces = {};     // the member that leaves once this one is placed
+  // The command budget that its memory allows. 0 until reported, from kFeatureLevelBounded on.
+  std::uint64_t command_bytes_max = 0;
 
   bool operator==(const ClusterMember&) const = default;
 };
@@ -101,6 +104,10 @@ struct ClusterState {
   // Call it before proposing a change of shards or a lock: an older version stops at such an entry.
   // Errors: kFailedPrecondition, which names a member that runs such a version.
   Status CheckAllKnowShards() const;
+  // The highest level that every member has reported.
+  FeatureLevel SupportedLevel() const;
+  // What leaders write into new entries of data groups.
+  EntryRules Rules() const;
   // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
   bool IsPlaced(NodeId node) const;
   // Whether any shard names `node`; and any that is not on every node.
@@ -113,6 +120,7 @@ struct ClusterState {
 };
 
 // The founding state of a cluster with one shard that owns every slot and lives on every member.
+// It starts at the level that all members support, if that is kFeatureLevelBounded or higher.
 ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMember> members,
                                  const ReplicatedLimits& limits);
 

@@ -19,6 +19,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/log_level.h"
 #include "seshat/base/mutex.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/clock.h"
@@ -60,7 +61,7 @@ struct ServiceOptions {
   LogLevel log_level = LogLevel::kInfo;  // until CONFIG SET changes it
 
   std::size_t clients_max = 10'000;
-  std::size_t request_bytes_max = 64 << 20;
+  std::size_t request_bytes_max = kDefaultRequestBytesMax;
   std::size_t reply_bytes_max = 64 << 20;  // of the values in one reply
   std::size_t unauthenticated_request_bytes_max = 16 << 10;
   // Reading from a client pauses while it has more than this in flight.

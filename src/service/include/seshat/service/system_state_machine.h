@@ -46,6 +46,10 @@ std::string EncodePlaceReplicas(const ReplicaPlacement& placement);
 // A leaving member is in no group any more, and no member from now on; its id is never used again.
 std::string EncodeForgetNode(NodeId node);
 
+// Refused unless every member has reported `level`. Pre: all of them support kFeatureLevelBounded;
+// an older release stops at this command.
+std::string EncodeRaiseFeatureLevel(FeatureLevel level);
+
 // A replica's digest of its state at a marked entry. Changes no row: see StateReports.
 std::string EncodeReportState(const StateReport& report);
 

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "seshat/base/ids.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/transport/handshake_policy.h"
@@ -36,7 +37,7 @@ struct TransportOptions {
   // Payload bytes in one message, for one payload's piece or many payloads.
   std::size_t frame_bytes_max = std::size_t{1} << 20;
   // One payload, sent or reassembled: the request limit (64 MiB) and room for its envelope.
-  std::size_t payload_bytes_max = std::size_t{65} << 20;
+  std::size_t payload_bytes_max = PeerPayloadBytesMax(kDefaultRequestBytesMax);
 
   // Waiting in this node for one peer; past it, Send drops and Call is refused. For calls: as much
   // again for replies, and one that does not fit breaks its call.
