@@ -23,6 +23,7 @@ seshat_layer(storage
     new_beginning_test.cc power_failure_test.cc row_cache_test.cc ${SESHAT_SUPPORT}/storage/random_workload.cc
     snapshot_crash_test.cc snapshot_test.cc state_installation_test.cc storage_engine_test.cc
     wal_check_test.cc wal_file_system_test.cc
+    cold_read_test.cc
   TEST_LIBRARIES seshat_faulty_disk)
 
 # The packaged RocksDB is built without type information: a class that inherits from one of its

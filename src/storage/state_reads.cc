@@ -20,12 +20,16 @@ Result<Lookup> StateReads::Get(std::string_view key, ReadTier tier,
   Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
   rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
   const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
+  // RocksDB before 9.1 answers OK with an empty value if the table file is not open. A row that
+  // really is empty looks the same, so both are left to a read that may block.
+  if (tier == ReadTier::kMemory && (status.IsIncomplete() || (status.ok() && value.empty()))) {
+    return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
+  }
   if (status.ok()) {
     if (value.IsPinned()) found.value = value.ToString();
     return found;
   }
   if (status.IsNotFound()) return Lookup{};
-  if (status.IsIncomplete()) return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
   return ReadFailed(status, "cannot read a key");
 }
 
