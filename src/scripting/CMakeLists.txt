@@ -14,7 +14,8 @@ seshat_layer(scripting
     script_engine.cc
     script_text.cc
     struct_library.cc
+    table_library.cc
   PUBLIC seshat::base seshat::resp
   PRIVATE PkgConfig::lua OpenSSL::Crypto
-  TESTS garbage_test.cc script_engine_test.cc script_golden_test.cc
+  TESTS garbage_test.cc script_engine_test.cc script_golden_test.cc sandbox_test.cc
   TEST_LIBRARIES seshat_test_support)

@@ -91,7 +91,6 @@ class JsonWriter {
   }
 
   void WriteTable(int depth) {
-    LuaState::Of(lua_).CheckStop(lua_);
     if (depth > settings_.encode_depth_max || !lua_checkstack(lua_, 4)) {
       luaL_error(lua_, "Cannot serialise, excessive nesting (%d)", depth);
     }
@@ -356,6 +355,7 @@ class JsonReader {
   }
 
   void PushValue() {
+    LuaState::Of(lua_).CheckStop(lua_);
     if (token_ == kString) {
       lua_pushlstring(lua_, string_.data(), string_.size());
     } else if (token_ == kNumber) {

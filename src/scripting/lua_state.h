@@ -17,6 +17,8 @@
 
 namespace seshat {
 
+inline constexpr char kScriptKilled[] = "Script killed by user with SCRIPT KILL...";
+
 // FUNCTION LOAD, while the library's text runs. The callbacks are in a table by their names.
 struct LibraryLoad {
   std::vector<ScriptFunction> functions;
@@ -46,9 +48,14 @@ struct JsonSettings {
   bool keep_buffer = true;  // kept for scripts that ask; no buffer is
 };
 
+// Thrown when Lua cannot allocate for a coroutine that it is about to resume. Lua has no error
+// handler on that coroutine yet and would exit the process. Whoever resumes must catch it.
+struct CoroutineOutOfMemory {};
+
 // Threads: owned by its engine.
 class LuaState {
  public:
+  // Pre: at most 1 GiB.
   explicit LuaState(std::size_t memory_bytes_max);
   ~LuaState();
   LuaState(const LuaState&) = delete;
@@ -83,14 +90,21 @@ class LuaState {
   ScriptRun* run() const { return run_; }
 
   // Raises an error when the script was told to stop. Loops that no hook of Lua sees call it.
-  void CheckStop(lua_State* lua);
+  void CheckStop(lua_State* lua) {
+    if (MustStop()) RaiseStop(lua);
+  }
+  bool MustStop() const {
+    return run_ != nullptr && run_->stop != nullptr &&
+           (run_->stopped || run_->stop->load(std::memory_order_relaxed));
+  }
 
   JsonSettings json;
   bool collector_changed = false;  // by the script that runs
 
  private:
   static void* Allocate(void* self, void* block, std::size_t old_bytes, std::size_t new_bytes);
-  static void OnCount(lua_State* lua, lua_Debug* debug);
+  static void OnHook(lua_State* lua, lua_Debug* debug);
+  [[noreturn]] void RaiseStop(lua_State* lua);
 
   const std::size_t memory_bytes_max_;
   std::size_t memory_bytes_ = 0;
@@ -98,12 +112,15 @@ class LuaState {
   lua_State* lua_ = nullptr;
 };
 
-// A text that grows outside of Lua's memory, by no more than Lua has left.
+// A text that grows outside of Lua's memory, by no more than Lua has left. Appending checks
+// whether the script must stop.
 class LuaText {
  public:
-  explicit LuaText(lua_State* lua) : lua_(lua), bytes_max_(LuaState::Of(lua).memory_bytes_free()) {}
+  explicit LuaText(lua_State* lua)
+      : lua_(lua), state_(LuaState::Of(lua)), bytes_max_(state_.memory_bytes_free()) {}
 
   void Append(std::string_view bytes) {
+    state_.CheckStop(lua_);
     if (bytes.size() > bytes_max_ - text_.size()) luaL_error(lua_, "not enough memory");
     text_.append(bytes);
   }
@@ -114,6 +131,7 @@ class LuaText {
 
  private:
   lua_State* const lua_;
+  LuaState& state_;
   const std::size_t bytes_max_;
   std::string text_;
 };
@@ -131,7 +149,8 @@ void PushErrorReply(lua_State* lua, std::string_view text);
 [[noreturn]] void RaiseTop(lua_State* lua);
 
 // Compiles text and never bytecode, which could do anything to the process. Leaves the function or
-// the error's text on the stack.
-bool CompileText(lua_State* lua, std::string_view text, const char* chunk_name);
+// the error's text on the stack. Fails when `stop`, which may be null, is set during a long text.
+bool CompileText(lua_State* lua, std::string_view text, const char* chunk_name,
+                 const std::atomic<bool>* stop);
 
 }  // namespace seshat

@@ -100,7 +100,6 @@ class Packer {
   }
 
   void PackTable(int depth) {
-    LuaState::Of(lua_).CheckStop(lua_);
     std::size_t count = 0;
     if (IsArray(count)) {
       PackCount(0x90, 0xdc, count);
@@ -158,6 +157,7 @@ class Unpacker {
 
   // Pushes the next value.
   void Push() {
+    LuaState::Of(lua_).CheckStop(lua_);
     luaL_checkstack(lua_, 4,
                     "too many return values at once; use unpack_one or unpack_limit instead.");
     const auto tag = static_cast<unsigned char>(Bytes(1)[0]);

@@ -16,7 +16,6 @@ namespace {
 constexpr int kCapturesMax = 32;
 // Of Match within itself. Lua 5.1 has no bound and overflows the stack.
 constexpr int kMatchDepthMax = 2'000;
-constexpr std::size_t kStepsBetweenChecks = 100'000;
 
 bool IsDigit(char c) {
   return c >= '0' && c <= '9';
@@ -67,7 +66,10 @@ bool IsInClass(unsigned char c, unsigned char name) {
 class Matcher {
  public:
   Matcher(lua_State* lua, std::string_view subject)
-      : lua_(lua), begin_(subject.data()), end_(subject.data() + subject.size()) {}
+      : lua_(lua),
+        state_(LuaState::Of(lua)),
+        begin_(subject.data()),
+        end_(subject.data() + subject.size()) {}
 
   // The end of what the pattern matches from `at` on; null when it does not.
   const char* MatchAt(const char* at, const char* pattern) {
@@ -103,13 +105,6 @@ class Matcher {
     std::ptrdiff_t size = kOpen;
   };
 
-  void CountSteps(std::size_t steps) {
-    steps_ += steps;
-    if (steps_ < kStepsBetweenChecks) return;
-    steps_ = 0;
-    LuaState::Of(lua_).CheckStop(lua_);
-  }
-
   const char* Match(const char* at, const char* pattern) {
     if (++depth_ > kMatchDepthMax) luaL_error(lua_, "pattern too complex");
     const char* const match = MatchItems(at, pattern);
@@ -119,7 +114,7 @@ class Matcher {
 
   const char* MatchItems(const char* at, const char* pattern) {
     for (;;) {
-      CountSteps(1);
+      state_.CheckStop(lua_);
       switch (*pattern) {
         case '\0':
           return at;
@@ -187,7 +182,6 @@ class Matcher {
     }
     const Capture& capture = captures_[static_cast<std::size_t>(index)];
     const auto size = static_cast<std::size_t>(std::max<std::ptrdiff_t>(capture.size, 0));
-    CountSteps(size);
     if (static_cast<std::size_t>(end_ - at) < size || capture.size == kPosition) return nullptr;
     return std::memcmp(capture.begin, at, size) == 0 ? at + size : nullptr;
   }
@@ -196,7 +190,6 @@ class Matcher {
     if (*at != open) return nullptr;
     int depth = 1;
     while (++at < end_) {
-      CountSteps(1);
       if (*at == close) {
         if (--depth == 0) return at + 1;
       } else if (*at == open) {
@@ -208,8 +201,7 @@ class Matcher {
 
   const char* MatchMost(const char* at, const char* pattern, const char* item_end) {
     const char* last = at;
-    while (last < end_ && MatchesOne(*last, pattern, item_end)) ++last;
-    CountSteps(static_cast<std::size_t>(last - at));
+    for (; last < end_ && MatchesOne(*last, pattern, item_end); ++last) state_.CheckStop(lua_);
     for (;; --last) {
       if (const char* const match = Match(last, item_end + 1)) return match;
       if (last == at) return nullptr;
@@ -294,12 +286,12 @@ class Matcher {
   }
 
   lua_State* const lua_;
+  LuaState& state_;
   const char* const begin_;
   const char* const end_;
   std::array<Capture, kCapturesMax> captures_;
   int level_ = 0;
   int depth_ = 0;
-  std::size_t steps_ = 0;
 };
 
 // The argument `index`, a string.
@@ -479,8 +471,9 @@ int Repeat(lua_State* lua) {
 }  // namespace
 
 void AddStringFunctions(lua_State* lua) {
-  constexpr luaL_Reg kFunctions[] = {{"find", Find},       {"match", Match}, {"gmatch", AllMatches},
-                                     {"gsub", Substitute}, {"rep", Repeat},  {nullptr, nullptr}};
+  constexpr luaL_Reg kFunctions[] = {
+      {"find", Find},       {"match", Match}, {"gmatch", AllMatches}, {"gfind", AllMatches},
+      {"gsub", Substitute}, {"rep", Repeat},  {nullptr, nullptr}};
   luaL_register(lua, nullptr, kFunctions);
 }
 

@@ -141,6 +141,7 @@ class ReplyReader {
 
   // Takes the value on top of the stack.
   Reply Take(std::size_t depth) {
+    LuaState::Of(lua_).CheckStop(lua_);
     luaL_checkstack(lua_, 5, "reply");
     Reply reply = Read(depth);
     lua_pop(lua_, 1);
@@ -185,7 +186,6 @@ class ReplyReader {
   }
 
   Reply ReadTable(std::size_t depth) {
-    LuaState::Of(lua_).CheckStop(lua_);
     if (PushField("err", LUA_TSTRING)) return Reply::Error(std::string(UpToZero(TakeText())));
     if (PushField("ok", LUA_TSTRING)) return Reply::Simple(UpToZero(TakeText()));
     if (PushField("double", LUA_TNUMBER)) {
@@ -250,6 +250,7 @@ class ReplyReader {
 }  // namespace
 
 void PushReply(lua_State* lua, const Reply& reply, RespVersion version) {
+  LuaState::Of(lua).CheckStop(lua);
   luaL_checkstack(lua, 5, "reply");
   if (version == RespVersion::kResp2) return PushResp2(lua, reply);
   switch (reply.type) {

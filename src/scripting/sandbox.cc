@@ -1,6 +1,5 @@
 #include "sandbox.h"
 
-#include <algorithm>
 #include <array>
 
 #include "lua_libraries.h"
@@ -25,13 +24,6 @@ int OnUnknownGlobal(lua_State* lua) {
   }
   return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'",
                     lua_tostring(lua, 2));
-}
-
-// For functions that write without asking metatables.
-void CheckWritable(lua_State* lua, int index) {
-  if (!PushGuarded(lua, index)) return;
-  lua_pushstring(lua, kReadOnly);
-  RaiseTop(lua);
 }
 
 int GetMetatable(lua_State* lua) {
@@ -97,25 +89,6 @@ int Pairs(lua_State* lua) {
   return 3;
 }
 
-int TableInsert(lua_State* lua) {
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  CheckWritable(lua, 1);
-  LuaState::Of(lua).CheckStop(lua);  // it may move a million values
-  int end = static_cast<int>(lua_objlen(lua, 1)) + 1;
-  int position = end;
-  if (lua_gettop(lua) == 3) {
-    position = luaL_checkint(lua, 2);
-    for (end = std::max(end, position); end > position; --end) {
-      lua_rawgeti(lua, 1, end - 1);
-      lua_rawseti(lua, 1, end);
-    }
-  } else if (lua_gettop(lua) != 2) {
-    return luaL_error(lua, "wrong number of arguments to 'insert'");
-  }
-  lua_rawseti(lua, 1, position);
-  return 0;
-}
-
 // As Redis's: an error with a text is caught as that text.
 int ProtectedCall(lua_State* lua) {
   luaL_checkany(lua, 1);
@@ -158,13 +131,23 @@ int CallWithHandler(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-// coroutine.resume catches errors, but not the one that stops a script.
-int CallAndCheckStop(lua_State* lua) {
-  lua_pushvalue(lua, lua_upvalueindex(1));
-  lua_insert(lua, 1);
-  lua_call(lua, lua_gettop(lua) - 1, LUA_MULTRET);
-  LuaState::Of(lua).CheckStop(lua);
-  return lua_gettop(lua);
+// Runs the function of Lua in upvalue `kOriginal`, which resumes a coroutine, in this call's frame.
+template <int kOriginal>
+int Resume(lua_State* lua) {
+  try {
+    return lua_tocfunction(lua, lua_upvalueindex(kOriginal))(lua);
+  } catch (const CoroutineOutOfMemory&) {
+    return luaL_error(lua, "not enough memory");
+  }
+}
+
+// coroutine.wrap. The function that Lua returns expects its coroutine as the first upvalue.
+int WrapCoroutine(lua_State* lua) {
+  lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+  lua_getupvalue(lua, -1, 1);
+  lua_insert(lua, -2);
+  lua_pushcclosure(lua, Resume<2>, 2);
+  return 1;
 }
 
 // What a script does to the collector ends with it.
@@ -188,7 +171,7 @@ int CollectGarbage(lua_State* lua) {
 }
 
 int CompileOrExplain(lua_State* lua, std::string_view text, const char* chunk_name) {
-  if (CompileText(lua, text, chunk_name)) return 1;
+  if (CompileText(lua, text, chunk_name, LuaState::Of(lua).run()->stop)) return 1;
   lua_pushnil(lua);
   lua_insert(lua, -2);
   return 2;
@@ -199,6 +182,7 @@ int LoadString(lua_State* lua) {
   return CompileOrExplain(lua, TextAt(lua, 1), luaL_optstring(lua, 2, lua_tostring(lua, 1)));
 }
 
+// Collects the text first, so that no script runs inside the parser.
 int Load(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TFUNCTION);
   const char* const chunk_name = luaL_optstring(lua, 2, "=(load)");
@@ -242,6 +226,7 @@ void ChangeBaseFunctions(lua_State* lua) {
   lua_pushcfunction(lua, Next);
   lua_pushcclosure(lua, Pairs, 1);
   lua_setglobal(lua, "pairs");
+  SetGlobal(lua, "unpack", UnpackTable);
   SetGlobal(lua, "pcall", ProtectedCall);
   SetGlobal(lua, "xpcall", CallWithHandler);
   SetGlobal(lua, "load", Load);
@@ -249,9 +234,10 @@ void ChangeBaseFunctions(lua_State* lua) {
   SetGlobal(lua, "collectgarbage", CollectGarbage);
   lua_pushvalue(lua, LUA_GLOBALSINDEX);
   lua_getfield(lua, -1, "coroutine");
-  Wrap(lua, "resume", CallAndCheckStop);
+  Wrap(lua, "resume", Resume<1>);
+  Wrap(lua, "wrap", WrapCoroutine);
   lua_getfield(lua, -2, "table");
-  SetFunction(lua, "insert", TableInsert);
+  AddTableFunctions(lua);
   lua_getfield(lua, -3, "string");
   AddStringFunctions(lua);
   lua_getfield(lua, -4, "math");
@@ -368,6 +354,12 @@ void GuardTop(lua_State* lua) {
   lua_rawset(lua, -3);
   lua_setmetatable(lua, -2);
   lua_remove(lua, -2);
+}
+
+void CheckWritable(lua_State* lua, int index) {
+  if (!PushGuarded(lua, index)) return;
+  lua_pushstring(lua, kReadOnly);
+  RaiseTop(lua);
 }
 
 bool PushGuarded(lua_State* lua, int index) {

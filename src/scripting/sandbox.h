@@ -26,6 +26,8 @@ void ShowLoadGlobals(lua_State* lua, const Globals& globals, bool loading);
 
 // Replaces the table on top of the stack by a guard of it.
 void GuardTop(lua_State* lua);
+// Raises an error if a guard is at `index`. For functions that write without asking metatables.
+void CheckWritable(lua_State* lua, int index);
 // Pushes the table behind the guard at `index`. Pushes nothing and gives false for anything else.
 bool PushGuarded(lua_State* lua, int index);
 

@@ -42,8 +42,8 @@ void PushAsText(lua_State* lua, int index) {
 int AddPlace(lua_State* lua) {
   lua_Debug place{};
   bool is_known = lua_getstack(lua, 1, &place) && lua_getinfo(lua, "Sl", &place);
-  if (is_known && std::string_view(place.what) == "C") {
-    is_known = lua_getstack(lua, 2, &place) && lua_getinfo(lua, "Sl", &place);
+  for (int level = 2; is_known && std::string_view(place.what) == "C"; ++level) {
+    is_known = lua_getstack(lua, level, &place) && lua_getinfo(lua, "Sl", &place);
   }
   if (!lua_istable(lua, 1)) {
     lua_newtable(lua);
@@ -111,14 +111,14 @@ class ScriptEngine::Core {
   const LuaState& state() const { return state_; }
   std::size_t cached_texts() const { return places_.size(); }
 
-  Status Compile(const LuaScript& script) {
+  Status Compile(const LuaScript& script, const std::atomic<bool>* stop) {
     if (Find(script.sha1) != LUA_NOREF) return {};
     MakeRoom();
     int function = LUA_NOREF;
     const bool compiled = state_.Protect([&] {
       UseGlobals(globals_.eval);
       const std::string_view code = std::string_view(script.body).substr(script.code_begin);
-      if (!CompileText(lua_, code, "@user_script")) RaiseTop(lua_);
+      if (!CompileText(lua_, code, "@user_script", stop)) RaiseTop(lua_);
       function = luaL_ref(lua_, LUA_REGISTRYINDEX);
     });
     if (!compiled) {
@@ -129,7 +129,7 @@ class ScriptEngine::Core {
   }
 
   Reply Run(const LuaScript& script, const ScriptCall& call, ScriptHost& host) {
-    if (const Status compiled = Compile(script); !compiled) {
+    if (const Status compiled = Compile(script, call.stop); !compiled) {
       return Reply::Error(compiled.error().message());
     }
     const int function = Find(script.sha1);
@@ -152,8 +152,9 @@ class ScriptEngine::Core {
     state_.BeginRun(run);
     std::string error;
     if (!state_.Protect([&] { error = RunLibrary(library, load); })) error = TextAt(lua_, -1);
-    state_.Protect([&] { ShowLoadGlobals(lua_, globals_, false); });
+    if (state_.MustStop()) error = "Error registering functions: ERR FUNCTION LOAD timeout";
     state_.EndRun();
+    state_.Protect([&] { ShowLoadGlobals(lua_, globals_, false); });
     if (error.empty() && load.functions.empty()) error = "No functions registered";
     if (!error.empty()) {
       Release(load.callbacks);
@@ -211,7 +212,10 @@ class ScriptEngine::Core {
       SetVariable("KEYS", {});  // they may be large
       SetVariable("ARGV", {});
     });
-    if (!ended) reply = ErrorReplyOf(lua_, name);
+    if (!ended) {
+      reply = state_.MustStop() ? Reply::Error(std::string("ERR ") + kScriptKilled)
+                                : ErrorReplyOf(lua_, name);
+    }
     lua_settop(lua_, 0);
     state_.EndRun();
     return reply;
@@ -224,7 +228,7 @@ class ScriptEngine::Core {
     lua_newtable(lua_);
     load.callbacks = luaL_ref(lua_, LUA_REGISTRYINDEX);
     const std::string_view code = std::string_view(library.body).substr(library.code_begin);
-    if (!CompileText(lua_, code, "@user_function")) {
+    if (!CompileText(lua_, code, "@user_function", state_.run()->stop)) {
       return "Error compiling function: " + std::string(TextAt(lua_, -1));
     }
     if (lua_pcall(lua_, 0, 0, 0) == 0) return {};
@@ -299,8 +303,8 @@ class ScriptEngine::Core {
 ScriptEngine::ScriptEngine(ScriptLimits limits) : core_(std::make_unique<Core>(limits)) {}
 ScriptEngine::~ScriptEngine() = default;
 
-Status ScriptEngine::Compile(const LuaScript& script) {
-  return core_->Compile(script);
+Status ScriptEngine::Compile(const LuaScript& script, const std::atomic<bool>* stop) {
+  return core_->Compile(script, stop);
 }
 
 Reply ScriptEngine::Run(const LuaScript& script, const ScriptCall& call, ScriptHost& host) {

@@ -25,6 +25,7 @@ class FormatReader {
 
   // Takes the next option; false at the end.
   bool Next() {
+    LuaState::Of(lua_).CheckStop(lua_);
     if (*next_ == '\0') return false;
     option_ = *next_++;
     size_ = ReadSize();

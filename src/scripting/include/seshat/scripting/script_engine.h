@@ -71,7 +71,7 @@ class ScriptEngine {
   ScriptEngine& operator=(const ScriptEngine&) = delete;
 
   // SCRIPT LOAD. Errors: kInvalidArgument, "ERR Error compiling script ...".
-  Status Compile(const LuaScript& script);
+  Status Compile(const LuaScript& script, const std::atomic<bool>* stop = nullptr);
   // EVAL. Whatever goes wrong, from syntax to memory, is an error reply.
   Reply Run(const LuaScript& script, const ScriptCall& call, ScriptHost& host);
 
