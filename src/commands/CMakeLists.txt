@@ -121,6 +121,7 @@ seshat_layer(commands
     transaction_test.cc
     tree_test.cc
     waiting_clients_test.cc
+    store_scope_test.cc
   TEST_LIBRARIES seshat::test_support rapidcheck_gtest)
 
 if(SESHAT_TESTS)

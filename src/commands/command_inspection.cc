@@ -156,12 +156,18 @@ bool OnlyReadsBits(Arguments call) {
   return at == call.size();
 }
 
+bool HasGetOption(Arguments set) {
+  for (std::size_t i = 3; i < set.size(); ++i) {
+    const auto is = [&](std::string_view option) { return EqualsIgnoringCase(set[i], option); };
+    if (is("get")) return true;
+    if (is("ex") || is("px") || is("exat") || is("pxat")) ++i;
+  }
+  return false;
+}
+
 // Two commands do less with their key than their specification says, when they are called so.
 std::optional<KeyUse> LesserUse(const CommandSpec& spec, Arguments call) {
-  const auto is_get = [](std::string_view word) { return EqualsIgnoringCase(word, "get"); };
-  if (spec.full_name == "set" && std::ranges::none_of(call.subspan(3), is_get)) {
-    return KeyUse{.changes = true};
-  }
+  if (spec.full_name == "set" && !HasGetOption(call)) return KeyUse{.changes = true};
   if (spec.full_name == "bitfield" && OnlyReadsBits(call)) return KeyUse{.reads = true};
   return std::nullopt;
 }

@@ -9,6 +9,8 @@
 
 namespace seshat {
 
+// ScopeOf as entries below kFeatureLevelBounded are checked. It is a subset.
+CommandScope ScopeBeforeLevel3(const DataCommand& command);
 // Why the shard turns the command away. Nothing: it may run.
 std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows);
 // A blocking command of a client. Throws MustWait when it finds nothing.

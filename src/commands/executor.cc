@@ -276,6 +276,7 @@ Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
 std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows) {
   const ShardState& shard = rows.applied().shard;
   if (shard.TakesEverything()) return std::nullopt;
+  if (!rows.AtLevel(kFeatureLevelBounded)) return shard.Check(ScopeBeforeLevel3(command));
   return shard.Check(ScopeOf(command, DataCommandTable()));
 }
 

@@ -348,9 +348,9 @@ Reply GeoSearch(Transaction& txn, Arguments args) {
 template <std::size_t kFirstOption>
 std::vector<std::string_view> FindRadiusKeys(Arguments args) {
   std::vector<std::string_view> keys = {args[1]};
-  for (std::string_view option : {"store", "storedist"}) {
-    for (std::size_t i = kFirstOption; i + 1 < args.size(); ++i) {
-      if (EqualsIgnoringCase(args[i], option)) keys.push_back(args[i + 1]);
+  for (std::size_t i = kFirstOption; i + 1 < args.size(); ++i) {
+    if (EqualsIgnoringCase(args[i], "store") || EqualsIgnoringCase(args[i], "storedist")) {
+      keys.push_back(args[++i]);
     }
   }
   return keys;

@@ -76,6 +76,15 @@ bool PopsLowEnd(std::string_view name, Arguments arguments) {
   return EqualsIgnoringCase(word, "left") || EqualsIgnoringCase(word, "min");
 }
 
+// ZADD's options end at the first score.
+bool HasIncrOption(Arguments arguments) {
+  for (const std::string_view word : arguments.subspan(2)) {
+    const auto is = [&](std::string_view option) { return EqualsIgnoringCase(word, option); };
+    if (!is("nx") && !is("xx") && !is("gt") && !is("lt") && !is("ch")) return is("incr");
+  }
+  return false;
+}
+
 // `is_source`: the command takes from this key what it gives to another one.
 std::string_view NameOf(const CommandSpec& spec, Arguments arguments, bool is_source,
                         bool is_removed) {
@@ -93,11 +102,7 @@ std::string_view NameOf(const CommandSpec& spec, Arguments arguments, bool is_so
   if (IsOneOf(name, {"zmpop", "bzmpop"})) {
     return PopsLowEnd(name, arguments) ? "zpopmin" : "zpopmax";
   }
-  if (name == "zadd" && std::ranges::any_of(arguments.subspan(2), [](std::string_view word) {
-        return EqualsIgnoringCase(word, "incr");
-      })) {
-    return "zincr";
-  }
+  if (name == "zadd" && HasIncrOption(arguments)) return "zincr";
   const auto* const other =
       std::ranges::find(kOtherNames, name, &std::pair<std::string_view, std::string_view>::first);
   return other == std::end(kOtherNames) ? name : other->second;

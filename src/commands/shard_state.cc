@@ -4,6 +4,7 @@
 #include <array>
 
 #include "collection_scan.h"
+#include "command_runs.h"
 #include "command_stops.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/big_endian.h"
@@ -42,6 +43,32 @@ void AddPatterns(Arguments arguments, SlotSet& slots) {
       slots.Add(SlotsOfPrefix(arguments[i].substr(0, star)));
     }
   }
+}
+
+bool HasStoreOption(const CommandSpec& spec) {
+  return spec.find_keys != nullptr &&
+         (spec.full_name == "sort" || spec.full_name.starts_with("georadius"));
+}
+
+// Below feature level 3, the key after STORE is also read as an option. Pre: HasStoreOption.
+SlotSet SlotsBeforeLevel3(const CommandSpec& spec, Arguments arguments) {
+  const bool is_sort = spec.full_name == "sort";
+  const std::size_t first_option = static_cast<std::size_t>(-spec.arity);
+  SlotSet slots;
+  for (std::size_t i = first_option; i + 1 < arguments.size(); ++i) {
+    const auto is = [&](std::string_view word) { return EqualsIgnoringCase(arguments[i], word); };
+    if (is("store") || (!is_sort && is("storedist"))) {
+      if (is_sort) slots = SlotSet();
+      slots.Add(SlotOf(arguments[i + 1]));
+    } else if (is_sort && is("limit")) {
+      i += 2;
+    } else if (is_sort && (is("get") || is("by"))) {
+      ++i;
+    }
+  }
+  slots.Add(SlotOf(arguments[1]));
+  if (is_sort) AddPatterns(arguments, slots);
+  return slots;
 }
 
 CommandScope ScopeOfScan(std::string_view cursor) {
@@ -85,6 +112,18 @@ CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments) {
   for (std::string_view key : KeysOf(spec, arguments)) scope.slots.Add(SlotOf(key));
   if (scope.slots.empty()) return ScopeWithoutKeys(spec, arguments);
   if (spec.full_name.starts_with("sort")) AddPatterns(arguments, scope.slots);
+  // So that the shard to which it is routed accepts it at every level.
+  if (HasStoreOption(spec)) scope.slots.Add(SlotsBeforeLevel3(spec, arguments));
+  return scope;
+}
+
+CommandScope ScopeBeforeLevel3(const DataCommand& command) {
+  CommandScope scope;
+  for (const WatchedKey& watched : command.watched) scope.slots.Add(SlotOf(watched.key));
+  ForEachCommand(command, DataCommandTable(), [&](const CommandSpec& spec, const DataCommand& one) {
+    scope.Add(HasStoreOption(spec) ? CommandScope{.slots = SlotsBeforeLevel3(spec, one.arguments)}
+                                   : ScopeOf(spec, one.arguments));
+  });
   return scope;
 }
 

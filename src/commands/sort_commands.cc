@@ -209,7 +209,7 @@ std::vector<std::string_view> KeysOfSort(Arguments args) {
       ++i;
     } else if (EqualsIgnoringCase(args[i], "store") && i + 1 < args.size()) {
       keys.resize(1);
-      keys.push_back(args[i + 1]);
+      keys.push_back(args[++i]);
     }
   }
   return keys;

@@ -89,6 +89,8 @@ class ScriptRound {
   // All nodes' subscribers get it when the round is applied.
   Result<Reply> Publish(bool is_for_shard, std::string_view channel, std::string_view text);
 
+  // Of the rows that all runs have changed.
+  std::size_t changed_bytes() const { return rows_.changed_bytes(); }
   // For the log.
   std::string Encode() const;
 
