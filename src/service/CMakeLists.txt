@@ -104,6 +104,7 @@ seshat_layer(service
     preparation.cc
     redirection.cc
     shard_feed.cc
+    remote_scripts.cc
   PUBLIC seshat::base seshat::ports seshat::resp seshat::commands seshat::raft
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
@@ -134,6 +135,8 @@ seshat_layer(service
     replica_steward_test.cc
     shard_changes_test.cc
     event_feeds_test.cc
+    proposal_gate_test.cc
+    option_words_test.cc
   TEST_LIBRARIES seshat::test_support)
 
 if(SESHAT_TESTS)

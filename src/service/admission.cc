@@ -7,8 +7,11 @@
 #include <initializer_list>
 #include <string_view>
 
+#include "outcome_replies.h"
 #include "permissions.h"
+#include "remote_scripts.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/commands/command_table.h"
 #include "seshat/scripting/script_text.h"
 
 namespace seshat {
@@ -39,14 +42,21 @@ bool RunsInMulti(const CommandSpec& spec) {
 }
 
 bool BlocksOnStream(const CommandSpec& spec, Arguments arguments) {
-  return Has(spec.flags, CommandFlag::kBlocking) && spec.full_name.starts_with("xread") &&
-         std::ranges::any_of(arguments,
-                             [](auto word) { return EqualsIgnoringCase(word, "block"); });
+  if (!Has(spec.flags, CommandFlag::kBlocking) || !spec.full_name.starts_with("xread"))
+    return false;
+  for (std::size_t i = 1; i + 1 < arguments.size(); ++i) {
+    const std::string_view option = arguments[i];
+    if (EqualsIgnoringCase(option, "block")) return true;
+    if (EqualsIgnoringCase(option, "streams")) break;
+    if (EqualsIgnoringCase(option, "count")) i += 1;
+    if (EqualsIgnoringCase(option, "group")) i += 2;
+  }
+  return false;
 }
 
 bool IsSureToWait(const CommandSpec& spec, Arguments arguments) {
   return BlocksOnStream(spec, arguments) && arguments.back() == "$" &&
-         EqualsIgnoringCase(arguments[arguments.size() - 3], "streams");
+         KeysOf(spec, arguments).size() == 1;
 }
 
 bool MayWrite(const CommandSpec& spec, Arguments arguments) {
@@ -54,17 +64,33 @@ bool MayWrite(const CommandSpec& spec, Arguments arguments) {
   if (!Has(spec.flags, CommandFlag::kRunsScripts)) {
     return Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
   }
-  if (spec.full_name.ends_with("_ro")) return false;
+  if (Has(spec.flags, CommandFlag::kReadOnly)) return false;
   if (spec.full_name != "eval") return true;
   const Result<LuaScript> script = ReadScript(arguments[1]);
   return !script || !script->flags.no_writes;
 }
 
-std::optional<Reply> BusyReply(const ServiceContext& context) {
+Duration BusyThreshold(const ServiceContext& context) {
+  constexpr std::uint64_t kMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
+  return std::chrono::milliseconds(
+      std::min(context.settings.busy_after_ms.load(std::memory_order_relaxed), kMsMax));
+}
+
+std::optional<Reply> LocalBusyReply(const ServiceContext& context) {
   if (!context.running_script.runs()) return std::nullopt;  // before each command: ask no clock
-  const std::chrono::milliseconds limit(
-      context.settings.busy_after_ms.load(std::memory_order_relaxed));
-  return context.running_script.BusyReply(context.ports.clock->Now(), limit);
+  return context.running_script.BusyReply(context.ports.clock->Now(), BusyThreshold(context));
+}
+
+std::optional<Reply> BusyReply(const ServiceContext& context) {
+  if (const auto remote = context.remote_scripts->FindBusy()) return ScriptBusy(remote->kind);
+  return LocalBusyReply(context);
+}
+
+std::optional<Reply> BusyStatistics(const ServiceContext& context) {
+  if (const auto remote = context.remote_scripts->FindBusy()) return ScriptStatistics(*remote);
+  const auto local = context.running_script.Describe(context.ports.clock->Now());
+  if (!local || local->duration < BusyThreshold(context)) return std::nullopt;
+  return ScriptStatistics(*local);
 }
 
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments) {
@@ -81,7 +107,7 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
     session.is_transaction_broken = session.in_transaction;
     if (spec.full_name != "exec") return denial;
     session.EndTransaction();
-    return Reply::Error("EXECABORT Transaction discarded because of: " + denial->text);
+    return ExecAborted(*denial);
   }
   if (session.context->settings.IsOutOfMemory() && NeedsMemory(spec, session.in_transaction)) {
     session.is_transaction_broken = session.in_transaction;
@@ -102,13 +128,13 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
 
 std::optional<Reply> RefusalOfQueued(const Session& session) {
   if (const std::optional<Reply> busy = BusyReply(*session.context)) {
-    return Reply::Error("EXECABORT Transaction discarded because of: " + busy->text);
+    return ExecAborted(*busy);
   }
   const auto grows = [](const QueuedCommand& queued) { return NeedsMemory(*queued.spec, false); };
   if (!session.context->settings.IsOutOfMemory() || std::ranges::none_of(session.queued, grows)) {
     return std::nullopt;
   }
-  return Reply::Error(fmt::format("EXECABORT Transaction discarded because of: {}", kOutOfMemory));
+  return ExecAborted(Reply::Error(kOutOfMemory));
 }
 
 }  // namespace seshat

@@ -22,8 +22,14 @@ bool BlocksOnStream(const CommandSpec& spec, Arguments arguments);
 // Whether it blocks for what comes after `$` in one stream. A read could find nothing.
 bool IsSureToWait(const CommandSpec& spec, Arguments arguments);
 
-// While a script runs for too long on this node.
+// This node's busy-reply-threshold.
+Duration BusyThreshold(const ServiceContext& context);
+// BUSY, while a script runs on this node for longer than that.
+std::optional<Reply> LocalBusyReply(const ServiceContext& context);
+// The same, or on a leader to which this node has forwarded a script.
 std::optional<Reply> BusyReply(const ServiceContext& context);
+// FUNCTION STATS of the script that BusyReply is about.
+std::optional<Reply> BusyStatistics(const ServiceContext& context);
 
 // The error reply, or nothing. What is refused between MULTI and EXEC breaks the transaction.
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments);

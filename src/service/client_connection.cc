@@ -228,6 +228,11 @@ bool ClientConnection::Begin(const CommandSpec& spec, Arguments arguments) {
   }
   RememberKeys(spec, arguments);
   if (Has(spec.flags, CommandFlag::kRunsScripts)) {
+    if (auto stats =
+            spec.full_name == "function|stats" ? BusyStatistics(*context_) : std::nullopt) {
+      Answer(&spec, *std::move(stats));
+      return true;
+    }
     if (!TakeWrite(spec, arguments)) return false;
     RememberKeysOfScript(spec, arguments);
     return true;

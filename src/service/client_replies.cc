@@ -49,9 +49,18 @@ Reply ClientConnection::Complete(const Stage::Answer& answer) {
   if (alone_) return RememberWatched(reply);
   const auto own_commands = std::exchange(own_commands_, {});
   if (reply.type != Reply::Type::kArray) return reply;  // not run, or nobody knows
+  // SUBSCRIBE has a reply for each channel. As in Redis, the array still has one element for each
+  // command, and the replies that do not fit follow it.
+  std::ptrdiff_t extra = 0;
   for (const auto& [place, command] : own_commands) {
-    reply.items.insert(reply.items.begin() + static_cast<std::ptrdiff_t>(place), RunOwn(command));
+    Reply last = RunOwn(command);
+    const std::vector<Reply> first = std::exchange(session_.first_replies, {});
+    const auto at = reply.items.begin() + static_cast<std::ptrdiff_t>(place) + extra;
+    reply.items.insert(reply.items.insert(at, std::move(last)), first.begin(), first.end());
+    extra += std::ssize(first);
   }
+  session_.replies_after_exec.assign(reply.items.end() - extra, reply.items.end());
+  reply.items.erase(reply.items.end() - extra, reply.items.end());
   return reply;
 }
 
@@ -59,8 +68,10 @@ void ClientConnection::Encode(const CommandSpec* spec, const Reply& reply,
                               MonotonicTime started_at) {
   if (reply.IsError()) context_->metrics.RecordError(reply.text);
   done_.push_back({.spec = spec, .is_error = reply.IsError(), .started_at = started_at});
+  const std::vector<Reply> following = std::exchange(session_.replies_after_exec, {});
   if (DropsReply(spec)) return;
   EncodeReply(reply, session_.version, out_);
+  for (const Reply& next : following) EncodeReply(next, session_.version, out_);
   SendIfLong();
 }
 
@@ -68,7 +79,7 @@ bool ClientConnection::DropsReply(const CommandSpec* spec) {
   if (session_.replies_to_drop == 0) return false;
   if (session_.replies_to_drop != Session::kAllReplies) --session_.replies_to_drop;
   // As with Redis: what SUBSCRIBE answers is a message.
-  return spec == nullptr || !spec->full_name.ends_with("subscribe");
+  return spec == nullptr || session_.in_transaction || !spec->full_name.ends_with("subscribe");
 }
 
 void ClientConnection::Deliver(const Reply& message) {

@@ -83,13 +83,9 @@ void ExpiryDriver::Propose(const std::vector<DueKey>& keys) {
   }
   const UnixMillis earliest = std::ranges::min(keys, {}, &DueKey::expires_at).expires_at;
   in_flight_.fetch_add(1, std::memory_order_acq_rel);
-  std::vector<Proposal> proposals;
-  proposals.push_back({.command = EncodeExpireKeys(named),
-                       .waiter = MakeCommandWaiter([self = shared_from_this(), count = keys.size(),
-                                                    earliest](const CommandOutcome& outcome) {
-                         self->OnOutcome(outcome, count, earliest);
-                       })});
-  group_->Propose(std::move(proposals));
+  ports_.propose(EncodeExpireKeys(named),
+                 [self = shared_from_this(), count = keys.size(), earliest](
+                     const CommandOutcome& outcome) { self->OnOutcome(outcome, count, earliest); });
 }
 
 void ExpiryDriver::OnOutcome(const CommandOutcome& outcome, std::size_t key_count,

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -28,6 +29,8 @@ struct ExpiryPorts {
   const StateStore* store = nullptr;
   Executor* background = nullptr;  // may block
   FatalHandler* fatal = nullptr;   // a keyspace that cannot be read stops the node
+  // ProposalGate::ProposeInternal of the group.
+  std::function<void(std::string, UniqueFunction<void(CommandOutcome)>)> propose;
 };
 
 // Threads: owned by ports.background, except Start, Stop and ExpireNow (thread-safe).

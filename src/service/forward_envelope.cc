@@ -10,6 +10,7 @@ namespace seshat {
 namespace {
 
 constexpr std::uint32_t kEnvelopeVersion = 1;
+constexpr std::uint64_t kTimeLeftMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
 
 Status CheckVersion(std::string_view what, bool decoded, std::uint32_t version) {
   if (!decoded || version == 0) {
@@ -71,7 +72,7 @@ Result<ForwardRequest> DecodeForwardRequest(std::string_view bytes) {
                    std::make_move_iterator(message.mutable_commands()->end())},
       .version = message.resp_version() == 3 ? RespVersion::kResp3 : RespVersion::kResp2,
       .user = message.user(),
-      .time_left = std::chrono::milliseconds(message.deadline_ms()),
+      .time_left = std::chrono::milliseconds(std::min(message.deadline_ms(), kTimeLeftMsMax)),
       .request_id = message.request_id(),
       .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext()),
       .kind = static_cast<ForwardKind>(message.kind())};

@@ -116,6 +116,7 @@ void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardReques
   if (ExecuteAsLeader(from, size_bytes, request, group, reply)) return;
   const TraceContext trace = context_.ports.tracer == nullptr ? TraceContext() : request.trace;
   const bool needs_room = !is_system && request.kind == ForwardKind::kWrites;
+  const MonotonicTime deadline = context_.ports.clock->Now() + request.time_left;
   Work work = Prepare(std::move(request));
   if (const auto& refusal = context_.ports.write_refusal; refusal && needs_room) {
     if (const std::optional<std::string> why = refusal())
@@ -134,7 +135,7 @@ void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardReques
     reply(EncodeForwardReply(answer));
   };
   if (is_system) return ProposeBatch(*group, std::move(commands), trace, std::move(done));
-  replica.gate->Propose(std::move(commands), trace, std::move(done));
+  replica.gate->Propose(std::move(commands), trace, deadline, std::move(done));
 }
 
 void ForwardReceiver::Read(const ForwardRequest& request, SendReply reply) {

@@ -38,6 +38,10 @@ void AskNode(ServiceContext& context, NodeId node, const NodeQuestion& question,
 
 NodeAnswer AnswerNodeQuestion(ServiceContext& context, const NodeQuestion& question) {
   NodeAnswer answer{.first_session = context.options.first_session};
+  if (question.wants_script) {
+    constexpr std::size_t kCommandBytesMax = 64 << 10;
+    answer.script = context.running_script.Describe(context.ports.clock->Now(), kCommandBytesMax);
+  }
   if (!question.wants_shards) return answer;
   for (const auto& [group, replica] : context.router.Replicas()) {
     if (!replica.group->IsLeader()) continue;

@@ -34,6 +34,18 @@ void Add(const Reply& more, Reply& together) {
   }
 }
 
+// SCRIPT KILL and FUNCTION KILL: a node that has killed one counts most, then a node that is busy
+// with the other kind.
+void AddKill(const Reply& more, Reply& together) {
+  if (together.integer == 0 && (more.integer > 0 || more.IsError())) together = more;
+}
+
+Reply ForClient(const CommandSpec& spec, Reply together) {
+  if (spec.Name() != "kill" || together.IsError()) return together;
+  return together.integer > 0 ? Reply::Ok()
+                              : Reply::Error("NOTBUSY No scripts in execution right now.");
+}
+
 }  // namespace
 
 NodesStage::NodesStage(StageSetup setup, const CommandSpec& spec, Arguments arguments)
@@ -45,7 +57,7 @@ NodesStage::NodesStage(StageSetup setup, const CommandSpec& spec, Arguments argu
 
 Reply NodesStage::Tell(const StageSetup& setup, const CommandSpec& spec, Arguments arguments) {
   const auto stage = std::make_shared<NodesStage>(setup, spec, arguments);
-  Reply here = stage->together_;
+  Reply here = ForClient(spec, stage->together_);
   stage->Abandon();
   stage->Launch();
   return here;
@@ -60,7 +72,7 @@ void NodesStage::Start() {
   const std::vector<ClusterMember>& members = lane().Table(context().router)->state().members;
   missing_ = static_cast<std::size_t>(
       std::ranges::count_if(members, [&](const auto& member) { return member.id != here; }));
-  if (missing_ == 0 || together_.IsError()) return Answer();
+  if (missing_ == 0) return Answer();
   const ForwardRequest request{.group = group(),
                                .commands = {command_},
                                .version = RespVersion::kResp3,
@@ -88,18 +100,16 @@ void NodesStage::OnAnswer(const Result<std::string>& answer) {
     if (reply && reply->replies.size() == 1) {
       RespDecoder decoder;
       decoder.Feed(reply->replies.front());
-      if (const auto decoded = decoder.Next(); decoded && *decoded) Add(**decoded, together_);
+      if (const auto decoded = decoder.Next(); decoded && *decoded) {
+        (spec_.Name() == "kill" ? AddKill : Add)(**decoded, together_);
+      }
     }
   }
   if (--missing_ == 0) Answer();
 }
 
 void NodesStage::Answer() {
-  if (spec_.Name() == "kill" && !together_.IsError()) {
-    together_ = together_.integer > 0 ? Reply::Ok()
-                                      : Reply::Error("NOTBUSY No scripts in execution right now.");
-  }
-  Settle(index_, std::move(together_));
+  Settle(index_, ForClient(spec_, std::move(together_)));
   Finish();
 }
 

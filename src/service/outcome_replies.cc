@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "running_script.h"
 #include "seshat/commands/error_replies.h"
 
 namespace seshat {
@@ -18,7 +19,7 @@ Reply OutcomeUnknown(std::string_view why) {
 }
 
 bool IsNotApplied(const Reply& reply) {
-  return reply.IsError() && reply.text.contains("; not applied");
+  return (reply.IsError() && reply.text.contains("; not applied")) || IsScriptBusy(reply);
 }
 
 Reply AsNotApplied(Reply error) {
@@ -26,6 +27,10 @@ Reply AsNotApplied(Reply error) {
   if (error.text.starts_with(unknown)) return NotApplied(error.text.substr(unknown.size()));
   if (!IsNotApplied(error)) error.text += "; not applied";
   return error;
+}
+
+Reply ExecAborted(const Reply& why) {
+  return Reply::Error("EXECABORT Transaction discarded because of: " + why.text);
 }
 
 Reply NotFoundedYet() {

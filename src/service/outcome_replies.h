@@ -31,4 +31,7 @@ bool IsNotApplied(const Reply& reply);
 // become of the step itself.
 Reply AsNotApplied(Reply error);
 
+// The reply of an EXEC that has changed nothing because of the error `why`.
+Reply ExecAborted(const Reply& why);
+
 }  // namespace seshat

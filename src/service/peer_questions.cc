@@ -1,6 +1,7 @@
 #include "peer_questions.h"
 
 #include <algorithm>
+#include <chrono>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -109,6 +110,23 @@ bool ReadEvents(const v1::EventPage::Entry& entry, ClientEvents& events) {
   return true;
 }
 
+void WriteScriptStatus(const ScriptStatus& script, v1::NodeAnswer::Script& out) {
+  out.set_is_function(script.kind == ScriptKind::kFunction);
+  out.set_name(script.name);
+  for (const std::string& word : script.command) out.add_command(word);
+  out.set_duration_ms(static_cast<std::uint32_t>(script.duration / std::chrono::milliseconds(1)));
+  out.set_library_count(script.counts.libraries);
+  out.set_function_count(script.counts.functions);
+}
+
+ScriptStatus ReadScriptStatus(const v1::NodeAnswer::Script& in) {
+  return {.kind = in.is_function() ? ScriptKind::kFunction : ScriptKind::kScript,
+          .name = in.name(),
+          .command = {in.command().begin(), in.command().end()},
+          .duration = std::chrono::milliseconds(in.duration_ms()),
+          .counts = {in.library_count(), in.function_count()}};
+}
+
 std::string BehindZeroByte(const v1::PeerQuestion& message) {
   std::string bytes(1, '\0');
   message.AppendToString(&bytes);
@@ -136,6 +154,7 @@ std::string EncodeQuestion(const NodeQuestion& question) {
   v1::PeerQuestion message;
   message.mutable_node()->set_wants_keys(question.wants_keys);
   message.mutable_node()->set_wants_shards(question.wants_shards);
+  message.mutable_node()->set_wants_script(question.wants_script);
   return BehindZeroByte(message);
 }
 
@@ -143,7 +162,8 @@ std::variant<std::monostate, EventPoll, NodeQuestion> DecodeQuestion(std::string
   v1::PeerQuestion message;
   if (!message.ParseFromString(std::string(request.substr(1)))) return {};
   if (message.has_node()) {
-    return NodeQuestion{message.node().wants_keys(), message.node().wants_shards()};
+    return NodeQuestion{message.node().wants_keys(), message.node().wants_shards(),
+                        message.node().wants_script()};
   }
   if (!message.has_poll()) return {};
   const v1::EventPoll& in = message.poll();
@@ -194,6 +214,7 @@ std::optional<PolledPage> DecodePage(const std::string& bytes) {
 std::string EncodeNodeAnswer(const NodeAnswer& answer) {
   v1::NodeAnswer message;
   message.set_first_session(answer.first_session);
+  if (answer.script) WriteScriptStatus(*answer.script, *message.mutable_script());
   for (const auto& [group, shard] : answer.led) {
     auto& out = *message.add_led();
     out.set_group_id(group.value());
@@ -212,6 +233,7 @@ std::optional<NodeAnswer> DecodeNodeAnswer(const std::string& bytes) {
   v1::NodeAnswer message;
   if (!message.ParseFromString(bytes) || message.first_session() == 0) return std::nullopt;
   NodeAnswer answer{.first_session = message.first_session()};
+  if (message.has_script()) answer.script = ReadScriptStatus(message.script());
   for (const auto& in : message.led()) {
     LedShard& shard = answer.led[GroupId(in.group_id())];
     shard.term = Term(in.term());

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <variant>
 
+#include "running_script.h"
 #include "seshat/base/ids.h"
 #include "seshat/service/event_log.h"
 
@@ -33,6 +34,7 @@ struct PolledPage {
 struct NodeQuestion {
   bool wants_keys = false;  // all replicas there are to record changes of keys for a while
   bool wants_shards = false;
+  bool wants_script = false;
 };
 
 struct KeyCounts {
@@ -49,6 +51,7 @@ struct LedShard {
 struct NodeAnswer {
   std::uint64_t first_session = 0;
   std::map<GroupId, LedShard> led = {};
+  std::optional<ScriptStatus> script = {};
 };
 
 inline bool IsPeerQuestion(std::string_view request) {

@@ -48,8 +48,11 @@ std::optional<Reply> DenialOfOtherKeys(const UserRules& rules, const CommandSpec
           fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.",
                       is("get") ? "GET" : "BY"));
     }
-    if (is("get") || is("by") || is("store")) ++i;
-    if (is("limit")) i += 2;
+    if (is("get") || is("by") || is("store")) {
+      ++i;
+    } else if (is("limit")) {
+      i += 2;
+    }
   }
   return std::nullopt;
 }

@@ -27,11 +27,20 @@ Interest InterestOf(const ServiceContext& context, std::string_view name, Argume
     return context.settings.keyspace_events.load() != 0 ? Interest::kKeys : Interest::kMessages;
   }
   if (name == "client|tracking" && EqualsIgnoringCase(arguments[2], "on")) return Interest::kKeys;
-  const bool sets_events =
-      name == "config|set" && std::ranges::any_of(arguments, [](std::string_view word) {
-        return EqualsIgnoringCase(word, "notify-keyspace-events");
-      });
-  return sets_events && !context.subscriptions.empty() ? Interest::kKeys : Interest::kReplies;
+  if (name != "config|set" || context.subscriptions.empty()) return Interest::kReplies;
+  for (std::size_t i = 2; i < arguments.size(); i += 2) {
+    if (EqualsIgnoringCase(arguments[i], "notify-keyspace-events")) return Interest::kKeys;
+  }
+  return Interest::kReplies;
+}
+
+Interest InterestOfQueued(const Session& session) {
+  Interest interest = Interest::kReplies;
+  for (const QueuedCommand& queued : session.queued) {
+    interest = std::max(
+        interest, InterestOf(*session.context, queued.spec->full_name, queued.arguments.view()));
+  }
+  return interest;
 }
 
 // A follower applies a write after it was acknowledged. Who begins to listen in between would hear
@@ -61,13 +70,15 @@ bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const
                 Arguments arguments, bool is_next) {
   const std::optional<MonotonicTime> held_since = std::exchange(session.held_since, std::nullopt);
   if (table.shards().size() <= 1) return true;
-  if (spec.serve == nullptr && !session.WantsRedirection()) return true;
+  const bool is_exec = session.in_transaction && spec.full_name == "exec";
+  if (spec.serve == nullptr && !is_exec && !session.WantsRedirection()) return true;
 
   ServiceContext& context = *session.context;
   const MonotonicTime now = context.ports.clock->Now();
   const MonotonicTime since = held_since.value_or(now);
   bool is_prepared = true;
-  if (const Interest interest = InterestOf(context, spec.full_name, arguments);
+  if (const Interest interest =
+          is_exec ? InterestOfQueued(session) : InterestOf(context, spec.full_name, arguments);
       interest != Interest::kReplies) {
     is_prepared = is_next && context.feeds->PrepareFor(interest);
     if (is_next && interest == Interest::kKeys) {

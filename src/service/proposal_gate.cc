@@ -23,32 +23,42 @@ bool IsStatistics(std::string_view bytes) {
 }
 
 // No reply: an earlier attempt may have been applied, which only the command's own node knows.
-CommandOutcome Busy() {
-  return CommandOutcome::NotApplied(
-      Error(ErrorCode::kResourceExhausted,
-            "a script runs on the leader for too long; SCRIPT KILL or FUNCTION KILL ends it"),
-      kNoNode);
+CommandOutcome Busy(const Reply& busy) {
+  return CommandOutcome::NotApplied(Error(ErrorCode::kResourceExhausted, busy.text), kNoNode);
 }
 
 }  // namespace
+
+MonotonicTime HoldDeadline(const ServiceContext& context, MonotonicTime deadline) {
+  return deadline -
+         std::min<Duration>(std::chrono::seconds(1), context.options.request_timeout / 4);
+}
+
+void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
+  outcomes.resize(commands.size(), rest);
+  done(std::move(outcomes));
+}
 
 ProposalGate::ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
                            const ReplicatedLimits& limits, Executor& scripts)
     : context_(context), group_(std::move(group)), scripts_(scripts), id_(id), limits_(limits) {}
 
 void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
-                           Done done) {
-  if (BusyReply(context_)) {
+                           MonotonicTime deadline, Done done) {
+  if (const std::optional<Reply> busy = LocalBusyReply(context_)) {
     const MonotonicTime now = context_.ports.clock->Now();
     std::vector<CommandOutcome> outcomes;
     for (const std::string& command : commands) {
-      const std::optional<Reply> statistics =
-          IsStatistics(command) ? context_.running_script.Statistics(now) : std::nullopt;
-      outcomes.push_back(statistics ? CommandOutcome::Applied(*statistics) : Busy());
+      const std::optional<ScriptStatus> script =
+          IsStatistics(command) ? context_.running_script.Describe(now) : std::nullopt;
+      outcomes.push_back(script ? CommandOutcome::Applied(ScriptStatistics(*script)) : Busy(*busy));
     }
     return done(std::move(outcomes));
   }
-  Batch batch{.commands = std::move(commands), .done = std::move(done), .trace = trace};
+  Batch batch{.commands = std::move(commands),
+              .done = std::move(done),
+              .trace = trace,
+              .held_until = HoldDeadline(context_, deadline)};
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
   if (!batch.has_scripts || id_ == kFirstDataGroup) {
     if (PassOrHold(batch)) Send(std::move(batch));
@@ -57,11 +67,21 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
   // Shard 1 has the scripts that were loaded, and the users.
   context_.router.CatchUp(kFirstDataGroup, [self = shared_from_this(), batch = std::move(batch)](
                                                const Status& status) mutable {
-    if (!status)
-      return batch.done(
-          {batch.commands.size(), CommandOutcome::NotApplied(status.error(), kNoNode)});
+    if (!status) return batch.Finish(CommandOutcome::NotApplied(status.error(), kNoNode));
     self->PassOrHold(batch);
   });
+}
+
+void ProposalGate::ProposeInternal(std::string command, UniqueFunction<void(CommandOutcome)> done) {
+  Batch batch{.commands = {},
+              .done =
+                  [done = std::move(done)](std::vector<CommandOutcome> outcomes) mutable {
+                    done(std::move(outcomes.front()));
+                  },
+              .trace = {},
+              .held_until = context_.ports.clock->Now() + context_.options.request_timeout};
+  batch.commands.push_back(std::move(command));
+  if (PassOrHold(batch)) Send(std::move(batch));
 }
 
 bool ProposalGate::PassOrHold(Batch& batch) {
@@ -87,15 +107,22 @@ void ProposalGate::LookAfterScripts() {
     script.Kill(ScriptKind::kScript);
     script.Kill(ScriptKind::kFunction);
   }
-  if (!BusyReply(context_)) return;
-  std::deque<Batch> refused;
+  RefuseOverdue();
+}
+
+void ProposalGate::RefuseOverdue() {
+  const std::optional<Reply> busy = LocalBusyReply(context_);
+  const MonotonicTime now = context_.ports.clock->Now();
+  Batches refused;
   {
     const MutexLock lock(mutex_);
-    refused.swap(held_);
+    std::erase_if(held_, [&](Batch& batch) {
+      if (!busy && now < batch.held_until) return false;
+      refused.push_back(std::move(batch));
+      return true;
+    });
   }
-  for (Batch& batch : refused) {
-    batch.done({batch.commands.size(), Busy()});
-  }
+  for (Batch& batch : refused) batch.Finish(busy ? Busy(*busy) : TimedOutBehindScripts());
 }
 
 void ProposalGate::Clear() {
@@ -150,11 +177,14 @@ ProposalGate::Batches ProposalGate::TakeScripts() {
 }
 
 void ProposalGate::RunRound() {
+  RefuseOverdue();
   Batches round = TakeScripts();
-  if (round.empty()) return EndRound();  // refused while another shard's script ran
-  std::vector<std::string> commands;
+  if (round.empty()) return EndRound();  // they were refused while they waited
+  std::vector<ScriptRunner::Command> commands;
   for (const Batch& batch : round) {
-    commands.insert(commands.end(), batch.commands.begin(), batch.commands.end());
+    for (std::size_t i = batch.outcomes.size(); i < batch.commands.size(); ++i) {
+      commands.push_back({batch.commands[i], batch.held_until});
+    }
   }
   if (!group_->IsLeader()) {
     OnRound(CommandOutcome::NotApplied(Error(ErrorCode::kUnavailable, "this node does not lead"),
@@ -170,6 +200,12 @@ void ProposalGate::RunRound() {
     OnRound(
         CommandOutcome::NotApplied(Error(ErrorCode::kCancelled, "this node is stopping"), kNoNode),
         std::move(round), {});
+    return EndRound();
+  }
+  if (context_.stopping.load(std::memory_order_acquire)) {
+    // Shutdown stops all scripts. Other nodes send theirs to the next leader.
+    const Error why(ErrorCode::kFailedPrecondition, "this node is stopping");
+    OnRound(CommandOutcome::NotApplied(why, kNoNode), std::move(round), {});
     return EndRound();
   }
   const TraceContext trace = round.front().trace;
@@ -192,6 +228,7 @@ void ProposalGate::RunRound() {
 }
 
 void ProposalGate::EndRound() {
+  RefuseOverdue();
   Batches others;
   bool begins = false;
   {
@@ -211,22 +248,22 @@ void ProposalGate::EndRound() {
 
 void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
                            std::vector<CommandOutcome> runs) {
-  // Something has changed under the scripts, such as a key that was due.
-  if (outcome.kind == CommandOutcome::Kind::kApplied && outcome.reply.IsNull()) {
-    const MutexLock lock(mutex_);
-    held_.insert(held_.begin(), std::make_move_iterator(round.begin()),
-                 std::make_move_iterator(round.end()));
-    if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
-    return;
-  }
-  auto next = runs.begin();
-  for (Batch& batch : round) {
-    std::vector<CommandOutcome> outcomes(batch.commands.size(), outcome);
-    if (outcome.kind == CommandOutcome::Kind::kApplied) {
-      for (CommandOutcome& each : outcomes) each = std::move(*next++);
+  const bool is_applied = outcome.kind == CommandOutcome::Kind::kApplied;
+  // Null: something has changed under the scripts, such as by an entry of the previous leader.
+  if (!is_applied || outcome.reply.IsNull()) runs.clear();
+  auto run = runs.begin();
+  auto batch = round.begin();
+  for (; batch != round.end(); ++batch) {
+    for (; run != runs.end() && batch->outcomes.size() < batch->commands.size(); ++run) {
+      batch->outcomes.push_back(std::move(*run));
     }
-    batch.done(std::move(outcomes));
+    if (is_applied && batch->outcomes.size() < batch->commands.size()) break;
+    batch->Finish(outcome);
   }
+  if (batch == round.end()) return;
+  const MutexLock lock(mutex_);
+  held_.insert(held_.begin(), std::make_move_iterator(batch), std::make_move_iterator(round.end()));
+  if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
 }
 
 }  // namespace seshat

@@ -2,7 +2,8 @@
 //
 // Scripts run at the leader before they are in the log, on what everything before them has come to
 // (commands' script_round.h). So while they run, other commands wait here; those that have no
-// scripts go on as soon as the scripts' writes are on their way.
+// scripts go on as soon as the scripts' writes are on their way. Everything goes through here,
+// expiry too: a write that overtook a script would make it run again.
 #pragma once
 
 #include <atomic>
@@ -19,6 +20,10 @@
 
 namespace seshat {
 
+// When a command that has not reached the log stops waiting. It is shortly before `deadline`, so
+// that the client hears "not applied" instead of an unknown outcome.
+MonotonicTime HoldDeadline(const ServiceContext& context, MonotonicTime deadline);
+
 // Threads: thread-safe.
 class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
  public:
@@ -29,8 +34,12 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
                const ReplicatedLimits& limits, Executor& scripts);
 
-  // As ProposeBatch.
-  void Propose(std::vector<std::string> commands, const TraceContext& trace, Done done)
+  // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
+  // if they still wait at its HoldDeadline, or a script on this node is busy (the message is BUSY).
+  void Propose(std::vector<std::string> commands, const TraceContext& trace, MonotonicTime deadline,
+               Done done) SESHAT_EXCLUDES(mutex_);
+  // A command of the leader itself. Only scripts of this shard delay it.
+  void ProposeInternal(std::string command, UniqueFunction<void(CommandOutcome)> done)
       SESHAT_EXCLUDES(mutex_);
 
   // Now and then: who waits for a script that runs for long gets an error, and it is stopped when
@@ -48,7 +57,12 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     std::vector<std::string> commands;
     Done done;
     TraceContext trace;
+    MonotonicTime held_until;
     bool has_scripts = false;
+    std::vector<CommandOutcome> outcomes = {};  // of its first commands, from earlier rounds
+
+    // The remaining commands get `rest`.
+    void Finish(const CommandOutcome& rest);
   };
   using Batches = std::vector<Batch>;
   enum class Phase {
@@ -61,6 +75,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
 
   // True: the caller is to send it now.
   bool PassOrHold(Batch& batch) SESHAT_EXCLUDES(mutex_);
+  void RefuseOverdue() SESHAT_EXCLUDES(mutex_);
   void Send(Batch batch);
   void OnSent() SESHAT_EXCLUDES(mutex_);
   // Whether scripts can run now; then the caller has to call PostRound.

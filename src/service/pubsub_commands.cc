@@ -143,11 +143,11 @@ Reply AnswerForThisNode(ServiceContext& context, const CommandSpec& spec, Argume
   }
   const std::string_view name = spec.Name();
   if (name == "kill") {
-    const bool is_script = spec.full_name == "script|kill";
-    if (context.running_script.Kill(is_script ? ScriptKind::kScript : ScriptKind::kFunction)) {
-      return count(1);
-    }
-    return BusyReply(context).value_or(count(0));
+    const ScriptKind wanted =
+        spec.full_name == "script|kill" ? ScriptKind::kScript : ScriptKind::kFunction;
+    if (context.running_script.Kill(wanted)) return count(1);
+    const std::optional<Reply> busy = BusyReply(context);
+    return busy && *busy != ScriptBusy(wanted) ? *busy : count(0);
   }
   if (name == "numpat") return count(subscriptions.size(ChannelKind::kPattern));
   const ChannelKind kind =
@@ -158,8 +158,7 @@ Reply AnswerForThisNode(ServiceContext& context, const CommandSpec& spec, Argume
 
 std::span<const CommandSpec> PubSubCommands() {
   constexpr auto kAnyTime = CommandFlag::kPubSub | CommandFlag::kLoading | CommandFlag::kStale;
-  constexpr auto kListen =
-      kAnyTime | CommandFlag::kNoScript | CommandFlag::kAlone | CommandFlag::kNoMulti;
+  constexpr auto kListen = kAnyTime | CommandFlag::kNoScript | CommandFlag::kAlone;
   constexpr auto kAsk = kAnyTime | CommandFlag::kAsksNodes | CommandFlag::kAlone;
   constexpr auto kSend = kAsk | CommandFlag::kFast | CommandFlag::kMayReplicate;
   constexpr auto kNone = AclCategory::kNone;

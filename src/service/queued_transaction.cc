@@ -55,7 +55,11 @@ QueuedTransaction EncodeQueued(const Session& session) {
     const QueuedCommand& queued = session.queued[i];
     const CommandSpec& spec = *queued.spec;
     const Arguments arguments = queued.arguments.view();
-    if (const std::optional<Reply> denial = DenialInExec(session, queued)) {
+    std::optional<Reply> denial = DenialInExec(session, queued);
+    if (!denial && spec.full_name == "ssubscribe") {  // Redis allows only the two older forms
+      denial = Reply::Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
+    }
+    if (denial) {
       transaction.own_commands.emplace_back(
           i, QueuedCommand{&kDenied, OwnedArguments(std::array{std::string_view(denial->text)})});
       transaction.only_reads = false;

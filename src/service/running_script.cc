@@ -2,11 +2,14 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
 namespace seshat {
 namespace {
+
+constexpr std::string_view kBusyPrefix = "BUSY Redis is busy running a script.";
 
 Reply Count(std::size_t number) {
   return Reply::Integer(static_cast<std::int64_t>(number));
@@ -20,6 +23,25 @@ Reply ScriptStatistics(Reply running, const LibraryCounts& counts) {
        Reply::Map({Reply::Bulk("LUA"),
                    Reply::Map({Reply::Bulk("libraries_count"), Count(counts.libraries),
                                Reply::Bulk("functions_count"), Count(counts.functions)})})});
+}
+
+Reply ScriptStatistics(const ScriptStatus& script) {
+  std::vector<Reply> words;
+  for (const std::string& word : script.command) words.push_back(Reply::Bulk(word));
+  const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(script.duration).count();
+  return ScriptStatistics(
+      Reply::Map({Reply::Bulk("name"), Reply::Bulk(script.name), Reply::Bulk("command"),
+                  Reply::Array(std::move(words)), Reply::Bulk("duration_ms"), Reply::Integer(ms)}),
+      script.counts);
+}
+
+Reply ScriptBusy(ScriptKind kind) {
+  return Reply::Error(fmt::format("{} You can only call {} KILL or SHUTDOWN NOSAVE.", kBusyPrefix,
+                                  kind == ScriptKind::kFunction ? "FUNCTION" : "SCRIPT"));
+}
+
+bool IsScriptBusy(const Reply& reply) {
+  return reply.IsError() && reply.text.contains(kBusyPrefix);
 }
 
 void RunningScript::Begin(ScriptKind kind, std::string_view name, Arguments command,
@@ -63,22 +85,24 @@ std::optional<Reply> RunningScript::BusyReply(MonotonicTime now, Duration limit)
   if (!runs_.load(std::memory_order_relaxed)) return std::nullopt;
   const MutexLock lock(mutex_);
   if (!runs_.load(std::memory_order_relaxed) || now - since_ < limit) return std::nullopt;
-  return Reply::Error(
-      fmt::format("BUSY Redis is busy running a script. You can only call {} KILL or SHUTDOWN "
-                  "NOSAVE.",
-                  kind_ == ScriptKind::kFunction ? "FUNCTION" : "SCRIPT"));
+  return ScriptBusy(kind_);
 }
 
-std::optional<Reply> RunningScript::Statistics(MonotonicTime now) const {
+std::optional<ScriptStatus> RunningScript::Describe(MonotonicTime now,
+                                                    std::size_t command_bytes_max) const {
   const MutexLock lock(mutex_);
   if (!runs_.load(std::memory_order_relaxed)) return std::nullopt;
-  std::vector<Reply> words;
-  for (const std::string& word : command_) words.push_back(Reply::Bulk(word));
-  const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(now - since_).count();
-  return ScriptStatistics(
-      Reply::Map({Reply::Bulk("name"), Reply::Bulk(name_), Reply::Bulk("command"),
-                  Reply::Array(std::move(words)), Reply::Bulk("duration_ms"), Reply::Integer(ms)}),
-      counts_);
+  ScriptStatus status{.kind = kind_,
+                      .name = name_,
+                      .duration = std::max(now - since_, Duration::zero()),
+                      .counts = counts_};
+  std::size_t bytes = 0;
+  for (const std::string& word : command_) {
+    if (bytes >= command_bytes_max) break;
+    status.command.push_back(word.substr(0, command_bytes_max - bytes));
+    bytes += word.size() + 1;
+  }
+  return status;
 }
 
 }  // namespace seshat

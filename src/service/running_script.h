@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -22,8 +23,22 @@ struct LibraryCounts {
   std::size_t functions = 0;
 };
 
+// A script while it runs.
+struct ScriptStatus {
+  ScriptKind kind = ScriptKind::kScript;
+  std::string name = {};
+  std::vector<std::string> command = {};
+  Duration duration{0};
+  LibraryCounts counts = {};
+};
+
+// The BUSY error, and whether a reply is it or an EXECABORT because of it.
+Reply ScriptBusy(ScriptKind kind);
+bool IsScriptBusy(const Reply& reply);
+
 // FUNCTION STATS. `running`: null when nothing runs.
 Reply ScriptStatistics(Reply running, const LibraryCounts& counts);
+Reply ScriptStatistics(const ScriptStatus& script);
 
 // Threads: thread-safe; Begin and End: the thread that runs scripts.
 class RunningScript {
@@ -45,8 +60,10 @@ class RunningScript {
   bool runs() const { return runs_.load(std::memory_order_relaxed); }
   // The reply that others get when one runs for longer than `limit`.
   std::optional<Reply> BusyReply(MonotonicTime now, Duration limit) const SESHAT_EXCLUDES(mutex_);
-  // FUNCTION STATS. Nothing: none runs.
-  std::optional<Reply> Statistics(MonotonicTime now) const SESHAT_EXCLUDES(mutex_);
+  // Nothing: none runs. The command is cut off after `command_bytes_max`.
+  std::optional<ScriptStatus> Describe(MonotonicTime now,
+                                       std::size_t command_bytes_max = SIZE_MAX) const
+      SESHAT_EXCLUDES(mutex_);
 
  private:
   std::atomic<bool> stop_{false};

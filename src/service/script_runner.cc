@@ -8,6 +8,7 @@
 
 #include "admission.h"
 #include "node_commands.h"
+#include "outcome_replies.h"
 #include "permissions.h"
 #include "service_context.h"
 #include "seshat/base/ascii_case.h"
@@ -15,6 +16,7 @@
 #include "seshat/base/try.h"
 #include "seshat/commands/error_replies.h"
 #include "seshat/commands/integer_text.h"
+#include "seshat/service/memory_limit.h"
 
 namespace seshat {
 namespace {
@@ -23,6 +25,17 @@ namespace {
 constexpr std::size_t kTextBytesMax = 64 << 20;
 // Of one script: all of it has to fit into one entry of the log.
 constexpr std::size_t kWrittenBytesMax = 32 << 20;
+constexpr std::size_t kWrittenWithLastCallBytesMax = 56 << 20;
+// A round takes no further command once its writes, changed rows and replies are this large.
+constexpr std::size_t kRoundBytesTarget = 4 << 20;
+// Lua gets an eighth of the node's memory, but enough to work with the largest value.
+constexpr std::size_t kLuaBytesMin = 64 << 20;
+
+std::size_t ScriptReplyBytes(const Reply& reply) {
+  std::size_t bytes = sizeof(Reply) + reply.text.size();
+  for (const Reply& item : reply.items) bytes += ScriptReplyBytes(item);
+  return bytes;
+}
 
 // What follows the name of a script or function: numkeys key [key ...] arg [arg ...].
 struct ScriptArguments {
@@ -46,8 +59,9 @@ Reply Missing(std::string_view what) {
   return Reply::Error("ERR " + std::string(what) + " not found");
 }
 
-bool IsReadOnly(std::string_view command) {
-  return command.ends_with("_ro") || command.ends_with("_RO");
+Reply WritesTooMuch() {
+  return Reply::Error(
+      fmt::format("ERR this script writes too much: the limit is {} MiB", kWrittenBytesMax >> 20));
 }
 
 Reply RefusesToWrite() {
@@ -67,6 +81,13 @@ bool IsFlushOption(Arguments arguments) {
 }
 
 }  // namespace
+
+CommandOutcome TimedOutBehindScripts() {
+  return CommandOutcome::NotApplied(
+      Error(ErrorCode::kResourceExhausted,
+            "timed out in the leader's queue for scripts (limits.request_ms_max)"),
+      kNoNode);
+}
 
 // What the running script calls.
 class ScriptRunner::Host final : public ScriptHost {
@@ -101,8 +122,14 @@ class ScriptRunner::Host final : public ScriptHost {
   Reply Run(const CommandSpec& spec, Arguments arguments) {
     const auto denial = DenialInScript(runner_.context_, runner_.user_.get(), spec, arguments);
     if (denial) return *denial;
-    if (Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate) && !may_write_) {
+    const bool writes = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
+    if (writes && !may_write_) {
       return Reply::Error("ERR Write commands are not allowed from read-only scripts.");
+    }
+    if (writes && !FitsInEntry(arguments)) {
+      runner_.writes_too_much_ = true;
+      runner_.stop().store(true, std::memory_order_relaxed);
+      return WritesTooMuch();
     }
     if (spec.run == nullptr) return CallNode(spec, arguments);
     if (Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
@@ -112,10 +139,6 @@ class ScriptRunner::Host final : public ScriptHost {
     if (BlocksOnStream(spec, arguments)) {
       return Reply::Error(fmt::format(
           "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
-    }
-    if (runner_.round_->written_bytes() > kWrittenBytesMax) {
-      runner_.stop().store(true, std::memory_order_relaxed);
-      return Reply::Error("ERR this script writes too much");
     }
     Reply reply = runner_.Take(runner_.round_->Call(spec, database_, arguments));
     if (runner_.round_->interruption()) runner_.stop().store(true, std::memory_order_relaxed);
@@ -136,6 +159,13 @@ class ScriptRunner::Host final : public ScriptHost {
  private:
   static Reply NotFromScripts() {
     return Reply::Error("ERR This Redis command is not allowed from script");
+  }
+
+  bool FitsInEntry(Arguments arguments) const {
+    std::size_t bytes = runner_.round_->written_bytes();
+    if (bytes > kWrittenBytesMax) return false;
+    for (const std::string_view argument : arguments) bytes += argument.size();
+    return bytes <= kWrittenWithLastCallBytesMax;
   }
 
   // A command that has no part in the log, or another than elsewhere.
@@ -183,7 +213,12 @@ std::size_t ScriptRunner::script_count() const {
 }
 
 void ScriptRunner::BeginRound(ScriptRound& round) {
-  if (engine_ == nullptr) engine_ = std::make_unique<ScriptEngine>();
+  if (engine_ == nullptr) {
+    ScriptLimits limits;
+    limits.memory_bytes =
+        std::clamp<std::size_t>(MemoryLimit() / 8, kLuaBytesMin, limits.memory_bytes);
+    engine_ = std::make_unique<ScriptEngine>(limits);
+  }
   round_ = &round;
   libraries_are_read_ = false;
   calls_.BeginRound();
@@ -203,15 +238,16 @@ Result<CommandOutcome> ScriptRunner::RunGathered(ScriptRound& round, std::string
   SESHAT_CHECK(DecodeDataCommand(command, decoded));
   decoded.origin = {.runs_scripts = true, .user = user, .is_monitored = context_.monitors.any()};
   user_ = context_.users.CallerOf(decoded.origin);
+  continues_until_ = {};  // the coordinator might run a killed script again for missing rows
   CommandOutcome outcome = WithCalls(RunCommand(decoded, command));
-  was_stopped = stop().exchange(false, std::memory_order_relaxed) && !round.interruption();
+  was_stopped = std::exchange(was_stopped_, false);
   round_ = nullptr;
   if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
   return outcome;
 }
 
-Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<std::string>& commands,
-                                                GroupId group, const ShardGroup& replica,
+Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<Command>& commands, GroupId group,
+                                                const ShardGroup& replica,
                                                 const ReplicatedLimits& limits) {
   Replies stopped;
   for (;;) {
@@ -231,11 +267,13 @@ Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<std::string>& 
 }
 
 std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
-    const std::vector<std::string>& commands, Replies& stopped) {
+    const std::vector<Command>& commands, Replies& stopped) {
   std::vector<CommandOutcome> outcomes;
   DataCommand command;
+  std::size_t round_bytes = 0;
   for (std::size_t i = 0; i < commands.size(); ++i) {
-    const Status decoded = DecodeDataCommand(commands[i], command);
+    if (round_bytes + round_->changed_bytes() > kRoundBytesTarget) break;
+    const Status decoded = DecodeDataCommand(commands[i].bytes, command);
     SESHAT_CHECK_MSG(decoded, "it was checked when it came");
     const CommandOrigin origin = command.origin;
     user_ = context_.users.CallerOf(origin);
@@ -244,16 +282,23 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
       continue;
     }
     const auto known = stopped.find(i);
+    if (context_.ports.clock->Now() >= commands[i].deadline) {
+      outcomes.push_back(TimedOutBehindScripts());
+      continue;
+    }
+    continues_until_ = commands[i].deadline;
     outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
     if (known == stopped.end() && Take(round_->Admit(command, AllCommands()))) {
-      outcomes.back() = WithCalls(RunCommand(command, commands[i]));
+      outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
     }
     Reply& reply = outcomes.back().reply;
     const std::optional<TurnedAway> why = round_->interruption();
     if (why) reply = ReplyOf(*why);
-    const bool was_stopped = stop().exchange(false, std::memory_order_relaxed) || why;
-    if (was_stopped && round_->written_bytes() > 0) stopped.emplace(i, reply);
-    if (failure_ || (was_stopped && round_->written_bytes() > 0)) return std::nullopt;
+    const bool was_stopped = std::exchange(was_stopped_, false);
+    const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
+    if (was_stopped || must_undo) stopped.emplace(i, reply);
+    if (failure_ || must_undo) return std::nullopt;
+    round_bytes += round_->written_bytes() + ScriptReplyBytes(reply);
     Take(round_->EndRun(origin, reply));
   }
   return outcomes;
@@ -271,7 +316,14 @@ Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view byte
   DataCommand part;
   for (std::string_view part_bytes : command.commands) {
     SESHAT_CHECK(DecodeDataCommand(part_bytes, part));
+    const std::size_t written_before = round_->written_bytes();
     replies.push_back(RunClientCommand(part, part_bytes));
+    if (!was_stopped_) continue;
+    if (round_->written_bytes() > written_before ||
+        context_.ports.clock->Now() >= continues_until_) {
+      return ExecAborted(replies.back());
+    }
+    was_stopped_ = false;
   }
   return Reply::Array(std::move(replies));
 }
@@ -300,12 +352,27 @@ Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_vie
   const auto spec = AllCommands().Resolve(command.arguments);
   if (!spec || !Has((*spec)->flags, CommandFlag::kRunsScripts)) return Take(round_->Run(bytes));
   database_ = command.database;
+  is_read_only_ = Has((*spec)->flags, CommandFlag::kReadOnly);
   const auto* const found = std::ranges::find(kFunctions, (*spec)->full_name,
                                               &std::pair<std::string_view, Function>::first);
   SESHAT_CHECK(found != std::end(kFunctions));
   Reply reply = (this->*found->second)(command.arguments);
   if (WhyTurnedAway(reply)) reply.text.insert(0, "ERR ");  // or it would be sent again
+  NoteStop(reply);
   return reply;
+}
+
+void ScriptRunner::NoteStop(Reply& reply) {
+  was_stopped_ = stop().exchange(false, std::memory_order_relaxed) && !round_->interruption();
+  const bool writes_too_much = std::exchange(writes_too_much_, false);
+  if (!was_stopped_) return;
+  if (context_.stopping.load(std::memory_order_acquire)) {
+    reply = NotApplied("this node is stopping");
+  } else if (writes_too_much) {
+    reply = WritesTooMuch();
+  } else if (!reply.IsError()) {  // it has ended before it noticed
+    reply = Reply::Error("ERR Script killed by user with SCRIPT KILL...");
+  }
 }
 
 // --- Scripts.
@@ -337,10 +404,9 @@ std::optional<LuaScript> ScriptRunner::FindScript(std::string_view sha1) {
 Reply ScriptRunner::RunScript(const LuaScript& script, Arguments arguments) {
   const auto split = SplitArguments(arguments.subspan(2), NotAnInteger());
   if (!split) return split.error();
-  const bool is_read_only = IsReadOnly(arguments[0]);
-  if (is_read_only && script.has_shebang && !script.flags.no_writes) return RefusesToWrite();
+  if (is_read_only_ && script.has_shebang && !script.flags.no_writes) return RefusesToWrite();
   if (script.has_shebang && IsOutOfMemory(script.flags)) return NeedsMemory();
-  Host host(*this, script.flags, is_read_only);
+  Host host(*this, script.flags, is_read_only_);
   const Busy busy(*this, ScriptKind::kScript, script.sha1, arguments);
   return engine_->Run(script,
                       {.keys = split->keys,
@@ -357,7 +423,8 @@ bool ScriptRunner::IsOutOfMemory(const ScriptFlags& flags) const {
 Reply ScriptRunner::LoadScript(Arguments arguments) {
   const Result<LuaScript> script = ReadScript(arguments[2]);
   if (!script) return Reply::Error(script.error().message());
-  if (const Status compiled = engine_->Compile(*script); !compiled) {
+  const Busy busy(*this, ScriptKind::kScript, script->sha1, arguments);
+  if (const Status compiled = engine_->Compile(*script, &stop()); !compiled) {
     return Reply::Error(compiled.error().message());
   }
   const std::optional<std::string> known = Take(round_->FindText(TextKind::kScript, script->sha1));
@@ -441,7 +508,7 @@ Reply ScriptRunner::CallFunction(Arguments arguments) {
       SplitArguments(arguments.subspan(2), Reply::Error("ERR Bad number of keys provided"));
   if (!split) return split.error();
   const ScriptFlags& flags = found.function->flags;
-  if (!flags.no_writes && IsReadOnly(arguments[0])) return RefusesToWrite();
+  if (!flags.no_writes && is_read_only_) return RefusesToWrite();
   if (IsOutOfMemory(flags)) return NeedsMemory();
   Host host(*this, flags, false);
   const Busy busy(*this, ScriptKind::kFunction, found.function->name, arguments);

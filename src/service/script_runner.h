@@ -26,6 +26,9 @@ namespace seshat {
 
 struct ServiceContext;
 
+// Of a command whose deadline has passed before it could run.
+CommandOutcome TimedOutBehindScripts();
+
 // Threads: one at a time, which may block.
 class ScriptRunner {
  public:
@@ -33,14 +36,19 @@ class ScriptRunner {
   explicit ScriptRunner(ServiceContext& context);
   ~ScriptRunner();
 
+  struct Command {
+    std::string_view bytes;
+    MonotonicTime deadline;  // it does not start after this
+  };
   struct Outcome {
     std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
     std::string finished;                  // for the log
   };
-  // Runs encoded commands one after the other.
+  // Runs encoded commands one after the other. Ends early once the round is large: the commands
+  // without an outcome are for the next round.
   // Pre: all that was proposed to `replica` has been applied, and it leads.
   // Errors: the store's; the node must stop.
-  Result<Outcome> Run(const std::vector<std::string>& commands, GroupId group,
+  Result<Outcome> Run(const std::vector<Command>& commands, GroupId group,
                       const ShardGroup& replica, const ReplicatedLimits& limits);
   // One command on gathered rows, with the rights of `user`. `was_stopped`: it was killed, and what
   // it has written must not count.
@@ -79,11 +87,13 @@ class ScriptRunner {
   std::atomic<bool>& stop();
   // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
   // `stopped` then, and all has to run anew without it.
-  std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<std::string>& commands,
+  std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<Command>& commands,
                                                     Replies& stopped);
   CommandOutcome WithCalls(Reply reply);
   Reply RunCommand(const DataCommand& command, std::string_view bytes);
   Reply RunClientCommand(const DataCommand& command, std::string_view bytes);
+  // If the command was told to stop, sets `was_stopped_` and makes sure that `reply` is an error.
+  void NoteStop(Reply& reply);
   // The result, or anything when the store has failed: then the round has, too.
   template <typename T>
   T Take(Result<T> result);
@@ -125,6 +135,11 @@ class ScriptRunner {
   ScriptRound* round_ = nullptr;
   std::optional<Error> failure_;
   int database_ = 0;
+  bool is_read_only_ = false;  // EVAL_RO, EVALSHA_RO, FCALL_RO
+  bool was_stopped_ = false;   // the command's reply is an error, and its writes must not count
+  bool writes_too_much_ = false;
+  // Until then a transaction continues after a killed script that has written nothing.
+  MonotonicTime continues_until_;
   std::shared_ptr<const User> user_;  // whose rights its scripts have; null: all rights
   bool libraries_are_read_ = false;
   bool is_monitored_ = false;

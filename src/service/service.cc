@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <functional>
 #include <ranges>
 #include <utility>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "node_survey.h"
 #include "outcome_replies.h"
 #include "proposal_batch.h"
+#include "remote_scripts.h"
 #include "service_context.h"
 #include "seshat/base/check.h"
 #include "seshat/resp/reply_decoder.h"
@@ -24,20 +26,15 @@
 namespace seshat {
 namespace {
 
-// Redis's words, which name Redis: clients and operators search for them.
+// It begins with Redis's words: clients and operators search for them.
 constexpr std::string_view kProtectedMode =
     "DENIED Redis is running in protected mode because protected mode is enabled and no password "
     "is set for the default user. In this mode connections are only accepted from the loopback "
-    "interface. If you want to connect from external computers to Redis you may adopt one of the "
-    "following solutions: 1) Just disable protected mode sending the command 'CONFIG SET "
-    "protected-mode no' from the loopback interface by connecting to Redis from the same host the "
-    "server is running, however MAKE SURE Redis is not publicly accessible from internet if you "
-    "do so. Use CONFIG REWRITE to make this change permanent. 2) Alternatively you can just "
-    "disable the protected mode by editing the Redis configuration file, and setting the "
-    "protected mode option to 'no', and then restarting the server. 3) If you started the server "
-    "manually just for testing, restart it with the '--protected-mode no' option. 4) Set up an "
-    "authentication password for the default user. NOTE: You only need to do one of the above "
-    "things in order for the server to start accepting connections from the outside.";
+    "interface. To accept other connections, do one of the following: 1) Set a password from the "
+    "loopback interface with 'ACL SETUSER default >PASSWORD'. 2) If no untrusted host can reach "
+    "this "
+    "node, restart it with '--protected-mode no', or with protected_mode set to false in its "
+    "configuration file.";
 
 Result<Reply> ToResult(CommandOutcome outcome) {
   switch (outcome.kind) {
@@ -116,6 +113,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports)
   context_->ReadUsers(kFirstDataGroup);  // before anybody connects
   context_->feeds = std::make_shared<EventFeeds>(context_, LaneOf(*ports.background));
   context_->survey = std::make_shared<NodeSurvey>();
+  context_->remote_scripts = std::make_shared<RemoteScripts>(context_);
   TakeSamples(context_);
   forwards_ = std::make_shared<ForwardReceiver>(
       context_, LaneOf(ports.peers != nullptr ? *ports.peers : *ports.background));
@@ -142,15 +140,18 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                            std::shared_ptr<DataGroupInfo> info) {
   const ServicePorts& ports = context_->ports;
   auto gate = std::make_shared<ProposalGate>(*context_, id, group, info->limits, *ports.scripts);
+  const auto propose = std::bind_front(&ProposalGate::ProposeInternal, gate);
   auto expiry = std::make_shared<ExpiryDriver>(id, group, info,
                                                ExpiryPorts{.clock = ports.clock,
                                                            .store = ports.store,
                                                            .background = ports.background,
-                                                           .fatal = ports.fatal});
+                                                           .fatal = ports.fatal,
+                                                           .propose = propose});
   auto comparer = std::make_shared<StateComparer>(
       context_->options.node, id, group, info, context_->options.state_comparison_interval,
       StateComparerPorts{.clock = ports.clock,
                          .background = ports.background,
+                         .propose = propose,
                          .report = [this](const StateReport& report) {
                            ProposeSystemCommand(EncodeReportState(report),
                                                 [](const Result<Reply>&) {});

@@ -33,6 +33,7 @@ namespace seshat {
 
 class EventFeeds;
 class NodeSurvey;
+class RemoteScripts;
 
 // Redis's levels debug, verbose, notice and warning, in this order, as levels of this node's log.
 inline constexpr std::array kLogLevelsOfRedis = {LogLevel::kDebug, LogLevel::kDebug,
@@ -176,8 +177,9 @@ struct ServiceContext {
   ClientRegistry clients;
   Users users;
   KeyTracking tracking;
-  std::shared_ptr<EventFeeds> feeds;  // the Service sets these two
+  std::shared_ptr<EventFeeds> feeds;  // the Service sets these three
   std::shared_ptr<NodeSurvey> survey;
+  std::shared_ptr<RemoteScripts> remote_scripts;
   Subscriptions subscriptions;
   Monitors monitors;
   SlowLog slow_log;

@@ -48,7 +48,8 @@ struct Session {
   // SUBSCRIBE.
   std::shared_ptr<Inbox> inbox = {};
   std::array<std::set<std::string, std::less<>>, kChannelKinds> subscriptions = {};  // by kind
-  std::vector<Reply> first_replies = {};  // of a command that has several: all but the last
+  std::vector<Reply> first_replies = {};       // of a command that has several: all but the last
+  std::vector<Reply> replies_after_exec = {};  // those that do not fit in its array
 
   bool IsSubscribed() const {
     return !subscriptions[0].empty() || !subscriptions[1].empty() || !subscriptions[2].empty();

@@ -1,7 +1,6 @@
 #include "state_comparer.h"
 
 #include <utility>
-#include <vector>
 
 #include "seshat/commands/data_command.h"
 #include "seshat/service/command_waiter.h"
@@ -43,10 +42,7 @@ void StateComparer::Mark() {
   const std::uint64_t commands = info_->commands_applied.load(std::memory_order_relaxed);
   if (!group_->IsLeader() || commands == commands_at_mark_) return;
   commands_at_mark_ = commands;
-  std::vector<Proposal> proposals;
-  proposals.push_back(
-      {.command = EncodeMarkState(), .waiter = MakeCommandWaiter([](const CommandOutcome&) {})});
-  group_->Propose(std::move(proposals));
+  ports_.propose(EncodeMarkState(), [](const CommandOutcome&) {});
 }
 
 void StateComparer::Report(const StateMark& mark) {

@@ -9,11 +9,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
+#include "seshat/service/command_waiter.h"
 #include "seshat/service/data_state_machine.h"
 #include "seshat/service/state_reports.h"
 #include "shard_group.h"
@@ -23,6 +25,8 @@ namespace seshat {
 struct StateComparerPorts {
   const Clock* clock = nullptr;
   Executor* background = nullptr;
+  // ProposalGate::ProposeInternal of the group.
+  std::function<void(std::string, UniqueFunction<void(CommandOutcome)>)> propose;
   // Brings a report to the system group, or loses it. Called on `background`.
   std::function<void(const StateReport&)> report;
 };

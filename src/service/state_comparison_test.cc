@@ -90,6 +90,10 @@ class StateComparerTest : public testing::Test {
       StateComparerPorts{
           .clock = &node_.loop,
           .background = &node_.loop,
+          .propose = std::bind_front(
+              &ProposalGate::ProposeInternal,
+              std::make_shared<ProposalGate>(node_.service().context(), kFirstDataGroup,
+                                             node_.group, ReplicatedLimits(), node_.loop)),
           .report = [this](const StateReport& report) { reports_.push_back(report); }});
 };
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -9,6 +10,7 @@
 #include "event_feeds.h"
 #include "forward_envelope.h"
 #include "outcome_replies.h"
+#include "remote_scripts.h"
 #include "request_traces.h"
 #include "script_calls.h"
 #include "seshat/commands/data_command.h"
@@ -83,7 +85,7 @@ void WriteStage::ProposeHere() {
   commands.reserve(open_.size());
   for (const Open& open : open_) commands.push_back(open.command);
   route().replica.gate->Propose(
-      std::move(commands), trace(),
+      std::move(commands), trace(), deadline(),
       [self = std::static_pointer_cast<WriteStage>(shared_from_this())](
           std::vector<CommandOutcome> outcomes) mutable {
         IoLane& lane = self->lane();
@@ -139,7 +141,10 @@ void WriteStage::Forward(NodeId leader) {
   if (trace().IsSet()) request.trace = PartOf(trace(), RequestPart::kForward, ++forwards_);
   request.commands.reserve(open_.size());
   for (const Open& open : open_) request.commands.push_back(open.command);
-  CallLeader(leader, request, [this, leader](Result<std::string> answer) {
+  const bool has_scripts = std::ranges::any_of(open_, &Open::runs_scripts);
+  if (has_scripts) context().remote_scripts->OnSent(leader, forwarded_at_);
+  CallLeader(leader, request, [this, leader, has_scripts](Result<std::string> answer) {
+    if (has_scripts) context().remote_scripts->OnAnswered(leader, forwarded_at_);
     OnForwarded(leader, std::move(answer));
   });
 }
@@ -181,6 +186,7 @@ void WriteStage::OnForwardReply(NodeId leader, std::string_view bytes) {
                                           reply->replies.size(), open_.size())));
   }
   ReportScriptCalls(context(), reply->script_calls);
+  if (std::ranges::any_of(open_, &Open::runs_scripts)) context().remote_scripts->OnRan(leader);
   // What the leader did not take is the end of the batch: it goes next.
   const Error why(ErrorCode::kResourceExhausted, std::move(reply->message));
   std::vector<Open> still_open;
@@ -270,9 +276,17 @@ void WriteStage::WaitForLeader() {
 }
 
 void WriteStage::WaitForRoom(const Error& why) {
+  if (const Reply busy = Reply::Error(why.message());
+      IsScriptBusy(busy) && client() != nullptr && !may_be_applied_) {
+    for (const Open& open : open_) {
+      Answer(open, answers_[open.index].spec->full_name == "exec" ? ExecAborted(busy) : busy);
+    }
+    return Finish();
+  }
   const MonotonicTime now = context().ports.clock->Now();
   if (full_since_ == kNever) full_since_ = now;
   if (now - full_since_ >= context().options.leaderless_wait) return End(Refusal(why));
+  if (now >= HoldDeadline(context(), deadline())) return End(Refusal(why));
   RetrySoon();
 }
 
