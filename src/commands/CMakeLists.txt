@@ -91,6 +91,7 @@ seshat_layer(commands
     shard_state.cc
     slot_copy.cc
     slot_commands.cc
+    absent_keys.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS
@@ -122,6 +123,7 @@ seshat_layer(commands
     tree_test.cc
     waiting_clients_test.cc
     store_scope_test.cc
+    absent_keys_test.cc
   TEST_LIBRARIES seshat::test_support rapidcheck_gtest)
 
 if(SESHAT_TESTS)

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absent_keys.h"
 #include "argument_reading.h"
 #include "command_groups.h"
 #include "command_runs.h"
@@ -129,7 +130,7 @@ void HandOver(Transaction& txn, const v1::HandOver& hand_over) {
     DatabaseAt(rows, txn.PlaceOf(database)).foreign_count += hand_over.key_counts(database);
   }
   // The slots may come back. A watched key may have come and gone elsewhere by then.
-  rows.Edit(rows.Find(kWatchedRowKey)).clear();
+  AbsentKeys(rows).ForgetAll();
   TurnAwayWaiting(rows);
 }
 

@@ -7,35 +7,14 @@
 #include <utility>
 #include <vector>
 
+#include "absent_keys.h"
 #include "command_stops.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/error_replies.h"
 #include "seshat/commands/key_layout.h"
-#include "seshat/commands/row_digest.h"
 
 namespace seshat {
-namespace {
-
-// The row of watched absences is a list: hash of database and key, revision; 8 bytes each.
-constexpr std::size_t kAbsenceBytes = 16;
-// The oldest makes room. Its transaction then fails, as if the key had changed.
-constexpr std::size_t kAbsencesMax = 256;
-
-std::size_t FindAbsence(std::string_view absences, std::string_view hash) {
-  for (std::size_t at = 0; at < absences.size(); at += kAbsenceBytes) {
-    if (absences.substr(at, hash.size()) == hash) return at;
-  }
-  return std::string_view::npos;
-}
-
-std::string HashOfKey(int database, std::string_view key) {
-  std::string hash;
-  AppendBigEndian64(hash, HashRow(ValueRowKey(RowKind::kValue, database, key), {}));
-  return hash;
-}
-
-}  // namespace
 
 Row& Transaction::FindStored(std::string_view key) {
   Row& row = rows_.Find(ValueRowKey(RowKind::kValue, place_, key));
@@ -277,7 +256,7 @@ void Transaction::LoadApplied() {
 void Transaction::SwapDatabases(int one, int other) {
   RequireWrites();
   // Which of the absent keys that clients watch are there now is not known: all count as changed.
-  rows_.Edit(rows_.Find(kWatchedRowKey)).clear();
+  AbsentKeys(rows_).ForgetAll();
   rows_.SwapDatabases(one, other);
 }
 
@@ -304,33 +283,18 @@ void Transaction::ScanKeys(const std::string& first, const std::string& end,
 Revision Transaction::Watch(std::string_view key) {
   if (const Row* const row = Find(key); row != nullptr) return ReadHead(row->bytes).revision;
   RequireWrites();
-  Row& row = rows_.Find(kWatchedRowKey);
-  const std::string hash = HashOfKey(place_, key);
-  const std::size_t at = FindAbsence(row.bytes, hash);
-  if (at != std::string_view::npos) {
-    return Revision(ReadBigEndian64(std::string_view(row.bytes).substr(at + hash.size())));
-  }
-  std::string& absences = rows_.Edit(row);
-  if (absences.size() == kAbsencesMax * kAbsenceBytes) absences.erase(0, kAbsenceBytes);
-  absences += hash;
-  AppendBigEndian64(absences, rows_.applied().revision.value());
-  return rows_.applied().revision;
+  return AbsentKeys(rows_).Watch(place_, key);
 }
 
 bool Transaction::IsUnchanged(std::string_view key, Revision watched) {
   if (const Row* const row = Find(key); row != nullptr) {
     return ReadHead(row->bytes).revision == watched;
   }
-  std::string absence = HashOfKey(place_, key);
-  AppendBigEndian64(absence, watched.value());
-  return FindAbsence(rows_.Find(kWatchedRowKey).bytes, absence) != std::string_view::npos;
+  return AbsentKeys(rows_).IsAbsentSince(place_, key, watched);
 }
 
 void Transaction::ForgetAbsence(std::string_view key) {
-  Row& row = rows_.Find(kWatchedRowKey);
-  if (!row.exists()) return;
-  const std::size_t at = FindAbsence(row.bytes, HashOfKey(place_, key));
-  if (at != std::string_view::npos) rows_.Edit(row).erase(at, kAbsenceBytes);
+  AbsentKeys(rows_).Forget(place_, key);
 }
 
 void Transaction::CountReply(std::size_t bytes) {

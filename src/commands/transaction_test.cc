@@ -155,7 +155,8 @@ INSTANTIATE_TEST_SUITE_P(Keys, WatchTest, testing::ValuesIn(kWatchCases),
                          [](const auto& tested) { return std::string(tested.param.name); });
 
 // The oldest transactions then fail although nothing has changed: clients try again.
-TEST_F(ExecTest, AbsentKeysAreRememberedUpToABound) {
+TEST_F(ExecTest, BelowLevel3Only256AbsentKeysAreRemembered) {
+  shard_.level = kFeatureLevelShards;
   const WatchedKey oldest = Watch("oldest");
   for (int i = 0; i < 255; ++i) Watch(fmt::format("absent{}", i));
   EXPECT_EQ(Exec({}, {oldest}), Reply::Array({}));
