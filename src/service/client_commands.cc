@@ -189,7 +189,7 @@ Reply ClientUnblock(Session& session, Arguments arguments) {
   return Reply::Integer(0);
 }
 
-// Nobody is evicted.
+// No effect: a client that cannot be evicted could make others wait for memory for ever.
 Reply ClientNoEvict(Session& /*session*/, Arguments arguments) {
   const bool is_known =
       EqualsIgnoringCase(arguments[2], "on") || EqualsIgnoringCase(arguments[2], "off");
@@ -265,7 +265,20 @@ std::optional<Reply> CheckPrefixes(const std::vector<std::string_view>& prefixes
                     "single client must not overlap.",
                     QuotableText(prefix), kind, QuotableText(other)));
   };
+  // In sorted order a prefix is followed by those that begin with it.
+  std::vector<std::string_view> sorted = prefixes;
+  sorted.insert(sorted.end(), old.begin(), old.end());
+  std::ranges::sort(sorted);
+  std::set<std::string_view> overlapping;
+  for (std::size_t first = 0, i = 1; i < sorted.size(); ++i) {
+    if (sorted[i].starts_with(sorted[first])) {
+      overlapping.insert({sorted[first], sorted[i]});
+    } else {
+      first = i;
+    }
+  }
   for (std::size_t i = 0; i < prefixes.size(); ++i) {
+    if (!overlapping.contains(prefixes[i])) continue;
     for (const std::string& known : old) {
       if (overlap(prefixes[i], known)) return refuse(prefixes[i], "an existing", known);
     }

@@ -1,6 +1,8 @@
 #include "key_tracking.h"
 
 #include <algorithm>
+#include <iterator>
+#include <map>
 #include <memory>
 #include <utility>
 
@@ -50,8 +52,9 @@ void KeyTracking::Remember(std::uint64_t client, std::span<const std::string_vie
 
 void KeyTracking::AddReader(std::string key, std::uint64_t client) {
   std::vector<std::uint64_t>& readers = readers_[std::move(key)];
-  if (std::ranges::find(readers, client) != readers.end()) return;
-  readers.push_back(client);
+  const auto place = std::ranges::lower_bound(readers, client);
+  if (place != readers.end() && *place == client) return;
+  readers.insert(place, client);
   ++items_;
 }
 
@@ -157,13 +160,17 @@ void KeyTracking::InvalidateAll() {
 void KeyTracking::Broadcast(std::span<const KeyChange> changes) {
   for (auto& [id, client] : clients_) {
     if (!client.options.broadcasts) continue;
-    for (const std::string& prefix : client.options.prefixes) {
-      std::set<std::string_view> keys;
-      for (const KeyChange& change : changes) {
-        if (change.is_flush || !change.key.starts_with(prefix)) continue;
-        if (!client.options.skips_own || !IsOwn(client, change)) keys.insert(change.key);
-      }
-      if (keys.empty()) continue;
+    const auto& prefixes = client.options.prefixes;
+    std::map<std::string_view, std::set<std::string_view>> by_prefix;
+    for (const KeyChange& change : changes) {
+      // A client's prefixes do not overlap, so only the last one up to the key can match.
+      const auto after = prefixes.upper_bound(change.key);
+      if (change.is_flush || after == prefixes.begin()) continue;
+      const std::string& prefix = *std::prev(after);
+      if (!change.key.starts_with(prefix)) continue;
+      if (!client.options.skips_own || !IsOwn(client, change)) by_prefix[prefix].insert(change.key);
+    }
+    for (const auto& [prefix, keys] : by_prefix) {
       std::vector<Reply> names;
       for (std::string_view key : keys) names.push_back(Reply::Bulk(std::string(key)));
       Tell(id, client, Reply::Array(std::move(names)));
