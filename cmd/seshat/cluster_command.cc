@@ -306,8 +306,9 @@ int RunCluster(const ClusterOptions& options) {
   }
   std::vector<ClusterNode> nodes = PlanNodes(options);
   if (!CheckPorts(nodes)) return 1;
-  // Each would take a quarter of the machine's memory for rows.
-  const std::string share = std::to_string(MemoryLimit() / 4 / nodes.size());
+  // Each would take up to a quarter of the machine's memory for rows.
+  const std::string share =
+      std::to_string(MemoryLimit() / std::max<std::size_t>(4 * nodes.size(), 8));
   setenv("SESHAT_STORAGE_ROW_CACHE_BYTES", share.c_str(), 0);
   if (options.shards > 0) {
     setenv("SESHAT_SHARDS_COUNT_MIN", std::to_string(options.shards).c_str(), 1);

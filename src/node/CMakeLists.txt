@@ -16,6 +16,7 @@ seshat_layer(node
     snapshot_restore.cc thread_executor.cc
     shard_requests.cc
     backup_requests.cc cluster_backup.cc
+    node_memory.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::commands seshat::protocol seshat::raft seshat::resp seshat::rpc seshat::service
@@ -27,5 +28,6 @@ seshat_layer(node
     member_requests_test.cc node_config_test.cc node_health_test.cc node_test.cc
     offline_commands_test.cc open_files_test.cc peer_admission_test.cc snapshot_requests_test.cc
     thread_executor_test.cc
+    node_memory_test.cc
   TEST_LIBRARIES seshat::test_support seshat_faulty_disk)
 target_compile_definitions(seshat_node PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

@@ -6,8 +6,10 @@
 #include <chrono>
 #include <thread>
 
+#include "node_memory.h"
 #include "seshat/base/mutex.h"
 #include "seshat/ports/state_store.h"
+#include "seshat/service/memory_limit.h"
 #include "seshat/service/system_state_machine.h"
 #include "seshat/telemetry/log.h"
 
@@ -21,7 +23,7 @@ constexpr std::uint64_t kHeartbeatsSustained = 10;
 
 // The system group and the data groups on different threads, where there are cores for it.
 std::size_t LaneCount() {
-  return std::clamp<std::size_t>(std::thread::hardware_concurrency(), 1, 4);
+  return std::clamp<std::size_t>(CpuLimit(), 1, 4);
 }
 
 SlowDiskOptions SlowDiskOptionsOf(const NodeConfig& config) {
@@ -142,7 +144,7 @@ void LogOfShard(LogLevel level, GroupId shard, std::string_view text) {
 
 GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
     : config_(config), ports_(ports) {
-  for (std::size_t i = 0; i < LaneCount(); ++i) {
+  for (std::size_t i = 0, count = LaneCount(); i < count; ++i) {
     raft_lanes_.push_back(
         std::make_unique<ThreadExecutor>(fmt::format("raft-{}", i), *ports_.clock));
     apply_lanes_.push_back(
@@ -197,6 +199,7 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
   options.group = group;
   options.limits = limits;
   options.sharing_groups = &data_groups_;
+  options.cache_bytes = &ports_.memory->apply_cache_bytes();
   options.key_count = &ports_.metrics->GetGauge(
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},
@@ -298,6 +301,7 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
     ports.sharing_groups = &data_groups_;
     ports.entry_rules = [cluster = cluster_] { return cluster->Get()->Rules(); };
   }
+  ports.cache_bytes = &ports_.memory->log_cache_bytes();
   ports.fatal = ports_.fatal;
   ports.metrics = ports_.metrics;
   ports.tracer = ports_.tracer;

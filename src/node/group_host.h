@@ -27,6 +27,8 @@
 namespace seshat {
 
 // What the groups stand on. Lifetime: all of it outlives the host.
+class NodeMemory;
+
 struct GroupHostPorts {
   Clock* clock = nullptr;
   Rng* rng = nullptr;
@@ -36,6 +38,7 @@ struct GroupHostPorts {
   Transport* transport = nullptr;
   FatalHandler* fatal = nullptr;
   MetricRegistry* metrics = nullptr;
+  const NodeMemory* memory = nullptr;
   Tracer* tracer = nullptr;                   // null: nothing is traced
   std::function<Status()> may_take_snapshot;  // as SnapshotKeeperPorts::may_take
 };

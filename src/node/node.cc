@@ -19,6 +19,7 @@
 #include "disk_guard.h"
 #include "group_host.h"
 #include "node_health.h"
+#include "node_memory.h"
 #include "open_files.h"
 #include "operator_requests.h"
 #include "peer_admission.h"
@@ -42,12 +43,6 @@ namespace {
 
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
-constexpr std::uint64_t kBufferMin = std::uint64_t{8} << 20;
-constexpr std::uint64_t kBufferMax = std::uint64_t{256} << 20;
-
-std::size_t Cores() {
-  return std::max(1u, std::thread::hardware_concurrency());
-}
 
 TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch) {
   TransportOptions options;
@@ -119,7 +114,7 @@ TcpServerOptions TcpServerOptionsOf(const NodeConfig& config) {
   options.node_id = config.node_id;
   // The Raft, apply and transport threads want the other cores.
   options.io_threads =
-      config.io_threads > 0 ? config.io_threads : std::clamp<std::size_t>(Cores() / 2, 1, 8);
+      config.io_threads > 0 ? config.io_threads : std::clamp<std::size_t>(CpuLimit() / 2, 1, 8);
   options.connections_max = config.limits.clients_max;
   options.request_bytes_max = config.limits.request_bytes_max;
   options.output_hard_bytes = config.limits.client_output_hard_bytes_max;
@@ -132,17 +127,6 @@ TcpServerOptions TcpServerOptionsOf(const NodeConfig& config) {
         {{"client", client}});
   };
   return options;
-}
-
-// What the storage may keep in memory: as configured, or a part of what the node may take.
-StorageMemory StorageMemoryOf(const NodeConfig& config, std::uint64_t memory_bytes) {
-  const auto chosen = [](std::uint64_t configured, std::uint64_t otherwise) {
-    return configured == 0 ? otherwise : configured;
-  };
-  const std::uint64_t buffer = std::clamp(memory_bytes / 8, kBufferMin, kBufferMax);
-  return {.block_cache_bytes = chosen(config.block_cache_bytes, buffer),
-          .row_cache_bytes = chosen(config.row_cache_bytes, memory_bytes / 4),
-          .write_buffer_bytes = chosen(config.write_buffer_bytes, buffer)};
 }
 
 void LogOpenReport(const OpenReport& report) {
@@ -233,6 +217,7 @@ class Node::Impl {
   PeerDispatch dispatch_;
   NodeIdentity identity_;
   std::unique_ptr<StorageEngine> engine_;
+  std::unique_ptr<NodeMemory> memory_;
   std::unique_ptr<PeerAdmission> admission_;
   std::unique_ptr<TcpTransport> transport_;
   std::unique_ptr<GroupHost> groups_;
@@ -255,6 +240,7 @@ class Node::Impl {
 };
 
 Status Node::Impl::Start() {
+  SetThreadStackBytes(kThreadStackBytes);
   ShareOutFiles();
   if (!config_.telemetry.otlp_endpoint.empty()) {
     exporter_ = std::make_shared<OtlpExporter>(OtlpOptionsOf(config_), metrics_, clock_);
@@ -302,13 +288,14 @@ Status Node::Impl::OpenStorage() {
   if (Status checked = CheckDataDirectory(config_.data_dir); !checked) return checked;
   StorageOptions options;
   options.data_dir = config_.data_dir;
-  options.memory = StorageMemoryOf(config_, MemoryLimit());
+  options.memory = PlanMemory(config_, MemoryLimit()).storage;
   options.open_tables_max = static_cast<int>(open_files_.tables_max);
   options.log_write_bytes_max = config_.limits.log_memory_bytes_max;
   Result<std::unique_ptr<StorageEngine>> engine =
       StorageEngine::Open(options, fatal_, metrics_, config_.node_id);
   if (!engine) return std::unexpected(engine.error());
   engine_ = *std::move(engine);
+  memory_ = std::make_unique<NodeMemory>(config_, *engine_, clock_, metrics_);
   LogOpenReport(engine_->open_report());
   return {};
 }
@@ -353,17 +340,20 @@ void Node::Impl::MakeService() {
                               .transport = transport_.get(),
                               .fatal = &fatal_,
                               .metrics = &metrics_,
+                              .memory = memory_.get(),
                               .tracer = Tracing(),
                               .may_take_snapshot = [this] { return CheckRoomForSnapshot(); }});
   const std::size_t readers =
-      config_.read_threads > 0 ? config_.read_threads : std::clamp<std::size_t>(Cores(), 2, 16);
+      config_.read_threads > 0 ? config_.read_threads : std::clamp<std::size_t>(CpuLimit(), 2, 16);
   ServicePorts ports;
   for (std::size_t i = 0; i < readers; ++i) {
     read_pool_.push_back(std::make_unique<ThreadExecutor>(fmt::format("read-{}", i), clock_));
     ports.read_pool.push_back(read_pool_.back().get());
   }
   background_ = std::make_unique<ThreadExecutor>("background", clock_);
+  SetThreadStackBytes(kScriptStackBytes);
   scripts_ = std::make_unique<ThreadExecutor>("scripts", clock_);
+  SetThreadStackBytes(kThreadStackBytes);
   calls_ = std::make_unique<ThreadExecutor>("calls", clock_);
   ports.clock = &clock_;
   ports.store = &engine_->state();
@@ -380,12 +370,8 @@ void Node::Impl::MakeService() {
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
   ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;
-  ports.set_memory_max = [this](std::uint64_t bytes) {
-    background_->Post([this, bytes] {
-      const std::uint64_t limit = MemoryLimit();
-      engine_->SetMemory(StorageMemoryOf(config_, bytes == 0 ? limit : std::min(limit, bytes)));
-    });
-  };
+  ports.memory = memory_->account();
+  ports.set_memory_max = [this](std::uint64_t bytes) { memory_->SetMaxMemory(bytes); };
   ports.write_refusal = [this] { return disk_.Refusal(); };
   if (!config_.file.empty()) {
     ports.rewrite_config = [file = config_.file](const RedisParameters& changed) {
@@ -430,7 +416,7 @@ void Node::Impl::StartBalancer() {
 Status Node::Impl::CheckRoomForSnapshot() const {
   const Result<DiskSpace> space = engine_->MeasureDisk();
   if (!space) return std::unexpected(space.error());
-  const std::uint64_t needed = 2 * StorageMemoryOf(config_, MemoryLimit()).write_buffer_bytes;
+  const std::uint64_t needed = 2 * PlanMemory(config_, MemoryLimit()).storage.write_buffer_bytes;
   if (space->free_bytes >= needed) return {};
   return MakeError(ErrorCode::kResourceExhausted,
                    fmt::format("{} MiB of disk are free, a snapshot needs {} MiB "
@@ -524,6 +510,7 @@ void Node::Impl::Stop() {
   if (health_) health_->SetStopping();
   if (backups_) backups_->Stop();
   if (requests_) requests_->Stop();
+  if (memory_) memory_->Stop();
   if (balancing_) balancing_->Stop();
   if (steward_) steward_->Stop();
   // A successor that is told so saves the cluster the wait until an election begins by itself.

@@ -3,14 +3,16 @@
 seshat_layer(resp
   HEADERS
     include/seshat/resp/connection.h
+    include/seshat/resp/memory_account.h
     include/seshat/resp/reply.h
     include/seshat/resp/reply_decoder.h
     include/seshat/resp/reply_encoder.h
     include/seshat/resp/request.h
     include/seshat/resp/request_parser.h
-  SOURCES reply.cc reply_decoder.cc reply_encoder.cc request_parser.cc
+  SOURCES reply.cc reply_decoder.cc reply_encoder.cc request_parser.cc memory_account.cc
   PUBLIC seshat::base seshat::ports
   TESTS reply_decoder_test.cc reply_encoder_test.cc request_parser_test.cc resp_golden_test.cc
+    memory_account_test.cc
   TEST_LIBRARIES seshat_test_support rapidcheck rapidcheck_gtest)
 seshat_fuzzer(request_parser_fuzz SOURCES request_parser_fuzz.cc LIBRARIES seshat::resp)
 seshat_fuzzer(reply_decoder_fuzz SOURCES reply_decoder_fuzz.cc LIBRARIES seshat::resp)

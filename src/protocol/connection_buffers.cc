@@ -87,12 +87,12 @@ void OutputQueue::Consume(std::size_t bytes) {
       return;
     }
     bytes -= left;
-    chunk = {};
+    std::string().swap(chunk);  // an assignment would keep the buffer
     ++head_;
     head_offset_ = 0;
   }
   if (head_ == chunks_.size()) {
-    if (chunks_.capacity() > kChunksKept) chunks_ = {};
+    if (chunks_.capacity() > kChunksKept) chunks_ = std::vector<std::string>();
     chunks_.clear();
     head_ = 0;
   } else if (head_ > chunks_.size() / 2) {

@@ -54,6 +54,8 @@ class OutputQueue {
   void Consume(std::size_t bytes);
 
   std::size_t bytes() const { return bytes_; }
+  // A chunk stays in memory until all of it is written.
+  std::size_t memory_bytes() const { return bytes_ + head_offset_; }
   bool empty() const { return bytes_ == 0; }
 
  private:

@@ -240,7 +240,7 @@ void RespDecoder::DropConsumed() {
   buffer_.erase(0, position_);
   scanned_ -= position_;
   position_ = 0;
-  if (buffer_.empty() && buffer_.capacity() > kBufferKept) buffer_ = {};
+  if (buffer_.empty() && buffer_.capacity() > kBufferKept) buffer_.shrink_to_fit();
 }
 
 }  // namespace seshat

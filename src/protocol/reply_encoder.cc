@@ -163,6 +163,8 @@ void EncodeInteger(std::int64_t value, std::string& out) {
 
 void EncodeBulk(std::string_view text, std::string& out) {
   AppendHeader('$', text.size(), out);
+  // Or the line end would double the buffer of a large value.
+  if (text.size() > out.capacity()) out.reserve(out.size() + text.size() + kLineEnd.size());
   out.append(text);
   out.append(kLineEnd);
 }

@@ -142,7 +142,7 @@ bool SplitInlineArguments(std::string_view line, std::vector<std::string_view>& 
 }
 
 void RequestBatch::Clear() {
-  if (arguments_.capacity() > kBatchArgumentsKept) arguments_ = {};
+  if (arguments_.capacity() > kBatchArgumentsKept) arguments_ = std::vector<std::string_view>();
   arguments_.clear();
   ends_.clear();
   unquoted_.clear();
@@ -308,7 +308,7 @@ void RequestParser::StartNext() {
   scanned_ = 0;
   arguments_left_ = 0;
   bulk_bytes_ = kUnknown;
-  if (pieces_.capacity() > kPiecesKept) pieces_ = {};
+  if (pieces_.capacity() > kPiecesKept) pieces_ = std::vector<Piece>();
   pieces_.clear();
 }
 

@@ -254,19 +254,6 @@ TEST_F(TcpServerTest, AClientAboveTheSoftLimitForTooLongIsCutOff) {
   EXPECT_TRUE(Eventually([&] { return factory_.open() == 0; }));
 }
 
-TEST_F(TcpServerTest, RepliesThatAClientDoesNotTakeAreAMetricUntilItHasGone) {
-  options_.output_soft_bytes = options_.output_hard_bytes;
-  options_.output_soft_duration = milliseconds(50);  // which also says how often it is measured
-  Start();
-  auto slow = std::make_unique<TestClient>(server_->bound_address());
-
-  slow->Send("FILL 30000000\r\n");
-
-  EXPECT_TRUE(Eventually([&] { return metrics_.Value("memory_bytes") > 0; }));
-  slow.reset();
-  EXPECT_TRUE(Eventually([&] { return metrics_.Value("memory_bytes") == 0; }));
-}
-
 TEST_F(TcpServerTest, AFastReaderOfManyLargeRepliesIsNotCutOff) {
   options_.output_soft_bytes = 1024 * 1024;
   Start();

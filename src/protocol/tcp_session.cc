@@ -47,7 +47,12 @@ void TcpSession::Start() {
   const PeerAddress peer{AddressText(remote), AddressText(local), remote.address().is_loopback()};
   std::string refusal;
   handler_ = context_.factory.Accept(peer, *this, worker_.executor(), refusal);
-  if (handler_) return WaitReadable();
+  if (handler_) {
+    memory_ = handler_->memory();
+    input_charge_.emplace(memory_, MemoryUse::kRequests);
+    output_charge_.emplace(memory_, MemoryUse::kOutput);
+    return WaitReadable();
+  }
   context_.metrics.rejected.Increment();
   std::string line;
   EncodeError(refusal, line);
@@ -61,6 +66,15 @@ void TcpSession::Send(std::string bytes) {
   if (output_.bytes() > context_.options.output_hard_bytes) {
     context_.metrics.output_limit_closed.Increment();
     aborted_ = true;
+  }
+  if (memory_ != nullptr && output_.bytes() > kSmallClientBytes) {
+    ChargeBuffers();
+    aborted_ = aborted_ || memory_->EvictIfOutputOverflows();
+  }
+  if (aborted_) {
+    // At once: one turn may send a large message to thousands of clients.
+    output_.Consume(output_.bytes());
+    ChargeBuffers();
   }
   NoteOutputSize();
   Touch();
@@ -99,6 +113,8 @@ void TcpSession::EndTurn() {
   if (aborted_ || IsDone()) return Close();
   // Parsing may have stopped for output that has now been written.
   if (has_unparsed_ && MayTakeRequests()) return Touch();
+  input_.Trim();
+  ChargeBuffers();
   if (!has_unparsed_ && MayTakeRequests()) WaitReadable();
 }
 
@@ -120,7 +136,6 @@ void TcpSession::Tick(MonotonicTime now) {
 void TcpSession::WaitReadable() {
   if (waits_readable_ || input_ended_) return;
   waits_readable_ = true;
-  input_.Trim();
   // async_wait would tell the kernel anew each time what to wait for: a tenth of what a read costs.
   socket_.async_read_some(
       asio::buffer(first_bytes_),
@@ -139,11 +154,38 @@ void TcpSession::OnReadable(const asio::error_code& error, std::size_t got) {
     has_unparsed_ = true;
   }
   Received(error, got);
+  if (got > 0) AdmitInput();
   if (MayTakeRequests()) {
-    if (got == first_bytes_.size()) Read();
+    // When memory is short, a new request shows its size before more of it is read.
+    const bool parses_first =
+        memory_ != nullptr && memory_->account().IsFull() && input_.unread().size() == got;
+    if (got == first_bytes_.size() && !parses_first) Read();
     if (!aborted_) HandleInput();
   }
   worker_.EndTurn();
+}
+
+void TcpSession::AdmitInput() {
+  const std::size_t needed = input_.unread().size() + missing_;
+  // The last read of an admitted request may bring the first bytes of the next one.
+  const bool is_admitted = admitted_bytes_ > 0 && needed <= admitted_bytes_ + first_bytes_.size();
+  if (memory_ == nullptr || is_admitted) return;
+  throttled_ = !memory_->Admit(needed - admitted_bytes_);
+  if (throttled_) return worker_.Throttle(weak_from_this());
+  if (needed <= kSmallClientBytes) return;
+  admitted_bytes_ = needed;
+  ChargeBuffers();
+}
+
+void TcpSession::RetryAdmission() {
+  AdmitInput();
+  if (!throttled_) Touch();
+}
+
+void TcpSession::ChargeBuffers() {
+  if (memory_ == nullptr) return;
+  output_charge_->Set(output_.memory_bytes());
+  input_charge_->Set(std::max(input_.capacity(), kRequestCopies * admitted_bytes_));
 }
 
 void TcpSession::Read() {
@@ -166,6 +208,7 @@ void TcpSession::Received(const asio::error_code& error, std::size_t bytes) {
   }
   if (bytes == 0) return;
   input_.Commit(bytes);
+  if (memory_ != nullptr) memory_->NoteProgress();
   missing_ -= std::min(missing_, bytes);
   context_.metrics.bytes_in.Increment(static_cast<double>(bytes));
   context_.factory.CountTraffic(bytes, 0);
@@ -186,6 +229,7 @@ void TcpSession::HandleInput() {
     if (batch.size() > 0) handler_->OnRequests(batch.requests());
     batch.Clear();
     input_.Consume(progress.consumed);
+    if (progress.consumed > 0) admitted_bytes_ = 0;
     if (!progress.error.empty()) {
       context_.metrics.protocol_errors.Increment();
       malformed_ = true;
@@ -208,7 +252,7 @@ void TcpSession::HandleInput() {
 
 bool TcpSession::MayTakeRequests() const {
   const bool open = !aborted_ && !close_after_flush_ && !malformed_ && !draining_;
-  return open && handler_ && output_.bytes() <= context_.options.output_soft_bytes &&
+  return open && !throttled_ && handler_ && output_.bytes() <= context_.options.output_soft_bytes &&
          handler_->WantsMore();
 }
 
@@ -235,6 +279,7 @@ void TcpSession::Write() {
     return;
   }
   output_.Consume(written);
+  if (memory_ != nullptr && written > 0) memory_->NoteProgress();
   context_.metrics.bytes_out.Increment(static_cast<double>(written));
   context_.factory.CountTraffic(0, written);
   NoteOutputSize();
@@ -279,6 +324,9 @@ void TcpSession::Close() {
     DiscardInput();
   }
   socket_.close(ignored);
+  memory_ = nullptr;
+  input_charge_.reset();
+  output_charge_.reset();
   if (handler_) handler_->OnClosed();
   handler_.reset();
   worker_.Remove(self);

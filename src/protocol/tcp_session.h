@@ -15,6 +15,7 @@
 #include "connection_buffers.h"
 #include "seshat/base/time.h"
 #include "seshat/resp/connection.h"
+#include "seshat/resp/memory_account.h"
 #include "seshat/resp/request_parser.h"
 
 namespace seshat {
@@ -46,15 +47,17 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   // Takes no more requests and closes once everything taken has been answered.
   void Drain();
   // Closes at the end of this turn, whatever waits.
-  void Abort();
+  void Abort() override;
   // Enforces the limits that depend on time.
   void Tick(MonotonicTime now);
-  // Of replies that wait for the client to take them.
-  std::size_t output_bytes() const { return output_.bytes(); }
+  // Resumes reading if the memory account allows it by now.
+  void RetryAdmission();
 
  private:
   void WaitReadable();
   void OnReadable(const asio::error_code& error, std::size_t got);
+  // Reserves memory for the request that is arriving, or throttles the client.
+  void AdmitInput();
   void Read();
   // `bytes` have been put into the space of input_.
   void Received(const asio::error_code& error, std::size_t bytes);
@@ -66,6 +69,8 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void OnWritable();
   void NoteOutputSize();
 
+  void ChargeBuffers();
+
   bool IsDone() const;
   void Close();
   void DiscardInput();
@@ -74,6 +79,10 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   TcpServerContext& context_;
   asio::ip::tcp::socket socket_;
   std::unique_ptr<RequestHandler> handler_;  // null: the client was refused, or is gone
+  ClientMemory* memory_ = nullptr;  // the handler's; the charges exist while it is not null
+  std::optional<MemoryCharge> input_charge_;
+  std::optional<MemoryCharge> output_charge_;
+  std::size_t admitted_bytes_ = 0;  // of the large request that is arriving
 
   std::array<char, 1024> first_bytes_;  // of what comes next: an idle connection has no buffer
   ReadBuffer input_;
@@ -84,6 +93,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   MonotonicTime last_read_;
 
   bool touched_ = false;
+  bool throttled_ = false;  // the memory account has no room for its input
   bool waits_readable_ = false;
   bool waits_writable_ = false;
   bool has_unparsed_ = false;  // input_ may hold complete requests that were not taken

@@ -10,6 +10,7 @@ namespace seshat {
 namespace {
 
 constexpr Duration kHttpReportInterval = std::chrono::minutes(1);
+constexpr Duration kAdmissionInterval = std::chrono::milliseconds(10);
 
 }  // namespace
 
@@ -27,8 +28,8 @@ ClientMetrics::ClientMetrics(Metrics& metrics, const MetricLabels& labels)
       accept_errors(metrics.GetCounter("client_accept_errors_total",
                                        "Failures to accept a connection.", labels)),
       bytes_in(metrics.GetCounter("client_bytes_in_total", "Bytes read from clients.", labels)),
-      bytes_out(metrics.GetCounter("client_bytes_out_total", "Bytes written to clients.", labels)),
-      output_bytes(GetMemoryGauge(metrics, labels, "client_output")) {}
+      bytes_out(metrics.GetCounter("client_bytes_out_total", "Bytes written to clients.", labels)) {
+}
 
 void TcpServerContext::NoteHttp(const std::string& client) {
   metrics.protocol_errors.Increment();
@@ -61,6 +62,16 @@ void TcpWorker::EndTurn() {
   touched_.clear();
 }
 
+void TcpWorker::Throttle(std::weak_ptr<TcpSession> session) {
+  throttled_.push_back(std::move(session));
+  if (throttled_.size() > 1) return;
+  executor_.PostAt(context_.clock.Now() + kAdmissionInterval, [this] {
+    for (const auto& weak : std::exchange(throttled_, {})) {
+      if (const auto alive = weak.lock()) alive->RetryAdmission();
+    }
+  });
+}
+
 void TcpWorker::Remove(const std::shared_ptr<TcpSession>& session) {
   sessions_.erase(session);
   context_.connections.fetch_sub(1);
@@ -91,14 +102,7 @@ void TcpWorker::ScheduleTick() {
 
 void TcpWorker::Tick() {
   const MonotonicTime now = context_.clock.Now();
-  std::size_t output_bytes = 0;
-  for (const auto& session : sessions_) {
-    session->Tick(now);
-    output_bytes += session->output_bytes();
-  }
-  context_.metrics.output_bytes.Add(static_cast<double>(output_bytes) -
-                                    static_cast<double>(output_bytes_));
-  output_bytes_ = output_bytes;
+  for (const auto& session : sessions_) session->Tick(now);
   ScheduleTick();
 }
 

@@ -33,7 +33,6 @@ struct ClientMetrics {
   Counter& accept_errors;
   Counter& bytes_in;
   Counter& bytes_out;
-  Gauge& output_bytes;  // of replies that wait; each thread adds its share now and then
 };
 
 // What all threads of one server share.
@@ -74,6 +73,8 @@ class TcpWorker {
   void Touch(std::shared_ptr<TcpSession> session) { touched_.push_back(std::move(session)); }
   // Lets every touched session write, read on or close. Each entry from the event loop ends so.
   void EndTurn();
+  // Has TcpSession::RetryAdmission() called in a moment.
+  void Throttle(std::weak_ptr<TcpSession> session);
   // Called by a session that has closed.
   void Remove(const std::shared_ptr<TcpSession>& session);
 
@@ -94,8 +95,8 @@ class TcpWorker {
   RequestBatch batch_;  // one for all sessions: they parse one after another
   std::unordered_set<std::shared_ptr<TcpSession>> sessions_;
   std::vector<std::shared_ptr<TcpSession>> touched_;
-  std::size_t output_bytes_ = 0;  // of its sessions, as of the last tick
-  IoExecutor executor_;           // last: its thread uses the members above
+  std::vector<std::weak_ptr<TcpSession>> throttled_;
+  IoExecutor executor_;  // last: its thread uses the members above
 };
 
 }  // namespace seshat

@@ -497,7 +497,8 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   status_due_ = is_due ? kNever : status_at_ + kStatusInterval;
   if (!is_due) return;
   status_at_ = now;
-  core_.LimitCache(ShareOf(options_.core.cached_bytes_max));
+  const std::size_t cache_bytes = ports_.cache_bytes ? ports_.cache_bytes->load() : SIZE_MAX;
+  core_.LimitCache(ShareOf(std::min(options_.core.cached_bytes_max, cache_bytes)));
 
   GroupStatus status;
   status.group = group_;

@@ -36,6 +36,15 @@ void CommandClient::Begin(const std::vector<Command>& commands, Done done) {
   done_ = std::move(done);
   if (handler_ == nullptr && closed_because_.empty()) {
     handler_ = factory_.Accept(peer_, *this, executor_, closed_because_);
+    if (handler_ != nullptr) reply_charge_.emplace(handler_->memory(), MemoryUse::kOutput);
+  }
+  if (closed_because_.empty() && handler_->memory() != nullptr) {
+    std::size_t bytes = 0;
+    for (const std::string& word : commands.back()) bytes += word.size();
+    // gRPC has read the whole request, so waiting would only hold its memory.
+    if (!handler_->memory()->Admit(bytes)) {
+      closed_because_ = "OOM no room for a large request now (mem_clients_limit); not applied";
+    }
   }
   if (closed_because_.empty()) {
     std::vector<std::vector<std::string_view>> words;
@@ -47,6 +56,8 @@ void CommandClient::Begin(const std::vector<Command>& commands, Done done) {
 }
 
 void CommandClient::Send(std::string bytes) {
+  reply_bytes_ += 2 * bytes.size();  // the response, and its serialized form
+  reply_charge_->Set(reply_bytes_);
   decoder_.Feed(bytes);
   while (true) {
     Result<std::optional<Reply>> reply = decoder_.Next();
@@ -60,6 +71,15 @@ void CommandClient::Send(std::string bytes) {
 void CommandClient::CloseAfterFlush() {
   if (closed_because_.empty()) closed_because_ = "UNKNOWN outcome: the node closed the connection";
   FinishIfComplete();
+}
+
+void CommandClient::Abort() {
+  CloseAfterFlush();
+  if (cancel_) cancel_();
+}
+
+void CommandClient::NoteProgress() {
+  if (ClientMemory* const memory = handler_->memory()) memory->NoteProgress();
 }
 
 void CommandClient::FinishIfComplete() {

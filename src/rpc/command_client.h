@@ -5,11 +5,14 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "seshat/ports/executor.h"
 #include "seshat/resp/connection.h"
+#include "seshat/resp/memory_account.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/reply_decoder.h"
 
@@ -32,11 +35,18 @@ class CommandClient final : public std::enable_shared_from_this<CommandClient>, 
   // Pre: `commands` are not empty.
   void Ask(std::vector<Command> commands, Done done);
 
+  // Replies are charged to the memory account as long as this lives. `cancel` is called when the
+  // account evicts the client. Pre: Ask has not been called.
+  void OnEviction(std::function<void()> cancel) { cancel_ = std::move(cancel); }
+  // The caller has taken a part of its reply. Pre: `done` got no error. Threads: thread-safe.
+  void NoteProgress();
+
  private:
   CommandClient(RequestHandlerFactory& factory, Executor& executor, PeerAddress peer);
 
   void Send(std::string bytes) override;
   void CloseAfterFlush() override;
+  void Abort() override;
   void ResumeReading() override {}
 
   void Begin(const std::vector<Command>& commands, Done done);
@@ -46,11 +56,14 @@ class CommandClient final : public std::enable_shared_from_this<CommandClient>, 
   Executor& executor_;
   const PeerAddress peer_;
   std::unique_ptr<RequestHandler> handler_;
+  std::optional<MemoryCharge> reply_charge_;
+  std::size_t reply_bytes_ = 0;
   RespDecoder decoder_;
   std::string closed_because_;  // an error reply; empty while it is open
   std::size_t wanted_ = 0;
   std::vector<Reply> replies_;
   Done done_;
+  std::function<void()> cancel_;
 };
 
 }  // namespace seshat

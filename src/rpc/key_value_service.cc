@@ -2,9 +2,11 @@
 
 #include <absl/strings/escaping.h>
 #include <absl/strings/strip.h>
+#include <grpc/grpc.h>
 
 #include <cstddef>
 #include <iterator>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -45,9 +47,21 @@ void Fill(const std::string& key, Reply reply, v1::GetResponse& response) {
   FillEntry(key, reply.items[0], reply.items[1], *response.mutable_entry());
 }
 
+// Keeps the client, and so the charge for its reply, until the response has left.
+class UnaryCall final : public grpc::ServerUnaryReactor {
+ public:
+  explicit UnaryCall(std::shared_ptr<CommandClient> client) : client_(std::move(client)) {}
+  void OnDone() override { delete this; }
+
+ private:
+  const std::shared_ptr<CommandClient> client_;
+};
+
 // Sends the entries of a range, as fast as the caller reads them.
 class RangeWriter final : public grpc::ServerWriteReactor<v1::RangeResponse> {
  public:
+  explicit RangeWriter(std::shared_ptr<CommandClient> client) : client_(std::move(client)) {}
+
   // `reply`: of SESHAT.RANGE.
   void Begin(Reply reply) {
     entries_ = std::move(reply.items);
@@ -55,6 +69,7 @@ class RangeWriter final : public grpc::ServerWriteReactor<v1::RangeResponse> {
   }
   void OnWriteDone(bool is_sent) override {
     if (!is_sent) return Finish(grpc::Status::CANCELLED);
+    client_->NoteProgress();
     WriteNext();
   }
   void OnDone() override { delete this; }
@@ -71,6 +86,7 @@ class RangeWriter final : public grpc::ServerWriteReactor<v1::RangeResponse> {
     StartWrite(&response_);
   }
 
+  const std::shared_ptr<CommandClient> client_;
   std::vector<Reply> entries_;
   std::size_t next_ = 0;
   v1::RangeResponse response_;
@@ -154,12 +170,23 @@ void Fill(const v1::TransactRequest& request, Reply reply, v1::TransactResponse&
 
 }  // namespace
 
-void KeyValueService::Run(grpc::CallbackServerContext& context, std::uint32_t database,
-                          Command command, std::function<void(Reply)> done) {
+std::shared_ptr<CommandClient> KeyValueService::Connect(grpc::CallbackServerContext& context) {
+  auto client = CommandClient::Make(node_, executor_, PeerOf(context));
+  // A reference of its own: the context may be gone by the time of an eviction.
+  grpc_call_ref(context.c_call());
+  client->OnEviction([call = std::shared_ptr<grpc_call>(context.c_call(), grpc_call_unref)] {
+    grpc_call_cancel_with_status(call.get(), GRPC_STATUS_CANCELLED, "evicted to free memory",
+                                 nullptr);
+  });
+  return client;
+}
+
+void KeyValueService::Run(CommandClient& client, grpc::CallbackServerContext& context,
+                          std::uint32_t database, Command command,
+                          std::function<void(Reply)> done) {
   std::vector<Command> commands = Prelude(context, database);
   commands.push_back(std::move(command));
-  const auto client = CommandClient::Make(node_, executor_, PeerOf(context));
-  client->Ask(std::move(commands), [client, done = std::move(done)](std::vector<Reply> replies) {
+  client.Ask(std::move(commands), [done = std::move(done)](std::vector<Reply> replies) {
     for (Reply& reply : replies) {
       if (reply.IsError()) return done(std::move(reply));
     }
@@ -170,8 +197,9 @@ void KeyValueService::Run(grpc::CallbackServerContext& context, std::uint32_t da
 grpc::ServerUnaryReactor* KeyValueService::Answer(grpc::CallbackServerContext* context,
                                                   std::uint32_t database, Command command,
                                                   std::function<void(Reply)> fill) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-  Run(*context, database, std::move(command),
+  const std::shared_ptr<CommandClient> client = Connect(*context);
+  auto* const reactor = new UnaryCall(client);
+  Run(*client, *context, database, std::move(command),
       [context, reactor, fill = std::move(fill)](Reply reply) {
         if (reply.IsError()) return reactor->Finish(ToStatus(reply, *context));
         fill(std::move(reply));
@@ -215,8 +243,9 @@ grpc::ServerWriteReactor<v1::RangeResponse>* KeyValueService::Range(
   if (request->limit() > 0) {
     command.insert(command.end(), {"LIMIT", std::to_string(request->limit())});
   }
-  auto* const writer = new RangeWriter;
-  Run(*context, request->database(), std::move(command), [context, writer](Reply reply) {
+  const std::shared_ptr<CommandClient> client = Connect(*context);
+  auto* const writer = new RangeWriter(client);
+  Run(*client, *context, request->database(), std::move(command), [context, writer](Reply reply) {
     if (reply.IsError()) return writer->Finish(ToStatus(reply, *context));
     writer->Begin(std::move(reply));
   });

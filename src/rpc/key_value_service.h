@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <vector>
 
 #include "command_client.h"
@@ -34,10 +35,11 @@ class KeyValueService final : public v1::KeyValue::CallbackService {
                                      v1::TransactResponse* response) override;
 
  private:
+  std::shared_ptr<CommandClient> Connect(grpc::CallbackServerContext& context);
   // Runs `command` as the caller's user in the caller's database. `done` gets its reply, or the
   // first error.
-  void Run(grpc::CallbackServerContext& context, std::uint32_t database, Command command,
-           std::function<void(Reply)> done);
+  static void Run(CommandClient& client, grpc::CallbackServerContext& context,
+                  std::uint32_t database, Command command, std::function<void(Reply)> done);
   // The same for calls with one response, which `fill` makes of the reply.
   grpc::ServerUnaryReactor* Answer(grpc::CallbackServerContext* context, std::uint32_t database,
                                    Command command, std::function<void(Reply)> fill);

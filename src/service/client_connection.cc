@@ -62,6 +62,9 @@ ClientConnection::ClientConnection(std::shared_ptr<ServiceContext> context,
       lane_, [this](const Reply& message) { Deliver(message); },
       [this](ClientOrder order) { Obey(order); });
   session_.record->SetInbox(session_.inbox);
+  session_.record->memory.OnEviction([weak = std::weak_ptr(session_.inbox)] {
+    if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kEvict);
+  });
   session_.BecomeUser(context_->users.default_user(), context_->users.IsOpen());
 }
 
@@ -91,6 +94,10 @@ void ClientConnection::OnClosed() {
 }
 
 void ClientConnection::Obey(ClientOrder order) {
+  if (order == ClientOrder::kEvict) {
+    closing_ = true;
+    return sink_.Abort();
+  }
   if (order == ClientOrder::kCheckSubscriptions) {
     if (MayListen(session_)) return;
     order = ClientOrder::kClose;
@@ -156,9 +163,11 @@ std::size_t ClientConnection::RequestBytesMax() const {
 
 std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   std::size_t taken = 0;
+  stage_bytes_ = 0;
   for (; taken < requests.size() && !closing_; ++taken) {
     requests_left_ = requests.size() - taken;
     if (!Take(requests[taken])) break;
+    if (stage_ != nullptr) stage_bytes_ += BytesOf(requests[taken]);
   }
   LaunchStage();
   return taken;
@@ -167,6 +176,8 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
 void ClientConnection::LaunchStage() {
   if (stage_ == nullptr) return;
   launched_ = true;
+  stage_->Charge(writes_ != nullptr ? MemoryUse::kWrites : MemoryUse::kReads,
+                 kRequestCopies * stage_bytes_);
   writes_ = nullptr;
   reads_ = nullptr;
   bundle_ = nullptr;
@@ -256,8 +267,10 @@ void ClientConnection::Queue(const CommandSpec& spec, Arguments arguments) {
     return refuse(
         fmt::format("ERR a transaction has at most {} bytes", context_->options.request_bytes_max));
   }
-  if (!session_.is_transaction_broken)
+  if (!session_.is_transaction_broken) {
     session_.queued.push_back({&spec, OwnedArguments(arguments)});
+    session_.queued_overhead_bytes += session_.queued.back().arguments.overhead_bytes();
+  }
   session_.record->commands_queued.fetch_add(1, std::memory_order_relaxed);
   Answer(&spec, Reply::Simple("QUEUED"));
 }
@@ -273,10 +286,10 @@ bool ClientConnection::TakeExec(const CommandSpec& spec) {
     return true;
   }
   if (std::optional<Reply> refusal = RefusalOfQueued(session_)) return end(*std::move(refusal));
-  if (session_.is_transaction_broken) {
+  if (session_.is_transaction_broken || session_.watched.has_overflowed()) {
     return end(Reply::Error("EXECABORT Transaction discarded because of previous errors."));
   }
-  std::size_t argument_count = 0;
+  std::size_t argument_count = session_.watched.size();
   for (const QueuedCommand& queued : session_.queued) {
     argument_count += queued.arguments.view().size();
     RememberKeys(*queued.spec, queued.arguments.view());
@@ -300,6 +313,7 @@ bool ClientConnection::TakeExec(const CommandSpec& spec) {
       RememberKeysOfScript(*queued.spec, queued.arguments.view());
     }
   }
+  if (stage_ != nullptr) stage_bytes_ += session_.queued_bytes;
   session_.EndTransaction();
   return true;
 }
@@ -414,7 +428,8 @@ bool ClientConnection::TakeRead(const CommandSpec& spec, Arguments arguments) {
   // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that
   // mixes both costs one round of consensus, not one for each change.
   const bool is_long = arguments.size() > kInlineReadArgumentsMax;
-  const bool is_short = Has(spec.flags, CommandFlag::kFast) && !is_long;
+  const bool is_short = Has(spec.flags, CommandFlag::kFast) && !is_long &&
+                        !memory()->account().IsFull();  // a reply from the log cannot wait for room
   if (is_short && (writes_ != nullptr || bundle_ != nullptr)) return TakeWrite(spec, arguments);
   if (IsSureToWait(spec, arguments)) return TakeWrite(spec, arguments);  // waiting needs the log
   const std::optional<const ShardRoute*> route = RouteUnlessRefused(spec, arguments);
@@ -450,6 +465,7 @@ bool ClientConnection::ReadOnTheSpot(const CommandSpec& spec, Arguments argument
   const bool leased =
       replica != nullptr && !context_->options.reads_are_stale && replica->TryLeaseRead(permit);
   ReadOptions options = OptionsOfNextRead();
+  std::size_t refused_bytes = 0;
   if (leased && !is_long) {
     const ReadableRows rows{
         .store = context_->ports.store, .group = route.id, .tier = ReadTier::kMemory};
@@ -464,8 +480,12 @@ bool ClientConnection::ReadOnTheSpot(const CommandSpec& spec, Arguments argument
       return true;
     }
     if (outcome->kind == ReadOutcome::Kind::kReply && !WhyTurnedAway(outcome->reply)) {
-      Answer(&spec, std::move(outcome->reply));
-      return true;
+      const std::size_t bytes = ReplyMemoryBytes(outcome->reply);
+      if (memory()->Admit(out_.size() + bytes)) {
+        Answer(&spec, std::move(outcome->reply));
+        return true;
+      }
+      refused_bytes = bytes;
     }
     if (outcome->kind == ReadOutcome::Kind::kNeedsLog) return TakeWrite(spec, arguments);
   }
@@ -473,6 +493,7 @@ bool ClientConnection::ReadOnTheSpot(const CommandSpec& spec, Arguments argument
   reads_ = stage.get();
   stage_ = std::move(stage);
   reads_->Add(spec, arguments, options, is_long);
+  reads_->ExpectReply(refused_bytes);
   if (leased) reads_->UsePermit(permit);
   return true;
 }
@@ -563,17 +584,28 @@ void ClientConnection::TakeBlocked() {
   for (const OwnedArguments& blocked : blocked_) requests.push_back(blocked.view());
   const std::size_t taken = TakeAll(requests);
   for (std::size_t i = 0; i < taken; ++i) {
-    blocked_bytes_ -= blocked_.front().size_bytes();
+    blocked_bytes_ -= blocked_.front().size_bytes() + blocked_.front().overhead_bytes();
     blocked_.pop_front();
   }
   if (closing_) blocked_.clear();
-  session_.record->queued_bytes.store(blocked_bytes_, std::memory_order_relaxed);
 }
 
 void ClientConnection::Block(Arguments arguments) {
   const OwnedArguments& blocked = blocked_.emplace_back(arguments);
-  blocked_bytes_ += blocked.size_bytes();
-  session_.record->queued_bytes.store(blocked_bytes_, std::memory_order_relaxed);
+  blocked_bytes_ += blocked.size_bytes() + blocked.overhead_bytes();
+}
+
+void ClientConnection::ChargeMemory() {
+  const std::size_t queued = session_.queued.empty() ? 0 : session_.queued_bytes;
+  const std::size_t retained = session_.queued_overhead_bytes + session_.watched.memory_bytes() +
+                               session_.subscription_bytes;
+  charge_.Set(kRequestCopies * (blocked_bytes_ + queued) + retained);
+  memory()->SetAwaitsReply(InFlight() > 0);
+  // The account lets one client exceed its bound, so that client needs a limit of its own.
+  if (retained > memory()->account().client_bytes_max() + context_->options.request_bytes_max) {
+    memory()->NoteEviction();
+    Obey(ClientOrder::kEvict);
+  }
 }
 
 void ClientConnection::Flush() {
@@ -592,6 +624,7 @@ void ClientConnection::Flush() {
     closing_ = true;
   }
   if (!out_.empty()) sink_.Send(std::exchange(out_, {}));
+  ChargeMemory();
   if (closing_ && stage_ == nullptr && !closed_) {
     context_->metrics.RemoveInFlight(in_flight_);
     in_flight_ = 0;

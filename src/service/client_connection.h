@@ -46,6 +46,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool NeedsAuthentication() const override { return !session_.IsAuthenticated(); }
   std::size_t InFlight() const override { return IsWaiting() ? 0 : in_flight_; }
   bool IsListening() const override { return IsWaiting() || session_.IsSubscribed(); }
+  ClientMemory* memory() override { return &session_.record->memory; }
 
  private:
   // An answer that has left the service and is yet to be counted.
@@ -141,11 +142,14 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   void SendHeldMessages();
   // Sends what has been answered, and closes if that was the last.
   void Flush();
+  // Tells the memory account what the connection holds between commands.
+  void ChargeMemory();
 
   const std::shared_ptr<ServiceContext> context_;
   const std::shared_ptr<IoLane> lane_;
   ReplySink& sink_;
   Session session_;
+  MemoryCharge charge_{&session_.record->memory, MemoryUse::kRequests};
   Random random_;  // gives each read its seed
 
   std::shared_ptr<Stage> stage_;    // being made or in flight
@@ -157,7 +161,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool launched_ = false;
   std::deque<OwnedArguments> blocked_;  // behind the stage
   std::size_t blocked_bytes_ = 0;
-  std::string protocol_error_;  // the last thing to answer
+  std::size_t stage_bytes_ = 0;  // of the requests in the stage
+  std::string protocol_error_;   // the last thing to answer
   // What the stage's last command still needs before it can be answered. Until then nothing that
   // came behind it is taken, for it changes what that would mean.
   std::optional<OwnedArguments> alone_;  // of a read that may need the log: WATCH, XREAD

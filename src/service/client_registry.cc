@@ -69,7 +69,7 @@ std::shared_ptr<ClientRecord> ClientRegistry::Add(const PeerAddress& peer, Monot
     ++refused_;
     return nullptr;
   }
-  auto record = std::make_shared<ClientRecord>(++last_id_, peer, now);
+  auto record = std::make_shared<ClientRecord>(++last_id_, peer, now, memory_);
   records_.emplace(record->id, record);
   return record;
 }
@@ -115,17 +115,19 @@ std::string ClientInfoLine(const ClientRecord& record, std::size_t request_bytes
   };
   const MonotonicTime active{Duration(record.last_active_ns.load(std::memory_order_relaxed))};
   const CommandSpec* command = record.last_command.load(std::memory_order_relaxed);
-  const std::size_t queued = record.queued_bytes.load(std::memory_order_relaxed) + request_bytes;
+  const MemoryUsage memory = record.memory.usage();
+  const std::size_t queued = memory[MemoryUse::kRequests] / kRequestCopies + request_bytes;
   const int commands_queued = record.commands_queued.load(std::memory_order_relaxed);
   const ClientRecord::Names names = record.GetNames();
   const std::shared_ptr<const User> user = record.GetUser();
   return fmt::format(
       "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={} sub=0 psub=0 ssub=0 "
-      "multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 "
+      "multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={} "
       "tot-mem={} events=r cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
       record.id, record.address.remote, record.address.local, names.name,
       seconds_since(record.connected_at), seconds_since(active), FlagsOf(record),
-      record.database.load(std::memory_order_relaxed), commands_queued, queued, queued, queued,
+      record.database.load(std::memory_order_relaxed), commands_queued, queued, queued,
+      memory[MemoryUse::kOutput], memory.total() + request_bytes,
       command == nullptr ? "NULL" : command->full_name, user == nullptr ? kDefaultUser : user->name,
       record.resp_version.load(std::memory_order_relaxed), names.library_name,
       names.library_version);

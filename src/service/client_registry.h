@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "inbox.h"
@@ -14,6 +15,7 @@
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/resp/connection.h"
+#include "seshat/resp/memory_account.h"
 
 namespace seshat {
 
@@ -23,8 +25,13 @@ class User;
 // Threads: thread-safe: written by its connection, read by all.
 class ClientRecord {
  public:
-  ClientRecord(std::uint64_t client_id, const PeerAddress& peer, MonotonicTime now)
-      : id(client_id), address(peer), connected_at(now), last_active_ns(now.since_boot.count()) {}
+  ClientRecord(std::uint64_t client_id, const PeerAddress& peer, MonotonicTime now,
+               std::shared_ptr<MemoryAccount> account)
+      : id(client_id),
+        address(peer),
+        connected_at(now),
+        memory(std::move(account)),
+        last_active_ns(now.since_boot.count()) {}
 
   struct Names {
     std::string name;
@@ -48,9 +55,9 @@ class ClientRecord {
   const MonotonicTime connected_at;
 
   // Threads: thread-safe.
+  mutable ClientMemory memory;
   std::atomic<std::int64_t> last_active_ns;
   std::atomic<const CommandSpec*> last_command{nullptr};
-  std::atomic<std::size_t> queued_bytes{0};
   std::atomic<int> resp_version{2};
   std::atomic<bool> read_only{false};
   std::atomic<bool> is_waiting{false};  // in a blocking command
@@ -68,7 +75,9 @@ class ClientRecord {
 // Threads: thread-safe.
 class ClientRegistry {
  public:
-  explicit ClientRegistry(std::size_t clients_max) : clients_max_(clients_max) {}
+  explicit ClientRegistry(std::size_t clients_max,
+                          std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>())
+      : clients_max_(clients_max), memory_(std::move(memory)) {}
 
   // Null when there are clients_max already.
   std::shared_ptr<ClientRecord> Add(const PeerAddress& peer, MonotonicTime now)
@@ -83,6 +92,7 @@ class ClientRegistry {
 
  private:
   const std::size_t clients_max_;
+  const std::shared_ptr<MemoryAccount> memory_;
 
   mutable Mutex mutex_;
   std::map<std::uint64_t, std::shared_ptr<ClientRecord>> records_ SESHAT_GUARDED_BY(mutex_);

@@ -1,5 +1,8 @@
 // ClientConnection: what goes out to the client. What comes in is in client_connection.cc.
+#include <fmt/format.h>
+
 #include <chrono>
+#include <iterator>
 #include <utility>
 
 #include "client_connection.h"
@@ -31,15 +34,12 @@ Reply ClientConnection::RememberWatched(const Reply& revisions) {
   const OwnedArguments watch = *std::exchange(alone_, std::nullopt);
   if (revisions.IsError() || !EqualsIgnoringCase(watch.view()[0], "watch")) return revisions;
   for (std::size_t i = 0; i < revisions.items.size(); ++i) {
-    const std::string_view key = watch.view()[i + 1];
-    const bool is_watched = std::ranges::any_of(session_.watched, [&](const auto& watched) {
-      return watched.key == key && watched.database == session_.database;
-    });
-    if (is_watched) continue;
-    session_.watched.push_back(
-        {.database = session_.database,
-         .key = std::string(key),
-         .revision = Revision(static_cast<std::uint64_t>(revisions.items[i].integer))});
+    session_.watched.Add(session_.database, watch.view()[i + 1],
+                         Revision(static_cast<std::uint64_t>(revisions.items[i].integer)));
+  }
+  if (session_.watched.has_overflowed()) {
+    return Reply::Error(
+        fmt::format("ERR a client may watch at most {} keys", WatchedKeys::kKeysMax));
   }
   return Reply::Ok();
 }
@@ -51,16 +51,24 @@ Reply ClientConnection::Complete(const Stage::Answer& answer) {
   if (reply.type != Reply::Type::kArray) return reply;  // not run, or nobody knows
   // SUBSCRIBE has a reply for each channel. As in Redis, the array still has one element for each
   // command, and the replies that do not fit follow it.
-  std::ptrdiff_t extra = 0;
+  std::size_t extra = 0;
+  std::vector<Reply> applied = std::exchange(reply.items, {});
+  reply.items.reserve(applied.size() + own_commands.size());
+  auto next = std::make_move_iterator(applied.begin());
+  const auto end = std::make_move_iterator(applied.end());
   for (const auto& [place, command] : own_commands) {
+    for (; reply.items.size() < place + extra && next != end; ++next) reply.items.push_back(*next);
     Reply last = RunOwn(command);
-    const std::vector<Reply> first = std::exchange(session_.first_replies, {});
-    const auto at = reply.items.begin() + static_cast<std::ptrdiff_t>(place) + extra;
-    reply.items.insert(reply.items.insert(at, std::move(last)), first.begin(), first.end());
-    extra += std::ssize(first);
+    extra += session_.first_replies.size();
+    for (Reply& first : std::exchange(session_.first_replies, {})) {
+      reply.items.push_back(std::move(first));
+    }
+    reply.items.push_back(std::move(last));
   }
-  session_.replies_after_exec.assign(reply.items.end() - extra, reply.items.end());
-  reply.items.erase(reply.items.end() - extra, reply.items.end());
+  reply.items.insert(reply.items.end(), next, end);
+  const auto surplus = reply.items.end() - static_cast<std::ptrdiff_t>(extra);
+  session_.replies_after_exec.assign(surplus, reply.items.end());
+  reply.items.erase(surplus, reply.items.end());
   return reply;
 }
 
@@ -168,6 +176,7 @@ void ClientConnection::SetWaiting(bool is_waiting) {
   session_.record->is_waiting.store(is_waiting, std::memory_order_relaxed);
   in_flight_ = is_waiting ? in_flight_ - 1 : in_flight_ + 1;
   is_waiting ? context_->metrics.RemoveInFlight(1) : context_->metrics.AddInFlight(1);
+  memory()->SetAwaitsReply(!is_waiting);
   if (is_waiting) sink_.OnNothingOwed();
 }
 

@@ -130,7 +130,9 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry, std::vector<Answer>& 
 }
 
 void DataStateMachine::WriteBatch(LogIndex index, Term term) {
-  if (options_.sharing_groups != nullptr) keyspace_->ShareMemory(options_.sharing_groups->load());
+  if (options_.sharing_groups != nullptr) {
+    keyspace_->LimitCache(options_.cache_bytes->load() / options_.sharing_groups->load());
+  }
   KeyspaceBatch batch = keyspace_->TakeBatch(index, term);
   info_->hints.BeforeWrite(applied());
   const std::shared_ptr<ChangedRows> changed = info_->changed_rows.load();

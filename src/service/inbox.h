@@ -13,6 +13,7 @@ namespace seshat {
 // What a client may ask of another one's connection.
 enum class ClientOrder {
   kClose,
+  kEvict,               // closes and drops its output, to free memory
   kCloseAfterReply,     // its user was deleted
   kCheckSubscriptions,  // its user may have lost channels
   kStopWaiting,

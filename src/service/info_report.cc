@@ -95,6 +95,7 @@ void InfoReport::Clients() {
     return client->is_waiting.load(std::memory_order_relaxed);
   });
   Field("blocked_clients", blocked);
+  Field("throttled_clients", context_.ports.memory->GetStatistics().waiting_clients);
   Field("tracking_clients", context_.tracking.GetCounts().clients);
 }
 
@@ -112,6 +113,9 @@ void InfoReport::Memory() {
   Field("maxmemory", limit);
   Field("maxmemory_human", HumanBytes(limit));
   Field("maxmemory_policy", "noeviction");
+  const MemoryAccount::Statistics account = context_.ports.memory->GetStatistics();
+  Field("mem_clients_normal", account.usage.total());
+  Field("mem_clients_limit", account.bound_bytes);
   // More than 1: the allocator holds memory that the program has given back.
   const auto allocated = static_cast<double>(std::max<std::uint64_t>(usage_.allocated_bytes, 1));
   Field("mem_fragmentation_ratio",
@@ -169,6 +173,7 @@ void InfoReport::Stats() {
   Field("rejected_connections", context_.clients.refused());
   Field("expired_keys", expired);
   Field("evicted_keys", 0);
+  Field("evicted_clients", context_.ports.memory->GetStatistics().evicted_clients);
   Field("keyspace_hits", hits);
   Field("keyspace_misses", misses);
   Field("pubsub_channels", context_.subscriptions.size(ChannelKind::kChannel));

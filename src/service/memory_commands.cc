@@ -38,7 +38,7 @@ MemoryPicture TakePicture(const ServiceContext& context) {
   picture.total = allocated;
   picture.at_start = static_cast<std::int64_t>(context.allocated_at_start);
   for (const auto& client : context.clients.All()) {
-    picture.clients += static_cast<std::int64_t>(client->queued_bytes.load());
+    picture.clients += static_cast<std::int64_t>(client->memory.usage().total());
   }
   for (int i = 0; i < kDatabaseCount; ++i) {
     std::uint64_t keys = 0;

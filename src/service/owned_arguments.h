@@ -28,6 +28,8 @@ class OwnedArguments {
 
   Arguments view() const { return views_; }
   std::size_t size_bytes() const { return size_bytes_; }
+  // What it takes in memory besides, about.
+  std::size_t overhead_bytes() const { return 64 + views_.size() * sizeof(std::string_view); }
 
  private:
   std::size_t size_bytes_ = 0;

@@ -51,6 +51,11 @@ std::uint64_t ReadAllocatedBytes() {
   return ReadFigure("stats.allocated");
 }
 
+std::uint64_t ReadUnusedBytes() {
+  if (mallctl == nullptr) return 0;
+  return ReadFigure("stats.arenas.4096.pdirty") * ReadFigure("arenas.page");
+}
+
 std::string ReadAllocatorStatistics() {
   std::string text;
   if (malloc_stats_print == nullptr) return text;

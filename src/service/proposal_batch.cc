@@ -1,10 +1,13 @@
 #include "proposal_batch.h"
 
+#include <fmt/format.h>
+
 #include <atomic>
 #include <cstddef>
 #include <memory>
 #include <utility>
 
+#include "outcome_replies.h"
 #include "seshat/base/check.h"
 
 namespace seshat {
@@ -14,8 +17,31 @@ namespace {
 struct Batch {
   std::vector<CommandOutcome> outcomes;
   std::atomic<std::size_t> pending{0};
+  std::atomic<std::size_t> reply_bytes{0};
+  std::size_t reply_bytes_max = 0;
   UniqueFunction<void(std::vector<CommandOutcome>)> done;
 };
+
+// A lower bound of its size as RESP.
+std::size_t WireBytesOf(const Reply& reply) {
+  std::size_t bytes = 3 + reply.text.size();
+  for (const Reply& item : reply.items) bytes += WireBytesOf(item);
+  return bytes;
+}
+
+// The replies of a batch are sent together, so its client could not receive more than the limit.
+void DropIfOverLimit(Batch& batch, Reply& reply) {
+  constexpr std::size_t kAlwaysKeptBytes = 4 << 10;
+  const std::size_t bytes = WireBytesOf(reply);
+  if (bytes <= kAlwaysKeptBytes) return;
+  const std::size_t before = batch.reply_bytes.fetch_add(bytes);
+  if (before == 0 || before + bytes <= batch.reply_bytes_max) return;
+  [[maybe_unused]] const Reply dropped = std::exchange(
+      reply, OutcomeUnknown(fmt::format(
+                 "the command was applied, but the replies of its pipeline exceed {} bytes "
+                 "(limits.client_output_hard_bytes_max)",
+                 batch.reply_bytes_max)));
+}
 
 // Threads: as CommandWaiter.
 class BatchWaiter final : public CommandWaiter {
@@ -32,7 +58,10 @@ class BatchWaiter final : public CommandWaiter {
   BatchWaiter(const BatchWaiter&) = delete;
   BatchWaiter& operator=(const BatchWaiter&) = delete;
 
-  void OnReply(Reply reply) override { Settle(CommandOutcome::Applied(std::move(reply))); }
+  void OnReply(Reply reply) override {
+    DropIfOverLimit(*batch_, reply);
+    Settle(CommandOutcome::Applied(std::move(reply)));
+  }
   void OnNotApplied(Error why, NodeId leader) override {
     Settle(CommandOutcome::NotApplied(std::move(why), leader));
   }
@@ -55,11 +84,13 @@ class BatchWaiter final : public CommandWaiter {
 }  // namespace
 
 void ProposeBatch(ShardGroup& group, std::vector<std::string> commands, const TraceContext& trace,
-                  UniqueFunction<void(std::vector<CommandOutcome>)> done) {
+                  UniqueFunction<void(std::vector<CommandOutcome>)> done,
+                  std::size_t reply_bytes_max) {
   SESHAT_CHECK(!commands.empty());
   const auto batch = std::make_shared<Batch>();
   batch->outcomes.resize(commands.size());
   batch->pending.store(commands.size(), std::memory_order_relaxed);
+  batch->reply_bytes_max = reply_bytes_max;
   batch->done = std::move(done);
   std::vector<Proposal> proposals;
   proposals.reserve(commands.size());

@@ -135,13 +135,15 @@ void ProposalGate::Send(Batch batch) {
   std::size_t bytes = 0;
   for (const std::string& command : batch.commands) bytes += command.size();
   bytes_in_flight_.fetch_add(bytes, std::memory_order_relaxed);
-  ProposeBatch(*group_, std::move(batch.commands), batch.trace,
-               [self = shared_from_this(), bytes,
-                done = std::move(batch.done)](std::vector<CommandOutcome> outcomes) mutable {
-                 self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
-                 self->OnSent();
-                 done(std::move(outcomes));
-               });
+  ProposeBatch(
+      *group_, std::move(batch.commands), batch.trace,
+      [self = shared_from_this(), bytes,
+       done = std::move(batch.done)](std::vector<CommandOutcome> outcomes) mutable {
+        self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
+        self->OnSent();
+        done(std::move(outcomes));
+      },
+      context_.options.reply_bytes_max);
 }
 
 void ProposalGate::OnSent() {

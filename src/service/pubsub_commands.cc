@@ -17,6 +17,11 @@ namespace {
 
 constexpr std::size_t kSubscriptionsMax = 100'000;  // of one client
 
+// The session and the node each have an entry with the name.
+std::size_t SubscriptionBytes(std::string_view name) {
+  return 2 * (96 + name.size());
+}
+
 std::string_view WordOf(ChannelKind kind) {
   switch (kind) {
     case ChannelKind::kChannel:
@@ -64,6 +69,7 @@ Reply Subscribe(Session& session, Arguments arguments) {
       break;
     }
     if (names.emplace(name).second) {
+      session.subscription_bytes += SubscriptionBytes(name);
       session.context->subscriptions.Add(kKind, name, session.inbox);
     }
     replies.push_back(
@@ -80,6 +86,7 @@ Reply Unsubscribe(Session& session, Arguments arguments) {
   std::vector<Reply> replies;
   for (const std::string& name : wanted) {
     if (names.erase(name) > 0) {
+      session.subscription_bytes -= SubscriptionBytes(name);
       session.context->subscriptions.Remove(kKind, name, session.inbox);
     }
     replies.push_back(CountedReply(session, kKind, Unsubscribed(kKind), Reply::Bulk(name)));
@@ -111,6 +118,7 @@ Reply Counts(const Subscriptions& subscriptions, ChannelKind kind, Arguments arg
 }  // namespace
 
 void EndSubscriptions(Session& session) {
+  session.subscription_bytes = 0;
   session.record->is_subscribed.store(false, std::memory_order_relaxed);
   for (std::size_t kind = 0; kind < kChannelKinds; ++kind) {
     for (const std::string& name : std::exchange(session.subscriptions[kind], {})) {

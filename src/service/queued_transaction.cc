@@ -77,11 +77,7 @@ QueuedTransaction EncodeQueued(const Session& session) {
         !runs_scripts && !spec.IsWrite() && !Has(spec.flags, CommandFlag::kAlone);
     commands.push_back(EncodeForShard(*session.context, database, spec, arguments));
   }
-  std::vector<WatchedKey> watched;
-  for (const WatchedByClient& key : session.watched) {
-    watched.push_back({key.database, key.key, key.revision});
-  }
-  transaction.encoded = EncodeTransaction(watched, commands);
+  transaction.encoded = EncodeTransaction(session.watched.List(), commands);
   return transaction;
 }
 

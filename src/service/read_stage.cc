@@ -25,6 +25,13 @@ std::string EncodeRead(int database, const CommandSpec& spec, Arguments argument
                                      : EncodeClientCommand(database, arguments);
 }
 
+ReadStage::ReadStage(StageSetup setup)
+    : Stage(std::move(setup)),
+      budget_{.bytes_max = context().options.reply_bytes_max},
+      peer_memory_(is_for_peer() ? std::make_unique<ClientMemory>(context().ports.memory)
+                                 : nullptr),
+      memory_(client() != nullptr ? &client()->memory : peer_memory_.get()) {}
+
 void ReadStage::Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options,
                     bool is_long) {
   is_long_ |= is_long;
@@ -49,7 +56,29 @@ std::string ReadStage::Encode(const Open& open) const {
   return EncodeRead(open.options.database, *answers_[open.index].spec, open.arguments.view());
 }
 
+bool ReadStage::AdmitReply(std::size_t bytes) {
+  // Parts of transactions across shards hold locks, so they must not wait.
+  const bool may_wait = memory_ != nullptr &&
+                        !Has(answers_[open_[next_].index].spec->flags, CommandFlag::kBetweenNodes);
+  if (!std::exchange(has_reserved_, false) && may_wait && !memory_->Admit(bytes)) {
+    expected_bytes_ = bytes;
+    return false;
+  }
+  reply_bytes_ += bytes;
+  reply_charge_.Set(reply_bytes_);
+  return true;
+}
+
+bool ReadStage::ReserveExpected() {
+  if (expected_bytes_ == 0) return true;
+  if (!memory_->Admit(expected_bytes_)) return false;
+  reply_charge_.Set(reply_bytes_ + std::exchange(expected_bytes_, 0));
+  has_reserved_ = true;
+  return true;
+}
+
 void ReadStage::Start() {
+  if (!ReserveExpected()) return RetrySoon();
   if (!permit_.has_value()) return AskPermit();
   Continue();
 }
@@ -103,6 +132,7 @@ void ReadStage::OnForwarded(const Result<std::string>& answer) {
               fmt::format("no replica of shard {} can serve reads", group().value())));
   }
   context().router.NoteLeader(group(), reply->leader);
+  if (!AdmitReply(answer->size())) return RetrySoon();
   for (std::string& encoded : reply->replies) {
     const Open& open = open_[next_++];
     answers_[open.index].needs_log =
@@ -146,8 +176,8 @@ void ReadStage::Retry() {
   Unpark();
   if (replica() != before.get()) permit_.reset();
   if (finished()) return;
-  if (permit_.has_value()) return Continue();
-  AskPermit();
+  if (expected_bytes_ > 0 && abandoned()) return SettleAll(Unreadable("the client has gone"));
+  Start();
 }
 
 ReadStage::Walk ReadStage::Execute(ReadTier tier) {
@@ -159,6 +189,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     open.options.hints = &route().replica.info->hints;
     open.options.awaited_locks = &open.awaited_locks;
     const LogIndex applied_before = replica()->AppliedIndex();
+    const ReplyBudget budget_before = budget_;
     Result<ReadOutcome> outcome =
         is_turned_away_ ? ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)}
                         : ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows,
@@ -169,6 +200,10 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     }
     switch (outcome->kind) {
       case ReadOutcome::Kind::kReply:
+        if (!AdmitReply(ReplyMemoryBytes(outcome->reply))) {
+          budget_ = budget_before;
+          return {.pause = Pause::kNoMemory, .applied_before = {}, .due = {}};
+        }
         Settle(open.index, std::move(outcome->reply));
         OnSettled(open);
         break;
@@ -233,6 +268,9 @@ void ReadStage::OnWalked(Walk walk) {
     case Pause::kKeyDue:
     case Pause::kNotYet:
       return WaitForMore(std::move(walk));
+    case Pause::kNoMemory:
+      awaits_change_ = false;
+      return RetrySoon();
     case Pause::kFailed:
       return SettleAll(Unreadable("this node is stopping"));
   }
@@ -270,6 +308,11 @@ void ReadStage::OnDeadline() {
     return Finish();
   }
   const auto limit = std::chrono::duration<double>(context().options.request_timeout).count();
+  if (expected_bytes_ > 0) {
+    return SettleAll(Reply::Error(
+        fmt::format("OOM no room for a reply of {} bytes within {} s (mem_clients_limit)",
+                    expected_bytes_, limit)));
+  }
   SettleAll(Unreadable(fmt::format("not possible within {} s", limit)));
 }
 

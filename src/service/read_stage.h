@@ -3,9 +3,11 @@
 // forwards them to one.
 //
 // One permit serves them all. They are executed in order, so a connection never sees time go back.
+// A reply that the memory account has no room for is dropped, and read again when there is room.
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -19,11 +21,17 @@ namespace seshat {
 // As a DataCommand. Those of EXEC are its name and the encoded transaction.
 std::string EncodeRead(int database, const CommandSpec& spec, Arguments arguments);
 
+// What a reply takes in memory, about.
+inline std::size_t ReplyMemoryBytes(const Reply& reply) {
+  std::size_t bytes = sizeof(Reply) + reply.text.size();
+  for (const Reply& item : reply.items) bytes += ReplyMemoryBytes(item);
+  return bytes;
+}
+
 // Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
 class ReadStage final : public Stage {
  public:
-  explicit ReadStage(StageSetup setup)
-      : Stage(std::move(setup)), budget_{.bytes_max = context().options.reply_bytes_max} {}
+  explicit ReadStage(StageSetup setup);
 
   bool IsWrite() const override { return false; }
   // Before Launch. When to read as of is not known yet, so `options` needs no `read_time`.
@@ -35,6 +43,8 @@ class ReadStage final : public Stage {
   bool IsFull() const { return open_.size() >= kCommandsMax; }
   // Before Launch: a permit that is there already.
   void UsePermit(const ReadPermit& permit) { permit_ = permit; }
+  // Before Launch: it starts when the memory account has room for so many bytes.
+  void ExpectReply(std::size_t bytes) { expected_bytes_ = bytes; }
 
   MonotonicTime deadline() const override;
   void OnDeadline() override;
@@ -50,7 +60,7 @@ class ReadStage final : public Stage {
     std::vector<TransactionId> awaited_locks = {};
   };
   // Why a walk over the open reads ended.
-  enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kFailed };
+  enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kNoMemory, kFailed };
   struct Walk {
     Pause pause = Pause::kNone;
     LogIndex applied_before;  // kKeyDue, kNotYet: as of before the read
@@ -59,6 +69,10 @@ class ReadStage final : public Stage {
 
   void Start() override;
 
+  // False: the reply must be dropped, and the stage retried.
+  bool AdmitReply(std::size_t bytes);
+  // False: there is no room yet for the reply that was dropped.
+  bool ReserveExpected();
   void AskPermit();
   void Forward();
   void OnForwarded(const Result<std::string>& answer);
@@ -76,6 +90,12 @@ class ReadStage final : public Stage {
   std::vector<Open> open_;
   std::size_t next_ = 0;  // into open_
   ReplyBudget budget_;
+  const std::unique_ptr<ClientMemory> peer_memory_;  // stands for the client of another node
+  ClientMemory* const memory_;                       // null: the node's own reads
+  MemoryCharge reply_charge_{memory_, MemoryUse::kReads};
+  std::size_t reply_bytes_ = 0;
+  std::size_t expected_bytes_ = 0;  // it waits for room for them
+  bool has_reserved_ = false;       // for the next reply
   std::optional<ReadPermit> permit_;
   MonotonicTime asked_at_;  // for the permit; 0: nobody had to be asked
   bool is_long_ = false;

@@ -305,17 +305,14 @@ void Service::RefreshMetrics() const {
   set("memory_limit_bytes", "maxmemory; without it the memory of the machine or container.",
       limit == 0 ? usage.memory_total_bytes : limit);
 
-  std::size_t input = 0;
   std::uint64_t blocked = 0;
   for (const auto& client : context_->clients.All()) {
-    input += client->queued_bytes.load(std::memory_order_relaxed);
     if (client->is_waiting.load(std::memory_order_relaxed)) ++blocked;
   }
   std::size_t proposals = 0;
   for (const auto& [group, replica] : context_->router.Replicas()) {
     proposals += replica.gate->bytes_in_flight();
   }
-  GetMemoryGauge(metrics, labels, "client_input").Set(static_cast<double>(input));
   GetMemoryGauge(metrics, labels, "proposals").Set(static_cast<double>(proposals));
   set("client_connections_blocked", "Clients that wait in a blocking command.", blocked);
   set("storage_snapshot_failed", "1 while the last attempt to take a snapshot has failed, else 0.",

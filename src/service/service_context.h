@@ -159,7 +159,7 @@ struct ServiceContext {
         started_at(service_ports.clock->Now()),
         started_at_wall(service_ports.clock->WallNow()),
         metrics(*service_ports.metrics, service_options.node),
-        clients(service_options.clients_max),
+        clients(service_options.clients_max, service_ports.memory),
         users(clients, service_options.password, service_options.default_user_recovery),
         tracking(clients),
         router(*service_ports.cluster, service_options.node) {

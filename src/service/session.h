@@ -19,6 +19,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/resp/request.h"
 #include "subscriptions.h"
+#include "watched_keys.h"
 
 namespace seshat {
 
@@ -26,13 +27,6 @@ namespace seshat {
 struct QueuedCommand {
   const CommandSpec* spec = nullptr;
   OwnedArguments arguments;
-};
-
-// A key that the next EXEC depends on. WatchedKey (data_command.h) that owns its key.
-struct WatchedByClient {
-  int database = 0;
-  std::string key = {};
-  Revision revision = {};
 };
 
 // Threads: owned by the connection's I/O executor.
@@ -50,6 +44,7 @@ struct Session {
   std::array<std::set<std::string, std::less<>>, kChannelKinds> subscriptions = {};  // by kind
   std::vector<Reply> first_replies = {};       // of a command that has several: all but the last
   std::vector<Reply> replies_after_exec = {};  // those that do not fit in its array
+  std::size_t subscription_bytes = 0;          // in memory, about
 
   bool IsSubscribed() const {
     return !subscriptions[0].empty() || !subscriptions[1].empty() || !subscriptions[2].empty();
@@ -83,7 +78,8 @@ struct Session {
   bool is_transaction_broken = false;  // a command could not be queued: EXEC will refuse
   std::vector<QueuedCommand> queued = {};
   std::size_t queued_bytes = 0;  // bounded by ServiceOptions::request_bytes_max
-  std::vector<WatchedByClient> watched = {};
+  std::size_t queued_overhead_bytes = 0;
+  WatchedKeys watched = {};
 
   bool IsAuthenticated() const { return authenticated || context->users.IsOpen(); }
   void BecomeUser(std::shared_ptr<User> other, bool has_password) {
@@ -99,7 +95,8 @@ struct Session {
   void EndTransaction() {
     in_transaction = false;
     is_transaction_broken = false;
-    queued.clear();
+    queued = std::vector<QueuedCommand>();
+    queued_overhead_bytes = 0;
     queued_bytes = 0;
     watched.clear();
     retry = {};

@@ -89,6 +89,10 @@ class Stage : public std::enable_shared_from_this<Stage> {
 
   // Before Launch: a command that is answered already keeps its place among the others.
   void AddSettled(const CommandSpec* spec, Reply reply);
+  // Charges its commands to its client for as long as it lives, also if the client goes first.
+  void Charge(MemoryUse use, std::size_t bytes) {
+    charge_.emplace(&setup_.client->memory, use).Set(bytes);
+  }
   void Launch();
   // For a stage without an owner.
   void Launch(UniqueFunction<void(std::vector<Answer>)> done);
@@ -178,6 +182,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
   void OnCallOverdue();
 
   StageSetup setup_;
+  std::optional<MemoryCharge> charge_;
   LeaderCall call_;
   std::size_t watch_index_ = 0;  // the lane's
   std::size_t parked_commands_ = 0;

@@ -129,8 +129,8 @@ class Keyspace {
   // Everything since the last call, with the row `applied` saying that entries up to `index` are
   // in. The caller writes it to the store before the next Find.
   KeyspaceBatch TakeBatch(LogIndex index, Term term);
-  // So many keyspaces, 1 or more, share the memory for rows evenly. It changes no result.
-  void ShareMemory(std::size_t keyspaces) { held_bytes_max_ = kHeldBytesMax / keyspaces; }
+  // Bounds the rows that stay in memory after a batch. It changes no result.
+  void LimitCache(std::size_t bytes) { held_bytes_max_ = bytes; }
 
   const AppliedState& applied() const { return applied_; }
   AppliedState& applied() { return applied_; }

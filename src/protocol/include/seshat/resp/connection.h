@@ -14,6 +14,8 @@
 
 namespace seshat {
 
+class ClientMemory;
+
 // The connection's side: where replies go. Calls after the connection has closed do nothing.
 // Threads: owned by the connection's I/O executor.
 class ReplySink {
@@ -24,6 +26,8 @@ class ReplySink {
   virtual void Send(std::string bytes) = 0;
   // Closes once everything queued has left.
   virtual void CloseAfterFlush() = 0;
+  // Closes without waiting for what is queued.
+  virtual void Abort() { CloseAfterFlush(); }
   // Reading pauses while RequestHandler::WantsMore() is false; call this when it is true again.
   virtual void ResumeReading() = 0;
   // RequestHandler::InFlight() has fallen without a reply. A client that has hung up is closed now.
@@ -59,6 +63,8 @@ class RequestHandler {
   // The client waits for what may come at any time, or never: it is not idle, and yet nothing is
   // owed to it.
   virtual bool IsListening() const { return false; }
+  // What the connection's buffers are charged to; it lives as long as the handler. Null: nothing.
+  virtual ClientMemory* memory() { return nullptr; }
 };
 
 struct PeerAddress {

@@ -175,6 +175,7 @@ struct GroupPorts {
   const std::atomic<std::size_t>* sharing_groups = nullptr;
   // The rules of new entries. Called on the raft executor; must not block. Empty: the defaults.
   std::function<EntryRules()> entry_rules = {};
+  const std::atomic<std::size_t>* cache_bytes = nullptr;  // lowers cached_bytes_max; may be null
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;  // null: none are kept
   Tracer* tracer = nullptr;    // null: nothing is traced

@@ -64,6 +64,7 @@ struct DataStateMachineOptions {
   Gauge* key_count = nullptr;  // storage_num_keys; null: not reported
   // How many data groups share the node's memory, this one included. Null: it is alone.
   const std::atomic<std::size_t>* sharing_groups = nullptr;
+  const std::atomic<std::size_t>* cache_bytes = nullptr;  // what they share; set both or neither
 };
 
 // Threads: as StateMachine.

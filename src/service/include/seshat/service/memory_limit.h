@@ -1,13 +1,21 @@
-// How much memory there is for this process.
+// The memory and the CPUs that this process may use.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <filesystem>
 
 namespace seshat {
 
-// Bytes: of the machine, or what the process's control group (version 2) and those around it may
-// have, if that is less. `root`: tests have a /proc and a /sys of their own.
+// Bytes: the least of the machine's memory, the limits of the process's cgroup and its ancestors
+// (v1 and v2), RLIMIT_DATA and RLIMIT_AS. `root`: tests have a /proc and a /sys of their own.
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
+
+// The CPUs in the affinity mask, or the cgroup's quota rounded up if that is less. At least 1.
+std::size_t CpuLimit(const std::filesystem::path& root = "/");
+
+// Returns the bytes that the process has allocated. Near `limit_bytes` it also makes the allocator
+// return its free pages to the system.
+std::uint64_t MeasureAndTrimMemory(std::uint64_t limit_bytes);
 
 }  // namespace seshat

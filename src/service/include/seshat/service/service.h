@@ -32,6 +32,7 @@
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/resp/connection.h"
+#include "seshat/resp/memory_account.h"
 #include "seshat/resp/reply.h"
 #include "seshat/service/cluster_state.h"
 #include "seshat/service/data_state_machine.h"
@@ -97,6 +98,7 @@ struct ServicePorts {
   Executor* background = nullptr;       // may block: scans for what expires
   Executor* scripts = nullptr;          // may block for ever: a script need not end
   Executor* peers = nullptr;            // reads of nodes without a replica; null: `background`
+  std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>();
   // A reason to refuse writes, such as a disk that is nearly full; called for every batch of
   // writes on any thread, so it must be cheap. May be empty.
   std::function<std::optional<std::string>()> write_refusal;

@@ -1,0 +1,70 @@
+// How a node divides its memory, and the thread that keeps the account up to date.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+
+#include "seshat/node/node_config.h"
+#include "seshat/node/thread_executor.h"
+#include "seshat/ports/clock.h"
+#include "seshat/ports/metrics.h"
+#include "seshat/resp/memory_account.h"
+#include "seshat/storage/storage_engine.h"
+
+namespace seshat {
+
+struct MemoryPlan {
+  StorageMemory storage = {};
+  std::size_t apply_cache_bytes = 0;  // rows that the appliers keep, of all shards together
+  std::size_t log_cache_bytes = 0;    // applied entries kept for followers, likewise
+  std::size_t client_bytes = 0;
+};
+
+// Unless configured, caches and memtables get 5/16 of `memory_bytes` at most, and clients 1/8. That
+// leaves 1/4 for the command being applied, and the rest for scripts, queues and thread stacks.
+MemoryPlan PlanMemory(const NodeConfig& config, std::uint64_t memory_bytes);
+
+// RLIMIT_DATA and RLIMIT_AS count whole stacks. Only Lua recurses deeply.
+inline constexpr std::size_t kThreadStackBytes = 2 << 20;
+inline constexpr std::size_t kScriptStackBytes = 8 << 20;
+// For all threads that the process starts from now on, those of libraries too.
+void SetThreadStackBytes(std::size_t bytes);
+
+// Applies the plan for the lesser of MemoryLimit() and maxmemory, also when either changes.
+// Threads: thread-safe. Lifetime: the arguments outlive it.
+class NodeMemory {
+ public:
+  NodeMemory(const NodeConfig& config, StorageEngine& engine, Clock& clock, Metrics& metrics);
+
+  // 0: none. Never blocks.
+  void SetMaxMemory(std::uint64_t bytes);
+  void Stop() { executor_.Stop(); }
+
+  const std::shared_ptr<MemoryAccount>& account() const { return account_; }
+  const std::atomic<std::size_t>& apply_cache_bytes() const { return apply_cache_bytes_; }
+  const std::atomic<std::size_t>& log_cache_bytes() const { return log_cache_bytes_; }
+
+ private:
+  void FollowLimit();
+  void Tick();
+  void ExportMetrics();
+
+  const NodeConfig& config_;
+  StorageEngine& engine_;
+  const Clock& clock_;
+  Metrics& metrics_;
+  const std::shared_ptr<MemoryAccount> account_ = std::make_shared<MemoryAccount>();
+  std::atomic<std::size_t> apply_cache_bytes_{0};
+  std::atomic<std::size_t> log_cache_bytes_{0};
+
+  // Owned by the executor.
+  std::uint64_t max_memory_ = 0;
+  std::uint64_t limit_ = 0;
+  std::uint64_t ticks_ = 0;
+  std::uint64_t evictions_exported_ = 0;
+  ThreadExecutor executor_;  // last: its thread uses the members above
+};
+
+}  // namespace seshat
