@@ -2,12 +2,17 @@
 //
 // RLIMIT_DATA and RLIMIT_AS count mapped pages, used or not. By default jemalloc never unmaps, and
 // each arena keeps its own peak, so a node would reach such a limit with a third of it in use.
-// Under these limits there is one arena, and it unmaps large free extents.
+// Under these limits there is one arena, and it unmaps free extents.
+#include <fcntl.h>
 #include <jemalloc/jemalloc.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <new>
 
 // By default every block of 8 MiB or more is given back at once, and each copy of a large value
@@ -34,12 +39,31 @@ void ChooseAllocatorOptions(int /*argc*/, char** /*argv*/, char** /*environment*
 // Constructors of shared libraries allocate, and only this section runs before them.
 [[gnu::used, gnu::section(".preinit_array")]] auto* choose_options = ChooseAllocatorOptions;
 
-// Each hole splits a mapping, and a process may have 65,530 (vm.max_map_count). True: not unmapped.
-bool UnmapIfLarge(extent_hooks_t* /*hooks*/, void* address, std::size_t bytes, bool committed,
-                  unsigned arena) {
-  constexpr rlim_t kHolesMax = 16384;
-  return bytes < mapped_bytes_max / kHolesMax ||
-         default_extent_hooks->dalloc(default_extent_hooks, address, bytes, committed, arena);
+// Runs inside the allocator, so it must not allocate. SIZE_MAX: unknown.
+std::size_t CountMappings() {
+  const int file = open("/proc/self/maps", O_RDONLY | O_CLOEXEC);
+  if (file < 0) return SIZE_MAX;
+  std::size_t lines = 0;
+  std::array<char, 4096> text;
+  for (ssize_t got = 0; (got = read(file, text.data(), text.size())) > 0;) {
+    lines += static_cast<std::size_t>(std::count(text.begin(), text.begin() + got, '\n'));
+  }
+  close(file);
+  return lines;
+}
+
+// Each hole splits a mapping, and a process may have 65,530 (vm.max_map_count). While there are
+// many, small extents stay mapped for reuse. Returns true for those.
+bool UnmapExtent(extent_hooks_t* /*hooks*/, void* address, std::size_t bytes, bool committed,
+                 unsigned arena) {
+  constexpr std::size_t kManyMappings = 32768;
+  constexpr std::size_t kCallsPerCount = 16384;
+  constexpr rlim_t kLargeHolesMax = 8192;
+  static std::atomic<std::size_t> calls{0};
+  static std::atomic<bool> has_many{false};
+  if (++calls % kCallsPerCount == 0) has_many = CountMappings() > kManyMappings;
+  if (has_many && bytes < mapped_bytes_max / kLargeHolesMax) return true;
+  return default_extent_hooks->dalloc(default_extent_hooks, address, bytes, committed, arena);
 }
 
 // An allocation has failed. It is repeated if the arena had free pages to give back.
@@ -60,7 +84,7 @@ void PurgeOrThrow() {
   std::size_t size = sizeof(void*);
   if (mallctl(kName, static_cast<void*>(&default_extent_hooks), &size, nullptr, 0) != 0) return;
   extent_hooks = *default_extent_hooks;
-  extent_hooks.dalloc = UnmapIfLarge;
+  extent_hooks.dalloc = UnmapExtent;
   extent_hooks_t* hooks = &extent_hooks;
   mallctl(kName, nullptr, nullptr, static_cast<void*>(&hooks), size);
 }
