@@ -184,14 +184,21 @@ std::shared_ptr<CommandClient> KeyValueService::Connect(grpc::CallbackServerCont
 void KeyValueService::Run(CommandClient& client, grpc::CallbackServerContext& context,
                           std::uint32_t database, Command command,
                           std::function<void(Reply)> done) {
-  std::vector<Command> commands = Prelude(context, database);
-  commands.push_back(std::move(command));
-  client.Ask(std::move(commands), [done = std::move(done)](std::vector<Reply> replies) {
-    for (Reply& reply : replies) {
+  // Not pipelined: after a failed AUTH or SELECT it would run as `default`, or in database 0.
+  auto run = [&client, command = std::move(command),
+              done = std::move(done)](std::vector<Reply> prelude_replies) mutable {
+    for (Reply& reply : prelude_replies) {
       if (reply.IsError()) return done(std::move(reply));
     }
-    done(std::move(replies.back()));
-  });
+    std::vector<Command> commands;
+    commands.push_back(std::move(command));
+    client.Ask(std::move(commands), [done = std::move(done)](std::vector<Reply> replies) {
+      done(std::move(replies.front()));
+    });
+  };
+  std::vector<Command> prelude = Prelude(context, database);
+  if (prelude.empty()) return run({});
+  client.Ask(std::move(prelude), std::move(run));
 }
 
 grpc::ServerUnaryReactor* KeyValueService::Answer(grpc::CallbackServerContext* context,
