@@ -55,6 +55,14 @@ std::vector<std::string> CutArguments(const std::vector<std::string_view>& argum
   return cut;
 }
 
+// requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like them.
+bool IsSecretParameter(std::string_view name) {
+  std::string lower(name);
+  std::ranges::transform(lower, lower.begin(), ToLower);
+  return lower.contains("pass") || lower.contains("auth") || lower.contains("secret") ||
+         lower.ends_with("user");
+}
+
 }  // namespace
 
 std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments) {
@@ -64,13 +72,16 @@ std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments 
       shown[i] = kRedacted;
     }
   };
-  if (spec.full_name == "auth") redact(1, shown.size());
-  if (spec.full_name == "acl|setuser") redact(2, shown.size());
+  const std::string_view name = spec.full_name;
+  if (name == "auth") redact(1, shown.size());
+  if (name == "acl|setuser") redact(2, shown.size());
+  if (name == "client|idempotency" && shown.size() > 3) redact(2, 1);
+  // Their arguments are another command, which may have a secret.
+  if (name == "acl|dryrun") redact(4, shown.size());
+  if (name.starts_with("command|getkeys")) redact(3, shown.size());
   for (std::size_t i = 1; i + 1 < shown.size(); ++i) {
-    if (spec.full_name == "hello" && EqualsIgnoringCase(shown[i], "auth")) redact(i + 1, 2);
-    if (spec.full_name == "config|set" && EqualsIgnoringCase(shown[i], "requirepass")) {
-      redact(i + 1, 1);
-    }
+    if (name == "hello" && EqualsIgnoringCase(arguments[i], "auth")) redact(i + 1, 2);
+    if (name == "config|set" && IsSecretParameter(arguments[i])) redact(i + 1, 1);
   }
   return shown;
 }

@@ -20,6 +20,11 @@ std::string_view FirstError(const Stage& stage) {
   return {};
 }
 
+// An error may quote arguments, such as the password of a mistyped AUTH.
+std::string_view WithoutQuotedArguments(std::string_view error) {
+  return error.substr(0, error.find(" '"));
+}
+
 std::string_view NameOf(const CommandSpec* spec) {
   return spec == nullptr ? "unknown" : spec->full_name;
 }
@@ -56,7 +61,7 @@ void TraceStage(const ServiceContext& context, const Stage& stage, MonotonicTime
                  .start = start,
                  .end = now,
                  .attributes = {{"commands", commands}},
-                 .error = FirstError(stage)});
+                 .error = WithoutQuotedArguments(FirstError(stage))});
   if (is_parsed) {
     tracer.Record({.context = PartOf(trace, RequestPart::kParse),
                    .parent = trace.span,

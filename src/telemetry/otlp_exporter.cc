@@ -82,7 +82,7 @@ otlp::OtlpHeaders GrpcHeaders(const otlp::OtlpHeaders& configured) {
       Log(LogLevel::kWarn, SdkLog::kLogTarget,
           "left out a header for the collector (OTEL_EXPORTER_OTLP_HEADERS): allowed in its name: "
           "letters, digits, \"-\", \"_\" and \".\"; in its value: printable ASCII",
-          {{"header", name}});
+          {{"header", name.substr(0, name.find_first_of(": "))}});  // a token may follow
     }
   }
   return headers;
