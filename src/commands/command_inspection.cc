@@ -243,9 +243,10 @@ std::vector<std::string_view> RedisCommands() {
 std::vector<UsedKey> UsedKeysOf(const CommandSpec& spec, Arguments call) {
   const std::vector<KeyUse>& uses = DocsOf(spec.full_name).key_uses;
   std::vector<UsedKey> used;
-  if (uses.empty()) return used;
   for (std::string_view key : KeysOf(spec, call)) {
-    used.push_back({key, used.empty() ? uses.front() : uses.back()});
+    KeyUse use{.reads = true, .changes = true};  // without a key specification: assume both
+    if (!uses.empty()) use = used.empty() ? uses.front() : uses.back();
+    used.push_back({key, use});
   }
   const std::optional<KeyUse> less = LesserUse(spec, call);
   if (less && !used.empty()) used.front().use = *less;
