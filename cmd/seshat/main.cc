@@ -1,5 +1,6 @@
 // The `seshat` command: reads the command line and hands over to one of its subcommands.
 #include <fmt/format.h>
+#include <sys/stat.h>
 
 #include <CLI/CLI.hpp>
 #include <string>
@@ -425,5 +426,7 @@ int Main(int argc, char** argv) {
 }  // namespace seshat
 
 int main(int argc, char** argv) {
+  // Data, snapshots, backups and logs are private, including the files that RocksDB creates.
+  ::umask(S_IRWXG | S_IRWXO);
   return seshat::Main(argc, argv);
 }

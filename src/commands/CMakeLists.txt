@@ -28,6 +28,7 @@ seshat_layer(commands
     include/seshat/commands/read_hints.h
     include/seshat/commands/shard_state.h
     include/seshat/commands/slot_copy.h
+    include/seshat/commands/cluster_password.h
   SOURCES
     applied_state.cc
     argument_reading.cc
@@ -92,6 +93,7 @@ seshat_layer(commands
     slot_copy.cc
     slot_commands.cc
     absent_keys.cc
+    cluster_password.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

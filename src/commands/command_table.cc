@@ -8,6 +8,7 @@
 
 #include "command_groups.h"
 #include "seshat/base/check.h"
+#include "seshat/commands/cluster_password.h"
 #include "seshat/commands/error_replies.h"
 #include "seshat/commands/integer_text.h"
 #include "seshat/commands/script_round.h"
@@ -127,6 +128,7 @@ std::vector<std::span<const CommandSpec>> DataCommands() {
 const CommandTable& DataCommandTable() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
+    rows.push_back(ClusterPasswordCommands());
     rows.push_back(MemoryUsageCommands());
     rows.push_back(RoundCommands());
     rows.push_back(SessionCommands());

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "argument_reading.h"
 #include "command_stops.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/commands/key_layout.h"
@@ -225,6 +226,16 @@ Reply BeginSession(Transaction& txn, Arguments /*args*/) {
   return Reply::Integer(static_cast<std::int64_t>(number));
 }
 
+Reply BeginOwnedSession(Transaction& txn, Arguments args) {
+  const std::uint64_t session = kClientSession | static_cast<std::uint64_t>(ToInteger(args[1]));
+  const std::int64_t id = ToInteger(args[2]);
+  if (txn.rows().Find(SessionRowKey(session)).exists()) {
+    return Reply::Error("TRYAGAIN the new idempotency id is in use; not applied");
+  }
+  KeptReplies(txn.rows(), session).Begin(kClientSessionsMax);
+  return Reply::Integer(id);
+}
+
 }  // namespace
 
 std::string EncodeKept(const Reply& reply) {
@@ -318,6 +329,11 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
 std::span<const CommandSpec> SessionCommands() {
   static constexpr CommandSpec kCommands[] = {
       {kBeginSession, 1, CommandFlag::kWrite, {}, {}, BeginSession},
+      {.full_name = "seshat.beginownedsession",
+       .arity = 3,
+       .flags = CommandFlag::kWrite,
+       .run = BeginOwnedSession,
+       .level = kFeatureLevelBounded},
   };
   return kCommands;
 }

@@ -50,6 +50,8 @@ class KeptReplies {
 
 // Commands that no client can send.
 //   SESHAT.BEGINSESSION   begins a client's session; replies with its number without kClientSession
+//   SESHAT.BEGINOWNEDSESSION session id   begins that session; replies with `id`. Needs
+//                         kFeatureLevelBounded
 std::span<const CommandSpec> SessionCommands();
 
 }  // namespace seshat

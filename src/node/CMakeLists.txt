@@ -17,6 +17,7 @@ seshat_layer(node
     shard_requests.cc
     backup_requests.cc cluster_backup.cc
     node_memory.cc
+    secret_files.cc unknown_variables.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::commands seshat::protocol seshat::raft seshat::resp seshat::rpc seshat::service

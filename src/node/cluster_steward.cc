@@ -94,6 +94,8 @@ void ClusterSteward::Stop() {
 
 std::vector<std::string> ClusterSteward::Obstacles() const {
   const MutexLock lock(mutex_);
+  if (obstacles_.empty() && !ports_.service->HasLoadedUsers())
+    return {"loading the cluster's users"};
   return obstacles_;
 }
 

@@ -96,6 +96,28 @@ Status CheckDataDirectory(const std::filesystem::path& data_dir) {
   return {};
 }
 
+Status RestrictToOwner(const std::filesystem::path& data_dir) {
+  const auto restrict_path = [](const std::filesystem::path& path) -> Status {
+    using std::filesystem::perms;
+    std::error_code failure;
+    std::filesystem::permissions(path, perms::group_all | perms::others_all,
+                                 std::filesystem::perm_options::remove, failure);
+    if (!failure) return {};
+    return MakeError(ErrorCode::kIo, fmt::format("other users may be able to read {}: chmod: {}",
+                                                 path.string(), failure.message()));
+  };
+  const Status whole = restrict_path(data_dir);
+  if (whole) return {};
+  Status entries;
+  std::error_code error;
+  std::filesystem::directory_iterator entry(data_dir, error);
+  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
+    if (entry->path().filename() == "lost+found") continue;
+    if (const Status one = restrict_path(entry->path()); !one) entries = one;
+  }
+  return error ? whole : entries;
+}
+
 Result<IdentityDecision> DecideIdentity(const NodeConfig& config,
                                         const std::optional<NodeIdentity>& on_disk, bool has_groups,
                                         Rng& rng) {

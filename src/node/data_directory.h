@@ -37,6 +37,10 @@ std::string ToHex(std::string_view bytes);
 //         written.
 Status CheckDataDirectory(const std::filesystem::path& data_dir);
 
+// Removes all access of group and others from the directory. If it belongs to another user, as a
+// mounted volume may, removes it from the entries instead. Errors: kIo, naming what stays readable.
+Status RestrictToOwner(const std::filesystem::path& data_dir);
+
 // The identity to go on with: the one on disk, or a new one, not written yet, when there is none.
 struct IdentityDecision {
   NodeIdentity identity;

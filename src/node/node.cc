@@ -26,6 +26,7 @@
 #include "peer_dispatch.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
+#include "seshat/base/hmac.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/node/thread_executor.h"
 #include "seshat/protocol/file_limit.h"
@@ -72,6 +73,8 @@ ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
   options.first_session = rng.Next() % kClientSession;
   options.log_level = config.log_level;
   options.password = config.password;
+  options.raw_password = config.raw_password;
+  options.idempotency_key = UnpredictableBytes(32);
   options.default_user_recovery = config.default_user_recovery;
   options.protected_mode = config.protected_mode;
   options.state_comparison_interval = std::chrono::seconds(config.state_comparison_seconds);
@@ -286,6 +289,9 @@ void Node::Impl::ShareOutFiles() {
 
 Status Node::Impl::OpenStorage() {
   if (Status checked = CheckDataDirectory(config_.data_dir); !checked) return checked;
+  if (const Status restricted = RestrictToOwner(config_.data_dir); !restricted) {
+    Log(LogLevel::kWarn, "storage", restricted.error().message());
+  }
   StorageOptions options;
   options.data_dir = config_.data_dir;
   options.memory = PlanMemory(config_, MemoryLimit()).storage;

@@ -14,6 +14,8 @@
 #include <tuple>
 
 #include "config_values.h"
+#include "secret_files.h"
+#include "unknown_variables.h"
 
 namespace seshat {
 namespace {
@@ -128,33 +130,6 @@ Result<GivenValues> Collect(const ConfigSources& sources, std::vector<std::strin
     values.fields[field->key] = {value, name};
   }
   return values;
-}
-
-// The content of a file that holds a secret, without the newline an editor leaves at its end.
-Result<std::string> ReadSecret(std::string_view field, const std::string& file,
-                               std::size_t bytes_min) {
-  Result<std::string> text = ReadWholeFile(file);
-  if (!text) return std::unexpected(std::move(text).error().WithContext(field));
-  while (text->ends_with('\n') || text->ends_with('\r')) text->pop_back();
-  if (text->size() < bytes_min) {
-    return InvalidValue(fmt::format("{} = \"{}\": the file holds {} bytes; allowed: at least {}",
-                                    field, file, text->size(), bytes_min));
-  }
-  return text;
-}
-
-Status ReadSecrets(NodeConfig& config) {
-  if (!config.cluster_secret_file.empty()) {
-    Result<std::string> secret = ReadSecret("cluster_secret_file", config.cluster_secret_file, 32);
-    if (!secret) return std::unexpected(secret.error());
-    config.cluster_secret = *std::move(secret);
-  }
-  if (!config.password_file.empty()) {
-    Result<std::string> password = ReadSecret("password_file", config.password_file, 1);
-    if (!password) return std::unexpected(password.error());
-    config.password = *std::move(password);
-  }
-  return {};
 }
 
 // What a request adds to its key and value: command name, counts, lengths.
@@ -354,14 +329,20 @@ std::vector<std::string> SecurityWarnings(const NodeConfig& config) {
   }
   if (!config.client_addr.IsLoopback() && config.password.empty()) {
     const std::string address = config.client_addr.ToString();
-    warnings.push_back(
-        config.protected_mode
-            ? fmt::format("no password is set: only clients on this machine are served at {} "
-                          "(protected mode)",
-                          address)
-            : fmt::format("no password is set and protected_mode is off: anyone who reaches {} has "
-                          "all data",
-                          address));
+    warnings.push_back(config.protected_mode
+                           ? fmt::format("no password_file: unless the cluster has a password, "
+                                         "only clients on this machine are served at {} "
+                                         "(protected mode)",
+                                         address)
+                           : fmt::format("no password_file and protected_mode is off: unless the "
+                                         "cluster has a password, anyone who reaches {} has "
+                                         "all data",
+                                         address));
+  }
+  if (config.default_user_recovery) {
+    warnings.emplace_back(
+        "default_user_recovery: this node ignores the cluster's password and rules for the user "
+        "default; restart it without this setting when you are done");
   }
   if (!config.admin_addr.IsLoopback()) {
     warnings.push_back(
@@ -383,13 +364,15 @@ Result<LoadedConfig> ReadFields(const ConfigSources& sources,
     if (given == values->fields.end()) continue;
     const auto& [text, origin] = given->second;
     if (Status set = reader.set(loaded.config, text); !set) {
-      return InvalidValue(fmt::format("{} = \"{}\" (from {}): allowed: {}", reader.field.key, text,
+      const std::size_t at = text.rfind('@');  // a URL may have a password before it
+      const std::string shown = at == std::string::npos ? text : "(redacted)" + text.substr(at);
+      return InvalidValue(fmt::format("{} = \"{}\" (from {}): allowed: {}", reader.field.key, shown,
                                       origin, set.error().message()));
     }
   }
   loaded.config.redis_parameters = std::move(values->redis_parameters);
   loaded.config.file = ConfigFileOf(sources);
-  if (Status read = ReadSecrets(loaded.config); !read) return std::unexpected(read.error());
+  if (Status read = ReadSecretFiles(loaded); !read) return std::unexpected(read.error());
   return loaded;
 }
 
@@ -467,6 +450,9 @@ Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources) {
   Result<LoadedConfig> read = ReadFields(sources, {});
   if (!read) return read;
   LoadedConfig& loaded = *read;
+  if (Status checked = CheckUnknownVariables(sources, loaded.config); !checked) {
+    return std::unexpected(checked.error());
+  }
   if (Status checked = CheckNodeConfig(loaded.config); !checked) {
     return std::unexpected(checked.error());
   }

@@ -23,6 +23,7 @@ std::string WriteFile(const std::string& name, const std::string& text) {
   const std::string path =
       testing::TempDir() + testing::UnitTest::GetInstance()->current_test_info()->name() + name;
   std::ofstream(path) << text;
+  std::filesystem::permissions(path, std::filesystem::perms::owner_all);
   return path;
 }
 
@@ -366,6 +367,50 @@ TEST(NodeConfigTest, AnEmptyOrMissingPasswordFileIsRefused) {
   EXPECT_THAT(FlagError("--password-file", WriteFile(".password", "\n")),
               HasSubstr("password_file"));
   EXPECT_THAT(FlagError("--password-file", "/nonexistent"), HasSubstr("/nonexistent"));
+}
+
+TEST(NodeConfigTest, APasswordFileIsReadAsAnEditorShowsIt) {
+  for (const std::string& saved :
+       std::vector<std::string>{"p w", "p w\r\n\r\n", "\xef\xbb\xbfp w\n", "\n p w \t\r\n",
+                                std::string("\xff\xfep\0 \0w\0\r\0\n\0", 12),
+                                std::string("\xfe\xff\0p\0 \0w\0\n", 10)}) {
+    const std::string file = WriteFile(".password", saved);
+    EXPECT_EQ(Load({.file = "", .flags = {{"--password-file", file}}, .variables = {}}).password,
+              "p w");
+  }
+  for (const char* blank : {"\xef\xbb\xbf\r\n", " \n", "\xff\xfe"}) {
+    EXPECT_THAT(FlagError("--password-file", WriteFile(".password", blank)), HasSubstr("blank"));
+  }
+}
+
+TEST(NodeConfigTest, ASecretKeepsItsByteOrderMarkWithAWarning) {
+  const std::string secret = "\xef\xbb\xbf" + std::string(32, 's');
+  const std::string file = WriteFile(".secret", secret + "\r\n");
+  std::filesystem::permissions(file, std::filesystem::perms::all);
+
+  const Result<LoadedConfig> loaded =
+      LoadNodeConfig({.file = "", .flags = {{"--cluster-secret-file", file}}, .variables = {}});
+
+  ASSERT_TRUE(loaded.has_value());
+  EXPECT_EQ(loaded->config.cluster_secret, secret);
+  EXPECT_THAT(loaded->warnings, ElementsAre(HasSubstr("chmod"), HasSubstr("byte order mark")));
+}
+
+TEST(NodeConfigTest, AVariableThatIsUnsafeToIgnoreIsRefused) {
+  const auto load = [](const char* name) {
+    return LoadNodeConfig({.file = "", .flags = {}, .variables = {{name, "tcp://me:hidden@host"}}});
+  };
+  for (const char* name :
+       {"SESHAT_PASSWORD", "SESHAT_REQUIREPASS", "SESHAT_CLUSTER_SECRET", "SESHAT_TLS_CERT",
+        "SESHAT_DATADIR", "SESHAT_CONFIG_FILE", "SESHAT_TELEMETRY_OTLP_ENDPOINT"}) {
+    ASSERT_FALSE(load(name).has_value()) << name;
+    EXPECT_THAT(load(name).error().message(),
+                testing::AllOf(HasSubstr(name), testing::Not(HasSubstr("hidden"))));
+  }
+  for (const char* name : {"SESHAT_PORT", "SESHAT_SERVICE_PORT_TLS", "SESHAT_AUTH_SERVICE_HOST",
+                           "SESHAT_AUTH_PORT", "SESHAT_TLS_PORT_6380_TCP_ADDR", "SESHAT_BINARY"}) {
+    EXPECT_TRUE(load(name).has_value()) << name;
+  }
 }
 
 TEST(NodeConfigTest, ClientsBeyondLoopbackWithoutAPasswordAreAWarning) {

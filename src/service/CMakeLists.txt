@@ -105,6 +105,9 @@ seshat_layer(service
     redirection.cc
     shard_feed.cc
     remote_scripts.cc
+    credential_sync.cc
+    idempotency_ids.cc
+    login_gate.cc
   PUBLIC seshat::base seshat::ports seshat::resp seshat::commands seshat::raft
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
@@ -137,6 +140,7 @@ seshat_layer(service
     event_feeds_test.cc
     proposal_gate_test.cc
     option_words_test.cc
+    access_test.cc
   TEST_LIBRARIES seshat::test_support)
 
 if(SESHAT_TESTS)

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "event_feeds.h"
+#include "idempotency_ids.h"
 #include "node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/commands/error_replies.h"
@@ -446,7 +447,7 @@ Reply SetClientName(std::string_view name, Session& session) {
   return Reply::Ok();
 }
 
-std::expected<CommandNumber, Reply> ReadRetry(Arguments words) {
+std::expected<CommandNumber, Reply> ReadRetry(std::string_view user, Arguments words) {
   if (words.size() != 2) return std::unexpected(SyntaxError());
   const std::optional<std::int64_t> id = ParseInteger(words[0]);
   const std::optional<std::int64_t> number = ParseInteger(words[1]);
@@ -455,7 +456,7 @@ std::expected<CommandNumber, Reply> ReadRetry(Arguments words) {
         Reply::Error("ERR CLIENT IDEMPOTENCY takes BEGIN, or an id that BEGIN gave and a number "
                      "from 1 on"));
   }
-  return CommandNumber{kClientSession | static_cast<std::uint64_t>(*id),
+  return CommandNumber{SessionOfId(user, static_cast<std::uint64_t>(*id)),
                        static_cast<std::uint64_t>(*number)};
 }
 

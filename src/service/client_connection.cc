@@ -9,6 +9,7 @@
 
 #include "admission.h"
 #include "config_report.h"
+#include "idempotency_ids.h"
 #include "leader_commands.h"
 #include "leaders_stage.h"
 #include "node_commands.h"
@@ -65,7 +66,7 @@ ClientConnection::ClientConnection(std::shared_ptr<ServiceContext> context,
   session_.record->memory.OnEviction([weak = std::weak_ptr(session_.inbox)] {
     if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kEvict);
   });
-  session_.BecomeUser(context_->users.default_user(), context_->users.IsOpen());
+  login_.Reset();
 }
 
 ClientConnection::~ClientConnection() {
@@ -99,8 +100,8 @@ void ClientConnection::Obey(ClientOrder order) {
     return sink_.Abort();
   }
   if (order == ClientOrder::kCheckSubscriptions) {
-    if (MayListen(session_)) return;
-    order = ClientOrder::kClose;
+    if (KeepsAccess()) return;
+    order = MayListen(session_) ? ClientOrder::kCloseAfterReply : ClientOrder::kClose;
   }
   if (order == ClientOrder::kCloseAfterReply && stage_ != nullptr && !stage_waits_) {
     closing_ = true;
@@ -151,6 +152,8 @@ void ClientConnection::OnProtocolError(std::string_view error) {
 }
 
 bool ClientConnection::WantsMore() const {
+  // The size limit of the next request depends on the result of an AUTH that is waiting.
+  if (!blocked_.empty() && !session_.IsAuthenticated()) return false;
   return !closing_ && protocol_error_.empty() &&
          in_flight_ < context_->options.connection_commands_max &&
          blocked_bytes_ < context_->options.connection_bytes_max;
@@ -193,6 +196,12 @@ bool ClientConnection::Take(Arguments arguments) {
   }
   const CommandSpec& spec = **resolved;
   session_.record->last_command.store(&spec, std::memory_order_relaxed);
+  const LoginGate::Verdict login = login_.Check(spec, arguments, stage_ == nullptr);
+  if (login == LoginGate::Verdict::kWait) return false;
+  if (login == LoginGate::Verdict::kRefuse) {
+    if (session_.in_transaction) session_.EndTransaction();  // only EXEC is refused in one
+    return Refuse(&spec, login_.Refusal());
+  }
   if (std::optional<Reply> refusal = RefusalOf(session_, spec, arguments)) {
     return Refuse(&spec, *std::move(refusal));
   }
@@ -223,6 +232,7 @@ bool ClientConnection::Begin(const CommandSpec& spec, Arguments arguments) {
   if (spec.serve != nullptr) {
     if (spec.full_name == "debug" && BeginsToSleep(arguments)) return false;
     Reply reply = spec.serve(session_, arguments);
+    if (spec.full_name == "reset") login_.Reset();
     for (const Reply& first : std::exchange(session_.first_replies, {})) {
       EncodeReply(first, session_.version, out_);  // such a command is kAlone: nothing is ahead
     }
@@ -237,6 +247,8 @@ bool ClientConnection::Begin(const CommandSpec& spec, Arguments arguments) {
     TakeNodes(spec, arguments);
     return true;
   }
+  if (Has(spec.flags, CommandFlag::kBlocking))
+    last_blocking_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   RememberKeys(spec, arguments);
   if (Has(spec.flags, CommandFlag::kRunsScripts)) {
     if (auto stats =
@@ -404,9 +416,11 @@ bool ClientConnection::UsesBundle(const ShardRoute* route, const CommandSpec& sp
 
 bool ClientConnection::TakeIdempotency(const CommandSpec& spec, Arguments arguments) {
   if (arguments.size() == 3 && EqualsIgnoringCase(arguments[2], "begin")) {
-    return TakeWrite(spec, std::array{kBeginSession});
+    const std::vector<std::string> begin = BeginSessionCommand(*context_, session_.user->name);
+    return TakeWrite(spec, std::vector<std::string_view>(begin.begin(), begin.end()));
   }
-  const std::expected<CommandNumber, Reply> retry = ReadRetry(arguments.subspan(2));
+  const std::expected<CommandNumber, Reply> retry =
+      ReadRetry(session_.user->name, arguments.subspan(2));
   if (retry) session_.retry = *retry;
   Answer(&spec, retry ? Reply::Ok() : retry.error());
   return true;
@@ -619,6 +633,7 @@ void ClientConnection::Flush() {
     done_.clear();
   }
   const bool idle = stage_ == nullptr && waiting_ == nullptr && blocked_.empty();
+  if (idle) last_blocking_.reset();
   if (idle && !closing_ && !protocol_error_.empty()) {
     EncodeError(protocol_error_, out_);
     closing_ = true;

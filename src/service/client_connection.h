@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "io_lane.h"
+#include "login_gate.h"
 #include "owned_arguments.h"
 #include "read_stage.h"
 #include "routing_stage.h"
@@ -62,6 +63,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   // A command that waits does not count as in flight.
   void SetWaiting(bool is_waiting);
   void Obey(ClientOrder order);
+  // After a change of its user: whether it may go on listening, monitoring or waiting.
+  bool KeepsAccess() const;
   void BeginTurn();
 
   // Takes requests until one has to wait; returns how many were taken. Launches what they made.
@@ -150,6 +153,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   ReplySink& sink_;
   Session session_;
   MemoryCharge charge_{&session_.record->memory, MemoryUse::kRequests};
+  LoginGate login_{session_, *lane_};
   Random random_;  // gives each read its seed
 
   std::shared_ptr<Stage> stage_;    // being made or in flight
@@ -176,8 +180,9 @@ class ClientConnection final : public RequestHandler, private StageOwner {
     MonotonicTime started_at;
   };
   std::shared_ptr<Waiting> waiting_;
-  bool stage_waits_ = false;                  // the same on several shards
-  std::optional<MonotonicTime> waits_until_;  // it stays when the command's slot moves
+  std::optional<QueuedCommand> last_blocking_;  // checked again when its user changes
+  bool stage_waits_ = false;                    // the same on several shards
+  std::optional<MonotonicTime> waits_until_;    // it stays when the command's slot moves
   // Of an EXEC: the commands that this node runs itself, by their place among the others. They run
   // once it is certain that the transaction has.
   std::vector<std::pair<std::size_t, QueuedCommand>> own_commands_;

@@ -1,5 +1,6 @@
 // ClientConnection: MONITOR, SLOWLOG, CLIENT PAUSE and CLIENT TRACKING.
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "admission.h"
@@ -21,6 +22,15 @@ void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments) {
   TraceCommand(*context_, spec, taken_at_, now);
   const Duration took = now - std::exchange(taken_at_, now);
   if (spec.full_name != "exec") NoteIfSlow(*context_, *session_.record, spec, arguments, took);
+}
+
+bool ClientConnection::KeepsAccess() const {
+  if (login_.IsRevoked() || !MayListen(session_)) return false;
+  const std::shared_ptr<const UserRules> rules = session_.user->rules();
+  const CommandSpec& monitor = *AllCommands().Find("monitor");
+  if (session_.is_monitor && rules->Check(monitor, std::array{monitor.full_name})) return false;
+  const bool is_blocked = last_blocking_ && (may_wait_ || IsWaiting());
+  return !is_blocked || !rules->Check(*last_blocking_->spec, last_blocking_->arguments.view());
 }
 
 bool ClientConnection::IsPaused(const CommandSpec& spec, Arguments arguments) const {

@@ -139,7 +139,7 @@ std::map<std::string, std::string> Parameters(const ServiceContext& context) {
       {"maxmemory-policy", "noeviction"},
       {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
       {"protected-mode", options.protected_mode ? "yes" : "no"},
-      {"requirepass", options.password},
+      {"requirepass", context.users.default_user()->rules()->needs_no_password() ? "" : "(hidden)"},
       {"slave-read-only", "no"},
       {"replica-read-only", "no"},
       {"replicaof", ""},
@@ -233,6 +233,13 @@ std::expected<std::string, std::string_view> ParseLike(std::string_view usual,
   return std::to_string(*number);
 }
 
+bool IsCurrentPassword(const ServiceContext& context, std::string_view text) {
+  // The configuration file's [redis] table is read before the users are.
+  if (!context.users.IsLoaded()) return text == context.options.password;
+  const std::shared_ptr<const UserRules> rules = context.users.default_user()->rules();
+  return rules->needs_no_password() ? text.empty() : rules->Accepts(text);
+}
+
 std::string_view WhyFixed(std::string_view name) {
   if (name == "maxmemory-policy") return "nothing is evicted here: it is always noeviction";
   if (name == "requirepass") return "users are the cluster's: ACL SETUSER default resetpass >new";
@@ -253,9 +260,7 @@ Reply ExecuteConfigGet(Arguments arguments, const ServiceContext& context) {
     for (std::string_view pattern : arguments.subspan(2)) {
       if (!MatchesGlob(pattern, name, LetterCase::kIgnored)) continue;
       found.push_back(Reply::Bulk(name));
-      // Whether there is a password may be known; the password itself is not given away.
-      const bool is_hidden = name == "requirepass" && !value.empty();
-      found.push_back(Reply::Bulk(is_hidden ? "(hidden)" : value));
+      found.push_back(Reply::Bulk(value));
       break;
     }
   }
@@ -297,7 +302,8 @@ Reply ExecuteConfigSet(Arguments arguments, ServiceContext& context) {
       if (!value) return SetFailed(name, value.error());
       without_effect.emplace_back(name, *value);
       noted.emplace_back(name, text);
-    } else if (parameters.at(name) != text) {
+    } else if (name == "requirepass" ? !IsCurrentPassword(context, text)
+                                     : parameters.at(name) != text) {
       return SetFailed(name, WhyFixed(name));
     }
   }

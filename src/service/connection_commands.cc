@@ -76,7 +76,7 @@ Reply Hello(Session& session, Arguments arguments) {
       return ErrorQuoting(fmt::format("ERR Syntax error in HELLO option '{}'", arguments[i]));
     }
   }
-  if (!session.authenticated) {
+  if (!session.IsAuthenticated()) {
     return Reply::Error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
         "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
@@ -90,9 +90,9 @@ Reply Hello(Session& session, Arguments arguments) {
   return HelloReply(session);
 }
 
+// The connection then resets the user (LoginGate::Reset).
 Reply Reset(Session& session, Arguments /*arguments*/) {
   session.version = RespVersion::kResp2;
-  session.BecomeUser(session.context->users.default_user(), session.context->users.IsOpen());
   session.record->resp_version.store(2, std::memory_order_relaxed);
   session.record->read_only.store(false, std::memory_order_relaxed);
   session.record->SetName("");

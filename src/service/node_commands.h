@@ -36,7 +36,7 @@ Reply TellHelp(Session& session, Arguments arguments);
 Reply SetClientName(std::string_view name, Session& session);
 
 // CLIENT IDEMPOTENCY id number.
-std::expected<CommandNumber, Reply> ReadRetry(Arguments words);
+std::expected<CommandNumber, Reply> ReadRetry(std::string_view user, Arguments words);
 
 // The database that SELECT names, or SELECT's error reply.
 std::expected<int, Reply> ParseDatabase(std::string_view number);

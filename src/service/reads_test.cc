@@ -41,7 +41,8 @@ TEST(ReadsTest, AReadDoesNotWaitForAReplicaForEver) {
   client.Run({"GET", "k"});
   node.loop.Advance(std::chrono::seconds(6));
 
-  EXPECT_EQ(client.Received(), "-CLUSTERDOWN this node has no replica of shard 1 yet\r\n");
+  EXPECT_EQ(client.Received(),
+            "-CLUSTERDOWN this node has not loaded the cluster's users yet; not applied\r\n");
 }
 
 TEST(ReadsTest, WithoutALeaseReadsShareOneReadIndex) {

@@ -9,6 +9,7 @@
 
 #include "client_connection.h"
 #include "config_report.h"
+#include "credential_sync.h"
 #include "event_feeds.h"
 #include "forward_receiver.h"
 #include "io_lane.h"
@@ -123,6 +124,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports)
         ProposeSystemCommand(std::move(command), std::move(done));
       });
   upkeep_->Start();
+  credentials_ = std::make_shared<CredentialSync>(ShardCalls(context_, LaneOf(*ports.background)));
 }
 
 Service::~Service() {
@@ -163,6 +165,7 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                                    .gate = std::move(gate)});
   context_->feeds->Refresh();
   context_->ReadUsers(id);  // what was applied before nobody was told
+  if (id == kFirstDataGroup) credentials_->Start();
   expiry->Start();
   comparer->Start();
 }
@@ -216,6 +219,12 @@ Status Service::SetParameters(const std::map<std::string, std::string>& paramete
 std::unique_ptr<RequestHandler> Service::Accept(const PeerAddress& peer, ReplySink& sink,
                                                 Executor& executor, std::string& refusal) {
   const ServiceOptions& options = context_->options;
+  // Whether protected mode applies depends on the users.
+  if (options.protected_mode && !peer.is_loopback && !options.default_user_recovery &&
+      !HasLoadedUsers()) {
+    refusal = NotApplied(kUsersNotLoaded).text;
+    return nullptr;
+  }
   const bool has_password = !context_->users.default_user()->rules()->needs_no_password();
   if (options.protected_mode && !has_password && !peer.is_loopback) {
     refusal = kProtectedMode;
@@ -227,6 +236,10 @@ std::unique_ptr<RequestHandler> Service::Accept(const PeerAddress& peer, ReplySi
     return nullptr;
   }
   return std::make_unique<ClientConnection>(context_, LaneOf(executor), std::move(record), sink);
+}
+
+bool Service::HasLoadedUsers() const {
+  return context_->users.IsLoaded();
 }
 
 std::shared_ptr<IoLane> Service::LaneOf(Executor& executor) {

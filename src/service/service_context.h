@@ -160,7 +160,8 @@ struct ServiceContext {
         started_at_wall(service_ports.clock->WallNow()),
         metrics(*service_ports.metrics, service_options.node),
         clients(service_options.clients_max, service_ports.memory),
-        users(clients, service_options.password, service_options.default_user_recovery),
+        users(clients, UserRules::OfDefault(service_options.password, service_options.raw_password),
+              service_options.default_user_recovery),
         tracking(clients),
         router(*service_ports.cluster, service_options.node) {
     // Redis has no level for errors alone.

@@ -380,11 +380,12 @@ std::string Selector::ToText() const {
 
 // --- UserRules
 
-UserRules UserRules::OfDefault(std::string_view password) {
+UserRules UserRules::OfDefault(std::string_view password, std::string_view second_password) {
   UserRules rules;
   rules.is_on_ = true;
   rules.needs_no_password_ = password.empty();
   if (!password.empty()) rules.passwords_.push_back(Sha256Hex(password));
+  if (!second_password.empty()) rules.passwords_.push_back(Sha256Hex(second_password));
   for (std::string_view rule : {"~*", "&*", "+@all"}) rules.selectors_.front().Apply(rule);
   return rules;
 }

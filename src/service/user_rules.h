@@ -82,7 +82,7 @@ class UserRules {
   // A new user: nobody can be it, and it may do nothing.
   UserRules() = default;
   // `default`, as long as nobody has changed it. An empty password: any will do.
-  static UserRules OfDefault(std::string_view password);
+  static UserRules OfDefault(std::string_view password, std::string_view second_password = {});
   // From a row. What this version does not know is left out: a newer one wrote it.
   static UserRules Decode(std::string_view row);
   std::string Encode() const;

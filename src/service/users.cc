@@ -9,6 +9,7 @@
 
 #include "client_registry.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/error_replies.h"
 #include "seshat/commands/key_layout.h"
@@ -19,6 +20,10 @@ namespace {
 constexpr std::size_t kUsersMax = 10'000;
 constexpr std::size_t kUserBytesMax = 16 << 10;  // of the name and the row
 
+UserRules DefaultWithoutRow(const ClusterPassword& password, const UserRules& configured) {
+  return password.rules.empty() ? configured : UserRules::Decode(password.rules);
+}
+
 Result<Reply> SetUser(ScriptRound& round, const UserRules& configured_default,
                       Arguments arguments) {
   const std::string_view name = arguments[2];
@@ -28,7 +33,12 @@ Result<Reply> SetUser(ScriptRound& round, const UserRules& configured_default,
   if (name.empty()) return Reply::Error("ERR a user needs a name");
   SESHAT_TRY_ASSIGN(const std::optional<std::string> known, round.FindText(TextKind::kUser, name));
   UserRules rules = known ? UserRules::Decode(*known) : UserRules();
-  if (!known && name == kDefaultUser) rules = configured_default;
+  if (!known && name == kDefaultUser) {
+    SESHAT_TRY_ASSIGN(const std::optional<std::string> stored,
+                      round.FindText(TextKind::kUser, kClusterPasswordName));
+    SESHAT_TRY_ASSIGN(const ClusterPassword password, ClusterPassword::Decode(stored.value_or("")));
+    rules = DefaultWithoutRow(password, configured_default);
+  }
   if (const std::optional<std::string> problem = rules.Change(arguments.subspan(3))) {
     return ErrorQuoting("ERR " + *problem);
   }
@@ -39,7 +49,9 @@ Result<Reply> SetUser(ScriptRound& round, const UserRules& configured_default,
   }
   if (!known) {
     SESHAT_TRY_ASSIGN(const std::vector<std::string> users, round.Texts(TextKind::kUser));
-    if (users.size() >= kUsersMax) {
+    SESHAT_TRY_ASSIGN(const std::optional<std::string> password,
+                      round.FindText(TextKind::kUser, kClusterPasswordName));
+    if (users.size() >= kUsersMax + (password ? 1 : 0)) {
       return Reply::Error(fmt::format("ERR there are {} users, which is the limit", kUsersMax));
     }
   }
@@ -54,7 +66,7 @@ Result<Reply> DeleteUsers(ScriptRound& round, Arguments names) {
   for (std::string_view name : names) {
     SESHAT_TRY_ASSIGN(const std::optional<std::string> known,
                       round.FindText(TextKind::kUser, name));
-    if (!known) continue;
+    if (!known || name == kClusterPasswordName) continue;
     SESHAT_TRY(round.SetText(TextKind::kUser, name, ""));
     ++deleted;
   }
@@ -63,10 +75,9 @@ Result<Reply> DeleteUsers(ScriptRound& round, Arguments names) {
 
 }  // namespace
 
-Users::Users(const ClientRegistry& clients, std::string_view default_password,
-             bool default_is_fixed)
+Users::Users(const ClientRegistry& clients, UserRules configured_default, bool default_is_fixed)
     : clients_(clients),
-      configured_default_(UserRules::OfDefault(default_password)),
+      configured_default_(std::move(configured_default)),
       default_is_fixed_(default_is_fixed),
       default_(std::make_shared<User>(std::string(kDefaultUser), configured_default_)),
       is_open_(configured_default_.needs_no_password()) {
@@ -75,7 +86,34 @@ Users::Users(const ClientRegistry& clients, std::string_view default_password,
 
 void Users::Change(const std::vector<UserChange>& changes) {
   MutexLock lock(mutex_);
-  for (const UserChange& change : changes) Set(change.name, change.rules);
+  for (const UserChange& change : changes) {
+    if (change.name == kClusterPasswordName) {
+      const Status set = SetClusterPassword(change.rules);
+      SESHAT_CHECK_MSG(set, "this node has just encoded it");
+    } else {
+      Set(change.name, change.rules);
+    }
+  }
+}
+
+Status Users::SetClusterPassword(std::string_view row) {
+  SESHAT_TRY_ASSIGN(cluster_password_, ClusterPassword::Decode(row));
+  if (default_has_row_) return {};
+  const bool was_open = IsLoaded() && IsOpen();
+  Set(std::string(kDefaultUser), "");
+  if (!was_open || IsOpen()) return {};
+  // They got in only because this node has no password file.
+  for (const auto& client : clients_.All()) {
+    if (client->GetUser() == default_) client->Give(ClientOrder::kCloseAfterReply);
+  }
+  return {};
+}
+
+bool Users::IsFileReported(std::string_view cluster_id, NodeId node) const {
+  MutexLock lock(mutex_);
+  const auto file = cluster_password_.files.find(std::to_string(node.value()));
+  return cluster_password_.cluster_id == cluster_id && file != cluster_password_.files.end() &&
+         file->second == configured_default_.Encode();
 }
 
 Status Users::Read(const StateStore& store, GroupId group) {
@@ -91,6 +129,10 @@ Status Users::Read(const StateStore& store, GroupId group) {
                                          return true;
                                        });
   if (!scanned) return scanned;
+  if (const auto password = rows.extract(std::string(kClusterPasswordName))) {
+    default_has_row_ = rows.contains(kDefaultUser);
+    SESHAT_TRY(SetClusterPassword(password.mapped()));
+  }
   std::vector<std::string> names;
   for (const auto& [name, user] : users_) names.push_back(name);
   for (const std::string& name : names) {
@@ -103,10 +145,13 @@ Status Users::Read(const StateStore& store, GroupId group) {
 void Users::Set(const std::string& name, std::string_view rules) {
   const bool is_default = name == kDefaultUser;
   if (is_default && default_is_fixed_) return;
+  if (is_default) default_has_row_ = !rules.empty();
   const auto known = users_.find(name);
   const bool is_removed = rules.empty() && !is_default;
   if (is_removed && known == users_.end()) return;
-  UserRules changed = rules.empty() && is_default ? configured_default_ : UserRules::Decode(rules);
+  UserRules changed = rules.empty() && is_default
+                          ? DefaultWithoutRow(cluster_password_, configured_default_)
+                          : UserRules::Decode(rules);
   if (is_default) is_open_.store(changed.is_on() && changed.needs_no_password());
   if (known == users_.end()) {
     users_.emplace(name, std::make_shared<User>(name, std::move(changed)));

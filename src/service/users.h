@@ -1,8 +1,9 @@
 // Users: who may connect to this node, and what they may do.
 //
 // Users are rows of the first data group (commands' script_round.h): what ACL SETUSER changes
-// through any node is applied on all of them, and told here. `default` begins with the configured
-// password and has no row until somebody changes it. Source: Redis 7.0.15, acl.c;
+// through any node is applied on all of them, and told here. `default` has no row until somebody
+// changes it. Until then it has the ClusterPassword or, without one, this node's configured
+// password. Source: Redis 7.0.15, acl.c;
 // docs/adr/0028-users.md.
 #pragma once
 
@@ -18,6 +19,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/commands/client_events.h"
+#include "seshat/commands/cluster_password.h"
 #include "seshat/commands/script_round.h"
 #include "seshat/ports/state_store.h"
 #include "user_rules.h"
@@ -53,13 +55,15 @@ class User {
 };
 
 inline constexpr std::string_view kDefaultUser = "default";
+inline constexpr std::string_view kUsersNotLoaded =
+    "this node has not loaded the cluster's users yet";
 
 // Threads: thread-safe.
 class Users {
  public:
   // `default_is_fixed`: it stays as it is configured, whatever its row says.
   // Lifetime: `clients` outlives it.
-  Users(const ClientRegistry& clients, std::string_view default_password, bool default_is_fixed);
+  Users(const ClientRegistry& clients, UserRules configured_default, bool default_is_fixed);
 
   // What the log changes. Connections of a user that is removed are closed; subscribers, when they
   // may not listen any more.
@@ -67,6 +71,12 @@ class Users {
   // All of them, as the group has them: when the node starts, and when another state took the place
   // of its own. Errors: the store's.
   Status Read(const StateStore& store, GroupId group) SESHAT_EXCLUDES(mutex_);
+
+  // Whether the node has caught up with the cluster's users since its start (credential_sync.h).
+  bool IsLoaded() const { return is_loaded_.load(); }
+  void MarkLoaded() { is_loaded_.store(true); }
+  // Whether the ClusterPassword has configured_default() as the last file of `node`.
+  bool IsFileReported(std::string_view cluster_id, NodeId node) const SESHAT_EXCLUDES(mutex_);
 
   const std::shared_ptr<User>& default_user() const { return default_; }
   // Whether a client is `default` without a password.
@@ -81,20 +91,24 @@ class Users {
   // Ascending by name.
   std::vector<std::shared_ptr<User>> All() const SESHAT_EXCLUDES(mutex_);
 
-  // `default` as it is without a row.
+  // `default` by this node's configuration.
   const UserRules& configured_default() const { return configured_default_; }
 
  private:
   void Set(const std::string& name, std::string_view rules) SESHAT_REQUIRES(mutex_);
+  Status SetClusterPassword(std::string_view row) SESHAT_REQUIRES(mutex_);
 
   const ClientRegistry& clients_;
   const UserRules configured_default_;
   const bool default_is_fixed_;
   const std::shared_ptr<User> default_;
   std::atomic<bool> is_open_{false};
+  std::atomic<bool> is_loaded_{false};
 
   mutable Mutex mutex_;
   std::map<std::string, std::shared_ptr<User>, std::less<>> users_ SESHAT_GUARDED_BY(mutex_);
+  ClusterPassword cluster_password_ SESHAT_GUARDED_BY(mutex_);
+  bool default_has_row_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 
 // ACL SETUSER and DELUSER, at the leader of the group that has the users. Errors: the store's.

@@ -153,6 +153,7 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
   ports.write_refusal = [this] { return write_refusal; };
   service_ = std::make_unique<Service>(options, ports);
   if (has_replica) AddReplica();
+  if (!options.password.empty()) loop.Run();  // stores it in the cluster
 }
 
 void TestNode::AddReplica() {

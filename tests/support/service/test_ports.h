@@ -127,6 +127,7 @@ class TestTracer final : public Tracer {
     std::string name;
     TraceContext context;
     std::uint64_t parent = 0;
+    std::string error;
   };
 
   TraceContext Begin() override {
@@ -134,7 +135,7 @@ class TestTracer final : public Tracer {
   }
   bool Wants(const TraceContext& context, Duration) const override { return context.is_sampled; }
   void Record(const Span& span) override {
-    spans.push_back({std::string(span.name), span.context, span.parent});
+    spans.push_back({std::string(span.name), span.context, span.parent, std::string(span.error)});
   }
 
   std::vector<Kept> spans;

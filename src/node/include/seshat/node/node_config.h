@@ -161,6 +161,8 @@ struct NodeConfig {
   // Read from the files named above.
   std::string cluster_secret;
   std::string password;
+  // With the file's byte order mark and spaces, for clients that read the file; empty: the same.
+  std::string raw_password;
 
   // Where a node listens for the streams of the others that has this internal address.
   Endpoint PeerAddressOf(Endpoint internal_address) const;

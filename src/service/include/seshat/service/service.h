@@ -39,6 +39,7 @@
 
 namespace seshat {
 
+class CredentialSync;
 class ForwardReceiver;
 class IoLane;
 struct ServiceContext;
@@ -51,8 +52,10 @@ struct ServiceOptions {
   std::string run_id;  // 40 hex digits, new at each start: INFO's run_id
   // Random, new at each start: this node's commands are told from all others by it.
   std::uint64_t first_session = 1;
-  // Of the user `default`, until ACL SETUSER changes it; empty: none is asked for.
+  std::string idempotency_key;  // secret and random: makes idempotency ids unpredictable
+  // From this node's password file (commands/cluster_password.h); empty: it has none.
   std::string password;
+  std::string raw_password;            // accepted too, unless it is empty
   bool default_user_recovery = false;  // this node ignores what ACL SETUSER made of `default`
   bool protected_mode = true;
   bool debug_is_on = false;      // DEBUG
@@ -170,6 +173,9 @@ class Service final : public RequestHandlerFactory {
   void ProposeSystemCommand(std::shared_ptr<ShardGroup> group, std::string command,
                             UniqueFunction<void(Result<Reply>)> done);
 
+  // Until then it serves no client.
+  bool HasLoadedUsers() const;
+
   // Of this node's replica of a shard; null: it has none.
   std::shared_ptr<const DataGroupInfo> InfoOf(GroupId group) const;
 
@@ -189,8 +195,9 @@ class Service final : public RequestHandlerFactory {
   std::shared_ptr<IoLane> LaneOf(Executor& executor) SESHAT_EXCLUDES(mutex_);
 
   const std::shared_ptr<ServiceContext> context_;
-  std::shared_ptr<ForwardReceiver> forwards_;  // immutable after the constructor
-  std::shared_ptr<ShardUpkeep> upkeep_;        // likewise
+  std::shared_ptr<ForwardReceiver> forwards_;    // immutable after the constructor
+  std::shared_ptr<ShardUpkeep> upkeep_;          // likewise
+  std::shared_ptr<CredentialSync> credentials_;  // likewise
 
   Mutex mutex_;
   std::map<Executor*, std::shared_ptr<IoLane>> lanes_ SESHAT_GUARDED_BY(mutex_);

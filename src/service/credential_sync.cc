@@ -1,0 +1,103 @@
+#include "credential_sync.h"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <string>
+#include <string_view>
+
+#include "seshat/commands/cluster_password.h"
+#include "seshat/commands/command_table.h"
+
+namespace seshat {
+namespace {
+
+constexpr Duration kCredentialRetryInterval = std::chrono::milliseconds(20);
+
+// Whether the node has finished joining, and has applied what it had before it was restarted.
+bool HasLocalCredentials(const ServiceContext& context, const ShardGroup& replica) {
+  const GroupStatus status = replica.GetStatus();
+  return context.ports.cluster->Get()->IsPlaced(context.options.node) &&
+         status.applied_index > LogIndex() && status.applied_index >= status.core.commit_index;
+}
+
+}  // namespace
+
+void CredentialSync::Start() {
+  if (!is_started_.exchange(true)) CatchUp();
+}
+
+void CredentialSync::CatchUp() {
+  ServiceContext& context = calls_.context();
+  const std::shared_ptr<ShardGroup> replica = context.router.FindReplica(kFirstDataGroup).group;
+  if (replica == nullptr || replica->Leader() == kNoNode) {
+    // Stale reads are served without a quorum. Give the node time to find one first.
+    const bool has_waited = calls_.Now() - context.started_at >= context.options.leaderless_wait;
+    if (context.options.reads_are_stale && has_waited && replica != nullptr &&
+        HasLocalCredentials(context, *replica)) {
+      context.users.MarkLoaded();
+    }
+    return RunLater(&CredentialSync::CatchUp);
+  }
+  context.router.CatchUp(kFirstDataGroup, [weak = weak_from_this()](const Status& status) {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    status ? self->OnCaughtUp() : self->RunLater(&CredentialSync::CatchUp);
+  });
+}
+
+void CredentialSync::OnCaughtUp() {
+  ServiceContext& context = calls_.context();
+  const ServiceOptions& options = context.options;
+  // A recovery password is for this node alone.
+  if (options.password.empty() || options.default_user_recovery) return context.users.MarkLoaded();
+
+  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
+  if (state->feature_level < kFeatureLevelBounded) {
+    context.users.MarkLoaded();  // each node uses its own file until the level rises
+    return RunLater(&CredentialSync::OnCaughtUp);
+  }
+  if (!context.users.IsFileReported(state->cluster_id, options.node)) {
+    return calls_.lane().Push([weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->ReportFile();
+    });
+  }
+  const std::shared_ptr<const UserRules> rules = context.users.default_user()->rules();
+  if (rules->needs_no_password() || !rules->Accepts(options.password)) {
+    context.LogOfShard(LogLevel::kWarn, kFirstDataGroup,
+                       "password_file is ignored: it does not match the cluster's user default. "
+                       "To change the password, run ACL SETUSER default resetpass >PASSWORD");
+  }
+  context.users.MarkLoaded();
+}
+
+void CredentialSync::ReportFile() {
+  const ServiceContext& context = calls_.context();
+  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
+  const NodeId node = context.options.node;
+  const bool is_founder =
+      std::ranges::count(state->FindShard(kFirstDataGroup)->Founders(), node) > 0;
+  const std::string node_text = std::to_string(node.value());
+  const std::string rules = context.users.configured_default().Encode();
+  const std::array<std::string_view, 5> report{kReportPasswordFile, state->cluster_id, node_text,
+                                               rules, is_founder ? "founder" : "joined"};
+  // As upkeep, so that a nearly full disk does not lock clients out.
+  calls_.Send(kFirstDataGroup, *DataCommandTable().Find(kReportPasswordFile),
+              {.encoded = EncodeClientCommand(0, report), .kind = ForwardKind::kUpkeep}, nullptr,
+              [weak = weak_from_this()](const Stage::Answer& answer) {
+                const auto self = weak.lock();
+                if (self == nullptr) return;
+                answer.Decoded().IsError() ? self->RunLater(&CredentialSync::CatchUp)
+                                           : self->CatchUp();
+              });
+}
+
+void CredentialSync::RunLater(void (CredentialSync::*step)()) {
+  if (calls_.is_stopping()) return;
+  calls_.context().ports.background->PostAt(calls_.Now() + kCredentialRetryInterval,
+                                            [weak = weak_from_this(), step] {
+                                              if (const auto self = weak.lock()) (*self.*step)();
+                                            });
+}
+
+}  // namespace seshat
