@@ -140,3 +140,10 @@ endif()
 seshat_fuzzer(commands_decoders_fuzz
   SOURCES decoders_fuzz.cc
   LIBRARIES seshat::commands seshat::test_support)
+
+seshat_fuzzer(restore_fuzz
+  SOURCES restore_fuzz.cc ${SESHAT_SUPPORT}/commands/test_shard.cc
+  LIBRARIES seshat::commands seshat::proto seshat::test_support fmt::fmt)
+seshat_fuzzer(shard_messages_fuzz
+  SOURCES shard_messages_fuzz.cc ${SESHAT_SUPPORT}/commands/test_shard.cc
+  LIBRARIES seshat::commands seshat::proto seshat::test_support fmt::fmt)

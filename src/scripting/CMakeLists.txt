@@ -19,3 +19,7 @@ seshat_layer(scripting
   PRIVATE PkgConfig::lua OpenSSL::Crypto
   TESTS garbage_test.cc script_engine_test.cc script_golden_test.cc sandbox_test.cc
   TEST_LIBRARIES seshat_test_support)
+
+seshat_fuzzer(lua_libraries_fuzz
+  SOURCES libraries_fuzz.cc
+  LIBRARIES seshat::scripting seshat::test_support)

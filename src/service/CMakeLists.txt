@@ -154,3 +154,7 @@ if(SESHAT_TESTS)
     LIBRARIES seshat::service seshat::proto seshat::scripting seshat::test_support fmt::fmt)
   target_include_directories(shards_test PRIVATE ${SESHAT_SUPPORT}/commands ../commands)
 endif()
+
+seshat_fuzzer(peer_messages_fuzz
+  SOURCES peer_messages_fuzz.cc
+  LIBRARIES seshat::service seshat::proto seshat::test_support)
