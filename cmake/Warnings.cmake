@@ -3,6 +3,8 @@ add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Wold-s
                     -Wcast-qual -Woverloaded-virtual -Wimplicit-fallthrough -Werror)
 # Frame pointers cost nothing measurable and make every stack in production readable.
 add_compile_options(-fno-omit-frame-pointer)
+# __FILE__ is relative to the checkout, so that all clones share ccache's objects.
+add_compile_options(-fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   add_compile_options(-Wthread-safety -Werror=thread-safety)
