@@ -11,6 +11,7 @@ import pytest
 import redis
 
 from cluster import PATIENCE, Cluster, seshat, wait_until
+from snapshots import take
 
 SHORT_WAIT = {"SESHAT_LIMITS_LEADER_WAIT_MS_MAX": "300"}
 
@@ -45,7 +46,10 @@ def restart(node, flags):
 
 
 def join(cluster, node_id, flags):
-    added = cluster.node(1).ask("node", "add", node_id)
+    def add():  # a node is ready before its join is complete
+        result = cluster.node(1).ask("node", "add", node_id)
+        return "one change of members at a time" not in result.stderr and result
+    added = wait_until(add, 30, "the end of the previous join")
     assert added.returncode == 0, added.stderr
     cluster.extra = flags
     return cluster.start_joining(node_id, cluster.node(1))
@@ -85,7 +89,8 @@ def test_without_a_quorum_only_recovery_mode_logs_in(tmp_path):
         node, other = cluster.nodes
         other.kill()
         wait_until(lambda: not node.is_ready(), 30, "the loss of the quorum")
-        assert first_line(node, "AUTH old").startswith("-CLUSTERDOWN")
+        # A leader's lease may outlast its readiness.
+        wait_until(lambda: first_line(node, "AUTH old").startswith("-CLUSTERDOWN"), 30, "a refusal")
         assert node.status()["node_id"] == 1
 
         node.environment["SESHAT_READ_MODE"] = "stale"
@@ -194,7 +199,7 @@ def test_data_and_backups_are_private_and_keep_the_password(tmp_path, request):
         node = cluster.node(1)
         node.directory.chmod(0o755)
         cluster.wait_ready([restart(node, [])])
-        assert node.ask("snapshot", "create").returncode == 0
+        take(node)
         assert node.ask("snapshot", "fetch", "--to", tmp_path / "fetched").returncode == 0
         backup = json.loads(node.ask("backup", "--to", tmp_path / "backups", "--json").stdout)
 
