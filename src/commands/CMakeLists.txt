@@ -9,6 +9,7 @@ seshat_layer(commands
   HEADERS
     include/seshat/commands/applied_state.h
     include/seshat/commands/client_events.h
+    include/seshat/commands/command_budget.h
     include/seshat/commands/command_inspection.h
     include/seshat/commands/command_spec.h
     include/seshat/commands/command_table.h
@@ -94,6 +95,7 @@ seshat_layer(commands
     slot_commands.cc
     absent_keys.cc
     cluster_password.cc
+    command_budget.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS
@@ -126,6 +128,7 @@ seshat_layer(commands
     waiting_clients_test.cc
     store_scope_test.cc
     absent_keys_test.cc
+    command_budget_test.cc
   TEST_LIBRARIES seshat::test_support rapidcheck_gtest)
 
 if(SESHAT_TESTS)

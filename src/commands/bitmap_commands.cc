@@ -109,6 +109,7 @@ Reply BitCount(Transaction& txn, Arguments args) {
   if (range.empty()) return Reply::Integer(0);
 
   const std::uint64_t end = (range.end + 7) / 8;
+  txn.budget().StepOver(end - range.begin / 8);
   std::int64_t count = 0;
   for (std::uint64_t at = range.begin / 8; at < end;) {
     const std::string_view piece = text.PieceAt(at).substr(0, end - at);
@@ -158,9 +159,9 @@ Reply BitPos(Transaction& txn, Arguments args) {
   const std::int64_t last = args.size() > 4 ? ToInteger(args[4]) : -1;
   const IndexRange range = ToBitRange(first, last, in_bits, text.size());
   if (range.empty()) return Reply::Integer(-1);
-  if (const auto found = FindBit(text, range, bit == 1)) {
-    return Reply::Integer(static_cast<std::int64_t>(*found));
-  }
+  const std::optional<std::uint64_t> found = FindBit(text, range, bit == 1);
+  txn.budget().StepOver((found.value_or(range.end) - range.begin) / 8);
+  if (found) return Reply::Integer(static_cast<std::int64_t>(*found));
   // Without an end, the string goes on with zeros.
   const bool goes_on = bit == 0 && args.size() <= 4;
   return Reply::Integer(goes_on ? static_cast<std::int64_t>(range.end) : -1);
@@ -209,23 +210,19 @@ Reply BitOp(Transaction& txn, Arguments args) {
     size = std::max(size, sources.emplace_back(txn, key).size());
   }
   txn.CheckKeySize(args[2]);
-  // All of it before the first write, because the target may be a source too.
-  std::string result;
-  result.reserve(size);
-  while (result.size() < size) {
-    const std::uint64_t at = result.size();
-    const std::size_t count = std::min<std::uint64_t>(size - at, kStringPageBytes);
+  const auto combine = [&](std::uint64_t at, std::size_t count) {
+    txn.budget().StepOver(count * sources.size());
     std::string block = ReadPadded(sources[0], at, count);
     if (operation == BitOperation::kNot) Combine(block, operation, block);
     for (std::size_t i = 1; i < sources.size(); ++i) {
       Combine(block, operation, ReadPadded(sources[i], at, count));
     }
-    result += block;
-  }
+    return block;
+  };
   if (size == 0) {
     txn.Delete(args[2]);
   } else {
-    SetString(txn, args[2], result);
+    SetString(txn, args[2], size, combine);
   }
   return Reply::Integer(static_cast<std::int64_t>(size));
 }

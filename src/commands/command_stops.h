@@ -6,11 +6,13 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
+#include "seshat/commands/key_layout.h"
 #include "seshat/commands/shard_state.h"
 #include "seshat/resp/reply.h"
 
@@ -62,5 +64,11 @@ inline Reply OrWait(Reply reply, std::int64_t timeout_ms) {
 struct StoreFailure {
   Error error;
 };
+
+// A stored row that is empty or does not decode is damage. It never counts as an absent key.
+[[noreturn]] inline void ThrowMalformedRow(std::string_view row_key) {
+  throw StoreFailure{
+      Error(ErrorCode::kCorruption, "row " + PrintableKey(row_key) + " does not decode")};
+}
 
 }  // namespace seshat

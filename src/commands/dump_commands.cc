@@ -27,7 +27,7 @@ void DumpPending(Transaction& txn, const ConsumerGroup& group, std::uint64_t of,
   AppendDumpedNumber(group.PendingCount(of), dump);
   group.VisitPending(of, {}, Direction::kAscending, [&](StreamId id, const PendingEntry& entry) {
     const std::string bytes = BytesOf(id);
-    txn.CountReply(bytes.size());
+    txn.CountReply(bytes.size(), 0);
     dump += bytes;
     if (of != group.number()) return true;
     AppendDumpedTime(entry.delivered_at, dump);
@@ -41,7 +41,7 @@ std::string DumpStream(Transaction& txn, std::string_view key) {
   const StreamSummary summary = stream.Summary();
   DumpedBlocks blocks;
   stream.VisitEntries([&](StreamId id, Arguments fields) {
-    for (std::string_view text : fields) txn.CountReply(text.size());
+    for (std::string_view text : fields) txn.CountReply(text.size(), 0);
     blocks.Add(id, fields);
   });
   std::string dump = blocks.BeginDump();
@@ -76,7 +76,7 @@ Reply Dump(Transaction& txn, Arguments args) {
   const ValueType type = ReadHead(row->bytes).type;
   std::string dump;
   const auto add = [&](std::string_view text) {
-    txn.CountReply(text.size());
+    txn.CountReply(text.size(), 0);
     AppendDumpedText(text, dump);
   };
   if (type == ValueType::kString) {
@@ -220,7 +220,7 @@ Reply Restore(Transaction& txn, Arguments args) {
   };
   constexpr std::int64_t kLifetimeMax = std::numeric_limits<std::int64_t>::max();
   check_lifetime(kLifetimeMax);
-  const DumpedValue value = ReadDump(args[3]);
+  const DumpedValue value = ReadDump(args[3], txn.budget());
   check_lifetime(kLifetimeMax - start);
   CheckItemSizes(value, txn.limits().value_bytes_max);
   txn.CheckKeySize(key);

@@ -30,10 +30,12 @@ namespace {
 // Of the values in one reply of a log entry: it is kept until the entry's batch is written.
 constexpr std::size_t kAppliedReplyBytesMax = std::size_t{512} << 20;
 
-std::string Unwrap(Result<Lookup> row) {
+std::string Unwrap(std::string_view row_key, Result<Lookup> row) {
   if (!row) throw StoreFailure{std::move(row).error()};
   if (row->outcome == Lookup::Outcome::kWouldBlock) throw NotInMemory{};
-  return row->outcome == Lookup::Outcome::kFound ? std::move(row->value) : std::string();
+  if (row->outcome == Lookup::Outcome::kNotFound) return {};
+  if (row->value.empty()) ThrowMalformedRow(row_key);  // only the expiry index has such rows
+  return std::move(row->value);
 }
 
 void Check(const Status& scanned) {
@@ -46,7 +48,7 @@ class StoreRows final : public RowSource {
   StoreRows(const StateStore& store, GroupId group) : store_(store), group_(group) {}
 
   std::string Read(std::string_view row_key) override {
-    return Unwrap(store_.Get(group_, row_key, ReadTier::kAnywhere));
+    return Unwrap(row_key, store_.Get(group_, row_key, ReadTier::kAnywhere));
   }
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override {
@@ -72,12 +74,12 @@ class ReadRows final : public RowSource {
 
   std::string Read(std::string_view row_key) override {
     if (rows_.view == nullptr && !first_) {
-      std::string bytes = Unwrap(rows_.store->Get(rows_.group, row_key, rows_.tier));
+      std::string bytes = Unwrap(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
       first_ = {row_key, bytes.substr(0, kVersionBytes)};
       return bytes;
     }
     Pin();
-    return Unwrap(rows_.view->Get(row_key, rows_.tier));
+    return Unwrap(row_key, rows_.view->Get(row_key, rows_.tier));
   }
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override {
@@ -94,7 +96,7 @@ class ReadRows final : public RowSource {
     owned_view_ = *std::move(view);
     rows_.view = owned_view_.get();
     if (!first_) return;
-    const std::string now = Unwrap(rows_.view->Get(first_->first, rows_.tier));
+    const std::string now = Unwrap(first_->first, rows_.view->Get(first_->first, rows_.tier));
     if (std::string_view(now).substr(0, kVersionBytes) != first_->second) {
       throw Outdated{};
     }
@@ -107,6 +109,66 @@ class ReadRows final : public RowSource {
   std::unique_ptr<StateView> owned_view_;
   std::optional<std::pair<std::string_view, std::string>> first_;  // key and version
 };
+
+// For the rows of one read. Most reads need nothing else from the allocator but the value. Unlike
+// a monotonic resource it frees what a long read evicts.
+// Threads: owned by its user.
+class ReadMemory final : public std::pmr::memory_resource {
+ private:
+  void* do_allocate(std::size_t bytes, std::size_t alignment) override {
+    const std::size_t begin = (used_ + alignment - 1) & ~(alignment - 1);
+    if (begin + bytes >= buffer_.size()) return ::operator new(bytes);
+    used_ = begin + bytes;
+    return buffer_.data() + begin;
+  }
+  void do_deallocate(void* memory, std::size_t /*bytes*/, std::size_t /*alignment*/) override {
+    const std::less<const void*> is_before;
+    if (is_before(memory, buffer_.data()) || is_before(&buffer_.back(), memory)) {
+      ::operator delete(memory);
+    }
+  }
+  bool do_is_equal(const memory_resource& other) const noexcept override { return this == &other; }
+
+  alignas(std::max_align_t) std::array<std::byte, 1024> buffer_;
+  std::size_t used_ = 0;
+};
+
+// Runs a command or transaction whole, or not at all if it exceeds a budget of `bytes_max`.
+template <typename Run>
+Reply RunWithinBudget(Keyspace& rows, std::uint64_t bytes_max, const ApplyOptions& options,
+                      const Run& run) {
+  if (bytes_max == 0) return run();
+  struct Scope {
+    ~Scope() {
+      rows.ReleaseSavepoint();
+      rows.SetBudget({});
+    }
+    Keyspace& rows;
+  };
+  rows.SetBudget(CommandBudget(bytes_max, options.on_large_command));
+  rows.SetSavepoint();
+  const Scope scope{rows};
+  try {
+    Reply reply = run();
+    rows.ChargeLastEdit();
+    return reply;
+  } catch (OverBudget& over) {
+    rows.RollBack();
+    rows.BeginCommand();  // it counts, like any other command that fails
+    return std::move(over.reply);
+  }
+}
+
+// What nodes propose themselves is bounded where it is made, and must not fail. That includes the
+// writes of scripts, which the leader has run within the budget.
+bool HasBudget(const DataCommand& command) {
+  if (command.kind != DataCommand::Kind::kClient) {
+    return command.kind == DataCommand::Kind::kTransaction;
+  }
+  const CommandSpec* const spec = DataCommandTable().Find(command.arguments[0]);
+  return spec != nullptr &&
+         (spec->categories != AclCategory::kNone || !spec->full_name.starts_with("seshat."));
+}
 
 // Also keeps what one entry can add to a value within bounds.
 void CheckArgumentSizes(Arguments arguments, const ReplicatedLimits& limits) {
@@ -184,9 +246,15 @@ Reply RunClientCommand(const DataCommand& command, Keyspace& rows, const ApplyOp
 
 // Nothing: it has to go on waiting.
 std::optional<Reply> RunWaitingCommand(const DataCommand& command, Keyspace& rows,
-                                       const ApplyOptions& options) {
+                                       const ApplyOptions& options, std::uint64_t& reply_bytes) {
   try {
-    return RunBlockingCommand(command, rows, options, true);
+    Reply reply = RunWithinBudget(rows, rows.applied().command_bytes_max, options, [&] {
+      // One entry of a stream can go to any number of clients, so their replies share a budget.
+      rows.budget().Hold(reply_bytes);
+      return RunBlockingCommand(command, rows, options, true);
+    });
+    reply_bytes += MemoryOf(reply);
+    return reply;
   } catch (const MustWait&) {
     return std::nullopt;
   }
@@ -225,6 +293,7 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
   }
   std::vector<Reply> replies;
   replies.reserve(transaction.commands.size());
+  std::size_t reply_bytes = 0;
   DataCommand command;
   for (std::string_view bytes : transaction.commands) {
     if (Status decoded = DecodeDataCommand(bytes, command); !decoded) {
@@ -233,7 +302,19 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
     if (command.kind != DataCommand::Kind::kClient) {
       throw StoreFailure{Error(ErrorCode::kCorruption, "a transaction holds no client's command")};
     }
-    replies.push_back(RunClientCommand(command, rows, options));
+    Reply reply = RunClientCommand(command, rows, options);
+    if (reply_bytes > kAppliedReplyBytesMax) {
+      const std::string why =
+          fmt::format("ERR the replies of a transaction may have {} bytes", kAppliedReplyBytesMax);
+      if (rows.budget().is_limited()) throw OverBudget{Reply::Error(why + "; not applied")};
+      // An entry without a budget must still apply. No client can receive that much.
+      replies.push_back(Reply::Error(why + "; this command was applied"));
+      continue;
+    }
+    const std::size_t memory = MemoryOf(reply);
+    rows.budget().Hold(memory);
+    reply_bytes += memory;
+    replies.push_back(std::move(reply));
   }
   return Reply::Array(std::move(replies));
 }
@@ -308,8 +389,10 @@ void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options) {
                          // them
     return;
   }
-  ServeWaiting(
-      rows, [&](const DataCommand& waiting) { return RunWaitingCommand(waiting, rows, options); });
+  std::uint64_t reply_bytes = 0;
+  ServeWaiting(rows, [&](const DataCommand& waiting) {
+    return RunWaitingCommand(waiting, rows, options, reply_bytes);
+  });
 }
 
 std::unique_ptr<RowSource> MakeStoreRows(const StateStore& store, GroupId group) {
@@ -324,11 +407,13 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
   const std::size_t first_change = rows.events().changes.size();
   try {
     Reply reply = RunOnce(scratch.origin, rows, [&] {
-      const std::optional<TurnedAway> why = WhyNotRun(scratch, rows);
-      return why ? ReplyOf(*why) : RunDataCommand(scratch, rows, options);
+      if (const std::optional<TurnedAway> why = WhyNotRun(scratch, rows)) return ReplyOf(*why);
+      return RunWithinBudget(rows, HasBudget(scratch) ? rows.applied().command_bytes_max : 0,
+                             options, [&] { return RunDataCommand(scratch, rows, options); });
     });
     if (scratch.origin.session != 0) SignChanges(rows, first_change, scratch.origin);
     ServeWaitingClients(rows, options);
+    rows.ChargeLastEdit();
     return reply;
   } catch (StoreFailure& failure) {
     return std::unexpected(std::move(failure.error));
@@ -399,11 +484,12 @@ std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments argument
 // Throws ReadRows::Outdated.
 Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const ReadableRows& rows,
                             const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
-  // Most reads need no more than this, and then nothing from the allocator but the value.
-  std::array<std::byte, 768> buffer;
-  std::pmr::monotonic_buffer_resource memory(buffer.data(), buffer.size());
+  ReadMemory memory;
   ReadRows source(rows);
   Keyspace keyspace(source, memory);
+  if (options.hints != nullptr) {
+    keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
+  }
   Transaction txn(keyspace, {.database = options.database,
                              .now = options.read_time,
                              .limits = options.limits,
@@ -426,6 +512,8 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
   } catch (CommandError& error) {
     CountLookups(spec, txn, options.lookups);
     return ReadOutcome{.reply = std::move(error.reply)};
+  } catch (OverBudget& over) {
+    return ReadOutcome{.reply = std::move(over.reply)};
   } catch (const NotInMemory&) {
     return ReadOutcome{.kind = ReadOutcome::Kind::kWouldBlock};
   } catch (const NotYet&) {

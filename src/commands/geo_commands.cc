@@ -281,7 +281,7 @@ struct Found {
   std::size_t place = 0;  // among those that were found
 };
 
-std::vector<Found> FindPlaces(SortedSet& set, const Search& search) {
+std::vector<Found> FindPlaces(Transaction& txn, SortedSet& set, const Search& search) {
   const std::uint64_t enough =
       search.takes_any ? search.count : std::numeric_limits<std::uint64_t>::max();
   std::vector<Found> found;
@@ -291,7 +291,10 @@ std::vector<Found> FindPlaces(SortedSet& set, const Search& search) {
     std::uint64_t rank = ranks.begin;
     set.Visit(ranks, Direction::kAscending, [&](std::string_view /*member*/, double score) {
       const std::optional<double> distance = search.area.DistanceTo(ToPosition(score));
-      if (distance) found.push_back({rank, *distance, found.size()});
+      if (distance) {
+        txn.Hold(0);
+        found.push_back({rank, *distance, found.size()});
+      }
       ++rank;
       return found.size() < enough;
     });
@@ -324,17 +327,18 @@ Reply GeoSearch(Transaction& txn, Arguments args) {
   std::vector<Reply> shown;
   std::vector<ScoredMember> stored;
   const std::vector<Found> places =
-      set.Count() == 0 ? std::vector<Found>() : FindPlaces(set, search);
+      set.Count() == 0 ? std::vector<Found>() : FindPlaces(txn, set, search);
   for (const Found& place : places) {
     const double distance = place.distance_m / search.unit;
     set.Visit(
         {place.rank, place.rank + 1}, Direction::kAscending,
         [&](std::string_view member, double score) {
           if (search.destination) {
+            txn.Hold(member.size());
             stored.push_back({std::string(member), search.stores_distances ? distance : score});
           } else {
-            txn.CountReply(member.size());
             shown.push_back(ShowPlace(search, member, score, distance));
+            txn.CountReply(member.size(), 1 + shown.back().items.size());
           }
           return true;
         });
@@ -348,9 +352,14 @@ Reply GeoSearch(Transaction& txn, Arguments args) {
 template <std::size_t kFirstOption>
 std::vector<std::string_view> FindRadiusKeys(Arguments args) {
   std::vector<std::string_view> keys = {args[1]};
-  for (std::size_t i = kFirstOption; i + 1 < args.size(); ++i) {
-    if (EqualsIgnoringCase(args[i], "store") || EqualsIgnoringCase(args[i], "storedist")) {
-      keys.push_back(args[++i]);
+  // In Redis's order: the keys of STORE come first.
+  for (std::string_view option : {"store", "storedist"}) {
+    for (std::size_t i = kFirstOption; i + 1 < args.size(); ++i) {
+      if (!EqualsIgnoringCase(args[i], "store") && !EqualsIgnoringCase(args[i], "storedist")) {
+        continue;
+      }
+      if (EqualsIgnoringCase(args[i], option)) keys.push_back(args[i + 1]);
+      ++i;
     }
   }
   return keys;

@@ -66,28 +66,42 @@ class ElementMatcher {
 }  // namespace
 
 bool MatchesGlob(std::string_view pattern, std::string_view text, LetterCase letter_case) {
+  return MatchGlob(pattern, text, letter_case, UINT64_MAX).matches;
+}
+
+GlobMatch MatchGlob(std::string_view pattern, std::string_view text, LetterCase letter_case,
+                    std::uint64_t comparisons_max) {
   const ElementMatcher matcher(pattern, letter_case);
+  GlobMatch result;
   std::size_t at = 0;
   std::size_t position = 0;
+  const auto next_matches = [&] {
+    const std::size_t begin = at;
+    const bool matches = matcher.Matches(at, text[position]);
+    result.comparisons += at - begin;  // a class can be long
+    return matches;
+  };
   // Behind the last star, and what of the text that star has eaten: an earlier star never needs
   // to be tried again.
   std::size_t star = std::string_view::npos;
   std::size_t star_position = 0;
   while (position < text.size()) {
+    if (++result.comparisons >= comparisons_max) return result;
     if (at < pattern.size() && pattern[at] == '*') {
       star = ++at;
       star_position = position;
-    } else if (at < pattern.size() && matcher.Matches(at, text[position])) {
+    } else if (at < pattern.size() && next_matches()) {
       ++position;
     } else if (star != std::string_view::npos) {
       at = star;
       position = ++star_position;
     } else {
-      return false;
+      return result;
     }
   }
-  while (at < pattern.size() && pattern[at] == '*') ++at;
-  return at == pattern.size();
+  for (; at < pattern.size() && pattern[at] == '*'; ++at) ++result.comparisons;
+  result.matches = at == pattern.size();
+  return result;
 }
 
 }  // namespace seshat

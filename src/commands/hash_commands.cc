@@ -12,7 +12,6 @@
 #include "hash.h"
 #include "number_text.h"
 #include "random_picks.h"
-#include "seshat/commands/glob_pattern.h"
 #include "seshat/commands/integer_text.h"
 
 namespace seshat {
@@ -166,7 +165,7 @@ Reply HScan(Transaction& txn, Arguments args) {
   const Hash::Visitor append = AppendTo(items, txn, {.fields = true, .values = true});
   const std::uint64_t next =
       hash.Scan(cursor, options.count, [&](std::string_view field, std::string_view value) {
-        if (MatchesGlob(options.pattern, field, LetterCase::kExact)) append(field, value);
+        if (txn.Matches(options.pattern, field)) append(field, value);
       });
   return ScanReply(next, std::move(items));
 }

@@ -31,6 +31,7 @@ std::optional<HyperLogLog> Find(Transaction& txn, std::string_view key) {
   if (!HyperLogLog::IsOne(text.Read(0, start), text.size())) {
     throw CommandError{Reply::Error("WRONGTYPE Key is not a valid HyperLogLog string value.")};
   }
+  txn.budget().StepOver(HyperLogLog::kBytesMax);
   std::optional<HyperLogLog> found;
   if (text.size() <= HyperLogLog::kBytesMax) found = HyperLogLog::Decode(text.ReadAll());
   if (!found) throw CommandError{Reply::Error("INVALIDOBJ Corrupted HLL object detected")};

@@ -17,7 +17,6 @@
 #include "seshat/base/slot.h"
 #include "seshat/commands/command_inspection.h"
 #include "seshat/commands/command_table.h"
-#include "seshat/commands/glob_pattern.h"
 #include "seshat/commands/integer_text.h"
 #include "seshat/commands/key_layout.h"
 #include "set.h"
@@ -276,7 +275,7 @@ Reply Keys(Transaction& txn, Arguments args) {
   std::vector<Reply> keys;
   txn.ScanKeys(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view bytes) {
     const std::string_view key = UserKeyOf(row_key);
-    if (ReadHead(bytes).IsDue(txn.now()) || !MatchesGlob(args[1], key, LetterCase::kExact)) {
+    if (ReadHead(bytes).IsDue(txn.now()) || !txn.Matches(args[1], key)) {
       return true;
     }
     txn.CountReply(key.size());
@@ -317,7 +316,7 @@ Reply Scan(Transaction& txn, Arguments args) {
     last = here;
     const std::string_view key = UserKeyOf(row_key);
     const ValueHead head = ReadHead(bytes);
-    if (head.IsDue(txn.now()) || !MatchesGlob(options.pattern, key, LetterCase::kExact) ||
+    if (head.IsDue(txn.now()) || !txn.Matches(options.pattern, key) ||
         (options.type && !EqualsIgnoringCase(*options.type, NameOf(head.type)))) {
       return true;
     }
@@ -428,7 +427,9 @@ std::uint64_t BytesOf(Transaction& txn, const Row& row, std::int64_t samples) {
   std::int64_t read = 0;
   std::uint64_t bytes = 0;
   if (head.tree != 0) {
-    txn.rows().Scan(pages, PrefixEnd(pages), [&](std::string_view key, std::string_view page) {
+    // Without page 0, the digest: whether it exists depends on where a replica ends its batches.
+    const std::string first = PageRowKey(txn.place(), head.tree, 1);
+    txn.rows().Scan(first, PrefixEnd(pages), [&](std::string_view key, std::string_view page) {
       bytes += key.size() + page.size();
       return ++read != samples;
     });

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "command_stops.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/commands/row_digest.h"
@@ -14,7 +15,12 @@ namespace seshat {
 namespace {
 
 // What a row costs beside its bytes: node, key and bucket.
-constexpr std::size_t kRowOverheadBytes = 160;
+constexpr std::size_t kRowOverheadBytes = 192;
+
+// What a budget counts for each copy of a row. Part of feature level 3, unlike the estimate above.
+std::size_t ChargeFor(std::string_view row_key, std::size_t bytes) {
+  return 160 + row_key.size() + bytes;
+}
 
 // The page that has the digest of its tree's other pages.
 bool IsDigestPage(std::string_view row_key) {
@@ -23,7 +29,9 @@ bool IsDigestPage(std::string_view row_key) {
 
 std::uint64_t ReadDigest(const Row& row) {
   std::uint64_t digest = 0;
-  if (row.exists()) std::memcpy(&digest, row.bytes.data(), sizeof digest);
+  if (!row.exists()) return digest;
+  if (row.bytes.size() != sizeof digest) ThrowMalformedRow(row.key);
+  std::memcpy(&digest, row.bytes.data(), sizeof digest);
   return digest;
 }
 // More than between two entries, as a rule; less is lost to a jump than anybody waits.
@@ -31,18 +39,75 @@ constexpr std::uint64_t kStepMsMax = 10'000;
 
 }  // namespace
 
+// A row that had no unwritten change is not copied: undoing it means to forget it.
+struct Keyspace::Savepoint {
+  struct SavedRow {
+    std::string key;
+    Row row;
+  };
+  // Buffers within these bounds serve the next savepoint too.
+  static constexpr std::size_t kReusedRowsMax = 16;
+  static constexpr std::size_t kReusedBytesMax = 16 << 10;
+
+  std::uint64_t number = 0;
+  bool is_set = false;
+  bool has_changes = false;
+  std::vector<SavedRow> rows;  // the first `row_count`
+  std::size_t row_count = 0;
+  AppliedState applied;
+  bool all_erased = false;
+  // The sizes of lists that only grow.
+  std::size_t erased_prefixes = 0;
+  std::size_t erased_pages = 0;
+  std::size_t noted_changes = 0;
+  std::size_t key_changes = 0;
+  std::size_t messages = 0;
+};
+
+Keyspace::Keyspace(RowSource& source, const AppliedState& applied)
+    : source_(source), applied_(applied) {}
+
+Keyspace::Keyspace(RowSource& source, std::pmr::memory_resource& memory)
+    : source_(source), rows_(&memory) {}
+
+Keyspace::~Keyspace() = default;
+
 Row& Keyspace::Find(std::string_view row_key) {
-  if (const auto found = rows_.find(row_key); found != rows_.end()) {
-    found->second.used_ = true;
-    return found->second;
+  budget_.Step();
+  const auto found = rows_.find(row_key);
+  if (found != rows_.end()) found->second.used_ = true;
+  Row& row = found != rows_.end() ? found->second : Load(row_key);
+  if (KindOf(row_key) != RowKind::kPage && row.charged_to_ != budget_number_) {
+    Charge(row, ChargeFor(row_key, row.bytes.size()));
   }
+  return row;
+}
+
+Row& Keyspace::Load(std::string_view row_key) {
   const auto added = rows_.emplace(row_key, Row()).first;
   Row& row = added->second;
   row.key = added->first;
   // A source that throws ends the read, or the node: nobody takes this for a row that is absent.
   if (!IsErased(row_key)) row.bytes = source_.Read(row.key);
+  const bool is_root = KindOf(row_key) <= RowKind::kMembers;
+  if (is_root && row.exists() && !HasSoundHead(row.bytes)) ThrowMalformedRow(row_key);
   Count(row);
+  if (KindOf(row_key) == RowKind::kPage) {
+    loaded_pages_.push_back(&row);
+    loaded_bytes_ += row.counted_bytes_;
+  }
   return row;
+}
+
+void Keyspace::EvictLoadedPages() {
+  loaded_bytes_ = 0;
+  std::erase_if(loaded_pages_, [&](const Row* page) {
+    if (page->changed_) return true;
+    if (page->pins_ > 0) return false;
+    held_bytes_ -= page->counted_bytes_;
+    rows_.erase(rows_.find(page->key));
+    return true;
+  });
 }
 
 bool Keyspace::IsErased(std::string_view row_key) const {
@@ -54,11 +119,21 @@ bool Keyspace::IsErased(std::string_view row_key) const {
 void Keyspace::Count(Row& row) {
   const std::size_t bytes = kRowOverheadBytes + row.bytes.capacity();
   held_bytes_ += bytes - row.counted_bytes_;
+  if (row.changed_) changed_bytes_ += bytes - row.counted_bytes_;
   row.counted_bytes_ = bytes;
 }
 
 std::string& Keyspace::Edit(Row& row) {
-  if (row.changed_) return row.bytes;
+  if (last_edit_ == &row) return row.bytes;
+  ChargeLastEdit();
+  MarkChanged(row);
+  last_edit_ = &row;
+  return row.bytes;
+}
+
+void Keyspace::MarkChanged(Row& row) {
+  Save(row);
+  if (row.changed_) return;
   row.changed_ = true;
   row.stored_ = row.exists();
   row.stored_hash_ = row.stored_ ? HashRow(row.key, row.bytes) : 0;
@@ -66,9 +141,108 @@ std::string& Keyspace::Edit(Row& row) {
   if (row.stored_ && KindOf(row.key) == RowKind::kValue) {
     row.stored_expiry_ = ReadHead(row.bytes).expires_at;
   }
-  changed_bytes_ += kRowOverheadBytes + row.bytes.size();
+  changed_bytes_ += row.counted_bytes_;
   changed_.push_back(&row);
-  return row.bytes;
+}
+
+void Keyspace::SetBudget(const CommandBudget& budget) {
+  budget_ = CommandBudget();
+  ChargeLastEdit();
+  budget_ = budget;
+  ++budget_number_;
+}
+
+void Keyspace::ChargeLastEdit() {
+  if (last_edit_ == nullptr) return;
+  Row& row = *std::exchange(last_edit_, nullptr);
+  // Only an empty row gives its memory back, because views of any other may still be in use.
+  if (!row.exists()) row.bytes.shrink_to_fit();
+  Count(row);
+  const bool keeps_charge = row.exists() && row.charged_to_ == budget_number_;
+  Charge(row,
+         std::max(2 * ChargeFor(row.key, row.bytes.size()), keeps_charge ? row.charged_bytes_ : 0));
+}
+
+void Keyspace::Charge(Row& row, std::size_t bytes) {
+  if (row.charged_to_ == budget_number_) budget_.Release(row.charged_bytes_);
+  row.charged_to_ = budget_number_;
+  row.charged_bytes_ = bytes;
+  budget_.Hold(bytes);
+}
+
+void Keyspace::SetSavepoint() {
+  ChargeLastEdit();
+  if (savepoint_ == nullptr) savepoint_ = std::make_unique<Savepoint>();
+  Savepoint& savepoint = *savepoint_;
+  SESHAT_CHECK(!savepoint.is_set);
+  ++savepoint.number;
+  savepoint.is_set = true;
+  savepoint.has_changes = false;
+  savepoint.applied = applied_;
+  savepoint.all_erased = all_erased_;
+  savepoint.erased_prefixes = erased_prefixes_.size();
+  savepoint.erased_pages = erased_pages_.size();
+  savepoint.noted_changes = noted_changes_.size();
+  savepoint.key_changes = events_.changes.size();
+  savepoint.messages = events_.messages.size();
+}
+
+// Before the row is changed or dropped.
+void Keyspace::Save(Row& row) {
+  if (savepoint_ == nullptr || !savepoint_->is_set || row.saved_at_ == savepoint_->number) return;
+  Savepoint& savepoint = *savepoint_;
+  savepoint.has_changes = true;
+  if (row.changed_) {
+    if (savepoint.row_count == savepoint.rows.size()) savepoint.rows.emplace_back();
+    Savepoint::SavedRow& saved = savepoint.rows[savepoint.row_count++];
+    saved.key = row.key;
+    saved.row = row;
+  }
+  row.saved_at_ = savepoint.number;
+}
+
+void Keyspace::RollBack() {
+  Savepoint& savepoint = *savepoint_;
+  SESHAT_CHECK(savepoint.is_set);
+  savepoint.is_set = false;
+  last_edit_ = nullptr;
+  // Rows that were looked up after an erasure are cached as absent.
+  const bool has_erased =
+      all_erased_ != savepoint.all_erased || erased_prefixes_.size() != savepoint.erased_prefixes;
+  if (savepoint.has_changes || has_erased) {
+    DropRows([&](const Row& row) {
+      return row.saved_at_ == savepoint.number ||
+             (has_erased && !row.changed_ && !row.key.starts_with(kGroupRowPrefix));
+    });
+  }
+  for (std::size_t i = 0; i < savepoint.row_count; ++i) {
+    auto& [row_key, row] = *rows_.emplace(std::string_view(savepoint.rows[i].key), Row()).first;
+    held_bytes_ -= row.counted_bytes_;
+    row = std::move(savepoint.rows[i].row);
+    row.key = row_key;
+    row.pins_ = 0;
+    row.counted_bytes_ = 0;
+    Count(row);
+    changed_.push_back(&row);
+  }
+  applied_ = savepoint.applied;
+  all_erased_ = savepoint.all_erased;
+  erased_prefixes_.resize(savepoint.erased_prefixes);
+  erased_pages_.resize(savepoint.erased_pages);
+  noted_changes_.resize(savepoint.noted_changes);
+  events_.changes.resize(savepoint.key_changes);
+  events_.messages.resize(savepoint.messages);
+}
+
+void Keyspace::ReleaseSavepoint() {
+  Savepoint& savepoint = *savepoint_;
+  savepoint.is_set = false;
+  if (savepoint.rows.size() > Savepoint::kReusedRowsMax) savepoint.rows = {};
+  for (std::size_t i = 0; i < std::min(savepoint.row_count, savepoint.rows.size()); ++i) {
+    std::string& bytes = savepoint.rows[i].row.bytes;
+    if (bytes.capacity() > Savepoint::kReusedBytesMax) std::string().swap(bytes);
+  }
+  savepoint.row_count = 0;
 }
 
 void Keyspace::Scan(
@@ -81,16 +255,21 @@ void Keyspace::Scan(
   std::ranges::sort(ours, {}, &Row::key);
   auto next = ours.begin();
   bool goes_on = true;
+  const auto count_and_visit = [&](std::string_view key, std::string_view value) {
+    budget_.StepOver(value.size());
+    return visit(key, value);
+  };
   const auto visit_ours_before = [&](std::string_view key) {
     for (; goes_on && next != ours.end() && (*next)->key < key; ++next) {
-      if ((*next)->exists()) goes_on = visit((*next)->key, (*next)->bytes);
+      if ((*next)->exists()) goes_on = count_and_visit((*next)->key, (*next)->bytes);
     }
     return goes_on;
   };
   source_.Scan(first, end, [&](std::string_view key, std::string_view value) {
     if (!visit_ours_before(key)) return false;
     if ((next != ours.end() && (*next)->key == key) || IsErased(key)) return true;
-    return goes_on = visit(key, value);
+    if (KindOf(key) <= RowKind::kMembers && !HasSoundHead(value)) ThrowMalformedRow(key);
+    return goes_on = count_and_visit(key, value);
   });
   visit_ours_before(end);
 }
@@ -99,12 +278,16 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
   applied_.databases[static_cast<std::size_t>(database)].digest -=
       ReadDigest(Find(PageRowKey(database, tree, 0)));
   if (last_page > kPagesErasedSingly) return ErasePrefix(TreePrefix(database, tree));
+  ChargeLastEdit();
   for (std::uint64_t page = 0; page <= last_page; ++page) {
     std::string row_key = PageRowKey(database, tree, page);
+    budget_.Hold(ChargeFor(row_key, 0));
     if (const auto found = rows_.find(std::string_view(row_key)); found != rows_.end()) {
-      // Its part of the digest went with the tree's.
+      // Not Edit: which pages are cached must not show in the budget.
       Row& row = found->second;
-      Edit(row).clear();
+      MarkChanged(row);
+      row.bytes.clear();
+      // Its part of the digest went with the tree's.
       row.stored_ = false;
       row.stored_hash_ = 0;
     }
@@ -114,16 +297,23 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
 
 template <typename IsMeant>
 void Keyspace::DropRows(const IsMeant& is_meant) {
-  std::erase_if(changed_, [&](const Row* row) { return is_meant(row->key); });
+  ChargeLastEdit();
+  std::erase_if(changed_, [&](Row* row) {
+    if (!is_meant(*row)) return false;
+    Save(*row);
+    changed_bytes_ -= row->counted_bytes_;
+    return true;
+  });
+  std::erase_if(loaded_pages_, [&](const Row* page) { return is_meant(*page); });
   std::erase_if(rows_, [&](const auto& entry) {
-    if (!is_meant(entry.first)) return false;
+    if (!is_meant(entry.second)) return false;
     held_bytes_ -= entry.second.counted_bytes_;
     return true;
   });
 }
 
 void Keyspace::ErasePrefix(std::string prefix) {
-  DropRows([&](std::string_view row_key) { return row_key.starts_with(prefix); });
+  DropRows([&](const Row& row) { return row.key.starts_with(prefix); });
   erased_prefixes_.push_back(std::move(prefix));
 }
 
@@ -140,9 +330,7 @@ void Keyspace::EraseDatabase(int place) {
 void Keyspace::EraseAll() {
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor({});
-  DropRows([](std::string_view row_key) { return !row_key.starts_with(kGroupRowPrefix); });
-  erased_prefixes_.clear();
-  erased_pages_.clear();
+  DropRows([](const Row& row) { return !row.key.starts_with(kGroupRowPrefix); });
   all_erased_ = true;
   applied_.databases = {};
 }
@@ -256,23 +444,25 @@ void Keyspace::LetRowsGo() {
 }
 
 void Keyspace::DropReadRows() {
-  if (held_bytes_ <= kHeldBytesMax) return;
-  std::erase_if(rows_, [&](const auto& entry) {
-    if (entry.second.changed_) return false;
-    held_bytes_ -= entry.second.counted_bytes_;
-    return true;
-  });
+  if (held_bytes_ - changed_bytes_ <= kHeldBytesMax) return;
+  DropRows([](const Row& row) { return !row.changed_; });
 }
 
 KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
+  SetBudget({});
   applied_.index = index;
   applied_.term = term;
   KeyspaceBatch batch;
   if (std::exchange(all_erased_, false)) {
     batch.writes.clear_all_but_prefix = std::string(kGroupRowPrefix);
+    erased_prefixes_.clear();
+    erased_pages_.clear();
   }
   batch.writes.erased_prefixes = std::exchange(erased_prefixes_, {});
   SumPages();
+  ChargeLastEdit();
+  // Rows that could not stay in the cache are moved into the batch instead of being copied.
+  const bool moves_rows = changed_bytes_ > held_bytes_max_;
 
   std::vector<StateOp>& ops = batch.writes.ops;
   for (std::string& row_key : std::exchange(erased_pages_, {})) {
@@ -281,15 +471,18 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   for (Row* row : std::exchange(changed_, {})) {
     row->changed_ = false;
     Count(*row);
+    if (KindOf(row->key) != RowKind::kPage && !row->key.starts_with(kGroupRowPrefix)) {
+      applied_.databases[static_cast<std::size_t>(DatabaseOf(row->key))].digest +=
+          (row->exists() ? HashRow(row->key, row->bytes) : 0) - row->stored_hash_;
+      if (KindOf(row->key) == RowKind::kValue) IndexExpiry(*row, batch);
+    }
     if (row->exists()) {
-      ops.push_back({.key = std::string(row->key), .value = row->bytes});
+      ops.push_back(
+          {.key = std::string(row->key),
+           .value = moves_rows ? std::exchange(row->bytes, {}) : std::string(row->bytes)});
     } else if (row->stored_) {
       ops.push_back({.key = std::string(row->key), .value = std::nullopt});
     }
-    if (KindOf(row->key) == RowKind::kPage || row->key.starts_with(kGroupRowPrefix)) continue;
-    applied_.databases[static_cast<std::size_t>(DatabaseOf(row->key))].digest +=
-        (row->exists() ? HashRow(row->key, row->bytes) : 0) - row->stored_hash_;
-    if (KindOf(row->key) == RowKind::kValue) IndexExpiry(*row, batch);
   }
   // Sorted, so that equal changes give equal bytes on every replica.
   std::ranges::sort(ops, {}, &StateOp::key);
@@ -297,6 +490,13 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
 
   batch.events = std::exchange(events_, {});
   changed_bytes_ = 0;
+  loaded_pages_.clear();
+  loaded_bytes_ = 0;
+  if (moves_rows) {
+    rows_.clear();
+    rows_.rehash(0);
+    held_bytes_ = 0;
+  }
   if (held_bytes_ > held_bytes_max_) LetRowsGo();
   return batch;
 }

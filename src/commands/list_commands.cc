@@ -95,7 +95,8 @@ struct Search {
 };
 
 // Where elements are equal to `wanted`, counted from the end at which the search begins.
-std::vector<std::uint64_t> Find(const List& list, std::string_view wanted, Search search) {
+std::vector<std::uint64_t> Find(Transaction& txn, const List& list, std::string_view wanted,
+                                Search search) {
   std::vector<std::uint64_t> found;
   std::uint64_t compared = 0;
   list.Visit({search.from, 0}, [&](std::string_view element) {
@@ -104,6 +105,7 @@ std::vector<std::uint64_t> Find(const List& list, std::string_view wanted, Searc
       if (search.skipped > 0) {
         --search.skipped;
       } else {
+        txn.Hold(2 * sizeof n, 0);
         found.push_back(n);
       }
     }
@@ -149,7 +151,8 @@ Reply LPos(Transaction& txn, Arguments args) {
                       .found_max = or_all(options.count.value_or(1)),
                       .compared_max = or_all(options.length_max)};
   std::vector<Reply> places;
-  for (std::uint64_t n : Find(list, args[2], search)) {
+  for (std::uint64_t n : Find(txn, list, args[2], search)) {
+    txn.Hold(0);
     const std::uint64_t place = options.rank < 0 ? list.Count() - 1 - n : n;
     places.push_back(Reply::Integer(static_cast<std::int64_t>(place)));
   }
@@ -174,7 +177,7 @@ Reply LInsert(Transaction& txn, Arguments args) {
   if (!is_after && !EqualsIgnoringCase(args[2], "before")) throw CommandError{SyntaxError()};
   List list(txn, args[1]);
   if (list.Count() == 0) return Reply::Integer(0);
-  const std::vector<std::uint64_t> pivot = Find(list, args[3], {.found_max = 1});
+  const std::vector<std::uint64_t> pivot = Find(txn, list, args[3], {.found_max = 1});
   if (pivot.empty()) return Reply::Integer(-1);
   list.Insert({ListEnd::kLeft, pivot[0] + (is_after ? 1 : 0)}, args[4]);
   return Reply::Integer(static_cast<std::int64_t>(list.Count()));
@@ -250,7 +253,7 @@ Reply LRem(Transaction& txn, Arguments args) {
   List list(txn, args[1]);
   const ListEnd from = count < 0 ? ListEnd::kRight : ListEnd::kLeft;
   const std::vector<std::uint64_t> found =
-      Find(list, args[3], {.from = from, .found_max = count == 0 ? kAll : Magnitude(count)});
+      Find(txn, list, args[3], {.from = from, .found_max = count == 0 ? kAll : Magnitude(count)});
   // The farthest first: the others then keep their places.
   for (std::uint64_t n : found | std::views::reverse) list.Erase({from, n}, 1);
   return Reply::Integer(static_cast<std::int64_t>(found.size()));

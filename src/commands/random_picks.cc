@@ -35,7 +35,7 @@ void PickElements(Transaction& txn, std::int64_t count, std::uint64_t size,
   if (count < 0) {
     const auto wanted = static_cast<std::uint64_t>(-count);
     // Elements may repeat, so the size of the collection does not bound the reply.
-    txn.CountReply(std::min(wanted, std::uint64_t{1} << 32) * sizeof(Reply));
+    txn.CountReply(std::min(wanted, std::uint64_t{1} << 32) * sizeof(Reply), 0);
     for (std::uint64_t i = 0; i < wanted; ++i) {
       const std::uint64_t place = txn.random().Below(size);
       visit(place, place + 1);
@@ -46,6 +46,7 @@ void PickElements(Transaction& txn, std::int64_t count, std::uint64_t size,
   if (wanted >= size) return visit(0, size);
   // Each set of places is as likely as any other. Source: Bentley and Floyd, "A sample of
   // brilliance", CACM 1987.
+  txn.Hold(0, wanted);
   std::set<std::uint64_t> places;
   for (std::uint64_t last = size - wanted; last < size; ++last) {
     if (!places.insert(txn.random().Below(last + 1)).second) places.insert(last);

@@ -26,6 +26,7 @@ void ReadHints::BeforeWrite(const AppliedState& applied) {
 }
 
 void ReadHints::AfterWrite(const AppliedState& applied) {
+  command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   if (!expects_snapshot_) Set(SlotsToLookUp(applied));
 }
@@ -37,6 +38,7 @@ void ReadHints::ExpectSnapshot() {
 }
 
 void ReadHints::Reopen(const AppliedState& applied) {
+  command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   expects_snapshot_ = false;
   Set(SlotsToLookUp(applied));

@@ -80,7 +80,8 @@ void AppendLength(std::uint64_t length, std::string& out) {
 // Threads: owned by its user.
 class DumpReader {
  public:
-  explicit DumpReader(std::string_view bytes) : in_(bytes) {}
+  explicit DumpReader(std::string_view bytes, const CommandBudget& budget = {})
+      : in_(bytes), budget_(budget) {}
 
   DumpedValue Read() {
     const auto form = static_cast<Form>(in_.Byte());
@@ -118,6 +119,7 @@ class DumpReader {
   void Spend(std::uint64_t bytes) {
     if (bytes > room_) FailAsBadFormat();
     room_ -= bytes;
+    budget_.Hold(bytes);
   }
   void Add(std::string item) {
     Spend(item.size() + sizeof(std::string));
@@ -156,6 +158,7 @@ class DumpReader {
   }
 
   DumpBytes in_;
+  CommandBudget budget_;
   std::uint64_t room_ = kReadBytesMax;
   DumpedValue value_;
 };
@@ -526,8 +529,8 @@ std::string_view Unsealed(std::string_view dump) {
 
 }  // namespace
 
-DumpedValue ReadDump(std::string_view dump) {
-  return DumpReader(Unsealed(dump)).Read();
+DumpedValue ReadDump(std::string_view dump, const CommandBudget& budget) {
+  return DumpReader(Unsealed(dump), budget).Read();
 }
 
 std::vector<std::string> ReadDumpedLibraries(std::string_view dump) {

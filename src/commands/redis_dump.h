@@ -15,6 +15,7 @@
 #include "consumer_group.h"
 #include "dump_bytes.h"
 #include "seshat/base/time.h"
+#include "seshat/commands/command_budget.h"
 #include "seshat/resp/request.h"
 #include "stream_id.h"
 #include "value.h"
@@ -86,7 +87,8 @@ class DumpedBlocks {
 // Any bytes from outside. Throws Redis's error replies. No collection but a stream is empty, none
 // has anything twice, and no score is NaN. The ids of a stream's entries ascend, up to its last id;
 // no time or count is negative. What is read needs at most 512 MiB.
-DumpedValue ReadDump(std::string_view dump);
+// It throws OverBudget if that exceeds what `budget` has left.
+DumpedValue ReadDump(std::string_view dump, const CommandBudget& budget = {});
 
 // Libraries of functions: this byte before the text of each. Errors likewise.
 inline constexpr char kDumpedLibrary = '\xf5';

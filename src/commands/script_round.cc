@@ -15,6 +15,8 @@
 namespace seshat {
 namespace {
 
+constexpr std::uint64_t kGatheredCommandBytesMax = 8 * kTransactionBytesMax;
+
 constexpr std::string_view kScript = "SCRIPT";
 constexpr std::string_view kLibrary = "LIBRARY";
 
@@ -37,6 +39,15 @@ auto Guarded(const Run& run) -> Result<decltype(run())> {
   } catch (StoreFailure& failure) {
     return std::unexpected(std::move(failure.error));
   }
+}
+
+// The same for the round's own look-ups, which no budget may stop.
+template <typename Run>
+auto Uncharged(Keyspace& rows, const Run& run) -> Result<decltype(run())> {
+  const CommandBudget budget = std::exchange(rows.budget(), {});
+  auto result = Guarded(run);
+  rows.budget() = budget;
+  return result;
 }
 
 // Texts come from shard 1, all other rows from the shard that runs or from what was gathered.
@@ -125,15 +136,23 @@ ScriptRound::ScriptRound(const StateStore& store, GatheredRows* gathered, const 
       begun_at_(applied.revision),
       options_{.entry_time = rows_.BeginEntry(options.stamp, options.term),
                .limits = options.limits},
-      random_seed_(options.random_seed) {}
+      random_seed_(options.random_seed) {
+  BeginRun();
+}
+
+void ScriptRound::BeginRun() {
+  // Gathered rows, and what may be written of them, are limited to far less anyway.
+  rows_.SetBudget(CommandBudget(gathered_ != nullptr ? kGatheredCommandBytesMax
+                                                     : rows_.applied().command_bytes_max));
+}
 
 Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) {
   if (origin.session == 0) return std::nullopt;
-  return Guarded([&] { return KeptReplies(rows_, origin.session).Find(origin.number); });
+  return Uncharged(rows_, [&] { return KeptReplies(rows_, origin.session).Find(origin.number); });
 }
 
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
-  return Guarded([&] {
+  return Uncharged(rows_, [&] {
     const ShardState& shard = rows_.applied().shard;
     if (KeptReplies(rows_, command.origin.session).IsBehindTurnedAway(command.origin)) {
       interruption_ = TurnedAway::kBehind;
@@ -144,14 +163,32 @@ Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& 
   });
 }
 
+const Reply& ScriptRound::Refuse(OverBudget& over) {
+  return refusal_.emplace(gathered_ != nullptr ? TooLargeAcrossShards() : std::move(over.reply));
+}
+
+bool ScriptRound::HoldReply(const Reply& reply) {
+  try {
+    if (!refusal_) rows_.budget().Hold(MemoryOf(reply));
+  } catch (OverBudget& over) {
+    Refuse(over);
+  }
+  return !refusal_;
+}
+
 template <typename Scope, typename Function>
 Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
+  if (refusal_) return *refusal_;
   const ShardState& shard = rows_.applied().shard;
   if (!interruption_ && !shard.TakesEverything()) interruption_ = shard.Check(scope());
   if (interruption_) return ReplyOf(*interruption_);
   try {
     if (gathered_ != nullptr) gathered_->Require(scope());
-    return Guarded(run);
+    Result<Reply> reply = Guarded(run);
+    rows_.ChargeLastEdit();
+    return reply;
+  } catch (OverBudget& over) {
+    return Refuse(over);
   } catch (const Interrupted& interrupted) {
     interruption_ = interrupted.why;
     return ReplyOf(interrupted.why);
@@ -176,16 +213,17 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
 
 Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
   if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
-  rows_.DropReadRows();
   reads_keys_ = true;
   // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.
-  Transaction txn(rows_, {.database = database,
-                          .now = now(),
-                          .limits = options_.limits,
-                          .may_write = gathered_ != nullptr,
-                          .due_is_gone = gathered_ == nullptr,
-                          .random_seed = ++random_seed_});
+  const TransactionOptions options{.database = database,
+                                   .now = now(),
+                                   .limits = options_.limits,
+                                   .may_write = gathered_ != nullptr,
+                                   .due_is_gone = gathered_ == nullptr,
+                                   .random_seed = ++random_seed_};
   const auto read = [&]() -> Reply {
+    rows_.DropReadRows();
+    Transaction txn(rows_, options);
     try {
       return spec.run(txn, arguments);
     } catch (CommandError& error) {
@@ -196,7 +234,11 @@ Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments
       return Reply::NullArray();  // XREAD that would wait
     }
   };
-  return RunWithin([&] { return ScopeOf(spec, arguments); }, read);
+  // What a read takes is free again afterwards, and is not repeated when the writes are applied.
+  const CommandBudget before = rows_.budget();
+  Result<Reply> reply = RunWithin([&] { return ScopeOf(spec, arguments); }, read);
+  rows_.budget() = before;
+  return reply;
 }
 
 Result<Reply> ScriptRound::RunOrWait(const DataCommand& command, bool has_waited,
@@ -224,7 +266,8 @@ std::string ScriptRound::EncodeKeptReply(const Reply& reply) {
 }
 
 Result<bool> ScriptRound::IsUnchanged(const WatchedKey& watched) {
-  return Guarded([&] {
+  return Uncharged(rows_, [&] {
+    rows_.DropReadRows();
     Transaction txn(rows_, {.database = watched.database, .now = now(), .due_is_gone = true});
     return txn.IsUnchanged(watched.key, watched.revision);
   });
@@ -238,22 +281,24 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
   interruption_.reset();
   writes_.clear();
   written_bytes_ = 0;
+  rows_.SetBudget({});
   return Guarded([&] {
     ServeWaitingClients(rows_, options_);
     if (origin.session != 0) KeptReplies(rows_, origin.session).Keep(origin, kept);
+    BeginRun();
     return true;
   });
 }
 
 Result<std::optional<std::string>> ScriptRound::FindText(TextKind kind, std::string_view name) {
-  return Guarded([&]() -> std::optional<std::string> {
+  return Uncharged(rows_, [&]() -> std::optional<std::string> {
     const Row& row = rows_.Find(std::string(PrefixOf(kind)).append(name));
     return row.exists() ? std::optional(row.bytes) : std::nullopt;
   });
 }
 
 Result<std::vector<std::string>> ScriptRound::Texts(TextKind kind) {
-  return Guarded([&] {
+  return Uncharged(rows_, [&] {
     std::vector<std::string> texts;
     rows_.Scan(PrefixOf(kind), PrefixEnd(PrefixOf(kind)),
                [&](std::string_view, std::string_view text) {

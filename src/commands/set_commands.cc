@@ -13,8 +13,8 @@
 #include "argument_reading.h"
 #include "collection_scan.h"
 #include "command_groups.h"
+#include "excluded_members.h"
 #include "random_picks.h"
-#include "seshat/commands/glob_pattern.h"
 #include "seshat/commands/integer_text.h"
 #include "set.h"
 
@@ -94,7 +94,7 @@ Reply SScan(Transaction& txn, Arguments args) {
   std::vector<Reply> members;
   const std::uint64_t next =
       set.Scan(cursor, options.count, [&](std::string_view member, std::string_view) {
-        if (MatchesGlob(options.pattern, member, LetterCase::kExact)) {
+        if (txn.Matches(options.pattern, member)) {
           members.push_back(MemberReply(txn, member));
         }
       });
@@ -145,14 +145,18 @@ std::list<Set> ToSets(Transaction& txn, Arguments keys) {
 }
 
 // Calls `found` for each member of the result until it returns false. An intersection reads only
-// the smallest set as a whole, a difference only the first.
-void Combine(SetOperation operation, std::list<Set> sets,
+// the smallest set as a whole.
+void Combine(Transaction& txn, SetOperation operation, Arguments keys,
              const std::function<bool(std::string_view member)>& found) {
+  std::list<Set> sets = ToSets(txn, keys);
   if (operation == SetOperation::kUnion) {
     std::unordered_set<std::string> seen;
     for (const Set& set : sets) {
-      set.VisitWhile(
-          [&](std::string_view member) { return !seen.emplace(member).second || found(member); });
+      set.VisitWhile([&](std::string_view member) {
+        if (!seen.emplace(member).second) return true;
+        txn.Hold(member.size());
+        return found(member);
+      });
     }
     return;
   }
@@ -160,7 +164,17 @@ void Combine(SetOperation operation, std::list<Set> sets,
   if (is_intersection) {
     sets.sort([](const Set& a, const Set& b) { return a.Count() < b.Count(); });
   }
+  ExcludedMembers excluded(txn, sets.front().Count());
+  for (auto other = std::next(sets.begin()); !is_intersection && other != sets.end();) {
+    if (!excluded.IsWorthReading(other->Count())) {
+      ++other;
+      continue;
+    }
+    other->VisitWhile([&](std::string_view member) { return excluded.Add(member), true; });
+    other = sets.erase(other);
+  }
   sets.front().VisitWhile([&](std::string_view member) {
+    if (excluded.Has(member)) return true;
     const bool belongs = std::all_of(std::next(sets.begin()), sets.end(), [&](const Set& other) {
       return other.Has(member) == is_intersection;
     });
@@ -171,7 +185,7 @@ void Combine(SetOperation operation, std::list<Set> sets,
 template <SetOperation kOperation>
 Reply SCombine(Transaction& txn, Arguments args) {
   std::vector<Reply> members;
-  Combine(kOperation, ToSets(txn, args.subspan(1)), [&](std::string_view member) {
+  Combine(txn, kOperation, args.subspan(1), [&](std::string_view member) {
     members.push_back(MemberReply(txn, member));
     return true;
   });
@@ -181,7 +195,8 @@ Reply SCombine(Transaction& txn, Arguments args) {
 template <SetOperation kOperation>
 Reply SCombineStore(Transaction& txn, Arguments args) {
   std::vector<std::string> members;
-  Combine(kOperation, ToSets(txn, args.subspan(2)), [&](std::string_view member) {
+  Combine(txn, kOperation, args.subspan(2), [&](std::string_view member) {
+    txn.Hold(member.size());
     members.emplace_back(member);
     return true;
   });
@@ -204,7 +219,7 @@ Reply SInterCard(Transaction& txn, Arguments args) {
     limit = ToIntegerFrom(0, rest[i + 1], "ERR LIMIT can't be negative");
   }
   std::int64_t count = 0;
-  Combine(SetOperation::kIntersection, ToSets(txn, rest.first(key_count)),
+  Combine(txn, SetOperation::kIntersection, rest.first(key_count),
           [&](std::string_view) { return ++count != limit; });
   return Reply::Integer(count);
 }

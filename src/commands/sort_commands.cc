@@ -180,9 +180,12 @@ std::vector<Reply> Sorted(Transaction& txn, std::string_view key, SortOptions so
   for (Element& element : elements) {
     for (std::string_view pattern : sort.gets) {
       std::optional<std::string> found = LookUp(txn, pattern, element.text);
+      if (!found) txn.Hold(0);
       results.push_back(found ? Reply::Bulk(*std::move(found)) : Reply::Null());
     }
-    if (sort.gets.empty()) results.push_back(Reply::Bulk(std::move(element.text)));
+    if (!sort.gets.empty()) continue;
+    txn.Hold(0);
+    results.push_back(Reply::Bulk(std::move(element.text)));
   }
   return results;
 }

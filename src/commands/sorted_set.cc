@@ -152,7 +152,7 @@ std::uint64_t SortedSet::Scan(std::uint64_t cursor, std::uint64_t count,
 void SortedSet::AppendTo(std::vector<Reply>& reply, RankRange ranks, Direction direction,
                          bool with_scores) {
   Visit(ranks, direction, [&](std::string_view member, double score) {
-    txn_.CountReply(member.size());
+    txn_.CountReply(member.size(), with_scores ? 2 : 1);
     reply.push_back(Reply::Bulk(std::string(member)));
     if (with_scores) reply.push_back(Reply::Double(score));
     return true;

@@ -14,6 +14,7 @@
 
 #include "argument_reading.h"
 #include "command_groups.h"
+#include "excluded_members.h"
 #include "set.h"
 #include "sorted_set.h"
 
@@ -141,11 +142,12 @@ void Intersect(Combination& combination,
   });
 }
 
-std::vector<ScoredMember> Unite(Combination& combination) {
+std::vector<ScoredMember> Unite(Transaction& txn, Combination& combination) {
   std::unordered_map<std::string, double> scores;
   for (Input& input : combination.inputs) {
     input.Visit([&](std::string_view member, double score) {
       const auto [entry, is_new] = scores.emplace(member, score);
+      if (is_new) txn.Hold(2 * member.size());  // here and in the result
       if (!is_new) entry->second = Combine(combination.aggregate, entry->second, score);
       return true;
     });
@@ -156,33 +158,46 @@ std::vector<ScoredMember> Unite(Combination& combination) {
   return members;
 }
 
-std::vector<ScoredMember> Subtract(Combination& combination) {
+std::vector<ScoredMember> Subtract(Transaction& txn, Combination& combination) {
   std::vector<ScoredMember> members;
   std::list<Input>& inputs = combination.inputs;
+  ExcludedMembers excluded(txn, inputs.front().Count());
+  for (auto other = std::next(inputs.begin()); other != inputs.end();) {
+    if (!excluded.IsWorthReading(other->Count())) {
+      ++other;
+      continue;
+    }
+    other->Visit([&](std::string_view member, double) { return excluded.Add(member), true; });
+    other = inputs.erase(other);
+  }
   inputs.front().Visit([&](std::string_view member, double score) {
     const bool is_elsewhere =
+        excluded.Has(member) ||
         std::any_of(std::next(inputs.begin()), inputs.end(),
                     [&](Input& other) { return other.Score(member).has_value(); });
-    if (!is_elsewhere) members.push_back({std::string(member), score});
+    if (is_elsewhere) return true;
+    txn.Hold(member.size());
+    members.push_back({std::string(member), score});
     return true;
   });
   return members;
 }
 
-std::vector<ScoredMember> Run(Operation operation, Combination& combination) {
+std::vector<ScoredMember> Run(Transaction& txn, Operation operation, Combination& combination) {
   std::vector<ScoredMember> members;
   switch (operation) {
     case Operation::kUnion:
-      members = Unite(combination);
+      members = Unite(txn, combination);
       break;
     case Operation::kIntersection:
       Intersect(combination, [&](std::string_view member, double score) {
+        txn.Hold(member.size());
         members.push_back({std::string(member), score});
         return true;
       });
       break;
     case Operation::kDifference:
-      members = Subtract(combination);
+      members = Subtract(txn, combination);
       break;
   }
   std::ranges::sort(members, [](const ScoredMember& a, const ScoredMember& b) {
@@ -195,8 +210,8 @@ template <Operation kOperation>
 Reply ZCombine(Transaction& txn, Arguments args) {
   Combination combination = ToCombination(txn, args, 1, kOperation, Purpose::kReply);
   std::vector<Reply> items;
-  for (ScoredMember& scored : Run(kOperation, combination)) {
-    txn.CountReply(scored.member.size());
+  for (ScoredMember& scored : Run(txn, kOperation, combination)) {
+    txn.CountReply(scored.member.size(), combination.with_scores ? 2 : 1);
     items.push_back(Reply::Bulk(std::move(scored.member)));
     if (combination.with_scores) items.push_back(Reply::Double(scored.score));
   }
@@ -206,7 +221,7 @@ Reply ZCombine(Transaction& txn, Arguments args) {
 template <Operation kOperation>
 Reply ZCombineStore(Transaction& txn, Arguments args) {
   Combination combination = ToCombination(txn, args, 2, kOperation, Purpose::kStore);
-  const std::vector<ScoredMember> members = Run(kOperation, combination);
+  const std::vector<ScoredMember> members = Run(txn, kOperation, combination);
   SortedSet::Store(txn, args[1], members);
   return Reply::Integer(static_cast<std::int64_t>(members.size()));
 }

@@ -14,7 +14,6 @@
 #include "collection_scan.h"
 #include "command_groups.h"
 #include "random_picks.h"
-#include "seshat/commands/glob_pattern.h"
 #include "sorted_set.h"
 
 namespace seshat {
@@ -241,8 +240,8 @@ Reply ZScan(Transaction& txn, Arguments args) {
   std::vector<Reply> items;
   const std::uint64_t next =
       set.Scan(cursor, options.count, [&](std::string_view member, double score) {
-        if (!MatchesGlob(options.pattern, member, LetterCase::kExact)) return;
-        txn.CountReply(member.size());
+        if (!txn.Matches(options.pattern, member)) return;
+        txn.CountReply(member.size(), 2);
         items.push_back(Reply::Bulk(std::string(member)));
         items.push_back(Reply::Bulk(ScoreText(score, set.is_large())));
       });

@@ -181,6 +181,7 @@ Reply ZRangeStore(Transaction& txn, Arguments args) {
   std::vector<ScoredMember> members;
   selected.set.Visit(selected.ranks, Direction::kAscending,
                      [&](std::string_view member, double score) {
+                       txn.Hold(member.size());
                        members.push_back({std::string(member), score});
                        return true;
                      });

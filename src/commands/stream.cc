@@ -43,6 +43,7 @@ Reply ReplyWith(Transaction& txn, StreamId id, std::string_view fields) {
   txn.CountReply(fields.size());
   std::vector<Reply> texts;
   while (!fields.empty()) texts.push_back(Reply::Bulk(std::string(TakeText(fields))));
+  txn.Hold(0, 2 + texts.size());
   std::vector<Reply> entry(2);
   entry[0] = Reply::Bulk(TextOf(id));
   entry[1] = Reply::Array(std::move(texts));

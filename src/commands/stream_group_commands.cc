@@ -180,6 +180,7 @@ Reply PendingOf(Transaction& txn, const ConsumerGroup& group, std::uint64_t of,
     }
     facts.push_back(Reply::Integer(entry.delivered_at.value));
     facts.push_back(Reply::Integer(entry.deliveries));
+    txn.Hold(0, facts.size());
     pending.push_back(Reply::Array(std::move(facts)));
     return pending.size() != count;
   });

@@ -94,7 +94,7 @@ Reply XPending(Transaction& txn, Arguments args) {
     const std::int64_t idle = IdleMs(entry, txn.now());
     if (idle_min != 0 && idle < idle_min) return true;
     const std::string_view name = group.NameOf(entry.consumer);
-    txn.CountReply(name.size());
+    txn.CountReply(name.size(), 5);
     entries.push_back(Reply::Array({Reply::Bulk(TextOf(id)), Reply::Bulk(std::string(name)),
                                     Reply::Integer(std::max<std::int64_t>(idle, 0)),
                                     Reply::Integer(entry.deliveries)}));

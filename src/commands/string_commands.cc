@@ -247,6 +247,8 @@ Reply Lcs(Transaction& txn, Arguments args) {
     throw CommandError{Reply::Error(
         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")};
   }
+  txn.Hold(first.size() * second.size() / 8 + second.size() * 8);
+  txn.budget().Step(first.size() * second.size() / 32);
   const std::string text = first.ReadAll();
   const std::vector<CommonRun> runs = LongestCommonSubsequence(text, second.ReadAll());
   std::string common;

@@ -1,10 +1,9 @@
 #include "string_value.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <utility>
 
 #include "command_stops.h"
 #include "seshat/commands/key_layout.h"
@@ -40,6 +39,24 @@ void SetString(Transaction& txn, std::string_view key, std::string_view text,
   }
 }
 
+void SetString(Transaction& txn, std::string_view key, std::uint64_t size,
+               const std::function<std::string(std::uint64_t offset, std::size_t count)>& read) {
+  if (size <= kStringInRowBytesMax) return SetString(txn, key, read(0, size));
+  Keyspace& rows = txn.rows();
+  const std::uint64_t tree = rows.NewTree();
+  for (std::uint64_t offset = 0; offset < size; offset += kStringPageBytes) {
+    std::string page = read(offset, std::min<std::uint64_t>(size - offset, kStringPageBytes));
+    if (IsZero(page)) continue;
+    rows.Edit(rows.Find(PageRowKey(txn.place(), tree, PageNumber(offset)))) = std::move(page);
+  }
+  std::string& bytes = rows.Edit(txn.Create(key, ValueType::kString));
+  ValueHead head = ReadHead(bytes);
+  head.tree = tree;
+  head.last_page = PageNumber(size - 1);
+  WriteHead(bytes, head);
+  bytes.append(reinterpret_cast<const char*>(&size), sizeof size);
+}
+
 IndexRange ToIndexRange(std::int64_t first, std::int64_t last, std::uint64_t size) {
   const auto from_start = [&](std::int64_t index) {
     return std::max<std::int64_t>(index < 0 ? index + static_cast<std::int64_t>(size) : index, 0);
@@ -55,14 +72,12 @@ StringValue::StringValue(Transaction& txn, std::string_view key, Row* row)
   size_ = row_->bytes.size() - head_size;
   tree_ = ReadHead(row_->bytes).tree;
   if (!has_pages()) return;
-  if (size_ != sizeof size_) {
-    throw StoreFailure{Error(ErrorCode::kCorruption,
-                             fmt::format("row {} does not decode", PrintableKey(row_->key)))};
-  }
+  if (size_ != sizeof size_) ThrowMalformedRow(row_->key);
   std::memcpy(&size_, row_->bytes.data() + head_size, sizeof size_);
 }
 
 Row& StringValue::PageOf(std::uint64_t offset) {
+  txn_.rows().EvictPages();
   return txn_.rows().Find(PageRowKey(DatabaseOf(row_->key), tree_, PageNumber(offset)));
 }
 

@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -27,6 +28,11 @@ inline constexpr std::uint64_t kStringBytesMax = std::uint64_t{512} << 20;
 // Stores `text` in the place of whatever the key had. An expiry that has passed removes the key.
 void SetString(Transaction& txn, std::string_view key, std::string_view text,
                UnixMillis expires_at = {});
+
+// The same for `size` bytes that `read` supplies a page at a time. `read` still sees the old value
+// of `key`. Pre: 0 < size <= kStringBytesMax.
+void SetString(Transaction& txn, std::string_view key, std::uint64_t size,
+               const std::function<std::string(std::uint64_t offset, std::size_t count)>& read);
 
 // What two indexes mean that count from 0, or from the end if they are negative: `begin` up to, but
 // without, `end`. Clients give them for bytes and bits.
@@ -57,7 +63,7 @@ class StringValue {
   std::string Read(std::uint64_t offset, std::uint64_t count);
   std::string ReadAll() { return Read(0, size_); }
   // For going through the bytes: those from `offset` on that lie together. Pre: offset < size().
-  // Lifetime: until the value is changed.
+  // Lifetime: until the value is changed, or a page of any value is read.
   std::string_view PieceAt(std::uint64_t offset);
 
   // Both make the key if there is none, fill gaps with zeros and keep the expiry.

@@ -9,20 +9,15 @@
 
 #include "absent_keys.h"
 #include "command_stops.h"
-#include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/error_replies.h"
+#include "seshat/commands/glob_pattern.h"
 #include "seshat/commands/key_layout.h"
 
 namespace seshat {
 
 Row& Transaction::FindStored(std::string_view key) {
-  Row& row = rows_.Find(ValueRowKey(RowKind::kValue, place_, key));
-  if (row.exists() && !HasSoundHead(row.bytes)) {
-    throw StoreFailure{Error(ErrorCode::kCorruption,
-                             fmt::format("row {} does not decode", PrintableKey(row.key)))};
-  }
-  return row;
+  return rows_.Find(ValueRowKey(RowKind::kValue, place_, key));
 }
 
 Row* Transaction::Find(std::string_view key) {
@@ -228,9 +223,13 @@ void Transaction::CopyPages(const Row& from, Row& to) {
   if (head.tree == 0) return;
   const std::string prefix = TreePrefix(DatabaseOf(from.key), head.tree);
   std::vector<std::pair<std::uint64_t, std::string>> pages;
-  rows_.Scan(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view page) {
-    const std::uint64_t number = ReadBigEndian64(row_key.substr(prefix.size()));
-    if (number != 0) pages.emplace_back(number, page);  // page 0 is the digest of the others
+  std::uint64_t page_bytes = 0;
+  // Page 0 is the digest of the others.
+  const std::string first = PageRowKey(DatabaseOf(from.key), head.tree, 1);
+  rows_.Scan(first, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view page) {
+    page_bytes += kElementOverheadBytes + page.size();
+    budget().Require(2 * page_bytes);  // Edit will charge them
+    pages.emplace_back(PageOfRow(row_key), page);
     return true;
   });
   head.tree = rows_.NewTree();
@@ -297,9 +296,26 @@ void Transaction::ForgetAbsence(std::string_view key) {
   AbsentKeys(rows_).Forget(place_, key);
 }
 
-void Transaction::CountReply(std::size_t bytes) {
+void Transaction::Hold(std::size_t bytes, std::size_t elements) {
+  bytes += elements * kElementOverheadBytes;
+  budget().Hold(bytes);
+  held_bytes_ += bytes;
+}
+
+bool Transaction::Matches(std::string_view pattern, std::string_view text) {
+  constexpr std::uint64_t kComparisonsPerStep = 32;
+  const std::uint64_t steps_max = std::min(budget().steps_left(), std::uint64_t{1} << 56) + 1;
+  const GlobMatch match =
+      MatchGlob(pattern, text, LetterCase::kExact, steps_max * kComparisonsPerStep);
+  budget().Step(match.comparisons / kComparisonsPerStep);
+  return match.matches;
+}
+
+void Transaction::CountReply(std::size_t bytes, std::size_t elements) {
   reply_bytes_ += bytes;
-  if (options_.other_reply_bytes + reply_bytes_ <= options_.reply_bytes_max) return;
+  if (options_.other_reply_bytes + reply_bytes_ <= options_.reply_bytes_max) {
+    return Hold(bytes, elements);
+  }
   throw CommandError{Reply::Error(
       fmt::format("ERR the reply, with those sent along with it, would have more than {} bytes "
                   "(limits.client_output_hard_bytes_max)",

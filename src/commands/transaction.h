@@ -46,6 +46,9 @@ class Transaction {
         place_(rows.applied().places.PlaceOf(options.database)),
         random_(rows.applied().revision.value() + options.random_seed),
         first_change_(rows.events().changes.size()) {}
+  ~Transaction() { budget().Release(held_bytes_); }
+  Transaction(const Transaction&) = delete;
+  Transaction& operator=(const Transaction&) = delete;
 
   UnixMillis now() const { return options_.now; }
   const ReplicatedLimits& limits() const { return options_.limits; }
@@ -110,8 +113,15 @@ class Transaction {
   void ForgetAbsence(std::string_view key);  // the key has come to be
 
   // Counts bytes of values that the reply will have; past the limit it throws an error reply.
-  void CountReply(std::size_t bytes);
+  // It also calls Hold.
+  void CountReply(std::size_t bytes, std::size_t elements = 1);
   std::size_t reply_bytes() const { return reply_bytes_; }
+  // Charges memory that the command keeps until it ends, such as the elements of an intermediate
+  // result. Call it for whatever can be larger than the request. Throws OverBudget.
+  void Hold(std::size_t bytes, std::size_t elements = 1);
+  CommandBudget& budget() { return rows_.budget(); }
+  // MatchesGlob within the budget, because its time is quadratic at worst. Throws OverBudget.
+  bool Matches(std::string_view pattern, std::string_view text);
 
  private:
   Row& FindStored(std::string_view key);  // due or not
@@ -128,6 +138,7 @@ class Transaction {
   Random random_;
   const std::size_t first_change_;  // of this command, among the keyspace's events
   std::size_t reply_bytes_ = 0;
+  std::size_t held_bytes_ = 0;
   std::uint64_t hits_ = 0;
   std::uint64_t misses_ = 0;
 };

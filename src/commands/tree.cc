@@ -53,6 +53,10 @@ TreePage Place::page(std::size_t depth) const {
   return TreePage(depth == 0 ? bytes.substr(HeadSize(bytes)) : bytes);
 }
 
+void Place::Ascend(std::size_t depth) {
+  while (path_.size() > depth + 1) path_.pop_back();
+}
+
 std::string_view Place::key() const {
   return page(path_.size() - 1).KeyOf(path_.back().index).bytes;
 }
@@ -91,7 +95,8 @@ Row& Tree::ChildRow(const TreePage& page, std::size_t child) {
 void Tree::EnterChild(Place& place) {
   const std::size_t depth = place.path_.size();
   const TreePage parent = place.page(depth - 1);
-  place.path_.push_back({.row = &ChildRow(parent, place.path_.back().index)});
+  rows_.EvictPages();
+  place.path_.push_back({.row = PinnedRow(ChildRow(parent, place.path_.back().index))});
   const TreePage page = place.page(depth);
   if (page.height() + 1 != parent.height() || page.order() != parent.order()) {
     throw StoreFailure{
@@ -106,7 +111,7 @@ void Tree::Descend(Place& place, const Choose& choose) {
     const TreePage page = place.page(place.path_.size() - 1);
     place.path_.back().index = choose(page);
     place.found_ = place.path_.back().index < page.count();
-    if (page.height() == 0) return;
+    if (page.height() == 0) return rows_.budget().StepOver(page.bytes().size());
     EnterChild(place);
   }
 }
@@ -158,6 +163,7 @@ std::uint64_t Tree::Rank(const Place& place) const {
 }
 
 void Tree::Next(Place& place) {
+  rows_.budget().Step();
   std::size_t depth = place.path_.size() - 1;
   const auto is_at_end = [&] { return place.path_[depth].index + 1 >= place.page(depth).count(); };
   while (depth > 0 && is_at_end()) --depth;
@@ -166,7 +172,7 @@ void Tree::Next(Place& place) {
     place.found_ = false;
     return;
   }
-  place.path_.resize(depth + 1);
+  place.Ascend(depth);
   ++place.path_.back().index;
   place.found_ = true;
   if (place.page(depth).height() == 0) return;
@@ -175,11 +181,12 @@ void Tree::Next(Place& place) {
 }
 
 void Tree::Previous(Place& place) {
+  rows_.budget().Step();
   std::size_t depth = place.path_.size() - 1;
   while (depth > 0 && place.path_[depth].index == 0) --depth;
   place.found_ = place.path_[depth].index > 0;
   if (!place.found_) return;
-  place.path_.resize(depth + 1);
+  place.Ascend(depth);
   --place.path_.back().index;
   if (place.page(depth).height() == 0) return;
   EnterChild(place);
@@ -243,6 +250,7 @@ bool Tree::Erase(std::string_view key) {
 }
 
 void Tree::EraseRange(std::uint64_t begin, std::uint64_t end) {
+  if (rows_.AtLevel(kFeatureLevelBounded) && RebuildWithout(begin, end)) return;
   while (begin < end) {
     Place place = At(begin);
     if (!place.found()) {
@@ -254,6 +262,37 @@ void Tree::EraseRange(std::uint64_t begin, std::uint64_t end) {
     Erase(std::move(place), count);
     end -= count;
   }
+}
+
+// If little is left of many elements, puts that into a new tree and drops the old one without
+// reading it. These bounds decide the layout of pages, so they are part of the format.
+bool Tree::RebuildWithout(std::uint64_t begin, std::uint64_t end) {
+  constexpr std::uint64_t kErasedMin = 4096;
+  constexpr std::size_t kKeptBytesMax = 4 << 20;
+  const std::uint64_t erased = end - begin;
+  if (erased < kErasedMin || Count() - erased > erased / 4 || is_one_page()) return false;
+  std::vector<std::pair<std::string, std::string>> kept;
+  std::size_t kept_bytes = 0;
+  for (auto [n, last] : {std::pair(std::uint64_t{0}, begin), std::pair(end, Count())}) {
+    for (Place place = At(n); n < last; ++n, Next(place)) {
+      kept_bytes += kElementOverheadBytes + place.key().size() + place.value().size();
+      if (kept_bytes > kKeptBytesMax) return false;
+      kept.emplace_back(place.key(), place.value());
+    }
+  }
+
+  const Order kept_order = order();
+  ValueHead head = ReadHead(root_.bytes);
+  rows_.EraseTree(database_, std::exchange(head.tree, 0), std::exchange(head.last_page, 0));
+  std::string& bytes = rows_.Edit(root_);
+  WriteHead(bytes, head);
+  bytes.resize(HeadSize(bytes));
+  AddRoot(rows_, root_, kept_order);
+  for (const auto& [key, value] : kept) {
+    Place place = At(Count());
+    Add(place, TreeKey::Of(kept_order, key), value);
+  }
+  return true;
 }
 
 // An element and those behind it in its page, `count` in all.
@@ -327,7 +366,8 @@ void Tree::RaiseRoot(Place& place) {
   bytes += parent;
   EditorOf(place, 0).InsertChild(0, {}, number, count);
   const std::size_t index = std::exchange(place.path_[0].index, 0);
-  place.path_.insert(place.path_.begin() + 1, {.row = &ChildRow(place.page(0), 0), .index = index});
+  place.path_.insert(place.path_.begin() + 1,
+                     {.row = PinnedRow(ChildRow(place.page(0), 0)), .index = index});
 }
 
 // Removes the leaf of `place` if it is empty, joins it with a neighbour if it is small, and goes on

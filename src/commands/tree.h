@@ -32,21 +32,23 @@ class Place {
  private:
   friend class Tree;
   struct Level {
-    Row* row = nullptr;
+    PinnedRow row;
     std::size_t index = 0;
   };
 
   explicit Place(Row& root) {
     path_.reserve(4);  // enough for millions of elements
-    path_.push_back({.row = &root});
+    path_.push_back({.row = PinnedRow(root)});
   }
   TreePage page(std::size_t depth) const;
+  void Ascend(std::size_t depth);
   std::vector<Level> path_;  // from the root down
   bool found_ = false;
 };
 
 // Threads: as its Keyspace. Lifetime: that of `root`'s row.
-// Reading throws what Keyspace::Find throws.
+// Reading throws what Keyspace::Find throws. It may evict pages of any tree, so a key or value that
+// was read is valid while its Place stays on it, or else until the next look-up.
 class Tree {
  public:
   // Pre: `root` exists, and has a page behind its head (AddRoot).
@@ -103,6 +105,7 @@ class Tree {
   void Add(Place& place, const TreeKey& key, std::string_view value);
   void AddToCounts(const Place& place, std::uint64_t change);
   void Erase(Place place, std::size_t count);
+  bool RebuildWithout(std::uint64_t begin, std::uint64_t end);
   std::uint64_t NewPage(std::string bytes);
   void Split(Place& place, Division division);
   void RaiseRoot(Place& place);

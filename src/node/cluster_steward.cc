@@ -27,7 +27,7 @@ std::vector<NodeId> NodesOf(const std::vector<FoundingMember>& members) {
 
 std::uint64_t CommandBytesMax(const NodeLimits& limits) {
   if (limits.command_bytes_max != 0) return limits.command_bytes_max;
-  return std::max<std::uint64_t>(kCommandBytesFloor, MemoryLimit() / 8);
+  return std::max<std::uint64_t>(kCommandBytesFloor, MemoryLimit() / 3);
 }
 
 }  // namespace

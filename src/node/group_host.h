@@ -10,6 +10,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
 #include "seshat/node/node_config.h"
 #include "seshat/node/thread_executor.h"
 #include "seshat/ports/rng.h"
@@ -84,6 +85,7 @@ class GroupHost {
   const GroupHostPorts ports_;
   const ClusterStateSource* cluster_ = nullptr;  // set when the system group opens
   std::atomic<std::size_t> data_groups_{0};      // that are open
+  Mutex large_commands_;                         // see DataStateMachineOptions
   // One raft and one apply thread for each lane; a group's id picks its lane.
   std::vector<std::unique_ptr<ThreadExecutor>> raft_lanes_;
   std::vector<std::unique_ptr<ThreadExecutor>> apply_lanes_;

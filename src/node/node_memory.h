@@ -23,7 +23,7 @@ struct MemoryPlan {
 };
 
 // Unless configured, caches and memtables get 5/16 of `memory_bytes` at most, and clients 1/8. That
-// leaves 1/4 for the command being applied, and the rest for scripts, queues and thread stacks.
+// leaves 1/3 for the command being applied, and the rest for scripts, queues and thread stacks.
 MemoryPlan PlanMemory(const NodeConfig& config, std::uint64_t memory_bytes);
 
 // RLIMIT_DATA and RLIMIT_AS count whole stacks. Only Lua recurses deeply.

@@ -120,6 +120,7 @@ Result<Reply> Coordinator::Run() {
   } else {
     SESHAT_TRY_ASSIGN(reply_, round->Run(command));
   }
+  if (round->refusal()) return *round->refusal();
   is_final_ = was_stopped || rows_.IsComplete();
   if (is_final_ && !was_stopped) Prepare(*round);
   return decision_.ByteSizeLong() > kTransactionBytesMax ? TooLargeAcrossShards() : Reply::Ok();

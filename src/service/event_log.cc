@@ -3,14 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "seshat/commands/command_budget.h"
+
 namespace seshat {
 namespace {
-
-std::size_t MemoryOf(const Reply& reply) {
-  std::size_t bytes = sizeof(reply) + reply.text.size();
-  for (const Reply& item : reply.items) bytes += MemoryOf(item);
-  return bytes;
-}
 
 std::size_t MemoryOf(const ClientEvents& events) {
   std::size_t bytes = sizeof(events) + events.reading_scripts.size() * sizeof(CommandNumber);

@@ -31,12 +31,6 @@ constexpr std::size_t kRoundBytesTarget = 4 << 20;
 // Lua gets an eighth of the node's memory, but enough to work with the largest value.
 constexpr std::size_t kLuaBytesMin = 64 << 20;
 
-std::size_t ScriptReplyBytes(const Reply& reply) {
-  std::size_t bytes = sizeof(Reply) + reply.text.size();
-  for (const Reply& item : reply.items) bytes += ScriptReplyBytes(item);
-  return bytes;
-}
-
 // What follows the name of a script or function: numkeys key [key ...] arg [arg ...].
 struct ScriptArguments {
   Arguments keys;
@@ -141,7 +135,9 @@ class ScriptRunner::Host final : public ScriptHost {
           "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
     }
     Reply reply = runner_.Take(runner_.round_->Call(spec, database_, arguments));
-    if (runner_.round_->interruption()) runner_.stop().store(true, std::memory_order_relaxed);
+    if (runner_.round_->interruption() || runner_.round_->refusal()) {
+      runner_.stop().store(true, std::memory_order_relaxed);
+    }
     return reply;
   }
 
@@ -291,6 +287,11 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     if (known == stopped.end() && Take(round_->Admit(command, AllCommands()))) {
       outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
     }
+    if (round_->refusal()) {
+      was_stopped_ = false;
+      stopped.emplace(i, *round_->refusal());
+      return std::nullopt;
+    }
     Reply& reply = outcomes.back().reply;
     const std::optional<TurnedAway> why = round_->interruption();
     if (why) reply = ReplyOf(*why);
@@ -298,7 +299,7 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
     if (was_stopped || must_undo) stopped.emplace(i, reply);
     if (failure_ || must_undo) return std::nullopt;
-    round_bytes += round_->written_bytes() + ScriptReplyBytes(reply);
+    round_bytes += round_->written_bytes() + MemoryOf(reply);
     Take(round_->EndRun(origin, reply));
   }
   return outcomes;
@@ -318,6 +319,7 @@ Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view byte
     SESHAT_CHECK(DecodeDataCommand(part_bytes, part));
     const std::size_t written_before = round_->written_bytes();
     replies.push_back(RunClientCommand(part, part_bytes));
+    if (!round_->HoldReply(replies.back())) return *round_->refusal();
     if (!was_stopped_) continue;
     if (round_->written_bytes() > written_before ||
         context_.ports.clock->Now() >= continues_until_) {

@@ -228,6 +228,93 @@ TEST(DataStateMachineTest, ReplicasThatApplyInOtherPortionsHoldTheSameBytes) {
   EXPECT_EQ(one.Contents(kFirstDataGroup), other.Contents(kFirstDataGroup));
 }
 
+// Keeps what a crash, a read or a snapshot could find after each write.
+class RecordingStateStore final : public StateStore {
+ public:
+  RecordingStateStore() { store_.AddGroup(kFirstDataGroup); }
+
+  Result<Lookup> Get(GroupId group, std::string_view key, ReadTier tier) const override {
+    return store_.Get(group, key, tier);
+  }
+  Result<std::unique_ptr<StateView>> View(GroupId group) const override {
+    return store_.View(group);
+  }
+  void Write(GroupId group, StateBatch batch) override {
+    store_.Write(group, std::move(batch));
+    states.push_back(store_.Contents(group));
+  }
+  void Load(const MemoryStateStore::Rows& rows) {
+    StateBatch batch;
+    for (const auto& [key, value] : rows) batch.ops.push_back({.key = key, .value = value});
+    Write(kFirstDataGroup, std::move(batch));
+  }
+
+  std::vector<MemoryStateStore::Rows> states;
+
+ private:
+  MemoryStateStore store_;
+};
+
+class EntryInPartsTest : public testing::Test {
+ protected:
+  EntryInPartsTest() {
+    for (int i = 0; i < 10; ++i) {
+      const std::string value(3000, 'v');
+      const std::string key = "k" + std::to_string(i % 3);
+      commands_.push_back(
+          EncodeClientCommand(0, std::vector<std::string_view>{"APPEND", key, value}));
+    }
+  }
+  void Apply(StateStore& store, LogIndex index, FeatureLevel level = kFeatureLevelBounded,
+             EntryType type = EntryType::kNormal) {
+    CommittedEntry entry = EntryOf(index, commands_);
+    entry.term = Term(index.value());
+    entry.type = type;
+    entry.feature_level = level;
+    entry.command_bytes_max = 1 << 20;
+    auto machine = DataStateMachine::Open(store, {.limits = {}, .batch_bytes_max = 5000}).value();
+    ASSERT_EQ(machine->AppliedIndex().Next(), index);
+    ASSERT_TRUE(machine->Apply(OneEntry(std::move(entry))).has_value());
+  }
+
+  std::vector<std::string> commands_;
+  RecordingStateStore store_;
+};
+
+TEST_F(EntryInPartsTest, ARestartAfterAnyPartAppliesEachCommandOnce) {
+  Apply(store_, LogIndex(1));
+  store_.states.clear();
+  Apply(store_, LogIndex(2));
+
+  ASSERT_GE(store_.states.size(), 5U);
+  for (std::size_t part = 0; part + 1 < store_.states.size(); ++part) {
+    RecordingStateStore restarted;
+    restarted.Load(store_.states[part]);
+    EXPECT_EQ(ReadAppliedState(restarted, kFirstDataGroup).value().term, Term(1));
+    Apply(restarted, LogIndex(2));
+    EXPECT_TRUE(restarted.states.back() == store_.states.back()) << "part " << part;
+  }
+}
+
+TEST_F(EntryInPartsTest, ARestoredPartDoesNotMakeTheNewClusterSkipCommands) {
+  Apply(store_, LogIndex(1));
+  RecordingStateStore restored;
+  restored.Load(store_.states.front());
+  const Revision before = ReadAppliedState(restored, kFirstDataGroup).value().revision;
+
+  Apply(restored, LogIndex(1), kFeatureLevelBounded, EntryType::kNoop);
+  Apply(restored, LogIndex(2));
+
+  EXPECT_EQ(ReadAppliedState(restored, kFirstDataGroup).value().revision.value(),
+            before.value() + commands_.size());
+}
+
+TEST_F(EntryInPartsTest, AnEntryOfAnOlderLevelIsWrittenWhole) {
+  Apply(store_, LogIndex(1), kFeatureLevelMin);
+
+  EXPECT_EQ(store_.states.size(), 1U);
+}
+
 TEST(DataStateMachineTest, AMarkTellsTheStateAtItsOwnEntryInAnyPortions) {
   const std::vector<std::vector<std::string>> commands{
       {Set("a", "1")}, {EncodeMarkState()}, {Set("a", "2")}};

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -44,10 +45,12 @@ struct ApplyOptions {
   ReplicatedLimits limits = {};
   KeyLookups* lookups = nullptr;  // null: not counted
   std::uint64_t random_seed = 0;  // is added to the revision; 0 in the log
+  const std::function<void()>* on_large_command = nullptr;  // see CommandBudget
 };
 
 // Decodes and runs one command of a log entry, as one revision. `scratch` saves allocations between
-// commands. What is wrong with a client's command is an error *reply*.
+// commands. What is wrong with a client's command is an error *reply*. A command or transaction
+// that exceeds its budget (command_budget.h) is rolled back and gets one too.
 // Errors: those of the store, of DecodeDataCommand, and kFailedPrecondition for a command that this
 //         version does not know, which only a newer leader can have proposed: the node must stop.
 Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const ApplyOptions& options,

@@ -7,14 +7,17 @@
 // changes. What the rows mean is not known here (transaction.h).
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <memory_resource>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "seshat/base/entry_rules.h"
@@ -23,6 +26,7 @@
 #include "seshat/base/time.h"
 #include "seshat/commands/applied_state.h"
 #include "seshat/commands/client_events.h"
+#include "seshat/commands/command_budget.h"
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
@@ -43,7 +47,7 @@ class RowSource {
 };
 
 // One row in memory, or the knowledge that there is none. It stays where it is until the batch that
-// it belongs to has been taken.
+// it belongs to has been taken; a page that is neither changed nor pinned, until EvictPages.
 struct Row {
   bool exists() const { return !bytes.empty(); }
 
@@ -52,13 +56,37 @@ struct Row {
 
  private:
   friend class Keyspace;
+  friend class PinnedRow;
   std::size_t counted_bytes_ = 0;  // in Keyspace::held_bytes_
+  std::size_t charged_bytes_ = 0;  // to the budget with the number `charged_to_`
+  std::uint64_t charged_to_ = 0;
+  std::uint64_t saved_at_ = 0;  // the number of the last savepoint that can undo its changes
+  std::uint32_t pins_ = 0;
   bool changed_ = false;
   bool used_ = false;  // since rows were last let go
   // As the store has it; known once the row is changed.
   bool stored_ = false;
   UnixMillis stored_expiry_ = {};
   std::uint64_t stored_hash_ = 0;
+};
+
+// A pointer to a row that Keyspace::EvictPages must keep.
+// Lifetime: must not outlive its row.
+class PinnedRow {
+ public:
+  explicit PinnedRow(Row& row) : row_(&row) { ++row_->pins_; }
+  PinnedRow(const PinnedRow& other) noexcept : row_(other.row_) { ++row_->pins_; }
+  PinnedRow& operator=(PinnedRow other) noexcept {
+    std::swap(row_, other.row_);
+    return *this;
+  }
+  ~PinnedRow() { --row_->pins_; }
+
+  Row& operator*() const { return *row_; }
+  Row* operator->() const { return row_; }
+
+ private:
+  Row* row_;
 };
 
 struct KeyspaceBatch {
@@ -71,13 +99,12 @@ struct KeyspaceBatch {
 class Keyspace {
  public:
   // `applied` is what the source holds.
-  explicit Keyspace(RowSource& source, const AppliedState& applied = {})
-      : source_(source), applied_(applied) {}
+  explicit Keyspace(RowSource& source, const AppliedState& applied = {});
   // For a read: its rows take their room from `memory`.
-  Keyspace(RowSource& source, std::pmr::memory_resource& memory)
-      : source_(source), rows_(&memory) {}
+  Keyspace(RowSource& source, std::pmr::memory_resource& memory);
+  ~Keyspace();
 
-  // --- Rows.
+  // --- Rows. These throw OverBudget.
 
   Row& Find(std::string_view row_key);
   // The row's bytes, to be changed at once. Empty bytes: there is no such row any more.
@@ -85,6 +112,12 @@ class Keyspace {
   // All rows of [first, end) in byte order, until `visit` returns false. `visit` changes nothing.
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view key, std::string_view value)>& visit);
+
+  // Frees the pages that were only read, once they are many, so that a command can go through a
+  // value that is larger than memory. Views of pages that are not pinned become invalid.
+  void EvictPages() {
+    if (loaded_bytes_ > std::min(kLoadedBytesMax, held_bytes_max_)) EvictLoadedPages();
+  }
 
   // Since the last batch.
   const std::vector<Row*>& changed() const { return changed_; }
@@ -102,6 +135,21 @@ class Keyspace {
   void EraseAll();
   // Gives each of two databases the other's keys, and changes no row of a key.
   void SwapDatabases(int one, int other);
+
+  // --- Budget and rollback.
+
+  // Charges what follows to `budget`: twice each row that is changed, for the copy on its way to
+  // the store, and once each other row that is read, except pages.
+  void SetBudget(const CommandBudget& budget);
+  CommandBudget& budget() { return budget_; }
+  // Charges what the caller of the last Edit has added. Throws OverBudget.
+  void ChargeLastEdit();
+  // Starts to record how changes are undone. Savepoints do not nest, and no batch is taken in one.
+  void SetSavepoint();
+  // Undoes everything since SetSavepoint. Of earlier Rows, only the group's own rows that were not
+  // changed since then stay valid.
+  void RollBack();
+  void ReleaseSavepoint();
 
   // --- What clients learn.
 
@@ -136,7 +184,7 @@ class Keyspace {
   AppliedState& applied() { return applied_; }
   // Between commands that are never written: lets go of rows that were only read, if they are many.
   void DropReadRows();
-  // What the rows changed since the last batch held in memory before, about.
+  // The memory of the rows changed since the last batch, as of the last ChargeLastEdit.
   std::size_t changed_bytes() const { return changed_bytes_; }
 
  private:
@@ -153,6 +201,16 @@ class Keyspace {
   // Of the rows that stay in memory for the commands to come.
   static constexpr std::size_t kHeldBytesMax = std::size_t{128} << 20;
 
+  // Of the pages that were read since the last batch.
+  static constexpr std::size_t kLoadedBytesMax = std::size_t{32} << 20;
+
+  struct Savepoint;
+
+  Row& Load(std::string_view row_key);
+  void Charge(Row& row, std::size_t bytes);
+  void MarkChanged(Row& row);
+  void Save(Row& row);
+  void EvictLoadedPages();
   bool IsErased(std::string_view row_key) const;
   template <typename IsMeant>
   void DropRows(const IsMeant& is_meant);
@@ -168,6 +226,12 @@ class Keyspace {
   // stored.
   std::pmr::unordered_map<std::pmr::string, Row, RowKeyHash, std::equal_to<>> rows_;
   std::vector<Row*> changed_;
+  std::vector<Row*> loaded_pages_;  // candidates for EvictPages
+  std::size_t loaded_bytes_ = 0;
+  Row* last_edit_ = nullptr;  // its size may have changed since it was counted
+  CommandBudget budget_;
+  std::uint64_t budget_number_ = 1;
+  std::unique_ptr<Savepoint> savepoint_;      // kept for its buffers
   std::vector<std::string> erased_prefixes_;  // by this batch: the store still has such rows
   std::vector<std::string> erased_pages_;     // likewise, their keys
   std::vector<std::string> noted_changes_;

@@ -18,6 +18,10 @@ class ReadHints {
 
   std::uint64_t version() const { return version_.load(); }
   bool MaySkipApplied(const CommandSpec& spec, Arguments arguments) const;
+  // The budget of the shard's commands, which reads have too. 0: none.
+  std::uint64_t command_bytes_max() const {
+    return command_bytes_max_.load(std::memory_order_relaxed);
+  }
   // The replica was removed from this node, and its rows may be gone.
   bool is_closed() const { return is_closed_.load(); }
 
@@ -34,6 +38,7 @@ class ReadHints {
   void Set(SlotSet slots) SESHAT_REQUIRES(mutex_);
 
   std::atomic<std::uint64_t> version_{0};
+  std::atomic<std::uint64_t> command_bytes_max_{0};
   std::atomic<bool> is_closed_{false};
   std::atomic<bool> has_slots_{false};
   // Reads of these have to look.

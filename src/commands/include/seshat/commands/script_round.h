@@ -69,6 +69,10 @@ class ScriptRound {
   Result<bool> Admit(const DataCommand& command, const CommandTable& table);
   // Set: the run has needed what is not here, and must not count. Nothing more runs until EndRun.
   std::optional<TurnedAway> interruption() const { return interruption_; }
+  // Set: the run has exceeded its budget, and this is its reply. The round must be discarded.
+  const std::optional<Reply>& refusal() const { return refusal_; }
+  // Charges a reply that is kept until the run ends. False: refusal() is set.
+  bool HoldReply(const Reply& reply);
   // A command as it came from a client, on its own or in a transaction.
   Result<Reply> Run(std::string_view encoded);
   // A command that a script calls. Pre: spec.run is set.
@@ -111,6 +115,8 @@ class ScriptRound {
   // What `run` gives, unless the run is interrupted. `scope` gives what it needs.
   template <typename Scope, typename Function>
   Result<Reply> RunWithin(const Scope& scope, const Function& run);
+  void BeginRun();
+  const Reply& Refuse(OverBudget& over);
   // One of RoundCommands.
   Result<Reply> RunOwn(const std::vector<std::string_view>& arguments);
 
@@ -124,6 +130,7 @@ class ScriptRound {
   std::size_t written_bytes_ = 0;
   bool reads_keys_ = false;                 // likewise
   std::optional<TurnedAway> interruption_;  // likewise
+  std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
 };
 

@@ -1,18 +1,20 @@
 // DataStateMachine: what a data group's committed entries are applied to: keys and values.
 //
-// It runs the commands of an entry over commands' Keyspace, writes one atomic batch for each call,
-// and hands the replies to whoever proposed them on this node. It reads nothing but the entries and
-// the group's own keyspace, so all replicas come to the same bytes.
+// It runs the commands of an entry over commands' Keyspace, writes them in atomic batches of
+// bounded size, and hands the replies to whoever proposed them on this node. It reads nothing but
+// the entries and the group's own keyspace, so all replicas come to the same bytes.
 #pragma once
 
 #include <array>
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "seshat/base/error.h"
+#include "seshat/base/mutex.h"
 #include "seshat/commands/data_command.h"
 #include "seshat/commands/executor.h"
 #include "seshat/commands/keyspace.h"
@@ -65,6 +67,11 @@ struct DataStateMachineOptions {
   // How many data groups share the node's memory, this one included. Null: it is alone.
   const std::atomic<std::size_t>* sharing_groups = nullptr;
   const std::atomic<std::size_t>* cache_bytes = nullptr;  // what they share; set both or neither
+  // Held from when a command turns out to be large until its batch is written, so that the shards
+  // of a node need the memory of one budget together. Null: the group is alone.
+  Mutex* large_commands = nullptr;
+  // A batch is written once its rows and replies take this much memory.
+  std::size_t batch_bytes_max = std::size_t{32} << 20;
 };
 
 // Threads: as StateMachine.
@@ -97,10 +104,15 @@ class DataStateMachine final : public StateMachine {
 
   DataStateMachine(StateStore& store, const DataStateMachineOptions& options);
 
-  Status ApplyEntry(CommittedEntry& entry, std::vector<Answer>& answers);
+  Status ApplyEntry(CommittedEntry& entry);
+  Status ApplyCommand(CommittedEntry& entry, std::size_t i, UnixMillis time);
+  void EndEntry(const CommittedEntry& entry, bool must_write);
+  bool IsBatchFull() const;
+  void WritePart(const CommittedEntry& entry, std::size_t commands);
   void WriteBatch(LogIndex index, Term term);
   void CollectEvents(LogIndex index);
   void TellClients();
+  void ForgetEvents();
   void PublishCounts();
   const AppliedState& applied() const { return keyspace_->applied(); }
 
@@ -114,8 +126,12 @@ class DataStateMachine final : public StateMachine {
   std::vector<EntryEvents> events_;  // of the batch
   Term told_term_;                   // the last one that clients know of
   std::size_t commands_in_batch_ = 0;
-  std::size_t bytes_in_batch_ = 0;  // of its commands
-  bool is_marked_ = false;          // by the entry that was applied last
+  std::vector<Answer> answers_;  // likewise
+  std::size_t answer_bytes_ = 0;
+  Term last_term_;  // of the last entry that was applied whole
+  std::optional<MutexLock> large_command_lock_;
+  const std::function<void()> on_large_command_;
+  bool is_marked_ = false;  // by the entry that was applied last
 };
 
 }  // namespace seshat
