@@ -215,7 +215,8 @@ TEST_F(CommandBudgetTest, WhatACommandOfATransactionFreesDoesNotAddUp) {
 
   const Reply reply = shard_.Apply(EncodeExec(std::vector<std::string>(100, "ZUNION 2 a b")));
   EXPECT_TRUE(IsOverBudget(reply)) << "the replies do";
-  EXPECT_EQ(shard_.Apply(EncodeExec(std::vector<std::string>(2000, "PFADD h x"))).items.size(), 2000U);
+  EXPECT_EQ(shard_.Apply(EncodeExec(std::vector<std::string>(2000, "PFADD h x"))).items.size(),
+            2000U);
 }
 
 TEST_F(CommandBudgetTest, EntriesOfOlderLevelsHaveNoBudget) {
@@ -320,7 +321,8 @@ TEST_F(CommandBudgetTest, TheWritesOfAScriptShareABudgetAndItsReadsDoNot) {
   shard_.Run({"SET", "large", std::string(100'000, 'v')});
   SetBudget(kOneMebibyte);
   const std::unique_ptr<ScriptRound> round =
-      ScriptRound::Begin(shard_.store(), {.group = kTestGroup, .term = Term(1), .stamp = shard_.now})
+      ScriptRound::Begin(shard_.store(),
+                         {.group = kTestGroup, .term = Term(1), .stamp = shard_.now})
           .value();
   const auto call = [&](const CallWords& words) {
     const std::vector<std::string_view> arguments(words.begin(), words.end());
@@ -362,7 +364,15 @@ TEST(BudgetFormatTest, TheLeastBudgetsOfLevel3DoNotChange) {
   }
 
   const std::map<std::string, std::uint64_t> expected = {
-      {"BITOP NOT k string0", 203273}, {"COPY set0 k", 35606}, {"DEL list1", 1236}, {"HGETALL hash0", 50427}, {"LPOS list0 x", 6182}, {"LPUSH list0 x", 25174}, {"SET k v", 527}, {"XTRIM stream0 MAXLEN 1", 4680}, {"ZUNIONSTORE k 2 sorted-set0 set0", 156573}};
+      {"BITOP NOT k string0", 203273},
+      {"COPY set0 k", 35606},
+      {"DEL list1", 1236},
+      {"HGETALL hash0", 50427},
+      {"LPOS list0 x", 6182},
+      {"LPUSH list0 x", 25174},
+      {"SET k v", 527},
+      {"XTRIM stream0 MAXLEN 1", 4680},
+      {"ZUNIONSTORE k 2 sorted-set0 set0", 156573}};
   EXPECT_EQ(least, expected);
 }
 

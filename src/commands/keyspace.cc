@@ -209,11 +209,11 @@ void Keyspace::RollBack() {
   // Rows that were looked up after an erasure are cached as absent.
   const bool has_erased =
       all_erased_ != savepoint.all_erased || erased_prefixes_.size() != savepoint.erased_prefixes;
-  if (savepoint.has_changes || has_erased) {
-    DropRows([&](const Row& row) {
-      return row.saved_at_ == savepoint.number ||
-             (has_erased && !row.changed_ && !row.key.starts_with(kGroupRowPrefix));
-    });
+  if (has_erased) {
+    DropRows([](const Row& row) { return !row.changed_ && !row.key.starts_with(kGroupRowPrefix); });
+  }
+  if (savepoint.has_changes) {
+    DropChangedRows([&](const Row& row) { return row.saved_at_ == savepoint.number; });
   }
   for (std::size_t i = 0; i < savepoint.row_count; ++i) {
     auto& [row_key, row] = *rows_.emplace(std::string_view(savepoint.rows[i].key), Row()).first;
@@ -248,26 +248,24 @@ void Keyspace::ReleaseSavepoint() {
 void Keyspace::Scan(
     std::string_view first, std::string_view end,
     const std::function<bool(std::string_view key, std::string_view value)>& visit) {
-  std::vector<const Row*> ours;
-  for (const Row* row : changed_) {
-    if (row->key >= first && row->key < end) ours.push_back(row);
+  for (std::size_t i = sorted_changes_.size(); i < changed_.size(); ++i) {
+    sorted_changes_.emplace(changed_[i]->key, changed_[i]);
   }
-  std::ranges::sort(ours, {}, &Row::key);
-  auto next = ours.begin();
+  auto next = sorted_changes_.lower_bound(first);
   bool goes_on = true;
   const auto count_and_visit = [&](std::string_view key, std::string_view value) {
     budget_.StepOver(value.size());
     return visit(key, value);
   };
   const auto visit_ours_before = [&](std::string_view key) {
-    for (; goes_on && next != ours.end() && (*next)->key < key; ++next) {
-      if ((*next)->exists()) goes_on = count_and_visit((*next)->key, (*next)->bytes);
+    for (; goes_on && next != sorted_changes_.end() && next->first < key; ++next) {
+      if (next->second->exists()) goes_on = count_and_visit(next->first, next->second->bytes);
     }
     return goes_on;
   };
   source_.Scan(first, end, [&](std::string_view key, std::string_view value) {
     if (!visit_ours_before(key)) return false;
-    if ((next != ours.end() && (*next)->key == key) || IsErased(key)) return true;
+    if ((next != sorted_changes_.end() && next->first == key) || IsErased(key)) return true;
     if (KindOf(key) <= RowKind::kMembers && !HasSoundHead(value)) ThrowMalformedRow(key);
     return goes_on = count_and_visit(key, value);
   });
@@ -277,7 +275,13 @@ void Keyspace::Scan(
 void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_page) {
   applied_.databases[static_cast<std::size_t>(database)].digest -=
       ReadDigest(Find(PageRowKey(database, tree, 0)));
-  if (last_page > kPagesErasedSingly) return ErasePrefix(TreePrefix(database, tree));
+  if (last_page > kPagesErasedSingly) {
+    // Its unchanged pages may stay in the cache until they age out: nothing leads to them.
+    std::string prefix = TreePrefix(database, tree);
+    DropChangedRows([&](const Row& row) { return row.key.starts_with(prefix); });
+    erased_prefixes_.push_back(std::move(prefix));
+    return;
+  }
   ChargeLastEdit();
   for (std::uint64_t page = 0; page <= last_page; ++page) {
     std::string row_key = PageRowKey(database, tree, page);
@@ -296,14 +300,23 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
 }
 
 template <typename IsMeant>
-void Keyspace::DropRows(const IsMeant& is_meant) {
+void Keyspace::DropChangedRows(const IsMeant& is_meant) {
   ChargeLastEdit();
-  std::erase_if(changed_, [&](Row* row) {
+  std::erase_if(loaded_pages_, [](const Row* page) { return page->changed_; });
+  const std::size_t dropped = std::erase_if(changed_, [&](Row* row) {
     if (!is_meant(*row)) return false;
     Save(*row);
     changed_bytes_ -= row->counted_bytes_;
+    held_bytes_ -= row->counted_bytes_;
+    rows_.erase(rows_.find(row->key));
     return true;
   });
+  if (dropped > 0) sorted_changes_.clear();
+}
+
+template <typename IsMeant>
+void Keyspace::DropRows(const IsMeant& is_meant) {
+  DropChangedRows(is_meant);
   std::erase_if(loaded_pages_, [&](const Row* page) { return is_meant(*page); });
   std::erase_if(rows_, [&](const auto& entry) {
     if (!is_meant(entry.second)) return false;
@@ -312,18 +325,15 @@ void Keyspace::DropRows(const IsMeant& is_meant) {
   });
 }
 
-void Keyspace::ErasePrefix(std::string prefix) {
-  DropRows([&](const Row& row) { return row.key.starts_with(prefix); });
-  erased_prefixes_.push_back(std::move(prefix));
-}
-
 void Keyspace::EraseDatabase(int place) {
   applied_.databases[static_cast<std::size_t>(place)] = {};
   if (applied_.KeyCount() == 0) return EraseAll();
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor(RowPrefix(RowKind::kValue, applied_.places.DatabaseAt(place)));
   for (RowKind kind : {RowKind::kValue, RowKind::kMembers, RowKind::kPage, RowKind::kExpiry}) {
-    ErasePrefix(RowPrefix(kind, place));
+    std::string prefix = RowPrefix(kind, place);
+    DropRows([&](const Row& row) { return row.key.starts_with(prefix); });
+    erased_prefixes_.push_back(std::move(prefix));
   }
 }
 
@@ -490,6 +500,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
 
   batch.events = std::exchange(events_, {});
   changed_bytes_ = 0;
+  sorted_changes_.clear();
   loaded_pages_.clear();
   loaded_bytes_ = 0;
   if (moves_rows) {

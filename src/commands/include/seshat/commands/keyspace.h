@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <memory_resource>
 #include <optional>
@@ -214,7 +215,8 @@ class Keyspace {
   bool IsErased(std::string_view row_key) const;
   template <typename IsMeant>
   void DropRows(const IsMeant& is_meant);
-  void ErasePrefix(std::string prefix);
+  template <typename IsMeant>
+  void DropChangedRows(const IsMeant& is_meant);
   void Count(Row& row);
   void LetRowsGo();
   void SumPages();
@@ -226,6 +228,8 @@ class Keyspace {
   // stored.
   std::pmr::unordered_map<std::pmr::string, Row, RowKeyHash, std::equal_to<>> rows_;
   std::vector<Row*> changed_;
+  // The first rows of `changed_` by key. Only Scan adds to it, so other commands do not pay for it.
+  std::map<std::string_view, const Row*> sorted_changes_;
   std::vector<Row*> loaded_pages_;  // candidates for EvictPages
   std::size_t loaded_bytes_ = 0;
   Row* last_edit_ = nullptr;  // its size may have changed since it was counted
