@@ -14,6 +14,8 @@ namespace {
 constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
 // What a row costs beside its bytes. It also bounds the number of rows in a chunk.
 constexpr std::size_t kCopiedRowBytes = 96;
+// Only a root with very long keys is larger.
+constexpr std::size_t kUsualRootBytesMax = std::size_t{64} << 10;
 
 }  // namespace
 
@@ -129,6 +131,8 @@ Result<bool> SlotCopy::AddRoot(Root& root, v1::ShardWrite& chunk) {
   }
   out.set_keeps_pages(std::exchange(trees_[root.row_key], tree) == tree);
   if (!out.keeps_pages()) root.next_page = 1;
+  // Each chunk repeats the root, so a large one gets as many bytes of pages.
+  if (root.row->size() > kUsualRootBytesMax) room_ = std::max(room_, root.row->size());
   const std::string pages = TreePrefix(place, tree);
   bool has_room = true;  // for one page at least
   if (root.next_page != 0) {
@@ -153,6 +157,10 @@ Result<bool> SlotCopy::AddRoot(Root& root, v1::ShardWrite& chunk) {
 
 Result<std::string> SlotCopy::ReadRow(const std::string& row_key) const {
   SESHAT_TRY_ASSIGN(Lookup row, view_->Get(row_key, ReadTier::kAnywhere));
+  // The target would take it for a deletion.
+  if (row.outcome == Lookup::Outcome::kFound && row.value.empty()) {
+    return MakeError(ErrorCode::kCorruption, "the row " + PrintableKey(row_key) + " is empty");
+  }
   return std::move(row.value);
 }
 

@@ -18,6 +18,8 @@ struct SnapshotChunkRequest {
   LogIndex index;  // which snapshot
   Term term;
   std::string after_key;  // empty: from the beginning
+  bool accepts_pieces = false;
+  std::uint64_t piece_offset = 0;  // bytes received of the encoded row that follows `after_key`
 };
 
 std::string EncodeChunkRequest(const SnapshotChunkRequest& request);
@@ -32,6 +34,8 @@ class ChunkWriter {
   std::size_t rows_bytes() const { return rows_.size(); }
   // The answer to a request with `after_key`.
   std::string Finish(std::string_view after_key, bool is_last) const;
+  // The same with at most `bytes_max` from `offset` on. Pre: it has one row; offset < rows_bytes().
+  std::string Piece(std::string_view after_key, std::size_t offset, std::size_t bytes_max) const;
 
  private:
   std::string rows_;
@@ -45,6 +49,8 @@ struct SnapshotChunk {
   bool is_gone = false;
   bool is_last = false;
   std::string rows;
+  // Not 0: `rows` is a piece of one encoded row of this size, and cannot be read alone.
+  std::size_t row_bytes = 0;
 
   // Calls `visit` for each row in order until it fails. Errors: kCorruption; those of `visit`.
   Status ForEach(UniqueFunction<Status(std::string_view key, std::string_view value)> visit) const;
@@ -53,6 +59,7 @@ struct SnapshotChunk {
 };
 
 // Errors: kCorruption also when the checksum does not match.
-Result<SnapshotChunk> DecodeChunk(std::string_view bytes, std::string_view after_key);
+Result<SnapshotChunk> DecodeChunk(std::string_view bytes, std::string_view after_key,
+                                  std::size_t piece_offset = 0);
 
 }  // namespace seshat

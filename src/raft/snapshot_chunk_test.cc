@@ -74,6 +74,15 @@ TEST(SnapshotChunkTest, AChunkOfAnotherPlaceIsCorruption) {
   EXPECT_EQ(chunk.error().code(), ErrorCode::kCorruption);
 }
 
+TEST(SnapshotChunkTest, APieceOfAnotherOffsetIsCorruption) {
+  ChunkWriter row;
+  row.Add("k", std::string(100, 'v'));
+  const std::string piece = row.Piece("a", 10, 10);
+
+  EXPECT_EQ(DecodeChunk(piece, "a", 10).value().row_bytes, row.rows_bytes());
+  EXPECT_EQ(DecodeChunk(piece, "a", 20).error().code(), ErrorCode::kCorruption);
+}
+
 // A flip is noticed, or it was in what does not matter to the rows.
 RC_GTEST_PROP(SnapshotChunkTest, AFlippedBitNeverChangesARow, (std::string value)) {
   const std::vector<Row> rows = {{"key-1", value}, {"key-2", std::string(300, 'x')}};

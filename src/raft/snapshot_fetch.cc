@@ -44,7 +44,9 @@ void SnapshotFetch::Ask() {
   std::string request = EncodeChunkRequest({.group = group_,
                                             .index = offer_.snapshot.index,
                                             .term = offer_.snapshot.term,
-                                            .after_key = after_key_});
+                                            .after_key = after_key_,
+                                            .accepts_pieces = true,
+                                            .piece_offset = pieces_.size()});
   ports_.transport->Call(offer_.from, CallKind::kSnapshot, std::move(request),
                          ports_.clock->Now() + options_.call_timeout,
                          [weak = weak_from_this(), call = ++call_](Result<std::string> answer) {
@@ -66,12 +68,14 @@ void SnapshotFetch::OnAnswer(std::uint64_t call, Result<std::string> answer) {
 void SnapshotFetch::TakeChunk(std::uint64_t call, const Result<std::string>& answer) {
   if (IsCancelled() || call != call_ || !incoming_) return;
   if (!answer) return RetryOrGiveUp(answer.error());
-  Result<SnapshotChunk> chunk = DecodeChunk(*answer, after_key_);
+  Result<SnapshotChunk> chunk = DecodeChunk(*answer, after_key_, pieces_.size());
   if (!chunk) return RetryOrGiveUp(chunk.error());
   if (chunk->is_gone) {
     return Finish(MakeError(ErrorCode::kNotFound, "the snapshot is there no more"));
   }
   give_up_at_ = ports_.clock->Now() + options_.give_up_after;
+  if (chunk->row_bytes > 0 && !JoinPiece(*chunk)) return Ask();
+  pieces_ = std::string();  // also if the sender was restarted as a release that sends whole rows
   const std::string last_key = chunk->LastKey();
   const bool is_last = chunk->is_last;
   if (!is_last && last_key <= after_key_) {
@@ -81,6 +85,14 @@ void SnapshotFetch::TakeChunk(std::uint64_t call, const Result<std::string>& ans
   if (!is_last) Ask();  // it travels while this one is written
   if (Status added = AddRows(*chunk); !added) return Finish(std::unexpected(added.error()));
   if (is_last) Complete();
+}
+
+bool SnapshotFetch::JoinPiece(SnapshotChunk& chunk) {
+  pieces_.reserve(chunk.row_bytes);
+  pieces_.append(chunk.rows);
+  if (pieces_.size() < chunk.row_bytes) return false;
+  chunk.rows.swap(pieces_);
+  return true;
 }
 
 // A lost answer, or one that was damaged on the way, is asked for again.

@@ -61,6 +61,8 @@ class SnapshotFetch : public std::enable_shared_from_this<SnapshotFetch> {
   void Ask();
   void OnAnswer(std::uint64_t call, Result<std::string> answer) SESHAT_EXCLUDES(mutex_);
   void TakeChunk(std::uint64_t call, const Result<std::string>& answer);
+  // Adds a piece to its row. True: that was the last one, and `chunk` has the whole row now.
+  bool JoinPiece(SnapshotChunk& chunk);
   void RetryOrGiveUp(Error why);
   Status AddRows(const SnapshotChunk& chunk);
   void Complete();
@@ -77,6 +79,7 @@ class SnapshotFetch : public std::enable_shared_from_this<SnapshotFetch> {
   Done done_;
   std::shared_ptr<IncomingState> incoming_;
   std::string after_key_;
+  std::string pieces_;      // received of the row that follows `after_key_`
   std::uint64_t call_ = 0;  // the one whose answer is awaited
   MonotonicTime give_up_at_;
 

@@ -13,6 +13,13 @@ namespace {
 // Beyond every row: keys begin with two bytes that say what they are.
 constexpr std::string_view kRowsEnd("\xff\xff\xff", 3);
 
+// A row is cut into pieces of a chunk's size, but into none smaller than this.
+constexpr std::size_t kPieceBytesMin = std::size_t{256} << 10;
+
+std::size_t PieceBytes(const SnapshotSenderOptions& options) {
+  return std::max(options.chunk_bytes, kPieceBytesMin);
+}
+
 // A chunk takes a quarter of a second at most, so that several nodes may take turns.
 SnapshotSenderOptions FitToBound(SnapshotSenderOptions options) {
   if (options.bytes_per_second_max == 0) return options;
@@ -72,41 +79,66 @@ void SnapshotSender::Answer(NodeId from, const std::string& request,
 }
 
 Result<std::string> SnapshotSender::ReadChunk(NodeId from, const SnapshotChunkRequest& request) {
-  SESHAT_TRY_ASSIGN(const StateView* const view, Open(from, request));
-  if (view == nullptr) return EncodeChunkGone();
+  SESHAT_TRY_ASSIGN(Sending* const sending, Open(from, request));
+  if (sending == nullptr) return EncodeChunkGone();
+  if (sending->large_row && request.accepts_pieces &&
+      sending->large_row_after == request.after_key) {
+    return NextPiece(*sending, request);
+  }
+  sending->large_row.reset();
   // The first key after it.
   const std::string first =
       request.after_key.empty() ? std::string() : request.after_key + std::string(1, '\0');
   ChunkWriter chunk;
   bool is_last = true;
-  SESHAT_TRY(view->Scan(first, kRowsEnd, [&](std::string_view key, std::string_view value) {
-    if (chunk.rows_bytes() >= options_.chunk_bytes) {
+  const auto add = [&](std::string_view key, std::string_view value) {
+    const bool is_large = key.size() + value.size() > PieceBytes(options_);
+    if (chunk.rows_bytes() >= options_.chunk_bytes || (is_large && chunk.rows_bytes() > 0)) {
       is_last = false;
       return false;
     }
     chunk.Add(key, value);
-    return true;
-  }));
+    if (!is_large || !request.accepts_pieces) return true;
+    sending->large_row = std::make_unique<ChunkWriter>(std::exchange(chunk, {}));
+    sending->large_row_after = request.after_key;
+    return false;
+  };
+  SESHAT_TRY(sending->view->Scan(first, kRowsEnd, add));
+  if (sending->large_row) return NextPiece(*sending, request);
   if (is_last) sendings_.erase({from, request.group});
   return chunk.Finish(request.after_key, is_last);
 }
 
-Result<const StateView*> SnapshotSender::Open(NodeId from, const SnapshotChunkRequest& request) {
+Result<std::string> SnapshotSender::NextPiece(const Sending& sending,
+                                              const SnapshotChunkRequest& request) const {
+  if (request.piece_offset >= sending.large_row->rows_bytes()) {
+    return MakeError(ErrorCode::kInvalidArgument, "asked for a piece beyond the end of a row");
+  }
+  return sending.large_row->Piece(request.after_key, request.piece_offset, PieceBytes(options_));
+}
+
+Result<SnapshotSender::Sending*> SnapshotSender::Open(NodeId from,
+                                                      const SnapshotChunkRequest& request) {
   const MonotonicTime now = ports_.clock->Now();
   const auto known = sendings_.find({from, request.group});
   if (known != sendings_.end() && known->second.index == request.index &&
       known->second.term == request.term) {
     known->second.used_at = now;
-    return known->second.view.get();
+    return &known->second;
   }
   const std::shared_ptr<const Snapshot> snapshot =
       FindSnapshot(*ports_.store, request.group, request.index, request.term);
   if (snapshot == nullptr) return nullptr;
   SESHAT_TRY_ASSIGN(std::unique_ptr<StateView> view, snapshot->View(request.group));
   Sending& sending = sendings_[{from, request.group}];
-  sending = {.index = request.index, .term = request.term, .view = std::move(view), .used_at = now};
+  sending = {.index = request.index,
+             .term = request.term,
+             .view = std::move(view),
+             .used_at = now,
+             .large_row = nullptr,
+             .large_row_after = {}};
   CloseIdle();
-  return sending.view.get();
+  return &sending;
 }
 
 // The bound holds on average: a chunk goes out once those before it are paid for.

@@ -2,6 +2,7 @@
 // that loses and damages, a disk that fills, and a snapshot that is superseded meanwhile.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <map>
@@ -11,6 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/base/random.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "snapshot_chunk.h"
 #include "snapshot_fetch.h"
@@ -150,16 +153,25 @@ class ShortWire final : public Transport {
     ++calls;
     if (on_call) on_call();
     if (is_cut) return done(MakeError(ErrorCode::kUnavailable, "not connected"));
+    if (hides_pieces) {
+      SnapshotChunkRequest older = DecodeChunkRequest(request).value();
+      older.accepts_pieces = false;
+      older.piece_offset = 0;
+      request = EncodeChunkRequest(older);
+    }
     auto shared = std::make_shared<UniqueFunction<void(Result<std::string>)>>(std::move(done));
     sender_.OnCall(NodeId(2), std::move(request), [this, shared](std::string answer) {
       if (damages_next) answer[answer.size() / 2] ^= 1;
       damages_next = false;
+      largest_answer = std::max(largest_answer, answer.size());
       (*shared)(std::move(answer));
     });
   }
 
   std::size_t calls = 0;
+  std::size_t largest_answer = 0;
   bool is_cut = false;
+  bool hides_pieces = false;  // as if one end were a release that does not know them
   bool damages_next = false;
   std::function<void()> on_call;
 
@@ -198,6 +210,21 @@ class SnapshotTransferTest : public testing::Test {
       result = std::move(state);
     });
   }
+  // A row that does not compress, in the place of the one with this key.
+  void Enlarge(const std::string& key, std::size_t bytes) {
+    std::string& value = rows.at(key);
+    Random random(bytes);
+    while (value.size() < bytes) {
+      const std::uint64_t word = random.Next();
+      value.append(reinterpret_cast<const char*>(&word), sizeof word);
+    }
+    offer.snapshot.digest += value.size() - 50;
+    snapshots.kept = {std::make_shared<const HeldSnapshot>(
+        rows, EncodeSnapshotMetadata(offer.snapshot, UnixMillis{1}))};
+  }
+  bool HasAllRows() const {
+    return result && *result && dynamic_cast<const ReceivedRows&>(***result).rows == rows;
+  }
   ErrorCode Failure() const {
     return result && !*result ? result->error().code() : ErrorCode::kCancelled;
   }
@@ -221,6 +248,42 @@ TEST_F(SnapshotTransferTest, EveryRowArrivesInOrderAndTheStateIsFinished) {
   EXPECT_EQ(received.rows, rows);
   EXPECT_TRUE(received.is_finished);
   EXPECT_GT(wire.calls, 10u) << "small chunks";
+}
+
+TEST_F(SnapshotTransferTest, RowsLargerThanAnyRequestArriveInSmallMessages) {
+  Enlarge("key1000", 1 << 20);
+  Enlarge("key1001", PeerPayloadBytesMax(kDefaultRequestBytesMax) + 1);
+  Enlarge("key1099", 1 << 20);
+
+  Begin();
+  loop.Advance(milliseconds(1));
+
+  EXPECT_TRUE(HasAllRows());
+  EXPECT_LT(wire.largest_answer, 300u << 10);
+}
+
+TEST_F(SnapshotTransferTest, ALostOrDamagedPieceIsAskedForAgain) {
+  Enlarge("key1000", 2 << 20);
+  wire.on_call = [this] {
+    wire.is_cut = wire.calls == 3;
+    wire.damages_next = wire.calls == 6;
+  };
+
+  Begin();
+  loop.Advance(seconds(1));
+
+  EXPECT_TRUE(HasAllRows());
+}
+
+TEST_F(SnapshotTransferTest, WithoutPiecesALargeRowArrivesWhole) {
+  Enlarge("key1000", 36 << 20);
+  wire.on_call = [this] { wire.hides_pieces = wire.calls > 2; };
+
+  Begin();
+  loop.Advance(milliseconds(1));
+
+  EXPECT_TRUE(HasAllRows());
+  EXPECT_GT(wire.largest_answer, 36u << 20);
 }
 
 TEST_F(SnapshotTransferTest, AnEmptyStateIsOneChunk) {

@@ -12,6 +12,7 @@
 #include "call_status.h"
 #include "chunk_checksum.h"
 #include "operator_proof.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
@@ -62,7 +63,7 @@ std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address) {
   // A node that has gone without a word is noticed within half a minute.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 10'000);
-  arguments.SetMaxReceiveMessageSize(1 << 30);  // a row may be as large as a request
+  arguments.SetMaxReceiveMessageSize(static_cast<int>(kMessageBytesMax));
   return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
 }
 

@@ -2,9 +2,11 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
+#include "seshat/base/size_limits.h"
 #include "seshat/commands/slot_copy.h"
 #include "seshat/service/shard_changes.h"
 #include "shard_transaction.h"
@@ -16,6 +18,22 @@ namespace {
 constexpr std::size_t kPassesMax = 16;
 // Lifetimes become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
+// What a log entry and its message add to a step, at most.
+constexpr std::size_t kStepEnvelopeBytes = std::size_t{64} << 10;
+
+// A step is one log entry, and an entry that a replica does not accept stops the shard.
+Status CheckStepSize(const ServiceContext& context, std::size_t step_bytes) {
+  const bool is_upgraded = context.ports.cluster->Get()->feature_level >= kFeatureLevelBounded;
+  const std::size_t message_bytes_max =
+      is_upgraded ? kMessageBytesMax
+                  : PeerPayloadBytesMax(
+                        std::max(context.options.request_bytes_max, kDefaultRequestBytesMax));
+  if (step_bytes + kStepEnvelopeBytes <= message_bytes_max) return {};
+  return MakeError(
+      ErrorCode::kResourceExhausted,
+      fmt::format("a key needs a message of {} bytes, and the limit is {}{}", step_bytes,
+                  message_bytes_max, is_upgraded ? "" : " below feature level 3"));
+}
 
 // Its methods are its steps, in their order.
 // Threads: owned by the lane's executor.
@@ -100,6 +118,8 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
     if (!filled) return Fail(filled.error().message());
     ++chunks_;
     const std::uint64_t bytes = step.ByteSizeLong();
+    if (const Status fits = CheckStepSize(context, bytes); !fits)
+      return Fail(fits.error().message());
     const std::uint64_t rate = context.options.move_bytes_per_second_max;
     next_chunk_at_ =
         calls_.Now() + std::chrono::microseconds(rate == 0 ? 0 : bytes * 1'000'000 / rate);

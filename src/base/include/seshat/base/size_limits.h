@@ -16,6 +16,16 @@ constexpr std::size_t PeerPayloadBytesMax(std::size_t request_bytes_max) {
   return request_bytes_max + (std::size_t{1} << 20);
 }
 
+// The largest row that every path carries, whatever the settings of the nodes on the way. A row can
+// exceed the request limit: that may have been lowered, and a page holds several long keys. With
+// its envelope it stays below the 2 GiB of a protobuf message and of an LZ4 block.
+inline constexpr std::size_t kRowBytesMax = std::size_t{2000} << 20;
+
+// The largest message that a node accepts from a peer, and a backup from a node. Releases below
+// feature level 3 accept only PeerPayloadBytesMax of their own request limit.
+inline constexpr std::size_t kMessageBytesMax = kRowBytesMax + (std::size_t{8} << 20);
+static_assert(PeerPayloadBytesMax(kRowBytesMax) <= kMessageBytesMax);
+
 // The lowest budget of a command that is derived from a node's memory: the largest request can
 // replace values of the same size.
 inline constexpr std::size_t kCommandBytesFloor = 2 * PeerPayloadBytesMax(kDefaultRequestBytesMax);

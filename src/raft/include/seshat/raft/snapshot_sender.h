@@ -21,9 +21,9 @@ namespace seshat {
 
 struct SnapshotSenderOptions {
   NodeId node;
-  std::size_t chunk_bytes = 1 << 20;  // before compression; one row may exceed it
-  // To all nodes together, on average; 0: no bound. Exceeded where one row alone takes longer than
-  // `wait_max`.
+  std::size_t chunk_bytes = 1 << 20;  // before compression; a large row goes in pieces
+  // To all nodes together, on average; 0: no bound. Exceeded where one chunk alone takes longer
+  // than `wait_max`.
   std::uint64_t bytes_per_second_max = 0;
   // The longest that the bound holds an answer back: well below SnapshotFetchOptions::call_timeout,
   // or a chunk that is asked for again and again would never come.
@@ -42,6 +42,7 @@ struct SnapshotSenderPorts {
   std::function<void(NodeId to, GroupId group, const Error& why)> on_unreadable = {};
 };
 
+class ChunkWriter;
 struct SnapshotChunkRequest;
 
 // Threads: OnCall from any; everything else runs on the worker. Lifetime: outlives the worker's
@@ -60,13 +61,17 @@ class SnapshotSender {
     Term term;
     std::unique_ptr<StateView> view;  // keeps the snapshot
     MonotonicTime used_at;
+    // The row that is being sent in pieces, so that it is read once, and the key before it.
+    std::unique_ptr<ChunkWriter> large_row;
+    std::string large_row_after;
   };
   using Sendings = std::map<std::pair<NodeId, GroupId>, Sending>;
 
   void Answer(NodeId from, const std::string& request, UniqueFunction<void(std::string)> reply);
   Result<std::string> ReadChunk(NodeId from, const SnapshotChunkRequest& request);
   // Null: there is no such snapshot.
-  Result<const StateView*> Open(NodeId from, const SnapshotChunkRequest& request);
+  Result<Sending*> Open(NodeId from, const SnapshotChunkRequest& request);
+  Result<std::string> NextPiece(const Sending& sending, const SnapshotChunkRequest& request) const;
   void ReplyInTime(std::string chunk, UniqueFunction<void(std::string)> reply);
   void CloseIdle();
 
