@@ -16,6 +16,7 @@ seshat_layer(transport
     tcp_transport.cc
     timer_queue.cc
     transport_context.cc
+    name_resolver.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto seshat_asio fmt::fmt
   TESTS
@@ -25,4 +26,5 @@ seshat_layer(transport
     strange_peer_test.cc
     tcp_transport_test.cc transport_calls_test.cc
     timer_queue_test.cc
+    name_resolver_test.cc
   TEST_LIBRARIES rapidcheck seshat_asio)

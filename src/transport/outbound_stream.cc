@@ -32,7 +32,7 @@ void OutboundStream::Start(const std::string& address) {
     MutexLock lock(mutex_);
     self_ = shared_from_this();
   }
-  connection_->Dial(address);
+  connection_->Dial(context_->names, address);
 }
 
 void OutboundStream::OnConnected() {

@@ -15,6 +15,7 @@
 #include <chrono>
 #include <cstring>
 #include <utility>
+#include <vector>
 
 #include "seshat/base/big_endian.h"
 #include "seshat/base/host_port.h"
@@ -51,17 +52,21 @@ void SetTcpOption(tcp::socket& socket, int name, int value) {
 
 PeerConnection::PeerConnection(asio::io_context& io, const TransportOptions& options,
                                const Clock& clock, PeerConnectionHandler& handler)
-    : io_(io),
-      options_(options),
-      clock_(clock),
-      handler_(handler),
-      resolver_(io),
-      socket_(io),
-      tick_(io) {}
+    : io_(io), options_(options), clock_(clock), handler_(handler), socket_(io), tick_(io) {}
 
-void PeerConnection::Dial(std::string address) {
-  asio::post(io_,
-             [self = shared_from_this(), address = std::move(address)] { self->Resolve(address); });
+void PeerConnection::Dial(NameResolver& names, const std::string& address) {
+  asio::post(io_, [self = shared_from_this(), &names, address] { self->Resolve(names, address); });
+}
+
+void PeerConnection::Resolve(NameResolver& names, const std::string& address) {
+  if (why_broken_) return EndReading(*why_broken_);
+  is_resolving_ = true;
+  const HostPort parts = SplitHostPort(address);
+  names.Resolve(parts.host,
+                [weak = weak_from_this(), port = static_cast<std::uint16_t>(parts.port)](
+                    const Result<NameResolver::Addresses>& addresses) {
+                  if (const auto self = weak.lock()) self->Connect(addresses, port);
+                });
 }
 
 void PeerConnection::Adopt(tcp::socket socket) {
@@ -69,21 +74,13 @@ void PeerConnection::Adopt(tcp::socket socket) {
   Begin();
 }
 
-void PeerConnection::Resolve(const std::string& address) {
-  if (why_broken_) return EndReading(*why_broken_);
+void PeerConnection::Connect(const Result<NameResolver::Addresses>& addresses, std::uint16_t port) {
+  is_resolving_ = false;
+  if (why_broken_) return;
+  if (!addresses) return EndReading(addresses.error());
+  std::vector<tcp::endpoint> endpoints;
+  for (const asio::ip::address& address : *addresses) endpoints.emplace_back(address, port);
   is_dialing_ = true;
-  const HostPort parts = SplitHostPort(address);
-  resolver_.async_resolve(
-      parts.host, std::to_string(parts.port),
-      [self = shared_from_this()](const asio::error_code& error,
-                                  const tcp::resolver::results_type& endpoints) {
-        if (!error && !self->why_broken_) return self->Connect(endpoints);
-        self->EndReading(Error(ErrorCode::kUnavailable,
-                               fmt::format("cannot look up the name: {}", error.message())));
-      });
-}
-
-void PeerConnection::Connect(const tcp::resolver::results_type& endpoints) {
   asio::async_connect(
       socket_, endpoints,
       [self = shared_from_this()](const asio::error_code& error, const tcp::endpoint&) {
@@ -220,11 +217,12 @@ void PeerConnection::Break(Error why) {
   why_broken_ = std::move(why);
   asio::error_code ignored;
   if (is_dialing_) {
-    resolver_.cancel();
     socket_.close(ignored);
   } else if (socket_.is_open()) {
     socket_.shutdown(tcp::socket::shutdown_both, ignored);
     if (!is_reading_) EndReading(*why_broken_);
+  } else if (is_resolving_) {
+    EndReading(*why_broken_);  // the look-up goes on, for the next attempt
   }
 }
 

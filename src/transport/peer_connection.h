@@ -9,10 +9,12 @@
 #include <asio/steady_timer.hpp>
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "name_resolver.h"
 #include "seshat/base/error.h"
 #include "seshat/base/time.h"
 #include "seshat/ports/clock.h"
@@ -52,7 +54,7 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
                  PeerConnectionHandler& handler);
 
   // One of the two, once. `address`: host:port, where the host may be a name.
-  void Dial(std::string address);
+  void Dial(NameResolver& names, const std::string& address);
   void Adopt(asio::ip::tcp::socket socket);
 
   void ResumeReading();
@@ -64,8 +66,8 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   void Finish();
 
  private:
-  void Resolve(const std::string& address);
-  void Connect(const asio::ip::tcp::resolver::results_type& endpoints);
+  void Resolve(NameResolver& names, const std::string& address);
+  void Connect(const Result<NameResolver::Addresses>& addresses, std::uint16_t port);
   void Begin();
   void AwaitBytes();
   void OnBytes(const asio::error_code& error, std::size_t count);
@@ -88,10 +90,10 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
 
   // Owned by the transport's thread. The descriptor is also written by whoever writes: it stays
   // open until Finish.
-  asio::ip::tcp::resolver resolver_;
   asio::ip::tcp::socket socket_;
   asio::steady_timer tick_;
   std::optional<Error> why_broken_;
+  bool is_resolving_ = false;
   bool is_dialing_ = false;
   bool is_reading_ = false;
   bool has_read_end_ = false;

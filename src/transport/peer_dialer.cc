@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "seshat/base/host_port.h"
+
 namespace seshat {
 
 PeerDialer::PeerDialer(std::shared_ptr<TransportContext> context, NodeId peer, std::string address)
@@ -67,7 +69,11 @@ void PeerDialer::GiveUp(std::uint64_t attempt) {
   }
   const auto waited =
       std::chrono::duration_cast<std::chrono::milliseconds>(context_->options.handshake_timeout);
-  any->Cancel(Error(ErrorCode::kUnavailable, fmt::format("no handshake within {}", waited)));
+  const bool is_name_slow = context_->names.IsWaitingFor(SplitHostPort(address_).host);
+  any->Cancel(
+      Error(ErrorCode::kUnavailable,
+            fmt::format("no {} within {}",
+                        is_name_slow ? "answer to the name look-up" : "handshake", waited)));
 }
 
 void PeerDialer::Close() {

@@ -63,6 +63,7 @@ TransportContext::TransportContext(TransportOptions options_in, PeerIdentity ide
                                             "Streams from peers that were refused",
                                             NodeLabels(options))),
       timers(clock),
+      names(io.context(), options.look_up),
       identity_(std::move(identity)) {}
 
 LocalEnd TransportContext::Local() const {

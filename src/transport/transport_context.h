@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "handshake.h"
+#include "name_resolver.h"
 #include "seshat/base/mutex.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
@@ -74,6 +75,7 @@ class TransportContext {
   Counter& handshakes_refused;
   TimerQueue timers;
   IoThread io;
+  NameResolver names;
   LiveCount dialed_streams;
 
  private:

@@ -7,7 +7,9 @@
 #include <cstddef>
 #include <functional>
 #include <string>
+#include <vector>
 
+#include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/time.h"
@@ -36,7 +38,7 @@ struct TransportOptions {
 
   // Payload bytes in one message, for one payload's piece or many payloads.
   std::size_t frame_bytes_max = std::size_t{1} << 20;
-  // One payload, sent or reassembled: the request limit (64 MiB) and room for its envelope.
+  // One payload, sent or reassembled.
   std::size_t payload_bytes_max = PeerPayloadBytesMax(kDefaultRequestBytesMax);
 
   // Waiting in this node for one peer; past it, Send drops and Call is refused. For calls: as much
@@ -58,6 +60,11 @@ struct TransportOptions {
   // arrives for `interval` and `timeout` more is broken.
   Duration keepalive_interval = std::chrono::seconds(1);
   Duration keepalive_timeout = std::chrono::seconds(2);
+
+  // The numeric addresses of a host name. May block, on a thread of its own that can outlive the
+  // transport. Empty: the system's resolver.
+  using LookUp = std::function<Result<std::vector<std::string>>(const std::string& host)>;
+  LookUp look_up;
 
   // May be empty. Called on transport threads, outside all locks; must not block.
   std::function<void(const LinkEvent&)> on_link_event;
