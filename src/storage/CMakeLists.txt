@@ -15,6 +15,7 @@ seshat_layer(storage
     rocks_status.cc rocksdb_files.cc row_cache.cc snapshot_folder.cc snapshot_source.cc state_reads.cc
     storage_engine.cc synced_manifest.cc torn_tail.cc wal_check.cc wal_file_system.cc
     wal_reader.cc wal_record.cc scratch_directory.cc
+    table_files.cc tombstone_compactor.cc write_throttle.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto RocksDB::rocksdb-shared fmt::fmt PkgConfig::xxhash Threads::Threads
   TESTS
@@ -24,6 +25,7 @@ seshat_layer(storage
     snapshot_crash_test.cc snapshot_test.cc state_installation_test.cc storage_engine_test.cc
     wal_check_test.cc wal_file_system_test.cc
     cold_read_test.cc
+    deleted_rows_test.cc manifest_growth_test.cc write_throttle_test.cc
   TEST_LIBRARIES seshat_faulty_disk)
 
 # The packaged RocksDB is built without type information: a class that inherits from one of its

@@ -4,7 +4,6 @@
 #include <rocksdb/metadata.h>
 
 #include <algorithm>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +12,7 @@
 #include "family_names.h"
 #include "posix_file.h"
 #include "rocks_status.h"
+#include "rocksdb_files.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
 
@@ -63,7 +63,8 @@ Status FlushState(Database& database, const std::vector<GroupId>& groups, Famili
 
 struct Listing {
   std::vector<GroupId> groups;
-  std::vector<rocksdb::LiveFileStorageInfo> files;
+  std::vector<std::string> files;
+  std::uint64_t manifest_bytes = 0;
 };
 
 // The files in which the family map agrees with the families, and nothing that counts is missing.
@@ -75,9 +76,9 @@ Result<Listing> ListFlushed(Database& database) {
   Listing listing{.groups = database.Groups(), .files = {}};
   SESHAT_TRY(FlushState(database, listing.groups, flushed));
   SESHAT_TRY(Flush(database, database.default_family()));
-  rocksdb::LiveFilesStorageInfoOptions options;
-  options.wal_size_for_flush = std::numeric_limits<std::uint64_t>::max();  // no further flush
-  const rocksdb::Status listed = database.rocks().GetLiveFilesStorageInfo(options, &listing.files);
+  // Not GetLiveFilesStorageInfo: before RocksDB 10.9 that can wait for ever to list the log files.
+  const rocksdb::Status listed = database.rocks().GetLiveFiles(
+      listing.files, &listing.manifest_bytes, /*flush_memtable=*/false);
   if (!listed.ok()) return std::unexpected(ErrorFrom(listed, "cannot list the database's files"));
   return listing;
 }
@@ -95,18 +96,25 @@ std::unordered_set<std::string> LogTables(rocksdb::DB& rocks) {
   return names;
 }
 
-bool Belongs(const rocksdb::LiveFileStorageInfo& file,
-             const std::unordered_set<std::string>& log_tables) {
-  return file.file_type == rocksdb::kDescriptorFile || file.file_type == rocksdb::kCurrentFile ||
-         (file.file_type == rocksdb::kTableFile && !log_tables.contains(file.relative_filename));
-}
-
-Status Put(const rocksdb::LiveFileStorageInfo& file, const std::filesystem::path& folder) {
-  const std::filesystem::path from = std::filesystem::path(file.directory) / file.relative_filename;
-  const std::filesystem::path to = folder / file.relative_filename;
-  if (!file.replacement_contents.empty()) return WriteFileSynced(to, file.replacement_contents);
-  // The manifest goes on growing; a table file never changes, and was synced when it was made.
-  return file.trim_to_size ? CopyFileSynced(from, to, file.size) : LinkFile(from, to);
+// Puts a file of the database into `folder`, if a snapshot needs it. Returns the bytes added.
+Result<std::uint64_t> PutFile(const std::filesystem::path& from,
+                              const std::filesystem::path& folder, std::uint64_t manifest_bytes) {
+  const std::filesystem::path to = folder / from.filename();
+  if (ManifestNumber(from)) {
+    // The manifest goes on growing, and the database's CURRENT may name a newer one by now.
+    SESHAT_TRY(CopyFileSynced(from, to, manifest_bytes));
+    const std::string current = from.filename().string() + "\n";
+    SESHAT_TRY(WriteFileSynced(folder / "CURRENT", current));
+    return manifest_bytes + current.size();
+  }
+  if (from.extension() != ".sst") return 0;
+  // A table file never changes, and was synced when it was made.
+  SESHAT_TRY(LinkFile(from, to));
+  std::error_code failure;
+  const std::uint64_t bytes = std::filesystem::file_size(to, failure);
+  if (!failure) return bytes;
+  return MakeError(ErrorCode::kIo,
+                   fmt::format("cannot read the size of {}: {}", to.string(), failure.message()));
 }
 
 }  // namespace
@@ -121,10 +129,12 @@ Result<Checkpoint> MakeCheckpoint(Database& database, const std::filesystem::pat
   Checkpoint checkpoint{.groups = std::move(listing.groups), .size_bytes = 0};
   // One that went since it was listed is held all the same, and does no harm.
   const std::unordered_set<std::string> log_tables = LogTables(database.rocks());
-  for (const rocksdb::LiveFileStorageInfo& file : listing.files) {
-    if (!Belongs(file, log_tables)) continue;
-    SESHAT_TRY(Put(file, folder));
-    checkpoint.size_bytes += file.size;
+  for (const std::string& file : listing.files) {
+    const std::filesystem::path name = std::filesystem::path(file).filename();
+    if (log_tables.contains(name)) continue;
+    SESHAT_TRY_ASSIGN(const std::uint64_t bytes,
+                      PutFile(database.path() / name, folder, listing.manifest_bytes));
+    checkpoint.size_bytes += bytes;
   }
   return checkpoint;
 }

@@ -30,8 +30,8 @@ constexpr Table kTable = MakeTable();
 
 }  // namespace
 
-std::uint32_t Crc32c(std::string_view bytes) {
-  std::uint32_t crc = 0xffffffffu;
+std::uint32_t Crc32c(std::string_view bytes, std::uint32_t before) {
+  std::uint32_t crc = before ^ 0xffffffffu;
   while (bytes.size() >= 8) {
     std::array<unsigned char, 8> word;
     std::memcpy(word.data(), bytes.data(), 8);

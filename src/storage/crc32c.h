@@ -6,7 +6,7 @@
 
 namespace seshat {
 
-// Source: RFC 3720, appendix B.4.
-std::uint32_t Crc32c(std::string_view bytes);
+// `before`: the checksum of what precedes `bytes`. Source: RFC 3720, appendix B.4.
+std::uint32_t Crc32c(std::string_view bytes, std::uint32_t before = 0);
 
 }  // namespace seshat

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "deleted_keys.h"
 #include "family_names.h"
 #include "rocks_options.h"
 #include "rocks_status.h"
@@ -25,6 +26,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/storage/storage_engine.h"
+#include "write_throttle.h"
 
 namespace seshat {
 
@@ -32,7 +34,7 @@ namespace seshat {
 inline constexpr std::string_view kTombstoneRowPrefix = "dropped:";
 
 // A physical column family. It stays readable while anyone holds it, even after it was dropped.
-// Threads: immutable, but for redo_time.
+// Threads: immutable, but for the parts that it gives out, which say.
 class Family {
  public:
   // `row_memory`: for its row cache; null: it has none.
@@ -54,6 +56,10 @@ class Family {
   // Of kv families, for the thread that writes them: the processor time that it took to apply what
   // is not being flushed yet, or a little more.
   std::chrono::nanoseconds& redo_time() const { return redo_time_; }
+  // Of kv families.
+  WriteThrottle& throttle() const { return throttle_; }
+  // Of kv and log families.
+  DeletedKeys& deleted_keys() const { return deleted_keys_; }
 
  private:
   const std::shared_ptr<rocksdb::DB> db_;
@@ -61,6 +67,8 @@ class Family {
   const std::uint64_t generation_;
   const std::unique_ptr<RowCache> rows_;
   mutable std::chrono::nanoseconds redo_time_{0};
+  mutable WriteThrottle throttle_;
+  mutable DeletedKeys deleted_keys_;
 };
 
 // The current families of one group.

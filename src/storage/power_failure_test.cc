@@ -73,6 +73,9 @@ class Life {
     workload_->ForgetStop();
     // So small that flushes and compactions are going on at most moments.
     options_.wal_bytes_max = std::uint64_t{16} << (10 + random_.Below(6));
+    // From a new manifest at every step to one for the whole run.
+    options_.manifest_bytes_max = std::uint64_t{1} << (8 + 2 * random_.Below(6));
+    options_.erasure_bytes_max = random_.Chance(1, 2) ? 0 : StorageOptions().erasure_bytes_max;
     options_.idle_mark_delay =
         random_.Chance(1, 2) ? std::chrono::milliseconds(0) : std::chrono::hours(1);
     disk_->CutPowerAt(static_cast<int>(random_.Below(random_.Chance(1, 4) ? 60 : 600)) + 1);

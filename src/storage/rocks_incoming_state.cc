@@ -6,34 +6,13 @@
 #include <utility>
 
 #include "posix_file.h"
-#include "rocks_status.h"
 #include "seshat/base/check.h"
-#include "seshat/base/try.h"
 
 namespace seshat {
-namespace {
-
-constexpr std::uint64_t kFileBytes = std::uint64_t{64} << 20;
-constexpr std::uint64_t kWrittenAtATime = std::uint64_t{256} << 10;
-
-rocksdb::Options WriterOptions(const Database& database) {
-  rocksdb::Options options(database.options().db(), database.options().ForKind(FamilyKind::kKv));
-  options.listeners.clear();  // a full disk here does not stop the node
-  // Gigabytes come in while the log goes on being synced on the same disk: never let more than two
-  // of these wait there before such a sync.
-  options.bytes_per_sync = kWrittenAtATime;
-  options.strict_bytes_per_sync = true;
-  return options;
-}
-
-}  // namespace
 
 RocksIncomingState::RocksIncomingState(Database& database, GroupId group,
                                        std::filesystem::path folder)
-    : database_(database),
-      group_(group),
-      folder_(std::move(folder)),
-      writer_(rocksdb::EnvOptions(WriterOptions(database)), WriterOptions(database)) {}
+    : database_(database), group_(group), folder_(std::move(folder)), files_(database, folder_) {}
 
 RocksIncomingState::~RocksIncomingState() {
   // Once the node is stopping nothing is certain about the manifest: the next start cleans up.
@@ -56,55 +35,26 @@ Status RocksIncomingState::Add(std::string_view key, std::string_view value) {
                      fmt::format("a key of the state of group {} does not follow on the one before",
                                  group_.value()));
   }
-  if (!file_is_open_) SESHAT_TRY(OpenFile());
-  const rocksdb::Status put = writer_.Put(key, value);
-  if (!put.ok()) return Fail(ErrorFrom(put, "cannot write " + files_.back()));
+  if (Status added = files_.Add(key, value); !added) return Fail(added.error());
   last_key_ = key;
   size_bytes_ += key.size() + value.size();
-  return writer_.FileSize() < kFileBytes ? Status() : CloseFile();
-}
-
-Status RocksIncomingState::OpenFile() {
-  files_.push_back(folder_ / fmt::format("{:06}.sst", files_.size() + 1));
-  const rocksdb::Status opened = writer_.Open(files_.back());
-  if (!opened.ok()) return Fail(ErrorFrom(opened, "cannot create " + files_.back()));
-  file_is_open_ = true;
-  return {};
-}
-
-Status RocksIncomingState::CloseFile() {
-  file_is_open_ = false;
-  const rocksdb::Status closed = writer_.Finish();  // and syncs
-  if (!closed.ok()) return Fail(ErrorFrom(closed, "cannot finish " + files_.back()));
   return {};
 }
 
 Status RocksIncomingState::Finish() {
   SESHAT_CHECK_MSG(kv_ == nullptr, "Finish is called once");
   if (failure_) return std::unexpected(*failure_);
-  if (file_is_open_) SESHAT_TRY(CloseFile());
+  if (Status finished = files_.Finish(); !finished) return Fail(finished.error());
   for (const FamilyKind kind : {FamilyKind::kKv, FamilyKind::kLog}) {
     Result<std::shared_ptr<const Family>> made =
         database_.MakeNextGeneration({.group = group_, .kind = kind});
     if (!made) return Fail(made.error());
     (kind == FamilyKind::kKv ? kv_ : log_) = *std::move(made);
   }
-  if (!files_.empty()) SESHAT_TRY(Ingest());
+  if (Status taken = files_.IngestInto(*kv_, /*is_in_use=*/false); !taken)
+    return Fail(taken.error());
   // The files lie in the database by now.
   if (Status removed = RemoveFolder(folder_); !removed) return Fail(removed.error());
-  return {};
-}
-
-Status RocksIncomingState::Ingest() {
-  rocksdb::IngestExternalFileOptions options;
-  options.move_files = true;
-  // Nobody can have a snapshot of a family that is new. With it, the ingestion would use up a
-  // sequence number, and leave a hole in the log (ADR 0006).
-  options.snapshot_consistency = false;
-  options.allow_blocking_flush = false;
-  const rocksdb::Status ingested =
-      database_.rocks().IngestExternalFile(kv_->handle(), files_, options);
-  if (!ingested.ok()) return Fail(ErrorFrom(ingested, "cannot take in " + folder_.string()));
   return {};
 }
 

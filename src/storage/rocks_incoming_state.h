@@ -5,18 +5,16 @@
 // families in the map; until then a crash leaves families that no map row names, which go at start.
 #pragma once
 
-#include <rocksdb/sst_file_writer.h>
-
 #include <cstdint>
 #include <filesystem>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "database.h"
 #include "seshat/ports/snapshot_store.h"
+#include "table_files.h"
 
 namespace seshat {
 
@@ -39,18 +37,13 @@ class RocksIncomingState : public IncomingState {
   std::shared_ptr<const GroupFamilies> Install(const GroupFamilies& current);
 
  private:
-  Status OpenFile();
-  Status CloseFile();
-  Status Ingest();
   // Remembers the error: from now on nothing works.
   Status Fail(Error error);
 
   Database& database_;
   const GroupId group_;
   const std::filesystem::path folder_;
-  rocksdb::SstFileWriter writer_;
-  std::vector<std::string> files_;
-  bool file_is_open_ = false;
+  TableFiles files_;
   std::optional<std::string> last_key_;
   std::uint64_t size_bytes_ = 0;
   std::optional<Error> failure_;

@@ -190,8 +190,10 @@ void RocksLogStore::RemoveCompacted(GroupId group) {
       return;
     }
     const std::optional<LogIndex> oldest =
-        it->Valid() ? LogKey::Parse(it->key().ToStringView()) : std::nullopt;
-    cleared = {.generation = log.generation(), .end = oldest.value_or(start.first_index)};
+        it->Valid() ? LogKey::Parse(it->key().ToStringView()) : start.first_index;
+    if (!oldest)
+      return database_.stop().Stop(Corrupt(*families, "a key that is no log index").error());
+    cleared = {.generation = log.generation(), .end = *oldest};
   }
   if (cleared.end >= start.first_index) return;
   if (RemoveRecords(log, cleared.end, start.first_index)) cleared.end = start.first_index;
@@ -206,6 +208,7 @@ bool RocksLogStore::RemoveRecords(const Family& log, LogIndex first, LogIndex en
     rocksdb::WriteBatch batch;
     for (; first < batch_end; first = first.Next()) {
       SESHAT_CHECK(batch.Delete(log.handle(), LogKey(first).view()).ok());
+      log.deleted_keys().Add(LogKey(first).view());
     }
     if (!database_.Write(batch, "cannot remove log records", options)) return false;
   }

@@ -14,6 +14,9 @@ namespace {
 
 constexpr std::size_t kMebibyte = std::size_t{1} << 20;
 constexpr double kBloomBitsPerKey = 10;
+// Not 0 or -1: RocksDB derives from these limits when to run more compactions at once.
+constexpr int kUnreachableFiles = 1 << 20;
+constexpr std::uint64_t kUnreachableBytes = std::uint64_t{1} << 50;
 
 }  // namespace
 
@@ -35,6 +38,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
   db_.max_total_wal_size = options.wal_bytes_max;
   db_.write_buffer_manager =
       std::make_shared<rocksdb::WriteBufferManager>(options.memory.write_buffer_bytes);
+  db_.max_manifest_file_size = options.manifest_bytes_max;
   db_.max_open_files = options.open_tables_max;
   db_.fail_if_options_file_error = false;  // wal_file_system.h refuses them
   db_.max_background_jobs = 4;
@@ -56,7 +60,13 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   family.write_buffer_size = 64 * kMebibyte;
   // Each family that is written takes a whole block of the write buffers; the default is 1 MiB.
   family.arena_block_size = kind == FamilyKind::kState ? 4 << 10 : 32 << 10;
-  family.max_write_buffer_number = 3;
+  // A stall stops every write of the database, so each group is slowed down alone
+  // (write_throttle.h). The limit on memtables stays, as the last bound on memory.
+  family.max_write_buffer_number = kind == FamilyKind::kKv ? 6 : 3;
+  family.level0_slowdown_writes_trigger = kUnreachableFiles;
+  family.level0_stop_writes_trigger = kUnreachableFiles;
+  family.soft_pending_compaction_bytes_limit = kUnreachableBytes;
+  family.hard_pending_compaction_bytes_limit = kUnreachableBytes;
   family.target_file_size_base = 64 * kMebibyte;
   family.compaction_style = rocksdb::kCompactionStyleLevel;
   family.level_compaction_dynamic_level_bytes = true;

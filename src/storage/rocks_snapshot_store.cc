@@ -42,12 +42,14 @@ Status LinkAll(const fs::path& from, const fs::path& to) {
   return {};
 }
 
-// Calls `visit` with the facts of each file below the folder. Files come and go meanwhile.
+// Calls `visit` with the facts of each file below the folder whose name ends in `suffix`. Files
+// come and go meanwhile.
 template <typename Visitor>
-void VisitFiles(const fs::path& folder, const Visitor& visit) {
+void VisitFiles(const fs::path& folder, const Visitor& visit, std::string_view suffix = "") {
   std::error_code ignored;
   for (fs::recursive_directory_iterator it(folder, ignored), end; !ignored && it != end;
        it.increment(ignored)) {
+    if (!it->path().native().ends_with(suffix)) continue;
     struct stat facts{};
     if (::stat(it->path().c_str(), &facts) == 0 && S_ISREG(facts.st_mode)) visit(facts);
   }
@@ -198,6 +200,23 @@ Result<std::unique_ptr<IncomingState>> RocksSnapshotStore::BeginIncoming(GroupId
   }
   SESHAT_TRY(MakeFolder(folder));
   return std::make_unique<RocksIncomingState>(database_, group, std::move(folder));
+}
+
+TableBytes RocksSnapshotStore::MeasureTables() const {
+  std::set<ino_t> seen;
+  const auto new_bytes_in = [&](const fs::path& folder) {
+    std::uint64_t bytes = 0;
+    const auto add = [&](const struct stat& facts) {
+      if (seen.insert(facts.st_ino).second) bytes += static_cast<std::uint64_t>(facts.st_size);
+    };
+    VisitFiles(folder, add, ".sst");
+    return bytes;
+  };
+  TableBytes bytes{.live = new_bytes_in(database_.path())};
+  for (const std::shared_ptr<const Snapshot>& snapshot : Kept()) {
+    bytes.only_in_snapshots += new_bytes_in(snapshots_dir_ / snapshot->name());
+  }
+  return bytes;
 }
 
 void RocksSnapshotStore::RefreshMetrics() {

@@ -35,6 +35,7 @@ class RocksSnapshotStore : public SnapshotStore {
   std::vector<std::shared_ptr<const Snapshot>> Kept() const override;
   Result<std::unique_ptr<IncomingState>> BeginIncoming(GroupId group) override;
 
+  TableBytes MeasureTables() const;
   // Sets the gauges that need a walk through the folders.
   void RefreshMetrics();
 

@@ -4,15 +4,21 @@
 #include <rocksdb/snapshot.h>
 #include <rocksdb/write_batch.h>
 
+#include <algorithm>
 #include <chrono>
 #include <ctime>
+#include <map>
 #include <optional>
 #include <utility>
+#include <vector>
 
+#include "posix_file.h"
 #include "rocks_options.h"
 #include "seshat/base/check.h"
 #include "seshat/base/mutex.h"
+#include "seshat/base/try.h"
 #include "state_reads.h"
+#include "table_files.h"
 
 namespace seshat {
 namespace {
@@ -33,6 +39,58 @@ void AddOps(const StateBatch& batch, rocksdb::ColumnFamilyHandle* family,
         op.value ? out.Put(family, op.key, *op.value) : out.Delete(family, op.key);
     SESHAT_CHECK(added.ok());
   }
+}
+
+// Calls `visit` with the key of each row that `batch` erases by a prefix, once and in ascending
+// order, until it returns false. Range deletions cannot be used (docs/adr/0006-rocksdb-rules.md).
+// Errors: kCorruption, kIo (the node is stopping).
+template <typename Visitor>
+Status VisitErased(Database& database, const Family& family, const StateBatch& batch,
+                   const Visitor& visit) {
+  std::vector<std::string_view> prefixes(batch.erased_prefixes.begin(),
+                                         batch.erased_prefixes.end());
+  std::ranges::sort(prefixes);
+  std::optional<std::string_view> previous;
+  for (const std::string_view prefix : prefixes) {
+    if (previous && prefix.starts_with(*previous)) continue;
+    previous = prefix;
+    // Without a bound the iterator would step over all tombstones behind the prefix.
+    std::string end(prefix.substr(0, prefix.find_last_not_of('\xff') + 1));
+    if (!end.empty()) end.back() = static_cast<char>(end.back() + 1);
+    const rocksdb::Slice upper_bound(end);
+    rocksdb::ReadOptions options = IterationOptions();
+    options.fill_cache = false;
+    if (!end.empty()) options.iterate_upper_bound = &upper_bound;
+    const std::unique_ptr<rocksdb::Iterator> row(
+        database.rocks().NewIterator(options, family.handle()));
+    for (row->Seek(prefix); row->Valid(); row->Next()) {
+      if (!visit(row->key().ToStringView())) return {};
+    }
+    if (!row->status().ok()) {
+      return database.ReadFailed(row->status(), "cannot read the rows to erase");
+    }
+  }
+  return {};
+}
+
+// Merges the erasures of `batch` with its operations, which take precedence.
+Status AddInKeyOrder(Database& database, const Family& family, const StateBatch& batch,
+                     TableFiles& files) {
+  std::map<std::string_view, std::optional<std::string_view>> ops;
+  for (const StateOp& op : batch.ops) {
+    ops[op.key] = op.value ? std::optional<std::string_view>(*op.value) : std::nullopt;
+  }
+  auto op = ops.begin();
+  Status added;
+  SESHAT_TRY(VisitErased(database, family, batch, [&](std::string_view key) {
+    for (; added && op != ops.end() && op->first < key; ++op)
+      added = files.Add(op->first, op->second);
+    if (added && (op == ops.end() || op->first != key)) added = files.Add(key, std::nullopt);
+    family.deleted_keys().Add(key);
+    return added.has_value();
+  }));
+  for (; added && op != ops.end(); ++op) added = files.Add(op->first, op->second);
+  return added;
 }
 
 // Threads: immutable.
@@ -93,28 +151,68 @@ void RocksStateStore::Write(GroupId group, StateBatch batch) {
     if (database_.stop().stopped()) database_.stop().AwaitStop();
     return;
   }
+  const Family& family = *families->family(FamilyKind::kKv);
+  // What is not written must not be published as applied, or a read would miss it.
+  if (!WriteAtomically(group, family, batch)) return database_.stop().AwaitStop();
+  for (const StateOp& op : batch.ops) {
+    if (!op.value) family.deleted_keys().Add(op.key);
+  }
+  if (batch.is_durable) {
+    database_.Flush(family, true);
+    if (database_.stop().stopped()) return database_.stop().AwaitStop();
+  } else {
+    BoundRedo(family);
+  }
+}
+
+bool RocksStateStore::WriteAtomically(GroupId group, const Family& family,
+                                      const StateBatch& batch) {
   std::size_t bytes = kOpOverheadBytes;
   for (const StateOp& op : batch.ops) {
     bytes += kOpOverheadBytes + op.key.size() + (op.value ? op.value->size() : 0);
   }
   rocksdb::WriteBatch out(bytes);
-  rocksdb::ColumnFamilyHandle* const family = families->handle(FamilyKind::kKv);
-  if (!ErasePrefixes(batch, family, family, out)) return database_.stop().AwaitStop();
-  AddOps(batch, family, out);
-  RowCache& cache = families->family(FamilyKind::kKv)->rows();
-  cache.BeginChange(batch);
+  std::size_t erasure_bytes = 0;
+  std::vector<std::string> erased;
+  const Status listed = VisitErased(database_, family, batch, [&](std::string_view key) {
+    erased.emplace_back(key);
+    erasure_bytes += kOpOverheadBytes + key.size();
+    return erasure_bytes <= erasure_bytes_max_;
+  });
+  if (!listed) return false;
+  if (erasure_bytes > erasure_bytes_max_) {
+    const Status written = WriteAsTableFiles(group, family, batch);
+    if (!written) database_.stop().Stop(written.error());
+    return written.has_value();
+  }
+  for (const std::string& key : erased) {
+    SESHAT_CHECK(out.Delete(family.handle(), key).ok());
+    family.deleted_keys().Add(key);
+  }
+  AddOps(batch, family.handle(), out);
+  family.rows().BeginChange(batch);
   // A start reads who the members are before their log is applied: that is in both logs.
   const bool is_written = group == kSystemGroup ? database_.Write(out, "cannot write applied state")
                                                 : database_.WriteApplied(out);
-  // What is not written must not be published as applied, or a read would miss it.
-  if (!is_written) return database_.stop().AwaitStop();
-  cache.EndChange();
-  if (batch.is_durable) {
-    database_.Flush(*families->family(FamilyKind::kKv), true);
-    if (database_.stop().stopped()) return database_.stop().AwaitStop();
-  } else {
-    BoundRedo(*families->family(FamilyKind::kKv));
-  }
+  if (is_written) family.rows().EndChange();
+  return is_written;
+}
+
+Status RocksStateStore::WriteAsTableFiles(GroupId group, const Family& family,
+                                          const StateBatch& batch) {
+  const std::filesystem::path folder = incoming_dir_ / fmt::format("{}-erasure", group.value());
+  SESHAT_TRY(MakeFolder(folder));
+  TableFiles files(database_, folder);
+  SESHAT_TRY(AddInKeyOrder(database_, family, batch, files));
+  SESHAT_TRY(files.Finish());
+  // The files are durable at once, so all earlier batches must be.
+  database_.Flush(family, true);
+  if (database_.stop().stopped()) return MakeError(ErrorCode::kIo, "the node is stopping");
+  family.rows().BeginChange(batch);
+  SESHAT_TRY(files.IngestInto(family, /*is_in_use=*/true));
+  family.rows().EndChange();
+  writer_.RecordSync();
+  return RemoveFolder(folder);
 }
 
 void RocksStateStore::BoundRedo(const Family& family) {
@@ -125,23 +223,6 @@ void RocksStateStore::BoundRedo(const Family& family) {
   if (family.redo_time() <= redo_time_max_) return;
   family.redo_time() = {};
   database_.Flush(family, false);
-}
-
-// One row after the other: iterators do not see range deletions (docs/adr/0006, defects of 7.8.3).
-bool RocksStateStore::ErasePrefixes(const StateBatch& batch, rocksdb::ColumnFamilyHandle* from,
-                                    rocksdb::ColumnFamilyHandle* to, rocksdb::WriteBatch& out) {
-  for (const std::string& prefix : batch.erased_prefixes) {
-    const std::unique_ptr<rocksdb::Iterator> row(
-        database_.rocks().NewIterator(IterationOptions(), from));
-    for (row->Seek(prefix); row->Valid() && row->key().starts_with(prefix); row->Next()) {
-      SESHAT_CHECK(out.Delete(to, row->key()).ok());
-    }
-    if (!row->status().ok()) {
-      static_cast<void>(database_.ReadFailed(row->status(), "cannot read the rows to erase"));
-      return false;
-    }
-  }
-  return true;
 }
 
 void RocksStateStore::WriteToNextGeneration(const GroupFamilies& current, const StateBatch& batch) {
@@ -158,13 +239,14 @@ void RocksStateStore::WriteToNextGeneration(const GroupFamilies& current, const 
   const std::unique_ptr<rocksdb::Iterator> kept(
       database_.rocks().NewIterator(IterationOptions(), current.handle(FamilyKind::kKv)));
   for (kept->Seek(prefix); kept->Valid() && kept->key().starts_with(prefix); kept->Next()) {
+    const auto erases = [&](const std::string& erased) { return kept->key().starts_with(erased); };
+    if (std::ranges::any_of(batch.erased_prefixes, erases)) continue;
     SESHAT_CHECK(out.Put(family, kept->key(), kept->value()).ok());
   }
   if (!kept->status().ok()) {
     static_cast<void>(database_.ReadFailed(kept->status(), "cannot read the rows to keep"));
     return;
   }
-  if (!ErasePrefixes(batch, current.handle(FamilyKind::kKv), family, out)) return;
   AddOps(batch, family, out);
   database_.AddMapRow(*next, FamilyKind::kKv, out);
   const MutexLock changes(database_.family_changes());

@@ -23,6 +23,7 @@ constexpr FileFormat kMetadataFormat{.magic = "SESHATSN",
                                      .remedy = "the snapshot is not used; remove its folder"};
 constexpr std::uint32_t kMetadataVersion = 1;
 constexpr std::size_t kMetadataBytesMax = std::size_t{16} << 20;
+constexpr std::size_t kChecksumPieceBytes = std::size_t{64} << 10;
 
 std::filesystem::path MetadataPath(const std::filesystem::path& folder) {
   return folder / kSnapshotMetadataFile;
@@ -117,12 +118,14 @@ Result<std::uint32_t> ManifestChecksum(const std::filesystem::path& folder) {
   SESHAT_TRY_ASSIGN(std::vector<std::string> names, ListFolder(folder));
   for (const std::string& name : names) {
     if (!ManifestNumber(name)) continue;
-    std::error_code failure;
-    const std::uintmax_t bytes = std::filesystem::file_size(folder / name, failure);
     SESHAT_TRY_ASSIGN(FileDescriptor file, OpenForReading(folder / name));
-    std::string content;
-    SESHAT_TRY(ReadAt(file, folder / name, 0, failure ? 0 : bytes, content));
-    return Crc32c(content);
+    std::uint32_t checksum = 0;
+    for (std::uint64_t offset = 0;; offset += kChecksumPieceBytes) {
+      std::string piece;
+      SESHAT_TRY(ReadAt(file, folder / name, offset, kChecksumPieceBytes, piece));
+      checksum = Crc32c(piece, checksum);
+      if (piece.size() < kChecksumPieceBytes) return checksum;
+    }
   }
   return DamagedFile(kMetadataFormat, folder, "the MANIFEST is missing");
 }

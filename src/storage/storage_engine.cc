@@ -28,6 +28,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/storage.pb.h"
+#include "tombstone_compactor.h"
 #include "wal_check.h"
 
 namespace seshat {
@@ -105,7 +106,8 @@ class StorageEngine::Impl {
     SESHAT_TRY_ASSIGN(database, Database::Open(options, rocksdb_dir, stop, report));
     writer = std::make_unique<LogWriter>(options, *database, sync_seconds);
     log = std::make_unique<RocksLogStore>(*database, *writer);
-    state = std::make_unique<RocksStateStore>(*database, *writer, options.redo_time_max);
+    state = std::make_unique<RocksStateStore>(*database, *writer, options);
+    compactor = std::make_unique<TombstoneCompactor>(*database, [this] { return SpareBytes(); });
     SESHAT_TRY(log->AddGroupsToWriter());
     SESHAT_TRY_ASSIGN(snapshots,
                       RocksSnapshotStore::Open(options, *database, metrics, labels, report));
@@ -118,6 +120,14 @@ class StorageEngine::Impl {
     if (FreeBytes(facts) >= reserve.bytes()) return {};
     SESHAT_TRY_ASSIGN(report.gave_up_reserve, reserve.GiveUp());
     return {};
+  }
+
+  // A flush or a compaction that fails for lack of space stops the node.
+  std::uint64_t SpareBytes() const {
+    const Result<struct statvfs> facts = FileSystemOf(options.data_dir);
+    const std::uint64_t free_bytes = facts ? FreeBytes(*facts) : 0;
+    return free_bytes -
+           std::min<std::uint64_t>(free_bytes, reserve.bytes() + options.wal_bytes_max);
   }
 
   void RefreshDatabaseMetrics() {
@@ -183,6 +193,7 @@ class StorageEngine::Impl {
   std::unique_ptr<RocksLogStore> log;
   std::unique_ptr<RocksStateStore> state;
   std::unique_ptr<RocksSnapshotStore> snapshots;
+  std::unique_ptr<TombstoneCompactor> compactor;
 
   Mutex peers_mutex;  // two first handshakes of one peer must not both be the first
 };
@@ -286,16 +297,29 @@ std::uint64_t StorageEngine::StateBytes(GroupId group) const {
 
 void StorageEngine::CompactState(GroupId group) {
   const std::shared_ptr<const GroupFamilies> families = impl_->database->Find(group);
-  if (families == nullptr) return;
-  rocksdb::CompactRangeOptions options;
-  options.exclusive_manual_compaction = false;
-  // Otherwise a file may only be moved to the last level, with all its tombstones.
-  options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
-  // It ends early when the group is dropped. A failing disk is a background error, as in any
-  // compaction.
-  impl_->database->rocks()
-      .CompactRange(options, families->handle(FamilyKind::kKv), nullptr, nullptr)
-      .PermitUncheckedError();
+  if (families != nullptr) CompactFamily(*impl_->database, *families->family(FamilyKind::kKv), {});
+}
+
+void StorageEngine::ReclaimSpace(MonotonicTime now) {
+  impl_->compactor->Run(now);
+}
+
+TableBytes StorageEngine::MeasureTables() const {
+  return impl_->snapshots->MeasureTables();
+}
+
+Duration StorageEngine::WriteDelay(GroupId group, MonotonicTime now) {
+  const std::shared_ptr<const GroupFamilies> families = impl_->database->Find(group);
+  if (families == nullptr) return Duration(0);
+  // The log counts too: a leader takes no more writes than it applies.
+  const Duration delay = families->family(FamilyKind::kKv)->throttle().Delay(now, [&] {
+    rocksdb::DB& rocks = impl_->database->rocks();
+    return std::max(MeasureBacklog(rocks, families->handle(FamilyKind::kKv)),
+                    MeasureBacklog(rocks, families->handle(FamilyKind::kLog)));
+  });
+  if (delay > Duration(0))
+    impl_->stall_seconds.Increment(std::chrono::duration<double>(delay).count());
+  return delay;
 }
 
 void StorageEngine::StopCompacting() {

@@ -16,6 +16,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/time.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/ports/log_store.h"
 #include "seshat/ports/metrics.h"
@@ -47,6 +48,11 @@ struct StorageOptions {
   // A start applies again what had not been flushed. Commands whose applying took longer than this,
   // in processor time, are flushed. Per group.
   std::chrono::milliseconds redo_time_max{2000};
+  // RocksDB begins a new manifest beyond it. Each snapshot copies the manifest. Keep it well above
+  // what describes the live files, about 300 bytes for each.
+  std::uint64_t manifest_bytes_max = std::uint64_t{16} << 20;
+  // Deletions of StateBatch::erased_prefixes beyond it are written to table files, not to memory.
+  std::size_t erasure_bytes_max = std::size_t{4} << 20;
   int open_tables_max = 4096;   // files; beyond it those used least are closed
   rocksdb::Env* env = nullptr;  // not owned, outlives the engine; tests put a faulty disk here
 };
@@ -86,6 +92,11 @@ struct NewBeginning {
 struct DiskSpace {
   std::uint64_t free_bytes = 0;  // for an unprivileged process
   std::uint64_t total_bytes = 0;
+};
+
+struct TableBytes {
+  std::uint64_t live = 0;
+  std::uint64_t only_in_snapshots = 0;
 };
 
 // Threads: thread-safe, but for Stop and the destructor, which come last and alone.
@@ -134,7 +145,17 @@ class StorageEngine {
   std::uint64_t StateBytes(GroupId group) const;
   // Frees the room of such rows. Blocks until that is done, or until StopCompacting.
   void CompactState(GroupId group);
+  // Compacts the logs and states in which many rows were deleted, if the disk has room for that.
+  // Call it every few seconds, from one thread. Blocks like CompactState.
+  void ReclaimSpace(MonotonicTime now);
   void StopCompacting();
+  // Bytes in table files of the database, and in those that only the kept snapshots still hold.
+  TableBytes MeasureTables() const;
+
+  // How long to wait before asking again; 0: the group may write its state now. RocksDB's own write
+  // stalls would stop all groups and are off, so whoever applies a log must ask before each batch.
+  // Threads: for one group, one thread at a time.
+  Duration WriteDelay(GroupId group, MonotonicTime now);
 
   // A file in `data_dir` that is removed when the disk is too full to start: its size, and a call
   // that makes it unless it is there. For whoever knows that so much can be spared.
