@@ -18,6 +18,7 @@ seshat_layer(node
     backup_requests.cc cluster_backup.cc
     node_memory.cc
     secret_files.cc unknown_variables.cc
+    space_reclaimer.cc throttled_executor.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::commands seshat::protocol seshat::raft seshat::resp seshat::rpc seshat::service
@@ -30,5 +31,6 @@ seshat_layer(node
     offline_commands_test.cc open_files_test.cc peer_admission_test.cc snapshot_requests_test.cc
     thread_executor_test.cc
     node_memory_test.cc
+    throttled_executor_test.cc
   TEST_LIBRARIES seshat::test_support seshat_faulty_disk)
 target_compile_definitions(seshat_node PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

@@ -268,6 +268,7 @@ void GroupHost::Stop() {
   // A driver stops on its executors: once those have ended it would wait for ever.
   if (std::exchange(is_stopped_, true)) return;
   keeper_->Stop();
+  for (auto& [group, applier] : appliers_) applier.StopThrottling();
   registry_.StopAll();
   for (const auto& lane : raft_lanes_) lane->Stop();
   for (const auto& lane : apply_lanes_) lane->Stop();
@@ -288,7 +289,9 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   const std::size_t lane = group.value() % raft_lanes_.size();
   GroupPorts ports;
   ports.raft = raft_lanes_[lane].get();
-  ports.apply = apply_lanes_[lane].get();
+  const auto delay = [this, group] { return ports_.write_delay(group); };
+  ports.apply =
+      &appliers_.try_emplace(group, *apply_lanes_[lane], *ports_.clock, delay).first->second;
   ports.log_reader = log_reader_.get();
   ports.clock = ports_.clock;
   ports.log = ports_.log;

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,7 @@
 #include "seshat/service/replica_steward.h"
 #include "seshat/service/state_reports.h"
 #include "seshat/telemetry/metric_registry.h"
+#include "throttled_executor.h"
 
 namespace seshat {
 
@@ -40,8 +42,9 @@ struct GroupHostPorts {
   FatalHandler* fatal = nullptr;
   MetricRegistry* metrics = nullptr;
   const NodeMemory* memory = nullptr;
-  Tracer* tracer = nullptr;                   // null: nothing is traced
-  std::function<Status()> may_take_snapshot;  // as SnapshotKeeperPorts::may_take
+  Tracer* tracer = nullptr;                      // null: nothing is traced
+  std::function<Status()> may_take_snapshot;     // as SnapshotKeeperPorts::may_take
+  std::function<Duration(GroupId)> write_delay;  // as StorageEngine::WriteDelay
 };
 
 // For ServicePorts::log_of_shards.
@@ -86,6 +89,8 @@ class GroupHost {
   const ClusterStateSource* cluster_ = nullptr;  // set when the system group opens
   std::atomic<std::size_t> data_groups_{0};      // that are open
   Mutex large_commands_;                         // see DataStateMachineOptions
+  // Each group's way to its apply lane. Kept when the group closes, for the next time it opens.
+  std::map<GroupId, ThrottledExecutor> appliers_;
   // One raft and one apply thread for each lane; a group's id picks its lane.
   std::vector<std::unique_ptr<ThreadExecutor>> raft_lanes_;
   std::vector<std::unique_ptr<ThreadExecutor>> apply_lanes_;

@@ -27,6 +27,7 @@
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/hmac.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/node/thread_executor.h"
 #include "seshat/protocol/file_limit.h"
@@ -38,6 +39,7 @@
 #include "seshat/telemetry/log.h"
 #include "seshat/telemetry/metric_registry.h"
 #include "seshat/transport/tcp_transport.h"
+#include "space_reclaimer.h"
 
 namespace seshat {
 namespace {
@@ -45,17 +47,23 @@ namespace {
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
 
+// A longer request could not be replicated.
+std::size_t RequestBytesMax(const NodeConfig& config) {
+  return std::min<std::size_t>(config.limits.request_bytes_max, kRowBytesMax);
+}
+
 TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch) {
   TransportOptions options;
   options.node_id = config.node_id;
   options.listen_address = config.PeerAddressOf(config.internal_addr).ToString();
   options.cluster_secret = config.cluster_secret;
-  options.payload_bytes_max = std::max<std::size_t>(
-      options.payload_bytes_max, PeerPayloadBytesMax(config.limits.request_bytes_max));
-  options.append_queue_bytes_max =
-      std::max<std::size_t>(options.append_queue_bytes_max, options.payload_bytes_max);
+  // Peers may have a higher request limit, and the log may be from a time when this node had.
+  options.payload_bytes_max = kMessageBytesMax;
+  const std::size_t largest_request =
+      PeerPayloadBytesMax(std::max(RequestBytesMax(config), kDefaultRequestBytesMax));
+  options.append_queue_bytes_max = std::max(options.append_queue_bytes_max, largest_request);
   options.forward_queue_bytes_max =
-      std::max<std::size_t>(config.limits.forward_bytes_max, options.payload_bytes_max);
+      std::max<std::size_t>(config.limits.forward_bytes_max, largest_request);
   options.handshake_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
   options.on_link_event = LogLinkEvent;
   options.on_join = [&dispatch](const PeerHello& from, const std::string& request,
@@ -82,7 +90,7 @@ ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
   options.debug_is_local = config.enable_debug_command == DebugAccess::kLocal;
   options.reads_are_stale = config.read_mode == ReadMode::kStale;
   options.clients_max = config.limits.clients_max;
-  options.request_bytes_max = config.limits.request_bytes_max;
+  options.request_bytes_max = RequestBytesMax(config);
   options.reply_bytes_max = config.limits.client_output_hard_bytes_max;
   options.leaderless_wait = std::chrono::milliseconds(config.limits.leader_wait_ms_max);
   options.parked_commands_max = config.limits.parked_commands_max;
@@ -119,7 +127,7 @@ TcpServerOptions TcpServerOptionsOf(const NodeConfig& config) {
   options.io_threads =
       config.io_threads > 0 ? config.io_threads : std::clamp<std::size_t>(CpuLimit() / 2, 1, 8);
   options.connections_max = config.limits.clients_max;
-  options.request_bytes_max = config.limits.request_bytes_max;
+  options.request_bytes_max = RequestBytesMax(config);
   options.output_hard_bytes = config.limits.client_output_hard_bytes_max;
   options.output_soft_bytes = config.limits.client_output_soft_bytes_max;
   options.output_soft_duration = std::chrono::seconds(config.limits.client_output_soft_seconds);
@@ -230,6 +238,7 @@ class Node::Impl {
   std::unique_ptr<ThreadExecutor> background_;
   std::unique_ptr<ThreadExecutor> scripts_;
   std::unique_ptr<ThreadExecutor> calls_;  // of gRPC, and reads of other nodes
+  std::unique_ptr<SpaceReclaimer> reclaimer_;
   std::unique_ptr<ThreadExecutor> compactions_;
   std::unique_ptr<ThreadExecutor> balancing_;
   std::shared_ptr<Balancer> balancer_;
@@ -264,6 +273,10 @@ Status Node::Impl::Start() {
   }
   if (Status opened = OpenDoors(); !opened) return opened;
   steward_->Start();
+  reclaimer_ =
+      std::make_unique<SpaceReclaimer>(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
+                                       std::chrono::seconds(config_.snapshots.interval_seconds));
+  reclaimer_->Start();
   Log(LogLevel::kInfo, "node", "started",
       {{"node_id", config_.node_id.value()},
        {"version", SESHAT_VERSION},
@@ -338,17 +351,20 @@ Status Node::Impl::OpenTransport() {
 
 void Node::Impl::MakeService() {
   groups_ = std::make_unique<GroupHost>(
-      config_, GroupHostPorts{.clock = &clock_,
-                              .rng = &rng_,
-                              .log = &engine_->log(),
-                              .snapshots = &engine_->snapshots(),
-                              .state = &engine_->state(),
-                              .transport = transport_.get(),
-                              .fatal = &fatal_,
-                              .metrics = &metrics_,
-                              .memory = memory_.get(),
-                              .tracer = Tracing(),
-                              .may_take_snapshot = [this] { return CheckRoomForSnapshot(); }});
+      config_, GroupHostPorts{
+                   .clock = &clock_,
+                   .rng = &rng_,
+                   .log = &engine_->log(),
+                   .snapshots = &engine_->snapshots(),
+                   .state = &engine_->state(),
+                   .transport = transport_.get(),
+                   .fatal = &fatal_,
+                   .metrics = &metrics_,
+                   .memory = memory_.get(),
+                   .tracer = Tracing(),
+                   .may_take_snapshot = [this] { return CheckRoomForSnapshot(); },
+                   .write_delay =
+                       [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); }});
   const std::size_t readers =
       config_.read_threads > 0 ? config_.read_threads : std::clamp<std::size_t>(CpuLimit(), 2, 16);
   ServicePorts ports;
@@ -486,7 +502,7 @@ Status Node::Impl::OpenOperatorDoors() {
   SetRpcLog([](std::string_view text) { Log(LogLevel::kWarn, "rpc", text); });
   Result<std::unique_ptr<RpcServer>> rpc =
       RpcServer::Start({.address = config_.internal_addr.ToString(),
-                        .request_bytes_max = config_.limits.request_bytes_max,
+                        .request_bytes_max = RequestBytesMax(config_),
                         .cluster_secret = config_.cluster_secret,
                         .snapshots_dir = std::filesystem::path(config_.data_dir) / "snapshots"},
                        {.node = *service_,
