@@ -85,6 +85,8 @@ class Plan {
   // Adds the hosts with the fewest replicas, until there are enough or no host is left.
   void FillUp(std::vector<NodeId>& nodes) const;
   void CountReplicas(const std::vector<NodeId>& nodes, bool are_added);
+  // Whether a split would let the shard's keys spread over more nodes than have them now.
+  bool HasSpareHost(const Shard& shard) const;
   bool MayMove() const { return replica_moves_ + slot_moves_ < options_.moves_max; }
   Shard& ShardOf(GroupId group) {
     return *std::ranges::lower_bound(shards_, group, {}, &Shard::id);
@@ -256,12 +258,12 @@ void Plan::SplitForWeights() {
   }
   for (Shard& shard : shards_) {
     const ShardCondition& condition = shard.condition;
-    if (condition.is_held) continue;
+    // Commands across shards are slow, so a split must gain room or CPU.
+    if (condition.is_held || !HasSpareHost(shard)) continue;
     const Weights own = shard.weights();
     const double share_max = kDensityMax * static_cast<double>(shard.slots) / kSlotCount;
     // A split helps against load only if it brings nodes into play that have less to do.
-    const bool can_spread =
-        hosts_.size() > options_.replicas && own[1] * static_cast<double>(hosts_.size()) > total[1];
+    const bool can_spread = own[1] * static_cast<double>(hosts_.size()) > total[1];
     if (condition.bytes > options_.split_bytes && !condition.is_shrinking &&
         own[0] < share_max * total[0]) {
       Split(shard, shard.slots / 2, "large_shard",
@@ -272,6 +274,14 @@ void Plan::SplitForWeights() {
                         WeightText(1, own[1])));
     }
   }
+}
+
+bool Plan::HasSpareHost(const Shard& shard) const {
+  if (hosts_.size() <= options_.replicas) return false;
+  // Shard 1 is on every node, and its parts would not be.
+  return shard.IsFirst() || std::ranges::any_of(hosts_, [&](const Host& host) {
+           return !host.condition.is_full && !Includes(shard.nodes, host.id);
+         });
 }
 
 void Plan::VacateFirst() {

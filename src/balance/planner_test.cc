@@ -227,8 +227,33 @@ TEST(PlannerTest, TheNumberOfReplicasFollowsMembersAndOptions) {
   EXPECT_EQ(replicas(), 1u);
 }
 
+TEST(PlannerTest, ALargeShardSplitsOnlyIfAnotherNodeCanTakeAPart) {
+  for (std::uint64_t nodes = 1; nodes <= 3; ++nodes) {
+    ModelCluster cluster(nodes, 1);
+    std::ranges::fill(cluster.bytes, 5 * cluster.options.split_bytes / kSlotCount);
+    EXPECT_TRUE(cluster.Step().empty()) << nodes << " nodes";
+  }
+
+  ModelCluster cluster = Settled(3, 2);
+  std::ranges::fill(cluster.bytes, 5 * cluster.options.split_bytes / kSlotCount);
+  cluster.Grow(4);
+  cluster.nodes[4].silence = seconds(9);
+  EXPECT_TRUE(cluster.Step().empty());
+  cluster.nodes[4] = {};
+  EXPECT_GT(cluster.Settle()["large_shard"], 0);
+}
+
+TEST(PlannerTest, AFullNodeIsNoReasonToSplit) {
+  ModelCluster cluster(4, 2);
+  cluster.nodes[4].is_full = true;
+  cluster.Settle();
+  std::ranges::fill(cluster.bytes, 5 * cluster.options.split_bytes / kSlotCount);
+
+  EXPECT_TRUE(cluster.Step().empty());
+}
+
 TEST(PlannerTest, ALargeShardSplitsOnceItsSizeIsTrue) {
-  ModelCluster cluster(3, 1);
+  ModelCluster cluster(4, 1);
   std::ranges::fill(cluster.bytes, 5 * cluster.options.split_bytes / kSlotCount);
   cluster.distort = [](ShardCondition& shard) { shard.is_shrinking = true; };
   EXPECT_TRUE(cluster.Step().empty());

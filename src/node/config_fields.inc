@@ -184,7 +184,7 @@
   "whether large and hot shards split, and replicas and leaders are evened out"},
  SESHAT_SETTER(return Store(ParseSwitch(t), c.shards.balance))},
 {{"shards.split_bytes", "SESHAT_SHARDS_SPLIT_BYTES", "", false, "BYTES",
-  "a larger shard splits"},
+  "a larger shard splits, if another node can take a part"},
  SESHAT_BYTES(c.shards.split_bytes, kMiB)},
 {{"shards.split_commands_per_second", "SESHAT_SHARDS_SPLIT_COMMANDS_PER_SECOND", "", false, "N",
   "a shard whose leader takes more for rest_seconds splits, if other nodes can help"},

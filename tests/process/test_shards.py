@@ -120,7 +120,8 @@ def test_a_shard_without_a_majority_is_reported_by_a_node_without_it_and_does_no
 
 
 def test_a_large_shard_splits_once_and_gives_its_room_back(tmp_path):
-    with Cluster(tmp_path, count=1, environment=settings(split_bytes="24MiB")) as cluster:
+    environment = settings(split_bytes="24MiB", replicas=1)
+    with Cluster(tmp_path, count=2, environment=environment) as cluster:
         node = cluster.nodes[0]
         values = fill(node, 1000, 30_000)
 
@@ -128,10 +129,11 @@ def test_a_large_shard_splits_once_and_gives_its_room_back(tmp_path):
             shards = node.shards()
             return len(shards) > 1 and shards[0]["bytes"] < 20 << 20
         wait_until(has_shrunk, 30, "a split, and half of the bytes gone")
-        assert len(node.shards()) == 2
         wait_until(lambda: "more than shards.split_bytes" in done(node, "status").stdout, 10,
                    "the reason in the status")
-        assert 'balancer_steps_total{reason="large_shard"} 1' in node.metrics()
+        assert len(cluster.wait_shards(2)) == 2
+        assert any('balancer_steps_total{reason="large_shard"} 1' in each.metrics()
+                   for each in cluster.nodes)
         assert_has(node, values)
 
 
