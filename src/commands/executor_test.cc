@@ -181,17 +181,23 @@ TEST(ExpiryIndexTest, KeysAreCollectedInOrderOfTimeUpToTheLimit) {
   }
   const auto view = shard.store().View(kTestGroup).value();
   const auto at = [&](int ms) { return UnixMillis{shard.now.value + ms}; };
-  const auto collect = [&](UnixMillis from, UnixMillis now, std::size_t keys_max) {
-    const DueKeys due = CollectDueKeys(*view, from, now, keys_max).value();
+  const auto collect = [&](RowRange& range, std::size_t rows_max) {
+    const DueKeys due = CollectDueKeys(*view, range, rows_max).value();
+    range.first = due.end;
     std::string keys;
     for (const DueKey& key : due.keys) keys += key.key;
-    return std::pair(keys, due.next);
+    return keys;
   };
+  RowRange early = ExpiryRanges(*view, {}, at(3)).value().at(0);
+  RowRange late = ExpiryRanges(*view, at(2), at(9)).value().at(0);
 
-  EXPECT_EQ(collect({}, at(0), 10), std::pair(std::string(), std::optional(at(1))));
-  EXPECT_EQ(collect({}, at(3), 10), std::pair(std::string("123"), std::optional(at(9))));
-  EXPECT_EQ(collect({}, at(3), 2), std::pair(std::string("12"), std::optional(at(3))));
-  EXPECT_EQ(collect(at(2), at(9), 3), std::pair(std::string("239"), std::optional<UnixMillis>()));
+  EXPECT_EQ(collect(early, 2), "12");
+  EXPECT_EQ(collect(early, 2), "3");
+  EXPECT_EQ(early.first, early.end);
+  EXPECT_EQ(collect(late, 3), "239");
+  EXPECT_EQ(NextExpiry(*view, {}).value(), at(1));
+  EXPECT_EQ(NextExpiry(*view, at(4), at(20)).value(), at(9));
+  EXPECT_EQ(NextExpiry(*view, at(4), at(6)).value(), at(6));
 }
 
 TEST(ExpiryIndexTest, AnIndexThatDisagreesWithTheDataIsCorruption) {
@@ -200,7 +206,7 @@ TEST(ExpiryIndexTest, AnIndexThatDisagreesWithTheDataIsCorruption) {
   shard.store().Write(kTestGroup, RowsOf({{row_key, ""}}));
   const auto collect = [&] {
     const auto view = shard.store().View(kTestGroup).value();
-    return CollectDueKeys(*view, {}, UnixMillis{5}, 10);
+    return CollectDueKeys(*view, {row_key, PrefixEnd(row_key)}, 10);
   };
 
   EXPECT_EQ(collect().error().code(), ErrorCode::kCorruption);

@@ -48,7 +48,9 @@ class Replica {
   // The expiry event that a leader would propose now.
   std::string ExpiryEvent(UnixMillis now) const {
     const auto view = store_.View(kTestGroup).value();
-    const DueKeys due = CollectDueKeys(*view, {}, now, kExpiringKeysMax).value();
+    const std::vector<RowRange> ranges = ExpiryRanges(*view, {}, now).value();
+    DueKeys due;
+    if (!ranges.empty()) due = CollectDueKeys(*view, ranges.front(), kExpiringKeysMax).value();
     std::vector<ExpiringKey> keys;
     for (const DueKey& key : due.keys) {
       keys.push_back({key.place, key.key, key.expires_at, key.revision});

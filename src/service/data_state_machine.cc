@@ -26,9 +26,7 @@ std::size_t EventBytesMax(GroupId group) {
 Result<std::optional<UnixMillis>> EarliestExpiry(const StateStore& store, GroupId group) {
   Result<std::unique_ptr<StateView>> view = store.View(group);
   if (!view) return std::unexpected(std::move(view).error());
-  Result<DueKeys> due = CollectDueKeys(**view, UnixMillis{0}, UnixMillis{0}, 0);
-  if (!due) return std::unexpected(std::move(due).error());
-  return due->next;
+  return NextExpiry(**view, UnixMillis{0});
 }
 
 // Entries below kFeatureLevelBounded have no budget, and cannot be refused either.

@@ -1,11 +1,18 @@
 // ExpiryDriver: proposes the expiry of a data group's keys when they are due, while this node leads
-// the group. Source: docs/adr/0004-time-and-expiry.md.
+// the group.
+//
+// A sweep turns the time that has passed into ranges of the expiry index. Each proposal takes the
+// first keys of a range, and the rest is continued from the exact row, so a row is read once
+// however many keys share an expiry. Only the rows of a proposal that left keys behind are read
+// again. Source: docs/adr/0004-time-and-expiry.md.
 #pragma once
 
 #include <atomic>
 #include <cstddef>
+#include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -49,12 +56,16 @@ class ExpiryDriver : public std::enable_shared_from_this<ExpiryDriver> {
 
  private:
   static constexpr std::size_t kBatchesInFlightMax = 4;
+  // No sweep begins while so many ranges are left.
+  static constexpr std::size_t kRangesMax = 1024;
 
   void Wake();
-  // Proposes one batch of what is due. False when nothing is.
-  bool ProposeDue();
-  void Propose(const std::vector<DueKey>& keys);
-  void OnOutcome(const CommandOutcome& outcome, std::size_t key_count, UnixMillis earliest);
+  // Adds the ranges of what has become due, and schedules the next sweep.
+  Status Sweep();
+  // Proposes the first keys of the first range. False: it found none.
+  Result<bool> ProposeNext();
+  void OnOutcome(RowRange range, bool all_removed);
+  void Fail(Error error);
   void Arm();
   void WakeWhenEarlier(UnixMillis than);
   void ArmAt(MonotonicTime when);
@@ -63,10 +74,12 @@ class ExpiryDriver : public std::enable_shared_from_this<ExpiryDriver> {
   const std::shared_ptr<ShardGroup> group_;
   const std::shared_ptr<DataGroupInfo> info_;
   const ExpiryPorts ports_;
-  std::atomic<std::int64_t> retry_at_ns_{0};  // monotonic; no proposal before it
   std::atomic<bool> stopped_{false};
-  std::atomic<std::size_t> in_flight_{0};
 
+  std::deque<RowRange> ranges_;  // due, and not proposed yet; they take turns
+  std::optional<UnixMillis> swept_at_;
+  MonotonicTime retry_at_;  // no proposal before it
+  std::size_t in_flight_ = 0;
   std::size_t armed_ = 0;  // counts armings: only the newest timer acts
 };
 

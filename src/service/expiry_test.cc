@@ -82,6 +82,62 @@ TEST(ExpiryTest, ManyKeysGoInBatchesOfAtMostAThousandFewOfThemInFlight) {
   EXPECT_EQ(node.group->machine->info()->keys_expired.load(), 6000u);
 }
 
+// Applies proposals in rounds, as a log does, and returns how many keys they named.
+std::size_t ApplyExpiries(TestNode& node) {
+  std::size_t named = 0;
+  for (int round = 0; round < 100; ++round) {
+    for (const Proposal& proposal : node.group->proposals) {
+      DataCommand command;
+      EXPECT_TRUE(DecodeDataCommand(proposal.command, command).has_value());
+      named += command.expiring_keys.size();
+    }
+    node.group->ApplyAll();
+    node.loop.Advance(std::chrono::milliseconds(10));
+  }
+  return named;
+}
+
+TEST(ExpiryTest, KeysWithOneExpiryAreProposedOnceEach) {
+  TestNode node;
+  const std::string at = std::to_string(node.loop.WallNow().value + 100);
+  for (int i = 0; i < 9000; ++i) {
+    node.group->ApplyFromElsewhere(
+        EncodedCommand({"SET", "key" + std::to_string(i), "v", "PXAT", at}, /*database=*/i % 2));
+  }
+  node.group->applies_at_once = false;
+
+  EXPECT_EQ(ApplyExpiries(node), 9000u);
+  EXPECT_EQ(node.group->machine->info()->keys_expired.load(), 9000u);
+}
+
+TEST(ExpiryTest, AProposalOfLongKeysIsBoundedInBytes) {
+  TestNode node;
+  for (int i = 0; i < 500; ++i) {
+    node.group->ApplyFromElsewhere(
+        EncodedCommand({"SET", std::to_string(i) + std::string(8000, 'k'), "v", "PX", "100"}));
+  }
+  node.group->applies_at_once = false;
+
+  node.loop.Advance(std::chrono::milliseconds(105));
+
+  ASSERT_FALSE(node.group->proposals.empty());
+  EXPECT_LT(node.group->proposals.front().command.size(), 1'100'000u);
+  EXPECT_EQ(ApplyExpiries(node), 500u);
+}
+
+TEST(ExpiryTest, AKeyBeyondTheLookaheadIsGoneOnTime) {
+  TestNode node;
+  TestClient client(node);
+  client.Run({"SET", "soon", "v", "PX", "10"});
+  client.Run({"SET", "late", "v", "PX", "60000"});
+
+  node.loop.Advance(std::chrono::milliseconds(59'999));
+  EXPECT_EQ(node.group->machine->info()->keys_expired.load(), 1u);
+  node.loop.Advance(std::chrono::milliseconds(3));
+
+  EXPECT_EQ(node.group->machine->info()->keys_expired.load(), 2u);
+}
+
 TEST(ExpiryTest, AProposalThatWasNotAppliedIsMadeAgain) {
   TestNode node;
   TestClient client(node);

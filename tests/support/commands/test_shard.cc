@@ -75,12 +75,16 @@ Reply TestShard::RunLine(std::string_view line) {
 
 std::int64_t TestShard::ExpireDue() {
   const auto view = Must(store_.View(kTestGroup));
-  const DueKeys due = Must(CollectDueKeys(*view, UnixMillis{0}, now, kExpiringKeysMax));
-  std::vector<ExpiringKey> keys;
-  for (const DueKey& key : due.keys) {
-    keys.push_back({key.place, key.key, key.expires_at, key.revision});
+  std::int64_t removed = 0;
+  for (const RowRange& range : Must(ExpiryRanges(*view, UnixMillis{0}, now))) {
+    const DueKeys due = Must(CollectDueKeys(*view, range, kExpiringKeysMax));
+    std::vector<ExpiringKey> keys;
+    for (const DueKey& key : due.keys) {
+      keys.push_back({key.place, key.key, key.expires_at, key.revision});
+    }
+    if (!keys.empty()) removed += Apply(EncodeExpireKeys(keys)).integer;
   }
-  return keys.empty() ? 0 : Apply(EncodeExpireKeys(keys)).integer;
+  return removed;
 }
 
 std::string TestShard::Inconsistency() const {

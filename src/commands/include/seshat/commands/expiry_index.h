@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -10,6 +11,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
+#include "seshat/commands/key_layout.h"
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
@@ -27,15 +29,27 @@ struct DueKey {
 // What a value's row says of its key's expiry; 0: never. Empty: the row does not decode.
 std::optional<UnixMillis> ExpiryOf(std::string_view value_row);
 
+// The functions below may block. Their errors are those of the view, and kCorruption for a
+// malformed row. An iterator steps over every deleted row in its range, so each takes tight bounds.
+
+// The index rows of the expiries from `from` to `until`, both included: a range for each database
+// that has keys with a TTL.
+Result<std::vector<RowRange>> ExpiryRanges(const StateView& view, UnixMillis from,
+                                           UnixMillis until);
+
+// The earliest expiry from `from` on, or `horizon` if there is none before it. Empty: no key has a
+// TTL.
+Result<std::optional<UnixMillis>> NextExpiry(const StateView& view, UnixMillis from,
+                                             UnixMillis horizon = {INT64_MAX});
+
 struct DueKeys {
-  std::vector<DueKey> keys = {};        // by place, then in order of expiry
-  std::optional<UnixMillis> next = {};  // the earliest expiry that is not in `keys`
+  std::vector<DueKey> keys = {};  // in order of expiry
+  std::string end = {};           // the rows before it were read; the range's end if all were
 };
 
-// The keys that are due at `now`, at most `keys_max`, without those in foreign slots. Nothing is
-// due before `from`: what was removed there need not be passed over once more. May block. Errors:
-// those of the view; kCorruption for a malformed row or an index row without its key.
-Result<DueKeys> CollectDueKeys(const StateView& view, UnixMillis from, UnixMillis now,
-                               std::size_t keys_max);
+// The first keys of a range of the index, without those in foreign slots. It reads at most
+// `rows_max` rows, and stops after 1 MiB of keys. Errors: also kCorruption for an index row
+// without its key.
+Result<DueKeys> CollectDueKeys(const StateView& view, const RowRange& range, std::size_t rows_max);
 
 }  // namespace seshat
