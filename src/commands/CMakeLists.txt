@@ -96,6 +96,8 @@ seshat_layer(commands
     absent_keys.cc
     cluster_password.cc
     command_budget.cc
+    wait_conditions.cc
+    wait_queues.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

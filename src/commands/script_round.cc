@@ -11,6 +11,8 @@
 #include "seshat/v1/shard.pb.h"
 #include "sessions.h"
 #include "transaction.h"
+#include "wait_conditions.h"
+#include "waiting_clients.h"
 
 namespace seshat {
 namespace {
@@ -247,9 +249,9 @@ Result<Reply> ScriptRound::RunOrWait(const DataCommand& command, bool has_waited
     return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
                      [&] { return RunBlockingCommand(command, rows_, options_, has_waited); });
   } catch (const MustWait& must) {
-    std::vector<std::string_view> next = command.arguments;
-    if (!must.arguments.empty()) next.assign(must.arguments.begin(), must.arguments.end());
-    wait = NothingYet{EncodeClientCommand(command.database, next), must.timeout_ms};
+    const DataCommand next = WaitingForm(command, must);
+    wait = NothingYet{EncodeClientCommand(next.database, next.arguments), must.timeout_ms,
+                      WaitSignatureOf(next)};
     return Reply::NullArray();
   }
 }

@@ -12,6 +12,7 @@
 #include "command_groups.h"
 #include "consumer_group.h"
 #include "stream.h"
+#include "wait_conditions.h"
 
 namespace seshat {
 namespace {
@@ -101,12 +102,18 @@ Reply WaitForEntries(Arguments args, const ReadingOptions& options,
 Reply XRead(Transaction& txn, Arguments args) {
   const ReadingOptions options = ToReadingOptions(args, false);
   for (std::string_view key : options.keys) {
-    if (txn.IsPassedOver(key, ValueType::kStream)) return WaitForEntries(args, options, {});
+    if (txn.IsPassedOver(key, ValueType::kStream) && !txn.rows().AtLevel(kFeatureLevelBounded)) {
+      return WaitForEntries(args, options, {});
+    }
   }
-  std::vector<Stream> streams;
+  std::vector<std::optional<Stream>> streams(options.keys.size());
   std::vector<StreamId> after;
   for (std::size_t i = 0; i < options.keys.size(); ++i) {
-    const Stream& stream = streams.emplace_back(txn, options.keys[i]);
+    if (txn.IsPassedOver(options.keys[i], ValueType::kStream)) {
+      after.push_back(kHighestStreamId);
+      continue;
+    }
+    const Stream& stream = streams[i].emplace(txn, options.keys[i]);
     if (options.ids[i] == ">") {
       throw CommandError{
           Reply::Error("ERR The > ID can be specified only when calling XREADGROUP using the GROUP "
@@ -117,8 +124,8 @@ Reply XRead(Transaction& txn, Arguments args) {
   std::vector<Reply> found;
   for (std::size_t i = 0; i < streams.size(); ++i) {
     if (after[i] == kHighestStreamId) continue;
-    std::vector<Reply> entries = streams[i].FindEntries({.first = NextAfter(after[i])},
-                                                        Direction::kAscending, options.count);
+    std::vector<Reply> entries = streams[i]->FindEntries({.first = NextAfter(after[i])},
+                                                         Direction::kAscending, options.count);
     if (entries.empty()) continue;
     found.push_back(Reply::Bulk(std::string(options.keys[i])));
     found.push_back(Reply::Array(std::move(entries)));
@@ -257,6 +264,11 @@ std::vector<std::string_view> FindStreamKeys(Arguments args) {
 }
 
 }  // namespace
+
+StreamWait ParseStreamWait(Arguments args, bool for_group) {
+  const ReadingOptions options = ToReadingOptions(args, for_group);
+  return {.group = options.group, .keys = options.keys, .ids = options.ids};
+}
 
 std::span<const CommandSpec> StreamReadingCommands() {
   static constexpr CommandSpec kCommands[] = {

@@ -22,6 +22,10 @@
 
 namespace seshat {
 
+// The command as it runs when there may be something for it.
+// Lifetime: its arguments lie in those of `command` or `wait`.
+DataCommand WaitingForm(const DataCommand& command, const MustWait& wait);
+
 // The client waits for a change of one of the command's keys. Replies "WAITING <number> <ms>": what
 // it waits as, and how long it wants to, 0 for ever. No command that blocks has a reply like that.
 Reply BeginWaiting(Keyspace& rows, const CommandSpec& spec, const DataCommand& command,
@@ -32,7 +36,7 @@ using RunWaiting = std::function<std::optional<Reply>(const DataCommand& command
 // After a command has changed keys: serves who waits for them, first come, first served.
 void ServeWaiting(Keyspace& rows, const RunWaiting& run);
 
-// A lock has ended: those whom a lock has kept from being served get their turn.
+// A lock has ended, or a node was confirmed: the clients that were deferred get their turn.
 void ResumeWaiting(Keyspace& rows);
 // Slots have become foreign. Who waits for a key in them is served with an array: the reply of
 // TurnedAway::kElsewhere, and the command that its node has to route again.

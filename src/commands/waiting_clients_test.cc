@@ -1,7 +1,11 @@
 #include "waiting_clients.h"
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 
+#include <algorithm>
+#include <map>
+#include <random>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,6 +43,25 @@ class WaitingClientsTest : public testing::Test {
       lines.push_back(text);
     }
     return lines;
+  }
+
+  // The commands that `line` runs, and the bytes of the rows that it changes, but for sessions.
+  std::pair<std::uint64_t, std::size_t> CostOf(std::string_view line) {
+    const Revision revision = shard_.applied().revision;
+    const MemoryStateStore::Rows before = shard_.store().Contents(kTestGroup);
+    Send(line);
+    std::size_t bytes = 0;
+    for (const auto& [key, row] : shard_.store().Contents(kTestGroup)) {
+      if (key == kAppliedRowKey || key.starts_with(kSessionRowPrefix)) continue;
+      if (!before.contains(key) || before.at(key) != row) bytes += row.size();
+    }
+    return {shard_.applied().revision.value() - revision.value(), bytes};
+  }
+  bool HasRowsOfClients() {
+    return std::ranges::any_of(shard_.store().Contents(kTestGroup), [](const auto& row) {
+      return row.first.starts_with(kWaitingRowPrefix) || row.first.starts_with(kQueueRowPrefix) ||
+             row.first.starts_with(kBlockedRowPrefix);
+    });
   }
 
   TestShard shard_;
@@ -175,6 +198,116 @@ TEST_F(WaitingClientsTest, AfterAChangeOfLeaderNobodyIsServedBeforeWhoCameFirst)
 
   Send("SESHAT.KEEPWAITING 1 10000");
   EXPECT_THAT(Served(), ElementsAre(first + " *2 q a", second + " *2 q b"));
+}
+
+TEST_F(WaitingClientsTest, TheCostOfAWriteDoesNotDependOnIdleClients) {
+  Send("XGROUP CREATE s g $ MKSTREAM");
+  const std::vector<std::pair<std::string, std::string>> waits_and_writes = {
+      {"BRPOP a b c 0", "LPUSH b x"},
+      {"BLMOVE from to LEFT LEFT 0", "LPUSH from x"},
+      {"BLMOVE never dest LEFT LEFT 0", "LPUSH dest x"},
+      {"BZPOPMIN y z 0", "ZADD z 1 m"},
+      {"BLPOP string 0", "SET string v"},
+      {"XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "XADD s * f v"},
+      {"XREAD BLOCK 0 STREAMS t 99999999-0", "XADD t * f v"},
+      {"BLPOP more 0", "BLPOP more 0"},
+      {"BLPOP kept 0", "SESHAT.KEEPWAITING 1 10000"}};
+  for (const auto& [wait, write] : waits_and_writes) {
+    for (int i = 0; i < 300; ++i) Wait(wait);
+
+    const auto [commands, bytes] = CostOf(write);
+
+    EXPECT_LE(commands, 2u) << write;
+    EXPECT_LE(bytes, 500u) << write;
+  }
+}
+
+TEST_F(WaitingClientsTest, EachGroupAndEachReaderOfAStreamIsServed) {
+  Send("XGROUP CREATE s g $ MKSTREAM");
+  Send("XGROUP CREATE s " + std::string(300, 'h') + " $");
+  const std::string future = Wait("XREAD BLOCK 0 STREAMS s 1-1");
+  const std::string first = Wait("XREADGROUP GROUP g one BLOCK 0 STREAMS s >");
+  const std::string second = Wait("XREADGROUP GROUP g two BLOCK 0 STREAMS s >");
+  const std::string third = Wait("XREADGROUP GROUP g three BLOCK 0 STREAMS s >");
+  const std::string other =
+      Wait("XREADGROUP GROUP " + std::string(300, 'h') + " one BLOCK 0 STREAMS s >");
+  const std::string reader = Wait("XREAD BLOCK 0 STREAMS string s $ $");
+  const auto served = [](const std::string& number) { return testing::StartsWith(number + " "); };
+  Send("SET string v");
+
+  Send("XADD s 1-1 f v");
+  EXPECT_THAT(Served(), ElementsAre(served(first), served(other), served(reader)));
+  Send("XGROUP SETID s g 0");
+  EXPECT_THAT(Served(), ElementsAre(served(second)));
+  Send("XGROUP DESTROY s g");
+  EXPECT_THAT(Served(), ElementsAre(testing::StartsWith(third + " -NOGROUP")));
+  Send("XADD s 1-2 f v");
+  EXPECT_THAT(Served(), ElementsAre(served(future)));
+  EXPECT_FALSE(HasRowsOfClients());
+}
+
+TEST_F(WaitingClientsTest, ClientsFromBelowLevel3KeepTheirPlaces) {
+  shard_.level = kFeatureLevelMin;
+  const std::string dead = Wait("BLPOP q 0", 4);
+  const std::string first = Wait("BLPOP q 0", 1);
+  const std::string second = Wait("BLMOVE q r LEFT LEFT 0", 2);
+  ++shard_.term;
+  Send("RPUSH q a");
+  Send("SESHAT.KEEPWAITING 1 10000");
+
+  shard_.level = kFeatureLevelBounded;
+  const std::string third = Wait("BLPOP other 0", 3);
+  EXPECT_THAT(Served(), IsEmpty());
+  Send("SESHAT.KEEPWAITING 4 0");
+  EXPECT_THAT(Served(), ElementsAre(testing::StartsWith(dead + " -"), first + " *2 q a"));
+  Send("RPUSH q b");
+  Send("RPUSH other c");
+  Send("SESHAT.KEEPWAITING 2 20000");
+
+  EXPECT_THAT(Served(), ElementsAre(third + " *2 other c", second + " b"));
+  EXPECT_FALSE(HasRowsOfClients());
+}
+
+TEST_F(WaitingClientsTest, AnUnconfirmedClientThatTimesOutLetsTheNextOneThrough) {
+  const std::string first = Wait("BLPOP q 1", 1);
+  ++shard_.term;
+  const std::string second = Wait("BLPOP q 0", 2);
+  Send("RPUSH q a");
+
+  Send("SESHAT.ENDWAITING " + first + " GONE");
+
+  EXPECT_THAT(Served(), ElementsAre(second + " *2 q a"));
+}
+
+TEST_F(WaitingClientsTest, RandomArrivalsAndDeparturesKeepTheOrderOfEveryQueue) {
+  std::mt19937 random(7);
+  const auto pick_key = [&] { return std::string(1, static_cast<char>('a' + random() % 4)); };
+  std::map<std::uint64_t, std::string> model;  // the keys of each client, by number
+  shard_.level = kFeatureLevelMin;
+  for (int step = 0; step < 3000; ++step) {
+    if (step == 300) shard_.level = kFeatureLevelBounded;
+    const std::string key = pick_key();
+    const auto first = std::ranges::find_if(
+        model, [&](const auto& client) { return client.second.contains(key); });
+    const auto action = random() % 9;
+    if (action < 5 || first == model.end()) {
+      const std::string other = pick_key();
+      model[std::stoull(Wait(fmt::format("BLPOP {} {} 0", key, other), 1 + random() % 3))] =
+          key + other;
+    } else if (action < 7) {
+      Send(fmt::format("RPUSH {} x", key));
+      ASSERT_THAT(Served(), ElementsAre(fmt::format("{} *2 {} x", first->first, key)));
+      model.erase(first);
+    } else {
+      const auto gone = std::next(model.begin(), static_cast<int>(random() % model.size()));
+      ASSERT_EQ(Send(fmt::format("SESHAT.ENDWAITING {} GONE", gone->first)), ":1\n");
+      model.erase(gone);
+    }
+  }
+  for (const int node : {1, 2, 3}) Send(fmt::format("SESHAT.KEEPWAITING {} 0", node));
+
+  EXPECT_EQ(Served().size(), model.size());
+  EXPECT_FALSE(HasRowsOfClients());
 }
 
 TEST_F(WaitingClientsTest, WhatIsThereIsTakenAtOnce) {

@@ -50,10 +50,14 @@ inline constexpr std::string_view kSessionRowPrefix{
 inline constexpr std::string_view kWaitingRowPrefix{
     "\xff\xff"
     "waiting"};
-// Behind it the row key of a value: the numbers of those who wait for it.
+// Behind it the row key of a value that clients wait for.
 inline constexpr std::string_view kQueueRowPrefix{
     "\xff\xff"
     "queue"};
+// The other rows of the index of blocked clients (wait_queues.h).
+inline constexpr std::string_view kBlockedRowPrefix{
+    "\xff\xff"
+    "blocked"};
 // Behind it the name of a script that was loaded, or of a library of functions (script_round.h).
 inline constexpr std::string_view kScriptRowPrefix{
     "\xff\xff"
@@ -70,7 +74,7 @@ inline constexpr std::string_view kUserRowPrefix{
 inline constexpr std::string_view kDecisionRowPrefix{
     "\xff\xff"
     "decision"};
-// The numbers of waiting clients that a lock has kept from being served.
+// The numbers of waiting clients that a lock or a new term has kept from being served.
 inline constexpr std::string_view kDeferredRowKey{
     "\xff\xff"
     "deferred"};

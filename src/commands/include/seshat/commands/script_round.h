@@ -37,6 +37,7 @@ enum class TextKind { kScript, kLibrary, kUser };
 struct NothingYet {
   std::string command = {};     // what runs when one of its keys has changed
   std::int64_t timeout_ms = 0;  // 0: for ever
+  std::string signature = {};   // equal for commands that wait for the same thing
 };
 
 // Texts are read from this node's replica of shard 1. Errors are the store's: the node must stop.
