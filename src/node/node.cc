@@ -539,6 +539,7 @@ void Node::Impl::Stop() {
   if (groups_) groups_->HandOverLeadership();
   // Then the clients get their answers, while the groups can still give them.
   if (rpc_) rpc_->Stop(kDrainMax);
+  if (service_) service_->ReleaseBlockedClients();
   if (clients_) clients_->Stop(kDrainMax);
   if (service_) {
     service_->StopAccepting();

@@ -141,6 +141,7 @@ seshat_layer(service
     proposal_gate_test.cc
     option_words_test.cc
     access_test.cc
+    blocked_clients_test.cc
   TEST_LIBRARIES seshat::test_support)
 
 if(SESHAT_TESTS)

@@ -9,6 +9,7 @@
 #include "node_survey.h"
 #include "outcome_replies.h"
 #include "service_context.h"
+#include "seshat/commands/applied_state.h"
 #include "seshat/commands/data_command.h"
 #include "seshat/commands/executor.h"
 #include "seshat/commands/integer_text.h"
@@ -20,8 +21,6 @@ namespace {
 constexpr std::string_view kWaiting = "WAITING ";
 constexpr Duration kPauseAfterFailure = std::chrono::milliseconds(100);
 constexpr std::size_t kEarlyMax = 10'000;
-// A new leader has not heard of the others yet.
-constexpr Duration kPatienceOfNewLeader = std::chrono::seconds(1);
 // A stream between two nodes that breaks is back sooner.
 constexpr Duration kPatienceWithSilence = std::chrono::milliseconds(700);
 
@@ -29,17 +28,23 @@ Reply ReplyOfEndedShard() {
   return OutcomeUnknown("the shard has ended, and this node missed the reply");
 }
 
-// Pre: on the lane.
+// A leader whose disk is nearly full takes it, too. Pre: on the lane.
 void WriteUntilApplied(const ShardCalls& calls, GroupId group,
                        const std::vector<std::string>& command) {
   if (calls.table()->FindGroup(group) == nullptr) return;
-  calls.Write(group, 0, std::vector<std::string_view>(command.begin(), command.end()),
-              [calls, group, command](const Reply& reply) {
-                if (!reply.IsError() || calls.is_stopping()) return;
-                calls.lane().PushAt(calls.Now() + kPauseAfterFailure, [calls, group, command] {
-                  WriteUntilApplied(calls, group, command);
-                });
-              });
+  calls.Write(
+      group, 0, std::vector<std::string_view>(command.begin(), command.end()),
+      [calls, group, command](const Reply& reply) {
+        if (!reply.IsError() || calls.is_stopping()) return;
+        calls.lane().PushAt(calls.Now() + kPauseAfterFailure,
+                            [calls, group, command] { WriteUntilApplied(calls, group, command); });
+      },
+      ForwardKind::kUpkeep);
+}
+
+bool IsActiveFollower(const CoreStatus& status, NodeId node) {
+  const auto follower = std::ranges::find(status.followers, node, &FollowerStatus::id);
+  return follower != status.followers.end() && follower->recently_active;
 }
 
 std::string_view NameOf(WaitingEnd why) {
@@ -55,6 +60,12 @@ std::string_view NameOf(WaitingEnd why) {
 }
 
 }  // namespace
+
+bool IsDeparting(const ClusterState& state, NodeId node) {
+  const ClusterMember* const member = state.FindMember(node);
+  if (member == nullptr) return state.WasRemoved(node);
+  return member->is_leaving && !state.HasShardsToGiveAway(node);
+}
 
 std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_view encoded) {
   std::string_view text = encoded;
@@ -128,14 +139,23 @@ void BlockedClients::CheckWaiting(std::uint64_t number) {
         std::to_string(static_cast<std::int64_t>(first_session_))});
 }
 
-void BlockedClients::ForgetAbsentNodes(ServiceContext& context, ShardGroup& group) {
-  if (group_ == kFirstDataGroup) return ForgetAbsentFollowers(group, context.ports.clock->Now());
+void BlockedClients::CheckNodes(ServiceContext& context, ShardGroup& group) {
   if (!group.IsLeader()) return;
-  for (NodeId node : FindWaitingNodes(context, group.GetStatus().core.term)) {
+  const CoreStatus status = group.GetStatus().core;
+  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
+  for (const NodeId node : FindWaitingNodes(context, status.term)) {
+    if (IsDeparting(*state, node)) {
+      DropIfSilent(node, Duration::zero());
+      continue;
+    }
+    // The question may queue behind large commands. Heartbeats have a stream of their own.
+    const bool is_active = IsActiveFollower(status, node);
     AskNode(context, node, {},
-            [weak = weak_from_this(), node](const std::optional<NodeAnswer>& answer) {
-              if (const auto self = weak.lock())
-                self->OnNodeAnswer(node, answer ? answer->first_session : 0);
+            [weak = weak_from_this(), node, is_active](const std::optional<NodeAnswer>& answer) {
+              const std::shared_ptr<BlockedClients> self = weak.lock();
+              if (self == nullptr) return;
+              if (answer) return self->OnNodeAnswer(node, answer->first_session);
+              if (!is_active) self->DropIfSilent(node, kPatienceWithSilence);
             });
   }
 }
@@ -153,8 +173,10 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Te
   const Result<std::unique_ptr<StateView>> view = context.ports.store->View(group_);
   if (!view) return {};  // the replica has just gone
   const Result<std::vector<WaitingClient>> clients = ReadWaitingClients(**view, after);
-  if (!clients) {
-    context.ports.fatal->StopNode(Error(clients.error()).WithContext("waiting clients"));
+  const Result<AppliedState> applied = ReadAppliedState(**view);
+  if (!clients || !applied) {
+    Error error = clients ? applied.error() : clients.error();
+    context.ports.fatal->StopNode(std::move(error).WithContext("waiting clients"));
     return {};
   }
   const WaitingNode unknown{.heard_at = context.ports.clock->Now()};
@@ -162,8 +184,9 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Te
   for (const WaitingClient& client : *clients) {
     auto& kept = nodes_.try_emplace(client.node, unknown).first->second.kept_session;
     if (kept && client.session - *kept >= kSessionsOfANode) kept.reset();  // of another start
-    last_number_ = client.number;
   }
+  // Past the deleted rows of clients that have come and gone, too.
+  last_number_ = applied->revision.value();
   std::vector<NodeId> nodes;
   for (const auto& [node, known] : nodes_) nodes.push_back(node);
   return nodes;
@@ -176,38 +199,21 @@ void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
   MutexLock lock(mutex_);
   const auto known = nodes_.find(node);
   if (known == nodes_.end()) return;
-  if (first_session == 0) {
-    if (now - known->second.heard_at < kPatienceWithSilence) return;
-    nodes_.erase(known);
-  } else {
-    known->second.heard_at = now;
-    if (std::exchange(known->second.kept_session, first_session) == first_session) return;
-  }
+  known->second.heard_at = now;
+  if (std::exchange(known->second.kept_session, first_session) == first_session) return;
   KeepWaiting(node, first_session);
 }
 
-void BlockedClients::ForgetAbsentFollowers(ShardGroup& group, MonotonicTime now) {
-  const GroupStatus status = group.GetStatus();
-  if (!group.IsLeader() || now - status.leader_since < kPatienceOfNewLeader) {
-    MutexLock lock(mutex_);
-    absent_.clear();
+void BlockedClients::DropIfSilent(NodeId node, Duration timeout) {
+  const std::shared_ptr<ServiceContext> context = context_.lock();
+  if (context == nullptr) return;
+  MutexLock lock(mutex_);
+  const auto known = nodes_.find(node);
+  if (known == nodes_.end() || context->ports.clock->Now() - known->second.heard_at < timeout) {
     return;
   }
-  for (const FollowerStatus& follower : status.core.followers) {
-    {
-      MutexLock lock(mutex_);
-      if (follower.recently_active) {
-        absent_.erase(follower.id);
-        continue;
-      }
-      if (!absent_.insert(follower.id).second) continue;
-    }
-    KeepWaiting(follower.id, 0);
-  }
-}
-
-void BlockedClients::Leave() {
-  if (size() > 0) KeepWaiting(node_, 0);
+  nodes_.erase(known);
+  KeepWaiting(node, 0);
 }
 
 void BlockedClients::OnNewTerm() {

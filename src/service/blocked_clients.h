@@ -8,7 +8,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -23,7 +22,12 @@
 namespace seshat {
 
 class IoLane;
+struct ClusterState;
 struct ServiceContext;
+
+// Whether `node` is being removed and has no replicas left but those that every node has. It is
+// about to stop hearing of events, so none of its clients may wait in a shard any longer.
+bool IsDeparting(const ClusterState& state, NodeId node);
 
 // What the first reply of a client that waits says.
 struct WaitingReply {
@@ -54,10 +58,9 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   void End(std::uint64_t number, WaitingEnd why) SESHAT_EXCLUDES(mutex_);
   std::size_t size() const SESHAT_EXCLUDES(mutex_);
 
-  // Now and then: on the leader, has the clients of nodes that do not answer forgotten. May block.
-  void ForgetAbsentNodes(ServiceContext& context, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
-  // The node stops: its clients get an error, and wait no more.
-  void Leave();
+  // Call it a few times a second. On the leader, it confirms the clients of nodes that are alive,
+  // and removes those of nodes that are silent, have restarted or are departing. May block.
+  void CheckNodes(ServiceContext& context, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
 
   void OnServed(std::span<const ServedClient> clients) SESHAT_EXCLUDES(mutex_);
   // Events were missed. Clients that began to wait up to `through` may have been served by them.
@@ -72,11 +75,10 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
     std::optional<std::uint64_t> kept_session = {};  // what the shard was told last
   };
 
-  // In shard 1, which all nodes follow, Raft knows who is there. Other leaders have to ask.
-  void ForgetAbsentFollowers(ShardGroup& group, MonotonicTime now) SESHAT_EXCLUDES(mutex_);
   std::vector<NodeId> FindWaitingNodes(ServiceContext& context, Term term) SESHAT_EXCLUDES(mutex_);
-  // `first_session` 0: it did not answer.
   void OnNodeAnswer(NodeId node, std::uint64_t first_session) SESHAT_EXCLUDES(mutex_);
+  // It removes the node's clients unless the node was heard from within `timeout`.
+  void DropIfSilent(NodeId node, Duration timeout) SESHAT_EXCLUDES(mutex_);
   void CheckWaiting(std::uint64_t number);
   void Send(std::vector<std::string> arguments);
   void KeepWaiting(NodeId node, std::uint64_t first_session);
@@ -97,9 +99,8 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
 
   // On the leader.
   Term term_ SESHAT_GUARDED_BY(mutex_);
-  std::uint64_t last_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // of the clients that nodes_ is about
+  std::uint64_t last_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // nodes_ covers clients up to it
   std::map<NodeId, WaitingNode> nodes_ SESHAT_GUARDED_BY(mutex_);
-  std::set<NodeId> absent_ SESHAT_GUARDED_BY(mutex_);  // nodes whose clients are forgotten
 };
 
 }  // namespace seshat

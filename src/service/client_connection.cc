@@ -9,6 +9,7 @@
 
 #include "admission.h"
 #include "config_report.h"
+#include "event_feeds.h"
 #include "idempotency_ids.h"
 #include "leader_commands.h"
 #include "leaders_stage.h"
@@ -112,6 +113,7 @@ void ClientConnection::Obey(ClientOrder order) {
     return sink_.CloseAfterFlush();
   }
   if (order == ClientOrder::kGoOn) return GoOn();
+  if (order == ClientOrder::kLeaveQueue) return LeaveQueue();
   if (stage_waits_) {
     return std::shared_ptr(stage_)->StopWaiting(
         order == ClientOrder::kStopWaiting
@@ -382,6 +384,9 @@ bool ClientConnection::TakeWrite(const CommandSpec& spec, Arguments arguments) {
   if (!route) return Refuse(&spec, route.error());
   if (std::optional<Reply> refusal = WriteRefusal()) return Refuse(&spec, *std::move(refusal));
   const bool may_wait = Has(spec.flags, CommandFlag::kBlocking);
+  if (may_wait && context_->feeds->is_departing()) {
+    return Refuse(&spec, NotApplied("this node is leaving the cluster"));
+  }
   const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
   const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
   if (UsesBundle(*route, spec, retry)) {
@@ -569,7 +574,12 @@ void ClientConnection::OnStageDone() {
   const std::shared_ptr<Stage> stage = std::move(stage_);
   stage_ = nullptr;
   launched_ = false;
-  if (std::exchange(stage_waits_, false)) SetWaiting(false);
+  if (std::exchange(stage_waits_, false)) {
+    SetWaiting(false);
+    if (context_->feeds->is_leaving() && stage->answers().back().reply.IsError()) {
+      return Obey(ClientOrder::kClose);
+    }
+  }
   if (stage->answers().front().needs_log) {  // it is alone in its stage
     TakeWrite(*stage->answers().front().spec, alone_->view());
   } else if (std::ranges::any_of(stage->answers(),

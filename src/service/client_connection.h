@@ -45,7 +45,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool WantsMore() const override;
   std::size_t RequestBytesMax() const override;
   bool NeedsAuthentication() const override { return !session_.IsAuthenticated(); }
-  std::size_t InFlight() const override { return IsWaiting() ? 0 : in_flight_; }
+  std::size_t InFlight() const override;
   bool IsListening() const override { return IsWaiting() || session_.IsSubscribed(); }
   ClientMemory* memory() override { return &session_.record->memory; }
 
@@ -134,6 +134,9 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   // False: the stage's last answer is a reply.
   bool BeginWaiting(const Stage& stage);
   void OnWaitingDone(const Reply& reply);
+  // Ends the wait through the log before the connection closes, so that an element that was popped
+  // meanwhile still reaches the client. If there is none, the connection closes without a reply.
+  void LeaveQueue();
   // What the client gets for a reply that this connection has a part in: EXEC's and WATCH's.
   Reply Complete(const Stage::Answer& answer);
   Reply RememberWatched(const Reply& revisions);

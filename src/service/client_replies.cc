@@ -19,6 +19,8 @@ namespace {
 // Replies are handed on once they are this long: the sink drops what is over the client's limit, so
 // that a turn full of reads of large values does not gather them all here first.
 constexpr std::size_t kSendBytes = 1 << 20;
+// A shard without a leader must not hold up a shutdown.
+constexpr Duration kLeaveQueueTimeout = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -156,6 +158,7 @@ bool ClientConnection::BeginWaiting(const Stage& stage) {
       if (waiting->owner != nullptr) waiting->owner->OnWaitingDone(result);
     });
   });
+  if (context_->feeds->is_leaving()) LeaveQueue();
   if (!waits_until_) waits_until_ = EndOfWaiting(now_, reply->timeout_ms);
   if (*waits_until_ == kNever) return true;
   lane_->PushAt(*waits_until_, [weak = std::weak_ptr(waiting_)] {
@@ -170,6 +173,24 @@ void ClientConnection::OnStageWaits() {
   stage_waits_ = true;
   SetWaiting(true);
   SendHeldMessages();
+  if (context_->feeds->is_leaving()) LeaveQueue();
+}
+
+void ClientConnection::LeaveQueue() {
+  if (waiting_ != nullptr) {
+    lane_->PushAt(context_->ports.clock->Now() + kLeaveQueueTimeout,
+                  [weak = std::weak_ptr(waiting_)] {
+                    const std::shared_ptr<Waiting> waiting = weak.lock();
+                    if (waiting == nullptr || waiting->owner == nullptr) return;
+                    waiting->owner->Obey(ClientOrder::kClose);
+                  });
+  }
+  Obey(ClientOrder::kStopWaitingWithError);
+}
+
+std::size_t ClientConnection::InFlight() const {
+  if (!IsWaiting()) return in_flight_;
+  return context_->feeds->is_leaving() ? 1 : 0;  // see LeaveQueue
 }
 
 void ClientConnection::SetWaiting(bool is_waiting) {
@@ -186,6 +207,7 @@ void ClientConnection::OnWaitingDone(const Reply& reply) {
   const std::shared_ptr<Waiting> waiting = std::exchange(waiting_, nullptr);
   waiting->owner = nullptr;
   SetWaiting(false);
+  if (reply.IsError() && context_->feeds->is_leaving()) return Obey(ClientOrder::kClose);
   if (reply.items.size() == 2 && WhyTurnedAway(reply.items[0])) {  // its slot has moved
     RouteAnew(*waiting->spec, {.encoded = reply.items[1].text});
     return LaunchStage();

@@ -132,10 +132,12 @@ void EventFeeds::Tick() {
   for (const auto& [group, replica] : context_.router.Replicas()) {
     if (drops) replica.info->events.DropOld();
     if (replica.info->waiting_clients.load(std::memory_order_relaxed) > 0) {
-      BlockedIn(group)->ForgetAbsentNodes(context_, *replica.group);
+      BlockedIn(group)->CheckNodes(context_, *replica.group);
     }
   }
   const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  const bool is_departing = IsDeparting(*state, context_.options.node);
+  if (!is_departing_.exchange(is_departing) && is_departing) ReleaseBlockedClients();
   for (const auto& [group, feed] : All()) {
     feed->AnswerPolls(context_);
     if (group == kFirstDataGroup || !state->HasEnded(group)) continue;
@@ -146,7 +148,12 @@ void EventFeeds::Tick() {
 }
 
 void EventFeeds::Leave() {
-  for (const auto& [group, feed] : All()) feed->blocked()->Leave();
+  if (!is_stopping_.exchange(true)) ReleaseBlockedClients();
+}
+
+// A connection that blocks after the order has arrived sees is_leaving.
+void EventFeeds::ReleaseBlockedClients() {
+  for (const auto& client : context_.clients.All()) client->Give(ClientOrder::kLeaveQueue);
 }
 
 void EventFeeds::RecordKeysForOthers() {

@@ -49,8 +49,12 @@ class EventFeeds {
   void Refresh() SESHAT_EXCLUDES(mutex_);
   // Call it a few times a second. May block.
   void Tick() SESHAT_EXCLUDES(mutex_);
-  // The node stops: its clients that wait get an error.
-  void Leave() SESHAT_EXCLUDES(mutex_);
+  // The node stops: its blocked clients leave their queues and are disconnected.
+  void Leave();
+  // Whether the node is about to be removed from the cluster (IsDeparting).
+  bool is_departing() const { return is_departing_.load(); }
+  // Whether it is departing or stops. No client may stay blocked then.
+  bool is_leaving() const { return is_departing() || is_stopping_.load(); }
 
   // Pre: IsPeerQuestion(request).
   void OnQuestion(NodeId from, std::string_view request, UniqueFunction<void(std::string)> reply)
@@ -65,11 +69,14 @@ class EventFeeds {
   std::shared_ptr<ShardFeed> Find(GroupId group) const SESHAT_EXCLUDES(mutex_);
   void FollowShards(MonotonicTime now) SESHAT_REQUIRES(mutex_);
   void RecordKeysForOthers() SESHAT_EXCLUDES(mutex_);
+  void ReleaseBlockedClients();
 
   ServiceContext& context_;  // it has this object
   const std::weak_ptr<ServiceContext> shared_context_;
   const std::shared_ptr<IoLane> lane_;
   std::atomic<bool> wants_keys_{false};
+  std::atomic<bool> is_departing_{false};
+  std::atomic<bool> is_stopping_{false};
 
   mutable Mutex mutex_;
   Feeds feeds_ SESHAT_GUARDED_BY(mutex_);

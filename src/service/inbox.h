@@ -18,7 +18,8 @@ enum class ClientOrder {
   kCheckSubscriptions,  // its user may have lost channels
   kStopWaiting,
   kStopWaitingWithError,
-  kGoOn,  // CLIENT PAUSE may have ended
+  kLeaveQueue,  // the node stops or departs
+  kGoOn,        // CLIENT PAUSE may have ended
 };
 
 // Where a client gets what is no reply: messages of channels.

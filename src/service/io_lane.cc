@@ -108,6 +108,7 @@ void IoLane::Release(std::uint64_t number) {
 
 void IoLane::Clear() {
   table_ = nullptr;  // it has what has this lane
+  wait_lines_.clear();
   watched_.clear();
   parked_.clear();
   MutexLock lock(mutex_);

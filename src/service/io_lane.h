@@ -5,7 +5,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <list>
+#include <map>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "router.h"
@@ -18,7 +21,12 @@
 
 namespace seshat {
 
+class RoutingStage;
 class Stage;
+
+// Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
+// arrival. Only the first of each line watches the keys.
+using WaitLines = std::map<std::string, std::list<RoutingStage*>>;
 
 // Threads: owned by its executor, except Push (thread-safe).
 class IoLane : public std::enable_shared_from_this<IoLane> {
@@ -40,6 +48,8 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   void Unwatch(Stage& stage);
   // `stage` is told every few milliseconds to try again, until it no longer IsParked().
   void Park(std::shared_ptr<Stage> stage);
+
+  WaitLines& wait_lines() { return wait_lines_; }
 
   std::uint64_t session() const { return session_; }
   // For a command that may have to be sent again. `Release` it when its reply is here, or nobody
@@ -69,6 +79,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   std::uint64_t first_number_ = 1;  // all lower numbers are released
   std::vector<std::shared_ptr<Stage>> watched_;
   std::vector<std::shared_ptr<Stage>> parked_;
+  WaitLines wait_lines_;  // its stages are in watched_
   std::vector<UniqueFunction<void()>> draining_;
   bool deadlines_armed_ = false;
   bool retries_armed_ = false;

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "blocked_clients.h"
 #include "seshat/service/service.h"
 #include "seshat/service/system_state_machine.h"
 
@@ -31,6 +32,8 @@ void Insert(std::vector<NodeId>& nodes, NodeId node) {
 constexpr std::uint64_t kLagMax = 1000;  // entries
 // After a failure; and after a command, until this node has applied it too.
 constexpr Duration kStewardPause = std::chrono::milliseconds(200);
+// A node that is alive notices within this time that it is departing, and empties its queues.
+constexpr Duration kDepartureGrace = std::chrono::milliseconds(1500);
 
 // Who comes first when voters are chosen.
 enum class VoterRank { kVoter, kLearner, kSilentVoter, kUnfit };
@@ -165,11 +168,26 @@ void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const Clu
       is_everywhere ? WantedOnEveryNode(group, state, status, now - options_.voter_silence_max)
                     : WantedMembers{.voters = shard->wanted};
   const MembersStep step = led.reconciler.Next(wanted, status, now);
+  if (group == kFirstDataGroup && step.kind == MembersStep::Kind::kChange &&
+      AwaitsDeparture(led, state, status, now)) {
+    return;
+  }
   if (step.kind != MembersStep::Kind::kNone) return Take(group, led, driver, step);
   if (group == kSystemGroup) return ForgetWhoHasLeft(led, state);
   if (!is_everywhere && present.voters == wanted.voters) {
     led.settled_version = state.shard_map_version;
   }
+}
+
+bool MemberSteward::AwaitsDeparture(Led& led, const ClusterState& state, const CoreStatus& status,
+                                    MonotonicTime now) {
+  bool awaits = false;
+  for (const FollowerStatus& follower : status.followers) {
+    if (!follower.recently_active || !IsDeparting(state, follower.id)) continue;
+    const MonotonicTime since = led.departing_since.try_emplace(follower.id, now).first->second;
+    awaits = awaits || now - since < kDepartureGrace;
+  }
+  return awaits;
 }
 
 void MemberSteward::Take(GroupId group, Led& led, GroupDriver& driver, const MembersStep& step) {

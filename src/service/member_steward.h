@@ -102,9 +102,13 @@ class MemberSteward : public std::enable_shared_from_this<MemberSteward> {
     MonotonicTime not_before;           // after one that failed
     LogIndex committed;                 // after the last step: a status with less is too old
     std::uint64_t settled_version = 0;  // of a shard map that leaves nothing to do
+    std::map<NodeId, MonotonicTime> departing_since;
   };
 
   void Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state);
+  // Whether a departing member still needs shard 1 to answer its blocked clients.
+  static bool AwaitsDeparture(Led& led, const ClusterState& state, const CoreStatus& status,
+                              MonotonicTime now);
   void Take(GroupId group, Led& led, GroupDriver& driver, const MembersStep& step);
   void Propose(GroupId group, Led& led, std::string command);
   // Marks `led` as busy until what this gives is called, on any thread.

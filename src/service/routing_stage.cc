@@ -177,6 +177,7 @@ void RoutingStage::OnTurnedAway(TurnedAway why) {
 }
 
 void RoutingStage::Conclude(Answer answer) {
+  LeaveLine();
   // A client's own number stays valid when it is turned away. A copy may still be on its way.
   if (command().may_be_applied && IsNotApplied(answer.Decoded())) {
     answer = {.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated")};
@@ -200,13 +201,34 @@ void RoutingStage::BeginWaiting(const Coordinator& coordinator) {
   if (end_of_waiting_) return OnReply(*end_of_waiting_);
   is_waiting_ = true;
   ++waits_;
-  std::map<GroupId, std::vector<std::string>> shards;
+  awaited_.clear();
   for (const auto& [row_key, revision] : coordinator.Revisions()) {
-    std::vector<std::string>& arguments = shards[calls_.table()->ShardOf(SlotOfRow(row_key))];
+    std::vector<std::string>& arguments = awaited_[calls_.table()->ShardOf(SlotOfRow(row_key))];
     if (arguments.empty()) arguments.emplace_back(kAwaitChange);
     arguments.insert(arguments.end(), {row_key, std::to_string(revision.value())});
   }
-  for (auto& [group, arguments] : shards) AwaitChange(group, std::move(arguments));
+  if (!in_line_) {
+    const auto line = lane().wait_lines().try_emplace(coordinator.nothing_yet()->signature).first;
+    in_line_ = {line, line->second.insert(line->second.end(), this)};
+  }
+  if (in_line_->line->second.front() == this) AwaitChanges();
+}
+
+void RoutingStage::LeaveLine() {
+  if (!in_line_) return;
+  const auto [line, place] = *in_line_;
+  in_line_.reset();
+  const bool was_first = place == line->second.begin();
+  line->second.erase(place);
+  if (line->second.empty()) {
+    lane().wait_lines().erase(line);
+  } else if (was_first) {
+    line->second.front()->AwaitChanges();
+  }
+}
+
+void RoutingStage::AwaitChanges() {
+  for (const auto& [group, arguments] : awaited_) AwaitChange(group, arguments);
 }
 
 void RoutingStage::AwaitChange(GroupId group, std::vector<std::string> arguments) {
@@ -236,6 +258,7 @@ void RoutingStage::StopWaiting(Reply reply) {
 
 void RoutingStage::OnAbandoned() {
   if (finished()) return;
+  LeaveLine();
   if (const std::shared_ptr<Stage> call = call_.lock()) call->Abandon();
   if (turn_.coordinator != nullptr) turn_.coordinator->Cancel();
   Finish();

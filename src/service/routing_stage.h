@@ -7,11 +7,14 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "io_lane.h"
 #include "shard_calls.h"
 #include "stage.h"
 
@@ -51,6 +54,11 @@ class RoutingStage final : public Stage {
     std::shared_ptr<Coordinator> coordinator = {};
   };
 
+  struct PlaceInLine {
+    WaitLines::iterator line;
+    std::list<RoutingStage*>::iterator place;
+  };
+
   void Start() override { TakeNext(); }
   void OnAbandoned() override;
   // A callback that calls `function` unless the stage has finished by then.
@@ -69,6 +77,9 @@ class RoutingStage final : public Stage {
   void Conclude(Answer answer);
 
   void BeginWaiting(const Coordinator& coordinator);
+  // The next command in the line takes over.
+  void LeaveLine();
+  void AwaitChanges();
   void AwaitChange(GroupId group, std::vector<std::string> arguments);
 
   const CommandSpec& spec() const { return *answers_[next_].spec; }
@@ -86,6 +97,8 @@ class RoutingStage final : public Stage {
   std::optional<Reply> end_of_waiting_;  // its reply, as soon as no attempt is under way
   bool is_waiting_ = false;              // for a change of its keys
   std::uint64_t waits_ = 0;              // answers to earlier ones are ignored
+  std::optional<PlaceInLine> in_line_;
+  std::map<GroupId, std::vector<std::string>> awaited_;  // the calls that watch its keys
 };
 
 }  // namespace seshat

@@ -323,19 +323,27 @@ void Service::RefreshMetrics() const {
     if (client->is_waiting.load(std::memory_order_relaxed)) ++blocked;
   }
   std::size_t proposals = 0;
+  std::uint64_t queued = 0;
   for (const auto& [group, replica] : context_->router.Replicas()) {
     proposals += replica.gate->bytes_in_flight();
+    queued += replica.info->waiting_clients.load(std::memory_order_relaxed);
   }
   GetMemoryGauge(metrics, labels, "proposals").Set(static_cast<double>(proposals));
   set("client_connections_blocked", "Clients that wait in a blocking command.", blocked);
+  set("shard_blocked_clients", "Blocked clients of all nodes in the replicas of this node.",
+      queued);
   set("storage_snapshot_failed", "1 while the last attempt to take a snapshot has failed, else 0.",
       context_->ports.snapshots != nullptr && context_->ports.snapshots->status().has_last_failed);
+}
+
+void Service::ReleaseBlockedClients() {
+  context_->feeds->Leave();
 }
 
 void Service::StopAccepting() {
   context_->stopping.store(true, std::memory_order_release);
   context_->running_script.StopAll();
-  context_->feeds->Leave();
+  ReleaseBlockedClients();
   for (const auto& [group, replica] : context_->router.Replicas()) {
     replica.expiry->Stop();
     replica.comparer->Stop();

@@ -59,8 +59,9 @@ void ShardCalls::Read(GroupId group, int database, Arguments arguments, Done don
   SendOwn(group, database, arguments, ForwardKind::kReads, std::move(done));
 }
 
-void ShardCalls::Write(GroupId group, int database, Arguments arguments, Done done) const {
-  SendOwn(group, database, arguments, ForwardKind::kWrites, std::move(done));
+void ShardCalls::Write(GroupId group, int database, Arguments arguments, Done done,
+                       ForwardKind kind) const {
+  SendOwn(group, database, arguments, kind, std::move(done));
 }
 
 void ShardCalls::Step(GroupId group, const v1::ShardStep& step, bool needs_room, Done done) const {

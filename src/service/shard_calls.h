@@ -34,7 +34,8 @@ class ShardCalls {
                             std::shared_ptr<const ClientRecord> client, OnAnswer done) const;
   // A command of DataCommandTable. A read that needs the log gives null.
   void Read(GroupId group, int database, Arguments arguments, Done done) const;
-  void Write(GroupId group, int database, Arguments arguments, Done done) const;
+  void Write(GroupId group, int database, Arguments arguments, Done done,
+             ForwardKind kind = ForwardKind::kWrites) const;
   // A leader whose disk is nearly full refuses it only if it `needs_room`.
   void Step(GroupId group, const v1::ShardStep& step, bool needs_room, Done done) const;
   // Until this node's replica has applied all that was acknowledged before.

@@ -258,6 +258,23 @@ TEST_F(ShardsTest, AClientWaitsForKeysOfSeveralShards) {
   EXPECT_EQ(client_.Received(), "*-1\r\n");
 }
 
+TEST_F(ShardsTest, APushWakesOneOfTheClientsThatWaitAcrossShards) {
+  std::vector<std::unique_ptr<TestClient>> workers;
+  for (int i = 0; i < 30; ++i) {
+    workers.push_back(std::make_unique<TestClient>(node_));
+    workers.back()->Run({"BLMOVE", "a", "{c}" + std::to_string(i), "LEFT", "LEFT", "0"});
+  }
+  workers.front()->Disconnect();
+
+  for (const auto& worker : std::span(workers).subspan(1)) {
+    const std::size_t before = groups_[2]->batches;
+    other_.Run({"RPUSH", "a", "x"});
+    Pass(10);
+    EXPECT_EQ(worker->Received(), "$1\r\nx\r\n");
+    EXPECT_LE(groups_[2]->batches - before, 5U);
+  }
+}
+
 TEST_F(ShardsTest, AWaitingClientFollowsItsKey) {
   client_.Run({"BLPOP", "a", "0"});
   MoveKey("a", 3, 2);

@@ -156,6 +156,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
                   UniqueFunction<void(Result<std::string>)> done);
 
   ServiceContext& context() const { return *setup_.context; }
+  const std::shared_ptr<ServiceContext>& shared_context() const { return setup_.context; }
   IoLane& lane() const { return *setup_.lane; }
   const ShardRoute& route() const { return *setup_.route; }
   // This node's replica, or null.

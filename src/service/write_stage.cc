@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -14,12 +15,14 @@
 #include "request_traces.h"
 #include "script_calls.h"
 #include "seshat/commands/data_command.h"
+#include "shard_calls.h"
 
 namespace seshat {
 namespace {
 
 // Hints followed one after the other before waiting: two nodes may point at each other for a while.
 constexpr std::size_t kRedirectionsMax = 3;
+constexpr Duration kPauseBeforeCancel = std::chrono::milliseconds(50);
 
 std::string Seconds(Duration span) {
   return fmt::format("{} s", std::chrono::duration<double>(span).count());
@@ -44,6 +47,11 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                                             : CommandOrigin{.session = retry.session,
                                                             .number = retry.number,
                                                             .answered_below = retry.number};
+  const bool cancels_wait = retry.session == lane().session();
+  if (cancels_wait) {
+    origin.answered_below = 0;  // lower numbers of the lane may be in flight
+    may_be_applied_ = true;
+  }
   origin.runs_scripts = runs_scripts;
   origin.is_monitored = runs_scripts && context().monitors.any();
   origin.is_out_of_memory = runs_scripts && context().settings.IsOutOfMemory();
@@ -61,7 +69,8 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                    {origin.session, origin.number},
                    std::move(command),
                    origin_at,
-                   runs_scripts});
+                   runs_scripts,
+                   cancels_wait || origin.node != 0});
 }
 
 void WriteStage::Start() {
@@ -119,7 +128,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
       still_open.push_back(std::move(open_[i]));
       if (!refusal.has_value()) refusal = std::move(outcome);
     } else {
-      Answer(open_[i], Refusal(outcome.error));
+      Fail(open_[i], Refusal(outcome.error));
     }
   }
   open_ = std::move(still_open);
@@ -223,7 +232,32 @@ void WriteStage::Answer(const Open& open, Reply reply) {
   OnAnswered(open);
 }
 
-void WriteStage::OnAnswered(const Open& open) {
+void WriteStage::Fail(const Open& open, Reply error) {
+  const bool may_be_waiting = open.may_wait && (may_be_applied_ || !IsNotApplied(error));
+  Settle(open.index, std::move(error));
+  OnAnswered(open, /*keeps_number=*/may_be_waiting);
+  if (may_be_waiting) CancelWait(open.number);
+}
+
+void WriteStage::CancelWait(const CommandNumber& number) {
+  const ShardCalls calls(shared_context(), lane().shared_from_this());
+  lane().PushAt(calls.Now() + kPauseBeforeCancel, [calls, shard = group(), number] {
+    if (calls.is_stopping() || calls.table()->FindGroup(shard) == nullptr) {
+      return calls.lane().Release(number.number);
+    }
+    constexpr std::array<std::string_view, 3> kNoOp = {"seshat.endwaiting", "0", "GONE"};
+    const UnsentCommand no_op{
+        .encoded = EncodeClientCommand(0, kNoOp), .kind = ForwardKind::kUpkeep, .retry = number};
+    calls.Send(shard, *DataCommandTable().Find(kNoOp[0]), no_op, nullptr,
+               [calls, shard](const Stage::Answer& answer) {
+                 if (const auto waiting = ReadWaitingReply(answer.reply, answer.encoded)) {
+                   calls.context().feeds->BlockedIn(shard)->End(waiting->number, WaitingEnd::kGone);
+                 }
+               });
+  });
+}
+
+void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   const bool is_of_lane = open.number.session == lane().session();
   if (answers_[open.index].WhyTurnedAway()) {
     answers_[open.index].unsent = std::make_unique<UnsentCommand>(
@@ -233,7 +267,7 @@ void WriteStage::OnAnswered(const Open& open) {
                       .may_be_applied = !is_of_lane && may_be_applied_});
     if (is_of_lane) turned_away_.push_back(open.number.number);
   } else {
-    if (is_of_lane) lane().Release(open.number.number);
+    if (is_of_lane && !keeps_number) lane().Release(open.number.number);
     if (client() != nullptr) NoteIfSlow(context(), *client(), open.command, age());
   }
   // The shard needs these replies as long as a command behind them may come again.
@@ -242,7 +276,7 @@ void WriteStage::OnAnswered(const Open& open) {
 }
 
 void WriteStage::End(const Reply& reply) {
-  for (const Open& open : open_) Answer(open, reply);
+  for (const Open& open : open_) Fail(open, reply);
   Finish();
 }
 

@@ -26,7 +26,8 @@ class WriteStage final : public Stage {
   // Before Launch. `command` is a DataCommand. A read may stand behind a write: it runs at its
   // place in the log.
   // `retry`: the client's own session and number (CLIENT IDEMPOTENCY), or none. Such a command is
-  // alone in its stage, because no other can follow its number.
+  // alone in its stage, because no other can follow its number. With the lane's session: the number
+  // of a blocking command whose outcome is unknown (CancelWait).
   void Add(const CommandSpec& spec, std::string command, bool runs_scripts = false,
            const CommandNumber& retry = {});
   // One connection does not fill a group's queue at the others' expense: what is left goes next.
@@ -56,6 +57,7 @@ class WriteStage final : public Stage {
     std::string command;        // kept, because a refused proposal does not come back
     std::size_t origin_at = 0;  // in `command`
     bool runs_scripts = false;
+    bool may_wait = false;  // its number may belong to a client in one of the shard's queues
   };
   enum class Phase { kIdle, kProposed, kForwarded };
 
@@ -70,7 +72,13 @@ class WriteStage final : public Stage {
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);
   void Answer(const Open& open, Reply reply);
-  void OnAnswered(const Open& open);
+  // With an error that does not come from applying the command.
+  void Fail(const Open& open, Reply error);
+  void OnAnswered(const Open& open, bool keeps_number = false);
+  // Nobody listens for a blocking command any more, but it may have begun to wait and would take an
+  // element. Sends a no-op under its number until the shard replies: that returns the command's
+  // kept reply, which names the wait to end, or keeps a late copy from running.
+  void CancelWait(const CommandNumber& number);
   // Gives every open command this reply and finishes.
   void End(const Reply& reply);
   // What to answer when the last attempt did nothing: an earlier one may have.

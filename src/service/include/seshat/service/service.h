@@ -183,6 +183,9 @@ class Service final : public RequestHandlerFactory {
   // every few seconds.
   void RefreshMetrics() const;
 
+  // Takes this node's blocked clients out of their queues and disconnects them. Call it before
+  // their connections are drained: they count as in flight until they are out.
+  void ReleaseBlockedClients();
   // From now on commands that need a group are answered with "CLUSTERDOWN ...; not applied", and
   // expiry stops. Call before the groups are stopped; IsIdle() tells when what was in flight has
   // been answered.
