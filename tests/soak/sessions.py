@@ -1,0 +1,120 @@
+"""Connections that classify each reply: applied, not applied, outcome unknown, or wrong."""
+
+import dataclasses
+import enum
+import reprlib
+from collections.abc import Sequence
+
+from resp_connection import Command, Connection, ErrorReply, Reply, Word, first_error
+
+REPLY_TIMEOUT_S = 120
+# The errors that a fault or an overload may cause. Any other error is a wrong answer.
+TRANSIENT = ("CLUSTERDOWN", "TRYAGAIN", "UNKNOWN", "BUSY ", "OOM no room", "EXECABORT")
+
+
+class Violation(Exception):
+    """The cluster broke a promise. Ends the run."""
+
+
+class Unavailable(Exception):
+    """A request got no definite answer. The caller may try again."""
+
+
+class Outcome(enum.Enum):
+    APPLIED = enum.auto()
+    NOT_APPLIED = enum.auto()
+    UNKNOWN = enum.auto()
+
+
+def outcome_of(reply: Reply) -> Outcome:
+    if not isinstance(reply, ErrorReply):
+        return Outcome.APPLIED
+    if reply.text.endswith("; not applied") or reply.text.startswith("EXECABORT"):
+        return Outcome.NOT_APPLIED
+    return Outcome.UNKNOWN
+
+
+def require_answers(replies: list[Reply]) -> list[Reply]:
+    for reply in replies:
+        if isinstance(reply, ErrorReply):
+            raise Unavailable(reply.text)
+    return replies
+
+
+class _Abbreviation(reprlib.Repr):
+    def repr_bytes(self, value: bytes, level: int) -> str:
+        return repr(value) if len(value) <= 40 else f"{value[:16]!r}... ({len(value)} bytes)"
+
+
+def brief(value: object) -> str:
+    """A command or reply, short enough for a message."""
+    return _Abbreviation().repr(value)
+
+
+@dataclasses.dataclass(frozen=True)
+class Endpoint:
+    """One process of a node. A restart gives a new endpoint."""
+
+    node_id: int
+    port: int
+    pid: int
+
+
+class Session:
+    """A connection to one endpoint. It is reopened after each error, so that no MULTI or WATCH
+    outlives a failed request."""
+
+    def __init__(self, endpoint: Endpoint, database: int) -> None:
+        self.endpoint, self._database = endpoint, database
+        self._connection: Connection | None = None
+
+    def close(self) -> None:
+        if self._connection:
+            self._connection.close()
+        self._connection = None
+
+    def send(self, commands: Sequence[Command]) -> list[Reply]:
+        """Returns transient errors as replies. A lost connection is an unknown outcome."""
+        try:
+            connection = self._connection or self._connect()
+        except (OSError, Unavailable) as error:
+            self.close()
+            return [ErrorReply(f"cannot connect: {error}; not applied")] * len(commands)
+        try:
+            replies = connection.pipeline(commands)
+        except OSError as error:
+            self.close()
+            return [ErrorReply(f"UNKNOWN outcome: {error}")] * len(commands)
+        for command, reply in zip(commands, replies, strict=True):
+            if error_reply := first_error(reply):
+                self.close()
+                if error_reply is not reply or not reply.text.startswith(TRANSIENT):
+                    raise self.wrong(command, error_reply.text, "no error")
+        return replies
+
+    def run(self, commands: Sequence[Command]) -> list[Reply]:
+        """Raises Unavailable on a transient error."""
+        return require_answers(self.send(commands))
+
+    def call(self, *command: Word) -> Reply:
+        return self.run([command])[0]
+
+    def transact(self, commands: Sequence[Command]) -> Reply:
+        """Returns the reply of EXEC, like send()."""
+        # Sent alone: after a failed MULTI the commands would run one by one.
+        if isinstance(begun := self.send([("MULTI",)])[0], ErrorReply):
+            return ErrorReply(f"MULTI failed: {begun.text}; not applied")
+        return self.send([*commands, ("EXEC",)])[-1]
+
+    def expect(self, command: Command, got: Reply, wanted: Reply) -> None:
+        if got != wanted:
+            raise self.wrong(command, brief(got), brief(wanted))
+
+    def wrong(self, command: Command, got: str, wanted: str) -> Violation:
+        return Violation(f"wrong answer from node {self.endpoint.node_id} to {brief(command)}\n"
+                         f"  got:      {got}\n  expected: {wanted}")
+
+    def _connect(self) -> Connection:
+        self._connection = Connection(self.endpoint.port, REPLY_TIMEOUT_S)
+        require_answers([self._connection.call("SELECT", self._database)])
+        return self._connection

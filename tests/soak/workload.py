@@ -1,0 +1,167 @@
+"""What all workloads share: the state of the run, generated values, and the worker thread."""
+
+import random
+import threading
+import time
+import traceback
+from collections.abc import Callable
+from typing import TypeVar
+
+from resp_connection import Reply, Word
+from sessions import Endpoint, Session, Unavailable, Violation
+
+T = TypeVar("T")
+
+VALUE_BYTES_MAX = 16 << 20
+NOISE_OFFSETS = 32 << 20
+RETRY_PAUSE_S = 0.2
+
+
+class Aborted(Exception):
+    """Another thread has failed the run."""
+
+
+class Run:
+    """The state that all threads share."""
+
+    def __init__(self, seed: int, timeout_s: float) -> None:
+        self.seed, self.timeout_s = seed, timeout_s
+        self.endpoints: list[Endpoint] = []  # open to workers; replaced, never changed in place
+        self.failure = ""
+        self._failed = threading.Event()
+        self._began = time.monotonic()
+        self._noise = random.Random(seed).randbytes(NOISE_OFFSETS + VALUE_BYTES_MAX)
+
+    def noise(self, size: int, *identity: int) -> bytes:
+        """Incompressible bytes that depend only on the seed and the arguments."""
+        offset = hash(identity) % NOISE_OFFSETS
+        return self._noise[offset:offset + size]
+
+    def elapsed_s(self) -> float:
+        return time.monotonic() - self._began
+
+    def say(self, text: str) -> None:
+        minutes, seconds = divmod(int(self.elapsed_s()), 60)
+        print(f"{minutes:3}:{seconds:02} {text}\n", end="", flush=True)
+
+    def guard(self, name: str, work: Callable[[], object]) -> None:
+        """Runs `work`. Its exception fails the run; only the first failure is kept."""
+        try:
+            work()
+        except Aborted:
+            pass
+        except Violation as violation:
+            self.fail(f"{name}: {violation}")
+        except Exception:
+            self.fail(f"{name}: error in the driver\n{traceback.format_exc()}")
+
+    def fail(self, reason: str) -> None:
+        self.failure = self.failure or reason
+        self._failed.set()
+
+    def pause(self, seconds: float) -> None:
+        if self._failed.wait(seconds):
+            raise Aborted
+
+    def wait_until(self, condition: Callable[[], T | None], what: Callable[[], str]) -> T:
+        deadline = time.monotonic() + self.timeout_s
+        while not (value := condition()):
+            if time.monotonic() > deadline:
+                raise Violation(f"not within {self.timeout_s:.0f} s: {what()}")
+            self.pause(RETRY_PAUSE_S)
+        return value
+
+    def retry(self, attempt: Callable[..., T], *arguments: object) -> T:
+        deadline = time.monotonic() + self.timeout_s
+        while True:
+            self.pause(0)
+            try:
+                return attempt(*arguments)
+            except Unavailable as error:
+                if time.monotonic() > deadline:
+                    raise Violation(f"no answer for {self.timeout_s:.0f} s: {error}") from None
+            self.pause(RETRY_PAUSE_S)
+
+
+class Workload:
+    """Owns some keys, and the model of them.
+
+    `lock` guards the model. A step makes one attempt and raises Unavailable, so no thread holds the
+    lock while it waits for the cluster to return.
+    """
+
+    database = 0
+
+    def __init__(self, run: Run, name: str, interval_s: float) -> None:
+        self.run, self.name, self.interval_s = run, name, interval_s
+        self.random = random.Random(f"{run.seed} {name}")
+        self.lock = threading.Lock()
+        self.steps = 0
+        self.retries = 0
+        self.last_error = ""
+        self._sessions: dict[Endpoint, Session] = {}
+
+    def load(self) -> None:
+        """Writes the initial data. No worker runs yet."""
+
+    def step(self) -> None:
+        """Writes or reads a little, and checks the replies. Called with the lock held."""
+        raise NotImplementedError
+
+    def probe(self, session: Session) -> None:
+        """Checks a sample by point reads through a node that has just started."""
+
+    def verify(self) -> None:
+        """Checks all data. The workers are idle."""
+
+    def key_count(self) -> tuple[int, int]:
+        """The least and the most keys that it may have in database 0."""
+        return 0, 0
+
+    def begin_backup(self) -> None:
+        """Until end_backup(), every state of the model is one that the backup may hold."""
+
+    def end_backup(self) -> None:
+        pass
+
+    def restore(self) -> None:
+        """Resets the model to the states that the backup may hold. All nodes are down."""
+
+    def session(self) -> Session:
+        """A session with a random node."""
+        endpoints = self.run.endpoints
+        for gone in self._sessions.keys() - endpoints:
+            self._sessions.pop(gone).close()
+        if not endpoints:
+            raise Unavailable("no node is running")
+        endpoint = self.random.choice(endpoints)
+        if endpoint not in self._sessions:
+            self._sessions[endpoint] = Session(endpoint, self.database)
+        return self._sessions[endpoint]
+
+    def call(self, *command: Word) -> Reply:
+        return self.session().call(*command)
+
+    def work(self, is_enabled: threading.Event) -> None:
+        """The worker thread. It rests at least as long as it works, to leave CPU to the nodes."""
+        last_success = time.monotonic()
+        while True:
+            began = time.monotonic()
+            try:
+                with self.lock:
+                    is_idle = not is_enabled.is_set() or not self.run.endpoints
+                    if not is_idle:
+                        self.step()
+                        self.steps += 1
+            except Unavailable as error:
+                self.retries += 1
+                self.last_error = str(error)
+                if time.monotonic() - last_success > self.run.timeout_s:
+                    raise Violation(f"no step succeeded for {self.run.timeout_s:.0f} s; "
+                                    f"the last error: {error}") from None
+                self.run.pause(max(RETRY_PAUSE_S, self.interval_s / 20))
+                continue
+            busy_s = min(time.monotonic() - began, 1)
+            self.run.pause(RETRY_PAUSE_S if is_idle else
+                           max(self.interval_s * self.random.uniform(0.5, 1.5), busy_s))
+            last_success = time.monotonic()
