@@ -361,7 +361,7 @@ STREAMS = (
 TRANSACTIONS_AND_SCRIPTS = (
     constant("MULTI; HSET tmp {m} x; GET key:{j}; EXEC", HASH),
     linear("MULTI; [/10 INCR key:{j};] EXEC"),
-    linear("MULTI; [/10 SET key:{j} {j}; MEMORY USAGE text;] EXEC"),
+    linear("MULTI; [/5 SET key:{j} {j}; MEMORY USAGE text;] EXEC"),
     linear("MULTI; [/10 INCR key:{j};] DISCARD"),
     constant("WATCH hash; UNWATCH"),
     linear("WATCH [/10 key:{j}]; MULTI; SET tmp x; EXEC"),

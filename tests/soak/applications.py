@@ -11,9 +11,9 @@ from workload import Run, Workload
 class Counters(Workload):
     """INCR counts exactly once if acknowledged, and at most once if its outcome is unknown."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: Run, count: int) -> None:
         super().__init__(run, "counters", 0.05)
-        self._least = {f"counter:{i}": 100 for i in range(1000)}
+        self._least = {f"counter:{i}": 100 for i in range(count)}
         self._most = dict(self._least)
         self._backup = self._least, self._most
 

@@ -70,19 +70,17 @@ class Registers(Workload):
             self.run.retry(self._write, indexes, LOADED)
 
     def step(self) -> None:
-        indexes = self._sample(min(10, self.data.batch))
-        self._recent = [*indexes, *self._recent][:min(1000, self.data.batch)]
+        indexes = self._sample(10)
+        self._recent = [*indexes, *self._recent][:self._sample_size(100)]
         self._last_version += 1
         erases = self.data.erase and self.random.random() < 0.1
         self._write(indexes, -self._last_version if erases else self._last_version)
-        others = self._sample(min(20, self.data.batch - 1))
+        others = self._sample(20) if self.data.batch > 1 else []
         self._check(self.session(), [*indexes, *others])
 
     def probe(self, session: Session) -> None:
         with self.lock:
-            self._check(session, self._sample(min(500, self.data.batch)))
-            if self.data.batch > 1:
-                self._check(session, self._recent[:100])
+            self._check(session, list({*self._sample(300), *self._recent}))
 
     def verify(self) -> None:
         with self.lock:
@@ -110,8 +108,11 @@ class Registers(Workload):
         everything = range(self.data.count)
         return [everything[i:i + self.data.batch] for i in everything[::self.data.batch]]
 
-    def _sample(self, count: int) -> list[int]:
-        return self.random.sample(range(self.data.count), min(count, self.data.count))
+    def _sample_size(self, most: int) -> int:
+        return min(most, self.data.batch, 1 + self.data.count // 50)
+
+    def _sample(self, most: int) -> list[int]:
+        return self.random.sample(range(self.data.count), self._sample_size(most))
 
     def _existing(self) -> tuple[int, int]:
         erased = sum(version < 0 for index, version in self.versions.current.items()
@@ -152,8 +153,7 @@ class Registers(Workload):
         return session.send(commands)
 
     def _check(self, session: Session, indexes: Sequence[int]) -> None:
-        if indexes:
-            self._compare(session, indexes, session.run([self.data.read(i) for i in indexes]))
+        self._compare(session, indexes, session.run([self.data.read(i) for i in indexes]))
 
     def _verify_batch(self, indexes: Sequence[int]) -> None:
         session = self.session()

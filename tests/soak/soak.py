@@ -40,7 +40,7 @@ SHRUNK_OPEN_FILES = 256
 SHRUNK_SETTINGS = {
     "SESHAT_STORAGE_BLOCK_CACHE_BYTES": "1MiB",
     "SESHAT_STORAGE_ROW_CACHE_BYTES": "1MiB",
-    "SESHAT_STORAGE_WRITE_BUFFER_BYTES": "4MiB",
+    "SESHAT_STORAGE_WRITE_BUFFER_BYTES": "8MiB",
     "SESHAT_SNAPSHOTS_LOG_BYTES": "4MiB",
     "SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "1MiB",
     "SESHAT_STATE_COMPARISON_SECONDS": "5",
@@ -50,7 +50,8 @@ SHRUNK_SETTINGS = {
 def create_workloads(run: Run, scale: float, duration_s: float) -> list[Workload]:
     ledger, producer = Ledger(run, max(100, round(1_000_000 * scale))), Producer(run)
     datasets = Datasets(run, scale, rare_interval_s=max(5, duration_s / 30)).all()
-    return [Counters(run), ledger, *[Registers(run, dataset) for dataset in datasets],
+    return [Counters(run, max(100, round(1000 * scale))), ledger,
+            *[Registers(run, dataset) for dataset in datasets],
             producer, *[Consumer(run, producer, timeout_s) for timeout_s in (0, 1, 60)],
             LedgerFollower(run, ledger),
             Expiry(run, min(60, max(5, duration_s / 60)), max(100, round(20_000 * scale)))]
