@@ -1,5 +1,5 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
-.PHONY: run test check check-full lint bench format
+.PHONY: run test check check-full lint bench bench-growth soak format
 
 run:
 	./scripts/run
@@ -18,6 +18,12 @@ lint:
 
 bench:
 	./scripts/bench
+
+bench-growth:
+	./scripts/bench-growth $(ARGS)
+
+soak:
+	./scripts/soak $(ARGS)
 
 format:
 	./scripts/format

@@ -13,7 +13,7 @@ def test_every_answer_matches_the_model_through_every_kind_of_fault(tmp_path):
     # Its progress and failure go to the captured output. Its nodes die with it.
     soak = subprocess.run(
         [sys.executable, "-B", SOAK, "--binary", BINARY, "--directory", tmp_path, "--seed", "1",
-         "--scale", "0.002", "--shrink-storage", "--shards", "4", "--duration", "30",
+         "--scale", "0.002", "--shrink-storage", "--shards", "8", "--duration", "30",
          "--timeout", "180"], timeout=570, check=False)
 
     assert soak.returncode == 0

@@ -16,6 +16,7 @@ class Counters(Workload):
         self._least = {f"counter:{i}": 100 for i in range(count)}
         self._most = dict(self._least)
         self._backup = self._least, self._most
+        self._is_restored = False
 
     def load(self) -> None:
         commands = [("SET", key, value, "NX") for key, value in self._least.items()]
@@ -52,11 +53,14 @@ class Counters(Workload):
     def restore(self) -> None:
         with self.lock:
             self._least, self._most = self._backup
+            self._is_restored = True
 
     def _check_all(self, session: Session) -> None:
         replies = session.run([("GET", key) for key in self._least])
         for key, reply in zip(self._least, replies, strict=True):
             self._observe(session, ("GET", key), key, reply)
+        if self._is_restored:  # no INCR of the former cluster can arrive late
+            self._most, self._is_restored = dict(self._least), False
 
     def _observe(self, session: Session, command: Command, key: str, reply: Reply) -> None:
         if reply is None or not self._least[key] <= int(reply) <= self._most[key]:
@@ -284,7 +288,6 @@ class Producer(Workload):
     def restore(self) -> None:
         with self.lock:
             self._required, self._optional = [], set(range(1, self.last_job + 1))
-            self.delivered.clear()
 
     def _check(self, session: Session) -> list[int]:
         """Returns the jobs that are done."""
@@ -317,6 +320,10 @@ class Consumer(Workload):
         if reply is None or int(reply) > producer.last_job or int(reply) in producer.delivered:
             raise session.wrong(command, brief(reply), "a job that no consumer has had")
         producer.delivered.add(int(reply))
+
+    def restore(self) -> None:
+        with self.lock:
+            self._producer.delivered.clear()
 
 
 @dataclasses.dataclass

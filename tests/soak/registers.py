@@ -48,6 +48,10 @@ class Versions:
     def allow(self, index: int, version: int) -> None:
         self.unknown.setdefault(index, []).append(version)
 
+    def forget_unknown(self, last_version: int) -> None:
+        self.unknown = {index: later for index, versions in self.unknown.items()
+                        if (later := [each for each in versions if abs(each) > last_version])}
+
     def confirm(self, index: int, version: int) -> None:
         self.current[index] = version
         self.unknown[index].remove(version)
@@ -64,6 +68,7 @@ class Registers(Workload):
         self._recent: list[int] = []
         self._backup = Versions()
         self._is_backing_up = False
+        self._last_before_restore = LOADED - 1
 
     def load(self) -> None:
         for indexes in self._batches():
@@ -80,12 +85,15 @@ class Registers(Workload):
 
     def probe(self, session: Session) -> None:
         with self.lock:
-            self._check(session, list({*self._sample(300), *self._recent}))
+            for indexes in self._sample(300), self._recent:
+                self._check(session, indexes)
 
     def verify(self) -> None:
         with self.lock:
             for indexes in self._batches():
                 self.run.retry(self._verify_batch, indexes)
+            # The cluster from before a restore is gone, so its writes cannot arrive late.
+            self.versions.forget_unknown(self._last_before_restore)
             if self.data.length:
                 self.run.retry(self._verify_length, self.data.length)
 
@@ -102,7 +110,7 @@ class Registers(Workload):
 
     def restore(self) -> None:
         with self.lock:
-            self.versions = self._backup
+            self.versions, self._last_before_restore = self._backup, self._last_version
 
     def _batches(self) -> list[range]:
         everything = range(self.data.count)

@@ -49,7 +49,7 @@ SHRUNK_SETTINGS = {
 
 def create_workloads(run: Run, scale: float, duration_s: float) -> list[Workload]:
     ledger, producer = Ledger(run, max(100, round(1_000_000 * scale))), Producer(run)
-    datasets = Datasets(run, scale, rare_interval_s=max(5, duration_s / 30)).all()
+    datasets = Datasets(run, scale).all()
     return [Counters(run, max(100, round(1000 * scale))), ledger,
             *[Registers(run, dataset) for dataset in datasets],
             producer, *[Consumer(run, producer, timeout_s) for timeout_s in (0, 1, 60)],
@@ -172,6 +172,9 @@ class Soak:
             if self.run.elapsed_s() > next_report_s:
                 next_report_s += PROGRESS_INTERVAL_S
                 self.run.say(f"    [{self.phase}] {self.steps()}; {self.nodes.usage}")
+                if error := self.run.last_error:
+                    self.run.last_error = ""
+                    self.run.say(f"      the latest transient error: {error}")
             self.run.pause(1)
 
     def steps(self) -> str:
@@ -219,6 +222,7 @@ def main() -> int:
     try:
         run.guard("driver", soak.main)
     finally:
+        run.end()
         soak.nodes.kill_all()
     run.say(f"{soak.steps()}; faults: {dict(soak.counts)}")
     run.say(f"peaks: {soak.nodes.peak}")

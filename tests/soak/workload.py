@@ -18,7 +18,7 @@ RETRY_PAUSE_S = 0.2
 
 
 class Aborted(Exception):
-    """Another thread has failed the run."""
+    """The run has failed in another thread, or has ended."""
 
 
 class Run:
@@ -28,7 +28,8 @@ class Run:
         self.seed, self.timeout_s = seed, timeout_s
         self.endpoints: list[Endpoint] = []  # open to workers; replaced, never changed in place
         self.failure = ""
-        self._failed = threading.Event()
+        self.last_error = ""  # a transient one, for the progress report
+        self._ended = threading.Event()
         self._began = time.monotonic()
         self._noise = random.Random(seed).randbytes(NOISE_OFFSETS + VALUE_BYTES_MAX)
 
@@ -57,10 +58,13 @@ class Run:
 
     def fail(self, reason: str) -> None:
         self.failure = self.failure or reason
-        self._failed.set()
+        self.end()
+
+    def end(self) -> None:
+        self._ended.set()
 
     def pause(self, seconds: float) -> None:
-        if self._failed.wait(seconds):
+        if self._ended.wait(seconds):
             raise Aborted
 
     def wait_until(self, condition: Callable[[], T | None], what: Callable[[], str]) -> T:
@@ -78,6 +82,7 @@ class Run:
             try:
                 return attempt(*arguments)
             except Unavailable as error:
+                self.last_error = str(error)
                 if time.monotonic() > deadline:
                     raise Violation(f"no answer for {self.timeout_s:.0f} s: {error}") from None
             self.pause(RETRY_PAUSE_S)
@@ -144,6 +149,7 @@ class Workload:
 
     def work(self, is_enabled: threading.Event) -> None:
         """The worker thread. It rests at least as long as it works, to leave CPU to the nodes."""
+        self.run.pause(self.interval_s * self.random.random())
         last_success = time.monotonic()
         while True:
             began = time.monotonic()
@@ -156,10 +162,11 @@ class Workload:
             except Unavailable as error:
                 self.retries += 1
                 self.last_error = str(error)
+                self.run.last_error = f"{self.name}: {error}"
                 if time.monotonic() - last_success > self.run.timeout_s:
                     raise Violation(f"no step succeeded for {self.run.timeout_s:.0f} s; "
                                     f"the last error: {error}") from None
-                self.run.pause(max(RETRY_PAUSE_S, self.interval_s / 20))
+                self.run.pause(max(RETRY_PAUSE_S, self.interval_s / 4))
                 continue
             busy_s = min(time.monotonic() - began, 1)
             self.run.pause(RETRY_PAUSE_S if is_idle else
