@@ -24,6 +24,7 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kOpOverheadBytes = 24;
+constexpr std::size_t kCachedBatchBytesMax = std::size_t{128} << 20;
 
 // Of this thread, on a processor.
 std::chrono::nanoseconds ThreadTime() {
@@ -165,8 +166,7 @@ void RocksStateStore::Write(GroupId group, StateBatch batch) {
   }
 }
 
-bool RocksStateStore::WriteAtomically(GroupId group, const Family& family,
-                                      const StateBatch& batch) {
+bool RocksStateStore::WriteAtomically(GroupId group, const Family& family, StateBatch& batch) {
   std::size_t bytes = kOpOverheadBytes;
   for (const StateOp& op : batch.ops) {
     bytes += kOpOverheadBytes + op.key.size() + (op.value ? op.value->size() : 0);
@@ -190,7 +190,15 @@ bool RocksStateStore::WriteAtomically(GroupId group, const Family& family,
     family.deleted_keys().Add(key);
   }
   AddOps(batch, family.handle(), out);
-  family.rows().BeginChange(batch);
+  if (bytes > kCachedBatchBytesMax) {
+    // The memtable is about to hold a third copy. The cache is emptied instead of being updated.
+    for (StateOp& op : batch.ops) {
+      if (op.value) std::string().swap(*op.value);
+    }
+    family.rows().BeginChange({.clear_all_but_prefix = {}, .erased_prefixes = {""}, .ops = {}});
+  } else {
+    family.rows().BeginChange(batch);
+  }
   // A start reads who the members are before their log is applied: that is in both logs.
   const bool is_written = group == kSystemGroup ? database_.Write(out, "cannot write applied state")
                                                 : database_.WriteApplied(out);

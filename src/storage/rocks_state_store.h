@@ -32,7 +32,7 @@ class RocksStateStore : public StateStore {
 
  private:
   // Writes `batch` in one step. False: the node is stopping.
-  bool WriteAtomically(GroupId group, const Family& family, const StateBatch& batch);
+  bool WriteAtomically(GroupId group, const Family& family, StateBatch& batch);
   // The same for a batch that erases too many rows to list in memory. Durability: synced at return.
   Status WriteAsTableFiles(GroupId group, const Family& family, const StateBatch& batch);
   // Has the family flushed when it would take long to apply again what it has only in memory.
