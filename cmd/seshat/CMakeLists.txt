@@ -4,7 +4,17 @@ add_executable(seshat
   inspect_command.cc inspection_output.cc leader_command.cc main.cc member_progress.cc
   node_command.cc port_owner.cc recover_command.cc restore_command.cc serve_command.cc
   snapshot_command.cc snapshot_create_command.cc snapshot_fetch_command.cc status_command.cc
-  shard_command.cc)
+  shard_command.cc admin_address.cc migrate_command.cc)
+# Runs in every build. A new commit recompiles only the generated file.
+set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
+add_custom_target(seshat_build_commit
+  COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_SOURCE_DIR} -DOUTPUT=${build_commit}
+          -P ${CMAKE_SOURCE_DIR}/cmake/BuildCommit.cmake
+  BYPRODUCTS ${build_commit}
+  VERBATIM)
+add_dependencies(seshat seshat_build_commit)
+target_sources(seshat PRIVATE ${build_commit})
+set_source_files_properties(${build_commit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(seshat PRIVATE seshat::admin seshat::node seshat::rpc seshat::service
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")
@@ -16,7 +26,7 @@ if(NOT SESHAT_SANITIZE)
 endif()
 
 if(SESHAT_TESTS)
-  seshat_test(seshat_command_test SOURCES answer_output.cc port_owner.cc port_owner_test.cc
+  seshat_test(seshat_command_test SOURCES admin_address.cc answer_output.cc port_owner.cc port_owner_test.cc
                                           status_command.cc status_command_test.cc
               LIBRARIES seshat::rpc seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json)
 endif()

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "answer_output.h"
+#include "seshat/admin/group_names.h"
 #include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
@@ -41,6 +42,25 @@ Result<OperatorAnswer> FollowToLeader(const OperatorClient& node,
   return answer;
 }
 
+// A call that fails has no response, so the asked node's status supplies the fields.
+std::string TransferJson(const OperatorClient& node, GroupId group, const OperatorAnswer& answer,
+                         const v1::TransferLeadershipResponse& response) {
+  TransferAnswer shown{.outcome = answer.outcome,
+                       .node = NodeId(response.node_id()),
+                       .leader = NodeId(response.leader()),
+                       .leader_address = answer.leader_address,
+                       .problem = answer.problem};
+  v1::StatusReport status;
+  if (answer.outcome != ControlOutcome::kDone) {
+    status = node.GetStatus().value_or(status);
+    shown.node = NodeId(status.node_id());
+    for (const v1::GroupReport& each : status.groups()) {
+      if (each.group_id() == group.value()) shown.leader = NodeId(each.leader());
+    }
+  }
+  return ToJson(shown, group, status);
+}
+
 }  // namespace
 
 int RunLeaderTransfer(const OperatorClient& node, const LeaderTransferOptions& options,
@@ -50,10 +70,13 @@ int RunLeaderTransfer(const OperatorClient& node, const LeaderTransferOptions& o
   request.set_to(options.to);
   v1::TransferLeadershipResponse response;
   const Result<OperatorAnswer> answer = FollowToLeader(node, request, response);
-  return PrintAnswer("leader transfer", answer, &response,
+  const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
+    return TransferJson(node, ParseGroupName(options.group).value(), given, response);
+  };
+  return PrintAnswer("leader transfer", answer,
                      fmt::format("node {} leads group {} now; node {} handed over",
                                  response.leader(), options.group, response.node_id()),
-                     as_json);
+                     as_json ? to_json : nullptr);
 }
 
 }  // namespace seshat

@@ -8,15 +8,20 @@
 #include <utility>
 #include <vector>
 
+#include "admin_address.h"
 #include "backup_command.h"
+#include "build_commit.h"
 #include "cluster_command.h"
 #include "inspect_command.h"
 #include "leader_command.h"
+#include "migrate_command.h"
 #include "node_command.h"
 #include "recover_command.h"
 #include "restore_command.h"
 #include "serve_command.h"
 #include "seshat/admin/group_names.h"
+#include "seshat/base/try.h"
+#include "seshat/commands/applied_state.h"
 #include "seshat/node/node_config.h"
 #include "seshat/rpc/operator_client.h"
 #include "shard_command.h"
@@ -83,20 +88,28 @@ ConfigSources SourcesOf(const CLI::App& serve, const ServeFlags& flags) {
 // For the commands that ask a running node: which one, by what secret, and how they print.
 struct OperatorFlags {
   std::string address;
+  std::string admin_address;  // instead of `address`
   std::string secret_file;
   bool as_json = false;
 };
 
 void AddOperatorFlags(CLI::App& command, OperatorFlags& flags) {
-  command
-      .add_option("--addr", flags.address,
-                  "a node's internal address; default: SESHAT_INTERNAL_ADDR, else 127.0.0.1:7379")
+  const CLI::Validator is_endpoint(
+      [](const std::string& text) {
+        return ParseEndpoint(text) ? std::string() : text + ": allowed: HOST:PORT";
+      },
+      "");
+  CLI::Option* const address =
+      command
+          .add_option(
+              "--addr", flags.address,
+              "a node's internal address; default: SESHAT_INTERNAL_ADDR, else 127.0.0.1:7379")
+          ->option_text("H:P")
+          ->check(is_endpoint);
+  command.add_option("--admin", flags.admin_address, "a node's admin address, instead of --addr")
       ->option_text("H:P")
-      ->check(CLI::Validator(
-          [](const std::string& text) {
-            return ParseEndpoint(text) ? std::string() : text + ": allowed: HOST:PORT";
-          },
-          ""));
+      ->check(is_endpoint)
+      ->excludes(address);
   command
       .add_option("--cluster-secret-file", flags.secret_file,
                   "the file that the nodes have; default: SESHAT_CLUSTER_SECRET_FILE")
@@ -114,7 +127,11 @@ Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
   }
   const Result<NodeConfig> config = LoadOperatorConfig(sources);
   if (!config) return std::unexpected(config.error());
-  return OperatorClient(config->internal_addr.ToString(), config->cluster_secret);
+  std::string address = config->internal_addr.ToString();
+  if (!flags.admin_address.empty()) {
+    SESHAT_TRY_ASSIGN(address, InternalAddressAtAdmin(flags.admin_address));
+  }
+  return OperatorClient(address, config->cluster_secret);
 }
 
 CLI::App* AddCluster(CLI::App& app, ClusterOptions& options) {
@@ -368,9 +385,37 @@ CLI::App* AddRecover(CLI::App& app, RecoverCommandOptions& options) {
   return recover;
 }
 
+CLI::App* AddMigrate(CLI::App& app, MigrateCommandOptions& options) {
+  CLI::App* const migrate = app.add_subcommand(
+      "migrate", "Convert stopped nodes or a snapshot from data format 1 (release 9e89103)");
+  CLI::Option* const data_dir =
+      migrate
+          ->add_option("--data-dir", options.data_dirs,
+                       "converted in place; once for each node, at least a majority")
+          ->option_text("DIR");
+  CLI::Option* const snapshot =
+      migrate->add_option("--snapshot", options.snapshot, "a snapshot's folder; it is not changed")
+          ->option_text("SNAPSHOT-DIR")
+          ->excludes(data_dir);
+  CLI::Option* const to =
+      migrate->add_option("--to", options.to, "the new folder for the converted snapshot")
+          ->option_text("DIR")
+          ->needs(snapshot);
+  snapshot->needs(to);
+  return migrate;
+}
+
+std::string VersionText() {
+  return fmt::format(
+      "seshat {}\ncommit: {}\ndata formats: {} to {} (1 with seshat migrate)\n"
+      "feature levels: {} to {}",
+      SESHAT_VERSION, BuildCommit(), kDataFormatMin, kDataFormatMax, kFeatureLevelMin.value(),
+      kFeatureLevelMax.value());
+}
+
 int Main(int argc, char** argv) {
   CLI::App app{"Seshat: a distributed key-value store that speaks the Redis protocol", "seshat"};
-  app.set_version_flag("--version", "seshat " SESHAT_VERSION);
+  app.set_version_flag("--version", VersionText());
   app.require_subcommand(1);
   ServeFlags serve_flags;
   ClusterOptions cluster_options;
@@ -382,6 +427,7 @@ int Main(int argc, char** argv) {
   SnapshotCommandOptions snapshot_options;
   RestoreCommandOptions restore_options;
   RecoverCommandOptions recover_options;
+  MigrateCommandOptions migrate_options;
   OperatorFlags operator_flags;
   const CLI::App* const serve = AddServe(app, serve_flags);
   const CLI::App* const cluster = AddCluster(app, cluster_options);
@@ -393,6 +439,7 @@ int Main(int argc, char** argv) {
       AddSnapshot(app, operator_flags, fetch_options, snapshot_options, restore_options);
   const CLI::App* const backup = AddBackup(app, fetch_options, operator_flags);
   const CLI::App* const recover = AddRecover(app, recover_options);
+  const CLI::App* const migrate = AddMigrate(app, migrate_options);
   CLI::App* const status = app.add_subcommand("status", "Show how a node and its cluster are");
   AddOperatorFlags(*status, operator_flags);
   try {
@@ -407,6 +454,10 @@ int Main(int argc, char** argv) {
   if (snapshot.verify->parsed()) return RunSnapshotVerify(snapshot_options);
   if (snapshot.restore->parsed()) return RunRestore(restore_options);
   if (recover->parsed()) return RunRecover(recover_options);
+  if (migrate->parsed()) return RunMigrate(migrate_options);
+  if (node.list->parsed() && !operator_flags.admin_address.empty()) {
+    return RunNodeListAtAdmin(operator_flags.admin_address, operator_flags.as_json);
+  }
   const Result<OperatorClient> asked = NodeToAsk(operator_flags);
   if (!asked) {
     fmt::print(stderr, "seshat: {}\n", asked.error().message());

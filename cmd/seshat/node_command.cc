@@ -8,6 +8,7 @@
 #include <optional>
 #include <thread>
 
+#include "admin_address.h"
 #include "answer_output.h"
 #include "member_progress.h"
 #include "seshat/v1/cluster.pb.h"
@@ -96,16 +97,38 @@ std::string HowToJoin(const OperatorClient& asked, std::uint64_t node) {
   return fmt::format("seshat serve --node-id {} --data-dir DIR --join {}", node, member);
 }
 
-}  // namespace
+// Call it before the change, which may stop the asked node.
+AnswerAsJson MemberJson(const OperatorClient& asked, bool as_json) {
+  if (!as_json) return nullptr;
+  const NodeId answering(asked.GetStatus().value_or(v1::StatusReport()).node_id());
+  return [answering](const OperatorAnswer& answer) {
+    return ToJson(MemberAnswer{.outcome = answer.outcome, .problem = answer.problem}, answering);
+  };
+}
 
-int RunNodeList(const OperatorClient& asked, bool as_json) {
-  const Result<v1::ListMembersResponse> members = asked.ListMembers();
+int PrintMembers(const Result<v1::ListMembersResponse>& members, bool as_json) {
   if (!members) return PrintNoAnswer("node list", members.error());
   fmt::print("{}", as_json ? ToJson(*members) : ToMemberTable(members->nodes()));
   return 0;
 }
 
+}  // namespace
+
+int RunNodeList(const OperatorClient& asked, bool as_json) {
+  return PrintMembers(asked.ListMembers(), as_json);
+}
+
+int RunNodeListAtAdmin(const std::string& admin_address, bool as_json) {
+  const Result<v1::StatusReport> status = GetStatusAtAdmin(admin_address);
+  if (!status) return PrintNoAnswer("node list", status.error());
+  v1::ListMembersResponse members;
+  *members.mutable_nodes() = status->nodes();
+  *members.mutable_removed_nodes() = status->removed_nodes();
+  return PrintMembers(members, as_json);
+}
+
 int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json) {
+  const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::AddMemberRequest request;
   request.set_node_id(options.node);
   request.set_internal_address(options.internal_address);
@@ -119,22 +142,24 @@ int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, b
     answer = AwaitVoter(asked, options.node);
     good = fmt::format("node {} has joined", options.node);
   }
-  return PrintAnswer("node add", answer, nullptr, good, as_json);
+  return PrintAnswer("node add", answer, good, to_json);
 }
 
 int RunNodeRemove(std::string_view command, const OperatorClient& asked,
                   const NodeCommandOptions& options, bool as_json) {
   const OperatorClient watched = WatchFrom(asked, options.node);
+  const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::RemoveMemberRequest request;
   request.set_node_id(options.node);
   Result<OperatorAnswer> answer = Ask(asked, request);
   if (answer && answer->outcome == ControlOutcome::kDone) answer = AwaitGone(watched, options.node);
-  return PrintAnswer(command, answer, nullptr,
-                     fmt::format("node {} is no member any more", options.node), as_json);
+  return PrintAnswer(command, answer, fmt::format("node {} is no member any more", options.node),
+                     to_json);
 }
 
 int RunNodeReplace(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json) {
   const OperatorClient watched = WatchFrom(asked, options.node);
+  const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::ReplaceMemberRequest request;
   request.set_node_id(options.node);
   request.set_by(options.by);
@@ -150,8 +175,8 @@ int RunNodeReplace(const OperatorClient& asked, const NodeCommandOptions& option
     if (answer) answer = AwaitGone(watched, options.node);
   }
   return PrintAnswer(
-      "node replace", answer, nullptr,
-      fmt::format("node {} has taken the place of node {}", options.by, options.node), as_json);
+      "node replace", answer,
+      fmt::format("node {} has taken the place of node {}", options.by, options.node), to_json);
 }
 
 }  // namespace seshat

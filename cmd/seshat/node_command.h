@@ -20,6 +20,8 @@ struct NodeCommandOptions {
 // says why), 2 when nobody answers. What waits may be broken off at any time: the change goes on by
 // itself.
 int RunNodeList(const OperatorClient& asked, bool as_json);
+// Reads the page /status, which needs no cluster secret.
+int RunNodeListAtAdmin(const std::string& admin_address, bool as_json);
 int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json);
 int RunNodeRemove(std::string_view command, const OperatorClient& asked,
                   const NodeCommandOptions& options, bool as_json);

@@ -61,10 +61,14 @@ int FollowMove(std::string_view command, const OperatorClient& asked, Result<Ope
         fmt::format("the cluster has put shard {} on nodes {} instead: see `seshat status`", target,
                     fmt::join(result.replicas(), ","));
   }
-  return PrintAnswer(command, answer, &result,
+  const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
+    const bool is_done = given.outcome == ControlOutcome::kDone;
+    return ToJson(given.outcome, is_done ? &result : nullptr, given.problem);
+  };
+  return PrintAnswer(command, answer,
                      fmt::format("shard {} has slots {} on nodes {}", target, result.slots(),
                                  fmt::join(result.replicas(), ",")),
-                     as_json);
+                     as_json ? to_json : nullptr);
 }
 
 int MoveSlots(std::string_view command, const OperatorClient& asked,

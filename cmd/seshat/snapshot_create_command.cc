@@ -9,6 +9,7 @@
 
 #include "answer_output.h"
 #include "member_progress.h"
+#include "seshat/v1/cluster.pb.h"
 #include "seshat/v1/snapshots.pb.h"
 
 namespace seshat {
@@ -35,11 +36,18 @@ Result<OperatorAnswer> TakeShowingProgress(const OperatorClient& node,
 int RunSnapshotCreate(const OperatorClient& node, bool as_json) {
   v1::TakeSnapshotResponse taken;
   const Result<OperatorAnswer> answer = TakeShowingProgress(node, taken);
+  const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
+    // A call that fails has no response.
+    if (given.outcome != ControlOutcome::kDone) {
+      taken.set_node_id(node.GetStatus().value_or(v1::StatusReport()).node_id());
+    }
+    return ToJson(given.outcome, &taken, given.problem);
+  };
   return PrintAnswer(
-      "snapshot create", answer, &taken,
+      "snapshot create", answer,
       fmt::format("{}  {}  node {}, in {:.1f} s", taken.name(), SizeText(taken.size_bytes()),
                   taken.node_id(), static_cast<double>(taken.took_ms()) / 1000),
-      as_json);
+      as_json ? to_json : nullptr);
 }
 
 }  // namespace seshat

@@ -6,8 +6,10 @@
 #include <cstdint>
 #include <cstdio>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "admin_address.h"
 #include "answer_output.h"
 
 namespace seshat {
@@ -172,7 +174,11 @@ std::string ToTable(const v1::StatusReport& report) {
 }
 
 int RunStatus(const OperatorClient& node, bool as_json) {
-  const Result<v1::StatusReport> report = node.GetStatus();
+  Result<v1::StatusReport> report = node.GetStatus();
+  if (!report && report.error().code() == ErrorCode::kUnavailable) {
+    // The address may be the node's admin address.
+    if (auto page = GetStatusAtAdmin(node.address())) report = std::move(page);
+  }
   if (!report) return PrintNoAnswer("status", report.error());
   fmt::print("{}", as_json ? ToJson(*report) : ToTable(*report));
   return report->healthy() ? 0 : 1;

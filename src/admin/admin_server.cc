@@ -6,10 +6,14 @@
 #include <atomic>
 #include <cstdint>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string_view>
 #include <thread>
 
+#include "change_routes.h"
 #include "seshat/admin/admin_client.h"
+#include "seshat/admin/answer_json.h"
+#include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
 namespace {
@@ -18,21 +22,29 @@ struct HttpAnswer {
   int status = 200;
   std::string content_type = "application/json";
   std::string body;
+  std::string_view allow = {};  // with 405: the methods of the path
 };
 
 using Json = nlohmann::ordered_json;
-constexpr std::string_view kMethods = "GET, HEAD";
 
 std::string_view ReasonPhrase(int status) {
   switch (status) {
     case 200:
       return "OK";
+    case 400:
+      return "Bad Request";
+    case 403:
+      return "Forbidden";
     case 404:
       return "Not Found";
     case 405:
       return "Method Not Allowed";
+    case 409:
+      return "Conflict";
     case 413:
       return "Payload Too Large";
+    case 421:
+      return "Misdirected Request";
     default:
       return "Service Unavailable";
   }
@@ -51,6 +63,25 @@ HttpAnswer FromHealth(std::string_view good, const HealthAnswer& answer) {
 
 HttpAnswer Problem(int status, std::string_view text) {
   return JsonLine(status, {{"error", std::string(text)}});
+}
+
+HttpAnswer WrongMethod(std::string_view allowed) {
+  HttpAnswer answer = Problem(405, fmt::format("allowed: {}", allowed));
+  answer.allow = allowed;
+  return answer;
+}
+
+bool IsLoopbackPeer(std::string_view address) {
+  return address == "::1" || address.starts_with("127.") || address.starts_with("::ffff:127.");
+}
+
+// A value that is too long becomes "?", which no parameter allows.
+std::optional<std::string> QueryParameter(const mg_request_info& request, const char* name) {
+  const std::string_view query = request.query_string == nullptr ? "" : request.query_string;
+  char value[512];
+  const int length = mg_get_var(query.data(), query.size(), name, value, sizeof value);
+  if (length == -1) return std::nullopt;
+  return length < 0 ? "?" : std::string(value, static_cast<std::size_t>(length));
 }
 
 }  // namespace
@@ -73,6 +104,7 @@ class AdminServer::Impl {
   static int OnRequest(mg_connection* connection, void* self);
   HttpAnswer Serve(const mg_connection* connection) const;
   HttpAnswer ServePage(std::string_view path) const;
+  HttpAnswer ServeChange(const mg_connection* connection) const;
 
   const AdminHandlers handlers_;
   mg_context* context_ = nullptr;
@@ -144,7 +176,7 @@ int AdminServer::Impl::OnRequest(mg_connection* connection, void* self) {
       "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n"
       "{}Connection: close\r\n\r\n{}",
       answer.status, ReasonPhrase(answer.status), answer.content_type, answer.body.size(),
-      answer.status == 405 ? fmt::format("Allow: {}\r\n", kMethods) : "",
+      answer.allow.empty() ? "" : fmt::format("Allow: {}\r\n", answer.allow),
       head_only ? "" : answer.body);
   mg_write(connection, response.data(), response.size());
   return answer.status;
@@ -153,11 +185,30 @@ int AdminServer::Impl::OnRequest(mg_connection* connection, void* self) {
 HttpAnswer AdminServer::Impl::Serve(const mg_connection* connection) const {
   const mg_request_info& request = *mg_get_request_info(connection);
   const std::string_view method = request.request_method;
-  if (method != "GET" && method != "HEAD") {
-    return Problem(405, fmt::format("allowed: {}", kMethods));
-  }
+  const bool is_change = handlers_.control != nullptr && IsChangeRoute(request.local_uri);
+  if (is_change && method != "POST") return WrongMethod("POST");
+  if (!is_change && method != "GET" && method != "HEAD") return WrongMethod("GET, HEAD");
   if (request.content_length > 0) return Problem(413, "no request here takes a body");
-  return ServePage(request.local_uri);
+  return is_change ? ServeChange(connection) : ServePage(request.local_uri);
+}
+
+HttpAnswer AdminServer::Impl::ServeChange(const mg_connection* connection) const {
+  if (mg_get_header(connection, "X-Seshat") == nullptr) {
+    return Problem(403, "a request that changes something must carry the header \"X-Seshat: 1\"");
+  }
+  if (mg_get_header(connection, "Origin") != nullptr) {
+    return Problem(403, "requests from web pages are not allowed");
+  }
+  const mg_request_info& request = *mg_get_request_info(connection);
+  const char* const proof = mg_get_header(connection, "Authorization");
+  const std::string refusal = handlers_.refuse_operator(
+      request.local_uri, proof == nullptr ? "" : proof, IsLoopbackPeer(request.remote_addr));
+  if (!refusal.empty()) return Problem(403, refusal);
+  const Result<AdminResponse> answer = RunChangeRoute(
+      request.local_uri, [&](const char* name) { return QueryParameter(request, name); },
+      handlers_);
+  if (!answer) return Problem(400, answer.error().message());
+  return {answer->status, "application/json", answer->body};
 }
 
 HttpAnswer AdminServer::Impl::ServePage(std::string_view path) const {
@@ -165,7 +216,10 @@ HttpAnswer AdminServer::Impl::ServePage(std::string_view path) const {
   if (path == "/ready") return FromHealth("ready", handlers_.health.GetReadiness());
   if (path == "/health") return FromHealth("healthy", handlers_.health.GetHealth());
   if (path == "/metrics") return {200, "text/plain; version=0.0.4", handlers_.render_metrics()};
-  return Problem(404, "allowed: /live, /ready, /health, /metrics");
+  if (path == "/status") return {200, "application/json", ToJson(handlers_.health.GetStatus())};
+  return Problem(404,
+                 "allowed: /live, /ready, /health, /metrics, /status, /leader/transfer, /snapshot, "
+                 "/node/add, /node/replace, /node/remove");
 }
 
 AdminServer::AdminServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

@@ -116,13 +116,12 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
     return MakeError(ErrorCode::kCorruption, "row \"applied\" does not decode");
   }
   if (message.version() < kDataFormatMin || message.version() > kDataFormatMax) {
-    return MakeError(ErrorCode::kFailedPrecondition,
-                     fmt::format("the data has format {}, this node knows format {}: {}",
-                                 message.version(), kDataFormatMax,
-                                 message.version() > kDataFormatMax
-                                     ? "it was written by a newer Seshat"
-                                     : "it was written by a version of Seshat before its first "
-                                       "release, and cannot be read any more"));
+    return MakeError(
+        ErrorCode::kFailedPrecondition,
+        fmt::format("the data has format {}, this node knows format {}: {}", message.version(),
+                    kDataFormatMax,
+                    message.version() > kDataFormatMax ? "it was written by a newer Seshat"
+                                                       : "convert it with `seshat migrate`"));
   }
   AppliedState state{
       .index = LogIndex(message.index()),

@@ -121,8 +121,7 @@ TEST(AppliedStateTest, DataOfAnotherVersionIsRefused) {
 
   EXPECT_EQ(error_of("\x08\x01\x10\x05").code(), ErrorCode::kFailedPrecondition);
   EXPECT_EQ(error_of("\x08\x01\x10\x05").message(),
-            "the data has format 1, this node knows format 3: it was written by a version of "
-            "Seshat before its first release, and cannot be read any more");
+            "the data has format 1, this node knows format 3: convert it with `seshat migrate`");
   EXPECT_EQ(error_of("\x08\x04").message(),
             "the data has format 4, this node knows format 3: it was written by a newer Seshat");
   for (std::string_view bytes : {"", "\x10\x05", "\x08\x02\x3a\x02\x08\x10", "x"}) {

@@ -3,6 +3,7 @@ seshat_layer(node
     include/seshat/node/cluster_backup.h
     include/seshat/node/directory_inspection.h
     include/seshat/node/directory_recovery.h
+    include/seshat/node/migration.h
     include/seshat/node/node.h
     include/seshat/node/node_config.h
     include/seshat/node/real_ports.h
@@ -19,11 +20,12 @@ seshat_layer(node
     node_memory.cc
     secret_files.cc unknown_variables.cc
     space_reclaimer.cc throttled_executor.cc
+    data_format.cc format1_conversion.cc migration.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::commands seshat::protocol seshat::raft seshat::resp seshat::rpc seshat::service
     seshat::service_proto seshat::storage seshat::transport fmt::fmt OpenSSL::Crypto
-    seshat::balance tomlplusplus::tomlplusplus
+    seshat::balance seshat::proto tomlplusplus::tomlplusplus
   TESTS
     cluster_steward_test.cc data_directory_test.cc directory_inspection_test.cc disk_guard_test.cc
     join_test.cc member_dialer_test.cc

@@ -9,6 +9,8 @@
 #include <utility>
 
 #include "data_directory.h"
+#include "data_format.h"
+#include "seshat/base/try.h"
 #include "seshat/raft/group_audit.h"
 #include "seshat/service/state_inspection.h"
 #include "seshat/storage/directory_reader.h"
@@ -52,6 +54,9 @@ Result<DirectoryInspection> DirectoryInspector::Run() {
   TakeIdentity();
   reader_.CheckLogFiles(findings_);
   const bool is_open = reader_.OpenDatabase(findings_);
+  for (const GroupGenerations& each : reader_.Groups()) {
+    SESHAT_TRY(CheckDirectoryFormat(*reader_.View(each.group), options_.data_dir));
+  }
   reader_.CheckTables(findings_);
   bool has_group = false;
   for (const GroupGenerations& generations : reader_.Groups()) {
@@ -223,14 +228,15 @@ void DirectoryInspector::AddEntry(const AuditedEntry& entry, InspectedGroup& gro
   if (is_shown) group.entries.push_back(std::move(shown));
 }
 
-SnapshotsInspection VerifyFolder(const std::filesystem::path& folder) {
+Result<SnapshotsInspection> VerifyFolder(const std::filesystem::path& folder) {
   const Result<std::unique_ptr<SnapshotSource>> source = SnapshotSource::Open(folder);
-  if (!source) return {.snapshots = {}, .damage = {source.error().message()}};
+  if (!source) return SnapshotsInspection{.snapshots = {}, .damage = {source.error().message()}};
+  SESHAT_TRY(CheckSnapshotFormat((*source)->snapshot(), folder));
   DirectoryFindings findings;
   const InspectedSnapshot described = DescribeSnapshot((*source)->snapshot(), findings);
   (*source)->CheckTables(findings);
   VerifyState((*source)->snapshot(), findings);
-  return {.snapshots = {described}, .damage = std::move(findings.damage)};
+  return SnapshotsInspection{.snapshots = {described}, .damage = std::move(findings.damage)};
 }
 
 }  // namespace
@@ -271,6 +277,7 @@ Result<SnapshotsInspection> VerifySnapshots(const std::filesystem::path& data_di
   }
   for (const std::shared_ptr<const Snapshot>& snapshot : snapshots) {
     if (!name.empty() && snapshot->name() != name) continue;
+    SESHAT_TRY(CheckSnapshotFormat(*snapshot, data_dir / "snapshots" / snapshot->name()));
     inspection.snapshots.push_back(DescribeSnapshot(*snapshot, findings));
     VerifySnapshot(**reader, *snapshot, findings);
   }

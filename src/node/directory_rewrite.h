@@ -92,9 +92,11 @@ class DirectoryRewrite {
   std::unique_ptr<StorageEngine> engine_;
 };
 
-// RestoreSnapshot and RecoverDirectory on given ports, for tests.
+// RestoreSnapshot and RecoverDirectory on given ports. A restore marks the directory as unfinished
+// by `command`, and overwrites a directory that has this mark.
 Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
-                                            const RestoreOptions& options);
+                                            const RestoreOptions& options,
+                                            std::string_view command = kRestoreCommand);
 Result<RecoveredDirectory> RecoverDirectoryOn(const OfflinePorts& ports,
                                               const std::filesystem::path& data_dir);
 

@@ -16,6 +16,7 @@
 #include "cluster_steward.h"
 #include "config_rewrite.h"
 #include "data_directory.h"
+#include "data_format.h"
 #include "disk_guard.h"
 #include "group_host.h"
 #include "node_health.h"
@@ -32,6 +33,7 @@
 #include "seshat/node/thread_executor.h"
 #include "seshat/protocol/file_limit.h"
 #include "seshat/protocol/tcp_server.h"
+#include "seshat/rpc/operator_proof.h"
 #include "seshat/rpc/rpc_server.h"
 #include "seshat/service/memory_limit.h"
 #include "seshat/service/service.h"
@@ -316,7 +318,8 @@ Status Node::Impl::OpenStorage() {
   engine_ = *std::move(engine);
   memory_ = std::make_unique<NodeMemory>(config_, *engine_, clock_, metrics_);
   LogOpenReport(engine_->open_report());
-  return {};
+  const Result<std::unique_ptr<StateView>> system = engine_->state().View(kSystemGroup);
+  return system ? CheckDirectoryFormat(**system, config_.data_dir) : Status();
 }
 
 // After OpenStorage, which makes sure that no other process has the directory.
@@ -518,8 +521,16 @@ Status Node::Impl::OpenOperatorDoors() {
   transport_->SetIdentity(DescribeSelf(config_, identity_));
   AdminServerOptions options;
   options.address = config_.admin_addr.ToString();
-  Result<std::unique_ptr<AdminServer>> admin = AdminServer::Start(
-      options, {.health = *health_, .render_metrics = [this] { return metrics_.Render(); }});
+  const auto refuse_operator = [this, secret = config_.cluster_secret](std::string_view path,
+                                                                       std::string_view proof,
+                                                                       bool is_loopback) {
+    return RefuseOperator(secret, path, proof, is_loopback, clock_.WallNow());
+  };
+  Result<std::unique_ptr<AdminServer>> admin =
+      AdminServer::Start(options, {.health = *health_,
+                                   .render_metrics = [this] { return metrics_.Render(); },
+                                   .control = requests_.get(),
+                                   .refuse_operator = refuse_operator});
   if (!admin) return std::unexpected(std::move(admin).error().WithContext("admin_addr"));
   admin_ = *std::move(admin);
   config_.admin_addr.port = admin_->port();

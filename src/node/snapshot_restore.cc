@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "data_directory.h"
+#include "data_format.h"
 #include "directory_rewrite.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/key_layout.h"
@@ -53,11 +54,12 @@ Status CheckUnused(const fs::path& data_dir) {
 }
 
 // The IDENTITY that is there, of a restore that was interrupted; empty when the target is unused.
-Result<std::optional<NodeIdentity>> CheckTarget(const fs::path& data_dir) {
+Result<std::optional<NodeIdentity>> CheckTarget(const fs::path& data_dir,
+                                                std::string_view command) {
   Result<std::optional<NodeIdentity>> identity = ReadIdentity(data_dir);
   if (!identity) return identity;
   if (identity->has_value()) {
-    if ((*identity)->unfinished == kRestoreCommand) return identity;
+    if ((*identity)->unfinished == command) return identity;
     return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
   }
   if (Status unused = CheckUnused(data_dir); !unused) return std::unexpected(unused.error());
@@ -193,7 +195,8 @@ std::string RestoredClusterHash(const RestoreOptions& options, const std::string
 }
 
 Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
-                                            const RestoreOptions& options) {
+                                            const RestoreOptions& options,
+                                            std::string_view command) {
   if (std::ranges::count(options.members, options.node, &FoundingMember::node) == 0) {
     return MakeError(ErrorCode::kInvalidArgument,
                      fmt::format("node {} is not among the initial members: allowed: one of the "
@@ -202,9 +205,10 @@ Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
   }
   const Result<std::unique_ptr<SnapshotSource>> source = SnapshotSource::Open(options.snapshot);
   if (!source) return std::unexpected(source.error());
+  SESHAT_TRY(CheckSnapshotFormat((*source)->snapshot(), options.snapshot));
   const Result<VerifiedSnapshot> verified = Verify(**source);
   if (!verified) return std::unexpected(verified.error());
-  const Result<std::optional<NodeIdentity>> target = CheckTarget(options.data_dir);
+  const Result<std::optional<NodeIdentity>> target = CheckTarget(options.data_dir, command);
   if (!target) return std::unexpected(target.error());
 
   const std::string hash =
@@ -212,15 +216,14 @@ Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
   const ClusterState cluster =
       RefoundWithShards(verified->cluster, verified->shards, hash.substr(0, kClusterIdBytes),
                         MembersOf(options.members), options.replicas);
-  Result<DirectoryRewrite> rewrite =
-      DirectoryRewrite::Begin(options.data_dir, *target,
-                              {.node_id = options.node,
-                               .cluster_id = "",
-                               .store_id = NewStoreId(*ports.rng),
-                               .bootstrap_hash = hash,
-                               .quarantine = "",
-                               .unfinished = std::string(kRestoreCommand)},
-                              ports);
+  Result<DirectoryRewrite> rewrite = DirectoryRewrite::Begin(options.data_dir, *target,
+                                                             {.node_id = options.node,
+                                                              .cluster_id = "",
+                                                              .store_id = NewStoreId(*ports.rng),
+                                                              .bootstrap_hash = hash,
+                                                              .quarantine = "",
+                                                              .unfinished = std::string(command)},
+                                                             ports);
   if (!rewrite) return std::unexpected(rewrite.error());
   std::vector<MovingGroup> groups;
   std::map<GroupId, std::vector<NodeId>> replicas;

@@ -11,9 +11,9 @@
 
 #include "call_status.h"
 #include "chunk_checksum.h"
-#include "operator_proof.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
+#include "seshat/rpc/operator_proof.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
 

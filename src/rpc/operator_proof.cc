@@ -1,4 +1,4 @@
-#include "operator_proof.h"
+#include "seshat/rpc/operator_proof.h"
 
 #include <absl/strings/escaping.h>
 #include <fmt/format.h>
@@ -44,6 +44,14 @@ std::string RefuseOperatorProof(std::string_view secret, std::string_view method
       "the call's proof was made {} s {} by this node's clock; allowed: {} s: set the "
       "clocks of both machines",
       std::abs(off), off > 0 ? "ago" : "from now", kClockSecondsMax);
+}
+
+std::string RefuseOperator(std::string_view secret, std::string_view method, std::string_view proof,
+                           bool is_loopback, UnixMillis now) {
+  if (!secret.empty()) return RefuseOperatorProof(secret, method, proof, now);
+  if (is_loopback) return "";
+  return "without a cluster secret this node serves operators on its own machine only: call from "
+         "there, by a loopback address, or give every node a cluster_secret_file";
 }
 
 }  // namespace seshat

@@ -1,4 +1,4 @@
-#include "operator_proof.h"
+#include "seshat/rpc/operator_proof.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

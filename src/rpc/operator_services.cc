@@ -12,8 +12,8 @@
 
 #include "call_status.h"
 #include "chunk_checksum.h"
-#include "operator_proof.h"
 #include "seshat/admin/group_names.h"
+#include "seshat/rpc/operator_proof.h"
 
 namespace seshat {
 namespace {
@@ -26,21 +26,13 @@ grpc::Status Refuse(grpc::ServerContext& context, grpc::StatusCode code, const s
 // OK where the caller may have the node do things.
 grpc::Status Admit(grpc::ServerContext& context, std::string_view method,
                    const OperatorPorts& ports) {
-  std::string why;
-  if (ports.cluster_secret.empty()) {
-    if (PeerOf(context).is_loopback) return grpc::Status::OK;
-    why =
-        "without a cluster secret this node serves operators on its own machine only: call from "
-        "there, by a loopback address, or give every node a cluster_secret_file";
-  } else {
-    const auto proof = context.client_metadata().find(kProofKey);
-    const bool has_proof = proof != context.client_metadata().end();
-    why = RefuseOperatorProof(
-        ports.cluster_secret, method,
-        has_proof ? std::string_view(proof->second.data(), proof->second.size()) : "",
-        ports.clock.WallNow());
-    if (why.empty()) return grpc::Status::OK;
-  }
+  const auto proof = context.client_metadata().find(kProofKey);
+  const bool has_proof = proof != context.client_metadata().end();
+  const std::string why =
+      RefuseOperator(ports.cluster_secret, method,
+                     has_proof ? std::string_view(proof->second.data(), proof->second.size()) : "",
+                     PeerOf(context).is_loopback, ports.clock.WallNow());
+  if (why.empty()) return grpc::Status::OK;
   return Refuse(context, grpc::StatusCode::UNAUTHENTICATED, why);
 }
 

@@ -36,7 +36,8 @@ def test_without_a_name_the_best_placed_node_takes_over(cluster):
     assert result.returncode == 0, result.stderr
     answer = json.loads(result.stdout)
     successor = cluster.node(answer.pop("leader"))
-    assert answer == {"outcome": "done", "node_id": leader.id, "problem": ""}
+    assert answer == {"outcome": "done", "group_id": 1, "group": "data", "node_id": leader.id,
+                      "leader_admin_address": "", "problem": ""}
     assert successor is not leader
     wait_until(lambda: leads(successor), 5, "the new leader's own word")
 

@@ -1,31 +1,42 @@
-// AdminServer: the HTTP door for monitoring and supervisors. It shows, and changes nothing.
+// AdminServer: the HTTP endpoint for monitoring, supervisors and operators' scripts.
 //
 //   GET /live /ready /health   200, or 503 with {"status":"not ...","reasons":[...]}
 //   GET /metrics               Prometheus text
-// It carries no authentication: it binds to loopback unless told otherwise.
+//   GET /status                the status report as JSON
+//   POST /leader/transfer /snapshot /node/add /node/remove /node/replace
+//
+// GET needs no authentication. A POST must pass AdminHandlers::refuse_operator. It must also have
+// the header X-Seshat and no Origin, so that a web page cannot send it from a browser on loopback.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "seshat/admin/health_source.h"
+#include "seshat/admin/node_control.h"
 #include "seshat/base/error.h"
 
 namespace seshat {
 
 struct AdminServerOptions {
   std::string address = "127.0.0.1:9090";  // port 0: any free one
-  int threads = 2;                         // requests served at a time; others wait
-  int request_bytes_max = 8 * 1024;        // line and headers together; more gets a 4xx
-  int request_timeout_ms = 5'000;          // for a client to finish sending its request
+  int threads = 5;                   // three kinds of POST may block one each; other requests wait
+  int request_bytes_max = 8 * 1024;  // line and headers together; more gets a 4xx
+  int request_timeout_ms = 5'000;    // for a client to finish sending its request
 };
 
 // Whom it asks. Lifetime: all outlive the server.
 struct AdminHandlers {
   const HealthSource& health;
   std::function<std::string()> render_metrics;  // called on admin threads
+  NodeControl* control = nullptr;               // null: no POST routes
+  // With `control`: why the caller may not use the route; empty if it may. `proof` is the header
+  // Authorization.
+  std::function<std::string(std::string_view path, std::string_view proof, bool is_loopback)>
+      refuse_operator = {};
 };
 
 // Threads: thread-safe.

@@ -14,12 +14,17 @@ namespace seshat {
 
 inline constexpr char kProofKey[] = "authorization";  // of the call's metadata
 
-// `method`: as gRPC has it, "/seshat.v1.Cluster/Status".
+// `method`: as gRPC has it, "/seshat.v1.Cluster/Status"; or an admin route, "/snapshot".
 std::string MakeOperatorProof(std::string_view secret, std::string_view method, UnixMillis now);
 
 // Why `proof` is none, and what to do; empty: it is one. It may have been made 5 minutes before or
 // after `now`, which is by another clock.
 std::string RefuseOperatorProof(std::string_view secret, std::string_view method,
                                 std::string_view proof, UnixMillis now);
+
+// Why a caller may not operate the node; empty if it may. With a secret it needs the proof, without
+// one it must have connected from a loopback address.
+std::string RefuseOperator(std::string_view secret, std::string_view method, std::string_view proof,
+                           bool is_loopback, UnixMillis now);
 
 }  // namespace seshat
