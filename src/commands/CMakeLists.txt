@@ -131,6 +131,7 @@ seshat_layer(commands
     store_scope_test.cc
     absent_keys_test.cc
     command_budget_test.cc
+    command_levels_test.cc
   TEST_LIBRARIES seshat::test_support rapidcheck_gtest)
 
 if(SESHAT_TESTS)

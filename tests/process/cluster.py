@@ -95,6 +95,7 @@ class Node:
 
     def __init__(self, node_id, directory, ports, members, extra=(), join=None):
         self.id = node_id
+        self.binary = BINARY
         self.directory = pathlib.Path(directory)
         self.client_port, self.internal_port, self.admin_port = ports
         self.members = members
@@ -117,7 +118,7 @@ class Node:
 
     def arguments(self):
         arguments = [
-            *self.command, BINARY, "serve",
+            *self.command, self.binary, "serve",
             "--node-id", str(self.id),
             "--client-addr", f"{self.host}:{self.client_port}",
             "--internal-addr", self.internal_address,
@@ -175,7 +176,7 @@ class Node:
         """A command of `seshat` that asks this node, given on its machine."""
         secret = [f"{flag}={value}" for flag, value in zip(self.extra, self.extra[1:])
                   if flag == "--cluster-secret-file"]
-        return [*self.command, BINARY, *map(str, arguments), "--addr", self.internal_address,
+        return [*self.command, self.binary, *map(str, arguments), "--addr", self.internal_address,
                 *secret]
 
     def ask(self, *arguments):

@@ -1,0 +1,254 @@
+"""Writes tests/releases/COMMIT with the binary of that release; scripts/record-release runs it.
+
+names.txt has the release's public names. data.tar.xz has the directories of three killed nodes, a
+snapshot, a backup if the release makes them, and expected.json: what the release reads from each.
+"""
+
+import json
+import pathlib
+import re
+import shutil
+import socket
+import sys
+import tarfile
+import tempfile
+import time
+
+import public_names
+import redis
+import releases
+from cluster import Cluster, run
+
+YEAR_2100_MS = 4_102_444_800_000
+DAY_MS = 86_400_000
+CENTURY_S = 100 * 365 * 86_400
+FORMAT_1_VALUE_BYTES_MAX = 200_000
+
+
+def record_names(release, binary, directory):
+    cluster = Cluster(directory)
+    for node in cluster.nodes:
+        node.binary = binary
+    with cluster:
+        time.sleep(5)  # for the metrics that a node measures periodically
+        names = public_names.collect(
+            cluster, lambda path: run(["git", "show", f"{release}:{path}"]).stdout)
+    # Nodes write these into the log, and COMMAND LIST does not show them.
+    sources = run(["git", "grep", "-h", '"seshat\\.', release, "--", "src/commands",
+                   ":!*_test.cc"]).stdout
+    internal = {f"command {name}" for name in re.findall(r'"(seshat\.[a-z]+)"', sources)} - names
+    names.update(f"internal-{name}" for name in internal)
+    return "".join(f"{name}\n" for name in sorted(names))
+
+
+def string_writes(tag):
+    """Every write command of format 1, on new keys and on those of earlier calls."""
+    return [
+        *[("SET", f"{tag}:{i}", f"value {i}") for i in range(20)],
+        *[("SET", f"{tag}:ttl:{i}", i, "PXAT", YEAR_2100_MS + i * DAY_MS) for i in range(8)],
+        ("SET", f"{tag}:large", tag * (70_000 // len(tag))),
+        ("APPEND", "grows", tag[0] * 60_000),  # the last one exceeds FORMAT_1_VALUE_BYTES_MAX
+        ("SET", b"\x00\xff binary \r\n", tag.encode() + bytes(range(256))),
+        ("SET", "", tag), ("SET", f"{tag}:empty", ""),
+        ("MSET", f"{tag}:a", 1, f"{tag}:b", 2),
+        ("SET", "first", tag, "NX"), ("SET", "first:ttl:0", tag, "XX", "KEEPTTL", "GET"),
+        ("INCR", "counter"), ("INCRBY", "counter", 10), ("DECR", "down"), ("DECRBY", "down", 5),
+        ("INCR", f"{tag}:0"), ("INCR", f"{tag}:ttl:1"),
+        ("DEL", f"{tag}:1", f"first:{len(tag)}", "absent"),
+        ("EXPIRE", f"{tag}:2", CENTURY_S), ("PEXPIRE", f"{tag}:ttl:2", 2000 * CENTURY_S, "GT"),
+        ("EXPIRE", f"{tag}:3", -1), ("PERSIST", f"{tag}:ttl:3"),
+        ("INCR", "expired"),
+    ] + ([] if tag == "unacknowledged" else [("SET", "expired", 100, "PX", 1)])
+
+
+def keys_of(commands):
+    keys = set()
+    for name, *arguments in commands:
+        keys.update(arguments[::2] if name == "MSET" else arguments[:1])
+    return {key if isinstance(key, bytes) else key.encode() for key in keys}
+
+
+def send(node, commands):
+    """Returns connections whose commands the node proposes without waiting for a commit: it reads
+    the short commands at once, and each long one has a connection of its own."""
+    packed = [b"".join(redis.Connection().pack_command(*command)) for command in commands]
+    short = b"".join(each for each in packed if len(each) < 1000)
+    connections = []
+    for request in [short, *(each for each in packed if len(each) >= 1000)]:
+        connections.append(socket.create_connection((node.host, node.client_port)))
+        connections[-1].sendall(request + b"ECHO finished\r\n")
+    time.sleep(0.5)
+    return connections
+
+
+def write(node, commands, **options):
+    pipeline = releases.raw_client(node, **options).pipeline(transaction=False)
+    for command in commands:
+        pipeline.execute_command(*command)
+    return pipeline.execute(raise_on_error=False)
+
+
+def take_snapshot(node, flags, to):
+    name = json.loads(run([node.binary, "snapshot", "create", "--json", *flags]).stdout)["name"]
+    shutil.copytree(node.directory / "snapshots" / name, to)
+
+
+def read_copies(cluster, nodes, read):
+    """What `read` gives if only `nodes` start. The directories are left as they are."""
+    for node in nodes:
+        shutil.copytree(node.directory, node.directory.with_suffix(".kept"))
+    releases.start(cluster, nodes)
+    found = read(nodes[0])
+    for node in nodes:
+        node.kill()
+        shutil.rmtree(node.directory)
+        node.directory.with_suffix(".kept").rename(node.directory)
+    return found
+
+
+def record_format_1(cluster):
+    """Leaves a stale node, a follower that has not applied acknowledged writes, and a leader whose
+    log ends with writes that were never acknowledged."""
+    for node in cluster.nodes:
+        node.environment.update(SESHAT_LIMITS_VALUE_BYTES_MAX=str(FORMAT_1_VALUE_BYTES_MAX),
+                                SESHAT_RAFT_ELECTION_TIMEOUT_MIN_MS="4000",
+                                SESHAT_RAFT_ELECTION_TIMEOUT_MAX_MS="6000")
+    releases.start(cluster)
+    leader = cluster.node(json.loads(cluster.node(1).admin("/status")[1])["groups"][1]["leader"])
+    follower, stale = cluster.others(leader)
+    phases = {tag: string_writes(tag) for tag in ("first", "second", "unapplied", "unacknowledged")}
+    keys = keys_of(sum(phases.values(), []))
+
+    def read(node):
+        return releases.dump_format_1(node, keys)
+
+    write(leader, [("SET", "flushed", 1), ("FLUSHALL",), *phases["first"]])
+    time.sleep(0.1)
+    expected = {"leader": leader.id, "follower": follower.id, "stale": stale.id,
+                "snapshot": read(leader)}
+    take_snapshot(leader, ["--admin", leader.admin_address], cluster.directory / "snapshot")
+    stale.kill()
+    write(leader, phases["second"])
+
+    # The follower stores the entries while the leader cannot tell it that they are committed.
+    follower.pause()
+    connections = send(leader, phases["unapplied"])
+    leader.pause()
+    follower.resume()
+    time.sleep(0.5)
+    follower.pause()
+    leader.resume()
+    replies = b""
+    for count, connection in enumerate(connections, 1):
+        while replies.count(b"finished") < count:
+            replies += connection.recv(65536)
+    follower.kill()
+    assert re.findall(rb"^-.*?(?=\r)", replies, re.MULTILINE) == [
+        b"-ERR value is not an integer or out of range"], replies
+
+    connections = send(leader, phases["unacknowledged"])
+    leader.kill()
+    expected["without_leader"] = read_copies(cluster, [follower, stale], read)
+    expected["with_leader"] = read_copies(cluster, [leader, stale], read)
+    assert "0:b'unapplied:b'" in expected["without_leader"]
+    assert "0:b'unacknowledged:b'" in expected["with_leader"]
+    return expected
+
+
+def writes_of_all_types(tag):
+    many = range(700)  # enough for several pages
+    return [
+        *string_writes(tag),
+        ("RPUSH", "list", *(f"{tag} {i}" for i in many)), ("LPOP", "list", 5),
+        ("HSET", "hash", *(f"{tag} {i // 2}" for i in range(1400))),
+        ("HSET", f"{tag}:hash", "a", 1),
+        ("SADD", "set", *(f"{tag} {i}" for i in many)), ("SADD", f"{tag}:integers", 3, 1, 2),
+        ("ZADD", "zset", *(each for i in many for each in (i / 4, f"{tag} {i}"))),
+        ("PEXPIREAT", "zset", YEAR_2100_MS),
+        ("PEXPIREAT", f"{tag}:hash", YEAR_2100_MS + DAY_MS),
+        *[("XADD", "stream", "*", "n", i) for i in range(50)],
+        ("XGROUP", "CREATE", "stream", tag, 0),
+        ("XREADGROUP", "GROUP", tag, "consumer", "COUNT", 3, "STREAMS", "stream", ">"),
+        ("PFADD", "hyperloglog", tag, *many), ("SETBIT", "bitmap", 1_000_000 + len(tag), 1),
+        ("GEOADD", "geo", 13.4, 52.5, tag),
+        ("EVAL", "return redis.call('INCR', KEYS[1])", 1, "by script"),
+        ("MULTI",), ("INCR", "{a}transfer"), ("DECR", "{b}transfer"), ("EXEC",),
+        ("ACL", "SETUSER", tag, "on", f">{tag}-password", f"~{tag}:*", "+@read"),
+        ("FUNCTION", "LOAD", "REPLACE", "#!lua name=library\n"
+         f"redis.register_function('tag', function() return '{tag}' end)"),
+        ("SCRIPT", "LOAD", f"return '{tag}'"),
+    ]
+
+
+def record_all_types(cluster):
+    """The nodes are killed before they flush what they have applied since the snapshot."""
+    releases.start(cluster)
+    node = cluster.leader()
+    expected = {}
+
+    def write_and_read(tag):
+        replies = write(node, writes_of_all_types(tag))
+        errors = [str(reply) for reply in replies if isinstance(reply, Exception)]
+        assert errors == ["value is not an integer or out of range"], errors
+        write(node, [("SET", tag, "in another database")], db=3)
+        time.sleep(0.1)
+        return releases.dump(node)
+
+    expected["snapshot"] = write_and_read("first")
+    take_snapshot(node, ["--addr", node.internal_address], cluster.directory / "snapshot")
+    for shard in (1, 2):
+        assert node.ask("shard", "split", shard).returncode == 0
+    cluster.wait_shards(3)
+    expected["backup"] = write_and_read("second")
+    with tempfile.TemporaryDirectory() as backups:
+        assert node.ask("backup", "--to", backups).returncode == 0
+        shutil.move(next(pathlib.Path(backups).iterdir()), cluster.directory / "backup")
+    expected["nodes"] = write_and_read("unapplied")
+    for each in cluster.nodes:
+        each.pause()
+    for each in cluster.nodes:
+        each.kill()
+    return expected
+
+
+def without_local_traces(member):
+    name = pathlib.PurePath(member.name).name
+    if name == "RESERVE" or name.startswith("LOG") or name.endswith(".log") and "node-" in name:
+        return None
+    member.uid = member.gid = member.mtime = 0
+    member.uname = member.gname = ""
+    return member
+
+
+def cut_trailing_zeros(directory):
+    """Write-ahead logs are preallocated. Returns their sizes, which releases.unpack restores."""
+    sizes = {}
+    for path in directory.glob("*/rocksdb/*.log"):
+        sizes[str(path.relative_to(directory))] = path.stat().st_size
+        path.write_bytes(path.read_bytes().rstrip(b"\0"))
+    return sizes
+
+
+def record_data(release, binary, directory, archive_path):
+    with releases.recorded_cluster(release, directory) as cluster:
+        for node in cluster.nodes:
+            node.binary = binary
+        expected = (record_format_1 if release == "9e89103" else record_all_types)(cluster)
+    expected["file_sizes"] = cut_trailing_zeros(directory)
+    (directory / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True))
+    with tarfile.open(archive_path, "w:xz") as archive:
+        for path in sorted(directory.iterdir()):
+            archive.add(path, path.name, filter=without_local_traces)
+
+
+def main(release, binary):
+    folder = releases.RELEASES / release
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as directory:
+        (folder / "names.txt").write_text(record_names(release, binary, directory))
+    with tempfile.TemporaryDirectory() as directory:
+        record_data(release, binary, pathlib.Path(directory), folder / "data.tar.xz")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

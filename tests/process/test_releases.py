@@ -1,0 +1,68 @@
+"""What release e162202 stored opens whole, and no public name of any release is lost."""
+
+import re
+
+import public_names
+import pytest
+import releases
+from cluster import Cluster, Node, free_ports, seshat, wait_until
+
+COMPARE_OFTEN = {"SESHAT_STATE_COMPARISON_SECONDS": "1"}
+
+
+def test_the_directories_of_killed_nodes_open_whole(tmp_path):
+    expected = releases.unpack("e162202", tmp_path)["nodes"]
+    inspected = seshat("inspect", "--data-dir", tmp_path / "node-1")
+    assert inspected.returncode == 0, inspected.stdout
+
+    with releases.recorded_cluster("e162202", tmp_path) as cluster:
+        for node in cluster.nodes:
+            node.environment.update(COMPARE_OFTEN)
+        releases.start(cluster)
+
+        assert releases.dump(cluster.node(1)) == expected
+        client = cluster.node(2).client()
+        assert client.execute_command("FCALL", "tag", 0) == b"unapplied"
+        assert client.evalsha(client.register_script("return 'unapplied'").sha, 0) == b"unapplied"
+        reader = cluster.node(3).client(username="unapplied", password="unapplied-password")
+        assert reader.get("unapplied:b") == b"2"
+        wait_until(lambda: client.info("everything")["feature_level"] > 2, 10, "a higher level")
+        releases.assert_replicas_agree(cluster.nodes, shards=3)
+
+
+@pytest.mark.parametrize("kind", ["snapshot", "backup"])
+def test_snapshots_and_backups_restore_whole(tmp_path, kind):
+    expected = releases.unpack("e162202", tmp_path)[kind]
+    node = Node(1, tmp_path / "restored", free_ports(3), None)
+
+    restored = seshat("snapshot", "restore", "--from", tmp_path / kind, "--data-dir",
+                      node.directory, "--initial-members", f"1={node.internal_address}")
+
+    assert restored.returncode == 0, restored.stderr
+    try:
+        wait_until(node.start().is_ready, 30, "the restored node")
+        assert releases.dump(node) == expected
+    finally:
+        node.stop()
+
+
+def test_every_public_name_of_every_release_is_still_there(tmp_path):
+    released = {name for path in releases.RELEASES.glob("*/names.txt")
+                for name in path.read_text().splitlines() if not name.startswith("internal-")}
+    assert {"flag seshat node add --admin", "rpc Cluster/Status"} <= released
+
+    with Cluster(tmp_path) as cluster:
+        names = public_names.collect(cluster, lambda path: (releases.ROOT / path).read_text(),
+                                     lambda names: not any(
+                                         name.startswith("metric") for name in released - names))
+
+    assert sorted(released - names) == []
+
+
+def test_version_gives_commit_formats_and_levels():
+    first, *others = seshat("--version").stdout.splitlines()
+    fields = dict(line.split(": ") for line in others)
+
+    assert first == "seshat 0.1.0"
+    assert re.fullmatch(r"[0-9a-f]{7,}(-dirty)?|unknown", fields.pop("commit"))
+    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 3"}
