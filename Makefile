@@ -1,5 +1,5 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
-.PHONY: run test check check-full lint bench bench-growth soak format
+.PHONY: run test check check-full lint bench bench-growth soak upgrade format
 
 run:
 	./scripts/run
@@ -24,6 +24,9 @@ bench-growth:
 
 soak:
 	./scripts/soak $(ARGS)
+
+upgrade:
+	./scripts/check-upgrade
 
 format:
 	./scripts/format
