@@ -134,7 +134,8 @@ KEYS = (
     constant("SWAPDB 0 1; SWAPDB 0 1", calls=20),
     constant("TOUCH hash"),
     constant("TYPE hash"),
-    constant("UNLINK tmp", HASH, calls=1),
+    # Redis documents O(1), and O(N) in another thread. The CPU time here is that of all threads.
+    linear("UNLINK tmp", HASH),
 )
 
 STRINGS = (
