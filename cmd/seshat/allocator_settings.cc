@@ -5,6 +5,7 @@
 // Under these limits there is one arena, and it unmaps free extents.
 #include <fcntl.h>
 #include <jemalloc/jemalloc.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -52,6 +53,17 @@ std::size_t CountMappings() {
   return lines;
 }
 
+// Every large buffer gets fresh pages here. Faulting them in 4 KiB at a time takes ten times as
+// long as with huge pages, and the copies of one large log entry would hold up heartbeats.
+void* MapExtent(extent_hooks_t* /*hooks*/, void* wanted, std::size_t bytes, std::size_t alignment,
+                bool* zero, bool* commit, unsigned arena) {
+  constexpr std::size_t kHugeBytesMin = std::size_t{4} << 20;
+  void* const address = default_extent_hooks->alloc(default_extent_hooks, wanted, bytes, alignment,
+                                                    zero, commit, arena);
+  if (address != nullptr && bytes >= kHugeBytesMin) madvise(address, bytes, MADV_HUGEPAGE);
+  return address;
+}
+
 // Each hole splits a mapping, and a process may have 65,530 (vm.max_map_count). While there are
 // many, small extents stay mapped for reuse. Returns true for those.
 bool UnmapExtent(extent_hooks_t* /*hooks*/, void* address, std::size_t bytes, bool committed,
@@ -84,6 +96,7 @@ void PurgeOrThrow() {
   std::size_t size = sizeof(void*);
   if (mallctl(kName, static_cast<void*>(&default_extent_hooks), &size, nullptr, 0) != 0) return;
   extent_hooks = *default_extent_hooks;
+  extent_hooks.alloc = MapExtent;
   extent_hooks.dalloc = UnmapExtent;
   extent_hooks_t* hooks = &extent_hooks;
   mallctl(kName, nullptr, nullptr, static_cast<void*>(&hooks), size);
