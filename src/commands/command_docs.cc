@@ -1,5 +1,7 @@
 #include "command_docs.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <functional>
 #include <map>
@@ -54,9 +56,11 @@ std::string SyntaxOf(const Json& arguments, std::string_view separator) {
     if (type == "pure-token") text = token;
     if (type == "block") text = SyntaxOf(argument.at("arguments"), " ");
     if (type == "oneof") text = SyntaxOf(argument.at("arguments"), "|");
-    if (type == "oneof" && (!token.empty() || !has("optional"))) text = "<" + text + ">";
-    const std::string once = token.empty() || type == "pure-token" ? text : token + " " + text;
-    if (has("multiple")) text = once + " [" + (has("multiple_token") ? once : text) + " ...]";
+    if (type == "oneof" && (!token.empty() || !has("optional"))) text = fmt::format("<{}>", text);
+    const std::string once =
+        token.empty() || type == "pure-token" ? text : fmt::format("{} {}", token, text);
+    if (has("multiple"))
+      text = fmt::format("{} [{} ...]", once, has("multiple_token") ? once : text);
     if (!has("multiple")) text = once;
     if (!syntax.empty()) syntax += separator;
     syntax += has("optional") ? "[" + text + "]" : text;

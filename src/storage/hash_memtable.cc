@@ -62,7 +62,7 @@ InternalKey KeyOf(Version version) {
 
 Version Older(Version version) {
   Version older = nullptr;
-  std::memcpy(&older, version - kOlderBytes, kOlderBytes);
+  std::memcpy(static_cast<void*>(&older), version - kOlderBytes, kOlderBytes);
   return older;
 }
 
@@ -265,7 +265,7 @@ class HashMemtable final : public rocksdb::MemTableRep {
     const Version older = row == nullptr ? nullptr : row->newest.load(std::memory_order_relaxed);
     SESHAT_CHECK_MSG(older == nullptr || KeyOf(older).tag < added.tag,
                      "a row's versions come in the order of their sequence numbers");
-    std::memcpy(version - kOlderBytes, &older, kOlderBytes);
+    std::memcpy(version - kOlderBytes, static_cast<const void*>(&older), kOlderBytes);
     if (row != nullptr) return row->newest.store(version, std::memory_order_release);
     AddRow(hash, version);
   }
