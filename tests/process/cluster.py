@@ -45,6 +45,8 @@ def free_ports(count):
     while len(ports) < count:
         port = reserve_port()
         with contextlib.suppress(OSError, OverflowError):
+            with socket.socket() as probe:  # without SO_REUSEADDR, it fails if that is reserved
+                probe.bind(("127.0.0.1", port + PEER_PORT_OFFSET))
             reserve_port(port + PEER_PORT_OFFSET)
             ports.append(port)
     return ports
