@@ -30,3 +30,11 @@ if(SESHAT_TESTS)
                                           status_command.cc status_command_test.cc
               LIBRARIES seshat::rpc seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json)
 endif()
+
+if(SESHAT_TESTS AND NOT SESHAT_SANITIZE)
+  add_executable(allocator_settings_test allocator_settings.cc allocator_settings_test.cc)
+  target_link_libraries(allocator_settings_test PRIVATE PkgConfig::jemalloc Threads::Threads)
+  add_test(NAME allocator_settings
+           COMMAND prlimit --data=2147483648 $<TARGET_FILE:allocator_settings_test>)
+  set_tests_properties(allocator_settings PROPERTIES TIMEOUT 60)
+endif()

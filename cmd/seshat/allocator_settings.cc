@@ -34,7 +34,7 @@ void ChooseAllocatorOptions(int /*argc*/, char** /*argv*/, char** /*environment*
     mapped_bytes_max = std::min(mapped_bytes_max, limit.rlim_cur);
   }
   if (mapped_bytes_max == RLIM_INFINITY) return;
-  malloc_conf = "oversize_threshold:0,narenas:1,retain:false";
+  malloc_conf = "oversize_threshold:0,narenas:1,retain:false,dss:disabled";
 }
 
 // Constructors of shared libraries allocate, and only this section runs before them.
@@ -62,6 +62,15 @@ void* MapExtent(extent_hooks_t* /*hooks*/, void* wanted, std::size_t bytes, std:
                                                     zero, commit, arena);
   if (address != nullptr && bytes >= kHugeBytesMin) madvise(address, bytes, MADV_HUGEPAGE);
   return address;
+}
+
+// jemalloc calls this with a lock held. Its own hook, once the table is replaced, initializes a
+// thread that has only freed memory so far, which allocates and takes that lock again. False means
+// success: adjacent mappings can always be merged.
+bool MergeExtents(extent_hooks_t* /*hooks*/, void* /*first*/, std::size_t /*first_bytes*/,
+                  void* /*second*/, std::size_t /*second_bytes*/, bool /*committed*/,
+                  unsigned /*arena*/) {
+  return false;
 }
 
 // Each hole splits a mapping, and a process may have 65,530 (vm.max_map_count). While there are
@@ -98,6 +107,7 @@ void PurgeOrThrow() {
   extent_hooks = *default_extent_hooks;
   extent_hooks.alloc = MapExtent;
   extent_hooks.dalloc = UnmapExtent;
+  extent_hooks.merge = MergeExtents;
   extent_hooks_t* hooks = &extent_hooks;
   mallctl(kName, nullptr, nullptr, static_cast<void*>(&hooks), size);
 }
