@@ -608,8 +608,12 @@ TEST_F(RedisComparisonTest, KeysAreWhereRedisFindsThem) {
     if (words.size() == 1 || words[0].starts_with(kOurOwn)) continue;
     // Redis runs PFMERGE without a source, but cannot tell its key.
     if (words.size() == 2 && words[0] == "pfmerge") continue;
+    // In a count such as "1.7" Redis's GETKEYS reads the leading digits; the command refuses it.
+    const CommandSpec* const spec = DataCommandTable().Find(words[0]);
+    const auto count_at = static_cast<std::size_t>(spec == nullptr ? 0 : spec->keys.count_at);
+    if (count_at > 0 && count_at < words.size() && !ParseInteger(words[count_at])) continue;
     words.insert(words.begin(), {"COMMAND", "GETKEYSANDFLAGS"});
-    ASSERT_EQ(Ask(FindKeysAndFlagsOfCommand, words), Ask(redis, words))
+    EXPECT_EQ(Ask(FindKeysAndFlagsOfCommand, words), Ask(redis, words))
         << testing::PrintToString(words);
   }
 }
