@@ -1,4 +1,4 @@
-# Every third-party library, found once. Layers link what they need, PRIVATE (docs/dependencies.md says why each is here).
+# Every third-party library, found once. Layers link what they need, PRIVATE (docs/style.md#dependencies says why each is here).
 find_package(Threads REQUIRED)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)

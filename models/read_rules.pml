@@ -1,4 +1,4 @@
-// The read rules (docs/adr/0005-read-rules.md) as a model: elections, promises, leases, read index
+// The read rules (docs/design.md#read-rules) as a model: elections, promises, leases, read index
 // and restarts of a group of three, small enough that a computer visits every state of it.
 //
 // It is not a model of replication: an append carries the whole log, and probing, flow control,
@@ -8,7 +8,8 @@
 // Each step is atomic and says what it did (`scripts/check-model --trail RULE`). Instead of times
 // there are timers that count ticks down on the clock of their own node, so time needs no bound.
 
-// The rules that -DBROKEN_RULE=... can break, numbered as in ADR 0005, then what they rest on.
+// The rules that -DBROKEN_RULE=... can break, numbered as in docs/design.md#read-rules, then what
+// they rest on.
 #define NONE 0
 #define RULE_1_CLOCK_AFTER_REQUEST 1
 #define RULE_2_WAIT_FOR_APPLIED 2

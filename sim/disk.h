@@ -3,7 +3,7 @@
 // Both share one write-ahead log, as in the storage layer: writes take effect at once, become
 // durable when a sync covers them, and a crash loses a random tail of those that no sync covered.
 // What it never does: lose or change a synced write, split a write, reorder writes.
-// The state of data groups is not in that log (docs/adr/0033-unlogged-state.md): any crash takes it
+// The state of data groups is not in that log (docs/design.md#rocksdb): any crash takes it
 // back to where it was last flushed.
 #pragma once
 

@@ -8,7 +8,7 @@
 //
 // One step a line. What comes out is the script itself with the state of all nodes under each step,
 // whatever stood there before: so the output of a script is a script, with itself as the output,
-// and a golden file. docs/testing.md has the steps and fixes the format.
+// and a golden file. sim/scenarios.md has the steps and fixes the format.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,6 @@
 // The steps of a script: their names, how they are written, and what each does to the world.
 // A new step is one function and one line of the table in script_steps.cc, and one of the table in
-// docs/testing.md.
+// sim/scenarios.md.
 #pragma once
 
 #include <memory>

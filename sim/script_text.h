@@ -1,4 +1,4 @@
-// How states and messages look in a script (script.h), and back. docs/testing.md fixes the format.
+// How states and messages look in a script (script.h), and back. sim/scenarios.md fixes the format.
 #pragma once
 
 #include <span>

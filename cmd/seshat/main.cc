@@ -45,7 +45,7 @@ struct ServeFlags {
 
 CLI::App* AddServe(CLI::App& app, ServeFlags& flags) {
   CLI::App* const serve = app.add_subcommand("serve", "Run one node in the foreground");
-  serve->add_option("--config", flags.file, "a TOML file; docs/operating.md lists its fields")
+  serve->add_option("--config", flags.file, "a TOML file; docs/settings.md lists its fields")
       ->option_text("FILE");
   for (const ConfigField& field : ConfigFields()) {
     if (!field.flag.empty()) flags.values.emplace_back(&field, "");
@@ -143,7 +143,7 @@ CLI::App* AddCluster(CLI::App& app, ClusterOptions& options) {
       ->capture_default_str();
   cluster->add_option("--client-port", options.client_port, "RESP port of node 1; the next for 2")
       ->capture_default_str();
-  cluster->add_option("--internal-port", options.internal_port, "port of node 1 for its peers")
+  cluster->add_option("--internal-port", options.internal_port, "gRPC port of node 1")
       ->capture_default_str();
   cluster->add_option("--admin-port", options.admin_port, "admin port of node 1")
       ->capture_default_str();
@@ -166,7 +166,7 @@ CLI::Validator NodeNumber() {
 }
 
 CLI::App* AddLeaderTransfer(CLI::App& app, LeaderTransferOptions& options, OperatorFlags& flags) {
-  CLI::App* const leader = app.add_subcommand("leader", "Say who leads");
+  CLI::App* const leader = app.add_subcommand("leader", "Transfer leadership");
   leader->require_subcommand(1);
   CLI::App* const transfer =
       leader->add_subcommand("transfer", "Hand the leadership of a group to a node");

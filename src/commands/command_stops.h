@@ -1,7 +1,7 @@
 // What stops a command that runs, thrown through it and caught by the executor (executor.cc).
 //
 // Nearly every line of a command reads rows, and nearly none can do anything about a row that is
-// not there to be read. Source: docs/adr/0022-one-executor.md.
+// not there to be read. Source: docs/design.md#commands.
 #pragma once
 
 #include <cstdint>

@@ -3,7 +3,7 @@
 // The key's row is a tree. A small hash keeps the order in which its fields came, and a field is
 // searched from the beginning. A large one has the order of a hash of the field, and stays large.
 // What commands say about it is not known here. A set is a hash without values (set.h).
-// Source: docs/adr/0020-rows.md.
+// Source: docs/design.md#rows.
 #pragma once
 
 #include <cstdint>

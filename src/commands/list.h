@@ -1,7 +1,7 @@
 // List: what a key has as a list: elements in an order that only their places give.
 //
 // The key's row is a tree that counts, so an element in the middle is found nearly as fast as one
-// at an end. What commands say about it is not known here. Source: docs/adr/0020-rows.md.
+// at an end. What commands say about it is not known here. Source: docs/design.md#rows.
 #pragma once
 
 #include <cstdint>

@@ -5,7 +5,7 @@
 // is in the log. So the state keeps the replies of each session until the node says that it has
 // them: a command that comes again gets the reply it had. Replies are kept in a row of the group's
 // own, so they are the same on every replica and survive a change of leader.
-// Source: docs/adr/0023-sessions.md; Ongaro, "Consensus: Bridging Theory and Practice", 6.3.
+// Source: docs/design.md#retries; Ongaro, "Consensus: Bridging Theory and Practice", 6.3.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // A shard's side of transactions across shards and of moves of slots. What each step takes and
-// answers: proto/seshat/v1/shard.proto. Source: docs/adr/0034-shards.md.
+// answers: proto/seshat/v1/shard.proto. Source: docs/design.md#shards.
 #include <algorithm>
 #include <string>
 #include <utility>

@@ -3,7 +3,7 @@
 // The key's row is a tree of scores and members. A small set is only that, and a member is searched
 // from its beginning. A large one has a second tree, from member to score, in a row of its own.
 // Both count, so ranks cost as little as members. What commands say about it is not known here.
-// Source: docs/adr/0020-rows.md.
+// Source: docs/design.md#rows.
 #pragma once
 
 #include <cstddef>

@@ -5,7 +5,7 @@
 // row. An inner page has the number of elements below each child, so the n-th element and the rank
 // of one are found as fast as a key. What a page holds follows from the operations alone: all
 // replicas have the same bytes. It does not know what the elements mean (hash.h, sorted_set.h).
-// Source: docs/adr/0020-rows.md.
+// Source: docs/design.md#rows.
 #pragma once
 
 #include <cstddef>

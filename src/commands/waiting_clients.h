@@ -7,7 +7,7 @@
 //
 // A client whose node has died must not get an element. So after a change of leader each node first
 // says that its clients still wait, and until then who stands behind them waits too.
-// Source: docs/adr/0025-waiting-clients.md.
+// Source: docs/design.md#blocked-clients.
 #pragma once
 
 #include <functional>

@@ -1,6 +1,6 @@
 // BackupRequests: a running node's part in a backup. It has views of all shards pinned at one
 // moment, and hands out the rows of those that are pinned here. Who writes them down:
-// cluster_backup.h. Source: docs/adr/0038-backups-of-shards.md.
+// cluster_backup.h. Source: docs/design.md#backups.
 #pragma once
 
 #include <atomic>

@@ -1,6 +1,6 @@
 // ClusterSteward: brings this node into its cluster and keeps what it says of itself current.
 //
-// Founding (docs/adr/0008-feature-levels-and-bootstrap.md), each step idempotent, so that a crash
+// Founding (docs/design.md#bootstrap), each step idempotent, so that a crash
 // anywhere is followed by the same steps again:
 //   1. A node without groups waits until every other founding member has admitted it. From then on
 //      all of them know its store id, and it knows theirs.
@@ -8,7 +8,7 @@
 //   3. Its leader proposes the cluster: id, members, one shard with every slot, limits.
 //   4. Once that is applied here: cluster id into IDENTITY and the handshakes, data groups opened.
 //   5. The node registers its addresses and store id, and again whenever they change.
-// A node that joins asks a member to be let in instead of 1 to 3 (docs/adr/0016-membership.md),
+// A node that joins asks a member to be let in instead of 1 to 3 (docs/design.md#membership),
 // takes the cluster's id from the answer, and opens its groups without voters: the leaders feed it.
 // From then on it keeps the replicas that the shard map gives it (ReplicaSteward), until it is
 // removed itself.

@@ -15,7 +15,7 @@ namespace seshat {
 
 // 32 bytes that are equal on two nodes exactly when name, ids and internal addresses of the
 // founding members are; of one member, whatever its address. Peers compare it while they have no
-// cluster id. Source: ADR 0008.
+// cluster id. Source: docs/design.md#bootstrap.
 std::string BootstrapHash(const std::string& cluster_name,
                           const std::vector<FoundingMember>& members);
 

@@ -3,7 +3,7 @@
 //
 // IDENTITY says from the beginning to the end that the directory is half done, so that no node
 // starts on it whatever happens in between; the same command again begins anew with what is there.
-// Why the new cluster is another one: docs/adr/0017-restore-and-recovery.md.
+// Why the new cluster is another one: docs/design.md#restore.
 #pragma once
 
 #include <cstddef>

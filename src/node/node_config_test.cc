@@ -103,7 +103,7 @@ TEST(NodeConfigTest, EveryFieldHasItsOwnKeyAndVariable) {
 
 TEST(NodeConfigTest, EveryFieldStandsInTheOperatorsManual) {
   const std::filesystem::path layer = std::filesystem::path(SESHAT_TESTDATA_DIR).parent_path();
-  std::ifstream file(layer / "../../docs/operating.md");
+  std::ifstream file(layer / "../../docs/settings.md");
   const std::string manual((std::istreambuf_iterator<char>(file)), {});
 
   for (const ConfigField& field : ConfigFields()) {

@@ -2,10 +2,10 @@
 //
 // It guards against wiped disks: a node that lost its data may vote again in a term in which it
 // has voted. So each node remembers, durably, the store id that a peer came with first, and
-// refuses the same node id with another (docs/adr/0008-feature-levels-and-bootstrap.md).
+// refuses the same node id with another (docs/design.md#bootstrap).
 //
 // And it lets newcomers in: while this node was away, members may have come that it has not heard
-// of, and only they can tell it (docs/adr/0019-unknown-members.md).
+// of, and only they can tell it (docs/design.md#membership).
 #pragma once
 
 #include <functional>

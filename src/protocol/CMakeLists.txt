@@ -1,5 +1,5 @@
 # Two targets: `resp`, the pure parser, encoder and reply values, which commands and service may
-# use too, and `protocol`, the TCP sessions on Asio (docs/adr/0010-resp-at-the-bottom.md).
+# use too, and `protocol`, the TCP sessions on Asio (docs/design.md#resp).
 seshat_layer(resp
   HEADERS
     include/seshat/resp/connection.h

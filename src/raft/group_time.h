@@ -18,7 +18,7 @@
 namespace seshat {
 
 // A `now` earlier than a previous one counts as that one.
-// Threads: thread-safe. Source: docs/adr/0021-group-time.md.
+// Threads: thread-safe. Source: docs/design.md#group-clock.
 class GroupTime {
  public:
   // `last_stamp`: the highest that has been applied here; 0: none.

@@ -1,7 +1,7 @@
 // Linearizable reads: rounds of heartbeats, leases, and reads forwarded to the leader.
 //
-// The read rules (ADR 0005) are kept here: 2 and 3 in RequestRead and Grant, 4 and 6 in
-// OnHeartbeatResponse and LeaseUntil. Rules 1 and 5 are the caller's clock; 7 is in core.cc.
+// The read rules (docs/design.md#read-rules) are kept here: 2 and 3 in RequestRead and Grant, 4 and
+// 6 in OnHeartbeatResponse and LeaseUntil. Rules 1 and 5 are the caller's clock; 7 is in core.cc.
 #include <algorithm>
 #include <utility>
 

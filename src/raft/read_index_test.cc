@@ -1,5 +1,5 @@
 // Linearizable reads: rounds, forwarding, and each read rule with a test that fails without it.
-// The rules are numbered as in docs/adr/0005-read-rules.md.
+// The rules are numbered as in docs/design.md#read-rules.
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 //
 // A leader answers a client when its own disk has the write, so a slow disk there slows every
 // write, while one under a follower slows none: the others are a majority without it. Why the
-// figure and the rule are as they are: docs/adr/0018-slow-disks.md.
+// figure and the rule are as they are: docs/design.md#slow-disks.
 #pragma once
 
 #include <cstddef>

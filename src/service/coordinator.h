@@ -1,6 +1,6 @@
 // Coordinator: runs one command of a client on keys of any shards, atomically and serializably. It
 // locks and fetches until a run has had all that it asked for, and commits what that run has
-// changed. Source: docs/adr/0034-shards.md.
+// changed. Source: docs/design.md#shards.
 #pragma once
 
 #include <cstdint>

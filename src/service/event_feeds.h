@@ -1,5 +1,5 @@
 // EventFeeds: this node's ShardFeeds, and what its clients want of them. A shard has one if it has
-// a replica here, or once a client wants its events. Source: docs/adr/0037-event-feeds.md.
+// a replica here, or once a client wants its events. Source: docs/design.md#event-feeds.
 #pragma once
 
 #include <atomic>

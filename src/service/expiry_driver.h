@@ -4,7 +4,7 @@
 // A sweep turns the time that has passed into ranges of the expiry index. Each proposal takes the
 // first keys of a range, and the rest is continued from the exact row, so a row is read once
 // however many keys share an expiry. Only the rows of a proposal that left keys behind are read
-// again. Source: docs/adr/0004-time-and-expiry.md.
+// again. Source: docs/design.md#expiry.
 #pragma once
 
 #include <atomic>

@@ -1,5 +1,5 @@
 // The error replies that are ours: what a client is told when a command was not applied, or when
-// nobody can say. Source: docs/adr/0007-error-model.md.
+// nobody can say. Source: docs/design.md#retries.
 #pragma once
 
 #include <string_view>

@@ -1,6 +1,6 @@
 // ShardFeed: brings one shard's events to this node's clients, once and in order. It reads the
 // EventLog of this node's replica, or polls that of another node. One log index says how far it is,
-// whichever it reads. Source: docs/adr/0037-event-feeds.md.
+// whichever it reads. Source: docs/design.md#event-feeds.
 #pragma once
 
 #include <cstdint>

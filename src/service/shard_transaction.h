@@ -1,6 +1,6 @@
 // ShardTransaction: the coordinator's side of the protocol that locks slots in several shards and
 // changes them together. What is changed is its user's business: a client's command, the hand-over
-// of slots, or nothing. Source: docs/adr/0034-shards.md.
+// of slots, or nothing. Source: docs/design.md#shards.
 #pragma once
 
 #include <map>

@@ -1,6 +1,6 @@
 // ShardUpkeep: ends transactions whose coordinator has gone. For the shards that this node leads it
 // also moves slots as the shard map says, and removes keys that were left behind.
-// Source: docs/adr/0034-shards.md.
+// Source: docs/design.md#shards.
 #pragma once
 
 #include <map>

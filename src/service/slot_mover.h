@@ -1,6 +1,6 @@
 // One attempt at a move of slots, by the leader of its source. Whatever step it is stopped at, the
 // next attempt, on any node, begins the copy again or goes on behind the hand-over.
-// Source: docs/adr/0034-shards.md.
+// Source: docs/design.md#shards.
 #pragma once
 
 #include <functional>

@@ -4,7 +4,7 @@
 // through any node is applied on all of them, and told here. `default` has no row until somebody
 // changes it. Until then it has the ClusterPassword or, without one, this node's configured
 // password. Source: Redis 7.0.15, acl.c;
-// docs/adr/0028-users.md.
+// docs/design.md#users.
 #pragma once
 
 #include <atomic>

@@ -1,5 +1,5 @@
 // What becomes of writes when this node does not lead, or stops leading: forwarding, parking,
-// sending again, "not applied" and "outcome unknown". Source: docs/adr/0007 and 0023.
+// sending again, "not applied" and "outcome unknown". Source: docs/design.md#retries.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

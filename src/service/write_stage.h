@@ -2,7 +2,7 @@
 // else forwarded to the node that does, in one hop; parked while nobody does.
 //
 // A write whose outcome is not known is sent again: its session and number make it count once, and
-// bring back the reply of the first time. Source: docs/adr/0023-sessions.md.
+// bring back the reply of the first time. Source: docs/design.md#retries.
 #pragma once
 
 #include <algorithm>

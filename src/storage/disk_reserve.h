@@ -1,7 +1,7 @@
 // DiskReserve: room that a start on a full disk needs, held by a file of its own.
 //
 // A start writes what the write-ahead log holds into table files before it may remove the log
-// (docs/adr/0024-starting-on-a-full-disk.md). It is no help to a running node.
+// (docs/design.md#full-disks). It is no help to a running node.
 #pragma once
 
 #include <cstdint>

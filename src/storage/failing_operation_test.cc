@@ -3,8 +3,8 @@
 // and after a power failure everything acknowledged is still there.
 //
 // Appending to the log and syncing it are not among them: RocksDB may end the process when another
-// thread syncs the log right after (ADR 0006), which a node survives and a test does not.
-// disk_failure_test.cc has both, with one thread at the log.
+// thread syncs the log right after (docs/design.md#rocksdb), which a node survives and a test does
+// not. disk_failure_test.cc has both, with one thread at the log.
 #include "faulty_disk.h"
 #include "random_workload.h"
 #include "storage_fixture.h"

@@ -1,4 +1,4 @@
-// RocksDB's settings, all in one place; docs/adr/0006-rocksdb-rules.md says why.
+// RocksDB's settings, all in one place; docs/design.md#rocksdb says why.
 #pragma once
 
 #include <rocksdb/options.h>
@@ -41,7 +41,7 @@ class RocksOptions {
 
 // What every iterator starts from. RocksDB 7.8.3 ends an iteration with an OK status at a file
 // whose first block cannot be read, unless it need not look for range tombstones; no family has
-// any (docs/adr/0006-rocksdb-rules.md).
+// any (docs/design.md#rocksdb).
 rocksdb::ReadOptions IterationOptions();
 
 }  // namespace seshat

@@ -43,7 +43,7 @@ void AddOps(const StateBatch& batch, rocksdb::ColumnFamilyHandle* family,
 }
 
 // Calls `visit` with the key of each row that `batch` erases by a prefix, once and in ascending
-// order, until it returns false. Range deletions cannot be used (docs/adr/0006-rocksdb-rules.md).
+// order, until it returns false. Range deletions cannot be used (docs/design.md#rocksdb).
 // Errors: kCorruption, kIo (the node is stopping).
 template <typename Visitor>
 Status VisitErased(Database& database, const Family& family, const StateBatch& batch,

@@ -1,7 +1,7 @@
 // WriteThrottle: slows down one group while its flushes or compactions lag behind.
 //
 // It replaces RocksDB's write stalls, which apply to the whole database and so would delay the logs
-// and votes of all groups. Source: docs/adr/0006-rocksdb-rules.md.
+// and votes of all groups. Source: docs/design.md#rocksdb.
 #pragma once
 
 #include <rocksdb/db.h>

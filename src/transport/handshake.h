@@ -7,7 +7,8 @@
 //                                 <-    Welcome, or Refusal at any step
 //
 // Each proof is an HMAC over everything said so far under a label of its role, so that neither can
-// be replayed, reflected or moved to another pair of nodes. Source: docs/adr/0009-peer-streams.md.
+// be replayed, reflected or moved to another pair of nodes. Source:
+// docs/design.md#peer-connections.
 #pragma once
 
 #include <cstdint>

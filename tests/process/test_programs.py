@@ -1,6 +1,6 @@
 """Programs that were written for Redis, unchanged, through one node while the leader dies.
 
-Which others were tried is in docs/testing.md.
+docs/testing.md#client-programs lists the others that are known to work.
 """
 
 import os

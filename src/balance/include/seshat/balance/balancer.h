@@ -2,7 +2,7 @@
 //
 // It reports the shards that this node leads to the system group's leader, and learns from the
 // answer who leads the others. On that leader it also plans, and proposes the steps. It moves no
-// data itself. Source: docs/adr/0036-balancing.md.
+// data itself. Source: docs/design.md#balancing.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Always-on checks for our own bugs. Never on bytes from a client, a peer or a disk: those give an
-// Error (docs/style.md, section 4).
+// Error (docs/style.md#errors).
 #pragma once
 
 #include <string_view>

@@ -25,7 +25,8 @@ using LogIndex = StrongId<struct LogIndexTag, std::uint64_t>;
 // A group's count of applied commands; each stored value carries the one that wrote it.
 using Revision = StrongId<struct RevisionTag, std::uint64_t>;
 
-// The cluster-wide format and behaviour level that log entries are written at. Source: ADR 0008.
+// The cluster-wide format and behaviour level that log entries are written at. Source:
+// docs/formats.md#feature-levels.
 using FeatureLevel = StrongId<struct FeatureLevelTag, std::uint32_t>;
 inline constexpr FeatureLevel kFeatureLevelMin{1};
 inline constexpr FeatureLevel kFeatureLevelShards{2};

@@ -3,7 +3,7 @@
 // A log entry runs on every replica and again after a restart, so one that exhausts memory would
 // stop its shard for good. The counts are logical: they do not depend on caches, batch boundaries
 // or the allocator, so all replicas refuse the same commands. Changing what is counted therefore
-// needs a new feature level. Source: docs/commands.md, "Command budget".
+// needs a new feature level. Source: docs/memory.md#command-budget.
 #pragma once
 
 #include <algorithm>

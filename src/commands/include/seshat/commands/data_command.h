@@ -47,7 +47,7 @@ inline constexpr std::uint64_t kClientSession = std::uint64_t{1} << 63;
 // The command that begins one. Its reply is the id that the client gives.
 inline constexpr std::string_view kBeginSession = "seshat.beginsession";
 
-// What makes a command one that may be sent again (docs/adr/0023-sessions.md).
+// What makes a command one that may be sent again (docs/design.md#retries).
 struct CommandOrigin {
   std::uint64_t session = 0;         // 0: none; it is sent once
   std::uint64_t number = 0;          // ascending in the session

@@ -2,7 +2,7 @@
 //
 // A command runs on them as on one shard. What it asks for and is not here yet is noted; the
 // coordinator locks and fetches that, and runs the command again. A missing key counts as absent
-// for the rest of such a run, so that one run finds many of them. Source: docs/adr/0034-shards.md.
+// for the rest of such a run, so that one run finds many of them. Source: docs/design.md#shards.
 #pragma once
 
 #include <array>

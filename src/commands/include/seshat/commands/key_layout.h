@@ -10,7 +10,7 @@
 // that FLUSHDB removes one range of each kind; it is the place that SWAPDB has given it
 // (applied_state.h). The hash, the low 32 bits of XXH3 of the user's key, makes places that SCAN
 // can go on from, however many keys share a slot. It knows bytes of keys only, never of values.
-// Source: docs/adr/0020-rows.md.
+// Source: docs/design.md#rows.
 #pragma once
 
 #include <cstdint>

@@ -2,7 +2,7 @@
 // modulo 2^64.
 //
 // It tells of the rows alone, not of the order in which they came, so replicas can compare it and a
-// scan can check it. Source: docs/adr/0014-comparing-replicas.md.
+// scan can check it. Source: docs/design.md#replica-comparison.
 #pragma once
 
 #include <cstdint>

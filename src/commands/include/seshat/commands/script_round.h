@@ -2,7 +2,7 @@
 //
 // A script may do what no two machines do alike, so only one runs it, and the log has what it
 // wrote. Others apply that in the place of the script, if nothing else has changed since; else the
-// whole round runs again. Source: docs/adr/0026-scripts.md.
+// whole round runs again. Source: docs/design.md#scripts.
 //
 // The coordinator of a transaction across shards runs its command the same way, on gathered rows.
 #pragma once

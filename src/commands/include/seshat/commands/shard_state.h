@@ -1,5 +1,5 @@
 // What a shard serves and what is locked in it, and which commands it therefore turns away.
-// Source: docs/adr/0034-shards.md.
+// Source: docs/design.md#shards.
 #pragma once
 
 #include <compare>

@@ -1,5 +1,5 @@
 // The source's side of a move: the keys of some slots in chunks, while clients go on changing them.
-// Source: docs/adr/0034-shards.md.
+// Source: docs/design.md#shards.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // A backup of a running cluster: a snapshot that has each shard once, all as of one moment.
-// snapshot_restore.h makes a new cluster of it. Source: docs/adr/0038-backups-of-shards.md.
+// snapshot_restore.h makes a new cluster of it. Source: docs/design.md#backups.
 #pragma once
 
 #include <cstddef>

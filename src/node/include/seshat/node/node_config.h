@@ -1,7 +1,7 @@
 // NodeConfig: everything a node can be told, from flags, environment, file and defaults.
 //
 // One table describes every field (ConfigFields): its TOML key, variable, flag and meaning. The
-// reader, the command line and docs/operating.md all follow that table.
+// reader, the command line and docs/settings.md all follow that table.
 #pragma once
 
 #include <cstddef>
@@ -46,7 +46,7 @@ struct FoundingMember {
 enum class ReadMode { kLease, kQuorum, kStale };
 enum class DebugAccess { kNo, kYes, kLocal };
 
-// Bounds of docs/operating.md; all are enforced. Units last.
+// Bounds of docs/settings.md; all are enforced. Units last.
 struct NodeLimits {
   // Replicated: fixed for the cluster when it is founded.
   std::uint64_t key_bytes_max = kDefaultKeyBytesMax;
@@ -71,7 +71,7 @@ struct NodeLimits {
   std::uint64_t log_bytes_max = std::uint64_t{1} << 30;  // each group, whatever followers need
 };
 
-// When snapshots are taken and how they travel. Source: docs/adr/0011-snapshot-pause.md.
+// When snapshots are taken and how they travel. Source: docs/design.md#snapshots.
 struct SnapshotSettings {
   std::uint64_t entries = 10'000;
   std::uint64_t interval_seconds = 30;
@@ -80,7 +80,7 @@ struct SnapshotSettings {
   std::uint64_t send_bytes_per_second_max = 0;  // 0: no bound
 };
 
-// When a leader hands over because of its disk. Source: docs/adr/0018-slow-disks.md.
+// When a leader hands over because of its disk. Source: docs/design.md#slow-disks.
 struct SlowDiskSettings {
   bool hand_over = true;
   std::uint64_t sync_ms_min = 50;
@@ -89,7 +89,7 @@ struct SlowDiskSettings {
   std::uint64_t pause_seconds = 30;
 };
 
-// What the balancer aims at. Source: docs/adr/0036-balancing.md.
+// What the balancer aims at. Source: docs/design.md#balancing.
 struct ShardSettings {
   std::uint64_t replicas = 3;
   std::uint64_t count_min = 1;

@@ -86,7 +86,7 @@ class LogStore {
 
   // Queues a write. Writes take effect in the order queued; all that wait share one batch and one
   // sync. `on_durable` runs on the store's own thread once the sync that covers it has returned;
-  // it must not block. A disk error does not call it: the node stops (docs/adr/0006).
+  // it must not block. A disk error does not call it: the node stops (docs/design.md#rocksdb).
   // Threads: thread-safe. The caller bounds what is in flight.
   virtual void Write(LogWrite write, UniqueFunction<void()> on_durable) = 0;
 

@@ -15,7 +15,7 @@
 //   5. A disk that fails stops the node. There is no way to report a failed write.
 //
 // Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014); the shape of etcd-io/raft and
-// raft-rs. ADR 0002 says why this core is our own.
+// raft-rs. docs/design.md#consensus-core says why this core is our own.
 //
 // Why it looks as it does. A replica is a function from events to effects, and everything that
 // makes Raft hard sits in *when* an effect may leave. Three ideas keep that in one place each:

@@ -50,7 +50,7 @@ struct HardState {
   // The longest vote promise that may still bind this node (read rule 7).
   Duration promise{0};
   // Of the log that went with an earlier replica of the group on this node. Leaders may have
-  // counted on it, so this node helps nobody to lead who has less (docs/adr/0035-placement.md).
+  // counted on it, so this node helps nobody to lead who has less (docs/design.md#placement).
   LogEnd dropped = {};
 
   bool operator==(const HardState&) const = default;

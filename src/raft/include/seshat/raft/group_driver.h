@@ -41,7 +41,7 @@ struct SnapshotFetchOptions {
   Duration pause_after_failure = std::chrono::seconds(5);
 };
 
-// When a leader hands over because its own disk is slow (docs/adr/0018-slow-disks.md).
+// When a leader hands over because its own disk is slow (docs/design.md#slow-disks).
 struct SlowDiskOptions {
   bool hands_over = true;
   // What is measured: the slowest log write in each fifth of `sustained`, from queued to durable.

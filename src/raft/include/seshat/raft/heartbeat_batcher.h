@@ -1,6 +1,6 @@
 // HeartbeatBatcher: sends the heartbeats of many groups, and their answers, as one payload for each
 // peer. Each is still its group's own message, only a moment late, so no rule of Raft or of leases
-// changes. Source: docs/adr/0035-placement.md.
+// changes. Source: docs/design.md#placement.
 #pragma once
 
 #include <chrono>

@@ -28,7 +28,7 @@
 namespace seshat {
 
 // A snapshot is due when a group has so many entries and the last one is so long ago, or when all
-// groups together have so many bytes of log since then. Source: docs/adr/0011-snapshot-pause.md.
+// groups together have so many bytes of log since then. Source: docs/design.md#snapshots.
 struct SnapshotPolicy {
   std::uint64_t entries = 10'000;
   Duration interval = std::chrono::seconds(30);

@@ -1,5 +1,5 @@
 // RpcServer: the gRPC services of a node, for programs and operators. Nodes use them among
-// themselves for backups only (docs/adr/0013-peer-connections.md).
+// themselves for backups only (docs/design.md#peer-connections).
 //
 //   seshat.v1.KeyValue        proto/seshat/v1/key_value.proto
 //   seshat.v1.Cluster         proto/seshat/v1/cluster.proto

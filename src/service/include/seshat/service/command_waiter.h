@@ -21,13 +21,13 @@ class CommandWaiter : public ProposalWaiter {
   virtual void OnReply(Reply reply) = 0;
 };
 
-// What became of one proposed command. Source: ADR 0007.
+// What became of one proposed command. Source: docs/design.md#retries.
 struct CommandOutcome {
   enum class Kind {
     kPending,
     kApplied,         // `reply` is the result
     kNotApplied,      // it never will be; `leader` may know better. Safe to retry.
-    kOutcomeUnknown,  // it may or may not be, now or later. Never retried by us.
+    kOutcomeUnknown,  // it may or may not be, now or later. Retried only with deduplication.
   };
   Kind kind = Kind::kPending;
   Reply reply = {};

@@ -1,6 +1,6 @@
 // EventLog: what a replica's last log entries have to tell clients. All replicas of a shard make
 // the same events at the same index, so a reader can go on at another replica. It is only in
-// memory. Source: docs/adr/0037-event-feeds.md.
+// memory. Source: docs/design.md#event-feeds.
 #pragma once
 
 #include <cstddef>

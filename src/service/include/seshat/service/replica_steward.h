@@ -3,7 +3,7 @@
 //
 // Closing a replica is as safe as a crash, so this node's own view of the map is enough for it.
 // Dropping one is not: it waits for a linearizable read of the map, and leaves a tombstone.
-// Source: docs/adr/0035-placement.md.
+// Source: docs/design.md#placement.
 #pragma once
 
 #include <chrono>

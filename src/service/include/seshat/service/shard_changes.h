@@ -1,5 +1,5 @@
 // The commands of the system group that change the shard map. They say what is wanted; the leaders
-// of the shards then do it. Source: docs/adr/0034-shards.md.
+// of the shards then do it. Source: docs/design.md#shards.
 #pragma once
 
 #include <cstdint>

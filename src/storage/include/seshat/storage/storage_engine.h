@@ -1,7 +1,7 @@
 // The node's one RocksDB and the three ports on it.
 //
 // It keeps families, log records and rows as bytes; what they mean is the raft layer's and the
-// appliers'. The rules it follows, and why, are in docs/adr/0006-rocksdb-rules.md.
+// appliers'. The rules it follows, and why, are in docs/design.md#rocksdb.
 #pragma once
 
 #include <chrono>

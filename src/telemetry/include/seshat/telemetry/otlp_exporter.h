@@ -1,7 +1,7 @@
 // OtlpExporter: a node's metrics, traces and logs on their way to an OpenTelemetry collector.
 //
 // The SDK batches, sends and tries again. Metrics come from our own instruments, which cost a
-// request a fraction of what the SDK's do: docs/adr/0029-opentelemetry.md.
+// request a fraction of what the SDK's do: docs/design.md#telemetry.
 #pragma once
 
 #include <chrono>

@@ -22,7 +22,7 @@ namespace seshat {
 
 // Threads:  thread-safe; PeerHandler, HandshakePolicy and `done` are called on transport threads,
 //           never under a lock of the transport.
-// Source:   docs/adr/0009-peer-streams.md
+// Source:   docs/design.md#peer-connections
 class TcpTransport final : public Transport {
  public:
   // Listens and accepts streams at once; dials nobody before SetPeer.
