@@ -59,6 +59,11 @@ void LogWriter::Stop() {
 }
 
 void LogWriter::RecordLastSteps() {
+  // RocksDB's own flush at shutdown skips a family whose rows are all in immutable memtables.
+  for (const GroupId group : database_.Groups()) {
+    if (database_.stop().stopped()) break;
+    database_.Flush(*database_.Find(group)->family(FamilyKind::kKv), /*waits=*/true);
+  }
   rocksdb::CancelAllBackgroundWork(&database_.rocks(), true);
   if (!database_.stop().stopped() && database_.IsMarkDue() && WriteMark()) database_.Sync();
 }

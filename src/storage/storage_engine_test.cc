@@ -3,6 +3,7 @@
 #include "seshat/storage/storage_engine.h"
 
 #include <rocksdb/db.h>
+#include <rocksdb/env.h>
 #include <rocksdb/metadata.h>
 #include <rocksdb/options.h>
 
@@ -76,6 +77,26 @@ TEST_F(StorageEngineTest, WhatTookLongToApplyIsFlushed) {
     const std::filesystem::directory_iterator files(rocksdb_dir());
     return std::ranges::any_of(files, [](const auto& f) { return f.path().extension() == ".sst"; });
   }));
+}
+
+TEST_F(StorageEngineTest, AGracefulShutdownKeepsStateWhoseFlushIsStillQueued) {
+  options_.redo_time_max = {};
+  OpenWithGroup();
+  // Occupies the only flush thread until the engine has closed, or has waited for it for a while.
+  const auto occupy = [](void* closed) {
+    const std::unique_ptr<std::future<void>> future(static_cast<std::future<void>*>(closed));
+    future->wait_for(std::chrono::milliseconds(200));
+  };
+  std::promise<void> closed;
+  rocksdb::Env::Default()->Schedule(occupy, new std::future(closed.get_future()),
+                                    rocksdb::Env::HIGH);
+  engine_->state().Write(kFirstDataGroup, Puts({{"key", "value"}}));
+
+  engine_.reset();
+  closed.set_value();
+
+  Open();
+  EXPECT_EQ(Get("key"), "value");
 }
 
 TEST_F(StorageEngineTest, ANewGroupHasAnEmptyLogAndItsSnapshotRow) {
