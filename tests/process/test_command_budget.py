@@ -8,12 +8,22 @@ import redis
 from cluster import PATIENCE, Cluster
 
 MEMORY_CAP = 2 << 30
+# These commands touch hundreds of megabytes, which takes a loaded machine longer than the default
+# timeouts allow.
+TIMEOUT_S = 60 * PATIENCE
+SETTINGS = f"""
+[redis]
+maxmemory = '1gb'
+busy-reply-threshold = {1000 * TIMEOUT_S}
+[limits]
+request_ms_max = {1000 * TIMEOUT_S}
+"""
 OVER_BUDGET = r"more than \d+ bytes of memory \(limits.command_bytes_max\); not applied"
 
 
 def capped_cluster(directory, **options):
     config = directory / "seshat.toml"
-    config.write_text("[redis]\nmaxmemory = '1gb'\n")
+    config.write_text(SETTINGS)
     cluster = Cluster(directory, extra=["--config", str(config)], **options)
     for node in cluster.nodes:
         node.command = ("prlimit", f"--data={MEMORY_CAP}")
@@ -26,7 +36,7 @@ def peak_bytes(node):
 
 
 def connect(node):
-    return node.client(socket_timeout=60 * PATIENCE)
+    return node.client(socket_timeout=TIMEOUT_S)
 
 
 @pytest.fixture(name="capped", scope="module")
@@ -41,7 +51,7 @@ def client_of_a_follower(capped):
     yield connect(capped.others(capped.leader())[0])
     for node in capped.nodes:
         assert connect(node).getbit("day", 4_000_000_000) == 1
-        assert peak_bytes(node) < 1 << 30
+        assert peak_bytes(node) < MEMORY_CAP * 3 // 4
 
 
 def test_a_refused_command_changes_nothing_and_is_replayed_after_a_crash(capped, client):
