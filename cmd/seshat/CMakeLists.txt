@@ -4,7 +4,7 @@ add_executable(seshat
   inspect_command.cc inspection_output.cc leader_command.cc main.cc member_progress.cc
   node_command.cc port_owner.cc recover_command.cc restore_command.cc serve_command.cc
   snapshot_command.cc snapshot_create_command.cc snapshot_fetch_command.cc status_command.cc
-  shard_command.cc admin_address.cc migrate_command.cc)
+  shard_command.cc admin_address.cc migrate_command.cc usage.cc)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
 add_custom_target(seshat_build_commit

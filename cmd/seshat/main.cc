@@ -29,13 +29,12 @@
 #include "snapshot_create_command.h"
 #include "snapshot_fetch_command.h"
 #include "status_command.h"
+#include "usage.h"
 
 extern char** environ;
 
 namespace seshat {
 namespace {
-
-constexpr int kExitUsage = 2;
 
 // Every flag of the table of configuration fields, and the texts given for them.
 struct ServeFlags {
@@ -442,11 +441,7 @@ int Main(int argc, char** argv) {
   const CLI::App* const migrate = AddMigrate(app, migrate_options);
   CLI::App* const status = app.add_subcommand("status", "Show how a node and its cluster are");
   AddOperatorFlags(*status, operator_flags);
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    return app.exit(error) == 0 ? 0 : kExitUsage;
-  }
+  if (const auto exit_status = ParseCommandLine(app, {argv + 1, argv + argc})) return *exit_status;
   if (serve->parsed()) return RunServe(SourcesOf(*serve, serve_flags));
   if (cluster->parsed()) return RunCluster(cluster_options);
   if (inspect->parsed()) return RunInspect(inspect_options);

@@ -94,7 +94,8 @@ std::string HowToJoin(const OperatorClient& asked, std::uint64_t node) {
       member = self->internal_address();
     }
   }
-  return fmt::format("seshat serve --node-id {} --data-dir DIR --join {}", node, member);
+  return fmt::format("seshat serve --node-id {} --data-dir DIR --join {}{}", node, member,
+                     asked.has_secret() ? " --cluster-secret-file FILE" : "");
 }
 
 // Call it before the change, which may stop the asked node.

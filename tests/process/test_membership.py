@@ -182,6 +182,12 @@ def test_a_removed_node_that_was_away_learns_it_when_it_returns(closed):
     wait_for_members(closed.nodes, [1, 2, 3])
 
 
+def test_the_command_that_node_add_prints_includes_the_secret(closed):
+    added = closed.node(1).ask("node", "add", 4)
+
+    assert added.stdout.rstrip().endswith(" --cluster-secret-file FILE"), added
+
+
 def test_a_node_without_the_secret_is_refused(closed):
     closed.extra = []
     node = closed.start_joining(4, closed.node(1))

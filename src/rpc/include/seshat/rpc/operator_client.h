@@ -57,6 +57,7 @@ class OperatorClient {
   const std::string& address() const { return address_; }
   // The same for another node of the cluster.
   OperatorClient At(std::string address) const { return {std::move(address), cluster_secret_}; }
+  bool has_secret() const { return !cluster_secret_.empty(); }
 
   Result<v1::StatusReport> GetStatus() const;
   Result<v1::ListMembersResponse> ListMembers() const;
