@@ -143,7 +143,9 @@ TEST(RouterTest, BeforeTheClusterIsFoundedNothingIsServed) {
   const auto route = table.Find(*DataCommandTable().Find("get"), arguments);
 
   ASSERT_FALSE(route.has_value());
-  EXPECT_EQ(route.error().text, "CLUSTERDOWN the cluster has not been founded yet; not applied");
+  EXPECT_EQ(
+      route.error().text,
+      "CLUSTERDOWN this node is starting, or the cluster is not bootstrapped yet; not applied");
 }
 
 }  // namespace

@@ -34,7 +34,7 @@ Reply ExecAborted(const Reply& why) {
 }
 
 Reply NotFoundedYet() {
-  return NotApplied("the cluster has not been founded yet");
+  return NotApplied(kNoClusterState);
 }
 
 Reply Unreadable(std::string_view why) {

@@ -15,7 +15,9 @@ Reply NotApplied(std::string_view why);
 Reply WritesRefused(std::string_view why);
 // It may or may not be applied, now or later: "UNKNOWN outcome: <why>".
 Reply OutcomeUnknown(std::string_view why);
-// No cluster yet.
+// The node has no cluster state. After a restart it has none until it opens the system group.
+inline constexpr char kNoClusterState[] =
+    "this node is starting, or the cluster is not bootstrapped yet";
 Reply NotFoundedYet();
 // A read that could not be served: "CLUSTERDOWN <why>".
 Reply Unreadable(std::string_view why);

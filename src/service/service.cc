@@ -184,8 +184,7 @@ void Service::NoteLeader(GroupId group, NodeId leader) {
 
 void Service::HoldShards(UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)> held) {
   if (!context_->ports.cluster->Get()->IsBootstrapped()) {
-    return held(MakeError(ErrorCode::kUnavailable, "the cluster has not been founded yet"),
-                nullptr);
+    return held(MakeError(ErrorCode::kUnavailable, kNoClusterState), nullptr);
   }
   const ShardCalls calls(context_, LaneOf(*context_->ports.background));
   auto on_held = [calls, held = std::move(held)](

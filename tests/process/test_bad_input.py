@@ -66,7 +66,7 @@ def test_an_almost_full_disk_refuses_writes_and_goes_on_reading(tmp_path):
             try:
                 client.set("k", "v")
             except redis.ResponseError as error:
-                return "founded" not in str(error) and str(error)
+                return "is starting" not in str(error) and str(error)
             return None
 
         text = wait_until(refusal, 20, "a refused write")
