@@ -196,7 +196,9 @@ void SimDisk::ApplyTo(Image& image, const StateWrite& write) {
   }
   for (const std::string& prefix : write.batch.erased_prefixes) {
     auto row = rows.lower_bound(prefix);
-    while (row != rows.end() && row->first.starts_with(prefix)) row = erase(row);
+    while (row != rows.end() && row->first.starts_with(prefix)) {
+      row = HasPrefixOf(write.batch.kept_prefixes, row->first) ? std::next(row) : erase(row);
+    }
   }
   for (const StateOp& op : write.batch.ops) {
     if (const auto row = rows.find(op.key); row != rows.end()) erase(row);

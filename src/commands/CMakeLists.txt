@@ -132,6 +132,7 @@ seshat_layer(commands
     absent_keys_test.cc
     command_budget_test.cc
     command_levels_test.cc
+    moved_trees_test.cc
   TEST_LIBRARIES seshat::test_support rapidcheck_gtest)
 
 if(SESHAT_TESTS)

@@ -236,10 +236,10 @@ TEST_F(CommandBudgetTest, CommandsThatBuildLargeResultsAreRefused) {
   const MemoryStateStore::Rows before = RowsBesidesApplied(shard_.store());
 
   for (const char* line :
-       {"COPY list out", "MOVE list 1", "SORT list ALPHA STORE out", "LPOP list 3000",
-        "LRANGE list 0 -1", "SUNIONSTORE out set", "SDIFFSTORE out set", "SPOP set 2999",
-        "ZUNIONSTORE out 1 zset", "ZINTERSTORE out 2 zset set", "ZRANGESTORE out zset 0 -1",
-        "ZDIFF 1 zset", "SRANDMEMBER set -100000"}) {
+       {"COPY list out", "SORT list ALPHA STORE out", "LPOP list 3000", "LRANGE list 0 -1",
+        "SUNIONSTORE out set", "SDIFFSTORE out set", "SPOP set 2999", "ZUNIONSTORE out 1 zset",
+        "ZINTERSTORE out 2 zset set", "ZRANGESTORE out zset 0 -1", "ZDIFF 1 zset",
+        "SRANDMEMBER set -100000"}) {
     EXPECT_TRUE(IsOverBudget(shard_.RunLine(line))) << line;
   }
   EXPECT_TRUE(IsOverBudget(shard_.Run({"RESTORE", "out", "0", dump})));

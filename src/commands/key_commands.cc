@@ -221,8 +221,7 @@ Reply Move(Transaction& txn, Arguments args) {
   }
   Row* const from = txn.Find(args[1]);
   if (from == nullptr || ExistsIn(txn, place, args[1])) return Reply::Integer(0);
-  txn.Copy(*from, place, args[1]);
-  txn.Delete(*from);
+  txn.Move(*from, place);
   return Reply::Integer(1);
 }
 

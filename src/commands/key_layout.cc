@@ -10,6 +10,11 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kPrefixBytes = 2;  // kind and database
+constexpr std::uint64_t kTreeNumberMask = (std::uint64_t{1} << kTreeNumberBits) - 1;
+
+int PlaceOfPages(int place_of_root, std::uint64_t tree) {
+  return IsMovedTree(tree) ? static_cast<int>(tree >> kTreeNumberBits) - 1 : place_of_root;
+}
 
 std::uint32_t HashOf(std::string_view user_key) {
   return static_cast<std::uint32_t>(XXH3_64bits(user_key.data(), user_key.size()));
@@ -78,9 +83,15 @@ std::string ValueRowKey(RowKind kind, int database, std::string_view user_key) {
   return row_key;
 }
 
+std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to) {
+  const int place = PlaceOfPages(from, tree);
+  const auto mark = static_cast<std::uint64_t>(place == to ? 0 : place + 1);
+  return mark << kTreeNumberBits | (tree & kTreeNumberMask);
+}
+
 std::string TreePrefix(int database, std::uint64_t tree) {
-  std::string prefix = RowPrefix(RowKind::kPage, database);
-  AppendBigEndian64(prefix, tree);
+  std::string prefix = RowPrefix(RowKind::kPage, PlaceOfPages(database, tree));
+  AppendBigEndian64(prefix, tree & kTreeNumberMask);
   return prefix;
 }
 
@@ -110,6 +121,7 @@ Result<RowKeyParts> ParseRowKey(std::string_view row_key) {
     if (rest.size() != 16) return BadRow(row_key, "is not as long as the key of a page");
     parts.tree = ReadBigEndian64(rest);
     parts.page = ReadBigEndian64(rest.substr(8));
+    if (IsMovedTree(parts.tree)) return BadRow(row_key, "has a tree number that is too high");
     return parts;
   }
   const bool is_expiry = parts.kind == RowKind::kExpiry;

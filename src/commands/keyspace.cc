@@ -27,6 +27,10 @@ bool IsDigestPage(std::string_view row_key) {
   return row_key.ends_with(std::string_view("\0\0\0\0\0\0\0\0", 8));
 }
 
+std::string DigestRowKey(std::string_view tree_prefix) {
+  return std::string(tree_prefix).append(8, '\0');
+}
+
 std::uint64_t ReadDigest(const Row& row) {
   std::uint64_t digest = 0;
   if (!row.exists()) return digest;
@@ -56,6 +60,7 @@ struct Keyspace::Savepoint {
   std::size_t row_count = 0;
   AppliedState applied;
   bool all_erased = false;
+  PrefixSet kept_prefixes;
   // The sizes of lists that only grow.
   std::size_t erased_prefixes = 0;
   std::size_t erased_pages = 0;
@@ -112,8 +117,8 @@ void Keyspace::EvictLoadedPages() {
 
 bool Keyspace::IsErased(std::string_view row_key) const {
   if (all_erased_) return !row_key.starts_with(kGroupRowPrefix);
-  return std::ranges::any_of(
-      erased_prefixes_, [&](const std::string& prefix) { return row_key.starts_with(prefix); });
+  const auto covers = [&](const std::string& prefix) { return row_key.starts_with(prefix); };
+  return std::ranges::any_of(erased_prefixes_, covers) && !HasPrefixOf(kept_prefixes_, row_key);
 }
 
 void Keyspace::Count(Row& row) {
@@ -180,6 +185,7 @@ void Keyspace::SetSavepoint() {
   savepoint.has_changes = false;
   savepoint.applied = applied_;
   savepoint.all_erased = all_erased_;
+  savepoint.kept_prefixes = kept_prefixes_;
   savepoint.erased_prefixes = erased_prefixes_.size();
   savepoint.erased_pages = erased_pages_.size();
   savepoint.noted_changes = noted_changes_.size();
@@ -227,6 +233,7 @@ void Keyspace::RollBack() {
   }
   applied_ = savepoint.applied;
   all_erased_ = savepoint.all_erased;
+  kept_prefixes_ = savepoint.kept_prefixes;
   erased_prefixes_.resize(savepoint.erased_prefixes);
   erased_pages_.resize(savepoint.erased_pages);
   noted_changes_.resize(savepoint.noted_changes);
@@ -273,15 +280,11 @@ void Keyspace::Scan(
 }
 
 void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_page) {
-  applied_.databases[static_cast<std::size_t>(database)].digest -=
-      ReadDigest(Find(PageRowKey(database, tree, 0)));
-  if (last_page > kPagesErasedSingly) {
-    // Its unchanged pages may stay in the cache until they age out: nothing leads to them.
-    std::string prefix = TreePrefix(database, tree);
-    DropChangedRows([&](const Row& row) { return row.key.starts_with(prefix); });
-    erased_prefixes_.push_back(std::move(prefix));
-    return;
-  }
+  ForgetTree(database, tree);
+  std::string prefix = TreePrefix(database, tree);
+  if (last_page > kPagesErasedSingly) return EraseLargeTree(std::move(prefix));
+  applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest -=
+      ReadDigest(Find(DigestRowKey(prefix)));
   ChargeLastEdit();
   for (std::uint64_t page = 0; page <= last_page; ++page) {
     std::string row_key = PageRowKey(database, tree, page);
@@ -297,6 +300,44 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
     }
     erased_pages_.push_back(std::move(row_key));
   }
+}
+
+// Its unchanged pages may stay in the cache until they age out: nothing leads to them.
+void Keyspace::EraseLargeTree(std::string prefix) {
+  applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest -=
+      ReadDigest(Find(DigestRowKey(prefix)));
+  DropChangedRows([&](const Row& row) { return row.key.starts_with(prefix); });
+  kept_prefixes_.erase(prefix);
+  erased_prefixes_.push_back(std::move(prefix));
+}
+
+std::uint64_t Keyspace::MoveTree(int from, std::uint64_t tree, int to) {
+  ForgetTree(from, tree);
+  const std::uint64_t moved = TreeAfterMove(from, tree, to);
+  if (IsMovedTree(moved)) Edit(MovedTreeRow(TreePrefix(to, moved))) = static_cast<char>(to);
+  return moved;
+}
+
+void Keyspace::ForgetTree(int database, std::uint64_t tree) {
+  if (IsMovedTree(tree)) Edit(MovedTreeRow(TreePrefix(database, tree))).clear();
+}
+
+Row& Keyspace::MovedTreeRow(std::string_view tree_prefix) {
+  return Find(std::string(kMovedTreeRowPrefix).append(tree_prefix));
+}
+
+std::map<std::string, int> Keyspace::MovedTrees() {
+  std::map<std::string, int> trees;
+  if (!HasMovedTrees()) return trees;
+  const auto add = [&](std::string_view row_key, std::string_view place) {
+    const std::string prefix(row_key.substr(kMovedTreeRowPrefix.size()));
+    const Result<RowKeyParts> digest = ParseRowKey(DigestRowKey(prefix));
+    if (!digest || digest->kind != RowKind::kPage || place.size() != 1) ThrowMalformedRow(row_key);
+    trees.emplace(prefix, place[0]);
+    return true;
+  };
+  Scan(kMovedTreeRowPrefix, PrefixEnd(kMovedTreeRowPrefix), add);
+  return trees;
 }
 
 template <typename IsMeant>
@@ -330,9 +371,23 @@ void Keyspace::EraseDatabase(int place) {
   if (applied_.KeyCount() == 0) return EraseAll();
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor(RowPrefix(RowKind::kValue, applied_.places.DatabaseAt(place)));
+  // A moved tree goes with its root, not with the place of its pages.
+  std::erase_if(kept_prefixes_, [&](const std::string& tree) { return DatabaseOf(tree) == place; });
+  for (const auto& [tree, place_of_root] : MovedTrees()) {
+    if (place_of_root == place) {
+      Edit(MovedTreeRow(tree)).clear();
+      EraseLargeTree(tree);
+    } else if (DatabaseOf(tree) == place) {
+      kept_prefixes_.insert(tree);
+      applied_.databases[static_cast<std::size_t>(place)].digest +=
+          ReadDigest(Find(DigestRowKey(tree)));
+    }
+  }
   for (RowKind kind : {RowKind::kValue, RowKind::kMembers, RowKind::kPage, RowKind::kExpiry}) {
     std::string prefix = RowPrefix(kind, place);
-    DropRows([&](const Row& row) { return row.key.starts_with(prefix); });
+    DropRows([&](const Row& row) {
+      return row.key.starts_with(prefix) && !HasPrefixOf(kept_prefixes_, row.key);
+    });
     erased_prefixes_.push_back(std::move(prefix));
   }
 }
@@ -340,6 +395,7 @@ void Keyspace::EraseDatabase(int place) {
 void Keyspace::EraseAll() {
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor({});
+  for (const auto& [tree, place_of_root] : MovedTrees()) Edit(MovedTreeRow(tree)).clear();
   DropRows([](const Row& row) { return !row.key.starts_with(kGroupRowPrefix); });
   all_erased_ = true;
   applied_.databases = {};
@@ -409,7 +465,7 @@ void Keyspace::SumPages() {
   for (const auto& [prefix, change] : trees) {
     if (change == 0) continue;
     applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest += change;
-    Row& row = Find(prefix + std::string(8, '\0'));
+    Row& row = Find(DigestRowKey(prefix));
     const std::uint64_t digest = ReadDigest(row) + change;
     // No row for a tree without pages, so that the bytes do not depend on where batches end.
     Edit(row).assign(reinterpret_cast<const char*>(&digest), digest == 0 ? 0 : sizeof digest);
@@ -469,6 +525,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
     erased_pages_.clear();
   }
   batch.writes.erased_prefixes = std::exchange(erased_prefixes_, {});
+  batch.writes.kept_prefixes = std::exchange(kept_prefixes_, {});
   SumPages();
   ChargeLastEdit();
   // Rows that could not stay in the cache are moved into the batch instead of being copied.

@@ -205,14 +205,37 @@ void Transaction::Rename(Row& from, std::string_view key) {
   if (!members.empty()) rows_.Edit(MembersOf(to)) = std::move(members);
 }
 
-void Transaction::Copy(const Row& from, int place, std::string_view key) {
+Row& Transaction::CreateLike(const Row& from, int place, std::string_view key) {
   const int here = std::exchange(place_, place);
   const ValueHead head = ReadHead(from.bytes);
   Row& to = Create(key, head.type, head.expires_at);
   place_ = here;
+  return to;
+}
+
+void Transaction::Copy(const Row& from, int place, std::string_view key) {
+  Row& to = CreateLike(from, place, key);
   CopyPages(from, to);
   Touch(to);
   if (const Row& members = MembersOf(from); members.exists()) CopyPages(members, MembersOf(to));
+}
+
+void Transaction::Move(Row& from, int place) {
+  Row& to = CreateLike(from, place, UserKeyOf(from.key));
+  MovePages(from, to);
+  Touch(to);
+  if (Row& members = MembersOf(from); members.exists()) MovePages(members, MembersOf(to));
+  Delete(from);
+}
+
+// As CopyPages, but `from` may be left without pages.
+void Transaction::MovePages(Row& from, Row& to) {
+  ValueHead head = ReadHead(from.bytes);
+  if (!rows_.CanMoveTree(head.last_page)) return CopyPages(from, to);
+  head.tree = rows_.MoveTree(DatabaseOf(from.key), head.tree, DatabaseOf(to.key));
+  WriteHead(rows_.Edit(to) = from.bytes, head);
+  head.tree = 0;
+  WriteHead(rows_.Edit(from), head);
 }
 
 // The root and what it has in pages of its own, under a new tree's number.

@@ -100,6 +100,8 @@ class Transaction {
   void Rename(Row& from, std::string_view key);
   // The same, but `from` stays, and every page is copied. `key` may be in another database.
   void Copy(const Row& from, int place, std::string_view key);
+  // Gives `from` to another database, at a cost that is bounded for every size, within one shard.
+  void Move(Row& from, int place);
 
   std::uint64_t KeyCount();  // of the selected database
   // As Keyspace::Scan, over values of one database, without those in foreign slots.
@@ -128,7 +130,9 @@ class Transaction {
   AppliedState ReadApplied();             // in a read
   // Removes what a value has in other rows than its own.
   void ErasePages(const Row& row);
+  Row& CreateLike(const Row& from, int place, std::string_view key);
   void CopyPages(const Row& from, Row& to);
+  void MovePages(Row& from, Row& to);
   void Remove(Row& row, KeyFate fate);
   void Report(const Row& row, KeyFate fate, bool gets_lifetime = false);
 

@@ -414,6 +414,7 @@ void Tree::LowerRoot() {
   ValueHead head = ReadHead(root_.bytes);
   if (root_page().height() > 0 || head.tree == 0) return;
   // It has no pages of its own any more.
+  rows_.ForgetTree(database_, head.tree);
   head.tree = 0;
   head.last_page = 0;
   WriteHead(rows_.Edit(root_), head);

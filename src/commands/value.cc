@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "seshat/base/check.h"
+#include "seshat/commands/key_layout.h"
 
 namespace seshat {
 namespace {
@@ -87,8 +88,11 @@ bool HasSoundHead(std::string_view bytes) {
   if (bytes.empty()) return false;
   const auto flags = static_cast<std::uint8_t>(bytes[0]);
   const std::uint8_t type = flags & kTypeBits;
-  return type > 0 && type < kNames.size() && (flags & 0x80) == 0 &&
-         bytes.size() >= HeadSize(bytes) && ReadHead(bytes).expires_at.value >= 0;
+  if (type == 0 || type >= kNames.size() || (flags & 0x80) != 0 || bytes.size() < HeadSize(bytes)) {
+    return false;
+  }
+  const ValueHead head = ReadHead(bytes);
+  return head.expires_at.value >= 0 && head.tree >> kTreeNumberBits <= kDatabaseCount;
 }
 
 }  // namespace seshat

@@ -50,10 +50,13 @@ class DeletedRowsTest : public SnapshotFixture {
     batch.ops.push_back({.key = KeyOf("a", 5), .value = "y"});
     batch.ops.push_back({.key = KeyOf("b", 0), .value = {}});
     batch.erased_prefixes = {"a1", "a", "a"};
+    batch.kept_prefixes = {"a1000001"};
     return batch;
   }
   static StateRows AfterErasure(StateRows rows) {
-    std::erase_if(rows, [](const auto& row) { return row.first.starts_with("a"); });
+    std::erase_if(rows, [](const auto& row) {
+      return row.first.starts_with("a") && !row.first.starts_with("a1000001");
+    });
     rows.erase(KeyOf("b", 0));
     rows["~applied"] = "2";
     rows.insert({{"0", "x"}, {KeyOf("a", 5), "y"}, {"az", "x"}});

@@ -65,7 +65,8 @@ Status VisitErased(Database& database, const Family& family, const StateBatch& b
     const std::unique_ptr<rocksdb::Iterator> row(
         database.rocks().NewIterator(options, family.handle()));
     for (row->Seek(prefix); row->Valid(); row->Next()) {
-      if (!visit(row->key().ToStringView())) return {};
+      const std::string_view key = row->key().ToStringView();
+      if (!HasPrefixOf(batch.kept_prefixes, key) && !visit(key)) return {};
     }
     if (!row->status().ok()) {
       return database.ReadFailed(row->status(), "cannot read the rows to erase");
@@ -248,7 +249,10 @@ void RocksStateStore::WriteToNextGeneration(const GroupFamilies& current, const 
       database_.rocks().NewIterator(IterationOptions(), current.handle(FamilyKind::kKv)));
   for (kept->Seek(prefix); kept->Valid() && kept->key().starts_with(prefix); kept->Next()) {
     const auto erases = [&](const std::string& erased) { return kept->key().starts_with(erased); };
-    if (std::ranges::any_of(batch.erased_prefixes, erases)) continue;
+    if (std::ranges::any_of(batch.erased_prefixes, erases) &&
+        !HasPrefixOf(batch.kept_prefixes, kept->key().ToStringView())) {
+      continue;
+    }
     SESHAT_CHECK(out.Put(family, kept->key(), kept->value()).ok());
   }
   if (!kept->status().ok()) {

@@ -83,7 +83,9 @@ void MemoryStateStore::Write(GroupId group, StateBatch batch) {
     });
   }
   for (const std::string& prefix : batch.erased_prefixes) {
-    std::erase_if(*rows, [&](const auto& row) { return row.first.starts_with(prefix); });
+    std::erase_if(*rows, [&](const auto& row) {
+      return row.first.starts_with(prefix) && !HasPrefixOf(batch.kept_prefixes, row.first);
+    });
   }
   for (StateOp& op : batch.ops) {
     if (op.value.has_value()) {

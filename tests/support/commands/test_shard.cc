@@ -107,8 +107,13 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
   std::map<std::uint64_t, std::uint64_t> page_sums;     // by tree: of its pages
   std::map<std::uint64_t, std::uint64_t> page_digests;  // and as its page 0 says
   std::set<std::uint64_t> trees;
+  std::map<std::string, std::string> moved_trees;  // by prefix: the place of the root
+  std::map<std::string, std::string> moved_tree_rows;
   for (const auto& [row_key, bytes] : rows) {
     if (row_key == kAppliedRowKey) applied = Must(DecodeAppliedState(bytes));
+    if (row_key.starts_with(kMovedTreeRowPrefix)) {
+      moved_tree_rows.emplace(row_key.substr(kMovedTreeRowPrefix.size()), bytes);
+    }
     if (row_key.starts_with(kGroupRowPrefix)) continue;
     const RowKeyParts row = Must(ParseRowKey(row_key));
     DatabaseState& database = counted.databases.at(static_cast<std::size_t>(row.database));
@@ -125,7 +130,9 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
     } else {
       if (!HasSoundHead(bytes)) return fmt::format("{} has no head", row.user_key);
       const ValueHead head = ReadHead(bytes);
-      if (head.tree != 0) trees.insert(head.tree);
+      const std::string pages = TreePrefix(row.database, head.tree);
+      if (head.tree != 0) trees.insert(TreeOfRow(pages));
+      if (IsMovedTree(head.tree)) moved_trees[pages] = row_key.substr(1, 1);
       counted.revision = std::max(counted.revision, head.revision);
       if (row.kind == RowKind::kMembers) continue;
       ++database.key_count;
@@ -137,6 +144,7 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
   }
   if (counted.databases != applied.databases) return "counts or digests are not those of the rows";
   if (volatile_keys != indexed_keys) return "the expiry index is not the set of volatile keys";
+  if (moved_trees != moved_tree_rows) return "the rows of moved trees do not match the roots";
   if (page_sums != page_digests) return "a tree's digest is not that of its pages";
   for (const auto& [tree, sum] : page_sums) {
     if (!trees.contains(tree)) return fmt::format("tree {} has pages, but no root", tree);

@@ -79,6 +79,11 @@ inline constexpr std::string_view kDeferredRowKey{
     "\xff\xff"
     "deferred"};
 
+// Followed by the TreePrefix of a moved tree. The value is one byte: the place of the tree's root.
+inline constexpr std::string_view kMovedTreeRowPrefix{
+    "\xff\xff"
+    "moved"};
+
 // All rows of a kind in a database begin with this. Pre: 0 <= database < kDatabaseCount.
 std::string RowPrefix(RowKind kind, int database);
 // Of a row of any of these kinds.
@@ -123,6 +128,15 @@ std::string PrefixEnd(std::string_view prefix);
 
 // The row of a user's key. Pre: kind is kValue or kMembers.
 std::string ValueRowKey(RowKind kind, int database, std::string_view user_key);
+
+// A root names its tree by a number. MOVE leaves the pages of a large tree in their place; the
+// highest byte of the number is then that place plus one, and the tree is called moved.
+inline constexpr int kTreeNumberBits = 56;
+inline bool IsMovedTree(std::uint64_t tree) {
+  return tree >> kTreeNumberBits != 0;
+}
+// How a root in place `to` names the tree that a root in place `from` names `tree`.
+std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to);
 // A page of a tree or of a long string. Page 0 is the digest of the others (keyspace.h).
 std::string PageRowKey(int database, std::uint64_t tree, std::uint64_t page);
 // The rows of one tree begin with this.

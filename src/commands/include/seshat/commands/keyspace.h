@@ -130,6 +130,14 @@ class Keyspace {
   std::uint64_t NewTree() { return ++applied_.last_tree; }
   // Removes all pages of a tree without reading them.
   void EraseTree(int database, std::uint64_t tree, std::uint64_t last_page);
+  // No root names the tree any more, and its pages were removed one by one.
+  void ForgetTree(int database, std::uint64_t tree);
+  // Whether MoveTree is allowed. Otherwise the pages have to be copied.
+  bool CanMoveTree(std::uint64_t last_page) const {
+    return last_page > kPagesErasedSingly && HasMovedTrees();
+  }
+  // Gives a tree to a root in another place without touching its pages. Returns its number there.
+  std::uint64_t MoveTree(int from, std::uint64_t tree, int to);
   // Removes every key of a database, or of all, at a cost that does not depend on their number.
   // No Row is valid afterwards.
   void EraseDatabase(int place);
@@ -213,6 +221,11 @@ class Keyspace {
   void Save(Row& row);
   void EvictLoadedPages();
   bool IsErased(std::string_view row_key) const;
+  void EraseLargeTree(std::string prefix);
+  bool HasMovedTrees() const { return AtLevel(kFeatureLevelBounded) && !spans_shards_; }
+  Row& MovedTreeRow(std::string_view tree_prefix);
+  // By TreePrefix: the place of the tree's root.
+  std::map<std::string, int> MovedTrees();
   template <typename IsMeant>
   void DropRows(const IsMeant& is_meant);
   template <typename IsMeant>
@@ -237,6 +250,7 @@ class Keyspace {
   std::uint64_t budget_number_ = 1;
   std::unique_ptr<Savepoint> savepoint_;      // kept for its buffers
   std::vector<std::string> erased_prefixes_;  // by this batch: the store still has such rows
+  PrefixSet kept_prefixes_;                   // moved trees whose pages are under one of these
   std::vector<std::string> erased_pages_;     // likewise, their keys
   std::vector<std::string> noted_changes_;
   ClientEvents events_;

@@ -4,8 +4,10 @@
 #pragma once
 
 #include <functional>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +33,14 @@ struct StateOp {
   std::optional<std::string> value;  // empty: delete
 };
 
+// Key prefixes, none of which begins with another.
+using PrefixSet = std::set<std::string, std::less<>>;
+
+inline bool HasPrefixOf(const PrefixSet& prefixes, std::string_view key) {
+  const auto after = prefixes.upper_bound(key);
+  return after != prefixes.begin() && key.starts_with(*std::prev(after));
+}
+
 struct StateBatch {
   // When set, everything but the keys that start with this prefix is dropped first, at a cost that
   // does not depend on the number of keys (a fresh generation of the family).
@@ -40,6 +50,7 @@ struct StateBatch {
   std::vector<StateOp> ops;  // in order
   // Is on the disk at return, with all that was written before. Expensive.
   bool is_durable = false;
+  PrefixSet kept_prefixes = {};  // exceptions to `erased_prefixes`
 };
 
 // A consistent view of one group: later writes do not show in it.
