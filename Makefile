@@ -1,5 +1,5 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
-.PHONY: run test check check-full lint bench bench-growth soak upgrade format
+.PHONY: run test check check-full lint bench bench-growth soak upgrade format docs
 
 run:
 	./scripts/run
@@ -30,3 +30,7 @@ upgrade:
 
 format:
 	./scripts/format
+
+docs:
+	./scripts/build release seshat
+	./scripts/write-references
