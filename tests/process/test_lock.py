@@ -39,7 +39,7 @@ def test_one_owner_at_a_time(clients, printed):
 
 def test_who_lost_the_lock_can_neither_write_nor_disturb(clients, printed):
     file = printed["ProtectedFile"]()
-    slow = printed["Lock"](clients[0], "lock", lifetime_ms=50)
+    slow = printed["Lock"](clients[0], "lock", ttl_ms=50)
     quick = printed["Lock"](clients[1], "lock")
     file.write(slow.acquire(), b"slow")
     deadline = time.monotonic() + 30

@@ -14,7 +14,7 @@ from prometheus import MONITORING, Prometheus, promtool
 from slow_disk import SlowDisks
 from wall_clock import WallClocks
 
-OPERATING = MONITORING.parent / "docs/operating.md"
+MANUAL = MONITORING.parent / "docs/monitoring.md"
 ALERTS = set(re.findall(r"alert: (\w+)", (MONITORING / "alerts.yml").read_text()))
 CLIENTS_MAX = 40
 SLOW_MS = 300
@@ -32,12 +32,13 @@ SIMULATED = {
 
 def test_prometheus_accepts_the_files_and_each_alert_says_where_to_read_on():
     promtool("check", "config", str(MONITORING / "prometheus.yml"))  # and the rules that it names
-    headings = re.findall(r"^##+ (.*)", OPERATING.read_text(), re.MULTILINE)
-    anchors = {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
-    runbooks = re.findall(r"runbook: docs/operating.md#(\S+)",
-                          (MONITORING / "alerts.yml").read_text())
-    assert len(runbooks) == len(ALERTS)
-    assert set(runbooks) <= anchors
+    sections = {heading.lower().replace(" ", "-"): text for heading, text in re.findall(
+        r"^### (.*)\n((?:(?!#).*\n)*)", MANUAL.read_text(), re.MULTILINE)}
+    runbooks = dict(re.findall(r"alert: (\w+)\n.*?runbook: docs/monitoring.md#(\S+)",
+                               (MONITORING / "alerts.yml").read_text(), re.DOTALL))
+    assert set(runbooks) == ALERTS
+    for alert, anchor in runbooks.items():
+        assert f"`{alert}`" in sections[anchor]
 
 
 @pytest.mark.parametrize("alert", SIMULATED)
@@ -112,7 +113,7 @@ def check_panels(prometheus, cluster):
 def check_page(node):
     page = node.metrics()
     promtool("check", "metrics", text=page)
-    described = OPERATING.read_text()
+    described = MANUAL.read_text()
     names = re.findall(r"^# TYPE (\S+)", page, re.MULTILINE)
     assert [name for name in names if f"`{name}`" not in described] == []
     for owner in ("block_cache", "memtables"):
