@@ -19,6 +19,8 @@ namespace {
 
 // A payload is closed once it is this long; one larger append goes alone.
 constexpr std::size_t kPayloadBytes = 512 * 1024;
+// Copying this much takes long enough to matter for heartbeats.
+constexpr std::size_t kLargeCopyBytes = std::size_t{4} << 20;
 constexpr Duration kStatusInterval = std::chrono::milliseconds(100);
 constexpr Duration kIdleStatusInterval = std::chrono::milliseconds(750);
 // Less than a round takes where it matters, and more than one between processes of one machine.
@@ -34,6 +36,12 @@ Channel ChannelOf(MessageType type) {
     default:
       return Channel::kControl;
   }
+}
+
+std::size_t SizeOf(const std::vector<Entry>& entries) {
+  std::size_t bytes = 0;
+  for (const Entry& entry : entries) bytes += entry.SizeBytes();
+  return bytes;
 }
 
 // Different in every run of a node: no two start at the same reading of both clocks.
@@ -252,6 +260,7 @@ void GroupDriverImpl::ProposeQueued(std::vector<Proposal>& proposals, MonotonicT
       bytes += size;
     }
 
+    RepeatHeartbeatsBeforeCopying(bytes);
     const EntryRules rules = ports_.entry_rules ? ports_.entry_rules() : EntryRules();
     const Result<ProposalPosition> position =
         core_.Propose(EncodeProposalBatch(time_.Current(now), commands, rules.command_bytes_max),
@@ -310,6 +319,7 @@ void GroupDriverImpl::QueueWrite(Ready& ready, std::shared_ptr<Duration> sync_to
                  .snapshot_row = EncodeSnapshotMetadata(*ready.compact, ports_.clock->WallNow())};
   }
   write.truncate_from = ready.truncate_from;
+  RepeatHeartbeatsBeforeCopying(SizeOf(ready.entries));
   write.records.reserve(ready.entries.size());
   for (const Entry& entry : ready.entries) {
     write.records.push_back({entry.index, EncodeEntry(entry)});
@@ -364,6 +374,8 @@ void GroupDriverImpl::Send(std::vector<Message>& messages) {
           in_flight_.SampledTrace(message.entries.front().index, message.entries.back().index);
       if (command.IsSet()) message.trace = FollowerTrace(command);
     }
+    if (message.type == MessageType::kHeartbeatRequest) last_heartbeats_[to] = message;
+    RepeatHeartbeatsBeforeCopying(SizeOf(message.entries));
     if (ports_.heartbeats != nullptr && IsPlainHeartbeat(message)) {
       ports_.heartbeats->Add(group_, message);
       continue;
@@ -376,6 +388,27 @@ void GroupDriverImpl::Send(std::vector<Message>& messages) {
     if (it->writer.size_bytes() >= kPayloadBytes) {
       ports_.transport->Send(to, channel, it->writer.Take());
     }
+  }
+}
+
+// One cycle copies a large entry for the proposal, the log and each follower. On a busy CPU that
+// can outlast the election timeout. A repeated heartbeat is a duplicate like any that the network
+// makes: it delays elections, and extends no lease.
+void GroupDriverImpl::RepeatHeartbeatsBeforeCopying(std::size_t bytes) {
+  if (bytes < kLargeCopyBytes || core_.role() != Role::kLeader) return;
+  const MonotonicTime now = ports_.clock->Now();
+  // Each answer may make the leader probe with a large entry again.
+  if (now < repeat_heartbeats_at_) return;
+  repeat_heartbeats_at_ = now + options_.core.heartbeat_interval;
+  std::erase_if(last_heartbeats_, [&](const auto& last) {
+    return last.second.term != core_.term() ||
+           last.second.sent_at + options_.core.election_timeout_max < now;
+  });
+  for (auto& [follower, heartbeat] : last_heartbeats_) {
+    heartbeat.leader_time = time_.Current(now);
+    MessageBatchWriter writer;
+    writer.Add(group_, heartbeat);
+    ports_.transport->Send(follower, Channel::kControl, writer.Take());
   }
 }
 

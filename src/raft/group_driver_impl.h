@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -185,6 +186,7 @@ class GroupDriverImpl final : public GroupDriver,
   void TrackLogSize(const LogWrite& write);
   void ReleasePersisted(MonotonicTime now);
   void Send(std::vector<Message>& messages);
+  void RepeatHeartbeatsBeforeCopying(std::size_t bytes);
   void FlushOutgoing();
   void StartFetch(const FetchRequest& fetch);
   void PublishView(MonotonicTime now);
@@ -266,6 +268,8 @@ class GroupDriverImpl final : public GroupDriver,
   std::deque<PendingReady> pending_readys_;
   std::optional<FollowerTiming> traced_append_;  // received, and not yet written
   std::vector<Outgoing> outgoing_;
+  std::map<NodeId, Message> last_heartbeats_;  // by follower
+  MonotonicTime repeat_heartbeats_at_;         // at the earliest
   LogIndex next_apply_;
   std::size_t apply_batches_out_ = 0;
   bool is_loading_ = false;

@@ -89,7 +89,7 @@ class TestTransport final : public Transport {
     std::string request;
     UniqueFunction<void(Result<std::string>)> done;
   };
-  void Send(NodeId, Channel, std::string) override {}
+  void Send(NodeId, Channel channel, std::string) override { channels_used.push_back(channel); }
   void Call(NodeId to, CallKind kind, std::string request, MonotonicTime,
             UniqueFunction<void(Result<std::string>)> done) override {
     calls.push_back({to, kind, std::move(request), std::move(done)});
@@ -98,6 +98,7 @@ class TestTransport final : public Transport {
   PendingCall TakeCall();
 
   std::deque<PendingCall> calls;
+  std::vector<Channel> channels_used;  // by each Send
 };
 
 // Threads: owned by the test.
