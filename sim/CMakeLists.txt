@@ -99,4 +99,8 @@ if(SESHAT_TESTS)
   add_test(NAME sim.4_nodes_shards
     COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode shards --jobs 2)
   set_tests_properties(sim.4_nodes_shards PROPERTIES TIMEOUT 1200 COST 500 LABELS sim)
+  # Its nodes are all restarted, with wall clocks that disagree, just before the faults end.
+  add_test(NAME sim.late_agreement_on_time
+    COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards)
+  set_tests_properties(sim.late_agreement_on_time PROPERTIES LABELS sim)
 endif()

@@ -275,6 +275,9 @@ class ShardSimulation final : public SimWorld {
       const std::uint64_t leader = driver->view().leader.load();
       if (leader == 0 || !nodes_[leader - 1]->Leads(group))
         return fmt::format("has no leader that node {} knows", id.value());
+      // A leader waits up to a second for wall clocks that disagree, and grants no read meanwhile.
+      if (id == NodeId(leader) && driver->GetStatus().time == UnixMillis())
+        return "has a leader that does not know the time";
     }
     return std::nullopt;
   }
