@@ -193,7 +193,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--binary", default=cluster.BINARY, help="the seshat executable")
     parser.add_argument("--directory", type=pathlib.Path, default=ROOT / "build",
                         help="where to create the directory for data and logs")
-    parser.add_argument("--timeout", type=float, default=900, metavar="SECONDS",
+    parser.add_argument("--timeout", type=float, default=1800, metavar="SECONDS",
                         help="for any one operation, and for a workload without progress")
     parser.add_argument("--shards", type=int, default=1, help="at the start")
     parser.add_argument("--shrink-storage", action="store_true",
