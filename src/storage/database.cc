@@ -82,9 +82,13 @@ Database::~Database() {
 
 Result<std::unique_ptr<Database>> Database::Open(const StorageOptions& options,
                                                  const std::filesystem::path& rocksdb_dir,
+                                                 std::optional<std::uint64_t> wal_end,
                                                  StopSwitch& stop, OpenReport& report) {
   std::unique_ptr<Database> database(new Database(options, rocksdb_dir, stop));
   SESHAT_TRY(database->OpenFamilies());
+  // RocksDB keeps an old log file that holds only marks, and table files may have later sequence
+  // numbers. The first new record must follow that file, or the next check would find a gap.
+  if (wal_end && *wal_end < database->logged_end_) database->logged_end_ = *wal_end;
   SESHAT_TRY(database->ReadMap(report));
   return database;
 }

@@ -92,10 +92,11 @@ std::unexpected<Error> UnknownGroup(GroupId group);
 // Threads: thread-safe. A group's families are changed by one thread at a time.
 class Database {
  public:
-  // Pre:    CheckWal passed and the folder is ours.
+  // Pre:    CheckWal passed, with this `wal_end`, and the folder is ours.
   // Errors: kCorruption, kIo.
   static Result<std::unique_ptr<Database>> Open(const StorageOptions& options,
                                                 const std::filesystem::path& rocksdb_dir,
+                                                std::optional<std::uint64_t> wal_end,
                                                 StopSwitch& stop, OpenReport& report);
   ~Database();
 

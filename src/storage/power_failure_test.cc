@@ -138,6 +138,46 @@ TEST(PowerFailureTest, WhatAKilledProcessLeftUnsyncedInTheLogIsNoLostPromiseLate
   fs::remove_all(TestFolder());
 }
 
+TEST(PowerFailureTest, StateThatWasStoredAfterTheLastMarkLeavesNoGapBeforeTheNextLog) {
+  FaultyDisk disk(EmptyTestFolder());
+  StorageOptions options{.data_dir = TestFolder() / "data"};
+  options.env = disk.env();
+  options.idle_mark_delay = std::chrono::hours(1);
+  options.erasure_bytes_max = 0;
+  RecordingMetrics metrics;
+  RecordingFatal fatal;
+  const auto run_and_kill = [&](const auto& work) {
+    const auto engine = StorageEngine::Open(options, fatal, metrics, NodeId(1));
+    ASSERT_TRUE(engine) << engine.error().message();
+    work(**engine);
+    disk.CutPower();
+  };
+  const auto life = [&](const auto& work) {
+    run_and_kill(work);
+    disk.Restart();
+  };
+  life([](StorageEngine& engine) {
+    ASSERT_TRUE(engine.log().CreateGroup(kFirstDataGroup, ""));
+    StateBatch batch = Puts({{"key", "value"}});
+    batch.is_durable = true;
+    engine.state().Write(kFirstDataGroup, std::move(batch));
+  });
+
+  // The erasure takes a sequence number, and the log, which holds only a mark, stays.
+  life([](StorageEngine& engine) {
+    StateBatch batch;
+    batch.erased_prefixes = {"key"};
+    engine.state().Write(kFirstDataGroup, std::move(batch));
+  });
+  life([](StorageEngine&) {});
+
+  life([](StorageEngine& engine) {
+    EXPECT_EQ(engine.state().Get(kFirstDataGroup, "key", ReadTier::kAnywhere).value().outcome,
+              Lookup::Outcome::kNotFound);
+  });
+  fs::remove_all(TestFolder());
+}
+
 TEST(PowerFailureTest, NoAcknowledgedWriteIsLostAndEveryDirectoryOpensAgain) {
   const std::uint64_t failures = NumberFromEnvironment("SESHAT_POWER_FAILURES", 100);
   RecordingMetrics metrics;

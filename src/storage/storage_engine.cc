@@ -102,8 +102,9 @@ class StorageEngine::Impl {
     SESHAT_TRY(MakeRoom());
     const std::filesystem::path torn_dir = options.data_dir / "rocksdb-torn-tail";
     SESHAT_TRY_ASSIGN(report.torn_manifest, CheckManifest(rocksdb_dir, torn_dir));
-    SESHAT_TRY_ASSIGN(report.torn_tail, CheckWal(rocksdb_dir, torn_dir));
-    SESHAT_TRY_ASSIGN(database, Database::Open(options, rocksdb_dir, stop, report));
+    SESHAT_TRY_ASSIGN(const CheckedWal wal, CheckWal(rocksdb_dir, torn_dir));
+    report.torn_tail = wal.cut;
+    SESHAT_TRY_ASSIGN(database, Database::Open(options, rocksdb_dir, wal.end, stop, report));
     writer = std::make_unique<LogWriter>(options, *database, sync_seconds);
     log = std::make_unique<RocksLogStore>(*database, *writer);
     state = std::make_unique<RocksStateStore>(*database, *writer, options);

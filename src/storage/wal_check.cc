@@ -118,6 +118,7 @@ Status RefuseLostDatabase(const fs::path& rocksdb_dir) {
 struct JudgedWal {
   std::vector<NumberedFile> files;
   std::optional<Damage> torn;
+  std::optional<std::uint64_t> end;  // as in CheckedWal
 
   std::vector<fs::path> TornFiles() const {
     std::vector<fs::path> torn_files;
@@ -151,14 +152,15 @@ Result<std::optional<JudgedWal>> JudgeWal(const fs::path& rocksdb_dir) {
                     files[findings.damage->file].path.string(), findings.damage->offset,
                     findings.damage->what, *findings.durable_sequence));
   }
-  return JudgedWal{.files = std::move(files), .torn = std::move(findings.damage)};
+  return JudgedWal{
+      .files = std::move(files), .torn = std::move(findings.damage), .end = findings.next_sequence};
 }
 
 }  // namespace
 
-Result<std::optional<TornTail>> CheckWal(const fs::path& rocksdb_dir, const fs::path& torn_dir) {
+Result<CheckedWal> CheckWal(const fs::path& rocksdb_dir, const fs::path& torn_dir) {
   SESHAT_TRY_ASSIGN(std::optional<JudgedWal> judged, JudgeWal(rocksdb_dir));
-  if (!judged) return std::nullopt;
+  if (!judged) return CheckedWal();
   JudgedWal& wal = *judged;
   std::optional<TornTail> cut;
   if (wal.torn) {
@@ -167,7 +169,7 @@ Result<std::optional<TornTail>> CheckWal(const fs::path& rocksdb_dir, const fs::
     wal.files.resize(wal.torn->file + 1);
   }
   SESHAT_TRY(SyncLogs(wal.files, rocksdb_dir));
-  return cut;
+  return CheckedWal{.cut = std::move(cut), .end = wal.end};
 }
 
 Result<std::optional<TornTail>> FindTornWal(const fs::path& rocksdb_dir) {

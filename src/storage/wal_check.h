@@ -6,6 +6,7 @@
 // log was synced when it was written. Damage at or below the highest mark is a lost promise.
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <optional>
 
@@ -14,6 +15,11 @@
 
 namespace seshat {
 
+struct CheckedWal {
+  std::optional<TornTail> cut = {};
+  std::optional<std::uint64_t> end = {};  // the sequence number after the last record, if any
+};
+
 // Checks the log files in `rocksdb_dir` and cuts a torn tail off; copies of what is cut go to a
 // folder in `torn_dir`, which keeps the newest two. Does nothing when there is no database yet.
 // Pre:        nobody has the database open.
@@ -21,8 +27,8 @@ namespace seshat {
 //             when the folder holds data but no database; kIo. Nothing was changed.
 // Durability: synced at return, the logs as they were found too. A crash in between leaves a log
 // that the next check mends.
-Result<std::optional<TornTail>> CheckWal(const std::filesystem::path& rocksdb_dir,
-                                         const std::filesystem::path& torn_dir);
+Result<CheckedWal> CheckWal(const std::filesystem::path& rocksdb_dir,
+                            const std::filesystem::path& torn_dir);
 
 // What CheckWal would find, changing nothing: a tail is left where it is. Errors: as CheckWal.
 Result<std::optional<TornTail>> FindTornWal(const std::filesystem::path& rocksdb_dir);
