@@ -72,7 +72,7 @@ Status CollectTable(const toml::table& table, const std::string& prefix, const s
     const bool is_of_redis = prefix == "redis.";  // the service knows them
     if (field == nullptr && !is_of_redis) {
       return InvalidValue(
-          fmt::format("{}: unknown field \"{}\"; docs/operating.md lists the fields", where, key));
+          fmt::format("{}: unknown field \"{}\"; docs/settings.md lists the fields", where, key));
     }
     Result<std::string> text = TextOf(node);
     if (!text) {
