@@ -328,7 +328,7 @@ Row& Keyspace::MovedTreeRow(std::string_view tree_prefix) {
 
 std::map<std::string, int> Keyspace::MovedTrees() {
   std::map<std::string, int> trees;
-  if (!HasMovedTrees()) return trees;
+  if (!AllowsMovedTrees()) return trees;
   const auto add = [&](std::string_view row_key, std::string_view place) {
     const std::string prefix(row_key.substr(kMovedTreeRowPrefix.size()));
     const Result<RowKeyParts> digest = ParseRowKey(DigestRowKey(prefix));

@@ -61,7 +61,8 @@ void LogWriter::Stop() {
 void LogWriter::RecordLastSteps() {
   // RocksDB's own flush at shutdown skips a family whose rows are all in immutable memtables.
   for (const GroupId group : database_.Groups()) {
-    if (group == kSystemGroup || database_.stop().stopped()) continue;  // that one is logged
+    if (database_.stop().stopped()) break;
+    if (group == kSystemGroup) continue;  // its state is in the write-ahead log
     database_.Flush(*database_.Find(group)->family(FamilyKind::kKv), /*waits=*/true);
   }
   rocksdb::CancelAllBackgroundWork(&database_.rocks(), true);

@@ -134,7 +134,7 @@ class Keyspace {
   void ForgetTree(int database, std::uint64_t tree);
   // Whether MoveTree is allowed. Otherwise the pages have to be copied.
   bool CanMoveTree(std::uint64_t last_page) const {
-    return last_page > kPagesErasedSingly && HasMovedTrees();
+    return last_page > kPagesErasedSingly && AllowsMovedTrees();
   }
   // Gives a tree to a root in another place without touching its pages. Returns its number there.
   std::uint64_t MoveTree(int from, std::uint64_t tree, int to);
@@ -222,7 +222,7 @@ class Keyspace {
   void EvictLoadedPages();
   bool IsErased(std::string_view row_key) const;
   void EraseLargeTree(std::string prefix);
-  bool HasMovedTrees() const { return AtLevel(kFeatureLevelBounded) && !spans_shards_; }
+  bool AllowsMovedTrees() const { return AtLevel(kFeatureLevelBounded) && !spans_shards_; }
   Row& MovedTreeRow(std::string_view tree_prefix);
   // By TreePrefix: the place of the tree's root.
   std::map<std::string, int> MovedTrees();
