@@ -12,7 +12,8 @@
 #include "reports.h"
 #include "seshat/base/mutex.h"
 #include "seshat/raft/group_registry.h"
-#include "seshat/service/service.h"
+#include "seshat/service/data_state_machine.h"
+#include "seshat/service/shard_host.h"
 #include "survey.h"
 
 namespace seshat {

@@ -30,6 +30,8 @@ seshat_layer(commands
     include/seshat/commands/shard_state.h
     include/seshat/commands/slot_copy.h
     include/seshat/commands/cluster_password.h
+    include/seshat/commands/command_scope.h
+    include/seshat/commands/data_command_table.h
   SOURCES
     applied_state.cc
     argument_reading.cc
@@ -98,6 +100,8 @@ seshat_layer(commands
     command_budget.cc
     wait_conditions.cc
     wait_queues.cc
+    command_scope.cc
+    data_command_table.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

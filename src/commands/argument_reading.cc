@@ -1,9 +1,6 @@
 #include "argument_reading.h"
 
-#include <cctype>
-#include <cerrno>
 #include <cmath>
-#include <cstdlib>
 #include <limits>
 #include <optional>
 #include <string>
@@ -45,16 +42,9 @@ std::int64_t ToIntegerFrom(std::int64_t least, std::string_view text, std::strin
 }
 
 double ToDouble(std::string_view text, std::string_view error) {
-  const std::string terminated(text);
-  char* end = nullptr;
-  errno = 0;
-  const double number = std::strtod(terminated.c_str(), &end);
-  const bool is_out_of_range = errno == ERANGE && (std::isinf(number) || number == 0);
-  if (text.empty() || std::isspace(static_cast<unsigned char>(text[0])) != 0 ||
-      end != terminated.c_str() + terminated.size() || is_out_of_range || std::isnan(number)) {
-    throw CommandError{Reply::Error(std::string(error))};
-  }
-  return number;
+  const std::optional<double> number = ParseDouble(text);
+  if (!number.has_value()) throw CommandError{Reply::Error(std::string(error))};
+  return *number;
 }
 
 std::int64_t ToTimeout(std::string_view seconds) {

@@ -1,18 +1,16 @@
-// What HSCAN, SSCAN and ZSCAN have in common: cursors, options and the way through a hashed tree.
+// What HSCAN, SSCAN and ZSCAN have in common: cursors, options and the reply.
 //
 // Elements lie in the order of their hashes, and a cursor is the hash to go on with. So whatever is
 // added and removed between two calls, an element that stays is not missed.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string_view>
 #include <vector>
 
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
-#include "tree.h"
 
 namespace seshat {
 
@@ -27,10 +25,5 @@ std::uint64_t ToScanCursor(std::string_view text);
 // Of the arguments behind the cursor: MATCH, COUNT, and TYPE where that may be.
 ScanOptions ToScanOptions(Arguments options, bool may_have_type = false);
 Reply ScanReply(std::uint64_t cursor, std::vector<Reply> items);
-
-// Calls `visit` for `count` elements from `cursor` on, and for those that share the last one's
-// hash. Returns the cursor to go on with; 0: that was all. Pre: the tree's order is kHashed.
-std::uint64_t ScanTree(Tree& tree, std::uint64_t cursor, std::uint64_t count,
-                       const std::function<void(const Place&)>& visit);
 
 }  // namespace seshat

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "random_commands.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/commands/script_round.h"
 #include "test_shard.h"

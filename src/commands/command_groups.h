@@ -18,7 +18,6 @@ std::span<const CommandSpec> ListCommands();
 std::span<const CommandSpec> MemoryUsageCommands();
 std::span<const CommandSpec> RevisionCommands();
 std::span<const CommandSpec> SetCommands();
-std::span<const CommandSpec> ShardCommands();
 std::span<const CommandSpec> SlotCommands();  // the service has the rest of CLUSTER
 std::span<const CommandSpec> SortCommands();
 std::span<const CommandSpec> SortedSetAlgebraCommands();

@@ -330,4 +330,9 @@ Reply HelpWithSubcommands(const CommandTable& table, Arguments arguments) {
   return Reply::Array(std::move(lines));
 }
 
+Reply DataCommandHelp(Transaction& /*txn*/, Arguments arguments) {
+  static const CommandTable table(DataCommands());
+  return HelpWithSubcommands(table, arguments);
+}
+
 }  // namespace seshat

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 
 namespace seshat {
 namespace {

@@ -9,8 +9,6 @@
 
 namespace seshat {
 
-// ScopeOf as entries below kFeatureLevelBounded are checked. It is a subset.
-CommandScope ScopeBeforeLevel3(const DataCommand& command);
 // Why the shard turns the command away. Nothing: it may run.
 std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows);
 // A blocking command of a client. Throws MustWait when it finds nothing.
@@ -20,5 +18,8 @@ Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const Apply
 Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options);
 // After each command that may have changed what clients wait for.
 void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options);
+
+// The steps of cross-shard transactions and slot moves (shard_commands.cc).
+std::span<const CommandSpec> ShardCommands();
 
 }  // namespace seshat

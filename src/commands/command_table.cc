@@ -8,12 +8,8 @@
 
 #include "command_groups.h"
 #include "seshat/base/check.h"
-#include "seshat/commands/cluster_password.h"
 #include "seshat/commands/error_replies.h"
 #include "seshat/commands/integer_text.h"
-#include "seshat/commands/script_round.h"
-#include "sessions.h"
-#include "waiting_clients.h"
 
 namespace seshat {
 namespace {
@@ -123,21 +119,6 @@ std::vector<std::span<const CommandSpec>> DataCommands() {
           StreamPendingCommands(),
           StreamReadingCommands(),
           StringCommands()};
-}
-
-const CommandTable& DataCommandTable() {
-  static const CommandTable table([] {
-    std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.push_back(ClusterPasswordCommands());
-    rows.push_back(MemoryUsageCommands());
-    rows.push_back(RoundCommands());
-    rows.push_back(SessionCommands());
-    rows.push_back(ShardCommands());
-    rows.push_back(SlotCommands());
-    rows.push_back(WaitingCommands());
-    return rows;
-  }());
-  return table;
 }
 
 bool FitsArity(const CommandSpec& spec, std::size_t count) {

@@ -1,4 +1,3 @@
-#include "seshat/commands/command_table.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "command_docs.h"
+#include "seshat/commands/data_command_table.h"
 
 namespace seshat {
 namespace {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/expiry_index.h"
 #include "seshat/commands/key_layout.h"
 #include "test_shard.h"

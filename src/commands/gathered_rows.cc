@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "command_stops.h"
+#include "seshat/commands/command_scope.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/v1/shard.pb.h"
 #include "value.h"

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "collection_scan.h"
 #include "seshat/commands/integer_text.h"
 
 namespace seshat {

@@ -16,7 +16,6 @@
 #include "seshat/base/big_endian.h"
 #include "seshat/base/slot.h"
 #include "seshat/commands/command_inspection.h"
-#include "seshat/commands/command_table.h"
 #include "seshat/commands/integer_text.h"
 #include "seshat/commands/key_layout.h"
 #include "set.h"
@@ -453,10 +452,6 @@ Reply MemoryUsage(Transaction& txn, Arguments args) {
   return Reply::Integer(static_cast<std::int64_t>(BytesOf(txn, *row, samples)));
 }
 
-Reply Help(Transaction& /*txn*/, Arguments args) {
-  return HelpWithSubcommands(DataCommandTable(), args);
-}
-
 // Replies with what EXEC is to compare, a number for each key.
 Reply Watch(Transaction& txn, Arguments args) {
   std::vector<Reply> revisions;
@@ -478,7 +473,12 @@ std::span<const CommandSpec> KeyCommands() {
   static constexpr CommandSpec kObjectCommands[] = {
       {"object|encoding", 3, CommandFlag::kReadOnly, kKeyspace, {2, 2, 1}, ObjectEncoding},
       {"object|freq", 3, CommandFlag::kReadOnly, kKeyspace, {2, 2, 1}, ObjectFreq},
-      {"object|help", 2, CommandFlag::kLoading | CommandFlag::kStale, kKeyspace, {}, Help},
+      {"object|help",
+       2,
+       CommandFlag::kLoading | CommandFlag::kStale,
+       kKeyspace,
+       {},
+       DataCommandHelp},
       {"object|refcount", 3, CommandFlag::kReadOnly, kKeyspace, {2, 2, 1}, ObjectRefCount},
   };
 

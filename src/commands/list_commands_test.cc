@@ -14,7 +14,7 @@
 
 #include "command_stops.h"
 #include "seshat/base/random.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/executor.h"
 #include "seshat/commands/key_layout.h"
 #include "test_shard.h"

@@ -37,4 +37,17 @@ std::string FormatLongDouble(long double value) {
   return text == "-0" ? "0" : text;
 }
 
+std::optional<double> ParseDouble(std::string_view text) {
+  const std::string terminated(text);
+  char* end = nullptr;
+  errno = 0;
+  const double number = std::strtod(terminated.c_str(), &end);
+  const bool is_out_of_range = errno == ERANGE && (std::isinf(number) || number == 0);
+  if (text.empty() || std::isspace(static_cast<unsigned char>(text[0])) != 0 ||
+      end != terminated.c_str() + terminated.size() || is_out_of_range || std::isnan(number)) {
+    return std::nullopt;
+  }
+  return number;
+}
+
 }  // namespace seshat

@@ -2,8 +2,7 @@
 // take and write them.
 //
 // They count with x87's 80-bit numbers, and read and write them with the C library, which rounds
-// correctly: the results are the same on all x86-64 machines. Scores of sorted sets are doubles and
-// not for here.
+// correctly: the results are the same on all x86-64 machines. Scores of sorted sets are doubles.
 #pragma once
 
 #include <limits>
@@ -18,6 +17,9 @@ static_assert(std::numeric_limits<long double>::digits == 64, "replicas would di
 // Decimal or hexadecimal, with an exponent if need be, or an infinity; no NaN, no blanks.
 // Source: Redis 7.0, string2ld.
 std::optional<long double> ParseLongDouble(std::string_view text);
+
+// A double as C writes it, infinities included, but no NaN.
+std::optional<double> ParseDouble(std::string_view text);
 
 // Without an exponent, at most 17 digits behind the point, without trailing zeros.
 // Pre: it is finite. Source: Redis 7.0, ld2string for people.

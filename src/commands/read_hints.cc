@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "seshat/commands/command_scope.h"
+
 namespace seshat {
 namespace {
 

@@ -32,7 +32,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/random.h"
 #include "seshat/commands/command_inspection.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/glob_pattern.h"
 #include "seshat/commands/integer_text.h"
 #include "seshat/resp/reply_decoder.h"

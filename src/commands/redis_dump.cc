@@ -7,8 +7,9 @@
 #include <unordered_set>
 #include <utility>
 
-#include "argument_reading.h"
+#include "command_stops.h"
 #include "dump_bytes.h"
+#include "number_text.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/commands/integer_text.h"
 
@@ -307,7 +308,9 @@ void DumpReader::SplitScores() {
   if (value_.items.size() % 2 != 0) FailAsBadFormat();
   for (std::size_t i = 0; i < value_.items.size(); i += 2) {
     members.push_back(std::move(value_.items[i]));
-    value_.scores.push_back(ToDouble(value_.items[i + 1], "ERR Bad data format"));
+    const std::optional<double> score = ParseDouble(value_.items[i + 1]);
+    if (!score) throw CommandError{Reply::Error("ERR Bad data format")};
+    value_.scores.push_back(*score);
   }
   value_.items = std::move(members);
 }

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "test_shard.h"
 
 namespace seshat {

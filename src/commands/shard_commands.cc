@@ -7,9 +7,9 @@
 
 #include "absent_keys.h"
 #include "argument_reading.h"
-#include "command_groups.h"
 #include "command_runs.h"
 #include "command_stops.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/gathered_rows.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/commands/shard_state.h"

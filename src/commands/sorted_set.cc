@@ -4,7 +4,6 @@
 #include <bit>
 #include <utility>
 
-#include "collection_scan.h"
 #include "command_stops.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/commands/key_layout.h"

@@ -11,7 +11,6 @@
 #include "command_groups.h"
 #include "consumer_group.h"
 #include "seshat/commands/command_inspection.h"
-#include "seshat/commands/command_table.h"
 #include "stream.h"
 
 namespace seshat {
@@ -28,10 +27,6 @@ void CheckExists(const ConsumerGroup& group, Arguments args) {
   throw CommandError{ErrorQuoting("NOGROUP No such consumer group '" +
                                   std::string(QuotableText(args[3])) + "' for key name '" +
                                   std::string(QuotableText(args[2])) + "'")};
-}
-
-Reply Help(Transaction& /*txn*/, Arguments args) {
-  return HelpWithSubcommands(DataCommandTable(), args);
 }
 
 // --- XGROUP.
@@ -302,13 +297,13 @@ std::span<const CommandSpec> StreamGroupCommands() {
       {"xgroup|createconsumer", 5, kGrow, kStream, {2, 2, 1}, XGroupCreateConsumer},
       {"xgroup|delconsumer", 5, kWrite, kStream, {2, 2, 1}, XGroupDelConsumer},
       {"xgroup|destroy", 4, kWrite, kStream, {2, 2, 1}, XGroupDestroy},
-      {"xgroup|help", 2, kHelp, kStream, {}, Help},
+      {"xgroup|help", 2, kHelp, kStream, {}, DataCommandHelp},
       {"xgroup|setid", -5, kWrite, kStream, {2, 2, 1}, XGroupSetId},
   };
   static constexpr CommandSpec kInfoCommands[] = {
       {"xinfo|consumers", 4, kRead, kStream, {2, 2, 1}, XInfoConsumers},
       {"xinfo|groups", 3, kRead, kStream, {2, 2, 1}, XInfoGroups},
-      {"xinfo|help", 2, kHelp, kStream, {}, Help},
+      {"xinfo|help", 2, kHelp, kStream, {}, DataCommandHelp},
       {"xinfo|stream", -3, kRead, kStream, {2, 2, 1}, XInfoStream},
   };
   static constexpr CommandSpec kCommands[] = {

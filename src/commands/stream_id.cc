@@ -3,7 +3,7 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "argument_reading.h"
+#include "command_stops.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/commands/integer_text.h"
 

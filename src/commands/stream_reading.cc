@@ -1,3 +1,5 @@
+#include "stream_reading.h"
+
 // XREAD and XREADGROUP: what is new in some streams, and waiting for it.
 // Source: Redis 7.0, t_stream.c.
 #include <algorithm>
@@ -12,7 +14,6 @@
 #include "command_groups.h"
 #include "consumer_group.h"
 #include "stream.h"
-#include "wait_conditions.h"
 
 namespace seshat {
 namespace {

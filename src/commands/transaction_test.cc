@@ -9,8 +9,8 @@
 
 #include "command_stops.h"
 #include "random_commands.h"
-#include "seshat/commands/command_table.h"
 #include "seshat/commands/data_command.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/executor.h"
 #include "seshat/commands/key_layout.h"
 #include "test_shard.h"

@@ -1,6 +1,7 @@
 #include "tree.h"
 
 #include <algorithm>
+#include <limits>
 #include <string>
 #include <utility>
 
@@ -418,6 +419,20 @@ void Tree::LowerRoot() {
   head.tree = 0;
   head.last_page = 0;
   WriteHead(rows_.Edit(root_), head);
+}
+
+std::uint64_t ScanTree(Tree& tree, std::uint64_t cursor, std::uint64_t count,
+                       const std::function<void(const Place&)>& visit) {
+  if (cursor > std::numeric_limits<std::uint32_t>::max()) return 0;
+  std::uint32_t last_hash = 0;
+  Place place = tree.SeekHash(static_cast<std::uint32_t>(cursor));
+  for (std::uint64_t visited = 0; place.found(); ++visited, tree.Next(place)) {
+    const std::uint32_t hash = Tree::HashOf(place.key());
+    if (visited >= count && hash != last_hash) return hash;
+    last_hash = hash;
+    visit(place);
+  }
+  return 0;
 }
 
 }  // namespace seshat

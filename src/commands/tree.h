@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -117,5 +118,10 @@ class Tree {
   const int database_;
   Row& root_;
 };
+
+// Calls `visit` for `count` elements from `cursor` on, and for those that share the last one's
+// hash. Returns the cursor to go on with; 0: that was all. Pre: the tree's order is kHashed.
+std::uint64_t ScanTree(Tree& tree, std::uint64_t cursor, std::uint64_t count,
+                       const std::function<void(const Place&)>& visit);
 
 }  // namespace seshat

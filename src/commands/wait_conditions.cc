@@ -6,9 +6,10 @@
 
 #include "consumer_group.h"
 #include "seshat/base/check.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/key_layout.h"
 #include "stream.h"
+#include "stream_reading.h"
 #include "transaction.h"
 #include "wire_format.h"
 

@@ -30,13 +30,4 @@ bool IsMet(Keyspace& rows, const WaitCondition& condition);
 // Pre: as WaitConditionsOf.
 std::string WaitSignatureOf(const DataCommand& command);
 
-// The arguments of XREAD or XREADGROUP that say what it waits for. Defined in stream_reading.cc.
-struct StreamWait {
-  std::optional<std::string_view> group = {};
-  Arguments keys = {};
-  Arguments ids = {};
-};
-// Pre: the arguments are valid.
-StreamWait ParseStreamWait(Arguments args, bool for_group);
-
 }  // namespace seshat

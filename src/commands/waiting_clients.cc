@@ -14,7 +14,7 @@
 #include "command_runs.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/executor.h"
 #include "seshat/commands/key_layout.h"
 #include "transaction.h"

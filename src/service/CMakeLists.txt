@@ -11,6 +11,7 @@ seshat_layer(service
     include/seshat/service/replica_steward.h
     include/seshat/service/service.h
     include/seshat/service/shard_changes.h
+    include/seshat/service/shard_host.h
     include/seshat/service/state_audit.h
     include/seshat/service/state_inspection.h
     include/seshat/service/state_marks.h

@@ -12,7 +12,7 @@
 #include "idempotency_ids.h"
 #include "node_commands.h"
 #include "seshat/commands/cluster_password.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "test_node.h"
 
 namespace seshat {

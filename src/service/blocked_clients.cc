@@ -61,12 +61,6 @@ std::string_view NameOf(WaitingEnd why) {
 
 }  // namespace
 
-bool IsDeparting(const ClusterState& state, NodeId node) {
-  const ClusterMember* const member = state.FindMember(node);
-  if (member == nullptr) return state.WasRemoved(node);
-  return member->is_leaving && !state.HasShardsToGiveAway(node);
-}
-
 std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_view encoded) {
   std::string_view text = encoded;
   if (text.empty() && reply.type == Reply::Type::kSimpleString) text = reply.text;

@@ -22,12 +22,7 @@
 namespace seshat {
 
 class IoLane;
-struct ClusterState;
 struct ServiceContext;
-
-// Whether `node` is being removed and has no replicas left but those that every node has. It is
-// about to stop hearing of events, so none of its clients may wait in a shard any longer.
-bool IsDeparting(const ClusterState& state, NodeId node);
 
 // What the first reply of a client that waits says.
 struct WaitingReply {

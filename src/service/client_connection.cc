@@ -22,6 +22,7 @@
 #include "request_traces.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
+#include "seshat/commands/command_scope.h"
 #include "seshat/commands/data_command.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/resp/reply_decoder.h"

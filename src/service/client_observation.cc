@@ -7,6 +7,7 @@
 #include "client_connection.h"
 #include "node_commands.h"
 #include "request_traces.h"
+#include "seshat/commands/command_scope.h"
 
 namespace seshat {
 

@@ -12,6 +12,7 @@
 #include "node_commands.h"
 #include "node_survey.h"
 #include "seshat/base/host_port.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/error_replies.h"
 #include "session.h"
 

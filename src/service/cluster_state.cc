@@ -159,4 +159,10 @@ void ClusterStateSource::Publish(ClusterState state) {
   for (const auto& listener : listeners) (*listener)(published);
 }
 
+bool IsDeparting(const ClusterState& state, NodeId node) {
+  const ClusterMember* const member = state.FindMember(node);
+  if (member == nullptr) return state.WasRemoved(node);
+  return member->is_leaving && !state.HasShardsToGiveAway(node);
+}
+
 }  // namespace seshat

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "seshat/commands/cluster_password.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 
 namespace seshat {
 namespace {

@@ -13,7 +13,8 @@
 #include "outcome_replies.h"
 #include "proposal_batch.h"
 #include "read_stage.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/command_scope.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/resp/reply_encoder.h"
 
 namespace seshat {

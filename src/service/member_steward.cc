@@ -5,8 +5,7 @@
 #include <chrono>
 #include <utility>
 
-#include "blocked_clients.h"
-#include "seshat/service/service.h"
+#include "seshat/service/shard_host.h"
 #include "seshat/service/system_state_machine.h"
 
 namespace seshat {

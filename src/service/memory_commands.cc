@@ -11,6 +11,7 @@
 
 #include "node_commands.h"
 #include "process_usage.h"
+#include "seshat/commands/data_command_table.h"
 #include "session.h"
 
 namespace seshat {

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "running_script.h"
 #include "seshat/commands/error_replies.h"
 
 namespace seshat {
@@ -53,6 +52,10 @@ Reply UnreadableBecause(const Error& error) {
     return ErrorQuoting(fmt::format("TRYAGAIN {}", error.message()));
   }
   return Unreadable(error.message());
+}
+
+bool IsScriptBusy(const Reply& reply) {
+  return reply.IsError() && reply.text.contains(kBusyPrefix);
 }
 
 }  // namespace seshat

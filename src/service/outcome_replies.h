@@ -36,4 +36,8 @@ Reply AsNotApplied(Reply error);
 // The reply of an EXEC that has changed nothing because of the error `why`.
 Reply ExecAborted(const Reply& why);
 
+inline constexpr std::string_view kBusyPrefix = "BUSY Redis is busy running a script.";
+// Whether it is the BUSY error, or an EXECABORT because of it.
+bool IsScriptBusy(const Reply& reply);
+
 }  // namespace seshat

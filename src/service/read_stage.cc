@@ -9,6 +9,7 @@
 #include "outcome_replies.h"
 #include "request_traces.h"
 #include "seshat/base/check.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/ports/fatal.h"
 
 namespace seshat {

@@ -7,7 +7,7 @@
 
 #include "member_steward.h"
 #include "seshat/base/try.h"
-#include "seshat/service/service.h"
+#include "seshat/service/shard_host.h"
 
 namespace seshat {
 

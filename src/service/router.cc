@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "outcome_replies.h"
+#include "seshat/commands/command_scope.h"
 #include "seshat/commands/command_table.h"
 
 namespace seshat {

@@ -10,6 +10,7 @@
 #include "outcome_replies.h"
 #include "scattered_reads.h"
 #include "seshat/base/check.h"
+#include "seshat/commands/command_scope.h"
 
 namespace seshat {
 namespace {

@@ -6,10 +6,10 @@
 #include <chrono>
 #include <utility>
 
+#include "outcome_replies.h"
+
 namespace seshat {
 namespace {
-
-constexpr std::string_view kBusyPrefix = "BUSY Redis is busy running a script.";
 
 Reply Count(std::size_t number) {
   return Reply::Integer(static_cast<std::int64_t>(number));
@@ -38,10 +38,6 @@ Reply ScriptStatistics(const ScriptStatus& script) {
 Reply ScriptBusy(ScriptKind kind) {
   return Reply::Error(fmt::format("{} You can only call {} KILL or SHUTDOWN NOSAVE.", kBusyPrefix,
                                   kind == ScriptKind::kFunction ? "FUNCTION" : "SCRIPT"));
-}
-
-bool IsScriptBusy(const Reply& reply) {
-  return reply.IsError() && reply.text.contains(kBusyPrefix);
 }
 
 void RunningScript::Begin(ScriptKind kind, std::string_view name, Arguments command,

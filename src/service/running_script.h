@@ -32,9 +32,8 @@ struct ScriptStatus {
   LibraryCounts counts = {};
 };
 
-// The BUSY error, and whether a reply is it or an EXECABORT because of it.
+// The BUSY error.
 Reply ScriptBusy(ScriptKind kind);
-bool IsScriptBusy(const Reply& reply);
 
 // FUNCTION STATS. `running`: null when nothing runs.
 Reply ScriptStatistics(Reply running, const LibraryCounts& counts);

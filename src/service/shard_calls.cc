@@ -6,6 +6,7 @@
 #include "outcome_replies.h"
 #include "read_stage.h"
 #include "seshat/base/check.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/v1/shard.pb.h"
 #include "write_stage.h"
 

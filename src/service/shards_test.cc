@@ -7,6 +7,7 @@
 #include <cstdlib>
 
 #include "random_commands.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/service/shard_changes.h"
 #include "shard_transaction.h"
 #include "test_node.h"

@@ -10,8 +10,8 @@
 #include <variant>
 
 #include "cluster_records.h"
-#include "seshat/commands/command_table.h"
 #include "seshat/commands/data_command.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/expiry_index.h"
 #include "seshat/commands/key_layout.h"
 #include "seshat/commands/row_digest.h"

@@ -15,6 +15,7 @@
 #include "request_traces.h"
 #include "script_calls.h"
 #include "seshat/commands/data_command.h"
+#include "seshat/commands/data_command_table.h"
 #include "shard_calls.h"
 
 namespace seshat {

@@ -6,6 +6,7 @@ seshat_layer(storage
     include/seshat/storage/scratch_directory.h
     include/seshat/storage/snapshot_source.h
     include/seshat/storage/storage_engine.h
+    include/seshat/storage/storage_options.h
   SOURCES
     bounded_file.cc checkpoint.cc crc32c.cc database.cc directory_lock.cc
     directory_reader.cc disk_reserve.cc

@@ -25,7 +25,9 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/ports/log_store.h"
+#include "seshat/ports/metrics.h"
+#include "seshat/storage/storage_options.h"
 #include "write_throttle.h"
 
 namespace seshat {

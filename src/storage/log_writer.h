@@ -21,7 +21,7 @@
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/log_store.h"
 #include "seshat/ports/metrics.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/storage/storage_options.h"
 
 namespace seshat {
 

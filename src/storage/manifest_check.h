@@ -12,7 +12,7 @@
 #include <optional>
 
 #include "seshat/base/error.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/storage/storage_options.h"
 
 namespace seshat {
 

@@ -7,7 +7,7 @@
 #include "database.h"
 #include "log_writer.h"
 #include "seshat/base/error.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/storage/storage_options.h"
 
 namespace seshat {
 

@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "family_names.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/storage/storage_options.h"
 #include "synced_manifest.h"
 
 namespace rocksdb {

@@ -13,7 +13,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/ports/metrics.h"
 #include "seshat/ports/snapshot_store.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/storage/storage_options.h"
 #include "snapshot_folder.h"
 
 namespace seshat {

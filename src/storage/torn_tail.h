@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "seshat/base/error.h"
-#include "seshat/storage/storage_engine.h"
+#include "seshat/storage/storage_options.h"
 
 namespace seshat {
 

@@ -6,7 +6,7 @@
 
 #include "command_docs.h"
 #include "seshat/base/ascii_case.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/integer_text.h"
 #include "test_shard.h"
 

@@ -10,8 +10,8 @@
 
 #include "seshat/base/check.h"
 #include "seshat/commands/applied_state.h"
-#include "seshat/commands/command_table.h"
 #include "seshat/commands/data_command.h"
+#include "seshat/commands/data_command_table.h"
 #include "seshat/commands/executor.h"
 #include "seshat/commands/expiry_index.h"
 #include "seshat/commands/key_layout.h"

@@ -26,7 +26,7 @@ namespace seshat {
 
 class ClusterStateSource;
 class GroupRegistry;
-class Service;
+class ShardHost;
 
 // The functions run on `executor`, and each may be empty.
 // Lifetime: all of it outlives the balancer.
@@ -36,7 +36,7 @@ struct BalancerPorts {
   Transport* transport = nullptr;
   const GroupRegistry* groups = nullptr;
   const ClusterStateSource* cluster = nullptr;
-  Service* service = nullptr;
+  ShardHost* service = nullptr;
   Metrics* metrics = nullptr;
   std::function<std::uint64_t(GroupId shard)> bytes_of = {};  // of this node's replica
   // Frees the room of keys that were removed. Never blocks; `done` may run on any thread.

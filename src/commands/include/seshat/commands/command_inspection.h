@@ -23,6 +23,8 @@ Reply FindKeysOfCommand(const CommandTable& table, Arguments arguments);
 Reply FindKeysAndFlagsOfCommand(const CommandTable& table, Arguments arguments);
 // Of the command that is called: COMMAND HELP, CLIENT HELP...
 Reply HelpWithSubcommands(const CommandTable& table, Arguments arguments);
+// The same as a DataFunction, for one of DataCommands().
+Reply DataCommandHelp(Transaction& txn, Arguments arguments);
 
 // All of a command's categories: those that its row names and those that follow from its flags.
 // Source: Redis 7.0's rules for implicit categories.

@@ -34,8 +34,6 @@ class CommandTable {
 
 // The commands that run on keys. Those that a node serves itself are the service's.
 std::vector<std::span<const CommandSpec>> DataCommands();
-// A table of them alone: what a log entry or a transaction may call.
-const CommandTable& DataCommandTable();
 
 // Whether `count` arguments, name included, fit.
 bool FitsArity(const CommandSpec& spec, std::size_t count);

@@ -11,8 +11,6 @@
 
 #include "seshat/base/ids.h"
 #include "seshat/base/slot_set.h"
-#include "seshat/commands/command_table.h"
-#include "seshat/commands/data_command.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -46,23 +44,6 @@ struct CommandScope {
   }
   bool operator==(const CommandScope&) const = default;
 };
-
-CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments);
-// Of a client's command or transaction. Commands that `table` does not have need nothing.
-CommandScope ScopeOf(const DataCommand& command, const CommandTable& table);
-// Calls `visit` with a client's command, or with each one of a transaction.
-template <typename Visit>
-void ForEachCommand(const DataCommand& command, const CommandTable& table, const Visit& visit) {
-  const auto resolve = [&](const DataCommand& one) {
-    if (one.kind != DataCommand::Kind::kClient) return;
-    if (const auto spec = table.Resolve(one.arguments)) visit(**spec, one);
-  };
-  resolve(command);
-  DataCommand part;
-  for (std::string_view bytes : command.commands) {
-    if (DecodeDataCommand(bytes, part)) resolve(part);
-  }
-}
 
 struct SlotLock {
   TransactionId holder = {};

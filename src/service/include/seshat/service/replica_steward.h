@@ -26,7 +26,7 @@ namespace seshat {
 
 struct DataGroupInfo;
 class MemberSteward;
-class Service;
+class ShardHost;
 
 struct HostedDataGroup {
   std::shared_ptr<GroupDriver> driver = {};
@@ -50,7 +50,7 @@ struct ReplicaStewardPorts {
   LogStore* log = nullptr;
   GroupRegistry* groups = nullptr;
   const ClusterStateSource* cluster = nullptr;
-  Service* service = nullptr;
+  ShardHost* service = nullptr;
   // Opens the driver of a group that `log` has, adds it to `groups` and starts it.
   std::function<Result<HostedDataGroup>(GroupId, const ReplicatedLimits&)> open = {};
   // That driver has stopped and is out of `groups`. May be empty.

@@ -36,6 +36,7 @@
 #include "seshat/resp/reply.h"
 #include "seshat/service/cluster_state.h"
 #include "seshat/service/data_state_machine.h"
+#include "seshat/service/shard_host.h"
 
 namespace seshat {
 
@@ -130,24 +131,24 @@ struct HeldShard {
 using ReleaseShards = UniqueFunction<void(UniqueFunction<void(Status)> released)>;
 
 // Threads: thread-safe.
-class Service final : public RequestHandlerFactory {
+class Service final : public RequestHandlerFactory, public ShardHost {
  public:
   Service(const ServiceOptions& options, const ServicePorts& ports);
   ~Service() override;
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
 
-  // Serves a data group from now on: routes to it, and expires its keys while this node leads it.
-  // Call once per group, before or after driver->Start().
+  // ShardHost.
   void AddDataGroup(GroupId group, std::shared_ptr<GroupDriver> driver,
-                    std::shared_ptr<DataGroupInfo> info);
-  // The same for tests, which have groups of their own making.
+                    std::shared_ptr<DataGroupInfo> info) override;
+  void RemoveDataGroup(GroupId group) override;
+  std::shared_ptr<const DataGroupInfo> InfoOf(GroupId group) const override;
+  void NoteLeader(GroupId group, NodeId leader) override;
+  void ProposeSystemCommand(std::string command, UniqueFunction<void(Result<Reply>)> done) override;
+
+  // For tests, which have groups of their own making.
   void AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
                     std::shared_ptr<DataGroupInfo> info);
-  // This node's replica is about to be stopped and dropped: requests go to the others from now on.
-  void RemoveDataGroup(GroupId group);
-  // Who leads a shard, by the word of another node.
-  void NoteLeader(GroupId group, NodeId leader);
 
   // Locks all slots, users and scripts: every client waits until the release. The callbacks run
   // on `background`. Errors: kUnavailable, as while slots are handed over: try again.
@@ -165,19 +166,12 @@ class Service final : public RequestHandlerFactory {
   // kForward.
   void OnCall(NodeId from, std::string request, UniqueFunction<void(std::string)> reply);
 
-  // Brings a command (EncodeBootstrapCluster, EncodeRegisterNode) to the system group's leader,
-  // here or in one hop. `done` gets the state machine's reply, which may be an error reply.
-  // Errors: kUnavailable: not applied, try again; kOutcomeUnknown.
-  void ProposeSystemCommand(std::string command, UniqueFunction<void(Result<Reply>)> done);
-  // The same to `group`, null while there is none: for tests.
+  // ProposeSystemCommand to `group`, null while there is none: for tests.
   void ProposeSystemCommand(std::shared_ptr<ShardGroup> group, std::string command,
                             UniqueFunction<void(Result<Reply>)> done);
 
   // Until then it serves no client.
   bool HasLoadedUsers() const;
-
-  // Of this node's replica of a shard; null: it has none.
-  std::shared_ptr<const DataGroupInfo> InfoOf(GroupId group) const;
 
   // Sets the gauges of memory, of clients that wait and of snapshots. Asks the allocator: call it
   // every few seconds.

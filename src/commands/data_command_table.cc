@@ -1,0 +1,27 @@
+#include "seshat/commands/data_command_table.h"
+
+#include "command_groups.h"
+#include "command_runs.h"
+#include "seshat/commands/cluster_password.h"
+#include "seshat/commands/script_round.h"
+#include "sessions.h"
+#include "waiting_clients.h"
+
+namespace seshat {
+
+const CommandTable& DataCommandTable() {
+  static const CommandTable table([] {
+    std::vector<std::span<const CommandSpec>> rows = DataCommands();
+    rows.push_back(ClusterPasswordCommands());
+    rows.push_back(MemoryUsageCommands());
+    rows.push_back(RoundCommands());
+    rows.push_back(SessionCommands());
+    rows.push_back(ShardCommands());
+    rows.push_back(SlotCommands());
+    rows.push_back(WaitingCommands());
+    return rows;
+  }());
+  return table;
+}
+
+}  // namespace seshat
