@@ -1,25 +1,27 @@
 # What only tests use, a folder for each layer.
 set(SESHAT_SUPPORT ${CMAKE_SOURCE_DIR}/tests/support)
 
-# seshat_layer(<name> HEADERS ... SOURCES ... PUBLIC ... PRIVATE ... TESTS ...
+# seshat_layer(<name> SOURCES ... PUBLIC ... PRIVATE ... TESTS ...
 #              TEST_LIBRARIES ...)
 #
 # Declares the static library seshat_<name> (alias seshat::<name>) whose public headers live in
 # include/, and, when TESTS are given, one test executable <name>_test registered with CTest.
 # A layer sees the headers of what it links and nothing else: the link graph enforces the design.
 function(seshat_layer name)
-  cmake_parse_arguments(ARG "" "" "HEADERS;SOURCES;PUBLIC;PRIVATE;TESTS;TEST_LIBRARIES" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;PUBLIC;PRIVATE;TESTS;TEST_LIBRARIES" ${ARGN})
   set(target seshat_${name})
   if(ARG_SOURCES)
     add_library(${target} STATIC ${ARG_SOURCES})
     set(scope PUBLIC)
+    target_include_directories(${target} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
     target_link_libraries(${target} PRIVATE ${ARG_PRIVATE})
   else()
     add_library(${target} INTERFACE)
     set(scope INTERFACE)
   endif()
   add_library(seshat::${name} ALIAS ${target})
-  target_sources(${target} ${scope} FILE_SET HEADERS BASE_DIRS include FILES ${ARG_HEADERS})
+  file(GLOB_RECURSE headers CONFIGURE_DEPENDS include/*.h)
+  target_sources(${target} ${scope} FILE_SET HEADERS BASE_DIRS include FILES ${headers})
   target_link_libraries(${target} ${scope} ${ARG_PUBLIC})
   if(SESHAT_TESTS AND ARG_TESTS)
     seshat_test(${name}_test SOURCES ${ARG_TESTS} LIBRARIES ${target} ${ARG_PRIVATE} ${ARG_TEST_LIBRARIES})
@@ -56,7 +58,7 @@ function(seshat_test name)
   target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} GTest::gmock GTest::gtest_main)
   # Tests that begin first: those of real disks take longest.
   set(cost 0)
-  if(layer MATCHES "^(storage|node)$")
+  if(layer MATCHES "^(storage|node|offline)$")
     set(cost 100)
   endif()
   include(GoogleTest)

@@ -12,14 +12,14 @@
 #include "seshat/base/check.h"
 #include "seshat/base/random.h"
 #include "seshat/base/try.h"
+#include "seshat/cluster/replica_steward.h"
+#include "seshat/cluster/system_state_machine.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/heartbeat_batcher.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
-#include "seshat/service/data_state_machine.h"
-#include "seshat/service/replica_steward.h"
+#include "seshat/replica/data_state_machine.h"
 #include "seshat/service/service.h"
-#include "seshat/service/system_state_machine.h"
 #include "silent_metrics.h"
 
 namespace seshat {

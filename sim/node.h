@@ -14,10 +14,10 @@
 #include "network.h"
 #include "observed_machine.h"
 #include "seshat/balance/balance_options.h"
+#include "seshat/cluster/cluster_state.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/snapshot_keeper.h"
-#include "seshat/service/cluster_state.h"
 #include "seshat/service/service.h"
 #include "snapshots.h"
 

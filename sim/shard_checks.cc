@@ -9,9 +9,9 @@
 #include <fmt/format.h>
 
 #include "seshat/base/check.h"
-#include "seshat/commands/applied_state.h"
-#include "seshat/commands/key_layout.h"
-#include "seshat/service/state_audit.h"
+#include "seshat/keyspace/applied_state.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/replica/state_audit.h"
 
 namespace seshat {
 namespace {

@@ -20,8 +20,8 @@
 
 #include "rows.h"
 #include "seshat/base/slot_set.h"
-#include "seshat/commands/shard_state.h"
-#include "seshat/service/cluster_state.h"
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/keyspace/shard_state.h"
 #include "seshat/v1/shard.pb.h"
 #include "simulation.h"
 

@@ -8,7 +8,7 @@
 
 #include "node.h"
 #include "scheduler.h"
-#include "seshat/service/shard_changes.h"
+#include "seshat/cluster/shard_changes.h"
 
 namespace seshat {
 

@@ -15,7 +15,8 @@ add_custom_target(seshat_build_commit
 add_dependencies(seshat seshat_build_commit)
 target_sources(seshat PRIVATE ${build_commit})
 set_source_files_properties(${build_commit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-target_link_libraries(seshat PRIVATE seshat::admin seshat::node seshat::rpc seshat::service
+target_link_libraries(seshat PRIVATE seshat::admin seshat::node seshat::offline seshat::rpc
+                                     seshat::service
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")
 # RocksDB's own advice: less fragmentation under its allocation pattern. Sanitizers bring their own.

@@ -7,7 +7,7 @@
 
 #include "answer_output.h"
 #include "member_progress.h"
-#include "seshat/node/cluster_backup.h"
+#include "seshat/offline/cluster_backup.h"
 
 namespace seshat {
 

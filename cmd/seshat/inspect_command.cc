@@ -11,7 +11,7 @@
 
 #include "inspection_output.h"
 #include "seshat/admin/group_names.h"
-#include "seshat/node/directory_inspection.h"
+#include "seshat/offline/directory_inspection.h"
 
 namespace seshat {
 namespace {

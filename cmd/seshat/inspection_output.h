@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "seshat/base/error.h"
-#include "seshat/node/directory_inspection.h"
+#include "seshat/offline/directory_inspection.h"
 
 namespace seshat {
 

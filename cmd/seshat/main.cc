@@ -21,7 +21,7 @@
 #include "serve_command.h"
 #include "seshat/admin/group_names.h"
 #include "seshat/base/try.h"
-#include "seshat/commands/applied_state.h"
+#include "seshat/keyspace/applied_state.h"
 #include "seshat/node/node_config.h"
 #include "seshat/rpc/operator_client.h"
 #include "shard_command.h"

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "inspection_output.h"
-#include "seshat/node/migration.h"
+#include "seshat/offline/migration.h"
 
 namespace seshat {
 namespace {

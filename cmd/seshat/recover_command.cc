@@ -6,7 +6,7 @@
 
 #include "inspection_output.h"
 #include "seshat/admin/group_names.h"
-#include "seshat/node/directory_recovery.h"
+#include "seshat/offline/directory_recovery.h"
 
 namespace seshat {
 namespace {

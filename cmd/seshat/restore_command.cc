@@ -10,7 +10,7 @@
 
 #include "inspection_output.h"
 #include "seshat/admin/group_names.h"
-#include "seshat/node/snapshot_restore.h"
+#include "seshat/offline/snapshot_restore.h"
 
 namespace seshat {
 namespace {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "inspection_output.h"
-#include "seshat/node/directory_inspection.h"
+#include "seshat/offline/directory_inspection.h"
 
 namespace seshat {
 namespace {

@@ -11,9 +11,9 @@
 #include "planner.h"
 #include "reports.h"
 #include "seshat/base/mutex.h"
+#include "seshat/cluster/shard_host.h"
 #include "seshat/raft/group_registry.h"
-#include "seshat/service/data_state_machine.h"
-#include "seshat/service/shard_host.h"
+#include "seshat/replica/data_state_machine.h"
 #include "survey.h"
 
 namespace seshat {

@@ -13,8 +13,8 @@
 #include "seshat/balance/balance_options.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
-#include "seshat/service/cluster_state.h"
-#include "seshat/service/shard_changes.h"
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/cluster/shard_changes.h"
 
 namespace seshat {
 

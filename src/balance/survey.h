@@ -13,7 +13,7 @@
 #include "planner.h"
 #include "reports.h"
 #include "seshat/balance/balance_options.h"
-#include "seshat/service/cluster_state.h"
+#include "seshat/cluster/cluster_state.h"
 
 namespace seshat {
 

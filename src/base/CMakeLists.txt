@@ -1,25 +1,9 @@
 seshat_layer(base
-  HEADERS
-    include/seshat/base/ascii_case.h
-    include/seshat/base/big_endian.h
-    include/seshat/base/check.h
-    include/seshat/base/entry_rules.h
-    include/seshat/base/error.h
-    include/seshat/base/hmac.h
-    include/seshat/base/host_port.h
-    include/seshat/base/ids.h
-    include/seshat/base/log_level.h
-    include/seshat/base/mutex.h
-    include/seshat/base/random.h
-    include/seshat/base/size_limits.h
-    include/seshat/base/slot.h
-    include/seshat/base/slot_set.h
-    include/seshat/base/strong_id.h
-    include/seshat/base/time.h
-    include/seshat/base/trace_context.h
-    include/seshat/base/try.h
-    include/seshat/base/unique_function.h
-  SOURCES check.cc error.cc hmac.cc random.cc slot.cc slot_set.cc trace_context.cc
+  SOURCES
+    check.cc error.cc glob_pattern.cc hmac.cc integer_text.cc number_text.cc random.cc slot.cc
+    slot_set.cc trace_context.cc wire_format.cc
   PRIVATE OpenSSL::Crypto
-  TESTS error_test.cc hmac_test.cc mutex_test.cc random_test.cc slot_test.cc strong_id_test.cc
-    slot_set_test.cc trace_context_test.cc)
+  TESTS
+    argument_text_test.cc error_test.cc hmac_test.cc mutex_test.cc number_text_test.cc
+    random_test.cc slot_set_test.cc slot_test.cc strong_id_test.cc trace_context_test.cc
+  TEST_LIBRARIES rapidcheck_gtest)

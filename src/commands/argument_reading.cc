@@ -1,12 +1,12 @@
-#include "argument_reading.h"
+#include "seshat/commands/argument_reading.h"
 
 #include <cmath>
 #include <limits>
 #include <optional>
 #include <string>
 
-#include "number_text.h"
-#include "seshat/commands/integer_text.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/base/number_text.h"
 
 namespace seshat {
 namespace {

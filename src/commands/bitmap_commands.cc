@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "seshat/commands/integer_text.h"
-#include "string_value.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {

@@ -1,4 +1,4 @@
-#include "collection_scan.h"
+#include "seshat/commands/collection_scan.h"
 
 #include <cctype>
 #include <cerrno>
@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "argument_reading.h"
+#include "seshat/commands/argument_reading.h"
 
 namespace seshat {
 

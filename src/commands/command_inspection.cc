@@ -11,8 +11,8 @@
 
 #include "command_docs.h"
 #include "seshat/base/ascii_case.h"
-#include "seshat/commands/error_replies.h"
-#include "seshat/commands/glob_pattern.h"
+#include "seshat/base/glob_pattern.h"
+#include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
 namespace {

@@ -6,10 +6,10 @@
 #include <cstdint>
 #include <string>
 
-#include "command_groups.h"
 #include "seshat/base/check.h"
-#include "seshat/commands/error_replies.h"
-#include "seshat/commands/integer_text.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "command_docs.h"
-#include "seshat/commands/data_command_table.h"
+#include "seshat/apply/data_command_table.h"
 
 namespace seshat {
 namespace {

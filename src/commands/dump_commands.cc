@@ -7,16 +7,16 @@
 #include <string>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "consumer_group.h"
-#include "hash.h"
-#include "list.h"
-#include "redis_dump.h"
-#include "set.h"
-#include "sorted_set.h"
-#include "stream.h"
-#include "string_value.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/consumer_group.h"
+#include "seshat/types/hash.h"
+#include "seshat/types/list.h"
+#include "seshat/types/redis_dump.h"
+#include "seshat/types/set.h"
+#include "seshat/types/sorted_set.h"
+#include "seshat/types/stream.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {

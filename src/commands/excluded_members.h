@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "transaction.h"
+#include "seshat/keyspace/transaction.h"
 
 namespace seshat {
 

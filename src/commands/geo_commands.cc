@@ -12,11 +12,11 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "geohash.h"
-#include "number_text.h"
-#include "sorted_set.h"
+#include "seshat/base/number_text.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/geohash.h"
+#include "seshat/types/sorted_set.h"
 
 namespace seshat {
 namespace {

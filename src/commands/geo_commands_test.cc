@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "geohash.h"
 #include "seshat/base/random.h"
+#include "seshat/types/geohash.h"
 #include "test_shard.h"
 
 namespace seshat {

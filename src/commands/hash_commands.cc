@@ -6,13 +6,13 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "collection_scan.h"
-#include "command_groups.h"
-#include "hash.h"
-#include "number_text.h"
 #include "random_picks.h"
-#include "seshat/commands/integer_text.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/base/number_text.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/collection_scan.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/hash.h"
 
 namespace seshat {
 namespace {

@@ -13,12 +13,12 @@
 #include <utility>
 #include <vector>
 
-#include "command_groups.h"
-#include "command_stops.h"
-#include "hyperloglog.h"
 #include "seshat/base/ascii_case.h"
-#include "seshat/commands/error_replies.h"
-#include "string_value.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/error_replies.h"
+#include "seshat/types/hyperloglog.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {

@@ -9,19 +9,19 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "collection_scan.h"
-#include "command_groups.h"
-#include "hash.h"
 #include "seshat/base/big_endian.h"
+#include "seshat/base/integer_text.h"
 #include "seshat/base/slot.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/collection_scan.h"
+#include "seshat/commands/command_groups.h"
 #include "seshat/commands/command_inspection.h"
-#include "seshat/commands/integer_text.h"
-#include "seshat/commands/key_layout.h"
-#include "set.h"
-#include "sorted_set.h"
-#include "string_value.h"
-#include "transaction.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
+#include "seshat/types/hash.h"
+#include "seshat/types/set.h"
+#include "seshat/types/sorted_set.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {

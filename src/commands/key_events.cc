@@ -1,4 +1,4 @@
-#include "key_events.h"
+#include "seshat/commands/key_events.h"
 
 #include <algorithm>
 #include <initializer_list>
@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "seshat/base/ascii_case.h"
-#include "seshat/commands/integer_text.h"
+#include "seshat/base/integer_text.h"
 
 namespace seshat {
 namespace {

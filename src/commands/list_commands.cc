@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "list.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/list.h"
 
 namespace seshat {
 namespace {

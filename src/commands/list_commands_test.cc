@@ -12,13 +12,13 @@
 #include <utility>
 #include <vector>
 
-#include "command_stops.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/apply/executor.h"
 #include "seshat/base/random.h"
-#include "seshat/commands/data_command_table.h"
-#include "seshat/commands/executor.h"
-#include "seshat/commands/key_layout.h"
+#include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
 #include "test_shard.h"
-#include "transaction.h"
 
 namespace seshat {
 namespace {

@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/apply/data_command.h"
 #include "seshat/base/random.h"
-#include "seshat/commands/data_command.h"
-#include "seshat/commands/key_layout.h"
+#include "seshat/keyspace/key_layout.h"
 #include "test_shard.h"
 
 namespace seshat {

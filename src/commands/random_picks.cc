@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "argument_reading.h"
+#include "seshat/commands/argument_reading.h"
 
 namespace seshat {
 

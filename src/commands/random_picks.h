@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/keyspace/transaction.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
-#include "transaction.h"
 
 namespace seshat {
 

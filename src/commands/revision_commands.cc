@@ -7,11 +7,11 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
 #include "seshat/base/slot.h"
-#include "seshat/commands/key_layout.h"
-#include "string_value.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {
@@ -49,13 +49,13 @@ Reply CompareAndSet(Transaction& txn, Arguments args) {
 
 constexpr std::int64_t kRangeLimitMax = 10'000;
 
-struct RangeOptions {
+struct KeyRangeOptions {
   std::string_view after;
   std::size_t limit = 0;  // 0: all
 };
 
-RangeOptions ToRangeOptions(Arguments args) {
-  RangeOptions options;
+KeyRangeOptions ToKeyRangeOptions(Arguments args) {
+  KeyRangeOptions options;
   for (std::size_t i = 2; i < args.size(); i += 2) {
     const bool has_value = i + 1 < args.size();
     if (has_value && EqualsIgnoringCase(args[i], "after")) {
@@ -82,7 +82,7 @@ std::string RowsOfPrefix(int database, std::string_view prefix) {
 }
 
 Reply Range(Transaction& txn, Arguments args) {
-  const RangeOptions options = ToRangeOptions(args);
+  const KeyRangeOptions options = ToKeyRangeOptions(args);
   const std::string_view prefix = args[1];
   const std::string rows = RowsOfPrefix(txn.place(), prefix);
   std::vector<std::string> keys;

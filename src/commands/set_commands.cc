@@ -10,13 +10,13 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "collection_scan.h"
-#include "command_groups.h"
 #include "excluded_members.h"
 #include "random_picks.h"
-#include "seshat/commands/integer_text.h"
-#include "set.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/collection_scan.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/set.h"
 
 namespace seshat {
 namespace {

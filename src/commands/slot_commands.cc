@@ -6,10 +6,10 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "seshat/commands/key_layout.h"
-#include "transaction.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
 
 namespace seshat {
 namespace {

@@ -12,11 +12,11 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
 #include "excluded_members.h"
-#include "set.h"
-#include "sorted_set.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/set.h"
+#include "seshat/types/sorted_set.h"
 
 namespace seshat {
 namespace {

@@ -10,11 +10,11 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "collection_scan.h"
-#include "command_groups.h"
 #include "random_picks.h"
-#include "sorted_set.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/collection_scan.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/sorted_set.h"
 
 namespace seshat {
 namespace {
@@ -172,7 +172,7 @@ Reply ZPop(Transaction& txn, Arguments args) {
 }
 
 // Null: all are empty.
-Reply PopFromFirst(Transaction& txn, const ManyKeysPop& pop) {
+Reply PopFromFirstSet(Transaction& txn, const ManyKeysPop& pop) {
   const Direction direction = pop.from_last ? Direction::kDescending : Direction::kAscending;
   for (std::string_view key : pop.keys) {
     if (txn.IsPassedOver(key, ValueType::kSortedSet)) continue;
@@ -189,13 +189,13 @@ Reply PopFromFirst(Transaction& txn, const ManyKeysPop& pop) {
 }
 
 Reply ZMPop(Transaction& txn, Arguments args) {
-  return PopFromFirst(txn, ToManyKeysPop(args.subspan(1), "min", "max"));
+  return PopFromFirstSet(txn, ToManyKeysPop(args.subspan(1), "min", "max"));
 }
 
 Reply BZMPop(Transaction& txn, Arguments args) {
   const ManyKeysPop pop = ToManyKeysPop(args.subspan(2), "min", "max");
   const std::int64_t timeout_ms = ToTimeout(args[1]);
-  return OrWait(PopFromFirst(txn, pop), timeout_ms);
+  return OrWait(PopFromFirstSet(txn, pop), timeout_ms);
 }
 
 template <Direction kDirection>

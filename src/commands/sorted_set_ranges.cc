@@ -12,10 +12,10 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
 #include "seshat/base/check.h"
-#include "sorted_set.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/sorted_set.h"
 
 namespace seshat {
 namespace {

@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "stream.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/stream.h"
 
 namespace seshat {
 namespace {

@@ -8,10 +8,10 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "consumer_group.h"
-#include "stream.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/consumer_group.h"
+#include "seshat/types/stream.h"
 
 namespace seshat {
 namespace {

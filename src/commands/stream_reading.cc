@@ -1,4 +1,4 @@
-#include "stream_reading.h"
+#include "seshat/commands/stream_reading.h"
 
 // XREAD and XREADGROUP: what is new in some streams, and waiting for it.
 // Source: Redis 7.0, t_stream.c.
@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "consumer_group.h"
-#include "stream.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/consumer_group.h"
+#include "seshat/types/stream.h"
 
 namespace seshat {
 namespace {

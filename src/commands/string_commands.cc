@@ -9,11 +9,11 @@
 #include <utility>
 #include <vector>
 
-#include "argument_reading.h"
-#include "command_groups.h"
-#include "longest_subsequence.h"
-#include "number_text.h"
-#include "string_value.h"
+#include "seshat/base/number_text.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_groups.h"
+#include "seshat/types/longest_subsequence.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {

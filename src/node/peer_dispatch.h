@@ -5,7 +5,7 @@
 #include <atomic>
 #include <string>
 
-#include "joining.h"
+#include "membership/joining.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/transport.h"

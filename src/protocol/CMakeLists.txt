@@ -1,14 +1,6 @@
 # Two targets: `resp`, the pure parser, encoder and reply values, which commands and service may
 # use too, and `protocol`, the TCP sessions on Asio (docs/design.md#resp).
 seshat_layer(resp
-  HEADERS
-    include/seshat/resp/connection.h
-    include/seshat/resp/memory_account.h
-    include/seshat/resp/reply.h
-    include/seshat/resp/reply_decoder.h
-    include/seshat/resp/reply_encoder.h
-    include/seshat/resp/request.h
-    include/seshat/resp/request_parser.h
   SOURCES reply.cc reply_decoder.cc reply_encoder.cc request_parser.cc memory_account.cc
   PUBLIC seshat::base seshat::ports
   TESTS reply_decoder_test.cc reply_encoder_test.cc request_parser_test.cc resp_golden_test.cc
@@ -18,9 +10,6 @@ seshat_fuzzer(request_parser_fuzz SOURCES request_parser_fuzz.cc LIBRARIES sesha
 seshat_fuzzer(reply_decoder_fuzz SOURCES reply_decoder_fuzz.cc LIBRARIES seshat::resp)
 
 seshat_layer(protocol
-  HEADERS
-    include/seshat/protocol/file_limit.h
-    include/seshat/protocol/tcp_server.h
   SOURCES
     connection_buffers.cc file_limit.cc io_executor.cc tcp_server.cc tcp_session.cc tcp_worker.cc
   PUBLIC seshat::base seshat::ports seshat::resp

@@ -1,80 +1,25 @@
 seshat_layer(raft
-  HEADERS
-    include/seshat/raft/configuration.h
-    include/seshat/raft/core.h
-    include/seshat/raft/core_values.h
-    include/seshat/raft/entry.h
-    include/seshat/raft/group_audit.h
-    include/seshat/raft/group_beginning.h
-    include/seshat/raft/group_driver.h
-    include/seshat/raft/group_registry.h
-    include/seshat/raft/heartbeat_batcher.h
-    include/seshat/raft/message.h
-    include/seshat/raft/progress.h
-    include/seshat/raft/raft_log.h
-    include/seshat/raft/snapshot_keeper.h
-    include/seshat/raft/snapshot_sender.h
-    include/seshat/raft/state_machine.h
   SOURCES
-    configuration.cc
-    core.cc
-    core_step.cc
-    core_values.cc
-    election.cc
-    follower.cc
-    membership.cc
-    progress.cc
-    raft_log.cc
-    read_index.cc
-    replication.cc
-    snapshots.cc
-    transfer.cc
-    entry_codec.cc entry_timing.cc
-    group_audit.cc
-    group_beginning.cc
-    group_driver_apply.cc
-    group_driver_impl.cc
-    group_driver_members.cc
-    group_driver_metrics.cc
-    group_driver_proposals.cc
-    group_driver_snapshots.cc
-    group_driver_waits.cc
-    group_registry.cc
-    group_time.cc
-    log_sizes.cc
-    message_codec.cc
-    slow_disk.cc
-    snapshot_chunk.cc
-    snapshot_fetch.cc
-    snapshot_keeper.cc
-    snapshot_sender.cc
-    state_codec.cc
-    stored_log.cc
-    wire_codec.cc
-    heartbeat_batcher.cc
+    core/configuration.cc core/core.cc core/core_step.cc core/core_values.cc core/election.cc
+    core/follower.cc core/membership.cc core/progress.cc core/raft_log.cc core/read_index.cc
+    core/replication.cc core/snapshots.cc core/transfer.cc
+    codec/entry_codec.cc codec/message_codec.cc codec/snapshot_chunk.cc codec/state_codec.cc
+    codec/wire_codec.cc
+    driver/entry_timing.cc driver/group_audit.cc driver/group_beginning.cc
+    driver/group_driver_apply.cc driver/group_driver_impl.cc driver/group_driver_members.cc
+    driver/group_driver_metrics.cc driver/group_driver_proposals.cc driver/group_driver_snapshots.cc
+    driver/group_driver_waits.cc driver/group_registry.cc driver/group_time.cc
+    driver/heartbeat_batcher.cc driver/log_sizes.cc driver/slow_disk.cc driver/snapshot_fetch.cc
+    driver/snapshot_keeper.cc driver/snapshot_sender.cc driver/stored_log.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto fmt::fmt PkgConfig::liblz4 PkgConfig::xxhash
   TESTS
-    configuration_test.cc
+    core/configuration_test.cc core/core_random_test.cc core/core_values_test.cc
+    core/election_test.cc core/membership_test.cc core/progress_test.cc core/raft_log_test.cc
+    core/read_index_test.cc core/replication_test.cc core/snapshots_test.cc core/transfer_test.cc
+    codec/codec_test.cc codec/snapshot_chunk_test.cc
+    driver/group_audit_test.cc driver/group_beginning_test.cc driver/group_driver_parts_test.cc
+    driver/group_time_test.cc driver/log_sizes_test.cc driver/slow_disk_test.cc
+    driver/snapshot_keeper_test.cc driver/snapshot_transfer_test.cc
     ${SESHAT_SUPPORT}/raft/core_harness.cc
-    core_random_test.cc
-    core_values_test.cc
-    election_test.cc
-    membership_test.cc
-    progress_test.cc
-    raft_log_test.cc
-    read_index_test.cc
-    replication_test.cc
-    snapshot_keeper_test.cc
-    snapshots_test.cc
-    transfer_test.cc
-    codec_test.cc
-    group_audit_test.cc
-    group_beginning_test.cc
-    group_driver_parts_test.cc
-    group_time_test.cc
-    log_sizes_test.cc
-    slow_disk_test.cc
-    snapshot_chunk_test.cc
-    snapshot_transfer_test.cc
   TEST_LIBRARIES seshat::test_support rapidcheck rapidcheck_gtest)

@@ -1,7 +1,4 @@
 seshat_layer(rpc
-  HEADERS
-    include/seshat/rpc/backup_source.h include/seshat/rpc/operator_client.h include/seshat/rpc/rpc_server.h
-    include/seshat/rpc/operator_proof.h
   SOURCES
     call_status.cc command_client.cc key_value_service.cc operator_client.cc operator_proof.cc
     operator_services.cc rpc_server.cc

@@ -1,7 +1,4 @@
 seshat_layer(scripting
-  HEADERS
-    include/seshat/scripting/script_engine.h
-    include/seshat/scripting/script_text.h
   SOURCES
     bit_library.cc
     json_library.cc

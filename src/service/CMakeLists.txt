@@ -1,162 +1,50 @@
-# Where requests become proposals and reads: routing, forwarding, sessions, the state machines.
 seshat_layer(service
-  HEADERS
-    include/seshat/service/cluster_state.h
-    include/seshat/service/command_waiter.h
-    include/seshat/service/data_state_machine.h
-    include/seshat/service/event_log.h
-    include/seshat/service/expiry_schedule.h
-    include/seshat/service/join_messages.h
-    include/seshat/service/memory_limit.h
-    include/seshat/service/replica_steward.h
-    include/seshat/service/service.h
-    include/seshat/service/shard_changes.h
-    include/seshat/service/shard_host.h
-    include/seshat/service/state_audit.h
-    include/seshat/service/state_inspection.h
-    include/seshat/service/state_marks.h
-    include/seshat/service/state_reports.h
-    include/seshat/service/system_state_machine.h
   SOURCES
-    acl_commands.cc
-    admission.cc
-    blocked_clients.cc
-    client_commands.cc
-    client_connection.cc
-    client_registry.cc
-    client_replies.cc
-    cluster_records.cc
-    cluster_report.cc
-    cluster_state.cc
-    command_waiter.cc
-    command_watch.cc
-    config_report.cc
-    connection_commands.cc
-    data_state_machine.cc
-    debug_commands.cc
-    entry_checks.cc
-    expiry_driver.cc
-    expiry_schedule.cc
-    forward_envelope.cc
-    forward_receiver.cc
-    inbox.cc
-    info_report.cc
-    io_lane.cc
-    join_messages.cc
-    key_tracking.cc
-    keyspace_events.cc
-    leader_commands.cc
-    leader_stage.cc
-    member_changes.cc
-    memory_commands.cc
-    memory_limit.cc
-    nodes_stage.cc
-    observation_commands.cc
-    outcome_replies.cc
-    permissions.cc
-    process_usage.cc
-    proposal_batch.cc
-    proposal_gate.cc
-    pubsub_commands.cc
-    queued_transaction.cc
-    read_stage.cc
-    replication_report.cc
-    request_metrics.cc
-    request_traces.cc
-    router.cc
-    running_script.cc
-    script_calls.cc
-    script_commands.cc
-    script_runner.cc
-    server_commands.cc
-    service.cc
-    shard_changes.cc
-    shard_group.cc
-    snapshot_commands.cc
-    stage.cc
-    state_audit.cc
-    state_comparer.cc
-    state_inspection.cc
-    state_marks.cc
-    state_reports.cc
-    subscriptions.cc
-    system_state_machine.cc
-    user_rules.cc
-    users.cc
-    write_stage.cc
-    member_steward.cc
-    replica_steward.cc
-    client_observation.cc
-    coordinator.cc
-    recent_scripts.cc
-    routing_stage.cc
-    scattered_reads.cc
-    script_libraries.cc
-    shard_calls.cc
-    shard_transaction.cc
-    shard_upkeep.cc
-    slot_mover.cc
-    event_feeds.cc
-    event_log.cc
-    held_polls.cc
-    leaders_stage.cc
-    node_survey.cc
-    peer_questions.cc
-    preparation.cc
-    redirection.cc
-    shard_feed.cc
-    remote_scripts.cc
-    credential_sync.cc
-    idempotency_ids.cc
-    login_gate.cc
-  PUBLIC seshat::base seshat::ports seshat::resp seshat::commands seshat::raft
+    acl/user_rules.cc acl/users.cc
+    clients/client_registry.cc clients/command_watch.cc clients/idempotency_ids.cc clients/inbox.cc
+    clients/key_tracking.cc clients/keyspace_events.cc clients/memory_limit.cc
+    clients/process_usage.cc clients/request_metrics.cc clients/subscriptions.cc
+    routing/forward_envelope.cc routing/forward_receiver.cc routing/io_lane.cc
+    routing/leader_commands.cc routing/leader_stage.cc routing/leaders_stage.cc
+    routing/node_survey.cc routing/nodes_stage.cc routing/peer_questions.cc routing/proposal_gate.cc
+    routing/read_stage.cc routing/request_traces.cc routing/router.cc routing/shard_calls.cc
+    routing/stage.cc routing/write_stage.cc
+    scripts/recent_scripts.cc scripts/remote_scripts.cc scripts/running_script.cc
+    scripts/script_calls.cc scripts/script_libraries.cc scripts/script_runner.cc
+    events/blocked_clients.cc events/event_feeds.cc events/held_polls.cc events/shard_feed.cc
+    cross_shard/coordinator.cc cross_shard/routing_stage.cc cross_shard/scattered_reads.cc
+    cross_shard/shard_transaction.cc cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc
+    connection/admission.cc connection/client_connection.cc connection/client_observation.cc
+    connection/client_replies.cc connection/login_gate.cc connection/permissions.cc
+    connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
+    handlers/acl_commands.cc handlers/client_commands.cc handlers/cluster_report.cc
+    handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
+    handlers/info_report.cc handlers/memory_commands.cc handlers/observation_commands.cc
+    handlers/pubsub_commands.cc handlers/replication_report.cc handlers/script_commands.cc
+    handlers/server_commands.cc handlers/snapshot_commands.cc
+    credential_sync.cc service.cc
+  PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
-    cluster_report_test.cc
-    cluster_rows_test.cc
-    config_report_test.cc
-    connection_pipeline_test.cc
-    driver_integration_test.cc
-    expiry_test.cc
-    forward_receiver_test.cc
-    leader_commands_test.cc
-    member_changes_test.cc
-    memory_limit_test.cc
-    observation_test.cc
-    reads_test.cc
-    service_threads_test.cc
-    session_commands_test.cc
-    state_comparison_test.cc
-    state_inspection_test.cc
-    scripts_test.cc
-    state_machines_test.cc
-    ${SESHAT_SUPPORT}/service/test_node.cc
-    ${SESHAT_SUPPORT}/service/test_ports.cc
-    transactions_test.cc
-    users_test.cc
-    write_outcomes_test.cc
-    member_reconciler_test.cc
-    replica_steward_test.cc
-    shard_changes_test.cc
-    event_feeds_test.cc
-    proposal_gate_test.cc
-    option_words_test.cc
-    access_test.cc
-    blocked_clients_test.cc
-  TEST_LIBRARIES seshat::test_support)
+    acl/access_test.cc acl/users_test.cc
+    clients/memory_limit_test.cc
+    routing/forward_receiver_test.cc routing/leader_commands_test.cc routing/proposal_gate_test.cc
+    routing/reads_test.cc routing/write_outcomes_test.cc
+    scripts/scripts_test.cc
+    events/blocked_clients_test.cc events/event_feeds_test.cc
+    connection/connection_pipeline_test.cc connection/option_words_test.cc
+    connection/transactions_test.cc
+    handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/observation_test.cc
+    handlers/session_commands_test.cc
+    driver_integration_test.cc service_threads_test.cc
+  TEST_LIBRARIES seshat_test_node)
 
 if(SESHAT_TESTS)
   seshat_test(shards_test
-    SOURCES
-      shards_test.cc
-      ${SESHAT_SUPPORT}/commands/random_commands.cc
-      ${SESHAT_SUPPORT}/commands/test_shard.cc
-      ${SESHAT_SUPPORT}/service/test_node.cc
-      ${SESHAT_SUPPORT}/service/test_ports.cc
-    LIBRARIES seshat::service seshat::proto seshat::scripting seshat::test_support fmt::fmt)
-  target_include_directories(shards_test PRIVATE ${SESHAT_SUPPORT}/commands ../commands)
+    SOURCES cross_shard/shards_test.cc
+    LIBRARIES seshat_test_node seshat_test_shard)
 endif()
 
 seshat_fuzzer(peer_messages_fuzz
-  SOURCES peer_messages_fuzz.cc
+  SOURCES routing/peer_messages_fuzz.cc
   LIBRARIES seshat::service seshat::proto seshat::test_support)

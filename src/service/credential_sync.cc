@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "seshat/commands/cluster_password.h"
-#include "seshat/commands/data_command_table.h"
+#include "seshat/apply/cluster_password.h"
+#include "seshat/apply/data_command_table.h"
 
 namespace seshat {
 namespace {

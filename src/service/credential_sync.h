@@ -6,7 +6,7 @@
 #include <memory>
 #include <utility>
 
-#include "shard_calls.h"
+#include "routing/shard_calls.h"
 
 namespace seshat {
 

@@ -2,10 +2,10 @@
 // group, on one thread and simulated time.
 #include <gtest/gtest.h>
 
+#include "seshat/cluster/system_state_machine.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/resp/connection.h"
 #include "seshat/service/service.h"
-#include "seshat/service/system_state_machine.h"
 #include "support/memory_snapshot_store.h"
 #include "support/memory_state_store.h"
 #include "test_ports.h"

@@ -7,22 +7,22 @@
 #include <utility>
 #include <vector>
 
-#include "client_connection.h"
-#include "config_report.h"
+#include "connection/client_connection.h"
 #include "credential_sync.h"
-#include "event_feeds.h"
-#include "forward_receiver.h"
-#include "io_lane.h"
-#include "node_survey.h"
-#include "outcome_replies.h"
-#include "proposal_batch.h"
-#include "remote_scripts.h"
+#include "cross_shard/shard_transaction.h"
+#include "cross_shard/shard_upkeep.h"
+#include "events/event_feeds.h"
+#include "handlers/config_report.h"
+#include "routing/forward_receiver.h"
+#include "routing/io_lane.h"
+#include "routing/node_survey.h"
+#include "scripts/remote_scripts.h"
 #include "service_context.h"
 #include "seshat/base/check.h"
+#include "seshat/cluster/system_state_machine.h"
+#include "seshat/replica/outcome_replies.h"
+#include "seshat/replica/proposal_batch.h"
 #include "seshat/resp/reply_decoder.h"
-#include "seshat/service/system_state_machine.h"
-#include "shard_transaction.h"
-#include "shard_upkeep.h"
 
 namespace seshat {
 namespace {

@@ -11,23 +11,23 @@
 #include <string>
 #include <utility>
 
-#include "client_registry.h"
-#include "command_watch.h"
-#include "key_tracking.h"
-#include "open_transactions.h"
-#include "process_usage.h"
-#include "recent_scripts.h"
-#include "request_metrics.h"
-#include "router.h"
-#include "running_script.h"
+#include "acl/users.h"
+#include "clients/client_registry.h"
+#include "clients/command_watch.h"
+#include "clients/key_tracking.h"
+#include "clients/process_usage.h"
+#include "clients/request_metrics.h"
+#include "clients/subscriptions.h"
+#include "cross_shard/open_transactions.h"
+#include "routing/router.h"
+#include "scripts/recent_scripts.h"
+#include "scripts/running_script.h"
 #include "seshat/base/log_level.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
-#include "seshat/commands/encoding_limits.h"
+#include "seshat/keyspace/encoding_limits.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/service/service.h"
-#include "subscriptions.h"
-#include "users.h"
 
 namespace seshat {
 

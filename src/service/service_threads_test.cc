@@ -9,8 +9,8 @@
 
 #include "seshat/base/check.h"
 #include "seshat/base/mutex.h"
+#include "seshat/replica/shard_group.h"
 #include "seshat/service/service.h"
-#include "shard_group.h"
 #include "support/memory_state_store.h"
 #include "test_ports.h"
 

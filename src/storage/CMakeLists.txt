@@ -1,32 +1,33 @@
 seshat_layer(storage
-  HEADERS
-    include/seshat/storage/directory_reader.h
-    include/seshat/storage/identity_file.h
-    include/seshat/storage/replace_file.h
-    include/seshat/storage/scratch_directory.h
-    include/seshat/storage/snapshot_source.h
-    include/seshat/storage/storage_engine.h
-    include/seshat/storage/storage_options.h
   SOURCES
-    bounded_file.cc checkpoint.cc crc32c.cc database.cc directory_lock.cc
-    directory_reader.cc disk_reserve.cc
-    family_names.cc framed_file.cc hash_memtable.cc identity_file.cc info_log.cc log_rows.cc log_writer.cc
-    manifest_check.cc new_beginning.cc posix_file.cc read_only_database.cc rocks_incoming_state.cc rocks_log_store.cc
-    rocks_options.cc rocks_snapshot.cc rocks_snapshot_store.cc rocks_state_store.cc
-    rocks_status.cc rocksdb_files.cc row_cache.cc snapshot_folder.cc snapshot_source.cc state_reads.cc
-    storage_engine.cc synced_manifest.cc torn_tail.cc wal_check.cc wal_file_system.cc
-    wal_reader.cc wal_record.cc scratch_directory.cc
-    table_files.cc tombstone_compactor.cc write_throttle.cc
+    files/bounded_file.cc files/crc32c.cc files/directory_lock.cc files/disk_reserve.cc
+    files/framed_file.cc files/identity_file.cc files/info_log.cc files/posix_file.cc
+    files/rocks_status.cc
+    recovery/manifest_check.cc recovery/rocksdb_files.cc recovery/synced_manifest.cc
+    recovery/torn_tail.cc recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
+    recovery/wal_record.cc
+    db/database.cc db/family_names.cc db/hash_memtable.cc db/rocks_options.cc db/row_cache.cc
+    db/table_files.cc db/tombstone_compactor.cc db/write_throttle.cc
+    stores/checkpoint.cc stores/log_rows.cc stores/log_writer.cc stores/rocks_incoming_state.cc
+    stores/rocks_log_store.cc stores/rocks_snapshot.cc stores/rocks_snapshot_store.cc
+    stores/rocks_state_store.cc stores/snapshot_folder.cc stores/state_reads.cc
+    offline/directory_reader.cc offline/new_beginning.cc offline/read_only_database.cc
+    offline/scratch_directory.cc offline/snapshot_source.cc
+    storage_engine.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto RocksDB::rocksdb-shared fmt::fmt PkgConfig::xxhash Threads::Threads
   TESTS
-    bit_flip_test.cc directory_reader_test.cc disk_failure_test.cc disk_reserve_test.cc failing_operation_test.cc
-    faulty_disk_test.cc formats_test.cc hash_memtable_test.cc info_log_test.cc log_compaction_test.cc manifest_check_test.cc
-    new_beginning_test.cc power_failure_test.cc row_cache_test.cc ${SESHAT_SUPPORT}/storage/random_workload.cc
-    snapshot_crash_test.cc snapshot_test.cc state_installation_test.cc storage_engine_test.cc
-    wal_check_test.cc wal_file_system_test.cc
-    cold_read_test.cc
-    deleted_rows_test.cc manifest_growth_test.cc write_throttle_test.cc
+    files/disk_reserve_test.cc files/info_log_test.cc
+    recovery/manifest_check_test.cc recovery/manifest_growth_test.cc recovery/wal_check_test.cc
+    recovery/wal_file_system_test.cc
+    db/cold_read_test.cc db/deleted_rows_test.cc db/hash_memtable_test.cc db/row_cache_test.cc
+    db/write_throttle_test.cc
+    stores/log_compaction_test.cc stores/snapshot_crash_test.cc stores/snapshot_test.cc
+    stores/state_installation_test.cc
+    offline/directory_reader_test.cc offline/new_beginning_test.cc
+    bit_flip_test.cc disk_failure_test.cc failing_operation_test.cc faulty_disk_test.cc
+    formats_test.cc power_failure_test.cc storage_engine_test.cc
+    ${SESHAT_SUPPORT}/storage/random_workload.cc
   TEST_LIBRARIES seshat_faulty_disk)
 
 # The packaged RocksDB is built without type information: a class that inherits from one of its
@@ -51,6 +52,7 @@ if(TARGET storage_test)
   endforeach()
 endif()
 set_source_files_properties(
-  bounded_file.cc hash_memtable.cc info_log.cc manifest_check.cc rocks_status.cc synced_manifest.cc
-  wal_file_system.cc wal_record.cc ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
+  files/bounded_file.cc files/info_log.cc files/rocks_status.cc recovery/manifest_check.cc
+  recovery/synced_manifest.cc recovery/wal_file_system.cc recovery/wal_record.cc db/hash_memtable.cc
+  ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
   PROPERTIES COMPILE_OPTIONS -fno-rtti)

@@ -9,7 +9,7 @@
 #include <functional>
 #include <set>
 
-#include "posix_file.h"
+#include "files/posix_file.h"
 #include "storage_fixture.h"
 
 namespace seshat {

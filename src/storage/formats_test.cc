@@ -6,12 +6,12 @@
 #include <fstream>
 #include <string>
 
-#include "crc32c.h"
-#include "family_names.h"
-#include "log_rows.h"
-#include "posix_file.h"
+#include "db/family_names.h"
+#include "files/crc32c.h"
+#include "files/posix_file.h"
+#include "recovery/wal_record.h"
 #include "seshat/storage/identity_file.h"
-#include "wal_record.h"
+#include "stores/log_rows.h"
 
 namespace seshat {
 namespace {

@@ -13,23 +13,23 @@
 #include <system_error>
 #include <utility>
 
-#include "database.h"
-#include "directory_lock.h"
-#include "disk_reserve.h"
-#include "log_writer.h"
-#include "manifest_check.h"
-#include "new_beginning.h"
-#include "posix_file.h"
-#include "rocks_log_store.h"
-#include "rocks_snapshot_store.h"
-#include "rocks_state_store.h"
-#include "rocks_status.h"
+#include "db/database.h"
+#include "db/tombstone_compactor.h"
+#include "files/directory_lock.h"
+#include "files/disk_reserve.h"
+#include "files/posix_file.h"
+#include "files/rocks_status.h"
+#include "offline/new_beginning.h"
+#include "recovery/manifest_check.h"
+#include "recovery/wal_check.h"
 #include "seshat/base/check.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/storage.pb.h"
-#include "tombstone_compactor.h"
-#include "wal_check.h"
+#include "stores/log_writer.h"
+#include "stores/rocks_log_store.h"
+#include "stores/rocks_snapshot_store.h"
+#include "stores/rocks_state_store.h"
 
 namespace seshat {
 namespace {

@@ -1,8 +1,4 @@
 seshat_layer(telemetry
-  HEADERS
-    include/seshat/telemetry/log.h
-    include/seshat/telemetry/metric_registry.h
-    include/seshat/telemetry/otlp_exporter.h
   SOURCES log.cc metric_registry.cc metric_source.cc otlp_exporter.cc
     repeat_limiter.cc
   PUBLIC seshat::base seshat::ports

@@ -1,8 +1,4 @@
 seshat_layer(transport
-  HEADERS
-    include/seshat/transport/handshake_policy.h
-    include/seshat/transport/tcp_transport.h
-    include/seshat/transport/transport_options.h
   SOURCES
     framing.cc
     handshake.cc

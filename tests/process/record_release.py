@@ -25,17 +25,23 @@ CENTURY_S = 100 * 365 * 86_400
 FORMAT_1_VALUE_BYTES_MAX = 200_000
 
 
+def file_of(release, path):
+    """The text of a file in a release, which may keep it in another folder."""
+    paths = run(["git", "ls-tree", "-r", "--name-only", release]).stdout.splitlines()
+    found = next(one for one in paths if one.endswith(path[path.rindex("/"):]))
+    return run(["git", "show", f"{release}:{found}"]).stdout
+
+
 def record_names(release, binary, directory):
     cluster = Cluster(directory)
     for node in cluster.nodes:
         node.binary = binary
     with cluster:
         time.sleep(5)  # for the metrics that a node measures periodically
-        names = public_names.collect(
-            cluster, lambda path: run(["git", "show", f"{release}:{path}"]).stdout)
+        names = public_names.collect(cluster, lambda path: file_of(release, path))
     # Nodes write these into the log, and COMMAND LIST does not show them.
     sources = run(["git", "grep", "-h", '"seshat\\.', release, "--", "src/commands",
-                   ":!*_test.cc"]).stdout
+                   "src/apply", ":!*_test.cc"]).stdout
     internal = {f"command {name}" for name in re.findall(r'"(seshat\.[a-z]+)"', sources)} - names
     names.update(f"internal-{name}" for name in internal)
     return "".join(f"{name}\n" for name in sorted(names))

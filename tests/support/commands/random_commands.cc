@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "command_docs.h"
+#include "seshat/apply/data_command_table.h"
 #include "seshat/base/ascii_case.h"
-#include "seshat/commands/data_command_table.h"
-#include "seshat/commands/integer_text.h"
+#include "seshat/base/integer_text.h"
 #include "test_shard.h"
 
 namespace seshat {

@@ -8,16 +8,16 @@
 #include <set>
 #include <utility>
 
+#include "seshat/apply/data_command.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/apply/executor.h"
 #include "seshat/base/check.h"
-#include "seshat/commands/applied_state.h"
-#include "seshat/commands/data_command.h"
-#include "seshat/commands/data_command_table.h"
-#include "seshat/commands/executor.h"
-#include "seshat/commands/expiry_index.h"
-#include "seshat/commands/key_layout.h"
-#include "seshat/commands/row_digest.h"
+#include "seshat/keyspace/applied_state.h"
+#include "seshat/keyspace/expiry_index.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/row_digest.h"
+#include "seshat/keyspace/value.h"
 #include "support/golden_file.h"
-#include "value.h"
 
 namespace seshat {
 namespace {

@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/apply/executor.h"
 #include "seshat/base/time.h"
-#include "seshat/commands/executor.h"
-#include "seshat/commands/keyspace.h"
-#include "seshat/commands/replicated_limits.h"
+#include "seshat/keyspace/keyspace.h"
+#include "seshat/keyspace/replicated_limits.h"
 #include "seshat/resp/reply.h"
 #include "support/memory_state_store.h"
 

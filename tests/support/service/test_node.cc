@@ -3,7 +3,7 @@
 #include <chrono>
 
 #include "seshat/base/check.h"
-#include "seshat/service/cluster_state.h"
+#include "seshat/cluster/cluster_state.h"
 
 namespace seshat {
 

@@ -12,12 +12,12 @@
 #include <string_view>
 #include <vector>
 
-#include "forward_envelope.h"
+#include "routing/forward_envelope.h"
 #include "service_context.h"
 #include "seshat/raft/group_registry.h"
-#include "seshat/service/data_state_machine.h"
+#include "seshat/replica/data_state_machine.h"
+#include "seshat/replica/shard_group.h"
 #include "seshat/service/service.h"
-#include "shard_group.h"
 #include "support/memory_state_store.h"
 #include "test_ports.h"
 

@@ -22,6 +22,8 @@
 #include "seshat/base/size_limits.h"
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/cluster/shard_host.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
 #include "seshat/ports/fatal.h"
@@ -31,12 +33,10 @@
 #include "seshat/ports/transport.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_keeper.h"
+#include "seshat/replica/data_state_machine.h"
 #include "seshat/resp/connection.h"
 #include "seshat/resp/memory_account.h"
 #include "seshat/resp/reply.h"
-#include "seshat/service/cluster_state.h"
-#include "seshat/service/data_state_machine.h"
-#include "seshat/service/shard_host.h"
 
 namespace seshat {
 

@@ -27,11 +27,6 @@ struct DiskSpace {
   std::uint64_t total_bytes = 0;
 };
 
-struct TableBytes {
-  std::uint64_t live = 0;
-  std::uint64_t only_in_snapshots = 0;
-};
-
 // Threads: thread-safe, but for Stop and the destructor, which come last and alone.
 class StorageEngine {
  public:

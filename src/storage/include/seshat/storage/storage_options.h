@@ -80,4 +80,9 @@ struct NewBeginning {
   std::string state_row = {};
 };
 
+struct TableBytes {
+  std::uint64_t live = 0;
+  std::uint64_t only_in_snapshots = 0;
+};
+
 }  // namespace seshat

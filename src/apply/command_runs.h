@@ -1,0 +1,25 @@
+// How one decoded command runs on a keyspace: for the applier, and for what the leader runs ahead
+// of the log (script_round.h). Both must come to the same rows. Errors are thrown: StoreFailure
+// (command_stops.h).
+#pragma once
+
+#include <optional>
+
+#include "seshat/apply/executor.h"
+
+namespace seshat {
+
+// Why the shard turns the command away. Nothing: it may run.
+std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows);
+// A blocking command of a client. Throws MustWait when it finds nothing.
+Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                         bool has_waited);
+// Whether it has run before is the caller's to know.
+Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options);
+// After each command that may have changed what clients wait for.
+void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options);
+
+// The steps of cross-shard transactions and slot moves (shard_commands.cc).
+std::span<const CommandSpec> ShardCommands();
+
+}  // namespace seshat

@@ -1,0 +1,358 @@
+#include "seshat/apply/data_command.h"
+
+#include <fmt/format.h>
+
+#include <cstdint>
+
+#include "seshat/base/check.h"
+#include "seshat/base/wire_format.h"
+#include "seshat/keyspace/key_layout.h"
+
+namespace seshat {
+
+using namespace command_wire;
+
+namespace {
+
+constexpr std::uint64_t kCommandVersion = 1;
+
+// Fields of messages DataCommand, ClientCommand, Transaction, WatchedKey, ExpireKeys, ExpiringKey.
+enum DataCommandField : std::uint32_t {
+  kVersionField = 1,
+  kClientField = 2,
+  kExpireField = 3,
+  kMarkField = 4,
+  kTransactionField = 5,
+  kSessionField = 6,
+  kNumberField = 7,
+  kAnsweredBelowField = 8,
+  kNodeField = 9,
+  kFinishedRunsField = 10,
+  kRunsScriptsField = 11,
+  kUserField = 12,
+  kFollowsField = 13,
+  kIsMonitoredField = 14,
+  kIsOutOfMemoryField = 15
+};
+enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
+enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
+enum WatchedKeyField : std::uint32_t {
+  kWatchedKeyField = 1,
+  kWatchedRevisionField = 2,
+  kWatchedDatabaseField = 3
+};
+enum FinishedRunsField : std::uint32_t { kExpectedField = 1, kRanAtField = 2, kRunsField = 3 };
+enum FinishedRunField : std::uint32_t {
+  kWritesField = 1,
+  kReplyField = 2,
+  kRunSessionField = 3,
+  kRunNumberField = 4,
+  kRunAnsweredBelowField = 5,
+  kReadsKeysField = 6
+};
+enum ExpireKeysField : std::uint32_t { kKeysField = 1 };
+enum ExpiringKeyField : std::uint32_t {
+  kKeyField = 1,
+  kExpiresAtField = 2,
+  kRevisionField = 3,
+  kKeyPlaceField = 4
+};
+
+std::unexpected<Error> Malformed(std::string_view what) {
+  return MakeError(ErrorCode::kCorruption, fmt::format("data command {}", what));
+}
+
+// The size of a field with a tag of one byte.
+std::size_t BytesElementSize(std::size_t bytes) {
+  return 1 + VarintBytes(bytes) + bytes;
+}
+
+void BeginCommand(std::string& out, std::uint32_t kind_field, std::size_t body_bytes) {
+  out.reserve(body_bytes + 48);
+  AppendNumberField(out, kVersionField, kCommandVersion);
+  AppendTag(out, kind_field, WireType::kBytes);
+  AppendVarint(out, body_bytes);
+}
+
+bool ReadDatabase(const WireField& field, int& database) {
+  if (field.type != WireType::kVarint || field.varint >= kDatabaseCount) return false;
+  database = static_cast<int>(field.varint);
+  return true;
+}
+
+Status DecodeClient(std::string_view body, DataCommand& command) {
+  command.database = 0;
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if (field.number == kDatabaseField && !ReadDatabase(field, command.database)) {
+      return Malformed("names a database that there is not");
+    }
+    if (field.number != kArgumentsField) continue;
+    if (field.type != WireType::kBytes) return Malformed("has a malformed argument");
+    command.arguments.push_back(field.bytes);
+  }
+  if (!reader.ok()) return Malformed("has malformed arguments");
+  if (command.arguments.empty()) return Malformed("has no arguments");
+  return {};
+}
+
+Result<WatchedKey> DecodeWatchedKey(std::string_view body) {
+  WatchedKey watched;
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if (field.number == kWatchedKeyField && field.type == WireType::kBytes) {
+      watched.key = field.bytes;
+    } else if (field.number == kWatchedRevisionField && field.type == WireType::kVarint) {
+      watched.revision = Revision(field.varint);
+    } else if (field.number != kWatchedDatabaseField || !ReadDatabase(field, watched.database)) {
+      return Malformed("has a malformed watched key");
+    }
+  }
+  if (!reader.ok()) return Malformed("has a malformed watched key");
+  return watched;
+}
+
+Status DecodeTransaction(std::string_view body, DataCommand& command) {
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if (field.type != WireType::kBytes) return Malformed("has a malformed transaction");
+    if (field.number == kCommandsField) {
+      command.commands.push_back(field.bytes);
+    } else if (field.number == kWatchedField) {
+      Result<WatchedKey> watched = DecodeWatchedKey(field.bytes);
+      if (!watched) return std::unexpected(std::move(watched).error());
+      command.watched.push_back(*watched);
+    }
+  }
+  if (!reader.ok()) return Malformed("has a malformed transaction");
+  return {};
+}
+
+Result<FinishedRun> DecodeFinishedRun(std::string_view body) {
+  FinishedRun run;
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if ((field.number <= kReplyField) != (field.type == WireType::kBytes)) {
+      return Malformed("has a malformed run");
+    }
+    if (field.number == kWritesField) run.writes.push_back(field.bytes);
+    if (field.number == kReplyField) run.reply = field.bytes;
+    if (field.number == kRunSessionField) run.origin.session = field.varint;
+    if (field.number == kRunNumberField) run.origin.number = field.varint;
+    if (field.number == kRunAnsweredBelowField) run.origin.answered_below = field.varint;
+    if (field.number == kReadsKeysField) run.reads_keys = field.varint != 0;
+  }
+  if (!reader.ok()) return Malformed("has a malformed run");
+  return run;
+}
+
+Status DecodeFinishedRuns(std::string_view body, DataCommand& command) {
+  command.expected_revision = {};
+  command.ran_at = {};
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if ((field.number == kRunsField) != (field.type == WireType::kBytes)) {
+      return Malformed("has malformed runs");
+    }
+    if (field.number == kExpectedField) command.expected_revision = Revision(field.varint);
+    if (field.number == kRanAtField) command.ran_at.value = static_cast<std::int64_t>(field.varint);
+    if (field.number != kRunsField) continue;
+    Result<FinishedRun> run = DecodeFinishedRun(field.bytes);
+    if (!run) return std::unexpected(std::move(run).error());
+    command.runs.push_back(*std::move(run));
+  }
+  if (!reader.ok()) return Malformed("has malformed runs");
+  return {};
+}
+
+Result<ExpiringKey> DecodeExpiringKey(std::string_view body) {
+  ExpiringKey key;
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if (field.number <= kKeyPlaceField &&
+        (field.type == WireType::kBytes) != (field.number == kKeyField)) {
+      return Malformed("has a malformed expiring key");
+    }
+    switch (field.number) {
+      case kKeyField:
+        key.key = field.bytes;
+        break;
+      case kExpiresAtField:
+        key.expires_at.value = static_cast<std::int64_t>(field.varint);
+        break;
+      case kRevisionField:
+        key.revision = Revision(field.varint);
+        break;
+      case kKeyPlaceField:
+        if (!ReadDatabase(field, key.place)) return Malformed("has a malformed expiring key");
+        break;
+      default:
+        break;
+    }
+  }
+  if (!reader.ok()) return Malformed("has a malformed expiring key");
+  return key;
+}
+
+Status DecodeExpire(std::string_view body, DataCommand& command) {
+  WireReader reader(body);
+  for (WireField field; reader.Next(field);) {
+    if (field.number != kKeysField) continue;
+    if (field.type != WireType::kBytes) return Malformed("has a malformed expiring key");
+    if (command.expiring_keys.size() == kExpiringKeysMax) return Malformed("expires too many keys");
+    Result<ExpiringKey> key = DecodeExpiringKey(field.bytes);
+    if (!key) return std::unexpected(std::move(key).error());
+    command.expiring_keys.push_back(*key);
+  }
+  if (!reader.ok()) return Malformed("has malformed expiring keys");
+  return {};
+}
+
+}  // namespace
+
+std::string EncodeClientCommand(int database, Arguments arguments) {
+  std::size_t body_bytes = database == 0 ? 0 : 2;
+  for (std::string_view argument : arguments) body_bytes += BytesElementSize(argument.size());
+  std::string out;
+  BeginCommand(out, kClientField, body_bytes);
+  for (std::string_view argument : arguments) AppendBytesElement(out, kArgumentsField, argument);
+  AppendNumberField(out, kDatabaseField, static_cast<std::uint64_t>(database));
+  return out;
+}
+
+std::string EncodeTransaction(std::span<const WatchedKey> watched,
+                              std::span<const std::string> commands) {
+  std::string body;
+  for (const WatchedKey& key : watched) {
+    std::string element;
+    AppendBytesField(element, kWatchedKeyField, key.key);
+    AppendNumberField(element, kWatchedRevisionField, key.revision.value());
+    AppendNumberField(element, kWatchedDatabaseField, static_cast<std::uint64_t>(key.database));
+    AppendBytesElement(body, kWatchedField, element);
+  }
+  for (const std::string& command : commands) AppendBytesElement(body, kCommandsField, command);
+  std::string out;
+  BeginCommand(out, kTransactionField, body.size());
+  out.append(body);
+  return out;
+}
+
+void AppendOrigin(std::string& command, const CommandOrigin& origin) {
+  AppendNumberField(command, kSessionField, origin.session);
+  AppendNumberField(command, kNumberField, origin.number);
+  AppendNumberField(command, kAnsweredBelowField, origin.answered_below);
+  AppendNumberField(command, kNodeField, origin.node);
+  AppendBytesField(command, kUserField, origin.user);
+  AppendNumberField(command, kFollowsField, origin.follows ? 1 : 0);
+  AppendNumberField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
+  AppendNumberField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
+  AppendNumberField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
+}
+
+bool MayRunScripts(std::string_view command) {
+  constexpr char kLastField[] = {kRunsScriptsField << 3, 1};
+  return command.ends_with(std::string_view(kLastField, sizeof kLastField));
+}
+
+std::string EncodeFinishedRun(const FinishedRun& run) {
+  std::string out;
+  for (std::string_view write : run.writes) AppendBytesElement(out, kWritesField, write);
+  AppendBytesField(out, kReplyField, run.reply);
+  AppendNumberField(out, kRunSessionField, run.origin.session);
+  AppendNumberField(out, kRunNumberField, run.origin.number);
+  AppendNumberField(out, kRunAnsweredBelowField, run.origin.answered_below);
+  AppendNumberField(out, kReadsKeysField, run.reads_keys ? 1 : 0);
+  return out;
+}
+
+std::string EncodeFinishedRuns(Revision expected, UnixMillis ran_at,
+                               std::span<const std::string> runs) {
+  std::string body;
+  AppendNumberField(body, kExpectedField, expected.value());
+  AppendNumberField(body, kRanAtField, static_cast<std::uint64_t>(ran_at.value));
+  for (const std::string& run : runs) AppendBytesElement(body, kRunsField, run);
+  std::string out;
+  BeginCommand(out, kFinishedRunsField, body.size());
+  out.append(body);
+  return out;
+}
+
+std::string EncodeExpireKeys(std::span<const ExpiringKey> keys) {
+  SESHAT_CHECK(keys.size() <= kExpiringKeysMax);
+  std::string body;
+  std::string element;
+  for (const ExpiringKey& key : keys) {
+    element.clear();
+    AppendBytesField(element, kKeyField, key.key);
+    AppendNumberField(element, kExpiresAtField, static_cast<std::uint64_t>(key.expires_at.value));
+    AppendNumberField(element, kRevisionField, key.revision.value());
+    AppendNumberField(element, kKeyPlaceField, static_cast<std::uint64_t>(key.place));
+    AppendBytesElement(body, kKeysField, element);
+  }
+  std::string out;
+  BeginCommand(out, kExpireField, body.size());
+  out.append(body);
+  return out;
+}
+
+std::string EncodeMarkState() {
+  std::string out;
+  BeginCommand(out, kMarkField, 0);
+  return out;
+}
+
+Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
+  command.arguments.clear();
+  command.expiring_keys.clear();
+  command.watched.clear();
+  command.commands.clear();
+  command.runs.clear();
+  command.origin = {};
+  std::uint64_t version = 0;
+  WireField kind;
+  WireReader reader(bytes);
+  for (WireField field; reader.Next(field);) {
+    if (field.number == kVersionField && field.type == WireType::kVarint) version = field.varint;
+    if ((field.number >= kClientField && field.number <= kTransactionField) ||
+        field.number == kFinishedRunsField) {
+      kind = field;
+    }
+    if (field.number == kSessionField) command.origin.session = field.varint;
+    if (field.number == kNumberField) command.origin.number = field.varint;
+    if (field.number == kAnsweredBelowField) command.origin.answered_below = field.varint;
+    if (field.number == kNodeField) command.origin.node = field.varint;
+    if (field.number == kFollowsField) command.origin.follows = field.varint != 0;
+    if (field.number == kIsMonitoredField) command.origin.is_monitored = field.varint != 0;
+    if (field.number == kIsOutOfMemoryField) command.origin.is_out_of_memory = field.varint != 0;
+    if (field.number == kUserField) command.origin.user = field.bytes;
+    if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
+  }
+  if (!reader.ok() || version == 0) return Malformed("does not decode");
+  if (version > kCommandVersion) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("data command has version {}, this node knows {}: it was written "
+                                 "by a newer Seshat",
+                                 version, kCommandVersion));
+  }
+  if (kind.number == 0 || kind.type != WireType::kBytes) return Malformed("has no kind");
+  if (kind.number == kClientField) {
+    command.kind = DataCommand::Kind::kClient;
+    return DecodeClient(kind.bytes, command);
+  }
+  if (kind.number == kMarkField) {
+    command.kind = DataCommand::Kind::kMark;
+    return {};
+  }
+  if (kind.number == kTransactionField) {
+    command.kind = DataCommand::Kind::kTransaction;
+    return DecodeTransaction(kind.bytes, command);
+  }
+  if (kind.number == kFinishedRunsField) {
+    command.kind = DataCommand::Kind::kFinishedRuns;
+    return DecodeFinishedRuns(kind.bytes, command);
+  }
+  command.kind = DataCommand::Kind::kExpire;
+  return DecodeExpire(kind.bytes, command);
+}
+
+}  // namespace seshat

@@ -1,0 +1,578 @@
+#include "seshat/apply/executor.h"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory_resource>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "command_runs.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/check.h"
+#include "seshat/base/try.h"
+#include "seshat/commands/key_events.h"
+#include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/error_replies.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
+#include "sessions.h"
+#include "waiting_clients.h"
+
+namespace seshat {
+namespace {
+
+// Of the values in one reply of a log entry: it is kept until the entry's batch is written.
+constexpr std::size_t kAppliedReplyBytesMax = std::size_t{512} << 20;
+
+std::string Unwrap(std::string_view row_key, Result<Lookup> row) {
+  if (!row) throw StoreFailure{std::move(row).error()};
+  if (row->outcome == Lookup::Outcome::kWouldBlock) throw NotInMemory{};
+  if (row->outcome == Lookup::Outcome::kNotFound) return {};
+  if (row->value.empty()) ThrowMalformedRow(row_key);  // only the expiry index has such rows
+  return std::move(row->value);
+}
+
+void Check(const Status& scanned) {
+  if (!scanned) throw StoreFailure{scanned.error()};
+}
+
+// Threads: owned by the group's applier.
+class StoreRows final : public RowSource {
+ public:
+  StoreRows(const StateStore& store, GroupId group) : store_(store), group_(group) {}
+
+  std::string Read(std::string_view row_key) override {
+    return Unwrap(row_key, store_.Get(group_, row_key, ReadTier::kAnywhere));
+  }
+  void Scan(std::string_view first, std::string_view end,
+            const std::function<bool(std::string_view, std::string_view)>& visit) override {
+    const Result<std::unique_ptr<StateView>> view = store_.View(group_);
+    if (!view) throw StoreFailure{view.error()};
+    Check((*view)->Scan(first, end, visit));
+  }
+
+ private:
+  const StateStore& store_;
+  const GroupId group_;
+};
+
+// The rows of one read. Most reads need one row and take it from the store as it is now. Who needs
+// a second one gets a view, and both rows are from there.
+// Threads: owned by its user.
+class ReadRows final : public RowSource {
+ public:
+  // Thrown when the first row has changed before the view was taken: the read begins anew.
+  struct Outdated {};
+
+  explicit ReadRows(const ReadableRows& rows) : rows_(rows) {}
+
+  std::string Read(std::string_view row_key) override {
+    if (rows_.view == nullptr && !first_) {
+      std::string bytes = Unwrap(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
+      first_ = {row_key, bytes.substr(0, kVersionBytes)};
+      return bytes;
+    }
+    Pin();
+    return Unwrap(row_key, rows_.view->Get(row_key, rows_.tier));
+  }
+  void Scan(std::string_view first, std::string_view end,
+            const std::function<bool(std::string_view, std::string_view)>& visit) override {
+    if (rows_.tier == ReadTier::kMemory) throw NotInMemory{};
+    Pin();
+    Check(rows_.view->Scan(first, end, visit));
+  }
+
+ private:
+  void Pin() {
+    if (rows_.view != nullptr) return;
+    Result<std::unique_ptr<StateView>> view = rows_.store->View(rows_.group);
+    if (!view) throw StoreFailure{std::move(view).error()};
+    owned_view_ = *std::move(view);
+    rows_.view = owned_view_.get();
+    if (!first_) return;
+    const std::string now = Unwrap(first_->first, rows_.view->Get(first_->first, rows_.tier));
+    if (std::string_view(now).substr(0, kVersionBytes) != first_->second) {
+      throw Outdated{};
+    }
+  }
+
+  // Of a value: type and revision, which every change renews. To keep all of it would cost a copy.
+  static constexpr std::size_t kVersionBytes = 9;
+
+  ReadableRows rows_;
+  std::unique_ptr<StateView> owned_view_;
+  std::optional<std::pair<std::string_view, std::string>> first_;  // key and version
+};
+
+// For the rows of one read. Most reads need nothing else from the allocator but the value. Unlike
+// a monotonic resource it frees what a long read evicts.
+// Threads: owned by its user.
+class ReadMemory final : public std::pmr::memory_resource {
+ private:
+  void* do_allocate(std::size_t bytes, std::size_t alignment) override {
+    const std::size_t begin = (used_ + alignment - 1) & ~(alignment - 1);
+    if (begin + bytes >= buffer_.size()) return ::operator new(bytes);
+    used_ = begin + bytes;
+    return buffer_.data() + begin;
+  }
+  void do_deallocate(void* memory, std::size_t /*bytes*/, std::size_t /*alignment*/) override {
+    const std::less<const void*> is_before;
+    if (is_before(memory, buffer_.data()) || is_before(&buffer_.back(), memory)) {
+      ::operator delete(memory);
+    }
+  }
+  bool do_is_equal(const memory_resource& other) const noexcept override { return this == &other; }
+
+  alignas(std::max_align_t) std::array<std::byte, 1024> buffer_;
+  std::size_t used_ = 0;
+};
+
+// Runs a command or transaction whole, or not at all if it exceeds a budget of `bytes_max`.
+template <typename Run>
+Reply RunWithinBudget(Keyspace& rows, std::uint64_t bytes_max, const ApplyOptions& options,
+                      const Run& run) {
+  if (bytes_max == 0) return run();
+  struct Scope {
+    ~Scope() {
+      rows.ReleaseSavepoint();
+      rows.SetBudget({});
+    }
+    Keyspace& rows;
+  };
+  rows.SetBudget(CommandBudget(bytes_max, options.on_large_command));
+  rows.SetSavepoint();
+  const Scope scope{rows};
+  try {
+    Reply reply = run();
+    rows.ChargeLastEdit();
+    return reply;
+  } catch (OverBudget& over) {
+    rows.RollBack();
+    rows.BeginCommand();  // it counts, like any other command that fails
+    return std::move(over.reply);
+  }
+}
+
+// What nodes propose themselves is bounded where it is made, and must not fail. That includes the
+// writes of scripts, which the leader has run within the budget.
+bool HasBudget(const DataCommand& command) {
+  if (command.kind != DataCommand::Kind::kClient) {
+    return command.kind == DataCommand::Kind::kTransaction;
+  }
+  const CommandSpec* const spec = DataCommandTable().Find(command.arguments[0]);
+  return spec != nullptr &&
+         (spec->categories != AclCategory::kNone || !spec->full_name.starts_with("seshat."));
+}
+
+// Also keeps what one entry can add to a value within bounds.
+void CheckArgumentSizes(Arguments arguments, const ReplicatedLimits& limits) {
+  for (std::string_view argument : arguments) {
+    if (argument.size() <= limits.value_bytes_max) continue;
+    throw CommandError{
+        Reply::Error(fmt::format("ERR value of {} bytes exceeds the limit of {} bytes",
+                                 argument.size(), limits.value_bytes_max))};
+  }
+}
+
+void CountLookups(const CommandSpec& spec, const Transaction& txn, KeyLookups* lookups) {
+  const bool is_counted = Has(spec.flags, CommandFlag::kReadOnly) || spec.run == ReadTransaction;
+  if (lookups == nullptr || !is_counted) return;
+  if (txn.hits() > 0) lookups->hits.fetch_add(txn.hits(), std::memory_order_relaxed);
+  if (txn.misses() > 0) lookups->misses.fetch_add(txn.misses(), std::memory_order_relaxed);
+}
+
+// Runs a command of the table with a revision and random numbers of its own. Throws MustWait.
+Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& rows,
+              const ApplyOptions& options, bool has_waited = false) {
+  rows.BeginCommand();
+  const std::size_t first_change = rows.events().changes.size();
+  Transaction txn(rows, {.database = command.database,
+                         .now = options.entry_time,
+                         .limits = options.limits,
+                         .may_write = true,
+                         .has_waited = has_waited,
+                         .random_seed = options.random_seed,
+                         .reply_bytes_max = kAppliedReplyBytesMax});
+  const bool is_of_client = !Has(spec.flags, CommandFlag::kBetweenNodes);
+  Reply reply;
+  try {
+    if (is_of_client) CheckArgumentSizes(command.arguments, options.limits);
+    reply = spec.run(txn, command.arguments);
+  } catch (CommandError& error) {
+    reply = std::move(error.reply);
+  } catch (const NotYet&) {
+    reply = ReplyOf(TurnedAway::kNotYet);
+  }
+  CountLookups(spec, txn, options.lookups);
+  if (rows.reports_keys() && is_of_client) {
+    NameEvents(spec, command.arguments, std::span(rows.events().changes).subspan(first_change));
+  }
+  return reply;
+}
+
+// Says whose the changes are that have no name yet. Those of clients that are served after it have
+// none: better that their owners hear of their own change than that others do not.
+void SignChanges(Keyspace& rows, std::size_t first, const CommandOrigin& origin) {
+  for (KeyChange& change : std::span(rows.events().changes).subspan(first)) {
+    change.session = origin.session;
+    change.number = origin.number;
+  }
+}
+
+Reply RunClientCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
+  const std::expected<const CommandSpec*, Reply> found =
+      DataCommandTable().Resolve(command.arguments);
+  if (!found && DataCommandTable().Find(command.arguments[0]) != nullptr) return found.error();
+  if (!found) {
+    throw StoreFailure{
+        Error(ErrorCode::kFailedPrecondition,
+              fmt::format("the log holds the command \"{}\", which this node does not know: it was "
+                          "written by a newer Seshat",
+                          PrintableKey(command.arguments[0])))};
+  }
+  try {
+    return RunSpec(**found, command, rows, options);
+  } catch (MustWait& wait) {
+    if (command.origin.node == 0) return std::move(wait.if_it_cannot);
+    return BeginWaiting(rows, **found, command, wait);
+  }
+}
+
+// Nothing: it has to go on waiting.
+std::optional<Reply> RunWaitingCommand(const DataCommand& command, Keyspace& rows,
+                                       const ApplyOptions& options, std::uint64_t& reply_bytes) {
+  try {
+    Reply reply = RunWithinBudget(rows, rows.applied().command_bytes_max, options, [&] {
+      // One entry of a stream can go to any number of clients, so their replies share a budget.
+      rows.budget().Hold(reply_bytes);
+      return RunBlockingCommand(command, rows, options, true);
+    });
+    reply_bytes += MemoryOf(reply);
+    return reply;
+  } catch (const MustWait&) {
+    return std::nullopt;
+  }
+}
+
+// What the leader ran before. Null, and nothing: something has changed under it since.
+Reply RunFinished(const DataCommand& finished, Keyspace& rows, ApplyOptions options) {
+  if (rows.applied().revision != finished.expected_revision) return Reply::Null();
+  options.entry_time = finished.ran_at;
+  DataCommand write;
+  for (const FinishedRun& run : finished.runs) {
+    const std::size_t first_change = rows.events().changes.size();
+    for (std::string_view bytes : run.writes) {
+      if (Status decoded = DecodeDataCommand(bytes, write); !decoded) {
+        throw StoreFailure{std::move(decoded).error()};
+      }
+      RunDataCommand(write, rows, options);
+    }
+    SignChanges(rows, first_change, run.origin);
+    if (run.reads_keys && rows.reports_keys()) {
+      rows.events().reading_scripts.push_back({run.origin.session, run.origin.number});
+    }
+    ServeWaitingClients(rows, options);
+    if (run.origin.session != 0) {
+      KeptReplies(rows, run.origin.session).Keep(run.origin, run.reply);
+    }
+  }
+  return Reply::Ok();
+}
+
+Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const ApplyOptions& options) {
+  Transaction txn(rows, {.now = options.entry_time, .limits = options.limits, .may_write = true});
+  for (const WatchedKey& watched : transaction.watched) {
+    txn.SelectDatabase(watched.database);
+    if (!txn.IsUnchanged(watched.key, watched.revision)) return Reply::NullArray();
+  }
+  std::vector<Reply> replies;
+  replies.reserve(transaction.commands.size());
+  std::size_t reply_bytes = 0;
+  DataCommand command;
+  for (std::string_view bytes : transaction.commands) {
+    if (Status decoded = DecodeDataCommand(bytes, command); !decoded) {
+      throw StoreFailure{std::move(decoded).error()};
+    }
+    if (command.kind != DataCommand::Kind::kClient) {
+      throw StoreFailure{Error(ErrorCode::kCorruption, "a transaction holds no client's command")};
+    }
+    Reply reply = RunClientCommand(command, rows, options);
+    if (reply_bytes > kAppliedReplyBytesMax) {
+      const std::string why =
+          fmt::format("ERR the replies of a transaction may have {} bytes", kAppliedReplyBytesMax);
+      if (rows.budget().is_limited()) throw OverBudget{Reply::Error(why + "; not applied")};
+      // An entry without a budget must still apply. No client can receive that much.
+      replies.push_back(Reply::Error(why + "; this command was applied"));
+      continue;
+    }
+    const std::size_t memory = MemoryOf(reply);
+    rows.budget().Hold(memory);
+    reply_bytes += memory;
+    replies.push_back(std::move(reply));
+  }
+  return Reply::Array(std::move(replies));
+}
+
+// Removes each key that still has this expiry and this revision. Replies with their number.
+Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOptions& options) {
+  rows.BeginCommand();
+  // Looked up as of the beginning of time: only what the event names may go, and by this event.
+  Transaction txn(rows, {.now = UnixMillis{0}, .limits = options.limits, .may_write = true});
+  std::int64_t removed = 0;
+  for (const ExpiringKey& key : keys) {
+    const Slot slot = SlotOf(key.key);
+    if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) continue;
+    txn.SelectPlace(key.place);
+    Row* const row = txn.Find(key.key);
+    if (row == nullptr) continue;
+    const ValueHead head = ReadHead(row->bytes);
+    const bool is_meant = head.expires_at == key.expires_at && head.revision == key.revision &&
+                          key.expires_at <= options.entry_time;
+    if (!is_meant) continue;
+    txn.Expire(*row);
+    ++removed;
+  }
+  return Reply::Integer(removed);
+}
+
+// What a client sent, which may have come before.
+template <typename Run>
+Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
+  if (origin.session == 0) return run();
+  KeptReplies replies(rows, origin.session);
+  if (std::optional<Reply> kept = replies.Find(origin.number)) return *std::move(kept);
+  Reply reply = replies.IsBehindTurnedAway(origin) ? ReplyOf(TurnedAway::kBehind) : run();
+  replies.Keep(origin, EncodeKept(reply));
+  return reply;
+}
+
+}  // namespace
+
+std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows) {
+  const ShardState& shard = rows.applied().shard;
+  if (shard.TakesEverything()) return std::nullopt;
+  if (!rows.AtLevel(kFeatureLevelBounded)) return shard.Check(ScopeBeforeLevel3(command));
+  return shard.Check(ScopeOf(command, DataCommandTable()));
+}
+
+Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                         bool has_waited) {
+  const CommandSpec& spec = **DataCommandTable().Resolve(command.arguments);
+  return RunSpec(spec, command, rows, options, has_waited);
+}
+
+Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
+  switch (command.kind) {
+    case DataCommand::Kind::kClient:
+      return RunClientCommand(command, rows, options);
+    case DataCommand::Kind::kTransaction:
+      return RunTransaction(command, rows, options);
+    case DataCommand::Kind::kExpire:
+      return RunExpiry(command.expiring_keys, rows, options);
+    case DataCommand::Kind::kFinishedRuns:
+      return RunFinished(command, rows, options);
+    case DataCommand::Kind::kMark:
+      return Reply::Ok();
+  }
+  CheckFailed(__FILE__, __LINE__, "known kind of command", "");
+}
+
+void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options) {
+  if (rows.applied().waiting_clients == 0) {
+    rows.TakeChanges();  // of clients that have gone: a replica that was restarted knows none of
+                         // them
+    return;
+  }
+  std::uint64_t reply_bytes = 0;
+  ServeWaiting(rows, [&](const DataCommand& waiting) {
+    return RunWaitingCommand(waiting, rows, options, reply_bytes);
+  });
+}
+
+std::unique_ptr<RowSource> MakeStoreRows(const StateStore& store, GroupId group) {
+  return std::make_unique<StoreRows>(store, group);
+}
+
+Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const ApplyOptions& options,
+                               DataCommand& scratch) {
+  if (Status decoded = DecodeDataCommand(bytes, scratch); !decoded) {
+    return std::unexpected(std::move(decoded).error());
+  }
+  const std::size_t first_change = rows.events().changes.size();
+  try {
+    Reply reply = RunOnce(scratch.origin, rows, [&] {
+      if (const std::optional<TurnedAway> why = WhyNotRun(scratch, rows)) return ReplyOf(*why);
+      return RunWithinBudget(rows, HasBudget(scratch) ? rows.applied().command_bytes_max : 0,
+                             options, [&] { return RunDataCommand(scratch, rows, options); });
+    });
+    if (scratch.origin.session != 0) SignChanges(rows, first_change, scratch.origin);
+    ServeWaitingClients(rows, options);
+    rows.ChargeLastEdit();
+    return reply;
+  } catch (StoreFailure& failure) {
+    return std::unexpected(std::move(failure.error));
+  }
+}
+
+Reply ReadTransaction(Transaction& txn, Arguments arguments) {
+  DataCommand transaction;
+  DataCommand command;
+  const auto decode = [](std::string_view bytes, DataCommand& decoded) {
+    const Status done = DecodeDataCommand(bytes, decoded);
+    SESHAT_CHECK(done.has_value());  // this node encoded it
+  };
+  decode(arguments[1], transaction);
+  for (const WatchedKey& watched : transaction.watched) {
+    txn.SelectDatabase(watched.database);
+    if (!txn.IsUnchanged(watched.key, watched.revision)) return Reply::NullArray();
+  }
+  std::vector<Reply> replies;
+  replies.reserve(transaction.commands.size());
+  for (std::string_view bytes : transaction.commands) {
+    decode(bytes, command);
+    txn.SelectDatabase(command.database);
+    const CommandSpec& spec = **DataCommandTable().Resolve(command.arguments);
+    try {
+      replies.push_back(spec.run(txn, command.arguments));
+    } catch (CommandError& error) {
+      replies.push_back(std::move(error.reply));
+    }
+  }
+  return Reply::Array(std::move(replies));
+}
+
+namespace {
+
+// Throws NotYet until the locks have ended that the read met first: their transactions may be
+// acknowledged already. Later ones are concurrent with the read, and may never leave a gap.
+void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
+                       std::vector<TransactionId>* awaited) {
+  const bool is_first = awaited == nullptr || awaited->empty();
+  std::vector<TransactionId> holders;
+  for (const SlotLock& lock : shard.locks) {
+    if (is_first ? lock.scope.slots.Overlaps(slots) && shard.Holds(lock.holder)
+                 : std::ranges::count(*awaited, lock.holder) > 0) {
+      holders.push_back(lock.holder);
+    }
+  }
+  if (holders.empty()) return;
+  if (awaited != nullptr) *awaited = std::move(holders);
+  throw NotYet{};
+}
+
+// A lock turns most reads away. Those that promise no single instant only wait. Throws NotYet.
+std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments arguments,
+                                     const ShardState& shard, const ReadOptions& options) {
+  // SESHAT.RANGE holds all locks itself.
+  if (spec.full_name == kReadPart && !EqualsIgnoringCase(arguments[1], "seshat.range")) {
+    AwaitEarlierLocks(shard, SlotSet::All(), options.awaited_locks);
+  }
+  const CommandScope scope = ScopeOf(spec, arguments);
+  const std::optional<TurnedAway> why = shard.Check(scope);
+  const bool only_waits = spec.full_name == "scan" || spec.full_name == "watch";
+  if (!only_waits || why == TurnedAway::kElsewhere) return why;
+  AwaitEarlierLocks(shard, scope.slots, options.awaited_locks);
+  return std::nullopt;
+}
+
+// Throws ReadRows::Outdated.
+Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const ReadableRows& rows,
+                            const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
+  ReadMemory memory;
+  ReadRows source(rows);
+  Keyspace keyspace(source, memory);
+  if (options.hints != nullptr) {
+    keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
+  }
+  Transaction txn(keyspace, {.database = options.database,
+                             .now = options.read_time,
+                             .limits = options.limits,
+                             .may_write = false,
+                             .random_seed = options.random_seed,
+                             .reply_bytes_max = budget.bytes_max,
+                             .other_reply_bytes = budget.bytes,
+                             .encodings = options.encodings});
+  try {
+    if (!skips_applied) {
+      txn.LoadApplied();
+      if (const auto why = WhyNotRead(spec, arguments, keyspace.applied().shard, options)) {
+        return ReadOutcome{.reply = ReplyOf(*why)};
+      }
+    }
+    Reply reply = spec.run(txn, arguments);
+    budget.bytes += txn.reply_bytes();
+    CountLookups(spec, txn, options.lookups);
+    return ReadOutcome{.reply = std::move(reply)};
+  } catch (CommandError& error) {
+    CountLookups(spec, txn, options.lookups);
+    return ReadOutcome{.reply = std::move(error.reply)};
+  } catch (OverBudget& over) {
+    return ReadOutcome{.reply = std::move(over.reply)};
+  } catch (const NotInMemory&) {
+    return ReadOutcome{.kind = ReadOutcome::Kind::kWouldBlock};
+  } catch (const NotYet&) {
+    return ReadOutcome{.kind = ReadOutcome::Kind::kNotYet};
+  } catch (const NeedsLog&) {
+    return ReadOutcome{.kind = ReadOutcome::Kind::kNeedsLog};
+  } catch (MustWait& wait) {
+    return ReadOutcome{.reply = std::move(wait.if_it_cannot)};
+  } catch (KeyDue& due) {
+    return ReadOutcome{.kind = ReadOutcome::Kind::kKeyDue,
+                       .due = {.place = due.place,
+                               .key = std::move(due.key),
+                               .expires_at = due.expires_at,
+                               .revision = due.revision}};
+  } catch (StoreFailure& failure) {
+    return std::unexpected(std::move(failure.error));
+  }
+}
+
+// Nothing: it has to run on a view, and look at the row `applied`.
+std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Arguments arguments,
+                                               const ReadableRows& rows, const ReadOptions& options,
+                                               ReplyBudget& budget) {
+  if (options.hints == nullptr) return std::nullopt;
+  const std::uint64_t version = options.hints->version();
+  if (!options.hints->MaySkipApplied(spec, arguments)) return std::nullopt;
+  const ReplyBudget before = budget;
+  try {
+    Result<ReadOutcome> outcome = RunRead(spec, arguments, rows, options, true, budget);
+    if (options.hints->version() == version) return outcome;
+    budget = before;
+    return std::nullopt;
+  } catch (const ReadRows::Outdated&) {
+    return std::nullopt;
+  }
+}
+
+Result<ReadOutcome> ReadFromView(const CommandSpec& spec, Arguments arguments, ReadableRows rows,
+                                 const ReadOptions& options, ReplyBudget& budget) {
+  std::unique_ptr<StateView> pinned;
+  if (rows.view == nullptr) {
+    SESHAT_TRY_ASSIGN(pinned, rows.store->View(rows.group));
+    rows.view = pinned.get();
+  }
+  return RunRead(spec, arguments, rows, options, false, budget);
+}
+
+}  // namespace
+
+Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments,
+                                const ReadableRows& rows, const ReadOptions& options,
+                                ReplyBudget& budget) {
+  std::optional<Result<ReadOutcome>> outcome = ReadByHints(spec, arguments, rows, options, budget);
+  if (!outcome) outcome = ReadFromView(spec, arguments, rows, options, budget);
+  if (options.hints != nullptr && options.hints->is_closed()) {
+    return ReadOutcome{.reply = ReplyOf(TurnedAway::kElsewhere)};
+  }
+  return *std::move(outcome);
+}
+
+}  // namespace seshat

@@ -1,0 +1,52 @@
+// ReadHints: whether a read may skip the row `applied`. It has to look there when SWAPDB has
+// changed the places of databases, or when one of its slots is foreign or locked.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+
+#include "seshat/base/mutex.h"
+#include "seshat/commands/command_spec.h"
+#include "seshat/keyspace/applied_state.h"
+
+namespace seshat {
+
+// Threads: thread-safe.
+class ReadHints {
+ public:
+  // --- For readers. What was read while version() did not change was read as the hints said.
+
+  std::uint64_t version() const { return version_.load(); }
+  bool MaySkipApplied(const CommandSpec& spec, Arguments arguments) const;
+  // The budget of the shard's commands, which reads have too. 0: none.
+  std::uint64_t command_bytes_max() const {
+    return command_bytes_max_.load(std::memory_order_relaxed);
+  }
+  // The replica was removed from this node, and its rows may be gone.
+  bool is_closed() const { return is_closed_.load(); }
+
+  // --- For the applier: before and after a batch with this state is written.
+
+  void BeforeWrite(const AppliedState& applied) SESHAT_EXCLUDES(mutex_);
+  void AfterWrite(const AppliedState& applied) SESHAT_EXCLUDES(mutex_);
+  // From now on and until Reopen a snapshot may take the place of the state.
+  void ExpectSnapshot() SESHAT_EXCLUDES(mutex_);
+  void Reopen(const AppliedState& applied) SESHAT_EXCLUDES(mutex_);
+  void Close() { is_closed_.store(true); }
+
+ private:
+  void Set(SlotSet slots) SESHAT_REQUIRES(mutex_);
+
+  std::atomic<std::uint64_t> version_{0};
+  std::atomic<std::uint64_t> command_bytes_max_{0};
+  std::atomic<bool> is_closed_{false};
+  std::atomic<bool> has_slots_{false};
+  // Reads of these have to look.
+  std::atomic<std::shared_ptr<const SlotSet>> slots_{std::make_shared<const SlotSet>()};
+
+  Mutex mutex_;
+  bool expects_snapshot_ SESHAT_GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace seshat

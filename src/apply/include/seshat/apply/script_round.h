@@ -1,0 +1,150 @@
+// ScriptRound: what runs at the leader before it is in the log: scripts, and what came with them.
+//
+// A script may do what no two machines do alike, so only one runs it, and the log has what it
+// wrote. Others apply that in the place of the script, if nothing else has changed since; else the
+// whole round runs again. Source: docs/design.md#scripts.
+//
+// The coordinator of a transaction across shards runs its command the same way, on gathered rows.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "seshat/apply/data_command.h"
+#include "seshat/apply/executor.h"
+#include "seshat/apply/gathered_rows.h"
+#include "seshat/base/error.h"
+#include "seshat/base/random.h"
+#include "seshat/base/time.h"
+#include "seshat/commands/command_spec.h"
+#include "seshat/commands/command_table.h"
+#include "seshat/keyspace/keyspace.h"
+#include "seshat/resp/reply.h"
+
+namespace seshat {
+
+// Texts that a group keeps for its clients. Of a user: his rules.
+enum class TextKind { kScript, kLibrary, kUser };
+
+// A blocking command on gathered rows has found nothing.
+struct NothingYet {
+  std::string command = {};     // what runs when one of its keys has changed
+  std::int64_t timeout_ms = 0;  // 0: for ever
+  std::string signature = {};   // equal for commands that wait for the same thing
+};
+
+// Texts are read from this node's replica of shard 1. Errors are the store's: the node must stop.
+// Threads: owned by its user. Lifetime: must not outlive its store.
+class ScriptRound {
+ public:
+  struct Options {
+    GroupId group = {};
+    Term term = {};         // that this node leads
+    UnixMillis stamp = {};  // the leader's time
+    ReplicatedLimits limits = {};
+    std::uint64_t random_seed = 0;  // of reads
+  };
+  // Pre: all that was proposed before has been applied. May block, as all that follows.
+  static Result<std::unique_ptr<ScriptRound>> Begin(const StateStore& store,
+                                                    const Options& options);
+  // Lifetime: must not outlive `gathered`.
+  static std::unique_ptr<ScriptRound> Begin(const StateStore& store, GatheredRows& gathered,
+                                            const ReplicatedLimits& limits);
+
+  UnixMillis now() const { return options_.entry_time; }
+  // Another one each time, for a script's own random numbers.
+  std::uint64_t NextSeed() { return Random(++random_seed_ + begun_at_.value()).Next(); }
+
+  // --- One run: what one command of a client comes to.
+
+  // The reply that the command had when it ran before.
+  Result<std::optional<Reply>> FindKept(const CommandOrigin& origin);
+  // Whether the shard takes the command. If not, the run is interrupted.
+  Result<bool> Admit(const DataCommand& command, const CommandTable& table);
+  // Set: the run has needed what is not here, and must not count. Nothing more runs until EndRun.
+  std::optional<TurnedAway> interruption() const { return interruption_; }
+  // Set: the run has exceeded its budget, and this is its reply. The round must be discarded.
+  const std::optional<Reply>& refusal() const { return refusal_; }
+  // Charges a reply that is kept until the run ends. False: refusal() is set.
+  bool HoldReply(const Reply& reply);
+  // A command as it came from a client, on its own or in a transaction.
+  Result<Reply> Run(std::string_view encoded);
+  // A command that a script calls. Pre: spec.run is set.
+  Result<Reply> Call(const CommandSpec& spec, int database, Arguments arguments);
+  Result<bool> IsUnchanged(const WatchedKey& watched);
+  std::size_t written_bytes() const { return written_bytes_; }  // of this run
+  Result<bool> EndRun(const CommandOrigin& origin, const Reply& reply);
+
+  // --- Texts. What is set is part of the run.
+
+  Result<std::optional<std::string>> FindText(TextKind kind, std::string_view name);
+  // In the order of their names.
+  Result<std::vector<std::string>> Texts(TextKind kind);
+  // An empty text removes it.
+  Result<Reply> SetText(TextKind kind, std::string_view name, std::string_view text);
+  Result<Reply> ClearTexts(TextKind kind);
+
+  // All nodes' subscribers get it when the round is applied.
+  Result<Reply> Publish(bool is_for_shard, std::string_view channel, std::string_view text);
+
+  // Of the rows that all runs have changed.
+  std::size_t changed_bytes() const { return rows_.changed_bytes(); }
+  // For the log.
+  std::string Encode() const;
+
+  // --- On gathered rows.
+
+  // In the place of Run, for a blocking command whose client can wait.
+  Result<Reply> RunOrWait(const DataCommand& command, bool has_waited,
+                          std::optional<NothingYet>& wait);
+  // In the place of EndRun and Encode; as GatheredRows::TakeWrites.
+  void TakeWrites(const GatheredRows::ShardOf& shard_of, std::map<GroupId, v1::ShardWrite>& writes);
+  // As a client's session keeps it.
+  static std::string EncodeKeptReply(const Reply& reply);
+
+ private:
+  ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
+              const AppliedState& applied);
+
+  // What `run` gives, unless the run is interrupted. `scope` gives what it needs.
+  template <typename Scope, typename Function>
+  Result<Reply> RunWithin(const Scope& scope, const Function& run);
+  void BeginRun();
+  const Reply& Refuse(OverBudget& over);
+  // One of RoundCommands.
+  Result<Reply> RunOwn(const std::vector<std::string_view>& arguments);
+
+  GatheredRows* const gathered_;  // null: it runs on one shard
+  const std::unique_ptr<RowSource> source_;
+  Keyspace rows_;
+  const Revision begun_at_;
+  ApplyOptions options_;
+  std::uint64_t random_seed_;
+  std::vector<std::string> writes_;  // of this run
+  std::size_t written_bytes_ = 0;
+  bool reads_keys_ = false;                 // likewise
+  std::optional<TurnedAway> interruption_;  // likewise
+  std::optional<Reply> refusal_;
+  std::vector<std::string> runs_;
+};
+
+// FUNCTION DUMP and RESTORE. The error is a reply.
+std::string DumpTexts(const std::vector<std::string>& texts);
+std::expected<std::vector<std::string>, Reply> ReadDumpedTexts(std::string_view dump);
+
+// Commands that rounds write, and that no client can send.
+//   SESHAT.PUBLISH channel text               every node's subscribers get it; SPUBLISH likewise
+//   SESHAT.SETTEXT SCRIPT|LIBRARY name text   an empty text removes it
+//   SESHAT.CLEARTEXTS SCRIPT|LIBRARY
+//   SESHAT.SETUSER name rules                 no rules: the user is removed
+std::span<const CommandSpec> RoundCommands();
+
+}  // namespace seshat

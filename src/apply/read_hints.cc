@@ -1,0 +1,56 @@
+#include "seshat/apply/read_hints.h"
+
+#include <utility>
+
+#include "seshat/apply/command_scope.h"
+
+namespace seshat {
+namespace {
+
+SlotSet SlotsToLookUp(const AppliedState& applied) {
+  return applied.places.AreSwapped() ? SlotSet::All() : applied.shard.ForeignOrLocked();
+}
+
+}  // namespace
+
+bool ReadHints::MaySkipApplied(const CommandSpec& spec, Arguments arguments) const {
+  if (!has_slots_.load()) return true;
+  // Commands without a key of their own may scan, and need to know what is foreign.
+  return spec.keys.first != 0 && !slots_.load()->Overlaps(ScopeOf(spec, arguments).slots);
+}
+
+void ReadHints::BeforeWrite(const AppliedState& applied) {
+  SlotSet slots = SlotsToLookUp(applied);
+  if (slots.empty()) return;
+  const MutexLock lock(mutex_);
+  slots.Add(*slots_.load());
+  Set(std::move(slots));
+}
+
+void ReadHints::AfterWrite(const AppliedState& applied) {
+  command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
+  const MutexLock lock(mutex_);
+  if (!expects_snapshot_) Set(SlotsToLookUp(applied));
+}
+
+void ReadHints::ExpectSnapshot() {
+  const MutexLock lock(mutex_);
+  expects_snapshot_ = true;
+  Set(SlotSet::All());
+}
+
+void ReadHints::Reopen(const AppliedState& applied) {
+  command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
+  const MutexLock lock(mutex_);
+  expects_snapshot_ = false;
+  Set(SlotsToLookUp(applied));
+}
+
+void ReadHints::Set(SlotSet slots) {
+  if (slots == *slots_.load()) return;
+  has_slots_.store(!slots.empty());
+  slots_.store(std::make_shared<const SlotSet>(std::move(slots)));
+  version_.fetch_add(1);
+}
+
+}  // namespace seshat

@@ -1,0 +1,368 @@
+#include "seshat/apply/script_round.h"
+
+#include <utility>
+
+#include "command_runs.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/base/try.h"
+#include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
+#include "seshat/types/redis_dump.h"
+#include "seshat/v1/shard.pb.h"
+#include "sessions.h"
+#include "wait_conditions.h"
+#include "waiting_clients.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::uint64_t kGatheredCommandBytesMax = 8 * kTransactionBytesMax;
+
+constexpr std::string_view kScript = "SCRIPT";
+constexpr std::string_view kLibrary = "LIBRARY";
+
+std::string_view PrefixOf(TextKind kind) {
+  if (kind == TextKind::kUser) return kUserRowPrefix;
+  return kind == TextKind::kScript ? kScriptRowPrefix : kLibraryRowPrefix;
+}
+std::string_view WordOf(TextKind kind) {
+  return kind == TextKind::kScript ? kScript : kLibrary;
+}
+TextKind ToTextKind(std::string_view word) {
+  return word == kScript ? TextKind::kScript : TextKind::kLibrary;
+}
+
+// What `run` gives, or the store's failure.
+template <typename Run>
+auto Guarded(const Run& run) -> Result<decltype(run())> {
+  try {
+    return run();
+  } catch (StoreFailure& failure) {
+    return std::unexpected(std::move(failure.error));
+  }
+}
+
+// The same for the round's own look-ups, which no budget may stop.
+template <typename Run>
+auto Uncharged(Keyspace& rows, const Run& run) -> Result<decltype(run())> {
+  const CommandBudget budget = std::exchange(rows.budget(), {});
+  auto result = Guarded(run);
+  rows.budget() = budget;
+  return result;
+}
+
+// Texts come from shard 1, all other rows from the shard that runs or from what was gathered.
+// Threads: owned by its round.
+class RoundRows final : public RowSource {
+ public:
+  RoundRows(const StateStore& store, GroupId group, RowSource* gathered)
+      : texts_(MakeStoreRows(store, kFirstDataGroup)),
+        stored_(MakeStoreRows(store, group)),
+        others_(gathered != nullptr ? *gathered : *stored_) {}
+
+  std::string Read(std::string_view row_key) override { return SourceOf(row_key).Read(row_key); }
+  void Scan(std::string_view first, std::string_view end,
+            const std::function<bool(std::string_view, std::string_view)>& visit) override {
+    SourceOf(first).Scan(first, end, visit);
+  }
+
+ private:
+  RowSource& SourceOf(std::string_view row_key) {
+    const bool is_text = row_key.starts_with(kScriptRowPrefix) ||
+                         row_key.starts_with(kLibraryRowPrefix) ||
+                         row_key.starts_with(kUserRowPrefix);
+    return is_text ? *texts_ : others_;
+  }
+
+  const std::unique_ptr<RowSource> texts_;
+  const std::unique_ptr<RowSource> stored_;
+  RowSource& others_;
+};
+
+Reply SetTextCommand(Transaction& txn, Arguments args) {
+  Keyspace& rows = txn.rows();
+  rows.Edit(rows.Find(std::string(PrefixOf(ToTextKind(args[1]))).append(args[2]))) = args[3];
+  return Reply::Ok();
+}
+
+Reply SetUserCommand(Transaction& txn, Arguments args) {
+  Keyspace& rows = txn.rows();
+  rows.Edit(rows.Find(std::string(kUserRowPrefix).append(args[1]))) = args[2];
+  rows.events().users.push_back({.name = std::string(args[1]), .rules = std::string(args[2])});
+  return Reply::Ok();
+}
+
+Reply ClearTextsCommand(Transaction& txn, Arguments args) {
+  Keyspace& rows = txn.rows();
+  const std::string_view prefix = PrefixOf(ToTextKind(args[1]));
+  std::vector<std::string> row_keys;
+  rows.Scan(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view) {
+    row_keys.emplace_back(row_key);
+    return true;
+  });
+  for (const std::string& row_key : row_keys) rows.Edit(rows.Find(row_key)).clear();
+  return Reply::Ok();
+}
+
+template <bool kIsForShard>
+Reply Publish(Transaction& txn, Arguments args) {
+  txn.rows().events().messages.push_back(
+      {.is_for_shard = kIsForShard, .channel = std::string(args[1]), .text = std::string(args[2])});
+  return Reply::Ok();
+}
+
+}  // namespace
+
+Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
+                                                        const Options& options) {
+  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(store, options.group));
+  return std::unique_ptr<ScriptRound>(new ScriptRound(store, nullptr, options, applied));
+}
+
+std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
+                                                const ReplicatedLimits& limits) {
+  std::unique_ptr<ScriptRound> round(
+      new ScriptRound(store, &gathered, {.limits = limits}, gathered.Applied()));
+  round->random_seed_ = round->options_.random_seed = gathered.seed() - round->begun_at_.value();
+  round->rows_.SpanShards();
+  round->rows_.ReportKeys(true);  // clients of any node may listen
+  return round;
+}
+
+ScriptRound::ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
+                         const AppliedState& applied)
+    : gathered_(gathered),
+      source_(std::make_unique<RoundRows>(store, options.group, gathered)),
+      rows_(*source_, applied),
+      begun_at_(applied.revision),
+      options_{.entry_time = rows_.BeginEntry(options.stamp, options.term),
+               .limits = options.limits},
+      random_seed_(options.random_seed) {
+  BeginRun();
+}
+
+void ScriptRound::BeginRun() {
+  // Gathered rows, and what may be written of them, are limited to far less anyway.
+  rows_.SetBudget(CommandBudget(gathered_ != nullptr ? kGatheredCommandBytesMax
+                                                     : rows_.applied().command_bytes_max));
+}
+
+Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) {
+  if (origin.session == 0) return std::nullopt;
+  return Uncharged(rows_, [&] { return KeptReplies(rows_, origin.session).Find(origin.number); });
+}
+
+Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
+  return Uncharged(rows_, [&] {
+    const ShardState& shard = rows_.applied().shard;
+    if (KeptReplies(rows_, command.origin.session).IsBehindTurnedAway(command.origin)) {
+      interruption_ = TurnedAway::kBehind;
+    } else if (!shard.TakesEverything()) {
+      interruption_ = shard.Check(ScopeOf(command, table));
+    }
+    return !interruption_;
+  });
+}
+
+const Reply& ScriptRound::Refuse(OverBudget& over) {
+  return refusal_.emplace(gathered_ != nullptr ? TooLargeAcrossShards() : std::move(over.reply));
+}
+
+bool ScriptRound::HoldReply(const Reply& reply) {
+  try {
+    if (!refusal_) rows_.budget().Hold(MemoryOf(reply));
+  } catch (OverBudget& over) {
+    Refuse(over);
+  }
+  return !refusal_;
+}
+
+template <typename Scope, typename Function>
+Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
+  if (refusal_) return *refusal_;
+  const ShardState& shard = rows_.applied().shard;
+  if (!interruption_ && !shard.TakesEverything()) interruption_ = shard.Check(scope());
+  if (interruption_) return ReplyOf(*interruption_);
+  try {
+    if (gathered_ != nullptr) gathered_->Require(scope());
+    Result<Reply> reply = Guarded(run);
+    rows_.ChargeLastEdit();
+    return reply;
+  } catch (OverBudget& over) {
+    return Refuse(over);
+  } catch (const Interrupted& interrupted) {
+    interruption_ = interrupted.why;
+    return ReplyOf(interrupted.why);
+  }
+}
+
+Result<Reply> ScriptRound::Run(std::string_view encoded) {
+  DataCommand command;
+  SESHAT_TRY(DecodeDataCommand(encoded, command));
+  if (command.kind == DataCommand::Kind::kClient) {
+    const auto spec = DataCommandTable().Resolve(command.arguments);
+    if (!spec) return spec.error();
+    if (!(*spec)->IsWrite()) return Call(**spec, command.database, command.arguments);
+  }
+  return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
+                   [&] {
+                     if (gathered_ == nullptr) writes_.emplace_back(encoded);
+                     written_bytes_ += encoded.size();
+                     return RunDataCommand(command, rows_, options_);
+                   });
+}
+
+Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
+  if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
+  reads_keys_ = true;
+  // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.
+  const TransactionOptions options{.database = database,
+                                   .now = now(),
+                                   .limits = options_.limits,
+                                   .may_write = gathered_ != nullptr,
+                                   .due_is_gone = gathered_ == nullptr,
+                                   .random_seed = ++random_seed_};
+  const auto read = [&]() -> Reply {
+    rows_.DropReadRows();
+    Transaction txn(rows_, options);
+    try {
+      return spec.run(txn, arguments);
+    } catch (CommandError& error) {
+      return std::move(error.reply);
+    } catch (MustWait& wait) {
+      return std::move(wait.if_it_cannot);
+    } catch (const NeedsLog&) {
+      return Reply::NullArray();  // XREAD that would wait
+    }
+  };
+  // What a read takes is free again afterwards, and is not repeated when the writes are applied.
+  const CommandBudget before = rows_.budget();
+  Result<Reply> reply = RunWithin([&] { return ScopeOf(spec, arguments); }, read);
+  rows_.budget() = before;
+  return reply;
+}
+
+Result<Reply> ScriptRound::RunOrWait(const DataCommand& command, bool has_waited,
+                                     std::optional<NothingYet>& wait) {
+  try {
+    return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
+                     [&] { return RunBlockingCommand(command, rows_, options_, has_waited); });
+  } catch (const MustWait& must) {
+    const DataCommand next = WaitingForm(command, must);
+    wait = NothingYet{EncodeClientCommand(next.database, next.arguments), must.timeout_ms,
+                      WaitSignatureOf(next)};
+    return Reply::NullArray();
+  }
+}
+
+void ScriptRound::TakeWrites(const GatheredRows::ShardOf& shard_of,
+                             std::map<GroupId, v1::ShardWrite>& writes) {
+  gathered_->TakeWrites(rows_, shard_of, writes);
+  // Where texts have changed, shard 1 has a part and is the first.
+  for (const std::string& command : writes_) writes.begin()->second.add_commands(command);
+}
+
+std::string ScriptRound::EncodeKeptReply(const Reply& reply) {
+  return EncodeKept(reply);
+}
+
+Result<bool> ScriptRound::IsUnchanged(const WatchedKey& watched) {
+  return Uncharged(rows_, [&] {
+    rows_.DropReadRows();
+    Transaction txn(rows_, {.database = watched.database, .now = now(), .due_is_gone = true});
+    return txn.IsUnchanged(watched.key, watched.revision);
+  });
+}
+
+Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply) {
+  const std::string kept = EncodeKept(reply);
+  FinishedRun run{.origin = origin, .reply = kept, .reads_keys = std::exchange(reads_keys_, false)};
+  run.writes.assign(writes_.begin(), writes_.end());
+  runs_.push_back(EncodeFinishedRun(run));
+  interruption_.reset();
+  writes_.clear();
+  written_bytes_ = 0;
+  rows_.SetBudget({});
+  return Guarded([&] {
+    ServeWaitingClients(rows_, options_);
+    if (origin.session != 0) KeptReplies(rows_, origin.session).Keep(origin, kept);
+    BeginRun();
+    return true;
+  });
+}
+
+Result<std::optional<std::string>> ScriptRound::FindText(TextKind kind, std::string_view name) {
+  return Uncharged(rows_, [&]() -> std::optional<std::string> {
+    const Row& row = rows_.Find(std::string(PrefixOf(kind)).append(name));
+    return row.exists() ? std::optional(row.bytes) : std::nullopt;
+  });
+}
+
+Result<std::vector<std::string>> ScriptRound::Texts(TextKind kind) {
+  return Uncharged(rows_, [&] {
+    std::vector<std::string> texts;
+    rows_.Scan(PrefixOf(kind), PrefixEnd(PrefixOf(kind)),
+               [&](std::string_view, std::string_view text) {
+                 texts.emplace_back(text);
+                 return true;
+               });
+    return texts;
+  });
+}
+
+Result<Reply> ScriptRound::RunOwn(const std::vector<std::string_view>& arguments) {
+  const std::string encoded = EncodeClientCommand(0, arguments);
+  if (gathered_ != nullptr) writes_.push_back(encoded);
+  return Run(encoded);
+}
+
+Result<Reply> ScriptRound::SetText(TextKind kind, std::string_view name, std::string_view text) {
+  if (kind == TextKind::kUser) return RunOwn({"seshat.setuser", name, text});
+  return RunOwn({"seshat.settext", WordOf(kind), name, text});
+}
+
+Result<Reply> ScriptRound::ClearTexts(TextKind kind) {
+  return RunOwn({"seshat.cleartexts", WordOf(kind)});
+}
+
+Result<Reply> ScriptRound::Publish(bool is_for_shard, std::string_view channel,
+                                   std::string_view text) {
+  return RunOwn({is_for_shard ? "seshat.spublish" : "seshat.publish", channel, text});
+}
+
+std::string ScriptRound::Encode() const {
+  return EncodeFinishedRuns(begun_at_, now(), runs_);
+}
+
+std::string DumpTexts(const std::vector<std::string>& texts) {
+  std::string dump;
+  for (const std::string& text : texts) {
+    dump.push_back(kDumpedLibrary);
+    AppendDumpedText(text, dump);
+  }
+  SealDump(dump);
+  return dump;
+}
+
+std::expected<std::vector<std::string>, Reply> ReadDumpedTexts(std::string_view dump) {
+  try {
+    return ReadDumpedLibraries(dump);
+  } catch (CommandError& error) {
+    return std::unexpected(std::move(error.reply));
+  }
+}
+
+std::span<const CommandSpec> RoundCommands() {
+  static constexpr CommandSpec kCommands[] = {
+      {"seshat.cleartexts", 2, CommandFlag::kWrite, {}, {}, ClearTextsCommand},
+      {"seshat.publish", 3, CommandFlag::kWrite, {}, {}, Publish<false>},
+      {"seshat.settext", 4, CommandFlag::kWrite, {}, {}, SetTextCommand},
+      {"seshat.setuser", 3, CommandFlag::kWrite, {}, {}, SetUserCommand},
+      {"seshat.spublish", 3, CommandFlag::kWrite, {}, {}, Publish<true>},
+  };
+  return kCommands;
+}
+
+}  // namespace seshat

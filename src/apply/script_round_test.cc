@@ -1,0 +1,107 @@
+#include "seshat/apply/script_round.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "seshat/apply/data_command_table.h"
+#include "test_shard.h"
+
+namespace seshat {
+namespace {
+
+using testing::ElementsAre;
+
+class ScriptRoundTest : public testing::Test {
+ protected:
+  std::unique_ptr<ScriptRound> Begin(TestShard& shard) {
+    return ScriptRound::Begin(shard.store(), {.group = kTestGroup,
+                                              .term = Term(shard.term),
+                                              .stamp = shard.now,
+                                              .limits = shard.limits})
+        .value();
+  }
+  static std::string Call(ScriptRound& round, const std::vector<std::string>& words) {
+    const std::vector<std::string_view> arguments(words.begin(), words.end());
+    const CommandSpec& spec = **DataCommandTable().Resolve(arguments);
+    return ToText(round.Call(spec, 0, arguments).value());
+  }
+
+  TestShard shard_;
+};
+
+// Whatever a script has seen while it ran is what its writes come to when they are applied.
+TEST_F(ScriptRoundTest, WhatItWroteIsThereOnceItIsApplied) {
+  shard_.RunLine("SADD set a b c d e f g h");
+  shard_.RunLine("SET due 1 PX 5");
+  shard_.now.value += 10;
+  const std::unique_ptr<ScriptRound> round = Begin(shard_);
+
+  const std::string popped = Call(*round, {"SPOP", "set"});
+  EXPECT_EQ(Call(*round, {"GET", "due"}), "(nil)\n");
+  EXPECT_EQ(Call(*round, {"INCR", "due"}), ":1\n");
+  EXPECT_EQ(Call(*round, {"SCARD", "set"}), ":7\n");
+  EXPECT_EQ(shard_.RunLine("SCARD set"), Reply::Integer(8)) << "nothing is written yet";
+  ASSERT_TRUE(round->EndRun({.session = 1, .number = 1}, Reply::Bulk("reply")));
+  EXPECT_EQ(shard_.Apply(round->Encode()), Reply::Ok());
+
+  EXPECT_EQ(shard_.RunLine("SCARD set"), Reply::Integer(7));
+  EXPECT_EQ(ToText(shard_.Run({"SISMEMBER", "set", popped.substr(1, 1)})), ":0\n");
+  EXPECT_EQ(ToText(shard_.RunLine("GET due")), "\"1\"\n");
+  EXPECT_EQ(shard_.Inconsistency(), "");
+  EXPECT_EQ(Begin(shard_)->FindKept({.session = 1, .number = 1}).value(), Reply::Bulk("reply"));
+}
+
+TEST_F(ScriptRoundTest, NothingIsAppliedWhenSomethingHasChangedSince) {
+  const std::unique_ptr<ScriptRound> round = Begin(shard_);
+  EXPECT_EQ(Call(*round, {"INCR", "k"}), ":1\n");
+  ASSERT_TRUE(round->EndRun({}, Reply::Ok()));
+
+  shard_.RunLine("SET other x");
+
+  EXPECT_EQ(shard_.Apply(round->Encode()), Reply::Null());
+  EXPECT_EQ(shard_.RunLine("EXISTS k"), Reply::Integer(0));
+}
+
+TEST_F(ScriptRoundTest, WhoWaitsIsServedByAScript) {
+  std::string waiting = EncodeClientCommand(0, std::vector<std::string_view>{"BLPOP", "q", "0"});
+  AppendOrigin(waiting, {.session = 7, .number = 1, .node = 1});
+  shard_.Apply(waiting);
+  const std::unique_ptr<ScriptRound> round = Begin(shard_);
+
+  EXPECT_EQ(Call(*round, {"RPUSH", "q", "a", "b"}), ":2\n");
+  ASSERT_TRUE(round->EndRun({}, Reply::Ok()));
+  EXPECT_EQ(Call(*round, {"LLEN", "q"}), ":1\n") << "the next run sees it served";
+  ASSERT_TRUE(round->EndRun({}, Reply::Ok()));
+  shard_.Apply(round->Encode());
+
+  ASSERT_EQ(shard_.served.size(), 1u);
+  EXPECT_EQ(shard_.served[0].session, 7u);
+  EXPECT_EQ(shard_.RunLine("LLEN q"), Reply::Integer(1));
+}
+
+TEST_F(ScriptRoundTest, TextsAreKept) {
+  const std::unique_ptr<ScriptRound> round = Begin(shard_);
+  ASSERT_TRUE(round->SetText(TextKind::kLibrary, "b", "text b"));
+  ASSERT_TRUE(round->SetText(TextKind::kLibrary, "a", "text a"));
+  ASSERT_TRUE(round->SetText(TextKind::kScript, "c", "text c"));
+  ASSERT_TRUE(round->EndRun({}, Reply::Ok()));
+  shard_.Apply(round->Encode());
+  shard_.RunLine("FLUSHALL");
+
+  const std::unique_ptr<ScriptRound> next = Begin(shard_);
+  EXPECT_THAT(next->Texts(TextKind::kLibrary).value(), ElementsAre("text a", "text b"));
+  EXPECT_EQ(next->FindText(TextKind::kScript, "c").value(), "text c");
+  ASSERT_TRUE(next->ClearTexts(TextKind::kLibrary));
+  EXPECT_THAT(next->Texts(TextKind::kLibrary).value(), testing::IsEmpty());
+}
+
+TEST(DumpedTextsTest, ComeBackAndAreChecked) {
+  const std::vector<std::string> texts = {"#!lua name=a", std::string(300, 'x')};
+  std::string dump = DumpTexts(texts);
+  EXPECT_EQ(ReadDumpedTexts(dump), texts);
+  dump[3] ^= 1;
+  EXPECT_EQ(ReadDumpedTexts(dump).error().text, "ERR DUMP payload version or checksum are wrong");
+}
+
+}  // namespace
+}  // namespace seshat

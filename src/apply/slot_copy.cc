@@ -1,0 +1,172 @@
+#include "seshat/apply/slot_copy.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "seshat/apply/gathered_rows.h"
+#include "seshat/base/try.h"
+#include "seshat/keyspace/value.h"
+#include "seshat/v1/shard.pb.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
+// What a row costs beside its bytes. It also bounds the number of rows in a chunk.
+constexpr std::size_t kCopiedRowBytes = 96;
+// Only a root with very long keys is larger.
+constexpr std::size_t kUsualRootBytesMax = std::size_t{64} << 10;
+
+}  // namespace
+
+std::vector<std::string> ChangedRows::Select(const StateBatch& batch) {
+  const bool flushes = std::ranges::any_of(batch.erased_prefixes, [](const std::string& prefix) {
+    return KindOf(prefix) == RowKind::kValue;
+  });
+  if (flushes || batch.clear_all_but_prefix) LoseTrack();
+  std::vector<std::string> row_keys;
+  for (const StateOp& op : batch.ops) {
+    const RowKind kind = KindOf(op.key);
+    const bool is_root = kind == RowKind::kValue || kind == RowKind::kMembers;
+    if (is_root ? slots_.Contains(SlotOfRow(op.key))
+                : kind == RowKind::kPage && PageOfRow(op.key) != 0) {
+      row_keys.push_back(op.key);
+    }
+  }
+  return row_keys;
+}
+
+void ChangedRows::Add(std::vector<std::string> row_keys) {
+  const MutexLock lock(mutex_);
+  if (!row_keys_) return;
+  for (std::string& row_key : row_keys) {
+    const std::size_t bytes = kCopiedRowBytes + row_key.size();
+    if (row_keys_->insert(std::move(row_key)).second) bytes_ += bytes;
+  }
+  if (bytes_ > kChangedBytesMax) row_keys_.reset();
+}
+
+void ChangedRows::LoseTrack() {
+  const MutexLock lock(mutex_);
+  row_keys_.reset();
+}
+
+std::optional<std::set<std::string>> ChangedRows::Take() {
+  const MutexLock lock(mutex_);
+  if (!row_keys_) return std::nullopt;
+  bytes_ = 0;
+  return std::exchange(*row_keys_, {});
+}
+
+SlotCopy::SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots)
+    : store_(store), group_(group), changes_(std::make_shared<ChangedRows>(slots)) {
+  for (RowRange& range : RootRanges(slots)) ranges_.push_back(std::move(range));
+}
+
+Status SlotCopy::BeginPass(const DatabasePlaces& places) {
+  const bool is_first = view_ == nullptr;
+  // In this order: what the view has beyond these changes is in the next pass again.
+  std::optional<std::set<std::string>> changed = changes_->Take();
+  SESHAT_TRY_ASSIGN(view_, store_.View(group_));
+  SESHAT_TRY_ASSIGN(applied_, ReadAppliedState(*view_));
+  if (!changed || applied_.places != places) {
+    return MakeError(ErrorCode::kUnavailable, "whole databases, or too many keys, have changed");
+  }
+  if (is_first) return {};
+  changed_ = *std::move(changed);
+  // A page may change while its root does not.
+  for (const auto& [row_key, tree] : trees_) {
+    const std::string pages = TreePrefix(DatabaseOf(row_key), tree);
+    const auto page = changed_.lower_bound(pages);
+    if (page != changed_.end() && page->starts_with(pages)) changed_.insert(row_key);
+  }
+  for (const std::string& row_key : changed_) {
+    if (KindOf(row_key) != RowKind::kPage) roots_.push_back({.row_key = row_key});
+  }
+  return {};
+}
+
+Status SlotCopy::Fill(std::size_t bytes_max, v1::ShardWrite& chunk) {
+  chunk.set_revision(applied_.revision.value());
+  room_ = std::max<std::size_t>(bytes_max, 1);
+  while (room_ > 0 && !IsPassDone()) {
+    if (roots_.empty()) {
+      SESHAT_TRY(FindRoots());
+      continue;
+    }
+    SESHAT_TRY_ASSIGN(const bool is_whole, AddRoot(roots_.front(), chunk));
+    if (is_whole) roots_.pop_front();
+  }
+  return {};
+}
+
+Status SlotCopy::FindRoots() {
+  const RowRange range = std::move(ranges_.front());
+  ranges_.pop_front();
+  std::size_t bytes = 0;
+  return view_->Scan(range.first, range.end, [&](std::string_view row_key, std::string_view row) {
+    if (bytes >= room_) {
+      ranges_.push_front({std::string(row_key), range.end});
+      return false;
+    }
+    bytes += kCopiedRowBytes + row_key.size() + row.size();
+    roots_.push_back({.row_key = std::string(row_key), .row = std::string(row)});
+    return true;
+  });
+}
+
+Result<bool> SlotCopy::AddRoot(Root& root, v1::ShardWrite& chunk) {
+  if (!root.row) {
+    SESHAT_TRY_ASSIGN(root.row, ReadRow(root.row_key));
+  }
+  const int place = DatabaseOf(root.row_key);
+  v1::Root& out = *chunk.add_roots();
+  out.set_row_key(InDatabase(root.row_key, applied_.places.DatabaseAt(place)));
+  out.set_row(*root.row);
+  TakeRoom(root.row_key.size() + root.row->size());
+  const std::uint64_t tree = HasSoundHead(*root.row) ? ReadHead(*root.row).tree : 0;
+  if (tree == 0) {
+    trees_.erase(root.row_key);
+    return true;
+  }
+  out.set_keeps_pages(std::exchange(trees_[root.row_key], tree) == tree);
+  if (!out.keeps_pages()) root.next_page = 1;
+  // Each chunk repeats the root, so a large one gets as many bytes of pages.
+  if (root.row->size() > kUsualRootBytesMax) room_ = std::max(room_, root.row->size());
+  const std::string pages = TreePrefix(place, tree);
+  bool has_room = true;  // for one page at least
+  if (root.next_page != 0) {
+    const auto add = [&](std::string_view row_key, std::string_view page) {
+      AddPage(out, row_key, page);
+      root.next_page = PageOfRow(row_key) + 1;
+      has_room = TakeRoom(page.size());
+      return has_room;
+    };
+    SESHAT_TRY(view_->Scan(PageRowKey(place, tree, root.next_page), PrefixEnd(pages), add));
+    return has_room;
+  }
+  for (auto row_key = changed_.lower_bound(pages);
+       has_room && row_key != changed_.end() && row_key->starts_with(pages);
+       row_key = changed_.erase(row_key)) {
+    SESHAT_TRY_ASSIGN(const std::string page, ReadRow(*row_key));
+    AddPage(out, *row_key, page);
+    has_room = TakeRoom(page.size());
+  }
+  return has_room;
+}
+
+Result<std::string> SlotCopy::ReadRow(const std::string& row_key) const {
+  SESHAT_TRY_ASSIGN(Lookup row, view_->Get(row_key, ReadTier::kAnywhere));
+  // The target would take it for a deletion.
+  if (row.outcome == Lookup::Outcome::kFound && row.value.empty()) {
+    return MakeError(ErrorCode::kCorruption, "the row " + PrintableKey(row_key) + " is empty");
+  }
+  return std::move(row.value);
+}
+
+bool SlotCopy::TakeRoom(std::size_t bytes) {
+  room_ -= std::min(room_, kCopiedRowBytes + bytes);
+  return room_ > 0;
+}
+
+}  // namespace seshat

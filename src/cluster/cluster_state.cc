@@ -1,0 +1,168 @@
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/base/size_limits.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace seshat {
+
+bool ShardPlacement::Names(NodeId node) const {
+  return std::ranges::binary_search(replicas, node) || std::ranges::binary_search(wanted, node) ||
+         std::ranges::binary_search(learners, node);
+}
+
+const ClusterMember* ClusterState::FindMember(NodeId node) const {
+  const auto it = std::ranges::find(members, node, &ClusterMember::id);
+  return it == members.end() ? nullptr : &*it;
+}
+
+bool ClusterState::WasRemoved(NodeId node) const {
+  return std::ranges::binary_search(removed, node);
+}
+
+const ShardPlacement* ClusterState::FindShard(GroupId group) const {
+  const auto it = std::ranges::lower_bound(shards, group, {}, &ShardPlacement::group);
+  return it == shards.end() || it->group != group ? nullptr : &*it;
+}
+
+const SlotMove* ClusterState::MoveOf(GroupId group) const {
+  const auto it = std::ranges::find_if(
+      moves, [&](const SlotMove& move) { return move.from == group || move.to == group; });
+  return it == moves.end() ? nullptr : &*it;
+}
+
+Status ClusterState::CheckAllKnowShards() const {
+  for (const ClusterMember& member : members) {
+    // One that has not come yet is checked in its handshake.
+    if (member.store_id.empty() || member.feature_level_max >= kFeatureLevelShards) continue;
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     "node " + std::to_string(member.id.value()) +
+                         " runs a version without shards: upgrade it first");
+  }
+  return {};
+}
+
+FeatureLevel ClusterState::SupportedLevel() const {
+  if (members.empty()) return kFeatureLevelMin;
+  return std::ranges::min_element(members, {}, &ClusterMember::feature_level_max)
+      ->feature_level_max;
+}
+
+EntryRules ClusterState::Rules() const {
+  if (feature_level < kFeatureLevelBounded) return {};
+  std::uint64_t lowest = UINT64_MAX;
+  for (const ClusterMember& member : members) {
+    if (member.command_bytes_max != 0) lowest = std::min(lowest, member.command_bytes_max);
+  }
+  return {.level = feature_level,
+          .command_bytes_max = lowest == UINT64_MAX ? kCommandBytesFloor : lowest};
+}
+
+bool ClusterState::IsPlaced(NodeId node) const {
+  const ShardPlacement* const first = FindShard(kFirstDataGroup);
+  if (first == nullptr) return false;
+  if (std::ranges::binary_search(first->replicas, node)) return true;
+  // One that an operator has added is a learner before it has come.
+  const ClusterMember* const member = FindMember(node);
+  return first->replicas.size() >= kMembersMax && first->Names(node) && member != nullptr &&
+         !member->store_id.empty();
+}
+
+bool ClusterState::HasReplica(NodeId node) const {
+  return std::ranges::any_of(shards,
+                             [&](const ShardPlacement& shard) { return shard.Names(node); });
+}
+
+bool ClusterState::HasShardsToGiveAway(NodeId node) const {
+  return std::ranges::any_of(shards, [&](const ShardPlacement& shard) {
+    return !shard.IsOnEveryNode() && shard.Names(node);
+  });
+}
+
+std::vector<NodeId> ClusterState::DesiredVoters() const {
+  std::vector<NodeId> desired;
+  for (const ClusterMember& member : members) {
+    if (!member.is_leaving) desired.push_back(member.id);
+  }
+  return desired;
+}
+
+bool ClusterState::operator==(const ClusterState& other) const {
+  return cluster_id == other.cluster_id && membership_version == other.membership_version &&
+         members == other.members && removed == other.removed &&
+         shard_map_version == other.shard_map_version && shards == other.shards &&
+         last_group == other.last_group && moves == other.moves &&
+         feature_level == other.feature_level &&
+         limits.key_bytes_max == other.limits.key_bytes_max &&
+         limits.value_bytes_max == other.limits.value_bytes_max;
+}
+
+ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMember> members,
+                                 const ReplicatedLimits& limits) {
+  std::ranges::sort(members, {}, &ClusterMember::id);
+  ShardPlacement shard;
+  shard.slots = SlotSet::All();
+  for (const ClusterMember& member : members) shard.replicas.push_back(member.id);
+  ClusterState state{.cluster_id = std::move(cluster_id),
+                     .membership_version = 1,
+                     .members = std::move(members),
+                     .removed = {},
+                     .shard_map_version = 1,
+                     .shards = {std::move(shard)},
+                     .feature_level = kFeatureLevelMin,
+                     .limits = limits};
+  if (state.SupportedLevel() >= kFeatureLevelBounded) state.feature_level = state.SupportedLevel();
+  return state;
+}
+
+ClusterState RefoundedClusterState(const ClusterState& former, std::string cluster_id,
+                                   std::vector<ClusterMember> members) {
+  ClusterState state;
+  state.cluster_id = std::move(cluster_id);
+  state.membership_version = former.membership_version + 1;
+  state.members = std::move(members);
+  std::ranges::sort(state.members, {}, &ClusterMember::id);
+  state.shard_map_version = former.shard_map_version + 1;
+  for (const ShardPlacement& shard : former.shards) {
+    ShardPlacement placed;
+    placed.group = shard.group;
+    placed.slots = shard.slots;
+    for (const ClusterMember& member : state.members) placed.replicas.push_back(member.id);
+    state.shards.push_back(std::move(placed));
+  }
+  state.feature_level = former.feature_level;
+  state.limits = former.limits;
+  return state;
+}
+
+ClusterStateSource::ClusterStateSource() : state_(std::make_shared<const ClusterState>()) {}
+
+std::shared_ptr<const ClusterState> ClusterStateSource::Get() const {
+  MutexLock lock(mutex_);
+  return state_;
+}
+
+void ClusterStateSource::Subscribe(Listener listener) {
+  MutexLock lock(mutex_);
+  listeners_.push_back(std::make_shared<const Listener>(std::move(listener)));
+}
+
+void ClusterStateSource::Publish(ClusterState state) {
+  auto published = std::make_shared<const ClusterState>(std::move(state));
+  std::vector<std::shared_ptr<const Listener>> listeners;
+  {
+    MutexLock lock(mutex_);
+    state_ = published;
+    version_.fetch_add(1, std::memory_order_release);
+    listeners = listeners_;
+  }
+  for (const auto& listener : listeners) (*listener)(published);
+}
+
+bool IsDeparting(const ClusterState& state, NodeId node) {
+  const ClusterMember* const member = state.FindMember(node);
+  if (member == nullptr) return state.WasRemoved(node);
+  return member->is_leaving && !state.HasShardsToGiveAway(node);
+}
+
+}  // namespace seshat

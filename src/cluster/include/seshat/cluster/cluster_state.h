@@ -1,0 +1,164 @@
+// ClusterState: the cluster's members, shards and settings as this node knows them, and where the
+// newest one is to be had. Only the system group's state machine publishes it.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "seshat/base/entry_rules.h"
+#include "seshat/base/error.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/slot_set.h"
+#include "seshat/keyspace/replicated_limits.h"
+
+namespace seshat {
+
+// Addresses are "host:port" in their advertised form.
+struct ClusterMember {
+  NodeId id;
+  std::string store_id;  // 16 bytes; empty until the node has reported itself
+  std::string client_address;
+  std::string internal_address;
+  std::string admin_address;
+  FeatureLevel feature_level_max = kFeatureLevelMin;
+  bool is_leaving = false;  // the groups are to do without it
+  NodeId replaces = {};     // the member that leaves once this one is placed
+  // The command budget that its memory allows. 0 until reported, from kFeatureLevelBounded on.
+  std::uint64_t command_bytes_max = 0;
+
+  bool operator==(const ClusterMember&) const = default;
+};
+
+// A shard: which group has which slots, and where its replicas are.
+struct ShardPlacement {
+  GroupId group = kFirstDataGroup;
+  SlotSet slots;
+  std::vector<NodeId> replicas;       // ascending; the group's voters, as its leader told last
+  std::vector<NodeId> founders = {};  // its first voters; empty: they are the replicas still
+  LogIndex placed_at = {};  // of the group's entry that made the replicas so; 0: the founders
+  // Ascending; who are to be its voters. Empty for shard 1, which is on every node.
+  std::vector<NodeId> wanted = {};
+  std::string reason = {};            // why `wanted` was changed last
+  std::vector<NodeId> learners = {};  // ascending; its other members, told with `replicas`
+
+  bool IsOnEveryNode() const { return wanted.empty(); }
+  // Whether `node` is one of its voters or learners, or is wanted.
+  bool Names(NodeId node) const;
+
+  // Whom a node that opens the group for the first time takes for its voters.
+  const std::vector<NodeId>& Founders() const { return founders.empty() ? replicas : founders; }
+
+  bool operator==(const ShardPlacement&) const = default;
+};
+
+// Slots on their way to another shard. A shard has a part in one move at a time.
+struct SlotMove {
+  std::uint64_t id = 0;  // later moves have higher ones
+  GroupId from;
+  GroupId to;
+  SlotSet slots;
+  bool is_handed_over = false;  // `to` serves them, and `from` removes their keys
+  std::string reason = {};
+
+  bool operator==(const SlotMove&) const = default;
+};
+
+// Who a data group's members are, by its entry at `index`.
+struct ReplicaPlacement {
+  GroupId group;
+  std::vector<NodeId> replicas;  // ascending
+  LogIndex index;
+  std::vector<NodeId> learners = {};  // ascending
+};
+
+// The most voters of a group: every write waits for a majority of them.
+inline constexpr std::size_t kMembersMax = 7;
+
+// Threads: a value type; immutable once published.
+struct ClusterState {
+  std::string cluster_id;  // 16 bytes; empty before bootstrap
+  std::uint64_t membership_version = 0;
+  std::vector<ClusterMember> members;  // ascending by id
+  std::vector<NodeId> removed;         // ascending; their ids are never used again
+  std::uint64_t shard_map_version = 0;
+  std::vector<ShardPlacement> shards;    // ascending by group
+  GroupId last_group = kFirstDataGroup;  // the highest id that a shard ever had
+  std::vector<SlotMove> moves = {};      // ascending by id
+  FeatureLevel feature_level = kFeatureLevelMin;
+  ReplicatedLimits limits;
+
+  bool IsBootstrapped() const { return !cluster_id.empty(); }
+  // Null when `node` is not a member. Lifetime: that of this object.
+  const ClusterMember* FindMember(NodeId node) const;
+  bool WasRemoved(NodeId node) const;
+  // Null: there is none. Lifetime: that of this object.
+  const ShardPlacement* FindShard(GroupId group) const;
+  const SlotMove* MoveOf(GroupId group) const;  // from it, or to it
+  // Whether there was such a shard, and is none any more.
+  bool HasEnded(GroupId group) const { return group <= last_group && FindShard(group) == nullptr; }
+  // Call it before proposing a change of shards or a lock: an older version stops at such an entry.
+  // Errors: kFailedPrecondition, which names a member that runs such a version.
+  Status CheckAllKnowShards() const;
+  // The highest level that every member has reported.
+  FeatureLevel SupportedLevel() const;
+  // What leaders write into new entries of data groups.
+  EntryRules Rules() const;
+  // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
+  bool IsPlaced(NodeId node) const;
+  // Whether any shard names `node`; and any that is not on every node.
+  bool HasReplica(NodeId node) const;
+  bool HasShardsToGiveAway(NodeId node) const;
+  // Who may be a voter of a group: the members that are not leaving.
+  std::vector<NodeId> DesiredVoters() const;
+
+  bool operator==(const ClusterState&) const;
+};
+
+// The founding state of a cluster with one shard that owns every slot and lives on every member.
+// It starts at the level that all members support, if that is kFeatureLevelBounded or higher.
+ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMember> members,
+                                 const ReplicatedLimits& limits);
+
+// How the cluster of `former` goes on as another one, of these members: with its slots and
+// settings, and with every shard on every member. What it knew of nodes that came and went is
+// forgotten.
+ClusterState RefoundedClusterState(const ClusterState& former, std::string cluster_id,
+                                   std::vector<ClusterMember> members);
+
+// Whether `node` is being removed and has no replicas left but those that every node has. It is
+// about to stop hearing of events, so none of its clients may wait in a shard any longer.
+bool IsDeparting(const ClusterState& state, NodeId node);
+
+// Where the newest ClusterState is to be had.
+// Threads: thread-safe.
+class ClusterStateSource {
+ public:
+  using Listener = std::function<void(const std::shared_ptr<const ClusterState>&)>;
+
+  ClusterStateSource();
+
+  // Never null; before bootstrap an empty state.
+  std::shared_ptr<const ClusterState> Get() const SESHAT_EXCLUDES(mutex_);
+  // Changes with every Publish: cheap to compare on a hot path.
+  std::uint64_t version() const { return version_.load(std::memory_order_acquire); }
+
+  // `listener` is called with every state published from now on, on the publisher's thread (the
+  // system group's apply executor): it must not block.
+  void Subscribe(Listener listener) SESHAT_EXCLUDES(mutex_);
+  // For the system group's state machine, and tests.
+  void Publish(ClusterState state) SESHAT_EXCLUDES(mutex_);
+
+ private:
+  std::atomic<std::uint64_t> version_{0};
+
+  mutable Mutex mutex_;
+  std::shared_ptr<const ClusterState> state_ SESHAT_GUARDED_BY(mutex_);
+  std::vector<std::shared_ptr<const Listener>> listeners_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

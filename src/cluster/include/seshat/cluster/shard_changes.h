@@ -1,0 +1,41 @@
+// The commands of the system group that change the shard map. They say what is wanted; the leaders
+// of the shards then do it. Source: docs/design.md#shards.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/resp/reply.h"
+
+namespace seshat {
+
+// Threads: a value type.
+struct ShardChange {
+  // The numbers are in the log.
+  enum class Kind {
+    kSplit = 1,         // a new shard on `replicas` gets `slots` of `shard`. Replies with its id
+    kMoveSlots = 2,     // `to` gets `slots` of `shard`. With all of them it is a merge
+    kHandOver = 3,      // the target of `move` serves its slots now
+    kFinishMove = 4,    // the source of `move` has removed their keys
+    kMoveReplicas = 5,  // `replicas` are to be the voters of `shard`
+    kRemove = 6,        // `shard`, which has no slots, ends
+  };
+
+  Kind kind = Kind::kSplit;
+  GroupId shard = {};
+  GroupId to = {};
+  SlotSet slots = {};
+  std::vector<NodeId> replicas = {};  // ascending
+  std::uint64_t move = 0;             // SlotMove::id
+  std::string reason = {};            // for operators: "it has 1.2 GiB, more than 1 GiB"
+};
+
+std::string EncodeShardChange(const ShardChange& change);
+
+// Pure, and the same on every node. A refusal is an error reply and changes nothing. It begins with
+// kTryAgain while one of the shards has a part in another move of slots.
+Reply ChangeShards(const ShardChange& change, ClusterState& state);
+
+}  // namespace seshat

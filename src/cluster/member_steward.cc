@@ -1,0 +1,250 @@
+#include "member_steward.h"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <utility>
+
+#include "seshat/cluster/shard_host.h"
+#include "seshat/cluster/system_state_machine.h"
+
+namespace seshat {
+namespace {
+
+constexpr int kRounds = 2;
+// On overloaded machines no round is quick. A drain must end there, too.
+constexpr int kSlowRounds = 20;
+
+bool Has(const std::vector<NodeId>& nodes, NodeId node) {
+  return std::ranges::binary_search(nodes, node);
+}
+
+MembersStep ChangeTo(const Configuration& present) {
+  return {
+      .kind = MembersStep::Kind::kChange, .voters = present.voters, .learners = present.learners};
+}
+
+void Insert(std::vector<NodeId>& nodes, NodeId node) {
+  nodes.insert(std::ranges::upper_bound(nodes, node), node);
+}
+
+constexpr std::uint64_t kLagMax = 1000;  // entries
+// After a failure; and after a command, until this node has applied it too.
+constexpr Duration kStewardPause = std::chrono::milliseconds(200);
+// A node that is alive notices within this time that it is departing, and empties its queues.
+constexpr Duration kDepartureGrace = std::chrono::milliseconds(1500);
+
+// Who comes first when voters are chosen.
+enum class VoterRank { kVoter, kLearner, kSilentVoter, kUnfit };
+
+VoterRank RankOf(NodeId node, const CoreStatus& status, MonotonicTime silent_since) {
+  if (node == status.id) return VoterRank::kVoter;
+  const auto follower = std::ranges::find(status.followers, node, &FollowerStatus::id);
+  if (follower == status.followers.end()) return VoterRank::kUnfit;
+  if (status.configuration.IsVoter(node)) {
+    return follower->last_contact > silent_since ? VoterRank::kVoter : VoterRank::kSilentVoter;
+  }
+  return follower->recently_active ? VoterRank::kLearner : VoterRank::kUnfit;
+}
+
+}  // namespace
+
+WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const CoreStatus& status,
+                                MonotonicTime silent_since) {
+  std::vector<std::pair<VoterRank, NodeId>> ranked;
+  for (const ClusterMember& member : state.members) {
+    if (!member.is_leaving) {
+      ranked.emplace_back(RankOf(member.id, status, silent_since), member.id);
+    } else if (group == kSystemGroup ? state.HasReplica(member.id)
+                                     : state.HasShardsToGiveAway(member.id)) {
+      ranked.emplace_back(VoterRank::kUnfit, member.id);
+    }
+  }
+  std::ranges::sort(ranked);
+  WantedMembers wanted;
+  for (const auto& [rank, node] : ranked) {
+    const bool votes = rank != VoterRank::kUnfit && wanted.voters.size() < kMembersMax;
+    Insert(votes ? wanted.voters : wanted.learners, node);
+  }
+  return wanted;
+}
+
+bool MemberReconciler::HasCaughtUp(const FollowerStatus& learner, const CoreStatus& status,
+                                   MonotonicTime now) {
+  const auto [at, is_new] = learners_.try_emplace(learner.id);
+  CatchUp& catch_up = at->second;
+  if (is_new) catch_up = {.mark = status.last_index, .began_at = now};
+  if (learner.match >= catch_up.mark) {
+    catch_up.was_quick = now - catch_up.began_at <= round_max_;
+    ++catch_up.rounds;
+    catch_up.mark = status.last_index;
+    catch_up.began_at = now;
+  }
+  const std::uint64_t lag = status.last_index.value() - learner.match.value();
+  return learner.recently_active &&
+         catch_up.rounds >= (catch_up.was_quick ? kRounds : kSlowRounds) && lag < lag_max_;
+}
+
+MembersStep MemberReconciler::Next(const WantedMembers& wanted, const CoreStatus& status,
+                                   MonotonicTime now) {
+  const Configuration& present = status.configuration;
+  if (status.role != Role::kLeader || wanted.voters.empty() || !status.HasSettledMembers()) {
+    return {};
+  }
+  std::erase_if(learners_, [&](const auto& each) { return !Has(present.learners, each.first); });
+  MembersStep step = ChangeTo(present);
+  step.learners.clear();
+  for (const std::vector<NodeId>* nodes : {&wanted.voters, &wanted.learners}) {
+    for (const NodeId node : *nodes) {
+      if (!present.IsVoter(node)) Insert(step.learners, node);
+    }
+  }
+  if (step.learners != present.learners) return step;
+  for (const FollowerStatus& follower : status.followers) {
+    const bool is_to_vote = Has(present.learners, follower.id) && Has(wanted.voters, follower.id);
+    if (!is_to_vote || !HasCaughtUp(follower, status, now)) continue;
+    std::erase(step.learners, follower.id);
+    Insert(step.voters, follower.id);
+    return step;
+  }
+  // Those who join before those who leave: an exchange does not make the group smaller.
+  if (!std::ranges::includes(present.voters, wanted.voters)) return {};
+  // The silent go first: without one that answers, the rest might be no majority.
+  const FollowerStatus* leaving = nullptr;
+  for (const FollowerStatus& follower : status.followers) {
+    if (!present.IsVoter(follower.id) || Has(wanted.voters, follower.id)) continue;
+    if (leaving == nullptr || !follower.recently_active) leaving = &follower;
+  }
+  if (leaving != nullptr) {
+    std::erase(step.voters, leaving->id);
+    if (Has(wanted.learners, leaving->id)) Insert(step.learners, leaving->id);
+    return step;
+  }
+  if (!Has(wanted.voters, status.id)) return {.kind = MembersStep::Kind::kHandOver};
+  return {};
+}
+
+MemberSteward::Led::Led(Term its_term, Duration round_max)
+    : term(its_term), reconciler(round_max, kLagMax) {}
+
+void MemberSteward::Round(const ClusterState& state) {
+  std::map<GroupId, Led> before = std::exchange(led_, {});
+  for (const auto& [group, driver] : ports_.groups->All()) {
+    if (!driver->view().is_leader.load(std::memory_order_acquire)) continue;
+    const Term term(driver->view().term.load(std::memory_order_acquire));
+    if (auto known = before.extract(group); known && known.mapped().term == term) {
+      led_.insert(std::move(known));
+    }
+    Lead(group, led_.try_emplace(group, term, options_.catch_up_max).first->second, *driver, state);
+  }
+}
+
+void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state) {
+  if (led.is_busy || led.settled_version == state.shard_map_version) return;
+  const MonotonicTime now = ports_.clock->Now();
+  const ShardPlacement* const shard = state.FindShard(group);
+  if (now < led.not_before || (shard == nullptr && group != kSystemGroup)) return;
+  const CoreStatus status = driver.GetStatus().core;
+  const bool is_current = status.role == Role::kLeader && status.term == led.term &&
+                          status.commit_index >= led.committed;
+  if (!is_current || !status.HasSettledMembers()) return;
+
+  const Configuration& present = status.configuration;
+  // The map hears of each step before the next. So it names every node that votes, and such a node
+  // keeps its replica, however old this leader's idea of `wanted` is.
+  if (shard != nullptr &&
+      (shard->replicas != present.voters || shard->learners != present.learners ||
+       (!present.learners.empty() && shard->placed_at < status.configuration_index))) {
+    if (status.configuration_index <= shard->placed_at) return;  // a later leader has told it
+    return Propose(group, led,
+                   EncodePlaceReplicas({.group = group,
+                                        .replicas = present.voters,
+                                        .index = status.configuration_index,
+                                        .learners = present.learners}));
+  }
+  const bool is_everywhere = shard == nullptr || shard->IsOnEveryNode();
+  const WantedMembers wanted =
+      is_everywhere ? WantedOnEveryNode(group, state, status, now - options_.voter_silence_max)
+                    : WantedMembers{.voters = shard->wanted};
+  const MembersStep step = led.reconciler.Next(wanted, status, now);
+  if (group == kFirstDataGroup && step.kind == MembersStep::Kind::kChange &&
+      AwaitsDeparture(led, state, status, now)) {
+    return;
+  }
+  if (step.kind != MembersStep::Kind::kNone) return Take(group, led, driver, step);
+  if (group == kSystemGroup) return ForgetWhoHasLeft(led, state);
+  if (!is_everywhere && present.voters == wanted.voters) {
+    led.settled_version = state.shard_map_version;
+  }
+}
+
+bool MemberSteward::AwaitsDeparture(Led& led, const ClusterState& state, const CoreStatus& status,
+                                    MonotonicTime now) {
+  bool awaits = false;
+  for (const FollowerStatus& follower : status.followers) {
+    if (!follower.recently_active || !IsDeparting(state, follower.id)) continue;
+    const MonotonicTime since = led.departing_since.try_emplace(follower.id, now).first->second;
+    awaits = awaits || now - since < kDepartureGrace;
+  }
+  return awaits;
+}
+
+void MemberSteward::Take(GroupId group, Led& led, GroupDriver& driver, const MembersStep& step) {
+  UniqueFunction<void(Status)> done = Begin(group, led, Duration::zero());
+  if (step.kind == MembersStep::Kind::kHandOver) {
+    return driver.TransferLeadership(kNoNode, std::move(done), TransferReason::kLeaving);
+  }
+  driver.ChangeMembers(step.voters, step.learners, std::move(done));
+}
+
+void MemberSteward::Propose(GroupId group, Led& led, std::string command) {
+  ports_.service->ProposeSystemCommand(
+      std::move(command), [done = Begin(group, led, kStewardPause)](Result<Reply> reply) mutable {
+        if (!reply) return done(std::unexpected(std::move(reply).error()));
+        if (!reply->IsError()) return done({});
+        done(MakeError(ErrorCode::kFailedPrecondition, RefusalText(*reply)));
+      });
+}
+
+UniqueFunction<void(Status)> MemberSteward::Begin(GroupId group, Led& led, Duration pause) {
+  led.is_busy = true;
+  return [executor = ports_.executor, weak = weak_from_this(), group, term = led.term,
+          pause](Status status) {
+    executor->Post([weak, group, term, pause, status = std::move(status)] {
+      const auto self = weak.lock();
+      if (!self || !self->led_.contains(group) || self->led_.at(group).term != term) return;
+      self->OnDone(group, pause, status);
+    });
+  };
+}
+
+void MemberSteward::OnDone(GroupId group, Duration pause, const Status& status) {
+  Led& led = led_.at(group);
+  led.is_busy = false;
+  led.not_before = ports_.clock->Now() + (status ? pause : kStewardPause);
+  if (const auto driver = ports_.groups->Find(group)) {
+    led.committed = LogIndex(driver->view().commit.load(std::memory_order_acquire));
+  }
+  if (status || !ports_.log_of_shards) return;
+  ports_.log_of_shards(LogLevel::kInfo, group,
+                       "cannot change a group's members yet: " + status.error().message());
+}
+
+void MemberSteward::ForgetWhoHasLeft(Led& system, const ClusterState& state) {
+  for (const ClusterMember& member : state.members) {
+    if (!member.is_leaving || state.HasReplica(member.id) || IsMemberOfCommonGroup(member.id)) {
+      continue;
+    }
+    return Propose(kSystemGroup, system, EncodeForgetNode(member.id));
+  }
+}
+
+// The map does not tell the system group's members, and tells those of shard 1 a moment late.
+bool MemberSteward::IsMemberOfCommonGroup(NodeId node) const {
+  return std::ranges::any_of(std::array{kSystemGroup, kFirstDataGroup}, [&](GroupId group) {
+    const auto driver = ports_.groups->Find(group);
+    return driver != nullptr && driver->GetStatus().core.configuration.IsMember(node);
+  });
+}
+
+}  // namespace seshat

@@ -1,0 +1,140 @@
+#include "seshat/cluster/shard_changes.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+
+#include "seshat/cluster/system_state_machine.h"
+
+namespace seshat {
+namespace {
+
+// Pre: there is such a shard.
+ShardPlacement& ShardToChange(GroupId group, ClusterState& state) {
+  return *std::ranges::lower_bound(state.shards, group, {}, &ShardPlacement::group);
+}
+
+Reply NoSuchShard(GroupId group) {
+  return Reply::Error(fmt::format("ERR there is no shard {}", group.value()));
+}
+
+// Why a shard cannot have a part in a new move.
+std::optional<Reply> RefusalOfShard(GroupId group, const ClusterState& state) {
+  if (state.FindShard(group) == nullptr) return NoSuchShard(group);
+  const SlotMove* const move = state.MoveOf(group);
+  if (move == nullptr) return std::nullopt;
+  return Reply::Error(fmt::format("{}slots are moving from shard {} to shard {}", kTryAgain,
+                                  move->from.value(), move->to.value()));
+}
+
+std::optional<Reply> RefusalOfSource(const ShardChange& change, const ClusterState& state) {
+  if (auto refusal = RefusalOfShard(change.shard, state)) return refusal;
+  const SlotSet& slots = state.FindShard(change.shard)->slots;
+  if (!change.slots.empty() && slots.Contains(change.slots)) return std::nullopt;
+  return Reply::Error(fmt::format("ERR slots {}: allowed: one or more of shard {}, which has {}",
+                                  change.slots.ToString(), change.shard.value(), slots.ToString()));
+}
+
+std::optional<Reply> RefusalOfReplicas(const std::vector<NodeId>& nodes,
+                                       const ClusterState& state) {
+  if (nodes.empty() || nodes.size() > kMembersMax ||
+      std::ranges::adjacent_find(nodes, std::greater_equal()) != nodes.end()) {
+    return Reply::Error(
+        fmt::format("ERR a shard has replicas on 1 to {} different nodes", kMembersMax));
+  }
+  for (const NodeId node : nodes) {
+    const ClusterMember* const member = state.FindMember(node);
+    if (member != nullptr && !member->is_leaving) continue;
+    return Reply::Error(fmt::format("ERR node {} is {} this cluster", node.value(),
+                                    member == nullptr ? "not a member of" : "leaving"));
+  }
+  return std::nullopt;
+}
+
+void BeginMove(const ShardChange& change, GroupId to, ClusterState& state) {
+  state.moves.push_back({.id = ++state.shard_map_version,
+                         .from = change.shard,
+                         .to = to,
+                         .slots = change.slots,
+                         .reason = change.reason});
+}
+
+Reply SplitShard(const ShardChange& change, ClusterState& state) {
+  if (auto refusal = RefusalOfSource(change, state)) return *refusal;
+  if (auto refusal = RefusalOfReplicas(change.replicas, state)) return *refusal;
+  state.feature_level = std::max(state.feature_level, kFeatureLevelShards);
+  state.last_group = state.last_group.Next();
+  state.shards.push_back({.group = state.last_group,
+                          .slots = {},
+                          .replicas = change.replicas,
+                          .wanted = change.replicas});
+  BeginMove(change, state.last_group, state);
+  return Reply::Integer(static_cast<std::int64_t>(state.last_group.value()));
+}
+
+Reply MoveSlots(const ShardChange& change, ClusterState& state) {
+  if (auto refusal = RefusalOfSource(change, state)) return *refusal;
+  if (auto refusal = RefusalOfShard(change.to, state)) return *refusal;
+  if (change.to == change.shard) return Reply::Error("ERR slots can only move to another shard");
+  BeginMove(change, change.to, state);
+  return Reply::Ok();
+}
+
+// Each step may be reported more than once.
+Reply AdvanceMove(const ShardChange& change, ClusterState& state) {
+  const auto move = std::ranges::find(state.moves, change.move, &SlotMove::id);
+  if (move == state.moves.end()) return Reply::Ok();
+  move->is_handed_over = true;
+  SlotSet& left = ShardToChange(move->from, state).slots;
+  left = left.Without(move->slots);
+  ShardToChange(move->to, state).slots.Add(move->slots);
+  if (change.kind == ShardChange::Kind::kFinishMove) state.moves.erase(move);
+  ++state.shard_map_version;
+  return Reply::Ok();
+}
+
+Reply MoveReplicas(const ShardChange& change, ClusterState& state) {
+  if (state.FindShard(change.shard) == nullptr) return NoSuchShard(change.shard);
+  if (change.shard == kFirstDataGroup) {
+    return Reply::Error("ERR shard 1 is on every node: move its slots to another shard instead");
+  }
+  if (auto refusal = RefusalOfReplicas(change.replicas, state)) return *refusal;
+  ShardPlacement& shard = ShardToChange(change.shard, state);
+  shard.wanted = change.replicas;
+  shard.reason = change.reason;
+  ++state.shard_map_version;
+  return Reply::Ok();
+}
+
+Reply RemoveShard(GroupId group, ClusterState& state) {
+  if (auto refusal = RefusalOfShard(group, state)) return *refusal;
+  if (group == kFirstDataGroup || !state.FindShard(group)->slots.empty()) {
+    return Reply::Error("ERR only a shard without slots can end, and shard 1 never does");
+  }
+  std::erase_if(state.shards, [&](const ShardPlacement& shard) { return shard.group == group; });
+  ++state.shard_map_version;
+  return Reply::Ok();
+}
+
+}  // namespace
+
+Reply ChangeShards(const ShardChange& change, ClusterState& state) {
+  switch (change.kind) {
+    case ShardChange::Kind::kSplit:
+      return SplitShard(change, state);
+    case ShardChange::Kind::kMoveSlots:
+      return MoveSlots(change, state);
+    case ShardChange::Kind::kHandOver:
+    case ShardChange::Kind::kFinishMove:
+      return AdvanceMove(change, state);
+    case ShardChange::Kind::kMoveReplicas:
+      return MoveReplicas(change, state);
+    case ShardChange::Kind::kRemove:
+      break;
+  }
+  return RemoveShard(change.shard, state);
+}
+
+}  // namespace seshat

@@ -1,0 +1,171 @@
+#include "seshat/keyspace/applied_state.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "seshat/base/check.h"
+#include "seshat/base/try.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/row_digest.h"
+#include "seshat/v1/storage.pb.h"
+
+namespace seshat {
+namespace {
+
+Result<AppliedState> FromRow(Result<Lookup> row) {
+  if (!row) return std::unexpected(std::move(row).error());
+  SESHAT_CHECK(row->outcome != Lookup::Outcome::kWouldBlock);
+  if (row->outcome == Lookup::Outcome::kNotFound) return AppliedState{};
+  return DecodeAppliedState(row->value);
+}
+
+void EncodeShard(const ShardState& shard, v1::AppliedState& message) {
+  if (!shard.foreign.empty()) message.set_foreign_slots(shard.foreign.Encode());
+  for (const SlotLock& lock : shard.locks) *message.add_locks() = ToProto(lock);
+  for (const TransactionId& id : shard.decisions) *message.add_decisions() = ToProto(id);
+  if (shard.importing != TransactionId()) *message.mutable_importing() = ToProto(shard.importing);
+  message.set_last_move(shard.last_move);
+}
+
+Result<ShardState> DecodeShard(const v1::AppliedState& message) {
+  std::optional<SlotSet> foreign = SlotSet::Decode(message.foreign_slots());
+  if (!foreign) return MakeError(ErrorCode::kCorruption, "row \"applied\" has malformed slots");
+  ShardState shard{.foreign = *std::move(foreign),
+                   .importing = FromProto(message.importing()),
+                   .last_move = message.last_move()};
+  for (const v1::SlotLock& encoded : message.locks()) {
+    std::optional<SlotLock> lock = FromProto(encoded);
+    if (!lock) return MakeError(ErrorCode::kCorruption, "row \"applied\" has a malformed lock");
+    shard.locks.push_back(*std::move(lock));
+  }
+  for (const v1::TransactionId& id : message.decisions()) shard.decisions.push_back(FromProto(id));
+  return shard;
+}
+
+}  // namespace
+
+int DatabasePlaces::DatabaseAt(int place) const {
+  return static_cast<int>(std::ranges::find(places_, place) - places_.begin());
+}
+
+std::uint64_t DatabasePlaces::Digest() const {
+  return AreSwapped() ? HashRow(kAppliedRowKey, Encode()) : 0;
+}
+
+Result<DatabasePlaces> DatabasePlaces::Decode(std::string_view bytes) {
+  DatabasePlaces places;
+  if (!std::ranges::is_permutation(bytes, places.places_)) {
+    return MakeError(ErrorCode::kCorruption, "row \"applied\" has malformed places of databases");
+  }
+  std::ranges::copy(bytes, places.places_.begin());
+  return places;
+}
+
+std::uint64_t AppliedState::KeyCount() const {
+  std::uint64_t count = 0;
+  for (const DatabaseState& database : databases) count += database.key_count;
+  return count;
+}
+
+bool AppliedState::HasForeignKeys() const {
+  return std::ranges::any_of(databases, [](const auto& each) { return each.foreign_count > 0; });
+}
+
+std::uint64_t AppliedState::Digest() const {
+  std::uint64_t digest = places.Digest();
+  for (const DatabaseState& database : databases) digest += database.digest;
+  return digest;
+}
+
+std::string EncodeAppliedState(const AppliedState& state) {
+  v1::AppliedState message;
+  message.set_version(kDataFormatMin);
+  if (state.feature_level >= kFeatureLevelBounded) {
+    message.set_version(kDataFormatMax);
+    message.set_feature_level(state.feature_level.value());
+    message.set_command_bytes_max(state.command_bytes_max);
+    message.set_next_entry_commands(state.next_entry_commands);
+  }
+  message.set_index(state.index.value());
+  message.set_term(state.term.value());
+  message.set_clock_ms(state.clock.value);
+  message.set_revision(state.revision.value());
+  message.set_last_tree(state.last_tree);
+  message.set_waiting_clients(state.waiting_clients);
+  message.set_steady_ms(state.steady_ms);
+  if (state.places.AreSwapped()) message.set_places(state.places.Encode());
+  for (std::size_t i = 0; i < state.databases.size(); ++i) {
+    const DatabaseState& database = state.databases[i];
+    if (database == DatabaseState()) continue;
+    v1::DatabaseState& written = *message.add_databases();
+    written.set_number(static_cast<std::uint32_t>(i));
+    written.set_key_count(database.key_count);
+    written.set_volatile_count(database.volatile_count);
+    written.set_digest(database.digest);
+    written.set_foreign_count(database.foreign_count);
+  }
+  EncodeShard(state.shard, message);
+  return message.SerializeAsString();
+}
+
+Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
+  v1::AppliedState message;
+  if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+      message.version() == 0 || message.clock_ms() < 0) {
+    return MakeError(ErrorCode::kCorruption, "row \"applied\" does not decode");
+  }
+  if (message.version() < kDataFormatMin || message.version() > kDataFormatMax) {
+    return MakeError(
+        ErrorCode::kFailedPrecondition,
+        fmt::format("the data has format {}, this node knows format {}: {}", message.version(),
+                    kDataFormatMax,
+                    message.version() > kDataFormatMax ? "it was written by a newer Seshat"
+                                                       : "convert it with `seshat migrate`"));
+  }
+  AppliedState state{
+      .index = LogIndex(message.index()),
+      .term = Term(message.term()),
+      .clock = UnixMillis{message.clock_ms()},
+      .revision = Revision(message.revision()),
+      .last_tree = message.last_tree(),
+      .waiting_clients = message.waiting_clients(),
+      .steady_ms = message.steady_ms(),
+      .feature_level = std::max(kFeatureLevelMin, FeatureLevel(message.feature_level())),
+      .command_bytes_max = message.command_bytes_max(),
+      .next_entry_commands = message.next_entry_commands()};
+  if (state.feature_level > kFeatureLevelMax) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("the data has feature level {}: it was written by a newer Seshat",
+                                 state.feature_level.value()));
+  }
+  if (!message.places().empty()) {
+    SESHAT_TRY_ASSIGN(state.places, DatabasePlaces::Decode(message.places()));
+  }
+  for (const v1::DatabaseState& database : message.databases()) {
+    if (database.number() >= state.databases.size()) {
+      return MakeError(ErrorCode::kCorruption, "row \"applied\" names a database past the last");
+    }
+    state.databases[database.number()] = {.key_count = database.key_count(),
+                                          .volatile_count = database.volatile_count(),
+                                          .digest = database.digest(),
+                                          .foreign_count = database.foreign_count()};
+  }
+  SESHAT_TRY_ASSIGN(state.shard, DecodeShard(message));
+  return state;
+}
+
+Result<AppliedState> ReadAppliedState(const StateStore& store, GroupId group) {
+  Result<AppliedState> state = FromRow(store.Get(group, kAppliedRowKey, ReadTier::kAnywhere));
+  if (state && state->index == LogIndex() && group > kFirstDataGroup &&
+      state->shard.foreign.empty()) {
+    state->shard.foreign = SlotSet::All();
+  }
+  return state;
+}
+
+Result<AppliedState> ReadAppliedState(const StateView& view) {
+  return FromRow(view.Get(kAppliedRowKey, ReadTier::kAnywhere));
+}
+
+}  // namespace seshat

@@ -1,0 +1,98 @@
+// How far a group's state machine has come: the row `applied`, written in the same batch as the
+// data it describes.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "seshat/base/error.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/time.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/shard_state.h"
+#include "seshat/ports/state_store.h"
+
+namespace seshat {
+
+// The data formats that open without migration. A group moves to the second one with its first
+// entry of kFeatureLevelBounded, so that a release that does not know that level refuses the data.
+inline constexpr std::uint32_t kDataFormatMin = 2;
+inline constexpr std::uint32_t kDataFormatMax = 3;
+
+struct DatabaseState {
+  std::uint64_t key_count = 0;
+  std::uint64_t volatile_count = 0;  // keys that have an expiry
+  std::uint64_t digest = 0;          // of its values and pages (row_digest.h)
+  std::uint64_t foreign_count = 0;   // those of key_count that lie in foreign slots
+
+  std::uint64_t ServedCount() const { return key_count - foreign_count; }
+  bool operator==(const DatabaseState&) const = default;
+};
+
+// Each database that SELECT knows has a place: the number that its rows have. SWAPDB swaps places.
+// Threads: a value type.
+class DatabasePlaces {
+ public:
+  int PlaceOf(int database) const { return places_[static_cast<std::size_t>(database)]; }
+  int DatabaseAt(int place) const;
+  void Swap(int one, int other) {
+    std::swap(places_[static_cast<std::size_t>(one)], places_[static_cast<std::size_t>(other)]);
+  }
+  bool AreSwapped() const { return *this != DatabasePlaces(); }
+
+  // Their part in the digest of all keys: 0 unless they are swapped.
+  std::uint64_t Digest() const;
+  std::string Encode() const { return {places_.begin(), places_.end()}; }
+  // Errors: kCorruption.
+  static Result<DatabasePlaces> Decode(std::string_view bytes);
+
+  bool operator==(const DatabasePlaces&) const = default;
+
+ private:
+  static_assert(kDatabaseCount == 16);
+  std::array<char, kDatabaseCount> places_ = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+};
+
+// Threads: a value type; owned by its user.
+struct AppliedState {
+  LogIndex index = {};
+  Term term = {};
+  UnixMillis clock = {};        // the group clock: the highest stamp applied
+  Revision revision = {};       // commands applied so far
+  std::uint64_t last_tree = 0;  // trees are numbered; no number is used twice
+  std::uint64_t waiting_clients = 0;
+  // As the clock counts, without its jumps. What is forgotten after a while goes by it: the clock
+  // may jump by hours after an outage, and who has waited meanwhile must not be taken for gone.
+  std::uint64_t steady_ms = 0;
+  std::array<DatabaseState, kDatabaseCount> databases = {};  // by place
+  DatabasePlaces places = {};
+  ShardState shard = {};
+  FeatureLevel feature_level = kFeatureLevelMin;  // the highest of the entries applied
+  std::uint64_t command_bytes_max = 0;            // see EntryRules
+  // Not 0 while the entry after `index` is written in parts: so many of its commands are applied.
+  std::uint32_t next_entry_commands = 0;
+
+  // Of all databases together.
+  std::uint64_t KeyCount() const;
+  bool HasForeignKeys() const;
+  std::uint64_t Digest() const;
+
+  bool operator==(const AppliedState&) const = default;
+};
+
+std::string EncodeAppliedState(const AppliedState& state);
+
+// Errors: kCorruption; kFailedPrecondition when another version of Seshat wrote it.
+Result<AppliedState> DecodeAppliedState(std::string_view bytes);
+
+// What `group` holds; a group that has applied nothing gives the default state, without slots
+// unless it is the first shard. May block. Errors: those of StateStore::Get and of
+// DecodeAppliedState.
+Result<AppliedState> ReadAppliedState(const StateStore& store, GroupId group);
+// The same of a view.
+Result<AppliedState> ReadAppliedState(const StateView& view);
+
+}  // namespace seshat

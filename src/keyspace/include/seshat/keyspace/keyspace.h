@@ -1,0 +1,265 @@
+// Keyspace: a group's rows as the commands that run see them.
+//
+// For the applier it lies over what is stored: it reads its own changes, keeps expiry index, counts
+// and digests in step with them, and hands everything over as one batch. It reads nothing but the
+// store and what it is given, so every replica that applies the same entries writes the same bytes,
+// however the entries are split into batches. A read has a Keyspace of its own, which nobody
+// changes. What the rows mean is not known here (transaction.h).
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <memory_resource>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "seshat/base/entry_rules.h"
+#include "seshat/base/error.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/time.h"
+#include "seshat/keyspace/applied_state.h"
+#include "seshat/keyspace/client_events.h"
+#include "seshat/keyspace/command_budget.h"
+#include "seshat/ports/state_store.h"
+
+namespace seshat {
+
+// Where rows come from. Its errors are thrown (StoreFailure, NotInMemory: command_stops.h) and
+// caught by the executor, so that commands need not pass them on. Threads: owned by its user.
+class RowSource {
+ public:
+  virtual ~RowSource() = default;
+
+  // The row's bytes; empty: there is no such row. `row_key` stays where it is, as long as the
+  // keyspace that asks has the row.
+  virtual std::string Read(std::string_view row_key) = 0;
+  // Calls `visit` for each row in [first, end) in byte order until it returns false.
+  virtual void Scan(
+      std::string_view first, std::string_view end,
+      const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
+};
+
+// One row in memory, or the knowledge that there is none. It stays where it is until the batch that
+// it belongs to has been taken; a page that is neither changed nor pinned, until EvictPages.
+struct Row {
+  bool exists() const { return !bytes.empty(); }
+
+  std::string_view key = {};
+  std::string bytes = {};
+
+ private:
+  friend class Keyspace;
+  friend class PinnedRow;
+  std::size_t counted_bytes_ = 0;  // in Keyspace::held_bytes_
+  std::size_t charged_bytes_ = 0;  // to the budget with the number `charged_to_`
+  std::uint64_t charged_to_ = 0;
+  std::uint64_t saved_at_ = 0;  // the number of the last savepoint that can undo its changes
+  std::uint32_t pins_ = 0;
+  bool changed_ = false;
+  bool used_ = false;  // since rows were last let go
+  // As the store has it; known once the row is changed.
+  bool stored_ = false;
+  UnixMillis stored_expiry_ = {};
+  std::uint64_t stored_hash_ = 0;
+};
+
+// A pointer to a row that Keyspace::EvictPages must keep.
+// Lifetime: must not outlive its row.
+class PinnedRow {
+ public:
+  explicit PinnedRow(Row& row) : row_(&row) { ++row_->pins_; }
+  PinnedRow(const PinnedRow& other) noexcept : row_(other.row_) { ++row_->pins_; }
+  PinnedRow& operator=(PinnedRow other) noexcept {
+    std::swap(row_, other.row_);
+    return *this;
+  }
+  ~PinnedRow() { --row_->pins_; }
+
+  Row& operator*() const { return *row_; }
+  Row* operator->() const { return row_; }
+
+ private:
+  Row* row_;
+};
+
+struct KeyspaceBatch {
+  StateBatch writes = {};  // ops in ascending key order; `applied` is the last
+  std::optional<UnixMillis> earliest_expiry = {};  // of those that the batch added
+  ClientEvents events = {};
+};
+
+// Threads: owned by its user. Lifetime: must not outlive its source.
+class Keyspace {
+ public:
+  // `applied` is what the source holds.
+  explicit Keyspace(RowSource& source, const AppliedState& applied = {});
+  // For a read: its rows take their room from `memory`.
+  Keyspace(RowSource& source, std::pmr::memory_resource& memory);
+  ~Keyspace();
+
+  // --- Rows. These throw OverBudget.
+
+  Row& Find(std::string_view row_key);
+  // The row's bytes, to be changed at once. Empty bytes: there is no such row any more.
+  std::string& Edit(Row& row);
+  // All rows of [first, end) in byte order, until `visit` returns false. `visit` changes nothing.
+  void Scan(std::string_view first, std::string_view end,
+            const std::function<bool(std::string_view key, std::string_view value)>& visit);
+
+  // Frees the pages that were only read, once they are many, so that a command can go through a
+  // value that is larger than memory. Views of pages that are not pinned become invalid.
+  void EvictPages() {
+    if (loaded_bytes_ > std::min(kLoadedBytesMax, held_bytes_max_)) EvictLoadedPages();
+  }
+
+  // Since the last batch.
+  const std::vector<Row*>& changed() const { return changed_; }
+  // Whether its rows are those of several shards. Pages cannot go from one key to another then.
+  void SpanShards() { spans_shards_ = true; }
+  bool spans_shards() const { return spans_shards_; }
+
+  // A number that no tree of this group had before.
+  std::uint64_t NewTree() { return ++applied_.last_tree; }
+  // Removes all pages of a tree without reading them.
+  void EraseTree(int database, std::uint64_t tree, std::uint64_t last_page);
+  // No root names the tree any more, and its pages were removed one by one.
+  void ForgetTree(int database, std::uint64_t tree);
+  // Whether MoveTree is allowed. Otherwise the pages have to be copied.
+  bool CanMoveTree(std::uint64_t last_page) const {
+    return last_page > kPagesErasedSingly && AllowsMovedTrees();
+  }
+  // Gives a tree to a root in another place without touching its pages. Returns its number there.
+  std::uint64_t MoveTree(int from, std::uint64_t tree, int to);
+  // Removes every key of a database, or of all, at a cost that does not depend on their number.
+  // No Row is valid afterwards.
+  void EraseDatabase(int place);
+  void EraseAll();
+  // Gives each of two databases the other's keys, and changes no row of a key.
+  void SwapDatabases(int one, int other);
+
+  // --- Budget and rollback.
+
+  // Charges what follows to `budget`: twice each row that is changed, for the copy on its way to
+  // the store, and once each other row that is read, except pages.
+  void SetBudget(const CommandBudget& budget);
+  CommandBudget& budget() { return budget_; }
+  // Charges what the caller of the last Edit has added. Throws OverBudget.
+  void ChargeLastEdit();
+  // Starts to record how changes are undone. Savepoints do not nest, and no batch is taken in one.
+  void SetSavepoint();
+  // Undoes everything since SetSavepoint. Of earlier Rows, only the group's own rows that were not
+  // changed since then stay valid.
+  void RollBack();
+  void ReleaseSavepoint();
+
+  // --- What clients learn.
+
+  ClientEvents& events() { return events_; }
+  // Whether events() shall tell of every key that changes.
+  void ReportKeys(bool wanted) { reports_keys_ = wanted; }
+  bool reports_keys() const { return reports_keys_; }
+  // A value was created, changed or removed. Remembered while clients wait for such.
+  void NoteChange(const Row& row);
+  // The row keys of what was noted since the last call, in the order of the changes.
+  std::vector<std::string> TakeChanges();
+
+  // --- Entries; for the applier.
+
+  // Call it before BeginEntry. Rules of a lower level than an earlier entry's are ignored: a new
+  // leader may not have learned yet that the cluster's level has risen.
+  void AdoptRules(const EntryRules& rules);
+  // In a read, valid only after Transaction::LoadApplied.
+  bool AtLevel(FeatureLevel level) const { return applied_.feature_level >= level; }
+  // Starts an entry that the leader of `term` stamped with `stamp`. Returns the entry's time: the
+  // stamp, or the group clock when that is ahead, for it never goes back.
+  UnixMillis BeginEntry(UnixMillis stamp, Term term);
+  // Starts a command, and counts it: the revision that its writes carry.
+  Revision BeginCommand();
+  // Everything since the last call, with the row `applied` saying that entries up to `index` are
+  // in. The caller writes it to the store before the next Find.
+  KeyspaceBatch TakeBatch(LogIndex index, Term term);
+  // Bounds the rows that stay in memory after a batch. It changes no result.
+  void LimitCache(std::size_t bytes) { held_bytes_max_ = bytes; }
+
+  const AppliedState& applied() const { return applied_; }
+  AppliedState& applied() { return applied_; }
+  // Between commands that are never written: lets go of rows that were only read, if they are many.
+  void DropReadRows();
+  // The memory of the rows changed since the last batch, as of the last ChargeLastEdit.
+  std::size_t changed_bytes() const { return changed_bytes_; }
+
+ private:
+  // Notes the keys with this prefix of their rows that clients wait for.
+  void NoteWaitedFor(std::string_view prefix);
+  struct RowKeyHash {
+    using is_transparent = void;
+    std::size_t operator()(std::string_view key) const {
+      return std::hash<std::string_view>{}(key);
+    }
+  };
+
+  static constexpr std::uint64_t kPagesErasedSingly = 256;
+  // Of the rows that stay in memory for the commands to come.
+  static constexpr std::size_t kHeldBytesMax = std::size_t{128} << 20;
+
+  // Of the pages that were read since the last batch.
+  static constexpr std::size_t kLoadedBytesMax = std::size_t{32} << 20;
+
+  struct Savepoint;
+
+  Row& Load(std::string_view row_key);
+  void Charge(Row& row, std::size_t bytes);
+  void MarkChanged(Row& row);
+  void Save(Row& row);
+  void EvictLoadedPages();
+  bool IsErased(std::string_view row_key) const;
+  void EraseLargeTree(std::string prefix);
+  bool AllowsMovedTrees() const { return AtLevel(kFeatureLevelBounded) && !spans_shards_; }
+  Row& MovedTreeRow(std::string_view tree_prefix);
+  // By TreePrefix: the place of the tree's root.
+  std::map<std::string, int> MovedTrees();
+  template <typename IsMeant>
+  void DropRows(const IsMeant& is_meant);
+  template <typename IsMeant>
+  void DropChangedRows(const IsMeant& is_meant);
+  void Count(Row& row);
+  void LetRowsGo();
+  void SumPages();
+  void IndexExpiry(const Row& row, KeyspaceBatch& batch);
+
+  RowSource& source_;
+  AppliedState applied_;
+  // Rows stay after their batch, as long as there is room: the applier alone changes what is
+  // stored.
+  std::pmr::unordered_map<std::pmr::string, Row, RowKeyHash, std::equal_to<>> rows_;
+  std::vector<Row*> changed_;
+  // The first rows of `changed_` by key. Only Scan adds to it, so other commands do not pay for it.
+  std::map<std::string_view, const Row*> sorted_changes_;
+  std::vector<Row*> loaded_pages_;  // candidates for EvictPages
+  std::size_t loaded_bytes_ = 0;
+  Row* last_edit_ = nullptr;  // its size may have changed since it was counted
+  CommandBudget budget_;
+  std::uint64_t budget_number_ = 1;
+  std::unique_ptr<Savepoint> savepoint_;      // kept for its buffers
+  std::vector<std::string> erased_prefixes_;  // by this batch: the store still has such rows
+  PrefixSet kept_prefixes_;                   // moved trees whose pages are under one of these
+  std::vector<std::string> erased_pages_;     // likewise, their keys
+  std::vector<std::string> noted_changes_;
+  ClientEvents events_;
+  bool reports_keys_ = false;
+  bool spans_shards_ = false;
+  bool all_erased_ = false;  // likewise, everything but the group's own rows
+  std::size_t held_bytes_ = 0;
+  std::size_t held_bytes_max_ = kHeldBytesMax;
+  std::size_t changed_bytes_ = 0;
+};
+
+}  // namespace seshat

@@ -1,0 +1,158 @@
+#include "seshat/keyspace/key_layout.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include "seshat/base/big_endian.h"
+#include "seshat/base/check.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::size_t kPrefixBytes = 2;  // kind and database
+constexpr std::uint64_t kTreeNumberMask = (std::uint64_t{1} << kTreeNumberBits) - 1;
+
+int PlaceOfPages(int place_of_root, std::uint64_t tree) {
+  return IsMovedTree(tree) ? static_cast<int>(tree >> kTreeNumberBits) - 1 : place_of_root;
+}
+
+std::uint32_t HashOf(std::string_view user_key) {
+  return static_cast<std::uint32_t>(XXH3_64bits(user_key.data(), user_key.size()));
+}
+
+std::unexpected<Error> BadRow(std::string_view row_key, std::string_view what) {
+  return MakeError(ErrorCode::kCorruption, fmt::format("row {} {}", PrintableKey(row_key), what));
+}
+
+}  // namespace
+
+std::string RowPrefix(RowKind kind, int database) {
+  return {static_cast<char>(kind), static_cast<char>(database)};
+}
+
+std::string InDatabase(std::string_view row_key, int database) {
+  std::string other(row_key);
+  other[1] = static_cast<char>(database);
+  return other;
+}
+
+bool IsRootKey(std::string_view row_key) {
+  return !row_key.empty() && KindOf(row_key) <= RowKind::kMembers && ParseRowKey(row_key);
+}
+
+std::optional<Slot> SlotOfPrefix(std::string_view prefix) {
+  const std::size_t open = prefix.find('{');
+  const std::size_t close = open == std::string_view::npos ? open : prefix.find('}', open);
+  if (close == std::string_view::npos || close == open + 1) return std::nullopt;
+  return SlotOf(prefix);
+}
+
+RowRange RowsOfSlots(RowKind kind, int database, SlotRange slots) {
+  RowRange rows{RowPrefix(kind, database), RowPrefix(kind, database)};
+  AppendBigEndian16(rows.first, slots.first.value());
+  AppendBigEndian16(rows.end, static_cast<std::uint16_t>(slots.last.value() + 1));
+  return rows;
+}
+
+std::vector<RowRange> RootRanges(const SlotSet& slots) {
+  std::vector<RowRange> ranges;
+  for (RowKind kind : {RowKind::kValue, RowKind::kMembers}) {
+    for (int database = 0; database < kDatabaseCount; ++database) {
+      for (const SlotRange& range : slots) ranges.push_back(RowsOfSlots(kind, database, range));
+    }
+  }
+  return ranges;
+}
+
+std::string PrefixEnd(std::string_view prefix) {
+  std::string end(prefix);
+  while (!end.empty() && end.back() == '\xff') end.pop_back();
+  SESHAT_CHECK(!end.empty());
+  ++end.back();
+  return end;
+}
+
+std::string ValueRowKey(RowKind kind, int database, std::string_view user_key) {
+  std::string row_key;
+  row_key.reserve(kPrefixBytes + 6 + user_key.size());
+  row_key.push_back(static_cast<char>(kind));
+  row_key.push_back(static_cast<char>(database));
+  AppendBigEndian16(row_key, SlotOf(user_key).value());
+  AppendBigEndian32(row_key, HashOf(user_key));
+  row_key.append(user_key);
+  return row_key;
+}
+
+std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to) {
+  const int place = PlaceOfPages(from, tree);
+  const auto mark = static_cast<std::uint64_t>(place == to ? 0 : place + 1);
+  return mark << kTreeNumberBits | (tree & kTreeNumberMask);
+}
+
+std::string TreePrefix(int database, std::uint64_t tree) {
+  std::string prefix = RowPrefix(RowKind::kPage, PlaceOfPages(database, tree));
+  AppendBigEndian64(prefix, tree & kTreeNumberMask);
+  return prefix;
+}
+
+std::string PageRowKey(int database, std::uint64_t tree, std::uint64_t page) {
+  std::string row_key = TreePrefix(database, tree);
+  AppendBigEndian64(row_key, page);
+  return row_key;
+}
+
+std::string ExpiryRowKey(int database, UnixMillis expires_at, std::string_view user_key) {
+  SESHAT_CHECK(expires_at.value >= 0);
+  std::string row_key = RowPrefix(RowKind::kExpiry, database);
+  AppendBigEndian64(row_key, static_cast<std::uint64_t>(expires_at.value));
+  AppendBigEndian16(row_key, SlotOf(user_key).value());
+  row_key.append(user_key);
+  return row_key;
+}
+
+Result<RowKeyParts> ParseRowKey(std::string_view row_key) {
+  if (row_key.size() < kPrefixBytes || row_key[0] < 1 || row_key[0] > 4 || row_key[1] < 0 ||
+      row_key[1] >= kDatabaseCount) {
+    return BadRow(row_key, "is of no kind that this version knows");
+  }
+  RowKeyParts parts{.kind = static_cast<RowKind>(row_key[0]), .database = row_key[1]};
+  std::string_view rest = row_key.substr(kPrefixBytes);
+  if (parts.kind == RowKind::kPage) {
+    if (rest.size() != 16) return BadRow(row_key, "is not as long as the key of a page");
+    parts.tree = ReadBigEndian64(rest);
+    parts.page = ReadBigEndian64(rest.substr(8));
+    if (IsMovedTree(parts.tree)) return BadRow(row_key, "has a tree number that is too high");
+    return parts;
+  }
+  const bool is_expiry = parts.kind == RowKind::kExpiry;
+  if (rest.size() < (is_expiry ? 10U : 6U)) return BadRow(row_key, "is too short");
+  if (is_expiry) {
+    parts.expires_at.value = static_cast<std::int64_t>(ReadBigEndian64(rest));
+    if (parts.expires_at.value < 0) return BadRow(row_key, "has an expiry past the end of time");
+    rest.remove_prefix(8);
+  }
+  parts.user_key = rest.substr(is_expiry ? 2 : 6);
+  if (ReadBigEndian16(rest) != SlotOf(parts.user_key).value()) {
+    return BadRow(row_key, "is under another slot than its key's");
+  }
+  if (!is_expiry && ReadBigEndian32(rest.substr(2)) != HashOf(parts.user_key)) {
+    return BadRow(row_key, "is under another hash than its key's");
+  }
+  return parts;
+}
+
+std::string PrintableKey(std::string_view key) {
+  constexpr std::size_t kShownBytesMax = 64;
+  std::string printable;
+  for (char c : key.substr(0, kShownBytesMax)) {
+    if (c >= 0x20 && c < 0x7f && c != '\\' && c != '"') {
+      printable.push_back(c);
+    } else {
+      printable += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
+    }
+  }
+  if (key.size() > kShownBytesMax) printable += fmt::format("... ({} bytes)", key.size());
+  return printable;
+}
+
+}  // namespace seshat

@@ -1,0 +1,120 @@
+#include "seshat/keyspace/keyspace.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "seshat/apply/executor.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
+#include "test_shard.h"
+
+namespace seshat {
+namespace {
+
+class KeyspaceTest : public testing::Test {
+ protected:
+  KeyspaceTest() { store_.AddGroup(kTestGroup); }
+
+  Transaction In(int database) { return {rows_, {.database = database, .may_write = true}}; }
+  void Put(int database, std::string_view key, UnixMillis expires_at = {}) {
+    rows_.BeginCommand();
+    In(database).Create(key, ValueType::kString, expires_at);
+  }
+  KeyspaceBatch Flush() {
+    KeyspaceBatch batch = rows_.TakeBatch(rows_.applied().index.Next(), Term(1));
+    store_.Write(kTestGroup, batch.writes);
+    EXPECT_EQ(InconsistencyOf(store_.Contents(kTestGroup)), "");
+    return batch;
+  }
+  // Of a database, as a scan of the overlay has them.
+  std::string Keys(int database) {
+    std::string keys;
+    const std::string prefix = RowPrefix(RowKind::kValue, database);
+    rows_.Scan(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view) {
+      keys += UserKeyOf(row_key);
+      return true;
+    });
+    std::ranges::sort(keys);
+    return keys;
+  }
+
+  MemoryStateStore store_;
+  const std::unique_ptr<RowSource> source_ = MakeStoreRows(store_, kTestGroup);
+  Keyspace rows_{*source_};
+};
+
+TEST_F(KeyspaceTest, AScanSeesWhatIsStoredAndWhatIsNotYet) {
+  for (std::string_view key : {"a", "b", "c"}) Put(0, key);
+  Flush();
+
+  In(0).Delete("b");
+  Put(0, "d");
+  Put(1, "e");
+
+  EXPECT_EQ(Keys(0), "acd");
+  EXPECT_EQ(Keys(1), "e");
+}
+
+TEST_F(KeyspaceTest, ABatchHasItsRowsInByteOrderAndTheGroupsStateLast) {
+  rows_.BeginEntry(UnixMillis{7}, Term(1));
+  Put(0, "k", UnixMillis{5000});
+  Put(0, "a");
+
+  const KeyspaceBatch batch = rows_.TakeBatch(LogIndex(9), Term(3));
+  store_.Write(kTestGroup, batch.writes);
+
+  ASSERT_EQ(batch.writes.ops.size(), 4U);
+  EXPECT_TRUE(std::ranges::is_sorted(batch.writes.ops, {}, &StateOp::key));
+  EXPECT_EQ(batch.writes.ops.back().key, kAppliedRowKey);
+  EXPECT_EQ(batch.earliest_expiry, UnixMillis{5000});
+  const AppliedState applied = ReadAppliedState(store_, kTestGroup).value();
+  EXPECT_EQ(applied, rows_.applied());
+  EXPECT_EQ(applied.index, LogIndex(9));
+  EXPECT_EQ(applied.term, Term(3));
+  EXPECT_EQ(applied.clock, UnixMillis{7});
+  EXPECT_EQ(applied.revision, Revision(2));
+  EXPECT_EQ(applied.databases[0].volatile_count, 1U);
+}
+
+TEST_F(KeyspaceTest, TheGroupClockNeverGoesBack) {
+  EXPECT_EQ(rows_.BeginEntry(UnixMillis{10}, Term(1)), UnixMillis{10});
+  EXPECT_EQ(rows_.BeginEntry(UnixMillis{5}, Term(1)), UnixMillis{10});
+  EXPECT_EQ(rows_.BeginEntry(UnixMillis{11}, Term(1)), UnixMillis{11});
+}
+
+TEST_F(KeyspaceTest, AKeyThatComesAndGoesWithinABatchLeavesNothing) {
+  Put(0, "k", UnixMillis{5000});
+  In(0).Delete("k");
+
+  const KeyspaceBatch batch = Flush();
+
+  EXPECT_EQ(batch.writes.ops.size(), 1U);
+  EXPECT_EQ(batch.earliest_expiry, std::nullopt);
+}
+
+TEST_F(KeyspaceTest, ErasingADatabaseHidesWhatIsStoredAndNothingElse) {
+  Put(0, "a", UnixMillis{5000});
+  Put(1, "b");
+  Flush();
+
+  rows_.EraseDatabase(0);
+  EXPECT_EQ(In(0).Find("a"), nullptr);
+  Put(0, "c");
+  EXPECT_EQ(Keys(0), "c");
+  EXPECT_EQ(Keys(1), "b");
+  EXPECT_FALSE(Flush().writes.clear_all_but_prefix.has_value());
+
+  rows_.EraseAll();
+  Put(0, "d");
+  EXPECT_EQ(Keys(0) + Keys(1), "d");
+  EXPECT_EQ(Flush().writes.clear_all_but_prefix, std::string(kGroupRowPrefix));
+  EXPECT_EQ(Keys(0) + Keys(1), "d");
+}
+
+}  // namespace
+}  // namespace seshat

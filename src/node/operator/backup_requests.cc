@@ -1,0 +1,258 @@
+#include "operator/backup_requests.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <thread>
+
+#include "seshat/base/try.h"
+#include "seshat/keyspace/applied_state.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/shard_state.h"
+#include "seshat/node/real_ports.h"
+#include "seshat/rpc/operator_client.h"
+#include "seshat/telemetry/log.h"
+#include "seshat/v1/snapshots.pb.h"
+
+namespace seshat {
+namespace {
+
+constexpr int kBackupAttemptsMax = 5;
+constexpr Duration kBackupRetryDelay = std::chrono::milliseconds(500);  // clients go on meanwhile
+constexpr Duration kHoldWaitMax = std::chrono::seconds(30);
+// All clients wait meanwhile, so a replica that lags is given up soon.
+constexpr Duration kPinWaitMax = std::chrono::seconds(1);
+constexpr Duration kPinLifetime = std::chrono::minutes(10);
+constexpr std::size_t kRowChunkBytes = std::size_t{4} << 20;
+
+// All shards, locked. They are released on every path, also when nobody waits for them any more.
+// Threads: owned by one thread at a time.
+class ShardHold {
+ public:
+  ShardHold(std::vector<HeldShard> shards, ReleaseShards release)
+      : shards_(std::move(shards)), release_(std::move(release)) {}
+  ~ShardHold() {
+    if (!is_released_) Release();
+  }
+  ShardHold(const ShardHold&) = delete;
+  ShardHold& operator=(const ShardHold&) = delete;
+
+  static std::future<Result<std::unique_ptr<ShardHold>>> Take(Service& service) {
+    std::promise<Result<std::unique_ptr<ShardHold>>> promise;
+    auto answer = promise.get_future();
+    service.HoldShards([promise = std::move(promise)](Result<std::vector<HeldShard>> shards,
+                                                      ReleaseShards release) mutable {
+      auto own = std::move(promise);  // so this callback does not keep the hold alive
+      if (!shards) return own.set_value(std::unexpected(shards.error()));
+      own.set_value(std::make_unique<ShardHold>(*std::move(shards), std::move(release)));
+    });
+    return answer;
+  }
+
+  const std::vector<HeldShard>& shards() const { return shards_; }
+
+  // Gives OK if the locks have held until now.
+  std::future<Status> Release() {
+    is_released_ = true;
+    std::promise<Status> promise;
+    std::future<Status> answer = promise.get_future();
+    release_([promise = std::move(promise)](Status status) mutable {
+      promise.set_value(std::move(status));
+    });
+    return answer;
+  }
+
+ private:
+  const std::vector<HeldShard> shards_;
+  ReleaseShards release_;
+  bool is_released_ = false;
+};
+
+}  // namespace
+
+template <typename Value>
+Result<Value> BackupRequests::Await(std::future<Result<Value>> answer) const {
+  const MonotonicTime end = ports_.clock->Now() + kHoldWaitMax;
+  while (!is_stopping_) {
+    if (answer.wait_for(std::chrono::milliseconds(100)) == std::future_status::ready) {
+      try {
+        return answer.get();
+      } catch (const std::future_error&) {
+        break;  // a service that stops drops its callbacks
+      }
+    }
+    if (ports_.clock->Now() < end) continue;
+    return MakeError(ErrorCode::kDeadlineExceeded,
+                     "not all shards answered in time: each needs a majority of its replicas");
+  }
+  return MakeError(ErrorCode::kCancelled, "the node is stopping");
+}
+
+Status BackupRequests::Begin(v1::BeginBackupResponse& response) {
+  if (is_beginning_.exchange(true)) {
+    return MakeError(ErrorCode::kUnavailable, "another backup is beginning on this node");
+  }
+  std::set<NodeId> failed;
+  Status pinned;
+  for (int attempt = 0; attempt < kBackupAttemptsMax; ++attempt) {
+    if (attempt > 0) std::this_thread::sleep_for(kBackupRetryDelay);
+    pinned = PinAtOneMoment(failed, response);
+    Log(LogLevel::kInfo, "node", "asked to hold all shards for a backup",
+        {{"held_ms", response.held_ms()},
+         {"problem", pinned ? std::string() : pinned.error().message()}});
+    if (pinned || is_stopping_) break;
+  }
+  is_beginning_ = false;
+  if (pinned || !WhyTurnedAway(pinned.error().message())) return pinned;
+  return MakeError(ErrorCode::kUnavailable,
+                   "the shards could not be held: slots were moving or locked; try again");
+}
+
+// Else the clients of all other shards would wait for that one, too.
+Status BackupRequests::CheckMajorities() const {
+  const std::shared_ptr<const ClusterState> cluster = ports_.cluster->Get();
+  for (const ShardPlacement& shard : cluster->shards) {
+    const auto reached =
+        std::ranges::count_if(shard.replicas, [&](NodeId node) { return Reaches(node); });
+    if (shard.slots.empty() || 2 * reached > std::ssize(shard.replicas)) continue;
+    return MakeError(ErrorCode::kUnavailable, fmt::format("node {} reaches no majority of shard {}",
+                                                          self_.value(), shard.group.value()));
+  }
+  return {};
+}
+
+Status BackupRequests::PinAtOneMoment(std::set<NodeId>& failed, v1::BeginBackupResponse& response) {
+  response.Clear();
+  SESHAT_TRY(ports_.cluster->Get()->CheckAllKnowShards());
+  SESHAT_TRY(CheckMajorities());
+  response.set_backup(SystemRng().Next());
+  const MonotonicTime start = ports_.clock->Now();
+  SESHAT_TRY_ASSIGN(const std::unique_ptr<ShardHold> hold, Await(ShardHold::Take(*ports_.service)));
+  response.set_moment_ms(ports_.clock->WallNow().value);
+  Status pinned = ChooseReplicas(hold->shards(), failed, response);
+  if (pinned) pinned = PinEverywhere(response, failed);
+  SESHAT_TRY(Await(hold->Release()));
+  response.set_held_ms(static_cast<std::uint64_t>(
+      std::chrono::duration_cast<std::chrono::milliseconds>(ports_.clock->Now() - start).count()));
+  return pinned;
+}
+
+Status BackupRequests::ChooseReplicas(const std::vector<HeldShard>& shards,
+                                      const std::set<NodeId>& failed,
+                                      v1::BeginBackupResponse& response) const {
+  const std::shared_ptr<const ClusterState> cluster = ports_.cluster->Get();
+  std::map<NodeId, v1::BackupPart> parts;
+  // Only its settings are restored, so it may be of any moment.
+  parts[self_].add_groups()->set_group_id(kSystemGroup.value());
+  for (const HeldShard& shard : shards) {
+    const ShardPlacement* const placed = cluster->FindShard(shard.group);
+    std::vector<NodeId> nodes = placed == nullptr ? std::vector<NodeId>() : placed->replicas;
+    std::erase_if(nodes, [&](NodeId node) { return !Reaches(node); });
+    if (nodes.empty()) {
+      return MakeError(ErrorCode::kUnavailable,
+                       fmt::format("node {} reaches no replica of shard {}", self_.value(),
+                                   shard.group.value()));
+    }
+    // The fewer nodes are asked, the fewer can be slow.
+    const NodeId chosen = std::ranges::min(nodes, {}, [&](NodeId node) {
+      return std::pair(failed.contains(node), !parts.contains(node));
+    });
+    v1::PinnedGroup& group = *parts[chosen].add_groups();
+    group.set_group_id(shard.group.value());
+    group.set_index(shard.index.value());
+  }
+  for (auto& [node, part] : parts) {
+    part.set_node_id(node.value());
+    if (const ClusterMember* member = cluster->FindMember(node)) {
+      part.set_internal_address(member->internal_address);
+    }
+    *response.add_parts() = std::move(part);
+  }
+  return {};
+}
+
+Status BackupRequests::PinEverywhere(const v1::BeginBackupResponse& backup,
+                                     std::set<NodeId>& failed) {
+  std::map<NodeId, std::future<Status>> answers;
+  for (const v1::BackupPart& part : backup.parts()) {
+    answers[NodeId(part.node_id())] = std::async(std::launch::async, [this, &backup, &part] {
+      v1::PinGroupsRequest request;
+      request.set_backup(backup.backup());
+      *request.mutable_groups() = part.groups();
+      if (NodeId(part.node_id()) == self_) return Pin(request);
+      return OperatorClient(part.internal_address(), ports_.cluster_secret).PinGroups(request);
+    });
+  }
+  Status all;
+  for (auto& [node, answer] : answers) {
+    Status pinned = answer.get();
+    if (pinned) continue;
+    failed.insert(node);
+    all = std::move(pinned);
+  }
+  return all;
+}
+
+Result<std::unique_ptr<StateView>> BackupRequests::AwaitView(GroupId group, LogIndex index,
+                                                             MonotonicTime end) const {
+  while (true) {
+    SESHAT_TRY_ASSIGN(std::unique_ptr<StateView> view, ports_.state->View(group));
+    SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
+    if (applied.index >= index) return view;
+    if (ports_.clock->Now() >= end) {
+      return MakeError(ErrorCode::kDeadlineExceeded, fmt::format("node {} lags behind in shard {}",
+                                                                 self_.value(), group.value()));
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+}
+
+Status BackupRequests::Pin(const v1::PinGroupsRequest& request) {
+  const MonotonicTime end = ports_.clock->Now() + kPinWaitMax;
+  Views views;  // the former ones go with it, outside of the lock
+  for (const v1::PinnedGroup& wanted : request.groups()) {
+    const GroupId group(wanted.group_id());
+    SESHAT_TRY_ASSIGN(views[group], AwaitView(group, LogIndex(wanted.index()), end));
+  }
+  const MutexLock lock(mutex_);
+  if (views.empty() && backup_ != request.backup()) return {};
+  backup_ = request.backup();
+  views_.swap(views);
+  used_at_ = ports_.clock->Now();
+  return {};
+}
+
+Status BackupRequests::Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) {
+  std::shared_ptr<const StateView> view;
+  {
+    const MutexLock lock(mutex_);
+    const auto found = views_.find(GroupId(request.group_id()));
+    if (backup_ != request.backup() || found == views_.end()) {
+      return MakeError(ErrorCode::kNotFound,
+                       fmt::format("node {} has this backup no more: it was restarted, or another "
+                                   "backup has begun, or nobody read for 10 minutes",
+                                   self_.value()));
+    }
+    view = found->second;
+    used_at_ = ports_.clock->Now();
+  }
+  if (request.from_key() >= kRowsEnd) return {};
+  std::size_t bytes = 0;
+  return view->Scan(request.from_key(), kRowsEnd,
+                    [&](std::string_view key, std::string_view value) {
+                      v1::BackupRow& row = *response.add_rows();
+                      row.set_key(std::string(key));
+                      row.set_value(std::string(value));
+                      bytes += key.size() + value.size();
+                      return bytes < kRowChunkBytes;
+                    });
+}
+
+void BackupRequests::ForgetReaders() {
+  Views views;
+  const MutexLock lock(mutex_);
+  if (ports_.clock->Now() - used_at_ > kPinLifetime) views_.swap(views);
+}
+
+}  // namespace seshat

@@ -1,0 +1,78 @@
+// BackupRequests: a running node's part in a backup. It has views of all shards pinned at one
+// moment, and hands out the rows of those that are pinned here. Who writes them down:
+// cluster_backup.h. Source: docs/design.md#backups.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <future>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/ports/clock.h"
+#include "seshat/ports/state_store.h"
+#include "seshat/rpc/backup_source.h"
+#include "seshat/service/service.h"
+#include "seshat/transport/tcp_transport.h"
+
+namespace seshat {
+
+// Lifetime: all of it outlives the requests.
+struct BackupRequestPorts {
+  const Clock* clock = nullptr;
+  const StateStore* state = nullptr;
+  const ClusterStateSource* cluster = nullptr;
+  Service* service = nullptr;
+  const TcpTransport* transport = nullptr;
+  std::string cluster_secret = {};
+};
+
+// Threads: thread-safe; blocks.
+class BackupRequests final : public BackupSource {
+ public:
+  BackupRequests(NodeId self, BackupRequestPorts ports) : self_(self), ports_(std::move(ports)) {}
+
+  Status Begin(v1::BeginBackupResponse& response) override;
+  // Views keep disk space, so a node has those of one backup: the last one.
+  Status Pin(const v1::PinGroupsRequest& request) override SESHAT_EXCLUDES(mutex_);
+  Status Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) override
+      SESHAT_EXCLUDES(mutex_);
+  void ForgetReaders() override SESHAT_EXCLUDES(mutex_);
+
+  // Nobody waits for shards any more, now or later.
+  void Stop() { is_stopping_ = true; }
+
+ private:
+  using Views = std::map<GroupId, std::shared_ptr<const StateView>>;
+
+  bool Reaches(NodeId node) const { return node == self_ || ports_.transport->Connected(node); }
+  Status CheckMajorities() const;
+  // One attempt. Nodes in `failed` are avoided, and those that fail are added.
+  Status PinAtOneMoment(std::set<NodeId>& failed, v1::BeginBackupResponse& response);
+  Status ChooseReplicas(const std::vector<HeldShard>& shards, const std::set<NodeId>& failed,
+                        v1::BeginBackupResponse& response) const;
+  Status PinEverywhere(const v1::BeginBackupResponse& backup, std::set<NodeId>& failed);
+  Result<std::unique_ptr<StateView>> AwaitView(GroupId group, LogIndex index,
+                                               MonotonicTime end) const;
+  template <typename Value>
+  Result<Value> Await(std::future<Result<Value>> answer) const;
+
+  const NodeId self_;
+  const BackupRequestPorts ports_;
+  std::atomic<bool> is_beginning_{false};
+  std::atomic<bool> is_stopping_{false};
+
+  Mutex mutex_;
+  std::uint64_t backup_ SESHAT_GUARDED_BY(mutex_) = 0;
+  Views views_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime used_at_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

@@ -1,0 +1,269 @@
+#include "operator/node_health.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <system_error>
+
+#include "operator/shard_requests.h"
+#include "seshat/admin/group_names.h"
+#include "seshat/node/data_directory.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::uint64_t kReadyLagEntriesMax = 100;  // exclusive
+// The steward comes round 20 times a second; one slow disk sync must not look like death.
+constexpr Duration kLivenessMax = std::chrono::seconds(30);
+
+std::string NameInReason(const v1::GroupReport& group) {
+  return group.group_id() > kFirstDataGroup.value() ? group.name() : group.name() + " group";
+}
+
+// With bytes that are not UTF-8, which a path may have and a message may not, as \xNN.
+std::string AbsolutePath(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::path absolute = std::filesystem::weakly_canonical(path, error);
+  const std::string quoted = fmt::format("{:?}", error ? path : absolute.string());
+  return quoted.substr(1, quoted.size() - 2);
+}
+
+std::string ProblemOf(const GroupStatus& status, const v1::GroupReport& report) {
+  if (status.core.leader == kNoNode) {
+    return "no leader is known: fewer than a majority of the voters can be reached, or an election "
+           "is going on";
+  }
+  if (!status.has_quorum) return "no quorum: too few voters have been heard of lately";
+  // Few entries may be much data, and none of it is here while a snapshot is fetched.
+  const bool is_behind = report.lag_entries() >= kReadyLagEntriesMax || status.fetching ||
+                         status.applied_index < status.commit_at_start;
+  if (!is_behind) return "";
+  return fmt::format("{} entries behind{}", report.lag_entries(),
+                     status.fetching ? ": fetching a snapshot from the leader" : "");
+}
+
+const char* StateOfMember(const ClusterMember& member, const ClusterState& state) {
+  if (member.is_leaving) return "leaving";
+  if (!state.IsPlaced(member.id)) return "joining";
+  const bool votes =
+      std::ranges::binary_search(state.FindShard(kFirstDataGroup)->replicas, member.id);
+  return votes ? "voter" : "learner";
+}
+
+// No client depends on a replica that is on its way here or away, or on a shard without slots.
+bool ServesClients(const v1::GroupReport& group, const ClusterState& state, NodeId node) {
+  if (group.group_id() <= kFirstDataGroup.value()) return true;
+  const ShardPlacement* const shard = state.FindShard(GroupId(group.group_id()));
+  return shard != nullptr && !shard->slots.empty() &&
+         std::ranges::binary_search(shard->replicas, node);
+}
+
+}  // namespace
+
+v1::GroupReport ReportOf(const GroupStatus& status) {
+  v1::GroupReport report;
+  report.set_group_id(status.group.value());
+  report.set_name(GroupName(status.group));
+  report.set_role(std::string(ToString(status.core.role)));
+  report.set_leader(status.core.leader.value());
+  report.set_term(status.core.term.value());
+  report.set_commit(status.core.commit_index.value());
+  report.set_applied(status.applied_index.value());
+  report.set_last(status.core.last_index.value());
+  const LogIndex known = std::max(status.known_commit, status.core.commit_index);
+  report.set_lag_entries(known > status.applied_index ? known.value() - status.applied_index.value()
+                                                      : 0);
+  report.set_log_size_bytes(status.log_size_bytes);
+  report.set_snapshot(status.snapshot_index.value());
+  if (const auto& fetching = status.fetching) {
+    report.set_fetching_snapshot(fetching->index.value());
+    report.set_fetching_keys(fetching->keys);
+    report.set_keys_fetched(std::min(fetching->rows_received, fetching->keys));
+    report.set_bytes_fetched(fetching->bytes_received);
+  }
+  report.set_has_quorum(status.has_quorum);
+  for (const NodeId voter : status.core.configuration.Voters()) report.add_voters(voter.value());
+  for (const NodeId learner : status.core.configuration.learners) {
+    report.add_learners(learner.value());
+  }
+  for (const FollowerStatus& each : status.core.followers) {
+    v1::FollowerReport& follower = *report.add_followers();
+    follower.set_node_id(each.id.value());
+    follower.set_match(each.match.value());
+    follower.set_is_active(each.recently_active);
+  }
+  report.set_problem(ProblemOf(status, report));
+  return report;
+}
+
+NodeHealth::NodeHealth(const NodeConfig& config, const std::string& store_id,
+                       const NodeHealthPorts& ports)
+    : config_(config),
+      store_id_(ToHex(store_id)),
+      ports_(ports),
+      data_dir_(AbsolutePath(config.data_dir)),
+      started_at_(ports.clock->Now()) {}
+
+void NodeHealth::ExportMetrics(Metrics& metrics) const {
+  const std::vector<v1::MemberReport> members = Members();
+  const auto nodes = std::ranges::count_if(members, &v1::MemberReport::is_connected);
+  const std::vector<v1::GroupReport> groups = Groups();
+  const auto shards = std::ranges::count_if(groups, [](const v1::GroupReport& group) {
+    return group.group_id() != kSystemGroup.value() && group.leader() != 0 && group.has_quorum();
+  });
+  metrics.GetGauge("cluster_nodes", "Members, those that are joining included.", {})
+      .Set(static_cast<double>(members.size()));
+  metrics
+      .GetGauge("cluster_nodes_healthy", "Members that this node can send to, itself included.", {})
+      .Set(static_cast<double>(nodes));
+  metrics.GetGauge("cluster_shards_healthy", "Shards with a quorum, as this node sees it.", {})
+      .Set(static_cast<double>(shards));
+}
+
+HealthAnswer NodeHealth::GetLiveness() const {
+  const Duration silence = ports_.clock->Now() - ports_.steward->LastRound();
+  if (is_stopping_ || silence < kLivenessMax) return {};
+  return {{fmt::format("no progress for {} s",
+                       std::chrono::duration_cast<std::chrono::seconds>(silence).count())}};
+}
+
+HealthAnswer NodeHealth::GetReadiness() const {
+  HealthAnswer answer;
+  if (is_stopping_) answer.reasons.push_back("shutting down");
+  std::ranges::move(ports_.steward->Obstacles(), std::back_inserter(answer.reasons));
+  for (const v1::GroupReport& group : Groups()) {
+    if (group.problem().empty() || !ServesClients(group, *ports_.cluster->Get(), config_.node_id))
+      continue;
+    answer.reasons.push_back(fmt::format("{}: {}", NameInReason(group), group.problem()));
+  }
+  return answer;
+}
+
+HealthAnswer NodeHealth::GetHealth() const {
+  HealthAnswer answer;
+  const std::vector<v1::GroupReport> groups = Groups();
+  if (groups.empty()) answer.reasons = ports_.steward->Obstacles();
+  for (const v1::GroupReport& group : groups) {
+    if (group.has_quorum() && group.leader() != 0) continue;
+    if (!ServesClients(group, *ports_.cluster->Get(), config_.node_id)) continue;
+    answer.reasons.push_back(fmt::format("{}: {}", NameInReason(group), group.problem()));
+  }
+  std::ranges::move(ProblemsOfOtherShards(), std::back_inserter(answer.reasons));
+  if (answer.IsGood()) return answer;
+  for (const v1::MemberReport& member : Members()) {
+    if (member.problem().empty()) continue;
+    answer.reasons.push_back(fmt::format("node {}: {}", member.node_id(), member.problem()));
+  }
+  return answer;
+}
+
+v1::StatusReport NodeHealth::GetStatus() const {
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  v1::StatusReport report;
+  report.set_node_id(config_.node_id.value());
+  report.set_version(SESHAT_VERSION);
+  report.set_cluster_id(ToHex(state->cluster_id));
+  report.set_store_id(store_id_);
+  report.set_data_dir(data_dir_);
+  const Duration uptime = ports_.clock->Now() - started_at_;
+  report.set_uptime_s(
+      static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(uptime).count()));
+  report.set_pid(static_cast<std::uint64_t>(::getpid()));
+  bool is_healthy = true;
+  for (v1::MemberReport& member : Members()) {
+    is_healthy = is_healthy && member.problem().empty();
+    *report.add_nodes() = std::move(member);
+  }
+  for (const NodeId removed : state->removed) report.add_removed_nodes(removed.value());
+  for (v1::GroupReport& group : Groups()) {
+    if (!group.problem().empty() && ServesClients(group, *state, config_.node_id))
+      is_healthy = false;
+    *report.add_groups() = std::move(group);
+  }
+  AddShards(*state, report);
+  for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
+  for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
+  if (is_stopping_) report.add_problems("shutting down");
+  if (const auto refusal = ports_.disk->Refusal()) report.add_problems(*refusal);
+  report.set_healthy(is_healthy && report.problems().empty());
+  return report;
+}
+
+void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) const {
+  ShardOverview overview = ports_.balancer->Overview();
+  for (const std::string& step : overview.steps) report.add_balancer_steps(step);
+  for (const ShardPlacement& shard : state.shards) {
+    const ShardFigures& figures = overview.shards[shard.group];
+    const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(shard.group);
+    const bool is_here = driver && std::ranges::binary_search(shard.replicas, config_.node_id);
+    v1::ShardReport& row = *report.add_shards();
+    row.set_shard_id(shard.group.value());
+    row.set_slots(shard.slots.ToString());
+    row.set_slot_count(shard.slots.Count());
+    const NodeId leader = is_here ? NodeId(driver->view().leader.load()) : figures.leader;
+    if (IsReachable(leader)) row.set_leader(leader.value());
+    for (const NodeId node : shard.replicas) row.add_replicas(node.value());
+    for (const NodeId node : shard.wanted.empty() ? shard.replicas : shard.wanted) {
+      row.add_wanted(node.value());
+    }
+    row.set_wanted_reason(shard.reason);
+    row.set_keys(figures.keys);
+    row.set_bytes(figures.bytes);
+    row.set_commands_per_second(figures.load);
+    const SlotMove* const move = state.MoveOf(shard.group);
+    if (move == nullptr || move->from != shard.group) continue;
+    row.set_moving_to(move->to.value());
+    row.set_moving_slots(move->slots.ToString());
+    row.set_moving_reason(move->reason);
+    row.set_keys_moved(figures.keys_moved);
+    row.set_is_handed_over(move->is_handed_over);
+  }
+}
+
+bool NodeHealth::IsReachable(NodeId node) const {
+  return node == config_.node_id || ports_.transport->Connected(node);
+}
+
+std::vector<std::string> NodeHealth::ProblemsOfOtherShards() const {
+  std::vector<std::string> problems;
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  for (const ShardPlacement& shard : state->shards) {
+    if (std::ranges::binary_search(shard.replicas, config_.node_id)) continue;
+    const Status majority = CheckMajority(shard, [this](NodeId node) { return IsReachable(node); });
+    if (!majority) problems.push_back(majority.error().message());
+  }
+  return problems;
+}
+
+std::vector<v1::GroupReport> NodeHealth::Groups() const {
+  std::vector<v1::GroupReport> reports;
+  for (const auto& [group, driver] : ports_.groups->All()) {
+    reports.push_back(ReportOf(driver->GetStatus()));
+  }
+  return reports;
+}
+
+std::vector<v1::MemberReport> NodeHealth::Members() const {
+  std::vector<v1::MemberReport> reports;
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  for (const ClusterMember& member : state->members) {
+    v1::MemberReport& row = reports.emplace_back();
+    row.set_node_id(member.id.value());
+    row.set_client_address(member.client_address);
+    row.set_internal_address(member.internal_address);
+    row.set_admin_address(member.admin_address);
+    row.set_state(StateOfMember(member, *state));
+    row.set_is_self(member.id == config_.node_id);
+    row.set_is_connected(IsReachable(member.id));
+    if (!row.is_connected()) {
+      const std::string why = ports_.transport->LastError(member.id);
+      row.set_problem(why.empty() ? "not connected" : "not connected: " + why);
+    }
+  }
+  return reports;
+}
+
+}  // namespace seshat

@@ -1,0 +1,68 @@
+// NodeHealth: how this node and its cluster are, put together for operators.
+#pragma once
+
+#include <atomic>
+#include <string>
+#include <vector>
+
+#include "membership/cluster_steward.h"
+#include "runtime/disk_guard.h"
+#include "seshat/admin/health_source.h"
+#include "seshat/balance/balancer.h"
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/node/node_config.h"
+#include "seshat/ports/clock.h"
+#include "seshat/ports/metrics.h"
+#include "seshat/raft/group_registry.h"
+#include "seshat/transport/tcp_transport.h"
+#include "seshat/v1/cluster.pb.h"
+
+namespace seshat {
+
+// Lifetime: all of it outlives the health.
+struct NodeHealthPorts {
+  const Clock* clock = nullptr;
+  const GroupRegistry* groups = nullptr;
+  const ClusterStateSource* cluster = nullptr;
+  const TcpTransport* transport = nullptr;
+  const ClusterSteward* steward = nullptr;
+  const DiskGuard* disk = nullptr;
+  const Balancer* balancer = nullptr;
+};
+
+// One group's picture from what its driver says; the problem, if any, in words.
+v1::GroupReport ReportOf(const GroupStatus& status);
+
+// Threads: thread-safe.
+class NodeHealth final : public HealthSource {
+ public:
+  NodeHealth(const NodeConfig& config, const std::string& store_id, const NodeHealthPorts& ports);
+
+  // From now on the node is not ready.
+  void SetStopping() { is_stopping_ = true; }
+
+  // Sets the gauges that are about the cluster as a whole.
+  void ExportMetrics(Metrics& metrics) const;
+
+  HealthAnswer GetLiveness() const override;
+  HealthAnswer GetReadiness() const override;
+  HealthAnswer GetHealth() const override;
+  v1::StatusReport GetStatus() const override;
+
+ private:
+  std::vector<v1::GroupReport> Groups() const;
+  std::vector<v1::MemberReport> Members() const;
+  bool IsReachable(NodeId node) const;
+  // Of those in which this node does not vote.
+  std::vector<std::string> ProblemsOfOtherShards() const;
+  void AddShards(const ClusterState& state, v1::StatusReport& report) const;
+
+  const NodeConfig config_;
+  const std::string store_id_;
+  const NodeHealthPorts ports_;
+  const std::string data_dir_;  // absolute, as text
+  const MonotonicTime started_at_;
+  std::atomic<bool> is_stopping_{false};
+};
+
+}  // namespace seshat

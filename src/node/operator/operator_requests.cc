@@ -1,0 +1,312 @@
+#include "operator/operator_requests.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "operator/shard_requests.h"
+#include "seshat/admin/group_names.h"
+#include "seshat/cluster/system_state_machine.h"
+#include "seshat/node/node_config.h"
+#include "seshat/telemetry/log.h"
+
+namespace seshat {
+namespace {
+
+// A transfer ends by itself before that; but not in a node that has failed.
+constexpr Duration kTransferMax = std::chrono::seconds(8);
+constexpr Duration kCatchUpMax = std::chrono::seconds(2);
+constexpr Duration kPollInterval = std::chrono::milliseconds(5);
+
+bool Leads(const GroupDriver& driver) {
+  return driver.view().is_leader.load(std::memory_order_acquire);
+}
+
+NodeId LeaderOf(const GroupDriver& driver) {
+  return NodeId(driver.view().leader.load(std::memory_order_acquire));
+}
+
+// Waits for the driver's own word; nothing when it does not come in time.
+std::optional<Status> RunTransfer(GroupDriver& driver, NodeId to) {
+  const auto word = std::make_shared<std::promise<Status>>();
+  std::future<Status> result = word->get_future();
+  driver.TransferLeadership(to, [word](Status status) { word->set_value(std::move(status)); });
+  if (result.wait_for(kTransferMax) != std::future_status::ready) return std::nullopt;
+  return result.get();
+}
+
+// How soon a request that waits notices that the node stops.
+constexpr std::chrono::milliseconds kLookInterval{100};
+
+SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeperStatus& status) {
+  SnapshotAnswer answer;
+  answer.node = self;
+  if (!taken) {
+    answer.problem = taken.error().message();
+    return answer;
+  }
+  answer.outcome = ControlOutcome::kDone;
+  answer.name = status.last_name;
+  answer.size_bytes = status.last_size_bytes;
+  answer.took_ms = static_cast<std::uint64_t>(
+      std::chrono::duration_cast<std::chrono::milliseconds>(*status.last_took).count());
+  return answer;
+}
+
+}  // namespace
+
+TransferAnswer OperatorRequests::Transfer(GroupId group, NodeId to) {
+  const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
+  if (driver == nullptr && ports_.cluster->Get()->FindShard(group) != nullptr) {
+    return PointToLeader(group, ports_.balancer->Overview().shards[group].leader);
+  }
+  if (driver == nullptr) {
+    return AnswerTransfer(ControlOutcome::kRefused, kNoNode,
+                          fmt::format("node {} has no group {}", self_.value(), GroupName(group)));
+  }
+  if (!Leads(*driver)) return PointToLeader(group, LeaderOf(*driver));
+  if (is_transferring_.exchange(true)) {
+    return AnswerTransfer(
+        ControlOutcome::kRefused, self_,
+        fmt::format("another transfer is under way on node {}: try again", self_.value()));
+  }
+  TransferAnswer answer = HandOver(*driver, group, to);
+  is_transferring_ = false;
+  Log(LogLevel::kInfo, "node",
+      answer.outcome == ControlOutcome::kDone ? "handed leadership over on request"
+                                              : "could not hand leadership over on request",
+      {{"to", to.value()}, {"leader", answer.leader.value()}, {"reason", answer.problem}},
+      {.group = group});
+  return answer;
+}
+
+TransferAnswer OperatorRequests::HandOver(GroupDriver& driver, GroupId group, NodeId to) {
+  const MonotonicTime end = ports_.clock->Now() + kTransferMax;
+  const std::optional<Status> result = RunTransfer(driver, to);
+  if (!result.has_value()) {
+    return AnswerTransfer(ControlOutcome::kFailed, LeaderOf(driver),
+                          "the transfer did not end in time");
+  }
+  if (!*result) {
+    if (!Leads(driver)) return PointToLeader(group, LeaderOf(driver));
+    const Error& error = result->error();
+    const bool is_refusal = error.code() == ErrorCode::kInvalidArgument ||
+                            error.code() == ErrorCode::kFailedPrecondition;
+    return AnswerTransfer(is_refusal ? ControlOutcome::kRefused : ControlOutcome::kFailed, self_,
+                          error.message());
+  }
+  const NodeId leader = AwaitSuccessor(driver, end);
+  if (leader == kNoNode) {
+    return AnswerTransfer(
+        ControlOutcome::kFailed, kNoNode,
+        fmt::format("node {} leads no more, and who does is not known yet", self_.value()));
+  }
+  if (to != kNoNode && leader != to) {
+    return AnswerTransfer(
+        ControlOutcome::kFailed, leader,
+        fmt::format("node {} leads now, not node {}", leader.value(), to.value()));
+  }
+  return AnswerTransfer(ControlOutcome::kDone, leader, "");
+}
+
+NodeId OperatorRequests::AwaitSuccessor(const GroupDriver& driver, MonotonicTime end) const {
+  while (true) {
+    const NodeId leader = LeaderOf(driver);
+    if (leader != kNoNode && leader != self_) return leader;
+    if (ports_.clock->Now() >= end) return kNoNode;
+    std::this_thread::sleep_for(kPollInterval);
+  }
+}
+
+TransferAnswer OperatorRequests::PointToLeader(GroupId group, NodeId leader) const {
+  if (leader == kNoNode || leader == self_) {
+    return AnswerTransfer(
+        ControlOutcome::kFailed, kNoNode,
+        fmt::format("node {} knows no leader of group {}", self_.value(), GroupName(group)));
+  }
+  TransferAnswer answer =
+      AnswerTransfer(ControlOutcome::kNotLeader, leader,
+                     fmt::format("node {} leads group {}, not node {}", leader.value(),
+                                 GroupName(group), self_.value()));
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  if (const ClusterMember* member = state->FindMember(leader)) {
+    answer.leader_address = member->internal_address;
+  }
+  return answer;
+}
+
+TransferAnswer OperatorRequests::AnswerTransfer(ControlOutcome outcome, NodeId leader,
+                                                std::string problem) const {
+  return {.outcome = outcome,
+          .node = self_,
+          .leader = leader,
+          .leader_address = "",
+          .problem = std::move(problem)};
+}
+
+template <typename Word>
+bool OperatorRequests::Await(const std::future<Word>& word, Duration max) const {
+  for (Duration left = max; left > Duration::zero() && !is_stopping_; left -= kLookInterval) {
+    if (word.wait_for(std::min<Duration>(left, kLookInterval)) == std::future_status::ready) {
+      return true;
+    }
+  }
+  return false;
+}
+
+SnapshotAnswer OperatorRequests::TakeSnapshot() {
+  const auto word = std::make_shared<std::promise<SnapshotAnswer>>();
+  std::future<SnapshotAnswer> taken = word->get_future();
+  const bool is_begun =
+      ports_.keeper->TakeNow([word, self = self_, keeper = ports_.keeper](const Status& status) {
+        word->set_value(AnswerFrom(self, status, keeper->status()));
+      });
+  if (!is_begun) return NoSnapshot(ControlOutcome::kRefused, "a snapshot is being taken already");
+  if (Await(taken, ports_.snapshot_wait_max)) return taken.get();
+  if (is_stopping_) return NoSnapshot(ControlOutcome::kFailed, "the node is stopping");
+  const auto waited = std::chrono::duration_cast<std::chrono::seconds>(ports_.snapshot_wait_max);
+  return NoSnapshot(ControlOutcome::kFailed,
+                    fmt::format("not there after {} s; it goes on, and the node's log will tell",
+                                waited.count()));
+}
+
+SnapshotAnswer OperatorRequests::NoSnapshot(ControlOutcome outcome, std::string problem) const {
+  SnapshotAnswer answer;
+  answer.outcome = outcome;
+  answer.node = self_;
+  answer.problem = std::move(problem);
+  return answer;
+}
+
+MemberAnswer OperatorRequests::AddMember(NodeId node, const std::string& internal_address) {
+  if (!internal_address.empty()) {
+    const Result<Endpoint> address = ParseEndpoint(internal_address);
+    if (!address || address->port == 0) {
+      return MemberAnswer{
+          ControlOutcome::kRefused,
+          fmt::format("internal address \"{}\": allowed: HOST:PORT", internal_address)};
+    }
+  }
+  ClusterMember member;
+  member.id = node;
+  member.internal_address = internal_address;
+  MemberAnswer answer = Decide(EncodeAddNode(member));
+  Log(LogLevel::kInfo, "node", "asked to add a member",
+      {{"peer", node.value()}, {"problem", answer.problem}});
+  return answer;
+}
+
+MemberAnswer OperatorRequests::ReplaceMember(NodeId node, NodeId by) {
+  ClusterMember member;
+  member.id = by;
+  member.replaces = node;
+  MemberAnswer answer = Decide(EncodeAddNode(member));
+  Log(LogLevel::kInfo, "node", "asked to replace a member",
+      {{"peer", node.value()}, {"by", by.value()}, {"problem", answer.problem}});
+  return answer;
+}
+
+MemberAnswer OperatorRequests::RemoveMember(NodeId node) {
+  std::string refusal = RemovalRefusal(node, *ports_.cluster->Get());
+  MemberAnswer answer = refusal.empty()
+                            ? Decide(EncodeRemoveNode(node))
+                            : MemberAnswer{ControlOutcome::kRefused, std::move(refusal)};
+  Log(LogLevel::kInfo, "node", "asked to remove a member",
+      {{"peer", node.value()}, {"problem", answer.problem}});
+  return answer;
+}
+
+std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& state) const {
+  const ShardPlacement* const first = state.FindShard(kFirstDataGroup);
+  const auto votes = [&](NodeId id) {
+    return first != nullptr && std::ranges::binary_search(first->replicas, id);
+  };
+  std::size_t remaining = 0;
+  std::size_t spare = 0;  // learners that can take its place
+  std::vector<std::uint64_t> missing;
+  for (const NodeId other : state.DesiredVoters()) {
+    if (other == node || !state.IsPlaced(other)) continue;
+    const bool is_reached = other == self_ || ports_.is_connected(other);
+    if (votes(other)) {
+      ++remaining;
+      if (!is_reached) missing.push_back(other.value());
+    } else if (is_reached) {
+      ++spare;
+    }
+  }
+  remaining = std::max(remaining, std::min(remaining + spare, kMembersMax));
+  // Who is no member, or the last one, is the cluster's to refuse.
+  if (!votes(node) || remaining == 0 || 2 * (remaining - missing.size()) > remaining) return "";
+  return fmt::format(
+      "without node {} the cluster would have {} voters, and node {} cannot reach {} of them (node "
+      "{}): no majority; allowed: bring them back, or remove or replace them first",
+      node.value(), remaining, self_.value(), missing.size(), fmt::join(missing, ", "));
+}
+
+MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
+  if (!CatchUp()) return MemberAnswer{ControlOutcome::kFailed, "the system group does not answer"};
+  const Result<ShardChange> change = ResolveShardRequest(
+      request, *ports_.cluster->Get(), ports_.replicas,
+      [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
+  if (!change) return MemberAnswer{ControlOutcome::kRefused, change.error().message()};
+  MemberAnswer answer = Decide(EncodeShardChange(*change));
+  Log(LogLevel::kInfo, "node", "asked to change a shard", {{"problem", answer.problem}},
+      {.group = request.shard});
+  // A caller who finds no move in this node's status takes it for finished.
+  if (answer.outcome != ControlOutcome::kDone || CatchUp()) return answer;
+  return MemberAnswer{ControlOutcome::kUnknown,
+                      "the move was decided, but this node cannot tell how far it has come"};
+}
+
+bool OperatorRequests::CatchUp() const {
+  const std::shared_ptr<GroupDriver> system = ports_.groups->Find(kSystemGroup);
+  if (system == nullptr) return false;
+  const auto word = std::make_shared<std::promise<bool>>();
+  std::future<bool> is_level = word->get_future();
+  system->RequestRead(
+      [word](const Result<ReadPermit>& permit) { word->set_value(permit.has_value()); });
+  return Await(is_level, kCatchUpMax) && is_level.get();
+}
+
+MemberAnswer OperatorRequests::Decide(std::string command) {
+  if (is_deciding_.exchange(true)) {
+    return MemberAnswer{
+        ControlOutcome::kTryAgain,
+        fmt::format("node {} waits for another change to be decided", self_.value())};
+  }
+  MemberAnswer answer = AwaitDecision(std::move(command));
+  is_deciding_ = false;
+  return answer;
+}
+
+MemberAnswer OperatorRequests::AwaitDecision(std::string command) const {
+  const auto word = std::make_shared<std::promise<Result<Reply>>>();
+  std::future<Result<Reply>> decision = word->get_future();
+  ports_.propose(std::move(command),
+                 [word](Result<Reply> reply) { word->set_value(std::move(reply)); });
+  if (!Await(decision, ports_.member_wait_max)) {
+    return MemberAnswer{ControlOutcome::kUnknown,
+                        "the cluster has not decided in time: it may do so later"};
+  }
+  const Result<Reply> reply = decision.get();
+  if (!reply) {
+    const bool is_unknown = reply.error().code() == ErrorCode::kOutcomeUnknown;
+    return MemberAnswer{is_unknown ? ControlOutcome::kUnknown : ControlOutcome::kFailed,
+                        reply.error().message()};
+  }
+  if (!reply->IsError()) {
+    return MemberAnswer{ControlOutcome::kDone, "",
+                        GroupId(static_cast<GroupId::Value>(reply->integer))};
+  }
+  const bool is_for_now = reply->text.starts_with(kTryAgain);
+  return MemberAnswer{is_for_now ? ControlOutcome::kTryAgain : ControlOutcome::kRefused,
+                      RefusalText(*reply)};
+}
+
+}  // namespace seshat

@@ -1,0 +1,94 @@
+// OperatorRequests: what operators ask of this node: leadership handed over, a snapshot taken,
+// members added and removed, shards changed.
+//
+// Nothing depends on it: a node that stops hands over by itself (GroupHost::HandOverLeadership),
+// the SnapshotKeeper decides when a snapshot is due, and the groups follow the members that are
+// wanted (MemberSteward).
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <future>
+#include <string>
+
+#include "seshat/admin/node_control.h"
+#include "seshat/balance/balancer.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+#include "seshat/base/unique_function.h"
+#include "seshat/cluster/cluster_state.h"
+#include "seshat/ports/clock.h"
+#include "seshat/raft/group_driver.h"
+#include "seshat/raft/group_registry.h"
+#include "seshat/raft/snapshot_keeper.h"
+#include "seshat/resp/reply.h"
+
+namespace seshat {
+
+// Lifetime: all of it outlives the requests.
+struct OperatorRequestPorts {
+  const Clock* clock = nullptr;
+  const GroupRegistry* groups = nullptr;
+  SnapshotKeeper* keeper = nullptr;
+  const ClusterStateSource* cluster = nullptr;
+  // Whether this node can send to `peer`.
+  std::function<bool(NodeId peer)> is_connected = {};
+  // A command to the system group; `done` runs once, or never where the node stops.
+  std::function<void(std::string command, UniqueFunction<void(Result<Reply>)> done)> propose = {};
+  const Balancer* balancer = nullptr;
+  std::size_t replicas = 3;  // of a new shard
+
+  // Beyond it a snapshot goes on, but nobody waits for it.
+  Duration snapshot_wait_max = std::chrono::minutes(5);
+  // Beyond it the outcome of a change of members is unknown.
+  Duration member_wait_max = std::chrono::seconds(10);
+};
+
+// Threads: thread-safe; blocks. Each who waits has a thread: so one transfer, one snapshot and one
+// change of members at a time.
+class OperatorRequests final : public NodeControl {
+ public:
+  OperatorRequests(NodeId self, OperatorRequestPorts ports)
+      : self_(self), ports_(std::move(ports)) {}
+
+  TransferAnswer Transfer(GroupId group, NodeId to) override;
+  SnapshotAnswer TakeSnapshot() override;
+  MemberAnswer AddMember(NodeId node, const std::string& internal_address) override;
+  MemberAnswer ReplaceMember(NodeId node, NodeId by) override;
+  MemberAnswer RemoveMember(NodeId node) override;
+  MemberAnswer ChangeShard(const ShardRequest& request) override;
+
+  // Nobody waits for a snapshot or a decision any more, now or later. Before those stop who would
+  // bring them, which tells nobody.
+  void Stop() { is_stopping_ = true; }
+
+ private:
+  // Whether `word` comes within `max`, and before the node stops.
+  template <typename Word>
+  bool Await(const std::future<Word>& word, Duration max) const;
+
+  TransferAnswer HandOver(GroupDriver& driver, GroupId group, NodeId to);
+  TransferAnswer PointToLeader(GroupId group, NodeId leader) const;
+  // The group's leader once it is another node than this, kNoNode if that takes too long.
+  NodeId AwaitSuccessor(const GroupDriver& driver, MonotonicTime end) const;
+  TransferAnswer AnswerTransfer(ControlOutcome outcome, NodeId leader, std::string problem) const;
+
+  SnapshotAnswer NoSnapshot(ControlOutcome outcome, std::string problem) const;
+
+  // Why `node` may not leave; empty: it may.
+  std::string RemovalRefusal(NodeId node, const ClusterState& state) const;
+  // Waits until this node knows all that the system group has decided. False: not in time.
+  bool CatchUp() const;
+  // What the cluster makes of the command.
+  MemberAnswer Decide(std::string command);
+  MemberAnswer AwaitDecision(std::string command) const;
+
+  const NodeId self_;
+  const OperatorRequestPorts ports_;
+  std::atomic<bool> is_transferring_{false};
+  std::atomic<bool> is_deciding_{false};
+  std::atomic<bool> is_stopping_{false};
+};
+
+}  // namespace seshat

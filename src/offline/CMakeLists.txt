@@ -1,0 +1,13 @@
+seshat_layer(offline
+  SOURCES
+    cluster_backup.cc directory_inspection.cc directory_recovery.cc directory_rewrite.cc
+    format1_conversion.cc migration.cc snapshot_inspection.cc snapshot_restore.cc
+    state_inspection.cc
+  PUBLIC seshat::cluster seshat::node
+  PRIVATE seshat::proto seshat::rpc seshat::service_proto seshat::storage fmt::fmt
+  TESTS
+    directory_inspection_test.cc offline_commands_test.cc state_inspection_test.cc
+  TEST_LIBRARIES seshat_faulty_disk seshat_test_node)
+if(TARGET offline_test)
+  target_include_directories(offline_test PRIVATE ${SESHAT_SUPPORT}/node)
+endif()

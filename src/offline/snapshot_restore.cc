@@ -1,0 +1,263 @@
+#include "seshat/offline/snapshot_restore.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "directory_rewrite.h"
+#include "seshat/base/try.h"
+#include "seshat/cluster/system_state_machine.h"
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/node/data_directory.h"
+#include "seshat/node/data_format.h"
+#include "seshat/node/real_ports.h"
+#include "seshat/raft/group_audit.h"
+#include "seshat/raft/group_registry.h"
+#include "seshat/replica/state_audit.h"
+#include "seshat/storage/directory_reader.h"
+#include "seshat/storage/snapshot_source.h"
+#include "seshat/telemetry/metric_registry.h"
+#include "snapshot_inspection.h"
+
+namespace seshat {
+namespace {
+
+namespace fs = std::filesystem;
+
+std::unexpected<Error> NotEmpty(const fs::path& data_dir, std::string_view what) {
+  return MakeError(ErrorCode::kFailedPrecondition,
+                   fmt::format("{} holds {}: allowed: a directory that is empty or does not exist",
+                               data_dir.string(), what));
+}
+
+// Of a directory without IDENTITY: nothing of anybody's, at most what a start leaves before it.
+Status CheckUnused(const fs::path& data_dir) {
+  if (Status ours = CheckDataDirectory(data_dir); !ours) return ours;
+  std::error_code unknown;
+  const fs::path snapshots = data_dir / "snapshots";
+  if (fs::exists(snapshots, unknown) && !fs::is_empty(snapshots, unknown)) {
+    return NotEmpty(data_dir, "snapshots and no IDENTITY");
+  }
+  if (!fs::exists(data_dir / "rocksdb", unknown)) return {};
+  const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(data_dir);
+  if (!reader) return std::unexpected(reader.error());
+  DirectoryFindings findings;
+  (*reader)->OpenDatabase(findings);
+  if (!findings.damage.empty() || !(*reader)->Groups().empty()) {
+    return NotEmpty(data_dir, "data and no IDENTITY");
+  }
+  return {};
+}
+
+// The IDENTITY that is there, of a restore that was interrupted; empty when the target is unused.
+Result<std::optional<NodeIdentity>> CheckTarget(const fs::path& data_dir,
+                                                std::string_view command) {
+  Result<std::optional<NodeIdentity>> identity = ReadIdentity(data_dir);
+  if (!identity) return identity;
+  if (identity->has_value()) {
+    if ((*identity)->unfinished == command) return identity;
+    return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
+  }
+  if (Status unused = CheckUnused(data_dir); !unused) return std::unexpected(unused.error());
+  return identity;
+}
+
+// The members of a cluster of which no node has reported itself yet.
+std::vector<ClusterMember> MembersOf(const std::vector<FoundingMember>& founders) {
+  std::vector<ClusterMember> members;
+  for (const FoundingMember& founder : founders) {
+    ClusterMember member;
+    member.id = founder.node;
+    member.internal_address = founder.internal_address.ToString();
+    members.push_back(std::move(member));
+  }
+  return members;
+}
+
+// A snapshot that was read and found whole, and what it holds.
+struct VerifiedSnapshot {
+  ClusterState cluster;
+  std::vector<InspectedSnapshotGroup> groups;  // that are restored
+  SlotsByShard shards;
+  std::unique_ptr<StateView> system;  // keeps the files open from one group to the next
+};
+
+// A node's snapshot has each shard as of another moment. So it will do only if shard 1 has all
+// keys.
+Status ChooseShards(const Snapshot& snapshot, VerifiedSnapshot& verified) {
+  const bool is_backup = verified.groups.front().members.voters.empty();
+  if (!is_backup) {
+    std::erase_if(verified.groups, [](const auto& each) { return each.group > kFirstDataGroup; });
+  }
+  for (const InspectedSnapshotGroup& each : verified.groups) {
+    if (each.group == kSystemGroup) continue;
+    SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, snapshot.View(each.group));
+    SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
+    verified.shards[each.group] = ServedSlots(each.group, applied);
+  }
+  // A group that came in from another node while the snapshot was taken is not in it.
+  if (!verified.shards.contains(kFirstDataGroup)) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("{} does not hold group 1, which the cluster has: allowed: a "
+                                 "snapshot of all groups",
+                                 snapshot.name()));
+  }
+  Status whole = CheckSlots(verified.shards);
+  if (whole || is_backup) return whole;
+  return MakeError(ErrorCode::kFailedPrecondition,
+                   fmt::format("{} is one node's snapshot of a cluster with several shards, so it "
+                               "may lack shards and is not of one moment: allowed: a folder that "
+                               "`seshat backup` has made",
+                               snapshot.name()));
+}
+
+Result<VerifiedSnapshot> Verify(const SnapshotSource& source) {
+  const Snapshot& snapshot = source.snapshot();
+  DirectoryFindings findings;
+  InspectedSnapshot described = DescribeSnapshot(snapshot, findings);
+  source.CheckTables(findings);
+  VerifyState(snapshot, findings);
+  if (!findings.damage.empty()) return std::unexpected(DamageError(findings.damage));
+
+  VerifiedSnapshot verified;
+  verified.groups = std::move(described.groups);
+  SESHAT_TRY_ASSIGN(verified.system, snapshot.View(kSystemGroup));
+  SESHAT_TRY_ASSIGN(verified.cluster, ReadClusterState(*verified.system));
+  SESHAT_TRY(ChooseShards(snapshot, verified));
+  return verified;
+}
+
+Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
+                              const InspectedSnapshotGroup& wanted, UnixMillis now) {
+  const std::vector<GroupId> existing = engine.log().Groups();
+  if (std::ranges::count(existing, wanted.group) == 0) {
+    Status created = engine.log().CreateGroup(wanted.group, InitialSnapshotRow({}, now));
+    if (!created) return std::unexpected(created.error());
+  }
+  const Result<std::unique_ptr<StateView>> view = snapshot.View(wanted.group);
+  if (!view) return std::unexpected(view.error());
+  Result<std::unique_ptr<IncomingState>> state = engine.snapshots().BeginIncoming(wanted.group);
+  if (!state) return std::unexpected(state.error());
+  const std::unique_ptr<StateAudit> audit =
+      MakeStateAudit(wanted.group == kSystemGroup ? AuditedRows::kSystem : AuditedRows::kData);
+  Status added;
+  const Status scanned =
+      (*view)->Scan("", kRowsEnd, [&](std::string_view key, std::string_view value) {
+        if (key.starts_with(kDecisionRowPrefix)) return true;
+        audit->Add(key, value);
+        added = (*state)->Add(key, value);
+        return added.has_value();
+      });
+  if (!scanned) return std::unexpected(scanned.error());
+  if (!added) return std::unexpected(added.error());
+  const Result<StateFacts> facts = audit->Finish();
+  if (!facts) return std::unexpected(facts.error());
+  // It was found whole a moment ago.
+  if (*facts != StateFacts{.index = wanted.index,
+                           .term = wanted.term,
+                           .key_count = wanted.key_count,
+                           .digest = wanted.digest}) {
+    return MakeError(ErrorCode::kCorruption,
+                     fmt::format("{}: group {}: what was copied is not what was verified",
+                                 snapshot.name(), wanted.group.value()));
+  }
+  if (Status finished = (*state)->Finish(); !finished) return std::unexpected(finished.error());
+  Result<AppliedState> applied = ReadAppliedState(**view);
+  if (!applied) return std::unexpected(applied.error());
+  // At the moment of a backup each transaction is applied in all of its shards or in none.
+  applied->shard.locks.clear();
+  applied->shard.decisions.clear();
+  return MovingGroup{.group = wanted.group,
+                     .applied = *applied,
+                     .highest = wanted.term,
+                     .state = *std::move(state)};
+}
+
+}  // namespace
+
+std::string RestoredClusterHash(const RestoreOptions& options, const std::string& former_cluster_id,
+                                const std::vector<InspectedSnapshotGroup>& groups) {
+  std::string text =
+      fmt::format("seshat-restore-1\n{}\n{}\n", options.cluster_name, ToHex(former_cluster_id));
+  for (const FoundingMember& member : options.members) {
+    text += fmt::format("{}={}\n", member.node.value(), member.internal_address.ToString());
+  }
+  for (const InspectedSnapshotGroup& group : groups) {
+    text += fmt::format("{} {} {} {} {:016x}\n", group.group.value(), group.index.value(),
+                        group.term.value(), group.key_count, group.digest);
+  }
+  if (groups.size() > 2) text += fmt::format("{} replicas\n", options.replicas);
+  return Sha256(text);
+}
+
+Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
+                                            const RestoreOptions& options,
+                                            std::string_view command) {
+  if (std::ranges::count(options.members, options.node, &FoundingMember::node) == 0) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("node {} is not among the initial members: allowed: one of the "
+                                 "ids listed there",
+                                 options.node.value()));
+  }
+  const Result<std::unique_ptr<SnapshotSource>> source = SnapshotSource::Open(options.snapshot);
+  if (!source) return std::unexpected(source.error());
+  SESHAT_TRY(CheckSnapshotFormat((*source)->snapshot(), options.snapshot));
+  const Result<VerifiedSnapshot> verified = Verify(**source);
+  if (!verified) return std::unexpected(verified.error());
+  const Result<std::optional<NodeIdentity>> target = CheckTarget(options.data_dir, command);
+  if (!target) return std::unexpected(target.error());
+
+  const std::string hash =
+      RestoredClusterHash(options, verified->cluster.cluster_id, verified->groups);
+  const ClusterState cluster =
+      RefoundWithShards(verified->cluster, verified->shards, hash.substr(0, kClusterIdBytes),
+                        MembersOf(options.members), options.replicas);
+  Result<DirectoryRewrite> rewrite = DirectoryRewrite::Begin(options.data_dir, *target,
+                                                             {.node_id = options.node,
+                                                              .cluster_id = "",
+                                                              .store_id = NewStoreId(*ports.rng),
+                                                              .bootstrap_hash = hash,
+                                                              .quarantine = "",
+                                                              .unfinished = std::string(command)},
+                                                             ports);
+  if (!rewrite) return std::unexpected(rewrite.error());
+  std::vector<MovingGroup> groups;
+  std::map<GroupId, std::vector<NodeId>> replicas;
+  for (const InspectedSnapshotGroup& wanted : verified->groups) {
+    if (wanted.group > kFirstDataGroup) {
+      replicas[wanted.group] = cluster.FindShard(wanted.group)->replicas;
+      if (!std::ranges::binary_search(replicas[wanted.group], options.node)) continue;
+    }
+    Result<MovingGroup> copied =
+        CopyGroup(rewrite->engine(), (*source)->snapshot(), wanted, ports.clock->WallNow());
+    if (!copied) return std::unexpected(copied.error());
+    groups.push_back(*std::move(copied));
+  }
+  if (rewrite->engine().log().Groups().size() != groups.size()) {
+    return NotEmpty(options.data_dir,
+                    "groups that an interrupted restore of another snapshot left");
+  }
+  if (Status done = rewrite->Finish(cluster, std::move(groups)); !done) {
+    return std::unexpected(done.error());
+  }
+  return RestoredDirectory{.snapshot = (*source)->snapshot().name(),
+                           .former_cluster_id = ToHex(verified->cluster.cluster_id),
+                           .cluster_id = ToHex(cluster.cluster_id),
+                           .groups = verified->groups,
+                           .replicas = std::move(replicas)};
+}
+
+Result<RestoredDirectory> RestoreSnapshot(const RestoreOptions& options) {
+  SystemClock clock;
+  SystemRng rng;
+  ProcessFatalHandler fatal;
+  MetricRegistry metrics;
+  return RestoreSnapshotOn({.clock = &clock, .rng = &rng, .fatal = &fatal, .metrics = &metrics},
+                           options);
+}
+
+}  // namespace seshat

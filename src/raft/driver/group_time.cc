@@ -1,0 +1,130 @@
+#include "driver/group_time.h"
+
+#include <algorithm>
+#include <chrono>
+
+namespace seshat {
+namespace {
+
+// Steering makes the clock faster or slower by one part in so many.
+constexpr int kSteeringShare = 100;
+// By how many percent reckoning may run ahead of the leader's time: two monotonic clocks differ a
+// little, and the leader steers.
+constexpr int kReckoningPercent = 3;
+// No word of a leader takes longer on its way.
+constexpr Duration kLateMax = std::chrono::seconds(5);
+// Wall clocks this close agree. Where the first ones to answer do not, the others have some time to
+// decide between them.
+constexpr Duration kAgreement = std::chrono::seconds(1);
+constexpr Duration kPatience = std::chrono::seconds(1);
+
+// A broken wall clock counts as 1970, or as the year 2189: nanoseconds fit into 64 bits up to then.
+// Never 0, which stands for "not known".
+Duration SinceEpoch(UnixMillis time) {
+  constexpr std::int64_t kMillisMax = INT64_MAX / 4 / 1'000'000 * 3;
+  return std::chrono::milliseconds(std::clamp<std::int64_t>(time.value, 1, kMillisMax));
+}
+
+UnixMillis ToMillis(Duration since_epoch) {
+  return {std::chrono::floor<std::chrono::milliseconds>(since_epoch).count()};
+}
+
+}  // namespace
+
+GroupTime::GroupTime(UnixMillis last_stamp, MonotonicTime now)
+    : time_(SinceEpoch(last_stamp)), at_(now), applied_(last_stamp), led_at_(now) {}
+
+void GroupTime::Advance(MonotonicTime now) {
+  if (now <= at_) return;
+  const Duration elapsed = now - at_;
+  const Duration share = elapsed / kSteeringShare;
+  const Duration steered = std::clamp(correction_, -share, share);
+  time_ += elapsed + steered;
+  correction_ -= steered;
+  at_ = now;
+}
+
+void GroupTime::RaiseTo(UnixMillis time, MonotonicTime now) {
+  Advance(now);
+  time_ = std::max(time_, SinceEpoch(time));
+}
+
+UnixMillis GroupTime::Current(MonotonicTime now) {
+  MutexLock lock(mutex_);
+  Advance(now);
+  return is_known_ ? ToMillis(time_) : UnixMillis{};
+}
+
+UnixMillis GroupTime::AtLeast(MonotonicTime now) {
+  MutexLock lock(mutex_);
+  Advance(now);
+  return ToMillis(time_);
+}
+
+UnixMillis GroupTime::OfGrant(UnixMillis leader_time, MonotonicTime now) {
+  if (leader_time.value <= 0) return Current(now);
+  MutexLock lock(mutex_);
+  return std::max(leader_time, applied_);
+}
+
+void GroupTime::OnApplied(UnixMillis stamp, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  applied_ = std::max(applied_, stamp);
+  RaiseTo(stamp, now);
+}
+
+void GroupTime::OnLeaderTime(UnixMillis time, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  Advance(now);
+  const Duration told = std::max(SinceEpoch(time), SinceEpoch(applied_));
+  // A word that was long on its way says less than what was reckoned since the one before. That is
+  // given up only as far as reckoning can be wrong.
+  const Duration reckoned = time_ - (at_ - led_at_) / 100 * kReckoningPercent;
+  const bool is_late = is_known_ && reckoned > told && reckoned < told + kLateMax;
+  time_ = is_late ? reckoned : told;
+  led_at_ = at_;
+  correction_ = Duration(0);
+  is_known_ = true;
+}
+
+void GroupTime::OnVoterTime(UnixMillis time, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  RaiseTo(time, now);
+  is_known_ = true;
+}
+
+void GroupTime::OnWallClock(NodeId voter, UnixMillis wall, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  wall_offsets_[voter] = SinceEpoch(wall) - now.since_boot;
+}
+
+void GroupTime::Steer(const Configuration& configuration, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  Advance(now);
+  // What is not known may be anything. So a majority's clocks show `low` or more, and a majority's
+  // `high` or less: the median of all is in between, whoever is away and whatever a few show.
+  const auto reading = [&](NodeId voter, int sign) SESHAT_REQUIRES(mutex_) {
+    const auto it = wall_offsets_.find(voter);
+    if (it == wall_offsets_.end()) return MonotonicTime{Duration::min()};
+    return MonotonicTime{sign * (it->second + now.since_boot)};
+  };
+  const auto quorum_reading = [&](int sign) SESHAT_REQUIRES(mutex_) {
+    return configuration
+        .QuorumTime([&](NodeId voter) SESHAT_REQUIRES(mutex_) { return reading(voter, sign); })
+        .since_boot;
+  };
+  const Duration low = quorum_reading(1);
+  if (low == Duration::min()) return;  // no majority has answered
+  const Duration high = -quorum_reading(-1);
+
+  if (!is_known_) {
+    if (!answered_at_) answered_at_ = now;
+    if (high - low > kAgreement && now < *answered_at_ + kPatience) return;
+    time_ = std::max(time_, low);
+    is_known_ = true;
+  }
+  correction_ = std::clamp(Duration(0), low - time_, high - time_);
+  led_at_ = at_;
+}
+
+}  // namespace seshat

@@ -1,0 +1,260 @@
+#include "seshat/replica/data_state_machine.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <new>
+#include <utility>
+
+#include "seshat/base/try.h"
+#include "seshat/keyspace/expiry_index.h"
+#include "seshat/replica/entry_checks.h"
+#include "seshat/replica/state_audit.h"
+
+namespace seshat {
+namespace {
+
+// A batch is closed at the first entry's end past this many commands.
+constexpr std::size_t kBatchCommandsMax = 4096;
+
+// Shard 1 is on every node, so no other node polls its events.
+std::size_t EventBytesMax(GroupId group) {
+  return group == kFirstDataGroup ? 0 : 16 << 20;
+}
+
+// When the first key is due; empty: none has an expiry.
+Result<std::optional<UnixMillis>> EarliestExpiry(const StateStore& store, GroupId group) {
+  Result<std::unique_ptr<StateView>> view = store.View(group);
+  if (!view) return std::unexpected(std::move(view).error());
+  return NextExpiry(**view, UnixMillis{0});
+}
+
+// Entries below kFeatureLevelBounded have no budget, and cannot be refused either.
+Status OutOfMemory(std::size_t held_bytes) {
+  return MakeError(ErrorCode::kResourceExhausted,
+                   fmt::format("out of memory: applying it takes at least {} MiB besides the "
+                               "caches. Start the node with a higher memory limit",
+                               (2 * held_bytes >> 20) + 1));
+}
+
+}  // namespace
+
+DataStateMachine::DataStateMachine(StateStore& store, const DataStateMachineOptions& options)
+    : store_(store),
+      rows_(MakeStoreRows(store, options.group)),
+      options_(options),
+      info_(std::make_shared<DataGroupInfo>(options.limits, EventBytesMax(options.group))),
+      on_large_command_([this] {
+        if (options_.large_commands == nullptr || large_command_lock_) return;
+        large_command_lock_.emplace(*options_.large_commands);
+      }) {}
+
+Result<std::unique_ptr<DataStateMachine>> DataStateMachine::Open(
+    StateStore& store, const DataStateMachineOptions& options) {
+  std::unique_ptr<DataStateMachine> machine(new DataStateMachine(store, options));
+  if (Status opened = machine->Reopen(); !opened) {
+    return std::unexpected(std::move(opened).error());
+  }
+  return machine;
+}
+
+Status DataStateMachine::Reopen() {
+  Result<AppliedState> applied = ReadAppliedState(store_, options_.group);
+  if (!applied) return std::unexpected(std::move(applied).error());
+  Result<std::optional<UnixMillis>> expiry = EarliestExpiry(store_, options_.group);
+  if (!expiry) return std::unexpected(std::move(expiry).error());
+  keyspace_.emplace(*rows_, *applied);
+  info_->hints.Reopen(*applied);
+  last_term_ = applied->term;
+  if (const auto changed = info_->changed_rows.load()) changed->LoseTrack();
+  info_->expiries.Clear();
+  info_->expiries.Lower(*expiry);
+  PublishCounts();
+  ForgetEvents();
+  return {};
+}
+
+void DataStateMachine::ForgetEvents() {
+  info_->events.Reset(applied().index, applied().revision);
+  if (const auto clients = info_->clients.load().lock()) clients->OnStateReplaced();
+}
+
+Result<StateFacts> DataStateMachine::Describe(const StateView& view) const {
+  const Result<AppliedState> applied = ReadAppliedState(view);
+  if (!applied) return std::unexpected(applied.error());
+  return StateFacts{.index = applied->index,
+                    .term = applied->term,
+                    .key_count = applied->KeyCount(),
+                    .digest = applied->Digest()};
+}
+
+std::unique_ptr<StateAudit> DataStateMachine::NewAudit() const {
+  info_->hints.ExpectSnapshot();
+  return MakeStateAudit(AuditedRows::kData);
+}
+
+Status DataStateMachine::Apply(std::vector<CommittedEntry> entries) {
+  keyspace_->ReportKeys(info_->reports_keys.load());
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    CommittedEntry& entry = entries[i];
+    const bool is_resumed = applied().next_entry_commands > 0;
+    Status status;
+    try {
+      status = ApplyEntry(entry);
+      if (status) EndEntry(entry, is_resumed || i + 1 == entries.size());
+    } catch (const std::bad_alloc&) {
+      status = OutOfMemory(keyspace_->changed_bytes() + answer_bytes_);
+    }
+    if (!status) {
+      large_command_lock_.reset();
+      answers_.clear();
+      return std::unexpected(
+          std::move(status).error().WithContext(EntryName(options_.group, entry.index)));
+    }
+    // The events of the parts that were written before the restart are gone.
+    if (is_resumed) ForgetEvents();
+  }
+  return {};
+}
+
+Status DataStateMachine::ApplyEntry(CommittedEntry& entry) {
+  if (Status status = CheckEntry(options_.group, entry); !status) return status;
+  // A restored snapshot is followed by another entry than the one it has a part of: a no-op.
+  const std::size_t first = std::exchange(keyspace_->applied().next_entry_commands, 0);
+  if (entry.type != EntryType::kNormal) return {};
+  keyspace_->AdoptRules({entry.feature_level, entry.command_bytes_max});
+  const UnixMillis time = keyspace_->BeginEntry(entry.stamp, entry.term);
+  for (std::size_t i = first; i < entry.commands.size(); ++i) {
+    if (i > first && IsBatchFull() && keyspace_->AtLevel(kFeatureLevelBounded)) WritePart(entry, i);
+    SESHAT_TRY(ApplyCommand(entry, i, time));
+  }
+  return {};
+}
+
+Status DataStateMachine::ApplyCommand(CommittedEntry& entry, std::size_t i, UnixMillis time) {
+  const bool has_waiter = !entry.waiters.empty() && entry.waiters[i] != nullptr;
+  // A read counts where its client waits, not on every replica.
+  const ApplyOptions options{.entry_time = time,
+                             .limits = options_.limits,
+                             .lookups = has_waiter ? &info_->lookups : nullptr,
+                             .on_large_command = &on_large_command_};
+  SESHAT_TRY_ASSIGN(Reply reply,
+                    ApplyDataCommand(entry.commands[i], *keyspace_, options, scratch_));
+  if (scratch_.kind == DataCommand::Kind::kExpire) {
+    info_->keys_expired.fetch_add(static_cast<std::uint64_t>(reply.integer),
+                                  std::memory_order_relaxed);
+  }
+  if (scratch_.kind == DataCommand::Kind::kMark) {
+    is_marked_ = true;
+  } else {
+    ++commands_in_batch_;
+  }
+  if (has_waiter) {
+    answer_bytes_ += MemoryOf(reply);
+    answers_.push_back({std::move(entry.waiters[i]), std::move(reply)});
+  }
+  return {};
+}
+
+void DataStateMachine::EndEntry(const CommittedEntry& entry, bool must_write) {
+  last_term_ = entry.term;
+  CollectEvents(entry.index);
+  if (!must_write && !is_marked_ && commands_in_batch_ < kBatchCommandsMax && !IsBatchFull())
+    return;
+  WriteBatch(entry.index, entry.term);
+  // A batch ends with the entry: elsewhere other entries would share it.
+  if (std::exchange(is_marked_, false)) {
+    info_->marks.Record({.index = entry.index, .digest = applied().Digest()});
+  }
+}
+
+bool DataStateMachine::IsBatchFull() const {
+  return keyspace_->changed_bytes() + answer_bytes_ >= options_.batch_bytes_max;
+}
+
+// The row `applied` still names the previous entry, and says how far this one has come. The entry
+// is committed, so reads and snapshots may see its first commands.
+void DataStateMachine::WritePart(const CommittedEntry& entry, std::size_t commands) {
+  AppliedState& state = keyspace_->applied();
+  state.next_entry_commands = static_cast<std::uint32_t>(commands);
+  WriteBatch(LogIndex(entry.index.value() - 1), last_term_);
+  state.next_entry_commands = 0;
+  state.term = entry.term;
+}
+
+void DataStateMachine::WriteBatch(LogIndex index, Term term) {
+  if (options_.sharing_groups != nullptr) {
+    keyspace_->LimitCache(options_.cache_bytes->load() / options_.sharing_groups->load());
+  }
+  KeyspaceBatch batch = keyspace_->TakeBatch(index, term);
+  keyspace_->events() = std::move(batch.events);  // of an unfinished entry: they wait for its end
+  info_->hints.BeforeWrite(applied());
+  const std::shared_ptr<ChangedRows> changed = info_->changed_rows.load();
+  std::vector<std::string> changed_keys;
+  if (changed != nullptr) changed_keys = changed->Select(batch.writes);
+  // However soon the node starts again, nobody gets in with rights that were taken back.
+  batch.writes.is_durable = !keyspace_->events().users.empty() ||
+                            std::ranges::any_of(events_, [](const EntryEvents& entry) {
+                              return !entry.events->users.empty();
+                            });
+  store_.Write(options_.group, std::move(batch.writes));
+  if (changed != nullptr) changed->Add(std::move(changed_keys));
+  info_->hints.AfterWrite(applied());
+  // Keys that were due while they were foreign have been passed over.
+  if (std::exchange(last_move_, applied().shard.last_move) != applied().shard.last_move) {
+    batch.earliest_expiry = UnixMillis{1};
+  }
+
+  // Only now: whoever scans after it was lowered must see what lowered it.
+  info_->expiries.Lower(batch.earliest_expiry);
+  PublishCounts();
+  TellClients();
+  info_->commands_applied.fetch_add(commands_in_batch_, std::memory_order_relaxed);
+  commands_in_batch_ = 0;
+  large_command_lock_.reset();
+  for (Answer& answer : answers_) AnswerWaiter(*answer.waiter, std::move(answer.reply));
+  answers_.clear();
+  answer_bytes_ = 0;
+}
+
+// By entry, because replicas end their batches at different entries.
+void DataStateMachine::CollectEvents(LogIndex index) {
+  ClientEvents& events = keyspace_->events();
+  if (events.empty()) return;
+  events_.push_back({.index = index,
+                     .revision = applied().revision,
+                     .events = std::make_shared<const ClientEvents>(std::exchange(events, {}))});
+}
+
+void DataStateMachine::TellClients() {
+  const bool has_events = !events_.empty();
+  const bool lacks_keys = commands_in_batch_ > 0 && !keyspace_->reports_keys();
+  info_->events.Append(std::exchange(events_, {}), applied().index, lacks_keys);
+  // Somebody began to listen while this batch was made, and may have read what was there before it.
+  const bool has_news = has_events || (lacks_keys && info_->reports_keys.load());
+  const bool is_new_term = std::exchange(told_term_, applied().term) != applied().term;
+  if (!has_news && (!is_new_term || applied().waiting_clients == 0)) return;
+  const std::shared_ptr<ClientEventListener> clients = info_->clients.load().lock();
+  if (clients == nullptr) return;
+  if (has_news) clients->OnEvents();
+  if (is_new_term && applied().waiting_clients > 0) clients->OnNewTerm();
+}
+
+void DataStateMachine::PublishCounts() {
+  for (std::size_t i = 0; i < info_->databases.size(); ++i) {
+    const int place = applied().places.PlaceOf(static_cast<int>(i));
+    const DatabaseState& database = applied().databases[static_cast<std::size_t>(place)];
+    info_->databases[i].key_count.store(database.ServedCount(), std::memory_order_relaxed);
+    info_->databases[i].volatile_count.store(database.volatile_count, std::memory_order_relaxed);
+  }
+  const ShardState& shard = applied().shard;
+  info_->needs_upkeep.store(
+      !shard.locks.empty() || !shard.decisions.empty() || applied().HasForeignKeys(),
+      std::memory_order_relaxed);
+  info_->waiting_clients.store(applied().waiting_clients, std::memory_order_relaxed);
+  if (options_.key_count != nullptr) {
+    options_.key_count->Set(static_cast<double>(applied().KeyCount()));
+  }
+}
+
+}  // namespace seshat

@@ -1,0 +1,137 @@
+// DataStateMachine: what a data group's committed entries are applied to: keys and values.
+//
+// It runs the commands of an entry over commands' Keyspace, writes them in atomic batches of
+// bounded size, and hands the replies to whoever proposed them on this node. It reads nothing but
+// the entries and the group's own keyspace, so all replicas come to the same bytes.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "seshat/apply/data_command.h"
+#include "seshat/apply/executor.h"
+#include "seshat/apply/slot_copy.h"
+#include "seshat/base/error.h"
+#include "seshat/base/mutex.h"
+#include "seshat/keyspace/keyspace.h"
+#include "seshat/keyspace/replicated_limits.h"
+#include "seshat/ports/metrics.h"
+#include "seshat/ports/state_store.h"
+#include "seshat/raft/state_machine.h"
+#include "seshat/replica/command_waiter.h"
+#include "seshat/replica/event_log.h"
+#include "seshat/replica/expiry_schedule.h"
+#include "seshat/replica/state_marks.h"
+
+namespace seshat {
+
+// What others may see of a data group's applied state.
+// Threads: thread-safe.
+struct DataGroupInfo {
+  explicit DataGroupInfo(const ReplicatedLimits& its_limits = {}, std::size_t event_bytes_max = 0)
+      : limits(its_limits), events(event_bytes_max) {}
+
+  const ReplicatedLimits limits;
+  struct Database {
+    std::atomic<std::uint64_t> key_count{0};
+    std::atomic<std::uint64_t> volatile_count{0};  // keys that have an expiry
+  };
+  std::array<Database, kDatabaseCount> databases;  // as SELECT knows them
+  std::atomic<std::uint64_t> commands_applied{0};  // since start; marks do not count
+  std::atomic<std::uint64_t> keys_expired{0};      // since start
+  KeyLookups lookups;                              // by this node, since start
+  ReadHints hints;
+  std::atomic<bool> needs_upkeep{false};  // it has locks, decisions or foreign keys
+  std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
+  ExpirySchedule expiries;
+  StateMarks marks;
+  EventLog events;
+  std::atomic<std::weak_ptr<ClientEventListener>> clients;
+  std::atomic<std::uint64_t> waiting_clients{0};  // of all nodes
+  // Whether clients of some node shall hear of every change (ClientEvents::changes).
+  std::atomic<bool> reports_keys{false};
+  // What this node has copied to another shard in the move of slots that it drives now.
+  std::atomic<std::uint64_t> keys_moved{0};
+};
+
+struct DataStateMachineOptions {
+  GroupId group = kFirstDataGroup;
+  // From the replicated settings, fixed when the cluster was founded: replicas must agree.
+  ReplicatedLimits limits;
+  Gauge* key_count = nullptr;  // storage_num_keys; null: not reported
+  // How many data groups share the node's memory, this one included. Null: it is alone.
+  const std::atomic<std::size_t>* sharing_groups = nullptr;
+  const std::atomic<std::size_t>* cache_bytes = nullptr;  // what they share; set both or neither
+  // Held from when a command turns out to be large until its batch is written, so that the shards
+  // of a node need the memory of one budget together. Null: the group is alone.
+  Mutex* large_commands = nullptr;
+  // A batch is written once its rows and replies take this much memory.
+  std::size_t batch_bytes_max = std::size_t{32} << 20;
+};
+
+// Threads: as StateMachine.
+class DataStateMachine final : public StateMachine {
+ public:
+  // Reads how far the group has come and, one seek for each slot in use, what will expire; every
+  // row, when its digest is not known. May block.
+  // Pre:      `store` has the group.
+  // Lifetime: the store outlives the state machine.
+  // Errors:   kCorruption; kFailedPrecondition when a newer version of Seshat wrote a row.
+  static Result<std::unique_ptr<DataStateMachine>> Open(StateStore& store,
+                                                        const DataStateMachineOptions& options);
+
+  LogIndex AppliedIndex() const override { return applied().index; }
+  UnixMillis GroupClock() const override { return applied().clock; }
+  Status Apply(std::vector<CommittedEntry> entries) override;
+  Status Reopen() override;
+  Result<StateFacts> Describe(const StateView& view) const override;
+  std::unique_ptr<StateAudit> NewAudit() const override;
+
+  // For Service::AddDataGroup.
+  std::shared_ptr<DataGroupInfo> info() const { return info_; }
+
+ private:
+  // A reply that may be handed over only once the batch it describes is written.
+  struct Answer {
+    std::unique_ptr<ProposalWaiter> waiter;
+    Reply reply;
+  };
+
+  DataStateMachine(StateStore& store, const DataStateMachineOptions& options);
+
+  Status ApplyEntry(CommittedEntry& entry);
+  Status ApplyCommand(CommittedEntry& entry, std::size_t i, UnixMillis time);
+  void EndEntry(const CommittedEntry& entry, bool must_write);
+  bool IsBatchFull() const;
+  void WritePart(const CommittedEntry& entry, std::size_t commands);
+  void WriteBatch(LogIndex index, Term term);
+  void CollectEvents(LogIndex index);
+  void TellClients();
+  void ForgetEvents();
+  void PublishCounts();
+  const AppliedState& applied() const { return keyspace_->applied(); }
+
+  StateStore& store_;
+  const std::unique_ptr<RowSource> rows_;
+  const DataStateMachineOptions options_;
+  std::optional<Keyspace> keyspace_;  // empty only while it is opened
+  const std::shared_ptr<DataGroupInfo> info_;
+  DataCommand scratch_;
+  std::uint64_t last_move_ = 0;      // as of the last batch
+  std::vector<EntryEvents> events_;  // of the batch
+  Term told_term_;                   // the last one that clients know of
+  std::size_t commands_in_batch_ = 0;
+  std::vector<Answer> answers_;  // likewise
+  std::size_t answer_bytes_ = 0;
+  Term last_term_;  // of the last entry that was applied whole
+  std::optional<MutexLock> large_command_lock_;
+  const std::function<void()> on_large_command_;
+  bool is_marked_ = false;  // by the entry that was applied last
+};
+
+}  // namespace seshat

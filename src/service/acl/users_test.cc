@@ -1,0 +1,349 @@
+// Users: what their rules say and mean, and what clients see of them.
+#include "acl/users.h"
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "handlers/node_commands.h"
+#include "seshat/commands/command_table.h"
+#include "seshat/keyspace/key_layout.h"
+#include "test_node.h"
+
+namespace seshat {
+namespace {
+
+using testing::AllOf;
+using testing::EndsWith;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::Not;
+using testing::StartsWith;
+
+using Words = std::vector<std::string_view>;
+
+// What ACL LIST shows of a new user that gets these rules, or the error.
+std::string Rules(const Words& words) {
+  UserRules rules;
+  if (const std::optional<std::string> problem = rules.Change(words)) return *problem;
+  EXPECT_EQ(UserRules::Decode(rules.Encode()).ToText(), rules.ToText());
+  return rules.ToText();
+}
+
+TEST(UserRulesTest, AreShownSoThatTheyCanBeSetAgain) {
+  EXPECT_EQ(Rules({}), "off resetchannels -@all");
+  EXPECT_EQ(Rules({"on", "nopass", "~*", "&*", "+@all"}), "on nopass ~* &* +@all");
+  EXPECT_EQ(Rules({"reset"}), "off sanitize-payload resetchannels -@all");
+  EXPECT_EQ(Rules({"~a", "%R~b", "%rw~c", "%W~b", "%W~d", "&x", "&y*"}),
+            "off ~a ~b ~c %W~d resetchannels &x &y* -@all");
+  EXPECT_EQ(Rules({"%R~*", "%W~*"}), "off ~* resetchannels -@all");
+  EXPECT_EQ(Rules({"( ~a", "+GET", ")", "(&*)"}),
+            "off resetchannels -@all (~a resetchannels -@all +get) (&* -@all)");
+  EXPECT_EQ(Rules({"(~a)", "clearselectors"}), "off resetchannels -@all");
+}
+
+TEST(UserRulesTest, ARuleForCommandsStandsForEarlierOnesAboutTheSame) {
+  const auto commands = [](const Words& words) {
+    return Rules(words).substr(std::string_view("off resetchannels ").size());
+  };
+  EXPECT_EQ(commands({"+memory|doctor", "+memory"}), "-@all +memory");
+  EXPECT_EQ(commands({"+@all", "-client", "+client|id", "+client|setname"}),
+            "+@all -client +client|id +client|setname");
+  EXPECT_EQ(commands({"+get", "-get", "+@read", "+get"}), "-@all +@read");
+  EXPECT_EQ(commands({"+get", "-get"}), "-@all");
+  EXPECT_EQ(commands({"-@all", "+select|0", "+select|0", "+select|1"}),
+            "-@all +select|0 +select|1");
+  EXPECT_EQ(commands({"+@all", "-debug", "+debug|object", "-migrate"}),
+            "+@all -debug +debug|object -migrate")
+      << "Redis's commands are known, whether they exist here or not";
+}
+
+TEST(UserRulesTest, ErrorsAreThoseOfRedis) {
+  const auto error = [](std::string_view rule, std::string_view what) {
+    return fmt::format("Error in ACL SETUSER modifier '{}': {}", rule, what);
+  };
+  for (std::string_view rule :
+       {"nonsense", "%X~a", "%~a", "%R", "~a b", "(nonsense)", ")", " ()", "+debug|", "%RR~a"}) {
+    EXPECT_EQ(Rules({rule}), error(rule, "Syntax error"));
+  }
+  for (std::string_view rule : {"+nosuch", "-nosuch", "+@nosuch", "+config|nosuch", "+get|a|b"}) {
+    EXPECT_EQ(Rules({rule}), error(rule, "Unknown command or category name in ACL"));
+  }
+  EXPECT_THAT(Rules({"~*", "~a"}), HasSubstr("Adding a pattern after the * pattern (or the 'allk"));
+  EXPECT_THAT(Rules({"&*", "&a"}), HasSubstr("Adding a pattern after the * pattern (or the 'allc"));
+  EXPECT_THAT(Rules({"+config|get|x"}), EndsWith("first-arg of a subcommand is not supported"));
+  EXPECT_THAT(Rules({"#abc"}), HasSubstr("The password hash must be exactly 64 characters"));
+  EXPECT_THAT(Rules({"<abc"}), HasSubstr("The password you are trying to remove from the user"));
+  EXPECT_EQ(Rules({"on", "(~a", "+get"}),
+            "Unmatched parenthesis in acl selector starting at '(~a'.");
+}
+
+// "ok", or what it is refused for.
+std::string Check(const Words& rules, const Words& command) {
+  UserRules user;
+  EXPECT_EQ(user.Change(rules), std::nullopt);
+  const auto spec = AllCommands().Resolve(command);
+  EXPECT_TRUE(spec.has_value());
+  const std::optional<Denial> denial = user.Check(**spec, command);
+  return denial ? std::string(denial->object) : "ok";
+}
+
+TEST(UserRulesTest, KeysMayBeReadOrChanged) {
+  const Words rules{"+@all", "%R~r*", "%W~w*", "~b*"};
+  EXPECT_EQ(Check(rules, {"GET", "r"}), "ok");
+  EXPECT_EQ(Check(rules, {"GET", "w"}), "w");
+  EXPECT_EQ(Check(rules, {"SET", "w", "v"}), "ok");
+  EXPECT_EQ(Check(rules, {"SET", "w", "v", "GET"}), "w");
+  EXPECT_EQ(Check(rules, {"SET", "r", "v"}), "r");
+  EXPECT_EQ(Check(rules, {"COPY", "r", "w"}), "ok");
+  EXPECT_EQ(Check(rules, {"COPY", "r", "r2"}), "r2");
+  EXPECT_EQ(Check(rules, {"TYPE", "w"}), "ok");
+  EXPECT_EQ(Check(rules, {"TYPE", "x"}), "x");
+  EXPECT_EQ(Check(rules, {"SORT", "r", "STORE", "r2"}), "r2");
+  EXPECT_EQ(Check({"+@all", "~c", "~STREAMS"},
+                  {"XREADGROUP", "COUNT", "1", "GROUP", "streams", "c", "STREAMS", "secret", ">"}),
+            "secret");
+  EXPECT_EQ(Check(rules, {"EVAL", "", "2", "b", "r"}), "r");
+  EXPECT_EQ(Check(rules, {"SESHAT.GETV", "w"}), "w");
+  EXPECT_EQ(Check(rules, {"SESHAT.CAS", "r", "0", "v"}), "r");
+}
+
+TEST(UserRulesTest, SelectorsDoNotAddUp) {
+  const Words rules{"(+get ~r)", "(+set ~w)"};
+  EXPECT_EQ(Check(rules, {"GET", "r"}), "ok");
+  EXPECT_EQ(Check(rules, {"SET", "w", "v"}), "ok");
+  EXPECT_EQ(Check(rules, {"GET", "w"}), "w");
+  EXPECT_EQ(Check(rules, {"DEL", "w"}), "del");
+}
+
+TEST(UserRulesTest, OfEveryCommandWithKeysItIsKnownWhatItDoesWithThem) {
+  for (const CommandSpec* spec : AllCommands().commands()) {
+    const bool has_keys = spec->keys.first > 0 || spec->keys.count_at > 0 || spec->find_keys;
+    if (!has_keys) continue;
+    Words command(12, "1");
+    command[0] = spec->full_name;
+    if (KeysOf(*spec, command).empty()) continue;
+    EXPECT_THAT(UsedKeysOf(*spec, command), Not(IsEmpty())) << spec->full_name;
+  }
+}
+
+class UsersTest : public testing::Test {
+ protected:
+  // A client that is this new user.
+  std::unique_ptr<TestClient> Enter(const std::string& name, std::vector<std::string> rules) {
+    rules.insert(rules.begin(), {"ACL", "SETUSER", name, "on", "nopass"});
+    EXPECT_EQ(admin_.Run(rules), "+OK\r\n");
+    auto client = std::make_unique<TestClient>(node_);
+    EXPECT_EQ(client->Run({"AUTH", name, "any"}), "+OK\r\n");
+    return client;
+  }
+
+  TestNode node_;
+  TestClient admin_{node_};
+};
+
+TEST_F(UsersTest, MayDoWhatTheirRulesSay) {
+  const auto bob = Enter("bob", {"+set", "+publish", "~a*", "&x"});
+
+  EXPECT_EQ(bob->Run({"SET", "a1", "v"}), "+OK\r\n");
+  EXPECT_EQ(bob->Run({"GET", "a1"}),
+            "-NOPERM this user has no permissions to run the 'get' command\r\n");
+  EXPECT_EQ(bob->Run({"SET", "b", "v"}),
+            "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n");
+  EXPECT_EQ(
+      bob->Run({"PUBLISH", "y", "text"}),
+      "-NOPERM this user has no permissions to access one of the channels used as arguments\r\n");
+  EXPECT_THAT(bob->Run({"ACL", "WHOAMI"}), HasSubstr("the 'acl|whoami' command"));
+  EXPECT_THAT(admin_.Run({"CLIENT", "LIST"}), HasSubstr("user=bob"));
+  EXPECT_EQ(bob->Run({"RESET"}), "+RESET\r\n");
+  EXPECT_EQ(bob->Run({"ACL", "WHOAMI"}), "$7\r\ndefault\r\n");
+}
+
+TEST_F(UsersTest, WhatSetUserChangesCountsForTheNextCommand) {
+  EXPECT_THAT(admin_.Pipeline({{"SET", "k", "v"},
+                               {"ACL", "SETUSER", "default", "-get"},
+                               {"GET", "k"},
+                               {"ACL", "SETUSER", "default", "+@all"},
+                               {"GET", "k"}}),
+              AllOf(StartsWith("+OK\r\n+OK\r\n-NOPERM "), EndsWith("+OK\r\n$1\r\nv\r\n")));
+}
+
+TEST_F(UsersTest, ScriptsHaveTheRightsOfWhoRunsThem) {
+  const auto bob = Enter("bob", {"+eval", "+get", "+exec", "+multi", "~a"});
+  const auto eval = [&](const std::string& script) { return bob->Run({"EVAL", script, "0"}); };
+
+  EXPECT_EQ(eval("return redis.call('get', 'a')"), "$-1\r\n");
+  EXPECT_THAT(eval("return redis.call('get', 'b')"),
+              StartsWith("-ERR The user executing the script can't access at least one of the"));
+  EXPECT_THAT(eval("return redis.call('del', 'a')"),
+              StartsWith("-ERR The user executing the script can't run this command or subcomm"));
+  EXPECT_EQ(eval("return {redis.acl_check_cmd('get', 'a'), redis.acl_check_cmd('get', 'b')}"),
+            "*2\r\n:1\r\n$-1\r\n");
+  EXPECT_THAT(bob->Pipeline({{"MULTI"}, {"EVAL", "return redis.call('del', 'a')", "0"}, {"EXEC"}}),
+              HasSubstr("-ERR The user executing the script can't run"));
+  EXPECT_THAT(admin_.Run({"ACL", "LOG", "1"}), AllOf(HasSubstr("lua"), HasSubstr("del")));
+}
+
+TEST_F(UsersTest, ExecLeavesOutWhatIsNotAllowedAnyMore) {
+  const auto bob = Enter("bob", {"+set", "+get", "+multi", "+exec", "~*"});
+  bob->Pipeline({{"MULTI"}, {"SET", "k", "v"}, {"GET", "k"}});
+  admin_.Run({"ACL", "SETUSER", "bob", "-set"});
+
+  EXPECT_EQ(bob->Run({"EXEC"}),
+            "*2\r\n-NOPERM ACLs rules changed between the moment the transaction was accumulated "
+            "and the EXEC call. This command is no longer allowed for the following reason: no "
+            "permission to execute the command or subcommand\r\n$-1\r\n");
+  bob->Pipeline({{"MULTI"}, {"GET", "k"}});
+  admin_.Run({"ACL", "SETUSER", "bob", "-exec"});
+  EXPECT_EQ(bob->Run({"EXEC"}),
+            "-EXECABORT Transaction discarded because of: NOPERM this user has no permissions to "
+            "run the 'exec' command\r\n");
+  EXPECT_THAT(bob->Pipeline({{"MULTI"}, {"DEL", "k"}, {"EXEC"}}), HasSubstr("'del' command"));
+}
+
+TEST_F(UsersTest, SortReadsOtherKeysOnlyForWhoMayReadAll) {
+  const auto bob = Enter("bob", {"(+sort +seshat.range ~list %W~*)"});
+  EXPECT_EQ(bob->Run({"SESHAT.RANGE", "v"}),
+            "-NOPERM SESHAT.RANGE needs the permission to read all keys\r\n");
+  EXPECT_EQ(bob->Run({"SORT", "list", "BY", "v*"}),
+            "-ERR BY option of SORT denied due to insufficient ACL permissions.\r\n");
+  EXPECT_EQ(bob->Run({"SORT", "list", "LIMIT", "0", "1", "GET", "v*"}),
+            "-ERR GET option of SORT denied due to insufficient ACL permissions.\r\n");
+  admin_.Run({"ACL", "SETUSER", "bob", "(+sort ~list %R~*)"});
+  EXPECT_EQ(bob->Run({"SORT", "list", "BY", "v*"}), "*0\r\n");
+}
+
+TEST_F(UsersTest, ConnectionsOfADeletedUserAreClosed) {
+  const auto bob = Enter("bob", {"+acl", "+blpop", "~*"});
+  const auto waiting = Enter("bob", {});
+  EXPECT_EQ(waiting->Run({"BLPOP", "k", "0"}), "");
+
+  EXPECT_EQ(bob->Run({"ACL", "DELUSER", "bob", "alice"}), ":1\r\n") << "it gets its reply";
+
+  EXPECT_TRUE(bob->closed);
+  EXPECT_TRUE(waiting->closed);
+  EXPECT_FALSE(admin_.closed);
+  EXPECT_THAT(admin_.Run({"AUTH", "bob", "any"}), StartsWith("-WRONGPASS"));
+  EXPECT_EQ(admin_.Run({"ACL", "DELUSER", "default"}),
+            "-ERR The 'default' user cannot be removed\r\n");
+}
+
+TEST_F(UsersTest, WhoHasJustBegunToWaitIsClosedAsWell) {
+  const auto bob = Enter("bob", {"+blpop", "~*"});
+  node_.group->leader = NodeId(2);
+  bob->Run({"BLPOP", "k", "0"});
+  node_.group->ApplyFromElsewhere(EncodedCommand({"seshat.setuser", "bob", ""}));
+  node_.loop.Run();
+  EXPECT_FALSE(bob->closed);
+  node_.transport.TakeCall().done(EncodeForwardReply({.status = ForwardReply::Status::kDone,
+                                                      .leader = kNoNode,
+                                                      .replies = {"+WAITING 1 0\r\n"},
+                                                      .message = {}}));
+  node_.loop.Run();
+  EXPECT_TRUE(bob->closed);
+}
+
+TEST_F(UsersTest, SubscribersAreClosedWhenTheyMayNotListenAnyMore) {
+  const auto bob = Enter("bob", {"+subscribe", "+psubscribe", "&a*", "&b"});
+  bob->Run({"SUBSCRIBE", "a1"});
+  bob->Run({"PSUBSCRIBE", "a*"});
+  admin_.Run({"ACL", "SETUSER", "bob", "resetchannels", "&a*"});
+  EXPECT_FALSE(bob->closed);
+  admin_.Run({"ACL", "SETUSER", "bob", "resetchannels", "&a1", "&a2"});
+  EXPECT_TRUE(bob->closed);
+}
+
+TEST_F(UsersTest, AreThoseOfAStateThatTakesThePlaceOfAnother) {
+  const auto bob = Enter("bob", {"+@all"});
+  const auto carol = Enter("carol", {"+@all", "~*"});
+  const std::string row(kUserRowPrefix);
+  StateBatch batch;
+  batch.ops = {{row + "bob", std::nullopt},
+               {row + "carol", UserRules().Encode()},
+               {row + "dave", UserRules().Encode()}};
+  node_.store.Write(kFirstDataGroup, std::move(batch));
+  ASSERT_TRUE(node_.group->machine->Reopen().has_value());
+
+  EXPECT_THAT(admin_.Run({"ACL", "USERS"}), Not(HasSubstr("bob")));
+  EXPECT_THAT(admin_.Run({"ACL", "USERS"}), HasSubstr("dave"));
+  EXPECT_TRUE(bob->closed);
+  EXPECT_THAT(carol->Run({"GET", "k"}), StartsWith("-NOPERM"));
+}
+
+TEST_F(UsersTest, ANodeThatFollowsAnswersWhenItKnowsThemItself) {
+  node_.group->leader = NodeId(2);
+  node_.group->grants_at_once = false;
+  admin_.Run({"ACL", "SETUSER", "bob", "on"});
+  TestTransport::PendingCall call = node_.transport.TakeCall();
+  call.done(EncodeForwardReply({.status = ForwardReply::Status::kDone,
+                                .leader = kNoNode,
+                                .replies = {"+OK\r\n"},
+                                .message = {}}));
+  node_.loop.Run();
+  EXPECT_EQ(admin_.Received(), "");
+  node_.group->GrantReads();
+  node_.loop.Run();
+  EXPECT_EQ(admin_.Received(), "+OK\r\n");
+}
+
+TEST_F(UsersTest, PasswordsLeaveTheNodeAsHashesOnly) {
+  node_.group->leader = NodeId(2);
+  admin_.Run({"ACL", "SETUSER", "bob", ">very-secret", "<old-secret"});
+  ASSERT_EQ(node_.transport.calls.size(), 1u);
+  const std::string& request = node_.transport.calls.front().request;
+  EXPECT_THAT(request, AllOf(HasSubstr("bob"), Not(HasSubstr("-secret"))));
+}
+
+TEST_F(UsersTest, SlowlogHasNoRules) {
+  admin_.Run({"CONFIG", "SET", "slowlog-log-slower-than", "0"});
+  admin_.Run({"ACL", "SETUSER", "bob", ">very-secret"});
+  EXPECT_THAT(admin_.Run({"SLOWLOG", "GET"}),
+              AllOf(HasSubstr("SETUSER\r\n$10\r\n(redacted)"), Not(HasSubstr("2bb80d")),
+                    Not(HasSubstr("very-secret"))));
+}
+
+TEST_F(UsersTest, HaveLimits) {
+  EXPECT_EQ(admin_.Run({"ACL", "SETUSER", "bob", "~" + std::string(16 << 10, 'x')}),
+            "-ERR the name and the rules of a user may take 16384 bytes\r\n");
+  EXPECT_EQ(admin_.Run({"ACL", "SETUSER", ""}), "-ERR a user needs a name\r\n");
+  EXPECT_EQ(admin_.Run({"ACL", "SETUSER", "a b"}),
+            "-ERR Usernames can't contain spaces or null characters\r\n");
+  EXPECT_EQ(admin_.Run({"ACL", "USERS"}), "*1\r\n$7\r\ndefault\r\n");
+}
+
+TEST(DefaultUserTest, HasTheConfiguredPasswordUntilItIsChanged) {
+  ServiceOptions options;
+  options.password = "configured";
+  TestNode node(options);
+  TestClient client(node);
+  EXPECT_THAT(client.Run({"GET", "k"}), StartsWith("-NOAUTH"));
+  EXPECT_EQ(client.Run({"AUTH", "configured"}), "+OK\r\n");
+  EXPECT_EQ(client.Run({"ACL", "SETUSER", "default", "-debug"}), "+OK\r\n");
+  EXPECT_EQ(client.Run({"AUTH", "configured"}), "+OK\r\n") << "other rules leave it as it is";
+  EXPECT_EQ(client.Run({"ACL", "SETUSER", "default", "resetpass", ">new"}), "+OK\r\n");
+  EXPECT_THAT(client.Run({"AUTH", "configured"}), StartsWith("-WRONGPASS"));
+  EXPECT_EQ(client.Run({"AUTH", "new"}), "+OK\r\n");
+}
+
+TEST(DefaultUserTest, IsAskedForAPasswordOnceItIsOff) {
+  TestNode node;
+  TestClient client(node);
+  client.Run({"ACL", "SETUSER", "default", "off"});
+  EXPECT_EQ(client.Run({"PING"}), "+PONG\r\n") << "who is there stays";
+  EXPECT_THAT(TestClient(node).Run({"PING"}), StartsWith("-NOAUTH"));
+}
+
+TEST(DefaultUserTest, StaysAsConfiguredWhereAnOperatorHasToGetIn) {
+  ServiceOptions options;
+  options.password = "configured";
+  options.default_user_recovery = true;
+  TestNode node(options);
+  TestClient client(node);
+  client.Run({"AUTH", "configured"});
+  EXPECT_EQ(client.Run({"ACL", "SETUSER", "default", "reset"}), "+OK\r\n");
+  EXPECT_EQ(client.Run({"AUTH", "configured"}), "+OK\r\n");
+  EXPECT_EQ(client.Run({"GET", "k"}), "$-1\r\n");
+}
+
+}  // namespace
+}  // namespace seshat

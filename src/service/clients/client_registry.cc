@@ -1,0 +1,136 @@
+#include "clients/client_registry.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <utility>
+
+#include "acl/users.h"
+
+namespace seshat {
+namespace {
+
+std::string_view FlagsOf(const ClientRecord& record) {
+  if (record.is_subscribed.load(std::memory_order_relaxed)) return "P";
+  if (record.commands_queued.load(std::memory_order_relaxed) >= 0) return "x";
+  if (record.is_waiting.load(std::memory_order_relaxed)) return "b";
+  return record.read_only.load(std::memory_order_relaxed) ? "r" : "N";
+}
+
+}  // namespace
+
+ClientRecord::Names ClientRecord::GetNames() const {
+  MutexLock lock(mutex_);
+  return names_;
+}
+
+void ClientRecord::SetName(std::string name) {
+  MutexLock lock(mutex_);
+  names_.name = std::move(name);
+}
+
+void ClientRecord::SetLibraryName(std::string name) {
+  MutexLock lock(mutex_);
+  names_.library_name = std::move(name);
+}
+
+void ClientRecord::SetLibraryVersion(std::string version) {
+  MutexLock lock(mutex_);
+  names_.library_version = std::move(version);
+}
+
+void ClientRecord::SetUser(std::shared_ptr<const User> user) {
+  MutexLock lock(mutex_);
+  user_ = std::move(user);
+}
+
+std::shared_ptr<const User> ClientRecord::GetUser() const {
+  MutexLock lock(mutex_);
+  return user_;
+}
+
+void ClientRecord::SetInbox(const std::shared_ptr<Inbox>& inbox) {
+  MutexLock lock(mutex_);
+  inbox_ = inbox;
+}
+
+std::shared_ptr<Inbox> ClientRecord::GetInbox() const {
+  MutexLock lock(mutex_);
+  return inbox_.lock();
+}
+
+void ClientRecord::Give(ClientOrder order) const {
+  if (const std::shared_ptr<Inbox> inbox = GetInbox()) inbox->Put(order);
+}
+
+std::shared_ptr<ClientRecord> ClientRegistry::Add(const PeerAddress& peer, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  if (records_.size() >= clients_max_) {
+    ++refused_;
+    return nullptr;
+  }
+  auto record = std::make_shared<ClientRecord>(++last_id_, peer, now, memory_);
+  records_.emplace(record->id, record);
+  return record;
+}
+
+void ClientRegistry::Remove(const ClientRecord& record) {
+  MutexLock lock(mutex_);
+  records_.erase(record.id);
+}
+
+std::size_t ClientRegistry::size() const {
+  MutexLock lock(mutex_);
+  return records_.size();
+}
+
+std::uint64_t ClientRegistry::accepted() const {
+  MutexLock lock(mutex_);
+  return last_id_;
+}
+
+std::uint64_t ClientRegistry::refused() const {
+  MutexLock lock(mutex_);
+  return refused_;
+}
+
+std::shared_ptr<const ClientRecord> ClientRegistry::Find(std::uint64_t id) const {
+  MutexLock lock(mutex_);
+  const auto found = records_.find(id);
+  return found == records_.end() ? nullptr : found->second;
+}
+
+std::vector<std::shared_ptr<const ClientRecord>> ClientRegistry::All() const {
+  MutexLock lock(mutex_);
+  std::vector<std::shared_ptr<const ClientRecord>> all;
+  all.reserve(records_.size());
+  for (const auto& [id, record] : records_) all.push_back(record);
+  return all;
+}
+
+std::string ClientInfoLine(const ClientRecord& record, std::size_t request_bytes,
+                           MonotonicTime now) {
+  const auto seconds_since = [&](MonotonicTime then) {
+    return std::chrono::duration_cast<std::chrono::seconds>(now - then).count();
+  };
+  const MonotonicTime active{Duration(record.last_active_ns.load(std::memory_order_relaxed))};
+  const CommandSpec* command = record.last_command.load(std::memory_order_relaxed);
+  const MemoryUsage memory = record.memory.usage();
+  const std::size_t queued = memory[MemoryUse::kRequests] / kRequestCopies + request_bytes;
+  const int commands_queued = record.commands_queued.load(std::memory_order_relaxed);
+  const ClientRecord::Names names = record.GetNames();
+  const std::shared_ptr<const User> user = record.GetUser();
+  return fmt::format(
+      "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={} sub=0 psub=0 ssub=0 "
+      "multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={} "
+      "tot-mem={} events=r cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
+      record.id, record.address.remote, record.address.local, names.name,
+      seconds_since(record.connected_at), seconds_since(active), FlagsOf(record),
+      record.database.load(std::memory_order_relaxed), commands_queued, queued, queued,
+      memory[MemoryUse::kOutput], memory.total() + request_bytes,
+      command == nullptr ? "NULL" : command->full_name, user == nullptr ? kDefaultUser : user->name,
+      record.resp_version.load(std::memory_order_relaxed), names.library_name,
+      names.library_version);
+}
+
+}  // namespace seshat

@@ -1,0 +1,108 @@
+// ClientRegistry: every client connection of this node, for CLIENT LIST, INFO and the limit on
+// their number.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "clients/inbox.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+#include "seshat/commands/command_spec.h"
+#include "seshat/resp/connection.h"
+#include "seshat/resp/memory_account.h"
+
+namespace seshat {
+
+class User;
+
+// What others may see of a connection.
+// Threads: thread-safe: written by its connection, read by all.
+class ClientRecord {
+ public:
+  ClientRecord(std::uint64_t client_id, const PeerAddress& peer, MonotonicTime now,
+               std::shared_ptr<MemoryAccount> account)
+      : id(client_id),
+        address(peer),
+        connected_at(now),
+        memory(std::move(account)),
+        last_active_ns(now.since_boot.count()) {}
+
+  struct Names {
+    std::string name;
+    std::string library_name;
+    std::string library_version;
+  };
+  Names GetNames() const SESHAT_EXCLUDES(mutex_);
+  void SetName(std::string name) SESHAT_EXCLUDES(mutex_);
+  void SetLibraryName(std::string name) SESHAT_EXCLUDES(mutex_);
+  void SetLibraryVersion(std::string version) SESHAT_EXCLUDES(mutex_);
+  void SetUser(std::shared_ptr<const User> user) SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<const User> GetUser() const SESHAT_EXCLUDES(mutex_);
+  // Of its connection, once that is there.
+  void SetInbox(const std::shared_ptr<Inbox>& inbox) SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<Inbox> GetInbox() const SESHAT_EXCLUDES(mutex_);  // null: it has gone
+  void Give(ClientOrder order) const SESHAT_EXCLUDES(mutex_);
+
+  // Threads: immutable.
+  const std::uint64_t id;
+  const PeerAddress address;
+  const MonotonicTime connected_at;
+
+  // Threads: thread-safe.
+  mutable ClientMemory memory;
+  std::atomic<std::int64_t> last_active_ns;
+  std::atomic<const CommandSpec*> last_command{nullptr};
+  std::atomic<int> resp_version{2};
+  std::atomic<bool> read_only{false};
+  std::atomic<bool> is_waiting{false};  // in a blocking command
+  std::atomic<bool> is_subscribed{false};
+  std::atomic<int> database{0};
+  std::atomic<int> commands_queued{-1};  // after MULTI; -1: outside of it
+
+ private:
+  mutable Mutex mutex_;
+  Names names_ SESHAT_GUARDED_BY(mutex_);
+  std::shared_ptr<const User> user_ SESHAT_GUARDED_BY(mutex_);
+  std::weak_ptr<Inbox> inbox_ SESHAT_GUARDED_BY(mutex_);
+};
+
+// Threads: thread-safe.
+class ClientRegistry {
+ public:
+  explicit ClientRegistry(std::size_t clients_max,
+                          std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>())
+      : clients_max_(clients_max), memory_(std::move(memory)) {}
+
+  // Null when there are clients_max already.
+  std::shared_ptr<ClientRecord> Add(const PeerAddress& peer, MonotonicTime now)
+      SESHAT_EXCLUDES(mutex_);
+  void Remove(const ClientRecord& record) SESHAT_EXCLUDES(mutex_);
+
+  std::size_t size() const SESHAT_EXCLUDES(mutex_);
+  std::uint64_t accepted() const SESHAT_EXCLUDES(mutex_);
+  std::uint64_t refused() const SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<const ClientRecord> Find(std::uint64_t id) const SESHAT_EXCLUDES(mutex_);
+  std::vector<std::shared_ptr<const ClientRecord>> All() const SESHAT_EXCLUDES(mutex_);
+
+ private:
+  const std::size_t clients_max_;
+  const std::shared_ptr<MemoryAccount> memory_;
+
+  mutable Mutex mutex_;
+  std::map<std::uint64_t, std::shared_ptr<ClientRecord>> records_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t last_id_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::uint64_t refused_ SESHAT_GUARDED_BY(mutex_) = 0;
+};
+
+// A line of CLIENT LIST without its line break, as Redis writes it. `request_bytes`: of the command
+// that it answers now. Source: Redis 7, CLIENT LIST.
+std::string ClientInfoLine(const ClientRecord& record, std::size_t request_bytes,
+                           MonotonicTime now);
+
+}  // namespace seshat

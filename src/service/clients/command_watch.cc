@@ -1,0 +1,235 @@
+#include "clients/command_watch.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <iterator>
+#include <utility>
+
+#include "handlers/node_commands.h"
+#include "service_context.h"
+#include "seshat/apply/data_command.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/check.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::string_view kRedacted = "(redacted)";
+// Source: Redis 7.0.15, slowlog.h and latency.h.
+constexpr std::size_t kArgumentsMax = 32;
+constexpr std::size_t kArgumentBytesMax = 128;
+constexpr std::size_t kSamplesMax = 160;
+
+// As Redis's MONITOR writes it: sdscatrepr.
+void AppendQuoted(std::string& line, std::string_view text) {
+  constexpr std::string_view kPlain = "\\\"\n\r\t\a\b";
+  constexpr std::string_view kLetters = "\\\"nrtab";
+  line += '"';
+  for (char c : text) {
+    if (const std::size_t place = kPlain.find(c); place != std::string_view::npos) {
+      line += '\\';
+      line += kLetters[place];
+    } else if (c >= ' ' && c <= '~') {
+      line += c;
+    } else {
+      line += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
+    }
+  }
+  line += '"';
+}
+
+std::vector<std::string> CutArguments(const std::vector<std::string_view>& arguments) {
+  const bool has_more = arguments.size() > kArgumentsMax;
+  const std::size_t shown = has_more ? kArgumentsMax - 1 : arguments.size();
+  std::vector<std::string> cut;
+  for (std::size_t i = 0; i < shown; ++i) {
+    std::string_view text = arguments[i];
+    cut.emplace_back(text.substr(0, kArgumentBytesMax));
+    if (text.size() > kArgumentBytesMax) {
+      cut.back() += fmt::format("... ({} more bytes)", text.size() - kArgumentBytesMax);
+    }
+  }
+  if (has_more) cut.push_back(fmt::format("... ({} more arguments)", arguments.size() - shown));
+  return cut;
+}
+
+// requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like them.
+bool IsSecretParameter(std::string_view name) {
+  std::string lower(name);
+  std::ranges::transform(lower, lower.begin(), ToLower);
+  return lower.contains("pass") || lower.contains("auth") || lower.contains("secret") ||
+         lower.ends_with("user");
+}
+
+}  // namespace
+
+std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments) {
+  std::vector<std::string_view> shown(arguments.begin(), arguments.end());
+  const auto redact = [&](std::size_t first, std::size_t count) {
+    for (std::size_t i = first; i < std::min(first + count, shown.size()); ++i) {
+      shown[i] = kRedacted;
+    }
+  };
+  const std::string_view name = spec.full_name;
+  if (name == "auth") redact(1, shown.size());
+  if (name == "acl|setuser") redact(2, shown.size());
+  if (name == "client|idempotency" && shown.size() > 3) redact(2, 1);
+  // Their arguments are another command, which may have a secret.
+  if (name == "acl|dryrun") redact(4, shown.size());
+  if (name.starts_with("command|getkeys")) redact(3, shown.size());
+  for (std::size_t i = 1; i + 1 < shown.size(); ++i) {
+    if (name == "hello" && EqualsIgnoringCase(arguments[i], "auth")) redact(i + 1, 2);
+    if (name == "config|set" && IsSecretParameter(arguments[i])) redact(i + 1, 1);
+  }
+  return shown;
+}
+
+void Monitors::Add(std::shared_ptr<Inbox> inbox) {
+  MutexLock lock(mutex_);
+  inboxes_.push_back(std::move(inbox));
+  any_.store(true, std::memory_order_relaxed);
+}
+
+void Monitors::Remove(const std::shared_ptr<Inbox>& inbox) {
+  MutexLock lock(mutex_);
+  std::erase(inboxes_, inbox);
+  any_.store(!inboxes_.empty(), std::memory_order_relaxed);
+}
+
+std::string Monitors::Line(UnixMillis now, int database, std::string_view caller,
+                           const CommandSpec& spec, Arguments arguments) {
+  std::string line =
+      fmt::format("{}.{:03}000 [{} {}]", now.value / 1000, now.value % 1000, database, caller);
+  for (std::string_view argument : ShownArguments(spec, arguments)) {
+    line += ' ';
+    AppendQuoted(line, argument);
+  }
+  return line;
+}
+
+void Monitors::Tell(std::string line) {
+  const auto message = std::make_shared<const Reply>(Reply::Simple(std::move(line)));
+  MutexLock lock(mutex_);
+  for (const std::shared_ptr<Inbox>& inbox : inboxes_) inbox->Put(message);
+}
+
+void SlowLog::Add(SlowCommand command, const CommandSpec& spec, Arguments arguments,
+                  std::size_t entries_max) {
+  command.arguments = CutArguments(ShownArguments(spec, arguments));
+  MutexLock lock(mutex_);
+  command.id = next_id_++;
+  newest_first_.push_front(std::move(command));
+  if (newest_first_.size() > entries_max) newest_first_.resize(entries_max);
+}
+
+std::vector<SlowCommand> SlowLog::Newest(std::size_t count) const {
+  MutexLock lock(mutex_);
+  const auto end =
+      newest_first_.begin() + static_cast<std::ptrdiff_t>(std::min(count, newest_first_.size()));
+  return {newest_first_.begin(), end};
+}
+
+std::size_t SlowLog::size() const {
+  MutexLock lock(mutex_);
+  return newest_first_.size();
+}
+
+void SlowLog::Clear() {
+  MutexLock lock(mutex_);
+  newest_first_.clear();
+}
+
+bool RefusedAccess::IsLike(const RefusedAccess& other) const {
+  constexpr std::int64_t kTogetherMs = 60'000;
+  return reason == other.reason && context == other.context && object == other.object &&
+         user == other.user && std::abs(at.value - other.at.value) <= kTogetherMs;
+}
+
+void AccessLog::Add(RefusedAccess refused, std::size_t entries_max) {
+  constexpr std::ptrdiff_t kCompared = 10;  // as in Redis
+  MutexLock lock(mutex_);
+  const auto end = newest_first_.begin() + std::min(kCompared, std::ssize(newest_first_));
+  const auto known = std::find_if(newest_first_.begin(), end, [&](const RefusedAccess& other) {
+    return refused.IsLike(other);
+  });
+  if (known != end) {
+    refused.count += known->count;
+    newest_first_.erase(known);
+  }
+  newest_first_.push_front(std::move(refused));
+  if (newest_first_.size() > entries_max) newest_first_.resize(entries_max);
+}
+
+std::vector<RefusedAccess> AccessLog::Newest(std::size_t count) const {
+  MutexLock lock(mutex_);
+  const auto end =
+      newest_first_.begin() + static_cast<std::ptrdiff_t>(std::min(count, newest_first_.size()));
+  return {newest_first_.begin(), end};
+}
+
+void AccessLog::Clear() {
+  MutexLock lock(mutex_);
+  newest_first_.clear();
+}
+
+void LatencyMonitor::Add(std::string_view event, UnixMillis now, Duration took) {
+  const Sample sample{
+      .at_s = now.value / 1000,
+      .took_ms = std::chrono::duration_cast<std::chrono::milliseconds>(took).count()};
+  MutexLock lock(mutex_);
+  Event& known = events_[std::string(event)];
+  known.max_ms = std::max(known.max_ms, sample.took_ms);
+  if (!known.samples.empty() && known.samples.back().at_s == sample.at_s) {
+    known.samples.back().took_ms = std::max(known.samples.back().took_ms, sample.took_ms);
+    return;
+  }
+  known.samples.push_back(sample);
+  if (known.samples.size() > kSamplesMax) known.samples.pop_front();
+}
+
+std::map<std::string, LatencyMonitor::Event, std::less<>> LatencyMonitor::Events() const {
+  MutexLock lock(mutex_);
+  return events_;
+}
+
+std::size_t LatencyMonitor::Clear() {
+  MutexLock lock(mutex_);
+  return std::exchange(events_, {}).size();
+}
+
+bool LatencyMonitor::Clear(std::string_view event) {
+  MutexLock lock(mutex_);
+  const auto found = events_.find(event);
+  if (found == events_.end()) return false;
+  events_.erase(found);
+  return true;
+}
+
+void NoteIfSlow(ServiceContext& context, const ClientRecord& client, const CommandSpec& spec,
+                Arguments arguments, Duration took) {
+  const RuntimeSettings& settings = context.settings;
+  if (settings.IsLate(took)) context.latency.Add("command", context.ports.clock->WallNow(), took);
+  if (!settings.IsSlow(took)) return;
+  context.slow_log.Add({.at = context.ports.clock->WallNow(),
+                        .took = took,
+                        .address = client.address.remote,
+                        .client_name = client.GetNames().name},
+                       spec, arguments, settings.slow_log_entries.load(std::memory_order_relaxed));
+}
+
+void NoteIfSlow(ServiceContext& context, const ClientRecord& client, std::string_view data_command,
+                Duration took) {
+  // Decoding costs more than to look.
+  if (!context.settings.IsSlow(took) && !context.settings.IsLate(took)) return;
+  DataCommand command;
+  SESHAT_CHECK(DecodeDataCommand(data_command, command).has_value());
+  for (std::string_view one : command.commands) NoteIfSlow(context, client, one, took);
+  if (command.kind != DataCommand::Kind::kClient) return;
+  if (const auto spec = AllCommands().Resolve(command.arguments)) {
+    NoteIfSlow(context, client, **spec, command.arguments, took);
+  }
+}
+
+}  // namespace seshat

@@ -1,0 +1,127 @@
+// What operators see of the commands as they run: MONITOR, SLOWLOG and LATENCY.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "clients/client_registry.h"
+#include "clients/inbox.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+#include "seshat/commands/command_spec.h"
+
+namespace seshat {
+
+struct ServiceContext;
+
+// The arguments as others may see them: passwords are "(redacted)".
+std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments);
+
+// The clients that see every command of this node.
+// Threads: thread-safe.
+class Monitors {
+ public:
+  void Add(std::shared_ptr<Inbox> inbox) SESHAT_EXCLUDES(mutex_);
+  void Remove(const std::shared_ptr<Inbox>& inbox) SESHAT_EXCLUDES(mutex_);
+  bool any() const { return any_.load(std::memory_order_relaxed); }
+  // `caller`: the client's address, or "lua" for what a script calls.
+  static std::string Line(UnixMillis now, int database, std::string_view caller,
+                          const CommandSpec& spec, Arguments arguments);
+  void Tell(std::string line) SESHAT_EXCLUDES(mutex_);
+
+ private:
+  std::atomic<bool> any_{false};  // so that who asks before each command needs no lock
+  Mutex mutex_;
+  std::vector<std::shared_ptr<Inbox>> inboxes_ SESHAT_GUARDED_BY(mutex_);
+};
+
+struct SlowCommand {
+  std::uint64_t id = 0;
+  UnixMillis at = {};
+  Duration took = {};
+  std::vector<std::string> arguments = {};  // long ones are cut
+  std::string address = {};
+  std::string client_name = {};
+};
+
+// Threads: thread-safe.
+class SlowLog {
+ public:
+  // The oldest go when there are more than `entries_max`. The id is given here.
+  void Add(SlowCommand command, const CommandSpec& spec, Arguments arguments,
+           std::size_t entries_max) SESHAT_EXCLUDES(mutex_);
+  std::vector<SlowCommand> Newest(std::size_t count) const SESHAT_EXCLUDES(mutex_);
+  std::size_t size() const SESHAT_EXCLUDES(mutex_);
+  void Clear() SESHAT_EXCLUDES(mutex_);
+
+ private:
+  mutable Mutex mutex_;
+  std::uint64_t next_id_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::deque<SlowCommand> newest_first_ SESHAT_GUARDED_BY(mutex_);
+};
+
+// What was refused to a client: ACL LOG.
+struct RefusedAccess {
+  std::string_view reason = {};   // "command", "key", "channel", "auth"
+  std::string_view context = {};  // "toplevel", "multi", "lua"
+  std::string object = {};        // what it wanted
+  std::string user = {};
+  UnixMillis at = {};       // the last time
+  std::string client = {};  // as in CLIENT LIST; empty: of another node
+  std::uint64_t count = 1;
+
+  // Redis counts those as one that come within a minute.
+  bool IsLike(const RefusedAccess& other) const;
+};
+
+// Threads: thread-safe.
+class AccessLog {
+ public:
+  // The oldest go when there are more than `entries_max`.
+  void Add(RefusedAccess refused, std::size_t entries_max) SESHAT_EXCLUDES(mutex_);
+  std::vector<RefusedAccess> Newest(std::size_t count) const SESHAT_EXCLUDES(mutex_);
+  void Clear() SESHAT_EXCLUDES(mutex_);
+
+ private:
+  mutable Mutex mutex_;
+  std::deque<RefusedAccess> newest_first_ SESHAT_GUARDED_BY(mutex_);
+};
+
+// How long events took that were over latency-monitor-threshold.
+// Threads: thread-safe.
+class LatencyMonitor {
+ public:
+  struct Sample {
+    std::int64_t at_s = 0;  // Unix time; the worst of each second counts
+    std::int64_t took_ms = 0;
+  };
+  struct Event {
+    std::deque<Sample> samples;  // the oldest first
+    std::int64_t max_ms = 0;
+  };
+
+  void Add(std::string_view event, UnixMillis now, Duration took) SESHAT_EXCLUDES(mutex_);
+  std::map<std::string, Event, std::less<>> Events() const SESHAT_EXCLUDES(mutex_);
+  std::size_t Clear() SESHAT_EXCLUDES(mutex_);  // returns how many events there were
+  bool Clear(std::string_view event) SESHAT_EXCLUDES(mutex_);
+
+ private:
+  mutable Mutex mutex_;
+  std::map<std::string, Event, std::less<>> events_ SESHAT_GUARDED_BY(mutex_);
+};
+
+// Notes for SLOWLOG and LATENCY what took longer than they want to know of.
+void NoteIfSlow(ServiceContext& context, const ClientRecord& client, const CommandSpec& spec,
+                Arguments arguments, Duration took);
+// The same for a DataCommand; each command of a transaction has the time of all.
+void NoteIfSlow(ServiceContext& context, const ClientRecord& client, std::string_view data_command,
+                Duration took);
+
+}  // namespace seshat

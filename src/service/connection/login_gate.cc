@@ -1,0 +1,166 @@
+#include "connection/login_gate.h"
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <string_view>
+#include <utility>
+
+#include "seshat/base/ascii_case.h"
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+constexpr Duration kLoginPollInterval = std::chrono::milliseconds(20);
+constexpr Duration kProvisionalLoginAfter = std::chrono::seconds(1);
+
+// Whether the command checks a password that is stored in the cluster.
+bool ChecksClusterPassword(const ServiceOptions& options, const CommandSpec& spec,
+                           Arguments arguments) {
+  if (!Has(spec.flags, CommandFlag::kNoAuth)) return false;
+  const auto is_stored = [&](std::string_view user) {
+    return !options.default_user_recovery || user != kDefaultUser;
+  };
+  if (spec.full_name == "auth")
+    return is_stored(arguments.size() > 2 ? arguments[1] : kDefaultUser);
+  if (spec.full_name != "hello") return false;
+  for (std::size_t i = 2; i + 2 < arguments.size(); ++i) {
+    if (EqualsIgnoringCase(arguments[i], "auth") && is_stored(arguments[i + 1])) return true;
+  }
+  return false;
+}
+
+bool LogsIn(const Session& session, const CommandSpec& spec, Arguments arguments) {
+  const ServiceOptions& options = session.context->options;
+  if (!session.in_transaction) return ChecksClusterPassword(options, spec, arguments);
+  return spec.full_name == "exec" &&
+         std::ranges::any_of(session.queued, [&](const QueuedCommand& queued) {
+           return ChecksClusterPassword(options, *queued.spec, queued.arguments.view());
+         });
+}
+
+}  // namespace
+
+// One read of shard 1. Threads: thread-safe.
+struct LoginGate::Barrier {
+  // kOpen and kClosed: it has succeeded, and tells whether clients needed a password then.
+  enum class State { kPending, kFailed, kOpen, kClosed };
+
+  // If it gives kPending, the connection is woken when that changes.
+  State Await() {
+    is_awaited.store(true);
+    return state.load();
+  }
+
+  MonotonicTime started_at;
+  std::atomic<State> state{State::kPending};
+  std::atomic<bool> is_awaited{false};
+};
+
+void LoginGate::Reset() {
+  const Users& users = session_.context->users;
+  const bool is_recovery = session_.context->options.default_user_recovery;
+  session_.BecomeUser(users.default_user(), is_recovery && users.IsOpen());
+  is_provisional_ = false;
+  needs_confirmation_ = !is_recovery && (!users.IsLoaded() || users.IsOpen());
+  connect_barrier_ = needs_confirmation_ && users.IsLoaded() ? StartBarrier() : nullptr;
+}
+
+LoginGate::Verdict LoginGate::Check(const CommandSpec& spec, Arguments arguments, bool is_next) {
+  const bool logs_in = LogsIn(session_, spec, arguments);
+  if (!logs_in && (!needs_confirmation_ || session_.authenticated || spec.full_name == "quit")) {
+    return Verdict::kPass;
+  }
+  if (logs_in && !is_next) return Verdict::kWait;
+  // The timeout is not restarted here, so that a pipeline waits only once.
+  if (!session_.context->users.IsLoaded()) return WaitOrRefuse();
+  const Verdict verdict = logs_in ? CheckWithPassword() : CheckWithoutPassword();
+  if (verdict != Verdict::kWait) {
+    password_barrier_ = nullptr;
+    waiting_since_.reset();
+  }
+  return verdict;
+}
+
+LoginGate::Verdict LoginGate::CheckWithPassword() {
+  using enum Barrier::State;
+  if (session_.context->options.reads_are_stale && !HasLeader()) return Verdict::kPass;
+  if (password_barrier_ == nullptr) password_barrier_ = StartBarrier();
+  const Barrier::State state = password_barrier_ == nullptr ? kFailed : password_barrier_->Await();
+  if (state == kOpen || state == kClosed) return Verdict::kPass;
+  if (state == kFailed) password_barrier_ = nullptr;
+  return WaitOrRefuse();
+}
+
+LoginGate::Verdict LoginGate::CheckWithoutPassword() {
+  using enum Barrier::State;
+  if (connect_barrier_ == nullptr) connect_barrier_ = StartBarrier();
+  const Barrier::State state = connect_barrier_ == nullptr ? kFailed : connect_barrier_->Await();
+  if (state == kOpen || state == kClosed) {
+    session_.authenticated = state == kOpen;
+    needs_confirmation_ = false;
+  } else if (state == kPending && HasLeader() &&
+             session_.context->ports.clock->Now() <
+                 connect_barrier_->started_at + kProvisionalLoginAfter) {
+    return Wait();
+  } else if (session_.IsAuthenticated()) {
+    is_provisional_ = true;
+  }
+  if (state != kPending) connect_barrier_ = nullptr;
+  return Verdict::kPass;
+}
+
+std::shared_ptr<LoginGate::Barrier> LoginGate::StartBarrier() const {
+  if (!HasLeader()) return nullptr;
+  auto barrier = std::make_shared<Barrier>();
+  barrier->started_at = session_.context->ports.clock->Now();
+  session_.context->router.CatchUp(
+      kFirstDataGroup, [barrier, weak_context = std::weak_ptr(session_.context),
+                        weak_inbox = std::weak_ptr(session_.inbox)](const Status& status) {
+        const auto context = weak_context.lock();
+        if (!status || context == nullptr) return barrier->state.store(Barrier::State::kFailed);
+        barrier->state.store(context->users.IsOpen() ? Barrier::State::kOpen
+                                                     : Barrier::State::kClosed);
+        if (!barrier->is_awaited.load()) return;
+        if (const auto inbox = weak_inbox.lock()) inbox->Put(ClientOrder::kGoOn);
+      });
+  return barrier;
+}
+
+bool LoginGate::HasLeader() const {
+  const GroupReplica replica = session_.context->router.FindReplica(kFirstDataGroup);
+  return replica.group != nullptr && replica.group->Leader() != kNoNode;
+}
+
+LoginGate::Verdict LoginGate::WaitOrRefuse() {
+  const ServiceContext& context = *session_.context;
+  const MonotonicTime now = context.ports.clock->Now();
+  if (!waiting_since_) waiting_since_ = now;
+  // The wait for a leader may be configured as 0. A read in flight has its own timeout.
+  const bool is_asking = password_barrier_ != nullptr && HasLeader();
+  const bool has_timed_out = !is_asking && now - *waiting_since_ >= context.options.leaderless_wait;
+  return has_timed_out || context.stopping.load() ? Verdict::kRefuse : Wait();
+}
+
+LoginGate::Verdict LoginGate::Wait() {
+  const MonotonicTime now = session_.context->ports.clock->Now();
+  if (std::exchange(*is_timer_set_, true)) return Verdict::kWait;
+  lane_.PushAt(now + kLoginPollInterval,
+               [is_set = is_timer_set_, weak = std::weak_ptr(session_.inbox)] {
+                 *is_set = false;
+                 if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kGoOn);
+               });
+  return Verdict::kWait;
+}
+
+Reply LoginGate::Refusal() const {
+  const ServiceContext& context = *session_.context;
+  if (!context.ports.cluster->Get()->IsBootstrapped()) return NotFoundedYet();
+  return NotApplied(context.users.IsLoaded()
+                        ? "cannot check the password: this node has no quorum or is catching up"
+                        : kUsersNotLoaded);
+}
+
+}  // namespace seshat

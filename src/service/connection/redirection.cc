@@ -1,0 +1,60 @@
+#include "connection/redirection.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string_view>
+#include <vector>
+
+#include "routing/node_survey.h"
+#include "seshat/base/host_port.h"
+#include "seshat/commands/command_table.h"
+
+namespace seshat {
+namespace {
+
+struct RedirectedSlot {
+  Slot slot = {};
+  const ShardRoute* route = nullptr;  // null: the command is not redirected
+};
+
+RedirectedSlot SlotToRedirect(const Session& session, const RoutingTable& table,
+                              const CommandSpec& spec, Arguments arguments) {
+  if (!session.WantsRedirection() || table.shards().empty()) return {};
+  if (session.in_transaction || !session.watched.empty() || session.retry.session != 0) return {};
+  const std::vector<std::string_view> keys = KeysOf(spec, arguments);
+  if (keys.empty()) return {};
+  const Slot slot = SlotOf(keys.front());
+  if (std::ranges::any_of(keys, [&](std::string_view key) { return SlotOf(key) != slot; })) {
+    return {};
+  }
+  return {slot, table.FindGroup(table.ShardOf(slot))};
+}
+
+}  // namespace
+
+bool RedirectsBySurvey(const Session& session, const RoutingTable& table, const CommandSpec& spec,
+                       Arguments arguments) {
+  const ShardRoute* const route = SlotToRedirect(session, table, spec, arguments).route;
+  return route != nullptr && !HasCurrentReplica(*route, session.context->options.node);
+}
+
+std::optional<Reply> RedirectionOf(const Session& session, const RoutingTable& table,
+                                   const CommandSpec& spec, Arguments arguments) {
+  const auto [slot, route] = SlotToRedirect(session, table, spec, arguments);
+  if (route == nullptr) return std::nullopt;
+  const NodeId self = session.context->options.node;
+  if (session.record->read_only.load(std::memory_order_relaxed) &&
+      Has(spec.flags, CommandFlag::kReadOnly) && HasCurrentReplica(*route, self)) {
+    return std::nullopt;
+  }
+  const ClusterMember* const leader =
+      table.state().FindMember(session.context->survey->LeaderOf(*route, self));
+  if (leader == nullptr || leader->id == self || leader->client_address.empty()) {
+    return std::nullopt;
+  }
+  const HostPort address = SplitHostPort(leader->client_address);
+  return Reply::Error(fmt::format("MOVED {} {}:{}", slot.value(), address.host, address.port));
+}
+
+}  // namespace seshat

@@ -1,0 +1,21 @@
+// Redirection: MOVED for clients that want to talk to leaders themselves.
+//
+// It only saves a hop. So a command is forwarded as usual whenever a redirection could do harm:
+// when it depends on its connection, has keys of several slots, or no leader is known.
+#pragma once
+
+#include <optional>
+
+#include "connection/session.h"
+#include "routing/router.h"
+
+namespace seshat {
+
+// Whether RedirectionOf goes by the NodeSurvey for this command.
+bool RedirectsBySurvey(const Session& session, const RoutingTable& table, const CommandSpec& spec,
+                       Arguments arguments);
+// "MOVED slot host:port". Nothing: this node serves the command.
+std::optional<Reply> RedirectionOf(const Session& session, const RoutingTable& table,
+                                   const CommandSpec& spec, Arguments arguments);
+
+}  // namespace seshat

@@ -1,0 +1,18 @@
+// Commands that ask each shard by itself and put the answers together, without a transaction.
+#pragma once
+
+#include "routing/shard_calls.h"
+#include "seshat/apply/data_command.h"
+
+namespace seshat {
+
+// DBSIZE, KEYS, RANDOMKEY, SESHAT.RANGE and WATCH.
+bool IsScattered(const CommandSpec& spec);
+
+// Each slot is read exactly once, also while slots move. Only SESHAT.RANGE locks, and so shows one
+// moment. After a reply that WhyTurnedAway knows, another attempt may succeed.
+// Pre: IsScattered(spec). Threads: on the lane.
+void Scatter(const ShardCalls& calls, const CommandSpec& spec, const DataCommand& command,
+             ShardCalls::Done done);
+
+}  // namespace seshat

@@ -1,0 +1,47 @@
+// ShardUpkeep: ends transactions whose coordinator has gone. For the shards that this node leads it
+// also moves slots as the shard map says, and removes keys that were left behind.
+// Source: docs/design.md#shards.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "cross_shard/slot_mover.h"
+#include "routing/shard_calls.h"
+
+namespace seshat {
+
+// Threads: owned by the lane's executor, which may block.
+class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
+ public:
+  ShardUpkeep(ShardCalls calls, ProposeToSystem propose)
+      : calls_(std::move(calls)), propose_(std::move(propose)) {}
+
+  // It goes on until the service stops. Thread-safe.
+  void Start();
+
+ private:
+  // A lock or a decision, and the shard that has it.
+  using Leftover = std::pair<GroupId, TransactionId>;
+
+  void Round();
+  void LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,
+                 std::set<Leftover>& seen);
+  // A follower watches the transactions that its leader coordinates. If the leader dies, their
+  // recovery begins during the election.
+  void WatchLeader(GroupId group, const GroupReplica& replica, std::set<Leftover>& seen);
+  // It keeps the shard from more such work until it is called.
+  ShardCalls::Done BeginWork(GroupId group);
+  void AskCoordinator(const TransactionId& id, UniqueFunction<void(bool is_open)> done);
+  void Resolve(const Leftover& leftover, ShardCalls::Done done);
+
+  const ShardCalls calls_;
+  const ProposeToSystem propose_;
+  // When each is to be looked at next; kNever: that is under way.
+  std::map<Leftover, MonotonicTime> leftovers_;
+  std::map<GroupId, MonotonicTime> work_;
+};
+
+}  // namespace seshat

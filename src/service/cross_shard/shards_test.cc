@@ -1,0 +1,416 @@
+// Commands across shards and moves of slots, on one node that leads all shards. Failures of nodes
+// and networks are the simulator's.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstdlib>
+
+#include "cross_shard/shard_transaction.h"
+#include "random_commands.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/cluster/shard_changes.h"
+#include "test_node.h"
+#include "test_shard.h"
+
+namespace seshat {
+namespace {
+
+using ::testing::HasSubstr;
+using Words = TestClient::Command;
+
+// The keys "b", "c" and "a" begin in the shards 1, 2 and 3.
+class ShardsTest : public ::testing::Test {
+ protected:
+  static ServiceOptions SmallChunks() {
+    ServiceOptions options;
+    options.move_chunk_bytes = 2000;
+    options.move_bytes_per_second_max = 1'000'000;
+    return options;
+  }
+
+  ShardsTest() {
+    for (const SlotRange range :
+         {SlotRange{Slot(5000), Slot(9999)}, SlotRange{Slot(10000), Slot(16383)}}) {
+      const GroupId id(groups_.size() + 1);
+      groups_.push_back(std::make_shared<TestGroup>(node_.loop, node_.store, id));
+      node_.service().AddDataGroup(id, groups_.back(), groups_.back()->machine->info());
+      Change({.shard = kFirstDataGroup, .slots = {range}, .replicas = {NodeId(1)}});
+      FinishMove();
+    }
+  }
+  ~ShardsTest() override {
+    for (const auto& group : groups_) group->DropWaiting();
+  }
+
+  AppliedState Applied(std::uint64_t shard) {
+    return *ReadAppliedState(node_.store, GroupId(shard));
+  }
+  bool IsMoving() { return !node_.cluster.Get()->moves.empty(); }
+
+  void Change(const ShardChange& change) {
+    ClusterState state = *node_.cluster.Get();
+    const Reply reply = ChangeShards(change, state);
+    ASSERT_FALSE(reply.IsError()) << reply.text;
+    node_.cluster.Publish(state);
+  }
+  // Lets time pass, and stands in for the system group.
+  void Pass(int ms) {
+    node_.loop.Advance(std::chrono::milliseconds(ms));
+    if (!IsMoving()) return;
+    const SlotMove move = node_.cluster.Get()->moves.front();
+    if (Applied(move.from.value()).shard.last_move != move.id) return;
+    Change({.kind = ShardChange::Kind::kFinishMove, .move = move.id});
+  }
+  void FinishMove() {
+    for (int i = 0; i < 1000 && IsMoving(); ++i) Pass(10);
+    ASSERT_FALSE(IsMoving());
+  }
+  void MoveKey(std::string_view key, std::uint64_t from, std::uint64_t to) {
+    Change({.kind = ShardChange::Kind::kMoveSlots,
+            .shard = GroupId(from),
+            .to = GroupId(to),
+            .slots = {SlotRange{SlotOf(key), SlotOf(key)}}});
+    FinishMove();
+  }
+  void MoveSomething(Random& random) {
+    const ShardPlacement from = node_.cluster.Get()->shards[random.Below(3)];
+    if (IsMoving() || from.slots.empty()) return;
+    Change({.kind = ShardChange::Kind::kMoveSlots,
+            .shard = from.group,
+            .to = GroupId(from.group.value() % 3 + 1),
+            .slots = from.slots.Highest(1 + random.Below(8000))});
+  }
+
+  // Its coordinator was an earlier start of this node.
+  const TransactionId lost_{NodeId(1), 99, 1, GroupId(2)};
+  void Step(std::uint64_t shard, const v1::ShardStep& step) {
+    groups_[shard - 1]->ApplyFromElsewhere(
+        EncodedCommand({std::string(kShardStep), step.SerializeAsString()}));
+  }
+  void Lock(std::uint64_t shard, std::string_view key, const TransactionId& id) {
+    v1::ShardStep step = StepOf(id);
+    *step.mutable_lock() =
+        ToProto(SlotLock{.holder = id, .scope = {.slots = {SlotRange{SlotOf(key), SlotOf(key)}}}});
+    Step(shard, step);
+  }
+  void DecideToDeleteA(const TransactionId& id) {
+    v1::ShardStep step = StepOf(id);
+    v1::ShardWrite& write = *step.mutable_decide()->add_writes();
+    write.set_shard(3);
+    write.add_roots()->set_row_key(ValueRowKey(RowKind::kValue, 0, "a"));
+    Step(2, step);
+  }
+
+  TestNode node_{SmallChunks()};
+  std::vector<std::shared_ptr<TestGroup>> groups_{node_.group};
+  TestClient client_{node_};
+  TestClient other_{node_};
+};
+
+// Whether one shard and several must give the same reply.
+bool IsComparable(const Words& command) {
+  const std::string& name = command[0];
+  return !name.starts_with("seshat") && !name.contains("rand") && name != "spop" &&
+         name != "scan" && name != "keys";
+}
+
+std::vector<Words> NextRequests(RandomCommands& commands) {
+  Random& random = commands.random();
+  std::vector<Words> requests;
+  bool may_block = false;
+  for (const std::size_t count = 1 + random.Below(4); requests.size() < count;) {
+    Words command = random.Chance(2, 3) ? commands.NextWrite() : commands.NextRead();
+    const CommandSpec* const spec = DataCommandTable().Find(command[0]);
+    if (spec == nullptr || !IsComparable(command)) continue;
+    may_block = may_block || Has(spec->flags, CommandFlag::kBlocking);
+    if (random.Chance(1, 5))
+      command.insert(command.begin(), {"EVAL", "return redis.pcall(unpack(ARGV))", "0"});
+    requests.push_back(std::move(command));
+  }
+  if (may_block || random.Chance(1, 2)) {
+    requests.insert(requests.begin(), {"MULTI"});
+    requests.push_back({"EXEC"});
+  }
+  return requests;
+}
+
+TEST_F(ShardsTest, RandomCommandsAnswerAsOnOneShardWhileSlotsMove) {
+  const char* const wanted = std::getenv("SESHAT_RANDOM_COMMANDS");
+  TestNode single;
+  TestClient model(single);
+  RandomCommands commands(1, RandomExpiries::kFarOrPast);
+
+  for (int i = 0; i < (wanted == nullptr ? 1500 : std::atoi(wanted)); ++i) {
+    MoveSomething(commands.random());
+    Pass(3);
+    single.loop.Advance(node_.loop.Now() - single.loop.Now());
+    const std::vector<Words> requests = NextRequests(commands);
+    ASSERT_EQ(client_.Pipeline(requests), model.Pipeline(requests))
+        << i << ::testing::PrintToString(requests).substr(0, 2000);
+  }
+
+  FinishMove();
+  Pass(1000);
+  EXPECT_GT(node_.cluster.Get()->shard_map_version, 20U);
+  for (std::uint64_t shard = 1; shard <= 3; ++shard) {
+    EXPECT_EQ(InconsistencyOf(node_.store.Contents(GroupId(shard))), "");
+    EXPECT_FALSE(groups_[shard - 1]->machine->info()->needs_upkeep);
+  }
+}
+
+TEST_F(ShardsTest, ALargeValueIsRenamedAndMovedWithItsPages) {
+  Words add = {"ZADD", "a"};
+  for (int i = 0; i < 3000; ++i)
+    add.insert(add.end(), {std::to_string(i), "member" + std::to_string(i)});
+  client_.Run(add);
+  const std::string members = client_.Run({"ZRANGE", "a", "0", "-1"});
+
+  EXPECT_EQ(client_.Run({"RENAME", "a", "b"}), "+OK\r\n");
+  MoveKey("b", 1, 2);
+
+  EXPECT_EQ(client_.Run({"ZRANGE", "b", "0", "-1"}), members);
+  EXPECT_EQ(client_.Run({"ZSCORE", "b", "member2999"}), "$4\r\n2999\r\n");
+  EXPECT_EQ(client_.Run({"ZUNIONSTORE", "a", "1", "b"}), ":3000\r\n");
+}
+
+TEST_F(ShardsTest, ReadsOfAllKeysSeeEachKeyOnceBeforeItsOldCopyIsRemoved) {
+  client_.Run({"MSET", "a", "1", "b", "2"});
+  MoveKey("a", 3, 2);
+  ASSERT_TRUE(Applied(3).HasForeignKeys());
+
+  EXPECT_EQ(client_.Run({"DBSIZE"}), ":2\r\n");
+  EXPECT_EQ(client_.Run({"KEYS", "a*"}), "*1\r\n$1\r\na\r\n");
+  EXPECT_THAT(client_.Run({"RANDOMKEY"}), HasSubstr("$1\r\n"));
+  EXPECT_THAT(client_.Run({"SESHAT.RANGE", "", "LIMIT", "1"}), HasSubstr("*1\r\n*3\r\n$1\r\na"));
+  EXPECT_THAT(client_.Run({"SCAN", "0"}),
+              HasSubstr(std::to_string(5000ULL << 32) + "\r\n*1\r\n$1\r\nb"));
+  EXPECT_EQ(client_.Run({"EVAL", "return #redis.call('keys', '*')", "0"}), ":2\r\n");
+}
+
+TEST_F(ShardsTest, ALongPipelineAcrossShardsTakesAFewRounds) {
+  std::vector<Words> pipeline;
+  std::string replies;
+  for (int i = 1; i <= 100; ++i) {
+    pipeline.insert(pipeline.end(), {{"INCR", "a"}, {"INCR", "c"}, {"EXISTS", "a"}});
+    replies += ":" + std::to_string(i) + "\r\n:" + std::to_string(i) + "\r\n:1\r\n";
+  }
+  const std::size_t before = groups_[1]->batches;
+
+  EXPECT_EQ(client_.Pipeline(pipeline), replies);
+  EXPECT_LT(groups_[1]->batches - before, 5U);
+}
+
+TEST_F(ShardsTest, AScriptMayMakeUpKeysFromRandomNumbers) {
+  EXPECT_EQ(
+      client_.Run(
+          {"EVAL", "for i = 1, 50 do redis.call('set', 'k' .. math.random(1e9), i) end", "0"}),
+      "$-1\r\n");
+  EXPECT_EQ(client_.Run({"DBSIZE"}), ":50\r\n");
+}
+
+TEST_F(ShardsTest, AScriptCannotPretendThatItWasTurnedAway) {
+  const Words call = {"EVAL", "redis.call('incr', 'b') return {err = ARGV[1]}", "0",
+                      ReplyOf(TurnedAway::kElsewhere).text};
+
+  EXPECT_THAT(client_.Run(call), HasSubstr("-ERR TRYAGAIN"));
+  EXPECT_EQ(client_.Run({"GET", "b"}), "$1\r\n1\r\n");
+}
+
+TEST_F(ShardsTest, WatchSeesAKeyThatCameAndWentInATransactionAcrossShards) {
+  EXPECT_EQ(client_.Run({"WATCH", "a", "c"}), "+OK\r\n");
+  other_.Pipeline({{"MULTI"}, {"MSET", "a", "1", "b", "1"}, {"DEL", "a"}, {"EXEC"}});
+
+  EXPECT_THAT(client_.Pipeline({{"MULTI"}, {"INCR", "b"}, {"EXEC"}}), HasSubstr("*-1\r\n"));
+  EXPECT_THAT(client_.Pipeline({{"WATCH", "a", "c"}, {"MULTI"}, {"INCR", "b"}, {"EXEC"}}),
+              HasSubstr("*1\r\n:2\r\n"));
+}
+
+TEST_F(ShardsTest, AClientsOwnNumberCountsOnceAfterItsKeyHasMoved) {
+  const std::string reply = client_.Run({"CLIENT", "IDEMPOTENCY", "BEGIN"});
+  const std::vector<Words> increment = {
+      {"CLIENT", "IDEMPOTENCY", reply.substr(1, reply.size() - 3), "1"}, {"INCR", "b"}};
+  client_.Pipeline(increment);
+
+  MoveKey("b", 1, 2);
+
+  EXPECT_EQ(other_.Pipeline(increment), "+OK\r\n:1\r\n");
+  EXPECT_EQ(client_.Run({"GET", "b"}), "$1\r\n1\r\n");
+}
+
+TEST_F(ShardsTest, AKeyExpiresInTheShardThatItHasMovedTo) {
+  client_.Run({"SET", "a", "1", "PX", "2000"});
+  MoveKey("a", 3, 2);
+  ASSERT_EQ(Applied(2).KeyCount(), 1U);
+
+  Pass(2000);
+
+  EXPECT_EQ(Applied(2).KeyCount() + Applied(3).KeyCount(), 0U);
+}
+
+TEST_F(ShardsTest, AClientWaitsForKeysOfSeveralShards) {
+  EXPECT_EQ(client_.Run({"BLPOP", "a", "c", "0"}), "");
+  Pass(40'000);
+  other_.Run({"RPUSH", "c", "x"});
+  EXPECT_EQ(client_.Received(), "*2\r\n$1\r\nc\r\n$1\r\nx\r\n");
+
+  EXPECT_EQ(client_.Run({"BLMOVE", "a", "c", "LEFT", "LEFT", "1"}), "");
+  Pass(1001);
+  EXPECT_EQ(client_.Received(), "*-1\r\n");
+}
+
+TEST_F(ShardsTest, APushWakesOneOfTheClientsThatWaitAcrossShards) {
+  std::vector<std::unique_ptr<TestClient>> workers;
+  for (int i = 0; i < 30; ++i) {
+    workers.push_back(std::make_unique<TestClient>(node_));
+    workers.back()->Run({"BLMOVE", "a", "{c}" + std::to_string(i), "LEFT", "LEFT", "0"});
+  }
+  workers.front()->Disconnect();
+
+  for (const auto& worker : std::span(workers).subspan(1)) {
+    const std::size_t before = groups_[2]->batches;
+    other_.Run({"RPUSH", "a", "x"});
+    Pass(10);
+    EXPECT_EQ(worker->Received(), "$1\r\nx\r\n");
+    EXPECT_LE(groups_[2]->batches - before, 5U);
+  }
+}
+
+TEST_F(ShardsTest, AWaitingClientFollowsItsKey) {
+  client_.Run({"BLPOP", "a", "0"});
+  MoveKey("a", 3, 2);
+  Pass(100);
+
+  other_.Run({"RPUSH", "a", "x"});
+
+  EXPECT_EQ(client_.Received(), "*2\r\n$1\r\na\r\n$1\r\nx\r\n");
+}
+
+TEST_F(ShardsTest, APipelineKeepsItsOrderBehindALockUntilTheLeaderEndsIt) {
+  Lock(2, "c", lost_);
+  Lock(3, "a", lost_);
+
+  EXPECT_EQ(client_.Pipeline({{"INCR", "a"}, {"INCR", "d"}}), "");  // "d" is in shard 3, too
+  EXPECT_EQ(other_.Run({"GET", "d"}), "$-1\r\n");
+  Pass(500);
+  DecideToDeleteA(lost_);  // too late
+  Pass(500);
+
+  EXPECT_EQ(client_.Received(), ":1\r\n:1\r\n");
+  EXPECT_EQ(other_.Run({"GET", "a"}), "$1\r\n1\r\n");
+}
+
+TEST_F(ShardsTest, TheHomesLeaderDeliversWhatALostCoordinatorHasDecided) {
+  client_.Run({"SET", "a", "1"});
+  Lock(2, "c", lost_);
+  Lock(3, "a", lost_);
+  DecideToDeleteA(lost_);
+
+  EXPECT_EQ(client_.Run({"GET", "a"}), "");
+  Pass(500);
+
+  EXPECT_EQ(client_.Received(), "$-1\r\n");
+  EXPECT_TRUE(Applied(2).shard.decisions.empty());
+}
+
+// The coordinator acknowledges a decided transaction also when it cannot reach a shard.
+TEST_F(ShardsTest, ReadsOfAllKeysWaitForADecidedTransaction) {
+  const std::string cursor = std::to_string(std::uint64_t{SlotOf("a").value()} << 32);
+  TransactionId id = lost_;
+  for (const Words& read :
+       {Words{"DBSIZE"}, Words{"KEYS", "*"}, Words{"RANDOMKEY"}, Words{"SCAN", cursor},
+        Words{"EVAL", "return redis.call('scan', ARGV[1])", "0", cursor}}) {
+    const std::string without_a = client_.Run(read);
+    client_.Run({"SET", "a", "1"});
+    ++id.number;
+    Lock(2, "c", id);
+    Lock(3, "a", id);
+    DecideToDeleteA(id);
+
+    EXPECT_EQ(client_.Run(read), "") << read[0];
+    Pass(500);
+
+    EXPECT_EQ(client_.Received(), without_a) << read[0];
+  }
+}
+
+TEST_F(ShardsTest, ScanEndsItsPageBeforeALockedSlot) {
+  client_.Run({"SET", "a", "1"});
+  Lock(3, "a", lost_);
+
+  EXPECT_THAT(client_.Run({"SCAN", std::to_string(10000ULL << 32)}),
+              HasSubstr(std::to_string(std::uint64_t{SlotOf("a").value()} << 32) + "\r\n*0"));
+}
+
+TEST_F(ShardsTest, DbsizeAndWatchDoNotWaitForTheLocksThatFollow) {
+  client_.Run({"SET", "a", "1"});
+  Lock(3, "a", lost_);
+  Lock(3, "a", {NodeId(1), 99, 2, GroupId(2)});
+  EXPECT_EQ(client_.Run({"DBSIZE"}), "");
+  EXPECT_EQ(other_.Run({"WATCH", "a"}), "");
+
+  v1::ShardStep unlock = StepOf(lost_);
+  unlock.mutable_finish();
+  Step(3, unlock);
+  Pass(1);
+
+  EXPECT_EQ(client_.Received(), ":1\r\n");
+  EXPECT_EQ(other_.Received(), "+OK\r\n");
+}
+
+TEST_F(ShardsTest, AReadWaitsOnWhenALockLastsForLong) {
+  client_.Run({"SET", "a", "1"});
+  Lock(3, "a", lost_);
+  groups_[1]->applies_at_once = false;  // the home cannot abort it
+  client_.Run({"WATCH", "a"});
+  Pass(1500);
+  EXPECT_EQ(client_.Received(), "");
+
+  groups_[1]->ApplyAll();
+  Pass(100);
+
+  EXPECT_EQ(client_.Received(), "+OK\r\n");
+}
+
+TEST_F(ShardsTest, WaitingForNewEntriesOfAStreamBeginsWithoutAReadIndex) {
+  Pass(1000);  // until the node follows the events of its new shards
+  groups_[2]->has_lease = false;
+  groups_[2]->grants_at_once = false;
+
+  EXPECT_EQ(client_.Run({"XREAD", "BLOCK", "0", "STREAMS", "a", "$"}), "");
+  EXPECT_THAT(other_.Run({"XADD", "a", "7", "field", "value"}), HasSubstr("7-0"));
+
+  EXPECT_THAT(client_.Received(), HasSubstr("7-0"));
+}
+
+TEST_F(ShardsTest, ALockedKeyDoesNotExpireEvenByWatch) {
+  client_.Run({"SET", "a", "1", "PX", "10"});
+  Lock(3, "a", lost_);
+  Pass(20);
+
+  groups_[2]->ApplyFromElsewhere(EncodedCommand({"WATCH", "a"}));
+
+  EXPECT_EQ(Applied(3).KeyCount(), 1U);
+}
+
+TEST_F(ShardsTest, ACopyOfSlotsEndsWhenDatabasesWereSwappedBeforeItsFirstPass) {
+  SlotCopy copy(node_.store, GroupId(3), SlotSet::All());
+  const DatabasePlaces before = Applied(3).places;
+
+  client_.Run({"SWAPDB", "0", "1"});
+
+  EXPECT_FALSE(copy.BeginPass(before));
+}
+
+TEST_F(ShardsTest, AMalformedStepChangesNothing) {
+  Lock(2, "c", lost_);
+  v1::ShardStep step = StepOf(lost_);
+  step.mutable_finish()->add_roots()->set_row_key(std::string(kAppliedRowKey));
+
+  Step(2, step);
+
+  EXPECT_TRUE(Applied(2).shard.Holds(lost_));
+}
+
+}  // namespace
+}  // namespace seshat

@@ -1,0 +1,254 @@
+#include "events/blocked_clients.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "events/event_feeds.h"
+#include "routing/io_lane.h"
+#include "routing/node_survey.h"
+#include "routing/shard_calls.h"
+#include "service_context.h"
+#include "seshat/apply/data_command.h"
+#include "seshat/apply/executor.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/keyspace/applied_state.h"
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::string_view kWaiting = "WAITING ";
+constexpr Duration kPauseAfterFailure = std::chrono::milliseconds(100);
+constexpr std::size_t kEarlyMax = 10'000;
+// A stream between two nodes that breaks is back sooner.
+constexpr Duration kPatienceWithSilence = std::chrono::milliseconds(700);
+
+Reply ReplyOfEndedShard() {
+  return OutcomeUnknown("the shard has ended, and this node missed the reply");
+}
+
+// A leader whose disk is nearly full takes it, too. Pre: on the lane.
+void WriteUntilApplied(const ShardCalls& calls, GroupId group,
+                       const std::vector<std::string>& command) {
+  if (calls.table()->FindGroup(group) == nullptr) return;
+  calls.Write(
+      group, 0, std::vector<std::string_view>(command.begin(), command.end()),
+      [calls, group, command](const Reply& reply) {
+        if (!reply.IsError() || calls.is_stopping()) return;
+        calls.lane().PushAt(calls.Now() + kPauseAfterFailure,
+                            [calls, group, command] { WriteUntilApplied(calls, group, command); });
+      },
+      ForwardKind::kUpkeep);
+}
+
+bool IsActiveFollower(const CoreStatus& status, NodeId node) {
+  const auto follower = std::ranges::find(status.followers, node, &FollowerStatus::id);
+  return follower != status.followers.end() && follower->recently_active;
+}
+
+std::string_view NameOf(WaitingEnd why) {
+  switch (why) {
+    case WaitingEnd::kTimeout:
+      return "TIMEOUT";
+    case WaitingEnd::kError:
+      return "ERROR";
+    case WaitingEnd::kGone:
+      break;
+  }
+  return "GONE";
+}
+
+}  // namespace
+
+std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_view encoded) {
+  std::string_view text = encoded;
+  if (text.empty() && reply.type == Reply::Type::kSimpleString) text = reply.text;
+  if (text.starts_with('+')) text = text.substr(1, text.size() - 3);
+  if (!text.starts_with(kWaiting)) return std::nullopt;
+  text.remove_prefix(kWaiting.size());
+  const std::size_t blank = std::min(text.find(' '), text.size() - 1);
+  const std::optional<std::int64_t> number = ParseInteger(text.substr(0, blank));
+  const std::optional<std::int64_t> timeout_ms = ParseInteger(text.substr(blank + 1));
+  if (!number || !timeout_ms) return std::nullopt;
+  constexpr std::int64_t kLongest = std::int64_t{100} * 365 * 24 * 3600 * 1000;
+  return WaitingReply{static_cast<std::uint64_t>(*number), std::min(*timeout_ms, kLongest)};
+}
+
+BlockedClients::BlockedClients(const std::shared_ptr<ServiceContext>& context,
+                               std::shared_ptr<IoLane> lane, GroupId group)
+    : context_(context),
+      node_(context->options.node),
+      first_session_(context->options.first_session),
+      lane_(std::move(lane)),
+      group_(group) {}
+
+void BlockedClients::Wait(std::uint64_t number, OnReply done) {
+  std::optional<Reply> reply;
+  {
+    MutexLock lock(mutex_);
+    const auto early = early_.find(number);
+    if (early != early_.end()) {
+      reply = std::move(early->second);
+      early_.erase(early);
+    } else if (has_ended_) {
+      reply = ReplyOfEndedShard();
+    } else {
+      waiting_.emplace(number, std::exchange(done, {}));
+      if (number <= lost_through_.value()) CheckWaiting(number);
+    }
+  }
+  if (reply) return done(*std::move(reply));
+  if (const auto context = context_.lock()) context->feeds->OnWaiting(group_);
+}
+
+void BlockedClients::End(std::uint64_t number, WaitingEnd why) {
+  if (why == WaitingEnd::kGone) {
+    MutexLock lock(mutex_);
+    waiting_.erase(number);
+    early_.erase(number);
+  }
+  Send({"seshat.endwaiting", std::to_string(number), std::string(NameOf(why))});
+}
+
+std::size_t BlockedClients::size() const {
+  MutexLock lock(mutex_);
+  return waiting_.size();
+}
+
+void BlockedClients::Send(std::vector<std::string> arguments) {
+  lane_->Push([weak = context_, lane = lane_, group = group_, arguments = std::move(arguments)] {
+    if (std::shared_ptr<ServiceContext> context = weak.lock()) {
+      WriteUntilApplied(ShardCalls(std::move(context), lane), group, arguments);
+    }
+  });
+}
+
+void BlockedClients::KeepWaiting(NodeId node, std::uint64_t first_session) {
+  Send({"seshat.keepwaiting", std::to_string(node.value()), std::to_string(first_session)});
+}
+
+void BlockedClients::CheckWaiting(std::uint64_t number) {
+  Send({"seshat.checkwaiting", std::to_string(number),
+        std::to_string(static_cast<std::int64_t>(first_session_))});
+}
+
+void BlockedClients::CheckNodes(ServiceContext& context, ShardGroup& group) {
+  if (!group.IsLeader()) return;
+  const CoreStatus status = group.GetStatus().core;
+  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
+  for (const NodeId node : FindWaitingNodes(context, status.term)) {
+    if (IsDeparting(*state, node)) {
+      DropIfSilent(node, Duration::zero());
+      continue;
+    }
+    // The question may queue behind large commands. Heartbeats have a stream of their own.
+    const bool is_active = IsActiveFollower(status, node);
+    AskNode(context, node, {},
+            [weak = weak_from_this(), node, is_active](const std::optional<NodeAnswer>& answer) {
+              const std::shared_ptr<BlockedClients> self = weak.lock();
+              if (self == nullptr) return;
+              if (answer) return self->OnNodeAnswer(node, answer->first_session);
+              if (!is_active) self->DropIfSilent(node, kPatienceWithSilence);
+            });
+  }
+}
+
+std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Term term) {
+  std::uint64_t after = 0;
+  {
+    MutexLock lock(mutex_);
+    if (std::exchange(term_, term) != term) {
+      nodes_.clear();
+      last_number_ = 0;
+    }
+    after = last_number_;
+  }
+  const Result<std::unique_ptr<StateView>> view = context.ports.store->View(group_);
+  if (!view) return {};  // the replica has just gone
+  const Result<std::vector<WaitingClient>> clients = ReadWaitingClients(**view, after);
+  const Result<AppliedState> applied = ReadAppliedState(**view);
+  if (!clients || !applied) {
+    Error error = clients ? applied.error() : clients.error();
+    context.ports.fatal->StopNode(std::move(error).WithContext("waiting clients"));
+    return {};
+  }
+  const WaitingNode unknown{.heard_at = context.ports.clock->Now()};
+  MutexLock lock(mutex_);
+  for (const WaitingClient& client : *clients) {
+    auto& kept = nodes_.try_emplace(client.node, unknown).first->second.kept_session;
+    if (kept && client.session - *kept >= kSessionsOfANode) kept.reset();  // of another start
+  }
+  // Past the deleted rows of clients that have come and gone, too.
+  last_number_ = applied->revision.value();
+  std::vector<NodeId> nodes;
+  for (const auto& [node, known] : nodes_) nodes.push_back(node);
+  return nodes;
+}
+
+void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
+  const std::shared_ptr<ServiceContext> context = context_.lock();
+  if (context == nullptr) return;
+  const MonotonicTime now = context->ports.clock->Now();
+  MutexLock lock(mutex_);
+  const auto known = nodes_.find(node);
+  if (known == nodes_.end()) return;
+  known->second.heard_at = now;
+  if (std::exchange(known->second.kept_session, first_session) == first_session) return;
+  KeepWaiting(node, first_session);
+}
+
+void BlockedClients::DropIfSilent(NodeId node, Duration timeout) {
+  const std::shared_ptr<ServiceContext> context = context_.lock();
+  if (context == nullptr) return;
+  MutexLock lock(mutex_);
+  const auto known = nodes_.find(node);
+  if (known == nodes_.end() || context->ports.clock->Now() - known->second.heard_at < timeout) {
+    return;
+  }
+  nodes_.erase(known);
+  KeepWaiting(node, 0);
+}
+
+void BlockedClients::OnNewTerm() {
+  KeepWaiting(node_, first_session_);
+}
+
+void BlockedClients::OnServed(std::span<const ServedClient> clients) {
+  for (const ServedClient& served : clients) {
+    if (served.session - first_session_ >= kSessionsOfANode) continue;
+    OnReply done;
+    {
+      MutexLock lock(mutex_);
+      const auto waiting = waiting_.find(served.number);
+      if (waiting == waiting_.end()) {
+        early_.emplace(served.number, served.reply);
+        if (early_.size() > kEarlyMax) early_.erase(early_.begin());
+        continue;
+      }
+      done = std::move(waiting->second);
+      waiting_.erase(waiting);
+    }
+    done(served.reply);
+  }
+}
+
+void BlockedClients::OnRepliesLost(Revision through) {
+  MutexLock lock(mutex_);
+  lost_through_ = std::max(lost_through_, through);
+  for (const auto& [number, done] : waiting_) {
+    if (number <= through.value()) CheckWaiting(number);
+  }
+}
+
+void BlockedClients::OnShardEnded() {
+  std::map<std::uint64_t, OnReply> lost;
+  {
+    MutexLock lock(mutex_);
+    has_ended_ = true;
+    lost.swap(waiting_);
+  }
+  for (auto& [number, done] : lost) done(ReplyOfEndedShard());
+}
+
+}  // namespace seshat

@@ -1,0 +1,101 @@
+// BlockedClients: this node's clients whose blocking command found nothing in a shard. They wait in
+// the shard's state (commands' waiting_clients.h); their replies are events of later log entries
+// (shard_feed.h).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/unique_function.h"
+#include "seshat/keyspace/client_events.h"
+#include "seshat/replica/shard_group.h"
+#include "seshat/resp/reply.h"
+
+namespace seshat {
+
+class IoLane;
+struct ServiceContext;
+
+// What the first reply of a client that waits says.
+struct WaitingReply {
+  std::uint64_t number = 0;
+  std::int64_t timeout_ms = 0;  // 0: for ever
+};
+// Nothing: it is a reply for the client. `encoded`, if not empty, stands for `reply`.
+// Pre: it is a blocking command's.
+std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_view encoded);
+
+// How a wait ends without what was waited for.
+enum class WaitingEnd { kTimeout, kError, kGone };
+
+// Threads: thread-safe.
+class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
+ public:
+  using OnReply = UniqueFunction<void(Reply)>;
+
+  // `lane` sends what the shard has to be told.
+  BlockedClients(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane,
+                 GroupId group);
+
+  // Calls `done` once: with the reply, on any thread, or before this returns if it
+  // has come already.
+  void Wait(std::uint64_t number, OnReply done) SESHAT_EXCLUDES(mutex_);
+  // Tells the shard, as often as it takes. kGone: no reply comes any more, and the client takes
+  // nothing from others.
+  void End(std::uint64_t number, WaitingEnd why) SESHAT_EXCLUDES(mutex_);
+  std::size_t size() const SESHAT_EXCLUDES(mutex_);
+
+  // Call it a few times a second. On the leader, it confirms the clients of nodes that are alive,
+  // and removes those of nodes that are silent, have restarted or are departing. May block.
+  void CheckNodes(ServiceContext& context, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
+
+  void OnServed(std::span<const ServedClient> clients) SESHAT_EXCLUDES(mutex_);
+  // Events were missed. Clients that began to wait up to `through` may have been served by them.
+  void OnRepliesLost(Revision through) SESHAT_EXCLUDES(mutex_);
+  void OnShardEnded() SESHAT_EXCLUDES(mutex_);
+  void OnNewTerm();
+
+ private:
+  // A node whose clients have waited in this term, as the leader knows it.
+  struct WaitingNode {
+    MonotonicTime heard_at = {};
+    std::optional<std::uint64_t> kept_session = {};  // what the shard was told last
+  };
+
+  std::vector<NodeId> FindWaitingNodes(ServiceContext& context, Term term) SESHAT_EXCLUDES(mutex_);
+  void OnNodeAnswer(NodeId node, std::uint64_t first_session) SESHAT_EXCLUDES(mutex_);
+  // It removes the node's clients unless the node was heard from within `timeout`.
+  void DropIfSilent(NodeId node, Duration timeout) SESHAT_EXCLUDES(mutex_);
+  void CheckWaiting(std::uint64_t number);
+  void Send(std::vector<std::string> arguments);
+  void KeepWaiting(NodeId node, std::uint64_t first_session);
+
+  const std::weak_ptr<ServiceContext> context_;  // it has this object
+  const NodeId node_;
+  const std::uint64_t first_session_;
+  const std::shared_ptr<IoLane> lane_;
+  const GroupId group_;
+
+  mutable Mutex mutex_;
+  std::map<std::uint64_t, OnReply> waiting_ SESHAT_GUARDED_BY(mutex_);
+  // Served before the connection knew its number. The oldest go when there are too many:
+  // their clients have gone.
+  std::map<std::uint64_t, Reply> early_ SESHAT_GUARDED_BY(mutex_);
+  Revision lost_through_ SESHAT_GUARDED_BY(mutex_);
+  bool has_ended_ SESHAT_GUARDED_BY(mutex_) = false;
+
+  // On the leader.
+  Term term_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t last_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // nodes_ covers clients up to it
+  std::map<NodeId, WaitingNode> nodes_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

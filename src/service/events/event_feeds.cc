@@ -1,0 +1,179 @@
+#include "events/event_feeds.h"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <variant>
+
+#include "events/shard_feed.h"
+#include "routing/node_survey.h"
+#include "service_context.h"
+
+namespace seshat {
+namespace {
+
+// An interest that somebody has announced counts for so long.
+constexpr Duration kInterestLifetime = std::chrono::seconds(5);
+constexpr Duration kInterestRenewal = std::chrono::seconds(1);
+// Events stay for one to two of these: enough to give up on a replica and ask the next ones.
+constexpr Duration kEventLifetime = std::chrono::seconds(10);
+
+}  // namespace
+
+Interest EventFeeds::InterestOfClients() const {
+  if (context_.tracking.HasClients()) return Interest::kKeys;
+  if (context_.subscriptions.empty()) return Interest::kReplies;
+  return context_.settings.keyspace_events.load() != 0 ? Interest::kKeys : Interest::kMessages;
+}
+
+// Clients that listen already began before this node knew of the shard, so they get all its events.
+const std::shared_ptr<ShardFeed>& EventFeeds::FeedOf(GroupId group) {
+  std::shared_ptr<ShardFeed>& feed = feeds_[group];
+  if (feed == nullptr) {
+    feed = std::make_shared<ShardFeed>(shared_context_.lock(), lane_, group, InterestOfClients());
+  }
+  return feed;
+}
+
+EventFeeds::Feeds EventFeeds::All() const {
+  MutexLock lock(mutex_);
+  return feeds_;
+}
+
+std::shared_ptr<ShardFeed> EventFeeds::Find(GroupId group) const {
+  MutexLock lock(mutex_);
+  const auto found = feeds_.find(group);
+  return found == feeds_.end() ? nullptr : found->second;
+}
+
+std::shared_ptr<BlockedClients> EventFeeds::BlockedIn(GroupId group) {
+  MutexLock lock(mutex_);
+  const bool is_new = !feeds_.contains(group);
+  std::shared_ptr<BlockedClients> blocked = FeedOf(group)->blocked();
+  if (is_new) FollowShards(context_.ports.clock->Now());
+  return blocked;
+}
+
+void EventFeeds::OnWaiting(GroupId group) {
+  if (const std::shared_ptr<ShardFeed> feed = Find(group)) feed->Poll();
+}
+
+void EventFeeds::AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) {
+  const std::shared_ptr<ShardFeed> feed = Find(group);
+  if (feed == nullptr) return done();
+  feed->AwaitChanges(context_, through, std::move(done));
+}
+
+bool EventFeeds::PrepareFor(Interest interest) {
+  bool is_new = false;
+  {
+    MutexLock lock(mutex_);
+    prepared_until_[interest] = context_.ports.clock->Now() + kInterestLifetime;
+    is_new = wanted_ < interest;
+  }
+  if (is_new) Refresh();
+  MutexLock lock(mutex_);
+  return std::ranges::all_of(feeds_,
+                             [&](const auto& feed) { return feed.second->interest() >= interest; });
+}
+
+void EventFeeds::FollowShards(MonotonicTime now) {
+  wanted_ = InterestOfClients();
+  for (const auto& [interest, until] : prepared_until_) {
+    if (now < until) wanted_ = std::max(wanted_, interest);
+  }
+  wants_keys_.store(wanted_ == Interest::kKeys, std::memory_order_relaxed);
+  const std::map<GroupId, GroupReplica> replicas = context_.router.Replicas();
+  for (const auto& [group, replica] : replicas) {
+    replica.info->clients.store(FeedOf(group));
+    replica.info->reports_keys.store(wanted_ == Interest::kKeys ||
+                                     context_.settings.keyspace_events.load() != 0 ||
+                                     (group != kFirstDataGroup && now < others_want_keys_until_));
+  }
+  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  if (wanted_ > Interest::kReplies) {
+    for (const ShardPlacement& shard : state->shards) FeedOf(shard.group);
+  }
+  // Not by the routing table: a replica may apply entries before the shard map is here.
+  for (const auto& [group, feed] : feeds_) {
+    ShardRoute route;
+    route.id = group;
+    if (replicas.contains(group)) route.replica = replicas.at(group);
+    if (const ShardPlacement* shard = state->FindShard(group)) route.replicas = shard->replicas;
+    feed->Follow(context_, route, wanted_);
+  }
+}
+
+void EventFeeds::Refresh() {
+  const MonotonicTime now = context_.ports.clock->Now();
+  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  bool requests_keys = false;
+  {
+    MutexLock lock(mutex_);
+    FollowShards(now);
+    requests_keys =
+        wanted_ == Interest::kKeys && state->shards.size() > 1 && now >= next_request_for_keys_;
+    if (requests_keys) next_request_for_keys_ = now + kInterestRenewal;
+  }
+  // Of all nodes: each may be the next one to be polled, or get a new shard.
+  if (requests_keys) {
+    for (const ClusterMember& member : state->members) {
+      AskNode(context_, member.id, {.wants_keys = true}, [](const std::optional<NodeAnswer>&) {});
+    }
+  }
+  for (const auto& [group, feed] : All()) feed->Poll();
+}
+
+void EventFeeds::Tick() {
+  Refresh();
+  const MonotonicTime now = context_.ports.clock->Now();
+  const bool drops = now >= next_drop_;
+  if (drops) next_drop_ = now + kEventLifetime;
+  for (const auto& [group, replica] : context_.router.Replicas()) {
+    if (drops) replica.info->events.DropOld();
+    if (replica.info->waiting_clients.load(std::memory_order_relaxed) > 0) {
+      BlockedIn(group)->CheckNodes(context_, *replica.group);
+    }
+  }
+  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  const bool is_departing = IsDeparting(*state, context_.options.node);
+  if (!is_departing_.exchange(is_departing) && is_departing) ReleaseBlockedClients();
+  for (const auto& [group, feed] : All()) {
+    feed->AnswerPolls(context_);
+    if (group == kFirstDataGroup || !state->HasEnded(group)) continue;
+    feed->blocked()->OnShardEnded();
+    MutexLock lock(mutex_);
+    feeds_.erase(group);
+  }
+}
+
+void EventFeeds::Leave() {
+  if (!is_stopping_.exchange(true)) ReleaseBlockedClients();
+}
+
+// A connection that blocks after the order has arrived sees is_leaving.
+void EventFeeds::ReleaseBlockedClients() {
+  for (const auto& client : context_.clients.All()) client->Give(ClientOrder::kLeaveQueue);
+}
+
+void EventFeeds::RecordKeysForOthers() {
+  MutexLock lock(mutex_);
+  const MonotonicTime now = context_.ports.clock->Now();
+  if (std::exchange(others_want_keys_until_, now + kInterestLifetime) <= now) FollowShards(now);
+}
+
+void EventFeeds::OnQuestion(NodeId from, std::string_view request,
+                            UniqueFunction<void(std::string)> reply) {
+  const auto decoded = DecodeQuestion(request);
+  if (const auto* const question = std::get_if<NodeQuestion>(&decoded)) {
+    if (question->wants_keys) RecordKeysForOthers();
+    return reply(EncodeNodeAnswer(AnswerNodeQuestion(context_, *question)));
+  }
+  const auto* const poll = std::get_if<EventPoll>(&decoded);
+  const std::shared_ptr<ShardFeed> feed = poll == nullptr ? nullptr : Find(poll->group);
+  if (feed == nullptr) return reply("");
+  if (poll->next_interest == Interest::kKeys) RecordKeysForOthers();
+  feed->OnPoll(context_, from, *poll, std::move(reply));
+}
+
+}  // namespace seshat

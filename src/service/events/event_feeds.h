@@ -1,0 +1,90 @@
+// EventFeeds: this node's ShardFeeds, and what its clients want of them. A shard has one if it has
+// a replica here, or once a client wants its events. Source: docs/design.md#event-feeds.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "events/blocked_clients.h"
+#include "routing/peer_questions.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+#include "seshat/base/unique_function.h"
+
+namespace seshat {
+
+class ShardFeed;
+
+// A feed that lags must not hold up replies, and with them locks, for long.
+inline constexpr Duration kWaitForChangesMax = std::chrono::milliseconds(200);
+
+// Threads: thread-safe. Its lock comes before that of a feed.
+class EventFeeds {
+ public:
+  // `lane` sends what shards have to be told.
+  EventFeeds(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane)
+      : context_(*context), shared_context_(context), lane_(std::move(lane)) {}
+
+  // Never null, whether this node has a replica of the shard or not.
+  std::shared_ptr<BlockedClients> BlockedIn(GroupId group) SESHAT_EXCLUDES(mutex_);
+  // A client has begun to wait there.
+  void OnWaiting(GroupId group) SESHAT_EXCLUDES(mutex_);
+
+  // A client is about to listen. False: some shard's events would still be missed; ask again soon.
+  bool PrepareFor(Interest interest) SESHAT_EXCLUDES(mutex_);
+  // Whether clients of this node hear of changes of keys.
+  bool wants_keys() const { return wants_keys_.load(std::memory_order_relaxed); }
+  // Another node has applied a write. Calls `done` once this node's clients have been told of the
+  // shard's changes `through` that index, or the shard is out of reach. `done` runs on any thread,
+  // maybe under a lock: it must only hand work on.
+  void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done)
+      SESHAT_EXCLUDES(mutex_);
+  // Call it when a replica has come, or somebody may have begun or ceased to listen to keys.
+  void Refresh() SESHAT_EXCLUDES(mutex_);
+  // Call it a few times a second. May block.
+  void Tick() SESHAT_EXCLUDES(mutex_);
+  // The node stops: its blocked clients leave their queues and are disconnected.
+  void Leave();
+  // Whether the node is about to be removed from the cluster (IsDeparting).
+  bool is_departing() const { return is_departing_.load(); }
+  // Whether it is departing or stops. No client may stay blocked then.
+  bool is_leaving() const { return is_departing() || is_stopping_.load(); }
+
+  // Pre: IsPeerQuestion(request).
+  void OnQuestion(NodeId from, std::string_view request, UniqueFunction<void(std::string)> reply)
+      SESHAT_EXCLUDES(mutex_);
+
+ private:
+  using Feeds = std::map<GroupId, std::shared_ptr<ShardFeed>>;
+
+  Interest InterestOfClients() const;
+  const std::shared_ptr<ShardFeed>& FeedOf(GroupId group) SESHAT_REQUIRES(mutex_);
+  Feeds All() const SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<ShardFeed> Find(GroupId group) const SESHAT_EXCLUDES(mutex_);
+  void FollowShards(MonotonicTime now) SESHAT_REQUIRES(mutex_);
+  void RecordKeysForOthers() SESHAT_EXCLUDES(mutex_);
+  void ReleaseBlockedClients();
+
+  ServiceContext& context_;  // it has this object
+  const std::weak_ptr<ServiceContext> shared_context_;
+  const std::shared_ptr<IoLane> lane_;
+  std::atomic<bool> wants_keys_{false};
+  std::atomic<bool> is_departing_{false};
+  std::atomic<bool> is_stopping_{false};
+
+  mutable Mutex mutex_;
+  Feeds feeds_ SESHAT_GUARDED_BY(mutex_);
+  Interest wanted_ SESHAT_GUARDED_BY(mutex_) = Interest::kReplies;
+  std::map<Interest, MonotonicTime> prepared_until_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime others_want_keys_until_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime next_request_for_keys_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime next_drop_;  // only Tick uses it
+};
+
+}  // namespace seshat

@@ -1,0 +1,389 @@
+// Clients of a node that has no replica of their shard: events, topology, redirection, WAIT.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "routing/peer_questions.h"
+#include "test_node.h"
+
+namespace seshat {
+namespace {
+
+using namespace std::chrono_literals;
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
+
+// Shard 2 has all slots. It is on nodes 2 and 3, and node 2 leads it. Clients use node 1.
+class RemoteShardTest : public ::testing::Test {
+ protected:
+  static constexpr GroupId kShard{2};
+
+  RemoteShardTest() {
+    for (std::uint64_t id : {1, 2, 3}) StartNode(id);
+    AddReplica(2);
+    AddReplica(3);
+  }
+  ~RemoteShardTest() override {
+    for (auto& [id, replica] : replicas_) replica->DropWaiting();
+    if (lost_leader_ != nullptr) lost_leader_->DropWaiting();
+  }
+
+  void StartNode(std::uint64_t id) {
+    ServiceOptions options;
+    options.node = NodeId(id);
+    options.first_session = ++starts_ * kSessionsOfANode;
+    nodes_[id] = std::make_unique<TestNode>(options);
+    nodes_[id]->group->self = NodeId(id);
+    Place({NodeId(2), NodeId(3)});
+  }
+  // On no nodes: there is no such shard yet.
+  void Place(const std::vector<NodeId>& voters) {
+    for (auto& [id, node] : nodes_) {
+      ClusterState state = *node->cluster.Get();
+      state.shards.resize(1);
+      state.shards[0].slots = {};
+      if (!voters.empty()) {
+        state.shards.push_back({.group = kShard, .slots = SlotSet::All(), .replicas = voters});
+      }
+      node->cluster.Publish(std::move(state));
+    }
+  }
+  void AddReplica(std::uint64_t id) {
+    TestNode& node = *nodes_[id];
+    AppliedState with_all_slots;  // without an entry it would have none
+    with_all_slots.index = LogIndex(1);
+    StateBatch batch;
+    batch.ops.push_back({std::string(kAppliedRowKey), EncodeAppliedState(with_all_slots)});
+    node.store.Write(kShard, std::move(batch));
+    const auto replica = std::make_shared<TestGroup>(node.loop, node.store, kShard);
+    replica->self = NodeId(id);
+    replica->leader = NodeId(2);
+    replica->applies_at_once = false;
+    replicas_[id] = replica;
+    node.service().AddDataGroup(kShard, replica, replica->machine->info());
+    for (const std::string& command : log_) replica->ApplyFromElsewhere(command);
+  }
+  void LoseLeader() {
+    cut_off_.insert(2);
+    lost_leader_ = replicas_.extract(2).mapped();
+    replicas_[3]->leader = NodeId(3);
+    replicas_[3]->term = Term(8);
+  }
+  void Commit(Proposal proposal, const TestGroup* proposer) {
+    log_.push_back(proposal.command);
+    for (auto& [id, replica] : replicas_) {
+      if (replica.get() != proposer) {
+        replica->ApplyFromElsewhere(log_.back());
+        continue;
+      }
+      replica->proposals.push_back(std::exchange(proposal, {}));
+      replica->ApplyAll();
+    }
+  }
+  void Write(const std::vector<std::string>& command) {
+    Proposal proposal;
+    proposal.command = EncodedCommand(command);
+    Commit(std::move(proposal), nullptr);
+  }
+  void Carry(std::uint64_t from, TestTransport::PendingCall call) {
+    ++calls_;
+    const std::uint64_t to = call.to.value();
+    const bool is_poll = IsPeerQuestion(call.request) &&
+                         std::holds_alternative<EventPoll>(DecodeQuestion(call.request));
+    const auto is_lost = [=, this] {
+      return cut_off_.contains(from) || cut_off_.contains(to) || (is_poll && loses_polls_);
+    };
+    if (is_lost()) return call.done(MakeError(ErrorCode::kUnavailable, "not connected"));
+    nodes_[to]->service().OnCall(
+        NodeId(from), call.request,
+        [is_lost, done = std::move(call.done)](std::string bytes) mutable {
+          if (is_lost()) return done(MakeError(ErrorCode::kOutcomeUnknown, "the stream broke"));
+          done(std::move(bytes));
+        });
+  }
+  void Pass(Duration time) {
+    for (; time > 0ms; time -= 10ms) {
+      for (auto& [id, node] : nodes_) {
+        node->loop.Advance(10ms);
+        for (auto& call : std::exchange(node->transport.calls, {})) Carry(id, std::move(call));
+      }
+      for (auto& [id, replica] : replicas_) {
+        for (auto& each : std::exchange(replica->proposals, {}))
+          Commit(std::move(each), replica.get());
+      }
+    }
+  }
+  std::string Ask(TestClient& client, TestClient::Command command) {
+    std::string reply = client.Run(std::move(command));
+    for (int i = 0; i < 50 && reply.empty(); ++i) reply = Heard(client, 10ms);
+    return reply;
+  }
+  std::string Heard(TestClient& client, Duration time = 2s) {
+    Pass(time);
+    return client.Received();
+  }
+  void ListenToSets(TestClient& client) {
+    ASSERT_EQ(Ask(client, {"CONFIG", "SET", "notify-keyspace-events", "E$"}), "+OK\r\n");
+    ASSERT_THAT(Ask(client, {"SUBSCRIBE", "__keyevent@0__:set"}), HasSubstr("subscribe"));
+  }
+  // The messages about keys of one letter each.
+  static std::string SetsOf(std::string_view keys) {
+    std::string messages;
+    for (char key : keys) {
+      messages += "*3\r\n$7\r\nmessage\r\n$18\r\n__keyevent@0__:set\r\n$1\r\n";
+      messages += {key, '\r', '\n'};
+    }
+    return messages;
+  }
+  std::uint64_t WaitingInShard() { return replicas_[3]->machine->info()->waiting_clients; }
+
+  std::map<std::uint64_t, std::unique_ptr<TestNode>> nodes_;
+  std::map<std::uint64_t, std::shared_ptr<TestGroup>> replicas_;
+  std::shared_ptr<TestGroup> lost_leader_;
+  std::vector<std::string> log_;
+  std::set<std::uint64_t> cut_off_;
+  bool loses_polls_ = false;
+  std::uint64_t starts_ = 0;
+  int calls_ = 0;
+};
+
+TEST_F(RemoteShardTest, NothingIsAskedOrRecordedOnceNobodyListens) {
+  TestClient client(*nodes_[1]);
+  ListenToSets(client);
+  client.Disconnect();
+  Pass(12s);
+  calls_ = 0;
+
+  Write({"SET", "a", "1"});
+  Pass(5s);
+
+  EXPECT_EQ(calls_, 0);
+  EXPECT_TRUE(replicas_[2]->machine->info()->events.Read({}).entries.empty());
+}
+
+TEST_F(RemoteShardTest, ASubscriberHearsAllBehindItsReplyAndNothingOlder) {
+  TestClient elsewhere(*nodes_[2]);
+  ListenToSets(elsewhere);
+  Write({"SET", "a", "1"});
+  TestClient client(*nodes_[1]);
+
+  ListenToSets(client);
+  Write({"SET", "b", "1"});
+
+  EXPECT_EQ(Heard(client), SetsOf("b"));
+}
+
+TEST_F(RemoteShardTest, EventsGoOnAtAnotherReplica) {
+  TestClient client(*nodes_[1]);
+  ListenToSets(client);
+  Write({"SET", "a", "1"});
+  EXPECT_EQ(Heard(client, 30s), SetsOf("a"));
+
+  Write({"SET", "b", "1"});
+  LoseLeader();
+  Write({"SET", "c", "1"});
+  Write({"SET", "d", "1"});
+
+  EXPECT_EQ(Heard(client), SetsOf("bcd"));
+}
+
+TEST_F(RemoteShardTest, EventsComeOnceWhileAReplicaComesAndGoes) {
+  TestClient client(*nodes_[1]);
+  ListenToSets(client);
+  Write({"SET", "a", "1"});
+  EXPECT_EQ(Heard(client), SetsOf("a"));
+
+  AddReplica(1);
+  Place({NodeId(1), NodeId(2), NodeId(3)});
+  loses_polls_ = true;
+  Write({"SET", "b", "1"});
+  EXPECT_EQ(Heard(client), SetsOf("b"));
+
+  replicas_.erase(1);
+  Write({"SET", "c", "1"});
+  Place({NodeId(2), NodeId(3)});
+  loses_polls_ = false;
+  EXPECT_EQ(Heard(client), SetsOf("c"));
+}
+
+TEST_F(RemoteShardTest, ANewShardIsHeardFromItsFirstEntry) {
+  TestClient elsewhere(*nodes_[2]);
+  ListenToSets(elsewhere);
+  Place({});
+  TestClient client(*nodes_[1]);
+  ListenToSets(client);
+
+  Write({"SET", "a", "1"});
+  Place({NodeId(2), NodeId(3)});
+
+  EXPECT_EQ(Heard(client), SetsOf("a"));
+}
+
+TEST_F(RemoteShardTest, ATrackingClientForgetsAllKeysAfterAGap) {
+  TestClient client(*nodes_[1]);
+  Write({"SET", "a", "0"});
+  Ask(client, {"HELLO", "3"});
+  ASSERT_EQ(Ask(client, {"CLIENT", "TRACKING", "ON", "BCAST"}), "+OK\r\n");
+  Write({"SET", "a", "1"});
+  EXPECT_EQ(Heard(client), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n");
+
+  loses_polls_ = true;
+  Write({"SET", "a", "2"});
+  Pass(25s);
+  loses_polls_ = false;
+
+  EXPECT_EQ(Heard(client), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
+}
+
+TEST_F(RemoteShardTest, AReplyWaitsForItsInvalidationButNotForEver) {
+  TestClient reader(*nodes_[1]);
+  TestClient writer(*nodes_[1]);
+  Ask(reader, {"HELLO", "3"});
+  ASSERT_EQ(Ask(reader, {"CLIENT", "TRACKING", "ON", "BCAST"}), "+OK\r\n");
+  loses_polls_ = true;
+
+  writer.Run({"SET", "a", "1"});
+
+  EXPECT_EQ(Heard(writer, 150ms), "");
+  EXPECT_EQ(Heard(writer, 1s), "+OK\r\n");
+}
+
+TEST_F(RemoteShardTest, TrackingBeginsWithoutAShardThatIsDownAndForgetsAllWhenItIsBack) {
+  TestClient client(*nodes_[1]);
+  Ask(client, {"HELLO", "3"});
+  loses_polls_ = true;
+
+  EXPECT_EQ(Ask(client, {"CLIENT", "TRACKING", "ON"}), "");
+  EXPECT_EQ(Heard(client, 4s), "+OK\r\n");
+  loses_polls_ = false;
+
+  EXPECT_EQ(Heard(client), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
+}
+
+TEST_F(RemoteShardTest, AWaitingClientIsServedByTheNextLeader) {
+  TestClient client(*nodes_[1]);
+  ASSERT_EQ(Ask(client, {"BZPOPMIN", "q", "0"}), "");
+
+  LoseLeader();
+  Write({"ZADD", "q", "1.5", "x"});
+
+  EXPECT_EQ(Heard(client), "*3\r\n$1\r\nq\r\n$1\r\nx\r\n$3\r\n1.5\r\n");
+}
+
+TEST_F(RemoteShardTest, AfterAGapOnlyTheClientWhoseReplyWasLostIsToldSo) {
+  TestClient first(*nodes_[1]);
+  TestClient second(*nodes_[1]);
+  Ask(first, {"BLPOP", "q", "0"});
+  Ask(second, {"BLPOP", "q", "0"});
+
+  loses_polls_ = true;
+  Write({"RPUSH", "q", "x"});
+  Pass(25s);
+  loses_polls_ = false;
+
+  EXPECT_THAT(Heard(first), StartsWith("-UNKNOWN outcome"));
+  Write({"RPUSH", "q", "y"});
+  EXPECT_EQ(Heard(second), "*2\r\n$1\r\nq\r\n$1\r\ny\r\n");
+}
+
+TEST_F(RemoteShardTest, TheWaitingClientsOfASilentNodeAreForgotten) {
+  TestClient client(*nodes_[1]);
+  Ask(client, {"BLPOP", "q", "0"});
+  Pass(5s);
+  ASSERT_EQ(WaitingInShard(), 1U);
+
+  cut_off_.insert(1);
+  Pass(2s);
+
+  EXPECT_EQ(WaitingInShard(), 0U);
+  cut_off_.clear();
+  EXPECT_EQ(Heard(client), "-CLUSTERDOWN this node was away; not applied\r\n");
+}
+
+TEST_F(RemoteShardTest, TheWaitingClientsOfAnEarlierStartAreForgotten) {
+  {
+    TestClient client(*nodes_[1]);
+    Ask(client, {"BLPOP", "q", "0"});
+    Pass(1s);
+  }
+  StartNode(1);
+  ASSERT_EQ(WaitingInShard(), 1U);
+
+  Pass(1s);
+
+  EXPECT_EQ(WaitingInShard(), 0U);
+}
+
+TEST_F(RemoteShardTest, ReportsShowLeadersAndKeysOfOtherNodes) {
+  TestClient client(*nodes_[1]);
+  Write({"SET", "a", "1", "EX", "100"});
+  EXPECT_THAT(Ask(client, {"INFO"}), HasSubstr("db0:keys=1,expires=1,"));
+  EXPECT_THAT(Ask(client, {"CLUSTER", "NODES"}),
+              HasSubstr("10.0.0.2:6379@7379 master - 0 0 7 connected 0-16383"));
+
+  LoseLeader();
+
+  const std::string nodes = Ask(client, {"CLUSTER", "NODES"});
+  EXPECT_THAT(nodes, HasSubstr("10.0.0.3:6379@7379 master - 0 0 8 connected 0-16383"));
+  EXPECT_THAT(nodes, HasSubstr("10.0.0.2:6379@7379 slave,fail"));
+}
+
+TEST_F(RemoteShardTest, OnlyThoseWhoAskForItAreRedirected) {
+  TestClient client(*nodes_[1]);
+  EXPECT_EQ(Ask(client, {"SET", "a", "1"}), "+OK\r\n");
+  Ask(client, {"CONFIG", "SET", "cluster-redirect", "yes"});
+  EXPECT_EQ(Ask(client, {"SET", "a", "1"}), "-MOVED 15495 10.0.0.2:6379\r\n");
+  EXPECT_EQ(Ask(client, {"MSET", "a", "1", "b", "2"}), "+OK\r\n");
+  Ask(client, {"CLIENT", "REDIRECT", "OFF"});
+  EXPECT_EQ(Ask(client, {"SET", "a", "1"}), "+OK\r\n");
+
+  TestClient of_follower(*nodes_[3]);
+  Ask(of_follower, {"CLIENT", "REDIRECT", "ON"});
+  EXPECT_THAT(Ask(of_follower, {"GET", "a"}), StartsWith("-MOVED"));
+  Ask(of_follower, {"READONLY"});
+  EXPECT_EQ(Ask(of_follower, {"GET", "a"}), "$1\r\n1\r\n");
+}
+
+TEST_F(RemoteShardTest, WaitAnswersTheLowestCountOfAllShards) {
+  ClusterState state = *nodes_[1]->cluster.Get();
+  state.shards[0].slots = SlotSet::All().Highest(1);
+  state.shards[1].slots = state.shards[0].slots.Complement();
+  nodes_[1]->cluster.Publish(state);
+  TestClient client(*nodes_[1]);
+  ASSERT_EQ(Ask(client, {"WAIT", "2", "0"}), "");
+
+  replicas_[2]->replications.at(0).done(1U);
+  EXPECT_EQ(Heard(client), "");
+  nodes_[1]->group->replications.at(0).done(2U);
+
+  EXPECT_EQ(Heard(client), ":1\r\n");
+}
+
+TEST(EventLogTest, ItGivesPagesAndTellsOfWhatItDropped) {
+  EventLog log(2500);
+  for (std::uint64_t i = 1; i <= 5; ++i) {
+    const auto events = std::make_shared<ClientEvents>();
+    events->messages.push_back({.text = std::string(1000, 'x')});
+    log.Append({{LogIndex(i), Revision(10 * i), events}}, LogIndex(i), /*lacks_keys=*/false);
+  }
+
+  const EventPage first = log.Read(LogIndex(1), 1);
+  const EventPage rest = log.Read(first.through);
+
+  EXPECT_EQ(first.lost_through, Revision(20));
+  EXPECT_EQ(first.through, LogIndex(3));
+  EXPECT_TRUE(first.has_more);
+  EXPECT_EQ(rest.entries.size(), 2U);
+  EXPECT_FALSE(rest.lost_through || rest.has_more || rest.lacks_keys);
+}
+
+}  // namespace
+}  // namespace seshat

@@ -1,0 +1,191 @@
+// ACL and its subcommands. SETUSER and DELUSER run at the leader (script_runner.cc), as they change
+// what all nodes share. Source: Redis 7.0.15, acl.c.
+#include <fmt/format.h>
+#include <openssl/rand.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "connection/session.h"
+#include "handlers/node_commands.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/check.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/commands/command_inspection.h"
+#include "seshat/keyspace/error_replies.h"
+
+namespace seshat {
+namespace {
+
+// What Redis says where a subcommand has too many arguments.
+Reply WrongSubcommand(Arguments arguments) {
+  return ErrorQuoting(
+      fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.",
+                  QuotableText(arguments[1])));
+}
+
+Reply WhoAmI(Session& session, Arguments /*arguments*/) {
+  return Reply::Bulk(session.user->name);
+}
+
+Reply ListNames(Session& session, Arguments /*arguments*/) {
+  std::vector<Reply> names;
+  for (const auto& user : session.context->users.All()) names.push_back(Reply::Bulk(user->name));
+  return Reply::Array(std::move(names));
+}
+
+Reply List(Session& session, Arguments /*arguments*/) {
+  std::vector<Reply> lines;
+  for (const auto& user : session.context->users.All()) {
+    lines.push_back(Reply::Bulk(fmt::format("user {} {}", user->name, user->rules()->ToText())));
+  }
+  return Reply::Array(std::move(lines));
+}
+
+std::vector<Reply> FieldsOf(const Selector& selector) {
+  return {Reply::Bulk("commands"), Reply::Bulk(selector.Commands()),  //
+          Reply::Bulk("keys"),     Reply::Bulk(selector.Keys()),      //
+          Reply::Bulk("channels"), Reply::Bulk(selector.Channels())};
+}
+
+Reply GetUser(Session& session, Arguments arguments) {
+  const std::shared_ptr<const User> user = session.context->users.Find(arguments[2]);
+  if (user == nullptr) return Reply::Null();
+  const std::shared_ptr<const UserRules> rules = user->rules();
+  std::vector<Reply> flags;
+  for (std::string_view flag : rules->Flags()) flags.push_back(Reply::Bulk(std::string(flag)));
+  std::vector<Reply> passwords;
+  for (const std::string& hash : rules->passwords()) passwords.push_back(Reply::Bulk(hash));
+  std::vector<Reply> selectors;
+  for (const Selector& selector : std::span(rules->selectors()).subspan(1)) {
+    selectors.push_back(Reply::Map(FieldsOf(selector)));
+  }
+  std::vector<Reply> fields{Reply::Bulk("flags"), Reply::Set(std::move(flags)),
+                            Reply::Bulk("passwords"), Reply::Array(std::move(passwords))};
+  std::ranges::move(FieldsOf(rules->selectors().front()), std::back_inserter(fields));
+  fields.push_back(Reply::Bulk("selectors"));
+  fields.push_back(Reply::Array(std::move(selectors)));
+  return Reply::Map(std::move(fields));
+}
+
+Reply Categories(Session& /*session*/, Arguments arguments) {
+  return arguments.size() > 3 ? WrongSubcommand(arguments)
+                              : ListCategories(AllCommands(), arguments);
+}
+
+// ACL GENPASS [bits]
+Reply MakePassword(Session& /*session*/, Arguments arguments) {
+  constexpr std::int64_t kBitsMax = 4096;
+  if (arguments.size() > 3) return WrongSubcommand(arguments);
+  const std::optional<std::int64_t> bits = arguments.size() == 3 ? ParseInteger(arguments[2]) : 256;
+  if (!bits) return NotAnInteger();
+  if (*bits <= 0 || *bits > kBitsMax) {
+    return Reply::Error(
+        fmt::format("ERR ACL GENPASS argument must be the number of bits for the output password, "
+                    "a positive number up to {}",
+                    kBitsMax));
+  }
+  unsigned char random[kBitsMax / 8];
+  SESHAT_CHECK(RAND_bytes(random, sizeof random) == 1);
+  std::string password;
+  for (std::size_t i = 0; i < static_cast<std::size_t>(*bits + 3) / 4; ++i) {
+    password.push_back("0123456789abcdef"[i % 2 == 0 ? random[i / 2] >> 4 : random[i / 2] & 15]);
+  }
+  return Reply::Bulk(std::move(password));
+}
+
+// ACL LOG [count | RESET]
+Reply Log(Session& session, Arguments arguments) {
+  constexpr std::int64_t kUsual = 10;
+  AccessLog& log = session.context->access_log;
+  if (arguments.size() > 3) return WrongSubcommand(arguments);
+  if (arguments.size() == 3 && EqualsIgnoringCase(arguments[2], "reset")) {
+    log.Clear();
+    return Reply::Ok();
+  }
+  const std::optional<std::int64_t> count =
+      arguments.size() == 3 ? ParseInteger(arguments[2]) : kUsual;
+  if (!count) return NotAnInteger();
+  const UnixMillis now = session.context->ports.clock->WallNow();
+  std::vector<Reply> entries;
+  for (RefusedAccess& refused :
+       log.Newest(static_cast<std::size_t>(std::max(*count, std::int64_t{0})))) {
+    const double age_seconds = static_cast<double>(now.value - refused.at.value) / 1000;
+    entries.push_back(
+        Reply::Map({Reply::Bulk("count"), Reply::Integer(static_cast<std::int64_t>(refused.count)),
+                    Reply::Bulk("reason"), Reply::Bulk(std::string(refused.reason)),    //
+                    Reply::Bulk("context"), Reply::Bulk(std::string(refused.context)),  //
+                    Reply::Bulk("object"), Reply::Bulk(std::move(refused.object)),      //
+                    Reply::Bulk("username"), Reply::Bulk(std::move(refused.user)),      //
+                    Reply::Bulk("age-seconds"), Reply::Double(age_seconds),             //
+                    Reply::Bulk("client-info"), Reply::Bulk(std::move(refused.client))}));
+  }
+  return Reply::Array(std::move(entries));
+}
+
+// ACL DRYRUN user command [argument ...]
+Reply DryRun(Session& session, Arguments arguments) {
+  const std::shared_ptr<const User> user = session.context->users.Find(arguments[2]);
+  if (user == nullptr) {
+    return ErrorQuoting(fmt::format("ERR User '{}' not found", QuotableText(arguments[2])));
+  }
+  const Arguments call = arguments.subspan(3);
+  const CommandSpec* spec = AllCommands().Find(call[0]);
+  if (spec != nullptr && !spec->subcommands.empty() && call.size() > 1) {
+    spec = AllCommands().FindByFullName(std::string(call[0]) + "|" + std::string(call[1]));
+  }
+  if (spec == nullptr) {
+    return ErrorQuoting(fmt::format("ERR Command '{}' not found", QuotableText(call[0])));
+  }
+  if (!FitsArity(*spec, call.size())) return WrongArity(spec->full_name);
+  const std::optional<Denial> denial = user->rules()->Check(*spec, call);
+  if (!denial) return Reply::Ok();
+  constexpr std::string_view kWanted[] = {"run the '{}' command", "access the '{}' key",
+                                          "access the '{}' channel"};
+  return Reply::Bulk(
+      "This user has no permissions to " +
+      fmt::format(fmt::runtime(kWanted[static_cast<std::size_t>(denial->reason)]), denial->object));
+}
+
+// ACL LOAD and SAVE: as a Redis that has no file.
+Reply HasNoFile(Session& /*session*/, Arguments /*arguments*/) {
+  return Reply::Error(
+      "ERR This Redis instance is not configured to use an ACL file. You may want to specify users "
+      "via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
+      "configuration file set) in order to store users in the Redis configuration.");
+}
+
+}  // namespace
+
+std::span<const CommandSpec> AclCommands() {
+  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale | CommandFlag::kNoScript;
+  constexpr auto kAdmin = kAnyTime | CommandFlag::kAdmin;
+  // What follows on the connection has to find what they have changed.
+  constexpr auto kChanges = kAdmin | CommandFlag::kRunsScripts | CommandFlag::kAlone;
+
+  static constexpr CommandSpec kAcl[] = {
+      {"acl|cat", -2, kAnyTime, {}, {}, nullptr, Categories},
+      {"acl|deluser", -3, kChanges},
+      {"acl|dryrun", -4, kAdmin, {}, {}, nullptr, DryRun},
+      {"acl|genpass", -2, kAnyTime, {}, {}, nullptr, MakePassword},
+      {"acl|getuser", 3, kAdmin, {}, {}, nullptr, GetUser},
+      {"acl|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, {}, nullptr, TellHelp},
+      {"acl|list", 2, kAdmin, {}, {}, nullptr, List},
+      {"acl|load", 2, kAdmin, {}, {}, nullptr, HasNoFile},
+      {"acl|log", -2, kAdmin, {}, {}, nullptr, Log},
+      {"acl|save", 2, kAdmin, {}, {}, nullptr, HasNoFile},
+      {"acl|setuser", -3, kChanges},
+      {"acl|users", 2, kAdmin, {}, {}, nullptr, ListNames},
+      {"acl|whoami", 2, kAnyTime, {}, {}, nullptr, WhoAmI},
+  };
+  static constexpr CommandSpec kCommands[] = {
+      {.full_name = "acl", .arity = -2, .subcommands = kAcl},
+  };
+  return kCommands;
+}
+
+}  // namespace seshat

@@ -1,0 +1,299 @@
+#include "handlers/cluster_report.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "connection/session.h"
+#include "handlers/node_commands.h"
+#include "routing/node_survey.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/base/host_port.h"
+#include "seshat/keyspace/error_replies.h"
+
+namespace seshat {
+namespace {
+
+// A shard with its leader as this node sees it.
+struct ShardPicture {
+  const ShardPlacement* placement = nullptr;
+  std::uint64_t term = 0;
+  NodeId leader;  // kNoNode: unknown
+  const ClusterMember* master = nullptr;
+  std::vector<const ClusterMember*> replicas;
+};
+
+// Threads: owned by its user, for one command.
+struct ClusterPicture {
+  std::shared_ptr<const RoutingTable> table;
+  std::vector<ShardPicture> shards;
+  std::set<NodeId> silent = {};  // nodes that do not answer
+  bool healthy = false;          // every slot has a leader
+};
+
+ClusterPicture TakePicture(ServiceContext& context) {
+  ClusterPicture picture{.table = context.router.Table(), .shards = {}, .healthy = true};
+  const ClusterState& state = picture.table->state();
+  std::uint32_t slots = 0;
+  const NodeSurvey& survey = *context.survey;
+  for (const ClusterMember& member : state.members) {
+    if (state.shards.size() > 1 && survey.IsSilent(member.id)) picture.silent.insert(member.id);
+  }
+  for (const ShardPlacement& placement : state.shards) {
+    if (placement.slots.empty()) continue;
+    ShardPicture shard;
+    shard.placement = &placement;
+    const ShardRoute& route = *picture.table->FindGroup(placement.group);
+    shard.leader = survey.LeaderOf(route, context.options.node);
+    shard.term = survey.TermOf(route, context.options.node).value();
+    picture.healthy = picture.healthy && shard.leader != kNoNode;
+    // Clients want a master for every slot. While there is no leader, any node takes their
+    // commands and keeps them until there is one.
+    NodeId master = shard.leader;
+    if (state.FindMember(master) == nullptr || picture.silent.contains(master)) {
+      master = context.options.node;
+    }
+    shard.master = state.FindMember(master);
+    for (NodeId replica : placement.replicas) {
+      const ClusterMember* member = state.FindMember(replica);
+      if (member != nullptr && member != shard.master) shard.replicas.push_back(member);
+    }
+    for (const SlotRange& range : placement.slots) {
+      slots += 1u + range.last.value() - range.first.value();
+    }
+    picture.shards.push_back(std::move(shard));
+  }
+  picture.healthy = picture.healthy && slots == kSlotCount;
+  return picture;
+}
+
+Reply SlotsNode(const ClusterState& state, const ClusterMember& member) {
+  const HostPort address = SplitHostPort(member.client_address);
+  return Reply::Array({Reply::Bulk(address.host), Reply::Integer(address.port),
+                       Reply::Bulk(ClusterNodeName(state.cluster_id, member.id)),
+                       Reply::Array({})});
+}
+
+Reply Slots(const ClusterPicture& picture) {
+  const ClusterState& state = picture.table->state();
+  std::vector<Reply> ranges;
+  for (const ShardPicture& shard : picture.shards) {
+    if (shard.master == nullptr) continue;
+    for (const SlotRange& range : shard.placement->slots) {
+      std::vector<Reply> entry{Reply::Integer(range.first.value()),
+                               Reply::Integer(range.last.value()), SlotsNode(state, *shard.master)};
+      for (const ClusterMember* replica : shard.replicas) {
+        if (!picture.silent.contains(replica->id)) entry.push_back(SlotsNode(state, *replica));
+      }
+      ranges.push_back(Reply::Array(std::move(entry)));
+    }
+  }
+  std::ranges::sort(ranges, {}, [](const Reply& range) { return range.items.front().integer; });
+  return Reply::Array(std::move(ranges));
+}
+
+Reply ShardsNode(const ClusterPicture& picture, const ClusterMember& member, bool is_master) {
+  const ClusterState& state = picture.table->state();
+  const HostPort address = SplitHostPort(member.client_address);
+  return Reply::Map({
+      Reply::Bulk("id"),
+      Reply::Bulk(ClusterNodeName(state.cluster_id, member.id)),  //
+      Reply::Bulk("port"),
+      Reply::Integer(address.port),  //
+      Reply::Bulk("ip"),
+      Reply::Bulk(address.host),  //
+      Reply::Bulk("endpoint"),
+      Reply::Bulk(address.host),  //
+      Reply::Bulk("role"),
+      Reply::Bulk(is_master ? "master" : "replica"),  //
+      Reply::Bulk("replication-offset"),
+      Reply::Integer(0),  //
+      Reply::Bulk("health"),
+      Reply::Bulk(picture.silent.contains(member.id) ? "fail" : "online"),
+  });
+}
+
+Reply Shards(const ClusterPicture& picture) {
+  std::vector<Reply> shards;
+  for (const ShardPicture& shard : picture.shards) {
+    std::vector<Reply> slots;
+    for (const SlotRange& range : shard.placement->slots) {
+      slots.push_back(Reply::Integer(range.first.value()));
+      slots.push_back(Reply::Integer(range.last.value()));
+    }
+    std::vector<Reply> nodes;
+    if (shard.master != nullptr) nodes.push_back(ShardsNode(picture, *shard.master, true));
+    for (const ClusterMember* replica : shard.replicas) {
+      nodes.push_back(ShardsNode(picture, *replica, false));
+    }
+    shards.push_back(Reply::Map({Reply::Bulk("slots"), Reply::Array(std::move(slots)),
+                                 Reply::Bulk("nodes"), Reply::Array(std::move(nodes))}));
+  }
+  return Reply::Array(std::move(shards));
+}
+
+// What a node is by its shards. With several, those that it leads come first.
+struct NodePlace {
+  const ShardPicture* leads = nullptr;
+  const ShardPicture* follows = nullptr;
+
+  bool IsReplica() const {
+    return leads == nullptr && follows != nullptr && follows->master != nullptr;
+  }
+};
+
+NodePlace PlaceOf(const ClusterPicture& picture, const ClusterMember& member) {
+  NodePlace place;
+  for (const ShardPicture& shard : picture.shards) {
+    if (shard.master == &member) place.leads = &shard;
+    if (std::ranges::find(shard.replicas, &member) != shard.replicas.end()) place.follows = &shard;
+  }
+  return place;
+}
+
+// <id> <ip:port@cport> <flags> <master> <ping-sent> <pong-recv> <config-epoch> <link-state> <slots>
+std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member, NodeId self) {
+  const ClusterState& state = picture.table->state();
+  const NodePlace place = PlaceOf(picture, member);
+  const ShardPicture* const shard = place.leads != nullptr ? place.leads : place.follows;
+  const HostPort client = SplitHostPort(member.client_address);
+  const HostPort internal = SplitHostPort(member.internal_address);
+  const bool is_silent = picture.silent.contains(member.id);
+  std::string line = fmt::format(
+      "{} {}:{}@{} {}{}{} {} 0 0 {} {}", ClusterNodeName(state.cluster_id, member.id), client.host,
+      client.port, internal.port, member.id == self ? "myself," : "",
+      place.IsReplica() ? "slave" : "master", is_silent ? ",fail" : "",
+      place.IsReplica() ? ClusterNodeName(state.cluster_id, place.follows->master->id) : "-",
+      shard != nullptr ? shard->term : 0, is_silent ? "disconnected" : "connected");
+  SlotSet slots;
+  for (const ShardPicture& led : picture.shards) {
+    if (led.master == &member) slots.Add(led.placement->slots);
+  }
+  for (const SlotRange& range : slots) {
+    line += range.first == range.last
+                ? fmt::format(" {}", range.first.value())
+                : fmt::format(" {}-{}", range.first.value(), range.last.value());
+  }
+  return line;
+}
+
+Reply Nodes(const ClusterPicture& picture, NodeId self) {
+  std::string lines;
+  for (const ClusterMember& member : picture.table->state().members) {
+    // One that is expected and has not come yet is no place to send a client to.
+    if (!member.client_address.empty()) lines += NodeLine(picture, member, self) + '\n';
+  }
+  return Reply::Verbatim(std::move(lines));
+}
+
+// The lines that CLUSTER NODES has of those that follow the node named.
+Reply Replicas(const ClusterPicture& picture, std::string_view name, NodeId self) {
+  const ClusterState& state = picture.table->state();
+  const auto master = std::ranges::find_if(state.members, [&](const ClusterMember& member) {
+    return ClusterNodeName(state.cluster_id, member.id) == name;
+  });
+  if (master == state.members.end()) {
+    return ErrorQuoting(fmt::format("ERR Unknown node {}", QuotableText(name)));
+  }
+  if (PlaceOf(picture, *master).IsReplica()) {
+    return Reply::Error("ERR The specified node is not a master");
+  }
+  std::vector<Reply> lines;
+  for (const ClusterMember& member : state.members) {
+    const NodePlace place = PlaceOf(picture, member);
+    if (!place.IsReplica() || place.follows->master != &*master) continue;
+    lines.push_back(Reply::Bulk(NodeLine(picture, member, self)));
+  }
+  return Reply::Array(std::move(lines));
+}
+
+Reply Info(const ClusterPicture& picture) {
+  const ClusterState& state = picture.table->state();
+  std::uint32_t assigned = 0;
+  std::uint32_t served = 0;
+  std::uint64_t epoch = 0;
+  std::set<const ClusterMember*> masters;
+  for (const ShardPicture& shard : picture.shards) {
+    masters.insert(shard.master);
+    epoch = std::max(epoch, shard.term);
+    for (const SlotRange& range : shard.placement->slots) {
+      const std::uint32_t count = 1u + range.last.value() - range.first.value();
+      assigned += count;
+      if (shard.leader != kNoNode) served += count;
+    }
+  }
+  return Reply::Verbatim(
+      fmt::format("cluster_state:{}\r\ncluster_slots_assigned:{}\r\ncluster_slots_ok:{}\r\n"
+                  "cluster_slots_pfail:0\r\ncluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\n"
+                  "cluster_size:{}\r\ncluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n"
+                  "cluster_stats_messages_sent:0\r\ncluster_stats_messages_received:0\r\n"
+                  "total_cluster_links_buffer_limit_exceeded:0\r\n",
+                  picture.healthy ? "ok" : "fail", assigned, served, assigned - served,
+                  state.members.size(), masters.size(), epoch, epoch));
+}
+
+Reply KeySlot(Session& /*session*/, Arguments arguments) {
+  return Reply::Integer(SlotOf(arguments[2]).value());
+}
+
+Reply MyId(Session& session, Arguments /*arguments*/) {
+  const ServiceContext& context = *session.context;
+  return Reply::Bulk(
+      ClusterNodeName(session.context->router.Table()->state().cluster_id, context.options.node));
+}
+
+template <Reply (*kReport)(const ClusterPicture&)>
+Reply Report(Session& session, Arguments /*arguments*/) {
+  return kReport(TakePicture(*session.context));
+}
+
+Reply NodesCommand(Session& session, Arguments /*arguments*/) {
+  return Nodes(TakePicture(*session.context), session.context->options.node);
+}
+
+Reply ReplicasCommand(Session& session, Arguments arguments) {
+  return Replicas(TakePicture(*session.context), arguments[2], session.context->options.node);
+}
+
+}  // namespace
+
+std::span<const CommandSpec> ClusterCommands() {
+  constexpr auto kStale = CommandFlag::kStale;
+  constexpr auto kAdmin = CommandFlag::kAdmin | CommandFlag::kStale;
+
+  static const CommandSpec kClusterCommands[] = {
+      *DataCommandTable().FindByFullName("cluster|countkeysinslot"),
+      {"cluster|failover", -2, kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kAsksLeader},
+      *DataCommandTable().FindByFullName("cluster|getkeysinslot"),
+      {"cluster|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, {}, nullptr, TellHelp},
+      {"cluster|info", 2, kStale, {}, {}, nullptr, Report<Info>},
+      {"cluster|keyslot", 3, kStale, {}, {}, nullptr, KeySlot},
+      {"cluster|myid", 2, kStale, {}, {}, nullptr, MyId},
+      {"cluster|nodes", 2, kStale, {}, {}, nullptr, NodesCommand},
+      {"cluster|replicas", 3, kAdmin, {}, {}, nullptr, ReplicasCommand},
+      {"cluster|shards", 2, kStale, {}, {}, nullptr, Report<Shards>},
+      {"cluster|slaves", 3, kAdmin, {}, {}, nullptr, ReplicasCommand},
+      {"cluster|slots", 2, kStale, {}, {}, nullptr, Report<Slots>},
+  };
+
+  static const CommandSpec kCommands[] = {
+      {.full_name = "cluster", .arity = -2, .subcommands = kClusterCommands},
+  };
+  return kCommands;
+}
+
+std::string ClusterNodeName(const std::string& cluster_id, NodeId node) {
+  std::string name;
+  for (std::size_t i = 0; i < 12; ++i) {
+    const auto byte = i < cluster_id.size() ? static_cast<unsigned char>(cluster_id[i]) : 0;
+    name += fmt::format("{:02x}", byte);
+  }
+  return name + fmt::format("{:016x}", node.value());
+}
+
+}  // namespace seshat

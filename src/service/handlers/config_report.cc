@@ -1,0 +1,338 @@
+#include "handlers/config_report.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cstdint>
+#include <expected>
+#include <limits>
+#include <map>
+#include <optional>
+#include <ranges>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "clients/keyspace_events.h"
+#include "events/event_feeds.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/glob_pattern.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/keyspace/error_replies.h"
+#include "seshat/keyspace/key_layout.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::string_view kMemoryMax = "maxmemory";
+
+// What CONFIG SET can change.
+struct Setting {
+  std::string_view name;
+  RuntimeSettings::Value RuntimeSettings::* value = nullptr;
+  bool is_bytes = false;  // taken with a unit, too
+  bool is_signed = false;
+};
+// Those that are no numbers.
+constexpr std::string_view kEvents = "notify-keyspace-events";
+constexpr std::string_view kRedirect = "cluster-redirect";
+constexpr std::string_view kLogLevel = "loglevel";
+constexpr std::array<std::string_view, kLogLevelsOfRedis.size()> kLogLevelNames = {
+    "debug", "verbose", "notice", "warning"};
+
+// Some have an older name, which Redis shows as a parameter of its own.
+constexpr Setting kSettings[] = {
+    {"acllog-max-len", &RuntimeSettings::access_log_entries},
+    {"busy-reply-threshold", &RuntimeSettings::busy_after_ms},
+    {kRedirect, &RuntimeSettings::redirects},
+    {"hash-max-listpack-entries", &RuntimeSettings::hash_entries},
+    {"hash-max-listpack-value", &RuntimeSettings::hash_value_bytes, true},
+    {"hash-max-ziplist-entries", &RuntimeSettings::hash_entries},
+    {"hash-max-ziplist-value", &RuntimeSettings::hash_value_bytes, true},
+    {"latency-monitor-threshold", &RuntimeSettings::latency_above_ms},
+    {"list-compress-depth", &RuntimeSettings::list_blocks_not_compressed},
+    {"list-max-listpack-size", &RuntimeSettings::list_block_size, false, true},
+    {"list-max-ziplist-size", &RuntimeSettings::list_block_size, false, true},
+    {kLogLevel, &RuntimeSettings::log_level},
+    {"lua-time-limit", &RuntimeSettings::busy_after_ms},
+    {kMemoryMax, &RuntimeSettings::memory_bytes_max, true},
+    {kEvents, &RuntimeSettings::keyspace_events},
+    {"set-max-intset-entries", &RuntimeSettings::set_entries},
+    {"slowlog-log-slower-than", &RuntimeSettings::slow_above_us, false, true},
+    {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
+    {"tracking-table-max-keys", &RuntimeSettings::tracked_keys_max},
+    {"zset-max-listpack-entries", &RuntimeSettings::sorted_set_entries},
+    {"zset-max-listpack-value", &RuntimeSettings::sorted_set_value_bytes, true},
+    {"zset-max-ziplist-entries", &RuntimeSettings::sorted_set_entries},
+    {"zset-max-ziplist-value", &RuntimeSettings::sorted_set_value_bytes, true},
+};
+
+// Redis's parameters for what is done otherwise here, or not at all, with their usual values. They
+// can be set, so that programs which do so go on. Nothing depends on them.
+constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
+    {"active-defrag-cycle-max", "25"},
+    {"active-defrag-cycle-min", "1"},
+    {"active-defrag-ignore-bytes", "104857600"},
+    {"active-defrag-max-scan-fields", "1000"},
+    {"active-defrag-threshold-lower", "10"},
+    {"active-defrag-threshold-upper", "100"},
+    {"active-expire-effort", "1"},
+    {"activedefrag", "no"},
+    {"activerehashing", "yes"},
+    {"aof-use-rdb-preamble", "yes"},
+    {"auto-aof-rewrite-min-size", "67108864"},
+    {"auto-aof-rewrite-percentage", "100"},
+    {"client-query-buffer-limit", "1073741824"},
+    {"dynamic-hz", "yes"},
+    {"hll-sparse-max-bytes", "3000"},
+    {"hz", "10"},
+    {"lazyfree-lazy-eviction", "no"},
+    {"lazyfree-lazy-expire", "no"},
+    {"lazyfree-lazy-server-del", "no"},
+    {"lazyfree-lazy-user-del", "no"},
+    {"lazyfree-lazy-user-flush", "no"},
+    {"lfu-decay-time", "1"},
+    {"lfu-log-factor", "10"},
+    {"maxmemory-clients", "0"},
+    {"maxmemory-eviction-tenacity", "10"},
+    {"maxmemory-samples", "5"},
+    {"no-appendfsync-on-rewrite", "no"},
+    {"rdbcompression", "yes"},
+    {"repl-backlog-size", "1048576"},
+    {"repl-backlog-ttl", "3600"},
+    {"repl-timeout", "60"},
+    {"save", ""},
+    {"stop-writes-on-bgsave-error", "yes"},
+    {"stream-node-max-bytes", "4096"},
+    {"tcp-keepalive", "300"},
+};
+
+std::string TextOf(const Setting& setting, std::uint64_t value) {
+  if (setting.name == kEvents) return EventKindsText(value);
+  if (setting.name == kRedirect) return value != 0 ? "yes" : "no";
+  if (setting.name == kLogLevel) return std::string(kLogLevelNames.at(value));
+  return setting.is_signed ? std::to_string(static_cast<std::int64_t>(value))
+                           : std::to_string(value);
+}
+
+// What Redis calls them, and what is true here: nothing is evicted, and every write is on the disks
+// of a majority.
+std::map<std::string, std::string> Parameters(const ServiceContext& context) {
+  const ServiceOptions& options = context.options;
+  const ReplicatedLimits limits = context.ports.cluster->Get()->limits;
+  std::map<std::string, std::string> parameters{
+      {"acl-pubsub-default", "resetchannels"},
+      {"aclfile", ""},
+      {"appendfsync", "always"},
+      {"appendonly", "yes"},
+      {"cluster-enabled", "yes"},
+      {"daemonize", "no"},
+      {"databases", std::to_string(kDatabaseCount)},
+      {"enable-debug-command", !options.debug_is_on     ? "no"
+                               : options.debug_is_local ? "local"
+                                                        : "yes"},
+      {"maxclients", std::to_string(options.clients_max)},
+      {"maxmemory-policy", "noeviction"},
+      {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
+      {"protected-mode", options.protected_mode ? "yes" : "no"},
+      {"requirepass", context.users.default_user()->rules()->needs_no_password() ? "" : "(hidden)"},
+      {"slave-read-only", "no"},
+      {"replica-read-only", "no"},
+      {"replicaof", ""},
+      {"slaveof", ""},
+      {"stream-node-max-entries",
+       "100"},  // the blocks in which streams are trimmed to about a size
+      {"timeout", "0"},
+  };
+  for (const Setting& setting : kSettings) {
+    parameters.emplace(setting.name, TextOf(setting, (context.settings.*setting.value).load()));
+  }
+  parameters.insert(std::begin(kWithoutEffect), std::end(kWithoutEffect));
+  const auto more = {context.settings.WithoutEffect(),
+                     std::map<std::string, std::string>(options.config_parameters.begin(),
+                                                        options.config_parameters.end())};
+  for (const auto& [name, value] : more | std::views::join)
+    parameters.insert_or_assign(name, value);
+  return parameters;
+}
+
+// "100mb", as Redis takes it, also without a number: that is 0. Source: Redis 7.0.15, memtoull.
+std::optional<std::uint64_t> ParseBytes(std::string_view text) {
+  constexpr std::pair<std::string_view, std::uint64_t> kUnits[] = {
+      {"", 1},          {"b", 1},        {"k", 1000},          {"kb", 1 << 10},
+      {"m", 1'000'000}, {"mb", 1 << 20}, {"g", 1'000'000'000}, {"gb", 1 << 30}};
+  const std::size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
+  const auto* const unit = std::ranges::find_if(kUnits, [&](const auto& candidate) {
+    return EqualsIgnoringCase(candidate.first, text.substr(digits));
+  });
+  if (unit == std::end(kUnits)) return std::nullopt;
+  std::uint64_t number = 0;
+  const bool fits =
+      digits == 0 || std::from_chars(text.data(), text.data() + digits, number).ec == std::errc();
+  if (!fits || number > std::numeric_limits<std::uint64_t>::max() / unit->second) {
+    return std::nullopt;
+  }
+  return number * unit->second;
+}
+
+std::expected<std::uint64_t, std::string_view> ParseLogLevel(std::string_view text) {
+  const auto* const level = std::ranges::find_if(
+      kLogLevelNames, [&](std::string_view name) { return EqualsIgnoringCase(name, text); });
+  if (level != kLogLevelNames.end()) return level - kLogLevelNames.begin();
+  return std::unexpected(
+      "argument(s) must be one of the following: debug, verbose, notice, warning");
+}
+
+// The value, or what is wrong with `text` in Redis's words.
+std::expected<std::uint64_t, std::string_view> ParseValue(const Setting& setting,
+                                                          std::string_view text) {
+  if (setting.name == kEvents) return ParseEventKinds(text);
+  if (setting.name == kLogLevel) return ParseLogLevel(text);
+  if (setting.name == kRedirect) {
+    if (EqualsIgnoringCase(text, "yes")) return 1;
+    if (EqualsIgnoringCase(text, "no")) return 0;
+    return std::unexpected("argument must be 'yes' or 'no'");
+  }
+  std::optional<std::uint64_t> value;
+  if (setting.is_bytes) {
+    value = ParseBytes(text);
+    if (!value) return std::unexpected("argument must be a memory value");
+  } else {
+    value = ParseInteger(text);  // a negative one becomes too large
+    if (!value) return std::unexpected("argument couldn't be parsed into an integer");
+  }
+  if (!setting.is_signed && *value > std::numeric_limits<std::int64_t>::max()) {
+    return std::unexpected("argument must be between 0 and 9223372036854775807 inclusive");
+  }
+  return *value;
+}
+
+// A value of the same kind as the usual one, as Redis shows it, or what is wrong with `text`.
+std::expected<std::string, std::string_view> ParseLike(std::string_view usual,
+                                                       std::string_view text) {
+  if (usual == "yes" || usual == "no") {
+    if (EqualsIgnoringCase(text, "yes")) return "yes";
+    if (EqualsIgnoringCase(text, "no")) return "no";
+    return std::unexpected("argument must be 'yes' or 'no'");
+  }
+  if (usual.empty()) return std::string(text);
+  if (text.ends_with('%')) {
+    const std::optional<std::int64_t> percent = ParseInteger(text.substr(0, text.size() - 1));
+    if (!percent) return std::unexpected("argument must be a memory or percent value");
+    if (*percent > 100) {
+      return std::unexpected("percentage argument must be less or equal to 100");
+    }
+    return std::string(text);
+  }
+  const std::optional<std::uint64_t> number = ParseBytes(text);
+  if (!number) return std::unexpected("argument must be a memory value");
+  return std::to_string(*number);
+}
+
+bool IsCurrentPassword(const ServiceContext& context, std::string_view text) {
+  // The configuration file's [redis] table is read before the users are.
+  if (!context.users.IsLoaded()) return text == context.options.password;
+  const std::shared_ptr<const UserRules> rules = context.users.default_user()->rules();
+  return rules->needs_no_password() ? text.empty() : rules->Accepts(text);
+}
+
+std::string_view WhyFixed(std::string_view name) {
+  if (name == "maxmemory-policy") return "nothing is evicted here: it is always noeviction";
+  if (name == "requirepass") return "users are the cluster's: ACL SETUSER default resetpass >new";
+  if (name == "port") return "Unable to listen on this port: it is fixed when the node starts";
+  return "can't set immutable config";
+}
+
+Reply SetFailed(std::string_view name, std::string_view why) {
+  return Reply::Error(
+      fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", name, why));
+}
+
+}  // namespace
+
+Reply ExecuteConfigGet(Arguments arguments, const ServiceContext& context) {
+  std::vector<Reply> found;
+  for (const auto& [name, value] : Parameters(context)) {
+    for (std::string_view pattern : arguments.subspan(2)) {
+      if (!MatchesGlob(pattern, name, LetterCase::kIgnored)) continue;
+      found.push_back(Reply::Bulk(name));
+      found.push_back(Reply::Bulk(value));
+      break;
+    }
+  }
+  return Reply::Map(std::move(found));
+}
+
+Reply ExecuteConfigSet(Arguments arguments, ServiceContext& context) {
+  if (arguments.size() % 2 != 0) return SyntaxError();
+  const std::map<std::string, std::string> parameters = Parameters(context);
+  std::set<std::string> names;
+  std::vector<std::pair<std::string, std::string_view>> wanted;
+  for (std::size_t i = 2; i < arguments.size(); i += 2) {
+    std::string name(arguments[i]);
+    std::ranges::transform(name, name.begin(), ToLower);
+    if (!parameters.contains(name)) {
+      return ErrorQuoting(
+          fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'",
+                      QuotableText(arguments[i])));
+    }
+    if (!names.insert(name).second) return SetFailed(arguments[i], "duplicate parameter");
+    wanted.emplace_back(std::move(name), arguments[i + 1]);
+  }
+
+  std::vector<std::pair<const Setting*, std::uint64_t>> changes;
+  std::vector<std::pair<std::string, std::string>> without_effect;
+  std::vector<std::pair<std::string, std::string_view>> noted;  // for CONFIG REWRITE
+  for (const auto& [name, text] : wanted) {
+    const auto* const setting = std::ranges::find(kSettings, name, &Setting::name);
+    const auto* const ignored = std::ranges::find(
+        kWithoutEffect, name, &std::pair<std::string_view, std::string_view>::first);
+    if (setting != std::end(kSettings)) {
+      const auto value = ParseValue(*setting, text);
+      if (!value) return SetFailed(name, value.error());
+      changes.emplace_back(setting, *value);
+      // Under its newer name, which comes first in the table.
+      noted.emplace_back(std::ranges::find(kSettings, setting->value, &Setting::value)->name, text);
+    } else if (ignored != std::end(kWithoutEffect)) {
+      const auto value = ParseLike(ignored->second, text);
+      if (!value) return SetFailed(name, value.error());
+      without_effect.emplace_back(name, *value);
+      noted.emplace_back(name, text);
+    } else if (name == "requirepass" ? !IsCurrentPassword(context, text)
+                                     : parameters.at(name) != text) {
+      return SetFailed(name, WhyFixed(name));
+    }
+  }
+  context.settings.MeasureMemory();  // a new maxmemory holds for the next command
+  for (const auto& [setting, value] : changes) {
+    (context.settings.*setting->value).store(value, std::memory_order_relaxed);
+    if (setting->name == kLogLevel && context.ports.set_log_level) {
+      context.ports.set_log_level(kLogLevelsOfRedis.at(value));
+    }
+    if (setting->name == kMemoryMax && context.ports.set_memory_max) {
+      context.ports.set_memory_max(value);
+    }
+  }
+  for (auto& [name, value] : without_effect) context.settings.SetWithoutEffect(name, value);
+  for (const auto& [name, text] : noted) context.settings.NoteChange(name, text);
+  context.tracking.LimitKeys(context.settings.tracked_keys_max.load());
+  context.feeds->Refresh();
+  return Reply::Ok();
+}
+
+void RewriteConfig(ServiceContext& context, SlowReply done) {
+  if (!context.ports.rewrite_config) {
+    return done(Reply::Error("ERR The server is running without a config file"));
+  }
+  context.ports.background->Post([&context, done = std::move(done)] {
+    const Status written = context.ports.rewrite_config(context.settings.Changes());
+    done(written ? Reply::Ok()
+                 : Reply::Error("ERR Rewriting config file: " + written.error().message()));
+  });
+}
+
+}  // namespace seshat

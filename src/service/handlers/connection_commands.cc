@@ -1,0 +1,209 @@
+// Commands about the connection itself: PING, AUTH, HELLO, SELECT, MULTI, ...
+// Source: Redis 7.0.15, networking.c, multi.c and acl.c for the words of its replies.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "connection/permissions.h"
+#include "connection/session.h"
+#include "handlers/node_commands.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/keyspace/error_replies.h"
+#include "seshat/keyspace/key_layout.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::string_view kWrongPassword =
+    "WRONGPASS invalid username-password pair or user is disabled.";
+constexpr std::string_view kRedisVersion = "7.0.15";
+
+Reply Auth(Session& session, Arguments arguments) {
+  if (arguments.size() > 3) return SyntaxError();
+  if (arguments.size() == 2 &&
+      session.context->users.default_user()->rules()->needs_no_password()) {
+    return Reply::Error(
+        "ERR AUTH <password> called without any password configured for the default user. Are you "
+        "sure your configuration is correct?");
+  }
+  const std::string_view user = arguments.size() == 3 ? arguments[1] : kDefaultUser;
+  if (!Authenticate(session, arguments[0], user, arguments.back())) {
+    return Reply::Error(std::string(kWrongPassword));
+  }
+  return Reply::Ok();
+}
+
+Reply HelloReply(const Session& session) {
+  return Reply::Map({Reply::Bulk("server"), Reply::Bulk("redis"),                              //
+                     Reply::Bulk("version"), Reply::Bulk(std::string(kRedisVersion)),          //
+                     Reply::Bulk("proto"), Reply::Integer(static_cast<int>(session.version)),  //
+                     Reply::Bulk("id"),
+                     Reply::Integer(static_cast<std::int64_t>(session.record->id)),  //
+                     Reply::Bulk("mode"), Reply::Bulk("cluster"),                    //
+                     Reply::Bulk("role"), Reply::Bulk("master"),                     //
+                     Reply::Bulk("modules"), Reply::Array({})});
+}
+
+// HELLO [protover [AUTH username password] [SETNAME clientname]]
+Reply Hello(Session& session, Arguments arguments) {
+  RespVersion version = session.version;
+  if (arguments.size() > 1) {
+    const std::optional<std::int64_t> number = ParseInteger(arguments[1]);
+    if (!number.has_value()) {
+      return Reply::Error("ERR Protocol version is not an integer or out of range");
+    }
+    if (*number != 2 && *number != 3) return Reply::Error("NOPROTO unsupported protocol version");
+    version = *number == 3 ? RespVersion::kResp3 : RespVersion::kResp2;
+  }
+  std::optional<std::string_view> name;
+  for (std::size_t i = 2; i < arguments.size(); ++i) {
+    const std::size_t more = arguments.size() - i - 1;
+    if (EqualsIgnoringCase(arguments[i], "AUTH") && more >= 2) {
+      if (!Authenticate(session, arguments[0], arguments[i + 1], arguments[i + 2])) {
+        return Reply::Error(std::string(kWrongPassword));
+      }
+      i += 2;
+    } else if (EqualsIgnoringCase(arguments[i], "SETNAME") && more >= 1) {
+      name = arguments[++i];
+    } else {
+      return ErrorQuoting(fmt::format("ERR Syntax error in HELLO option '{}'", arguments[i]));
+    }
+  }
+  if (!session.IsAuthenticated()) {
+    return Reply::Error(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
+        "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
+        "protocol version at the same time");
+  }
+  if (name.has_value()) {
+    if (Reply reply = SetClientName(*name, session); reply.IsError()) return reply;
+  }
+  session.version = version;
+  session.record->resp_version.store(static_cast<int>(version), std::memory_order_relaxed);
+  return HelloReply(session);
+}
+
+// The connection then resets the user (LoginGate::Reset).
+Reply Reset(Session& session, Arguments /*arguments*/) {
+  session.version = RespVersion::kResp2;
+  session.record->resp_version.store(2, std::memory_order_relaxed);
+  session.record->read_only.store(false, std::memory_order_relaxed);
+  session.record->SetName("");
+  session.SelectDatabase(0);
+  session.EndTransaction();
+  EndSubscriptions(session);
+  EndObservation(session);
+  session.replies_to_drop = 0;
+  session.redirects.reset();
+  return Reply::Simple("RESET");
+}
+
+Reply Select(Session& session, Arguments arguments) {
+  const std::expected<int, Reply> database = ParseDatabase(arguments[1]);
+  if (!database) return database.error();
+  session.SelectDatabase(*database);
+  return Reply::Ok();
+}
+
+Reply Multi(Session& session, Arguments /*arguments*/) {
+  if (session.in_transaction) return Reply::Error("ERR MULTI calls can not be nested");
+  session.in_transaction = true;
+  session.record->commands_queued.store(0, std::memory_order_relaxed);
+  return Reply::Ok();
+}
+
+Reply Discard(Session& session, Arguments /*arguments*/) {
+  if (!session.in_transaction) return Reply::Error("ERR DISCARD without MULTI");
+  session.EndTransaction();
+  return Reply::Ok();
+}
+
+Reply Unwatch(Session& session, Arguments /*arguments*/) {
+  session.watched.clear();
+  return Reply::Ok();
+}
+
+Reply Ping(Session& session, Arguments arguments) {
+  if (arguments.size() > 2) return WrongArity("ping");
+  if (session.IsSubscribed() && session.version == RespVersion::kResp2) {
+    const std::string_view text = arguments.size() == 2 ? arguments[1] : "";
+    return Reply::Array({Reply::Bulk("pong"), Reply::Bulk(std::string(text))});
+  }
+  return arguments.size() == 2 ? Reply::Bulk(std::string(arguments[1])) : Reply::Simple("PONG");
+}
+
+Reply Echo(Session& /*session*/, Arguments arguments) {
+  return Reply::Bulk(std::string(arguments[1]));
+}
+
+Reply Quit(Session& session, Arguments /*arguments*/) {
+  session.close_after_reply = true;
+  return Reply::Ok();
+}
+
+// Any node serves any client, so these change nothing but what CLIENT LIST shows.
+template <bool kIsReadOnly>
+Reply SetReadOnly(Session& session, Arguments /*arguments*/) {
+  session.record->read_only.store(kIsReadOnly, std::memory_order_relaxed);
+  return Reply::Ok();
+}
+
+Reply Asking(Session& /*session*/, Arguments /*arguments*/) {
+  return Reply::Ok();
+}
+
+}  // namespace
+
+std::expected<int, Reply> ParseDatabase(std::string_view number) {
+  const std::optional<std::int64_t> parsed = ParseInteger(number);
+  if (!parsed) return std::unexpected(NotAnInteger());
+  if (*parsed < 0 || *parsed >= kDatabaseCount) {
+    return std::unexpected(Reply::Error("ERR DB index is out of range"));
+  }
+  return static_cast<int>(*parsed);
+}
+
+std::span<const CommandSpec> ConnectionCommands() {
+  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
+  constexpr auto kFast = kAnyTime | CommandFlag::kFast;
+  // Before a client has authenticated. They change how replies are encoded or whether there are
+  // any.
+  constexpr auto kGreeting = kFast | CommandFlag::kNoScript | CommandFlag::kNoAuth |
+                             CommandFlag::kAllowBusy | CommandFlag::kAlone;
+  constexpr auto kTransactionFlags = kFast | CommandFlag::kNoScript | CommandFlag::kAllowBusy;
+  constexpr auto kConnection = AclCategory::kConnection;
+  constexpr auto kTransaction = AclCategory::kTransaction;
+
+  static constexpr CommandSpec kCommands[] = {
+      {"asking", 1, CommandFlag::kFast, kConnection, {}, nullptr, Asking},
+      {"auth", -2, kGreeting, kConnection, {}, nullptr, Auth},
+      {"discard", 1, kTransactionFlags, kTransaction, {}, nullptr, Discard},
+      {"echo", 2, kFast, kConnection, {}, nullptr, Echo},
+      // Of reads alone. The connection sends others to the log.
+      {"exec",
+       1,
+       kAnyTime | CommandFlag::kNoScript | CommandFlag::kAllowBusy,
+       kTransaction,
+       {},
+       ReadTransaction},
+      {"hello", -1, kGreeting, kConnection, {}, nullptr, Hello},
+      {"multi", 1, kTransactionFlags, kTransaction, {}, nullptr, Multi},
+      {"ping", -1, CommandFlag::kFast, kConnection, {}, nullptr, Ping},
+      {"quit", -1, kGreeting, kConnection, {}, nullptr, Quit},
+      {"readonly", 1, kFast, kConnection, {}, nullptr, SetReadOnly<true>},
+      {"readwrite", 1, kFast, kConnection, {}, nullptr, SetReadOnly<false>},
+      {"reset", 1, kGreeting, kConnection, {}, nullptr, Reset},
+      {"select", 2, kFast, kConnection, {}, nullptr, Select},
+      {"unwatch", 1, kTransactionFlags, kTransaction, {}, nullptr, Unwatch},
+  };
+  return kCommands;
+}
+
+}  // namespace seshat

@@ -1,0 +1,71 @@
+// ForwardReceiver: commands that another node brings to the leader of their group, and reads that
+// it brings to a replica.
+//
+// It writes only if this node leads, and never passes them on: one hop.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "routing/forward_envelope.h"
+#include "routing/io_lane.h"
+#include "service_context.h"
+#include "seshat/apply/data_command.h"
+#include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/unique_function.h"
+
+namespace seshat {
+
+// Threads: thread-safe.
+class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
+ public:
+  using SendReply = UniqueFunction<void(std::string)>;
+
+  // Reads run on `lane`.
+  ForwardReceiver(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane)
+      : context_(*context), shared_context_(context), lane_(std::move(lane)) {}
+
+  void OnCall(NodeId from, std::string request, SendReply reply);
+  // Calls that were taken and not yet answered.
+  std::size_t in_flight() const { return in_flight_.load(std::memory_order_acquire); }
+
+ private:
+  // The call's replies, those of refused commands already in place.
+  struct Work {
+    RespVersion version = RespVersion::kResp2;
+    std::vector<std::string> replies;   // encoded; empty: by the outcome
+    std::vector<std::string> commands;  // to be proposed, in order
+  };
+
+  void Receive(NodeId from, std::size_t size_bytes, ForwardRequest request, SendReply reply);
+  void Read(const ForwardRequest& request, SendReply reply);
+  // What each node answers for its clients. Nothing: the request is no such thing.
+  std::optional<std::string> AnswerAsNode(const ForwardRequest& request);
+  // What is asked of the leader itself (leader_commands.h). False: the request is no such thing.
+  bool ExecuteAsLeader(NodeId from, std::size_t size_bytes, const ForwardRequest& request,
+                       const std::shared_ptr<ShardGroup>& group, SendReply& reply);
+  // Empty when there is none here; of the system group, only its `group`.
+  GroupReplica FindReplica(GroupId group);
+  Work Prepare(ForwardRequest request);
+  Status Check(GroupId group, std::string_view bytes);
+  Status CheckClientCommand(const DataCommand& command);
+  static ForwardReply Conclude(Work work, std::vector<CommandOutcome> outcomes);
+
+  bool TakeBytes(NodeId from, std::size_t bytes) SESHAT_EXCLUDES(mutex_);
+  void ReleaseBytes(NodeId from, std::size_t bytes) SESHAT_EXCLUDES(mutex_);
+
+  ServiceContext& context_;
+  const std::weak_ptr<ServiceContext> shared_context_;  // the same
+  const std::shared_ptr<IoLane> lane_;
+  std::atomic<std::size_t> in_flight_{0};
+
+  Mutex mutex_;
+  std::map<NodeId, std::size_t> bytes_ SESHAT_GUARDED_BY(mutex_);  // in flight, by peer
+};
+
+}  // namespace seshat

@@ -1,0 +1,94 @@
+// IoLane: what the connections of one I/O executor share: the way of completions back to it, the
+// watch over deadlines, and the stages that wait for a leader.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <list>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "routing/router.h"
+#include "seshat/apply/data_command.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+#include "seshat/base/unique_function.h"
+#include "seshat/ports/clock.h"
+#include "seshat/ports/executor.h"
+
+namespace seshat {
+
+class RoutingStage;
+class Stage;
+
+// Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
+// arrival. Only the first of each line watches the keys.
+using WaitLines = std::map<std::string, std::list<RoutingStage*>>;
+
+// Threads: owned by its executor, except Push (thread-safe).
+class IoLane : public std::enable_shared_from_this<IoLane> {
+ public:
+  // `session` is this lane's alone, also among all other nodes and starts.
+  IoLane(Executor& executor, const Clock& clock, std::uint64_t session)
+      : executor_(executor), clock_(clock), session_(session) {}
+
+  // Runs `task` on the executor, soon. All that is pushed before the executor comes round shares
+  // one Post. What is pushed is bounded by the stages in flight, one a connection.
+  void Push(UniqueFunction<void()> task) SESHAT_EXCLUDES(mutex_);
+
+  void PushAt(MonotonicTime when, UniqueFunction<void()> task) {
+    executor_.PostAt(when, std::move(task));
+  }
+
+  // From Watch to Unwatch, `stage` is told when its deadline has passed.
+  void Watch(std::shared_ptr<Stage> stage);
+  void Unwatch(Stage& stage);
+  // `stage` is told every few milliseconds to try again, until it no longer IsParked().
+  void Park(std::shared_ptr<Stage> stage);
+
+  WaitLines& wait_lines() { return wait_lines_; }
+
+  std::uint64_t session() const { return session_; }
+  // For a command that may have to be sent again. `Release` it when its reply is here, or nobody
+  // waits for it any more.
+  CommandOrigin NextOrigin();
+  void Release(std::uint64_t number);
+
+  // Lets go of every stage. Pre: the executor has stopped.
+  void Clear();
+
+  // The newest routing table, looked up without a lock while it does not change.
+  const std::shared_ptr<const RoutingTable>& Table(Router& router);
+
+ private:
+  void Drain();
+  void ArmDeadlines();
+  void OnDeadlines();
+  void ArmRetries();
+  void OnRetries();
+
+  Executor& executor_;
+  const Clock& clock_;
+  const std::uint64_t session_;
+
+  // Owned by the executor.
+  std::deque<bool> released_;       // by number, from first_number_ on
+  std::uint64_t first_number_ = 1;  // all lower numbers are released
+  std::vector<std::shared_ptr<Stage>> watched_;
+  std::vector<std::shared_ptr<Stage>> parked_;
+  WaitLines wait_lines_;  // its stages are in watched_
+  std::vector<UniqueFunction<void()>> draining_;
+  bool deadlines_armed_ = false;
+  bool retries_armed_ = false;
+  std::shared_ptr<const RoutingTable> table_;
+  std::uint64_t table_version_ = 0;
+
+  Mutex mutex_;
+  std::vector<UniqueFunction<void()>> pushed_ SESHAT_GUARDED_BY(mutex_);
+  bool posted_ SESHAT_GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace seshat

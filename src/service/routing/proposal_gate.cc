@@ -1,0 +1,271 @@
+#include "routing/proposal_gate.h"
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <utility>
+
+#include "connection/admission.h"
+#include "service_context.h"
+#include "seshat/apply/data_command.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/ports/fatal.h"
+
+namespace seshat {
+namespace {
+
+// FUNCTION STATS, which tells of the script that everybody waits for.
+bool IsStatistics(std::string_view bytes) {
+  DataCommand command;
+  return DecodeDataCommand(bytes, command) && command.arguments.size() == 2 &&
+         EqualsIgnoringCase(command.arguments[0], "function") &&
+         EqualsIgnoringCase(command.arguments[1], "stats");
+}
+
+// No reply: an earlier attempt may have been applied, which only the command's own node knows.
+CommandOutcome Busy(const Reply& busy) {
+  return CommandOutcome::NotApplied(Error(ErrorCode::kResourceExhausted, busy.text), kNoNode);
+}
+
+}  // namespace
+
+MonotonicTime HoldDeadline(const ServiceContext& context, MonotonicTime deadline) {
+  return deadline -
+         std::min<Duration>(std::chrono::seconds(1), context.options.request_timeout / 4);
+}
+
+void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
+  outcomes.resize(commands.size(), rest);
+  done(std::move(outcomes));
+}
+
+ProposalGate::ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
+                           const ReplicatedLimits& limits, Executor& scripts)
+    : context_(context), group_(std::move(group)), scripts_(scripts), id_(id), limits_(limits) {}
+
+void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
+                           MonotonicTime deadline, Done done) {
+  if (const std::optional<Reply> busy = LocalBusyReply(context_)) {
+    const MonotonicTime now = context_.ports.clock->Now();
+    std::vector<CommandOutcome> outcomes;
+    for (const std::string& command : commands) {
+      const std::optional<ScriptStatus> script =
+          IsStatistics(command) ? context_.running_script.Describe(now) : std::nullopt;
+      outcomes.push_back(script ? CommandOutcome::Applied(ScriptStatistics(*script)) : Busy(*busy));
+    }
+    return done(std::move(outcomes));
+  }
+  Batch batch{.commands = std::move(commands),
+              .done = std::move(done),
+              .trace = trace,
+              .held_until = HoldDeadline(context_, deadline)};
+  batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
+  if (!batch.has_scripts || id_ == kFirstDataGroup) {
+    if (PassOrHold(batch)) Send(std::move(batch));
+    return;
+  }
+  // Shard 1 has the scripts that were loaded, and the users.
+  context_.router.CatchUp(kFirstDataGroup, [self = shared_from_this(), batch = std::move(batch)](
+                                               const Status& status) mutable {
+    if (!status) return batch.Finish(CommandOutcome::NotApplied(status.error(), kNoNode));
+    self->PassOrHold(batch);
+  });
+}
+
+void ProposalGate::ProposeInternal(std::string command, UniqueFunction<void(CommandOutcome)> done) {
+  Batch batch{.commands = {},
+              .done =
+                  [done = std::move(done)](std::vector<CommandOutcome> outcomes) mutable {
+                    done(std::move(outcomes.front()));
+                  },
+              .trace = {},
+              .held_until = context_.ports.clock->Now() + context_.options.request_timeout};
+  batch.commands.push_back(std::move(command));
+  if (PassOrHold(batch)) Send(std::move(batch));
+}
+
+bool ProposalGate::PassOrHold(Batch& batch) {
+  {
+    const MutexLock lock(mutex_);
+    if (phase_ == Phase::kOpen && !batch.has_scripts) {
+      ++in_flight_;
+      return true;
+    }
+    held_.push_back(std::move(batch));
+    if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
+    if (!MayBegin()) return false;
+  }
+  PostRound();
+  return false;
+}
+
+void ProposalGate::LookAfterScripts() {
+  constexpr Duration kLoadingMax = std::chrono::milliseconds(500);  // as in Redis
+  RunningScript& script = context_.running_script;
+  script.KillLoading(context_.ports.clock->Now(), kLoadingMax);
+  if (script.BusyReply(context_.ports.clock->Now(), context_.options.request_timeout)) {
+    script.Kill(ScriptKind::kScript);
+    script.Kill(ScriptKind::kFunction);
+  }
+  RefuseOverdue();
+}
+
+void ProposalGate::RefuseOverdue() {
+  const std::optional<Reply> busy = LocalBusyReply(context_);
+  const MonotonicTime now = context_.ports.clock->Now();
+  Batches refused;
+  {
+    const MutexLock lock(mutex_);
+    std::erase_if(held_, [&](Batch& batch) {
+      if (!busy && now < batch.held_until) return false;
+      refused.push_back(std::move(batch));
+      return true;
+    });
+  }
+  for (Batch& batch : refused) batch.Finish(busy ? Busy(*busy) : TimedOutBehindScripts());
+}
+
+void ProposalGate::Clear() {
+  std::deque<Batch> dropped;  // destroyed outside of the lock
+  const MutexLock lock(mutex_);
+  dropped.swap(held_);
+}
+
+void ProposalGate::Send(Batch batch) {
+  std::size_t bytes = 0;
+  for (const std::string& command : batch.commands) bytes += command.size();
+  bytes_in_flight_.fetch_add(bytes, std::memory_order_relaxed);
+  ProposeBatch(
+      *group_, std::move(batch.commands), batch.trace,
+      [self = shared_from_this(), bytes,
+       done = std::move(batch.done)](std::vector<CommandOutcome> outcomes) mutable {
+        self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
+        self->OnSent();
+        done(std::move(outcomes));
+      },
+      context_.options.reply_bytes_max);
+}
+
+void ProposalGate::OnSent() {
+  {
+    const MutexLock lock(mutex_);
+    --in_flight_;
+    if (!MayBegin()) return;
+  }
+  PostRound();
+}
+
+bool ProposalGate::MayBegin() {
+  if (phase_ != Phase::kDraining || in_flight_ > 0) return false;
+  phase_ = Phase::kRunning;
+  return true;
+}
+
+void ProposalGate::PostRound() {
+  scripts_.Post([self = shared_from_this()] { self->RunRound(); });
+}
+
+ProposalGate::Batches ProposalGate::TakeScripts() {
+  const MutexLock lock(mutex_);
+  Batches round;
+  std::size_t commands = 0;
+  std::erase_if(held_, [&](Batch& batch) {
+    if (!batch.has_scripts || commands >= kRoundCommandsMax) return false;
+    commands += batch.commands.size();
+    round.push_back(std::move(batch));
+    return true;
+  });
+  return round;
+}
+
+void ProposalGate::RunRound() {
+  RefuseOverdue();
+  Batches round = TakeScripts();
+  if (round.empty()) return EndRound();  // they were refused while they waited
+  std::vector<ScriptRunner::Command> commands;
+  for (const Batch& batch : round) {
+    for (std::size_t i = batch.outcomes.size(); i < batch.commands.size(); ++i) {
+      commands.push_back({batch.commands[i], batch.held_until});
+    }
+  }
+  if (!group_->IsLeader()) {
+    OnRound(CommandOutcome::NotApplied(Error(ErrorCode::kUnavailable, "this node does not lead"),
+                                       group_->Leader()),
+            std::move(round), {});
+    return EndRound();
+  }
+  Result<ScriptRunner::Outcome> outcome = context_.scripts->Run(commands, id_, *group_, limits_);
+  if (!outcome) {
+    const bool has_moved = outcome.error().code() == ErrorCode::kNotFound;  // the replica
+    if (!has_moved)
+      context_.ports.fatal->StopNode(std::move(outcome).error().WithContext("scripts"));
+    OnRound(
+        CommandOutcome::NotApplied(Error(ErrorCode::kCancelled, "this node is stopping"), kNoNode),
+        std::move(round), {});
+    return EndRound();
+  }
+  if (context_.stopping.load(std::memory_order_acquire)) {
+    // Shutdown stops all scripts. Other nodes send theirs to the next leader.
+    const Error why(ErrorCode::kFailedPrecondition, "this node is stopping");
+    OnRound(CommandOutcome::NotApplied(why, kNoNode), std::move(round), {});
+    return EndRound();
+  }
+  const TraceContext trace = round.front().trace;
+  std::vector<Proposal> proposals;
+  proposals.push_back(
+      {.command = std::move(outcome->finished),
+       .waiter = MakeCommandWaiter(
+           [self = shared_from_this(), round = std::move(round),
+            runs = std::move(outcome->commands)](const CommandOutcome& applied) mutable {
+             self->OnRound(applied, std::move(round), std::move(runs));
+             self->OnSent();
+           }),
+       .trace = trace});
+  {
+    const MutexLock lock(mutex_);
+    ++in_flight_;
+  }
+  group_->Propose(std::move(proposals));
+  EndRound();
+}
+
+void ProposalGate::EndRound() {
+  RefuseOverdue();
+  Batches others;
+  bool begins = false;
+  {
+    const MutexLock lock(mutex_);
+    std::erase_if(held_, [&](Batch& batch) {
+      if (batch.has_scripts) return false;
+      others.push_back(std::move(batch));
+      return true;
+    });
+    in_flight_ += others.size();
+    phase_ = held_.empty() ? Phase::kOpen : Phase::kDraining;
+    begins = MayBegin();
+  }
+  if (begins) PostRound();
+  for (Batch& batch : others) Send(std::move(batch));
+}
+
+void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
+                           std::vector<CommandOutcome> runs) {
+  const bool is_applied = outcome.kind == CommandOutcome::Kind::kApplied;
+  // Null: something has changed under the scripts, such as by an entry of the previous leader.
+  if (!is_applied || outcome.reply.IsNull()) runs.clear();
+  auto run = runs.begin();
+  auto batch = round.begin();
+  for (; batch != round.end(); ++batch) {
+    for (; run != runs.end() && batch->outcomes.size() < batch->commands.size(); ++run) {
+      batch->outcomes.push_back(std::move(*run));
+    }
+    if (is_applied && batch->outcomes.size() < batch->commands.size()) break;
+    batch->Finish(outcome);
+  }
+  if (batch == round.end()) return;
+  const MutexLock lock(mutex_);
+  held_.insert(held_.begin(), std::make_move_iterator(batch), std::make_move_iterator(round.end()));
+  if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
+}
+
+}  // namespace seshat

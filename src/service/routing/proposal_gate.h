@@ -1,0 +1,104 @@
+// ProposalGate: the way of a data group's commands into its log.
+//
+// Scripts run at the leader before they are in the log, on what everything before them has come to
+// (commands' script_round.h). So while they run, other commands wait here; those that have no
+// scripts go on as soon as the scripts' writes are on their way. Everything goes through here,
+// expiry too: a write that overtook a script would make it run again.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <deque>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "scripts/script_runner.h"
+#include "seshat/base/mutex.h"
+#include "seshat/ports/executor.h"
+#include "seshat/replica/proposal_batch.h"
+
+namespace seshat {
+
+// When a command that has not reached the log stops waiting. It is shortly before `deadline`, so
+// that the client hears "not applied" instead of an unknown outcome.
+MonotonicTime HoldDeadline(const ServiceContext& context, MonotonicTime deadline);
+
+// Threads: thread-safe.
+class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
+ public:
+  using Done = UniqueFunction<void(std::vector<CommandOutcome>)>;
+
+  // `scripts` runs nothing else: a script may take for ever.
+  // Lifetime: `context` and `scripts` outlive it.
+  ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
+               const ReplicatedLimits& limits, Executor& scripts);
+
+  // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
+  // if they still wait at its HoldDeadline, or a script on this node is busy (the message is BUSY).
+  void Propose(std::vector<std::string> commands, const TraceContext& trace, MonotonicTime deadline,
+               Done done) SESHAT_EXCLUDES(mutex_);
+  // A command of the leader itself. Only scripts of this shard delay it.
+  void ProposeInternal(std::string command, UniqueFunction<void(CommandOutcome)> done)
+      SESHAT_EXCLUDES(mutex_);
+
+  // Now and then: who waits for a script that runs for long gets an error, and it is stopped when
+  // its own client has given up.
+  void LookAfterScripts() SESHAT_EXCLUDES(mutex_);
+
+  // The service ends. Drops the commands that wait: their stages keep this gate alive.
+  void Clear() SESHAT_EXCLUDES(mutex_);
+
+  // Of commands on their way through the log.
+  std::size_t bytes_in_flight() const { return bytes_in_flight_.load(std::memory_order_relaxed); }
+
+ private:
+  struct Batch {
+    std::vector<std::string> commands;
+    Done done;
+    TraceContext trace;
+    MonotonicTime held_until;
+    bool has_scripts = false;
+    std::vector<CommandOutcome> outcomes = {};  // of its first commands, from earlier rounds
+
+    // The remaining commands get `rest`.
+    void Finish(const CommandOutcome& rest);
+  };
+  using Batches = std::vector<Batch>;
+  enum class Phase {
+    kOpen,
+    kDraining,  // scripts wait until all that was sent has been applied
+    kRunning,
+  };
+  // Of one round: they are one entry of the log.
+  static constexpr std::size_t kRoundCommandsMax = 1000;
+
+  // True: the caller is to send it now.
+  bool PassOrHold(Batch& batch) SESHAT_EXCLUDES(mutex_);
+  void RefuseOverdue() SESHAT_EXCLUDES(mutex_);
+  void Send(Batch batch);
+  void OnSent() SESHAT_EXCLUDES(mutex_);
+  // Whether scripts can run now; then the caller has to call PostRound.
+  bool MayBegin() SESHAT_REQUIRES(mutex_);
+  void PostRound();
+  void RunRound() SESHAT_EXCLUDES(mutex_);
+  Batches TakeScripts() SESHAT_EXCLUDES(mutex_);
+  // Lets the others go on.
+  void EndRound() SESHAT_EXCLUDES(mutex_);
+  void OnRound(const CommandOutcome& outcome, Batches round, std::vector<CommandOutcome> runs)
+      SESHAT_EXCLUDES(mutex_);
+
+  ServiceContext& context_;
+  const std::shared_ptr<ShardGroup> group_;
+  Executor& scripts_;
+  const GroupId id_;
+  const ReplicatedLimits limits_;
+  std::atomic<std::size_t> bytes_in_flight_{0};
+
+  Mutex mutex_;
+  Phase phase_ SESHAT_GUARDED_BY(mutex_) = Phase::kOpen;
+  std::size_t in_flight_ SESHAT_GUARDED_BY(mutex_) = 0;  // batches that were sent
+  std::deque<Batch> held_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

@@ -1,0 +1,147 @@
+// Scripts beside other work: expiry, deadlines, large rounds, kills, and a leader that is busy.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <optional>
+#include <string>
+
+#include "routing/peer_questions.h"
+#include "test_node.h"
+
+namespace seshat {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using testing::EndsWith;
+using testing::HasSubstr;
+using testing::StartsWith;
+
+class ProposalGateTest : public testing::Test {
+ protected:
+  void Commit() {
+    node_.group->ApplyAll();
+    node_.loop.Run();
+  }
+
+  // Sends a script to node 2, whose answer is outstanding when this node asks what it runs.
+  TestTransport::PendingCall ForwardSlowScript() {
+    node_.group->leader = NodeId(2);
+    client_.Pipeline({{"CONFIG", "SET", "lua-time-limit", "10"}, increment_});
+    TestTransport::PendingCall script = node_.transport.TakeCall();
+    node_.loop.Advance(milliseconds(30));
+    return script;
+  }
+  void AnswerPoll(const std::optional<ScriptStatus>& script) {
+    node_.transport.TakeCall().done(EncodeNodeAnswer({.first_session = 1, .script = script}));
+    node_.loop.Advance(milliseconds(30));
+  }
+
+  const TestClient::Command increment_ = {"EVAL", "return redis.call('incr', 'n')", "0"};
+  TestNode node_;
+  TestClient client_{node_};
+  TestClient other_{node_};
+};
+
+TEST_F(ProposalGateTest, ExpiryDoesNotMakeAScriptRunAgain) {
+  for (const char* ttl : {"10", "20", "30"}) other_.Run({"SET", ttl, "v", "PX", ttl});
+  node_.group->applies_at_once = false;
+  node_.loop.Advance(milliseconds(10));
+  client_.Run(increment_);
+
+  for (int i = 0; i < 2; ++i) {
+    node_.group->ApplyAll();
+    node_.loop.Advance(milliseconds(10));
+  }
+
+  EXPECT_EQ(client_.Received(), ":1\r\n");
+  EXPECT_EQ(node_.group->batches, 3u + 3u + 1u) << "writes, expiries and one round";
+}
+
+TEST_F(ProposalGateTest, CommandsThatAreHeldUntilTheirDeadlineAreNeverApplied) {
+  node_.group->applies_at_once = false;
+  TestClient stuck(node_);
+  stuck.Run({"SET", "k", "v"});
+  client_.Run(increment_);
+  other_.Run({"INCR", "n"});
+
+  node_.loop.Advance(seconds(31));
+
+  EXPECT_THAT(stuck.Received(), StartsWith("-UNKNOWN outcome"));
+  EXPECT_THAT(client_.Received(), EndsWith("; not applied\r\n"));
+  EXPECT_THAT(other_.Received(), EndsWith("; not applied\r\n"));
+  node_.group->applies_at_once = true;
+  Commit();
+  EXPECT_EQ(client_.Run(increment_), ":1\r\n");
+}
+
+TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeStaysUnknown) {
+  node_.group->applies_at_once = false;
+  client_.Run(increment_);
+  node_.group->FailAll(/*outcome_known=*/false, NodeId(1));
+  other_.Run({"SET", "k", "v"});
+
+  node_.loop.Advance(seconds(31));
+
+  EXPECT_THAT(client_.Received(), StartsWith("-UNKNOWN outcome"));
+}
+
+TEST_F(ProposalGateTest, ALargeRoundIsSplitAndKeepsItsOrder) {
+  const TestClient::Command large = {
+      "EVAL", "redis.call('set', 'k', ('x'):rep(1024):rep(5120)) return redis.call('incr', 'n')",
+      "0"};
+
+  EXPECT_EQ(client_.Pipeline({large, {"INCR", "n"}, large, increment_}),
+            ":1\r\n:2\r\n:3\r\n:4\r\n");
+  EXPECT_EQ(node_.group->batches, 3u);
+}
+
+TEST_F(ProposalGateTest, AScriptThatWritesTooMuchIsAnErrorEvenIfItCatchesThat) {
+  const std::string begin = "redis.call('incr', 'n') local v = ('x'):rep(1024):rep(15360) ";
+  for (const char* rest : {"redis.pcall('rpush', 'k', v, v, v, v) return 1",
+                           "for i = 1, 4 do redis.pcall('publish', 'c', v) end return 1"}) {
+    EXPECT_THAT(client_.Run({"EVAL", begin + rest, "0"}),
+                StartsWith("-ERR this script writes too"));
+    EXPECT_EQ(client_.Run({"EXISTS", "n"}), ":0\r\n");
+  }
+}
+
+TEST_F(ProposalGateTest, AScriptThatShutdownStopsIsNotAcknowledged) {
+  node_.group->applies_at_once = false;
+  other_.Run({"SET", "k", "v"});
+  client_.Run(increment_);
+
+  node_.service().StopAccepting();
+  Commit();
+  Commit();
+
+  EXPECT_EQ(client_.Received(), "-CLUSTERDOWN this node is stopping; not applied\r\n");
+}
+
+TEST_F(ProposalGateTest, AFollowerIsBusyOnlyWhileItsLeaderRunsALongScript) {
+  TestTransport::PendingCall script = ForwardSlowScript();
+  AnswerPoll(std::nullopt);
+  EXPECT_EQ(other_.Run({"PING"}), "+PONG\r\n");
+  AnswerPoll(ScriptStatus{.duration = milliseconds(9)});
+  EXPECT_EQ(other_.Run({"PING"}), "+PONG\r\n");
+
+  AnswerPoll(ScriptStatus{.name = "slow", .duration = seconds(1)});
+  EXPECT_THAT(other_.Run({"PING"}), StartsWith("-BUSY "));
+  EXPECT_THAT(other_.Run({"FUNCTION", "STATS"}), HasSubstr("slow"));
+
+  script.done(EncodeForwardReply(
+      {.status = ForwardReply::Status::kDone, .leader = {}, .replies = {":1\r\n"}, .message = {}}));
+  node_.loop.Run();
+  AnswerPoll(ScriptStatus{.duration = seconds(1)});  // overtaken by the reply
+  EXPECT_EQ(other_.Run({"PING"}), "+PONG\r\n");
+  EXPECT_TRUE(node_.transport.calls.empty());
+}
+
+TEST_F(ProposalGateTest, KillInATransactionHasItsUsualReply) {
+  EXPECT_THAT(client_.Pipeline({{"MULTI"}, {"SCRIPT", "KILL"}, {"EXEC"}}),
+              HasSubstr("*1\r\n-NOTBUSY"));
+}
+
+}  // namespace
+}  // namespace seshat

@@ -1,0 +1,320 @@
+#include "routing/read_stage.h"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <chrono>
+
+#include "handlers/node_commands.h"
+#include "routing/request_traces.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/base/check.h"
+#include "seshat/ports/fatal.h"
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::size_t kShortBytesMax = 4 << 10;
+// Then its caller asks again: it may have gone, or this replica may have lost its leader.
+constexpr Duration kAwaitingMax = std::chrono::milliseconds(500);
+
+}  // namespace
+
+std::string EncodeRead(int database, const CommandSpec& spec, Arguments arguments) {
+  return spec.run == ReadTransaction ? std::string(arguments[1])
+                                     : EncodeClientCommand(database, arguments);
+}
+
+ReadStage::ReadStage(StageSetup setup)
+    : Stage(std::move(setup)),
+      budget_{.bytes_max = context().options.reply_bytes_max},
+      peer_memory_(is_for_peer() ? std::make_unique<ClientMemory>(context().ports.memory)
+                                 : nullptr),
+      memory_(client() != nullptr ? &client()->memory : peer_memory_.get()) {}
+
+void ReadStage::Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options,
+                    bool is_long) {
+  is_long_ |= is_long;
+  open_.push_back({AddOpen(spec), OwnedArguments(arguments), options});
+}
+
+void ReadStage::AddEncoded(std::string_view command) {
+  DataCommand decoded;
+  SESHAT_CHECK(DecodeDataCommand(command, decoded).has_value());
+  const ReadOptions options{.database = decoded.database,
+                            .random_seed = context().NextSeed(),
+                            .encodings = context().settings.Encodings()};
+  const bool is_long = command.size() > kShortBytesMax;
+  if (decoded.kind == DataCommand::Kind::kTransaction) {
+    const CommandSpec& exec = *AllCommands().Find("exec");
+    return Add(exec, std::array{exec.full_name, command}, options, is_long);
+  }
+  Add(**DataCommandTable().Resolve(decoded.arguments), decoded.arguments, options, is_long);
+}
+
+std::string ReadStage::Encode(const Open& open) const {
+  return EncodeRead(open.options.database, *answers_[open.index].spec, open.arguments.view());
+}
+
+bool ReadStage::AdmitReply(std::size_t bytes) {
+  // Parts of transactions across shards hold locks, so they must not wait.
+  const bool may_wait = memory_ != nullptr &&
+                        !Has(answers_[open_[next_].index].spec->flags, CommandFlag::kBetweenNodes);
+  if (!std::exchange(has_reserved_, false) && may_wait && !memory_->Admit(bytes)) {
+    expected_bytes_ = bytes;
+    return false;
+  }
+  reply_bytes_ += bytes;
+  reply_charge_.Set(reply_bytes_);
+  return true;
+}
+
+bool ReadStage::ReserveExpected() {
+  if (expected_bytes_ == 0) return true;
+  if (!memory_->Admit(expected_bytes_)) return false;
+  reply_charge_.Set(reply_bytes_ + std::exchange(expected_bytes_, 0));
+  has_reserved_ = true;
+  return true;
+}
+
+void ReadStage::Start() {
+  if (!ReserveExpected()) return RetrySoon();
+  if (!permit_.has_value()) return AskPermit();
+  Continue();
+}
+
+void ReadStage::AskPermit() {
+  if (replica() == nullptr) {
+    if (group() != kFirstDataGroup && !is_for_peer()) return Forward();
+    // It is being opened, as after a start.
+    return WaitForLeader(
+        Error(ErrorCode::kUnavailable,
+              fmt::format("this node has no replica of shard {} yet", group().value())));
+  }
+  const bool is_of_client =
+      !Has(answers_[open_.front().index].spec->flags, CommandFlag::kBetweenNodes);
+  if (context().options.reads_are_stale && is_of_client) {
+    return OnPermit(ReadPermit{replica()->CurrentStamp(), replica()->AppliedIndex()});
+  }
+  if (ReadPermit permit; client() == nullptr && replica()->TryLeaseRead(permit)) {
+    return OnPermit(permit);
+  }
+  asked_at_ = context().ports.clock->Now();
+  replica()->RequestRead([self = std::static_pointer_cast<ReadStage>(shared_from_this())](
+                             Result<ReadPermit> permit) mutable {
+    IoLane& lane = self->lane();
+    lane.Push([stage = std::move(self), permit = std::move(permit)]() mutable {
+      stage->OnPermit(std::move(permit));
+    });
+  });
+}
+
+void ReadStage::Forward() {
+  const NodeId to = LeaderToAsk(kNoNode);
+  if (to == kNoNode) return OnForwarded(std::string());
+  ForwardRequest request{.group = group(),
+                         .commands = {},
+                         .version = version(),
+                         .user = "",
+                         .kind = ForwardKind::kReads};
+  for (const Open& open : std::span(open_).subspan(next_)) request.commands.push_back(Encode(open));
+  CallLeader(to, request, [this](const Result<std::string>& answer) { OnForwarded(answer); });
+}
+
+void ReadStage::OnForwarded(const Result<std::string>& answer) {
+  if (finished()) return;
+  Result<ForwardReply> reply = DecodeForwardReply(answer ? std::string_view(*answer) : "");
+  if (reply && reply->status == ForwardReply::Status::kRefused)
+    return SettleAll(Reply::Error(reply->message));
+  if (!reply || reply->replies.size() != open_.size() - next_) {
+    return WaitForLeader(
+        Error(ErrorCode::kUnavailable,
+              fmt::format("no replica of shard {} can serve reads", group().value())));
+  }
+  context().router.NoteLeader(group(), reply->leader);
+  if (!AdmitReply(answer->size())) return RetrySoon();
+  for (std::string& encoded : reply->replies) {
+    const Open& open = open_[next_++];
+    answers_[open.index].needs_log =
+        encoded.empty() && Has(answers_[open.index].spec->flags, CommandFlag::kAlone);
+    SettleEncoded(open.index, std::move(encoded));
+    OnSettled(open);
+  }
+  Finish();
+}
+
+void ReadStage::OnPermit(Result<ReadPermit> permit) {
+  if (finished()) return;
+  if (!permit) return WaitForLeader(permit.error());
+  if (asked_at_ != MonotonicTime()) {
+    TracePart(context(), trace(), RequestPart::kReadIndex, "read index", asked_at_);
+  }
+  permit_ = *permit;
+  Continue();
+}
+
+void ReadStage::WaitForLeader(const Error& why) {
+  // The node that asked may find a better replica.
+  if (is_for_peer()) return SettleAll(ReplyOf(TurnedAway::kElsewhere));
+  const bool has_moved = replica() != nullptr && route().replica.info->hints.is_closed();
+  if (why.code() != ErrorCode::kUnavailable && !has_moved) return SettleAll(UnreadableBecause(why));
+  switch (Park(open_.size())) {
+    case Parking::kParked:
+      return;
+    case Parking::kTooMany:
+      return SettleAll(
+          Unreadable(fmt::format("no leader for shard {}, and {} commands wait for "
+                                 "one already",
+                                 group().value(), context().options.parked_commands_max)));
+    case Parking::kTooLong:
+      return SettleAll(UnreadableBecause(why));
+  }
+}
+
+void ReadStage::Retry() {
+  const std::shared_ptr<ShardGroup> before = route().replica.group;
+  Unpark();
+  if (replica() != before.get()) permit_.reset();
+  if (finished()) return;
+  if (expected_bytes_ > 0 && abandoned()) return SettleAll(Unreadable("the client has gone"));
+  Start();
+}
+
+ReadStage::Walk ReadStage::Execute(ReadTier tier) {
+  const ReadableRows rows{.store = context().ports.store, .group = group(), .tier = tier};
+  for (; next_ < open_.size(); ++next_) {
+    Open& open = open_[next_];
+    open.options.read_time = permit_->leader_time;
+    open.options.lookups = &route().replica.info->lookups;
+    open.options.hints = &route().replica.info->hints;
+    open.options.awaited_locks = &open.awaited_locks;
+    const LogIndex applied_before = replica()->AppliedIndex();
+    const ReplyBudget budget_before = budget_;
+    Result<ReadOutcome> outcome =
+        is_turned_away_ ? ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)}
+                        : ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows,
+                                      open.options, budget_);
+    if (!outcome) {
+      context().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
+      return {.pause = Pause::kFailed, .applied_before = {}, .due = {}};
+    }
+    switch (outcome->kind) {
+      case ReadOutcome::Kind::kReply:
+        if (!AdmitReply(ReplyMemoryBytes(outcome->reply))) {
+          budget_ = budget_before;
+          return {.pause = Pause::kNoMemory, .applied_before = {}, .due = {}};
+        }
+        Settle(open.index, std::move(outcome->reply));
+        OnSettled(open);
+        break;
+      case ReadOutcome::Kind::kWouldBlock:
+        SESHAT_CHECK(tier == ReadTier::kMemory);
+        return {.pause = Pause::kWouldBlock, .applied_before = {}, .due = {}};
+      case ReadOutcome::Kind::kKeyDue:
+        return {.pause = Pause::kKeyDue,
+                .applied_before = applied_before,
+                .due = std::move(outcome->due)};
+      case ReadOutcome::Kind::kNotYet:
+        return {.pause = Pause::kNotYet, .applied_before = applied_before, .due = {}};
+      case ReadOutcome::Kind::kNeedsLog:
+        answers_[open.index].needs_log = true;
+        Settle(open.index, {});
+        break;
+    }
+  }
+  return {};
+}
+
+void ReadStage::OnSettled(const Open& open) {
+  if (answers_[open.index].WhyTurnedAway()) {
+    is_turned_away_ = true;
+    answers_[open.index].unsent = std::make_unique<UnsentCommand>(
+        UnsentCommand{.encoded = Encode(open), .kind = ForwardKind::kReads});
+  }
+  if (is_turned_away_ || client() == nullptr) return;
+  const CommandSpec& spec = *answers_[open.index].spec;
+  if (spec.full_name == "exec") {
+    NoteIfSlow(context(), *client(), open.arguments.view()[1], age());
+  } else {
+    NoteIfSlow(context(), *client(), spec, open.arguments.view(), age());
+  }
+}
+
+void ReadStage::Continue() {
+  if (is_long_) return ContinueOnPool();
+  OnWalked(Execute(ReadTier::kMemory));
+}
+
+void ReadStage::ContinueOnPool() {
+  on_pool_ = true;
+  context().NextReader().Post(
+      [self = std::static_pointer_cast<ReadStage>(shared_from_this())]() mutable {
+        Walk walk = self->Execute(ReadTier::kAnywhere);
+        IoLane& lane = self->lane();
+        lane.Push([stage = std::move(self), walk = std::move(walk)]() mutable {
+          stage->on_pool_ = false;
+          stage->OnWalked(std::move(walk));
+        });
+      });
+}
+
+void ReadStage::OnWalked(Walk walk) {
+  if (finished()) return;
+  switch (walk.pause) {
+    case Pause::kNone:
+      return Finish();
+    case Pause::kWouldBlock:
+      return ContinueOnPool();
+    case Pause::kKeyDue:
+    case Pause::kNotYet:
+      return WaitForMore(std::move(walk));
+    case Pause::kNoMemory:
+      awaits_change_ = false;
+      return RetrySoon();
+    case Pause::kFailed:
+      return SettleAll(Unreadable("this node is stopping"));
+  }
+}
+
+void ReadStage::WaitForMore(Walk walk) {
+  awaits_change_ = walk.pause == Pause::kNotYet;
+  if (context().ports.clock->Now() >= deadline()) return OnDeadline();
+  if (const auto& expiry = route().replica.expiry; expiry != nullptr && !awaits_change_) {
+    expiry->ExpireNow(std::move(walk.due));
+  }
+  // An idle shard keeps the callback for long. The lane keeps the stage until it has finished.
+  auto go_on = [weak = weak_from_this(), this, before = walk.applied_before] {
+    if (const auto alive = weak.lock(); alive && !finished()) {
+      // Called early, because too many wait or the group has stopped: do not spin.
+      replica()->AppliedIndex() <= before ? RetrySoon() : Continue();
+    }
+  };
+  replica()->WhenAppliedPast(walk.applied_before, [weak = lane().weak_from_this(), go_on] {
+    if (const auto alive = weak.lock()) alive->Push(go_on);
+  });
+}
+
+MonotonicTime ReadStage::deadline() const {
+  return awaits_change_ ? started_at() + kAwaitingMax : Stage::deadline();
+}
+
+void ReadStage::OnDeadline() {
+  if (on_pool_) return;  // the disk answers, or its failure stops the node
+  if (awaits_change_) {
+    for (const Open& open : std::span(open_).subspan(next_)) {
+      Settle(open.index, ReplyOf(is_turned_away_ ? TurnedAway::kBehind : TurnedAway::kNotYet));
+      OnSettled(open);
+    }
+    return Finish();
+  }
+  const auto limit = std::chrono::duration<double>(context().options.request_timeout).count();
+  if (expected_bytes_ > 0) {
+    return SettleAll(Reply::Error(
+        fmt::format("OOM no room for a reply of {} bytes within {} s (mem_clients_limit)",
+                    expected_bytes_, limit)));
+  }
+  SettleAll(Unreadable(fmt::format("not possible within {} s", limit)));
+}
+
+}  // namespace seshat

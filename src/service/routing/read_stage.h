@@ -1,0 +1,107 @@
+// ReadStage: reads that could not be served on the spot: they need a read index, or the disk, or a
+// due key's expiry or the end of a lock to be applied. A node without a replica of the shard
+// forwards them to one.
+//
+// One permit serves them all. They are executed in order, so a connection never sees time go back.
+// A reply that the memory account has no room for is dropped, and read again when there is room.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "clients/owned_arguments.h"
+#include "routing/stage.h"
+#include "seshat/apply/executor.h"
+
+namespace seshat {
+
+// As a DataCommand. Those of EXEC are its name and the encoded transaction.
+std::string EncodeRead(int database, const CommandSpec& spec, Arguments arguments);
+
+// What a reply takes in memory, about.
+inline std::size_t ReplyMemoryBytes(const Reply& reply) {
+  std::size_t bytes = sizeof(Reply) + reply.text.size();
+  for (const Reply& item : reply.items) bytes += ReplyMemoryBytes(item);
+  return bytes;
+}
+
+// Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
+class ReadStage final : public Stage {
+ public:
+  explicit ReadStage(StageSetup setup);
+
+  bool IsWrite() const override { return false; }
+  // Before Launch. When to read as of is not known yet, so `options` needs no `read_time`.
+  // `is_long`: it goes to the read pool at once, and the others of the stage with it.
+  void Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options, bool is_long);
+  // The same for a DataCommand. Pre: it only reads.
+  void AddEncoded(std::string_view command);
+  // All its replies are in memory at once: what is left goes next.
+  bool IsFull() const { return open_.size() >= kCommandsMax; }
+  // Before Launch: a permit that is there already.
+  void UsePermit(const ReadPermit& permit) { permit_ = permit; }
+  // Before Launch: it starts when the memory account has room for so many bytes.
+  void ExpectReply(std::size_t bytes) { expected_bytes_ = bytes; }
+
+  MonotonicTime deadline() const override;
+  void OnDeadline() override;
+  void Retry() override;
+
+ private:
+  static constexpr std::size_t kCommandsMax = 128;
+
+  struct Open {
+    std::size_t index = 0;  // into answers_
+    OwnedArguments arguments;
+    ReadOptions options;
+    std::vector<TransactionId> awaited_locks = {};
+  };
+  // Why a walk over the open reads ended.
+  enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kNoMemory, kFailed };
+  struct Walk {
+    Pause pause = Pause::kNone;
+    LogIndex applied_before;  // kKeyDue, kNotYet: as of before the read
+    DueKey due;               // kKeyDue
+  };
+
+  void Start() override;
+
+  // False: the reply must be dropped, and the stage retried.
+  bool AdmitReply(std::size_t bytes);
+  // False: there is no room yet for the reply that was dropped.
+  bool ReserveExpected();
+  void AskPermit();
+  void Forward();
+  void OnForwarded(const Result<std::string>& answer);
+  std::string Encode(const Open& open) const;
+  void OnPermit(Result<ReadPermit> permit);
+  void WaitForLeader(const Error& why);
+  // Executes open reads from `next_` on, in order, until one cannot be served.
+  Walk Execute(ReadTier tier);
+  void OnSettled(const Open& open);
+  void Continue();
+  void ContinueOnPool();
+  void OnWalked(Walk walk);
+  void WaitForMore(Walk walk);
+
+  std::vector<Open> open_;
+  std::size_t next_ = 0;  // into open_
+  ReplyBudget budget_;
+  const std::unique_ptr<ClientMemory> peer_memory_;  // stands for the client of another node
+  ClientMemory* const memory_;                       // null: the node's own reads
+  MemoryCharge reply_charge_{memory_, MemoryUse::kReads};
+  std::size_t reply_bytes_ = 0;
+  std::size_t expected_bytes_ = 0;  // it waits for room for them
+  bool has_reserved_ = false;       // for the next reply
+  std::optional<ReadPermit> permit_;
+  MonotonicTime asked_at_;  // for the permit; 0: nobody had to be asked
+  bool is_long_ = false;
+  bool on_pool_ = false;
+  bool is_turned_away_ = false;  // one of them, and so all behind it
+  bool awaits_change_ = false;
+};
+
+}  // namespace seshat

@@ -1,0 +1,588 @@
+#include "scripts/script_runner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <expected>
+#include <utility>
+
+#include "connection/admission.h"
+#include "connection/permissions.h"
+#include "handlers/node_commands.h"
+#include "service_context.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/check.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/base/try.h"
+#include "seshat/keyspace/error_replies.h"
+#include "seshat/replica/outcome_replies.h"
+#include "seshat/service/memory_limit.h"
+
+namespace seshat {
+namespace {
+
+// Of the scripts that are loaded, and of the libraries.
+constexpr std::size_t kTextBytesMax = 64 << 20;
+// Of one script: all of it has to fit into one entry of the log.
+constexpr std::size_t kWrittenBytesMax = 32 << 20;
+constexpr std::size_t kWrittenWithLastCallBytesMax = 56 << 20;
+// A round takes no further command once its writes, changed rows and replies are this large.
+constexpr std::size_t kRoundBytesTarget = 4 << 20;
+// Lua gets an eighth of the node's memory, but enough to work with the largest value.
+constexpr std::size_t kLuaBytesMin = 64 << 20;
+
+// What follows the name of a script or function: numkeys key [key ...] arg [arg ...].
+struct ScriptArguments {
+  Arguments keys;
+  Arguments others;
+};
+
+std::expected<ScriptArguments, Reply> SplitArguments(Arguments from_numkeys, Reply if_no_number) {
+  const std::optional<std::int64_t> count = ParseInteger(from_numkeys[0]);
+  const Arguments rest = from_numkeys.subspan(1);
+  if (!count) return std::unexpected(std::move(if_no_number));
+  if (*count > static_cast<std::int64_t>(rest.size())) {
+    return std::unexpected(Reply::Error("ERR Number of keys can't be greater than number of args"));
+  }
+  if (*count < 0) return std::unexpected(Reply::Error("ERR Number of keys can't be negative"));
+  const auto key_count = static_cast<std::size_t>(*count);
+  return ScriptArguments{rest.first(key_count), rest.subspan(key_count)};
+}
+
+Reply Missing(std::string_view what) {
+  return Reply::Error("ERR " + std::string(what) + " not found");
+}
+
+Reply WritesTooMuch() {
+  return Reply::Error(
+      fmt::format("ERR this script writes too much: the limit is {} MiB", kWrittenBytesMax >> 20));
+}
+
+Reply RefusesToWrite() {
+  return Reply::Error("ERR Can not execute a script with write flag using *_ro command.");
+}
+
+Reply NeedsMemory() {
+  return Reply::Error(
+      "OOM allow-oom flag is not set on the script, can not run it when used memory > "
+      "'maxmemory'");
+}
+
+bool IsFlushOption(Arguments arguments) {
+  return arguments.size() == 2 ||
+         (arguments.size() == 3 &&
+          (EqualsIgnoringCase(arguments[2], "sync") || EqualsIgnoringCase(arguments[2], "async")));
+}
+
+}  // namespace
+
+CommandOutcome TimedOutBehindScripts() {
+  return CommandOutcome::NotApplied(
+      Error(ErrorCode::kResourceExhausted,
+            "timed out in the leader's queue for scripts (limits.request_ms_max)"),
+      kNoNode);
+}
+
+// What the running script calls.
+class ScriptRunner::Host final : public ScriptHost {
+ public:
+  Host(ScriptRunner& runner, const ScriptFlags& flags, bool is_read_only)
+      : runner_(runner),
+        database_(runner.database_),
+        may_write_(!is_read_only && !flags.no_writes),
+        may_use_memory_(flags.allow_oom) {}
+
+  Reply Call(Arguments arguments) override {
+    const auto found = AllCommands().Resolve(arguments);
+    if (!found) {
+      const CommandSpec* const known = AllCommands().Find(arguments[0]);
+      if (known != nullptr && !known->subcommands.empty()) return NotFromScripts();
+      return Reply::Error(known != nullptr
+                              ? "ERR Wrong number of args calling Redis command from script"
+                              : "ERR Unknown Redis command called from script");
+    }
+    const CommandSpec& spec = **found;
+    ServiceContext& context = runner_.context_;
+    if (runner_.is_monitored_) {
+      runner_.calls_.AddLine(
+          Monitors::Line(context.ports.clock->WallNow(), database_, "lua", spec, arguments));
+    }
+    const MonotonicTime begun_at = context.ports.clock->Now();
+    Reply reply = Run(spec, arguments);
+    runner_.calls_.Count(spec, reply.IsError(), context.ports.clock->Now() - begun_at);
+    return reply;
+  }
+
+  Reply Run(const CommandSpec& spec, Arguments arguments) {
+    const auto denial = DenialInScript(runner_.context_, runner_.user_.get(), spec, arguments);
+    if (denial) return *denial;
+    const bool writes = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
+    if (writes && !may_write_) {
+      return Reply::Error("ERR Write commands are not allowed from read-only scripts.");
+    }
+    if (writes && !FitsInEntry(arguments)) {
+      runner_.writes_too_much_ = true;
+      runner_.stop().store(true, std::memory_order_relaxed);
+      return WritesTooMuch();
+    }
+    if (spec.run == nullptr) return CallNode(spec, arguments);
+    if (Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
+    if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ && runner_.is_out_of_memory_) {
+      return Reply::Error("OOM command not allowed when used memory > 'maxmemory'.");
+    }
+    if (BlocksOnStream(spec, arguments)) {
+      return Reply::Error(fmt::format(
+          "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
+    }
+    Reply reply = runner_.Take(runner_.round_->Call(spec, database_, arguments));
+    if (runner_.round_->interruption() || runner_.round_->refusal()) {
+      runner_.stop().store(true, std::memory_order_relaxed);
+    }
+    return reply;
+  }
+
+  std::optional<bool> MayCall(Arguments arguments) override {
+    const auto found = AllCommands().Resolve(arguments);
+    if (!found) return std::nullopt;
+    return runner_.user_ == nullptr || !runner_.user_->rules()->Check(**found, arguments);
+  }
+
+  void Log(ScriptLogLevel level, std::string_view text) override {
+    const auto& log = runner_.context_.ports.log_of_clients;
+    if (log) log(kLogLevelsOfRedis.at(static_cast<std::size_t>(level)), text);
+  }
+
+ private:
+  static Reply NotFromScripts() {
+    return Reply::Error("ERR This Redis command is not allowed from script");
+  }
+
+  bool FitsInEntry(Arguments arguments) const {
+    std::size_t bytes = runner_.round_->written_bytes();
+    if (bytes > kWrittenBytesMax) return false;
+    for (const std::string_view argument : arguments) bytes += argument.size();
+    return bytes <= kWrittenWithLastCallBytesMax;
+  }
+
+  // A command that has no part in the log, or another than elsewhere.
+  Reply CallNode(const CommandSpec& spec, Arguments arguments) {
+    const std::string_view name = spec.full_name;
+    if (name == "ping") {
+      return arguments.size() == 1 ? Reply::Simple("PONG") : Reply::Bulk(std::string(arguments[1]));
+    }
+    if (name == "echo") return Reply::Bulk(std::string(arguments[1]));
+    if (name == "time") {
+      const std::int64_t ms = runner_.round_->now().value;
+      return Reply::Array(
+          {Reply::Bulk(std::to_string(ms / 1000)), Reply::Bulk(std::to_string(ms % 1000 * 1000))});
+    }
+    if (name == "select") {
+      const std::expected<int, Reply> database = ParseDatabase(arguments[1]);
+      if (!database) return database.error();
+      database_ = *database;
+      return Reply::Ok();
+    }
+    if (name != "publish" && name != "spublish") return NotFromScripts();
+    const bool is_for_shard = name == "spublish";
+    runner_.Take(runner_.round_->Publish(is_for_shard, arguments[1], arguments[2]));
+    const ChannelKind kind = is_for_shard ? ChannelKind::kShardChannel : ChannelKind::kChannel;
+    return Reply::Integer(static_cast<std::int64_t>(
+        runner_.context_.subscriptions.SubscriberCount(kind, arguments[1])));
+  }
+
+  ScriptRunner& runner_;
+  int database_;
+  const bool may_write_;
+  const bool may_use_memory_;
+};
+
+ScriptRunner::ScriptRunner(ServiceContext& context)
+    : context_(context), random_(context.options.first_session) {}
+ScriptRunner::~ScriptRunner() = default;
+
+std::atomic<bool>& ScriptRunner::stop() {
+  return context_.running_script.stop();
+}
+
+std::size_t ScriptRunner::script_count() const {
+  return loaded_count_.load(std::memory_order_relaxed) + context_.recent_scripts.size();
+}
+
+void ScriptRunner::BeginRound(ScriptRound& round) {
+  if (engine_ == nullptr) {
+    ScriptLimits limits;
+    limits.memory_bytes =
+        std::clamp<std::size_t>(MemoryLimit() / 8, kLuaBytesMin, limits.memory_bytes);
+    engine_ = std::make_unique<ScriptEngine>(limits);
+  }
+  round_ = &round;
+  libraries_are_read_ = false;
+  calls_.BeginRound();
+}
+
+CommandOutcome ScriptRunner::WithCalls(Reply reply) {
+  CommandOutcome outcome = CommandOutcome::Applied(std::move(reply));
+  std::string calls = calls_.Take();
+  if (!round_->interruption()) outcome.script_calls = std::move(calls);  // else it will run again
+  return outcome;
+}
+
+Result<CommandOutcome> ScriptRunner::RunGathered(ScriptRound& round, std::string_view command,
+                                                 std::string_view user, bool& was_stopped) {
+  BeginRound(round);
+  DataCommand decoded;
+  SESHAT_CHECK(DecodeDataCommand(command, decoded));
+  decoded.origin = {.runs_scripts = true, .user = user, .is_monitored = context_.monitors.any()};
+  user_ = context_.users.CallerOf(decoded.origin);
+  continues_until_ = {};  // the coordinator might run a killed script again for missing rows
+  CommandOutcome outcome = WithCalls(RunCommand(decoded, command));
+  was_stopped = std::exchange(was_stopped_, false);
+  round_ = nullptr;
+  if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
+  return outcome;
+}
+
+Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<Command>& commands, GroupId group,
+                                                const ShardGroup& replica,
+                                                const ReplicatedLimits& limits) {
+  Replies stopped;
+  for (;;) {
+    SESHAT_TRY_ASSIGN(
+        const std::unique_ptr<ScriptRound> round,
+        ScriptRound::Begin(*context_.ports.store, {.group = group,
+                                                   .term = replica.GetStatus().core.term,
+                                                   .stamp = replica.CurrentStamp(),
+                                                   .limits = limits,
+                                                   .random_seed = random_.Next()}));
+    BeginRound(*round);
+    std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
+    round_ = nullptr;
+    if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
+    if (outcomes) return Outcome{.commands = *std::move(outcomes), .finished = round->Encode()};
+  }
+}
+
+std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
+    const std::vector<Command>& commands, Replies& stopped) {
+  std::vector<CommandOutcome> outcomes;
+  DataCommand command;
+  std::size_t round_bytes = 0;
+  for (std::size_t i = 0; i < commands.size(); ++i) {
+    if (round_bytes + round_->changed_bytes() > kRoundBytesTarget) break;
+    const Status decoded = DecodeDataCommand(commands[i].bytes, command);
+    SESHAT_CHECK_MSG(decoded, "it was checked when it came");
+    const CommandOrigin origin = command.origin;
+    user_ = context_.users.CallerOf(origin);
+    if (std::optional<Reply> kept = Take(round_->FindKept(origin))) {
+      outcomes.push_back(CommandOutcome::Applied(*std::move(kept)));
+      continue;
+    }
+    const auto known = stopped.find(i);
+    if (context_.ports.clock->Now() >= commands[i].deadline) {
+      outcomes.push_back(TimedOutBehindScripts());
+      continue;
+    }
+    continues_until_ = commands[i].deadline;
+    outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
+    if (known == stopped.end() && Take(round_->Admit(command, AllCommands()))) {
+      outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
+    }
+    if (round_->refusal()) {
+      was_stopped_ = false;
+      stopped.emplace(i, *round_->refusal());
+      return std::nullopt;
+    }
+    Reply& reply = outcomes.back().reply;
+    const std::optional<TurnedAway> why = round_->interruption();
+    if (why) reply = ReplyOf(*why);
+    const bool was_stopped = std::exchange(was_stopped_, false);
+    const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
+    if (was_stopped || must_undo) stopped.emplace(i, reply);
+    if (failure_ || must_undo) return std::nullopt;
+    round_bytes += round_->written_bytes() + MemoryOf(reply);
+    Take(round_->EndRun(origin, reply));
+  }
+  return outcomes;
+}
+
+Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view bytes) {
+  is_monitored_ = command.origin.is_monitored;
+  is_out_of_memory_ = command.origin.is_out_of_memory || context_.settings.IsOutOfMemory();
+  if (command.kind != DataCommand::Kind::kTransaction) return RunClientCommand(command, bytes);
+  if (!command.origin.runs_scripts) return Take(round_->Run(bytes));
+  for (const WatchedKey& watched : command.watched) {
+    if (!Take(round_->IsUnchanged(watched))) return Reply::NullArray();
+  }
+  std::vector<Reply> replies;
+  DataCommand part;
+  for (std::string_view part_bytes : command.commands) {
+    SESHAT_CHECK(DecodeDataCommand(part_bytes, part));
+    const std::size_t written_before = round_->written_bytes();
+    replies.push_back(RunClientCommand(part, part_bytes));
+    if (!round_->HoldReply(replies.back())) return *round_->refusal();
+    if (!was_stopped_) continue;
+    if (round_->written_bytes() > written_before ||
+        context_.ports.clock->Now() >= continues_until_) {
+      return ExecAborted(replies.back());
+    }
+    was_stopped_ = false;
+  }
+  return Reply::Array(std::move(replies));
+}
+
+Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_view bytes) {
+  static constexpr std::pair<std::string_view, Function> kFunctions[] = {
+      {"acl|deluser", &ScriptRunner::ChangeUsers},
+      {"acl|setuser", &ScriptRunner::ChangeUsers},
+      {"eval", &ScriptRunner::Eval},
+      {"eval_ro", &ScriptRunner::Eval},
+      {"evalsha", &ScriptRunner::EvalSha},
+      {"evalsha_ro", &ScriptRunner::EvalSha},
+      {"fcall", &ScriptRunner::CallFunction},
+      {"fcall_ro", &ScriptRunner::CallFunction},
+      {"function|delete", &ScriptRunner::DeleteLibrary},
+      {"function|dump", &ScriptRunner::DumpLibraries},
+      {"function|flush", &ScriptRunner::FlushLibraries},
+      {"function|list", &ScriptRunner::ListLibraries},
+      {"function|load", &ScriptRunner::LoadLibrary},
+      {"function|restore", &ScriptRunner::RestoreLibraries},
+      {"function|stats", &ScriptRunner::CountFunctions},
+      {"script|exists", &ScriptRunner::FindScripts},
+      {"script|flush", &ScriptRunner::FlushScripts},
+      {"script|load", &ScriptRunner::LoadScript},
+  };
+  const auto spec = AllCommands().Resolve(command.arguments);
+  if (!spec || !Has((*spec)->flags, CommandFlag::kRunsScripts)) return Take(round_->Run(bytes));
+  database_ = command.database;
+  is_read_only_ = Has((*spec)->flags, CommandFlag::kReadOnly);
+  const auto* const found = std::ranges::find(kFunctions, (*spec)->full_name,
+                                              &std::pair<std::string_view, Function>::first);
+  SESHAT_CHECK(found != std::end(kFunctions));
+  Reply reply = (this->*found->second)(command.arguments);
+  if (WhyTurnedAway(reply)) reply.text.insert(0, "ERR ");  // or it would be sent again
+  NoteStop(reply);
+  return reply;
+}
+
+void ScriptRunner::NoteStop(Reply& reply) {
+  was_stopped_ = stop().exchange(false, std::memory_order_relaxed) && !round_->interruption();
+  const bool writes_too_much = std::exchange(writes_too_much_, false);
+  if (!was_stopped_) return;
+  if (context_.stopping.load(std::memory_order_acquire)) {
+    reply = NotApplied("this node is stopping");
+  } else if (writes_too_much) {
+    reply = WritesTooMuch();
+  } else if (!reply.IsError()) {  // it has ended before it noticed
+    reply = Reply::Error("ERR Script killed by user with SCRIPT KILL...");
+  }
+}
+
+// --- Scripts.
+
+Reply ScriptRunner::Eval(Arguments arguments) {
+  const Result<LuaScript> script = ReadScript(arguments[1]);
+  if (!script) return Reply::Error(script.error().message());
+  if (context_.ports.cluster->Get()->shards.size() == 1) context_.recent_scripts.Add(*script);
+  return RunScript(*script, arguments);
+}
+
+Reply ScriptRunner::EvalSha(Arguments arguments) {
+  const std::optional<LuaScript> script = FindScript(arguments[1]);
+  if (script) return RunScript(*script, arguments);
+  return Reply::Error("NOSCRIPT No matching script. Please use EVAL.");
+}
+
+std::optional<LuaScript> ScriptRunner::FindScript(std::string_view sha1) {
+  std::string name(sha1);
+  std::ranges::transform(name, name.begin(), ToLower);
+  if (const auto recent = context_.recent_scripts.Find(name)) return *recent;
+  const std::optional<std::string> text = Take(round_->FindText(TextKind::kScript, name));
+  if (!text) return std::nullopt;
+  const Result<LuaScript> script = ReadScript(*text);
+  SESHAT_CHECK_MSG(script, "it was read when it was loaded");
+  return *script;
+}
+
+Reply ScriptRunner::RunScript(const LuaScript& script, Arguments arguments) {
+  const auto split = SplitArguments(arguments.subspan(2), NotAnInteger());
+  if (!split) return split.error();
+  if (is_read_only_ && script.has_shebang && !script.flags.no_writes) return RefusesToWrite();
+  if (script.has_shebang && IsOutOfMemory(script.flags)) return NeedsMemory();
+  Host host(*this, script.flags, is_read_only_);
+  const Busy busy(*this, ScriptKind::kScript, script.sha1, arguments);
+  return engine_->Run(script,
+                      {.keys = split->keys,
+                       .arguments = split->others,
+                       .random_seed = static_cast<std::uint32_t>(round_->NextSeed()),
+                       .stop = &stop()},
+                      host);
+}
+
+bool ScriptRunner::IsOutOfMemory(const ScriptFlags& flags) const {
+  return !flags.allow_oom && !flags.no_writes && is_out_of_memory_;
+}
+
+Reply ScriptRunner::LoadScript(Arguments arguments) {
+  const Result<LuaScript> script = ReadScript(arguments[2]);
+  if (!script) return Reply::Error(script.error().message());
+  const Busy busy(*this, ScriptKind::kScript, script->sha1, arguments);
+  if (const Status compiled = engine_->Compile(*script, &stop()); !compiled) {
+    return Reply::Error(compiled.error().message());
+  }
+  const std::optional<std::string> known = Take(round_->FindText(TextKind::kScript, script->sha1));
+  if (!known) {
+    if (std::optional<Reply> refusal = RefusalOf(TextKind::kScript, arguments[2])) return *refusal;
+    Take(round_->SetText(TextKind::kScript, script->sha1, arguments[2]));
+    loaded_count_.fetch_add(1, std::memory_order_relaxed);
+  }
+  return Reply::Bulk(script->sha1);
+}
+
+std::optional<Reply> ScriptRunner::RefusalOf(TextKind kind, std::string_view text) {
+  std::size_t bytes = text.size();
+  for (const std::string& other : Take(round_->Texts(kind))) bytes += other.size();
+  if (bytes <= kTextBytesMax) return std::nullopt;
+  return Reply::Error(fmt::format("ERR what is loaded may take {} MiB: {} FLUSH makes room",
+                                  kTextBytesMax >> 20,
+                                  kind == TextKind::kScript ? "SCRIPT" : "FUNCTION"));
+}
+
+Reply ScriptRunner::FindScripts(Arguments arguments) {
+  std::vector<Reply> found;
+  for (std::string_view sha1 : arguments.subspan(2)) {
+    found.push_back(Reply::Integer(FindScript(sha1) ? 1 : 0));
+  }
+  return Reply::Array(std::move(found));
+}
+
+Reply ScriptRunner::FlushScripts(Arguments arguments) {
+  if (!IsFlushOption(arguments)) {
+    return Reply::Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  }
+  context_.recent_scripts.Clear();
+  loaded_count_.store(0, std::memory_order_relaxed);
+  Take(round_->ClearTexts(TextKind::kScript));
+  return Reply::Ok();
+}
+
+// --- Functions.
+
+void ScriptRunner::ReadLibraries() {
+  if (std::exchange(libraries_are_read_, true)) return;
+  std::map<std::string, Library, std::less<>> libraries;
+  for (const std::string& text : Take(round_->Texts(TextKind::kLibrary))) {
+    Result<LuaLibrary> library = ReadLibrary(text);
+    SESHAT_CHECK_MSG(library, "it was read when it was loaded");
+    const auto known = libraries_.find(library->name);
+    if (known != libraries_.end() && known->second.text.sha1 == library->sha1) {
+      libraries.insert(libraries_.extract(known));
+    } else if (std::expected<Library, Reply> compiled = Compile(*std::move(library))) {
+      const std::string name = compiled->text.name;
+      libraries.emplace(name, *std::move(compiled));
+    }
+  }
+  libraries_ = std::move(libraries);
+}
+
+std::expected<ScriptRunner::Library, Reply> ScriptRunner::Compile(LuaLibrary text) {
+  Host host(*this, {}, true);
+  const Busy busy(*this, ScriptKind::kFunction, text.name, {});
+  Result<std::vector<ScriptFunction>> functions = engine_->Load(text, host, &stop());
+  if (!functions) return std::unexpected(Reply::Error(functions.error().message()));
+  return Library{std::move(text), *std::move(functions)};
+}
+
+ScriptRunner::Found ScriptRunner::FindFunction(std::string_view name) const {
+  for (const auto& [library_name, library] : libraries_) {
+    const auto function = std::ranges::find_if(library.functions, [&](const auto& candidate) {
+      return EqualsIgnoringCase(candidate.name, name);
+    });
+    if (function != library.functions.end()) return {&library, &*function};
+  }
+  return {};
+}
+
+Reply ScriptRunner::CallFunction(Arguments arguments) {
+  ReadLibraries();
+  const Found found = FindFunction(arguments[1]);
+  if (found.function == nullptr) return Missing("Function");
+  const auto split =
+      SplitArguments(arguments.subspan(2), Reply::Error("ERR Bad number of keys provided"));
+  if (!split) return split.error();
+  const ScriptFlags& flags = found.function->flags;
+  if (!flags.no_writes && is_read_only_) return RefusesToWrite();
+  if (IsOutOfMemory(flags)) return NeedsMemory();
+  Host host(*this, flags, false);
+  const Busy busy(*this, ScriptKind::kFunction, found.function->name, arguments);
+  return engine_->Run(found.library->text, found.function->name,
+                      {.keys = split->keys,
+                       .arguments = split->others,
+                       .random_seed = static_cast<std::uint32_t>(round_->NextSeed()),
+                       .stop = &stop()},
+                      host);
+}
+
+Reply ScriptRunner::LoadLibrary(Arguments arguments) {
+  const Arguments options = arguments.subspan(2, arguments.size() - 3);
+  for (std::string_view option : options) {
+    if (EqualsIgnoringCase(option, "replace")) continue;
+    return Reply::Error("ERR Unknown option given: " + std::string(QuotableText(option)));
+  }
+  return AddLibrary(arguments.back(), !options.empty());
+}
+
+Reply ScriptRunner::AddLibrary(std::string_view code, bool replaces) {
+  ReadLibraries();
+  Result<LuaLibrary> text = ReadLibrary(code);
+  if (!text) return Reply::Error(text.error().message());
+  const auto old = libraries_.find(text->name);
+  if (old != libraries_.end() && !replaces) {
+    return Reply::Error("ERR Library '" + text->name + "' already exists");
+  }
+  std::expected<Library, Reply> library = Compile(*std::move(text));
+  if (!library) return library.error();
+  for (const ScriptFunction& function : library->functions) {
+    const Found other = FindFunction(function.name);
+    if (other.function == nullptr || other.library->text.name == library->text.name) continue;
+    return Reply::Error("ERR Function " + function.name + " already exists");
+  }
+  if (std::optional<Reply> refusal = RefusalOf(TextKind::kLibrary, code)) return *refusal;
+  const std::string name = library->text.name;
+  Take(round_->SetText(TextKind::kLibrary, name, code));
+  libraries_.insert_or_assign(name, *std::move(library));
+  return Reply::Bulk(name);
+}
+
+Reply ScriptRunner::DeleteLibrary(Arguments arguments) {
+  ReadLibraries();
+  const auto library = libraries_.find(arguments[2]);
+  if (library == libraries_.end()) return Missing("Library");
+  libraries_.erase(library);
+  Take(round_->SetText(TextKind::kLibrary, arguments[2], ""));
+  return Reply::Ok();
+}
+
+Reply ScriptRunner::FlushLibraries(Arguments arguments) {
+  if (arguments.size() > 3) {
+    return Reply::Error(
+        "ERR unknown subcommand or wrong number of arguments for 'flush'. Try FUNCTION HELP.");
+  }
+  if (!IsFlushOption(arguments)) {
+    return Reply::Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+  }
+  libraries_.clear();
+  Take(round_->ClearTexts(TextKind::kLibrary));
+  return Reply::Ok();
+}
+
+Reply ScriptRunner::ChangeUsers(Arguments arguments) {
+  return Take(seshat::ChangeUsers(*round_, context_.users.configured_default(), arguments));
+}
+
+ScriptRunner::Busy::Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name,
+                         Arguments command)
+    : script_(runner.context_.running_script) {
+  script_.Begin(kind, name, command, runner.CountLibraries(), runner.context_.ports.clock->Now());
+}
+
+}  // namespace seshat

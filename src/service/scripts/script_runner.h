@@ -1,0 +1,160 @@
+// ScriptRunner: EVAL, FCALL and their like, on the leader of a data group or on a coordinator. What
+// they write is for the log (commands' script_round.h). Source: Redis 7.0.15, eval.c, functions.c,
+// script.c.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <expected>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "acl/users.h"
+#include "scripts/running_script.h"
+#include "scripts/script_calls.h"
+#include "seshat/apply/script_round.h"
+#include "seshat/base/random.h"
+#include "seshat/replica/command_waiter.h"
+#include "seshat/replica/shard_group.h"
+#include "seshat/scripting/script_engine.h"
+
+namespace seshat {
+
+struct ServiceContext;
+
+// Of a command whose deadline has passed before it could run.
+CommandOutcome TimedOutBehindScripts();
+
+// Threads: one at a time, which may block.
+class ScriptRunner {
+ public:
+  // Lifetime: `context` outlives it.
+  explicit ScriptRunner(ServiceContext& context);
+  ~ScriptRunner();
+
+  struct Command {
+    std::string_view bytes;
+    MonotonicTime deadline;  // it does not start after this
+  };
+  struct Outcome {
+    std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
+    std::string finished;                  // for the log
+  };
+  // Runs encoded commands one after the other. Ends early once the round is large: the commands
+  // without an outcome are for the next round.
+  // Pre: all that was proposed to `replica` has been applied, and it leads.
+  // Errors: the store's; the node must stop.
+  Result<Outcome> Run(const std::vector<Command>& commands, GroupId group,
+                      const ShardGroup& replica, const ReplicatedLimits& limits);
+  // One command on gathered rows, with the rights of `user`. `was_stopped`: it was killed, and what
+  // it has written must not count.
+  Result<CommandOutcome> RunGathered(ScriptRound& round, std::string_view command,
+                                     std::string_view user, bool& was_stopped);
+
+  // Of those that EVAL brought, for INFO. Thread-safe.
+  std::size_t script_count() const;
+
+ private:
+  class Host;
+  using Replies = std::map<std::size_t, Reply>;  // by the command's place
+  using Function = Reply (ScriptRunner::*)(Arguments arguments);
+  struct Library {
+    LuaLibrary text;
+    std::vector<ScriptFunction> functions;
+  };
+  struct Found {
+    const Library* library = nullptr;
+    const ScriptFunction* function = nullptr;
+  };
+  // As long as a script runs.
+  class Busy {
+   public:
+    Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name, Arguments command);
+    ~Busy() { script_.End(); }
+    Busy(const Busy&) = delete;
+    Busy& operator=(const Busy&) = delete;
+
+   private:
+    RunningScript& script_;
+  };
+
+  void BeginRound(ScriptRound& round);
+  // Set: the script that runs has to end.
+  std::atomic<bool>& stop();
+  // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
+  // `stopped` then, and all has to run anew without it.
+  std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<Command>& commands,
+                                                    Replies& stopped);
+  CommandOutcome WithCalls(Reply reply);
+  Reply RunCommand(const DataCommand& command, std::string_view bytes);
+  Reply RunClientCommand(const DataCommand& command, std::string_view bytes);
+  // If the command was told to stop, sets `was_stopped_` and makes sure that `reply` is an error.
+  void NoteStop(Reply& reply);
+  // The result, or anything when the store has failed: then the round has, too.
+  template <typename T>
+  T Take(Result<T> result);
+
+  Reply Eval(Arguments arguments);
+  Reply EvalSha(Arguments arguments);
+  Reply RunScript(const LuaScript& script, Arguments arguments);
+  bool IsOutOfMemory(const ScriptFlags& flags) const;
+  std::optional<LuaScript> FindScript(std::string_view sha1);
+  Reply LoadScript(Arguments arguments);
+  Reply FindScripts(Arguments arguments);
+  Reply FlushScripts(Arguments arguments);
+  // When there is no room for one more.
+  std::optional<Reply> RefusalOf(TextKind kind, std::string_view text);
+
+  void ReadLibraries();
+  std::expected<Library, Reply> Compile(LuaLibrary text);
+  Found FindFunction(std::string_view name) const;
+  Reply CallFunction(Arguments arguments);
+  Reply AddLibrary(std::string_view code, bool replaces);
+  Reply LoadLibrary(Arguments arguments);
+  Reply DeleteLibrary(Arguments arguments);
+  Reply FlushLibraries(Arguments arguments);
+  Reply ListLibraries(Arguments arguments);
+  Reply CountFunctions(Arguments arguments);
+  LibraryCounts CountLibraries() const;
+  Reply DumpLibraries(Arguments arguments);
+  Reply RestoreLibraries(Arguments arguments);
+
+  Reply ChangeUsers(Arguments arguments);
+
+  ServiceContext& context_;
+  Random random_;
+  std::unique_ptr<ScriptEngine> engine_;  // made when first needed
+
+  std::map<std::string, Library, std::less<>> libraries_;
+
+  // Of the round that runs.
+  ScriptRound* round_ = nullptr;
+  std::optional<Error> failure_;
+  int database_ = 0;
+  bool is_read_only_ = false;  // EVAL_RO, EVALSHA_RO, FCALL_RO
+  bool was_stopped_ = false;   // the command's reply is an error, and its writes must not count
+  bool writes_too_much_ = false;
+  // Until then a transaction continues after a killed script that has written nothing.
+  MonotonicTime continues_until_;
+  std::shared_ptr<const User> user_;  // whose rights its scripts have; null: all rights
+  bool libraries_are_read_ = false;
+  bool is_monitored_ = false;
+  bool is_out_of_memory_ = false;  // this node, or that of the client
+  ScriptCalls calls_;
+
+  std::atomic<std::size_t> loaded_count_{0};  // by this node
+};
+
+template <typename T>
+T ScriptRunner::Take(Result<T> result) {
+  if (result) return *std::move(result);
+  if (!failure_) failure_ = std::move(result).error();
+  stop().store(true, std::memory_order_relaxed);
+  return T();
+}
+
+}  // namespace seshat

@@ -1,0 +1,65 @@
+#include "db/table_files.h"
+
+#include <fmt/core.h>
+
+#include <cstdint>
+#include <utility>
+
+#include "files/rocks_status.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::uint64_t kFileBytes = std::uint64_t{64} << 20;
+constexpr std::uint64_t kWrittenAtATime = std::uint64_t{256} << 10;
+
+rocksdb::Options WriterOptions(const Database& database) {
+  rocksdb::Options options(database.options().db(), database.options().ForKind(FamilyKind::kKv));
+  options.listeners.clear();  // a full disk here does not stop the node
+  // Gigabytes come in while the log goes on being synced on the same disk: never let more than two
+  // of these wait there before such a sync.
+  options.bytes_per_sync = kWrittenAtATime;
+  options.strict_bytes_per_sync = true;
+  return options;
+}
+
+}  // namespace
+
+TableFiles::TableFiles(Database& database, std::filesystem::path folder)
+    : database_(database),
+      folder_(std::move(folder)),
+      writer_(rocksdb::EnvOptions(WriterOptions(database)), WriterOptions(database)) {}
+
+Status TableFiles::Add(std::string_view key, std::optional<std::string_view> value) {
+  if (!file_is_open_) {
+    files_.push_back(folder_ / fmt::format("{:06}.sst", files_.size() + 1));
+    const rocksdb::Status opened = writer_.Open(files_.back());
+    if (!opened.ok()) return std::unexpected(ErrorFrom(opened, "cannot create " + files_.back()));
+    file_is_open_ = true;
+  }
+  const rocksdb::Status added = value ? writer_.Put(key, *value) : writer_.Delete(key);
+  if (!added.ok()) return std::unexpected(ErrorFrom(added, "cannot write " + files_.back()));
+  return writer_.FileSize() < kFileBytes ? Status() : Finish();
+}
+
+Status TableFiles::Finish() {
+  if (!std::exchange(file_is_open_, false)) return {};
+  const rocksdb::Status closed = writer_.Finish();
+  if (!closed.ok()) return std::unexpected(ErrorFrom(closed, "cannot finish " + files_.back()));
+  return {};
+}
+
+Status TableFiles::IngestInto(const Family& family, bool is_in_use) {
+  if (files_.empty()) return {};
+  rocksdb::IngestExternalFileOptions options;
+  options.move_files = true;
+  options.snapshot_consistency = is_in_use;
+  options.allow_blocking_flush = false;  // it would hold up the writes of all families
+  options.write_global_seqno = false;    // the manifest has it, and the files stay as synced
+  const rocksdb::Status ingested =
+      database_.rocks().IngestExternalFile(family.handle(), files_, options);
+  if (ingested.ok()) return {};
+  return std::unexpected(ErrorFrom(ingested, "cannot take in " + folder_.string()));
+}
+
+}  // namespace seshat

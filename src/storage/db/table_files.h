@@ -1,0 +1,42 @@
+// TableFiles: sorted rows and deletions, written to table files that a kv family then takes in.
+#pragma once
+
+#include <rocksdb/sst_file_writer.h>
+
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "db/database.h"
+#include "seshat/base/error.h"
+
+namespace seshat {
+
+// Errors of all methods: kResourceExhausted for a full disk; kIo. None of them stops the node.
+// Threads: owned by one thread at a time.
+class TableFiles {
+ public:
+  // `folder`: made by the caller, who also removes it.
+  TableFiles(Database& database, std::filesystem::path folder);
+
+  // Without `value` it is a deletion. Pre: keys strictly ascending; not finished.
+  Status Add(std::string_view key, std::optional<std::string_view> value);
+  // Durability: the files are synced at return.
+  Status Finish();
+  // Moves the files into `family`, all or none. `is_in_use`: views of it may be open, and must not
+  // see them.
+  // Pre:        finished; nothing of `family` is in a memtable, and nobody writes it meanwhile.
+  // Durability: synced at return.
+  Status IngestInto(const Family& family, bool is_in_use);
+
+ private:
+  Database& database_;
+  const std::filesystem::path folder_;
+  rocksdb::SstFileWriter writer_;
+  std::vector<std::string> files_;
+  bool file_is_open_ = false;
+};
+
+}  // namespace seshat

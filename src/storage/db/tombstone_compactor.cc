@@ -1,0 +1,197 @@
+#include "db/tombstone_compactor.h"
+
+#include <rocksdb/metadata.h>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <utility>
+#include <vector>
+
+namespace seshat {
+namespace {
+
+constexpr std::uint64_t kRowsPerTombstoneInFamily = 4;
+constexpr std::uint64_t kRowsPerTombstoneInFile = 8;
+// Fewer tombstones than this do not slow a scan, and fewer bytes are not worth a compaction.
+constexpr std::uint64_t kTombstonesMin = 1000;
+constexpr std::uint64_t kDeadBytesMin = std::uint64_t{4} << 20;
+// RocksDB loads the counts of a few files at a time; until then their rows are estimated.
+constexpr std::uint64_t kAssumedRowBytes = 64;
+// While deletions go on, a later compaction has less to copy. A log that is being written is
+// compacted by RocksDB anyway.
+constexpr Duration kStateWaitMax = std::chrono::seconds(30);
+constexpr Duration kLogWaitMax = std::chrono::minutes(10);
+// After a compaction, a family has none for this many times its duration.
+constexpr int kPauseFactor = 4;
+constexpr auto kOldViewAge = std::chrono::seconds(5);
+
+struct FamilyCounts {
+  std::uint64_t rows = 0;  // also those that are overwritten or deleted
+  std::uint64_t tombstones = 0;
+  std::uint64_t bytes = 0;
+  std::vector<rocksdb::SstFileMetaData> last_level;  // in the order of their keys
+};
+
+std::uint64_t RowsIn(const rocksdb::SstFileMetaData& file) {
+  return file.num_entries == 0 ? file.size / kAssumedRowBytes
+                               : file.num_entries - file.num_deletions;
+}
+
+FamilyCounts CountFamily(rocksdb::DB& rocks, rocksdb::ColumnFamilyHandle* family) {
+  using Properties = rocksdb::DB::Properties;
+  const auto read = [&](const std::string& property) {
+    std::uint64_t value = 0;
+    rocks.GetIntProperty(family, property, &value);
+    return value;
+  };
+  FamilyCounts counts;
+  counts.tombstones =
+      read(Properties::kNumDeletesActiveMemTable) + read(Properties::kNumDeletesImmMemTables);
+  const std::uint64_t entries =
+      read(Properties::kNumEntriesActiveMemTable) + read(Properties::kNumEntriesImmMemTables);
+  counts.rows = entries - std::min(entries, counts.tombstones);
+  counts.bytes = read(Properties::kCurSizeAllMemTables);
+  rocksdb::ColumnFamilyMetaData tables;
+  rocks.GetColumnFamilyMetaData(family, &tables);
+  counts.bytes += tables.size;
+  for (const rocksdb::LevelMetaData& level : tables.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      counts.rows += RowsIn(file);
+      counts.tombstones += file.num_deletions;
+    }
+  }
+  counts.last_level = tables.levels.back().files;
+  return counts;
+}
+
+bool IsWorthCompacting(std::uint64_t tombstones, std::uint64_t rows, std::uint64_t bytes,
+                       std::uint64_t rows_per_tombstone) {
+  if (tombstones == 0 || tombstones * rows_per_tombstone < rows) return false;
+  return tombstones >= kTombstonesMin ||
+         tombstones * (bytes / std::max(rows, tombstones)) >= kDeadBytesMin;
+}
+
+// The first run of adjacent files that have lost many rows.
+std::optional<KeyRange> FindDeadRange(const FamilyCounts& counts, DeletedKeys::Sample deleted) {
+  std::ranges::sort(deleted.keys);
+  std::optional<KeyRange> range;
+  for (const rocksdb::SstFileMetaData& file : counts.last_level) {
+    const auto sampled = std::ranges::upper_bound(deleted.keys, file.largestkey) -
+                         std::ranges::lower_bound(deleted.keys, file.smallestkey);
+    if (IsWorthCompacting(static_cast<std::uint64_t>(sampled) * deleted.weight, RowsIn(file),
+                          file.size, kRowsPerTombstoneInFile)) {
+      if (!range) range = KeyRange{.first = file.smallestkey, .last = {}};
+      range->last = file.largestkey;
+    } else if (range) {
+      break;
+    }
+  }
+  return range;
+}
+
+// The files of upper levels that a compaction rewrites may span all keys.
+std::uint64_t BytesToRewrite(const FamilyCounts& counts, const std::optional<KeyRange>& range) {
+  std::uint64_t bytes = counts.bytes;
+  for (const rocksdb::SstFileMetaData& file : counts.last_level) {
+    if (range && (file.largestkey < range->first || file.smallestkey > range->last)) {
+      bytes -= file.size;
+    }
+  }
+  return bytes;
+}
+
+}  // namespace
+
+void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range) {
+  rocksdb::CompactRangeOptions options;
+  options.exclusive_manual_compaction = false;
+  // Otherwise a file may only be moved to the last level, with all its tombstones.
+  options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+  // A failing disk is a background error, as in any compaction.
+  if (!range) {
+    family.deleted_keys().Clear();
+    database.rocks()
+        .CompactRange(options, family.handle(), nullptr, nullptr)
+        .PermitUncheckedError();
+    return;
+  }
+  family.deleted_keys().Remove(range->first, range->last);
+  const rocksdb::Slice first(range->first);
+  const rocksdb::Slice last(range->last);
+  database.rocks().CompactRange(options, family.handle(), &first, &last).PermitUncheckedError();
+}
+
+void TombstoneCompactor::Run(MonotonicTime now) {
+  if (database_.stop().stopped()) return;
+  const bool may_compact = !HasOldView();
+  const auto start = std::chrono::steady_clock::now();
+  std::map<std::uint32_t, Watched> before = std::exchange(watched_, {});
+  for (const GroupId id : database_.Groups()) {
+    const std::shared_ptr<const GroupFamilies> group = database_.Find(id);
+    if (group == nullptr) continue;  // dropped meanwhile
+    for (const FamilyKind kind : {FamilyKind::kKv, FamilyKind::kLog}) {
+      const Family& family = *group->family(kind);
+      Watched& watched = watched_[family.handle()->GetID()];
+      watched = before[family.handle()->GetID()];
+      WakeCompactions(family);
+      if (may_compact)
+        Visit(family, kind, watched, now + (std::chrono::steady_clock::now() - start));
+    }
+  }
+}
+
+void TombstoneCompactor::Visit(const Family& family, FamilyKind kind, Watched& watched,
+                               MonotonicTime now) {
+  const FamilyCounts counts = CountFamily(database_.rocks(), family.handle());
+  const bool is_log = kind == FamilyKind::kLog;
+  DeletedKeys::Sample deleted = family.deleted_keys().sample();
+  // The sample grows while a large erasure is prepared, before its tombstones are there.
+  const std::uint64_t changes =
+      counts.tombstones + deleted.keys.size() * deleted.weight + (is_log ? counts.rows : 0);
+  const bool is_quiet = std::exchange(watched.changes, changes) == changes;
+  std::optional<KeyRange> range;
+  if (!IsWorthCompacting(counts.tombstones, counts.rows, counts.bytes, kRowsPerTombstoneInFamily)) {
+    if (counts.tombstones > 0) {
+      range = FindDeadRange(counts, std::move(deleted));
+    } else if (is_quiet) {
+      family.deleted_keys().Clear();  // RocksDB has compacted them
+    }
+    if (!range) {
+      watched.due_since = kNever;
+      return;
+    }
+  }
+  watched.due_since = std::min(watched.due_since, now);
+  const bool has_waited = now - watched.due_since >= (is_log ? kLogWaitMax : kStateWaitMax);
+  if ((!is_quiet && !has_waited) || now < watched.not_before ||
+      BytesToRewrite(counts, range) > spare_bytes_()) {
+    return;
+  }
+  const auto start = std::chrono::steady_clock::now();
+  CompactFamily(database_, family, range);
+  watched.due_since = kNever;
+  watched.not_before = now + (1 + kPauseFactor) * (std::chrono::steady_clock::now() - start);
+}
+
+// A view, such as a backup's, keeps the rows that were deleted after it was opened.
+bool TombstoneCompactor::HasOldView() const {
+  std::uint64_t unix_seconds = 0;
+  database_.rocks().GetIntProperty(rocksdb::DB::Properties::kOldestSnapshotTime, &unix_seconds);
+  const std::chrono::system_clock::time_point opened_at{std::chrono::seconds(unix_seconds)};
+  return unix_seconds != 0 && std::chrono::system_clock::now() - opened_at > kOldViewAge;
+}
+
+// RocksDB before 8.7 can miss that a compaction is needed, and notices only at the next flush. A
+// group whose writes wait causes none.
+void TombstoneCompactor::WakeCompactions(const Family& family) {
+  rocksdb::DB& rocks = database_.rocks();
+  std::uint64_t running = 0;
+  rocks.GetIntProperty(rocksdb::DB::Properties::kNumRunningCompactions, &running);
+  if (running > 0 || MeasureBacklog(rocks, family.handle()) != Backlog::kFull) return;
+  // No file has this key, so nothing is marked, but the scores are computed again.
+  const rocksdb::Slice no_key;
+  rocks.SuggestCompactRange(family.handle(), &no_key, &no_key).PermitUncheckedError();
+}
+
+}  // namespace seshat

@@ -1,0 +1,58 @@
+// TombstoneCompactor: compacts away deleted rows that RocksDB would leave.
+//
+// RocksDB compacts when levels grow, and tombstones are small. Without more writes, deleted rows
+// keep their disk space and every scan steps over them. Two rules start a compaction here, and both
+// keep its cost in proportion to the number of deletions:
+//   - a whole family, when it has a tombstone for every four rows, in memtables or in table files;
+//   - the range of the last level's files in which an eighth of the rows was deleted. This finds
+//     few large rows beside many small ones. It uses a sample that a restart forgets.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "db/database.h"
+#include "seshat/base/time.h"
+
+namespace seshat {
+
+struct KeyRange {
+  std::string first;
+  std::string last;  // inclusive
+};
+
+// Flushes `family` and compacts `range` of it, or all, down to the last level. Blocks until that is
+// done, the family is dropped or manual compactions are disabled.
+void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range);
+
+// Threads: owned by one thread at a time.
+class TombstoneCompactor {
+ public:
+  // `spare_bytes`: how much a compaction may write to the disk now.
+  TombstoneCompactor(Database& database, std::function<std::uint64_t()> spare_bytes)
+      : database_(database), spare_bytes_(std::move(spare_bytes)) {}
+
+  // As StorageEngine::ReclaimSpace.
+  void Run(MonotonicTime now);
+
+ private:
+  struct Watched {
+    std::uint64_t changes = 0;  // a number that differs after writes that postpone a compaction
+    MonotonicTime due_since = kNever;
+    MonotonicTime not_before;
+  };
+
+  void Visit(const Family& family, FamilyKind kind, Watched& watched, MonotonicTime now);
+  bool HasOldView() const;
+  void WakeCompactions(const Family& family);
+
+  Database& database_;
+  const std::function<std::uint64_t()> spare_bytes_;
+  std::map<std::uint32_t, Watched> watched_;  // by RocksDB's id of the family
+};
+
+}  // namespace seshat

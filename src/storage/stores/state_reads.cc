@@ -1,0 +1,60 @@
+#include "stores/state_reads.h"
+
+#include <fmt/core.h>
+#include <rocksdb/perf_level.h>
+
+#include <memory>
+#include <utility>
+
+#include "db/rocks_options.h"
+#include "files/rocks_status.h"
+
+namespace seshat {
+
+Result<Lookup> StateReads::Get(std::string_view key, ReadTier tier,
+                               const rocksdb::Snapshot* snapshot) const {
+  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
+  rocksdb::ReadOptions options;
+  options.read_tier = tier == ReadTier::kMemory ? rocksdb::kBlockCacheTier : rocksdb::kReadAllTier;
+  options.snapshot = snapshot;
+  Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
+  rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
+  const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
+  // RocksDB before 9.1 answers OK with an empty value if the table file is not open. A row that
+  // really is empty looks the same, so both are left to a read that may block.
+  if (tier == ReadTier::kMemory && (status.IsIncomplete() || (status.ok() && value.empty()))) {
+    return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
+  }
+  if (status.ok()) {
+    if (value.IsPinned()) found.value = value.ToString();
+    return found;
+  }
+  if (status.IsNotFound()) return Lookup{};
+  return ReadFailed(status, "cannot read a key");
+}
+
+Status StateReads::Scan(
+    std::string_view first, std::string_view end, const rocksdb::Snapshot* snapshot,
+    const std::function<bool(std::string_view, std::string_view)>& visit) const {
+  const rocksdb::Slice upper_bound(end);
+  rocksdb::ReadOptions options = IterationOptions();
+  options.snapshot = snapshot;
+  options.iterate_upper_bound = &upper_bound;
+  const std::unique_ptr<rocksdb::Iterator> it(rocks_.NewIterator(options, family_));
+  for (it->Seek(first); it->Valid(); it->Next()) {
+    if (!visit(it->key().ToStringView(), it->value().ToStringView())) return {};
+  }
+  if (it->status().ok()) return {};
+  return ReadFailed(it->status(), "cannot scan keys");
+}
+
+std::unexpected<Error> StateReads::ReadFailed(const rocksdb::Status& status,
+                                              std::string_view what) const {
+  // Not every error of RocksDB names a file: the folder at least.
+  Error error =
+      ErrorFrom(status, fmt::format("{}, {}: {}", rocks_.GetName(), family_->GetName(), what));
+  if (stop_ != nullptr) stop_->Stop(error);
+  return std::unexpected(std::move(error));
+}
+
+}  // namespace seshat

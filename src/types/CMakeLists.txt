@@ -1,0 +1,12 @@
+seshat_layer(types
+  SOURCES
+    consumer_group.cc dump_bytes.cc geohash.cc hash.cc hyperloglog.cc list.cc longest_subsequence.cc
+    redis_dump.cc set.cc sorted_set.cc stream.cc stream_id.cc string_value.cc
+  PUBLIC seshat::keyspace
+  PRIVATE fmt::fmt PkgConfig::xxhash
+  TESTS
+    hash_test.cc hyperloglog_test.cc redis_dump_test.cc sorted_set_test.cc stream_test.cc
+    string_value_test.cc
+  TEST_LIBRARIES seshat_test_shard rapidcheck_gtest)
+
+seshat_fuzzer(restore_fuzz SOURCES restore_fuzz.cc LIBRARIES seshat::proto seshat_test_shard)

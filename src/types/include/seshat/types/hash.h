@@ -1,0 +1,61 @@
+// Hash: what a key has as a hash: fields, each with a value.
+//
+// The key's row is a tree. A small hash keeps the order in which its fields came, and a field is
+// searched from the beginning. A large one has the order of a hash of the field, and stays large.
+// What commands say about it is not known here. A set is a hash without values (set.h).
+// Source: docs/design.md#rows.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string_view>
+
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
+#include "seshat/keyspace/tree.h"
+
+namespace seshat {
+
+// Threads: owned by its user. Lifetime: must not outlive its transaction. No other command, and no
+// other Hash, changes the key meanwhile.
+class Hash {
+ public:
+  using Visitor = std::function<void(std::string_view field, std::string_view value)>;
+
+  // Throws WRONGTYPE. A key that does not exist is an empty hash.
+  Hash(Transaction& txn, std::string_view key) : Hash(txn, key, ValueType::kHash) {}
+
+  // Whether it ever had more than 512 fields, or a field or value of more than 64 bytes. Of a set:
+  // whether it ever had more than 512 members, or one that is no integer.
+  bool is_large() const { return row_ != nullptr && tree().order() != Order::kInsertion; }
+  std::uint64_t Count() const { return row_ == nullptr ? 0 : tree().Count(); }
+  // Lifetime: until the hash is changed.
+  std::optional<std::string_view> Get(std::string_view field) const;
+
+  // Calls `visit` for the fields that have from `begin` to `end` - 1 others before them. It changes
+  // nothing. Pre: end <= Count().
+  void Visit(std::uint64_t begin, std::uint64_t end, const Visitor& visit) const;
+  // Visits about `count` fields, from where `cursor` stands: 0 is the beginning. Returns the cursor
+  // to go on with; 0: that was all. Small hashes come at once.
+  std::uint64_t Scan(std::uint64_t cursor, std::uint64_t count, const Visitor& visit) const;
+
+  // What is passed in must not lie in the hash. True: the field is new. A member that a set already
+  // has is no change, so who watches the key sees none.
+  bool Set(std::string_view field, std::string_view value);
+  // True: it was there. The key goes with its last field.
+  bool Erase(std::string_view field);
+
+ protected:
+  Hash(Transaction& txn, std::string_view key, ValueType type);
+
+  Tree tree() const { return {txn_.rows(), DatabaseOf(row_->key), *row_}; }  // Pre: the key exists
+
+ private:
+  Transaction& txn_;
+  const std::string_view key_;
+  const ValueType type_;
+  Row* row_ = nullptr;  // null: there is no such key
+};
+
+}  // namespace seshat

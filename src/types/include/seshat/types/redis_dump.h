@@ -1,0 +1,97 @@
+// What DUMP gives and RESTORE takes: a value as in Redis's RDB files, version 10.
+//
+// We write the plainest forms that Redis reads, and read all forms that it has ever dumped: compact
+// ones, and compressed ones. What keys and commands are is not known here.
+// Source: Redis 7.0.15, rdb.c, listpack.c, ziplist.c, intset.c; LZF.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "seshat/base/time.h"
+#include "seshat/keyspace/command_budget.h"
+#include "seshat/keyspace/value.h"
+#include "seshat/resp/request.h"
+#include "seshat/types/consumer_group.h"
+#include "seshat/types/dump_bytes.h"
+#include "seshat/types/stream_id.h"
+
+namespace seshat {
+
+struct DumpedEntry {
+  StreamId id = {};
+  std::vector<std::string> fields = {};  // each with its value
+};
+
+struct DumpedConsumer {
+  UnixMillis seen_at = {};
+  std::map<StreamId, PendingEntry> pending = {};  // without the consumer's number
+};
+
+struct DumpedGroup {
+  GroupPosition position = {};
+  std::map<std::string, DumpedConsumer> consumers = {};  // by name
+};
+
+struct DumpedStream {
+  StreamState state = {};  // without numbers for groups
+  std::vector<DumpedEntry> entries = {};
+  std::map<std::string, DumpedGroup> groups = {};  // by name
+};
+
+// Threads: a value type.
+struct DumpedValue {
+  ValueType type = ValueType::kString;
+  std::vector<std::string> items = {};  // of a hash: field, value, field, ...
+  std::vector<double> scores = {};      // of a sorted set: one for each item
+  DumpedStream stream = {};             // it has no items
+};
+
+// A dump is made of a beginning, its items and the seal. `count`: of elements; of a stream: of
+// blocks; nothing for a string. The score of each member of a sorted set follows it.
+std::string BeginDump(ValueType type, std::uint64_t count);
+void AppendDumpedText(std::string_view text, std::string& dump);
+void AppendDumpedScore(double score, std::string& dump);
+void AppendDumpedNumber(std::uint64_t number, std::string& dump);
+void AppendDumpedId(StreamId id, std::string& dump);  // as two numbers
+void AppendDumpedTime(UnixMillis time, std::string& dump);
+// Version and checksum.
+void SealDump(std::string& dump);
+
+// The entries of a stream in blocks, as Redis keeps them: ids are differences, and fields that are
+// those of the first entry are not repeated.
+// Threads: owned by its user.
+class DumpedBlocks {
+ public:
+  // `fields`: each with its value.
+  void Add(StreamId id, Arguments fields);
+  // The beginning of a stream's dump, with all that was added.
+  std::string BeginDump();
+
+ private:
+  void EndBlock();
+
+  std::string blocks_;
+  std::uint64_t block_count_ = 0;
+  // The last one, which is not among the blocks yet.
+  StreamId first_id_;
+  Listpack first_fields_;
+  Listpack entries_;
+  std::uint64_t entry_count_ = 0;
+};
+
+// Any bytes from outside. Throws Redis's error replies. No collection but a stream is empty, none
+// has anything twice, and no score is NaN. The ids of a stream's entries ascend, up to its last id;
+// no time or count is negative. What is read needs at most 512 MiB.
+// It throws OverBudget if that exceeds what `budget` has left.
+DumpedValue ReadDump(std::string_view dump, const CommandBudget& budget = {});
+
+// Libraries of functions: this byte before the text of each. Errors likewise.
+inline constexpr char kDumpedLibrary = '\xf5';
+std::vector<std::string> ReadDumpedLibraries(std::string_view dump);
+
+}  // namespace seshat

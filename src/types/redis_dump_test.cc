@@ -1,0 +1,158 @@
+// DUMP and RESTORE over bytes from outside. What real Redis servers have dumped is in
+// testdata/dumps.txt; redis_comparison_test exchanges dumps with one.
+#include "seshat/types/redis_dump.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "seshat/base/random.h"
+#include "support/golden_file.h"
+#include "test_shard.h"
+
+namespace seshat {
+namespace {
+
+std::vector<std::string> Dumps() {
+  TestShard shard;
+  shard.Run({"SET", "string", std::string(200, 'x')});
+  shard.Run({"RPUSH", "list", "a", "-5", std::string(70, 'y')});
+  shard.Run({"SADD", "set", "1", "2", "70000"});
+  shard.Run({"ZADD", "zset", "1.5", "a", "-inf", "b"});
+  shard.Run({"HSET", "hash", "f", "v", "g", ""});
+  for (const char* line :
+       {"XADD stream 1 f v g 300", "XADD stream 2 f v", "XADD stream 9-9 f w g 5", "XDEL stream 2",
+        "XGROUP CREATE stream g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS stream >",
+        "XREADGROUP GROUP g d STREAMS stream >", "XGROUP CREATE stream h $"}) {
+    shard.RunLine(line);
+  }
+  std::vector<std::string> dumps;
+  for (const char* key : {"string", "list", "set", "zset", "hash", "stream"}) {
+    dumps.push_back(shard.Run({"DUMP", key}).text);
+  }
+  return dumps;
+}
+
+// Seals what was damaged, else every attempt would end at the checksum.
+TEST(RedisDumpTest, DamagedBytesAreAnErrorOrAValue) {
+  constexpr int kAttempts = 30'000;
+  const std::vector<std::string> dumps = Dumps();
+  TestShard shard;
+  Random random(1);
+  for (int i = 0; i < kAttempts; ++i) {
+    std::string dump = dumps[random.Below(dumps.size())];
+    dump.resize(dump.size() - 10);
+    if (random.Chance(1, 2)) dump[0] = static_cast<char>(random.Below(20));
+    for (std::uint64_t changes = random.Below(4); changes > 0; --changes) {
+      dump[random.Below(dump.size())] = static_cast<char>(random.Below(256));
+    }
+    if (random.Chance(1, 4)) dump.resize(random.Below(dump.size() + 1));
+    SealDump(dump);
+    const Reply reply = shard.Run({"RESTORE", "k", "0", dump, "REPLACE"});
+    ASSERT_TRUE(reply == Reply::Ok() || reply == Reply::Error("ERR Bad data format"))
+        << EscapeGolden(dump) << ToText(reply);
+    // What it gave can be dumped, and that is sound.
+    if (reply.IsError()) continue;
+    const std::string again = shard.Run({"DUMP", "k"}).text;
+    ASSERT_EQ(shard.Run({"RESTORE", "k", "0", again, "REPLACE"}), Reply::Ok())
+        << EscapeGolden(dump);
+    ASSERT_EQ(shard.Run({"DUMP", "k"}).text, again) << EscapeGolden(dump);
+  }
+  EXPECT_EQ(shard.Inconsistency(), "");
+}
+
+// 600 MiB of one byte, compressed: what it says it takes is refused before any of it is made.
+TEST(RedisDumpTest, ABombIsBadFormat) {
+  std::string dump("\0\xc3\x81\0\0\0\0\0\0\0\5\x81\0\0\0\0\x25\x80\0\0\0a\xe0\xff\0", 25);
+  SealDump(dump);
+
+  EXPECT_EQ(TestShard().Run({"RESTORE", "k", "0", dump}), Reply::Error("ERR Bad data format"));
+}
+
+// --- Streams that cannot be.
+
+struct Group {
+  std::string name = "g";
+  std::int64_t entries_read = 1;
+  std::vector<StreamId> pending = {{5, 0}};
+  std::int64_t delivered_at = 1000;
+  std::int64_t deliveries = 1;
+  std::vector<std::pair<std::string, std::vector<StreamId>>> consumers = {{"c", {{5, 0}}}};
+};
+
+struct Dump {
+  std::vector<DumpedEntry> entries = {{{5, 0}, {"f", "v"}}};
+  std::uint64_t length = 1;
+  StreamId last_id = {5, 0};
+  std::uint64_t added_count = 1;
+  std::vector<Group> groups = {{}};
+};
+
+std::string Written(const Dump& stream) {
+  DumpedBlocks blocks;
+  for (const DumpedEntry& entry : stream.entries) {
+    blocks.Add(entry.id, std::vector<std::string_view>(entry.fields.begin(), entry.fields.end()));
+  }
+  std::string dump = blocks.BeginDump();
+  const auto add = [&](auto number) {
+    AppendDumpedNumber(static_cast<std::uint64_t>(number), dump);
+  };
+  add(stream.length);
+  for (StreamId id : {stream.last_id, StreamId{5, 0}, StreamId{}}) AppendDumpedId(id, dump);
+  add(stream.added_count);
+  add(stream.groups.size());
+  for (const Group& group : stream.groups) {
+    AppendDumpedText(group.name, dump);
+    AppendDumpedId({5, 0}, dump);
+    add(group.entries_read);
+    add(group.pending.size());
+    for (StreamId id : group.pending) {
+      dump += BytesOf(id);
+      AppendDumpedTime(UnixMillis{group.delivered_at}, dump);
+      add(group.deliveries);
+    }
+    add(group.consumers.size());
+    for (const auto& [name, pending] : group.consumers) {
+      AppendDumpedText(name, dump);
+      AppendDumpedTime(UnixMillis{1000}, dump);
+      add(pending.size());
+      for (StreamId id : pending) dump += BytesOf(id);
+    }
+  }
+  SealDump(dump);
+  return dump;
+}
+
+TEST(RedisDumpTest, AStreamThatCannotBeIsBadFormat) {
+  const StreamId id{5, 0};
+  const auto restore = [](const Dump& stream) {
+    return ToText(TestShard().Run({"RESTORE", "k", "0", Written(stream)}));
+  };
+  const std::string bad = "-ERR Bad data format\n";
+
+  EXPECT_EQ(restore({}), "+OK\n");
+  EXPECT_EQ(restore({.entries = {}}), bad);
+  EXPECT_EQ(restore({.entries = {{id, {}}}}), bad) << "no fields";
+  EXPECT_EQ(restore({.entries = {{id, {"f", "v"}}, {{4, 0}, {"f", "v"}}}, .length = 2}), bad);
+  EXPECT_EQ(restore({.entries = {{id, {"f", "v"}}, {id, {"f", "v"}}}, .length = 2}), bad);
+  EXPECT_EQ(restore({.length = 2, .added_count = 2}), bad);
+  EXPECT_EQ(restore({.last_id = {4, 9}}), bad) << "there is a newer entry";
+  EXPECT_EQ(restore({.added_count = 0}), bad);
+  EXPECT_EQ(restore({.added_count = std::uint64_t{1} << 63}), bad);
+  EXPECT_EQ(restore({.groups = {{}, {}}}), bad) << "two groups of one name";
+  EXPECT_EQ(restore({.groups = {{.entries_read = -1}}}), "+OK\n");
+  EXPECT_EQ(restore({.groups = {{.entries_read = -2}}}), bad);
+  EXPECT_EQ(restore({.groups = {{.delivered_at = -1}}}), bad);
+  EXPECT_EQ(restore({.groups = {{.deliveries = -1}}}), bad);
+  EXPECT_EQ(restore({.groups = {{.pending = {}}}}), bad) << "only of a consumer";
+  EXPECT_EQ(restore({.groups = {{.pending = {id, id}}}}), bad);
+  EXPECT_EQ(restore({.groups = {{.consumers = {}}}}), bad) << "of nobody";
+  EXPECT_EQ(restore({.groups = {{.consumers = {{"c", {id}}, {"d", {id}}}}}}), bad) << "of two";
+  EXPECT_EQ(restore({.groups = {{.consumers = {{"c", {id}}, {"c", {}}}}}}), bad);
+}
+
+}  // namespace
+}  // namespace seshat
