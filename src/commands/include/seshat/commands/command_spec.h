@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "seshat/base/ids.h"
+#include "seshat/commands/node_policy.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
 
@@ -114,6 +115,14 @@ struct CommandSpec {
   std::span<const CommandSpec> subcommands = {};
   // Refused until the cluster has this level, since a replica stops at a command it does not know.
   FeatureLevel level = kFeatureLevelMin;
+  NodePolicy node = {};
+
+  // For a row that is written without the names of its fields.
+  constexpr CommandSpec With(const NodePolicy& policy) const {
+    CommandSpec spec = *this;
+    spec.node = policy;
+    return spec;
+  }
 
   // "setname" of "client|setname".
   std::string_view Name() const { return full_name.substr(full_name.find('|') + 1); }
