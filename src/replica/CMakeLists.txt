@@ -6,5 +6,5 @@ seshat_layer(replica
   PUBLIC seshat::apply seshat::raft
   PRIVATE seshat::proto fmt::fmt
   TESTS
-    expiry_test.cc state_comparison_test.cc state_machines_test.cc
+    expiry_test.cc outcome_replies_test.cc state_comparison_test.cc state_machines_test.cc
   TEST_LIBRARIES seshat_test_node)

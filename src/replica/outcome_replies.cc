@@ -5,31 +5,47 @@
 #include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
+namespace {
+
+constexpr std::string_view kNotAppliedSuffix = "; not applied";
+constexpr std::string_view kUnknownPrefix = "UNKNOWN outcome: ";
+constexpr std::string_view kBusyPrefix = "BUSY Redis is busy running a script.";
+constexpr std::string_view kExecAbortPrefix = "EXECABORT Transaction discarded because of: ";
+
+}  // namespace
+
+ReplyCode CodeOf(std::string_view error) {
+  if (error.starts_with(kUnknownPrefix)) return ReplyCode::kOutcomeUnknown;
+  if (error.starts_with(kExecAbortPrefix)) error.remove_prefix(kExecAbortPrefix.size());
+  if (error.starts_with(kBusyPrefix)) return ReplyCode::kScriptBusy;
+  return error.ends_with(kNotAppliedSuffix) ? ReplyCode::kNotApplied : ReplyCode::kOther;
+}
+
 Reply NotApplied(std::string_view why) {
-  return ErrorQuoting(fmt::format("CLUSTERDOWN {}; not applied", why));
+  return ErrorQuoting(fmt::format("CLUSTERDOWN {}{}", why, kNotAppliedSuffix));
 }
 
 Reply WritesRefused(std::string_view why) {
-  return ErrorQuoting(fmt::format("MISCONF {}; not applied", why));
+  return ErrorQuoting(fmt::format("MISCONF {}{}", why, kNotAppliedSuffix));
 }
 
 Reply OutcomeUnknown(std::string_view why) {
-  return ErrorQuoting(fmt::format("UNKNOWN outcome: {}", why));
+  return ErrorQuoting(fmt::format("{}{}", kUnknownPrefix, why));
 }
 
 bool IsNotApplied(const Reply& reply) {
-  return (reply.IsError() && reply.text.contains("; not applied")) || IsScriptBusy(reply);
+  return CodeOf(reply) == ReplyCode::kNotApplied || CodeOf(reply) == ReplyCode::kScriptBusy;
 }
 
 Reply AsNotApplied(Reply error) {
-  const std::string unknown = OutcomeUnknown("").text;
-  if (error.text.starts_with(unknown)) return NotApplied(error.text.substr(unknown.size()));
-  if (!IsNotApplied(error)) error.text += "; not applied";
+  if (CodeOf(error) == ReplyCode::kOutcomeUnknown)
+    return NotApplied(error.text.substr(kUnknownPrefix.size()));
+  if (!IsNotApplied(error)) error.text += kNotAppliedSuffix;
   return error;
 }
 
 Reply ExecAborted(const Reply& why) {
-  return Reply::Error("EXECABORT Transaction discarded because of: " + why.text);
+  return Reply::Error(std::string(kExecAbortPrefix) + why.text);
 }
 
 Reply NotFoundedYet() {
@@ -42,7 +58,7 @@ Reply Unreadable(std::string_view why) {
 
 Reply NotAppliedBecause(const Error& error) {
   if (error.code() == ErrorCode::kResourceExhausted) {
-    return ErrorQuoting(fmt::format("TRYAGAIN {}; not applied", error.message()));
+    return ErrorQuoting(fmt::format("TRYAGAIN {}{}", error.message(), kNotAppliedSuffix));
   }
   return NotApplied(error.message());
 }
@@ -54,8 +70,9 @@ Reply UnreadableBecause(const Error& error) {
   return Unreadable(error.message());
 }
 
-bool IsScriptBusy(const Reply& reply) {
-  return reply.IsError() && reply.text.contains(kBusyPrefix);
+Reply BusyWith(std::string_view command) {
+  return Reply::Error(
+      fmt::format("{} You can only call {} KILL or SHUTDOWN NOSAVE.", kBusyPrefix, command));
 }
 
 }  // namespace seshat

@@ -92,8 +92,8 @@ class StateComparerTest : public testing::Test {
           .background = &node_.loop,
           .propose = std::bind_front(
               &ProposalGate::ProposeInternal,
-              std::make_shared<ProposalGate>(node_.service().context(), kFirstDataGroup,
-                                             node_.group, ReplicatedLimits(), node_.loop)),
+              std::make_shared<ProposalGate>(*node_.service().subsystems().routing, kFirstDataGroup,
+                                             node_.group, nullptr)),
           .report = [this](const StateReport& report) { reports_.push_back(report); }});
 };
 

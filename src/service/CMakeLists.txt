@@ -1,41 +1,45 @@
 seshat_layer(service
   SOURCES
     acl/user_rules.cc acl/users.cc
-    clients/client_registry.cc clients/command_watch.cc clients/idempotency_ids.cc clients/inbox.cc
-    clients/key_tracking.cc clients/keyspace_events.cc clients/memory_limit.cc
-    clients/process_usage.cc clients/request_metrics.cc clients/subscriptions.cc
-    routing/forward_envelope.cc routing/forward_receiver.cc routing/io_lane.cc
-    routing/leader_commands.cc routing/leader_stage.cc routing/leaders_stage.cc
-    routing/node_survey.cc routing/nodes_stage.cc routing/peer_questions.cc routing/proposal_gate.cc
-    routing/read_stage.cc routing/request_traces.cc routing/router.cc routing/shard_calls.cc
+    clients/client_registry.cc clients/command_watch.cc clients/key_tracking.cc
+    clients/keyspace_events.cc clients/local_clients.cc clients/memory_limit.cc
+    clients/process_usage.cc clients/request_metrics.cc clients/running_script.cc
+    clients/subscriptions.cc
+    routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
+    routing/leader_directory.cc routing/node_calls.cc routing/peer_messages.cc
+    routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
+    routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
     routing/stage.cc routing/write_stage.cc
-    scripts/recent_scripts.cc scripts/remote_scripts.cc scripts/running_script.cc
-    scripts/script_calls.cc scripts/script_libraries.cc scripts/script_runner.cc
-    events/blocked_clients.cc events/event_feeds.cc events/held_polls.cc events/shard_feed.cc
+    scripts/recent_scripts.cc scripts/script_calls.cc scripts/script_libraries.cc
+    scripts/script_runner.cc
+    events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/held_polls.cc
+    events/shard_feed.cc
     cross_shard/coordinator.cc cross_shard/routing_stage.cc cross_shard/scattered_reads.cc
     cross_shard/shard_transaction.cc cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc
-    connection/admission.cc connection/client_connection.cc connection/client_observation.cc
-    connection/client_replies.cc connection/login_gate.cc connection/permissions.cc
+    connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
+    connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
+    connection/reply_writer.cc connection/session.cc
     handlers/acl_commands.cc handlers/client_commands.cc handlers/cluster_report.cc
     handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
-    handlers/info_report.cc handlers/memory_commands.cc handlers/observation_commands.cc
-    handlers/pubsub_commands.cc handlers/replication_report.cc handlers/script_commands.cc
-    handlers/server_commands.cc handlers/snapshot_commands.cc
+    handlers/idempotency_ids.cc handlers/info_report.cc handlers/leader_commands.cc
+    handlers/memory_commands.cc handlers/observation_commands.cc handlers/pubsub_commands.cc
+    handlers/replication_report.cc handlers/script_commands.cc handlers/server_commands.cc
+    handlers/snapshot_commands.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
     acl/access_test.cc acl/users_test.cc
     clients/memory_limit_test.cc
-    routing/forward_receiver_test.cc routing/leader_commands_test.cc routing/proposal_gate_test.cc
-    routing/reads_test.cc routing/write_outcomes_test.cc
+    routing/forward_receiver_test.cc routing/future_test.cc routing/peer_messages_test.cc
+    routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc
     scripts/scripts_test.cc
     events/blocked_clients_test.cc events/event_feeds_test.cc
     connection/connection_pipeline_test.cc connection/option_words_test.cc
     connection/transactions_test.cc
-    handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/observation_test.cc
-    handlers/session_commands_test.cc
+    handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/leader_commands_test.cc
+    handlers/node_commands_test.cc handlers/observation_test.cc handlers/session_commands_test.cc
     driver_integration_test.cc service_threads_test.cc
   TEST_LIBRARIES seshat_test_node)
 
@@ -46,5 +50,5 @@ if(SESHAT_TESTS)
 endif()
 
 seshat_fuzzer(peer_messages_fuzz
-  SOURCES routing/peer_messages_fuzz.cc
+  SOURCES events/peer_messages_fuzz.cc
   LIBRARIES seshat::service seshat::proto seshat::test_support)

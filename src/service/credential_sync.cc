@@ -15,9 +15,9 @@ namespace {
 constexpr Duration kCredentialRetryInterval = std::chrono::milliseconds(20);
 
 // Whether the node has finished joining, and has applied what it had before it was restarted.
-bool HasLocalCredentials(const ServiceContext& context, const ShardGroup& replica) {
+bool HasLocalCredentials(const Routing& routing, const ShardGroup& replica) {
   const GroupStatus status = replica.GetStatus();
-  return context.ports.cluster->Get()->IsPlaced(context.options.node) &&
+  return routing.env.Cluster()->IsPlaced(routing.env.options.node) &&
          status.applied_index > LogIndex() && status.applied_index >= status.core.commit_index;
 }
 
@@ -28,18 +28,19 @@ void CredentialSync::Start() {
 }
 
 void CredentialSync::CatchUp() {
-  ServiceContext& context = calls_.context();
-  const std::shared_ptr<ShardGroup> replica = context.router.FindReplica(kFirstDataGroup).group;
+  Routing& routing = calls_.routing();
+  const std::shared_ptr<ShardGroup> replica = routing.router.FindReplica(kFirstDataGroup).group;
   if (replica == nullptr || replica->Leader() == kNoNode) {
     // Stale reads are served without a quorum. Give the node time to find one first.
-    const bool has_waited = calls_.Now() - context.started_at >= context.options.leaderless_wait;
-    if (context.options.reads_are_stale && has_waited && replica != nullptr &&
-        HasLocalCredentials(context, *replica)) {
-      context.users.MarkLoaded();
+    const bool has_waited =
+        calls_.Now() - routing.env.started_at >= routing.env.options.leaderless_wait;
+    if (routing.env.options.reads_are_stale && has_waited && replica != nullptr &&
+        HasLocalCredentials(routing, *replica)) {
+      routing.clients.users.MarkLoaded();
     }
     return RunLater(&CredentialSync::CatchUp);
   }
-  context.router.CatchUp(kFirstDataGroup, [weak = weak_from_this()](const Status& status) {
+  routing.router.CatchUp(kFirstDataGroup, [weak = weak_from_this()](const Status& status) {
     const auto self = weak.lock();
     if (self == nullptr) return;
     status ? self->OnCaughtUp() : self->RunLater(&CredentialSync::CatchUp);
@@ -47,38 +48,40 @@ void CredentialSync::CatchUp() {
 }
 
 void CredentialSync::OnCaughtUp() {
-  ServiceContext& context = calls_.context();
-  const ServiceOptions& options = context.options;
+  Routing& routing = calls_.routing();
+  const ServiceOptions& options = routing.env.options;
   // A recovery password is for this node alone.
-  if (options.password.empty() || options.default_user_recovery) return context.users.MarkLoaded();
+  if (options.password.empty() || options.default_user_recovery)
+    return routing.clients.users.MarkLoaded();
 
-  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
+  const std::shared_ptr<const ClusterState> state = routing.env.Cluster();
   if (state->feature_level < kFeatureLevelBounded) {
-    context.users.MarkLoaded();  // each node uses its own file until the level rises
+    routing.clients.users.MarkLoaded();  // each node uses its own file until the level rises
     return RunLater(&CredentialSync::OnCaughtUp);
   }
-  if (!context.users.IsFileReported(state->cluster_id, options.node)) {
+  if (!routing.clients.users.IsFileReported(state->cluster_id, options.node)) {
     return calls_.lane().Push([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->ReportFile();
     });
   }
-  const std::shared_ptr<const UserRules> rules = context.users.default_user()->rules();
+  const std::shared_ptr<const UserRules> rules = routing.clients.users.default_user()->rules();
   if (rules->needs_no_password() || !rules->Accepts(options.password)) {
-    context.LogOfShard(LogLevel::kWarn, kFirstDataGroup,
-                       "password_file is ignored: it does not match the cluster's user default. "
-                       "To change the password, run ACL SETUSER default resetpass >PASSWORD");
+    routing.env.LogOfShard(
+        LogLevel::kWarn, kFirstDataGroup,
+        "password_file is ignored: it does not match the cluster's user default. "
+        "To change the password, run ACL SETUSER default resetpass >PASSWORD");
   }
-  context.users.MarkLoaded();
+  routing.clients.users.MarkLoaded();
 }
 
 void CredentialSync::ReportFile() {
-  const ServiceContext& context = calls_.context();
-  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
-  const NodeId node = context.options.node;
+  const Routing& routing = calls_.routing();
+  const std::shared_ptr<const ClusterState> state = routing.env.Cluster();
+  const NodeId node = routing.env.options.node;
   const bool is_founder =
       std::ranges::count(state->FindShard(kFirstDataGroup)->Founders(), node) > 0;
   const std::string node_text = std::to_string(node.value());
-  const std::string rules = context.users.configured_default().Encode();
+  const std::string rules = routing.clients.users.configured_default().Encode();
   const std::array<std::string_view, 5> report{kReportPasswordFile, state->cluster_id, node_text,
                                                rules, is_founder ? "founder" : "joined"};
   // As upkeep, so that a nearly full disk does not lock clients out.
@@ -94,10 +97,9 @@ void CredentialSync::ReportFile() {
 
 void CredentialSync::RunLater(void (CredentialSync::*step)()) {
   if (calls_.is_stopping()) return;
-  calls_.context().ports.background->PostAt(calls_.Now() + kCredentialRetryInterval,
-                                            [weak = weak_from_this(), step] {
-                                              if (const auto self = weak.lock()) (*self.*step)();
-                                            });
+  calls_.lane().PushAt(calls_.Now() + kCredentialRetryInterval, [weak = weak_from_this(), step] {
+    if (const auto self = weak.lock()) (*self.*step)();
+  });
 }
 
 }  // namespace seshat

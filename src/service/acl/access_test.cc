@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "clients/idempotency_ids.h"
+#include "handlers/idempotency_ids.h"
 #include "handlers/node_commands.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/data_command_table.h"
@@ -47,11 +47,11 @@ class AccessTest : public testing::Test {
   }
   void ReportFile(const std::string& node, const std::string& password,
                   const std::string& role = "founder", const std::string& cluster = "cluster") {
-    Apply({std::string(kReportPasswordFile), cluster, node, UserRules::OfDefault(password).Encode(),
-           role});
+    Apply({std::string(kReportPasswordFile), cluster, node,
+           UserRules::OfDefault(AllCommandNames(), password).Encode(), role});
   }
   void SetUser(const std::string& name, const std::string& password) {
-    Apply({"seshat.setuser", name, UserRules::OfDefault(password).Encode()});
+    Apply({"seshat.setuser", name, UserRules::OfDefault(AllCommandNames(), password).Encode()});
   }
   void FallBehind() {
     node_.group->leader = NodeId(2);
@@ -131,8 +131,8 @@ TEST_F(AccessTest, ANodeServesNobodyUntilItHasTheUsers) {
   EXPECT_THAT(TestClient(node, {"10.1.1.1:5000", "10.0.0.1:6379", false}).refusal,
               StartsWith("CLUSTERDOWN"));
 
-  node.group->ApplyFromElsewhere(
-      EncodedCommand({"seshat.setuser", "default", UserRules::OfDefault("secret").Encode()}));
+  node.group->ApplyFromElsewhere(EncodedCommand(
+      {"seshat.setuser", "default", UserRules::OfDefault(AllCommandNames(), "secret").Encode()}));
   node.AddReplica();
   node.loop.Advance(std::chrono::seconds(1));
 
@@ -185,8 +185,8 @@ TEST_F(AccessTest, TheFileIsNotStoredUntilTheFeatureLevelRises) {
   SetLevel(node, kFeatureLevelBounded);
   node.loop.Advance(std::chrono::seconds(1));
 
-  EXPECT_TRUE(
-      node.service().context().users.IsFileReported(node.cluster.Get()->cluster_id, NodeId(1)));
+  EXPECT_TRUE(node.service().subsystems().clients.users.IsFileReported(
+      node.cluster.Get()->cluster_id, NodeId(1)));
 }
 
 TEST_F(AccessTest, ADamagedPasswordRowIsAnError) {
@@ -235,7 +235,7 @@ TEST_F(AccessTest, AnIdempotencyIdFromAnEarlierLevelKeepsWorking) {
 
 TEST_F(AccessTest, AClientCannotNameTheSessionOfANode) {
   client_.Run({"SET", "k", "v"});
-  const std::uint64_t session = node_.service().context().options.first_session;
+  const std::uint64_t session = node_.service().subsystems().env.options.first_session;
 
   EXPECT_THAT(Increment(client_, std::to_string(session)), HasSubstr("unknown idempotency id"));
   EXPECT_THAT(Increment(client_, std::to_string(session | kClientSession)), StartsWith("-ERR"));

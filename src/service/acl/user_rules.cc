@@ -8,13 +8,12 @@
 #include <array>
 #include <iterator>
 #include <map>
-#include <unordered_map>
 #include <utility>
 
-#include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/glob_pattern.h"
+#include "seshat/commands/command_table.h"
 
 namespace seshat {
 namespace {
@@ -37,60 +36,6 @@ constexpr std::string_view kBadHash =
 
 constexpr char kEndOfRule = '\0';
 
-// Every command that a rule can name has a number: those of this node, and what only Redis has, so
-// that rules which were made for Redis are taken here.
-// Threads: immutable.
-class CommandNames {
- public:
-  struct Named {
-    std::string_view name;
-    AclCategory categories = AclCategory::kNone;
-  };
-
-  static const CommandNames& All() {
-    static const CommandNames all;
-    return all;
-  }
-
-  const std::vector<Named>& list() const { return names_; }
-  // Pre: `name` is in lower case.
-  std::optional<std::size_t> Find(std::string_view name) const {
-    const auto found = std::ranges::lower_bound(names_, name, {}, &Named::name);
-    if (found == names_.end() || found->name != name) return std::nullopt;
-    return static_cast<std::size_t>(found - names_.begin());
-  }
-  std::size_t NumberOf(const CommandSpec& spec) const { return numbers_.at(&spec); }
-  // [first, last) of its subcommands.
-  std::pair<std::size_t, std::size_t> SubcommandsOf(std::string_view name) const {
-    const std::string prefix = std::string(name) + "|";
-    const auto first = std::ranges::lower_bound(names_, prefix, {}, &Named::name);
-    const auto last = std::find_if_not(
-        first, names_.end(), [&](const Named& named) { return named.name.starts_with(prefix); });
-    return {first - names_.begin(), last - names_.begin()};
-  }
-
- private:
-  CommandNames() {
-    std::map<std::string_view, const CommandSpec*> known;
-    const auto add = [&](const CommandSpec& spec) {
-      names_.push_back({spec.full_name, CategoriesOf(spec)});
-      known.emplace(spec.full_name, &spec);
-    };
-    for (const CommandSpec* spec : AllCommands().commands()) {
-      add(*spec);
-      for (const CommandSpec& subcommand : spec->subcommands) add(subcommand);
-    }
-    for (std::string_view name : RedisCommands()) {
-      if (!known.contains(name)) names_.push_back({name});
-    }
-    std::ranges::sort(names_, {}, &Named::name);
-    for (const auto& [name, spec] : known) numbers_.emplace(spec, *Find(name));
-  }
-
-  std::vector<Named> names_;  // ascending
-  std::unordered_map<const CommandSpec*, std::size_t> numbers_;
-};
-
 std::string InLowerCase(std::string_view text) {
   std::string lower(text);
   std::ranges::transform(lower, lower.begin(), ToLower);
@@ -99,11 +44,9 @@ std::string InLowerCase(std::string_view text) {
 
 // The channels that it publishes to or subscribes to.
 Arguments ChannelsOf(const CommandSpec& spec, Arguments arguments) {
-  if (!Has(spec.flags, CommandFlag::kPubSub)) return {};
-  if (spec.full_name.ends_with("publish")) return arguments.subspan(1, 1);
-  const bool subscribes =
-      spec.full_name.ends_with("subscribe") && !spec.full_name.contains("unsubscribe");
-  return subscribes ? arguments.subspan(1) : Arguments();
+  if (spec.node.channels == ChannelArguments::kNone) return {};
+  return spec.node.channels == ChannelArguments::kFirst ? arguments.subspan(1, 1)
+                                                        : arguments.subspan(1);
 }
 
 // In time that does not depend on where the two differ.
@@ -150,7 +93,7 @@ std::expected<std::vector<std::string>, std::string> JoinSelectors(Arguments rul
 
 // --- Selector
 
-Selector::Selector() {
+Selector::Selector(const CommandNames& names) : names_(&names) {
   SetAllCommands(false);
 }
 
@@ -211,13 +154,13 @@ RuleProblem Selector::AddChannels(std::string_view pattern) {
 }
 
 void Selector::SetAllCommands(bool are_allowed) {
-  commands_.assign(CommandNames::All().list().size(), are_allowed);
+  commands_.assign(names_->list().size(), are_allowed);
   first_arguments_.clear();
   command_rules_ = {are_allowed ? "+@all" : "-@all"};
 }
 
 void Selector::SetCommand(std::size_t number, bool is_allowed) {
-  const CommandNames& names = CommandNames::All();
+  const CommandNames& names = *names_;
   commands_[number] = is_allowed;
   first_arguments_.erase(number);
   const auto [first, last] = names.SubcommandsOf(names.list()[number].name);
@@ -237,7 +180,7 @@ void Selector::ChangeCommands(const std::string& rule, const Change& change) {
   });
   if (erased > 0) {
     // Without them it may say nothing new: -get after +get.
-    Selector others;
+    Selector others(*names_);
     for (const std::string& other : command_rules_) others.Apply(other);
     if (others.commands_ == commands_ && others.first_arguments_ == first_arguments_) return;
   }
@@ -248,7 +191,7 @@ RuleProblem Selector::SetCategory(std::string_view category, bool is_allowed) {
   const AclCategory wanted = CategoryNamed(category);
   if (wanted == AclCategory::kNone) return kUnknownCommand;
   ChangeCommands(fmt::format("{}@{}", is_allowed ? '+' : '-', category), [&] {
-    const auto& names = CommandNames::All().list();
+    const auto& names = names_->list();
     for (std::size_t i = 0; i < names.size(); ++i) {
       if (Has(names[i].categories, wanted)) SetCommand(i, is_allowed);
     }
@@ -257,14 +200,14 @@ RuleProblem Selector::SetCategory(std::string_view category, bool is_allowed) {
 }
 
 RuleProblem Selector::ForbidCommand(std::string_view name) {
-  const std::optional<std::size_t> number = CommandNames::All().Find(name);
+  const std::optional<std::size_t> number = names_->Find(name);
   if (!number) return kUnknownCommand;
   ChangeCommands(fmt::format("-{}", name), [&] { SetCommand(*number, false); });
   return std::nullopt;
 }
 
 RuleProblem Selector::AllowCommand(std::string_view name) {
-  const CommandNames& names = CommandNames::All();
+  const CommandNames& names = *names_;
   const std::string rule = fmt::format("+{}", name);
   const std::size_t bar = name.rfind('|');
   const std::optional<std::size_t> command = names.Find(name.substr(0, bar));
@@ -292,7 +235,7 @@ RuleProblem Selector::AllowCommand(std::string_view name) {
 
 bool Selector::MayRun(const CommandSpec& spec, Arguments arguments) const {
   if (Has(spec.flags, CommandFlag::kNoAuth)) return true;
-  const std::size_t number = CommandNames::All().NumberOf(spec);
+  const std::size_t number = names_->NumberOf(spec);
   if (commands_[number]) return true;
   const auto allowed = first_arguments_.find(number);
   return allowed != first_arguments_.end() && arguments.size() > 1 &&
@@ -319,7 +262,7 @@ std::optional<Denial> Selector::Check(const CommandSpec& spec, Arguments argumen
   }
   const Arguments channels = ChannelsOf(spec, arguments);
   for (std::size_t i = 0; i < channels.size(); ++i) {
-    if (AllowsChannel(channels[i], spec.full_name == "psubscribe")) continue;
+    if (AllowsChannel(channels[i], spec.node.channels == ChannelArguments::kPatterns)) continue;
     return Denial{.reason = Reason::kChannel, .place = i, .object = channels[i]};
   }
   return std::nullopt;
@@ -380,8 +323,9 @@ std::string Selector::ToText() const {
 
 // --- UserRules
 
-UserRules UserRules::OfDefault(std::string_view password, std::string_view second_password) {
-  UserRules rules;
+UserRules UserRules::OfDefault(const CommandNames& names, std::string_view password,
+                               std::string_view second_password) {
+  UserRules rules(names);
   rules.is_on_ = true;
   rules.needs_no_password_ = password.empty();
   if (!password.empty()) rules.passwords_.push_back(Sha256Hex(password));
@@ -407,14 +351,14 @@ std::string UserRules::Encode() const {
   return row;
 }
 
-UserRules UserRules::Decode(std::string_view row) {
-  UserRules rules;
+UserRules UserRules::Decode(const CommandNames& names, std::string_view row) {
+  UserRules rules(names);
   for (std::size_t end = row.find(kEndOfRule); end != std::string_view::npos;
        end = row.find(kEndOfRule)) {
     const std::string_view rule = row.substr(0, end);
     row.remove_prefix(end + 1);
     if (rule == "(") {
-      rules.selectors_.emplace_back();
+      rules.selectors_.emplace_back(names);
     } else if (rules.selectors_.size() > 1) {
       rules.selectors_.back().Apply(rule);
     } else {
@@ -452,9 +396,9 @@ RuleProblem UserRules::Apply(std::string_view rule) {
   } else if (rule.starts_with('(') && rule.ends_with(')')) {
     return AddSelector(rule.substr(1, rule.size() - 2));
   } else if (is("clearselectors")) {
-    selectors_.resize(1);
+    selectors_.erase(selectors_.begin() + 1, selectors_.end());
   } else if (is("reset")) {
-    *this = UserRules();
+    *this = UserRules(*names_);
     checks_dumps_ = true;
   } else {
     return selectors_.front().Apply(rule);
@@ -480,7 +424,7 @@ RuleProblem UserRules::ChangePassword(std::string_view rule) {
 
 RuleProblem UserRules::AddSelector(std::string_view rules) {
   constexpr std::string_view kBlanks = " \t\n\v\f\r";
-  Selector selector;
+  Selector selector(*names_);
   for (std::size_t begin = rules.find_first_not_of(kBlanks); begin != std::string_view::npos;
        begin = rules.find_first_not_of(kBlanks)) {
     rules.remove_prefix(begin);
@@ -565,6 +509,29 @@ std::string Sha256Hex(std::string_view text) {
   SESHAT_CHECK(EVP_Digest(text.data(), text.size(), digest.data(), &size, EVP_sha256(), nullptr) ==
                1);
   return fmt::format("{:02x}", fmt::join(std::span(digest).first(size), ""));
+}
+
+std::optional<Reply> UserRules::DenialOfOtherKeys(const CommandSpec& spec,
+                                                  Arguments arguments) const {
+  if (spec.full_name == "seshat.range" && !MayReadOtherKeys(spec, arguments)) {
+    return Reply::Error("NOPERM SESHAT.RANGE needs the permission to read all keys");
+  }
+  if (spec.full_name != "sort" && spec.full_name != "sort_ro") return std::nullopt;
+  for (std::size_t i = 2; i + 1 < arguments.size(); ++i) {
+    const auto is = [&](std::string_view word) { return EqualsIgnoringCase(arguments[i], word); };
+    const bool reads_others = is("get") || (is("by") && arguments[i + 1].contains('*'));
+    if (reads_others && !MayReadOtherKeys(spec, arguments)) {
+      return Reply::Error(
+          fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.",
+                      is("get") ? "GET" : "BY"));
+    }
+    if (is("get") || is("by") || is("store")) {
+      ++i;
+    } else if (is("limit")) {
+      i += 2;
+    }
+  }
+  return std::nullopt;
 }
 
 }  // namespace seshat

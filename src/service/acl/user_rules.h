@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "acl/command_names.h"
 #include "seshat/commands/command_inspection.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/resp/request.h"
@@ -21,6 +22,12 @@ struct Denial {
   Reason reason = Reason::kCommand;
   std::size_t place = 0;         // of the key or the channel, among the command's
   std::string_view object = {};  // it, or the command's full name
+
+  // As ACL LOG names it.
+  std::string_view ReasonName() const {
+    if (reason == Reason::kCommand) return "command";
+    return reason == Reason::kKey ? "key" : "channel";
+  }
 };
 
 // What is wrong with a rule, in Redis's words. Lifetime: for ever.
@@ -31,7 +38,7 @@ using RuleProblem = std::optional<std::string_view>;
 // Threads: a value type.
 class Selector {
  public:
-  Selector();
+  explicit Selector(const CommandNames& names);
 
   RuleProblem Apply(std::string_view rule);
 
@@ -65,6 +72,7 @@ class Selector {
   void ChangeCommands(const std::string& rule, const Change& change);
   bool MayRun(const CommandSpec& spec, Arguments arguments) const;
 
+  const CommandNames* names_;
   bool has_all_keys_ = false;
   std::vector<KeyPattern> keys_;
   bool has_all_channels_ = false;
@@ -80,11 +88,13 @@ class Selector {
 class UserRules {
  public:
   // A new user: nobody can be it, and it may do nothing.
-  UserRules() = default;
+  // Lifetime: `names` outlives every call.
+  explicit UserRules(const CommandNames& names) : names_(&names), selectors_{Selector(names)} {}
   // `default`, as long as nobody has changed it. An empty password: any will do.
-  static UserRules OfDefault(std::string_view password, std::string_view second_password = {});
+  static UserRules OfDefault(const CommandNames& names, std::string_view password,
+                             std::string_view second_password = {});
   // From a row. What this version does not know is left out: a newer one wrote it.
-  static UserRules Decode(std::string_view row);
+  static UserRules Decode(const CommandNames& names, std::string_view row);
   std::string Encode() const;
 
   // ACL SETUSER's rules. Nothing is changed when there is a problem.
@@ -92,8 +102,9 @@ class UserRules {
   std::optional<std::string> Change(Arguments rules);
 
   std::optional<Denial> Check(const CommandSpec& spec, Arguments arguments) const;
-  // SORT with BY or GET, and SESHAT.RANGE, read keys that they find by themselves.
-  bool MayReadOtherKeys(const CommandSpec& spec, Arguments arguments) const;
+  // The error reply if the call reads keys that are not among its arguments, as SORT with GET does,
+  // and the user may not read all keys.
+  std::optional<Reply> DenialOfOtherKeys(const CommandSpec& spec, Arguments arguments) const;
   bool AllowsEverything() const;
   bool AllowsChannel(std::string_view channel, bool is_pattern) const;
 
@@ -110,14 +121,16 @@ class UserRules {
 
  private:
   RuleProblem Apply(std::string_view rule);
+  bool MayReadOtherKeys(const CommandSpec& spec, Arguments arguments) const;
   RuleProblem AddSelector(std::string_view rules);
   RuleProblem ChangePassword(std::string_view rule);
 
+  const CommandNames* names_;
   bool is_on_ = false;
   bool needs_no_password_ = false;
   std::optional<bool> checks_dumps_;  // sanitize-payload; here they always are
   std::vector<std::string> passwords_;
-  std::vector<Selector> selectors_ = {Selector()};
+  std::vector<Selector> selectors_;
 };
 
 // `>password` and `<password` as `#hash` and `!hash`, so that no password leaves the node.

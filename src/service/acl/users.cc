@@ -7,7 +7,6 @@
 #include <optional>
 #include <utility>
 
-#include "clients/client_registry.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
@@ -20,24 +19,25 @@ namespace {
 constexpr std::size_t kUsersMax = 10'000;
 constexpr std::size_t kUserBytesMax = 16 << 10;  // of the name and the row
 
-UserRules DefaultWithoutRow(const ClusterPassword& password, const UserRules& configured) {
-  return password.rules.empty() ? configured : UserRules::Decode(password.rules);
+}  // namespace
+
+UserRules Users::DefaultWithoutRow(const ClusterPassword& password) const {
+  return password.rules.empty() ? configured_default_ : UserRules::Decode(names_, password.rules);
 }
 
-Result<Reply> SetUser(ScriptRound& round, const UserRules& configured_default,
-                      Arguments arguments) {
+Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments) const {
   const std::string_view name = arguments[2];
   if (HasBlanks(name)) {
     return Reply::Error("ERR Usernames can't contain spaces or null characters");
   }
   if (name.empty()) return Reply::Error("ERR a user needs a name");
   SESHAT_TRY_ASSIGN(const std::optional<std::string> known, round.FindText(TextKind::kUser, name));
-  UserRules rules = known ? UserRules::Decode(*known) : UserRules();
+  UserRules rules = known ? UserRules::Decode(names_, *known) : UserRules(names_);
   if (!known && name == kDefaultUser) {
     SESHAT_TRY_ASSIGN(const std::optional<std::string> stored,
                       round.FindText(TextKind::kUser, kClusterPasswordName));
     SESHAT_TRY_ASSIGN(const ClusterPassword password, ClusterPassword::Decode(stored.value_or("")));
-    rules = DefaultWithoutRow(password, configured_default);
+    rules = DefaultWithoutRow(password);
   }
   if (const std::optional<std::string> problem = rules.Change(arguments.subspan(3))) {
     return ErrorQuoting("ERR " + *problem);
@@ -58,7 +58,7 @@ Result<Reply> SetUser(ScriptRound& round, const UserRules& configured_default,
   return round.SetText(TextKind::kUser, name, row);
 }
 
-Result<Reply> DeleteUsers(ScriptRound& round, Arguments names) {
+Result<Reply> Users::DeleteUsers(ScriptRound& round, Arguments names) {
   if (std::ranges::find(names, kDefaultUser) != names.end()) {
     return Reply::Error("ERR The 'default' user cannot be removed");
   }
@@ -73,11 +73,11 @@ Result<Reply> DeleteUsers(ScriptRound& round, Arguments names) {
   return Reply::Integer(deleted);
 }
 
-}  // namespace
-
-Users::Users(const ClientRegistry& clients, UserRules configured_default, bool default_is_fixed)
-    : clients_(clients),
-      configured_default_(std::move(configured_default)),
+Users::Users(const CommandTable& commands, std::string_view password, std::string_view raw_password,
+             bool default_is_fixed, OnChange on_change)
+    : names_(commands),
+      on_change_(std::move(on_change)),
+      configured_default_(UserRules::OfDefault(names_, password, raw_password)),
       default_is_fixed_(default_is_fixed),
       default_(std::make_shared<User>(std::string(kDefaultUser), configured_default_)),
       is_open_(configured_default_.needs_no_password()) {
@@ -101,11 +101,8 @@ Status Users::SetClusterPassword(std::string_view row) {
   if (default_has_row_) return {};
   const bool was_open = IsLoaded() && IsOpen();
   Set(std::string(kDefaultUser), "");
-  if (!was_open || IsOpen()) return {};
-  // They got in only because this node has no password file.
-  for (const auto& client : clients_.All()) {
-    if (client->GetUser() == default_) client->Give(ClientOrder::kCloseAfterReply);
-  }
+  // Its clients got in only because this node has no password file.
+  if (was_open && !IsOpen()) on_change_(*default_, /*must_disconnect=*/true);
   return {};
 }
 
@@ -149,9 +146,8 @@ void Users::Set(const std::string& name, std::string_view rules) {
   const auto known = users_.find(name);
   const bool is_removed = rules.empty() && !is_default;
   if (is_removed && known == users_.end()) return;
-  UserRules changed = rules.empty() && is_default
-                          ? DefaultWithoutRow(cluster_password_, configured_default_)
-                          : UserRules::Decode(rules);
+  UserRules changed = rules.empty() && is_default ? DefaultWithoutRow(cluster_password_)
+                                                  : UserRules::Decode(names_, rules);
   if (is_default) is_open_.store(changed.is_on() && changed.needs_no_password());
   if (known == users_.end()) {
     users_.emplace(name, std::make_shared<User>(name, std::move(changed)));
@@ -161,10 +157,7 @@ void Users::Set(const std::string& name, std::string_view rules) {
   if (changed.Encode() == user->rules()->Encode()) return;
   user->Set(std::make_shared<const UserRules>(std::move(changed)));
   if (is_removed) users_.erase(known);
-  for (const auto& client : clients_.All()) {
-    if (client->GetUser() != user) continue;
-    client->Give(is_removed ? ClientOrder::kCloseAfterReply : ClientOrder::kCheckSubscriptions);
-  }
+  on_change_(*user, is_removed);
 }
 
 std::shared_ptr<User> Users::Find(std::string_view name) const {
@@ -184,7 +177,8 @@ std::shared_ptr<const User> Users::CallerOf(const CommandOrigin& origin) const {
   if (origin.user.empty()) return nullptr;
   std::shared_ptr<User> user = Find(origin.user);
   // One that was deleted meanwhile has no rights.
-  return user != nullptr ? user : std::make_shared<User>(std::string(origin.user), UserRules());
+  return user != nullptr ? user
+                         : std::make_shared<User>(std::string(origin.user), UserRules(names_));
 }
 
 std::vector<std::shared_ptr<User>> Users::All() const {
@@ -192,12 +186,6 @@ std::vector<std::shared_ptr<User>> Users::All() const {
   std::vector<std::shared_ptr<User>> all;
   for (const auto& [name, user] : users_) all.push_back(user);
   return all;
-}
-
-Result<Reply> ChangeUsers(ScriptRound& round, const UserRules& configured_default,
-                          Arguments arguments) {
-  return EqualsIgnoringCase(arguments[1], "setuser") ? SetUser(round, configured_default, arguments)
-                                                     : DeleteUsers(round, arguments.subspan(2));
 }
 
 }  // namespace seshat

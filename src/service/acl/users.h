@@ -8,6 +8,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -25,8 +26,6 @@
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
-
-class ClientRegistry;
 
 // Lives as long as a connection is this user, also when it has been deleted.
 // Threads: thread-safe.
@@ -61,9 +60,17 @@ inline constexpr std::string_view kUsersNotLoaded =
 // Threads: thread-safe.
 class Users {
  public:
+  // The rules of `user` have changed. Called under a lock.
+  using OnChange = std::function<void(const User& user, bool must_disconnect)>;
+
   // `default_is_fixed`: it stays as it is configured, whatever its row says.
-  // Lifetime: `clients` outlives it.
-  Users(const ClientRegistry& clients, UserRules configured_default, bool default_is_fixed);
+  // Lifetime: `commands` outlives it.
+  Users(const CommandTable& commands, std::string_view password, std::string_view raw_password,
+        bool default_is_fixed, OnChange on_change);
+
+  // ACL SETUSER and DELUSER, at the leader of the group that has the users. Errors: the store's.
+  Result<Reply> SetUser(ScriptRound& round, Arguments arguments) const;
+  static Result<Reply> DeleteUsers(ScriptRound& round, Arguments names);
 
   // What the log changes. Connections of a user that is removed are closed; subscribers, when they
   // may not listen any more.
@@ -95,10 +102,12 @@ class Users {
   const UserRules& configured_default() const { return configured_default_; }
 
  private:
+  UserRules DefaultWithoutRow(const ClusterPassword& password) const;
   void Set(const std::string& name, std::string_view rules) SESHAT_REQUIRES(mutex_);
   Status SetClusterPassword(std::string_view row) SESHAT_REQUIRES(mutex_);
 
-  const ClientRegistry& clients_;
+  const CommandNames names_;
+  const OnChange on_change_;
   const UserRules configured_default_;
   const bool default_is_fixed_;
   const std::shared_ptr<User> default_;
@@ -110,9 +119,5 @@ class Users {
   ClusterPassword cluster_password_ SESHAT_GUARDED_BY(mutex_);
   bool default_has_row_ SESHAT_GUARDED_BY(mutex_) = false;
 };
-
-// ACL SETUSER and DELUSER, at the leader of the group that has the users. Errors: the store's.
-Result<Reply> ChangeUsers(ScriptRound& round, const UserRules& configured_default,
-                          Arguments arguments);
 
 }  // namespace seshat

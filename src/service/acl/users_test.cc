@@ -24,9 +24,9 @@ using Words = std::vector<std::string_view>;
 
 // What ACL LIST shows of a new user that gets these rules, or the error.
 std::string Rules(const Words& words) {
-  UserRules rules;
+  UserRules rules(AllCommandNames());
   if (const std::optional<std::string> problem = rules.Change(words)) return *problem;
-  EXPECT_EQ(UserRules::Decode(rules.Encode()).ToText(), rules.ToText());
+  EXPECT_EQ(UserRules::Decode(AllCommandNames(), rules.Encode()).ToText(), rules.ToText());
   return rules.ToText();
 }
 
@@ -80,7 +80,7 @@ TEST(UserRulesTest, ErrorsAreThoseOfRedis) {
 
 // "ok", or what it is refused for.
 std::string Check(const Words& rules, const Words& command) {
-  UserRules user;
+  UserRules user(AllCommandNames());
   EXPECT_EQ(user.Change(rules), std::nullopt);
   const auto spec = AllCommands().Resolve(command);
   EXPECT_TRUE(spec.has_value());
@@ -259,8 +259,8 @@ TEST_F(UsersTest, AreThoseOfAStateThatTakesThePlaceOfAnother) {
   const std::string row(kUserRowPrefix);
   StateBatch batch;
   batch.ops = {{row + "bob", std::nullopt},
-               {row + "carol", UserRules().Encode()},
-               {row + "dave", UserRules().Encode()}};
+               {row + "carol", UserRules(AllCommandNames()).Encode()},
+               {row + "dave", UserRules(AllCommandNames()).Encode()}};
   node_.store.Write(kFirstDataGroup, std::move(batch));
   ASSERT_TRUE(node_.group->machine->Reopen().has_value());
 

@@ -7,8 +7,6 @@
 #include <iterator>
 #include <utility>
 
-#include "handlers/node_commands.h"
-#include "service_context.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
@@ -55,33 +53,12 @@ std::vector<std::string> CutArguments(const std::vector<std::string_view>& argum
   return cut;
 }
 
-// requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like them.
-bool IsSecretParameter(std::string_view name) {
-  std::string lower(name);
-  std::ranges::transform(lower, lower.begin(), ToLower);
-  return lower.contains("pass") || lower.contains("auth") || lower.contains("secret") ||
-         lower.ends_with("user");
-}
-
 }  // namespace
 
 std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments) {
   std::vector<std::string_view> shown(arguments.begin(), arguments.end());
-  const auto redact = [&](std::size_t first, std::size_t count) {
-    for (std::size_t i = first; i < std::min(first + count, shown.size()); ++i) {
-      shown[i] = kRedacted;
-    }
-  };
-  const std::string_view name = spec.full_name;
-  if (name == "auth") redact(1, shown.size());
-  if (name == "acl|setuser") redact(2, shown.size());
-  if (name == "client|idempotency" && shown.size() > 3) redact(2, 1);
-  // Their arguments are another command, which may have a secret.
-  if (name == "acl|dryrun") redact(4, shown.size());
-  if (name.starts_with("command|getkeys")) redact(3, shown.size());
-  for (std::size_t i = 1; i + 1 < shown.size(); ++i) {
-    if (name == "hello" && EqualsIgnoringCase(arguments[i], "auth")) redact(i + 1, 2);
-    if (name == "config|set" && IsSecretParameter(arguments[i])) redact(i + 1, 1);
+  for (std::size_t i = 1; spec.node.is_secret != nullptr && i < shown.size(); ++i) {
+    if (spec.node.is_secret(arguments, i)) shown[i] = kRedacted;
   }
   return shown;
 }
@@ -205,31 +182,6 @@ bool LatencyMonitor::Clear(std::string_view event) {
   if (found == events_.end()) return false;
   events_.erase(found);
   return true;
-}
-
-void NoteIfSlow(ServiceContext& context, const ClientRecord& client, const CommandSpec& spec,
-                Arguments arguments, Duration took) {
-  const RuntimeSettings& settings = context.settings;
-  if (settings.IsLate(took)) context.latency.Add("command", context.ports.clock->WallNow(), took);
-  if (!settings.IsSlow(took)) return;
-  context.slow_log.Add({.at = context.ports.clock->WallNow(),
-                        .took = took,
-                        .address = client.address.remote,
-                        .client_name = client.GetNames().name},
-                       spec, arguments, settings.slow_log_entries.load(std::memory_order_relaxed));
-}
-
-void NoteIfSlow(ServiceContext& context, const ClientRecord& client, std::string_view data_command,
-                Duration took) {
-  // Decoding costs more than to look.
-  if (!context.settings.IsSlow(took) && !context.settings.IsLate(took)) return;
-  DataCommand command;
-  SESHAT_CHECK(DecodeDataCommand(data_command, command).has_value());
-  for (std::string_view one : command.commands) NoteIfSlow(context, client, one, took);
-  if (command.kind != DataCommand::Kind::kClient) return;
-  if (const auto spec = AllCommands().Resolve(command.arguments)) {
-    NoteIfSlow(context, client, **spec, command.arguments, took);
-  }
 }
 
 }  // namespace seshat

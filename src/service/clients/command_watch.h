@@ -19,8 +19,6 @@
 
 namespace seshat {
 
-struct ServiceContext;
-
 // The arguments as others may see them: passwords are "(redacted)".
 std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments);
 
@@ -116,12 +114,5 @@ class LatencyMonitor {
   mutable Mutex mutex_;
   std::map<std::string, Event, std::less<>> events_ SESHAT_GUARDED_BY(mutex_);
 };
-
-// Notes for SLOWLOG and LATENCY what took longer than they want to know of.
-void NoteIfSlow(ServiceContext& context, const ClientRecord& client, const CommandSpec& spec,
-                Arguments arguments, Duration took);
-// The same for a DataCommand; each command of a transaction has the time of all.
-void NoteIfSlow(ServiceContext& context, const ClientRecord& client, std::string_view data_command,
-                Duration took);
 
 }  // namespace seshat

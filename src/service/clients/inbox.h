@@ -5,7 +5,7 @@
 #include <memory>
 #include <utility>
 
-#include "routing/io_lane.h"
+#include "seshat/base/unique_function.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -23,23 +23,38 @@ enum class ClientOrder {
 };
 
 // Where a client gets what is no reply: messages of channels.
-// Threads: thread-safe, except Close (owned by the lane's executor).
+// Threads: thread-safe, except Close, which the connection's executor calls.
 class Inbox : public std::enable_shared_from_this<Inbox> {
  public:
+  using Post = std::function<void(UniqueFunction<void()>)>;
   using Deliver = std::function<void(const Reply&)>;
   using Obey = std::function<void(ClientOrder)>;
 
-  // `deliver` and `obey` are called on the lane.
-  Inbox(std::shared_ptr<IoLane> lane, Deliver deliver, Obey obey)
-      : lane_(std::move(lane)), deliver_(std::move(deliver)), obey_(std::move(obey)) {}
+  // `deliver` and `obey` are called through `post`, on the connection's executor.
+  Inbox(Post post, Deliver deliver, Obey obey)
+      : post_(std::move(post)), deliver_(std::move(deliver)), obey_(std::move(obey)) {}
 
-  void Put(std::shared_ptr<const Reply> message);
-  void Put(ClientOrder order);
+  void Put(std::shared_ptr<const Reply> message) {
+    post_([self = shared_from_this(), message = std::move(message)] {
+      if (self->deliver_) self->deliver_(*message);
+    });
+  }
+  void Put(ClientOrder order) {
+    post_([self = shared_from_this(), order] {
+      if (self->deliver_) self->obey_(order);
+    });
+  }
+  // A task that puts `order` here if the inbox still exists.
+  auto Later(ClientOrder order) {
+    return [weak = weak_from_this(), order] {
+      if (const auto self = weak.lock()) self->Put(order);
+    };
+  }
   // Nothing is delivered any more.
   void Close() { deliver_ = nullptr; }
 
  private:
-  const std::shared_ptr<IoLane> lane_;
+  const Post post_;
   Deliver deliver_;
   const Obey obey_;
 };

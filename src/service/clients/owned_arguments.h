@@ -11,11 +11,16 @@
 
 namespace seshat {
 
+inline std::size_t BytesOf(Arguments arguments) {
+  std::size_t bytes = 0;
+  for (std::string_view argument : arguments) bytes += argument.size();
+  return bytes;
+}
+
 // Threads: a value type; owned by its user. Moving it does not move its views.
 class OwnedArguments {
  public:
-  explicit OwnedArguments(Arguments arguments) {
-    for (std::string_view argument : arguments) size_bytes_ += argument.size();
+  explicit OwnedArguments(Arguments arguments) : size_bytes_(BytesOf(arguments)) {
     bytes_ = std::make_unique_for_overwrite<char[]>(size_bytes_);
     views_.reserve(arguments.size());
     char* next = bytes_.get();

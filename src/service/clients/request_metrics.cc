@@ -5,8 +5,6 @@
 #include <cctype>
 #include <chrono>
 
-#include "handlers/node_commands.h"
-
 namespace seshat {
 namespace {
 
@@ -46,7 +44,7 @@ std::chrono::microseconds CommandStats::Percentile(double share) const {
   return std::chrono::microseconds(std::int64_t{1} << bucket);
 }
 
-RequestMetrics::RequestMetrics(Metrics& metrics, NodeId node)
+RequestMetrics::RequestMetrics(Metrics& metrics, NodeId node, const CommandTable& commands)
     : in_flight_gauge_(metrics.GetGauge("requests_in_flight",
                                         "Requests taken from clients and not yet answered.",
                                         {{"node_id", std::to_string(node.value())}})),
@@ -58,7 +56,7 @@ RequestMetrics::RequestMetrics(Metrics& metrics, NodeId node)
   const auto add = [&](const CommandSpec& spec) {
     Resolve(metrics, node_id, spec.full_name, by_command_[&spec]);
   };
-  for (const CommandSpec* spec : AllCommands().commands()) {
+  for (const CommandSpec* spec : commands.commands()) {
     add(*spec);
     for (const CommandSpec& subcommand : spec->subcommands) add(subcommand);
   }

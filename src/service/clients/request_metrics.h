@@ -21,6 +21,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
+#include "seshat/commands/command_table.h"
 #include "seshat/ports/metrics.h"
 
 namespace seshat {
@@ -53,7 +54,7 @@ class RequestMetrics {
  public:
   static constexpr Duration kSampleInterval = std::chrono::milliseconds(400);
 
-  RequestMetrics(Metrics& metrics, NodeId node);
+  RequestMetrics(Metrics& metrics, NodeId node, const CommandTable& commands);
 
   // A request was answered. Null: it named no command. Several `calls` of a script `took` so long
   // together; Prometheus's histogram gets their mean, once.

@@ -3,60 +3,42 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
-#include <initializer_list>
-#include <string_view>
+#include <string>
+#include <utility>
 
-#include "connection/permissions.h"
-#include "scripts/remote_scripts.h"
-#include "seshat/base/ascii_case.h"
-#include "seshat/commands/command_table.h"
 #include "seshat/replica/outcome_replies.h"
-#include "seshat/scripting/script_text.h"
 
 namespace seshat {
 namespace {
 
 constexpr char kOutOfMemory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
-bool IsOneOf(std::initializer_list<std::string_view> names, const CommandSpec& spec) {
-  return std::ranges::find(names, spec.full_name) != names.end();
+// For ACL LOG.
+void NoteRefusal(const Session& session, std::string_view reason, std::string_view user,
+                 std::string_view object) {
+  session.node->clients.NoteRefusal(
+      {.reason = reason,
+       .context = session.multi.is_open() ? "multi" : "toplevel",
+       .object = std::string(object),
+       .user = std::string(user),
+       .client = ClientInfoLine(*session.record, 0, session.node->env.Now())});
 }
 
-// Between MULTI and EXEC everything that might be queued is refused: the queue takes memory, too.
-// Source: Redis 7.0.15, processCommand.
-bool NeedsMemory(const CommandSpec& spec, bool in_transaction) {
-  if (!in_transaction) return Has(spec.flags, CommandFlag::kDenyOom);
-  return !IsOneOf({"exec", "discard", "quit", "reset"}, spec);
-}
-
-// With RESP2 a client that has subscribed could not tell replies from messages.
-bool RunsWhileSubscribed(const CommandSpec& spec) {
-  return spec.full_name.ends_with("subscribe") || IsOneOf({"ping", "quit", "reset"}, spec);
-}
-
-}  // namespace
-
-bool RunsInMulti(const CommandSpec& spec) {
-  return IsOneOf({"exec", "discard", "multi", "watch", "quit", "reset"}, spec);
-}
-
-bool BlocksOnStream(const CommandSpec& spec, Arguments arguments) {
-  if (!Has(spec.flags, CommandFlag::kBlocking) || !spec.full_name.starts_with("xread"))
-    return false;
-  for (std::size_t i = 1; i + 1 < arguments.size(); ++i) {
-    const std::string_view option = arguments[i];
-    if (EqualsIgnoringCase(option, "block")) return true;
-    if (EqualsIgnoringCase(option, "streams")) break;
-    if (EqualsIgnoringCase(option, "count")) i += 1;
-    if (EqualsIgnoringCase(option, "group")) i += 2;
+std::optional<Reply> DenialOf(const Session& session, const CommandSpec& spec,
+                              Arguments arguments) {
+  if (session.user->MayDoEverything()) return std::nullopt;
+  const std::shared_ptr<const UserRules> rules = session.user->rules();
+  const std::optional<Denial> denial = rules->Check(spec, arguments);
+  if (!denial) {
+    return session.multi.is_open() ? std::nullopt : rules->DenialOfOtherKeys(spec, arguments);
   }
-  return false;
-}
-
-bool IsSureToWait(const CommandSpec& spec, Arguments arguments) {
-  return BlocksOnStream(spec, arguments) && arguments.back() == "$" &&
-         KeysOf(spec, arguments).size() == 1;
+  NoteRefusal(session, denial->ReasonName(), session.user->name, denial->object);
+  constexpr std::string_view kNoPermission = "NOPERM this user has no permissions to ";
+  if (denial->reason == Denial::Reason::kCommand) {
+    return Reply::Error(fmt::format("{}run the '{}' command", kNoPermission, spec.full_name));
+  }
+  return Reply::Error(fmt::format("{}access one of the {}s used as arguments", kNoPermission,
+                                  denial->ReasonName()));
 }
 
 bool MayWrite(const CommandSpec& spec, Arguments arguments) {
@@ -65,38 +47,16 @@ bool MayWrite(const CommandSpec& spec, Arguments arguments) {
     return Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
   }
   if (Has(spec.flags, CommandFlag::kReadOnly)) return false;
-  if (spec.full_name != "eval") return true;
-  const Result<LuaScript> script = ReadScript(arguments[1]);
-  return !script || !script->flags.no_writes;
+  return spec.node.declares_no_writes == nullptr || !spec.node.declares_no_writes(arguments);
 }
 
-Duration BusyThreshold(const ServiceContext& context) {
-  constexpr std::uint64_t kMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
-  return std::chrono::milliseconds(
-      std::min(context.settings.busy_after_ms.load(std::memory_order_relaxed), kMsMax));
-}
-
-std::optional<Reply> LocalBusyReply(const ServiceContext& context) {
-  if (!context.running_script.runs()) return std::nullopt;  // before each command: ask no clock
-  return context.running_script.BusyReply(context.ports.clock->Now(), BusyThreshold(context));
-}
-
-std::optional<Reply> BusyReply(const ServiceContext& context) {
-  if (const auto remote = context.remote_scripts->FindBusy()) return ScriptBusy(remote->kind);
-  return LocalBusyReply(context);
-}
-
-std::optional<Reply> BusyStatistics(const ServiceContext& context) {
-  if (const auto remote = context.remote_scripts->FindBusy()) return ScriptStatistics(*remote);
-  const auto local = context.running_script.Describe(context.ports.clock->Now());
-  if (!local || local->duration < BusyThreshold(context)) return std::nullopt;
-  return ScriptStatistics(*local);
-}
+}  // namespace
 
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments) {
+  MultiState& multi = session.multi;
   if (!Has(spec.flags, CommandFlag::kAllowBusy)) {
-    if (std::optional<Reply> busy = BusyReply(*session.context)) {
-      session.is_transaction_broken = session.in_transaction;
+    if (std::optional<Reply> busy = session.node->routing->BusyReply()) {
+      multi.Break();
       return busy;
     }
   }
@@ -104,37 +64,81 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
     return Reply::Error("NOAUTH Authentication required.");
   }
   if (std::optional<Reply> denial = DenialOf(session, spec, arguments)) {
-    session.is_transaction_broken = session.in_transaction;
-    if (spec.full_name != "exec") return denial;
+    multi.Break();
+    if (!spec.node.runs_queue) return denial;
     session.EndTransaction();
     return ExecAborted(*denial);
   }
-  if (session.context->settings.IsOutOfMemory() && NeedsMemory(spec, session.in_transaction)) {
-    session.is_transaction_broken = session.in_transaction;
+  // After MULTI any command may be queued, and the queue takes memory too.
+  if (session.node->env.settings.IsOutOfMemory() &&
+      (multi.is_open() ? !spec.node.ends_multi : Has(spec.flags, CommandFlag::kDenyOom))) {
+    multi.Break();
     return Reply::Error(kOutOfMemory);
   }
+  // With RESP2 a client that has subscribed could not tell replies from messages.
   if (session.version == RespVersion::kResp2 && session.IsSubscribed() &&
-      !RunsWhileSubscribed(spec)) {
+      !spec.node.runs_while_subscribed) {
     return Reply::Error(
         fmt::format("ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT "
                     "/ RESET are allowed in this context",
                     spec.full_name));
   }
-  if (session.in_transaction && spec.full_name == "watch") {
-    return Reply::Error("ERR WATCH inside MULTI is not allowed");
-  }
+  if (multi.is_open() && spec.node.error_in_multi != nullptr)
+    return Reply::Error(spec.node.error_in_multi);
   return std::nullopt;
 }
 
 std::optional<Reply> RefusalOfQueued(const Session& session) {
-  if (const std::optional<Reply> busy = BusyReply(*session.context)) {
+  if (const std::optional<Reply> busy = session.node->routing->BusyReply()) {
     return ExecAborted(*busy);
   }
-  const auto grows = [](const QueuedCommand& queued) { return NeedsMemory(*queued.spec, false); };
-  if (!session.context->settings.IsOutOfMemory() || std::ranges::none_of(session.queued, grows)) {
+  const auto grows = [](const QueuedCommand& queued) {
+    return Has(queued.spec->flags, CommandFlag::kDenyOom);
+  };
+  if (!session.node->env.settings.IsOutOfMemory() ||
+      std::ranges::none_of(session.multi.commands(), grows)) {
     return std::nullopt;
   }
   return ExecAborted(Reply::Error(kOutOfMemory));
+}
+
+std::optional<Reply> DenialInExec(const Session& session, const QueuedCommand& queued) {
+  if (session.user->MayDoEverything()) return std::nullopt;
+  const std::shared_ptr<const UserRules> rules = session.user->rules();
+  const std::optional<Denial> denial = rules->Check(*queued.spec, queued.arguments.view());
+  if (!denial) return rules->DenialOfOtherKeys(*queued.spec, queued.arguments.view());
+  NoteRefusal(session, denial->ReasonName(), session.user->name, denial->object);
+  constexpr std::string_view kReasons[] = {
+      "no permission to execute the command or subcommand",
+      "no permission to touch the specified keys",
+      "no permission to access one of the channels used as arguments"};
+  return Reply::Error(
+      fmt::format("NOPERM ACLs rules changed between the moment the transaction was accumulated "
+                  "and the EXEC call. This command is no longer allowed for the following reason: "
+                  "{}",
+                  kReasons[static_cast<std::size_t>(denial->reason)]));
+}
+
+bool IsPaused(const Session& session, const CommandSpec& spec, Arguments arguments,
+              MonotonicTime now) {
+  const TrafficPause& pause = session.node->clients.pause;
+  if (!pause.IsOn(now) || spec.node.ignores_pause) return false;
+  if (pause.pauses_reads()) return true;
+  if (!spec.node.runs_queue) return MayWrite(spec, arguments);
+  return std::ranges::any_of(session.multi.commands(), [](const QueuedCommand& queued) {
+    return MayWrite(*queued.spec, queued.arguments.view());
+  });
+}
+
+bool Authenticate(Session& session, std::string_view command, std::string_view user,
+                  std::string_view password) {
+  std::shared_ptr<User> known = session.node->clients.users.Authenticate(user, password);
+  if (known == nullptr) {
+    NoteRefusal(session, "auth", user, command);
+    return false;
+  }
+  session.BecomeUser(std::move(known), true);
+  return true;
 }
 
 }  // namespace seshat

@@ -1,41 +1,27 @@
-// Whether a connection may run a command now.
+// Whether a connection may run a command now. Each check gives the error reply, or nothing.
+// Source: Redis 7.0.15, processCommand and acl.c.
 #pragma once
 
 #include <optional>
+#include <string_view>
 
 #include "connection/session.h"
-#include "seshat/commands/command_spec.h"
-#include "seshat/resp/reply.h"
 
 namespace seshat {
 
-// Of the commands in a transaction; the others are this node's own.
-inline bool IsForLog(const CommandSpec& spec) {
-  return spec.run != nullptr || Has(spec.flags, CommandFlag::kRunsScripts);
-}
-
-// Whether CLIENT PAUSE WRITE holds it back.
-bool MayWrite(const CommandSpec& spec, Arguments arguments);
-
-// Whether it is XREAD or XREADGROUP with BLOCK.
-bool BlocksOnStream(const CommandSpec& spec, Arguments arguments);
-// Whether it blocks for what comes after `$` in one stream. A read could find nothing.
-bool IsSureToWait(const CommandSpec& spec, Arguments arguments);
-
-// This node's busy-reply-threshold.
-Duration BusyThreshold(const ServiceContext& context);
-// BUSY, while a script runs on this node for longer than that.
-std::optional<Reply> LocalBusyReply(const ServiceContext& context);
-// The same, or on a leader to which this node has forwarded a script.
-std::optional<Reply> BusyReply(const ServiceContext& context);
-// FUNCTION STATS of the script that BusyReply is about.
-std::optional<Reply> BusyStatistics(const ServiceContext& context);
-
-// The error reply, or nothing. What is refused between MULTI and EXEC breaks the transaction.
+// What is refused between MULTI and EXEC breaks the transaction.
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments);
-// The same for what EXEC is to run.
+// For all that EXEC is to run.
 std::optional<Reply> RefusalOfQueued(const Session& session);
-// Between MULTI and EXEC all other commands are queued.
-bool RunsInMulti(const CommandSpec& spec);
+// For one command of EXEC: its user's rules may have changed since it was queued.
+std::optional<Reply> DenialInExec(const Session& session, const QueuedCommand& queued);
+
+// Whether CLIENT PAUSE holds it back.
+bool IsPaused(const Session& session, const CommandSpec& spec, Arguments arguments,
+              MonotonicTime now);
+
+// AUTH, or HELLO's option: false when it is refused. `command`: as the client wrote its name.
+bool Authenticate(Session& session, std::string_view command, std::string_view user,
+                  std::string_view password);
 
 }  // namespace seshat

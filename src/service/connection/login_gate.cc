@@ -19,24 +19,17 @@ constexpr Duration kProvisionalLoginAfter = std::chrono::seconds(1);
 // Whether the command checks a password that is stored in the cluster.
 bool ChecksClusterPassword(const ServiceOptions& options, const CommandSpec& spec,
                            Arguments arguments) {
-  if (!Has(spec.flags, CommandFlag::kNoAuth)) return false;
-  const auto is_stored = [&](std::string_view user) {
-    return !options.default_user_recovery || user != kDefaultUser;
-  };
-  if (spec.full_name == "auth")
-    return is_stored(arguments.size() > 2 ? arguments[1] : kDefaultUser);
-  if (spec.full_name != "hello") return false;
-  for (std::size_t i = 2; i + 2 < arguments.size(); ++i) {
-    if (EqualsIgnoringCase(arguments[i], "auth") && is_stored(arguments[i + 1])) return true;
-  }
-  return false;
+  return spec.node.logs_in_as != nullptr &&
+         std::ranges::any_of(spec.node.logs_in_as(arguments), [&](std::string_view user) {
+           return !options.default_user_recovery || user != kDefaultUser;
+         });
 }
 
 bool LogsIn(const Session& session, const CommandSpec& spec, Arguments arguments) {
-  const ServiceOptions& options = session.context->options;
-  if (!session.in_transaction) return ChecksClusterPassword(options, spec, arguments);
-  return spec.full_name == "exec" &&
-         std::ranges::any_of(session.queued, [&](const QueuedCommand& queued) {
+  const ServiceOptions& options = session.node->env.options;
+  if (!session.multi.is_open()) return ChecksClusterPassword(options, spec, arguments);
+  return spec.node.runs_queue &&
+         std::ranges::any_of(session.multi.commands(), [&](const QueuedCommand& queued) {
            return ChecksClusterPassword(options, *queued.spec, queued.arguments.view());
          });
 }
@@ -60,8 +53,8 @@ struct LoginGate::Barrier {
 };
 
 void LoginGate::Reset() {
-  const Users& users = session_.context->users;
-  const bool is_recovery = session_.context->options.default_user_recovery;
+  const Users& users = session_.node->clients.users;
+  const bool is_recovery = session_.node->env.options.default_user_recovery;
   session_.BecomeUser(users.default_user(), is_recovery && users.IsOpen());
   is_provisional_ = false;
   needs_confirmation_ = !is_recovery && (!users.IsLoaded() || users.IsOpen());
@@ -70,12 +63,13 @@ void LoginGate::Reset() {
 
 LoginGate::Verdict LoginGate::Check(const CommandSpec& spec, Arguments arguments, bool is_next) {
   const bool logs_in = LogsIn(session_, spec, arguments);
-  if (!logs_in && (!needs_confirmation_ || session_.authenticated || spec.full_name == "quit")) {
+  if (!logs_in &&
+      (!needs_confirmation_ || session_.authenticated || spec.node.runs_without_users)) {
     return Verdict::kPass;
   }
   if (logs_in && !is_next) return Verdict::kWait;
   // The timeout is not restarted here, so that a pipeline waits only once.
-  if (!session_.context->users.IsLoaded()) return WaitOrRefuse();
+  if (!session_.node->clients.users.IsLoaded()) return WaitOrRefuse();
   const Verdict verdict = logs_in ? CheckWithPassword() : CheckWithoutPassword();
   if (verdict != Verdict::kWait) {
     password_barrier_ = nullptr;
@@ -86,7 +80,7 @@ LoginGate::Verdict LoginGate::Check(const CommandSpec& spec, Arguments arguments
 
 LoginGate::Verdict LoginGate::CheckWithPassword() {
   using enum Barrier::State;
-  if (session_.context->options.reads_are_stale && !HasLeader()) return Verdict::kPass;
+  if (session_.node->env.options.reads_are_stale && !HasLeader()) return Verdict::kPass;
   if (password_barrier_ == nullptr) password_barrier_ = StartBarrier();
   const Barrier::State state = password_barrier_ == nullptr ? kFailed : password_barrier_->Await();
   if (state == kOpen || state == kClosed) return Verdict::kPass;
@@ -102,8 +96,7 @@ LoginGate::Verdict LoginGate::CheckWithoutPassword() {
     session_.authenticated = state == kOpen;
     needs_confirmation_ = false;
   } else if (state == kPending && HasLeader() &&
-             session_.context->ports.clock->Now() <
-                 connect_barrier_->started_at + kProvisionalLoginAfter) {
+             session_.node->env.Now() < connect_barrier_->started_at + kProvisionalLoginAfter) {
     return Wait();
   } else if (session_.IsAuthenticated()) {
     is_provisional_ = true;
@@ -115,50 +108,50 @@ LoginGate::Verdict LoginGate::CheckWithoutPassword() {
 std::shared_ptr<LoginGate::Barrier> LoginGate::StartBarrier() const {
   if (!HasLeader()) return nullptr;
   auto barrier = std::make_shared<Barrier>();
-  barrier->started_at = session_.context->ports.clock->Now();
-  session_.context->router.CatchUp(
-      kFirstDataGroup, [barrier, weak_context = std::weak_ptr(session_.context),
-                        weak_inbox = std::weak_ptr(session_.inbox)](const Status& status) {
-        const auto context = weak_context.lock();
-        if (!status || context == nullptr) return barrier->state.store(Barrier::State::kFailed);
-        barrier->state.store(context->users.IsOpen() ? Barrier::State::kOpen
-                                                     : Barrier::State::kClosed);
-        if (!barrier->is_awaited.load()) return;
-        if (const auto inbox = weak_inbox.lock()) inbox->Put(ClientOrder::kGoOn);
+  barrier->started_at = session_.node->env.Now();
+  session_.node->routing->router.CatchUp(
+      kFirstDataGroup, [barrier, weak_node = std::weak_ptr(session_.node),
+                        wake = session_.inbox->Later(ClientOrder::kGoOn)](const Status& status) {
+        const auto node = weak_node.lock();
+        if (!status || node == nullptr) return barrier->state.store(Barrier::State::kFailed);
+        barrier->state.store(node->clients.users.IsOpen() ? Barrier::State::kOpen
+                                                          : Barrier::State::kClosed);
+        if (barrier->is_awaited.load()) wake();
       });
   return barrier;
 }
 
 bool LoginGate::HasLeader() const {
-  const GroupReplica replica = session_.context->router.FindReplica(kFirstDataGroup);
+  const GroupReplica replica = session_.node->routing->router.FindReplica(kFirstDataGroup);
   return replica.group != nullptr && replica.group->Leader() != kNoNode;
 }
 
 LoginGate::Verdict LoginGate::WaitOrRefuse() {
-  const ServiceContext& context = *session_.context;
-  const MonotonicTime now = context.ports.clock->Now();
+  const Subsystems& node = *session_.node;
+  const MonotonicTime now = node.env.Now();
   if (!waiting_since_) waiting_since_ = now;
   // The wait for a leader may be configured as 0. A read in flight has its own timeout.
   const bool is_asking = password_barrier_ != nullptr && HasLeader();
-  const bool has_timed_out = !is_asking && now - *waiting_since_ >= context.options.leaderless_wait;
-  return has_timed_out || context.stopping.load() ? Verdict::kRefuse : Wait();
+  const bool has_timed_out =
+      !is_asking && now - *waiting_since_ >= node.env.options.leaderless_wait;
+  return has_timed_out || node.env.stopping.load() ? Verdict::kRefuse : Wait();
 }
 
 LoginGate::Verdict LoginGate::Wait() {
-  const MonotonicTime now = session_.context->ports.clock->Now();
+  const MonotonicTime now = session_.node->env.Now();
   if (std::exchange(*is_timer_set_, true)) return Verdict::kWait;
   lane_.PushAt(now + kLoginPollInterval,
-               [is_set = is_timer_set_, weak = std::weak_ptr(session_.inbox)] {
+               [is_set = is_timer_set_, wake = session_.inbox->Later(ClientOrder::kGoOn)] {
                  *is_set = false;
-                 if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kGoOn);
+                 wake();
                });
   return Verdict::kWait;
 }
 
 Reply LoginGate::Refusal() const {
-  const ServiceContext& context = *session_.context;
-  if (!context.ports.cluster->Get()->IsBootstrapped()) return NotFoundedYet();
-  return NotApplied(context.users.IsLoaded()
+  const Subsystems& node = *session_.node;
+  if (!node.env.Cluster()->IsBootstrapped()) return NotFoundedYet();
+  return NotApplied(node.clients.users.IsLoaded()
                         ? "cannot check the password: this node has no quorum or is catching up"
                         : kUsersNotLoaded);
 }

@@ -10,9 +10,6 @@
 #include <utility>
 
 #include "connection/redirection.h"
-#include "events/event_feeds.h"
-#include "handlers/info_report.h"
-#include "routing/node_survey.h"
 #include "seshat/base/ascii_case.h"
 
 namespace seshat {
@@ -22,23 +19,12 @@ namespace {
 constexpr Duration kPreparationMax = std::chrono::seconds(3);
 constexpr Duration kPreparationPauseMin = std::chrono::milliseconds(1);
 
-Interest InterestOf(const ServiceContext& context, std::string_view name, Arguments arguments) {
-  if (name == "subscribe" || name == "psubscribe" || name == "ssubscribe") {
-    return context.settings.keyspace_events.load() != 0 ? Interest::kKeys : Interest::kMessages;
-  }
-  if (name == "client|tracking" && EqualsIgnoringCase(arguments[2], "on")) return Interest::kKeys;
-  if (name != "config|set" || context.subscriptions.empty()) return Interest::kReplies;
-  for (std::size_t i = 2; i < arguments.size(); i += 2) {
-    if (EqualsIgnoringCase(arguments[i], "notify-keyspace-events")) return Interest::kKeys;
-  }
-  return Interest::kReplies;
-}
-
-Interest InterestOfQueued(const Session& session) {
+Interest InterestOf(const Session& session, const CommandSpec& spec, Arguments arguments) {
+  if (spec.node.listens_to != nullptr) return spec.node.listens_to(session, arguments);
   Interest interest = Interest::kReplies;
-  for (const QueuedCommand& queued : session.queued) {
-    interest = std::max(
-        interest, InterestOf(*session.context, queued.spec->full_name, queued.arguments.view()));
+  if (!spec.node.runs_queue) return interest;
+  for (const QueuedCommand& queued : session.multi.commands()) {
+    interest = std::max(interest, InterestOf(session, *queued.spec, queued.arguments.view()));
   }
   return interest;
 }
@@ -50,18 +36,13 @@ bool HaveReplicasCaughtUp(Session& session, const RoutingTable& table, bool is_f
   if (is_first_look || behind == nullptr) {
     behind = std::make_shared<std::atomic<std::size_t>>(0);
     for (const ShardRoute& shard : table.shards()) {
-      if (!HasCurrentReplica(shard, session.context->options.node)) continue;
+      if (!HasCurrentReplica(shard, session.node->env.options.node)) continue;
       ++*behind;
-      session.context->router.CatchUp(shard.id, [count = behind](const Status&) { --*count; });
+      session.node->routing->router.CatchUp(shard.id,
+                                            [count = behind](const Status&) { --*count; });
     }
   }
   return *behind == 0;
-}
-
-bool ShowsSurvey(std::string_view name, Arguments arguments) {
-  if (name == "info") return ShowsKeyspace(arguments);
-  return name == "cluster|slots" || name == "cluster|shards" || name == "cluster|nodes" ||
-         name == "cluster|info" || name == "cluster|replicas" || name == "cluster|slaves";
 }
 
 }  // namespace
@@ -70,32 +51,28 @@ bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const
                 Arguments arguments, bool is_next) {
   const std::optional<MonotonicTime> held_since = std::exchange(session.held_since, std::nullopt);
   if (table.shards().size() <= 1) return true;
-  const bool is_exec = session.in_transaction && spec.full_name == "exec";
-  if (spec.serve == nullptr && !is_exec && !session.WantsRedirection()) return true;
+  if (spec.serve == nullptr && !spec.node.runs_queue && !session.WantsRedirection()) return true;
 
-  ServiceContext& context = *session.context;
-  const MonotonicTime now = context.ports.clock->Now();
+  Subsystems& node = *session.node;
+  const MonotonicTime now = node.env.Now();
   const MonotonicTime since = held_since.value_or(now);
   bool is_prepared = true;
-  if (const Interest interest =
-          is_exec ? InterestOfQueued(session) : InterestOf(context, spec.full_name, arguments);
+  if (const Interest interest = InterestOf(session, spec, arguments);
       interest != Interest::kReplies) {
-    is_prepared = is_next && context.feeds->PrepareFor(interest);
+    is_prepared = is_next && node.feeds.PrepareFor(interest);
     if (is_next && interest == Interest::kKeys) {
       is_prepared &= HaveReplicasCaughtUp(session, table, !held_since);
     }
-  } else if (ShowsSurvey(spec.full_name, arguments)) {
-    is_prepared = is_next && context.survey->IsAsOf(context, since);
+  } else if (spec.node.needs_survey != nullptr && spec.node.needs_survey(arguments)) {
+    is_prepared = is_next && node.routing->leaders.IsSurveyedSince(since);
   } else if (RedirectsBySurvey(session, table, spec, arguments)) {
-    is_prepared = context.survey->IsRecent(context);
+    is_prepared = node.routing->leaders.IsRecentlySurveyed();
   }
   if (is_prepared || now - since >= kPreparationMax) return true;
   if (!is_next) return false;
   session.held_since = since;
   lane.PushAt(now + std::max(kPreparationPauseMin, (now - since) / 4),
-              [weak = std::weak_ptr(session.inbox)] {
-                if (const auto inbox = weak.lock()) inbox->Put(ClientOrder::kGoOn);
-              });
+              session.inbox->Later(ClientOrder::kGoOn));
   return false;
 }
 

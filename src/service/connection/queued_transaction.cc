@@ -1,11 +1,11 @@
 #include "connection/queued_transaction.h"
 
 #include <array>
+#include <iterator>
 #include <optional>
 
 #include "connection/admission.h"
-#include "connection/permissions.h"
-#include "handlers/node_commands.h"
+#include "routing/node_calls.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/scripting/script_text.h"
 
@@ -18,67 +18,81 @@ constexpr CommandSpec kDenied{.full_name = "denied",
                                 return Reply::Error(std::string(arguments[0]));
                               }};
 
-// With several shards: see RecentScripts.
-std::string EncodeScript(RecentScripts& recent, int database, std::string_view name,
-                         Arguments arguments) {
-  if (name == "script|flush") recent.Clear();
-  if (name == "eval" || name == "eval_ro") {
-    if (const Result<LuaScript> script = ReadScript(arguments[1])) recent.Add(*script);
-  }
-  const auto script = name.starts_with("evalsha") ? recent.Find(arguments[1]) : nullptr;
-  if (script == nullptr) return EncodeClientCommand(database, arguments);
-  std::vector<std::string_view> with_text(arguments.begin(), arguments.end());
-  with_text[0] = name == "evalsha" ? "eval" : "eval_ro";
-  with_text[1] = script->body;
-  return EncodeClientCommand(database, with_text);
+Reply RunOwn(Session& session, const ShardCalls& calls, const QueuedCommand& command) {
+  const CommandSpec& spec = *command.spec;
+  if (spec.node.on_each_node == nullptr) return spec.serve(session, command.arguments.view());
+  Reply reply;
+  AskAllNodes(calls, spec, command.arguments.view(), /*awaits_others=*/false).Then([&](Reply here) {
+    reply = std::move(here);
+  });
+  return reply;
 }
 
 }  // namespace
 
-std::string EncodeForShard(ServiceContext& context, int database, const CommandSpec& spec,
+std::string EncodeForShard(const Session& session, int database, const CommandSpec& spec,
                            Arguments arguments) {
-  if (!Has(spec.flags, CommandFlag::kRunsScripts)) return EncodeClientCommand(database, arguments);
-  if (spec.full_name != "acl|setuser") {
-    return context.ports.cluster->Get()->shards.size() == 1
-               ? EncodeClientCommand(database, arguments)
-               : EncodeScript(context.recent_scripts, database, spec.full_name, arguments);
-  }
-  const std::vector<std::string> hashed = WithoutPasswords(arguments);
-  return EncodeClientCommand(database, std::vector<std::string_view>(hashed.begin(), hashed.end()));
+  return spec.node.encode != nullptr ? spec.node.encode(session, database, arguments)
+                                     : EncodeClientCommand(database, arguments);
 }
 
 QueuedTransaction EncodeQueued(const Session& session) {
   QueuedTransaction transaction;
   std::vector<std::string> commands;
   int database = session.database;
-  for (std::size_t i = 0; i < session.queued.size(); ++i) {
-    const QueuedCommand& queued = session.queued[i];
+  for (std::size_t i = 0; i < session.multi.commands().size(); ++i) {
+    const QueuedCommand& queued = session.multi.commands()[i];
     const CommandSpec& spec = *queued.spec;
     const Arguments arguments = queued.arguments.view();
     std::optional<Reply> denial = DenialInExec(session, queued);
-    if (!denial && spec.full_name == "ssubscribe") {  // Redis allows only the two older forms
-      denial = Reply::Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
-    }
+    if (!denial && spec.node.error_in_exec != nullptr)
+      denial = Reply::Error(spec.node.error_in_exec);
     if (denial) {
       transaction.own_commands.emplace_back(
           i, QueuedCommand{&kDenied, OwnedArguments(std::array{std::string_view(denial->text)})});
       transaction.only_reads = false;
       continue;
     }
-    if (!IsForLog(spec)) {
-      if (spec.full_name == "select") database = ParseDatabase(arguments[1]).value_or(database);
+    const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
+    if (spec.run == nullptr && !runs_scripts) {
+      if (spec.node.selects_database) database = ParseDatabase(arguments[1]).value_or(database);
       transaction.own_commands.emplace_back(i, QueuedCommand{&spec, OwnedArguments(arguments)});
       transaction.only_reads = false;
       continue;
     }
-    const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
     transaction.runs_scripts |= runs_scripts;
     transaction.only_reads &=
         !runs_scripts && !spec.IsWrite() && !Has(spec.flags, CommandFlag::kAlone);
-    commands.push_back(EncodeForShard(*session.context, database, spec, arguments));
+    commands.push_back(EncodeForShard(session, database, spec, arguments));
   }
-  transaction.encoded = EncodeTransaction(session.watched.List(), commands);
+  transaction.encoded = EncodeTransaction(session.multi.watched.List(), commands);
   return transaction;
+}
+
+Reply CompleteExec(Session& session, const ShardCalls& calls, Reply reply,
+                   const OwnCommands& own_commands) {
+  if (reply.type != Reply::Type::kArray) return reply;  // not run, or nobody knows
+  // SUBSCRIBE has a reply for each channel. As in Redis, the array still has one element for each
+  // command, and the replies that do not fit follow it.
+  std::size_t extra = 0;
+  std::vector<Reply> applied = std::exchange(reply.items, {});
+  reply.items.reserve(applied.size() + own_commands.size());
+  auto next = std::make_move_iterator(applied.begin());
+  const auto end = std::make_move_iterator(applied.end());
+  for (const auto& [place, command] : own_commands) {
+    for (; reply.items.size() < place + extra && next != end; ++next) reply.items.push_back(*next);
+    Reply last = RunOwn(session, calls, command);
+    extra += session.first_replies.size();
+    for (Reply& first : std::exchange(session.first_replies, {})) {
+      reply.items.push_back(std::move(first));
+    }
+    reply.items.push_back(std::move(last));
+  }
+  reply.items.insert(reply.items.end(), next, end);
+  const auto surplus = reply.items.end() - static_cast<std::ptrdiff_t>(extra);
+  session.replies_after_exec.assign(surplus, reply.items.end());
+  reply.items.erase(surplus, reply.items.end());
+  return reply;
 }
 
 }  // namespace seshat

@@ -10,20 +10,25 @@
 
 namespace seshat {
 
+// The commands of a transaction that this node runs itself, by their place among the others.
+using OwnCommands = std::vector<std::pair<std::size_t, QueuedCommand>>;
+
 // Threads: a value type.
 struct QueuedTransaction {
   std::string encoded;     // EncodeTransaction
   bool only_reads = true;  // it never has to become an entry of the log
   bool runs_scripts = false;
-  // Commands that this node runs itself, by their place among the others.
-  std::vector<std::pair<std::size_t, QueuedCommand>> own_commands = {};
+  OwnCommands own_commands = {};
 };
 
 QueuedTransaction EncodeQueued(const Session& session);
 
-// A client's command for the log, or for the leader that runs it before: without passwords, and
-// with the text of a script that only this node knows.
-std::string EncodeForShard(ServiceContext& context, int database, const CommandSpec& spec,
+// Runs `own_commands` once the shard has run the others, and merges their replies into `reply`.
+Reply CompleteExec(Session& session, const ShardCalls& calls, Reply reply,
+                   const OwnCommands& own_commands);
+
+// A client's command as a DataCommand.
+std::string EncodeForShard(const Session& session, int database, const CommandSpec& spec,
                            Arguments arguments);
 
 }  // namespace seshat

@@ -6,7 +6,6 @@
 #include <string_view>
 #include <vector>
 
-#include "routing/node_survey.h"
 #include "seshat/base/host_port.h"
 #include "seshat/commands/command_table.h"
 
@@ -21,7 +20,8 @@ struct RedirectedSlot {
 RedirectedSlot SlotToRedirect(const Session& session, const RoutingTable& table,
                               const CommandSpec& spec, Arguments arguments) {
   if (!session.WantsRedirection() || table.shards().empty()) return {};
-  if (session.in_transaction || !session.watched.empty() || session.retry.session != 0) return {};
+  if (session.multi.is_open() || !session.multi.watched.empty() || session.retry.session != 0)
+    return {};
   const std::vector<std::string_view> keys = KeysOf(spec, arguments);
   if (keys.empty()) return {};
   const Slot slot = SlotOf(keys.front());
@@ -36,20 +36,20 @@ RedirectedSlot SlotToRedirect(const Session& session, const RoutingTable& table,
 bool RedirectsBySurvey(const Session& session, const RoutingTable& table, const CommandSpec& spec,
                        Arguments arguments) {
   const ShardRoute* const route = SlotToRedirect(session, table, spec, arguments).route;
-  return route != nullptr && !HasCurrentReplica(*route, session.context->options.node);
+  return route != nullptr && !HasCurrentReplica(*route, session.node->env.options.node);
 }
 
 std::optional<Reply> RedirectionOf(const Session& session, const RoutingTable& table,
                                    const CommandSpec& spec, Arguments arguments) {
   const auto [slot, route] = SlotToRedirect(session, table, spec, arguments);
   if (route == nullptr) return std::nullopt;
-  const NodeId self = session.context->options.node;
+  const NodeId self = session.node->env.options.node;
   if (session.record->read_only.load(std::memory_order_relaxed) &&
       Has(spec.flags, CommandFlag::kReadOnly) && HasCurrentReplica(*route, self)) {
     return std::nullopt;
   }
   const ClusterMember* const leader =
-      table.state().FindMember(session.context->survey->LeaderOf(*route, self));
+      table.state().FindMember(session.node->routing->leaders.LeaderForClients(*route));
   if (leader == nullptr || leader->id == self || leader->client_address.empty()) {
     return std::nullopt;
   }

@@ -11,7 +11,7 @@
 
 namespace seshat {
 
-// Whether RedirectionOf goes by the NodeSurvey for this command.
+// Whether RedirectionOf goes by a survey of the leaders for this command.
 bool RedirectsBySurvey(const Session& session, const RoutingTable& table, const CommandSpec& spec,
                        Arguments arguments);
 // "MOVED slot host:port". Nothing: this node serves the command.

@@ -4,7 +4,7 @@
 #include <array>
 #include <atomic>
 #include <cstddef>
-#include <cstdint>
+#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -13,25 +13,33 @@
 #include <utility>
 #include <vector>
 
-#include "clients/client_registry.h"
-#include "clients/owned_arguments.h"
-#include "clients/subscriptions.h"
-#include "connection/watched_keys.h"
-#include "service_context.h"
-#include "seshat/base/ids.h"
-#include "seshat/resp/request.h"
+#include "connection/multi_state.h"
+#include "events/event_feeds.h"
+#include "routing/shard_calls.h"
+#include "scripts/script_runner.h"
 
 namespace seshat {
 
-// A command between MULTI and EXEC.
-struct QueuedCommand {
-  const CommandSpec* spec = nullptr;
-  OwnedArguments arguments;
+// The subsystems that connections and their commands use. None of them knows this struct.
+// Threads: thread-safe.
+struct Subsystems {
+  Environment& env;
+  LocalClients& clients;
+  const std::shared_ptr<Routing> routing;  // keeps the two above, and `feeds`
+  EventFeeds& feeds;
+  const std::shared_ptr<ScriptRunner> scripts;
+};
+
+// A command that takes its time (NodePolicy::serve_async). Lifetime: until it has its reply.
+struct AsyncCall {
+  std::shared_ptr<Subsystems> node;
+  ShardCalls calls;
+  QueuedCommand command;
 };
 
 // Threads: owned by the connection's I/O executor.
 struct Session {
-  std::shared_ptr<ServiceContext> context;
+  std::shared_ptr<Subsystems> node;
   std::shared_ptr<ClientRecord> record;
   RespVersion version = RespVersion::kResp2;
   std::shared_ptr<User> user = {};
@@ -54,7 +62,7 @@ struct Session {
   static constexpr std::size_t kAllReplies = SIZE_MAX;
   std::size_t replies_to_drop = 0;
 
-  // CLIENT TRACKING. The same is known to ServiceContext::tracking.
+  // CLIENT TRACKING. The same is known to LocalClients::tracking.
   std::optional<TrackingOptions> tracking = {};
   bool caching_is_said = false;  // CLIENT CACHING, for the next command
   bool is_monitor = false;
@@ -66,22 +74,16 @@ struct Session {
   // CLIENT REDIRECT. Nothing: as the node is configured.
   std::optional<bool> redirects = {};
   bool WantsRedirection() const {
-    return redirects.value_or(context->settings.redirects.load(std::memory_order_relaxed) != 0 &&
+    return redirects.value_or(node->env.settings.redirects.load(std::memory_order_relaxed) != 0 &&
                               record->address.can_be_redirected);
   }
 
   // CLIENT IDEMPOTENCY: the number of the next write.
   CommandNumber retry = {};
 
-  // MULTI.
-  bool in_transaction = false;
-  bool is_transaction_broken = false;  // a command could not be queued: EXEC will refuse
-  std::vector<QueuedCommand> queued = {};
-  std::size_t queued_bytes = 0;  // bounded by ServiceOptions::request_bytes_max
-  std::size_t queued_overhead_bytes = 0;
-  WatchedKeys watched = {};
+  MultiState multi{record->commands_queued};
 
-  bool IsAuthenticated() const { return authenticated || context->users.IsOpen(); }
+  bool IsAuthenticated() const { return authenticated || node->clients.users.IsOpen(); }
   void BecomeUser(std::shared_ptr<User> other, bool has_password) {
     record->SetUser(other);
     user = std::move(other);
@@ -91,24 +93,25 @@ struct Session {
     database = number;
     record->database.store(number, std::memory_order_relaxed);
   }
-  // Ends MULTI and forgets what was watched.
   void EndTransaction() {
-    in_transaction = false;
-    is_transaction_broken = false;
-    queued = std::vector<QueuedCommand>();
-    queued_overhead_bytes = 0;
-    queued_bytes = 0;
-    watched.clear();
+    multi.End();
     retry = {};
-    record->commands_queued.store(-1, std::memory_order_relaxed);
   }
+  void EndSubscriptions();
+  void EndTracking();
+  void EndMonitoring();
+  // Whether its user may still listen to all that it has subscribed to.
+  bool MayListen() const;
+
+  // CLIENT TRACKING, before a command runs. A script that goes to one shard as `number` is tracked
+  // if it turns out to only read; across shards, every script is.
+  void TrackRead(const CommandSpec& spec, Arguments arguments) const;
+  void TrackScript(const CommandSpec& spec, Arguments arguments, const CommandNumber& number) const;
+  void TrackScripts(const UnsentCommand& unsent) const;
+  bool TracksReads() const;
 };
 
-void EndSubscriptions(Session& session);
-// Whether its user may still listen to all that it has subscribed to.
-bool MayListen(const Session& session);
-void EndTracking(Session& session);
-// Tracking and MONITOR.
-void EndObservation(Session& session);
+// The database that SELECT names, or SELECT's error reply.
+std::expected<int, Reply> ParseDatabase(std::string_view number);
 
 }  // namespace seshat

@@ -3,13 +3,13 @@
 // changed. Source: docs/design.md#shards.
 #pragma once
 
-#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "cross_shard/shard_transaction.h"
+#include "scripts/script_runner.h"
 #include "seshat/apply/gathered_rows.h"
 #include "seshat/apply/script_round.h"
 
@@ -19,11 +19,12 @@ namespace seshat {
 class Coordinator : public std::enable_shared_from_this<Coordinator> {
  public:
   // `user`: whose rights its scripts have; empty: all rights.
-  Coordinator(ShardCalls calls, const CommandSpec& spec, UnsentCommand command, std::string user);
+  Coordinator(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts, const CommandSpec& spec,
+              UnsentCommand command, std::string user);
 
   // One attempt. After a reply that WhyTurnedAway knows there may be another; it then locks all
   // that the earlier ones have found out.
-  void Attempt(bool has_waited, ShardCalls::Done done);
+  Future<Reply> Attempt(bool has_waited);
   // Its client has gone: it does not commit, unless it has begun to.
   void Cancel() { is_cancelled_ = true; }
 
@@ -32,19 +33,19 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   std::map<std::string, Revision> Revisions() const { return rows_.Revisions(); }
 
  private:
-  // Goes on with `next`, unless the reply is an error.
-  ShardCalls::Done Then(void (Coordinator::*next)());
   ShardScopes Scopes() const;
-  void Fetch();
-  void OnFetched();
-  void PostRun();
-  Result<Reply> Run();
+  Reply UnlessCancelled(Reply reply) const;
+  // Locks, fetches and runs until reply_ and decision_ are final.
+  Future<Reply> Execute(ShardTransaction& transaction, bool has_waited);
+  std::map<GroupId, v1::FetchRequest> FetchRequests(bool checks_watched);
+  // Run, on a thread that may block.
+  Future<Reply> RunElsewhere(const ShardTransaction& transaction, bool has_waited);
+  Result<Reply> Run(const ShardTransaction& transaction, bool has_waited);
   void Prepare(ScriptRound& round);
-  void OnRun();
-  void Commit();
-  void End(Reply reply);
+  Future<Reply> Commit(ShardTransaction& transaction);
 
   const ShardCalls calls_;
+  const std::shared_ptr<ScriptRunner> scripts_;
   const CommandSpec& spec_;
   const UnsentCommand command_;
   const std::string user_;
@@ -55,12 +56,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   std::size_t attempts_ = 0;
 
   // Of this attempt.
-  ShardCalls::Done done_;
-  MonotonicTime until_;
   std::shared_ptr<const RoutingTable> table_;
-  std::shared_ptr<ShardTransaction> transaction_;
-  bool has_waited_ = false;
-  bool has_run_ = false;
+  std::optional<GroupId> home_;
   bool is_final_ = false;  // the last run needs no other
   Reply reply_;
   std::string script_calls_;  // of the last run

@@ -7,7 +7,6 @@
 
 #include "cross_shard/coordinator.h"
 #include "cross_shard/scattered_reads.h"
-#include "handlers/node_commands.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
 #include "seshat/replica/outcome_replies.h"
@@ -27,10 +26,11 @@ constexpr std::size_t kBundleBytesMax = 1 << 20;
 
 }  // namespace
 
-RoutingStage::RoutingStage(StageSetup setup, std::vector<Answer> answers,
-                           std::optional<MonotonicTime> waits_until)
-    : Stage(setup),
-      calls_(setup.context, setup.lane, setup.version, setup.noloop_client),
+RoutingStage::RoutingStage(StageSetup its_setup, std::shared_ptr<ScriptRunner> scripts,
+                           std::vector<Answer> answers, std::optional<MonotonicTime> waits_until)
+    : Stage(std::move(its_setup), kFirstDataGroup),
+      calls_(setup()),
+      scripts_(std::move(scripts)),
       waits_until_(waits_until) {
   answers_ = std::move(answers);
 }
@@ -45,7 +45,7 @@ auto RoutingStage::WhileRunning(Function function) {
 void RoutingStage::TakeNext() {
   while (next_ < answers_.size() && answers_[next_].unsent == nullptr) ++next_;
   if (next_ == answers_.size()) return Finish();
-  turn_ = {.until = calls_.Now() + context().options.request_timeout};
+  turn_ = {.until = calls_.Now() + env().options.request_timeout};
   if (TakeBundle()) return;
   const Answer& answer = answers_[next_];
   const std::optional<TurnedAway> why = answer.WhyTurnedAway();
@@ -79,25 +79,23 @@ bool RoutingStage::TakeBundle() {
   single_until_ = next_ + commands.size();
   if (commands.size() < kBundleCommandsMin) return false;
   turn_.coordinator =
-      std::make_shared<Coordinator>(calls_, *AllCommands().Find("exec"),
+      std::make_shared<Coordinator>(calls_, scripts_, *env().commands.Find("exec"),
                                     UnsentCommand{.encoded = EncodeTransaction({}, commands)}, "");
   RunBundle(commands.size());
   return true;
 }
 
 void RoutingStage::RunBundle(std::size_t count) {
-  turn_.coordinator->Attempt(false, WhileRunning([this, count](Reply reply) {
-                               if (WhyTurnedAway(reply) && turn_.attempts++ == 0)
-                                 return RunBundle(count);
-                               if (IsNotApplied(reply))
-                                 return TakeNext();  // one by one: most of them may work
-                               for (std::size_t i = 0; i < count; ++i) {
-                                 answers_[next_ + i].unsent.reset();
-                                 Settle(next_ + i,
-                                        reply.IsError() ? reply : std::move(reply.items[i]));
-                               }
-                               TakeNext();
-                             }));
+  const auto on_reply = [this, count](Reply reply) {
+    if (WhyTurnedAway(reply) && turn_.attempts++ == 0) return RunBundle(count);
+    if (IsNotApplied(reply)) return TakeNext();  // one by one: most of them may work
+    for (std::size_t i = 0; i < count; ++i) {
+      answers_[next_ + i].unsent.reset();
+      Settle(next_ + i, reply.IsError() ? reply : std::move(reply.items[i]));
+    }
+    TakeNext();
+  };
+  turn_.coordinator->Attempt(/*has_waited=*/false).Then(WhileRunning(on_reply));
 }
 
 void RoutingStage::Retry() {
@@ -106,11 +104,12 @@ void RoutingStage::Retry() {
   DataCommand decoded;
   SESHAT_CHECK(DecodeDataCommand(command().encoded, decoded).has_value());
   const std::shared_ptr<const RoutingTable> table = calls_.table();
-  const auto route = table->Find(ScopeOf(decoded, AllCommands()));
+  const auto route = table->Find(ScopeOf(decoded, env().commands));
   if (!route) return OnReply(route.error());
   if (*route == nullptr && IsScattered(spec())) {
-    return Scatter(calls_, spec(), decoded,
-                   WhileRunning([this](Reply reply) { OnReply(std::move(reply)); }));
+    return Scatter(calls_, spec(), decoded).Then(WhileRunning([this](Reply reply) {
+      OnReply(std::move(reply));
+    }));
   }
   if (turn_.needs_coordinator || turn_.has_waited ||
       table->NeedsCoordinator(*route, spec(), command().retry)) {
@@ -120,8 +119,8 @@ void RoutingStage::Retry() {
 }
 
 void RoutingStage::SendTo(const ShardRoute& route) {
-  UseShard(route.id);  // a blocking command may go on to wait there
-  call_ = calls_.Send(route.id, spec(), command(), shared_client(),
+  group_ = route.id;  // a blocking command may go on to wait there
+  call_ = calls_.Send(route.id, spec(), command(), setup().client,
                       WhileRunning([this](Answer answer) { OnAnswer(std::move(answer)); }));
 }
 
@@ -136,11 +135,11 @@ void RoutingStage::OnAnswer(Answer answer) {
 void RoutingStage::Coordinate(bool is_in_one_shard) {
   if (turn_.coordinator == nullptr) {
     const std::shared_ptr<const User> user = client()->GetUser();
-    turn_.coordinator = std::make_shared<Coordinator>(calls_, spec(), command(),
+    turn_.coordinator = std::make_shared<Coordinator>(calls_, scripts_, spec(), command(),
                                                       user->MayDoEverything() ? "" : user->name);
   }
-  turn_.coordinator->Attempt(
-      turn_.has_waited, WhileRunning([this, is_in_one_shard](Reply reply) {
+  turn_.coordinator->Attempt(turn_.has_waited)
+      .Then(WhileRunning([this, is_in_one_shard](Reply reply) {
         if (!turn_.coordinator->nothing_yet()) return OnReply(std::move(reply));
         const std::shared_ptr<Coordinator> coordinator = std::move(turn_.coordinator);
         command().encoded = coordinator->nothing_yet()->command;
@@ -160,13 +159,13 @@ void RoutingStage::OnReply(Reply reply) {
     turn_ = {.until = turn_.until, .has_waited = turn_.has_waited, .is_too_large = true};
     return Retry();
   }
-  if (!turn_.has_waited) NoteIfSlow(context(), *client(), command().encoded, age());
+  if (!turn_.has_waited) clients().NoteIfSlow(*client(), command().encoded, age());
   Conclude({.reply = std::move(reply)});
 }
 
 void RoutingStage::OnTurnedAway(TurnedAway why) {
-  context().Count("commands_turned_away_total",
-                  "Attempts that found a slot locked or in another shard, and were repeated.");
+  env().Count("commands_turned_away_total",
+              "Attempts that found a slot locked or in another shard, and were repeated.");
   if (calls_.Now() >= turn_.until) return Conclude({.reply = ReplyOf(why)});
   // A script may have asked for a key that its arguments do not name.
   const bool must_lock = (why == TurnedAway::kElsewhere && command().runs_scripts) ||
@@ -197,7 +196,7 @@ void RoutingStage::BeginWaiting(const Coordinator& coordinator) {
     if (*waits_until_ != kNever) {
       lane().PushAt(*waits_until_, WhileRunning([this] { StopWaiting(Reply::NullArray()); }));
     }
-    TellOwnerOfWaiting();
+    setup().owner->OnStageWaits();
   }
   if (end_of_waiting_) return OnReply(*end_of_waiting_);
   is_waiting_ = true;
@@ -224,7 +223,7 @@ void RoutingStage::LeaveLine() {
   if (line->second.empty()) {
     lane().wait_lines().erase(line);
   } else if (was_first) {
-    line->second.front()->AwaitChanges();
+    static_cast<RoutingStage*>(line->second.front())->AwaitChanges();
   }
 }
 
@@ -236,19 +235,19 @@ void RoutingStage::AwaitChange(GroupId group, std::vector<std::string> arguments
   const auto again = [this, group, arguments, wait = waits_] {
     if (is_waiting_ && wait == waits_) AwaitChange(group, arguments);
   };
-  calls_.Read(group, 0, std::vector<std::string_view>(arguments.begin(), arguments.end()),
-              WhileRunning([this, again, wait = waits_](const Reply& reply) {
-                if (!is_waiting_ || wait != waits_) return;
-                const std::optional<TurnedAway> why = WhyTurnedAway(reply);
-                if (reply.IsError() && why != TurnedAway::kElsewhere && !calls_.is_stopping()) {
-                  const Duration pause = why ? Duration::zero() : kPauseWithoutShard;
-                  return lane().PushAt(calls_.Now() + pause, WhileRunning(again));
-                }
-                is_waiting_ = false;
-                turn_ = {.until = calls_.Now() + context().options.request_timeout,
-                         .has_waited = true};
-                Retry();
-              }));
+  const auto on_reply = [this, again, wait = waits_](const Reply& reply) {
+    if (!is_waiting_ || wait != waits_) return;
+    const std::optional<TurnedAway> why = WhyTurnedAway(reply);
+    if (reply.IsError() && why != TurnedAway::kElsewhere && !calls_.is_stopping()) {
+      const Duration pause = why ? Duration::zero() : kPauseWithoutShard;
+      return lane().PushAt(calls_.Now() + pause, WhileRunning(again));
+    }
+    is_waiting_ = false;
+    turn_ = {.until = calls_.Now() + env().options.request_timeout, .has_waited = true};
+    Retry();
+  };
+  const std::vector<std::string_view> call(arguments.begin(), arguments.end());
+  calls_.Call(group, ForwardKind::kReads, call).Then(WhileRunning(on_reply));
 }
 
 void RoutingStage::StopWaiting(Reply reply) {

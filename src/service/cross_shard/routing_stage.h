@@ -21,25 +21,21 @@
 namespace seshat {
 
 class Coordinator;
+class ScriptRunner;
 
 // Threads: as Stage.
 class RoutingStage final : public Stage {
  public:
   // It runs those of `answers` that have an `unsent` command, and keeps the others in their places.
   // `waits_until`: set when the last one is a blocking command that has waited elsewhere already.
-  RoutingStage(StageSetup setup, std::vector<Answer> answers,
-               std::optional<MonotonicTime> waits_until);
+  RoutingStage(StageSetup its_setup, std::shared_ptr<ScriptRunner> scripts,
+               std::vector<Answer> answers, std::optional<MonotonicTime> waits_until);
 
   static constexpr std::size_t kBundleCommandsMin = 32;
   static bool FitsInBundle(const CommandSpec& spec, const CommandNumber& retry);
   // Before Launch. False: it is full.
   bool Add(const CommandSpec& spec, std::string command);
 
-  bool IsWrite() const override { return true; }
-  // Each of its calls has a deadline of its own.
-  MonotonicTime deadline() const override { return kNever; }
-  void OnDeadline() override {}
-  void Retry() override;
   void StopWaiting(Reply reply) override;
 
  private:
@@ -56,7 +52,7 @@ class RoutingStage final : public Stage {
 
   struct PlaceInLine {
     WaitLines::iterator line;
-    std::list<RoutingStage*>::iterator place;
+    std::list<Stage*>::iterator place;
   };
 
   void Start() override { TakeNext(); }
@@ -66,6 +62,8 @@ class RoutingStage final : public Stage {
   auto WhileRunning(Function function);
 
   void TakeNext();
+  // Routes the current command.
+  void Retry();
   // False: the next commands make no bundle.
   bool TakeBundle();
   void RunBundle(std::size_t count);
@@ -86,6 +84,7 @@ class RoutingStage final : public Stage {
   UnsentCommand& command() { return *answers_[next_].unsent; }
 
   const ShardCalls calls_;
+  const std::shared_ptr<ScriptRunner> scripts_;
   std::size_t next_ = 0;  // into answers_
   Turn turn_;
   std::size_t added_bytes_ = 0;

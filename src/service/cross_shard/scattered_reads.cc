@@ -19,36 +19,36 @@ namespace seshat {
 namespace {
 
 // As a read, which no lock turns away. Only absent keys need the log.
-void WatchInShard(const ShardCalls& calls, GroupId group, int database, Arguments watch,
-                  ShardCalls::Done done) {
-  calls.Read(group, database, watch,
-             [calls, group, database, again = OwnedArguments(watch),
-              done = std::move(done)](Reply reply) mutable {
-               if (!reply.IsNull()) return done(std::move(reply));
-               calls.Write(group, database, again.view(), std::move(done));
-             });
+Future<Reply> WatchInShard(const ShardCalls& calls, GroupId group, int database,
+                           std::vector<std::string_view> watch) {
+  Reply reply = co_await calls.Call(group, ForwardKind::kReads, watch, database);
+  if (reply.IsNull()) reply = co_await calls.Call(group, ForwardKind::kWrites, watch, database);
+  co_return reply;
 }
 
-void WatchInEachShard(const ShardCalls& calls, const DataCommand& command, ShardCalls::Done done) {
-  const Arguments keys = Arguments(command.arguments).subspan(1);
+Future<Reply> WatchInEachShard(const ShardCalls& calls, int database, Arguments arguments) {
+  const Arguments keys = arguments.subspan(1);
   std::map<GroupId, std::vector<std::size_t>> shards;  // which of the keys each one has
-  for (std::size_t i = 0; i < keys.size(); ++i)
+  for (std::size_t i = 0; i < keys.size(); ++i) {
     shards[calls.table()->ShardOf(SlotOf(keys[i]))].push_back(i);
-  const auto revisions = std::make_shared<std::vector<Reply>>(keys.size());
-  const Joined all([revisions, done = std::move(done)](const Reply& reply) mutable {
-    done(reply.IsError() ? reply : Reply::Array(*revisions));
-  });
-  for (const auto& [group, places] : shards) {
-    std::vector<std::string_view> watch = {"watch"};
-    for (std::size_t place : places) watch.push_back(keys[place]);
-    WatchInShard(calls, group, command.database, watch,
-                 [revisions, at = places, part = all.Part()](Reply reply) mutable {
-                   for (std::size_t i = 0; i < std::min(at.size(), reply.items.size()); ++i) {
-                     (*revisions)[at[i]] = reply.items[i];
-                   }
-                   part(std::move(reply));
-                 });
   }
+  std::map<GroupId, Future<Reply>> parts;
+  for (const auto& [group, places] : shards) {
+    std::vector<std::string_view> watch(1, arguments[0]);
+    for (const std::size_t place : places) watch.push_back(keys[place]);
+    parts.emplace(group, WatchInShard(calls, group, database, std::move(watch)));
+  }
+  Reply revisions = Reply::Array(std::vector<Reply>(keys.size()));
+  for (const auto& part : parts) {
+    const Reply reply = co_await part.second;
+    if (revisions.IsError()) continue;
+    if (reply.IsError()) revisions = reply;
+    const std::vector<std::size_t>& places = shards.at(part.first);
+    for (std::size_t i = 0; i < std::min(places.size(), reply.items.size()); ++i) {
+      revisions.items[places[i]] = reply.items[i];
+    }
+  }
+  co_return revisions;
 }
 
 std::size_t TextBytesOf(const Reply& reply) {
@@ -59,28 +59,23 @@ std::size_t TextBytesOf(const Reply& reply) {
 
 // The replies to kReadPart, added up.
 // Threads: owned by the lane's executor.
-class ReadParts : public std::enable_shared_from_this<ReadParts> {
+class ReadParts {
  public:
-  ReadParts(const ShardCalls& calls, const CommandSpec& spec, const DataCommand& command)
+  ReadParts(const ShardCalls& calls, const CommandSpec& spec, Arguments arguments)
       : calls_(calls),
         name_(spec.full_name),
-        database_(command.database),
-        arguments_(command.arguments),
-        random_(calls.context().NextSeed()) {}
+        arguments_(arguments),
+        random_(calls.env().NextSeed()) {}
 
-  void Read(ShardCalls::Done done) {
-    std::vector<std::string_view> call = {kReadPart};
-    std::ranges::copy(arguments_.view(), std::back_inserter(call));
-    const Joined all(
-        [self = shared_from_this(), done = std::move(done)](const Reply& reply) mutable {
-          done(reply.IsError() ? reply : self->Whole());
-        });
+  Future<Reply> Read(int database) {
+    std::vector<std::string_view> call(1, kReadPart);
+    std::ranges::copy(arguments_, std::back_inserter(call));
+    std::vector<Future<Reply>> parts;
     for (const auto& [group, scope] : calls_.table()->Split({.slots = SlotSet::All()})) {
-      calls_.Read(group, database_, call,
-                  [self = shared_from_this(), part = all.Part()](Reply reply) mutable {
-                    part(self->Add(std::move(reply)));
-                  });
+      parts.push_back(calls_.Call(group, ForwardKind::kReads, call, database));
     }
+    for (const Future<Reply>& part : parts) SESHAT_CO_TRY(Add(co_await part));
+    co_return Whole();
   }
 
  private:
@@ -100,7 +95,7 @@ class ReadParts : public std::enable_shared_from_this<ReadParts> {
     }
     std::ranges::move(reply.items, std::back_inserter(listed_.items));
     if (name_ == "seshat.range") KeepFirstByName();
-    const std::size_t bytes_max = calls_.context().options.reply_bytes_max;
+    const std::size_t bytes_max = calls_.env().options.reply_bytes_max;
     if (TextBytesOf(listed_) <= bytes_max) return Reply::Ok();
     listed_.items.clear();
     return Reply::Error(fmt::format(
@@ -113,11 +108,10 @@ class ReadParts : public std::enable_shared_from_this<ReadParts> {
     std::erase_if(entries, [](const Reply& entry) { return entry.items.empty(); });
     std::ranges::sort(entries, {},
                       [](const Reply& entry) { return std::string_view(entry.items[0].text); });
-    const Arguments arguments = arguments_.view();
     std::size_t limit = entries.size();
-    for (std::size_t i = 2; i + 1 < arguments.size(); i += 2) {
-      if (!EqualsIgnoringCase(arguments[i], "limit")) continue;
-      limit = static_cast<std::size_t>(ParseInteger(arguments[i + 1]).value_or(0));
+    for (std::size_t i = 2; i + 1 < arguments_.size(); i += 2) {
+      if (!EqualsIgnoringCase(arguments_[i], "limit")) continue;
+      limit = static_cast<std::size_t>(ParseInteger(arguments_[i + 1]).value_or(0));
     }
     entries.resize(std::min(limit, entries.size()));
   }
@@ -128,10 +122,9 @@ class ReadParts : public std::enable_shared_from_this<ReadParts> {
     return std::move(name_ == "randomkey" ? picked_ : listed_);
   }
 
-  const ShardCalls calls_;
+  const ShardCalls& calls_;
   const std::string_view name_;
-  const int database_;
-  const OwnedArguments arguments_;
+  const Arguments arguments_;
   Random random_;
   SlotSet slots_;
   std::uint64_t keys_ = 0;
@@ -147,21 +140,19 @@ bool IsScattered(const CommandSpec& spec) {
          name == "watch";
 }
 
-void Scatter(const ShardCalls& calls, const CommandSpec& spec, const DataCommand& command,
-             ShardCalls::Done done) {
-  if (spec.full_name == "watch") return WatchInEachShard(calls, command, std::move(done));
-  const auto parts = std::make_shared<ReadParts>(calls, spec, command);
-  if (spec.full_name != "seshat.range") return parts->Read(std::move(done));
-  HoldAllShards(calls, [parts, done = std::move(done)](
-                           Reply held, std::shared_ptr<ShardTransaction> locks) mutable {
-    if (held.IsError()) return done(std::move(held));
-    parts->Read([locks, done = std::move(done)](Reply whole) mutable {
-      locks->Commit({},
-                    [whole = std::move(whole), done = std::move(done)](const Reply& end) mutable {
-                      done(end.IsError() ? AsNotApplied(end) : std::move(whole));
-                    });
-    });
-  });
+Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command) {
+  const OwnedArguments arguments(command.arguments);
+  const int database = command.database;
+  if (spec.full_name == "watch")
+    co_return co_await WatchInEachShard(calls, database, arguments.view());
+  ReadParts parts(calls, spec, arguments.view());
+  if (spec.full_name != "seshat.range") co_return co_await parts.Read(database);
+
+  ShardTransaction locks(calls, kFirstDataGroup, /*needs_room=*/false);
+  SESHAT_CO_TRY(co_await locks.LockAll());
+  Reply whole = co_await parts.Read(database);
+  Reply end = co_await locks.Commit();
+  co_return end.IsError() ? AsNotApplied(std::move(end)) : std::move(whole);
 }
 
 }  // namespace seshat

@@ -12,7 +12,6 @@ bool IsScattered(const CommandSpec& spec);
 // Each slot is read exactly once, also while slots move. Only SESHAT.RANGE locks, and so shows one
 // moment. After a reply that WhyTurnedAway knows, another attempt may succeed.
 // Pre: IsScattered(spec). Threads: on the lane.
-void Scatter(const ShardCalls& calls, const CommandSpec& spec, const DataCommand& command,
-             ShardCalls::Done done);
+Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command);
 
 }  // namespace seshat

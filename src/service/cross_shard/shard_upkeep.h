@@ -16,8 +16,7 @@ namespace seshat {
 // Threads: owned by the lane's executor, which may block.
 class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
  public:
-  ShardUpkeep(ShardCalls calls, ProposeToSystem propose)
-      : calls_(std::move(calls)), propose_(std::move(propose)) {}
+  explicit ShardUpkeep(ShardCalls calls) : calls_(std::move(calls)) {}
 
   // It goes on until the service stops. Thread-safe.
   void Start();
@@ -32,13 +31,13 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   // A follower watches the transactions that its leader coordinates. If the leader dies, their
   // recovery begins during the election.
   void WatchLeader(GroupId group, const GroupReplica& replica, std::set<Leftover>& seen);
-  // It keeps the shard from more such work until it is called.
-  ShardCalls::Done BeginWork(GroupId group);
-  void AskCoordinator(const TransactionId& id, UniqueFunction<void(bool is_open)> done);
-  void Resolve(const Leftover& leftover, ShardCalls::Done done);
+  // The shard gets no other such work until `work` has ended.
+  void Track(GroupId group, const Future<Reply>& work);
+  // Ends the transaction unless its coordinator still has it.
+  Future<Reply> Resolve(Leftover leftover);
+  Future<bool> IsOpen(const TransactionId& id) const;
 
   const ShardCalls calls_;
-  const ProposeToSystem propose_;
   // When each is to be looked at next; kNever: that is under way.
   std::map<Leftover, MonotonicTime> leftovers_;
   std::map<GroupId, MonotonicTime> work_;

@@ -4,30 +4,35 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
+#include <span>
+#include <string>
 #include <utility>
 
 #include "cross_shard/shard_transaction.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/size_limits.h"
+#include "seshat/base/try.h"
 #include "seshat/cluster/shard_changes.h"
+#include "seshat/keyspace/applied_state.h"
 
 namespace seshat {
 namespace {
 
 // Clients may write faster than it copies. Then they have to wait for the rest.
 constexpr std::size_t kPassesMax = 16;
-// Lifetimes become shorter by as much as the target's clock is ahead.
+// TTLs become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
 // What a log entry and its message add to a step, at most.
 constexpr std::size_t kStepEnvelopeBytes = std::size_t{64} << 10;
 
 // A step is one log entry, and an entry that a replica does not accept stops the shard.
-Status CheckStepSize(const ServiceContext& context, std::size_t step_bytes) {
-  const bool is_upgraded = context.ports.cluster->Get()->feature_level >= kFeatureLevelBounded;
+Status CheckStepSize(const Environment& env, std::size_t step_bytes) {
+  const bool is_upgraded = env.Cluster()->feature_level >= kFeatureLevelBounded;
   const std::size_t message_bytes_max =
-      is_upgraded ? kMessageBytesMax
-                  : PeerPayloadBytesMax(
-                        std::max(context.options.request_bytes_max, kDefaultRequestBytesMax));
+      is_upgraded
+          ? kMessageBytesMax
+          : PeerPayloadBytesMax(std::max(env.options.request_bytes_max, kDefaultRequestBytesMax));
   if (step_bytes + kStepEnvelopeBytes <= message_bytes_max) return {};
   return MakeError(
       ErrorCode::kResourceExhausted,
@@ -35,133 +40,146 @@ Status CheckStepSize(const ServiceContext& context, std::size_t step_bytes) {
                   message_bytes_max, is_upgraded ? "" : " below feature level 3"));
 }
 
-// Its methods are its steps, in their order.
+// Each coroutine gives OK, or an error reply that says why the attempt ends.
 // Threads: owned by the lane's executor.
-class SlotMover : public std::enable_shared_from_this<SlotMover> {
+class SlotMover {
  public:
-  SlotMover(const ShardCalls& calls, const SlotMove& move, const GroupReplica& source,
-            const ProposeToSystem& propose, ShardCalls::Done done)
-      : calls_(calls),
-        move_(move),
-        source_(source),
-        propose_(propose),
-        done_(std::move(done)),
-        transaction_(std::make_shared<ShardTransaction>(calls, move.to, false)),
-        copy_(std::in_place, *calls.context().ports.store, move.from, move.slots) {}
+  SlotMover(ShardCalls calls, SlotMove move, GroupReplica source)
+      : calls_(std::move(calls)),
+        move_(std::move(move)),
+        source_(std::move(source)),
+        transaction_(std::in_place, calls_, move_.to, /*needs_room=*/false),
+        copy_(std::in_place, *calls_.env().ports.store, move_.from, move_.slots) {}
 
-  void Start() {
-    source_.info->changed_rows.store(copy_->changes());
-    // It changes nothing. Once it is applied here, the applier tells of every change.
-    v1::ShardStep step = StepOf(transaction_->id());
-    step.set_forget(true);
-    calls_.Step(move_.from, step, false, ThenCatchUp(&SlotMover::BeginImport));
+  Future<Reply> Run() {
+    Reply reply = co_await CopyAndHandOver();
+    source_.info->changed_rows.store(nullptr);
+    copy_.reset();
+    transaction_->Abort();
+    transaction_.reset();
+    if (!reply.IsError()) reply = co_await CleanUp();
+    source_.info->keys_moved = 0;
+    co_return reply;
   }
 
  private:
-  using Step = void (SlotMover::*)();
-
-  ShardCalls::Done Then(Step next) {
-    return [self = shared_from_this(), next](Reply reply) {
-      if (reply.IsError()) return self->End(std::move(reply));
-      if (!IsAccepted(reply)) return self->Fail("a shard is busy, or another attempt has begun");
-      if (self->calls_.is_stopping()) return self->Fail("this node is stopping");
-      self->reply_ = std::move(reply);
-      ((*self).*next)();
-    };
-  }
-
-  ShardCalls::Done ThenCatchUp(Step next) {
-    return [self = shared_from_this(), then = Then(next)](Reply reply) mutable {
-      if (reply.IsError()) return then(std::move(reply));
-      self->calls_.CatchUp(self->move_.from, std::move(then));
-    };
-  }
-
-  Result<AppliedState> ReadSource() const {
-    return ReadAppliedState(*calls_.context().ports.store, move_.from);
-  }
-
-  void BeginImport() {
+  Future<Reply> CopyAndHandOver() {
+    source_.info->changed_rows.store(copy_->changes());
+    // This step changes nothing. Once it is applied here, the applier reports every change.
+    v1::ShardStep step = StepOf(transaction_->id());
+    step.set_forget(true);
+    SESHAT_CO_TRY(co_await calls_.Step(move_.from, step));
+    SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
     const Result<AppliedState> applied = ReadSource();
-    if (!applied) return Fail(applied.error().message());
-    if (applied->shard.last_move >= move_.id) return ReportHandOver();
-    places_ = applied->places;
+    if (!applied) co_return Reply::Error(applied.error().message());
+    if (applied->shard.last_move >= move_.id) co_return Reply::Ok();  // by an earlier attempt
+
     Log(fmt::format("copying slots {} to shard {}: {}", move_.slots.ToString(), move_.to.value(),
                     move_.reason));
-    v1::ShardStep step = StepOf(transaction_->id());
     step.set_begin_import(move_.id);
-    calls_.Step(move_.to, step, true, Then(&SlotMover::RemoveEarlierCopies));
-  }
+    SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
+    SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id())));
 
-  void RemoveEarlierCopies() {
-    PurgeForeignKeys(calls_, move_.to, transaction_->id(), Then(&SlotMover::BeginPass));
-  }
-
-  void BeginPass() {
-    ++passes_;
-    chunks_ = 0;
-    if (const Status begun = copy_->BeginPass(places_); !begun)
-      return Fail(begun.error().message());
-    SendChunk();
-  }
-
-  void SendChunk() {
-    const ServiceContext& context = calls_.context();
-    if (!source_.group->IsLeader() || source_.info->hints.is_closed())
-      return Fail("this node leads no more");
-    if (const auto& refusal = context.ports.write_refusal;
-        refusal && context.router.LeaderOf(move_.to) == context.options.node) {
-      if (const std::optional<std::string> why = refusal()) return Fail(*why);
+    // Each pass copies what has changed during the one before. Only the first is throttled: the
+    // others have to overtake the clients.
+    for (std::size_t pass = 1; pass <= kPassesMax && chunks_ != 1; ++pass) {
+      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/pass == 1));
     }
-    v1::ShardStep step = StepOf(transaction_->id());
-    const Status filled = copy_->Fill(context.options.move_chunk_bytes, *step.mutable_import());
-    if (!filled) return Fail(filled.error().message());
-    ++chunks_;
-    const std::uint64_t bytes = step.ByteSizeLong();
-    if (const Status fits = CheckStepSize(context, bytes); !fits)
-      return Fail(fits.error().message());
-    const std::uint64_t rate = context.options.move_bytes_per_second_max;
-    next_chunk_at_ =
-        calls_.Now() + std::chrono::microseconds(rate == 0 ? 0 : bytes * 1'000'000 / rate);
-    calls_.Step(move_.to, step, true, Then(&SlotMover::OnImported));
+
+    locked_at_ = calls_.Now();
+    ShardScopes scopes;
+    scopes[move_.from].slots = move_.slots;
+    SESHAT_CO_TRY(Checked(co_await transaction_->Lock(scopes, /*in_order=*/true)));
+    SESHAT_CO_TRY(co_await transaction_->Fetch());
+    SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
+    SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
+    co_return Checked(co_await transaction_->Commit(HandOver()));
   }
 
-  void OnImported() {
-    if (reply_.items.size() != 1 + kDatabaseCount) return Fail("the target's answer is malformed");
-    const std::int64_t ahead_ms = reply_.items[0].integer - source_.group->CurrentStamp().value;
-    if (ahead_ms > kClockAheadMsMax && HasLifetimes()) {
-      return Fail(
+  Future<Reply> CopyPass(const DatabasePlaces& places, bool is_throttled) {
+    if (const Status begun = copy_->BeginPass(places); !begun)
+      co_return Reply::Error(begun.error().message());
+    const std::uint64_t rate = calls_.env().options.move_bytes_per_second_max;
+    for (chunks_ = 1;; ++chunks_) {
+      v1::ShardStep chunk = StepOf(transaction_->id());
+      if (const Status filled = Fill(chunk); !filled)
+        co_return Reply::Error(filled.error().message());
+      const std::chrono::microseconds duration(rate == 0 ? 0
+                                                         : chunk.ByteSizeLong() * 1'000'000 / rate);
+      const MonotonicTime next_at = calls_.Now() + duration;
+      const Reply imported = Checked(co_await calls_.Step(move_.to, chunk, /*needs_room=*/true));
+      SESHAT_CO_TRY(imported.IsError() ? imported : OnImported(imported));
+      if (copy_->IsPassDone()) co_return Reply::Ok();
+      if (is_throttled) SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(next_at)));
+    }
+  }
+
+  Future<Reply> CleanUp() {
+    SESHAT_CO_TRY(co_await Report(ShardChange::Kind::kHandOver));
+    SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
+    if (locked_at_ != kNever) {
+      Log(fmt::format("handed {} keys over to shard {}; their slots were locked for {} ms",
+                      source_.info->keys_moved.load(), move_.to.value(),
+                      (calls_.Now() - locked_at_) / std::chrono::milliseconds(1)));
+    }
+    const Result<AppliedState> applied = ReadSource();
+    if (!applied) co_return Reply::Error(applied.error().message());
+    const ShardState& shard = applied->shard;
+    if (shard.last_move < move_.id)
+      co_return Reply::Error("the source does not know of the hand-over yet");
+    // A shard without slots is about to end. Shard 1 never does.
+    if (move_.from != kFirstDataGroup && shard.foreign.IsAll() && !shard.decisions.empty()) {
+      co_return Reply::Error("other shards still need the source's decisions");
+    }
+    const TransactionId no_import;
+    SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.from, no_import)));
+    co_return co_await Report(ShardChange::Kind::kFinishMove);
+  }
+
+  // An error if the step was refused, or the node is stopping.
+  Reply Checked(Reply reply) const {
+    if (reply.IsError()) return reply;
+    if (!IsAccepted(reply)) return Reply::Error("a shard is busy, or another attempt has begun");
+    return calls_.is_stopping() ? Reply::Error("this node is stopping") : std::move(reply);
+  }
+
+  Status Fill(v1::ShardStep& chunk) {
+    const Environment& env = calls_.env();
+    if (!source_.group->IsLeader() || source_.info->hints.is_closed()) {
+      return MakeError(ErrorCode::kUnavailable, "this node leads no more");
+    }
+    if (env.ports.write_refusal &&
+        calls_.routing().leaders.LeaderOf(move_.to) == env.options.node) {
+      if (const auto why = env.ports.write_refusal())
+        return MakeError(ErrorCode::kResourceExhausted, *why);
+    }
+    SESHAT_TRY(copy_->Fill(env.options.move_chunk_bytes, *chunk.mutable_import()));
+    return CheckStepSize(env, chunk.ByteSizeLong());
+  }
+
+  // The target answers with its clock, and its number of keys in each database.
+  Reply OnImported(const Reply& reply) {
+    if (reply.items.size() != 1 + kDatabaseCount)
+      return Reply::Error("the target's answer is malformed");
+    const std::int64_t ahead_ms = reply.items[0].integer - source_.group->CurrentStamp().value;
+    const auto has_ttls = [](const auto& database) { return database.volatile_count > 0; };
+    if (ahead_ms > kClockAheadMsMax && std::ranges::any_of(source_.info->databases, has_ttls)) {
+      return Reply::Error(
           fmt::format("the target's clock is {} ms ahead, so keys would expire early; the "
                       "clocks of shards come closer by 1% of the time that passes",
                       ahead_ms));
     }
     hand_over_.clear_key_counts();
     std::uint64_t keys = 0;
-    for (const Reply& count : std::span(reply_.items).subspan(1)) {
+    for (const Reply& count : std::span(reply.items).subspan(1)) {
       hand_over_.add_key_counts(static_cast<std::uint64_t>(count.integer));
       keys += static_cast<std::uint64_t>(count.integer);
     }
     source_.info->keys_moved = keys;
-    if (locked_at_ != kNever) return copy_->IsPassDone() ? HandOver() : SendChunk();
-    if (copy_->IsPassDone()) return chunks_ == 1 || passes_ == kPassesMax ? Lock() : BeginPass();
-    // Only the first pass is slowed down. The others have to overtake the clients.
-    calls_.lane().PushAt(passes_ == 1 ? next_chunk_at_ : calls_.Now(),
-                         [then = Then(&SlotMover::SendChunk)]() mutable { then(Reply::Ok()); });
+    return Reply::Ok();
   }
 
-  bool HasLifetimes() const {
-    return std::ranges::any_of(source_.info->databases,
-                               [](const auto& database) { return database.volatile_count > 0; });
-  }
-
-  void Lock() {
-    locked_at_ = calls_.Now();
-    transaction_->Lock({{move_.from, {.slots = move_.slots}}}, true, Then(&SlotMover::CheckSlots));
-  }
-
-  void CheckSlots() { transaction_->Fetch({}, ThenCatchUp(&SlotMover::BeginPass)); }
-
-  void HandOver() {
+  v1::Decision HandOver() {
     hand_over_.set_move(move_.id);
     hand_over_.set_slots(move_.slots.Encode());
     v1::Decision decision;
@@ -171,93 +189,46 @@ class SlotMover : public std::enable_shared_from_this<SlotMover> {
       hand_over_.set_takes(group == move_.to);
       *write.mutable_hand_over() = hand_over_;
     }
-    transaction_->Commit(std::move(decision), Then(&SlotMover::ReportHandOver));
+    return decision;
   }
 
-  void ReportHandOver() {
-    EndCopy();
-    Report(ShardChange::Kind::kHandOver, ThenCatchUp(&SlotMover::RemoveKeys));
+  Future<Reply> Report(ShardChange::Kind kind) const {
+    return calls_.ProposeToSystem(EncodeShardChange({.kind = kind, .move = move_.id}));
   }
-
-  void RemoveKeys() {
-    if (locked_at_ != kNever) {
-      Log(fmt::format("handed {} keys over to shard {}; their slots were locked for {} ms",
-                      source_.info->keys_moved.load(), move_.to.value(),
-                      (calls_.Now() - locked_at_) / std::chrono::milliseconds(1)));
-    }
-    const Result<AppliedState> applied = ReadSource();
-    if (!applied) return Fail(applied.error().message());
-    const ShardState& shard = applied->shard;
-    if (shard.last_move < move_.id) return Fail("the source does not know of the hand-over yet");
-    // A shard without slots is about to end. Shard 1 never does.
-    if (move_.from != kFirstDataGroup && shard.foreign.IsAll() && !shard.decisions.empty()) {
-      return Fail("other shards still need the source's decisions");
-    }
-    PurgeForeignKeys(calls_, move_.from, {}, Then(&SlotMover::ReportEnd));
+  Result<AppliedState> ReadSource() const {
+    return ReadAppliedState(*calls_.env().ports.store, move_.from);
   }
-
-  void ReportEnd() {
-    Report(ShardChange::Kind::kFinishMove,
-           [self = shared_from_this()](Reply reply) { self->End(std::move(reply)); });
-  }
-
-  void Report(ShardChange::Kind kind, ShardCalls::Done done) {
-    propose_(EncodeShardChange({.kind = kind, .move = move_.id}),
-             [calls = calls_, done = std::move(done)](const Result<Reply>& reply) mutable {
-               calls.lane().Push([reply, done = std::move(done)]() mutable {
-                 done(reply ? *reply : Reply::Error(reply.error().message()));
-               });
-             });
-  }
-
   void Log(const std::string& text) const {
-    calls_.context().LogOfShard(LogLevel::kInfo, move_.from, text);
-  }
-  void Fail(const std::string& why) { End(Reply::Error(why)); }
-
-  void EndCopy() {
-    source_.info->changed_rows.store(nullptr);
-    copy_.reset();
-    if (transaction_ != nullptr) std::exchange(transaction_, nullptr)->Abort();
-  }
-
-  void End(Reply reply) {
-    EndCopy();
-    source_.info->keys_moved = 0;
-    done_(std::move(reply));
+    calls_.env().LogOfShard(LogLevel::kInfo, move_.from, text);
   }
 
   const ShardCalls calls_;
   const SlotMove move_;
   const GroupReplica source_;
-  const ProposeToSystem propose_;
-  ShardCalls::Done done_;
-  std::shared_ptr<ShardTransaction> transaction_;
+  std::optional<ShardTransaction> transaction_;
   std::optional<SlotCopy> copy_;
-  DatabasePlaces places_;
-  Reply reply_;  // to the step before
   v1::HandOver hand_over_;
-  std::size_t passes_ = 0;
-  std::size_t chunks_ = 0;  // of this pass
-  MonotonicTime next_chunk_at_;
+  std::size_t chunks_ = 0;  // of the last pass
   MonotonicTime locked_at_ = kNever;
 };
 
 }  // namespace
 
-void AttemptMove(const ShardCalls& calls, const SlotMove& move, const GroupReplica& source,
-                 const ProposeToSystem& propose, ShardCalls::Done done) {
-  std::make_shared<SlotMover>(calls, move, source, propose, std::move(done))->Start();
+Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
+                          const GroupReplica& source) {
+  SlotMover mover(calls, move, source);
+  co_return co_await mover.Run();
 }
 
-void PurgeForeignKeys(const ShardCalls& calls, GroupId group, const TransactionId& id,
-                      ShardCalls::Done done, const std::string& from) {
+Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id) {
   v1::ShardStep step = StepOf(id);
-  step.set_purge(from);
-  calls.Step(group, step, false, [calls, group, id, done = std::move(done)](Reply reply) mutable {
-    if (reply.type != Reply::Type::kBulkString) return done(std::move(reply));
-    PurgeForeignKeys(calls, group, id, std::move(done), reply.text);
-  });
+  // Each step removes some keys, and answers where the next one goes on.
+  Reply reply = Reply::Bulk("");
+  while (reply.type == Reply::Type::kBulkString) {
+    step.set_purge(reply.text);
+    reply = co_await calls.Step(group, step);
+  }
+  co_return reply;
 }
 
 }  // namespace seshat

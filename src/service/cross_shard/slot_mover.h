@@ -3,24 +3,17 @@
 // Source: docs/design.md#shards.
 #pragma once
 
-#include <functional>
-#include <string>
-
 #include "routing/shard_calls.h"
 #include "seshat/cluster/cluster_state.h"
 
 namespace seshat {
 
-// As Service::ProposeSystemCommand.
-using ProposeToSystem = std::function<void(std::string, UniqueFunction<void(Result<Reply>)>)>;
-
-// `done` gets OK when the system group knows that the move is finished, else what stopped it.
+// Gives OK when the system group knows that the move is finished, else what stopped it.
 // Threads: on a lane that may block.
-void AttemptMove(const ShardCalls& calls, const SlotMove& move, const GroupReplica& source,
-                 const ProposeToSystem& propose, ShardCalls::Done done);
+Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
+                          const GroupReplica& source);
 
 // Removes all keys in the shard's foreign slots. `id` is that of the import under way, if any.
-void PurgeForeignKeys(const ShardCalls& calls, GroupId group, const TransactionId& id,
-                      ShardCalls::Done done, const std::string& from = "");
+Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id);
 
 }  // namespace seshat

@@ -4,11 +4,7 @@
 #include <chrono>
 #include <utility>
 
-#include "events/event_feeds.h"
-#include "routing/io_lane.h"
-#include "routing/node_survey.h"
 #include "routing/shard_calls.h"
-#include "service_context.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
 #include "seshat/base/integer_text.h"
@@ -18,7 +14,6 @@
 namespace seshat {
 namespace {
 
-constexpr std::string_view kWaiting = "WAITING ";
 constexpr Duration kPauseAfterFailure = std::chrono::milliseconds(100);
 constexpr std::size_t kEarlyMax = 10'000;
 // A stream between two nodes that breaks is back sooner.
@@ -29,17 +24,14 @@ Reply ReplyOfEndedShard() {
 }
 
 // A leader whose disk is nearly full takes it, too. Pre: on the lane.
-void WriteUntilApplied(const ShardCalls& calls, GroupId group,
-                       const std::vector<std::string>& command) {
-  if (calls.table()->FindGroup(group) == nullptr) return;
-  calls.Write(
-      group, 0, std::vector<std::string_view>(command.begin(), command.end()),
-      [calls, group, command](const Reply& reply) {
-        if (!reply.IsError() || calls.is_stopping()) return;
-        calls.lane().PushAt(calls.Now() + kPauseAfterFailure,
-                            [calls, group, command] { WriteUntilApplied(calls, group, command); });
-      },
-      ForwardKind::kUpkeep);
+Future<Reply> WriteUntilApplied(ShardCalls calls, GroupId group, std::vector<std::string> command) {
+  const std::vector<std::string_view> arguments(command.begin(), command.end());
+  while (calls.table()->FindGroup(group) != nullptr) {
+    const Reply reply = co_await calls.Call(group, ForwardKind::kUpkeep, arguments);
+    if (!reply.IsError() || calls.is_stopping()) break;
+    co_await calls.SleepUntil(calls.Now() + kPauseAfterFailure);
+  }
+  co_return Reply::Ok();
 }
 
 bool IsActiveFollower(const CoreStatus& status, NodeId node) {
@@ -61,25 +53,11 @@ std::string_view NameOf(WaitingEnd why) {
 
 }  // namespace
 
-std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_view encoded) {
-  std::string_view text = encoded;
-  if (text.empty() && reply.type == Reply::Type::kSimpleString) text = reply.text;
-  if (text.starts_with('+')) text = text.substr(1, text.size() - 3);
-  if (!text.starts_with(kWaiting)) return std::nullopt;
-  text.remove_prefix(kWaiting.size());
-  const std::size_t blank = std::min(text.find(' '), text.size() - 1);
-  const std::optional<std::int64_t> number = ParseInteger(text.substr(0, blank));
-  const std::optional<std::int64_t> timeout_ms = ParseInteger(text.substr(blank + 1));
-  if (!number || !timeout_ms) return std::nullopt;
-  constexpr std::int64_t kLongest = std::int64_t{100} * 365 * 24 * 3600 * 1000;
-  return WaitingReply{static_cast<std::uint64_t>(*number), std::min(*timeout_ms, kLongest)};
-}
-
-BlockedClients::BlockedClients(const std::shared_ptr<ServiceContext>& context,
+BlockedClients::BlockedClients(const std::shared_ptr<Routing>& routing,
                                std::shared_ptr<IoLane> lane, GroupId group)
-    : context_(context),
-      node_(context->options.node),
-      first_session_(context->options.first_session),
+    : routing_(routing),
+      node_(routing->env.options.node),
+      first_session_(routing->env.options.first_session),
       lane_(std::move(lane)),
       group_(group) {}
 
@@ -98,8 +76,7 @@ void BlockedClients::Wait(std::uint64_t number, OnReply done) {
       if (number <= lost_through_.value()) CheckWaiting(number);
     }
   }
-  if (reply) return done(*std::move(reply));
-  if (const auto context = context_.lock()) context->feeds->OnWaiting(group_);
+  if (reply) done(*std::move(reply));
 }
 
 void BlockedClients::End(std::uint64_t number, WaitingEnd why) {
@@ -117,9 +94,9 @@ std::size_t BlockedClients::size() const {
 }
 
 void BlockedClients::Send(std::vector<std::string> arguments) {
-  lane_->Push([weak = context_, lane = lane_, group = group_, arguments = std::move(arguments)] {
-    if (std::shared_ptr<ServiceContext> context = weak.lock()) {
-      WriteUntilApplied(ShardCalls(std::move(context), lane), group, arguments);
+  lane_->Push([weak = routing_, lane = lane_, group = group_, arguments = std::move(arguments)] {
+    if (std::shared_ptr<Routing> routing = weak.lock()) {
+      WriteUntilApplied(ShardCalls(std::move(routing), lane), group, arguments);
     }
   });
 }
@@ -133,28 +110,29 @@ void BlockedClients::CheckWaiting(std::uint64_t number) {
         std::to_string(static_cast<std::int64_t>(first_session_))});
 }
 
-void BlockedClients::CheckNodes(ServiceContext& context, ShardGroup& group) {
+void BlockedClients::CheckNodes(Routing& routing, ShardGroup& group) {
   if (!group.IsLeader()) return;
   const CoreStatus status = group.GetStatus().core;
-  const std::shared_ptr<const ClusterState> state = context.ports.cluster->Get();
-  for (const NodeId node : FindWaitingNodes(context, status.term)) {
+  const std::shared_ptr<const ClusterState> state = routing.env.Cluster();
+  for (const NodeId node : FindWaitingNodes(routing, status.term)) {
     if (IsDeparting(*state, node)) {
       DropIfSilent(node, Duration::zero());
       continue;
     }
     // The question may queue behind large commands. Heartbeats have a stream of their own.
     const bool is_active = IsActiveFollower(status, node);
-    AskNode(context, node, {},
-            [weak = weak_from_this(), node, is_active](const std::optional<NodeAnswer>& answer) {
-              const std::shared_ptr<BlockedClients> self = weak.lock();
-              if (self == nullptr) return;
-              if (answer) return self->OnNodeAnswer(node, answer->first_session);
-              if (!is_active) self->DropIfSilent(node, kPatienceWithSilence);
-            });
+    routing.Ask(
+        node, {},
+        [weak = weak_from_this(), node, is_active](const std::optional<NodeAnswer>& answer) {
+          const std::shared_ptr<BlockedClients> self = weak.lock();
+          if (self == nullptr) return;
+          if (answer) return self->OnNodeAnswer(node, answer->first_session);
+          if (!is_active) self->DropIfSilent(node, kPatienceWithSilence);
+        });
   }
 }
 
-std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Term term) {
+std::vector<NodeId> BlockedClients::FindWaitingNodes(Routing& routing, Term term) {
   std::uint64_t after = 0;
   {
     MutexLock lock(mutex_);
@@ -164,16 +142,16 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Te
     }
     after = last_number_;
   }
-  const Result<std::unique_ptr<StateView>> view = context.ports.store->View(group_);
+  const Result<std::unique_ptr<StateView>> view = routing.env.ports.store->View(group_);
   if (!view) return {};  // the replica has just gone
   const Result<std::vector<WaitingClient>> clients = ReadWaitingClients(**view, after);
   const Result<AppliedState> applied = ReadAppliedState(**view);
   if (!clients || !applied) {
     Error error = clients ? applied.error() : clients.error();
-    context.ports.fatal->StopNode(std::move(error).WithContext("waiting clients"));
+    routing.env.ports.fatal->StopNode(std::move(error).WithContext("waiting clients"));
     return {};
   }
-  const WaitingNode unknown{.heard_at = context.ports.clock->Now()};
+  const WaitingNode unknown{.heard_at = routing.env.Now()};
   MutexLock lock(mutex_);
   for (const WaitingClient& client : *clients) {
     auto& kept = nodes_.try_emplace(client.node, unknown).first->second.kept_session;
@@ -187,9 +165,9 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(ServiceContext& context, Te
 }
 
 void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
-  const std::shared_ptr<ServiceContext> context = context_.lock();
-  if (context == nullptr) return;
-  const MonotonicTime now = context->ports.clock->Now();
+  const std::shared_ptr<Routing> routing = routing_.lock();
+  if (routing == nullptr) return;
+  const MonotonicTime now = routing->env.Now();
   MutexLock lock(mutex_);
   const auto known = nodes_.find(node);
   if (known == nodes_.end()) return;
@@ -199,11 +177,11 @@ void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
 }
 
 void BlockedClients::DropIfSilent(NodeId node, Duration timeout) {
-  const std::shared_ptr<ServiceContext> context = context_.lock();
-  if (context == nullptr) return;
+  const std::shared_ptr<Routing> routing = routing_.lock();
+  if (routing == nullptr) return;
   MutexLock lock(mutex_);
   const auto known = nodes_.find(node);
-  if (known == nodes_.end() || context->ports.clock->Now() - known->second.heard_at < timeout) {
+  if (known == nodes_.end() || routing->env.Now() - known->second.heard_at < timeout) {
     return;
   }
   nodes_.erase(known);

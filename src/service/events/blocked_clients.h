@@ -12,6 +12,8 @@
 #include <string>
 #include <vector>
 
+#include "routing/io_lane.h"
+#include "routing/routing.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/unique_function.h"
@@ -21,28 +23,13 @@
 
 namespace seshat {
 
-class IoLane;
-struct ServiceContext;
-
-// What the first reply of a client that waits says.
-struct WaitingReply {
-  std::uint64_t number = 0;
-  std::int64_t timeout_ms = 0;  // 0: for ever
-};
-// Nothing: it is a reply for the client. `encoded`, if not empty, stands for `reply`.
-// Pre: it is a blocking command's.
-std::optional<WaitingReply> ReadWaitingReply(const Reply& reply, std::string_view encoded);
-
-// How a wait ends without what was waited for.
-enum class WaitingEnd { kTimeout, kError, kGone };
-
 // Threads: thread-safe.
 class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
  public:
   using OnReply = UniqueFunction<void(Reply)>;
 
   // `lane` sends what the shard has to be told.
-  BlockedClients(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane,
+  BlockedClients(const std::shared_ptr<Routing>& routing, std::shared_ptr<IoLane> lane,
                  GroupId group);
 
   // Calls `done` once: with the reply, on any thread, or before this returns if it
@@ -55,7 +42,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
 
   // Call it a few times a second. On the leader, it confirms the clients of nodes that are alive,
   // and removes those of nodes that are silent, have restarted or are departing. May block.
-  void CheckNodes(ServiceContext& context, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
+  void CheckNodes(Routing& routing, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
 
   void OnServed(std::span<const ServedClient> clients) SESHAT_EXCLUDES(mutex_);
   // Events were missed. Clients that began to wait up to `through` may have been served by them.
@@ -70,7 +57,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
     std::optional<std::uint64_t> kept_session = {};  // what the shard was told last
   };
 
-  std::vector<NodeId> FindWaitingNodes(ServiceContext& context, Term term) SESHAT_EXCLUDES(mutex_);
+  std::vector<NodeId> FindWaitingNodes(Routing& routing, Term term) SESHAT_EXCLUDES(mutex_);
   void OnNodeAnswer(NodeId node, std::uint64_t first_session) SESHAT_EXCLUDES(mutex_);
   // It removes the node's clients unless the node was heard from within `timeout`.
   void DropIfSilent(NodeId node, Duration timeout) SESHAT_EXCLUDES(mutex_);
@@ -78,7 +65,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   void Send(std::vector<std::string> arguments);
   void KeepWaiting(NodeId node, std::uint64_t first_session);
 
-  const std::weak_ptr<ServiceContext> context_;  // it has this object
+  const std::weak_ptr<Routing> routing_;  // it has this object
   const NodeId node_;
   const std::uint64_t first_session_;
   const std::shared_ptr<IoLane> lane_;

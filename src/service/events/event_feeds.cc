@@ -6,8 +6,6 @@
 #include <variant>
 
 #include "events/shard_feed.h"
-#include "routing/node_survey.h"
-#include "service_context.h"
 
 namespace seshat {
 namespace {
@@ -21,16 +19,17 @@ constexpr Duration kEventLifetime = std::chrono::seconds(10);
 }  // namespace
 
 Interest EventFeeds::InterestOfClients() const {
-  if (context_.tracking.HasClients()) return Interest::kKeys;
-  if (context_.subscriptions.empty()) return Interest::kReplies;
-  return context_.settings.keyspace_events.load() != 0 ? Interest::kKeys : Interest::kMessages;
+  if (routing_.clients.tracking.HasClients()) return Interest::kKeys;
+  if (routing_.clients.subscriptions.empty()) return Interest::kReplies;
+  return routing_.env.settings.keyspace_events.load() != 0 ? Interest::kKeys : Interest::kMessages;
 }
 
 // Clients that listen already began before this node knew of the shard, so they get all its events.
 const std::shared_ptr<ShardFeed>& EventFeeds::FeedOf(GroupId group) {
   std::shared_ptr<ShardFeed>& feed = feeds_[group];
   if (feed == nullptr) {
-    feed = std::make_shared<ShardFeed>(shared_context_.lock(), lane_, group, InterestOfClients());
+    feed =
+        std::make_shared<ShardFeed>(routing_.shared_from_this(), lane_, group, InterestOfClients());
   }
   return feed;
 }
@@ -50,7 +49,7 @@ std::shared_ptr<BlockedClients> EventFeeds::BlockedIn(GroupId group) {
   MutexLock lock(mutex_);
   const bool is_new = !feeds_.contains(group);
   std::shared_ptr<BlockedClients> blocked = FeedOf(group)->blocked();
-  if (is_new) FollowShards(context_.ports.clock->Now());
+  if (is_new) FollowShards(routing_.env.Now());
   return blocked;
 }
 
@@ -61,14 +60,14 @@ void EventFeeds::OnWaiting(GroupId group) {
 void EventFeeds::AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) {
   const std::shared_ptr<ShardFeed> feed = Find(group);
   if (feed == nullptr) return done();
-  feed->AwaitChanges(context_, through, std::move(done));
+  feed->AwaitChanges(routing_, through, std::move(done));
 }
 
 bool EventFeeds::PrepareFor(Interest interest) {
   bool is_new = false;
   {
     MutexLock lock(mutex_);
-    prepared_until_[interest] = context_.ports.clock->Now() + kInterestLifetime;
+    prepared_until_[interest] = routing_.env.Now() + kInterestLifetime;
     is_new = wanted_ < interest;
   }
   if (is_new) Refresh();
@@ -83,14 +82,14 @@ void EventFeeds::FollowShards(MonotonicTime now) {
     if (now < until) wanted_ = std::max(wanted_, interest);
   }
   wants_keys_.store(wanted_ == Interest::kKeys, std::memory_order_relaxed);
-  const std::map<GroupId, GroupReplica> replicas = context_.router.Replicas();
+  const std::map<GroupId, GroupReplica> replicas = routing_.router.Replicas();
   for (const auto& [group, replica] : replicas) {
     replica.info->clients.store(FeedOf(group));
     replica.info->reports_keys.store(wanted_ == Interest::kKeys ||
-                                     context_.settings.keyspace_events.load() != 0 ||
+                                     routing_.env.settings.keyspace_events.load() != 0 ||
                                      (group != kFirstDataGroup && now < others_want_keys_until_));
   }
-  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
   if (wanted_ > Interest::kReplies) {
     for (const ShardPlacement& shard : state->shards) FeedOf(shard.group);
   }
@@ -100,13 +99,13 @@ void EventFeeds::FollowShards(MonotonicTime now) {
     route.id = group;
     if (replicas.contains(group)) route.replica = replicas.at(group);
     if (const ShardPlacement* shard = state->FindShard(group)) route.replicas = shard->replicas;
-    feed->Follow(context_, route, wanted_);
+    feed->Follow(routing_, route, wanted_);
   }
 }
 
 void EventFeeds::Refresh() {
-  const MonotonicTime now = context_.ports.clock->Now();
-  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  const MonotonicTime now = routing_.env.Now();
+  const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
   bool requests_keys = false;
   {
     MutexLock lock(mutex_);
@@ -118,7 +117,7 @@ void EventFeeds::Refresh() {
   // Of all nodes: each may be the next one to be polled, or get a new shard.
   if (requests_keys) {
     for (const ClusterMember& member : state->members) {
-      AskNode(context_, member.id, {.wants_keys = true}, [](const std::optional<NodeAnswer>&) {});
+      routing_.Ask(member.id, {.wants_keys = true}, [](const std::optional<NodeAnswer>&) {});
     }
   }
   for (const auto& [group, feed] : All()) feed->Poll();
@@ -126,20 +125,20 @@ void EventFeeds::Refresh() {
 
 void EventFeeds::Tick() {
   Refresh();
-  const MonotonicTime now = context_.ports.clock->Now();
+  const MonotonicTime now = routing_.env.Now();
   const bool drops = now >= next_drop_;
   if (drops) next_drop_ = now + kEventLifetime;
-  for (const auto& [group, replica] : context_.router.Replicas()) {
+  for (const auto& [group, replica] : routing_.router.Replicas()) {
     if (drops) replica.info->events.DropOld();
     if (replica.info->waiting_clients.load(std::memory_order_relaxed) > 0) {
-      BlockedIn(group)->CheckNodes(context_, *replica.group);
+      BlockedIn(group)->CheckNodes(routing_, *replica.group);
     }
   }
-  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
-  const bool is_departing = IsDeparting(*state, context_.options.node);
+  const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
+  const bool is_departing = IsDeparting(*state, routing_.env.options.node);
   if (!is_departing_.exchange(is_departing) && is_departing) ReleaseBlockedClients();
   for (const auto& [group, feed] : All()) {
-    feed->AnswerPolls(context_);
+    feed->AnswerPolls(routing_);
     if (group == kFirstDataGroup || !state->HasEnded(group)) continue;
     feed->blocked()->OnShardEnded();
     MutexLock lock(mutex_);
@@ -153,27 +152,21 @@ void EventFeeds::Leave() {
 
 // A connection that blocks after the order has arrived sees is_leaving.
 void EventFeeds::ReleaseBlockedClients() {
-  for (const auto& client : context_.clients.All()) client->Give(ClientOrder::kLeaveQueue);
+  for (const auto& client : routing_.clients.registry.All()) client->Give(ClientOrder::kLeaveQueue);
 }
 
 void EventFeeds::RecordKeysForOthers() {
   MutexLock lock(mutex_);
-  const MonotonicTime now = context_.ports.clock->Now();
+  const MonotonicTime now = routing_.env.Now();
   if (std::exchange(others_want_keys_until_, now + kInterestLifetime) <= now) FollowShards(now);
 }
 
-void EventFeeds::OnQuestion(NodeId from, std::string_view request,
-                            UniqueFunction<void(std::string)> reply) {
-  const auto decoded = DecodeQuestion(request);
-  if (const auto* const question = std::get_if<NodeQuestion>(&decoded)) {
-    if (question->wants_keys) RecordKeysForOthers();
-    return reply(EncodeNodeAnswer(AnswerNodeQuestion(context_, *question)));
-  }
-  const auto* const poll = std::get_if<EventPoll>(&decoded);
-  const std::shared_ptr<ShardFeed> feed = poll == nullptr ? nullptr : Find(poll->group);
+void EventFeeds::OnPoll(NodeId from, const EventPoll& poll,
+                        UniqueFunction<void(std::string)> reply) {
+  const std::shared_ptr<ShardFeed> feed = Find(poll.group);
   if (feed == nullptr) return reply("");
-  if (poll->next_interest == Interest::kKeys) RecordKeysForOthers();
-  feed->OnPoll(context_, from, *poll, std::move(reply));
+  if (poll.next_interest == Interest::kKeys) RecordKeysForOthers();
+  feed->OnPoll(routing_, from, poll, std::move(reply));
 }
 
 }  // namespace seshat

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "events/blocked_clients.h"
-#include "routing/peer_questions.h"
+#include "routing/peer_messages.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
@@ -21,15 +21,12 @@ namespace seshat {
 
 class ShardFeed;
 
-// A feed that lags must not hold up replies, and with them locks, for long.
-inline constexpr Duration kWaitForChangesMax = std::chrono::milliseconds(200);
-
 // Threads: thread-safe. Its lock comes before that of a feed.
-class EventFeeds {
+class EventFeeds final : public ShardEvents {
  public:
   // `lane` sends what shards have to be told.
-  EventFeeds(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane)
-      : context_(*context), shared_context_(context), lane_(std::move(lane)) {}
+  EventFeeds(Routing& routing, std::shared_ptr<IoLane> lane)
+      : routing_(routing), lane_(std::move(lane)) {}
 
   // Never null, whether this node has a replica of the shard or not.
   std::shared_ptr<BlockedClients> BlockedIn(GroupId group) SESHAT_EXCLUDES(mutex_);
@@ -38,13 +35,15 @@ class EventFeeds {
 
   // A client is about to listen. False: some shard's events would still be missed; ask again soon.
   bool PrepareFor(Interest interest) SESHAT_EXCLUDES(mutex_);
-  // Whether clients of this node hear of changes of keys.
-  bool wants_keys() const { return wants_keys_.load(std::memory_order_relaxed); }
-  // Another node has applied a write. Calls `done` once this node's clients have been told of the
-  // shard's changes `through` that index, or the shard is out of reach. `done` runs on any thread,
-  // maybe under a lock: it must only hand work on.
-  void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done)
+
+  // ShardEvents.
+  bool wants_keys() const override { return wants_keys_.load(std::memory_order_relaxed); }
+  void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) override
       SESHAT_EXCLUDES(mutex_);
+  void EndWaiting(GroupId group, std::uint64_t number, WaitingEnd why) override {
+    BlockedIn(group)->End(number, why);
+  }
+
   // Call it when a replica has come, or somebody may have begun or ceased to listen to keys.
   void Refresh() SESHAT_EXCLUDES(mutex_);
   // Call it a few times a second. May block.
@@ -56,9 +55,10 @@ class EventFeeds {
   // Whether it is departing or stops. No client may stay blocked then.
   bool is_leaving() const { return is_departing() || is_stopping_.load(); }
 
-  // Pre: IsPeerQuestion(request).
-  void OnQuestion(NodeId from, std::string_view request, UniqueFunction<void(std::string)> reply)
+  // Another node polls a replica here, or wants all of them to record changes of keys for a while.
+  void OnPoll(NodeId from, const EventPoll& poll, UniqueFunction<void(std::string)> reply)
       SESHAT_EXCLUDES(mutex_);
+  void RecordKeysForOthers() SESHAT_EXCLUDES(mutex_);
 
  private:
   using Feeds = std::map<GroupId, std::shared_ptr<ShardFeed>>;
@@ -68,11 +68,9 @@ class EventFeeds {
   Feeds All() const SESHAT_EXCLUDES(mutex_);
   std::shared_ptr<ShardFeed> Find(GroupId group) const SESHAT_EXCLUDES(mutex_);
   void FollowShards(MonotonicTime now) SESHAT_REQUIRES(mutex_);
-  void RecordKeysForOthers() SESHAT_EXCLUDES(mutex_);
   void ReleaseBlockedClients();
 
-  ServiceContext& context_;  // it has this object
-  const std::weak_ptr<ServiceContext> shared_context_;
+  Routing& routing_;  // it has this object
   const std::shared_ptr<IoLane> lane_;
   std::atomic<bool> wants_keys_{false};
   std::atomic<bool> is_departing_{false};

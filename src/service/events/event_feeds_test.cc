@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "routing/peer_questions.h"
+#include "events/event_pages.h"
 #include "test_node.h"
 
 namespace seshat {
@@ -96,8 +96,7 @@ class RemoteShardTest : public ::testing::Test {
   void Carry(std::uint64_t from, TestTransport::PendingCall call) {
     ++calls_;
     const std::uint64_t to = call.to.value();
-    const bool is_poll = IsPeerQuestion(call.request) &&
-                         std::holds_alternative<EventPoll>(DecodeQuestion(call.request));
+    const bool is_poll = std::holds_alternative<EventPoll>(DecodePeerRequest(call.request).value());
     const auto is_lost = [=, this] {
       return cut_off_.contains(from) || cut_off_.contains(to) || (is_poll && loses_polls_);
     };

@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "routing/peer_questions.h"
+#include "events/event_pages.h"
 #include "routing/router.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"

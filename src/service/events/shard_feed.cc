@@ -6,9 +6,6 @@
 #include <utility>
 
 #include "clients/keyspace_events.h"
-#include "events/event_feeds.h"
-#include "routing/node_survey.h"
-#include "service_context.h"
 
 namespace seshat {
 namespace {
@@ -17,42 +14,42 @@ namespace {
 constexpr Duration kPatienceWithPoll = std::chrono::seconds(2);
 constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
 
-void InvalidateAllKeys(ServiceContext& context) {
-  context.tracking.OnChanges({{{.is_flush = true}}});
+void InvalidateAllKeys(Routing& routing) {
+  routing.clients.tracking.OnChanges({{{.is_flush = true}}});
 }
 
 }  // namespace
 
-ShardFeed::ShardFeed(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane,
+ShardFeed::ShardFeed(const std::shared_ptr<Routing>& routing, std::shared_ptr<IoLane> lane,
                      GroupId group, Interest interest)
-    : context_(context),
+    : routing_(routing),
       group_(group),
-      blocked_(std::make_shared<BlockedClients>(context, std::move(lane), group)),
+      blocked_(std::make_shared<BlockedClients>(routing, std::move(lane), group)),
       interest_(interest),
       wanted_(interest) {}
 
-void ShardFeed::Follow(ServiceContext& context, const ShardRoute& route, Interest wanted) {
+void ShardFeed::Follow(Routing& routing, const ShardRoute& route, Interest wanted) {
   MutexLock lock(mutex_);
-  ReleaseWriters(context);
+  ReleaseWriters(routing);
   wanted_ = wanted;
   interest_ = std::min(interest_, wanted);
   others_ = route.replicas;
-  std::erase(others_, context.options.node);
+  std::erase(others_, routing.env.options.node);
   if (group_ == kFirstDataGroup) others_.clear();  // every node has it, or is about to
 
-  if (local_ != nullptr) Deliver(context, local_->events.Read(delivered_));
-  if (!HasCurrentReplica(route, context.options.node)) {
+  if (local_ != nullptr) Deliver(routing, local_->events.Read(delivered_));
+  if (!HasCurrentReplica(route, routing.env.options.node)) {
     local_ = nullptr;
   } else if (local_ != route.replica.info) {
     // A replica that began with a snapshot lacks events which the others still have.
     const EventPage page = route.replica.info->events.Read(delivered_);
     const bool has_gap = interest_ == Interest::kKeys ? page.lacks_keys : !!page.lost_through;
     local_ = has_gap && IsWanted() && !others_.empty() ? nullptr : route.replica.info;
-    if (local_ != nullptr) Deliver(context, page);
+    if (local_ != nullptr) Deliver(routing, page);
   }
   if (local_ == nullptr) return;
   // The poll that was to begin with changes of keys has not come back.
-  if (polled_ == Interest::kKeys && interest_ < Interest::kKeys) InvalidateAllKeys(context);
+  if (polled_ == Interest::kKeys && interest_ < Interest::kKeys) InvalidateAllKeys(routing);
   polled_.reset();
   interest_ = wanted;
 }
@@ -67,9 +64,9 @@ Interest ShardFeed::interest() const {
 }
 
 void ShardFeed::Poll() {
-  const std::shared_ptr<ServiceContext> context = context_.lock();
-  if (context == nullptr) return;
-  EventPoll poll{.group = group_, .first_session = context->options.first_session};
+  const std::shared_ptr<Routing> routing = routing_.lock();
+  if (routing == nullptr) return;
+  EventPoll poll{.group = group_, .first_session = routing->env.options.first_session};
   NodeId source;
   std::uint64_t number = 0;
   {
@@ -83,9 +80,8 @@ void ShardFeed::Poll() {
     poll.interest = interest_;
     poll.next_interest = wanted_;
   }
-  context->ports.transport->Call(
-      source, CallKind::kForward, EncodeQuestion(poll),
-      context->ports.clock->Now() + kPatienceWithPoll,
+  routing->env.ports.transport->Call(
+      source, CallKind::kForward, EncodePeerRequest(poll), routing->env.Now() + kPatienceWithPoll,
       [weak = weak_from_this(), number](const Result<std::string>& bytes) {
         const std::shared_ptr<ShardFeed> self = weak.lock();
         if (self != nullptr) self->OnPage(number, bytes ? DecodePage(*bytes) : std::nullopt);
@@ -93,32 +89,32 @@ void ShardFeed::Poll() {
 }
 
 void ShardFeed::OnPage(std::uint64_t number, const std::optional<PolledPage>& polled) {
-  const std::shared_ptr<ServiceContext> context = context_.lock();
-  if (context == nullptr) return;
+  const std::shared_ptr<Routing> routing = routing_.lock();
+  if (routing == nullptr) return;
   {
     MutexLock lock(mutex_);
     if (!polled_ || number != last_poll_) return;
     const Interest next_interest = std::min(*polled_, wanted_);
     polled_.reset();
-    if (polled) Deliver(*context, polled->page);
+    if (polled) Deliver(*routing, polled->page);
     // The leader has events first. A replica that knows none may be cut off.
     const NodeId leader = polled ? polled->leader : kNoNode;
-    if (leader != kNoNode && leader != source_ && leader != context->options.node) {
+    if (leader != kNoNode && leader != source_ && leader != routing->env.options.node) {
       source_ = leader;
     } else {
       if (leader == kNoNode) ChooseNextSource();
       if (polled && !polled->page.has_more && next_interest > interest_) {
         interest_ = next_interest;
         // Usually nobody tracks yet, but CLIENT TRACKING does not wait for ever.
-        if (interest_ == Interest::kKeys) InvalidateAllKeys(*context);
+        if (interest_ == Interest::kKeys) InvalidateAllKeys(*routing);
       }
     }
   }
   if (polled) return Poll();
-  context->ports.background->PostAt(context->ports.clock->Now() + kPauseAfterFailedPoll,
-                                    [weak = weak_from_this()] {
-                                      if (const auto self = weak.lock()) self->Poll();
-                                    });
+  routing->env.ports.background->PostAt(routing->env.Now() + kPauseAfterFailedPoll,
+                                        [weak = weak_from_this()] {
+                                          if (const auto self = weak.lock()) self->Poll();
+                                        });
 }
 
 void ShardFeed::ChooseNextSource() {
@@ -127,76 +123,73 @@ void ShardFeed::ChooseNextSource() {
   source_ = next == others_.end() ? others_.front() : *next;
 }
 
-void ShardFeed::Deliver(ServiceContext& context, const EventPage& page) {
+void ShardFeed::Deliver(Routing& routing, const EventPage& page) {
   for (const auto& events : page.entries) {
-    if (!events->users.empty()) context.users.Change(events->users);
+    if (!events->users.empty()) routing.clients.users.Change(events->users);
     for (const PublishedMessage& message : events->messages) {
       if (message.is_for_shard) {
-        context.subscriptions.PublishToShard(message.channel, message.text);
+        routing.clients.subscriptions.PublishToShard(message.channel, message.text);
       } else {
-        context.subscriptions.Publish(message.channel, message.text);
+        routing.clients.subscriptions.Publish(message.channel, message.text);
       }
     }
     blocked_->OnServed(events->served);
-    context.tracking.OnScriptsThatRead(events->reading_scripts);
-    context.tracking.OnChanges(events->changes);
+    routing.clients.tracking.OnScriptsThatRead(events->reading_scripts);
+    routing.clients.tracking.OnChanges(events->changes);
     // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
-    if (context.options.reads_are_stale &&
+    if (routing.env.options.reads_are_stale &&
         std::ranges::any_of(events->changes, &KeyChange::is_repeated)) {
-      InvalidateAllKeys(context);
+      InvalidateAllKeys(routing);
     }
-    PublishKeyEvents(events->changes, context.settings.keyspace_events.load(),
-                     context.subscriptions);
+    PublishKeyEvents(events->changes, routing.env.settings.keyspace_events.load(),
+                     routing.clients.subscriptions);
   }
   if (page.lost_through) blocked_->OnRepliesLost(*page.lost_through);
-  if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys(context);
+  if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys(routing);
   delivered_ = page.through;
-  ReleaseWriters(context);
+  ReleaseWriters(routing);
 }
 
-void ShardFeed::AwaitChanges(ServiceContext& context, LogIndex through,
-                             UniqueFunction<void()> done) {
+void ShardFeed::AwaitChanges(Routing& routing, LogIndex through, UniqueFunction<void()> done) {
   {
     MutexLock lock(mutex_);
     if (local_ == nullptr) {
-      writers_.push_back(
-          {through, context.ports.clock->Now() + kWaitForChangesMax, std::move(done)});
-      return ReleaseWriters(context);
+      writers_.push_back({through, routing.env.Now() + kWaitForChangesMax, std::move(done)});
+      return ReleaseWriters(routing);
     }
   }
-  context.router.CatchUp(group_, [done = std::move(done)](const Status&) mutable { done(); });
+  routing.router.CatchUp(group_, [done = std::move(done)](const Status&) mutable { done(); });
 }
 
-void ShardFeed::ReleaseWriters(ServiceContext& context) {
-  while (!writers_.empty() && (writers_.front().through <= delivered_ ||
-                               writers_.front().until <= context.ports.clock->Now())) {
+void ShardFeed::ReleaseWriters(Routing& routing) {
+  while (!writers_.empty() &&
+         (writers_.front().through <= delivered_ || writers_.front().until <= routing.env.Now())) {
     writers_.front().done();
     writers_.pop_front();
   }
 }
 
-void ShardFeed::OnPoll(ServiceContext& context, NodeId from, const EventPoll& poll,
-                       HeldPolls::Send send) {
-  polls_.Add(from, poll, context.ports.clock->Now(), std::move(send));
-  AnswerPolls(context);
+void ShardFeed::OnPoll(Routing& routing, NodeId from, const EventPoll& poll, HeldPolls::Send send) {
+  polls_.Add(from, poll, routing.env.Now(), std::move(send));
+  AnswerPolls(routing);
 }
 
-void ShardFeed::AnswerPolls(ServiceContext& context) {
+void ShardFeed::AnswerPolls(Routing& routing) {
   if (polls_.empty()) return;
-  polls_.Answer(context.router.FindReplica(group_), context.ports.clock->Now());
+  polls_.Answer(routing.router.FindReplica(group_), routing.env.Now());
 }
 
 void ShardFeed::OnEvents() {
-  const std::shared_ptr<ServiceContext> context = context_.lock();
-  if (context == nullptr) return;
-  AnswerPolls(*context);
+  const std::shared_ptr<Routing> routing = routing_.lock();
+  if (routing == nullptr) return;
+  AnswerPolls(*routing);
   MutexLock lock(mutex_);
-  if (local_ != nullptr) Deliver(*context, local_->events.Read(delivered_));
+  if (local_ != nullptr) Deliver(*routing, local_->events.Read(delivered_));
 }
 
 void ShardFeed::OnStateReplaced() {
   OnEvents();
-  if (const auto context = context_.lock()) context->ReadUsers(group_);
+  if (const auto routing = routing_.lock()) routing->clients.ReadUsers(group_);
 }
 
 void ShardFeed::OnNewTerm() {

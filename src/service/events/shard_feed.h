@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "events/blocked_clients.h"
+#include "events/event_pages.h"
 #include "events/held_polls.h"
-#include "routing/peer_questions.h"
 #include "routing/router.h"
 #include "seshat/base/mutex.h"
 #include "seshat/replica/event_log.h"
@@ -22,24 +22,23 @@ namespace seshat {
 class ShardFeed final : public ClientEventListener, public std::enable_shared_from_this<ShardFeed> {
  public:
   // `interest`: what clients want of the shard from its first entry on.
-  ShardFeed(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane,
-            GroupId group, Interest interest);
+  ShardFeed(const std::shared_ptr<Routing>& routing, std::shared_ptr<IoLane> lane, GroupId group,
+            Interest interest);
 
   // Tells where the shard is, and what clients want from now on. Call Poll next.
   // Pre: for kKeys, this node's replica records changes of keys.
-  void Follow(ServiceContext& context, const ShardRoute& route, Interest wanted)
-      SESHAT_EXCLUDES(mutex_);
+  void Follow(Routing& routing, const ShardRoute& route, Interest wanted) SESHAT_EXCLUDES(mutex_);
   // Asks another node, if that is needed and no such poll is on its way.
   void Poll() SESHAT_EXCLUDES(mutex_);
   // No event of this kind that happens from now on is missed.
   Interest interest() const SESHAT_EXCLUDES(mutex_);
   // As EventFeeds::AwaitChanges.
-  void AwaitChanges(ServiceContext& context, LogIndex through, UniqueFunction<void()> done)
+  void AwaitChanges(Routing& routing, LogIndex through, UniqueFunction<void()> done)
       SESHAT_EXCLUDES(mutex_);
 
   // The other end: a node polls this node's replica.
-  void OnPoll(ServiceContext& context, NodeId from, const EventPoll& poll, HeldPolls::Send send);
-  void AnswerPolls(ServiceContext& context);
+  void OnPoll(Routing& routing, NodeId from, const EventPoll& poll, HeldPolls::Send send);
+  void AnswerPolls(Routing& routing);
 
   const std::shared_ptr<BlockedClients>& blocked() const { return blocked_; }
 
@@ -54,14 +53,14 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
     UniqueFunction<void()> done;
   };
 
-  void ReleaseWriters(ServiceContext& context) SESHAT_REQUIRES(mutex_);
+  void ReleaseWriters(Routing& routing) SESHAT_REQUIRES(mutex_);
   bool IsWanted() const SESHAT_REQUIRES(mutex_);
   void OnPage(std::uint64_t number, const std::optional<PolledPage>& polled)
       SESHAT_EXCLUDES(mutex_);
   void ChooseNextSource() SESHAT_REQUIRES(mutex_);
-  void Deliver(ServiceContext& context, const EventPage& page) SESHAT_REQUIRES(mutex_);
+  void Deliver(Routing& routing, const EventPage& page) SESHAT_REQUIRES(mutex_);
 
-  const std::weak_ptr<ServiceContext> context_;  // it has this object
+  const std::weak_ptr<Routing> routing_;  // it has this object
   const GroupId group_;
   const std::shared_ptr<BlockedClients> blocked_;
   HeldPolls polls_;

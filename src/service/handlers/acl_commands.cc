@@ -34,13 +34,14 @@ Reply WhoAmI(Session& session, Arguments /*arguments*/) {
 
 Reply ListNames(Session& session, Arguments /*arguments*/) {
   std::vector<Reply> names;
-  for (const auto& user : session.context->users.All()) names.push_back(Reply::Bulk(user->name));
+  for (const auto& user : session.node->clients.users.All())
+    names.push_back(Reply::Bulk(user->name));
   return Reply::Array(std::move(names));
 }
 
 Reply List(Session& session, Arguments /*arguments*/) {
   std::vector<Reply> lines;
-  for (const auto& user : session.context->users.All()) {
+  for (const auto& user : session.node->clients.users.All()) {
     lines.push_back(Reply::Bulk(fmt::format("user {} {}", user->name, user->rules()->ToText())));
   }
   return Reply::Array(std::move(lines));
@@ -53,7 +54,7 @@ std::vector<Reply> FieldsOf(const Selector& selector) {
 }
 
 Reply GetUser(Session& session, Arguments arguments) {
-  const std::shared_ptr<const User> user = session.context->users.Find(arguments[2]);
+  const std::shared_ptr<const User> user = session.node->clients.users.Find(arguments[2]);
   if (user == nullptr) return Reply::Null();
   const std::shared_ptr<const UserRules> rules = user->rules();
   std::vector<Reply> flags;
@@ -101,7 +102,7 @@ Reply MakePassword(Session& /*session*/, Arguments arguments) {
 // ACL LOG [count | RESET]
 Reply Log(Session& session, Arguments arguments) {
   constexpr std::int64_t kUsual = 10;
-  AccessLog& log = session.context->access_log;
+  AccessLog& log = session.node->clients.access_log;
   if (arguments.size() > 3) return WrongSubcommand(arguments);
   if (arguments.size() == 3 && EqualsIgnoringCase(arguments[2], "reset")) {
     log.Clear();
@@ -110,7 +111,7 @@ Reply Log(Session& session, Arguments arguments) {
   const std::optional<std::int64_t> count =
       arguments.size() == 3 ? ParseInteger(arguments[2]) : kUsual;
   if (!count) return NotAnInteger();
-  const UnixMillis now = session.context->ports.clock->WallNow();
+  const UnixMillis now = session.node->env.ports.clock->WallNow();
   std::vector<Reply> entries;
   for (RefusedAccess& refused :
        log.Newest(static_cast<std::size_t>(std::max(*count, std::int64_t{0})))) {
@@ -129,7 +130,7 @@ Reply Log(Session& session, Arguments arguments) {
 
 // ACL DRYRUN user command [argument ...]
 Reply DryRun(Session& session, Arguments arguments) {
-  const std::shared_ptr<const User> user = session.context->users.Find(arguments[2]);
+  const std::shared_ptr<const User> user = session.node->clients.users.Find(arguments[2]);
   if (user == nullptr) {
     return ErrorQuoting(fmt::format("ERR User '{}' not found", QuotableText(arguments[2])));
   }
@@ -159,6 +160,11 @@ Reply HasNoFile(Session& /*session*/, Arguments /*arguments*/) {
       "configuration file set) in order to store users in the Redis configuration.");
 }
 
+std::string EncodeWithoutPasswords(const Session& /*session*/, int database, Arguments arguments) {
+  const std::vector<std::string> hashed = WithoutPasswords(arguments);
+  return EncodeClientCommand(database, std::vector<std::string_view>(hashed.begin(), hashed.end()));
+}
+
 }  // namespace
 
 std::span<const CommandSpec> AclCommands() {
@@ -168,19 +174,24 @@ std::span<const CommandSpec> AclCommands() {
   constexpr auto kChanges = kAdmin | CommandFlag::kRunsScripts | CommandFlag::kAlone;
 
   static constexpr CommandSpec kAcl[] = {
-      {"acl|cat", -2, kAnyTime, {}, {}, nullptr, Categories},
-      {"acl|deluser", -3, kChanges},
-      {"acl|dryrun", -4, kAdmin, {}, {}, nullptr, DryRun},
-      {"acl|genpass", -2, kAnyTime, {}, {}, nullptr, MakePassword},
-      {"acl|getuser", 3, kAdmin, {}, {}, nullptr, GetUser},
-      {"acl|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, {}, nullptr, TellHelp},
-      {"acl|list", 2, kAdmin, {}, {}, nullptr, List},
-      {"acl|load", 2, kAdmin, {}, {}, nullptr, HasNoFile},
-      {"acl|log", -2, kAdmin, {}, {}, nullptr, Log},
-      {"acl|save", 2, kAdmin, {}, {}, nullptr, HasNoFile},
-      {"acl|setuser", -3, kChanges},
-      {"acl|users", 2, kAdmin, {}, {}, nullptr, ListNames},
-      {"acl|whoami", 2, kAnyTime, {}, {}, nullptr, WhoAmI},
+      NodeCommand("acl|cat", -2, kAnyTime, {}, Categories),
+      NodeCommand("acl|deluser", -3, kChanges, {}, nullptr,
+                  {.changes_users = true, .before_log = &ScriptRunner::DeleteUsers}),
+      NodeCommand("acl|dryrun", -4, kAdmin, {}, DryRun, {.is_secret = SecretFrom<4>}),
+      NodeCommand("acl|genpass", -2, kAnyTime, {}, MakePassword),
+      NodeCommand("acl|getuser", 3, kAdmin, {}, GetUser),
+      NodeCommand("acl|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("acl|list", 2, kAdmin, {}, List),
+      NodeCommand("acl|load", 2, kAdmin, {}, HasNoFile),
+      NodeCommand("acl|log", -2, kAdmin, {}, Log),
+      NodeCommand("acl|save", 2, kAdmin, {}, HasNoFile),
+      NodeCommand("acl|setuser", -3, kChanges, {}, nullptr,
+                  {.changes_users = true,
+                   .is_secret = SecretFrom<2>,
+                   .encode = EncodeWithoutPasswords,
+                   .before_log = &ScriptRunner::SetUser}),
+      NodeCommand("acl|users", 2, kAdmin, {}, ListNames),
+      NodeCommand("acl|whoami", 2, kAnyTime, {}, WhoAmI),
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "acl", .arity = -2, .subcommands = kAcl},

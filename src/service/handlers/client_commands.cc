@@ -12,9 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "clients/idempotency_ids.h"
 #include "connection/session.h"
-#include "events/event_feeds.h"
+#include "handlers/idempotency_ids.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
@@ -55,7 +54,7 @@ std::size_t RequestBytes(Arguments arguments) {
 
 Reply ClientLines(const std::vector<std::shared_ptr<const ClientRecord>>& records,
                   const Session& session, Arguments arguments) {
-  const MonotonicTime now = session.context->ports.clock->Now();
+  const MonotonicTime now = session.node->env.Now();
   std::string lines;
   for (const auto& record : records) {
     lines += ClientInfoLine(*record, record == session.record ? RequestBytes(arguments) : 0, now);
@@ -81,7 +80,7 @@ Reply UnknownType(std::string_view type) {
 
 // CLIENT LIST [TYPE normal|master|replica|pubsub] [ID client-id ...]
 Reply ClientList(Session& session, Arguments arguments) {
-  std::vector<std::shared_ptr<const ClientRecord>> records = session.context->clients.All();
+  std::vector<std::shared_ptr<const ClientRecord>> records = session.node->clients.registry.All();
   if (arguments.size() == 2) return ClientLines(records, session, arguments);
   if (arguments.size() == 4 && EqualsIgnoringCase(arguments[2], "TYPE")) {
     const std::string_view type = arguments[3];
@@ -107,7 +106,7 @@ Reply ClientList(Session& session, Arguments arguments) {
 std::size_t KillClients(Session& session, bool skips_itself,
                         const std::function<bool(const ClientRecord&)>& is_meant) {
   std::size_t killed = 0;
-  for (const auto& record : session.context->clients.All()) {
+  for (const auto& record : session.node->clients.registry.All()) {
     const bool is_own = record == session.record;
     if ((is_own && skips_itself) || !is_meant(*record)) continue;
     ++killed;
@@ -149,7 +148,7 @@ Reply ClientKill(Session& session, Arguments arguments) {
       filters.emplace_back(
           [=](const ClientRecord& record) { return record.address.local == value; });
     } else if (EqualsIgnoringCase(filter, "user")) {
-      if (session.context->users.Find(value) == nullptr) {
+      if (session.node->clients.users.Find(value) == nullptr) {
         return ErrorQuoting(fmt::format("ERR No such user '{}'", QuotableText(value)));
       }
       filters.emplace_back([=](const ClientRecord& record) {
@@ -179,7 +178,7 @@ Reply ClientUnblock(Session& session, Arguments arguments) {
   }
   const std::optional<std::int64_t> id = ParseInteger(arguments[2]);
   if (!id) return NotAnInteger();
-  for (const auto& record : session.context->clients.All()) {
+  for (const auto& record : session.node->clients.registry.All()) {
     if (record->id != static_cast<std::uint64_t>(*id) ||
         !record->is_waiting.load(std::memory_order_relaxed)) {
       continue;
@@ -241,15 +240,15 @@ Reply ClientPause(Session& session, Arguments arguments) {
   if (!timeout_ms) return Reply::Error("ERR timeout is not an integer or out of range");
   if (*timeout_ms < 0) return Reply::Error("ERR timeout is negative");
   constexpr std::int64_t kLongest = std::int64_t{100} * 365 * 24 * 3600 * 1000;
-  session.context->pause.Begin(session.context->ports.clock->Now(),
-                               std::chrono::milliseconds(std::min(*timeout_ms, kLongest)),
-                               only_writes);
+  session.node->clients.pause.Begin(session.node->env.Now(),
+                                    std::chrono::milliseconds(std::min(*timeout_ms, kLongest)),
+                                    only_writes);
   return Reply::Ok();
 }
 
 Reply ClientUnpause(Session& session, Arguments /*arguments*/) {
-  session.context->pause.End();
-  for (const auto& record : session.context->clients.All()) record->Give(ClientOrder::kGoOn);
+  session.node->clients.pause.End();
+  for (const auto& record : session.node->clients.registry.All()) record->Give(ClientOrder::kGoOn);
   return Reply::Ok();
 }
 
@@ -345,10 +344,10 @@ std::expected<TrackingWords, Reply> ReadTrackingWords(const ClientRegistry& clie
 Reply ClientTracking(Session& session, Arguments arguments) {
   const bool is_on = EqualsIgnoringCase(arguments[2], "on");
   if (!is_on && !EqualsIgnoringCase(arguments[2], "off")) return SyntaxError();
-  auto words = ReadTrackingWords(session.context->clients, arguments.subspan(3));
+  auto words = ReadTrackingWords(session.node->clients.registry, arguments.subspan(3));
   if (!words) return words.error();
   if (!is_on) {
-    EndTracking(session);
+    session.EndTracking();
     return Reply::Ok();
   }
   TrackingOptions& options = words->options;
@@ -372,8 +371,8 @@ Reply ClientTracking(Session& session, Arguments arguments) {
     if (options.prefixes.empty()) options.prefixes.insert("");
   }
   session.tracking = options;
-  session.context->tracking.Begin(session.record->id, std::move(options));
-  session.context->feeds->Refresh();
+  session.node->clients.tracking.Begin(session.record->id, std::move(options));
+  session.node->feeds.Refresh();
   return Reply::Ok();
 }
 
@@ -417,7 +416,7 @@ Reply ClientTrackingInfo(Session& session, Arguments /*arguments*/) {
   std::vector<Reply> flags;
   std::vector<Reply> prefixes;
   bool is_broken = false;
-  if (const auto options = session.context->tracking.Find(session.record->id, is_broken)) {
+  if (const auto options = session.node->clients.tracking.Find(session.record->id, is_broken)) {
     flags.push_back(Reply::Bulk("on"));
     if (options->broadcasts) flags.push_back(Reply::Bulk("bcast"));
     if (options->choice == Choice::kOptIn) flags.push_back(Reply::Bulk("optin"));
@@ -437,6 +436,40 @@ Reply ClientTrackingInfo(Session& session, Arguments /*arguments*/) {
                      Reply::Array(std::move(prefixes))});
 }
 
+// CLIENT IDEMPOTENCY id number. With BEGIN it goes to shard 1 instead.
+std::optional<Reply> SetRetry(Session& session, Arguments arguments) {
+  if (arguments.size() == 3 && EqualsIgnoringCase(arguments[2], "begin")) return std::nullopt;
+  if (arguments.size() != 4) return SyntaxError();
+  const std::optional<std::int64_t> id = ParseInteger(arguments[2]);
+  const std::optional<std::int64_t> number = ParseInteger(arguments[3]);
+  if (!id || !number || *id < 1 || *number < 1) {
+    return Reply::Error(
+        "ERR CLIENT IDEMPOTENCY takes BEGIN, or an id that BEGIN gave and a number from 1 on");
+  }
+  session.retry = {SessionOfId(session.user->name, static_cast<std::uint64_t>(*id)),
+                   static_cast<std::uint64_t>(*number)};
+  return Reply::Ok();
+}
+
+std::string EncodeBegin(const Session& session, int database, Arguments /*arguments*/) {
+  const std::vector<std::string> begin = BeginSessionCommand(session.node->env, session.user->name);
+  return EncodeClientCommand(database, std::vector<std::string_view>(begin.begin(), begin.end()));
+}
+
+bool IsSessionId(Arguments arguments, std::size_t position) {
+  return position == 2 && arguments.size() > 3;
+}
+
+Interest InterestOfTracking(const Session& /*session*/, Arguments arguments) {
+  return EqualsIgnoringCase(arguments[2], "on") ? Interest::kKeys : Interest::kReplies;
+}
+
+constexpr CommandSpec ClientCommand(std::string_view full_name, int arity, CommandFlag flags,
+                                    SessionFunction serve, NodePolicy policy = {}) {
+  policy.keeps_caching = true;
+  return NodeCommand(full_name, arity, flags, AclCategory::kConnection, serve, policy);
+}
+
 }  // namespace
 
 Reply SetClientName(std::string_view name, Session& session) {
@@ -447,56 +480,35 @@ Reply SetClientName(std::string_view name, Session& session) {
   return Reply::Ok();
 }
 
-std::expected<CommandNumber, Reply> ReadRetry(std::string_view user, Arguments words) {
-  if (words.size() != 2) return std::unexpected(SyntaxError());
-  const std::optional<std::int64_t> id = ParseInteger(words[0]);
-  const std::optional<std::int64_t> number = ParseInteger(words[1]);
-  if (!id || !number || *id < 1 || *number < 1) {
-    return std::unexpected(
-        Reply::Error("ERR CLIENT IDEMPOTENCY takes BEGIN, or an id that BEGIN gave and a number "
-                     "from 1 on"));
-  }
-  return CommandNumber{SessionOfId(user, static_cast<std::uint64_t>(*id)),
-                       static_cast<std::uint64_t>(*number)};
-}
-
-void EndTracking(Session& session) {
-  if (!session.tracking) return;
-  session.tracking.reset();
-  session.caching_is_said = false;
-  session.context->tracking.End(session.record->id);
-  session.context->feeds->Refresh();
-}
-
 std::span<const CommandSpec> ClientCommands() {
   constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kClient = kAnyTime | CommandFlag::kNoScript;
   constexpr auto kAdmin = kClient | CommandFlag::kAdmin;
   // They change what the commands behind them do.
   constexpr auto kOrdered = kClient | CommandFlag::kAlone;
-  constexpr auto kConnection = AclCategory::kConnection;
 
   static constexpr CommandSpec kClientCommands[] = {
-      {"client|caching", 3, kOrdered, kConnection, {}, nullptr, ClientCaching},
-      {"client|getname", 2, kClient, kConnection, {}, nullptr, ClientGetName},
-      {"client|getredir", 2, kClient, kConnection, {}, nullptr, ClientGetRedirection},
-      {"client|help", 2, kAnyTime, kConnection, {}, nullptr, TellHelp},
-      {"client|id", 2, kClient, kConnection, {}, nullptr, ClientId},
-      // What it does is the connection's (client_connection.cc).
-      {"client|idempotency", -3, kOrdered | CommandFlag::kNoMulti, kConnection},
-      {"client|info", 2, kClient, kConnection, {}, nullptr, ClientInfo},
-      {"client|kill", -3, kAdmin, kConnection, {}, nullptr, ClientKill},
-      {"client|list", -2, kAdmin, kConnection, {}, nullptr, ClientList},
-      {"client|no-evict", 3, kAdmin, kConnection, {}, nullptr, ClientNoEvict},
-      {"client|pause", -3, kAdmin | CommandFlag::kAlone, kConnection, {}, nullptr, ClientPause},
-      {"client|redirect", 3, kClient, kConnection, {}, nullptr, ClientRedirect},
-      {"client|reply", 3, kOrdered, kConnection, {}, nullptr, ClientReply},
-      {"client|setinfo", 4, kClient, kConnection, {}, nullptr, ClientSetInfo},
-      {"client|setname", 3, kClient, kConnection, {}, nullptr, ClientSetName},
-      {"client|tracking", -3, kOrdered, kConnection, {}, nullptr, ClientTracking},
-      {"client|trackinginfo", 2, kClient, kConnection, {}, nullptr, ClientTrackingInfo},
-      {"client|unblock", -3, kAdmin, kConnection, {}, nullptr, ClientUnblock},
-      {"client|unpause", 2, kAdmin, kConnection, {}, nullptr, ClientUnpause},
+      ClientCommand("client|caching", 3, kOrdered, ClientCaching),
+      ClientCommand("client|getname", 2, kClient, ClientGetName),
+      ClientCommand("client|getredir", 2, kClient, ClientGetRedirection),
+      ClientCommand("client|help", 2, kAnyTime, TellHelp),
+      ClientCommand("client|id", 2, kClient, ClientId),
+      ClientCommand("client|idempotency", -3, kOrdered | CommandFlag::kNoMulti, nullptr,
+                    {.is_secret = IsSessionId, .answer_locally = SetRetry, .encode = EncodeBegin}),
+      ClientCommand("client|info", 2, kClient, ClientInfo),
+      ClientCommand("client|kill", -3, kAdmin, ClientKill),
+      ClientCommand("client|list", -2, kAdmin, ClientList),
+      ClientCommand("client|no-evict", 3, kAdmin, ClientNoEvict),
+      ClientCommand("client|pause", -3, kAdmin | CommandFlag::kAlone, ClientPause),
+      ClientCommand("client|redirect", 3, kClient, ClientRedirect),
+      ClientCommand("client|reply", 3, kOrdered, ClientReply),
+      ClientCommand("client|setinfo", 4, kClient, ClientSetInfo),
+      ClientCommand("client|setname", 3, kClient, ClientSetName),
+      ClientCommand("client|tracking", -3, kOrdered, ClientTracking,
+                    {.listens_to = InterestOfTracking}),
+      ClientCommand("client|trackinginfo", 2, kClient, ClientTrackingInfo),
+      ClientCommand("client|unblock", -3, kAdmin, ClientUnblock),
+      ClientCommand("client|unpause", 2, kAdmin, ClientUnpause, {.ignores_pause = true}),
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "client", .arity = -2, .subcommands = kClientCommands},

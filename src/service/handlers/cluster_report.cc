@@ -11,7 +11,6 @@
 
 #include "connection/session.h"
 #include "handlers/node_commands.h"
-#include "routing/node_survey.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/host_port.h"
 #include "seshat/keyspace/error_replies.h"
@@ -36,27 +35,27 @@ struct ClusterPicture {
   bool healthy = false;          // every slot has a leader
 };
 
-ClusterPicture TakePicture(ServiceContext& context) {
-  ClusterPicture picture{.table = context.router.Table(), .shards = {}, .healthy = true};
+ClusterPicture TakePicture(Subsystems& node) {
+  ClusterPicture picture{.table = node.routing->router.Table(), .shards = {}, .healthy = true};
   const ClusterState& state = picture.table->state();
   std::uint32_t slots = 0;
-  const NodeSurvey& survey = *context.survey;
+  const LeaderDirectory& leaders = node.routing->leaders;
   for (const ClusterMember& member : state.members) {
-    if (state.shards.size() > 1 && survey.IsSilent(member.id)) picture.silent.insert(member.id);
+    if (state.shards.size() > 1 && leaders.IsSilent(member.id)) picture.silent.insert(member.id);
   }
   for (const ShardPlacement& placement : state.shards) {
     if (placement.slots.empty()) continue;
     ShardPicture shard;
     shard.placement = &placement;
     const ShardRoute& route = *picture.table->FindGroup(placement.group);
-    shard.leader = survey.LeaderOf(route, context.options.node);
-    shard.term = survey.TermOf(route, context.options.node).value();
+    shard.leader = leaders.LeaderForClients(route);
+    shard.term = leaders.TermOf(route).value();
     picture.healthy = picture.healthy && shard.leader != kNoNode;
     // Clients want a master for every slot. While there is no leader, any node takes their
     // commands and keeps them until there is one.
     NodeId master = shard.leader;
     if (state.FindMember(master) == nullptr || picture.silent.contains(master)) {
-      master = context.options.node;
+      master = node.env.options.node;
     }
     shard.master = state.FindMember(master);
     for (NodeId replica : placement.replicas) {
@@ -242,22 +241,22 @@ Reply KeySlot(Session& /*session*/, Arguments arguments) {
 }
 
 Reply MyId(Session& session, Arguments /*arguments*/) {
-  const ServiceContext& context = *session.context;
-  return Reply::Bulk(
-      ClusterNodeName(session.context->router.Table()->state().cluster_id, context.options.node));
+  const Subsystems& node = *session.node;
+  return Reply::Bulk(ClusterNodeName(session.node->routing->router.Table()->state().cluster_id,
+                                     node.env.options.node));
 }
 
 template <Reply (*kReport)(const ClusterPicture&)>
 Reply Report(Session& session, Arguments /*arguments*/) {
-  return kReport(TakePicture(*session.context));
+  return kReport(TakePicture(*session.node));
 }
 
 Reply NodesCommand(Session& session, Arguments /*arguments*/) {
-  return Nodes(TakePicture(*session.context), session.context->options.node);
+  return Nodes(TakePicture(*session.node), session.node->env.options.node);
 }
 
 Reply ReplicasCommand(Session& session, Arguments arguments) {
-  return Replicas(TakePicture(*session.context), arguments[2], session.context->options.node);
+  return Replicas(TakePicture(*session.node), arguments[2], session.node->env.options.node);
 }
 
 }  // namespace
@@ -266,19 +265,21 @@ std::span<const CommandSpec> ClusterCommands() {
   constexpr auto kStale = CommandFlag::kStale;
   constexpr auto kAdmin = CommandFlag::kAdmin | CommandFlag::kStale;
 
+  constexpr NodePolicy kSurveys{.needs_survey = [](Arguments /*arguments*/) { return true; }};
+
   static const CommandSpec kClusterCommands[] = {
       *DataCommandTable().FindByFullName("cluster|countkeysinslot"),
-      {"cluster|failover", -2, kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kAsksLeader},
+      kClusterFailover,
       *DataCommandTable().FindByFullName("cluster|getkeysinslot"),
-      {"cluster|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, {}, nullptr, TellHelp},
-      {"cluster|info", 2, kStale, {}, {}, nullptr, Report<Info>},
-      {"cluster|keyslot", 3, kStale, {}, {}, nullptr, KeySlot},
-      {"cluster|myid", 2, kStale, {}, {}, nullptr, MyId},
-      {"cluster|nodes", 2, kStale, {}, {}, nullptr, NodesCommand},
-      {"cluster|replicas", 3, kAdmin, {}, {}, nullptr, ReplicasCommand},
-      {"cluster|shards", 2, kStale, {}, {}, nullptr, Report<Shards>},
-      {"cluster|slaves", 3, kAdmin, {}, {}, nullptr, ReplicasCommand},
-      {"cluster|slots", 2, kStale, {}, {}, nullptr, Report<Slots>},
+      NodeCommand("cluster|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("cluster|info", 2, kStale, {}, Report<Info>, kSurveys),
+      NodeCommand("cluster|keyslot", 3, kStale, {}, KeySlot),
+      NodeCommand("cluster|myid", 2, kStale, {}, MyId),
+      NodeCommand("cluster|nodes", 2, kStale, {}, NodesCommand, kSurveys),
+      NodeCommand("cluster|replicas", 3, kAdmin, {}, ReplicasCommand, kSurveys),
+      NodeCommand("cluster|shards", 2, kStale, {}, Report<Shards>, kSurveys),
+      NodeCommand("cluster|slaves", 3, kAdmin, {}, ReplicasCommand, kSurveys),
+      NodeCommand("cluster|slots", 2, kStale, {}, Report<Slots>, kSurveys),
   };
 
   static const CommandSpec kCommands[] = {

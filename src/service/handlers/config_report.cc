@@ -1,4 +1,5 @@
-#include "handlers/config_report.h"
+// CONFIG: Redis's parameters that clients and tools ask for, and this node's own.
+#include "handlers/node_reports.h"
 
 #include <fmt/format.h>
 
@@ -18,7 +19,6 @@
 #include <vector>
 
 #include "clients/keyspace_events.h"
-#include "events/event_feeds.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
@@ -121,9 +121,9 @@ std::string TextOf(const Setting& setting, std::uint64_t value) {
 
 // What Redis calls them, and what is true here: nothing is evicted, and every write is on the disks
 // of a majority.
-std::map<std::string, std::string> Parameters(const ServiceContext& context) {
-  const ServiceOptions& options = context.options;
-  const ReplicatedLimits limits = context.ports.cluster->Get()->limits;
+std::map<std::string, std::string> Parameters(const Subsystems& node) {
+  const ServiceOptions& options = node.env.options;
+  const ReplicatedLimits limits = node.env.Cluster()->limits;
   std::map<std::string, std::string> parameters{
       {"acl-pubsub-default", "resetchannels"},
       {"aclfile", ""},
@@ -139,7 +139,8 @@ std::map<std::string, std::string> Parameters(const ServiceContext& context) {
       {"maxmemory-policy", "noeviction"},
       {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
       {"protected-mode", options.protected_mode ? "yes" : "no"},
-      {"requirepass", context.users.default_user()->rules()->needs_no_password() ? "" : "(hidden)"},
+      {"requirepass",
+       node.clients.users.default_user()->rules()->needs_no_password() ? "" : "(hidden)"},
       {"slave-read-only", "no"},
       {"replica-read-only", "no"},
       {"replicaof", ""},
@@ -149,10 +150,10 @@ std::map<std::string, std::string> Parameters(const ServiceContext& context) {
       {"timeout", "0"},
   };
   for (const Setting& setting : kSettings) {
-    parameters.emplace(setting.name, TextOf(setting, (context.settings.*setting.value).load()));
+    parameters.emplace(setting.name, TextOf(setting, (node.env.settings.*setting.value).load()));
   }
   parameters.insert(std::begin(kWithoutEffect), std::end(kWithoutEffect));
-  const auto more = {context.settings.WithoutEffect(),
+  const auto more = {node.env.settings.WithoutEffect(),
                      std::map<std::string, std::string>(options.config_parameters.begin(),
                                                         options.config_parameters.end())};
   for (const auto& [name, value] : more | std::views::join)
@@ -233,10 +234,10 @@ std::expected<std::string, std::string_view> ParseLike(std::string_view usual,
   return std::to_string(*number);
 }
 
-bool IsCurrentPassword(const ServiceContext& context, std::string_view text) {
+bool IsCurrentPassword(const Subsystems& node, std::string_view text) {
   // The configuration file's [redis] table is read before the users are.
-  if (!context.users.IsLoaded()) return text == context.options.password;
-  const std::shared_ptr<const UserRules> rules = context.users.default_user()->rules();
+  if (!node.clients.users.IsLoaded()) return text == node.env.options.password;
+  const std::shared_ptr<const UserRules> rules = node.clients.users.default_user()->rules();
   return rules->needs_no_password() ? text.empty() : rules->Accepts(text);
 }
 
@@ -254,9 +255,10 @@ Reply SetFailed(std::string_view name, std::string_view why) {
 
 }  // namespace
 
-Reply ExecuteConfigGet(Arguments arguments, const ServiceContext& context) {
+Reply ConfigGet(Session& session, Arguments arguments) {
+  const Subsystems& node = *session.node;
   std::vector<Reply> found;
-  for (const auto& [name, value] : Parameters(context)) {
+  for (const auto& [name, value] : Parameters(node)) {
     for (std::string_view pattern : arguments.subspan(2)) {
       if (!MatchesGlob(pattern, name, LetterCase::kIgnored)) continue;
       found.push_back(Reply::Bulk(name));
@@ -267,9 +269,9 @@ Reply ExecuteConfigGet(Arguments arguments, const ServiceContext& context) {
   return Reply::Map(std::move(found));
 }
 
-Reply ExecuteConfigSet(Arguments arguments, ServiceContext& context) {
+Reply SetConfig(Subsystems& node, Arguments arguments) {
   if (arguments.size() % 2 != 0) return SyntaxError();
-  const std::map<std::string, std::string> parameters = Parameters(context);
+  const std::map<std::string, std::string> parameters = Parameters(node);
   std::set<std::string> names;
   std::vector<std::pair<std::string, std::string_view>> wanted;
   for (std::size_t i = 2; i < arguments.size(); i += 2) {
@@ -302,37 +304,39 @@ Reply ExecuteConfigSet(Arguments arguments, ServiceContext& context) {
       if (!value) return SetFailed(name, value.error());
       without_effect.emplace_back(name, *value);
       noted.emplace_back(name, text);
-    } else if (name == "requirepass" ? !IsCurrentPassword(context, text)
+    } else if (name == "requirepass" ? !IsCurrentPassword(node, text)
                                      : parameters.at(name) != text) {
       return SetFailed(name, WhyFixed(name));
     }
   }
-  context.settings.MeasureMemory();  // a new maxmemory holds for the next command
+  node.env.settings.MeasureMemory();  // a new maxmemory holds for the next command
   for (const auto& [setting, value] : changes) {
-    (context.settings.*setting->value).store(value, std::memory_order_relaxed);
-    if (setting->name == kLogLevel && context.ports.set_log_level) {
-      context.ports.set_log_level(kLogLevelsOfRedis.at(value));
+    (node.env.settings.*setting->value).store(value, std::memory_order_relaxed);
+    if (setting->name == kLogLevel && node.env.ports.set_log_level) {
+      node.env.ports.set_log_level(kLogLevelsOfRedis.at(value));
     }
-    if (setting->name == kMemoryMax && context.ports.set_memory_max) {
-      context.ports.set_memory_max(value);
+    if (setting->name == kMemoryMax && node.env.ports.set_memory_max) {
+      node.env.ports.set_memory_max(value);
     }
   }
-  for (auto& [name, value] : without_effect) context.settings.SetWithoutEffect(name, value);
-  for (const auto& [name, text] : noted) context.settings.NoteChange(name, text);
-  context.tracking.LimitKeys(context.settings.tracked_keys_max.load());
-  context.feeds->Refresh();
+  for (auto& [name, value] : without_effect) node.env.settings.SetWithoutEffect(name, value);
+  for (const auto& [name, text] : noted) node.env.settings.NoteChange(name, text);
+  node.clients.tracking.LimitKeys(node.env.settings.tracked_keys_max.load());
+  node.feeds.Refresh();
   return Reply::Ok();
 }
 
-void RewriteConfig(ServiceContext& context, SlowReply done) {
-  if (!context.ports.rewrite_config) {
-    return done(Reply::Error("ERR The server is running without a config file"));
-  }
-  context.ports.background->Post([&context, done = std::move(done)] {
-    const Status written = context.ports.rewrite_config(context.settings.Changes());
-    done(written ? Reply::Ok()
-                 : Reply::Error("ERR Rewriting config file: " + written.error().message()));
+Future<Reply> RewriteConfig(const AsyncCall& call) {
+  const Environment& env = call.node->env;
+  if (!env.ports.rewrite_config)
+    co_return Reply::Error("ERR The server is running without a config file");
+  const Future<Status> rewritten;
+  env.ports.background->Post([&env, done = call.calls.lane().Bind(PromiseOf(rewritten))]() mutable {
+    done(env.ports.rewrite_config(env.settings.Changes()));
   });
+  const Status status = co_await rewritten;
+  co_return status ? Reply::Ok()
+                   : Reply::Error("ERR Rewriting config file: " + status.error().message());
 }
 
 }  // namespace seshat

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "connection/permissions.h"
+#include "connection/admission.h"
 #include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
@@ -28,7 +28,7 @@ constexpr std::string_view kRedisVersion = "7.0.15";
 Reply Auth(Session& session, Arguments arguments) {
   if (arguments.size() > 3) return SyntaxError();
   if (arguments.size() == 2 &&
-      session.context->users.default_user()->rules()->needs_no_password()) {
+      session.node->clients.users.default_user()->rules()->needs_no_password()) {
     return Reply::Error(
         "ERR AUTH <password> called without any password configured for the default user. Are you "
         "sure your configuration is correct?");
@@ -90,7 +90,6 @@ Reply Hello(Session& session, Arguments arguments) {
   return HelloReply(session);
 }
 
-// The connection then resets the user (LoginGate::Reset).
 Reply Reset(Session& session, Arguments /*arguments*/) {
   session.version = RespVersion::kResp2;
   session.record->resp_version.store(2, std::memory_order_relaxed);
@@ -98,36 +97,42 @@ Reply Reset(Session& session, Arguments /*arguments*/) {
   session.record->SetName("");
   session.SelectDatabase(0);
   session.EndTransaction();
-  EndSubscriptions(session);
-  EndObservation(session);
+  session.EndSubscriptions();
+  session.EndTracking();
+  session.EndMonitoring();
   session.replies_to_drop = 0;
   session.redirects.reset();
   return Reply::Simple("RESET");
 }
 
-Reply Select(Session& session, Arguments arguments) {
+template <typename Caller>
+Reply Select(Caller& caller, Arguments arguments) {
   const std::expected<int, Reply> database = ParseDatabase(arguments[1]);
   if (!database) return database.error();
-  session.SelectDatabase(*database);
+  caller.SelectDatabase(*database);
   return Reply::Ok();
 }
 
 Reply Multi(Session& session, Arguments /*arguments*/) {
-  if (session.in_transaction) return Reply::Error("ERR MULTI calls can not be nested");
-  session.in_transaction = true;
-  session.record->commands_queued.store(0, std::memory_order_relaxed);
+  if (session.multi.is_open()) return Reply::Error("ERR MULTI calls can not be nested");
+  session.multi.Begin();
   return Reply::Ok();
 }
 
 Reply Discard(Session& session, Arguments /*arguments*/) {
-  if (!session.in_transaction) return Reply::Error("ERR DISCARD without MULTI");
+  if (!session.multi.is_open()) return Reply::Error("ERR DISCARD without MULTI");
   session.EndTransaction();
   return Reply::Ok();
 }
 
 Reply Unwatch(Session& session, Arguments /*arguments*/) {
-  session.watched.clear();
+  session.multi.watched.clear();
   return Reply::Ok();
+}
+
+template <typename Caller>
+Reply Pong(Caller& /*caller*/, Arguments arguments) {
+  return arguments.size() == 1 ? Reply::Simple("PONG") : Reply::Bulk(std::string(arguments[1]));
 }
 
 Reply Ping(Session& session, Arguments arguments) {
@@ -136,10 +141,11 @@ Reply Ping(Session& session, Arguments arguments) {
     const std::string_view text = arguments.size() == 2 ? arguments[1] : "";
     return Reply::Array({Reply::Bulk("pong"), Reply::Bulk(std::string(text))});
   }
-  return arguments.size() == 2 ? Reply::Bulk(std::string(arguments[1])) : Reply::Simple("PONG");
+  return Pong(session, arguments);
 }
 
-Reply Echo(Session& /*session*/, Arguments arguments) {
+template <typename Caller>
+Reply Echo(Caller& /*caller*/, Arguments arguments) {
   return Reply::Bulk(std::string(arguments[1]));
 }
 
@@ -159,16 +165,25 @@ Reply Asking(Session& /*session*/, Arguments /*arguments*/) {
   return Reply::Ok();
 }
 
-}  // namespace
-
-std::expected<int, Reply> ParseDatabase(std::string_view number) {
-  const std::optional<std::int64_t> parsed = ParseInteger(number);
-  if (!parsed) return std::unexpected(NotAnInteger());
-  if (*parsed < 0 || *parsed >= kDatabaseCount) {
-    return std::unexpected(Reply::Error("ERR DB index is out of range"));
-  }
-  return static_cast<int>(*parsed);
+std::vector<std::string_view> UserOfAuth(Arguments arguments) {
+  return {arguments.size() > 2 ? arguments[1] : kDefaultUser};
 }
+
+std::vector<std::string_view> UsersOfHello(Arguments arguments) {
+  std::vector<std::string_view> users;
+  for (std::size_t i = 2; i + 2 < arguments.size(); ++i) {
+    if (EqualsIgnoringCase(arguments[i], "auth")) users.push_back(arguments[i + 1]);
+  }
+  return users;
+}
+
+// The two words after AUTH.
+bool IsSecretOfHello(Arguments arguments, std::size_t position) {
+  return EqualsIgnoringCase(arguments[position - 1], "auth") ||
+         (position > 1 && EqualsIgnoringCase(arguments[position - 2], "auth"));
+}
+
+}  // namespace
 
 std::span<const CommandSpec> ConnectionCommands() {
   constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
@@ -182,26 +197,39 @@ std::span<const CommandSpec> ConnectionCommands() {
   constexpr auto kTransaction = AclCategory::kTransaction;
 
   static constexpr CommandSpec kCommands[] = {
-      {"asking", 1, CommandFlag::kFast, kConnection, {}, nullptr, Asking},
-      {"auth", -2, kGreeting, kConnection, {}, nullptr, Auth},
-      {"discard", 1, kTransactionFlags, kTransaction, {}, nullptr, Discard},
-      {"echo", 2, kFast, kConnection, {}, nullptr, Echo},
+      NodeCommand("asking", 1, CommandFlag::kFast, kConnection, Asking),
+      NodeCommand("auth", -2, kGreeting, kConnection, Auth,
+                  {.is_secret = SecretFrom<1>, .logs_in_as = UserOfAuth}),
+      NodeCommand("discard", 1, kTransactionFlags, kTransaction, Discard,
+                  {.runs_in_multi = true, .ends_multi = true}),
+      NodeCommand("echo", 2, kFast, kConnection, Echo, {.in_script = Echo}),
       // Of reads alone. The connection sends others to the log.
-      {"exec",
-       1,
-       kAnyTime | CommandFlag::kNoScript | CommandFlag::kAllowBusy,
-       kTransaction,
-       {},
-       ReadTransaction},
-      {"hello", -1, kGreeting, kConnection, {}, nullptr, Hello},
-      {"multi", 1, kTransactionFlags, kTransaction, {}, nullptr, Multi},
-      {"ping", -1, CommandFlag::kFast, kConnection, {}, nullptr, Ping},
-      {"quit", -1, kGreeting, kConnection, {}, nullptr, Quit},
-      {"readonly", 1, kFast, kConnection, {}, nullptr, SetReadOnly<true>},
-      {"readwrite", 1, kFast, kConnection, {}, nullptr, SetReadOnly<false>},
-      {"reset", 1, kGreeting, kConnection, {}, nullptr, Reset},
-      {"select", 2, kFast, kConnection, {}, nullptr, Select},
-      {"unwatch", 1, kTransactionFlags, kTransaction, {}, nullptr, Unwatch},
+      {.full_name = "exec",
+       .arity = 1,
+       .flags = kAnyTime | CommandFlag::kNoScript | CommandFlag::kAllowBusy,
+       .categories = kTransaction,
+       .run = ReadTransaction,
+       .node = {.runs_in_multi = true, .ends_multi = true, .runs_queue = true}},
+      NodeCommand("hello", -1, kGreeting, kConnection, Hello,
+                  {.is_secret = IsSecretOfHello, .logs_in_as = UsersOfHello}),
+      NodeCommand("multi", 1, kTransactionFlags, kTransaction, Multi, {.runs_in_multi = true}),
+      NodeCommand("ping", -1, CommandFlag::kFast, kConnection, Ping,
+                  {.runs_while_subscribed = true, .in_script = Pong}),
+      NodeCommand("quit", -1, kGreeting, kConnection, Quit,
+                  {.runs_in_multi = true,
+                   .ends_multi = true,
+                   .runs_while_subscribed = true,
+                   .runs_without_users = true}),
+      NodeCommand("readonly", 1, kFast, kConnection, SetReadOnly<true>),
+      NodeCommand("readwrite", 1, kFast, kConnection, SetReadOnly<false>),
+      NodeCommand("reset", 1, kGreeting, kConnection, Reset,
+                  {.runs_in_multi = true,
+                   .ends_multi = true,
+                   .runs_while_subscribed = true,
+                   .logs_out = true}),
+      NodeCommand("select", 2, kFast, kConnection, Select,
+                  {.selects_database = true, .in_script = Select}),
+      NodeCommand("unwatch", 1, kTransactionFlags, kTransaction, Unwatch),
   };
   return kCommands;
 }

@@ -23,8 +23,20 @@ namespace {
 constexpr double kSleepSecondsMax = 3600;
 
 bool MayDebug(const Session& session) {
-  const ServiceOptions& options = session.context->options;
+  const ServiceOptions& options = session.node->env.options;
   return options.debug_is_on && (!options.debug_is_local || session.record->address.is_loopback);
+}
+
+// For how long these arguments pause this node's clients; 0: it is another DEBUG, or not allowed.
+Duration SleepOf(const Session& session, Arguments arguments) {
+  if (arguments.size() != 3 || !EqualsIgnoringCase(arguments[1], "sleep") || !MayDebug(session)) {
+    return Duration::zero();
+  }
+  double seconds = 0;  // as in Redis for what is no number
+  std::from_chars(arguments[2].data(), arguments[2].data() + arguments[2].size(), seconds);
+  if (!(seconds > 0)) return Duration::zero();
+  return std::chrono::duration_cast<Duration>(
+      std::chrono::duration<double>(std::min(seconds, kSleepSecondsMax)));
 }
 
 std::vector<Reply> FirstThree() {
@@ -94,7 +106,7 @@ Reply Debug(Session& session, Arguments arguments) {
   if (is("protocol", 3)) return Protocol(session, arguments[2]);
   if (is("error", 3)) return ErrorQuoting(std::string(arguments[2]));
   if (is("log", 3)) {
-    const auto& log = session.context->ports.log_of_clients;
+    const auto& log = session.node->env.ports.log_of_clients;
     if (log) log(LogLevel::kWarn, fmt::format("DEBUG LOG: {}", arguments[2]));
     return Reply::Ok();
   }
@@ -113,27 +125,12 @@ Reply Debug(Session& session, Arguments arguments) {
 
 }  // namespace
 
-Duration SleepOf(const Session& session, Arguments arguments) {
-  if (arguments.size() != 3 || !EqualsIgnoringCase(arguments[1], "sleep") || !MayDebug(session)) {
-    return Duration::zero();
-  }
-  double seconds = 0;  // as in Redis for what is no number
-  std::from_chars(arguments[2].data(), arguments[2].data() + arguments[2].size(), seconds);
-  if (!(seconds > 0)) return Duration::zero();
-  return std::chrono::duration_cast<Duration>(
-      std::chrono::duration<double>(std::min(seconds, kSleepSecondsMax)));
-}
-
 std::span<const CommandSpec> DebugCommands() {
   static constexpr CommandSpec kCommands[] = {
-      {"debug",
-       -2,
-       CommandFlag::kAdmin | CommandFlag::kNoScript | CommandFlag::kLoading | CommandFlag::kStale |
-           CommandFlag::kAlone,
-       {},
-       {},
-       nullptr,
-       Debug},
+      NodeCommand("debug", -2,
+                  CommandFlag::kAdmin | CommandFlag::kNoScript | CommandFlag::kLoading |
+                      CommandFlag::kStale | CommandFlag::kAlone,
+                  {}, Debug, {.pauses_node = SleepOf}),
   };
   return kCommands;
 }

@@ -1,4 +1,6 @@
-#include "handlers/info_report.h"
+// INFO: Redis's sections and fields, as far as they mean something here, and our own `# Raft`.
+// Source: Redis 7.0.15, genRedisInfoString.
+#include "handlers/node_reports.h"
 
 #include <fmt/format.h>
 
@@ -12,9 +14,6 @@
 #include <utility>
 
 #include "clients/process_usage.h"
-#include "handlers/replication_report.h"
-#include "handlers/snapshot_commands.h"
-#include "routing/node_survey.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/host_port.h"
 
@@ -24,7 +23,7 @@ namespace {
 // Threads: owned by its user, for one command.
 class InfoReport {
  public:
-  explicit InfoReport(ServiceContext& context) : context_(context), usage_(ReadProcessUsage()) {}
+  explicit InfoReport(Subsystems& node) : node_(node), usage_(ReadProcessUsage()) {}
 
   void Server();
   void Clients();
@@ -52,7 +51,7 @@ class InfoReport {
   }
   void RaftGroup(GroupId group, const ShardGroup& replica);
 
-  ServiceContext& context_;
+  Subsystems& node_;
   const ProcessUsage usage_;
   std::string text_;
 };
@@ -66,22 +65,22 @@ std::string HumanBytes(std::uint64_t bytes) {
 }
 
 void InfoReport::Server() {
-  const auto uptime = std::chrono::duration_cast<std::chrono::seconds>(context_.ports.clock->Now() -
-                                                                       context_.started_at)
-                          .count();
-  const ClusterMember* self = context_.ports.cluster->Get()->FindMember(context_.options.node);
+  const auto uptime =
+      std::chrono::duration_cast<std::chrono::seconds>(node_.env.Now() - node_.env.started_at)
+          .count();
+  const ClusterMember* self = node_.env.Cluster()->FindMember(node_.env.options.node);
   Heading("Server");
   Field("redis_version", "7.0.15");
   Field("redis_git_sha1", "00000000");
   Field("redis_git_dirty", 0);
   Field("redis_mode", "cluster");
-  Field("seshat_version", context_.options.seshat_version);
+  Field("seshat_version", node_.env.options.seshat_version);
   Field("os", usage_.os);
   Field("arch_bits", 64);
   Field("process_id", usage_.process_id);
-  Field("run_id", context_.options.run_id);
+  Field("run_id", node_.env.options.run_id);
   Field("tcp_port", self == nullptr ? 0 : SplitHostPort(self->client_address).port);
-  Field("server_time_usec", context_.ports.clock->WallNow().value * 1000);
+  Field("server_time_usec", node_.env.ports.clock->WallNow().value * 1000);
   Field("uptime_in_seconds", uptime);
   Field("uptime_in_days", uptime / 86400);
   Field("io_threads_active", 0);
@@ -89,14 +88,14 @@ void InfoReport::Server() {
 
 void InfoReport::Clients() {
   Heading("Clients");
-  Field("connected_clients", context_.clients.size());
-  Field("maxclients", context_.options.clients_max);
-  const auto blocked = std::ranges::count_if(context_.clients.All(), [](const auto& client) {
+  Field("connected_clients", node_.clients.registry.size());
+  Field("maxclients", node_.env.options.clients_max);
+  const auto blocked = std::ranges::count_if(node_.clients.registry.All(), [](const auto& client) {
     return client->is_waiting.load(std::memory_order_relaxed);
   });
   Field("blocked_clients", blocked);
-  Field("throttled_clients", context_.ports.memory->GetStatistics().waiting_clients);
-  Field("tracking_clients", context_.tracking.GetCounts().clients);
+  Field("throttled_clients", node_.env.ports.memory->GetStatistics().waiting_clients);
+  Field("tracking_clients", node_.clients.tracking.GetCounts().clients);
 }
 
 void InfoReport::Memory() {
@@ -109,11 +108,11 @@ void InfoReport::Memory() {
   Field("used_memory_peak_human", HumanBytes(usage_.resident_bytes_max));
   Field("total_system_memory", usage_.memory_total_bytes);
   Field("total_system_memory_human", HumanBytes(usage_.memory_total_bytes));
-  const std::uint64_t limit = context_.settings.memory_bytes_max.load(std::memory_order_relaxed);
+  const std::uint64_t limit = node_.env.settings.memory_bytes_max.load(std::memory_order_relaxed);
   Field("maxmemory", limit);
   Field("maxmemory_human", HumanBytes(limit));
   Field("maxmemory_policy", "noeviction");
-  const MemoryAccount::Statistics account = context_.ports.memory->GetStatistics();
+  const MemoryAccount::Statistics account = node_.env.ports.memory->GetStatistics();
   Field("mem_clients_normal", account.usage.total());
   Field("mem_clients_limit", account.bound_bytes);
   // More than 1: the allocator holds memory that the program has given back.
@@ -122,7 +121,7 @@ void InfoReport::Memory() {
         fmt::format("{:.2f}", static_cast<double>(usage_.resident_bytes) / allocated));
   Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage_.resident_bytes) -
                                        static_cast<std::int64_t>(usage_.allocated_bytes));
-  Field("number_of_cached_scripts", context_.scripts->script_count());
+  Field("number_of_cached_scripts", node_.scripts->script_count());
   // What is removed is gone at once; its room on the disk comes back by compaction.
   Field("lazyfree_pending_objects", 0);
   Field("lazyfreed_objects", 0);
@@ -131,12 +130,12 @@ void InfoReport::Memory() {
 
 void InfoReport::Persistence() {
   std::uint64_t log_bytes = 0;
-  for (const auto& [group, replica] : context_.router.Replicas()) {
+  for (const auto& [group, replica] : node_.routing->router.Replicas()) {
     log_bytes += replica.group->GetStatus().log_size_bytes;
   }
   Heading("Persistence");
   Field("loading", 0);
-  const SnapshotPicture picture = TakeSnapshotPicture(context_);
+  const SnapshotPicture picture = TakeSnapshotPicture(node_);
   Field("rdb_changes_since_last_save", picture.entries_since_last);
   Field("rdb_bgsave_in_progress", picture.is_taking ? 1 : 0);
   Field("rdb_last_save_time", picture.last_kept_at_s);
@@ -155,32 +154,32 @@ void InfoReport::Stats() {
   std::uint64_t expired = 0;
   std::uint64_t hits = 0;
   std::uint64_t misses = 0;
-  for (const auto& [group, replica] : context_.router.Replicas()) {
+  for (const auto& [group, replica] : node_.routing->router.Replicas()) {
     expired += replica.info->keys_expired.load(std::memory_order_relaxed);
     hits += replica.info->lookups.hits.load(std::memory_order_relaxed);
     misses += replica.info->lookups.misses.load(std::memory_order_relaxed);
   }
-  const RequestMetrics& requests = context_.metrics;
-  const RequestRates rates = requests.RatesAt(context_.ports.clock->Now());
+  const RequestMetrics& requests = node_.clients.metrics;
+  const RequestRates rates = requests.RatesAt(node_.env.Now());
   Heading("Stats");
-  Field("total_connections_received", context_.clients.accepted());
+  Field("total_connections_received", node_.clients.registry.accepted());
   Field("total_commands_processed", requests.total());
   Field("instantaneous_ops_per_sec", std::lround(rates.requests));
   Field("total_net_input_bytes", requests.bytes_in());
   Field("total_net_output_bytes", requests.bytes_out());
   Field("instantaneous_input_kbps", fmt::format("{:.2f}", rates.bytes_in / 1024));
   Field("instantaneous_output_kbps", fmt::format("{:.2f}", rates.bytes_out / 1024));
-  Field("rejected_connections", context_.clients.refused());
+  Field("rejected_connections", node_.clients.registry.refused());
   Field("expired_keys", expired);
   Field("evicted_keys", 0);
-  Field("evicted_clients", context_.ports.memory->GetStatistics().evicted_clients);
+  Field("evicted_clients", node_.env.ports.memory->GetStatistics().evicted_clients);
   Field("keyspace_hits", hits);
   Field("keyspace_misses", misses);
-  Field("pubsub_channels", context_.subscriptions.size(ChannelKind::kChannel));
-  Field("pubsub_patterns", context_.subscriptions.size(ChannelKind::kPattern));
-  Field("pubsubshard_channels", context_.subscriptions.size(ChannelKind::kShardChannel));
+  Field("pubsub_channels", node_.clients.subscriptions.size(ChannelKind::kChannel));
+  Field("pubsub_patterns", node_.clients.subscriptions.size(ChannelKind::kPattern));
+  Field("pubsubshard_channels", node_.clients.subscriptions.size(ChannelKind::kShardChannel));
   Field("total_error_replies", requests.errors());
-  const KeyTracking::Counts tracking = context_.tracking.GetCounts();
+  const KeyTracking::Counts tracking = node_.clients.tracking.GetCounts();
   Field("tracking_total_keys", tracking.keys);
   Field("tracking_total_items", tracking.items);
   Field("tracking_total_prefixes", tracking.prefixes);
@@ -189,7 +188,7 @@ void InfoReport::Stats() {
 void InfoReport::Replication() {
   Heading("Replication");
   Field("role", "master");
-  const ReplicationPicture picture = TakeReplicationPicture(context_);
+  const ReplicationPicture picture = TakeReplicationPicture(node_);
   Field("connected_slaves", picture.replicas.size());
   for (std::size_t i = 0; i < picture.replicas.size(); ++i) {
     const ReplicaPicture& replica = picture.replicas[i];
@@ -210,7 +209,7 @@ void InfoReport::Cpu() {
 
 void InfoReport::CommandStats() {
   Heading("Commandstats");
-  for (const auto& command : context_.metrics.ByCommand()) {
+  for (const auto& command : node_.clients.metrics.ByCommand()) {
     const auto usec = std::chrono::duration_cast<std::chrono::microseconds>(command.total).count();
     Field(fmt::format("cmdstat_{}", command.name),
           fmt::format("calls={},usec={},usec_per_call={:.2f},rejected_calls=0,failed_calls={}",
@@ -222,7 +221,7 @@ void InfoReport::CommandStats() {
 
 void InfoReport::LatencyStats() {
   Heading("Latencystats");
-  for (const auto& command : context_.metrics.ByCommand()) {
+  for (const auto& command : node_.clients.metrics.ByCommand()) {
     Field(fmt::format("latency_percentiles_usec_{}", command.name),
           fmt::format("p50={},p99={},p99.9={}", command.Percentile(0.5).count(),
                       command.Percentile(0.99).count(), command.Percentile(0.999).count()));
@@ -231,7 +230,7 @@ void InfoReport::LatencyStats() {
 
 void InfoReport::ErrorStats() {
   Heading("Errorstats");
-  for (const auto& [prefix, count] : context_.metrics.ByError()) {
+  for (const auto& [prefix, count] : node_.clients.metrics.ByError()) {
     Field(fmt::format("errorstat_{}", prefix), fmt::format("count={}", count));
   }
 }
@@ -243,7 +242,7 @@ void InfoReport::Cluster() {
 
 void InfoReport::Keyspace() {
   Heading("Keyspace");
-  for (const auto& [database, keys] : context_.survey->CountKeys(context_)) {
+  for (const auto& [database, keys] : node_.routing->leaders.CountKeys()) {
     Field(fmt::format("db{}", database),
           fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry));
   }
@@ -266,13 +265,13 @@ void InfoReport::RaftGroup(GroupId group, const ShardGroup& replica) {
 }
 
 void InfoReport::Raft() {
-  const std::shared_ptr<const ClusterState> state = context_.ports.cluster->Get();
+  const std::shared_ptr<const ClusterState> state = node_.env.Cluster();
   Heading("Raft");
-  Field("node_id", context_.options.node.value());
+  Field("node_id", node_.env.options.node.value());
   Field("cluster_nodes", state->members.size());
   Field("cluster_shards", state->shards.size());
   Field("feature_level", state->feature_level.value());
-  for (const auto& [group, replica] : context_.router.Replicas()) {
+  for (const auto& [group, replica] : node_.routing->router.Replicas()) {
     RaftGroup(group, *replica.group);
   }
 }
@@ -318,8 +317,8 @@ bool ShowsKeyspace(Arguments arguments) {
   return IsWanted({.name = "keyspace"}, arguments.subspan(1));
 }
 
-Reply ExecuteInfo(Arguments arguments, ServiceContext& context) {
-  InfoReport report(context);
+Reply ServeInfo(Session& session, Arguments arguments) {
+  InfoReport report(*session.node);
   for (const Section& section : kSections) {
     if (IsWanted(section, arguments.subspan(1))) (report.*section.write)();
   }

@@ -31,19 +31,19 @@ struct MemoryPicture {
   std::int64_t overhead() const { return std::min(at_start + clients, total); }
 };
 
-MemoryPicture TakePicture(const ServiceContext& context) {
+MemoryPicture TakePicture(const Subsystems& node) {
   MemoryPicture picture{.process = ReadProcessUsage()};
   const auto allocated = static_cast<std::int64_t>(picture.process.allocated_bytes);
   // The allocator remembers no peak; the operating system does.
   picture.peak = std::max(allocated, static_cast<std::int64_t>(picture.process.resident_bytes_max));
   picture.total = allocated;
-  picture.at_start = static_cast<std::int64_t>(context.allocated_at_start);
-  for (const auto& client : context.clients.All()) {
+  picture.at_start = static_cast<std::int64_t>(node.env.allocated_at_start);
+  for (const auto& client : node.clients.registry.All()) {
     picture.clients += static_cast<std::int64_t>(client->memory.usage().total());
   }
   for (int i = 0; i < kDatabaseCount; ++i) {
     std::uint64_t keys = 0;
-    for (const auto& [group, replica] : context.router.Replicas()) {
+    for (const auto& [group, replica] : node.routing->router.Replicas()) {
       keys += replica.info->databases[static_cast<std::size_t>(i)].key_count.load();
     }
     if (keys > 0) picture.databases.push_back(i);
@@ -62,7 +62,7 @@ std::int64_t Difference(std::uint64_t more, std::uint64_t less) {
 
 // Some of Redis's fields are for what there is none of here: they are 0.
 Reply Stats(Session& session, Arguments /*arguments*/) {
-  const MemoryPicture picture = TakePicture(*session.context);
+  const MemoryPicture picture = TakePicture(*session.node);
   const ProcessUsage& process = picture.process;
   std::vector<Reply> fields;
   const auto add = [&](std::string name, Reply value) {
@@ -121,7 +121,7 @@ Reply Doctor(Session& session, Arguments /*arguments*/) {
   constexpr std::int64_t kLittle = 5 << 20;
   constexpr std::int64_t kNotable = 10 << 20;
   constexpr std::int64_t kClientBytes = 200 << 10;
-  const MemoryPicture picture = TakePicture(*session.context);
+  const MemoryPicture picture = TakePicture(*session.node);
   const ProcessUsage& process = picture.process;
   if (picture.total < kLittle) {
     return Reply::Verbatim("The node uses too little memory to say anything about it.\n");
@@ -141,7 +141,7 @@ Reply Doctor(Session& session, Arguments /*arguments*/) {
         unused >> 20);
   }
   const auto clients =
-      static_cast<std::int64_t>(std::max<std::size_t>(session.context->clients.size(), 1));
+      static_cast<std::int64_t>(std::max<std::size_t>(session.node->clients.registry.size(), 1));
   if (picture.clients / clients > kClientBytes) {
     report +=
         "* Clients have more than 200 KiB of commands waiting, on average. CLIENT LIST shows "
@@ -159,7 +159,7 @@ Reply MallocStats(Session& /*session*/, Arguments /*arguments*/) {
 
 // Redis's clients wait for that. It may take long, so here nobody does.
 Reply Purge(Session& session, Arguments /*arguments*/) {
-  session.context->ports.background->Post(ReturnUnusedMemory);
+  session.node->env.ports.background->Post(ReturnUnusedMemory);
   return Reply::Ok();
 }
 
@@ -167,11 +167,11 @@ Reply Purge(Session& session, Arguments /*arguments*/) {
 
 std::span<const CommandSpec> MemoryCommands() {
   static const CommandSpec kSubcommands[] = {
-      {"memory|doctor", 2, {}, {}, {}, nullptr, Doctor},
-      {"memory|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, {}, nullptr, TellHelp},
-      {"memory|malloc-stats", 2, {}, {}, {}, nullptr, MallocStats},
-      {"memory|purge", 2, {}, {}, {}, nullptr, Purge},
-      {"memory|stats", 2, {}, {}, {}, nullptr, Stats},
+      NodeCommand("memory|doctor", 2, {}, {}, Doctor),
+      NodeCommand("memory|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("memory|malloc-stats", 2, {}, {}, MallocStats),
+      NodeCommand("memory|purge", 2, {}, {}, Purge),
+      NodeCommand("memory|stats", 2, {}, {}, Stats),
       *DataCommandTable().FindByFullName("memory|usage"),
   };
   static const CommandSpec kCommands[] = {

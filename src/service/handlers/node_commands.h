@@ -2,10 +2,11 @@
 // the cluster. With the data commands they are all that a client can call.
 #pragma once
 
-#include <expected>
+#include <cstddef>
 #include <span>
 #include <string_view>
 
+#include "connection/session.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/commands/command_table.h"
@@ -19,27 +20,37 @@ std::span<const CommandSpec> ClientCommands();
 std::span<const CommandSpec> ClusterCommands();
 std::span<const CommandSpec> ConnectionCommands();
 std::span<const CommandSpec> DebugCommands();
+std::span<const CommandSpec> LeaderCommands();
 std::span<const CommandSpec> MemoryCommands();
 std::span<const CommandSpec> ObservationCommands();
 std::span<const CommandSpec> PubSubCommands();
 std::span<const CommandSpec> ScriptCommands();
 std::span<const CommandSpec> ServerCommands();
 
-// For how long DEBUG SLEEP with these arguments holds this node's clients up; 0: it is another
-// DEBUG, or not allowed.
-Duration SleepOf(const Session& session, Arguments arguments);
+extern const CommandSpec kClusterFailover;
+
+// The row of a command without keys. `serve` is null if `policy` says how it runs.
+constexpr CommandSpec NodeCommand(std::string_view full_name, int arity, CommandFlag flags,
+                                  AclCategory categories, SessionFunction serve,
+                                  const NodePolicy& policy = {}) {
+  return {.full_name = full_name,
+          .arity = arity,
+          .flags = flags,
+          .categories = categories,
+          .serve = serve,
+          .node = policy};
+}
+
+// For NodePolicy::is_secret: all arguments from kFirst on.
+template <std::size_t kFirst>
+bool SecretFrom(Arguments /*arguments*/, std::size_t position) {
+  return position >= kFirst;
+}
 
 // CLIENT HELP and its like.
 Reply TellHelp(Session& session, Arguments arguments);
-
 // CLIENT SETNAME, and HELLO's option.
 Reply SetClientName(std::string_view name, Session& session);
-
-// CLIENT IDEMPOTENCY id number.
-std::expected<CommandNumber, Reply> ReadRetry(std::string_view user, Arguments words);
-
-// The database that SELECT names, or SELECT's error reply.
-std::expected<int, Reply> ParseDatabase(std::string_view number);
 
 // Everything that a client can call.
 const CommandTable& AllCommands();

@@ -24,7 +24,7 @@ Reply Count(std::size_t number) {
 }
 
 Reply Monitor(Session& session, Arguments /*arguments*/) {
-  if (!std::exchange(session.is_monitor, true)) session.context->monitors.Add(session.inbox);
+  if (!std::exchange(session.is_monitor, true)) session.node->clients.monitors.Add(session.inbox);
   return Reply::Ok();
 }
 
@@ -44,7 +44,8 @@ Reply SlowLogGet(Session& session, Arguments arguments) {
     return Reply::Error("ERR count should be greater than or equal to -1");
   }
   std::vector<Reply> entries;
-  for (SlowCommand& slow : session.context->slow_log.Newest(static_cast<std::size_t>(*count))) {
+  for (SlowCommand& slow :
+       session.node->clients.slow_log.Newest(static_cast<std::size_t>(*count))) {
     std::vector<Reply> words;
     for (std::string& argument : slow.arguments) words.push_back(Reply::Bulk(std::move(argument)));
     entries.push_back(Reply::Array(
@@ -57,11 +58,11 @@ Reply SlowLogGet(Session& session, Arguments arguments) {
 }
 
 Reply SlowLogLength(Session& session, Arguments /*arguments*/) {
-  return Count(session.context->slow_log.size());
+  return Count(session.node->clients.slow_log.size());
 }
 
 Reply SlowLogReset(Session& session, Arguments /*arguments*/) {
-  session.context->slow_log.Clear();
+  session.node->clients.slow_log.Clear();
   return Reply::Ok();
 }
 
@@ -69,7 +70,7 @@ Reply SlowLogReset(Session& session, Arguments /*arguments*/) {
 
 Reply LatencyHistory(Session& session, Arguments arguments) {
   std::vector<Reply> samples;
-  const auto events = session.context->latency.Events();
+  const auto events = session.node->clients.latency.Events();
   if (const auto event = events.find(arguments[2]); event != events.end()) {
     for (const LatencyMonitor::Sample& sample : event->second.samples) {
       samples.push_back(
@@ -81,7 +82,7 @@ Reply LatencyHistory(Session& session, Arguments arguments) {
 
 Reply LatencyLatest(Session& session, Arguments /*arguments*/) {
   std::vector<Reply> latest;
-  for (const auto& [name, event] : session.context->latency.Events()) {
+  for (const auto& [name, event] : session.node->clients.latency.Events()) {
     const LatencyMonitor::Sample& last = event.samples.back();
     latest.push_back(Reply::Array({Reply::Bulk(name), Reply::Integer(last.at_s),
                                    Reply::Integer(last.took_ms), Reply::Integer(event.max_ms)}));
@@ -90,7 +91,7 @@ Reply LatencyLatest(Session& session, Arguments /*arguments*/) {
 }
 
 Reply LatencyReset(Session& session, Arguments arguments) {
-  LatencyMonitor& latency = session.context->latency;
+  LatencyMonitor& latency = session.node->clients.latency;
   if (arguments.size() == 2) return Count(latency.Clear());
   return Reply::Integer(std::ranges::count_if(
       arguments.subspan(2), [&](std::string_view event) { return latency.Clear(event); }));
@@ -98,7 +99,7 @@ Reply LatencyReset(Session& session, Arguments arguments) {
 
 // A column for each sample, the newest on the right; the highest has four rows.
 Reply LatencyGraph(Session& session, Arguments arguments) {
-  const auto events = session.context->latency.Events();
+  const auto events = session.node->clients.latency.Events();
   const auto found = events.find(arguments[2]);
   if (found == events.end()) {
     return ErrorQuoting(
@@ -122,9 +123,9 @@ Reply LatencyGraph(Session& session, Arguments arguments) {
 }
 
 Reply LatencyDoctor(Session& session, Arguments /*arguments*/) {
-  ServiceContext& context = *session.context;
-  const std::uint64_t threshold_ms = context.settings.latency_above_ms.load();
-  const auto events = context.latency.Events();
+  Subsystems& node = *session.node;
+  const std::uint64_t threshold_ms = node.env.settings.latency_above_ms.load();
+  const auto events = node.clients.latency.Events();
   if (events.empty()) {
     return Reply::Verbatim(
         threshold_ms == 0
@@ -158,7 +159,7 @@ Reply HistogramOf(const CommandStats& command) {
 
 // LATENCY HISTOGRAM [command ...]
 Reply LatencyHistogram(Session& session, Arguments arguments) {
-  const std::vector<CommandStats> all = session.context->metrics.ByCommand();
+  const std::vector<CommandStats> all = session.node->clients.metrics.ByCommand();
   std::vector<Reply> histograms;
   const auto add = [&](std::string_view wanted) {
     for (const CommandStats& command : all) {
@@ -178,44 +179,33 @@ Reply LatencyHistogram(Session& session, Arguments arguments) {
 
 }  // namespace
 
-void EndObservation(Session& session) {
-  EndTracking(session);
-  if (std::exchange(session.is_monitor, false)) session.context->monitors.Remove(session.inbox);
-}
-
 std::span<const CommandSpec> ObservationCommands() {
   constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kAdmin = kAnyTime | CommandFlag::kAdmin | CommandFlag::kNoScript;
 
   static constexpr CommandSpec kLatency[] = {
-      {"latency|doctor", 2, kAdmin, {}, {}, nullptr, LatencyDoctor},
-      {"latency|graph", 3, kAdmin, {}, {}, nullptr, LatencyGraph},
-      {"latency|help", 2, kAnyTime, {}, {}, nullptr, TellHelp},
-      {"latency|histogram", -2, kAdmin, {}, {}, nullptr, LatencyHistogram},
-      {"latency|history", 3, kAdmin, {}, {}, nullptr, LatencyHistory},
-      {"latency|latest", 2, kAdmin, {}, {}, nullptr, LatencyLatest},
-      {"latency|reset", -2, kAdmin, {}, {}, nullptr, LatencyReset},
+      NodeCommand("latency|doctor", 2, kAdmin, {}, LatencyDoctor),
+      NodeCommand("latency|graph", 3, kAdmin, {}, LatencyGraph),
+      NodeCommand("latency|help", 2, kAnyTime, {}, TellHelp),
+      NodeCommand("latency|histogram", -2, kAdmin, {}, LatencyHistogram),
+      NodeCommand("latency|history", 3, kAdmin, {}, LatencyHistory),
+      NodeCommand("latency|latest", 2, kAdmin, {}, LatencyLatest),
+      NodeCommand("latency|reset", -2, kAdmin, {}, LatencyReset),
   };
   static constexpr CommandSpec kModule[] = {
-      {"module|help", 2, kAnyTime, {}, {}, nullptr, TellHelp},
-      {"module|list", 2, kAdmin, {}, {}, nullptr, ModuleList},
+      NodeCommand("module|help", 2, kAnyTime, {}, TellHelp),
+      NodeCommand("module|list", 2, kAdmin, {}, ModuleList),
   };
   static constexpr CommandSpec kSlowLog[] = {
-      {"slowlog|get", -2, kAdmin, {}, {}, nullptr, SlowLogGet},
-      {"slowlog|help", 2, kAnyTime, {}, {}, nullptr, TellHelp},
-      {"slowlog|len", 2, kAdmin, {}, {}, nullptr, SlowLogLength},
-      {"slowlog|reset", 2, kAdmin, {}, {}, nullptr, SlowLogReset},
+      NodeCommand("slowlog|get", -2, kAdmin, {}, SlowLogGet),
+      NodeCommand("slowlog|help", 2, kAnyTime, {}, TellHelp),
+      NodeCommand("slowlog|len", 2, kAdmin, {}, SlowLogLength),
+      NodeCommand("slowlog|reset", 2, kAdmin, {}, SlowLogReset),
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "latency", .arity = -2, .subcommands = kLatency},
       {.full_name = "module", .arity = -2, .subcommands = kModule},
-      {"monitor",
-       1,
-       kAdmin | CommandFlag::kNoMulti | CommandFlag::kAlone,
-       {},
-       {},
-       nullptr,
-       Monitor},
+      NodeCommand("monitor", 1, kAdmin | CommandFlag::kNoMulti | CommandFlag::kAlone, {}, Monitor),
       {.full_name = "slowlog", .arity = -2, .subcommands = kSlowLog},
   };
   return kCommands;

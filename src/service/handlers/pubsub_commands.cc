@@ -2,15 +2,15 @@
 // pubsub.c.
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "connection/admission.h"
 #include "connection/session.h"
 #include "handlers/node_commands.h"
-#include "routing/nodes_stage.h"
 
 namespace seshat {
 namespace {
@@ -20,6 +20,10 @@ constexpr std::size_t kSubscriptionsMax = 100'000;  // of one client
 // The session and the node each have an entry with the name.
 std::size_t SubscriptionBytes(std::string_view name) {
   return 2 * (96 + name.size());
+}
+
+Reply CountOf(std::size_t count) {
+  return Reply::Integer(static_cast<std::int64_t>(count));
 }
 
 std::string_view WordOf(ChannelKind kind) {
@@ -45,8 +49,7 @@ Reply CountedReply(const Session& session, ChannelKind kind, std::string word, R
   const std::size_t count = kind == ChannelKind::kShardChannel
                                 ? session.subscriptions[2].size()
                                 : session.subscriptions[0].size() + session.subscriptions[1].size();
-  return Reply::Push({Reply::Bulk(std::move(word)), std::move(name),
-                      Reply::Integer(static_cast<std::int64_t>(count))});
+  return Reply::Push({Reply::Bulk(std::move(word)), std::move(name), CountOf(count)});
 }
 
 // The last of several replies is the command's own.
@@ -70,7 +73,7 @@ Reply Subscribe(Session& session, Arguments arguments) {
     }
     if (names.emplace(name).second) {
       session.subscription_bytes += SubscriptionBytes(name);
-      session.context->subscriptions.Add(kKind, name, session.inbox);
+      session.node->clients.subscriptions.Add(kKind, name, session.inbox);
     }
     replies.push_back(
         CountedReply(session, kKind, std::string(WordOf(kKind)), Reply::Bulk(std::string(name))));
@@ -87,7 +90,7 @@ Reply Unsubscribe(Session& session, Arguments arguments) {
   for (const std::string& name : wanted) {
     if (names.erase(name) > 0) {
       session.subscription_bytes -= SubscriptionBytes(name);
-      session.context->subscriptions.Remove(kKind, name, session.inbox);
+      session.node->clients.subscriptions.Remove(kKind, name, session.inbox);
     }
     replies.push_back(CountedReply(session, kKind, Unsubscribed(kKind), Reply::Bulk(name)));
   }
@@ -97,98 +100,126 @@ Reply Unsubscribe(Session& session, Arguments arguments) {
   return LastOf(session, std::move(replies));
 }
 
-Reply Names(const Subscriptions& subscriptions, ChannelKind kind, Arguments arguments) {
+template <ChannelKind kKind>
+Reply Names(Routing& routing, Arguments arguments) {
   std::vector<Reply> names;
-  for (std::string& name : subscriptions.Names(kind, arguments.size() > 2 ? arguments[2] : "*")) {
+  for (std::string& name :
+       routing.clients.subscriptions.Names(kKind, arguments.size() > 2 ? arguments[2] : "*")) {
     names.push_back(Reply::Bulk(std::move(name)));
   }
   return Reply::Array(std::move(names));
 }
 
-Reply Counts(const Subscriptions& subscriptions, ChannelKind kind, Arguments arguments) {
+template <ChannelKind kKind>
+Reply Counts(Routing& routing, Arguments arguments) {
   std::vector<Reply> counts;
   for (std::string_view name : arguments.subspan(2)) {
     counts.push_back(Reply::Bulk(std::string(name)));
-    counts.push_back(
-        Reply::Integer(static_cast<std::int64_t>(subscriptions.SubscriberCount(kind, name))));
+    counts.push_back(CountOf(routing.clients.subscriptions.SubscriberCount(kKind, name)));
   }
   return Reply::Array(std::move(counts));
 }
 
+Reply CountPatterns(Routing& routing, Arguments /*arguments*/) {
+  return CountOf(routing.clients.subscriptions.size(ChannelKind::kPattern));
+}
+
+template <ChannelKind kKind>
+Reply Publish(Routing& routing, Arguments arguments) {
+  Subscriptions& subscriptions = routing.clients.subscriptions;
+  return CountOf(kKind == ChannelKind::kChannel
+                     ? subscriptions.Publish(arguments[1], arguments[2])
+                     : subscriptions.PublishToShard(arguments[1], arguments[2]));
+}
+
+template <ChannelKind kKind>
+Reply PublishInScript(ScriptCaller& caller, Arguments arguments) {
+  return caller.Publish(kKind, arguments[1], arguments[2]);
+}
+
+// Adds a number, or the numbers in a list of names and numbers.
+Reply AddCounts(std::span<const Reply> replies) {
+  Reply sum = replies.front();
+  for (const Reply& more : replies.subspan(1)) {
+    sum.integer += more.integer;
+    for (std::size_t i = 1; i < std::min(sum.items.size(), more.items.size()); i += 2)
+      sum.items[i].integer += more.items[i].integer;
+  }
+  return sum;
+}
+
+Reply UniteNames(std::span<const Reply> replies) {
+  std::set<std::string_view> known;
+  std::vector<Reply> names;
+  for (const Reply& reply : replies) {
+    for (const Reply& name : reply.items) {
+      if (known.insert(name.text).second) names.push_back(name);
+    }
+  }
+  return Reply::Array(std::move(names));
+}
+
+Interest InterestOfSubscriber(const Session& session, Arguments /*arguments*/) {
+  return session.node->env.settings.keyspace_events.load() != 0 ? Interest::kKeys
+                                                                : Interest::kMessages;
+}
+
+constexpr auto kPubSubFlags =
+    CommandFlag::kPubSub | CommandFlag::kLoading | CommandFlag::kStale | CommandFlag::kAlone;
+
+constexpr CommandSpec UnsubscribeRow(std::string_view name, SessionFunction serve) {
+  return NodeCommand(name, -1, kPubSubFlags | CommandFlag::kNoScript, {}, serve,
+                     {.runs_while_subscribed = true, .replies_as_message = true});
+}
+
+template <ChannelKind kKind>
+constexpr CommandSpec SubscribeRow(std::string_view name, const char* error_in_exec = nullptr) {
+  return NodeCommand(name, -2, kPubSubFlags | CommandFlag::kNoScript, {}, Subscribe<kKind>,
+                     {.error_in_exec = error_in_exec,
+                      .runs_while_subscribed = true,
+                      .replies_as_message = true,
+                      .channels = kKind == ChannelKind::kPattern ? ChannelArguments::kPatterns
+                                                                 : ChannelArguments::kAll,
+                      .listens_to = InterestOfSubscriber});
+}
+
+template <ChannelKind kKind>
+constexpr CommandSpec PublishRow(std::string_view name) {
+  return NodeCommand(name, 3, kPubSubFlags | CommandFlag::kFast | CommandFlag::kMayReplicate, {},
+                     nullptr,
+                     {.channels = ChannelArguments::kFirst,
+                      .on_each_node = Publish<kKind>,
+                      .combine = AddCounts,
+                      .in_script = PublishInScript<kKind>});
+}
+
 }  // namespace
 
-void EndSubscriptions(Session& session) {
-  session.subscription_bytes = 0;
-  session.record->is_subscribed.store(false, std::memory_order_relaxed);
-  for (std::size_t kind = 0; kind < kChannelKinds; ++kind) {
-    for (const std::string& name : std::exchange(session.subscriptions[kind], {})) {
-      session.context->subscriptions.Remove(static_cast<ChannelKind>(kind), name, session.inbox);
-    }
-  }
-}
-
-bool MayListen(const Session& session) {
-  const std::shared_ptr<const UserRules> rules = session.user->rules();
-  for (std::size_t kind = 0; kind < kChannelKinds; ++kind) {
-    const bool is_pattern = static_cast<ChannelKind>(kind) == ChannelKind::kPattern;
-    for (const std::string& name : session.subscriptions[kind]) {
-      if (!rules->AllowsChannel(name, is_pattern)) return false;
-    }
-  }
-  return true;
-}
-
-Reply AnswerForThisNode(ServiceContext& context, const CommandSpec& spec, Arguments arguments) {
-  Subscriptions& subscriptions = context.subscriptions;
-  const auto count = [](std::size_t number) {
-    return Reply::Integer(static_cast<std::int64_t>(number));
-  };
-  if (spec.full_name == "publish") {
-    return count(subscriptions.Publish(arguments[1], arguments[2]));
-  }
-  if (spec.full_name == "spublish") {
-    return count(subscriptions.PublishToShard(arguments[1], arguments[2]));
-  }
-  const std::string_view name = spec.Name();
-  if (name == "kill") {
-    const ScriptKind wanted =
-        spec.full_name == "script|kill" ? ScriptKind::kScript : ScriptKind::kFunction;
-    if (context.running_script.Kill(wanted)) return count(1);
-    const std::optional<Reply> busy = BusyReply(context);
-    return busy && *busy != ScriptBusy(wanted) ? *busy : count(0);
-  }
-  if (name == "numpat") return count(subscriptions.size(ChannelKind::kPattern));
-  const ChannelKind kind =
-      name.starts_with("shard") ? ChannelKind::kShardChannel : ChannelKind::kChannel;
-  return name.ends_with("numsub") ? Counts(subscriptions, kind, arguments)
-                                  : Names(subscriptions, kind, arguments);
-}
-
 std::span<const CommandSpec> PubSubCommands() {
-  constexpr auto kAnyTime = CommandFlag::kPubSub | CommandFlag::kLoading | CommandFlag::kStale;
-  constexpr auto kListen = kAnyTime | CommandFlag::kNoScript | CommandFlag::kAlone;
-  constexpr auto kAsk = kAnyTime | CommandFlag::kAsksNodes | CommandFlag::kAlone;
-  constexpr auto kSend = kAsk | CommandFlag::kFast | CommandFlag::kMayReplicate;
-  constexpr auto kNone = AclCategory::kNone;
-
+  using enum ChannelKind;
+  constexpr auto kAsk = [](std::string_view name, int arity, auto on_each_node, auto combine) {
+    return NodeCommand(name, arity, kPubSubFlags, {}, nullptr,
+                       {.on_each_node = on_each_node, .combine = combine});
+  };
   static constexpr CommandSpec kPubSub[] = {
-      {"pubsub|help", 2, CommandFlag::kLoading | CommandFlag::kStale, kNone, {}, nullptr, TellHelp},
-      {"pubsub|channels", -2, kAsk, kNone},
-      {"pubsub|numpat", 2, kAsk, kNone},
-      {"pubsub|numsub", -2, kAsk, kNone},
-      {"pubsub|shardchannels", -2, kAsk, kNone},
-      {"pubsub|shardnumsub", -2, kAsk, kNone},
+      NodeCommand("pubsub|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      kAsk("pubsub|channels", -2, Names<kChannel>, UniteNames),
+      kAsk("pubsub|numpat", 2, CountPatterns, AddCounts),
+      kAsk("pubsub|numsub", -2, Counts<kChannel>, AddCounts),
+      kAsk("pubsub|shardchannels", -2, Names<kShardChannel>, UniteNames),
+      kAsk("pubsub|shardnumsub", -2, Counts<kShardChannel>, AddCounts),
   };
   static constexpr CommandSpec kCommands[] = {
-      {"psubscribe", -2, kListen, kNone, {}, nullptr, Subscribe<ChannelKind::kPattern>},
-      {"publish", 3, kSend, kNone},
+      SubscribeRow<kPattern>("psubscribe"),
+      PublishRow<kChannel>("publish"),
       {.full_name = "pubsub", .arity = -2, .subcommands = kPubSub},
-      {"punsubscribe", -1, kListen, kNone, {}, nullptr, Unsubscribe<ChannelKind::kPattern>},
-      {"spublish", 3, kSend, kNone},
-      {"ssubscribe", -2, kListen, kNone, {}, nullptr, Subscribe<ChannelKind::kShardChannel>},
-      {"subscribe", -2, kListen, kNone, {}, nullptr, Subscribe<ChannelKind::kChannel>},
-      {"sunsubscribe", -1, kListen, kNone, {}, nullptr, Unsubscribe<ChannelKind::kShardChannel>},
-      {"unsubscribe", -1, kListen, kNone, {}, nullptr, Unsubscribe<ChannelKind::kChannel>},
+      UnsubscribeRow("punsubscribe", Unsubscribe<kPattern>),
+      PublishRow<kShardChannel>("spublish"),
+      SubscribeRow<kShardChannel>("ssubscribe",
+                                  "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client"),
+      SubscribeRow<kChannel>("subscribe"),
+      UnsubscribeRow("sunsubscribe", Unsubscribe<kShardChannel>),
+      UnsubscribeRow("unsubscribe", Unsubscribe<kChannel>),
   };
   return kCommands;
 }

@@ -1,4 +1,5 @@
-#include "handlers/replication_report.h"
+// ROLE, and the replication section of INFO.
+#include "handlers/node_reports.h"
 
 #include <algorithm>
 #include <chrono>
@@ -16,14 +17,14 @@ std::int64_t SecondsBetween(MonotonicTime from, MonotonicTime to) {
 
 }  // namespace
 
-ReplicationPicture TakeReplicationPicture(ServiceContext& context) {
+ReplicationPicture TakeReplicationPicture(Subsystems& node) {
   ReplicationPicture picture;
-  const std::shared_ptr<const RoutingTable> table = context.router.Table();
+  const std::shared_ptr<const RoutingTable> table = node.routing->router.Table();
   const ShardRoute* const route = table->FindGroup(kFirstDataGroup);
   if (route == nullptr || route->replica.group == nullptr) return picture;
   const GroupStatus status = route->replica.group->GetStatus();
   picture.offset = status.applied_index.value();
-  const MonotonicTime now = context.ports.clock->Now();
+  const MonotonicTime now = node.env.Now();
   for (const FollowerStatus& follower : status.core.followers) {
     const ClusterMember* const member = table->state().FindMember(follower.id);
     if (member == nullptr || !follower.recently_active) continue;
@@ -39,8 +40,8 @@ ReplicationPicture TakeReplicationPicture(ServiceContext& context) {
   return picture;
 }
 
-Reply ExecuteRole(ServiceContext& context) {
-  const ReplicationPicture picture = TakeReplicationPicture(context);
+Reply TellRole(Session& session, Arguments /*arguments*/) {
+  const ReplicationPicture picture = TakeReplicationPicture(*session.node);
   std::vector<Reply> replicas;
   for (const ReplicaPicture& replica : picture.replicas) {
     if (replica.state != "online") continue;  // as Redis has it

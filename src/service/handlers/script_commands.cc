@@ -1,55 +1,134 @@
-// The rows of EVAL, SCRIPT, FCALL and FUNCTION. What they do: script_runner.h. Source:
-// Redis 7.0.15.
+// The rows of EVAL, SCRIPT, FCALL and FUNCTION, and what the client's node does for them. They run
+// in script_runner.h. Source: Redis 7.0.15.
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
 #include "handlers/node_commands.h"
 
 namespace seshat {
 namespace {
 
-Reply Debug(Session& /*session*/, Arguments /*arguments*/) {
+Reply RefuseDebugger(Session& /*session*/, Arguments /*arguments*/) {
   return Reply::Error("ERR there is no debugger for scripts");
+}
+
+// With several shards, the client's node keeps the scripts that EVAL brings (RecentScripts).
+RecentScripts* RecentScriptsOf(const Session& session) {
+  return session.node->env.Cluster()->shards.size() == 1 ? nullptr
+                                                         : &session.node->scripts->recent();
+}
+
+std::string EncodeEval(const Session& session, int database, Arguments arguments) {
+  if (RecentScripts* const recent = RecentScriptsOf(session)) {
+    if (const Result<LuaScript> script = ReadScript(arguments[1])) recent->Add(*script);
+  }
+  return EncodeClientCommand(database, arguments);
+}
+
+template <bool kIsReadOnly>
+std::string EncodeEvalSha(const Session& session, int database, Arguments arguments) {
+  RecentScripts* const recent = RecentScriptsOf(session);
+  const auto script = recent == nullptr ? nullptr : recent->Find(arguments[1]);
+  if (script == nullptr) return EncodeClientCommand(database, arguments);
+  std::vector<std::string_view> with_text(arguments.begin(), arguments.end());
+  with_text[0] = kIsReadOnly ? "eval_ro" : "eval";
+  with_text[1] = script->body;
+  return EncodeClientCommand(database, with_text);
+}
+
+std::string EncodeScriptFlush(const Session& session, int database, Arguments arguments) {
+  if (RecentScripts* const recent = RecentScriptsOf(session)) recent->Clear();
+  return EncodeClientCommand(database, arguments);
+}
+
+bool DeclaresNoWrites(Arguments arguments) {
+  const Result<LuaScript> script = ReadScript(arguments[1]);
+  return script && script->flags.no_writes;
+}
+
+// FUNCTION STATS must not wait behind the script that it is about.
+std::optional<Reply> StatisticsWhileBusy(Session& session, Arguments /*arguments*/) {
+  const Subsystems& node = *session.node;
+  if (const auto remote = node.routing->remote_scripts.FindBusy()) return ScriptStatistics(*remote);
+  const auto local = node.clients.running_script.Describe(node.env.Now());
+  if (!local || local->duration < node.env.settings.BusyThreshold()) return std::nullopt;
+  return ScriptStatistics(*local);
+}
+
+// 1 if it has killed one, BUSY if the node is busy with the other kind, else 0.
+template <ScriptKind kKind>
+Reply KillOnNode(Routing& routing, Arguments /*arguments*/) {
+  if (routing.clients.running_script.Kill(kKind)) return Reply::Integer(1);
+  const std::optional<Reply> busy = routing.BusyReply();
+  return busy && *busy != ScriptBusy(kKind) ? *busy : Reply::Integer(0);
+}
+
+Reply CombineKills(std::span<const Reply> replies) {
+  if (std::ranges::count(replies, 1, &Reply::integer) > 0) return Reply::Ok();
+  const auto busy = std::ranges::find_if(replies, &Reply::IsError);
+  return busy != replies.end() ? *busy : Reply::Error("NOTBUSY No scripts in execution right now.");
+}
+
+template <ScriptKind kKind>
+constexpr CommandSpec KillRow(std::string_view name) {
+  return NodeCommand(name, 2,
+                     CommandFlag::kNoScript | CommandFlag::kAllowBusy | CommandFlag::kAlone,
+                     AclCategory::kScripting, nullptr,
+                     {.on_each_node = KillOnNode<kKind>, .combine = CombineKills});
+}
+
+// A command that the ScriptRunner runs. Those that call a script have keys.
+constexpr CommandSpec RunnerRow(std::string_view name, int arity, CommandFlag flags,
+                                Reply (ScriptRunner::*run)(Arguments), NodePolicy policy = {}) {
+  policy.before_log = run;
+  CommandSpec spec =
+      NodeCommand(name, arity, flags | CommandFlag::kNoScript | CommandFlag::kRunsScripts,
+                  AclCategory::kScripting, nullptr, policy);
+  if (Has(flags, CommandFlag::kMovableKeys)) spec.keys.count_at = 2;
+  return spec;
 }
 
 }  // namespace
 
 std::span<const CommandSpec> ScriptCommands() {
-  constexpr auto kRuns = CommandFlag::kNoScript | CommandFlag::kRunsScripts;
-  constexpr auto kWrites = kRuns | CommandFlag::kWrite;
-  constexpr auto kGrows = kWrites | CommandFlag::kDenyOom;
-  constexpr auto kCalls = kRuns | CommandFlag::kStale | CommandFlag::kMovableKeys;
+  using Runner = ScriptRunner;
+  constexpr auto kGrows = CommandFlag::kWrite | CommandFlag::kDenyOom;
+  constexpr auto kCalls = CommandFlag::kStale | CommandFlag::kMovableKeys;
   constexpr auto kMayWrite = kCalls | CommandFlag::kMayReplicate;
   constexpr auto kReads = kCalls | CommandFlag::kReadOnly;
-  constexpr auto kKill = CommandFlag::kNoScript | CommandFlag::kAllowBusy |
-                         CommandFlag::kAsksNodes | CommandFlag::kAlone;
   constexpr auto kHelp = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kScripting = AclCategory::kScripting;
-  constexpr KeyPositions kKeys{.count_at = 2};
 
   static constexpr CommandSpec kFunction[] = {
-      {"function|delete", 3, kWrites, kScripting},
-      {"function|dump", 2, kRuns, kScripting},
-      {"function|flush", -2, kWrites, kScripting},
-      {"function|help", 2, kHelp, kScripting, {}, nullptr, TellHelp},
-      {"function|kill", 2, kKill, kScripting},
-      {"function|list", -2, kRuns, kScripting},
-      {"function|load", -3, kGrows, kScripting},
-      {"function|restore", -3, kGrows, kScripting},
-      {"function|stats", 2, kRuns | CommandFlag::kAllowBusy, kScripting},
+      RunnerRow("function|delete", 3, CommandFlag::kWrite, &Runner::DeleteLibrary),
+      RunnerRow("function|dump", 2, {}, &Runner::DumpLibraries),
+      RunnerRow("function|flush", -2, CommandFlag::kWrite, &Runner::FlushLibraries),
+      NodeCommand("function|help", 2, kHelp, kScripting, TellHelp),
+      KillRow<ScriptKind::kFunction>("function|kill"),
+      RunnerRow("function|list", -2, {}, &Runner::ListLibraries),
+      RunnerRow("function|load", -3, kGrows, &Runner::LoadLibrary),
+      RunnerRow("function|restore", -3, kGrows, &Runner::RestoreLibraries),
+      RunnerRow("function|stats", 2, CommandFlag::kAllowBusy, &Runner::CountFunctions,
+                {.answer_locally = StatisticsWhileBusy}),
   };
   static constexpr CommandSpec kScript[] = {
-      {"script|debug", 3, CommandFlag::kNoScript, kScripting, {}, nullptr, Debug},
-      {"script|exists", -3, kRuns, kScripting},
-      {"script|flush", -2, kRuns, kScripting},
-      {"script|help", 2, kHelp, kScripting, {}, nullptr, TellHelp},
-      {"script|kill", 2, kKill, kScripting},
-      {"script|load", 3, kRuns | CommandFlag::kStale, kScripting},
+      NodeCommand("script|debug", 3, CommandFlag::kNoScript, kScripting, RefuseDebugger),
+      RunnerRow("script|exists", -3, {}, &Runner::FindScripts, {.needs_coordinator = true}),
+      RunnerRow("script|flush", -2, {}, &Runner::FlushScripts, {.encode = EncodeScriptFlush}),
+      NodeCommand("script|help", 2, kHelp, kScripting, TellHelp),
+      KillRow<ScriptKind::kScript>("script|kill"),
+      RunnerRow("script|load", 3, CommandFlag::kStale, &Runner::LoadScript),
   };
   static constexpr CommandSpec kCommands[] = {
-      {"eval", -3, kMayWrite, kScripting, kKeys},
-      {"eval_ro", -3, kReads, kScripting, kKeys},
-      {"evalsha", -3, kMayWrite, kScripting, kKeys},
-      {"evalsha_ro", -3, kReads, kScripting, kKeys},
-      {"fcall", -3, kMayWrite, kScripting, kKeys},
-      {"fcall_ro", -3, kReads, kScripting, kKeys},
+      RunnerRow("eval", -3, kMayWrite, &Runner::Eval,
+                {.declares_no_writes = DeclaresNoWrites, .encode = EncodeEval}),
+      RunnerRow("eval_ro", -3, kReads, &Runner::Eval, {.encode = EncodeEval}),
+      RunnerRow("evalsha", -3, kMayWrite, &Runner::EvalSha, {.encode = EncodeEvalSha<false>}),
+      RunnerRow("evalsha_ro", -3, kReads, &Runner::EvalSha, {.encode = EncodeEvalSha<true>}),
+      RunnerRow("fcall", -3, kMayWrite, &Runner::CallFunction),
+      RunnerRow("fcall_ro", -3, kReads, &Runner::CallFunction),
       {.full_name = "function", .arity = -2, .subcommands = kFunction},
       {.full_name = "script", .arity = -2, .subcommands = kScript},
   };

@@ -1,4 +1,4 @@
-// Commands about this node: INFO, CONFIG, COMMAND, BGSAVE, ... and WAIT, which the leader answers.
+// Commands about this node: INFO, CONFIG, COMMAND, BGSAVE, ...
 #include <algorithm>
 #include <iterator>
 #include <map>
@@ -7,11 +7,8 @@
 #include <string_view>
 
 #include "connection/session.h"
-#include "handlers/config_report.h"
-#include "handlers/info_report.h"
 #include "handlers/node_commands.h"
-#include "handlers/replication_report.h"
-#include "handlers/snapshot_commands.h"
+#include "handlers/node_reports.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/command_inspection.h"
@@ -20,46 +17,41 @@
 namespace seshat {
 namespace {
 
-Reply Info(Session& session, Arguments arguments) {
-  return ExecuteInfo(arguments, *session.context);
-}
-
-Reply ConfigGet(Session& session, Arguments arguments) {
-  return ExecuteConfigGet(arguments, *session.context);
-}
-
 Reply ConfigSet(Session& session, Arguments arguments) {
-  return ExecuteConfigSet(arguments, *session.context);
+  return SetConfig(*session.node, arguments);
 }
 
-// With SCHEDULE too: as in Redis that makes a difference only where something else is in the way,
-// which does not happen here.
-Reply BgSave(Session& session, Arguments arguments) {
-  if (arguments.size() > 2 ||
-      (arguments.size() == 2 && !EqualsIgnoringCase(arguments[1], "schedule"))) {
-    return SyntaxError();
+// The value of requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like
+// them.
+bool IsSecretValue(Arguments arguments, std::size_t position) {
+  std::string name(arguments[position - 1]);
+  std::ranges::transform(name, name.begin(), ToLower);
+  return name.contains("pass") || name.contains("auth") || name.contains("secret") ||
+         name.ends_with("user");
+}
+
+Interest InterestOfConfigSet(const Session& session, Arguments arguments) {
+  if (session.node->clients.subscriptions.empty()) return Interest::kReplies;
+  for (std::size_t i = 2; i < arguments.size(); i += 2) {
+    if (EqualsIgnoringCase(arguments[i], "notify-keyspace-events")) return Interest::kKeys;
   }
-  return ExecuteBgSave(*session.context);
+  return Interest::kReplies;
 }
 
 // Redis makes its log shorter so; here a snapshot does.
-Reply BgRewriteAof(Session& session, Arguments /*arguments*/) {
-  const Reply reply = ExecuteBgSave(*session.context);
+Reply BgRewriteAof(Session& session, Arguments arguments) {
+  const Reply reply = BgSave(session, arguments);
   return reply.IsError() ? reply : Reply::Simple("Background append only file rewriting started");
 }
 
 Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
-  session.context->metrics.Reset();
-  for (const auto& [group, replica] : session.context->router.Replicas()) {
+  session.node->clients.metrics.Reset();
+  for (const auto& [group, replica] : session.node->routing->router.Replicas()) {
     replica.info->keys_expired.store(0, std::memory_order_relaxed);
     replica.info->lookups.hits.store(0, std::memory_order_relaxed);
     replica.info->lookups.misses.store(0, std::memory_order_relaxed);
   }
   return Reply::Ok();
-}
-
-Reply LastSave(Session& session, Arguments /*arguments*/) {
-  return ExecuteLastSave(*session.context);
 }
 
 // Everything that was acknowledged is on the disk, so it makes no difference whether to save, to
@@ -78,25 +70,29 @@ Reply Shutdown(Session& session, Arguments arguments) {
     return SyntaxError();
   }
   if (aborts) return Reply::Error("ERR No shutdown in progress.");
-  session.context->ports.request_stop();
+  session.node->env.ports.request_stop();
   session.close_after_reply = true;
   Reply nothing;
   nothing.type = Reply::Type::kNone;
   return nothing;
 }
 
-Reply TellRole(Session& session, Arguments /*arguments*/) {
-  return ExecuteRole(*session.context);
+Reply TimeReply(std::int64_t ms) {
+  return Reply::Array(
+      {Reply::Bulk(std::to_string(ms / 1000)), Reply::Bulk(std::to_string(ms % 1000 * 1000))});
 }
 
 // Of the clock that lifetimes and EXPIREAT go by, where this node has a group.
 Reply Time(Session& session, Arguments /*arguments*/) {
-  const std::map<GroupId, GroupReplica> replicas = session.context->router.Replicas();
+  const std::map<GroupId, GroupReplica> replicas = session.node->routing->router.Replicas();
   const std::int64_t now_ms = replicas.empty()
-                                  ? session.context->ports.clock->WallNow().value
+                                  ? session.node->env.ports.clock->WallNow().value
                                   : replicas.begin()->second.group->CurrentStamp().value;
-  return Reply::Array({Reply::Bulk(std::to_string(now_ms / 1000)),
-                       Reply::Bulk(std::to_string(now_ms % 1000 * 1000))});
+  return TimeReply(now_ms);
+}
+
+Reply TimeInScript(ScriptCaller& caller, Arguments /*arguments*/) {
+  return TimeReply(caller.now().value);
 }
 
 template <Reply (*kInspect)(const CommandTable&, Arguments)>
@@ -125,26 +121,22 @@ Reply Lolwut(Session& session, Arguments arguments) {
 
 )";
   return Reply::Verbatim(std::string(kEmblem.substr(1)) + "Seshat ver. " +
-                         session.context->options.seshat_version + "\n");
+                         session.node->env.options.seshat_version + "\n");
 }
 
 constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
 constexpr auto kConnection = AclCategory::kConnection;
 
 constexpr CommandSpec kCommandCommands[] = {
-    {"command|count", 2, kAnyTime, kConnection, {}, nullptr, Inspect<CountCommands>},
-    {"command|docs", -2, kAnyTime, kConnection, {}, nullptr, Inspect<DocumentCommands>},
-    {"command|getkeys", -4, kAnyTime, kConnection, {}, nullptr, Inspect<FindKeysOfCommand>},
-    {"command|getkeysandflags",
-     -4,
-     kAnyTime,
-     kConnection,
-     {},
-     nullptr,
-     Inspect<FindKeysAndFlagsOfCommand>},
-    {"command|help", 2, kAnyTime, kConnection, {}, nullptr, Inspect<HelpWithSubcommands>},
-    {"command|info", -2, kAnyTime, kConnection, {}, nullptr, Inspect<DescribeCommands>},
-    {"command|list", -2, kAnyTime, kConnection, {}, nullptr, Inspect<ListCommands>},
+    NodeCommand("command|count", 2, kAnyTime, kConnection, Inspect<CountCommands>),
+    NodeCommand("command|docs", -2, kAnyTime, kConnection, Inspect<DocumentCommands>),
+    NodeCommand("command|getkeys", -4, kAnyTime, kConnection, Inspect<FindKeysOfCommand>,
+                {.is_secret = SecretFrom<3>}),
+    NodeCommand("command|getkeysandflags", -4, kAnyTime, kConnection,
+                Inspect<FindKeysAndFlagsOfCommand>, {.is_secret = SecretFrom<3>}),
+    NodeCommand("command|help", 2, kAnyTime, kConnection, Inspect<HelpWithSubcommands>),
+    NodeCommand("command|info", -2, kAnyTime, kConnection, Inspect<DescribeCommands>),
+    NodeCommand("command|list", -2, kAnyTime, kConnection, Inspect<ListCommands>),
 };
 
 }  // namespace
@@ -158,23 +150,21 @@ std::span<const CommandSpec> ServerCommands() {
 
   constexpr auto kOperators = AclCategory::kAdmin | AclCategory::kDangerous;
   static constexpr CommandSpec kConfigCommands[] = {
-      {"config|get", -3, kAdmin | kAnyTime, {}, {}, nullptr, ConfigGet},
-      {"config|help", 2, kAnyTime, {}, {}, nullptr, TellHelp},
-      {"config|resetstat", 2, kAdmin | kAnyTime, {}, {}, nullptr, ResetStatistics},
-      {"config|rewrite", 2, kAdmin | kAnyTime | CommandFlag::kNoMulti | CommandFlag::kAlone},
-      {"config|set", -4, kAdmin | kAnyTime, {}, {}, nullptr, ConfigSet},
+      NodeCommand("config|get", -3, kAdmin | kAnyTime, {}, ConfigGet),
+      NodeCommand("config|help", 2, kAnyTime, {}, TellHelp),
+      NodeCommand("config|resetstat", 2, kAdmin | kAnyTime, {}, ResetStatistics),
+      NodeCommand("config|rewrite", 2,
+                  kAdmin | kAnyTime | CommandFlag::kNoMulti | CommandFlag::kAlone, {}, nullptr,
+                  {.serve_async = RewriteConfig}),
+      NodeCommand("config|set", -4, kAdmin | kAnyTime, {}, ConfigSet,
+                  {.is_secret = IsSecretValue, .listens_to = InterestOfConfigSet}),
   };
 
   static constexpr CommandSpec kCommands[] = {
-      {"bgrewriteaof", 1, kAdmin | CommandFlag::kNoAsyncLoading, {}, {}, nullptr, BgRewriteAof},
+      NodeCommand("bgrewriteaof", 1, kAdmin | CommandFlag::kNoAsyncLoading, {}, BgRewriteAof),
       // What was written before it shall be in the snapshot.
-      {"bgsave",
-       -1,
-       kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kAlone,
-       {},
-       {},
-       nullptr,
-       BgSave},
+      NodeCommand("bgsave", -1, kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kAlone, {},
+                  BgSave),
       {.full_name = "command",
        .arity = -1,
        .flags = kAnyTime,
@@ -182,27 +172,21 @@ std::span<const CommandSpec> ServerCommands() {
        .serve = Inspect<DescribeCommands>,
        .subcommands = kCommandCommands},
       {.full_name = "config", .arity = -2, .subcommands = kConfigCommands},
-      {"info", -1, kAnyTime, AclCategory::kDangerous, {}, nullptr, Info},
-      {"lastsave", 1, kAnyTime | CommandFlag::kFast, kOperators, {}, nullptr, LastSave},
-      {"lolwut", -1, CommandFlag::kReadOnly | CommandFlag::kFast, {}, {}, nullptr, Lolwut},
-      {"role",
-       1,
-       kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast,
-       kOperators,
-       {},
-       nullptr,
-       TellRole},
-      {"save", 1,
-       kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kNoMulti | CommandFlag::kAlone},
-      {"shutdown",
-       -1,
-       kAdmin | kAnyTime | CommandFlag::kNoMulti | CommandFlag::kAllowBusy | CommandFlag::kAlone,
-       {},
-       {},
-       nullptr,
-       Shutdown},
-      {"time", 1, kAnyTime | CommandFlag::kFast, {}, {}, nullptr, Time},
-      {"wait", 3, CommandFlag::kNoScript | CommandFlag::kAsksLeader, AclCategory::kConnection},
+      NodeCommand("info", -1, kAnyTime, AclCategory::kDangerous, ServeInfo,
+                  {.needs_survey = ShowsKeyspace}),
+      NodeCommand("lastsave", 1, kAnyTime | CommandFlag::kFast, kOperators, LastSave),
+      NodeCommand("lolwut", -1, CommandFlag::kReadOnly | CommandFlag::kFast, {}, Lolwut),
+      NodeCommand("role", 1, kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast, kOperators,
+                  TellRole),
+      NodeCommand(
+          "save", 1,
+          kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
+          nullptr, {.serve_async = Save}),
+      NodeCommand(
+          "shutdown", -1,
+          kAdmin | kAnyTime | CommandFlag::kNoMulti | CommandFlag::kAllowBusy | CommandFlag::kAlone,
+          {}, Shutdown),
+      NodeCommand("time", 1, kAnyTime | CommandFlag::kFast, {}, Time, {.in_script = TimeInScript}),
   };
   return kCommands;
 }
@@ -212,8 +196,8 @@ const CommandTable& AllCommands() {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
     rows.insert(rows.end(),
                 {AclCommands(), ClientCommands(), ClusterCommands(), ConnectionCommands(),
-                 DebugCommands(), MemoryCommands(), ObservationCommands(), PubSubCommands(),
-                 ScriptCommands(), ServerCommands()});
+                 DebugCommands(), LeaderCommands(), MemoryCommands(), ObservationCommands(),
+                 PubSubCommands(), ScriptCommands(), ServerCommands()});
     return rows;
   }());
   return table;

@@ -3,12 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <utility>
 
-#include "handlers/node_commands.h"
-#include "routing/leader_commands.h"
-#include "routing/nodes_stage.h"
+#include "routing/node_calls.h"
+#include "routing/proposal_gate.h"
 #include "routing/read_stage.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
@@ -26,23 +26,16 @@ std::string Encoded(const Reply& reply, RespVersion version) {
   return bytes;
 }
 
-std::string Refusal(Reply why) {
-  return EncodeForwardReply({.status = ForwardReply::Status::kRefused,
-                             .leader = kNoNode,
-                             .replies = {},
-                             .message = std::move(why.text)});
+ForwardReply Refusal(Reply why) {
+  return {.status = ForwardReply::Status::kRefused, .message = std::move(why.text)};
 }
 
-std::string Busy(std::string what) {
-  return EncodeForwardReply({.status = ForwardReply::Status::kBusy,
-                             .leader = kNoNode,
-                             .replies = {},
-                             .message = std::move(what)});
+ForwardReply NotLeader(NodeId leader) {
+  return {.status = ForwardReply::Status::kNotLeader, .leader = leader};
 }
 
-std::string NotLeader(NodeId leader) {
-  return EncodeForwardReply(
-      {.status = ForwardReply::Status::kNotLeader, .leader = leader, .replies = {}, .message = {}});
+ForwardReply OnlyReply(const Reply& reply, RespVersion version) {
+  return {.status = ForwardReply::Status::kDone, .replies = {Encoded(reply, version)}};
 }
 
 bool OnlyReads(std::string_view bytes) {
@@ -55,17 +48,16 @@ bool OnlyReads(std::string_view bytes) {
   return reads == (command.kind == DataCommand::Kind::kTransaction ? command.commands.size() : 1);
 }
 
-std::string AnswerToReads(const std::vector<Stage::Answer>& answers, RespVersion version,
-                          NodeId leader) {
+ForwardReply AnswerToReads(const std::vector<Stage::Answer>& answers, RespVersion version,
+                           NodeId leader) {
   constexpr std::size_t kBytesMax = 64 << 20;  // what a transport takes at once
-  ForwardReply reply{
-      .status = ForwardReply::Status::kDone, .leader = leader, .replies = {}, .message = {}};
+  ForwardReply reply{.status = ForwardReply::Status::kDone, .leader = leader};
   std::size_t bytes = 0;
   for (const Stage::Answer& answer : answers) {
     reply.replies.push_back(answer.needs_log ? "" : Encoded(answer.reply, version));
     bytes += reply.replies.back().size();
   }
-  if (bytes <= kBytesMax) return EncodeForwardReply(reply);
+  if (bytes <= kBytesMax) return reply;
   return Refusal(
       Reply::Error("ERR replies from another node may have 64 MiB together; ask a node "
                    "that has the shard (CLUSTER SHARDS)"));
@@ -73,152 +65,109 @@ std::string AnswerToReads(const std::vector<Stage::Answer>& answers, RespVersion
 
 }  // namespace
 
-void ForwardReceiver::OnCall(NodeId from, std::string request, SendReply reply) {
-  Result<ForwardRequest> decoded = DecodeForwardRequest(request);
-  if (!decoded) return reply(Refusal(NotApplied(decoded.error().message())));
-  if (decoded->kind == ForwardKind::kIsOpen) {
-    const bool is_open = context_.transactions.Has(decoded->commands.front());
-    return reply(is_open ? AnswerToReads({}, decoded->version, kNoNode) : Refusal({}));
+void ForwardReceiver::OnRequest(NodeId from, std::size_t size_bytes, ForwardRequest request,
+                                SendReply reply) {
+  if (!TakeBytes(from, size_bytes)) {
+    const ServiceOptions& options = routing_.env.options;
+    return reply(EncodeForwardReply(
+        {.status = ForwardReply::Status::kBusy,
+         .message = fmt::format(
+             "{} bytes of commands forwarded by node {} are in flight on node {}, its limit",
+             options.forward_bytes_max, from.value(), options.node.value())}));
   }
-  if (!TakeBytes(from, request.size())) {
-    return reply(Busy(fmt::format(
-        "{} bytes of commands forwarded by node {} are in flight on node {}, its limit",
-        context_.options.forward_bytes_max, from.value(), context_.options.node.value())));
-  }
-  Receive(from, request.size(), *std::move(decoded), std::move(reply));
+  Receive(from, std::move(request),
+          [self = shared_from_this(), from, size_bytes,
+           reply = std::move(reply)](const ForwardReply& answer) mutable {
+            self->ReleaseBytes(from, size_bytes);
+            reply(EncodeForwardReply(answer));
+          });
 }
 
-void ForwardReceiver::Receive(NodeId from, std::size_t size_bytes, ForwardRequest request,
-                              SendReply reply) {
-  const auto refuse = [&](std::string answer) {
-    ReleaseBytes(from, size_bytes);
-    reply(std::move(answer));
-  };
+void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   if (request.kind == ForwardKind::kReads) {
-    SendReply release = [self = shared_from_this(), from, size_bytes,
-                         reply = std::move(reply)](std::string answer) mutable {
-      self->ReleaseBytes(from, size_bytes);
-      reply(std::move(answer));
-    };
-    return lane_->Push(
-        [self = shared_from_this(), request = std::move(request),
-         release = std::move(release)]() mutable { self->Read(request, std::move(release)); });
+    return lane_->Bind(std::bind_front(&ForwardReceiver::Read, this))(std::move(request),
+                                                                      std::move(done));
   }
-  if (std::optional<std::string> answer = AnswerAsNode(request)) {
-    return refuse(*std::move(answer));
+  const RespVersion version = request.version;
+  DataCommand command;
+  const CommandSpec* const spec = FindOnlyCommand(request, command);
+  if (spec != nullptr && spec->node.on_each_node != nullptr) {
+    return done(OnlyReply(spec->node.on_each_node(routing_, command.arguments), version));
   }
-  const GroupReplica replica = FindReplica(request.group);
+  const GroupReplica replica = request.group == kSystemGroup
+                                   ? GroupReplica{.group = routing_.SystemGroup()}
+                                   : routing_.router.FindReplica(request.group);
   const std::shared_ptr<ShardGroup>& group = replica.group;
-  if (group == nullptr || context_.stopping.load(std::memory_order_acquire)) {
-    return refuse(NotLeader(kNoNode));
+  if (group == nullptr || routing_.env.stopping) return done(NotLeader(kNoNode));
+  if (!group->IsLeader()) return done(NotLeader(group->Leader()));
+  if (spec == nullptr || spec->node.on_leader == nullptr)
+    return Propose(std::move(request), replica, std::move(done));
+
+  if (std::optional<Reply> error = spec->node.check(command.arguments))
+    return done(Refusal(*std::move(error)));
+  const Duration time_left = std::min(request.time_left, routing_.env.options.request_timeout);
+  spec->node.on_leader(
+      {command.arguments, from, routing_.env.Now() + time_left, group,
+       [group, version, done = std::move(done)](const Result<Reply>& reply) mutable {
+         if (reply) return done(OnlyReply(*reply, version));
+         const bool has_lost = reply.error().code() == ErrorCode::kUnavailable;
+         done(has_lost ? NotLeader(group->Leader()) : Refusal(UnreadableBecause(reply.error())));
+       }});
+}
+
+const CommandSpec* ForwardReceiver::FindOnlyCommand(const ForwardRequest& request,
+                                                    DataCommand& command) const {
+  if (request.group == kSystemGroup || request.commands.size() != 1 ||
+      !DecodeDataCommand(request.commands.front(), command) || command.arguments.empty()) {
+    return nullptr;
   }
-  if (!group->IsLeader()) return refuse(NotLeader(group->Leader()));
+  return routing_.env.commands.Resolve(command.arguments).value_or(nullptr);
+}
+
+void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replica, Done done) {
+  const ServicePorts& ports = routing_.env.ports;
   const bool is_system = request.group == kSystemGroup;
-  if (ExecuteAsLeader(from, size_bytes, request, group, reply)) return;
-  const TraceContext trace = context_.ports.tracer == nullptr ? TraceContext() : request.trace;
-  const bool needs_room = !is_system && request.kind == ForwardKind::kWrites;
-  const MonotonicTime deadline = context_.ports.clock->Now() + request.time_left;
+  if (ports.write_refusal && !is_system && request.kind == ForwardKind::kWrites) {
+    if (const std::optional<std::string> why = ports.write_refusal())
+      return done(Refusal(WritesRefused(*why)));
+  }
+  const TraceContext trace = ports.tracer == nullptr ? TraceContext() : request.trace;
+  const MonotonicTime deadline = routing_.env.Now() + request.time_left;
   Work work = Prepare(std::move(request));
-  if (const auto& refusal = context_.ports.write_refusal; refusal && needs_room) {
-    if (const std::optional<std::string> why = refusal())
-      return refuse(Refusal(WritesRefused(*why)));
-  }
-  if (work.commands.empty()) {
-    return refuse(EncodeForwardReply(Conclude(std::move(work), {})));
-  }
+  if (work.commands.empty()) return done(Conclude(std::move(work), {}));
   std::vector<std::string> commands = std::exchange(work.commands, {});
-  auto done = [self = shared_from_this(), from, size_bytes, work = std::move(work),
-               info = replica.info,
-               reply = std::move(reply)](std::vector<CommandOutcome> outcomes) mutable {
-    self->ReleaseBytes(from, size_bytes);
+  auto conclude = [work = std::move(work), info = replica.info,
+                   done = std::move(done)](std::vector<CommandOutcome> outcomes) mutable {
     ForwardReply answer = Conclude(std::move(work), std::move(outcomes));
     if (info != nullptr) answer.last_change = info->events.last_change();
-    reply(EncodeForwardReply(answer));
+    done(answer);
   };
-  if (is_system) return ProposeBatch(*group, std::move(commands), trace, std::move(done));
-  replica.gate->Propose(std::move(commands), trace, deadline, std::move(done));
+  if (is_system)
+    return ProposeBatch(*replica.group, std::move(commands), trace, std::move(conclude));
+  replica.gate->Propose(std::move(commands), trace, deadline, std::move(conclude));
 }
 
-void ForwardReceiver::Read(const ForwardRequest& request, SendReply reply) {
-  if (!std::ranges::all_of(request.commands, OnlyReads))
-    return reply(Refusal(Unreadable("what was forwarded is no read")));
-  const std::shared_ptr<const RoutingTable> table = lane_->Table(context_.router);
+void ForwardReceiver::Read(const ForwardRequest& request, Done done) {
+  if (!std::ranges::all_of(request.commands, OnlyReads)) {
+    return done(Refusal(Unreadable("what was forwarded is no read")));
+  }
+  const std::shared_ptr<const RoutingTable> table = lane_->Table(routing_.router);
   const ShardRoute* const route = table->FindGroup(request.group);
   const NodeId leader = route == nullptr || route->replica.group == nullptr
                             ? kNoNode
                             : route->replica.group->Leader();
-  if (leader == kNoNode || context_.stopping.load(std::memory_order_acquire))
-    return reply(NotLeader(kNoNode));
-  const auto stage =
-      std::make_shared<ReadStage>(StageSetup{.context = shared_context_.lock(),
-                                             .lane = lane_,
-                                             .table = table,
-                                             .route = route,
-                                             .version = request.version,
-                                             .started_at = context_.ports.clock->Now(),
-                                             .is_for_peer = true});
+  if (leader == kNoNode || routing_.env.stopping) return done(NotLeader(kNoNode));
+  const StageSetup setup{.routing = routing_.shared_from_this(),
+                         .lane = lane_,
+                         .version = request.version,
+                         .started_at = routing_.env.Now(),
+                         .is_for_peer = true};
+  const auto stage = std::make_shared<ReadStage>(setup, table, *route);
   for (const std::string& command : request.commands) stage->AddEncoded(command);
   stage->Launch([version = request.version, leader,
-                 reply = std::move(reply)](const std::vector<Stage::Answer>& answers) mutable {
-    reply(AnswerToReads(answers, version, leader));
+                 done = std::move(done)](const std::vector<Stage::Answer>& answers) mutable {
+    done(AnswerToReads(answers, version, leader));
   });
-}
-
-std::optional<std::string> ForwardReceiver::AnswerAsNode(const ForwardRequest& request) {
-  DataCommand command;
-  if (request.group == kSystemGroup || request.commands.size() != 1 ||
-      !DecodeDataCommand(request.commands.front(), command) || command.arguments.empty()) {
-    return std::nullopt;
-  }
-  const auto spec = AllCommands().Resolve(command.arguments);
-  if (!spec || !Has((*spec)->flags, CommandFlag::kAsksNodes)) return std::nullopt;
-  const Reply reply = AnswerForThisNode(context_, **spec, command.arguments);
-  return EncodeForwardReply({.status = ForwardReply::Status::kDone,
-                             .leader = kNoNode,
-                             .replies = {Encoded(reply, request.version)},
-                             .message = {}});
-}
-
-bool ForwardReceiver::ExecuteAsLeader(NodeId from, std::size_t size_bytes,
-                                      const ForwardRequest& request,
-                                      const std::shared_ptr<ShardGroup>& group, SendReply& reply) {
-  DataCommand command;
-  if (request.group == kSystemGroup || request.commands.size() != 1 ||
-      !DecodeDataCommand(request.commands.front(), command) || command.arguments.empty()) {
-    return false;
-  }
-  const auto found = AllCommands().Resolve(command.arguments);
-  if (!found || !Has((*found)->flags, CommandFlag::kAsksLeader)) return false;
-  const CommandSpec& spec = **found;
-  if (std::optional<Reply> error = CheckLeaderCommand(spec, command.arguments)) {
-    ReleaseBytes(from, size_bytes);
-    reply(Refusal(*std::move(error)));
-    return true;
-  }
-  const Duration time_left = std::min(request.time_left, context_.options.request_timeout);
-  ExecuteLeaderCommand(
-      spec, command.arguments, from, context_.ports.clock->Now() + time_left, group,
-      [self = shared_from_this(), from, size_bytes, group, version = request.version,
-       reply = std::move(reply)](Result<Reply> result) mutable {
-        self->ReleaseBytes(from, size_bytes);
-        if (!result && result.error().code() == ErrorCode::kUnavailable) {
-          return reply(NotLeader(group->Leader()));
-        }
-        if (!result) return reply(Refusal(UnreadableBecause(result.error())));
-        reply(EncodeForwardReply({.status = ForwardReply::Status::kDone,
-                                  .leader = kNoNode,
-                                  .replies = {Encoded(*result, version)},
-                                  .message = {}}));
-      });
-  return true;
-}
-
-GroupReplica ForwardReceiver::FindReplica(GroupId group) {
-  if (group == kSystemGroup) {
-    std::shared_ptr<GroupDriver> driver = context_.ports.groups->Find(kSystemGroup);
-    return {.group = driver == nullptr ? nullptr : MakeShardGroup(std::move(driver))};
-  }
-  return context_.router.FindReplica(group);
 }
 
 ForwardReceiver::Work ForwardReceiver::Prepare(ForwardRequest request) {
@@ -255,7 +204,7 @@ Status ForwardReceiver::CheckClientCommand(const DataCommand& command) {
   }
   std::expected<const CommandSpec*, Reply> spec = DataCommandTable().Resolve(command.arguments);
   if (!spec) {
-    const auto other = AllCommands().Resolve(command.arguments);
+    const auto other = routing_.env.commands.Resolve(command.arguments);
     if (other && Has((*other)->flags, CommandFlag::kRunsScripts)) spec = other;
   }
   if (!spec) return MakeError(ErrorCode::kInvalidArgument, spec.error().text);
@@ -263,10 +212,7 @@ Status ForwardReceiver::CheckClientCommand(const DataCommand& command) {
 }
 
 ForwardReply ForwardReceiver::Conclude(Work work, std::vector<CommandOutcome> outcomes) {
-  ForwardReply answer{.status = ForwardReply::Status::kDone,
-                      .leader = kNoNode,
-                      .replies = std::move(work.replies),
-                      .message = {}};
+  ForwardReply answer{.status = ForwardReply::Status::kDone, .replies = std::move(work.replies)};
   // When nothing was proposed the whole call may go elsewhere, or come again.
   if (outcomes.size() == answer.replies.size() &&
       std::ranges::all_of(outcomes, [](const CommandOutcome& outcome) {
@@ -285,10 +231,7 @@ ForwardReply ForwardReceiver::Conclude(Work work, std::vector<CommandOutcome> ou
   const auto unknown =
       std::ranges::find(outcomes, CommandOutcome::Kind::kOutcomeUnknown, &CommandOutcome::kind);
   if (unknown != outcomes.end()) {
-    return {.status = ForwardReply::Status::kOutcomeUnknown,
-            .leader = kNoNode,
-            .replies = {},
-            .message = unknown->error.message()};
+    return {.status = ForwardReply::Status::kOutcomeUnknown, .message = unknown->error.message()};
   }
   std::size_t next = 0;
   for (std::string& reply : answer.replies) {
@@ -308,7 +251,7 @@ bool ForwardReceiver::TakeBytes(NodeId from, std::size_t bytes) {
   MutexLock lock(mutex_);
   std::size_t& in_flight = bytes_[from];
   // A single request larger than what is left still goes when it is alone.
-  if (in_flight > 0 && in_flight + bytes > context_.options.forward_bytes_max) return false;
+  if (in_flight > 0 && in_flight + bytes > routing_.env.options.forward_bytes_max) return false;
   in_flight += bytes;
   in_flight_.fetch_add(1, std::memory_order_acq_rel);
   return true;

@@ -11,9 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "routing/forward_envelope.h"
 #include "routing/io_lane.h"
-#include "service_context.h"
+#include "routing/routing.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
@@ -27,10 +26,12 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
   using SendReply = UniqueFunction<void(std::string)>;
 
   // Reads run on `lane`.
-  ForwardReceiver(const std::shared_ptr<ServiceContext>& context, std::shared_ptr<IoLane> lane)
-      : context_(*context), shared_context_(context), lane_(std::move(lane)) {}
+  ForwardReceiver(Routing& routing, std::shared_ptr<IoLane> lane)
+      : routing_(routing), lane_(std::move(lane)) {}
 
-  void OnCall(NodeId from, std::string request, SendReply reply);
+  // `size_bytes`: of the encoded request.
+  void OnRequest(NodeId from, std::size_t size_bytes, ForwardRequest request, SendReply reply);
+
   // Calls that were taken and not yet answered.
   std::size_t in_flight() const { return in_flight_.load(std::memory_order_acquire); }
 
@@ -42,15 +43,13 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
     std::vector<std::string> commands;  // to be proposed, in order
   };
 
-  void Receive(NodeId from, std::size_t size_bytes, ForwardRequest request, SendReply reply);
-  void Read(const ForwardRequest& request, SendReply reply);
-  // What each node answers for its clients. Nothing: the request is no such thing.
-  std::optional<std::string> AnswerAsNode(const ForwardRequest& request);
-  // What is asked of the leader itself (leader_commands.h). False: the request is no such thing.
-  bool ExecuteAsLeader(NodeId from, std::size_t size_bytes, const ForwardRequest& request,
-                       const std::shared_ptr<ShardGroup>& group, SendReply& reply);
-  // Empty when there is none here; of the system group, only its `group`.
-  GroupReplica FindReplica(GroupId group);
+  using Done = UniqueFunction<void(const ForwardReply&)>;
+
+  void Receive(NodeId from, ForwardRequest request, Done done);
+  void Read(const ForwardRequest& request, Done done);
+  void Propose(ForwardRequest request, const GroupReplica& replica, Done done);
+  // The row of its command, if it has just one, which is decoded into `command`; else null.
+  const CommandSpec* FindOnlyCommand(const ForwardRequest& request, DataCommand& command) const;
   Work Prepare(ForwardRequest request);
   Status Check(GroupId group, std::string_view bytes);
   Status CheckClientCommand(const DataCommand& command);
@@ -59,8 +58,7 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
   bool TakeBytes(NodeId from, std::size_t bytes) SESHAT_EXCLUDES(mutex_);
   void ReleaseBytes(NodeId from, std::size_t bytes) SESHAT_EXCLUDES(mutex_);
 
-  ServiceContext& context_;
-  const std::weak_ptr<ServiceContext> shared_context_;  // the same
+  Routing& routing_;
   const std::shared_ptr<IoLane> lane_;
   std::atomic<std::size_t> in_flight_{0};
 

@@ -15,9 +15,7 @@ ForwardRequest Encoded(std::vector<std::string> commands) {
   return {.group = kFirstDataGroup,
           .commands = std::move(commands),
           .version = RespVersion::kResp2,
-          .user = "default",
-          .time_left = std::chrono::seconds(30),
-          .request_id = 1};
+          .time_left = std::chrono::seconds(30)};
 }
 
 ForwardRequest Request(const std::vector<std::vector<std::string>>& commands) {
@@ -31,7 +29,7 @@ ForwardRequest Request(const std::vector<std::vector<std::string>>& commands) {
 // Brings a request to the node; empty until it is answered.
 std::shared_ptr<std::optional<ForwardReply>> Bring(TestNode& node, const ForwardRequest& request) {
   auto answer = std::make_shared<std::optional<ForwardReply>>();
-  node.service().OnCall(kOrigin, EncodeForwardRequest(request), [answer](std::string bytes) {
+  node.service().OnCall(kOrigin, EncodePeerRequest(request), [answer](std::string bytes) {
     *answer = DecodeForwardReply(bytes).value();
   });
   node.loop.Run();

@@ -3,7 +3,7 @@
 #include <chrono>
 #include <utility>
 
-#include "routing/stage.h"
+#include "routing/leader_client.h"
 
 namespace seshat {
 namespace {
@@ -33,14 +33,14 @@ void IoLane::Drain() {
   draining_.clear();
 }
 
-void IoLane::Watch(std::shared_ptr<Stage> stage) {
-  stage->watch_index_ = watched_.size();
-  watched_.push_back(std::move(stage));
+void IoLane::Watch(std::shared_ptr<LeaderClient> request) {
+  request->watch_index_ = watched_.size();
+  watched_.push_back(std::move(request));
   ArmDeadlines();
 }
 
-void IoLane::Unwatch(Stage& stage) {
-  const std::size_t index = stage.watch_index_;
+void IoLane::Unwatch(LeaderClient& request) {
+  const std::size_t index = request.watch_index_;
   std::swap(watched_[index], watched_.back());
   watched_[index]->watch_index_ = index;
   watched_.pop_back();
@@ -56,23 +56,16 @@ void IoLane::ArmDeadlines() {
 void IoLane::OnDeadlines() {
   deadlines_armed_ = false;
   const MonotonicTime now = clock_.Now();
-  std::vector<std::shared_ptr<Stage>> late;
-  for (const std::shared_ptr<Stage>& stage : watched_) {
-    if (stage->deadline() <= now || stage->call_.overdue_at <= now) late.push_back(stage);
+  std::vector<std::shared_ptr<LeaderClient>> late;
+  for (const std::shared_ptr<LeaderClient>& request : watched_) {
+    if (request->IsLate(now)) late.push_back(request);
   }
-  for (const std::shared_ptr<Stage>& stage : late) {
-    if (stage->finished()) continue;
-    if (stage->deadline() <= now) {
-      stage->OnDeadline();
-    } else if (stage->call_.overdue_at <= now) {
-      stage->OnCallOverdue();
-    }
-  }
+  for (const std::shared_ptr<LeaderClient>& request : late) request->OnLate(now);
   ArmDeadlines();
 }
 
-void IoLane::Park(std::shared_ptr<Stage> stage) {
-  parked_.push_back(std::move(stage));
+void IoLane::Park(std::shared_ptr<LeaderClient> request) {
+  parked_.push_back(std::move(request));
   ArmRetries();
 }
 
@@ -85,9 +78,9 @@ void IoLane::ArmRetries() {
 
 void IoLane::OnRetries() {
   retries_armed_ = false;
-  std::vector<std::shared_ptr<Stage>> parked = std::move(parked_);
+  std::vector<std::shared_ptr<LeaderClient>> parked = std::move(parked_);
   parked_.clear();
-  for (std::shared_ptr<Stage>& stage : parked) stage->Retry();
+  for (std::shared_ptr<LeaderClient>& request : parked) request->Retry();
   ArmRetries();
 }
 
@@ -108,7 +101,6 @@ void IoLane::Release(std::uint64_t number) {
 
 void IoLane::Clear() {
   table_ = nullptr;  // it has what has this lane
-  wait_lines_.clear();
   watched_.clear();
   parked_.clear();
   MutexLock lock(mutex_);

@@ -1,5 +1,5 @@
 // IoLane: what the connections of one I/O executor share: the way of completions back to it, the
-// watch over deadlines, and the stages that wait for a leader.
+// watch over deadlines, and the requests that wait for a leader.
 #pragma once
 
 #include <cstddef>
@@ -21,12 +21,12 @@
 
 namespace seshat {
 
-class RoutingStage;
+class LeaderClient;
 class Stage;
 
 // Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
 // arrival. Only the first of each line watches the keys.
-using WaitLines = std::map<std::string, std::list<RoutingStage*>>;
+using WaitLines = std::map<std::string, std::list<Stage*>>;
 
 // Threads: owned by its executor, except Push (thread-safe).
 class IoLane : public std::enable_shared_from_this<IoLane> {
@@ -39,15 +39,26 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   // one Post. What is pushed is bounded by the stages in flight, one a connection.
   void Push(UniqueFunction<void()> task) SESHAT_EXCLUDES(mutex_);
 
+  // A callback for any thread, to be called once. It passes its arguments to `function` on the
+  // lane.
+  template <typename Function>
+  auto Bind(Function function) {
+    return [self = shared_from_this(), function = std::move(function)](auto... results) mutable {
+      self->Push([function = std::move(function), ... results = std::move(results)]() mutable {
+        function(std::move(results)...);
+      });
+    };
+  }
+  Executor& executor() const { return executor_; }
   void PushAt(MonotonicTime when, UniqueFunction<void()> task) {
     executor_.PostAt(when, std::move(task));
   }
 
-  // From Watch to Unwatch, `stage` is told when its deadline has passed.
-  void Watch(std::shared_ptr<Stage> stage);
-  void Unwatch(Stage& stage);
-  // `stage` is told every few milliseconds to try again, until it no longer IsParked().
-  void Park(std::shared_ptr<Stage> stage);
+  // From Watch to Unwatch, the lane keeps `request` and checks its deadlines.
+  void Watch(std::shared_ptr<LeaderClient> request);
+  void Unwatch(LeaderClient& request);
+  // Has `request` try again in a few milliseconds.
+  void Park(std::shared_ptr<LeaderClient> request);
 
   WaitLines& wait_lines() { return wait_lines_; }
 
@@ -57,7 +68,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   CommandOrigin NextOrigin();
   void Release(std::uint64_t number);
 
-  // Lets go of every stage. Pre: the executor has stopped.
+  // Lets go of every request. Pre: the executor has stopped.
   void Clear();
 
   // The newest routing table, looked up without a lock while it does not change.
@@ -77,9 +88,9 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   // Owned by the executor.
   std::deque<bool> released_;       // by number, from first_number_ on
   std::uint64_t first_number_ = 1;  // all lower numbers are released
-  std::vector<std::shared_ptr<Stage>> watched_;
-  std::vector<std::shared_ptr<Stage>> parked_;
-  WaitLines wait_lines_;  // its stages are in watched_
+  std::vector<std::shared_ptr<LeaderClient>> watched_;
+  std::vector<std::shared_ptr<LeaderClient>> parked_;
+  WaitLines wait_lines_;
   std::vector<UniqueFunction<void()>> draining_;
   bool deadlines_armed_ = false;
   bool retries_armed_ = false;

@@ -5,8 +5,7 @@
 #include <iterator>
 #include <utility>
 
-#include "connection/admission.h"
-#include "service_context.h"
+#include "routing/leader_client.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/ports/fatal.h"
@@ -29,9 +28,11 @@ CommandOutcome Busy(const Reply& busy) {
 
 }  // namespace
 
-MonotonicTime HoldDeadline(const ServiceContext& context, MonotonicTime deadline) {
-  return deadline -
-         std::min<Duration>(std::chrono::seconds(1), context.options.request_timeout / 4);
+CommandOutcome TimedOutBehindScripts() {
+  return CommandOutcome::NotApplied(
+      Error(ErrorCode::kResourceExhausted,
+            "timed out in the leader's queue for scripts (limits.request_ms_max)"),
+      kNoNode);
 }
 
 void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
@@ -39,18 +40,14 @@ void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
   done(std::move(outcomes));
 }
 
-ProposalGate::ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
-                           const ReplicatedLimits& limits, Executor& scripts)
-    : context_(context), group_(std::move(group)), scripts_(scripts), id_(id), limits_(limits) {}
-
 void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
                            MonotonicTime deadline, Done done) {
-  if (const std::optional<Reply> busy = LocalBusyReply(context_)) {
-    const MonotonicTime now = context_.ports.clock->Now();
+  if (const std::optional<Reply> busy = routing_.clients.BusyReply()) {
+    const MonotonicTime now = routing_.env.Now();
     std::vector<CommandOutcome> outcomes;
     for (const std::string& command : commands) {
       const std::optional<ScriptStatus> script =
-          IsStatistics(command) ? context_.running_script.Describe(now) : std::nullopt;
+          IsStatistics(command) ? routing_.clients.running_script.Describe(now) : std::nullopt;
       outcomes.push_back(script ? CommandOutcome::Applied(ScriptStatistics(*script)) : Busy(*busy));
     }
     return done(std::move(outcomes));
@@ -58,14 +55,14 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
   Batch batch{.commands = std::move(commands),
               .done = std::move(done),
               .trace = trace,
-              .held_until = HoldDeadline(context_, deadline)};
+              .held_until = HoldDeadline(routing_.env.options, deadline)};
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
   if (!batch.has_scripts || id_ == kFirstDataGroup) {
     if (PassOrHold(batch)) Send(std::move(batch));
     return;
   }
   // Shard 1 has the scripts that were loaded, and the users.
-  context_.router.CatchUp(kFirstDataGroup, [self = shared_from_this(), batch = std::move(batch)](
+  routing_.router.CatchUp(kFirstDataGroup, [self = shared_from_this(), batch = std::move(batch)](
                                                const Status& status) mutable {
     if (!status) return batch.Finish(CommandOutcome::NotApplied(status.error(), kNoNode));
     self->PassOrHold(batch);
@@ -79,7 +76,7 @@ void ProposalGate::ProposeInternal(std::string command, UniqueFunction<void(Comm
                     done(std::move(outcomes.front()));
                   },
               .trace = {},
-              .held_until = context_.ports.clock->Now() + context_.options.request_timeout};
+              .held_until = routing_.env.Now() + routing_.env.options.request_timeout};
   batch.commands.push_back(std::move(command));
   if (PassOrHold(batch)) Send(std::move(batch));
 }
@@ -101,9 +98,9 @@ bool ProposalGate::PassOrHold(Batch& batch) {
 
 void ProposalGate::LookAfterScripts() {
   constexpr Duration kLoadingMax = std::chrono::milliseconds(500);  // as in Redis
-  RunningScript& script = context_.running_script;
-  script.KillLoading(context_.ports.clock->Now(), kLoadingMax);
-  if (script.BusyReply(context_.ports.clock->Now(), context_.options.request_timeout)) {
+  RunningScript& script = routing_.clients.running_script;
+  script.KillLoading(routing_.env.Now(), kLoadingMax);
+  if (script.BusyReply(routing_.env.Now(), routing_.env.options.request_timeout)) {
     script.Kill(ScriptKind::kScript);
     script.Kill(ScriptKind::kFunction);
   }
@@ -111,8 +108,8 @@ void ProposalGate::LookAfterScripts() {
 }
 
 void ProposalGate::RefuseOverdue() {
-  const std::optional<Reply> busy = LocalBusyReply(context_);
-  const MonotonicTime now = context_.ports.clock->Now();
+  const std::optional<Reply> busy = routing_.clients.BusyReply();
+  const MonotonicTime now = routing_.env.Now();
   Batches refused;
   {
     const MutexLock lock(mutex_);
@@ -143,7 +140,7 @@ void ProposalGate::Send(Batch batch) {
         self->OnSent();
         done(std::move(outcomes));
       },
-      context_.options.reply_bytes_max);
+      routing_.env.options.reply_bytes_max);
 }
 
 void ProposalGate::OnSent() {
@@ -162,7 +159,7 @@ bool ProposalGate::MayBegin() {
 }
 
 void ProposalGate::PostRound() {
-  scripts_.Post([self = shared_from_this()] { self->RunRound(); });
+  routing_.env.ports.scripts->Post([self = shared_from_this()] { self->RunRound(); });
 }
 
 ProposalGate::Batches ProposalGate::TakeScripts() {
@@ -182,7 +179,7 @@ void ProposalGate::RunRound() {
   RefuseOverdue();
   Batches round = TakeScripts();
   if (round.empty()) return EndRound();  // they were refused while they waited
-  std::vector<ScriptRunner::Command> commands;
+  std::vector<RoundCommand> commands;
   for (const Batch& batch : round) {
     for (std::size_t i = batch.outcomes.size(); i < batch.commands.size(); ++i) {
       commands.push_back({batch.commands[i], batch.held_until});
@@ -194,17 +191,17 @@ void ProposalGate::RunRound() {
             std::move(round), {});
     return EndRound();
   }
-  Result<ScriptRunner::Outcome> outcome = context_.scripts->Run(commands, id_, *group_, limits_);
+  Result<RoundOutcome> outcome = run_scripts_(commands);
   if (!outcome) {
     const bool has_moved = outcome.error().code() == ErrorCode::kNotFound;  // the replica
     if (!has_moved)
-      context_.ports.fatal->StopNode(std::move(outcome).error().WithContext("scripts"));
+      routing_.env.ports.fatal->StopNode(std::move(outcome).error().WithContext("scripts"));
     OnRound(
         CommandOutcome::NotApplied(Error(ErrorCode::kCancelled, "this node is stopping"), kNoNode),
         std::move(round), {});
     return EndRound();
   }
-  if (context_.stopping.load(std::memory_order_acquire)) {
+  if (routing_.env.stopping) {
     // Shutdown stops all scripts. Other nodes send theirs to the next leader.
     const Error why(ErrorCode::kFailedPrecondition, "this node is stopping");
     OnRound(CommandOutcome::NotApplied(why, kNoNode), std::move(round), {});

@@ -9,30 +9,47 @@
 #include <atomic>
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include "scripts/script_runner.h"
+#include "routing/routing.h"
 #include "seshat/base/mutex.h"
 #include "seshat/ports/executor.h"
+#include "seshat/replica/command_waiter.h"
 #include "seshat/replica/proposal_batch.h"
 
 namespace seshat {
 
-// When a command that has not reached the log stops waiting. It is shortly before `deadline`, so
-// that the client hears "not applied" instead of an unknown outcome.
-MonotonicTime HoldDeadline(const ServiceContext& context, MonotonicTime deadline);
+// A command of a round of scripts.
+struct RoundCommand {
+  std::string_view bytes;
+  MonotonicTime deadline;  // it does not start after this
+};
+struct RoundOutcome {
+  std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
+  std::string finished;                  // for the log
+};
+// As ScriptRunner::Run.
+using RunScripts = std::function<Result<RoundOutcome>(const std::vector<RoundCommand>&)>;
+
+// Of a command whose deadline has passed before it could run.
+CommandOutcome TimedOutBehindScripts();
 
 // Threads: thread-safe.
 class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
  public:
   using Done = UniqueFunction<void(std::vector<CommandOutcome>)>;
 
-  // `scripts` runs nothing else: a script may take for ever.
-  // Lifetime: `context` and `scripts` outlive it.
-  ProposalGate(ServiceContext& context, GroupId id, std::shared_ptr<ShardGroup> group,
-               const ReplicatedLimits& limits, Executor& scripts);
+  // `run_scripts` is called on ServicePorts::scripts. Lifetime: `routing` outlives every call.
+  ProposalGate(Routing& routing, GroupId id, std::shared_ptr<ShardGroup> group,
+               RunScripts run_scripts)
+      : routing_(routing),
+        group_(std::move(group)),
+        id_(id),
+        run_scripts_(std::move(run_scripts)) {}
 
   // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
   // if they still wait at its HoldDeadline, or a script on this node is busy (the message is BUSY).
@@ -88,11 +105,10 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   void OnRound(const CommandOutcome& outcome, Batches round, std::vector<CommandOutcome> runs)
       SESHAT_EXCLUDES(mutex_);
 
-  ServiceContext& context_;
+  Routing& routing_;
   const std::shared_ptr<ShardGroup> group_;
-  Executor& scripts_;
   const GroupId id_;
-  const ReplicatedLimits limits_;
+  const RunScripts run_scripts_;
   std::atomic<std::size_t> bytes_in_flight_{0};
 
   Mutex mutex_;

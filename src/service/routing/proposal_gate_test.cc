@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "routing/peer_questions.h"
+#include "events/event_pages.h"
 #include "test_node.h"
 
 namespace seshat {

@@ -4,13 +4,12 @@
 
 #include <array>
 #include <chrono>
+#include <functional>
 
-#include "handlers/node_commands.h"
 #include "routing/request_traces.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/check.h"
 #include "seshat/ports/fatal.h"
-#include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -26,11 +25,13 @@ std::string EncodeRead(int database, const CommandSpec& spec, Arguments argument
                                      : EncodeClientCommand(database, arguments);
 }
 
-ReadStage::ReadStage(StageSetup setup)
-    : Stage(std::move(setup)),
-      budget_{.bytes_max = context().options.reply_bytes_max},
-      peer_memory_(is_for_peer() ? std::make_unique<ClientMemory>(context().ports.memory)
-                                 : nullptr),
+ReadStage::ReadStage(StageSetup its_setup, std::shared_ptr<const RoutingTable> table,
+                     const ShardRoute& to)
+    : Stage(std::move(its_setup), to.id),
+      LeaderClient(routing(), lane(), std::move(table), to),
+      budget_{.bytes_max = env().options.reply_bytes_max},
+      peer_memory_(setup().is_for_peer ? std::make_unique<ClientMemory>(env().ports.memory)
+                                       : nullptr),
       memory_(client() != nullptr ? &client()->memory : peer_memory_.get()) {}
 
 void ReadStage::Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options,
@@ -43,11 +44,11 @@ void ReadStage::AddEncoded(std::string_view command) {
   DataCommand decoded;
   SESHAT_CHECK(DecodeDataCommand(command, decoded).has_value());
   const ReadOptions options{.database = decoded.database,
-                            .random_seed = context().NextSeed(),
-                            .encodings = context().settings.Encodings()};
+                            .random_seed = env().NextSeed(),
+                            .encodings = env().settings.Encodings()};
   const bool is_long = command.size() > kShortBytesMax;
   if (decoded.kind == DataCommand::Kind::kTransaction) {
-    const CommandSpec& exec = *AllCommands().Find("exec");
+    const CommandSpec& exec = *env().commands.Find("exec");
     return Add(exec, std::array{exec.full_name, command}, options, is_long);
   }
   Add(**DataCommandTable().Resolve(decoded.arguments), decoded.arguments, options, is_long);
@@ -78,63 +79,74 @@ bool ReadStage::ReserveExpected() {
   return true;
 }
 
-void ReadStage::Start() {
-  if (!ReserveExpected()) return RetrySoon();
-  if (!permit_.has_value()) return AskPermit();
-  Continue();
+bool ReadStage::ServeHere() {
+  if (expected_bytes_ > 0 && abandoned()) {
+    SettleAll(Unreadable("the client has gone"));
+  } else if (!ReserveExpected()) {
+    RetrySoon();
+  } else if (permit_.has_value()) {
+    Continue();
+  } else if (replica() != nullptr) {
+    AskPermit();
+  } else if (group() == kFirstDataGroup || setup().is_for_peer) {
+    // It is being opened, as after a start.
+    OnPermit(MakeError(ErrorCode::kUnavailable,
+                       fmt::format("this node has no replica of shard {} yet", group().value())));
+  } else {
+    permit_error_.clear();
+    return false;
+  }
+  return true;
 }
 
 void ReadStage::AskPermit() {
-  if (replica() == nullptr) {
-    if (group() != kFirstDataGroup && !is_for_peer()) return Forward();
-    // It is being opened, as after a start.
-    return WaitForLeader(
-        Error(ErrorCode::kUnavailable,
-              fmt::format("this node has no replica of shard {} yet", group().value())));
-  }
   const bool is_of_client =
       !Has(answers_[open_.front().index].spec->flags, CommandFlag::kBetweenNodes);
-  if (context().options.reads_are_stale && is_of_client) {
+  if (env().options.reads_are_stale && is_of_client) {
     return OnPermit(ReadPermit{replica()->CurrentStamp(), replica()->AppliedIndex()});
   }
   if (ReadPermit permit; client() == nullptr && replica()->TryLeaseRead(permit)) {
     return OnPermit(permit);
   }
-  asked_at_ = context().ports.clock->Now();
-  replica()->RequestRead([self = std::static_pointer_cast<ReadStage>(shared_from_this())](
-                             Result<ReadPermit> permit) mutable {
-    IoLane& lane = self->lane();
-    lane.Push([stage = std::move(self), permit = std::move(permit)]() mutable {
-      stage->OnPermit(std::move(permit));
-    });
-  });
+  asked_at_ = env().Now();
+  replica()->RequestRead(lane().Bind(std::bind_front(&ReadStage::OnPermit, Share(this))));
 }
 
-void ReadStage::Forward() {
-  const NodeId to = LeaderToAsk(kNoNode);
-  if (to == kNoNode) return OnForwarded(std::string());
-  ForwardRequest request{.group = group(),
-                         .commands = {},
-                         .version = version(),
-                         .user = "",
-                         .kind = ForwardKind::kReads};
-  for (const Open& open : std::span(open_).subspan(next_)) request.commands.push_back(Encode(open));
-  CallLeader(to, request, [this](const Result<std::string>& answer) { OnForwarded(answer); });
-}
-
-void ReadStage::OnForwarded(const Result<std::string>& answer) {
+void ReadStage::OnPermit(Result<ReadPermit> permit) {
   if (finished()) return;
-  Result<ForwardReply> reply = DecodeForwardReply(answer ? std::string_view(*answer) : "");
-  if (reply && reply->status == ForwardReply::Status::kRefused)
-    return SettleAll(Reply::Error(reply->message));
-  if (!reply || reply->replies.size() != open_.size() - next_) {
-    return WaitForLeader(
-        Error(ErrorCode::kUnavailable,
-              fmt::format("no replica of shard {} can serve reads", group().value())));
+  if (permit) {
+    if (asked_at_ != MonotonicTime()) {
+      TracePart(env(), trace(), RequestPart::kReadIndex, "read index", asked_at_);
+    }
+    permit_ = *permit;
+    return Continue();
   }
-  context().router.NoteLeader(group(), reply->leader);
-  if (!AdmitReply(answer->size())) return RetrySoon();
-  for (std::string& encoded : reply->replies) {
+  // The node that asked may find a better replica.
+  if (setup().is_for_peer) return SettleAll(ReplyOf(TurnedAway::kElsewhere));
+  const bool has_moved = replica() != nullptr && route().replica.info->hints.is_closed();
+  if (permit.error().code() != ErrorCode::kUnavailable && !has_moved) return GiveUp(permit.error());
+  permit_error_ = permit.error().message();
+  WaitForLeader();
+}
+
+std::string ReadStage::WhyNoLeader() const {
+  if (!permit_error_.empty()) return permit_error_;
+  return fmt::format("no replica of shard {} can serve reads", group().value());
+}
+
+ForwardRequest ReadStage::BeginForward(NodeId /*to*/) {
+  ForwardRequest request{.group = group(), .version = setup().version, .kind = ForwardKind::kReads};
+  for (const Open& open : std::span(open_).subspan(next_)) request.commands.push_back(Encode(open));
+  return request;
+}
+
+void ReadStage::OnForwarded(NodeId /*from*/, ForwardReply reply) {
+  if (reply.status == ForwardReply::Status::kRefused) return SettleAll(Reply::Error(reply.message));
+  if (reply.replies.size() != open_.size() - next_) return WaitForLeader();
+  std::size_t bytes = 0;
+  for (const std::string& encoded : reply.replies) bytes += encoded.size();
+  if (!AdmitReply(bytes)) return RetrySoon();
+  for (std::string& encoded : reply.replies) {
     const Open& open = open_[next_++];
     answers_[open.index].needs_log =
         encoded.empty() && Has(answers_[open.index].spec->flags, CommandFlag::kAlone);
@@ -144,45 +156,8 @@ void ReadStage::OnForwarded(const Result<std::string>& answer) {
   Finish();
 }
 
-void ReadStage::OnPermit(Result<ReadPermit> permit) {
-  if (finished()) return;
-  if (!permit) return WaitForLeader(permit.error());
-  if (asked_at_ != MonotonicTime()) {
-    TracePart(context(), trace(), RequestPart::kReadIndex, "read index", asked_at_);
-  }
-  permit_ = *permit;
-  Continue();
-}
-
-void ReadStage::WaitForLeader(const Error& why) {
-  // The node that asked may find a better replica.
-  if (is_for_peer()) return SettleAll(ReplyOf(TurnedAway::kElsewhere));
-  const bool has_moved = replica() != nullptr && route().replica.info->hints.is_closed();
-  if (why.code() != ErrorCode::kUnavailable && !has_moved) return SettleAll(UnreadableBecause(why));
-  switch (Park(open_.size())) {
-    case Parking::kParked:
-      return;
-    case Parking::kTooMany:
-      return SettleAll(
-          Unreadable(fmt::format("no leader for shard {}, and {} commands wait for "
-                                 "one already",
-                                 group().value(), context().options.parked_commands_max)));
-    case Parking::kTooLong:
-      return SettleAll(UnreadableBecause(why));
-  }
-}
-
-void ReadStage::Retry() {
-  const std::shared_ptr<ShardGroup> before = route().replica.group;
-  Unpark();
-  if (replica() != before.get()) permit_.reset();
-  if (finished()) return;
-  if (expected_bytes_ > 0 && abandoned()) return SettleAll(Unreadable("the client has gone"));
-  Start();
-}
-
 ReadStage::Walk ReadStage::Execute(ReadTier tier) {
-  const ReadableRows rows{.store = context().ports.store, .group = group(), .tier = tier};
+  const ReadableRows rows{.store = env().ports.store, .group = group(), .tier = tier};
   for (; next_ < open_.size(); ++next_) {
     Open& open = open_[next_];
     open.options.read_time = permit_->leader_time;
@@ -196,27 +171,27 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
                         : ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows,
                                       open.options, budget_);
     if (!outcome) {
-      context().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
-      return {.pause = Pause::kFailed, .applied_before = {}, .due = {}};
+      env().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
+      return {.pause = Pause::kFailed};
     }
     switch (outcome->kind) {
       case ReadOutcome::Kind::kReply:
         if (!AdmitReply(ReplyMemoryBytes(outcome->reply))) {
           budget_ = budget_before;
-          return {.pause = Pause::kNoMemory, .applied_before = {}, .due = {}};
+          return {.pause = Pause::kNoMemory};
         }
         Settle(open.index, std::move(outcome->reply));
         OnSettled(open);
         break;
       case ReadOutcome::Kind::kWouldBlock:
         SESHAT_CHECK(tier == ReadTier::kMemory);
-        return {.pause = Pause::kWouldBlock, .applied_before = {}, .due = {}};
+        return {.pause = Pause::kWouldBlock};
       case ReadOutcome::Kind::kKeyDue:
         return {.pause = Pause::kKeyDue,
                 .applied_before = applied_before,
                 .due = std::move(outcome->due)};
       case ReadOutcome::Kind::kNotYet:
-        return {.pause = Pause::kNotYet, .applied_before = applied_before, .due = {}};
+        return {.pause = Pause::kNotYet, .applied_before = applied_before};
       case ReadOutcome::Kind::kNeedsLog:
         answers_[open.index].needs_log = true;
         Settle(open.index, {});
@@ -234,10 +209,10 @@ void ReadStage::OnSettled(const Open& open) {
   }
   if (is_turned_away_ || client() == nullptr) return;
   const CommandSpec& spec = *answers_[open.index].spec;
-  if (spec.full_name == "exec") {
-    NoteIfSlow(context(), *client(), open.arguments.view()[1], age());
+  if (spec.node.runs_queue) {
+    clients().NoteIfSlow(*client(), open.arguments.view()[1], age());
   } else {
-    NoteIfSlow(context(), *client(), spec, open.arguments.view(), age());
+    clients().NoteIfSlow(*client(), spec, open.arguments.view(), age());
   }
 }
 
@@ -248,18 +223,13 @@ void ReadStage::Continue() {
 
 void ReadStage::ContinueOnPool() {
   on_pool_ = true;
-  context().NextReader().Post(
-      [self = std::static_pointer_cast<ReadStage>(shared_from_this())]() mutable {
-        Walk walk = self->Execute(ReadTier::kAnywhere);
-        IoLane& lane = self->lane();
-        lane.Push([stage = std::move(self), walk = std::move(walk)]() mutable {
-          stage->on_pool_ = false;
-          stage->OnWalked(std::move(walk));
-        });
-      });
+  auto done = lane().Bind(std::bind_front(&ReadStage::OnWalked, Share(this)));
+  env().NextReader().Post(
+      [this, done = std::move(done)]() mutable { done(Execute(ReadTier::kAnywhere)); });
 }
 
 void ReadStage::OnWalked(Walk walk) {
+  on_pool_ = false;
   if (finished()) return;
   switch (walk.pause) {
     case Pause::kNone:
@@ -279,7 +249,7 @@ void ReadStage::OnWalked(Walk walk) {
 
 void ReadStage::WaitForMore(Walk walk) {
   awaits_change_ = walk.pause == Pause::kNotYet;
-  if (context().ports.clock->Now() >= deadline()) return OnDeadline();
+  if (env().Now() >= deadline()) return OnDeadline();
   if (const auto& expiry = route().replica.expiry; expiry != nullptr && !awaits_change_) {
     expiry->ExpireNow(std::move(walk.due));
   }
@@ -296,7 +266,8 @@ void ReadStage::WaitForMore(Walk walk) {
 }
 
 MonotonicTime ReadStage::deadline() const {
-  return awaits_change_ ? started_at() + kAwaitingMax : Stage::deadline();
+  return awaits_change_ ? started_at() + kAwaitingMax
+                        : started_at() + env().options.request_timeout;
 }
 
 void ReadStage::OnDeadline() {
@@ -308,13 +279,13 @@ void ReadStage::OnDeadline() {
     }
     return Finish();
   }
-  const auto limit = std::chrono::duration<double>(context().options.request_timeout).count();
+  const std::string limit = InSeconds(env().options.request_timeout);
   if (expected_bytes_ > 0) {
     return SettleAll(Reply::Error(
-        fmt::format("OOM no room for a reply of {} bytes within {} s (mem_clients_limit)",
+        fmt::format("OOM no room for a reply of {} bytes within {} (mem_clients_limit)",
                     expected_bytes_, limit)));
   }
-  SettleAll(Unreadable(fmt::format("not possible within {} s", limit)));
+  SettleAll(Unreadable(fmt::format("not possible within {}", limit)));
 }
 
 }  // namespace seshat

@@ -13,8 +13,10 @@
 #include <vector>
 
 #include "clients/owned_arguments.h"
+#include "routing/leader_client.h"
 #include "routing/stage.h"
 #include "seshat/apply/executor.h"
+#include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
 
@@ -29,11 +31,10 @@ inline std::size_t ReplyMemoryBytes(const Reply& reply) {
 }
 
 // Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
-class ReadStage final : public Stage {
+class ReadStage final : public Stage, private LeaderClient {
  public:
-  explicit ReadStage(StageSetup setup);
+  ReadStage(StageSetup its_setup, std::shared_ptr<const RoutingTable> table, const ShardRoute& to);
 
-  bool IsWrite() const override { return false; }
   // Before Launch. When to read as of is not known yet, so `options` needs no `read_time`.
   // `is_long`: it goes to the read pool at once, and the others of the stage with it.
   void Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options, bool is_long);
@@ -45,10 +46,6 @@ class ReadStage final : public Stage {
   void UsePermit(const ReadPermit& permit) { permit_ = permit; }
   // Before Launch: it starts when the memory account has room for so many bytes.
   void ExpectReply(std::size_t bytes) { expected_bytes_ = bytes; }
-
-  MonotonicTime deadline() const override;
-  void OnDeadline() override;
-  void Retry() override;
 
  private:
   static constexpr std::size_t kCommandsMax = 128;
@@ -63,22 +60,30 @@ class ReadStage final : public Stage {
   enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kNoMemory, kFailed };
   struct Walk {
     Pause pause = Pause::kNone;
-    LogIndex applied_before;  // kKeyDue, kNotYet: as of before the read
-    DueKey due;               // kKeyDue
+    LogIndex applied_before = {};  // kKeyDue, kNotYet: as of before the read
+    DueKey due = {};               // kKeyDue
   };
 
-  void Start() override;
+  void Start() override { BeginRequest(Share<LeaderClient>(this)); }
+  void OnFinished() override { EndRequest(); }
+
+  bool ServeHere() override;
+  ForwardRequest BeginForward(NodeId to) override;
+  void OnForwarded(NodeId from, ForwardReply reply) override;
+  void GiveUp(const Error& why) override { SettleAll(UnreadableBecause(why)); }
+  MonotonicTime deadline() const override;
+  void OnDeadline() override;
+  std::size_t open_commands() const override { return open_.size(); }
+  std::string WhyNoLeader() const override;
+  void OnReplicaChanged() override { permit_.reset(); }
 
   // False: the reply must be dropped, and the stage retried.
   bool AdmitReply(std::size_t bytes);
   // False: there is no room yet for the reply that was dropped.
   bool ReserveExpected();
   void AskPermit();
-  void Forward();
-  void OnForwarded(const Result<std::string>& answer);
   std::string Encode(const Open& open) const;
   void OnPermit(Result<ReadPermit> permit);
-  void WaitForLeader(const Error& why);
   // Executes open reads from `next_` on, in order, until one cannot be served.
   Walk Execute(ReadTier tier);
   void OnSettled(const Open& open);
@@ -97,7 +102,8 @@ class ReadStage final : public Stage {
   std::size_t expected_bytes_ = 0;  // it waits for room for them
   bool has_reserved_ = false;       // for the next reply
   std::optional<ReadPermit> permit_;
-  MonotonicTime asked_at_;  // for the permit; 0: nobody had to be asked
+  std::string permit_error_;  // of the last attempt, if it was made here
+  MonotonicTime asked_at_;    // for the permit; 0: nobody had to be asked
   bool is_long_ = false;
   bool on_pool_ = false;
   bool is_turned_away_ = false;  // one of them, and so all behind it

@@ -11,11 +11,7 @@ namespace {
 // The text of the first error among the replies; empty: there is none.
 std::string_view FirstError(const Stage& stage) {
   for (const Stage::Answer& answer : stage.answers()) {
-    if (answer.reply.IsError()) return answer.reply.text;
-    if (answer.encoded.starts_with('-')) {
-      const std::string_view line = answer.encoded;
-      return line.substr(1, line.find('\r') - 1);
-    }
+    if (!answer.ErrorText().empty()) return answer.ErrorText();
   }
   return {};
 }
@@ -35,25 +31,25 @@ TraceContext PartOf(const TraceContext& request, RequestPart part, std::uint64_t
   return request.Child(static_cast<std::uint64_t>(part) + number);
 }
 
-void TracePart(const ServiceContext& context, const TraceContext& request, RequestPart part,
+void TracePart(const Environment& env, const TraceContext& request, RequestPart part,
                std::string_view name, MonotonicTime start, std::uint64_t number) {
   if (!request.IsSet()) return;
-  const MonotonicTime now = context.ports.clock->Now();
-  if (!context.ports.tracer->Wants(request, now - start)) return;
-  context.ports.tracer->Record({.context = PartOf(request, part, number),
-                                .parent = request.span,
-                                .name = name,
-                                .start = start,
-                                .end = now});
+  const MonotonicTime now = env.Now();
+  if (!env.ports.tracer->Wants(request, now - start)) return;
+  env.ports.tracer->Record({.context = PartOf(request, part, number),
+                            .parent = request.span,
+                            .name = name,
+                            .start = start,
+                            .end = now});
 }
 
-void TraceStage(const ServiceContext& context, const Stage& stage, MonotonicTime done_at) {
+void TraceStage(const Environment& env, const Stage& stage, MonotonicTime done_at) {
   const TraceContext& trace = stage.trace();
   if (!trace.IsSet()) return;
   const bool is_parsed = stage.received_at() != MonotonicTime();
   const MonotonicTime start = is_parsed ? stage.received_at() : stage.started_at();
-  const MonotonicTime now = context.ports.clock->Now();
-  Tracer& tracer = *context.ports.tracer;
+  const MonotonicTime now = env.Now();
+  Tracer& tracer = *env.ports.tracer;
   if (!tracer.Wants(trace, now - start)) return;
   const std::string commands = std::to_string(stage.answers().size());
   tracer.Record({.context = trace,
@@ -76,9 +72,9 @@ void TraceStage(const ServiceContext& context, const Stage& stage, MonotonicTime
                  .end = now});
 }
 
-void TraceCommand(const ServiceContext& context, const CommandSpec& spec, MonotonicTime start,
+void TraceCommand(const Environment& env, const CommandSpec& spec, MonotonicTime start,
                   MonotonicTime end) {
-  Tracer* const tracer = context.ports.tracer;
+  Tracer* const tracer = env.ports.tracer;
   if (tracer == nullptr) return;
   const TraceContext trace = tracer->Begin();
   if (!tracer->Wants(trace, end - start)) return;

@@ -51,7 +51,7 @@ bool RoutingTable::NeedsCoordinator(const ShardRoute* route, const CommandSpec& 
   if (route == nullptr) return true;
   if (shards_.size() == 1) return false;
   // Shard 1 has the sessions of clients, and this node their recent scripts.
-  return (retry.session != 0 && route->id != kFirstDataGroup) || spec.full_name == "script|exists";
+  return (retry.session != 0 && route->id != kFirstDataGroup) || spec.node.needs_coordinator;
 }
 
 ShardScopes RoutingTable::Split(const CommandScope& scope) const {
@@ -70,6 +70,11 @@ ShardScopes RoutingTable::Split(const CommandScope& scope) const {
 const ShardRoute* RoutingTable::FindGroup(GroupId group) const {
   const auto it = std::ranges::lower_bound(shards_, group, {}, &ShardRoute::id);
   return it == shards_.end() || it->id != group ? nullptr : &*it;
+}
+
+bool HasCurrentReplica(const ShardRoute& route, NodeId self) {
+  return route.replica.group != nullptr &&
+         (route.id == kFirstDataGroup || std::ranges::binary_search(route.replicas, self));
 }
 
 void Router::AddReplica(GroupId group, GroupReplica replica) {
@@ -103,19 +108,6 @@ void Router::CatchUp(GroupId group, UniqueFunction<void(Status)> done) const {
   });
 }
 
-NodeId Router::LeaderOf(GroupId group) const {
-  MutexLock lock(mutex_);
-  const auto replica = replicas_.find(group);
-  const NodeId followed = replica == replicas_.end() ? kNoNode : replica->second.group->Leader();
-  const auto noted = leaders_.find(group);
-  return followed != kNoNode || noted == leaders_.end() ? followed : noted->second;
-}
-
-void Router::NoteLeader(GroupId group, NodeId leader) {
-  MutexLock lock(mutex_);
-  leaders_[group] = leader;
-}
-
 // Both only grow, so the sum changes when either does.
 std::uint64_t Router::Version() const {
   return source_.version() + replicas_version_.load(std::memory_order_acquire);
@@ -127,8 +119,6 @@ std::shared_ptr<const RoutingTable> Router::Table() {
   if (table_ == nullptr || table_version_ != version) {
     table_ = std::make_shared<const RoutingTable>(source_.Get(), replicas_, node_);
     table_version_ = version;
-    const ClusterState& state = table_->state();
-    std::erase_if(leaders_, [&](const auto& noted) { return state.HasEnded(noted.first); });
   }
   return table_;
 }

@@ -9,13 +9,13 @@
 #include <memory>
 #include <vector>
 
-#include "events/blocked_clients.h"
-#include "routing/proposal_gate.h"
+#include "seshat/apply/data_command.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/slot.h"
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/commands/command_spec.h"
+#include "seshat/commands/command_table.h"
 #include "seshat/keyspace/shard_state.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/replica/expiry_driver.h"
@@ -25,6 +25,8 @@
 #include "seshat/resp/request.h"
 
 namespace seshat {
+
+class ProposalGate;
 
 // What this node has of a data group.
 // Threads: immutable.
@@ -43,6 +45,10 @@ struct ShardRoute {
   GroupReplica replica;          // empty while this node has none
   std::vector<NodeId> replicas;  // of the whole cluster
 };
+
+// Whether this node's replica of the shard keeps up with it: a learner may be far behind, and a
+// replica that was removed hears nothing any more.
+bool HasCurrentReplica(const ShardRoute& route, NodeId self);
 
 // What a command needs of each shard.
 using ShardScopes = std::map<GroupId, CommandScope>;
@@ -93,10 +99,6 @@ class Router {
   // was acknowledged before. Errors: as GroupDriver::RequestRead; kUnavailable without a replica.
   void CatchUp(GroupId group, UniqueFunction<void(Status)> done) const SESHAT_EXCLUDES(mutex_);
 
-  // As this node's replica knows it, else as was noted last. kNoNode: unknown.
-  NodeId LeaderOf(GroupId group) const SESHAT_EXCLUDES(mutex_);
-  void NoteLeader(GroupId group, NodeId leader) SESHAT_EXCLUDES(mutex_);
-
   // The newest table.
   std::shared_ptr<const RoutingTable> Table() SESHAT_EXCLUDES(mutex_);
   // Replaces `cached` if there is a newer table: no lock is taken when there is none.
@@ -114,7 +116,6 @@ class Router {
 
   mutable Mutex mutex_;
   std::map<GroupId, GroupReplica> replicas_ SESHAT_GUARDED_BY(mutex_);
-  std::map<GroupId, NodeId> leaders_ SESHAT_GUARDED_BY(mutex_);
   std::shared_ptr<const RoutingTable> table_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t table_version_ SESHAT_GUARDED_BY(mutex_) = 0;
 };

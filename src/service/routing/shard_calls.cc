@@ -1,11 +1,9 @@
 #include "routing/shard_calls.h"
 
 #include <array>
-#include <utility>
 
 #include "routing/read_stage.h"
 #include "routing/write_stage.h"
-#include "seshat/apply/data_command_table.h"
 #include "seshat/base/check.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/v1/shard.pb.h"
@@ -15,28 +13,24 @@ namespace seshat {
 std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
                                       const UnsentCommand& command,
                                       std::shared_ptr<const ClientRecord> client,
-                                      OnAnswer done) const {
-  StageSetup setup{.context = context_,
-                   .lane = lane_,
-                   .table = table(),
-                   .client = std::move(client),
-                   .version = version_,
-                   .started_at = Now(),
-                   .noloop_client = noloop_client_};
-  setup.route = setup.table->FindGroup(group);
-  if (setup.route == nullptr) {
-    lane_->Push([done = std::move(done)]() mutable {
-      done({.settled = true, .reply = ReplyOf(TurnedAway::kElsewhere)});
-    });
+                                      UniqueFunction<void(Stage::Answer)> done) const {
+  const std::shared_ptr<const RoutingTable> newest = table();
+  const ShardRoute* const route = newest->FindGroup(group);
+  if (route == nullptr) {
+    lane().Bind(std::move(done))(
+        Stage::Answer{.settled = true, .reply = ReplyOf(TurnedAway::kElsewhere)});
     return {};
   }
+  StageSetup setup = setup_;
+  setup.client = std::move(client);
+  setup.started_at = Now();
   std::shared_ptr<Stage> stage;
   if (command.kind == ForwardKind::kReads) {
-    auto reads = std::make_shared<ReadStage>(std::move(setup));
+    auto reads = std::make_shared<ReadStage>(std::move(setup), newest, *route);
     reads->AddEncoded(command.encoded);
     stage = std::move(reads);
   } else {
-    auto writes = std::make_shared<WriteStage>(std::move(setup), command.kind);
+    auto writes = std::make_shared<WriteStage>(std::move(setup), newest, *route, command.kind);
     writes->Add(spec, command.encoded, command.runs_scripts, command.retry);
     stage = std::move(writes);
   }
@@ -46,56 +40,56 @@ std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
   return stage;
 }
 
-void ShardCalls::SendOwn(GroupId group, int database, Arguments arguments, ForwardKind kind,
-                         Done done) const {
+Future<Reply> ShardCalls::Call(GroupId group, ForwardKind kind, Arguments arguments,
+                               int database) const {
   const CommandSpec* const spec = DataCommandTable().Find(arguments[0]);
   SESHAT_CHECK(spec != nullptr);
+  Future<Reply> reply;
   Send(group, *spec, {.encoded = EncodeClientCommand(database, arguments), .kind = kind}, nullptr,
-       [done = std::move(done)](Stage::Answer answer) mutable {
+       [done = PromiseOf(reply)](Stage::Answer answer) mutable {
          done(answer.encoded.empty() ? std::move(answer.reply) : answer.Decoded());
        });
+  return reply;
 }
 
-void ShardCalls::Read(GroupId group, int database, Arguments arguments, Done done) const {
-  SendOwn(group, database, arguments, ForwardKind::kReads, std::move(done));
-}
-
-void ShardCalls::Write(GroupId group, int database, Arguments arguments, Done done,
-                       ForwardKind kind) const {
-  SendOwn(group, database, arguments, kind, std::move(done));
-}
-
-void ShardCalls::Step(GroupId group, const v1::ShardStep& step, bool needs_room, Done done) const {
+Future<Reply> ShardCalls::Step(GroupId group, const v1::ShardStep& step, bool needs_room) const {
   const std::string bytes = step.SerializeAsString();
-  SendOwn(group, 0, std::array{kShardStep, std::string_view(bytes)},
-          needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep, std::move(done));
+  return Call(group, needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep,
+              std::array{kShardStep, std::string_view(bytes)});
 }
 
-void ShardCalls::CatchUp(GroupId group, Done done) const {
-  context_->router.CatchUp(group,
-                           [lane = lane_, done = std::move(done)](const Status& status) mutable {
-                             lane->Push([done = std::move(done), status]() mutable {
-                               done(status ? Reply::Ok() : NotAppliedBecause(status.error()));
-                             });
-                           });
+Future<Reply> ShardCalls::ProposeToSystem(std::string command) const {
+  Future<Reply> reply;
+  routing().ProposeSystemCommand(
+      routing().SystemGroup(), std::move(command),
+      lane().Bind([done = PromiseOf(reply)](const Result<Reply>& result) mutable {
+        done(result ? *result : Reply::Error(result.error().message()));
+      }));
+  return reply;
 }
 
-struct Joined::State {
-  ShardCalls::Done done;
-  std::size_t missing = 0;
-  Reply reply = Reply::Ok();
-};
-
-Joined::Joined(ShardCalls::Done done) : state_(std::make_shared<State>()) {
-  state_->done = std::move(done);
+Future<Reply> ShardCalls::CatchUp(GroupId group) const {
+  Future<Reply> reply;
+  routing().router.CatchUp(group,
+                           lane().Bind([done = PromiseOf(reply)](const Status& status) mutable {
+                             done(status ? Reply::Ok() : NotAppliedBecause(status.error()));
+                           }));
+  return reply;
 }
 
-ShardCalls::Done Joined::Part() const {
-  ++state_->missing;
-  return [state = state_](Reply reply) {
-    if (reply.IsError() && !state->reply.IsError()) state->reply = std::move(reply);
-    if (--state->missing == 0) state->done(std::move(state->reply));
-  };
+Future<Reply> ShardCalls::SleepUntil(MonotonicTime when) const {
+  Future<Reply> reply;
+  lane().PushAt(when, [done = PromiseOf(reply)]() mutable { done(Reply::Ok()); });
+  return reply;
+}
+
+Future<Reply> AwaitAll(const std::vector<Future<Reply>>& calls) {
+  Reply result = Reply::Ok();
+  for (const Future<Reply>& call : calls) {
+    Reply reply = co_await call;
+    if (reply.IsError() && !result.IsError()) result = std::move(reply);
+  }
+  co_return result;
 }
 
 }  // namespace seshat

@@ -2,11 +2,15 @@
 // command. Each is a stage of its own, so it finds the leader and counts once.
 #pragma once
 
+#include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
+#include "routing/future.h"
 #include "routing/stage.h"
+#include "seshat/apply/data_command_table.h"
 
 namespace seshat {
 
@@ -14,59 +18,48 @@ namespace v1 {
 class ShardStep;
 }  // namespace v1
 
-// Every `done` runs once, on the lane, and never inside the call; not at all if its stage is
-// abandoned. What has failed gives an error reply.
+// Every call ends on the lane, and never inside the call. What has failed gives an error reply.
 // Threads: a value type; owned by the lane's executor.
 class ShardCalls {
  public:
-  using Done = UniqueFunction<void(Reply)>;
-  using OnAnswer = UniqueFunction<void(Stage::Answer)>;
+  ShardCalls(std::shared_ptr<Routing> routing, std::shared_ptr<IoLane> lane)
+      : setup_{.routing = std::move(routing),
+               .lane = std::move(lane),
+               .version = RespVersion::kResp3} {}
+  // For the parts of a client's stage.
+  explicit ShardCalls(const StageSetup& stage)
+      : setup_{.routing = stage.routing,
+               .lane = stage.lane,
+               .version = stage.version,
+               .noloop_client = stage.noloop_client} {}
 
-  ShardCalls(std::shared_ptr<ServiceContext> context, std::shared_ptr<IoLane> lane,
-             RespVersion version = RespVersion::kResp3, std::uint64_t noloop_client = 0)
-      : context_(std::move(context)),
-        lane_(std::move(lane)),
-        version_(version),
-        noloop_client_(noloop_client) {}
-
-  // A client's command, through the log or as a read.
+  // A client's command, through the log or as a read. `done` is not called if the stage is
+  // abandoned.
   std::weak_ptr<Stage> Send(GroupId group, const CommandSpec& spec, const UnsentCommand& command,
-                            std::shared_ptr<const ClientRecord> client, OnAnswer done) const;
+                            std::shared_ptr<const ClientRecord> client,
+                            UniqueFunction<void(Stage::Answer)> done) const;
   // A command of DataCommandTable. A read that needs the log gives null.
-  void Read(GroupId group, int database, Arguments arguments, Done done) const;
-  void Write(GroupId group, int database, Arguments arguments, Done done,
-             ForwardKind kind = ForwardKind::kWrites) const;
+  Future<Reply> Call(GroupId group, ForwardKind kind, Arguments arguments, int database = 0) const;
   // A leader whose disk is nearly full refuses it only if it `needs_room`.
-  void Step(GroupId group, const v1::ShardStep& step, bool needs_room, Done done) const;
+  Future<Reply> Step(GroupId group, const v1::ShardStep& step, bool needs_room = false) const;
+  Future<Reply> ProposeToSystem(std::string command) const;
   // Until this node's replica has applied all that was acknowledged before.
-  void CatchUp(GroupId group, Done done) const;
+  Future<Reply> CatchUp(GroupId group) const;
+  Future<Reply> SleepUntil(MonotonicTime when) const;
 
-  ServiceContext& context() const { return *context_; }
-  IoLane& lane() const { return *lane_; }
-  std::shared_ptr<const RoutingTable> table() const { return lane_->Table(context_->router); }
-  MonotonicTime Now() const { return context_->ports.clock->Now(); }
-  bool is_stopping() const { return context_->stopping.load(std::memory_order_acquire); }
-
- private:
-  void SendOwn(GroupId group, int database, Arguments arguments, ForwardKind kind, Done done) const;
-
-  std::shared_ptr<ServiceContext> context_;
-  std::shared_ptr<IoLane> lane_;
-  RespVersion version_;
-  std::uint64_t noloop_client_;  // as in StageSetup
-};
-
-// Joins calls that are on their way together: `done` gets the first error, or OK, when all parts
-// have their replies. Pre: there is a part, and all are added before the first reply.
-// Threads: owned by the lane's executor.
-class Joined {
- public:
-  explicit Joined(ShardCalls::Done done);
-  ShardCalls::Done Part() const;
+  Routing& routing() const { return *setup_.routing; }
+  Environment& env() const { return routing().env; }
+  IoLane& lane() const { return *setup_.lane; }
+  RespVersion version() const { return setup_.version; }
+  std::shared_ptr<const RoutingTable> table() const { return lane().Table(routing().router); }
+  MonotonicTime Now() const { return env().Now(); }
+  bool is_stopping() const { return env().stopping; }
 
  private:
-  struct State;
-  std::shared_ptr<State> state_;
+  StageSetup setup_;
 };
+
+// Awaits all calls, and gives the first error among their replies, or OK.
+Future<Reply> AwaitAll(const std::vector<Future<Reply>>& calls);
 
 }  // namespace seshat

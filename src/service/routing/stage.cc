@@ -3,32 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "routing/node_survey.h"
 #include "routing/request_traces.h"
 #include "seshat/base/check.h"
-#include "seshat/replica/outcome_replies.h"
-#include "seshat/resp/reply_decoder.h"
+#include "seshat/base/integer_text.h"
 
 namespace seshat {
-
-namespace {
-
-// A leader that has handed over answers sooner.
-constexpr Duration kPatienceWithLeader = std::chrono::milliseconds(300);
-
-// Threads: as StageOwner.
-class CallbackOwner final : public StageOwner {
- public:
-  CallbackOwner(Stage& stage, UniqueFunction<void(std::vector<Stage::Answer>)> done)
-      : stage_(stage), done_(std::move(done)) {}
-  void OnStageDone() override { std::exchange(done_, nullptr)(stage_.TakeAnswers()); }
-
- private:
-  Stage& stage_;  // it keeps this
-  UniqueFunction<void(std::vector<Stage::Answer>)> done_;
-};
-
-}  // namespace
 
 MonotonicTime EndOfWaiting(MonotonicTime start, std::int64_t timeout_ms) {
   constexpr std::int64_t kCenturyMs = std::int64_t{100} * 365 * 24 * 3600 * 1000;
@@ -38,23 +17,26 @@ MonotonicTime EndOfWaiting(MonotonicTime start, std::int64_t timeout_ms) {
 }
 
 Reply Stage::Answer::Decoded() const {
-  if (encoded.empty()) return reply;
-  RespDecoder decoder;
-  decoder.Feed(encoded);
-  Result<std::optional<Reply>> decoded = decoder.Next();
-  if (!decoded || !*decoded) return OutcomeUnknown("another node's answer does not decode");
-  return **std::move(decoded);
+  return encoded.empty() ? reply : DecodeForwardedReply(encoded);
 }
 
-std::optional<TurnedAway> Stage::Answer::WhyTurnedAway() const {
-  if (!encoded.starts_with('-')) return seshat::WhyTurnedAway(reply);
-  return seshat::WhyTurnedAway(std::string_view(encoded).substr(1, encoded.size() - 3));
+std::string_view Stage::Answer::ErrorText() const {
+  if (encoded.starts_with('-')) return std::string_view(encoded).substr(1, encoded.size() - 3);
+  return reply.IsError() ? reply.text : std::string_view();
 }
 
-Stage::Stage(StageSetup setup) : setup_(std::move(setup)) {}
-
-MonotonicTime Stage::deadline() const {
-  return setup_.started_at + setup_.context->options.request_timeout;
+std::optional<WaitingReply> Stage::Answer::Waiting() const {
+  constexpr std::string_view kWaiting = "WAITING ";
+  std::string_view text = encoded;
+  if (text.empty() && reply.type == Reply::Type::kSimpleString) text = reply.text;
+  if (text.starts_with('+')) text = text.substr(1, text.size() - 3);
+  if (!text.starts_with(kWaiting)) return std::nullopt;
+  text.remove_prefix(kWaiting.size());
+  const std::size_t blank = std::min(text.find(' '), text.size() - 1);
+  const std::optional<std::int64_t> number = ParseInteger(text.substr(0, blank));
+  const std::optional<std::int64_t> timeout_ms = ParseInteger(text.substr(blank + 1));
+  if (!number || !timeout_ms) return std::nullopt;
+  return WaitingReply{static_cast<std::uint64_t>(*number), *timeout_ms};
 }
 
 void Stage::AddSettled(const CommandSpec* spec, Reply reply) {
@@ -68,25 +50,19 @@ std::size_t Stage::AddOpen(const CommandSpec& spec) {
 
 void Stage::Launch() {
   launching_ = true;
-  watched_ = true;
-  lane().Watch(shared_from_this());
   Start();
   launching_ = false;
 }
 
 void Stage::Launch(UniqueFunction<void(std::vector<Answer>)> done) {
-  setup_.kept_owner = std::make_shared<CallbackOwner>(*this, std::move(done));
-  setup_.owner = setup_.kept_owner.get();
+  done_ = std::move(done);
   Launch();
 }
 
 void Stage::Abandon() {
   setup_.owner = nullptr;
+  done_ = nullptr;
   OnAbandoned();
-}
-
-Duration Stage::age() const {
-  return context().ports.clock->Now() - started_at();
 }
 
 void Stage::Settle(std::size_t index, Reply reply) {
@@ -112,8 +88,7 @@ void Stage::Finish() {
   SESHAT_CHECK(!finished_);
   finished_ = true;
   const std::shared_ptr<Stage> self = shared_from_this();  // the lane may have the last one
-  if (watched_) lane().Unwatch(*this);
-  watched_ = false;
+  OnFinished();
   if (launching_) {
     // The owner is still in the middle of launching: it is told on the next turn.
     lane().Push([self] { self->TellOwner(); });
@@ -124,87 +99,9 @@ void Stage::Finish() {
 
 void Stage::TellOwner() {
   if (setup_.owner != nullptr) return setup_.owner->OnStageDone();
-  TraceStage(context(), *this, context().ports.clock->Now());
+  if (done_) return std::exchange(done_, nullptr)(TakeAnswers());
+  TraceStage(env(), *this, env().Now());
   OnUnclaimed();
-}
-
-Stage::Parking Stage::Park(std::size_t open_commands) {
-  const MonotonicTime now = context().ports.clock->Now();
-  if (leaderless_since_ == kNever) leaderless_since_ = now;
-  if (now - leaderless_since_ >= context().options.leaderless_wait) return Parking::kTooLong;
-  const std::size_t before = context().parked_commands.fetch_add(open_commands);
-  if (before + open_commands > context().options.parked_commands_max) {
-    context().parked_commands.fetch_sub(open_commands);
-    return Parking::kTooMany;
-  }
-  parked_commands_ = open_commands;
-  lane().Park(shared_from_this());
-  return Parking::kParked;
-}
-
-NodeId Stage::LeaderToAsk(NodeId hint) {
-  NodeId leader = hint;
-  if (leader == kNoNode && replica() != nullptr) leader = replica()->Leader();
-  if (leader == kNoNode && replica() == nullptr) {
-    std::vector<NodeId> others = route().replicas;
-    std::erase(others, context().options.node);
-    if (guesses_ == 0) leader = context().router.LeaderOf(group());
-    if (leader == kNoNode && !others.empty()) leader = others[guesses_ % others.size()];
-    ++guesses_;
-  }
-  return leader == context().options.node ? kNoNode : leader;
-}
-
-void Stage::CallLeader(NodeId to, const ForwardRequest& request,
-                       UniqueFunction<void(Result<std::string>)> done) {
-  call_.to = to;
-  call_.done = std::move(done);
-  // With several shards every node leads some, so any silent node would hold up all clients.
-  if (setup_.table->shards().size() > 1) {
-    call_.overdue_at = context().ports.clock->Now() + call_.patience * kPatienceWithLeader;
-  }
-  context().ports.transport->Call(
-      to, CallKind::kForward, EncodeForwardRequest(request), deadline(),
-      [self = shared_from_this(), number = call_.number](Result<std::string> answer) mutable {
-        IoLane& lane = self->lane();
-        lane.Push([stage = std::move(self), number, answer = std::move(answer)]() mutable {
-          if (stage->call_.number == number) stage->EndCall(std::move(answer));
-        });
-      });
-}
-
-void Stage::EndCall(Result<std::string> answer) {
-  ++call_.number;
-  call_.overdue_at = kNever;
-  std::exchange(call_.done, nullptr)(std::move(answer));
-}
-
-void Stage::OnCallOverdue() {
-  // The balancer tells of a new leader too, but only after its next round of reports.
-  if (!HasCurrentReplica(route(), context().options.node)) {
-    for (const NodeId node : route().replicas) {
-      if (node != call_.to) context().survey->FindLeadersOn(setup_.context, node);
-    }
-  }
-  const NodeId leader = context().router.LeaderOf(group());
-  if (leader == kNoNode || leader == call_.to) return;
-  call_.patience *= 2;  // if the router is wrong, a long command must still come to its end
-  guesses_ = 0;
-  EndCall(MakeError(ErrorCode::kOutcomeUnknown, "another node leads by now"));
-}
-
-void Stage::Unpark() {
-  context().parked_commands.fetch_sub(parked_commands_);
-  parked_commands_ = 0;
-  UseShard(group());
-}
-
-void Stage::UseShard(GroupId group) {
-  const std::shared_ptr<const RoutingTable>& newest = lane().Table(context().router);
-  const ShardRoute* const route = newest->FindGroup(group);
-  if (route == nullptr) return;
-  setup_.table = newest;
-  setup_.route = route;
 }
 
 }  // namespace seshat

@@ -435,8 +435,8 @@ TEST(WriteOutcomesTest, ASystemCommandWhoseOutcomeTheLeaderDoesNotKnowIsNotRefus
   node.group->leader = kSecond;
   std::optional<Result<Reply>> answer;
 
-  node.service().ProposeSystemCommand(node.group, "command",
-                                      [&](Result<Reply> reply) { answer = std::move(reply); });
+  node.service().subsystems().routing->ProposeSystemCommand(
+      node.group, "command", [&](Result<Reply> reply) { answer = std::move(reply); });
   node.transport.TakeCall().done(
       EncodeForwardReply({.status = ForwardReply::Status::kOutcomeUnknown,
                           .leader = kNoNode,
@@ -458,7 +458,7 @@ TEST(WriteOutcomesTest, WithoutALeaderForTooLongNothingIsApplied) {
   node.loop.Advance(std::chrono::milliseconds(5100));
 
   EXPECT_EQ(client.Received(), "-CLUSTERDOWN no leader for shard 1 within 5 s; not applied\r\n");
-  EXPECT_EQ(node.service().context().parked_commands.load(), 0u);
+  EXPECT_EQ(node.service().subsystems().routing->parked_commands.load(), 0u);
 }
 
 TEST(WriteOutcomesTest, OnlySoManyCommandsWaitForALeader) {

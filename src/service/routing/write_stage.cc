@@ -5,15 +5,13 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <functional>
 #include <optional>
 #include <utility>
 
-#include "events/event_feeds.h"
-#include "routing/forward_envelope.h"
+#include "routing/proposal_gate.h"
 #include "routing/request_traces.h"
 #include "routing/shard_calls.h"
-#include "scripts/remote_scripts.h"
-#include "scripts/script_calls.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/replica/outcome_replies.h"
@@ -21,13 +19,7 @@
 namespace seshat {
 namespace {
 
-// Hints followed one after the other before waiting: two nodes may point at each other for a while.
-constexpr std::size_t kRedirectionsMax = 3;
 constexpr Duration kPauseBeforeCancel = std::chrono::milliseconds(50);
-
-std::string Seconds(Duration span) {
-  return fmt::format("{} s", std::chrono::duration<double>(span).count());
-}
 
 // Whether somebody else may still take the command.
 bool MayTryElsewhere(const Error& error) {
@@ -54,13 +46,13 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
     may_be_applied_ = true;
   }
   origin.runs_scripts = runs_scripts;
-  origin.is_monitored = runs_scripts && context().monitors.any();
-  origin.is_out_of_memory = runs_scripts && context().settings.IsOutOfMemory();
+  origin.is_monitored = runs_scripts && clients().monitors.any();
+  origin.is_out_of_memory = runs_scripts && env().settings.IsOutOfMemory();
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
   if (user != nullptr && !user->MayDoEverything()) origin.user = user->name;
   if (Has(spec.flags, CommandFlag::kBlocking) && retry.session == 0)
-    origin.node = context().options.node.value();
+    origin.node = env().options.node.value();
   origin.follows = !open_.empty();
   ++unanswered_;
   const std::size_t origin_at = command.size();
@@ -75,39 +67,30 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
 }
 
 void WriteStage::Start() {
-  if (noloop_client() != 0) context().tracking.NoteWrites(noloop_client(), first(), last());
-  Attempt();
+  if (setup().noloop_client != 0)
+    clients().tracking.NoteWrites(setup().noloop_client, first(), last());
+  BeginRequest(Share<LeaderClient>(this));
 }
 
-void WriteStage::Attempt() {
-  // Its client may have written the same key again by another way: late, this would undo that.
-  if (abandoned()) return End(OutcomeUnknown("the client has gone"));
-  ShardGroup* here = replica();
-  if (here != nullptr && here->IsLeader()) return ProposeHere();
-  const NodeId leader = LeaderToAsk(std::exchange(hint_, kNoNode));
-  if (leader == kNoNode) return WaitForLeader();
-  Forward(leader);
-}
-
-void WriteStage::ProposeHere() {
-  phase_ = Phase::kProposed;
+bool WriteStage::ServeHere() {
+  if (abandoned()) {
+    // Its client may have written the same key again by another way: late, this would undo that.
+    End(OutcomeUnknown("the client has gone"));
+    return true;
+  }
+  if (!LeadsHere()) return false;
+  is_in_flight_ = true;
   std::vector<std::string> commands;
   commands.reserve(open_.size());
   for (const Open& open : open_) commands.push_back(open.command);
-  route().replica.gate->Propose(
-      std::move(commands), trace(), deadline(),
-      [self = std::static_pointer_cast<WriteStage>(shared_from_this())](
-          std::vector<CommandOutcome> outcomes) mutable {
-        IoLane& lane = self->lane();
-        lane.Push([stage = std::move(self), outcomes = std::move(outcomes)]() mutable {
-          stage->OnOutcomes(std::move(outcomes));
-        });
-      });
+  route().replica.gate->Propose(std::move(commands), trace(), deadline(),
+                                lane().Bind(std::bind_front(&WriteStage::OnOutcomes, Share(this))));
+  return true;
 }
 
 void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   if (finished()) return;
-  phase_ = Phase::kIdle;
+  is_in_flight_ = false;
   std::size_t last_in_log = 0;  // commands up to here have, or may have, taken their place in it
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
     if (outcomes[i].kind != CommandOutcome::Kind::kNotApplied) last_in_log = i + 1;
@@ -117,7 +100,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
     CommandOutcome& outcome = outcomes[i];
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
-      ReportScriptCalls(context(), outcome.script_calls);
+      clients().ReportScriptCalls(outcome.script_calls);
       Answer(open_[i], std::move(outcome.reply));
       continue;
     }
@@ -135,81 +118,57 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   open_ = std::move(still_open);
   if (open_.empty()) return Finish();
   if (IsFullQueue(refusal->error)) return WaitForRoom(refusal->error);
-  TryAgain(context().options.node, refusal->leader);
+  FollowHint(env().options.node, refusal->leader);
 }
 
-void WriteStage::Forward(NodeId leader) {
-  phase_ = Phase::kForwarded;
-  forwarded_at_ = context().ports.clock->Now();
+ForwardRequest WriteStage::BeginForward(NodeId leader) {
+  is_in_flight_ = true;
+  forwarded_at_ = env().Now();
   ForwardRequest request{.group = group(),
-                         .commands = {},
-                         .version = version(),
-                         .user = "default",
+                         .version = setup().version,
                          .time_left = deadline() - forwarded_at_,
-                         .request_id = context().last_request_id.fetch_add(1) + 1,
                          .kind = kind_};
   if (trace().IsSet()) request.trace = PartOf(trace(), RequestPart::kForward, ++forwards_);
   request.commands.reserve(open_.size());
   for (const Open& open : open_) request.commands.push_back(open.command);
-  const bool has_scripts = std::ranges::any_of(open_, &Open::runs_scripts);
-  if (has_scripts) context().remote_scripts->OnSent(leader, forwarded_at_);
-  CallLeader(leader, request, [this, leader, has_scripts](Result<std::string> answer) {
-    if (has_scripts) context().remote_scripts->OnAnswered(leader, forwarded_at_);
-    OnForwarded(leader, std::move(answer));
-  });
+  has_forwarded_scripts_ = std::ranges::any_of(open_, &Open::runs_scripts);
+  if (has_forwarded_scripts_) routing().remote_scripts.OnSent(leader, forwarded_at_);
+  return request;
 }
 
-void WriteStage::OnForwarded(NodeId leader, Result<std::string> answer) {
-  context().metrics.RecordForward(context().ports.clock->Now() - forwarded_at_);
+void WriteStage::EndForward(NodeId leader) {
+  is_in_flight_ = false;
+  if (has_forwarded_scripts_) routing().remote_scripts.OnAnswered(leader, forwarded_at_);
+  clients().metrics.RecordForward(env().Now() - forwarded_at_);
   // Also where it comes too late for the client: the leader's spans are below this one.
-  TracePart(context(), trace(), RequestPart::kForward, "forward", forwarded_at_, forwards_);
-  if (finished()) return;
-  phase_ = Phase::kIdle;
-  if (answer) return OnForwardReply(leader, *answer);
-  const Error& error = answer.error();
-  if (IsFullQueue(error)) return WaitForRoom(error);
-  may_be_applied_ = may_be_applied_ || !MayTryElsewhere(error);
-  WaitForLeader();
+  TracePart(env(), trace(), RequestPart::kForward, "forward", forwarded_at_, forwards_);
 }
 
-void WriteStage::OnForwardReply(NodeId leader, std::string_view bytes) {
-  Result<ForwardReply> reply = DecodeForwardReply(bytes);
-  if (!reply) return End(OutcomeUnknown(reply.error().message()));
-  switch (reply->status) {
-    case ForwardReply::Status::kNotLeader:
-      return TryAgain(leader, reply->leader);
-    case ForwardReply::Status::kRefused:
-      if (!may_be_applied_) return End(Reply::Error(std::move(reply->message)));
-      return End(OutcomeUnknown(
-          fmt::format("the leader was lost, and node {} refuses writes", leader.value())));
-    case ForwardReply::Status::kBusy:
-      return WaitForRoom(Error(ErrorCode::kResourceExhausted, std::move(reply->message)));
-    case ForwardReply::Status::kOutcomeUnknown:
-      may_be_applied_ = true;
-      return WaitForLeader();
-    case ForwardReply::Status::kDone:
-      break;
+void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
+  if (reply.status == ForwardReply::Status::kRefused) {
+    if (!may_be_applied_) return End(Reply::Error(std::move(reply.message)));
+    return End(OutcomeUnknown(
+        fmt::format("the leader was lost, and node {} refuses writes", leader.value())));
   }
-  if (replica() == nullptr) context().router.NoteLeader(group(), leader);
-  if (reply->replies.size() != open_.size()) {
+  if (reply.replies.size() != open_.size()) {
     return End(OutcomeUnknown(fmt::format("node {} answered {} of {} commands", leader.value(),
-                                          reply->replies.size(), open_.size())));
+                                          reply.replies.size(), open_.size())));
   }
-  ReportScriptCalls(context(), reply->script_calls);
-  if (std::ranges::any_of(open_, &Open::runs_scripts)) context().remote_scripts->OnRan(leader);
+  clients().ReportScriptCalls(reply.script_calls);
+  if (has_forwarded_scripts_) routing().remote_scripts.OnRan(leader);
   // What the leader did not take is the end of the batch: it goes next.
-  const Error why(ErrorCode::kResourceExhausted, std::move(reply->message));
+  const Error why(ErrorCode::kResourceExhausted, std::move(reply.message));
   std::vector<Open> still_open;
   for (std::size_t i = 0; i < open_.size(); ++i) {
-    if (reply->replies[i].empty()) {
+    if (reply.replies[i].empty()) {
       still_open.push_back(std::move(open_[i]));
       continue;
     }
-    SettleEncoded(open_[i].index, std::move(reply->replies[i]));
+    SettleEncoded(open_[i].index, std::move(reply.replies[i]));
     OnAnswered(open_[i]);
   }
   open_ = std::move(still_open);
-  if (open_.empty()) return FinishForwarded(reply->last_change);
+  if (open_.empty()) return FinishForwarded(reply.last_change);
   WaitForRoom(why);
 }
 
@@ -217,13 +176,13 @@ void WriteStage::OnForwardReply(NodeId leader, std::string_view bytes) {
 // clients hear of changed keys first.
 void WriteStage::FinishForwarded(LogIndex last_change) {
   const bool changes_users =
-      answers_.back().spec != nullptr && answers_.back().spec->full_name.starts_with("acl|");
-  if (!changes_users && !context().feeds->wants_keys()) return Finish();
-  if (!changes_users) replies_due_at_ = context().ports.clock->Now() + kWaitForChangesMax;
+      answers_.back().spec != nullptr && answers_.back().spec->node.changes_users;
+  if (!changes_users && !routing().events->wants_keys()) return Finish();
+  if (!changes_users) replies_due_at_ = env().Now() + kWaitForChangesMax;
   const auto finish = [weak = weak_from_this(), this] {
     if (const auto alive = weak.lock(); alive && !finished()) Finish();
   };
-  context().feeds->AwaitChanges(group(), last_change, [weak = lane().weak_from_this(), finish] {
+  routing().events->AwaitChanges(group(), last_change, [weak = lane().weak_from_this(), finish] {
     if (const auto alive = weak.lock()) alive->Push(finish);
   });
 }
@@ -241,7 +200,7 @@ void WriteStage::Fail(const Open& open, Reply error) {
 }
 
 void WriteStage::CancelWait(const CommandNumber& number) {
-  const ShardCalls calls(shared_context(), lane().shared_from_this());
+  const ShardCalls calls(setup().routing, setup().lane);
   lane().PushAt(calls.Now() + kPauseBeforeCancel, [calls, shard = group(), number] {
     if (calls.is_stopping() || calls.table()->FindGroup(shard) == nullptr) {
       return calls.lane().Release(number.number);
@@ -251,8 +210,8 @@ void WriteStage::CancelWait(const CommandNumber& number) {
         .encoded = EncodeClientCommand(0, kNoOp), .kind = ForwardKind::kUpkeep, .retry = number};
     calls.Send(shard, *DataCommandTable().Find(kNoOp[0]), no_op, nullptr,
                [calls, shard](const Stage::Answer& answer) {
-                 if (const auto waiting = ReadWaitingReply(answer.reply, answer.encoded)) {
-                   calls.context().feeds->BlockedIn(shard)->End(waiting->number, WaitingEnd::kGone);
+                 if (const auto waiting = answer.Waiting()) {
+                   calls.routing().events->EndWaiting(shard, waiting->number, WaitingEnd::kGone);
                  }
                });
   });
@@ -269,7 +228,7 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
     if (is_of_lane) turned_away_.push_back(open.number.number);
   } else {
     if (is_of_lane && !keeps_number) lane().Release(open.number.number);
-    if (client() != nullptr) NoteIfSlow(context(), *client(), open.command, age());
+    if (client() != nullptr) clients().NoteIfSlow(*client(), open.command, age());
   }
   // The shard needs these replies as long as a command behind them may come again.
   if (--unanswered_ > 0) return;
@@ -285,62 +244,31 @@ Reply WriteStage::Refusal(const Error& why) const {
   return may_be_applied_ ? OutcomeUnknown(why.message()) : NotAppliedBecause(why);
 }
 
-void WriteStage::TryAgain(NodeId asked, NodeId hint) {
-  if (hint == kNoNode || hint == asked || ++redirections_ > kRedirectionsMax) {
-    return WaitForLeader();
-  }
-  hint_ = hint;
-  Attempt();
-}
-
-void WriteStage::WaitForLeader() {
-  redirections_ = 0;
-  switch (Park(open_.size())) {
-    case Parking::kParked:
-      return;
-    case Parking::kTooMany:
-      return End(
-          Refusal(Error(ErrorCode::kUnavailable,
-                        fmt::format("no leader for shard {}, and {} commands wait for one already",
-                                    group().value(), context().options.parked_commands_max))));
-    case Parking::kTooLong:
-      return End(Refusal(Error(ErrorCode::kUnavailable,
-                               fmt::format("no leader for shard {} within {}", group().value(),
-                                           Seconds(context().options.leaderless_wait)))));
-  }
-}
-
 void WriteStage::WaitForRoom(const Error& why) {
-  if (const Reply busy = Reply::Error(why.message());
-      IsScriptBusy(busy) && client() != nullptr && !may_be_applied_) {
-    for (const Open& open : open_) {
-      Answer(open, answers_[open.index].spec->full_name == "exec" ? ExecAborted(busy) : busy);
-    }
-    return Finish();
+  const bool is_busy = CodeOf(why.message()) == ReplyCode::kScriptBusy;
+  if (!is_busy || client() == nullptr || may_be_applied_) return LeaderClient::WaitForRoom(why);
+  const Reply busy = Reply::Error(why.message());
+  for (const Open& open : open_) {
+    Answer(open, answers_[open.index].spec->node.runs_queue ? ExecAborted(busy) : busy);
   }
-  const MonotonicTime now = context().ports.clock->Now();
-  if (full_since_ == kNever) full_since_ = now;
-  if (now - full_since_ >= context().options.leaderless_wait) return End(Refusal(why));
-  if (now >= HoldDeadline(context(), deadline())) return End(Refusal(why));
-  RetrySoon();
+  Finish();
 }
 
 void WriteStage::OnUnclaimed() {
   const Stage::Answer& last = answers_.back();
   if (last.spec == nullptr || !Has(last.spec->flags, CommandFlag::kBlocking)) return;
-  if (const auto waiting = ReadWaitingReply(last.reply, last.encoded)) {
-    context().feeds->BlockedIn(group())->End(waiting->number, WaitingEnd::kGone);
+  if (const auto waiting = last.Waiting()) {
+    routing().events->EndWaiting(group(), waiting->number, WaitingEnd::kGone);
   }
 }
 
-void WriteStage::Retry() {
-  Unpark();
-  if (!finished()) Attempt();
+MonotonicTime WriteStage::deadline() const {
+  return std::min(started_at() + env().options.request_timeout, replies_due_at_);
 }
 
 void WriteStage::OnDeadline() {
-  const std::string limit = Seconds(context().options.request_timeout);
-  if (phase_ != Phase::kIdle) return End(OutcomeUnknown(fmt::format("no result within {}", limit)));
+  const std::string limit = InSeconds(env().options.request_timeout);
+  if (is_in_flight_) return End(OutcomeUnknown(fmt::format("no result within {}", limit)));
   End(Refusal(Error(ErrorCode::kUnavailable, fmt::format("not possible within {}", limit))));
 }
 

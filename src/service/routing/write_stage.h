@@ -5,24 +5,26 @@
 // bring back the reply of the first time. Source: docs/design.md#retries.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "routing/leader_client.h"
 #include "routing/stage.h"
 #include "seshat/replica/command_waiter.h"
 
 namespace seshat {
 
 // Threads: as Stage.
-class WriteStage final : public Stage {
+class WriteStage final : public Stage, private LeaderClient {
  public:
-  explicit WriteStage(StageSetup setup, ForwardKind kind = ForwardKind::kWrites)
-      : Stage(std::move(setup)), kind_(kind) {}
+  WriteStage(StageSetup its_setup, std::shared_ptr<const RoutingTable> table, const ShardRoute& to,
+             ForwardKind kind = ForwardKind::kWrites)
+      : Stage(std::move(its_setup), to.id),
+        LeaderClient(routing(), lane(), std::move(table), to),
+        kind_(kind) {}
 
-  bool IsWrite() const override { return true; }
   // Before Launch. `command` is a DataCommand. A read may stand behind a write: it runs at its
   // place in the log.
   // `retry`: the client's own session and number (CLIENT IDEMPOTENCY), or none. Such a command is
@@ -42,10 +44,6 @@ class WriteStage final : public Stage {
   const CommandNumber& first() const { return open_.front().number; }
   const CommandNumber& last() const { return open_.back().number; }
 
-  MonotonicTime deadline() const override { return std::min(Stage::deadline(), replies_due_at_); }
-  void OnDeadline() override;
-  void Retry() override;
-
  private:
   static constexpr std::size_t kCommandsMax = 512;
   static constexpr std::size_t kBytesMax = 4 << 20;
@@ -59,16 +57,22 @@ class WriteStage final : public Stage {
     bool runs_scripts = false;
     bool may_wait = false;  // its number may belong to a client in one of the shard's queues
   };
-  enum class Phase { kIdle, kProposed, kForwarded };
 
   void Start() override;
+  void OnFinished() override { EndRequest(); }
   void OnUnclaimed() override;
-  void Attempt();
-  void ProposeHere();
-  void Forward(NodeId leader);
+
+  bool ServeHere() override;
+  ForwardRequest BeginForward(NodeId leader) override;
+  void EndForward(NodeId leader) override;
+  void OnForwarded(NodeId leader, ForwardReply reply) override;
+  void WaitForRoom(const Error& why) override;
+  void GiveUp(const Error& why) override { End(Refusal(why)); }
+  MonotonicTime deadline() const override;
+  void OnDeadline() override;
+  std::size_t open_commands() const override { return open_.size(); }
+
   void OnOutcomes(std::vector<CommandOutcome> outcomes);
-  void OnForwarded(NodeId leader, Result<std::string> answer);
-  void OnForwardReply(NodeId leader, std::string_view bytes);
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);
   void Answer(const Open& open, Reply reply);
@@ -83,24 +87,17 @@ class WriteStage final : public Stage {
   void End(const Reply& reply);
   // What to answer when the last attempt did nothing: an earlier one may have.
   Reply Refusal(const Error& why) const;
-  void TryAgain(NodeId asked, NodeId hint);
-  void WaitForLeader();
-  // A queue on the way is full: a little later it is not, or the client is told.
-  void WaitForRoom(const Error& why);
 
   const ForwardKind kind_;
   std::vector<Open> open_;
   std::size_t unanswered_ = 0;
   std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet
   std::size_t open_bytes_ = 0;
-  MonotonicTime full_since_ = kNever;
   MonotonicTime replies_due_at_ = kNever;  // all are there, and wait for their events
-  Phase phase_ = Phase::kIdle;
+  bool is_in_flight_ = false;              // proposed or forwarded
+  bool has_forwarded_scripts_ = false;
   MonotonicTime forwarded_at_;
-  std::uint64_t forwards_ = 0;    // that were traced
-  bool may_be_applied_ = false;   // an earlier attempt ended without an answer
-  NodeId hint_;                   // who leads, by the word of another node
-  std::size_t redirections_ = 0;  // hints followed since the last wait
+  std::uint64_t forwards_ = 0;  // that were traced
 };
 
 }  // namespace seshat

@@ -3,9 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "handlers/node_commands.h"
-#include "service_context.h"
-
 namespace seshat {
 namespace {
 
@@ -35,18 +32,6 @@ std::string ScriptCalls::Take() {
   std::string encoded = calls_.SerializeAsString();
   calls_.Clear();
   return encoded;
-}
-
-void ReportScriptCalls(ServiceContext& context, const std::string& encoded) {
-  if (encoded.empty()) return;
-  v1::ScriptCalls calls;
-  if (!calls.ParseFromString(encoded)) return;
-  for (const v1::ScriptCalls::Total& total : calls.totals()) {
-    if (total.calls() == 0 || total.nanoseconds() < 0) continue;
-    context.metrics.Record(AllCommands().FindByFullName(total.command()), total.is_error(),
-                           Duration(total.nanoseconds()), total.calls());
-  }
-  for (const std::string& line : calls.lines()) context.monitors.Tell(line);
 }
 
 }  // namespace seshat

@@ -11,8 +11,6 @@
 
 namespace seshat {
 
-struct ServiceContext;
-
 // Threads: owned by its user.
 class ScriptCalls {
  public:
@@ -28,8 +26,5 @@ class ScriptCalls {
   v1::ScriptCalls calls_;
   std::size_t line_bytes_ = 0;
 };
-
-// Adds them to this node's statistics and tells its monitors. Ignores what does not decode.
-void ReportScriptCalls(ServiceContext& context, const std::string& encoded);
 
 }  // namespace seshat

@@ -6,10 +6,7 @@
 #include <expected>
 #include <utility>
 
-#include "connection/admission.h"
-#include "connection/permissions.h"
-#include "handlers/node_commands.h"
-#include "service_context.h"
+#include "clients/blocking_options.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/integer_text.h"
@@ -74,17 +71,31 @@ bool IsFlushOption(Arguments arguments) {
           (EqualsIgnoringCase(arguments[2], "sync") || EqualsIgnoringCase(arguments[2], "async")));
 }
 
-}  // namespace
-
-CommandOutcome TimedOutBehindScripts() {
-  return CommandOutcome::NotApplied(
-      Error(ErrorCode::kResourceExhausted,
-            "timed out in the leader's queue for scripts (limits.request_ms_max)"),
-      kNoNode);
+// `user`: who runs the script; null: somebody who may do everything.
+std::optional<Reply> DenialInScript(LocalClients& clients, const User* user,
+                                    const CommandSpec& spec, Arguments arguments) {
+  // What no script may call is refused to all.
+  const bool may_call = user == nullptr || user->MayDoEverything();
+  if (may_call || Has(spec.flags, CommandFlag::kNoScript)) return std::nullopt;
+  const std::shared_ptr<const UserRules> rules = user->rules();
+  const std::optional<Denial> denial = rules->Check(spec, arguments);
+  if (!denial) return rules->DenialOfOtherKeys(spec, arguments);
+  clients.NoteRefusal({.reason = denial->ReasonName(),
+                       .context = "lua",
+                       .object = std::string(denial->object),
+                       .user = user->name});
+  constexpr std::string_view kReasons[] = {
+      "can't run this command or subcommand",
+      "can't access at least one of the keys mentioned in the command arguments",
+      "can't publish to the channel mentioned in the command"};
+  return Reply::Error(fmt::format("ERR The user executing the script {}",
+                                  kReasons[static_cast<std::size_t>(denial->reason)]));
 }
 
+}  // namespace
+
 // What the running script calls.
-class ScriptRunner::Host final : public ScriptHost {
+class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
  public:
   Host(ScriptRunner& runner, const ScriptFlags& flags, bool is_read_only)
       : runner_(runner),
@@ -93,28 +104,28 @@ class ScriptRunner::Host final : public ScriptHost {
         may_use_memory_(flags.allow_oom) {}
 
   Reply Call(Arguments arguments) override {
-    const auto found = AllCommands().Resolve(arguments);
+    const auto found = runner_.env_.commands.Resolve(arguments);
     if (!found) {
-      const CommandSpec* const known = AllCommands().Find(arguments[0]);
+      const CommandSpec* const known = runner_.env_.commands.Find(arguments[0]);
       if (known != nullptr && !known->subcommands.empty()) return NotFromScripts();
       return Reply::Error(known != nullptr
                               ? "ERR Wrong number of args calling Redis command from script"
                               : "ERR Unknown Redis command called from script");
     }
     const CommandSpec& spec = **found;
-    ServiceContext& context = runner_.context_;
+    const Environment& env = runner_.env_;
     if (runner_.is_monitored_) {
       runner_.calls_.AddLine(
-          Monitors::Line(context.ports.clock->WallNow(), database_, "lua", spec, arguments));
+          Monitors::Line(env.ports.clock->WallNow(), database_, "lua", spec, arguments));
     }
-    const MonotonicTime begun_at = context.ports.clock->Now();
+    const MonotonicTime begun_at = env.Now();
     Reply reply = Run(spec, arguments);
-    runner_.calls_.Count(spec, reply.IsError(), context.ports.clock->Now() - begun_at);
+    runner_.calls_.Count(spec, reply.IsError(), env.Now() - begun_at);
     return reply;
   }
 
   Reply Run(const CommandSpec& spec, Arguments arguments) {
-    const auto denial = DenialInScript(runner_.context_, runner_.user_.get(), spec, arguments);
+    const auto denial = DenialInScript(runner_.clients_, runner_.user_.get(), spec, arguments);
     if (denial) return *denial;
     const bool writes = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
     if (writes && !may_write_) {
@@ -125,12 +136,12 @@ class ScriptRunner::Host final : public ScriptHost {
       runner_.stop().store(true, std::memory_order_relaxed);
       return WritesTooMuch();
     }
-    if (spec.run == nullptr) return CallNode(spec, arguments);
-    if (Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
+    if (spec.node.in_script != nullptr) return spec.node.in_script(*this, arguments);
+    if (spec.run == nullptr || Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
     if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ && runner_.is_out_of_memory_) {
       return Reply::Error("OOM command not allowed when used memory > 'maxmemory'.");
     }
-    if (BlocksOnStream(spec, arguments)) {
+    if (AsksToBlock(spec, arguments)) {
       return Reply::Error(fmt::format(
           "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
     }
@@ -142,13 +153,13 @@ class ScriptRunner::Host final : public ScriptHost {
   }
 
   std::optional<bool> MayCall(Arguments arguments) override {
-    const auto found = AllCommands().Resolve(arguments);
+    const auto found = runner_.env_.commands.Resolve(arguments);
     if (!found) return std::nullopt;
     return runner_.user_ == nullptr || !runner_.user_->rules()->Check(**found, arguments);
   }
 
   void Log(ScriptLogLevel level, std::string_view text) override {
-    const auto& log = runner_.context_.ports.log_of_clients;
+    const auto& log = runner_.env_.ports.log_of_clients;
     if (log) log(kLogLevelsOfRedis.at(static_cast<std::size_t>(level)), text);
   }
 
@@ -164,30 +175,12 @@ class ScriptRunner::Host final : public ScriptHost {
     return bytes <= kWrittenWithLastCallBytesMax;
   }
 
-  // A command that has no part in the log, or another than elsewhere.
-  Reply CallNode(const CommandSpec& spec, Arguments arguments) {
-    const std::string_view name = spec.full_name;
-    if (name == "ping") {
-      return arguments.size() == 1 ? Reply::Simple("PONG") : Reply::Bulk(std::string(arguments[1]));
-    }
-    if (name == "echo") return Reply::Bulk(std::string(arguments[1]));
-    if (name == "time") {
-      const std::int64_t ms = runner_.round_->now().value;
-      return Reply::Array(
-          {Reply::Bulk(std::to_string(ms / 1000)), Reply::Bulk(std::to_string(ms % 1000 * 1000))});
-    }
-    if (name == "select") {
-      const std::expected<int, Reply> database = ParseDatabase(arguments[1]);
-      if (!database) return database.error();
-      database_ = *database;
-      return Reply::Ok();
-    }
-    if (name != "publish" && name != "spublish") return NotFromScripts();
-    const bool is_for_shard = name == "spublish";
-    runner_.Take(runner_.round_->Publish(is_for_shard, arguments[1], arguments[2]));
-    const ChannelKind kind = is_for_shard ? ChannelKind::kShardChannel : ChannelKind::kChannel;
-    return Reply::Integer(static_cast<std::int64_t>(
-        runner_.context_.subscriptions.SubscriberCount(kind, arguments[1])));
+  UnixMillis now() const override { return runner_.round_->now(); }
+  void SelectDatabase(int database) override { database_ = database; }
+  Reply Publish(ChannelKind kind, std::string_view channel, std::string_view text) override {
+    runner_.Take(runner_.round_->Publish(kind == ChannelKind::kShardChannel, channel, text));
+    const std::size_t count = runner_.clients_.subscriptions.SubscriberCount(kind, channel);
+    return Reply::Integer(static_cast<std::int64_t>(count));
   }
 
   ScriptRunner& runner_;
@@ -196,16 +189,16 @@ class ScriptRunner::Host final : public ScriptHost {
   const bool may_use_memory_;
 };
 
-ScriptRunner::ScriptRunner(ServiceContext& context)
-    : context_(context), random_(context.options.first_session) {}
+ScriptRunner::ScriptRunner(const Environment& env, LocalClients& clients)
+    : env_(env), clients_(clients), random_(env.options.first_session) {}
 ScriptRunner::~ScriptRunner() = default;
 
 std::atomic<bool>& ScriptRunner::stop() {
-  return context_.running_script.stop();
+  return clients_.running_script.stop();
 }
 
 std::size_t ScriptRunner::script_count() const {
-  return loaded_count_.load(std::memory_order_relaxed) + context_.recent_scripts.size();
+  return loaded_count_.load(std::memory_order_relaxed) + recent_.size();
 }
 
 void ScriptRunner::BeginRound(ScriptRound& round) {
@@ -232,8 +225,8 @@ Result<CommandOutcome> ScriptRunner::RunGathered(ScriptRound& round, std::string
   BeginRound(round);
   DataCommand decoded;
   SESHAT_CHECK(DecodeDataCommand(command, decoded));
-  decoded.origin = {.runs_scripts = true, .user = user, .is_monitored = context_.monitors.any()};
-  user_ = context_.users.CallerOf(decoded.origin);
+  decoded.origin = {.runs_scripts = true, .user = user, .is_monitored = clients_.monitors.any()};
+  user_ = clients_.users.CallerOf(decoded.origin);
   continues_until_ = {};  // the coordinator might run a killed script again for missing rows
   CommandOutcome outcome = WithCalls(RunCommand(decoded, command));
   was_stopped = std::exchange(was_stopped_, false);
@@ -242,28 +235,27 @@ Result<CommandOutcome> ScriptRunner::RunGathered(ScriptRound& round, std::string
   return outcome;
 }
 
-Result<ScriptRunner::Outcome> ScriptRunner::Run(const std::vector<Command>& commands, GroupId group,
-                                                const ShardGroup& replica,
-                                                const ReplicatedLimits& limits) {
+Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands, GroupId group,
+                                       const ShardGroup& replica, const ReplicatedLimits& limits) {
   Replies stopped;
   for (;;) {
-    SESHAT_TRY_ASSIGN(
-        const std::unique_ptr<ScriptRound> round,
-        ScriptRound::Begin(*context_.ports.store, {.group = group,
-                                                   .term = replica.GetStatus().core.term,
-                                                   .stamp = replica.CurrentStamp(),
-                                                   .limits = limits,
-                                                   .random_seed = random_.Next()}));
+    SESHAT_TRY_ASSIGN(const std::unique_ptr<ScriptRound> round,
+                      ScriptRound::Begin(*env_.ports.store, {.group = group,
+                                                             .term = replica.GetStatus().core.term,
+                                                             .stamp = replica.CurrentStamp(),
+                                                             .limits = limits,
+                                                             .random_seed = random_.Next()}));
     BeginRound(*round);
     std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
-    if (outcomes) return Outcome{.commands = *std::move(outcomes), .finished = round->Encode()};
+    if (outcomes)
+      return RoundOutcome{.commands = *std::move(outcomes), .finished = round->Encode()};
   }
 }
 
 std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
-    const std::vector<Command>& commands, Replies& stopped) {
+    const std::vector<RoundCommand>& commands, Replies& stopped) {
   std::vector<CommandOutcome> outcomes;
   DataCommand command;
   std::size_t round_bytes = 0;
@@ -272,19 +264,19 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     const Status decoded = DecodeDataCommand(commands[i].bytes, command);
     SESHAT_CHECK_MSG(decoded, "it was checked when it came");
     const CommandOrigin origin = command.origin;
-    user_ = context_.users.CallerOf(origin);
+    user_ = clients_.users.CallerOf(origin);
     if (std::optional<Reply> kept = Take(round_->FindKept(origin))) {
       outcomes.push_back(CommandOutcome::Applied(*std::move(kept)));
       continue;
     }
     const auto known = stopped.find(i);
-    if (context_.ports.clock->Now() >= commands[i].deadline) {
+    if (env_.Now() >= commands[i].deadline) {
       outcomes.push_back(TimedOutBehindScripts());
       continue;
     }
     continues_until_ = commands[i].deadline;
     outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
-    if (known == stopped.end() && Take(round_->Admit(command, AllCommands()))) {
+    if (known == stopped.end() && Take(round_->Admit(command, env_.commands))) {
       outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
     }
     if (round_->refusal()) {
@@ -307,7 +299,7 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
 
 Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view bytes) {
   is_monitored_ = command.origin.is_monitored;
-  is_out_of_memory_ = command.origin.is_out_of_memory || context_.settings.IsOutOfMemory();
+  is_out_of_memory_ = command.origin.is_out_of_memory || env_.settings.IsOutOfMemory();
   if (command.kind != DataCommand::Kind::kTransaction) return RunClientCommand(command, bytes);
   if (!command.origin.runs_scripts) return Take(round_->Run(bytes));
   for (const WatchedKey& watched : command.watched) {
@@ -321,8 +313,7 @@ Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view byte
     replies.push_back(RunClientCommand(part, part_bytes));
     if (!round_->HoldReply(replies.back())) return *round_->refusal();
     if (!was_stopped_) continue;
-    if (round_->written_bytes() > written_before ||
-        context_.ports.clock->Now() >= continues_until_) {
+    if (round_->written_bytes() > written_before || env_.Now() >= continues_until_) {
       return ExecAborted(replies.back());
     }
     was_stopped_ = false;
@@ -331,34 +322,11 @@ Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view byte
 }
 
 Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_view bytes) {
-  static constexpr std::pair<std::string_view, Function> kFunctions[] = {
-      {"acl|deluser", &ScriptRunner::ChangeUsers},
-      {"acl|setuser", &ScriptRunner::ChangeUsers},
-      {"eval", &ScriptRunner::Eval},
-      {"eval_ro", &ScriptRunner::Eval},
-      {"evalsha", &ScriptRunner::EvalSha},
-      {"evalsha_ro", &ScriptRunner::EvalSha},
-      {"fcall", &ScriptRunner::CallFunction},
-      {"fcall_ro", &ScriptRunner::CallFunction},
-      {"function|delete", &ScriptRunner::DeleteLibrary},
-      {"function|dump", &ScriptRunner::DumpLibraries},
-      {"function|flush", &ScriptRunner::FlushLibraries},
-      {"function|list", &ScriptRunner::ListLibraries},
-      {"function|load", &ScriptRunner::LoadLibrary},
-      {"function|restore", &ScriptRunner::RestoreLibraries},
-      {"function|stats", &ScriptRunner::CountFunctions},
-      {"script|exists", &ScriptRunner::FindScripts},
-      {"script|flush", &ScriptRunner::FlushScripts},
-      {"script|load", &ScriptRunner::LoadScript},
-  };
-  const auto spec = AllCommands().Resolve(command.arguments);
+  const auto spec = env_.commands.Resolve(command.arguments);
   if (!spec || !Has((*spec)->flags, CommandFlag::kRunsScripts)) return Take(round_->Run(bytes));
   database_ = command.database;
   is_read_only_ = Has((*spec)->flags, CommandFlag::kReadOnly);
-  const auto* const found = std::ranges::find(kFunctions, (*spec)->full_name,
-                                              &std::pair<std::string_view, Function>::first);
-  SESHAT_CHECK(found != std::end(kFunctions));
-  Reply reply = (this->*found->second)(command.arguments);
+  Reply reply = (this->*(*spec)->node.before_log)(command.arguments);
   if (WhyTurnedAway(reply)) reply.text.insert(0, "ERR ");  // or it would be sent again
   NoteStop(reply);
   return reply;
@@ -368,7 +336,7 @@ void ScriptRunner::NoteStop(Reply& reply) {
   was_stopped_ = stop().exchange(false, std::memory_order_relaxed) && !round_->interruption();
   const bool writes_too_much = std::exchange(writes_too_much_, false);
   if (!was_stopped_) return;
-  if (context_.stopping.load(std::memory_order_acquire)) {
+  if (env_.stopping) {
     reply = NotApplied("this node is stopping");
   } else if (writes_too_much) {
     reply = WritesTooMuch();
@@ -382,7 +350,7 @@ void ScriptRunner::NoteStop(Reply& reply) {
 Reply ScriptRunner::Eval(Arguments arguments) {
   const Result<LuaScript> script = ReadScript(arguments[1]);
   if (!script) return Reply::Error(script.error().message());
-  if (context_.ports.cluster->Get()->shards.size() == 1) context_.recent_scripts.Add(*script);
+  if (env_.Cluster()->shards.size() == 1) recent_.Add(*script);
   return RunScript(*script, arguments);
 }
 
@@ -395,7 +363,7 @@ Reply ScriptRunner::EvalSha(Arguments arguments) {
 std::optional<LuaScript> ScriptRunner::FindScript(std::string_view sha1) {
   std::string name(sha1);
   std::ranges::transform(name, name.begin(), ToLower);
-  if (const auto recent = context_.recent_scripts.Find(name)) return *recent;
+  if (const auto recent = recent_.Find(name)) return *recent;
   const std::optional<std::string> text = Take(round_->FindText(TextKind::kScript, name));
   if (!text) return std::nullopt;
   const Result<LuaScript> script = ReadScript(*text);
@@ -459,7 +427,7 @@ Reply ScriptRunner::FlushScripts(Arguments arguments) {
   if (!IsFlushOption(arguments)) {
     return Reply::Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   }
-  context_.recent_scripts.Clear();
+  recent_.Clear();
   loaded_count_.store(0, std::memory_order_relaxed);
   Take(round_->ClearTexts(TextKind::kScript));
   return Reply::Ok();
@@ -575,14 +543,18 @@ Reply ScriptRunner::FlushLibraries(Arguments arguments) {
   return Reply::Ok();
 }
 
-Reply ScriptRunner::ChangeUsers(Arguments arguments) {
-  return Take(seshat::ChangeUsers(*round_, context_.users.configured_default(), arguments));
+Reply ScriptRunner::SetUser(Arguments arguments) {
+  return Take(clients_.users.SetUser(*round_, arguments));
+}
+
+Reply ScriptRunner::DeleteUsers(Arguments arguments) {
+  return Take(Users::DeleteUsers(*round_, arguments.subspan(2)));
 }
 
 ScriptRunner::Busy::Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name,
                          Arguments command)
-    : script_(runner.context_.running_script) {
-  script_.Begin(kind, name, command, runner.CountLibraries(), runner.context_.ports.clock->Now());
+    : script_(runner.clients_.running_script) {
+  script_.Begin(kind, name, command, runner.CountLibraries(), runner.env_.Now());
 }
 
 }  // namespace seshat

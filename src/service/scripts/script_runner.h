@@ -14,7 +14,10 @@
 #include <vector>
 
 #include "acl/users.h"
-#include "scripts/running_script.h"
+#include "clients/local_clients.h"
+#include "clients/running_script.h"
+#include "routing/proposal_gate.h"
+#include "scripts/recent_scripts.h"
 #include "scripts/script_calls.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/random.h"
@@ -24,32 +27,30 @@
 
 namespace seshat {
 
-struct ServiceContext;
+// A script, for the node's commands that it calls (NodePolicy::in_script).
+class ScriptCaller {
+ public:
+  virtual ~ScriptCaller() = default;
 
-// Of a command whose deadline has passed before it could run.
-CommandOutcome TimedOutBehindScripts();
+  virtual UnixMillis now() const = 0;
+  virtual void SelectDatabase(int database) = 0;
+  // The message is sent when the script's writes are applied. Returns the reply.
+  virtual Reply Publish(ChannelKind kind, std::string_view channel, std::string_view text) = 0;
+};
 
 // Threads: one at a time, which may block.
 class ScriptRunner {
  public:
-  // Lifetime: `context` outlives it.
-  explicit ScriptRunner(ServiceContext& context);
+  // Lifetime: both outlive every call.
+  ScriptRunner(const Environment& env, LocalClients& clients);
   ~ScriptRunner();
 
-  struct Command {
-    std::string_view bytes;
-    MonotonicTime deadline;  // it does not start after this
-  };
-  struct Outcome {
-    std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
-    std::string finished;                  // for the log
-  };
   // Runs encoded commands one after the other. Ends early once the round is large: the commands
   // without an outcome are for the next round.
   // Pre: all that was proposed to `replica` has been applied, and it leads.
   // Errors: the store's; the node must stop.
-  Result<Outcome> Run(const std::vector<Command>& commands, GroupId group,
-                      const ShardGroup& replica, const ReplicatedLimits& limits);
+  Result<RoundOutcome> Run(const std::vector<RoundCommand>& commands, GroupId group,
+                           const ShardGroup& replica, const ReplicatedLimits& limits);
   // One command on gathered rows, with the rights of `user`. `was_stopped`: it was killed, and what
   // it has written must not count.
   Result<CommandOutcome> RunGathered(ScriptRound& round, std::string_view command,
@@ -57,11 +58,29 @@ class ScriptRunner {
 
   // Of those that EVAL brought, for INFO. Thread-safe.
   std::size_t script_count() const;
+  // Thread-safe.
+  RecentScripts& recent() { return recent_; }
+
+  // For NodePolicy::before_log, within a round.
+  Reply Eval(Arguments arguments);
+  Reply EvalSha(Arguments arguments);
+  Reply LoadScript(Arguments arguments);
+  Reply FindScripts(Arguments arguments);
+  Reply FlushScripts(Arguments arguments);
+  Reply CallFunction(Arguments arguments);
+  Reply LoadLibrary(Arguments arguments);
+  Reply DeleteLibrary(Arguments arguments);
+  Reply FlushLibraries(Arguments arguments);
+  Reply ListLibraries(Arguments arguments);
+  Reply CountFunctions(Arguments arguments);
+  Reply DumpLibraries(Arguments arguments);
+  Reply RestoreLibraries(Arguments arguments);
+  Reply SetUser(Arguments arguments);
+  Reply DeleteUsers(Arguments arguments);
 
  private:
   class Host;
   using Replies = std::map<std::size_t, Reply>;  // by the command's place
-  using Function = Reply (ScriptRunner::*)(Arguments arguments);
   struct Library {
     LuaLibrary text;
     std::vector<ScriptFunction> functions;
@@ -87,7 +106,7 @@ class ScriptRunner {
   std::atomic<bool>& stop();
   // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
   // `stopped` then, and all has to run anew without it.
-  std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<Command>& commands,
+  std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<RoundCommand>& commands,
                                                     Replies& stopped);
   CommandOutcome WithCalls(Reply reply);
   Reply RunCommand(const DataCommand& command, std::string_view bytes);
@@ -98,34 +117,21 @@ class ScriptRunner {
   template <typename T>
   T Take(Result<T> result);
 
-  Reply Eval(Arguments arguments);
-  Reply EvalSha(Arguments arguments);
   Reply RunScript(const LuaScript& script, Arguments arguments);
   bool IsOutOfMemory(const ScriptFlags& flags) const;
   std::optional<LuaScript> FindScript(std::string_view sha1);
-  Reply LoadScript(Arguments arguments);
-  Reply FindScripts(Arguments arguments);
-  Reply FlushScripts(Arguments arguments);
   // When there is no room for one more.
   std::optional<Reply> RefusalOf(TextKind kind, std::string_view text);
 
   void ReadLibraries();
   std::expected<Library, Reply> Compile(LuaLibrary text);
   Found FindFunction(std::string_view name) const;
-  Reply CallFunction(Arguments arguments);
   Reply AddLibrary(std::string_view code, bool replaces);
-  Reply LoadLibrary(Arguments arguments);
-  Reply DeleteLibrary(Arguments arguments);
-  Reply FlushLibraries(Arguments arguments);
-  Reply ListLibraries(Arguments arguments);
-  Reply CountFunctions(Arguments arguments);
   LibraryCounts CountLibraries() const;
-  Reply DumpLibraries(Arguments arguments);
-  Reply RestoreLibraries(Arguments arguments);
 
-  Reply ChangeUsers(Arguments arguments);
-
-  ServiceContext& context_;
+  const Environment& env_;
+  LocalClients& clients_;
+  RecentScripts recent_;
   Random random_;
   std::unique_ptr<ScriptEngine> engine_;  // made when first needed
 

@@ -145,7 +145,7 @@ TEST_F(ScriptsTest, WhatIsPublishedLeavesWhenItIsApplied) {
 }
 
 TEST_F(ScriptsTest, ATransactionInWhichACommandWasRefusedDoesNotRunInHalf) {
-  RunningScript& script = node_.service().context().running_script;
+  RunningScript& script = node_.service().subsystems().clients.running_script;
   client_.Pipeline({{"CONFIG", "SET", "busy-reply-threshold", "10"}, {"MULTI"}, {"INCR", "k"}});
   script.Begin(ScriptKind::kScript, "sha1", {}, {}, node_.loop.Now());
   node_.loop.Advance(std::chrono::milliseconds(20));
@@ -158,7 +158,10 @@ TEST_F(ScriptsTest, ATransactionInWhichACommandWasRefusedDoesNotRunInHalf) {
 
 TEST_F(ScriptsTest, NothingToKillIsAnError) {
   EXPECT_EQ(client_.Run({"SCRIPT", "KILL"}), "");
-  node_.loop.Advance(std::chrono::seconds(2));  // the others do not answer
+  while (!node_.transport.calls.empty()) {
+    node_.transport.TakeCall().done(MakeError(ErrorCode::kOutcomeUnknown, "the deadline passed"));
+  }
+  node_.loop.Advance(std::chrono::milliseconds(1));
   EXPECT_EQ(client_.Received(), "-NOTBUSY No scripts in execution right now.\r\n");
 }
 

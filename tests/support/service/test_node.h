@@ -12,8 +12,9 @@
 #include <string_view>
 #include <vector>
 
-#include "routing/forward_envelope.h"
-#include "service_context.h"
+#include "connection/session.h"
+#include "handlers/node_commands.h"
+#include "routing/peer_messages.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/replica/shard_group.h"
@@ -171,5 +172,17 @@ class TestClient final : public ReplySink {
   TestNode& node_;
   std::string received_;
 };
+
+inline Result<ForwardRequest> DecodeForwardRequest(std::string_view bytes) {
+  const Result<PeerRequest> request = DecodePeerRequest(bytes);
+  if (!request) return std::unexpected(request.error());
+  return std::get<ForwardRequest>(*request);
+}
+
+// What ACL rules can name.
+inline const CommandNames& AllCommandNames() {
+  static const CommandNames names(AllCommands());
+  return names;
+}
 
 }  // namespace seshat

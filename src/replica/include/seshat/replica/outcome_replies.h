@@ -28,6 +28,20 @@ Reply NotAppliedBecause(const Error& error);
 // The same for a read.
 Reply UnreadableBecause(const Error& error);
 
+// What an error reply says about its command.
+enum class ReplyCode {
+  kOther,
+  kNotApplied,
+  kScriptBusy,  // not applied either
+  kOutcomeUnknown,
+};
+// Replies reach a node as RESP, from peers of any release and from stored sessions. This is the
+// only function that reads their text, and what it looks for must not change.
+ReplyCode CodeOf(std::string_view error);
+inline ReplyCode CodeOf(const Reply& reply) {
+  return reply.IsError() ? CodeOf(reply.text) : ReplyCode::kOther;
+}
+
 bool IsNotApplied(const Reply& reply);
 // For the error of a step after which the client's command is certainly not applied, whatever has
 // become of the step itself.
@@ -36,8 +50,7 @@ Reply AsNotApplied(Reply error);
 // The reply of an EXEC that has changed nothing because of the error `why`.
 Reply ExecAborted(const Reply& why);
 
-inline constexpr std::string_view kBusyPrefix = "BUSY Redis is busy running a script.";
-// Whether it is the BUSY error, or an EXECABORT because of it.
-bool IsScriptBusy(const Reply& reply);
+// Redis's BUSY error. `command` is SCRIPT or FUNCTION.
+Reply BusyWith(std::string_view command);
 
 }  // namespace seshat

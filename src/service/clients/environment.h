@@ -1,0 +1,56 @@
+// Environment: the options, ports, settings and command table of a service. It refers to no
+// subsystem, so each of them may use it.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "clients/runtime_settings.h"
+#include "seshat/base/random.h"
+#include "seshat/commands/command_table.h"
+#include "seshat/service/service_options.h"
+
+namespace seshat {
+
+// Threads: thread-safe.
+struct Environment {
+  Environment(const ServiceOptions& service_options, const ServicePorts& service_ports,
+              const CommandTable& all_commands)
+      : options(service_options), ports(service_ports), commands(all_commands) {
+    // Redis has no level for errors alone.
+    const LogLevel level = std::min(options.log_level, LogLevel::kWarn);
+    settings.log_level = std::ranges::find(kLogLevelsOfRedis, level) - kLogLevelsOfRedis.begin();
+  }
+
+  MonotonicTime Now() const { return ports.clock->Now(); }
+  std::shared_ptr<const ClusterState> Cluster() const { return ports.cluster->Get(); }
+  Executor& NextReader() { return *ports.read_pool[next_reader_++ % ports.read_pool.size()]; }
+  std::uint64_t NextSeed() { return Random(options.first_session + ++last_seed_).Next(); }
+  // Looks the counter up each time, so it is not for hot paths.
+  void Count(const char* name, const char* help) const {
+    ports.metrics->GetCounter(name, help, {{"node_id", std::to_string(options.node.value())}})
+        .Increment();
+  }
+  void LogOfShard(LogLevel level, GroupId shard, std::string_view text) const {
+    if (ports.log_of_shards) ports.log_of_shards(level, shard, text);
+  }
+
+  const ServiceOptions options;
+  const ServicePorts ports;
+  const CommandTable& commands;  // all that a client can call
+  const MonotonicTime started_at = Now();
+  const UnixMillis started_at_wall = ports.clock->WallNow();
+  const std::uint64_t allocated_at_start = ReadAllocatedBytes();
+  RuntimeSettings settings;
+  std::atomic<bool> stopping{false};
+
+ private:
+  std::atomic<std::uint64_t> last_seed_{0};
+  std::atomic<std::size_t> next_reader_{0};
+};
+
+}  // namespace seshat

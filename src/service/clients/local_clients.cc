@@ -1,0 +1,80 @@
+#include "clients/local_clients.h"
+
+#include <functional>
+#include <utility>
+
+#include "seshat/apply/data_command.h"
+#include "seshat/base/check.h"
+#include "seshat/v1/forward.pb.h"
+
+namespace seshat {
+
+LocalClients::LocalClients(const Environment& env)
+    : metrics(*env.ports.metrics, env.options.node, env.commands),
+      registry(env.options.clients_max, env.ports.memory),
+      users(env.commands, env.options.password, env.options.raw_password,
+            env.options.default_user_recovery, std::bind_front(&LocalClients::OnUserChanged, this)),
+      env_(env) {}
+
+void LocalClients::OnUserChanged(const User& user, bool must_disconnect) const {
+  for (const auto& client : registry.All()) {
+    if (client->GetUser().get() != &user) continue;
+    client->Give(must_disconnect ? ClientOrder::kCloseAfterReply
+                                 : ClientOrder::kCheckSubscriptions);
+  }
+}
+
+void LocalClients::ReadUsers(GroupId group) {
+  if (group != kFirstDataGroup) return;
+  if (const Status read = users.Read(*env_.ports.store, group); !read) {
+    env_.ports.fatal->StopNode(Error(read.error()).WithContext("users"));
+  }
+}
+
+void LocalClients::NoteIfSlow(const ClientRecord& client, const CommandSpec& spec,
+                              Arguments arguments, Duration took) {
+  const RuntimeSettings& settings = env_.settings;
+  if (settings.IsLate(took)) latency.Add("command", env_.ports.clock->WallNow(), took);
+  if (!settings.IsSlow(took)) return;
+  slow_log.Add({.at = env_.ports.clock->WallNow(),
+                .took = took,
+                .address = client.address.remote,
+                .client_name = client.GetNames().name},
+               spec, arguments, settings.slow_log_entries.load(std::memory_order_relaxed));
+}
+
+void LocalClients::NoteIfSlow(const ClientRecord& client, std::string_view data_command,
+                              Duration took) {
+  if (!env_.settings.IsSlow(took) && !env_.settings.IsLate(took)) return;  // saves decoding it
+  DataCommand command;
+  SESHAT_CHECK(DecodeDataCommand(data_command, command).has_value());
+  for (const std::string_view one : command.commands) NoteIfSlow(client, one, took);
+  if (command.kind != DataCommand::Kind::kClient) return;
+  if (const auto spec = env_.commands.Resolve(command.arguments)) {
+    NoteIfSlow(client, **spec, command.arguments, took);
+  }
+}
+
+void LocalClients::NoteRefusal(RefusedAccess refused) {
+  refused.at = env_.ports.clock->WallNow();
+  access_log.Add(std::move(refused), env_.settings.access_log_entries.load());
+}
+
+void LocalClients::ReportScriptCalls(const std::string& encoded) {
+  if (encoded.empty()) return;
+  v1::ScriptCalls calls;
+  if (!calls.ParseFromString(encoded)) return;
+  for (const v1::ScriptCalls::Total& total : calls.totals()) {
+    if (total.calls() == 0 || total.nanoseconds() < 0) continue;
+    metrics.Record(env_.commands.FindByFullName(total.command()), total.is_error(),
+                   Duration(total.nanoseconds()), total.calls());
+  }
+  for (const std::string& line : calls.lines()) monitors.Tell(line);
+}
+
+std::optional<Reply> LocalClients::BusyReply() const {
+  if (!running_script.runs()) return std::nullopt;  // called for each command: read no clock
+  return running_script.BusyReply(env_.Now(), env_.settings.BusyThreshold());
+}
+
+}  // namespace seshat

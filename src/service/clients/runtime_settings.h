@@ -1,0 +1,116 @@
+// The settings that CONFIG SET changes on this node.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "clients/process_usage.h"
+#include "seshat/base/log_level.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+#include "seshat/keyspace/encoding_limits.h"
+
+namespace seshat {
+
+// Redis's levels debug, verbose, notice and warning, in this order, as levels of this node's log.
+inline constexpr std::array kLogLevelsOfRedis = {LogLevel::kDebug, LogLevel::kDebug,
+                                                 LogLevel::kInfo, LogLevel::kWarn};
+
+// What CONFIG SET changes on this node, until it stops.
+// Threads: thread-safe. Each value is read and written by itself.
+class RuntimeSettings {
+ public:
+  using Value = std::atomic<std::uint64_t>;
+
+  // As of the last MeasureMemory(): to ask the allocator is dear.
+  bool IsOutOfMemory() const {
+    const std::uint64_t limit = memory_bytes_max.load(std::memory_order_relaxed);
+    return limit != 0 && memory_bytes_used_.load(std::memory_order_relaxed) > limit;
+  }
+  void MeasureMemory() {
+    memory_bytes_used_.store(ReadAllocatedBytes(), std::memory_order_relaxed);
+  }
+
+  bool IsLate(Duration took) const {
+    const std::uint64_t above = latency_above_ms.load(std::memory_order_relaxed);
+    return above != 0 && took >= std::chrono::milliseconds(above);
+  }
+  bool IsSlow(Duration took) const {
+    const auto above = static_cast<std::int64_t>(slow_above_us.load(std::memory_order_relaxed));
+    return above >= 0 && took >= std::chrono::microseconds(above);
+  }
+
+  Duration BusyThreshold() const {
+    constexpr std::uint64_t kMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
+    return std::chrono::milliseconds(std::min(busy_after_ms.load(), kMsMax));
+  }
+
+  EncodingLimits Encodings() const {
+    return {.hash_entries = hash_entries.load(std::memory_order_relaxed),
+            .hash_value_bytes = hash_value_bytes.load(std::memory_order_relaxed),
+            .set_entries = set_entries.load(std::memory_order_relaxed),
+            .sorted_set_entries = sorted_set_entries.load(std::memory_order_relaxed),
+            .sorted_set_value_bytes = sorted_set_value_bytes.load(std::memory_order_relaxed)};
+  }
+
+  Value memory_bytes_max{0};  // 0: no limit
+  Value busy_after_ms{5000};  // so long a script may run before others are told
+  Value keyspace_events{0};   // ParseEventKinds
+  Value latency_above_ms{0};  // LATENCY knows of what takes so long; 0: of nothing
+  // SLOWLOG. Here a command's time includes the disks of a majority, so Redis's 10 ms would be too
+  // few. A negative time: nothing is noted.
+  Value slow_above_us{100'000};
+  Value slow_log_entries{128};
+  Value access_log_entries{128};
+  Value tracked_keys_max{1'000'000};
+  Value redirects{0};  // 1: MOVED for connections that have not said CLIENT REDIRECT
+  Value log_level{0};  // of kLogLevelsOfRedis
+
+  // What was set of Redis's parameters that change nothing here, by name.
+  std::map<std::string, std::string> WithoutEffect() const SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    return without_effect_;
+  }
+  void SetWithoutEffect(const std::string& name, std::string value) SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    without_effect_.insert_or_assign(name, std::move(value));
+  }
+
+  // What CONFIG SET has changed since the start, as it was given.
+  std::map<std::string, std::string> Changes() const SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    return changes_;
+  }
+  void NoteChange(const std::string& name, std::string_view text) SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    changes_.insert_or_assign(name, std::string(text));
+  }
+  void ForgetChanges() SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    changes_.clear();
+  }
+
+  // Redis has lists in blocks of this size, and compresses some. Here they change nothing.
+  Value list_block_size{static_cast<std::uint64_t>(-2)};
+  Value list_blocks_not_compressed{0};
+  Value hash_entries{EncodingLimits{}.hash_entries};
+  Value hash_value_bytes{EncodingLimits{}.hash_value_bytes};
+  Value set_entries{EncodingLimits{}.set_entries};
+  Value sorted_set_entries{EncodingLimits{}.sorted_set_entries};
+  Value sorted_set_value_bytes{EncodingLimits{}.sorted_set_value_bytes};
+
+ private:
+  Value memory_bytes_used_{0};
+
+  mutable Mutex mutex_;
+  std::map<std::string, std::string> without_effect_ SESHAT_GUARDED_BY(mutex_);
+  std::map<std::string, std::string> changes_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

@@ -1,0 +1,388 @@
+#include "connection/dispatcher.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+
+#include "clients/blocking_options.h"
+#include "connection/admission.h"
+#include "routing/node_calls.h"
+#include "routing/request_traces.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/base/check.h"
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+// A read of more arguments than this, with all that MULTI has queued, goes to the read pool: an I/O
+// thread is not for long work.
+constexpr std::size_t kInlineReadArgumentsMax = 128;
+
+// One command that runs as a coroutine. Threads: as Stage.
+class AsyncStage final : public Stage {
+ public:
+  AsyncStage(StageSetup its_setup, std::shared_ptr<Subsystems> node, QueuedCommand command)
+      : Stage(std::move(its_setup)),
+        call_{std::move(node), ShardCalls(setup()), std::move(command)} {
+    AddOpen(*call_.command.spec);
+  }
+
+ private:
+  void Start() override {
+    const auto& [spec, arguments] = call_.command;
+    const Future<Reply> reply = spec->node.serve_async != nullptr
+                                    ? spec->node.serve_async(call_)
+                                    : AskAllNodes(call_.calls, *spec, arguments.view());
+    reply.Then([self = Share(this)](const Reply& result) { self->SettleAll(result); });
+  }
+
+  const AsyncCall call_;
+};
+
+std::expected<const ShardRoute*, Reply> RouteOf(const QueuedTransaction& queued,
+                                                const RoutingTable& table,
+                                                const CommandTable& commands) {
+  if (table.shards().size() == 1) return &table.shards().front();
+  DataCommand transaction;
+  SESHAT_CHECK(DecodeDataCommand(queued.encoded, transaction).has_value());
+  return table.Find(ScopeOf(transaction, commands));
+}
+
+}  // namespace
+
+Dispatcher::Dispatcher(Session& session, std::shared_ptr<IoLane> lane, ReplyWriter& replies,
+                       StageOwner& owner)
+    : session_(session),
+      lane_(std::move(lane)),
+      replies_(replies),
+      owner_(owner),
+      random_(static_cast<std::uint64_t>(session.record->connected_at.since_boot.count()) +
+              session.record->id) {}
+
+void Dispatcher::BeginTurn(MonotonicTime received_at) {
+  now_ = env_.Now();
+  received_at_ = received_at;
+  const std::shared_ptr<const RoutingTable>& newest = lane_->Table(session_.node->routing->router);
+  if (table_ != newest) table_ = newest;
+}
+
+template <typename Kind, typename... Rest>
+Kind* Dispatcher::BeginStage(Rest&&... rest) {
+  const bool skips_own = session_.tracking && session_.tracking->skips_own;
+  StageSetup setup{.routing = session_.node->routing,
+                   .lane = lane_,
+                   .owner = &owner_,
+                   .client = session_.record,
+                   .version = session_.version,
+                   .started_at = now_,
+                   .received_at = received_at_,
+                   .trace = BeginTrace(env_),
+                   .noloop_client = skips_own ? session_.record->id : 0};
+  stage_ = std::make_shared<Kind>(std::move(setup), std::forward<Rest>(rest)...);
+  return static_cast<Kind*>(stage_.get());
+}
+
+void Dispatcher::Launch() {
+  if (stage_ == nullptr) return;
+  stage_->Charge(writes_ != nullptr ? MemoryUse::kWrites : MemoryUse::kReads,
+                 kRequestCopies * stage_bytes_);
+  writes_ = nullptr;
+  reads_ = nullptr;
+  bundle_ = nullptr;
+  stage_->Launch();
+}
+
+bool Dispatcher::Answer(const CommandSpec* spec, Reply reply) {
+  if (stage_ != nullptr) {
+    stage_->AddSettled(spec, std::move(reply));
+  } else {
+    replies_.Write(spec, is_sealed() ? Complete(std::move(reply)) : std::move(reply), now_);
+  }
+  return true;
+}
+
+bool Dispatcher::Refuse(const CommandSpec* spec, Reply why) {
+  // The number was for this command: the next one must not get its reply.
+  if (!session_.multi.is_open()) session_.retry = {};
+  return Answer(spec, std::move(why));
+}
+
+bool Dispatcher::Take(const CommandSpec& spec, Arguments arguments, std::size_t requests_left) {
+  requests_left_ = requests_left;
+  if (stage_ == nullptr) stage_bytes_ = 0;
+  const bool is_taken = Dispatch(spec, arguments);
+  if (is_taken && stage_ != nullptr) stage_bytes_ += BytesOf(arguments);
+  return is_taken;
+}
+
+bool Dispatcher::Dispatch(const CommandSpec& spec, Arguments arguments) {
+  const NodePolicy& policy = spec.node;
+  if (session_.multi.is_open() && !policy.runs_in_multi) {
+    return Answer(&spec, session_.multi.Queue(spec, arguments, env_.options.request_bytes_max));
+  }
+  if (stage_ != nullptr && Has(spec.flags, CommandFlag::kAlone)) return false;
+  if (spec.serve != nullptr) return Answer(&spec, spec.serve(session_, arguments));
+  if (policy.serve_async != nullptr || policy.on_each_node != nullptr)
+    return TakeAsync(spec, arguments);
+  if (policy.runs_queue) return TakeExec(spec);
+  if (policy.answer_locally != nullptr) {
+    if (auto reply = policy.answer_locally(session_, arguments))
+      return Answer(&spec, *std::move(reply));
+  }
+  session_.TrackRead(spec, arguments);
+  const bool needs_log =
+      Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts) || policy.encode != nullptr;
+  return needs_log ? TakeWrite(spec, arguments) : TakeRead(spec, arguments);
+}
+
+// Pre: it has CommandFlag::kAlone.
+bool Dispatcher::TakeAsync(const CommandSpec& spec, Arguments arguments) {
+  if (spec.node.check != nullptr) {
+    if (auto error = spec.node.check(arguments)) return Answer(&spec, *std::move(error));
+  }
+  if (table_->shards().empty()) return Answer(&spec, NotFoundedYet());
+  BeginStage<AsyncStage>(session_.node, QueuedCommand{&spec, OwnedArguments(arguments)});
+  return true;
+}
+
+bool Dispatcher::TakeExec(const CommandSpec& spec) {
+  const MultiState& multi = session_.multi;
+  const auto end = [&](Reply reply) {
+    session_.EndTransaction();
+    return Answer(&spec, std::move(reply));
+  };
+  if (!multi.is_open()) return Answer(&spec, Reply::Error("ERR EXEC without MULTI"));
+  if (std::optional<Reply> refusal = RefusalOfQueued(session_)) return end(*std::move(refusal));
+  if (multi.is_broken())
+    return end(Reply::Error("EXECABORT Transaction discarded because of previous errors."));
+  std::size_t argument_count = multi.watched.size();
+  for (const QueuedCommand& queued : multi.commands()) {
+    argument_count += queued.arguments.view().size();
+    session_.TrackRead(*queued.spec, queued.arguments.view());
+  }
+  const bool is_long = argument_count > kInlineReadArgumentsMax;
+
+  QueuedTransaction transaction = EncodeQueued(session_);
+  const auto route = RouteOf(transaction, *table_, env_.commands);
+  if (!route) return end(route.error());
+  if (transaction.only_reads && (writes_ == nullptr || is_long)) {
+    const std::array<std::string_view, 2> arguments{spec.full_name, transaction.encoded};
+    if (!ReadFrom(*route, spec, arguments, is_long)) return false;
+  } else {
+    if (std::optional<Reply> refusal = WriteRefusal()) return end(*std::move(refusal));
+    if (!HasRoomFor(*route, spec, session_.retry, multi.argument_bytes())) return false;
+    AddWrite(*route, spec,
+             {.encoded = std::move(transaction.encoded),
+              .runs_scripts = transaction.runs_scripts,
+              .retry = session_.retry});
+    if (!transaction.own_commands.empty()) last_ = std::move(transaction.own_commands);
+    for (const QueuedCommand& queued : multi.commands()) {
+      if (writes_ != nullptr)
+        session_.TrackScript(*queued.spec, queued.arguments.view(), writes_->last());
+    }
+  }
+  if (stage_ != nullptr) stage_bytes_ += multi.argument_bytes();
+  session_.EndTransaction();
+  return true;
+}
+
+bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments) {
+  const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
+  if (!route) return Refuse(&spec, route.error());
+  if (std::optional<Reply> refusal = WriteRefusal()) return Refuse(&spec, *std::move(refusal));
+  const bool may_wait = Has(spec.flags, CommandFlag::kBlocking);
+  if (may_wait && session_.node->feeds.is_departing()) {
+    return Refuse(&spec, NotApplied("this node is leaving the cluster"));
+  }
+  const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
+  const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
+  if (UsesBundle(*route, spec, retry)) {
+    return bundle_->Add(spec, EncodeClientCommand(session_.database, arguments));
+  }
+  if (!HasRoomFor(*route, spec, retry, BytesOf(arguments))) return false;
+  if (may_retry) session_.retry = {};
+  const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
+  AddWrite(*route, spec,
+           {.encoded = EncodeForShard(session_, session_.database, spec, arguments),
+            .runs_scripts = runs_scripts,
+            .retry = retry});
+  if (writes_ != nullptr) session_.TrackScript(spec, arguments, writes_->last());
+  if (runs_scripts && Has(spec.flags, CommandFlag::kAlone))
+    last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
+  if (may_wait) last_ = MayBlock();
+  return true;
+}
+
+std::optional<Reply> Dispatcher::WriteRefusal() const {
+  if (env_.stopping) {
+    return NotApplied("this node is stopping");
+  }
+  if (writes_ != nullptr || !env_.ports.write_refusal) return std::nullopt;
+  const std::optional<std::string> why = env_.ports.write_refusal();
+  return why ? std::optional(WritesRefused(*why)) : std::nullopt;
+}
+
+bool Dispatcher::HasRoomFor(const ShardRoute* route, const CommandSpec& spec,
+                            const CommandNumber& retry, std::size_t command_bytes) const {
+  if (stage_ == nullptr) return true;
+  return writes_ != nullptr && retry.session == 0 &&
+         !table_->NeedsCoordinator(route, spec, retry) && writes_->group() == route->id &&
+         writes_->HasRoomFor(command_bytes);
+}
+
+void Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command) {
+  if (table_->NeedsCoordinator(route, spec, command.retry)) return Route(spec, std::move(command));
+  if (stage_ == nullptr) writes_ = BeginStage<WriteStage>(table_, *route);
+  writes_->Add(spec, std::move(command.encoded), command.runs_scripts, command.retry);
+}
+
+bool Dispatcher::UsesBundle(const ShardRoute* route, const CommandSpec& spec,
+                            const CommandNumber& retry) {
+  const bool has_changed = std::exchange(
+      changes_shard_, writes_ != nullptr && route != nullptr && route->id != writes_->group());
+  if ((!has_changed && bundle_ == nullptr) || !RoutingStage::FitsInBundle(spec, retry))
+    return false;
+  if (stage_ == nullptr && requests_left_ >= RoutingStage::kBundleCommandsMin) {
+    bundle_ = BeginStage<RoutingStage>(session_.node->scripts, std::vector<Stage::Answer>(),
+                                       std::nullopt);
+  }
+  return bundle_ != nullptr;
+}
+
+bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
+  // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that
+  // mixes both costs one round of consensus, not one for each change.
+  const bool is_long = arguments.size() > kInlineReadArgumentsMax;
+  const bool is_short =
+      Has(spec.flags, CommandFlag::kFast) && !is_long &&
+      !session_.record->memory.account().IsFull();  // a reply from the log cannot wait for room
+  if (is_short && (writes_ != nullptr || bundle_ != nullptr)) return TakeWrite(spec, arguments);
+  if (IsSureToBlock(spec, arguments)) return TakeWrite(spec, arguments);  // waiting needs the log
+  if (env_.stopping) return Answer(&spec, Unreadable("this node is stopping"));
+  const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
+  if (!route) return Answer(&spec, route.error());
+  if (Has(spec.flags, CommandFlag::kAlone)) last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
+  return ReadFrom(*route, spec, arguments, is_long);
+}
+
+bool Dispatcher::ReadFrom(const ShardRoute* route, const CommandSpec& spec, Arguments arguments,
+                          bool is_long) {
+  if (route == nullptr) {
+    if (stage_ != nullptr) return false;
+    Route(spec,
+          {.encoded = EncodeRead(session_.database, spec, arguments), .kind = ForwardKind::kReads});
+    return true;
+  }
+  if (stage_ == nullptr) return ReadOnTheSpot(spec, arguments, *route, is_long);
+  if (reads_ == nullptr || reads_->IsFull() || reads_->group() != route->id) return false;
+  reads_->Add(spec, arguments, OptionsOfNextRead(), is_long);
+  return true;
+}
+
+ReadOptions Dispatcher::OptionsOfNextRead() {
+  return {.database = session_.database,
+          .random_seed = random_.Next(),
+          .encodings = env_.settings.Encodings()};
+}
+
+bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
+                               const ShardRoute& route, bool is_long) {
+  const ShardGroup* replica = route.replica.group.get();
+  ReadPermit permit;
+  const bool leased =
+      replica != nullptr && !env_.options.reads_are_stale && replica->TryLeaseRead(permit);
+  ReadOptions options = OptionsOfNextRead();
+  std::size_t refused_bytes = 0;
+  if (leased && !is_long) {
+    const ReadableRows rows{
+        .store = env_.ports.store, .group = route.id, .tier = ReadTier::kMemory};
+    ReplyBudget budget{.bytes_max = env_.options.reply_bytes_max};
+    options.read_time = permit.leader_time;
+    options.lookups = &route.replica.info->lookups;
+    options.hints = &route.replica.info->hints;
+    Result<ReadOutcome> outcome = ExecuteRead(spec, arguments, rows, options, budget);
+    if (!outcome) {
+      env_.ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
+      return Answer(&spec, Unreadable("this node is stopping"));
+    }
+    if (outcome->kind == ReadOutcome::Kind::kReply && !WhyTurnedAway(outcome->reply)) {
+      const std::size_t bytes = ReplyMemoryBytes(outcome->reply);
+      if (session_.record->memory.Admit(replies_.buffered_bytes() + bytes))
+        return Answer(&spec, std::move(outcome->reply));
+      refused_bytes = bytes;
+    }
+    if (outcome->kind == ReadOutcome::Kind::kNeedsLog) return TakeWrite(spec, arguments);
+  }
+  reads_ = BeginStage<ReadStage>(table_, route);
+  reads_->Add(spec, arguments, options, is_long);
+  reads_->ExpectReply(refused_bytes);
+  if (leased) reads_->UsePermit(permit);
+  return true;
+}
+
+void Dispatcher::Route(const CommandSpec& spec, UnsentCommand command,
+                       std::optional<MonotonicTime> waits_until) {
+  std::vector<Stage::Answer> answers;
+  answers.push_back({.spec = &spec, .unsent = std::make_unique<UnsentCommand>(std::move(command))});
+  Route(std::move(answers), waits_until);
+}
+
+void Dispatcher::Route(std::vector<Stage::Answer> answers,
+                       std::optional<MonotonicTime> waits_until) {
+  for (const Stage::Answer& answer : answers) {
+    if (answer.unsent == nullptr) continue;
+    session_.TrackScripts(*answer.unsent);
+    if (Has(answer.spec->flags, CommandFlag::kBlocking)) last_ = MayBlock();
+  }
+  BeginStage<RoutingStage>(session_.node->scripts, std::move(answers), waits_until);
+}
+
+bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
+  if (const Stage::Answer& first = done.answers().front(); first.needs_log) {  // it is alone
+    return TakeWrite(*first.spec, std::get<QueuedCommand>(last_).arguments.view());
+  }
+  const auto is_unsent = [](const Stage::Answer& answer) { return answer.unsent != nullptr; };
+  if (std::ranges::none_of(done.answers(), is_unsent)) return false;
+  Route(done.TakeAnswers(), waits_until);
+  return true;
+}
+
+std::optional<WaitingReply> Dispatcher::WriteReplies(const Stage& done) {
+  const std::span<const Stage::Answer> answers = done.answers();
+  for (const Stage::Answer& answer : answers.first(answers.size() - 1))
+    replies_.Write(answer, done.started_at());
+  const Stage::Answer& last = answers.back();
+  if (may_block()) {
+    last_ = {};
+    if (const std::optional<WaitingReply> waiting = last.Waiting()) return waiting;
+  }
+  if (is_sealed()) {
+    replies_.Write(last.spec, Complete(last.Decoded()), done.started_at());
+  } else {
+    replies_.Write(last, done.started_at());
+  }
+  return std::nullopt;
+}
+
+Reply Dispatcher::Complete(Reply reply) {
+  const auto last = std::exchange(last_, {});
+  if (const auto* const own_commands = std::get_if<OwnCommands>(&last)) {
+    return CompleteExec(session_, ShardCalls(session_.node->routing, lane_), std::move(reply),
+                        *own_commands);
+  }
+  const auto* const alone = std::get_if<QueuedCommand>(&last);
+  if (alone == nullptr || !alone->spec->node.watches_keys || reply.IsError()) return reply;
+  WatchedKeys& watched = session_.multi.watched;
+  for (std::size_t i = 0; i < reply.items.size(); ++i) {
+    watched.Add(session_.database, alone->arguments.view()[i + 1],
+                Revision(static_cast<std::uint64_t>(reply.items[i].integer)));
+  }
+  if (!watched.has_overflowed()) return Reply::Ok();
+  return Reply::Error(fmt::format("ERR a client may watch at most {} keys", WatchedKeys::kKeysMax));
+}
+
+}  // namespace seshat

@@ -1,0 +1,111 @@
+// Dispatcher: runs the commands of one connection that have been admitted. What can be answered on
+// the spot is; the rest of a batch goes into one stage (stage.h).
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <variant>
+#include <vector>
+
+#include "connection/queued_transaction.h"
+#include "connection/reply_writer.h"
+#include "cross_shard/routing_stage.h"
+#include "routing/read_stage.h"
+#include "routing/write_stage.h"
+#include "seshat/base/random.h"
+
+namespace seshat {
+
+// A function that takes a command returns false if the command has to wait for the stage.
+// Threads: owned by the connection's I/O executor. Lifetime: what it is given outlives it.
+class Dispatcher {
+ public:
+  Dispatcher(Session& session, std::shared_ptr<IoLane> lane, ReplyWriter& replies,
+             StageOwner& owner);
+
+  // Reads the clock and the routing table, which hold until the next call. `received_at`: of the
+  // requests that follow; 0: they have waited.
+  void BeginTurn(MonotonicTime received_at = {});
+  MonotonicTime now() const { return now_; }
+  const RoutingTable& table() const { return *table_; }
+
+  // Being built or in flight; null: all commands are answered.
+  Stage* stage() const { return stage_.get(); }
+  // Whether the stage's last command decides what later ones mean, so that none may be taken.
+  bool is_sealed() const { return !std::holds_alternative<std::monostate>(last_); }
+  bool may_block() const { return std::holds_alternative<MayBlock>(last_); }
+
+  // `requests_left`: in this batch, this one included.
+  bool Take(const CommandSpec& spec, Arguments arguments, std::size_t requests_left);
+  // Takes a command whose reply is known. The reply keeps its place behind the stage.
+  bool Answer(const CommandSpec* spec, Reply reply);
+  // The same for a command that does nothing.
+  bool Refuse(const CommandSpec* spec, Reply why);
+  // Starts the stage, if there is one.
+  void Launch();
+
+  std::shared_ptr<Stage> ReleaseStage() { return std::move(stage_); }
+  // The next three are about a stage that has ended, and was released.
+  // Builds a stage for its commands that must run again. False: there are none.
+  bool Repeat(Stage& done, std::optional<MonotonicTime> waits_until);
+  // Writes its replies. Set: its last command has none yet, and waits in the shard.
+  std::optional<WaitingReply> WriteReplies(const Stage& done);
+  // Builds a stage for one command that needs several shards, or whose slot has moved.
+  void Route(const CommandSpec& spec, UnsentCommand command,
+             std::optional<MonotonicTime> waits_until = {});
+
+ private:
+  struct MayBlock {};
+
+  bool Dispatch(const CommandSpec& spec, Arguments arguments);
+  bool TakeAsync(const CommandSpec& spec, Arguments arguments);
+  bool TakeExec(const CommandSpec& spec);
+  bool TakeWrite(const CommandSpec& spec, Arguments arguments);
+  bool TakeRead(const CommandSpec& spec, Arguments arguments);
+
+  // The error reply while no write is taken, or nothing.
+  std::optional<Reply> WriteRefusal() const;
+  // A `route` that is null stands for several shards.
+  bool HasRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
+                  std::size_t command_bytes) const;
+  void AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command);
+  // Whether the write goes into `bundle_`, which it may have begun.
+  bool UsesBundle(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry);
+  bool ReadFrom(const ShardRoute* route, const CommandSpec& spec, Arguments arguments,
+                bool is_long);
+  // Serves a read from memory under a lease if possible, and else begins a stage with it.
+  bool ReadOnTheSpot(const CommandSpec& spec, Arguments arguments, const ShardRoute& route,
+                     bool is_long);
+  ReadOptions OptionsOfNextRead();
+
+  // Pre: there is no stage.
+  template <typename Kind, typename... Rest>
+  Kind* BeginStage(Rest&&... rest);
+  void Route(std::vector<Stage::Answer> answers, std::optional<MonotonicTime> waits_until);
+  // The client's reply to the last command, from the shard's.
+  Reply Complete(Reply reply);
+
+  Session& session_;
+  Environment& env_ = session_.node->env;
+  const std::shared_ptr<IoLane> lane_;
+  ReplyWriter& replies_;
+  StageOwner& owner_;
+  Random random_;  // gives each read its seed
+
+  MonotonicTime now_;
+  MonotonicTime received_at_;
+  std::shared_ptr<const RoutingTable> table_;
+  std::size_t requests_left_ = 0;
+
+  std::shared_ptr<Stage> stage_;
+  WriteStage* writes_ = nullptr;    // the stage being built, if it is one of writes
+  ReadStage* reads_ = nullptr;      // likewise
+  RoutingStage* bundle_ = nullptr;  // likewise, writes to any shards
+  bool changes_shard_ = false;      // the last write had to wait because it is for another shard
+  std::size_t stage_bytes_ = 0;     // of its requests; kept for a stage that repeats them
+  // What the stage's last command still needs. QueuedCommand: one with kAlone, such as WATCH.
+  std::variant<std::monostate, QueuedCommand, MayBlock, OwnCommands> last_;
+};
+
+}  // namespace seshat

@@ -1,0 +1,89 @@
+#include "connection/reply_writer.h"
+
+#include <utility>
+
+namespace seshat {
+namespace {
+
+// Replies are handed on once they are this long: the sink drops what is over the client's limit, so
+// that a turn full of reads of large values does not gather them all here first.
+constexpr std::size_t kSendBytes = 1 << 20;
+
+}  // namespace
+
+void ReplyWriter::AddInFlight(std::size_t requests) {
+  in_flight_ += requests;
+  metrics_.AddInFlight(requests);
+}
+
+void ReplyWriter::RemoveInFlight(std::size_t requests) {
+  in_flight_ -= requests;
+  metrics_.RemoveInFlight(requests);
+}
+
+void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTime started_at) {
+  for (const Reply& first : std::exchange(session_.first_replies, {}))
+    EncodeReply(first, session_.version, out_);
+  if (reply.IsError()) metrics_.RecordError(reply.text);
+  done_.push_back({.spec = spec, .is_error = reply.IsError(), .started_at = started_at});
+  const std::vector<Reply> following = std::exchange(session_.replies_after_exec, {});
+  if (DropsReply(spec)) return;
+  EncodeReply(reply, session_.version, out_);
+  for (const Reply& next : following) EncodeReply(next, session_.version, out_);
+  SendIfAbove(kSendBytes);
+}
+
+void ReplyWriter::Write(const Stage::Answer& answer, MonotonicTime started_at) {
+  if (answer.encoded.empty()) return Write(answer.spec, answer.reply, started_at);
+  const bool is_error = answer.encoded.front() == '-';
+  if (is_error) metrics_.RecordError(std::string_view(answer.encoded).substr(1));
+  done_.push_back({.spec = answer.spec, .is_error = is_error, .started_at = started_at});
+  if (DropsReply(answer.spec)) return;
+  out_ += answer.encoded;
+  SendIfAbove(kSendBytes);
+}
+
+bool ReplyWriter::DropsReply(const CommandSpec* spec) {
+  if (session_.replies_to_drop == 0) return false;
+  if (session_.replies_to_drop != Session::kAllReplies) --session_.replies_to_drop;
+  return spec == nullptr || session_.multi.is_open() || !spec->node.replies_as_message;
+}
+
+void ReplyWriter::SendIfAbove(std::size_t bytes) {
+  if (out_.size() > bytes) sink_.Send(std::exchange(out_, {}));
+}
+
+void ReplyWriter::Flush() {
+  if (!done_.empty()) {
+    const MonotonicTime now = session_.node->env.Now();
+    for (const Done& done : done_) metrics_.Record(done.spec, done.is_error, now - done.started_at);
+    RemoveInFlight(done_.size());
+    done_.clear();
+  }
+  SendIfAbove(0);
+}
+
+void ReplyWriter::Deliver(const Reply& message, bool awaits_reply) {
+  std::string_view kind;
+  if (!message.items.empty()) kind = message.items.front().text;
+  const bool is_invalidation = kind == "invalidate";
+  if (is_invalidation && awaits_reply) return held_messages_.push_back(message);
+  std::string bytes;
+  if (session_.version == RespVersion::kResp3 ||
+      (!is_invalidation && kind != "tracking-redir-broken")) {
+    EncodeReply(message, session_.version, bytes);
+  } else if (is_invalidation && session_.IsSubscribed()) {
+    EncodeReply(Reply::Push({Reply::Bulk("message"), Reply::Bulk("__redis__:invalidate"),
+                             message.items.back()}),
+                session_.version, bytes);
+  }
+  if (!bytes.empty()) sink_.Send(std::move(bytes));
+}
+
+void ReplyWriter::SendHeldMessages() {
+  if (held_messages_.empty()) return;
+  SendIfAbove(0);
+  for (const Reply& message : std::exchange(held_messages_, {})) Deliver(message, false);
+}
+
+}  // namespace seshat

@@ -1,0 +1,168 @@
+#include "routing/leader_client.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+#include <vector>
+
+namespace seshat {
+namespace {
+
+// Two nodes may point at each other for a while.
+constexpr std::size_t kHintsMax = 3;
+// A leader that has handed over answers sooner. The transport takes seconds to notice a pause or a
+// partition.
+constexpr Duration kSilentLeaderTimeout = std::chrono::milliseconds(300);
+
+}  // namespace
+
+MonotonicTime HoldDeadline(const ServiceOptions& options, MonotonicTime deadline) {
+  return deadline - std::min<Duration>(std::chrono::seconds(1), options.request_timeout / 4);
+}
+
+std::string InSeconds(Duration span) {
+  return fmt::format("{} s", std::chrono::duration<double>(span).count());
+}
+
+void LeaderClient::BeginRequest(std::shared_ptr<LeaderClient> self) {
+  self_ = self;
+  lane_.Watch(std::move(self));
+  Attempt();
+}
+
+void LeaderClient::EndRequest() {
+  has_ended_ = true;
+  lane_.Unwatch(*this);
+}
+
+void LeaderClient::Attempt() {
+  if (ServeHere()) return;
+  const NodeId to = ChooseNode();
+  to == kNoNode ? WaitForLeader() : Call(to);
+}
+
+// The hint, else whom this node's replica follows. Without a replica the last known leader, then
+// each replica in turn.
+NodeId LeaderClient::ChooseNode() {
+  const NodeId self = routing_.env.options.node;
+  NodeId leader = std::exchange(hint_, kNoNode);
+  if (leader == kNoNode && replica() != nullptr) leader = replica()->Leader();
+  if (leader == kNoNode && replica() == nullptr) {
+    std::vector<NodeId> others = route_->replicas;
+    std::erase(others, self);
+    if (guesses_ == 0) leader = routing_.leaders.LeaderOf(route_->id);
+    if (leader == kNoNode && !others.empty()) leader = others[guesses_ % others.size()];
+    ++guesses_;
+  }
+  return leader == self ? kNoNode : leader;
+}
+
+void LeaderClient::Call(NodeId to) {
+  called_ = to;
+  // With several shards every node leads some, so any silent node would hold up all clients.
+  if (table_->shards().size() > 1) {
+    call_overdue_at_ = routing_.env.Now() + call_timeout_factor_ * kSilentLeaderTimeout;
+  }
+  routing_.Forward(to, EncodePeerRequest(BeginForward(to)), deadline(),
+                   lane_.Bind([self = self_.lock(), number = call_number_](ForwardReply reply) {
+                     if (self->call_number_ == number) self->EndCall(std::move(reply));
+                   }));
+}
+
+void LeaderClient::EndCall(ForwardReply reply) {
+  ++call_number_;
+  call_overdue_at_ = kNever;
+  EndForward(called_);
+  if (has_ended_) return;
+  switch (reply.status) {
+    case ForwardReply::Status::kNotLeader:
+      return FollowHint(called_, reply.leader);
+    case ForwardReply::Status::kBusy:
+      return WaitForRoom(Error(ErrorCode::kResourceExhausted, std::move(reply.message)));
+    case ForwardReply::Status::kOutcomeUnknown:
+      may_be_applied_ = true;
+      return WaitForLeader();
+    case ForwardReply::Status::kDone:
+      // Any replica serves reads, and names the leader.
+      if (replica() == nullptr)
+        routing_.leaders.Note(route_->id, reply.leader == kNoNode ? called_ : reply.leader);
+      [[fallthrough]];
+    case ForwardReply::Status::kRefused:
+      return OnForwarded(called_, std::move(reply));
+  }
+}
+
+void LeaderClient::OnLate(MonotonicTime now) {
+  if (has_ended_ || !IsLate(now)) return;
+  deadline() <= now ? OnDeadline() : OnCallOverdue();
+}
+
+void LeaderClient::OnCallOverdue() {
+  // The balancer tells of a new leader too, but only after its next round of reports.
+  if (!HasCurrentReplica(*route_, routing_.env.options.node)) {
+    for (const NodeId node : route_->replicas) {
+      if (node != called_) routing_.leaders.FindLeadersOn(node);
+    }
+  }
+  const NodeId leader = routing_.leaders.LeaderOf(route_->id);
+  if (leader == kNoNode || leader == called_) return;
+  call_timeout_factor_ *= 2;  // if the directory is wrong, a long command must still finish
+  guesses_ = 0;
+  EndCall({.status = ForwardReply::Status::kOutcomeUnknown});
+}
+
+void LeaderClient::FollowHint(NodeId asked, NodeId hint) {
+  if (hint == kNoNode || hint == asked || ++hints_followed_ > kHintsMax) return WaitForLeader();
+  hint_ = hint;
+  Attempt();
+}
+
+std::string LeaderClient::WhyNoLeader() const {
+  return fmt::format("no leader for shard {} within {}", route_->id.value(),
+                     InSeconds(routing_.env.options.leaderless_wait));
+}
+
+void LeaderClient::WaitForLeader() {
+  const ServiceOptions& options = routing_.env.options;
+  const MonotonicTime now = routing_.env.Now();
+  hints_followed_ = 0;
+  if (!leaderless_since_) leaderless_since_ = now;
+  if (now - *leaderless_since_ >= options.leaderless_wait) {
+    return GiveUp(Error(ErrorCode::kUnavailable, WhyNoLeader()));
+  }
+  const std::size_t commands = open_commands();
+  if (routing_.parked_commands.fetch_add(commands) + commands > options.parked_commands_max) {
+    routing_.parked_commands.fetch_sub(commands);
+    return GiveUp(Error(ErrorCode::kUnavailable,
+                        fmt::format("no leader for shard {}, and {} commands wait for one already",
+                                    route_->id.value(), options.parked_commands_max)));
+  }
+  parked_commands_ = commands;
+  RetrySoon();
+}
+
+void LeaderClient::WaitForRoom(const Error& why) {
+  const ServiceOptions& options = routing_.env.options;
+  const MonotonicTime now = routing_.env.Now();
+  if (!full_since_) full_since_ = now;
+  if (now - *full_since_ >= options.leaderless_wait || now >= HoldDeadline(options, deadline()))
+    return GiveUp(why);
+  RetrySoon();
+}
+
+void LeaderClient::Retry() {
+  routing_.parked_commands.fetch_sub(std::exchange(parked_commands_, 0));
+  if (has_ended_) return;
+  // A replica may have been opened or closed here.
+  const std::shared_ptr<const RoutingTable>& newest = lane_.Table(routing_.router);
+  if (const ShardRoute* const route = newest->FindGroup(route_->id)) {
+    if (route->replica.group != route_->replica.group) OnReplicaChanged();
+    table_ = newest;
+    route_ = route;
+  }
+  Attempt();
+}
+
+}  // namespace seshat

@@ -1,0 +1,109 @@
+// LeaderClient: the one way in which a request reaches the leader of its shard. It is served here
+// if possible, else forwarded in one hop.
+//
+// The retry policy:
+//   - A hint is followed at once, up to three times in a row.
+//   - Without a leader, the request is parked and tried every few milliseconds. The time
+//     (leaderless_wait) and the number of parked commands on the node are bounded.
+//   - After a full queue it is tried in the same way, and does not count as parked.
+//   - A call to a silent node is given up as soon as another node is known to lead.
+// A request may be sent again when its outcome is unknown, so it must be safe to repeat.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "routing/io_lane.h"
+#include "routing/routing.h"
+
+namespace seshat {
+
+// When a command that has not reached the log stops waiting. It is shortly before `deadline`, so
+// that the client hears "not applied" instead of an unknown outcome.
+MonotonicTime HoldDeadline(const ServiceOptions& options, MonotonicTime deadline);
+
+// For error messages: "5 s".
+std::string InSeconds(Duration span);
+
+// Threads: owned by the lane's executor. Lifetime: the subclass keeps `routing` and `lane` alive.
+class LeaderClient {
+ public:
+  virtual ~LeaderClient() = default;
+
+ protected:
+  // `route` is in `table`.
+  LeaderClient(Routing& routing, IoLane& lane, std::shared_ptr<const RoutingTable> table,
+               const ShardRoute& route)
+      : routing_(routing), lane_(lane), table_(std::move(table)), route_(&route) {}
+
+  // False: another node has to serve it.
+  virtual bool ServeHere() = 0;
+  virtual ForwardRequest BeginForward(NodeId to) = 0;
+  // Once for each BeginForward, also after EndRequest.
+  virtual void EndForward(NodeId /*to*/) {}
+  // The status is kDone or kRefused.
+  virtual void OnForwarded(NodeId from, ForwardReply reply) = 0;
+  // The policy allows no further attempt.
+  virtual void GiveUp(const Error& why) = 0;
+  virtual MonotonicTime deadline() const = 0;
+  virtual void OnDeadline() = 0;
+  virtual std::size_t open_commands() const { return 1; }
+  virtual std::string WhyNoLeader() const;
+  virtual void OnReplicaChanged() {}
+
+  // `self` is this object, which the lane keeps until EndRequest.
+  void BeginRequest(std::shared_ptr<LeaderClient> self);
+  void EndRequest();
+  bool has_ended() const { return has_ended_; }
+
+  // After an attempt that did not finish the request, one of these.
+  void FollowHint(NodeId asked, NodeId hint);
+  virtual void WaitForLeader();
+  virtual void WaitForRoom(const Error& why);
+  void RetrySoon() { lane_.Park(self_.lock()); }
+
+  const ShardRoute& route() const { return *route_; }
+  // This node's replica, or null.
+  ShardGroup* replica() const { return route_->replica.group.get(); }
+  bool LeadsHere() const { return replica() != nullptr && replica()->IsLeader(); }
+
+  bool may_be_applied_ = false;  // an attempt has ended without an answer
+
+ private:
+  friend class IoLane;
+
+  bool IsLate(MonotonicTime now) const { return deadline() <= now || call_overdue_at_ <= now; }
+  void OnLate(MonotonicTime now);
+  void Retry();
+
+  void Attempt();
+  NodeId ChooseNode();
+  void Call(NodeId to);
+  void EndCall(ForwardReply reply);
+  void OnCallOverdue();
+
+  Routing& routing_;
+  IoLane& lane_;
+  std::weak_ptr<LeaderClient> self_;
+  std::shared_ptr<const RoutingTable> table_;  // keeps route_ alive
+  const ShardRoute* route_;
+  std::size_t watch_index_ = 0;  // the lane's
+  bool has_ended_ = false;
+
+  NodeId hint_;
+  std::size_t hints_followed_ = 0;  // since the last wait
+  std::size_t guesses_ = 0;
+  std::size_t parked_commands_ = 0;
+  std::optional<MonotonicTime> leaderless_since_;
+  std::optional<MonotonicTime> full_since_;
+
+  NodeId called_;
+  std::uint64_t call_number_ = 0;  // the replies to earlier calls are ignored
+  MonotonicTime call_overdue_at_ = kNever;
+  int call_timeout_factor_ = 1;
+};
+
+}  // namespace seshat

@@ -1,0 +1,216 @@
+#include "routing/peer_messages.h"
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <utility>
+
+#include "seshat/base/try.h"
+#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/reply_decoder.h"
+#include "seshat/v1/forward.pb.h"
+#include "seshat/v1/question.pb.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::uint32_t kEnvelopeVersion = 1;
+constexpr std::uint32_t kTransactionQuestionKind = 3;             // after those of ForwardKind
+constexpr std::uint64_t kTimeLeftMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
+
+Status CheckVersion(std::string_view what, bool decoded, std::uint32_t version) {
+  if (!decoded || version == 0) {
+    return MakeError(ErrorCode::kCorruption, std::string(what) + " does not decode");
+  }
+  if (version > kEnvelopeVersion) {
+    return MakeError(ErrorCode::kFailedPrecondition, std::string(what) + " is of version " +
+                                                         std::to_string(version) +
+                                                         ", newer than this node's");
+  }
+  return {};
+}
+
+void WriteScriptStatus(const ScriptStatus& script, v1::NodeAnswer::Script& out) {
+  out.set_is_function(script.kind == ScriptKind::kFunction);
+  out.set_name(script.name);
+  for (const std::string& word : script.command) out.add_command(word);
+  out.set_duration_ms(static_cast<std::uint32_t>(script.duration / std::chrono::milliseconds(1)));
+  out.set_library_count(script.counts.libraries);
+  out.set_function_count(script.counts.functions);
+}
+
+ScriptStatus ReadScriptStatus(const v1::NodeAnswer::Script& in) {
+  return {.kind = in.is_function() ? ScriptKind::kFunction : ScriptKind::kScript,
+          .name = in.name(),
+          .command = {in.command().begin(), in.command().end()},
+          .duration = std::chrono::milliseconds(in.duration_ms()),
+          .counts = {in.library_count(), in.function_count()}};
+}
+
+// No protobuf message begins with a zero byte, so a question cannot be taken for a ForwardRequest.
+std::string BehindZeroByte(const v1::PeerQuestion& message) {
+  std::string bytes(1, '\0');
+  message.AppendToString(&bytes);
+  return bytes;
+}
+
+Interest ToInterest(std::uint32_t number) {
+  return static_cast<Interest>(std::min(number, static_cast<std::uint32_t>(Interest::kKeys)));
+}
+
+PeerRequest DecodeQuestion(std::string_view request) {
+  v1::PeerQuestion message;
+  if (!message.ParseFromString(std::string(request.substr(1)))) return {};
+  if (message.has_node()) {
+    return NodeQuestion{message.node().wants_keys(), message.node().wants_shards(),
+                        message.node().wants_script()};
+  }
+  if (!message.has_poll()) return {};
+  const v1::EventPoll& in = message.poll();
+  return EventPoll{.group = GroupId(in.group_id()),
+                   .after = LogIndex(in.after_index()),
+                   .first_session = in.first_session(),
+                   .interest = ToInterest(in.interest()),
+                   .next_interest = ToInterest(in.next_interest())};
+}
+
+}  // namespace
+
+std::string EncodePeerRequest(const ForwardRequest& request) {
+  v1::ForwardRequest message;
+  message.set_version(kEnvelopeVersion);
+  message.set_group_id(request.group.value());
+  for (const std::string& command : request.commands) message.add_commands(command);
+  message.set_resp_version(static_cast<std::uint32_t>(request.version));
+  const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(request.time_left);
+  message.set_deadline_ms(static_cast<std::uint64_t>(std::max<std::int64_t>(0, left.count())));
+  message.set_kind(static_cast<std::uint32_t>(request.kind));
+  if (request.trace.IsSet()) message.set_trace_parent(ToTraceParent(request.trace));
+  return message.SerializeAsString();
+}
+
+std::string EncodePeerRequest(const TransactionQuestion& question) {
+  return EncodePeerRequest(
+      ForwardRequest{.group = question.home,
+                     .commands = {question.name},
+                     .kind = static_cast<ForwardKind>(kTransactionQuestionKind)});
+}
+
+std::string EncodePeerRequest(const EventPoll& poll) {
+  v1::PeerQuestion message;
+  v1::EventPoll& out = *message.mutable_poll();
+  out.set_group_id(poll.group.value());
+  out.set_after_index(poll.after.value());
+  out.set_first_session(poll.first_session);
+  out.set_interest(static_cast<std::uint32_t>(poll.interest));
+  out.set_next_interest(static_cast<std::uint32_t>(poll.next_interest));
+  return BehindZeroByte(message);
+}
+
+std::string EncodePeerRequest(const NodeQuestion& question) {
+  v1::PeerQuestion message;
+  message.mutable_node()->set_wants_keys(question.wants_keys);
+  message.mutable_node()->set_wants_shards(question.wants_shards);
+  message.mutable_node()->set_wants_script(question.wants_script);
+  return BehindZeroByte(message);
+}
+
+std::string EncodeForwardReply(const ForwardReply& reply) {
+  v1::ForwardReply message;
+  message.set_version(kEnvelopeVersion);
+  message.set_status(static_cast<v1::ForwardStatus>(reply.status));
+  message.set_leader_hint(reply.leader.value());
+  for (const std::string& bytes : reply.replies) message.add_replies(bytes);
+  message.set_message(reply.message);
+  message.set_last_change(reply.last_change.value());
+  if (!reply.script_calls.empty()) message.set_script_calls(reply.script_calls);
+  return message.SerializeAsString();
+}
+
+Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
+  if (bytes.starts_with('\0')) return DecodeQuestion(bytes);
+  v1::ForwardRequest message;
+  const bool decoded = message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+  SESHAT_TRY(CheckVersion("forwarded request", decoded, message.version()));
+  if (message.resp_version() != 2 && message.resp_version() != 3) {
+    return MakeError(ErrorCode::kCorruption,
+                     "forwarded request: RESP version " + std::to_string(message.resp_version()));
+  }
+  if (message.kind() > kTransactionQuestionKind) {
+    return MakeError(ErrorCode::kCorruption, "forwarded request: unknown kind");
+  }
+  if (message.commands().empty()) {
+    return MakeError(ErrorCode::kCorruption, "forwarded request: no commands");
+  }
+  const GroupId group(message.group_id());
+  if (message.kind() == kTransactionQuestionKind)
+    return TransactionQuestion{group, message.commands(0)};
+  return ForwardRequest{
+      .group = group,
+      .commands = {std::make_move_iterator(message.mutable_commands()->begin()),
+                   std::make_move_iterator(message.mutable_commands()->end())},
+      .version = message.resp_version() == 3 ? RespVersion::kResp3 : RespVersion::kResp2,
+      .time_left = std::chrono::milliseconds(std::min(message.deadline_ms(), kTimeLeftMsMax)),
+      .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext()),
+      .kind = static_cast<ForwardKind>(message.kind())};
+}
+
+Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
+  v1::ForwardReply message;
+  const bool decoded = message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+  SESHAT_TRY(CheckVersion("forwarded reply", decoded, message.version()));
+  if (!v1::ForwardStatus_IsValid(message.status()) || message.status() == 0) {
+    return MakeError(ErrorCode::kCorruption, "forwarded reply: unknown status");
+  }
+  return ForwardReply{.status = static_cast<ForwardReply::Status>(message.status()),
+                      .leader = NodeId(message.leader_hint()),
+                      .replies = {std::make_move_iterator(message.mutable_replies()->begin()),
+                                  std::make_move_iterator(message.mutable_replies()->end())},
+                      .message = message.message(),
+                      .script_calls = message.script_calls(),
+                      .last_change = LogIndex(message.last_change())};
+}
+
+std::string EncodeNodeAnswer(const NodeAnswer& answer) {
+  v1::NodeAnswer message;
+  message.set_first_session(answer.first_session);
+  if (answer.script) WriteScriptStatus(*answer.script, *message.mutable_script());
+  for (const auto& [group, shard] : answer.led) {
+    auto& out = *message.add_led();
+    out.set_group_id(group.value());
+    out.set_term(shard.term.value());
+    for (const auto& [number, counts] : shard.databases) {
+      auto& database = *out.add_databases();
+      database.set_number(static_cast<std::uint32_t>(number));
+      database.set_key_count(counts.all);
+      database.set_volatile_count(counts.with_expiry);
+    }
+  }
+  return message.SerializeAsString();
+}
+
+std::optional<NodeAnswer> DecodeNodeAnswer(const std::string& bytes) {
+  v1::NodeAnswer message;
+  if (!message.ParseFromString(bytes) || message.first_session() == 0) return std::nullopt;
+  NodeAnswer answer{.first_session = message.first_session()};
+  if (message.has_script()) answer.script = ReadScriptStatus(message.script());
+  for (const auto& in : message.led()) {
+    LedShard& shard = answer.led[GroupId(in.group_id())];
+    shard.term = Term(in.term());
+    for (const auto& database : in.databases()) {
+      shard.databases[static_cast<int>(database.number())] = {database.key_count(),
+                                                              database.volatile_count()};
+    }
+  }
+  return answer;
+}
+
+Reply DecodeForwardedReply(std::string_view resp) {
+  RespDecoder decoder;
+  decoder.Feed(resp);
+  Result<std::optional<Reply>> decoded = decoder.Next();
+  if (!decoded || !*decoded) return OutcomeUnknown("another node's answer does not decode");
+  return **std::move(decoded);
+}
+
+}  // namespace seshat

@@ -1,0 +1,87 @@
+// Routing: how this node reaches shards and other nodes.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "clients/environment.h"
+#include "clients/local_clients.h"
+#include "routing/leader_directory.h"
+#include "routing/open_transactions.h"
+#include "routing/peer_messages.h"
+#include "routing/remote_scripts.h"
+#include "routing/router.h"
+
+namespace seshat {
+
+// How a blocked client stops waiting without what it waited for.
+enum class WaitingEnd { kTimeout, kError, kGone };
+
+// A feed that lags must not hold up replies, and with them locks, for long.
+inline constexpr Duration kWaitForChangesMax = std::chrono::milliseconds(200);
+
+// What writes need from the events of shards (EventFeeds).
+// Threads: thread-safe.
+class ShardEvents {
+ public:
+  virtual ~ShardEvents() = default;
+
+  // Whether clients of this node hear of changes of keys.
+  virtual bool wants_keys() const = 0;
+  // Another node has applied a write. Calls `done` once this node's clients have been told of the
+  // shard's changes `through` that index, or the shard is out of reach. `done` runs on any thread,
+  // maybe under a lock: it must only hand work on.
+  virtual void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) = 0;
+  // As BlockedClients::End.
+  virtual void EndWaiting(GroupId group, std::uint64_t number, WaitingEnd why) = 0;
+};
+
+// Threads: thread-safe. Callbacks run inside the call or on any thread.
+// Lifetime: requests in flight share it, so it may outlive the Service.
+struct Routing : std::enable_shared_from_this<Routing> {
+  Routing(std::shared_ptr<Environment> environment, std::shared_ptr<LocalClients> local_clients)
+      : env(*environment),
+        clients(*local_clients),
+        env_(std::move(environment)),
+        clients_(std::move(local_clients)) {}
+
+  // Sends a request once. A failure of the transport becomes the status that means the same.
+  void Forward(NodeId to, std::string request, MonotonicTime deadline,
+               UniqueFunction<void(ForwardReply)> done) const;
+  // `done` runs within a second, and only while this exists. Nothing: the node did not answer.
+  void Ask(NodeId node, const NodeQuestion& question,
+           UniqueFunction<void(std::optional<NodeAnswer>)> done);
+  NodeAnswer Answer(const NodeQuestion& question) const;
+
+  // Null until the system group has started.
+  std::shared_ptr<ShardGroup> SystemGroup() const;
+  // As ShardHost::ProposeSystemCommand. It is sent once, since the system group does not
+  // deduplicate.
+  void ProposeSystemCommand(const std::shared_ptr<ShardGroup>& group, std::string command,
+                            UniqueFunction<void(Result<Reply>)> done) const;
+
+  // BUSY, while a script keeps this node busy, or a leader to which this node has forwarded one.
+  std::optional<Reply> BusyReply() const;
+
+  Environment& env;
+  LocalClients& clients;
+
+ private:
+  // Declared before what refers to them.
+  const std::shared_ptr<Environment> env_;
+  const std::shared_ptr<LocalClients> clients_;
+
+ public:
+  Router router{*env.ports.cluster, env.options.node};
+  LeaderDirectory leaders{*this};
+  RemoteScripts remote_scripts{*this};
+  OpenTransactions transactions{env.options.node, env.options.first_session};
+  std::atomic<std::size_t> parked_commands{0};
+  std::shared_ptr<ShardEvents> events;  // set before the first request
+};
+
+}  // namespace seshat
