@@ -14,6 +14,9 @@
 #include <cstring>
 #include <memory>
 
+#include "seshat/base/host_port.h"
+#include "seshat/base/try.h"
+
 namespace seshat {
 namespace {
 
@@ -55,9 +58,7 @@ Result<Socket> Connect(const addrinfo& address, Deadline deadline) {
   if (socket.descriptor() < 0) return MakeError(ErrorCode::kIo, std::strerror(errno));
   if (::connect(socket.descriptor(), address.ai_addr, address.ai_addrlen) != 0) {
     if (errno != EINPROGRESS) return MakeError(ErrorCode::kUnavailable, std::strerror(errno));
-    if (Status ready = Await(socket.descriptor(), POLLOUT, deadline); !ready) {
-      return std::unexpected(ready.error());
-    }
+    SESHAT_TRY(Await(socket.descriptor(), POLLOUT, deadline));
     int error = 0;
     socklen_t length = sizeof error;
     ::getsockopt(socket.descriptor(), SOL_SOCKET, SO_ERROR, &error, &length);
@@ -93,7 +94,7 @@ Status SendAll(const Socket& socket, std::string_view bytes, Deadline deadline) 
     if (sent >= 0) {
       bytes.remove_prefix(static_cast<std::size_t>(sent));
     } else if (errno == EAGAIN) {
-      if (Status ready = Await(socket.descriptor(), POLLOUT, deadline); !ready) return ready;
+      SESHAT_TRY(Await(socket.descriptor(), POLLOUT, deadline));
     } else if (errno != EINTR) {
       return MakeError(ErrorCode::kUnavailable, std::strerror(errno));
     }
@@ -110,9 +111,7 @@ Result<std::string> ReceiveAll(const Socket& socket, Deadline deadline) {
     if (count > 0) {
       received.append(buffer, static_cast<std::size_t>(count));
     } else if (errno == EAGAIN) {
-      if (Status ready = Await(socket.descriptor(), POLLIN, deadline); !ready) {
-        return std::unexpected(ready.error());
-      }
+      SESHAT_TRY(Await(socket.descriptor(), POLLIN, deadline));
     } else if (errno != EINTR) {
       return MakeError(ErrorCode::kUnavailable, std::strerror(errno));
     }
@@ -135,6 +134,14 @@ Result<AdminResponse> ParseResponse(const std::string& text) {
   return response;
 }
 
+Result<AdminResponse> Exchange(const std::string& host, const std::string& port,
+                               std::string_view request, Deadline deadline) {
+  SESHAT_TRY_ASSIGN(const Socket socket, ConnectByName(host, port, deadline));
+  SESHAT_TRY(SendAll(socket, request, deadline));
+  SESHAT_TRY_ASSIGN(const std::string text, ReceiveAll(socket, deadline));
+  return ParseResponse(text);
+}
+
 }  // namespace
 
 Result<AdminResponse> AdminGet(const std::string& address, const std::string& path,
@@ -145,24 +152,13 @@ Result<AdminResponse> AdminGet(const std::string& address, const std::string& pa
     return MakeError(ErrorCode::kInvalidArgument,
                      fmt::format("admin address \"{}\": allowed: HOST:PORT", address));
   }
-  std::string host = address.substr(0, colon);
-  if (host.size() > 2 && host.front() == '[' && host.back() == ']') {
-    host = host.substr(1, host.size() - 2);
-  }
-  const auto with_context = [&](Error error) {
-    return std::unexpected(std::move(error).WithContext("admin endpoint " + address));
-  };
-  Result<Socket> socket = ConnectByName(host, address.substr(colon + 1), deadline);
-  if (!socket) return with_context(socket.error());
   // HTTP/1.0: the answer ends where the connection does, and is never chunked.
   const std::string request =
       fmt::format("GET {} HTTP/1.0\r\nHost: {}\r\nConnection: close\r\n\r\n", path, address);
-  if (Status sent = SendAll(*socket, request, deadline); !sent) return with_context(sent.error());
-  Result<std::string> text = ReceiveAll(*socket, deadline);
-  if (!text) return with_context(text.error());
-  Result<AdminResponse> response = ParseResponse(*text);
-  if (!response) return with_context(response.error());
-  return response;
+  Result<AdminResponse> response =
+      Exchange(SplitHostPort(address).host, address.substr(colon + 1), request, deadline);
+  if (response) return response;
+  return std::unexpected(std::move(response).error().WithContext("admin endpoint " + address));
 }
 
 }  // namespace seshat

@@ -4,15 +4,17 @@
 #include <fmt/format.h>
 
 #include <atomic>
+#include <charconv>
 #include <cstdint>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string_view>
 #include <thread>
 
-#include "change_routes.h"
 #include "seshat/admin/admin_client.h"
 #include "seshat/admin/answer_json.h"
+#include "seshat/admin/group_names.h"
+#include "seshat/base/try.h"
 #include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
@@ -84,20 +86,89 @@ std::optional<std::string> QueryParameter(const mg_request_info& request, const 
   return length < 0 ? "?" : std::string(value, static_cast<std::size_t>(length));
 }
 
-}  // namespace
+int HttpStatusOf(ControlOutcome outcome) {
+  switch (outcome) {
+    case ControlOutcome::kDone:
+      return 200;
+    case ControlOutcome::kNotLeader:
+      return 421;
+    case ControlOutcome::kTryAgain:
+    case ControlOutcome::kRefused:
+      return 409;
+    case ControlOutcome::kFailed:
+    case ControlOutcome::kUnknown:
+      break;
+  }
+  return 503;
+}
+
+Result<NodeId> NodeParameter(const mg_request_info& request, const char* name) {
+  const std::string text = QueryParameter(request, name).value_or("");
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size() && number > 0) return NodeId(number);
+  return MakeError(ErrorCode::kInvalidArgument,
+                   fmt::format("{}: allowed: a node's number, 1 and above", name));
+}
+
+Result<AdminResponse> TransferRoute(const mg_request_info& request, const AdminHandlers& handlers) {
+  const std::optional<GroupId> group =
+      ParseGroupName(QueryParameter(request, "group").value_or(""));
+  if (!group) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     "group: allowed: data, system, or a group's number");
+  }
+  NodeId to = kNoNode;
+  if (QueryParameter(request, "to")) {
+    SESHAT_TRY_ASSIGN(to, NodeParameter(request, "to"));
+  }
+  const TransferAnswer answer = handlers.control->Transfer(*group, to);
+  return AdminResponse{HttpStatusOf(answer.outcome),
+                       ToJson(answer, *group, handlers.health.GetStatus())};
+}
+
+Result<MemberAnswer> ChangeMembers(std::string_view path, const mg_request_info& request,
+                                   NodeControl& control) {
+  SESHAT_TRY_ASSIGN(const NodeId node, NodeParameter(request, "node"));
+  if (path == "/node/add") {
+    return control.AddMember(node, QueryParameter(request, "internal_addr").value_or(""));
+  }
+  if (path == "/node/remove") return control.RemoveMember(node);
+  SESHAT_TRY_ASSIGN(const NodeId by, NodeParameter(request, "by"));
+  return control.ReplaceMember(node, by);
+}
+
+// The POST routes are aliases of the gRPC calls in cluster.proto and snapshots.proto.
+bool IsChangeRoute(std::string_view path) {
+  return path == "/leader/transfer" || path == "/snapshot" || path == "/node/add" ||
+         path == "/node/remove" || path == "/node/replace";
+}
+
+// Blocks until the node has answered. Errors: kInvalidArgument, naming the parameter.
+Result<AdminResponse> RunChangeRoute(std::string_view path, const mg_request_info& request,
+                                     const AdminHandlers& handlers) {
+  if (path == "/leader/transfer") return TransferRoute(request, handlers);
+  if (path == "/snapshot") {
+    const SnapshotAnswer answer = handlers.control->TakeSnapshot();
+    return AdminResponse{HttpStatusOf(answer.outcome), ToJson(answer)};
+  }
+  const NodeId self(handlers.health.GetStatus().node_id());
+  SESHAT_TRY_ASSIGN(const MemberAnswer answer, ChangeMembers(path, request, *handlers.control));
+  return AdminResponse{HttpStatusOf(answer.outcome), ToJson(answer, self)};
+}
 
 // Threads: immutable after Start; civetweb's threads call Serve.
-class AdminServer::Impl {
+class CivetwebServer final : public AdminServer {
  public:
-  explicit Impl(AdminHandlers handlers) : handlers_(std::move(handlers)) {}
-  ~Impl() {
+  explicit CivetwebServer(AdminHandlers handlers) : handlers_(std::move(handlers)) {}
+  ~CivetwebServer() override {
     if (context_ != nullptr) StopListening();
     mg_exit_library();
   }
 
   Status Listen(const AdminServerOptions& options);
   void StopListening();
-  std::uint16_t port() const { return port_; }
+  std::uint16_t port() const override { return port_; }
 
  private:
   static int OnLogLine(const mg_connection* connection, const char* message);
@@ -115,13 +186,14 @@ class AdminServer::Impl {
 
 // civetweb says why it cannot start only here, the cause first; what single clients do wrong is of
 // no interest.
-int AdminServer::Impl::OnLogLine(const mg_connection* connection, const char* message) {
-  Impl* const self = static_cast<Impl*>(mg_get_user_data(mg_get_context(connection)));
+int CivetwebServer::OnLogLine(const mg_connection* connection, const char* message) {
+  CivetwebServer* const self =
+      static_cast<CivetwebServer*>(mg_get_user_data(mg_get_context(connection)));
   if (self->context_ == nullptr && self->start_problem_.empty()) self->start_problem_ = message;
   return 1;  // nothing for civetweb to print
 }
 
-Status AdminServer::Impl::Listen(const AdminServerOptions& options) {
+Status CivetwebServer::Listen(const AdminServerOptions& options) {
   mg_init_library(0);
   const std::string threads = std::to_string(options.threads);
   const std::string request_bytes_max = std::to_string(options.request_bytes_max);
@@ -150,12 +222,12 @@ Status AdminServer::Impl::Listen(const AdminServerOptions& options) {
     port_ = static_cast<std::uint16_t>(bound.port);
   }
   own_address_ = fmt::format("{}:{}", options.address.substr(0, options.address.rfind(':')), port_);
-  mg_set_request_handler(context_, "/", &Impl::OnRequest, this);
+  mg_set_request_handler(context_, "/", &CivetwebServer::OnRequest, this);
   return {};
 }
 
 // civetweb's acceptor looks for the stop only between two polls of 2 s: knock until it has seen it.
-void AdminServer::Impl::StopListening() {
+void CivetwebServer::StopListening() {
   std::atomic<bool> stopped{false};
   std::thread stopper([this, &stopped] {
     mg_stop(context_);
@@ -168,9 +240,9 @@ void AdminServer::Impl::StopListening() {
   stopper.join();
 }
 
-int AdminServer::Impl::OnRequest(mg_connection* connection, void* self) {
+int CivetwebServer::OnRequest(mg_connection* connection, void* self) {
   const mg_request_info& request = *mg_get_request_info(connection);
-  const HttpAnswer answer = static_cast<const Impl*>(self)->Serve(connection);
+  const HttpAnswer answer = static_cast<const CivetwebServer*>(self)->Serve(connection);
   const bool head_only = std::string_view(request.request_method) == "HEAD";
   const std::string response = fmt::format(
       "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n"
@@ -182,7 +254,7 @@ int AdminServer::Impl::OnRequest(mg_connection* connection, void* self) {
   return answer.status;
 }
 
-HttpAnswer AdminServer::Impl::Serve(const mg_connection* connection) const {
+HttpAnswer CivetwebServer::Serve(const mg_connection* connection) const {
   const mg_request_info& request = *mg_get_request_info(connection);
   const std::string_view method = request.request_method;
   const bool is_change = handlers_.control != nullptr && IsChangeRoute(request.local_uri);
@@ -192,7 +264,7 @@ HttpAnswer AdminServer::Impl::Serve(const mg_connection* connection) const {
   return is_change ? ServeChange(connection) : ServePage(request.local_uri);
 }
 
-HttpAnswer AdminServer::Impl::ServeChange(const mg_connection* connection) const {
+HttpAnswer CivetwebServer::ServeChange(const mg_connection* connection) const {
   if (mg_get_header(connection, "X-Seshat") == nullptr) {
     return Problem(403, "a request that changes something must carry the header \"X-Seshat: 1\"");
   }
@@ -204,14 +276,12 @@ HttpAnswer AdminServer::Impl::ServeChange(const mg_connection* connection) const
   const std::string refusal = handlers_.refuse_operator(
       request.local_uri, proof == nullptr ? "" : proof, IsLoopbackPeer(request.remote_addr));
   if (!refusal.empty()) return Problem(403, refusal);
-  const Result<AdminResponse> answer = RunChangeRoute(
-      request.local_uri, [&](const char* name) { return QueryParameter(request, name); },
-      handlers_);
+  const Result<AdminResponse> answer = RunChangeRoute(request.local_uri, request, handlers_);
   if (!answer) return Problem(400, answer.error().message());
   return {answer->status, "application/json", answer->body};
 }
 
-HttpAnswer AdminServer::Impl::ServePage(std::string_view path) const {
+HttpAnswer CivetwebServer::ServePage(std::string_view path) const {
   if (path == "/live") return FromHealth("live", handlers_.health.GetLiveness());
   if (path == "/ready") return FromHealth("ready", handlers_.health.GetReadiness());
   if (path == "/health") return FromHealth("healthy", handlers_.health.GetHealth());
@@ -222,20 +292,13 @@ HttpAnswer AdminServer::Impl::ServePage(std::string_view path) const {
                  "/node/add, /node/replace, /node/remove");
 }
 
-AdminServer::AdminServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-AdminServer::~AdminServer() = default;
+}  // namespace
 
 Result<std::unique_ptr<AdminServer>> AdminServer::Start(const AdminServerOptions& options,
                                                         AdminHandlers handlers) {
-  auto impl = std::make_unique<Impl>(std::move(handlers));
-  if (Status listening = impl->Listen(options); !listening) {
-    return std::unexpected(listening.error());
-  }
-  return std::unique_ptr<AdminServer>(new AdminServer(std::move(impl)));
-}
-
-std::uint16_t AdminServer::port() const {
-  return impl_->port();
+  auto server = std::make_unique<CivetwebServer>(std::move(handlers));
+  SESHAT_TRY(server->Listen(options));
+  return server;
 }
 
 }  // namespace seshat

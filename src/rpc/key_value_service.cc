@@ -5,12 +5,16 @@
 #include <grpc/grpc.h>
 
 #include <cstddef>
+#include <functional>
 #include <iterator>
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "call_status.h"
+#include "command_client.h"
+#include "seshat/v1/key_value.grpc.pb.h"
 
 namespace seshat {
 namespace {
@@ -168,114 +172,128 @@ void Fill(const v1::TransactRequest& request, Reply reply, v1::TransactResponse&
   }
 }
 
+class KeyValueService final : public v1::KeyValue::CallbackService {
+ public:
+  KeyValueService(RequestHandlerFactory& node, Executor& executor)
+      : node_(node), executor_(executor) {}
+
+  grpc::ServerUnaryReactor* Get(grpc::CallbackServerContext* context, const v1::GetRequest* request,
+                                v1::GetResponse* response) override {
+    return Answer(context, request->database(), {"SESHAT.GETV", request->key()},
+                  [=](Reply reply) { Fill(request->key(), std::move(reply), *response); });
+  }
+
+  grpc::ServerUnaryReactor* Put(grpc::CallbackServerContext* context, const v1::PutRequest* request,
+                                v1::PutResponse* response) override {
+    // SET does not tell the revision.
+    Command command{"SESHAT.TRANSACT", "1", request->key(), "PUT", "1", request->value()};
+    AppendLifetime(request->lifetime_ms(), command);
+    return Answer(context, request->database(), std::move(command), [=](const Reply& reply) {
+      response->set_revision(static_cast<std::uint64_t>(reply.items[1].items[0].integer));
+    });
+  }
+
+  grpc::ServerUnaryReactor* Delete(grpc::CallbackServerContext* context,
+                                   const v1::DeleteRequest* request,
+                                   v1::DeleteResponse* response) override {
+    Command command{"DEL"};
+    command.insert(command.end(), request->keys().begin(), request->keys().end());
+    return Answer(context, request->database(), std::move(command), [=](const Reply& reply) {
+      response->set_deleted(static_cast<std::uint64_t>(reply.integer));
+    });
+  }
+
+  grpc::ServerWriteReactor<v1::RangeResponse>* Range(grpc::CallbackServerContext* context,
+                                                     const v1::RangeRequest* request) override {
+    Command command{"SESHAT.RANGE", request->prefix()};
+    if (!request->after().empty()) command.insert(command.end(), {"AFTER", request->after()});
+    if (request->limit() > 0) {
+      command.insert(command.end(), {"LIMIT", std::to_string(request->limit())});
+    }
+    const std::shared_ptr<CommandClient> client = Connect(*context);
+    auto* const writer = new RangeWriter(client);
+    Run(*client, *context, request->database(), std::move(command), [context, writer](Reply reply) {
+      if (reply.IsError()) return writer->Finish(ToStatus(reply, *context));
+      writer->Begin(std::move(reply));
+    });
+    return writer;
+  }
+
+  grpc::ServerUnaryReactor* CompareAndSet(grpc::CallbackServerContext* context,
+                                          const v1::CompareAndSetRequest* request,
+                                          v1::CompareAndSetResponse* response) override {
+    Command command{"SESHAT.CAS", request->key(), std::to_string(request->revision()),
+                    request->value()};
+    AppendLifetime(request->lifetime_ms(), command);
+    return Answer(context, request->database(), std::move(command), [=](const Reply& reply) {
+      response->set_succeeded(!reply.IsNull());
+      response->set_revision(static_cast<std::uint64_t>(reply.integer));
+    });
+  }
+
+  grpc::ServerUnaryReactor* Transact(grpc::CallbackServerContext* context,
+                                     const v1::TransactRequest* request,
+                                     v1::TransactResponse* response) override {
+    return Answer(context, request->database(), TransactionWriter(*request).Take(),
+                  [=](Reply reply) { Fill(*request, std::move(reply), *response); });
+  }
+
+ private:
+  std::shared_ptr<CommandClient> Connect(grpc::CallbackServerContext& context) {
+    auto client = CommandClient::Make(node_, executor_, PeerOf(context));
+    // A reference of its own: the context may be gone by the time of an eviction.
+    grpc_call_ref(context.c_call());
+    client->OnEviction([call = std::shared_ptr<grpc_call>(context.c_call(), grpc_call_unref)] {
+      grpc_call_cancel_with_status(call.get(), GRPC_STATUS_CANCELLED, "evicted to free memory",
+                                   nullptr);
+    });
+    return client;
+  }
+
+  // Runs `command` as the caller's user in the caller's database. `done` gets its reply, or the
+  // first error.
+  static void Run(CommandClient& client, grpc::CallbackServerContext& context,
+                  std::uint32_t database, Command command, std::function<void(Reply)> done) {
+    // Not pipelined: after a failed AUTH or SELECT it would run as `default`, or in database 0.
+    auto run = [&client, command = std::move(command),
+                done = std::move(done)](std::vector<Reply> prelude_replies) mutable {
+      for (Reply& reply : prelude_replies) {
+        if (reply.IsError()) return done(std::move(reply));
+      }
+      std::vector<Command> commands;
+      commands.push_back(std::move(command));
+      client.Ask(std::move(commands), [done = std::move(done)](std::vector<Reply> replies) {
+        done(std::move(replies.front()));
+      });
+    };
+    std::vector<Command> prelude = Prelude(context, database);
+    if (prelude.empty()) return run({});
+    client.Ask(std::move(prelude), std::move(run));
+  }
+
+  // The same for calls with one response, which `fill` makes of the reply.
+  grpc::ServerUnaryReactor* Answer(grpc::CallbackServerContext* context, std::uint32_t database,
+                                   Command command, std::function<void(Reply)> fill) {
+    const std::shared_ptr<CommandClient> client = Connect(*context);
+    auto* const reactor = new UnaryCall(client);
+    Run(*client, *context, database, std::move(command),
+        [context, reactor, fill = std::move(fill)](Reply reply) {
+          if (reply.IsError()) return reactor->Finish(ToStatus(reply, *context));
+          fill(std::move(reply));
+          reactor->Finish(grpc::Status::OK);
+        });
+    return reactor;
+  }
+
+  RequestHandlerFactory& node_;
+  Executor& executor_;
+};
+
 }  // namespace
 
-std::shared_ptr<CommandClient> KeyValueService::Connect(grpc::CallbackServerContext& context) {
-  auto client = CommandClient::Make(node_, executor_, PeerOf(context));
-  // A reference of its own: the context may be gone by the time of an eviction.
-  grpc_call_ref(context.c_call());
-  client->OnEviction([call = std::shared_ptr<grpc_call>(context.c_call(), grpc_call_unref)] {
-    grpc_call_cancel_with_status(call.get(), GRPC_STATUS_CANCELLED, "evicted to free memory",
-                                 nullptr);
-  });
-  return client;
-}
-
-void KeyValueService::Run(CommandClient& client, grpc::CallbackServerContext& context,
-                          std::uint32_t database, Command command,
-                          std::function<void(Reply)> done) {
-  // Not pipelined: after a failed AUTH or SELECT it would run as `default`, or in database 0.
-  auto run = [&client, command = std::move(command),
-              done = std::move(done)](std::vector<Reply> prelude_replies) mutable {
-    for (Reply& reply : prelude_replies) {
-      if (reply.IsError()) return done(std::move(reply));
-    }
-    std::vector<Command> commands;
-    commands.push_back(std::move(command));
-    client.Ask(std::move(commands), [done = std::move(done)](std::vector<Reply> replies) {
-      done(std::move(replies.front()));
-    });
-  };
-  std::vector<Command> prelude = Prelude(context, database);
-  if (prelude.empty()) return run({});
-  client.Ask(std::move(prelude), std::move(run));
-}
-
-grpc::ServerUnaryReactor* KeyValueService::Answer(grpc::CallbackServerContext* context,
-                                                  std::uint32_t database, Command command,
-                                                  std::function<void(Reply)> fill) {
-  const std::shared_ptr<CommandClient> client = Connect(*context);
-  auto* const reactor = new UnaryCall(client);
-  Run(*client, *context, database, std::move(command),
-      [context, reactor, fill = std::move(fill)](Reply reply) {
-        if (reply.IsError()) return reactor->Finish(ToStatus(reply, *context));
-        fill(std::move(reply));
-        reactor->Finish(grpc::Status::OK);
-      });
-  return reactor;
-}
-
-grpc::ServerUnaryReactor* KeyValueService::Get(grpc::CallbackServerContext* context,
-                                               const v1::GetRequest* request,
-                                               v1::GetResponse* response) {
-  return Answer(context, request->database(), {"SESHAT.GETV", request->key()},
-                [=](Reply reply) { Fill(request->key(), std::move(reply), *response); });
-}
-
-grpc::ServerUnaryReactor* KeyValueService::Put(grpc::CallbackServerContext* context,
-                                               const v1::PutRequest* request,
-                                               v1::PutResponse* response) {
-  // SET does not tell the revision.
-  Command command{"SESHAT.TRANSACT", "1", request->key(), "PUT", "1", request->value()};
-  AppendLifetime(request->lifetime_ms(), command);
-  return Answer(context, request->database(), std::move(command), [=](const Reply& reply) {
-    response->set_revision(static_cast<std::uint64_t>(reply.items[1].items[0].integer));
-  });
-}
-
-grpc::ServerUnaryReactor* KeyValueService::Delete(grpc::CallbackServerContext* context,
-                                                  const v1::DeleteRequest* request,
-                                                  v1::DeleteResponse* response) {
-  Command command{"DEL"};
-  command.insert(command.end(), request->keys().begin(), request->keys().end());
-  return Answer(context, request->database(), std::move(command), [=](const Reply& reply) {
-    response->set_deleted(static_cast<std::uint64_t>(reply.integer));
-  });
-}
-
-grpc::ServerWriteReactor<v1::RangeResponse>* KeyValueService::Range(
-    grpc::CallbackServerContext* context, const v1::RangeRequest* request) {
-  Command command{"SESHAT.RANGE", request->prefix()};
-  if (!request->after().empty()) command.insert(command.end(), {"AFTER", request->after()});
-  if (request->limit() > 0) {
-    command.insert(command.end(), {"LIMIT", std::to_string(request->limit())});
-  }
-  const std::shared_ptr<CommandClient> client = Connect(*context);
-  auto* const writer = new RangeWriter(client);
-  Run(*client, *context, request->database(), std::move(command), [context, writer](Reply reply) {
-    if (reply.IsError()) return writer->Finish(ToStatus(reply, *context));
-    writer->Begin(std::move(reply));
-  });
-  return writer;
-}
-
-grpc::ServerUnaryReactor* KeyValueService::CompareAndSet(grpc::CallbackServerContext* context,
-                                                         const v1::CompareAndSetRequest* request,
-                                                         v1::CompareAndSetResponse* response) {
-  Command command{"SESHAT.CAS", request->key(), std::to_string(request->revision()),
-                  request->value()};
-  AppendLifetime(request->lifetime_ms(), command);
-  return Answer(context, request->database(), std::move(command), [=](const Reply& reply) {
-    response->set_succeeded(!reply.IsNull());
-    response->set_revision(static_cast<std::uint64_t>(reply.integer));
-  });
-}
-
-grpc::ServerUnaryReactor* KeyValueService::Transact(grpc::CallbackServerContext* context,
-                                                    const v1::TransactRequest* request,
-                                                    v1::TransactResponse* response) {
-  return Answer(context, request->database(), TransactionWriter(*request).Take(),
-                [=](Reply reply) { Fill(*request, std::move(reply), *response); });
+std::unique_ptr<grpc::Service> MakeKeyValueService(RequestHandlerFactory& node,
+                                                   Executor& executor) {
+  return std::make_unique<KeyValueService>(node, executor);
 }
 
 }  // namespace seshat

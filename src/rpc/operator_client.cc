@@ -97,8 +97,7 @@ Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& r
   const grpc::Status status = word->get_future().get();
   const Result<ControlOutcome> outcome = OutcomeOf(status, context);
   if (!outcome) return std::unexpected(Error(outcome.error()).WithContext(address_));
-  OperatorAnswer answer{
-      .outcome = *outcome, .problem = status.error_message(), .leader_address = ""};
+  OperatorAnswer answer{.outcome = *outcome, .problem = status.error_message()};
   const auto leader = context.GetServerTrailingMetadata().find(kLeaderKey);
   if (leader != context.GetServerTrailingMetadata().end()) {
     answer.leader_address.assign(leader->second.data(), leader->second.size());

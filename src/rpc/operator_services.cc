@@ -116,117 +116,121 @@ Status SendFile(const SnapshotFile& file, std::uint64_t& left, v1::BackupChunk& 
   return {};
 }
 
+class ClusterService final : public v1::Cluster::Service {
+ public:
+  explicit ClusterService(const OperatorPorts& ports) : ports_(ports) {}
+
+  grpc::Status Status(grpc::ServerContext* context, const v1::StatusRequest* /*request*/,
+                      v1::StatusReport* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/Status", ports_);
+    if (admitted.ok()) *response = ports_.health.GetStatus();
+    return admitted;
+  }
+
+  grpc::Status ListMembers(grpc::ServerContext* context, const v1::ListMembersRequest* /*request*/,
+                           v1::ListMembersResponse* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ListMembers", ports_);
+    if (!admitted.ok()) return admitted;
+    v1::StatusReport report = ports_.health.GetStatus();
+    response->mutable_nodes()->Swap(report.mutable_nodes());
+    response->mutable_removed_nodes()->Swap(report.mutable_removed_nodes());
+    return admitted;
+  }
+
+  grpc::Status AddMember(grpc::ServerContext* context, const v1::AddMemberRequest* request,
+                         v1::AddMemberResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/AddMember", ports_);
+    if (!admitted.ok()) return admitted;
+    if (request->node_id() == 0) return BadNumber(*context, "node_id");
+    return Conclude(*context, ports_.control.AddMember(NodeId(request->node_id()),
+                                                       request->internal_address()));
+  }
+
+  grpc::Status ReplaceMember(grpc::ServerContext* context, const v1::ReplaceMemberRequest* request,
+                             v1::ReplaceMemberResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ReplaceMember", ports_);
+    if (!admitted.ok()) return admitted;
+    if (request->node_id() == 0) return BadNumber(*context, "node_id");
+    if (request->by() == 0) return BadNumber(*context, "by");
+    return Conclude(
+        *context, ports_.control.ReplaceMember(NodeId(request->node_id()), NodeId(request->by())));
+  }
+
+  grpc::Status RemoveMember(grpc::ServerContext* context, const v1::RemoveMemberRequest* request,
+                            v1::RemoveMemberResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/RemoveMember", ports_);
+    if (!admitted.ok()) return admitted;
+    if (request->node_id() == 0) return BadNumber(*context, "node_id");
+    return Conclude(*context, ports_.control.RemoveMember(NodeId(request->node_id())));
+  }
+
+  grpc::Status ListShards(grpc::ServerContext* context, const v1::ListShardsRequest* /*request*/,
+                          v1::ListShardsResponse* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ListShards", ports_);
+    if (!admitted.ok()) return admitted;
+    response->mutable_shards()->Swap(ports_.health.GetStatus().mutable_shards());
+    return admitted;
+  }
+
+  grpc::Status SplitShard(grpc::ServerContext* context, const v1::SplitShardRequest* request,
+                          v1::SplitShardResponse* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/SplitShard", ports_);
+    if (!admitted.ok()) return admitted;
+    const MemberAnswer answer = ports_.control.ChangeShard({.kind = ShardRequest::Kind::kSplit,
+                                                            .shard = GroupId(request->shard_id()),
+                                                            .slots = request->slots()});
+    response->set_shard_id(answer.new_shard.value());
+    return Conclude(*context, answer);
+  }
+
+  grpc::Status MoveSlots(grpc::ServerContext* context, const v1::MoveSlotsRequest* request,
+                         v1::MoveSlotsResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveSlots", ports_);
+    if (!admitted.ok()) return admitted;
+    return Conclude(*context,
+                    ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveSlots,
+                                                .shard = GroupId(request->shard_id()),
+                                                .slots = request->slots(),
+                                                .to_shard = GroupId(request->to_shard())}));
+  }
+
+  grpc::Status MoveReplica(grpc::ServerContext* context, const v1::MoveReplicaRequest* request,
+                           v1::MoveReplicaResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveReplica", ports_);
+    if (!admitted.ok()) return admitted;
+    return Conclude(*context, ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveReplica,
+                                                          .shard = GroupId(request->shard_id()),
+                                                          .from = NodeId(request->from_node()),
+                                                          .to = NodeId(request->to_node())}));
+  }
+
+  grpc::Status TransferLeadership(grpc::ServerContext* context,
+                                  const v1::TransferLeadershipRequest* request,
+                                  v1::TransferLeadershipResponse* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/TransferLeadership", ports_);
+    if (!admitted.ok()) return admitted;
+    const std::optional<GroupId> group = ParseGroupName(request->group());
+    if (!group.has_value()) {
+      return Refuse(*context, grpc::StatusCode::INVALID_ARGUMENT,
+                    "group: allowed: data, system, or a group's number");
+    }
+    const TransferAnswer answer = ports_.control.Transfer(*group, NodeId(request->to()));
+    response->set_node_id(answer.node.value());
+    response->set_leader(answer.leader.value());
+    if (answer.outcome == ControlOutcome::kNotLeader) {
+      context->AddTrailingMetadata(kLeaderKey, answer.leader_address);
+    }
+    return ToStatus(answer.outcome, answer.problem, *context);
+  }
+
+ private:
+  const OperatorPorts ports_;
+};
+
 }  // namespace
 
-grpc::Status ClusterService::Status(grpc::ServerContext* context,
-                                    const v1::StatusRequest* /*request*/,
-                                    v1::StatusReport* response) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/Status", ports_);
-  if (admitted.ok()) *response = ports_.health.GetStatus();
-  return admitted;
-}
-
-grpc::Status ClusterService::ListMembers(grpc::ServerContext* context,
-                                         const v1::ListMembersRequest* /*request*/,
-                                         v1::ListMembersResponse* response) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ListMembers", ports_);
-  if (!admitted.ok()) return admitted;
-  v1::StatusReport report = ports_.health.GetStatus();
-  response->mutable_nodes()->Swap(report.mutable_nodes());
-  response->mutable_removed_nodes()->Swap(report.mutable_removed_nodes());
-  return admitted;
-}
-
-grpc::Status ClusterService::AddMember(grpc::ServerContext* context,
-                                       const v1::AddMemberRequest* request,
-                                       v1::AddMemberResponse* /*response*/) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/AddMember", ports_);
-  if (!admitted.ok()) return admitted;
-  if (request->node_id() == 0) return BadNumber(*context, "node_id");
-  return Conclude(
-      *context, ports_.control.AddMember(NodeId(request->node_id()), request->internal_address()));
-}
-
-grpc::Status ClusterService::ReplaceMember(grpc::ServerContext* context,
-                                           const v1::ReplaceMemberRequest* request,
-                                           v1::ReplaceMemberResponse* /*response*/) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ReplaceMember", ports_);
-  if (!admitted.ok()) return admitted;
-  if (request->node_id() == 0) return BadNumber(*context, "node_id");
-  if (request->by() == 0) return BadNumber(*context, "by");
-  return Conclude(*context,
-                  ports_.control.ReplaceMember(NodeId(request->node_id()), NodeId(request->by())));
-}
-
-grpc::Status ClusterService::RemoveMember(grpc::ServerContext* context,
-                                          const v1::RemoveMemberRequest* request,
-                                          v1::RemoveMemberResponse* /*response*/) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/RemoveMember", ports_);
-  if (!admitted.ok()) return admitted;
-  if (request->node_id() == 0) return BadNumber(*context, "node_id");
-  return Conclude(*context, ports_.control.RemoveMember(NodeId(request->node_id())));
-}
-
-grpc::Status ClusterService::ListShards(grpc::ServerContext* context,
-                                        const v1::ListShardsRequest* /*request*/,
-                                        v1::ListShardsResponse* response) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/ListShards", ports_);
-  if (!admitted.ok()) return admitted;
-  response->mutable_shards()->Swap(ports_.health.GetStatus().mutable_shards());
-  return admitted;
-}
-
-grpc::Status ClusterService::SplitShard(grpc::ServerContext* context,
-                                        const v1::SplitShardRequest* request,
-                                        v1::SplitShardResponse* response) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/SplitShard", ports_);
-  if (!admitted.ok()) return admitted;
-  const MemberAnswer answer = ports_.control.ChangeShard({.kind = ShardRequest::Kind::kSplit,
-                                                          .shard = GroupId(request->shard_id()),
-                                                          .slots = request->slots()});
-  response->set_shard_id(answer.new_shard.value());
-  return Conclude(*context, answer);
-}
-
-grpc::Status ClusterService::MoveSlots(grpc::ServerContext* context,
-                                       const v1::MoveSlotsRequest* request,
-                                       v1::MoveSlotsResponse* /*response*/) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveSlots", ports_);
-  if (!admitted.ok()) return admitted;
-  return Conclude(*context, ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveSlots,
-                                                        .shard = GroupId(request->shard_id()),
-                                                        .slots = request->slots(),
-                                                        .to_shard = GroupId(request->to_shard())}));
-}
-
-grpc::Status ClusterService::MoveReplica(grpc::ServerContext* context,
-                                         const v1::MoveReplicaRequest* request,
-                                         v1::MoveReplicaResponse* /*response*/) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveReplica", ports_);
-  if (!admitted.ok()) return admitted;
-  return Conclude(*context, ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveReplica,
-                                                        .shard = GroupId(request->shard_id()),
-                                                        .from = NodeId(request->from_node()),
-                                                        .to = NodeId(request->to_node())}));
-}
-
-grpc::Status ClusterService::TransferLeadership(grpc::ServerContext* context,
-                                                const v1::TransferLeadershipRequest* request,
-                                                v1::TransferLeadershipResponse* response) {
-  grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/TransferLeadership", ports_);
-  if (!admitted.ok()) return admitted;
-  const std::optional<GroupId> group = ParseGroupName(request->group());
-  if (!group.has_value()) {
-    return Refuse(*context, grpc::StatusCode::INVALID_ARGUMENT,
-                  "group: allowed: data, system, or a group's number");
-  }
-  const TransferAnswer answer = ports_.control.Transfer(*group, NodeId(request->to()));
-  response->set_node_id(answer.node.value());
-  response->set_leader(answer.leader.value());
-  if (answer.outcome == ControlOutcome::kNotLeader) {
-    context->AddTrailingMetadata(kLeaderKey, answer.leader_address);
-  }
-  return ToStatus(answer.outcome, answer.problem, *context);
+std::unique_ptr<grpc::Service> MakeClusterService(const OperatorPorts& ports) {
+  return std::make_unique<ClusterService>(ports);
 }
 
 grpc::Status SnapshotsService::TakeSnapshot(grpc::ServerContext* context,

@@ -35,35 +35,7 @@ struct OperatorPorts {
 };
 
 // Threads: thread-safe.
-class ClusterService final : public v1::Cluster::Service {
- public:
-  explicit ClusterService(const OperatorPorts& ports) : ports_(ports) {}
-
-  grpc::Status Status(grpc::ServerContext* context, const v1::StatusRequest* request,
-                      v1::StatusReport* response) override;
-  grpc::Status ListMembers(grpc::ServerContext* context, const v1::ListMembersRequest* request,
-                           v1::ListMembersResponse* response) override;
-  grpc::Status AddMember(grpc::ServerContext* context, const v1::AddMemberRequest* request,
-                         v1::AddMemberResponse* response) override;
-  grpc::Status ReplaceMember(grpc::ServerContext* context, const v1::ReplaceMemberRequest* request,
-                             v1::ReplaceMemberResponse* response) override;
-  grpc::Status RemoveMember(grpc::ServerContext* context, const v1::RemoveMemberRequest* request,
-                            v1::RemoveMemberResponse* response) override;
-  grpc::Status TransferLeadership(grpc::ServerContext* context,
-                                  const v1::TransferLeadershipRequest* request,
-                                  v1::TransferLeadershipResponse* response) override;
-  grpc::Status ListShards(grpc::ServerContext* context, const v1::ListShardsRequest* request,
-                          v1::ListShardsResponse* response) override;
-  grpc::Status SplitShard(grpc::ServerContext* context, const v1::SplitShardRequest* request,
-                          v1::SplitShardResponse* response) override;
-  grpc::Status MoveSlots(grpc::ServerContext* context, const v1::MoveSlotsRequest* request,
-                         v1::MoveSlotsResponse* response) override;
-  grpc::Status MoveReplica(grpc::ServerContext* context, const v1::MoveReplicaRequest* request,
-                           v1::MoveReplicaResponse* response) override;
-
- private:
-  const OperatorPorts ports_;
-};
+std::unique_ptr<grpc::Service> MakeClusterService(const OperatorPorts& ports);
 
 // Threads: thread-safe.
 class SnapshotsService final : public v1::Snapshots::Service {

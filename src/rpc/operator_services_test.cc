@@ -79,7 +79,7 @@ class OperatorServicesTest : public ::testing::Test {
   std::string Serve(const std::string& secret = "", const std::string& address = "127.0.0.1:0") {
     secret_ = secret;
     const OperatorPorts ports{node_, node_, node_, secret_, node_, testing::TempDir()};
-    cluster_ = std::make_unique<ClusterService>(ports);
+    cluster_ = MakeClusterService(ports);
     snapshots_ = std::make_unique<SnapshotsService>(ports);
     int port = 0;
     grpc::ServerBuilder builder;
@@ -92,7 +92,7 @@ class OperatorServicesTest : public ::testing::Test {
 
   FakeNode node_;
   std::string secret_;
-  std::unique_ptr<ClusterService> cluster_;
+  std::unique_ptr<grpc::Service> cluster_;
   std::unique_ptr<SnapshotsService> snapshots_;
   std::unique_ptr<grpc::Server> server_;
 };

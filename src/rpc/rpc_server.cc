@@ -11,6 +11,9 @@
 
 #include "key_value_service.h"
 #include "operator_services.h"
+#include "seshat/base/try.h"
+#include "seshat/ports/periodic_task.h"
+#include "seshat/v1/key_value.grpc.pb.h"
 
 namespace seshat {
 namespace {
@@ -21,25 +24,26 @@ void (*rpc_log)(std::string_view text) = nullptr;
 
 }  // namespace
 
-class RpcServer::Impl : public std::enable_shared_from_this<Impl> {
+class RpcServer::Impl {
  public:
   Impl(RpcServerOptions options, const RpcServerPorts& ports)
       : options_(std::move(options)), ports_(ports) {}
 
   Status Listen();
-  // Health as it is, and whose reader has not come back; again each second.
-  void LookAround();
+  // Publishes the readiness, and releases the snapshots of readers that have not come back.
+  void Refresh();
   void Stop(Duration drain_max);
   std::uint16_t port() const { return static_cast<std::uint16_t>(port_); }
 
  private:
   const RpcServerOptions options_;
   const RpcServerPorts ports_;
-  KeyValueService key_values_{ports_.node, ports_.executor};
+  const std::unique_ptr<grpc::Service> key_values_ =
+      MakeKeyValueService(ports_.node, ports_.executor);
   const OperatorPorts for_operators_{
       ports_.health,    ports_.control,         ports_.clock,  options_.cluster_secret,
       ports_.snapshots, options_.snapshots_dir, ports_.backups};
-  ClusterService cluster_{for_operators_};
+  const std::unique_ptr<grpc::Service> cluster_ = MakeClusterService(for_operators_);
   SnapshotsService snapshots_{for_operators_};
   int port_ = 0;
   std::unique_ptr<grpc::Server> server_;
@@ -57,8 +61,8 @@ Status RpcServer::Impl::Listen() {
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 10'000);
   builder.SetMaxReceiveMessageSize(static_cast<int>(options_.request_bytes_max));
   builder.AddListeningPort(options_.address, grpc::InsecureServerCredentials(), &port_);
-  builder.RegisterService(&key_values_);
-  builder.RegisterService(&cluster_);
+  builder.RegisterService(key_values_.get());
+  builder.RegisterService(cluster_.get());
   builder.RegisterService(&snapshots_);
   server_ = builder.BuildAndStart();
   if (server_ == nullptr || port_ == 0) {
@@ -75,12 +79,9 @@ Status RpcServer::Impl::Listen() {
   return {};
 }
 
-void RpcServer::Impl::LookAround() {
+void RpcServer::Impl::Refresh() {
   server_->GetHealthCheckService()->SetServingStatus(ports_.health.GetReadiness().IsGood());
   snapshots_.ForgetReaders();
-  ports_.executor.PostAt(ports_.clock.Now() + kHealthInterval, [weak = weak_from_this()] {
-    if (const auto self = weak.lock()) self->LookAround();
-  });
 }
 
 void RpcServer::Impl::Stop(Duration drain_max) {
@@ -98,10 +99,10 @@ RpcServer::~RpcServer() {
 Result<std::unique_ptr<RpcServer>> RpcServer::Start(const RpcServerOptions& options,
                                                     const RpcServerPorts& ports) {
   auto impl = std::make_shared<Impl>(options, ports);
-  if (Status listening = impl->Listen(); !listening) {
-    return std::unexpected(listening.error());
-  }
-  ports.executor.Post([impl] { impl->LookAround(); });
+  SESHAT_TRY(impl->Listen());
+  ports.executor.Post([impl] { impl->Refresh(); });
+  RunPeriodically(ports.executor, ports.clock, kHealthInterval, std::weak_ptr(impl),
+                  &Impl::Refresh);
   return std::unique_ptr<RpcServer>(new RpcServer(std::move(impl)));
 }
 

@@ -54,54 +54,40 @@ Status CheckOptions(const TransportOptions& options, const PeerIdentity& identit
 
 }  // namespace
 
-// Threads: thread-safe.
-class TcpTransport::Impl {
- public:
-  explicit Impl(std::shared_ptr<TransportContext> context)
-      : context_(std::move(context)), acceptor_(context_, [this](NodeId peer) { OnAlive(peer); }) {}
+// Keeps Asio out of the public header.
+struct TcpTransport::State {
+  explicit State(std::shared_ptr<TransportContext> shared)
+      : context(std::move(shared)), acceptor(context, [this](NodeId peer) { OnAlive(peer); }) {}
 
-  Status Listen() { return acceptor_.Listen(); }
-  const std::string& address() const { return acceptor_.address(); }
-  TransportContext& context() { return *context_; }
-
-  void SetPeer(NodeId peer, std::string address);
-  void RemovePeer(NodeId peer);
   // Null when there is none.
-  std::shared_ptr<PeerDialer> Find(NodeId peer) const;
-  void RefuseCall(NodeId to, UniqueFunction<void(Result<std::string>)> done);
-  void AskToJoin(const std::string& address, std::string request, MonotonicTime deadline,
-                 UniqueFunction<void(Result<std::string>)> done);
-  void Stop();
+  std::shared_ptr<PeerDialer> Find(NodeId peer) const {
+    MutexLock lock(mutex);
+    const auto place = peers.find(peer);
+    return place == peers.end() ? nullptr : place->second;
+  }
 
- private:
   // Whoever reaches us can be reached: no need to sit out the back-off.
-  void OnAlive(NodeId peer) {
+  void OnAlive(NodeId peer) const {
     if (const auto dialer = Find(peer)) dialer->DialNow();
   }
 
-  const std::shared_ptr<TransportContext> context_;
-  PeerAcceptor acceptor_;
+  const std::shared_ptr<TransportContext> context;
+  PeerAcceptor acceptor;
 
-  mutable Mutex mutex_;
-  bool stopped_ SESHAT_GUARDED_BY(mutex_) = false;
-  std::map<NodeId, std::shared_ptr<PeerDialer>> peers_ SESHAT_GUARDED_BY(mutex_);
-  std::shared_ptr<JoinCall> join_ SESHAT_GUARDED_BY(mutex_);
+  mutable Mutex mutex;
+  bool stopped SESHAT_GUARDED_BY(mutex) = false;
+  std::map<NodeId, std::shared_ptr<PeerDialer>> peers SESHAT_GUARDED_BY(mutex);
+  std::shared_ptr<JoinCall> join SESHAT_GUARDED_BY(mutex);
 };
 
-std::shared_ptr<PeerDialer> TcpTransport::Impl::Find(NodeId peer) const {
-  MutexLock lock(mutex_);
-  const auto place = peers_.find(peer);
-  return place == peers_.end() ? nullptr : place->second;
-}
-
-void TcpTransport::Impl::SetPeer(NodeId peer, std::string address) {
-  if (peer == context_->options.node_id || peer == kNoNode) return;
-  const auto dialer = std::make_shared<PeerDialer>(context_, peer, std::move(address));
+void TcpTransport::SetPeer(NodeId peer, std::string address) {
+  if (peer == state_->context->options.node_id || peer == kNoNode) return;
+  const auto dialer = std::make_shared<PeerDialer>(state_->context, peer, std::move(address));
   std::shared_ptr<PeerDialer> replaced;
   {
-    MutexLock lock(mutex_);
-    if (stopped_) return;
-    std::shared_ptr<PeerDialer>& place = peers_[peer];
+    MutexLock lock(state_->mutex);
+    if (state_->stopped) return;
+    std::shared_ptr<PeerDialer>& place = state_->peers[peer];
     if (place && place->address() == dialer->address()) return;
     replaced = std::exchange(place, dialer);
   }
@@ -109,42 +95,35 @@ void TcpTransport::Impl::SetPeer(NodeId peer, std::string address) {
   dialer->DialNow();
 }
 
-void TcpTransport::Impl::RemovePeer(NodeId peer) {
+void TcpTransport::RemovePeer(NodeId peer) {
   std::shared_ptr<PeerDialer> removed;
   {
-    MutexLock lock(mutex_);
-    const auto place = peers_.find(peer);
-    if (place != peers_.end()) {
+    MutexLock lock(state_->mutex);
+    const auto place = state_->peers.find(peer);
+    if (place != state_->peers.end()) {
       removed = std::move(place->second);
-      peers_.erase(place);
+      state_->peers.erase(place);
     }
   }
   if (removed) removed->Close();
-  acceptor_.ClosePeer(peer);
+  state_->acceptor.ClosePeer(peer);
 }
 
-void TcpTransport::Impl::RefuseCall(NodeId to, UniqueFunction<void(Result<std::string>)> done) {
-  context_->timers.Post([to, refused = std::move(done)]() mutable {
-    refused(MakeError(ErrorCode::kUnavailable,
-                      fmt::format("node {} is not a peer of this node", to.value())));
-  });
-}
-
-void TcpTransport::Impl::AskToJoin(const std::string& address, std::string request,
-                                   MonotonicTime deadline,
-                                   UniqueFunction<void(Result<std::string>)> done) {
-  const auto call = JoinCall::Make(context_, std::move(request), std::move(done));
+void TcpTransport::AskToJoin(const std::string& address, std::string request,
+                             MonotonicTime deadline,
+                             UniqueFunction<void(Result<std::string>)> done) {
+  const auto call = JoinCall::Make(state_->context, std::move(request), std::move(done));
   std::shared_ptr<JoinCall> given_up;
   bool is_stopped = false;
   {
-    MutexLock lock(mutex_);
-    is_stopped = stopped_;
-    if (!is_stopped) given_up = std::exchange(join_, call);
-    if (!is_stopped) context_->dialed_streams.Add();  // Stop waits for it from here on
+    MutexLock lock(state_->mutex);
+    is_stopped = state_->stopped;
+    if (!is_stopped) given_up = std::exchange(state_->join, call);
+    if (!is_stopped) state_->context->dialed_streams.Add();  // Stop waits for it from here on
   }
   if (given_up) given_up->Cancel(Error(ErrorCode::kUnavailable, "given up for another question"));
   if (is_stopped) return call->Refuse(Error(ErrorCode::kUnavailable, "this node is stopping"));
-  context_->timers.At(deadline, [weak = std::weak_ptr(call)] {
+  state_->context->timers.At(deadline, [weak = std::weak_ptr(call)] {
     if (const auto late = weak.lock()) {
       late->Cancel(Error(ErrorCode::kUnavailable, "no answer in time"));
     }
@@ -152,21 +131,21 @@ void TcpTransport::Impl::AskToJoin(const std::string& address, std::string reque
   call->Start(address);
 }
 
-void TcpTransport::Impl::Stop() {
+void TcpTransport::Stop() {
   std::map<NodeId, std::shared_ptr<PeerDialer>> peers;
   std::shared_ptr<JoinCall> join;
   {
-    MutexLock lock(mutex_);
-    if (std::exchange(stopped_, true)) return;
-    peers.swap(peers_);
-    join.swap(join_);
+    MutexLock lock(state_->mutex);
+    if (std::exchange(state_->stopped, true)) return;
+    peers.swap(state_->peers);
+    join.swap(state_->join);
   }
   if (join) join->Cancel(Error(ErrorCode::kUnavailable, "this node is stopping"));
   for (const auto& [peer, dialer] : peers) dialer->Close();
-  context_->timers.Stop();
-  context_->dialed_streams.WaitForNone();
-  acceptor_.Stop();
-  context_->io.Stop();
+  state_->context->timers.Stop();
+  state_->context->dialed_streams.WaitForNone();
+  state_->acceptor.Stop();
+  state_->context->io.Stop();
 }
 
 Result<std::unique_ptr<TcpTransport>> TcpTransport::Start(TransportOptions options,
@@ -175,65 +154,49 @@ Result<std::unique_ptr<TcpTransport>> TcpTransport::Start(TransportOptions optio
                                                           HandshakePolicy& policy, Clock& clock,
                                                           Rng& rng, Metrics& metrics) {
   SESHAT_TRY(CheckOptions(options, identity));
-  auto impl = std::make_unique<Impl>(std::make_shared<TransportContext>(
+  auto state = std::make_unique<State>(std::make_shared<TransportContext>(
       std::move(options), std::move(identity), handler, policy, clock, rng, metrics));
-  SESHAT_TRY(impl->Listen());
-  return std::unique_ptr<TcpTransport>(new TcpTransport(std::move(impl)));
+  SESHAT_TRY(state->acceptor.Listen());
+  return std::unique_ptr<TcpTransport>(new TcpTransport(std::move(state)));
 }
 
-TcpTransport::TcpTransport(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+TcpTransport::TcpTransport(std::unique_ptr<State> state) : state_(std::move(state)) {}
 
 TcpTransport::~TcpTransport() {
   Stop();
 }
 
 void TcpTransport::SetIdentity(PeerIdentity identity) {
-  impl_->context().SetIdentity(std::move(identity));
-}
-
-void TcpTransport::SetPeer(NodeId peer, std::string address) {
-  impl_->SetPeer(peer, std::move(address));
-}
-
-void TcpTransport::RemovePeer(NodeId peer) {
-  impl_->RemovePeer(peer);
+  state_->context->SetIdentity(std::move(identity));
 }
 
 bool TcpTransport::Connected(NodeId peer) const {
-  const auto dialer = impl_->Find(peer);
+  const auto dialer = state_->Find(peer);
   return dialer && dialer->Connected();
 }
 
 std::string TcpTransport::LastError(NodeId peer) const {
-  const auto dialer = impl_->Find(peer);
+  const auto dialer = state_->Find(peer);
   return dialer ? dialer->LastError() : std::string("not a peer of this node");
 }
 
 const std::string& TcpTransport::ListenAddress() const {
-  return impl_->address();
-}
-
-void TcpTransport::Stop() {
-  impl_->Stop();
-}
-
-void TcpTransport::AskToJoin(const std::string& address, std::string request,
-                             MonotonicTime deadline,
-                             UniqueFunction<void(Result<std::string>)> done) {
-  impl_->AskToJoin(address, std::move(request), deadline, std::move(done));
+  return state_->acceptor.address();
 }
 
 void TcpTransport::Send(NodeId to, Channel channel, std::string payload) {
-  if (const auto dialer = impl_->Find(to)) dialer->Send(StreamKindOf(channel), std::move(payload));
+  if (const auto dialer = state_->Find(to)) dialer->Send(StreamKindOf(channel), std::move(payload));
 }
 
 void TcpTransport::Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
                         UniqueFunction<void(Result<std::string>)> done) {
-  if (const auto dialer = impl_->Find(to)) {
-    dialer->Call(StreamKindOf(kind), std::move(request), deadline, std::move(done));
-  } else {
-    impl_->RefuseCall(to, std::move(done));
+  if (const auto dialer = state_->Find(to)) {
+    return dialer->Call(StreamKindOf(kind), std::move(request), deadline, std::move(done));
   }
+  state_->context->timers.Post([to, refused = std::move(done)]() mutable {
+    refused(MakeError(ErrorCode::kUnavailable,
+                      fmt::format("node {} is not a peer of this node", to.value())));
+  });
 }
 
 }  // namespace seshat

@@ -48,17 +48,10 @@ class AdminServer {
   static Result<std::unique_ptr<AdminServer>> Start(const AdminServerOptions& options,
                                                     AdminHandlers handlers);
   // Waits for requests being served.
-  ~AdminServer();
-  AdminServer(const AdminServer&) = delete;
-  AdminServer& operator=(const AdminServer&) = delete;
+  virtual ~AdminServer() = default;
 
   // The port really bound.
-  std::uint16_t port() const;
-
- private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
-  explicit AdminServer(std::unique_ptr<Impl> impl);
+  virtual std::uint16_t port() const = 0;
 };
 
 }  // namespace seshat

@@ -20,10 +20,10 @@ enum class ControlOutcome {
 // One node's answer to a request for a transfer.
 struct TransferAnswer {
   ControlOutcome outcome = ControlOutcome::kFailed;
-  NodeId node;                 // who answers
-  NodeId leader;               // who leads now; kNoNode: unknown
-  std::string leader_address;  // kNotLeader: its internal address; empty: unknown
-  std::string problem;         // in words; empty exactly when done
+  NodeId node;                      // who answers
+  NodeId leader = {};               // who leads now; kNoNode: unknown
+  std::string leader_address = {};  // kNotLeader: its internal address; empty: unknown
+  std::string problem = {};         // in words; empty exactly when done
 };
 
 // One node's answer to a request for a snapshot of what it holds.
@@ -31,18 +31,18 @@ struct SnapshotAnswer {
   ControlOutcome outcome = ControlOutcome::kFailed;
   NodeId node;  // who answers
   // kDone: it is on the disk, for good.
-  std::string name;
+  std::string name = {};
   std::uint64_t size_bytes = 0;
   std::uint64_t took_ms = 0;
-  std::string problem;  // in words; empty exactly when done
+  std::string problem = {};  // in words; empty exactly when done
 };
 
 // One node's answer to a change of the cluster's members or shards. A change that is done is
 // decided, and goes on by itself: the status tells how far it has come.
 struct MemberAnswer {
   ControlOutcome outcome = ControlOutcome::kFailed;
-  std::string problem;     // in words; empty exactly when done
-  GroupId new_shard = {};  // of a split
+  std::string problem = {};  // in words; empty exactly when done
+  GroupId new_shard = {};    // of a split
 };
 
 // A change of a shard by hand. The requests of cluster.proto explain the fields.

@@ -40,8 +40,8 @@ class TakeSnapshotResponse;
 // What a node made of a request.
 struct OperatorAnswer {
   ControlOutcome outcome = ControlOutcome::kFailed;
-  std::string problem;         // in words; empty exactly when done
-  std::string leader_address;  // kNotLeader: where to ask; empty: unknown
+  std::string problem = {};         // in words; empty exactly when done
+  std::string leader_address = {};  // kNotLeader: where to ask; empty: unknown
 };
 
 // Errors of all calls: kUnavailable, kDeadlineExceeded: no node answers there; kPermissionDenied:

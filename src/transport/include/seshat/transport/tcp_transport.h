@@ -73,10 +73,10 @@ class TcpTransport final : public Transport {
             UniqueFunction<void(Result<std::string>)> done) override;
 
  private:
-  class Impl;
-  explicit TcpTransport(std::unique_ptr<Impl> impl);
+  struct State;
+  explicit TcpTransport(std::unique_ptr<State> state);
 
-  std::unique_ptr<Impl> impl_;
+  std::unique_ptr<State> state_;
 };
 
 }  // namespace seshat
