@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/v1/command.pb.h"
 #include "seshat/v1/storage.pb.h"
@@ -27,6 +28,11 @@ std::string Serialize(const Message& message) {
   message.SerializeToCodedStream(&coded);
   coded.Trim();
   return bytes;
+}
+
+std::string SerializeCommand(v1::SystemCommand& command) {
+  command.set_version(kVersion);
+  return Serialize(command);
 }
 
 template <typename Message>
@@ -213,20 +219,20 @@ std::string EncodeSettingsRow(const ClusterState& state) {
 
 Status DecodeMembershipRow(std::string_view bytes, ClusterState& state) {
   v1::ClusterMembership membership;
-  if (Status status = Parse("row membership", bytes, membership); !status) return status;
+  SESHAT_TRY(Parse("row membership", bytes, membership));
   TakeMembership(membership, state);
   return {};
 }
 
 Status DecodeShardMapRow(std::string_view bytes, ClusterState& state) {
   v1::ShardMap map;
-  if (Status status = Parse("row shardmap", bytes, map); !status) return status;
+  SESHAT_TRY(Parse("row shardmap", bytes, map));
   return TakeShardMap(map, state);
 }
 
 Status DecodeSettingsRow(std::string_view bytes, ClusterState& state) {
   v1::ReplicatedSettings settings;
-  if (Status status = Parse("row settings", bytes, settings); !status) return status;
+  SESHAT_TRY(Parse("row settings", bytes, settings));
   TakeSettings(settings, state);
   return {};
 }
@@ -242,9 +248,7 @@ Result<ClusterState> ReadClusterState(const StateView& system) {
     const Result<Lookup> row = system.Get(key, ReadTier::kAnywhere);
     if (!row) return std::unexpected(row.error());
     if (row->outcome != Lookup::Outcome::kFound) continue;
-    if (Status status = decode(row->value, state); !status) {
-      return std::unexpected(std::move(status).error());
-    }
+    SESHAT_TRY(decode(row->value, state));
   }
   return state;
 }
@@ -257,63 +261,55 @@ std::vector<StateOp> ClusterRows(const ClusterState& state) {
 
 std::string EncodeBootstrapCluster(const ClusterState& initial) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   v1::BootstrapCluster& bootstrap = *command.mutable_bootstrap();
   *bootstrap.mutable_membership() = MembershipToProto(initial);
   *bootstrap.mutable_shard_map() = ShardMapToProto(initial);
   *bootstrap.mutable_settings() = SettingsToProto(initial);
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeRegisterNode(const ClusterMember& member) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   *command.mutable_register_()->mutable_node() = ToProto(member);
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeAddNode(const ClusterMember& member) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   *command.mutable_add()->mutable_node() = ToProto(member);
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeRemoveNode(NodeId node) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   command.mutable_remove()->set_node_id(node.value());
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodePlaceReplicas(const ReplicaPlacement& placement) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   v1::PlaceReplicas& place = *command.mutable_place();
   place.set_group_id(placement.group.value());
   for (const NodeId replica : placement.replicas) place.add_replicas(replica.value());
   for (const NodeId learner : placement.learners) place.add_learners(learner.value());
   place.set_index(placement.index.value());
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeForgetNode(NodeId node) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   command.mutable_forget()->set_node_id(node.value());
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeRaiseFeatureLevel(FeatureLevel level) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   command.mutable_raise()->set_level(level.value());
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeShardChange(const ShardChange& change) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   v1::ChangeShards& out = *command.mutable_shards();
   out.set_kind(static_cast<std::uint32_t>(change.kind));
   out.set_shard(change.shard.value());
@@ -322,31 +318,26 @@ std::string EncodeShardChange(const ShardChange& change) {
   for (const NodeId replica : change.replicas) out.add_replicas(replica.value());
   out.set_move(change.move);
   out.set_reason(change.reason);
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 std::string EncodeReportState(const StateReport& report) {
   v1::SystemCommand command;
-  command.set_version(kVersion);
   v1::ReportState& message = *command.mutable_report();
   message.set_group_id(report.group.value());
   message.set_index(report.index.value());
   message.set_node_id(report.node.value());
   message.set_digest(report.digest);
-  return Serialize(command);
+  return SerializeCommand(command);
 }
 
 Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
   v1::SystemCommand command;
-  if (Status status = Parse("system command", bytes, command); !status) {
-    return std::unexpected(std::move(status).error());
-  }
+  SESHAT_TRY(Parse("system command", bytes, command));
   if (command.has_bootstrap()) {
     BootstrapClusterCommand bootstrap;
     TakeMembership(command.bootstrap().membership(), bootstrap.initial);
-    if (Status status = TakeShardMap(command.bootstrap().shard_map(), bootstrap.initial); !status) {
-      return std::unexpected(std::move(status).error());
-    }
+    SESHAT_TRY(TakeShardMap(command.bootstrap().shard_map(), bootstrap.initial));
     TakeSettings(command.bootstrap().settings(), bootstrap.initial);
     if (!bootstrap.initial.IsBootstrapped()) {
       return MakeError(ErrorCode::kCorruption, "system command: bootstrap without a cluster id");

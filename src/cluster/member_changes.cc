@@ -11,16 +11,12 @@
 namespace seshat {
 namespace {
 
-Reply Refusal(std::string why) {
-  return Reply::Error("ERR " + std::move(why));
-}
-
-Reply Later(const std::string& why) {
-  return Reply::Error(std::string(kTryAgain) + why);
+Reply Refusal(std::string_view why) {
+  return RefusalReply(SystemRefusal::kRejected, why);
 }
 
 Reply OneAtATime(const std::string& other) {
-  return Later("one change of members at a time: " + other);
+  return RefusalReply(SystemRefusal::kTryAgain, "one change of members at a time: " + other);
 }
 
 // Why no change of members may begin now.
@@ -125,7 +121,9 @@ Reply RegisterMember(const ClusterMember& reported, ClusterState& state) {
 
 Reply AddMember(const ClusterMember& added, ClusterState& state) {
   const NodeId id = added.id;
-  if (!state.IsBootstrapped()) return Later("the cluster is being founded");
+  if (!state.IsBootstrapped()) {
+    return RefusalReply(SystemRefusal::kTryAgain, "the cluster is being founded");
+  }
   if (id == kNoNode) return Refusal("node id 0: allowed: 1 and above");
   if (state.WasRemoved(id)) {
     return Refusal(fmt::format(

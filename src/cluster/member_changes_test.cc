@@ -89,8 +89,8 @@ TEST_F(MemberChangesTest, ANodeThatAnOperatorAddedTellsTheRestItself) {
 TEST_F(MemberChangesTest, OneChangeAtATime) {
   AddMember(MakeMember(4, "s4"), state);
   EXPECT_THAT(AddMember(MakeMember(5, "s5"), state).text,
-              StartsWith(std::string(kTryAgain) + "one change of members at a time: node 4"));
-  EXPECT_THAT(RemoveMember(NodeId(1), state).text, StartsWith(kTryAgain));
+              StartsWith("TRYAGAIN one change of members at a time: node 4"));
+  EXPECT_THAT(RemoveMember(NodeId(1), state).text, StartsWith("TRYAGAIN "));
 
   Place({1, 2, 3, 4}, 20);
   EXPECT_EQ(RemoveMember(NodeId(1), state).text, "OK");
@@ -253,7 +253,7 @@ TEST_F(MemberChangesTest, NobodyIsAddedBeforeTheClusterIsFounded) {
   ClusterState unfounded;
 
   EXPECT_THAT(AddMember(MakeMember(4, "s4"), unfounded).text,
-              StartsWith(std::string(kTryAgain) + "the cluster is being founded"));
+              StartsWith("TRYAGAIN the cluster is being founded"));
 
   EXPECT_EQ(unfounded, ClusterState());
 }
@@ -342,6 +342,18 @@ TEST(JoinMessagesTest, WhatIsNoMessageIsAnError) {
     EXPECT_FALSE(DecodeJoinReply(bytes).has_value());
   }
   EXPECT_FALSE(DecodeJoinReply(EncodeJoinReply({})).has_value());  // let in, but nowhere
+}
+
+// Releases 9e89103 and e162202 write and read the same prefixes.
+TEST(SystemRefusalTest, TravelsInTheTextsOfReleases) {
+  EXPECT_EQ(RefusalReply(SystemRefusal::kTryAgain, "busy").text, "TRYAGAIN busy");
+  EXPECT_EQ(RefusalReply(SystemRefusal::kRejected, "no").text, "ERR no");
+
+  EXPECT_EQ(ParseSystemRefusal(Reply::Error("TRYAGAIN busy")).kind, SystemRefusal::kTryAgain);
+  EXPECT_EQ(ParseSystemRefusal(Reply::Error("TRYAGAIN busy")).reason, "busy");
+  EXPECT_EQ(ParseSystemRefusal(Reply::Error("ERR no")).kind, SystemRefusal::kRejected);
+  EXPECT_EQ(ParseSystemRefusal(Reply::Error("ERR no")).reason, "no");
+  EXPECT_EQ(ParseSystemRefusal(Reply::Error("OOM full")).reason, "OOM full");
 }
 
 }  // namespace

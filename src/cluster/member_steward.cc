@@ -140,7 +140,7 @@ void MemberSteward::Round(const ClusterState& state) {
 }
 
 void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state) {
-  if (led.is_busy || led.settled_version == state.shard_map_version) return;
+  if (led.settled_version == state.shard_map_version) return;
   const MonotonicTime now = ports_.clock->Now();
   const ShardPlacement* const shard = state.FindShard(group);
   if (now < led.not_before || (shard == nullptr && group != kSystemGroup)) return;
@@ -202,12 +202,12 @@ void MemberSteward::Propose(GroupId group, Led& led, std::string command) {
       std::move(command), [done = Begin(group, led, kStewardPause)](Result<Reply> reply) mutable {
         if (!reply) return done(std::unexpected(std::move(reply).error()));
         if (!reply->IsError()) return done({});
-        done(MakeError(ErrorCode::kFailedPrecondition, RefusalText(*reply)));
+        done(MakeError(ErrorCode::kFailedPrecondition, ParseSystemRefusal(*reply).reason));
       });
 }
 
 UniqueFunction<void(Status)> MemberSteward::Begin(GroupId group, Led& led, Duration pause) {
-  led.is_busy = true;
+  led.not_before = kNever;
   return [executor = ports_.executor, weak = weak_from_this(), group, term = led.term,
           pause](Status status) {
     executor->Post([weak, group, term, pause, status = std::move(status)] {
@@ -220,7 +220,6 @@ UniqueFunction<void(Status)> MemberSteward::Begin(GroupId group, Led& led, Durat
 
 void MemberSteward::OnDone(GroupId group, Duration pause, const Status& status) {
   Led& led = led_.at(group);
-  led.is_busy = false;
   led.not_before = ports_.clock->Now() + (status ? pause : kStewardPause);
   if (const auto driver = ports_.groups->Find(group)) {
     led.committed = LogIndex(driver->view().commit.load(std::memory_order_acquire));

@@ -98,8 +98,7 @@ class MemberSteward : public std::enable_shared_from_this<MemberSteward> {
 
     const Term term;
     MemberReconciler reconciler;
-    bool is_busy = false;               // a step or a command is under way
-    MonotonicTime not_before;           // after one that failed
+    MonotonicTime not_before;           // kNever while a step or a command is in flight
     LogIndex committed;                 // after the last step: a status with less is too old
     std::uint64_t settled_version = 0;  // of a shard map that leaves nothing to do
     std::map<NodeId, MonotonicTime> departing_since;

@@ -25,8 +25,9 @@ std::optional<Reply> RefusalOfShard(GroupId group, const ClusterState& state) {
   if (state.FindShard(group) == nullptr) return NoSuchShard(group);
   const SlotMove* const move = state.MoveOf(group);
   if (move == nullptr) return std::nullopt;
-  return Reply::Error(fmt::format("{}slots are moving from shard {} to shard {}", kTryAgain,
-                                  move->from.value(), move->to.value()));
+  return RefusalReply(SystemRefusal::kTryAgain,
+                      fmt::format("slots are moving from shard {} to shard {}", move->from.value(),
+                                  move->to.value()));
 }
 
 std::optional<Reply> RefusalOfSource(const ShardChange& change, const ClusterState& state) {

@@ -84,8 +84,8 @@ TEST_F(ShardChangesTest, AMergedShardEndsAndItsIdIsNotUsedAgain) {
 }
 
 TEST_F(ShardChangesTest, ARefusalSaysWhyAndChangesNothing) {
-  ExpectRefusal(Split(), kTryAgain);
-  ExpectRefusal({.kind = kRemove, .shard = kNew}, kTryAgain);
+  ExpectRefusal(Split(), "TRYAGAIN ");
+  ExpectRefusal({.kind = kRemove, .shard = kNew}, "TRYAGAIN ");
   Finish();
   ExpectRefusal(Split(), "one or more of shard 1");
   ExpectRefusal({.kind = kRemove, .shard = kNew}, "without slots");

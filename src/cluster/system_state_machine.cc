@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "member_changes.h"
+#include "seshat/base/try.h"
 #include "seshat/cluster/cluster_records.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/replica/command_waiter.h"
@@ -13,6 +14,9 @@
 
 namespace seshat {
 namespace {
+
+// By SystemRefusal::Kind. Part of the peer protocol: released versions look for these words.
+constexpr std::string_view kRefusalPrefixes[] = {"ERR ", "TRYAGAIN "};
 
 Reply Bootstrap(const BootstrapClusterCommand& command, ClusterState& state) {
   if (state.IsBootstrapped()) return Reply::Error("ERR the cluster exists already");
@@ -32,11 +36,16 @@ Reply RaiseFeatureLevel(FeatureLevel level, ClusterState& state) {
 
 }  // namespace
 
-std::string RefusalText(const Reply& reply) {
-  for (const std::string_view prefix : {kTryAgain, std::string_view("ERR ")}) {
-    if (reply.text.starts_with(prefix)) return reply.text.substr(prefix.size());
+Reply RefusalReply(SystemRefusal::Kind kind, std::string_view reason) {
+  return Reply::Error(std::string(kRefusalPrefixes[kind]).append(reason));
+}
+
+SystemRefusal ParseSystemRefusal(const Reply& reply) {
+  for (const SystemRefusal::Kind kind : {SystemRefusal::kRejected, SystemRefusal::kTryAgain}) {
+    const std::string_view prefix = kRefusalPrefixes[kind];
+    if (reply.text.starts_with(prefix)) return {kind, reply.text.substr(prefix.size())};
   }
-  return reply.text;
+  return {SystemRefusal::kRejected, reply.text};
 }
 
 SystemStateMachine::SystemStateMachine(StateStore& store, ClusterStateSource& source,
@@ -61,14 +70,9 @@ std::unique_ptr<StateAudit> SystemStateMachine::NewAudit() const {
 
 Status SystemStateMachine::Reopen() {
   state_ = ClusterState{};
-  Result<AppliedState> applied = ReadAppliedState(store_, kSystemGroup);
-  if (!applied) return std::unexpected(std::move(applied).error());
-  applied_ = *applied;
-  const Result<std::unique_ptr<StateView>> view = store_.View(kSystemGroup);
-  if (!view) return std::unexpected(view.error());
-  Result<ClusterState> state = ReadClusterState(**view);
-  if (!state) return std::unexpected(std::move(state).error());
-  state_ = *std::move(state);
+  SESHAT_TRY_ASSIGN(applied_, ReadAppliedState(store_, kSystemGroup));
+  SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, store_.View(kSystemGroup));
+  SESHAT_TRY_ASSIGN(state_, ReadClusterState(*view));
   if (state_.IsBootstrapped()) source_.Publish(state_);
   return {};
 }

@@ -3,7 +3,7 @@ seshat_layer(node
     config/config_rewrite.cc config/config_values.cc config/node_config.cc config/secret_files.cc
     config/unknown_variables.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
-    runtime/real_ports.cc runtime/space_reclaimer.cc runtime/thread_executor.cc
+    runtime/real_ports.cc runtime/housekeeping.cc runtime/thread_executor.cc
     runtime/throttled_executor.cc
     membership/cluster_steward.cc membership/data_directory.cc membership/data_format.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
@@ -18,7 +18,7 @@ seshat_layer(node
   TESTS
     config/node_config_test.cc
     runtime/disk_guard_test.cc runtime/node_memory_test.cc runtime/open_files_test.cc
-    runtime/thread_executor_test.cc runtime/throttled_executor_test.cc
+    runtime/retry_test.cc runtime/thread_executor_test.cc runtime/throttled_executor_test.cc
     membership/cluster_steward_test.cc membership/data_directory_test.cc membership/join_test.cc
     membership/member_dialer_test.cc membership/peer_admission_test.cc
     operator/member_requests_test.cc operator/node_health_test.cc operator/snapshot_requests_test.cc

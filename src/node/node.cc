@@ -7,9 +7,9 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
+#include <functional>
 #include <optional>
 #include <system_error>
-#include <thread>
 #include <vector>
 
 #include "config/config_rewrite.h"
@@ -21,16 +21,18 @@
 #include "peer_dispatch.h"
 #include "runtime/disk_guard.h"
 #include "runtime/group_host.h"
+#include "runtime/housekeeping.h"
 #include "runtime/node_memory.h"
 #include "runtime/open_files.h"
-#include "runtime/space_reclaimer.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/size_limits.h"
+#include "seshat/base/try.h"
 #include "seshat/node/data_directory.h"
 #include "seshat/node/data_format.h"
 #include "seshat/node/real_ports.h"
+#include "seshat/node/retry.h"
 #include "seshat/node/thread_executor.h"
 #include "seshat/protocol/file_limit.h"
 #include "seshat/protocol/tcp_server.h"
@@ -191,19 +193,17 @@ Endpoint WithBoundPort(Endpoint configured, const std::string& bound) {
   return configured;
 }
 
-}  // namespace
-
 // Members stand in the order of dependence: each uses only those above it, so that destruction is
 // safe at any point of a start that fails half-way.
-class Node::Impl {
+class RunningNode final : public Node {
  public:
-  Impl(const NodeConfig& config, std::function<void(const Error&)> on_failure)
+  RunningNode(const NodeConfig& config, std::function<void(const Error&)> on_failure)
       : config_(config), on_failure_(std::move(on_failure)) {}
-  ~Impl() { Stop(); }
+  ~RunningNode() override { Stop(); }
 
-  Status Start();
-  void Stop();
-  NodeAddresses addresses() const {
+  Status Open();
+  void Stop() override;
+  NodeAddresses addresses() const override {
     return {config_.client_addr, config_.internal_addr, config_.admin_addr};
   }
 
@@ -214,10 +214,10 @@ class Node::Impl {
   Status OpenTransport();
   void MakeService();
   void StartBalancer();
-  Status OpenDoors();
-  Status OpenOperatorDoors();
+  Status StartListeners();
+  Status StartOperatorListeners();
+  void DoHousekeeping();
   Status CheckRoomForSnapshot() const;
-  void WaitUntilIdle() const;
   // Null: nothing is traced.
   Tracer* Tracing() const {
     const TelemetrySettings& telemetry = config_.telemetry;
@@ -249,7 +249,6 @@ class Node::Impl {
   std::unique_ptr<ThreadExecutor> background_;
   std::unique_ptr<ThreadExecutor> scripts_;
   std::unique_ptr<ThreadExecutor> calls_;  // of gRPC, and reads of other nodes
-  std::unique_ptr<SpaceReclaimer> reclaimer_;
   std::unique_ptr<ThreadExecutor> compactions_;
   std::unique_ptr<ThreadExecutor> balancing_;
   std::shared_ptr<Balancer> balancer_;
@@ -262,16 +261,16 @@ class Node::Impl {
   std::unique_ptr<AdminServer> admin_;
 };
 
-Status Node::Impl::Start() {
+Status RunningNode::Open() {
   SetThreadStackBytes(kThreadStackBytes);
   ShareOutFiles();
   if (!config_.telemetry.otlp_endpoint.empty()) {
     exporter_ = std::make_shared<OtlpExporter>(OtlpOptionsOf(config_), metrics_, clock_);
     SetLogListener([exporter = exporter_](const LogEvent& event) { exporter->Export(event); });
   }
-  if (Status opened = OpenStorage(); !opened) return opened;
-  if (Status opened = OpenIdentity(); !opened) return opened;
-  if (Status opened = OpenTransport(); !opened) return opened;
+  SESHAT_TRY(OpenStorage());
+  SESHAT_TRY(OpenIdentity());
+  SESHAT_TRY(OpenTransport());
   MakeService();
   StartBalancer();
   dispatch_.Connect({.groups = &groups_->registry(),
@@ -282,12 +281,10 @@ Status Node::Impl::Start() {
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
-  if (Status opened = OpenDoors(); !opened) return opened;
+  SESHAT_TRY(StartListeners());
   steward_->Start();
-  reclaimer_ =
-      std::make_unique<SpaceReclaimer>(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
-                                       std::chrono::seconds(config_.snapshots.interval_seconds));
-  reclaimer_->Start();
+  StartReclaimingSpace(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
+                       std::chrono::seconds(config_.snapshots.interval_seconds));
   Log(LogLevel::kInfo, "node", "started",
       {{"node_id", config_.node_id.value()},
        {"version", SESHAT_VERSION},
@@ -299,7 +296,7 @@ Status Node::Impl::Start() {
   return {};
 }
 
-void Node::Impl::ShareOutFiles() {
+void RunningNode::ShareOutFiles() {
   const std::size_t wanted = config_.limits.clients_max;
   const std::size_t allowed = RaiseFileLimit(wanted + kTableFiles + kOtherFiles);
   open_files_ = ShareOpenFiles(allowed, wanted);
@@ -311,8 +308,8 @@ void Node::Impl::ShareOutFiles() {
   config_.limits.clients_max = open_files_.clients_max;
 }
 
-Status Node::Impl::OpenStorage() {
-  if (Status checked = CheckDataDirectory(config_.data_dir); !checked) return checked;
+Status RunningNode::OpenStorage() {
+  SESHAT_TRY(CheckDataDirectory(config_.data_dir));
   if (const Status restricted = RestrictToOwner(config_.data_dir); !restricted) {
     Log(LogLevel::kWarn, "storage", restricted.error().message());
   }
@@ -321,10 +318,7 @@ Status Node::Impl::OpenStorage() {
   options.memory = PlanMemory(config_, MemoryLimit()).storage;
   options.open_tables_max = static_cast<int>(open_files_.tables_max);
   options.log_write_bytes_max = config_.limits.log_memory_bytes_max;
-  Result<std::unique_ptr<StorageEngine>> engine =
-      StorageEngine::Open(options, fatal_, metrics_, config_.node_id);
-  if (!engine) return std::unexpected(engine.error());
-  engine_ = *std::move(engine);
+  SESHAT_TRY_ASSIGN(engine_, StorageEngine::Open(options, fatal_, metrics_, config_.node_id));
   memory_ = std::make_unique<NodeMemory>(config_, *engine_, clock_, metrics_);
   LogOpenReport(engine_->open_report());
   const Result<std::unique_ptr<StateView>> system = engine_->state().View(kSystemGroup);
@@ -332,21 +326,16 @@ Status Node::Impl::OpenStorage() {
 }
 
 // After OpenStorage, which makes sure that no other process has the directory.
-Status Node::Impl::OpenIdentity() {
-  Result<std::optional<NodeIdentity>> on_disk = ReadIdentity(config_.data_dir);
-  if (!on_disk) return std::unexpected(on_disk.error());
-  Result<IdentityDecision> decision =
-      DecideIdentity(config_, *on_disk, !engine_->log().Groups().empty(), rng_);
-  if (!decision) return std::unexpected(decision.error());
-  identity_ = decision->identity;
-  if (!decision->is_new) return {};
-  return WriteIdentity(config_.data_dir, identity_);
+Status RunningNode::OpenIdentity() {
+  SESHAT_TRY_ASSIGN(const std::optional<NodeIdentity> on_disk, ReadIdentity(config_.data_dir));
+  SESHAT_TRY_ASSIGN(const IdentityDecision decision,
+                    DecideIdentity(config_, on_disk, !engine_->log().Groups().empty(), rng_));
+  identity_ = decision.identity;
+  return decision.is_new ? WriteIdentity(config_.data_dir, identity_) : Status();
 }
 
-Status Node::Impl::OpenTransport() {
-  std::vector<NodeId> founders;
-  for (const FoundingMember& member : config_.FoundingMembers()) founders.push_back(member.node);
-  admission_ = std::make_unique<PeerAdmission>(config_.node_id, std::move(founders), cluster_,
+Status RunningNode::OpenTransport() {
+  admission_ = std::make_unique<PeerAdmission>(config_.node_id, config_.FounderIds(), cluster_,
                                                [this](NodeId peer, std::string_view store_id) {
                                                  return engine_->RememberPeer(peer, store_id);
                                                });
@@ -361,7 +350,7 @@ Status Node::Impl::OpenTransport() {
   return {};
 }
 
-void Node::Impl::MakeService() {
+void RunningNode::MakeService() {
   groups_ = std::make_unique<GroupHost>(
       config_, GroupHostPorts{
                    .clock = &clock_,
@@ -417,12 +406,10 @@ void Node::Impl::MakeService() {
   service_ = std::make_unique<Service>(ServiceOptionsOf(config_, rng_), ports);
   joins_ = std::make_unique<JoinRequests>(
       config_.node_id, !config_.cluster_secret.empty(), cluster_,
-      [this](std::string command, UniqueFunction<void(Result<Reply>)> done) {
-        service_->ProposeSystemCommand(std::move(command), std::move(done));
-      });
+      std::bind_front(&ShardHost::ProposeSystemCommand, service_.get()));
 }
 
-void Node::Impl::StartBalancer() {
+void RunningNode::StartBalancer() {
   compactions_ = std::make_unique<ThreadExecutor>("compact", clock_);
   balancing_ = std::make_unique<ThreadExecutor>("balancer", clock_);
   BalancerPorts ports{.clock = &clock_,
@@ -446,37 +433,44 @@ void Node::Impl::StartBalancer() {
   balancer_ = Balancer::Start(config_.node_id, BalanceOptionsOf(config_), std::move(ports));
 }
 
+void RunningNode::DoHousekeeping() {
+  service_->RefreshMetrics();
+  engine_->AgeRowCaches();
+  engine_->RefreshMetrics();
+  CheckDiskSpace(*engine_, disk_, metrics_, config_.node_id);
+}
+
 // What is in memory goes to the disk for a snapshot, and a flush that fails stops the node.
-Status Node::Impl::CheckRoomForSnapshot() const {
-  const Result<DiskSpace> space = engine_->MeasureDisk();
-  if (!space) return std::unexpected(space.error());
+Status RunningNode::CheckRoomForSnapshot() const {
+  SESHAT_TRY_ASSIGN(const DiskSpace space, engine_->MeasureDisk());
   const std::uint64_t needed = 2 * PlanMemory(config_, MemoryLimit()).storage.write_buffer_bytes;
-  if (space->free_bytes >= needed) return {};
+  if (space.free_bytes >= needed) return {};
   return MakeError(ErrorCode::kResourceExhausted,
                    fmt::format("{} MiB of disk are free, a snapshot needs {} MiB "
                                "(twice storage.write_buffer_bytes)",
-                               space->free_bytes >> 20, needed >> 20));
+                               space.free_bytes >> 20, needed >> 20));
 }
 
-Status Node::Impl::OpenDoors() {
+Status RunningNode::StartListeners() {
   clients_ = std::make_unique<TcpServer>(TcpServerOptionsOf(config_), *service_, clock_, metrics_);
   if (Status started = clients_->Start(); !started) {
     return std::unexpected(std::move(started).error().WithContext("client_addr"));
   }
   config_.client_addr = WithBoundPort(config_.client_addr, clients_->bound_address());
-  steward_ = std::make_unique<ClusterSteward>(config_, identity_,
-                                              StewardPorts{.clock = &clock_,
-                                                           .rng = &rng_,
-                                                           .engine = engine_.get(),
-                                                           .transport = transport_.get(),
-                                                           .admission = admission_.get(),
-                                                           .groups = groups_.get(),
-                                                           .cluster = &cluster_,
-                                                           .service = service_.get(),
-                                                           .disk = &disk_,
-                                                           .fatal = &fatal_,
-                                                           .metrics = &metrics_},
-                                              on_failure_);
+  steward_ =
+      std::make_unique<ClusterSteward>(config_, identity_,
+                                       StewardPorts{.clock = &clock_,
+                                                    .rng = &rng_,
+                                                    .engine = engine_.get(),
+                                                    .transport = transport_.get(),
+                                                    .admission = admission_.get(),
+                                                    .groups = groups_.get(),
+                                                    .cluster = &cluster_,
+                                                    .service = service_.get(),
+                                                    .fatal = &fatal_,
+                                                    .metrics = &metrics_,
+                                                    .housekeeping = [this] { DoHousekeeping(); }},
+                                       on_failure_);
   health_ = std::make_unique<NodeHealth>(config_, identity_.store_id,
                                          NodeHealthPorts{.clock = &clock_,
                                                          .groups = &groups_->registry(),
@@ -489,21 +483,17 @@ Status Node::Impl::OpenDoors() {
   requests_ = std::make_unique<OperatorRequests>(
       config_.node_id,
       OperatorRequestPorts{
-          .clock = &clock_,
           .groups = &groups_->registry(),
           .keeper = &groups_->snapshot_keeper(),
           .cluster = &cluster_,
           .is_connected = [this](NodeId peer) { return transport_->Connected(peer); },
-          .propose =
-              [this](std::string command, UniqueFunction<void(Result<Reply>)> done) {
-                service_->ProposeSystemCommand(std::move(command), std::move(done));
-              },
+          .propose = std::bind_front(&ShardHost::ProposeSystemCommand, service_.get()),
           .balancer = balancer_.get(),
           .replicas = config_.shards.replicas});
-  return OpenOperatorDoors();
+  return StartOperatorListeners();
 }
 
-Status Node::Impl::OpenOperatorDoors() {
+Status RunningNode::StartOperatorListeners() {
   backups_ = std::make_unique<BackupRequests>(
       config_.node_id, BackupRequestPorts{.clock = &clock_,
                                           .state = &engine_->state(),
@@ -547,7 +537,7 @@ Status Node::Impl::OpenOperatorDoors() {
   return {};
 }
 
-void Node::Impl::Stop() {
+void RunningNode::Stop() {
   if (std::exchange(is_stopped_, true)) return;
   if (health_) health_->SetStopping();
   if (backups_) backups_->Stop();
@@ -563,7 +553,9 @@ void Node::Impl::Stop() {
   if (clients_) clients_->Stop(kDrainMax);
   if (service_) {
     service_->StopAccepting();
-    WaitUntilIdle();
+    // Commands that other nodes have forwarded may still be in flight.
+    Retry poll({.delay = std::chrono::milliseconds(5), .timeout = kIdleMax});
+    while (!service_->IsIdle() && poll.Wait()) continue;
   }
   if (groups_) groups_->Stop();
   if (transport_) transport_->Stop();
@@ -582,30 +574,13 @@ void Node::Impl::Stop() {
   FlushLog();
 }
 
-// Forwarded commands of other nodes may still be under way.
-void Node::Impl::WaitUntilIdle() const {
-  const MonotonicTime end = clock_.Now() + kIdleMax;
-  while (!service_->IsIdle() && clock_.Now() < end) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(5));
-  }
-}
-
-Node::Node(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-Node::~Node() = default;
+}  // namespace
 
 Result<std::unique_ptr<Node>> Node::Start(const NodeConfig& config,
                                           std::function<void(const Error&)> on_failure) {
-  auto impl = std::make_unique<Impl>(config, std::move(on_failure));
-  if (Status started = impl->Start(); !started) return std::unexpected(started.error());
-  return std::unique_ptr<Node>(new Node(std::move(impl)));
-}
-
-NodeAddresses Node::addresses() const {
-  return impl_->addresses();
-}
-
-void Node::Stop() {
-  impl_->Stop();
+  auto node = std::make_unique<RunningNode>(config, std::move(on_failure));
+  SESHAT_TRY(node->Open());
+  return node;
 }
 
 }  // namespace seshat

@@ -16,6 +16,7 @@
 #include "config/config_values.h"
 #include "config/secret_files.h"
 #include "config/unknown_variables.h"
+#include "seshat/base/try.h"
 
 namespace seshat {
 namespace {
@@ -62,9 +63,7 @@ Status CollectTable(const toml::table& table, const std::string& prefix, const s
   for (const auto& [name, node] : table) {
     const std::string key = prefix + std::string(name.str());
     if (const auto* inner = node.as_table()) {
-      if (Status collected = CollectTable(*inner, key + ".", file, values); !collected) {
-        return collected;
-      }
+      SESHAT_TRY(CollectTable(*inner, key + ".", file, values));
       continue;
     }
     const std::string where = fmt::format("{}:{}", file, node.source().begin.line);
@@ -110,9 +109,7 @@ std::string ConfigFileOf(const ConfigSources& sources) {
 Result<GivenValues> Collect(const ConfigSources& sources, std::vector<std::string>& warnings) {
   GivenValues values;
   if (const std::string file = ConfigFileOf(sources); !file.empty()) {
-    if (Status collected = CollectFile(file, values); !collected) {
-      return std::unexpected(collected.error());
-    }
+    SESHAT_TRY(CollectFile(file, values));
   }
   for (const auto& [name, value] : sources.variables) {
     if (name == "SESHAT_CONFIG") continue;
@@ -161,35 +158,26 @@ Status CheckLimits(const NodeLimits& limits, const SnapshotSettings& snapshots) 
         "limits.value_bytes_max = {}: allowed: at least {}, so that the longest key and value fit",
         limits.request_bytes_max, limits.key_bytes_max, limits.value_bytes_max, smallest_set));
   }
-  if (limits.proposal_bytes_max < limits.request_bytes_max) {
-    return InvalidValue(fmt::format(
-        "limits.proposal_bytes_max = {} contradicts limits.request_bytes_max = {}: allowed: at "
-        "least as much, so that the longest request can be proposed",
-        limits.proposal_bytes_max, limits.request_bytes_max));
-  }
-  if (limits.forward_bytes_max < limits.request_bytes_max) {
-    return InvalidValue(fmt::format(
-        "limits.forward_bytes_max = {} contradicts limits.request_bytes_max = {}: allowed: at "
-        "least as much, so that the longest request can be forwarded",
-        limits.forward_bytes_max, limits.request_bytes_max));
-  }
-  if (limits.log_memory_bytes_max < limits.proposal_bytes_max) {
-    return InvalidValue(fmt::format(
-        "limits.log_memory_bytes_max = {} contradicts limits.proposal_bytes_max = {}: allowed: at "
-        "least as much",
-        limits.log_memory_bytes_max, limits.proposal_bytes_max));
-  }
-  if (limits.log_bytes_max < snapshots.log_tail_bytes) {
-    return InvalidValue(fmt::format(
-        "limits.log_bytes_max = {} contradicts snapshots.log_tail_bytes = {}: allowed: at least as "
-        "much",
-        limits.log_bytes_max, snapshots.log_tail_bytes));
-  }
-  if (limits.client_output_hard_bytes_max < limits.client_output_soft_bytes_max) {
-    return InvalidValue(fmt::format(
-        "limits.client_output_hard_bytes_max = {} contradicts limits.client_output_soft_bytes_max "
-        "= {}: allowed: at least as much",
-        limits.client_output_hard_bytes_max, limits.client_output_soft_bytes_max));
+  using Setting = std::pair<std::string_view, std::uint64_t>;
+  const Setting request{"limits.request_bytes_max", limits.request_bytes_max};
+  const Setting proposal{"limits.proposal_bytes_max", limits.proposal_bytes_max};
+  const std::tuple<Setting, Setting, std::string_view> at_least[] = {
+      {proposal, request, ", so that the longest request can be proposed"},
+      {{"limits.forward_bytes_max", limits.forward_bytes_max},
+       request,
+       ", so that the longest request can be forwarded"},
+      {{"limits.log_memory_bytes_max", limits.log_memory_bytes_max}, proposal, ""},
+      {{"limits.log_bytes_max", limits.log_bytes_max},
+       {"snapshots.log_tail_bytes", snapshots.log_tail_bytes},
+       ""},
+      {{"limits.client_output_hard_bytes_max", limits.client_output_hard_bytes_max},
+       {"limits.client_output_soft_bytes_max", limits.client_output_soft_bytes_max},
+       ""}};
+  for (const auto& [larger, smaller, purpose] : at_least) {
+    if (larger.second >= smaller.second) continue;
+    return InvalidValue(fmt::format("{} = {} contradicts {} = {}: allowed: at least as much{}",
+                                    larger.first, larger.second, smaller.first, smaller.second,
+                                    purpose));
   }
   if (limits.client_output_hard_bytes_max < limits.value_bytes_max + kRequestOverheadBytes) {
     return InvalidValue(fmt::format(
@@ -226,8 +214,7 @@ Status CheckMembers(const NodeConfig& config) {
   if (config.bootstrap && config.initial_members.empty()) {
     return InvalidValue(
         "bootstrap = \"yes\" without initial_members (--initial-members): allowed: both, or "
-        "neither "
-        "for a cluster of one");
+        "neither for a cluster of one");
   }
   if (config.initial_members.empty()) return {};
   const auto self =
@@ -303,19 +290,18 @@ Status CheckTelemetry(const TelemetrySettings& telemetry) {
   if (telemetry.trace_one_in == 0 && telemetry.trace_slow_ms == 0) return {};
   return InvalidValue(
       "telemetry.trace_one_in and telemetry.trace_slow_ms need telemetry.otlp_endpoint, where "
-      "traces "
-      "go: allowed: http://HOST:PORT, https://HOST:PORT");
+      "traces go: allowed: http://HOST:PORT, https://HOST:PORT");
 }
 
 // What no single field shows. Errors: kInvalidArgument naming the fields that contradict each
 // other, their values and what is allowed.
 Status CheckNodeConfig(const NodeConfig& config) {
-  if (Status checked = CheckRaft(config); !checked) return checked;
-  if (Status checked = CheckLimits(config.limits, config.snapshots); !checked) return checked;
-  if (Status checked = CheckMemory(config); !checked) return checked;
-  if (Status checked = CheckMembers(config); !checked) return checked;
-  if (Status checked = CheckDoors(config); !checked) return checked;
-  if (Status checked = CheckTelemetry(config.telemetry); !checked) return checked;
+  SESHAT_TRY(CheckRaft(config));
+  SESHAT_TRY(CheckLimits(config.limits, config.snapshots));
+  SESHAT_TRY(CheckMemory(config));
+  SESHAT_TRY(CheckMembers(config));
+  SESHAT_TRY(CheckDoors(config));
+  SESHAT_TRY(CheckTelemetry(config.telemetry));
   return CheckAddresses(config);
 }
 
@@ -356,12 +342,11 @@ std::vector<std::string> SecurityWarnings(const NodeConfig& config) {
 Result<LoadedConfig> ReadFields(const ConfigSources& sources,
                                 std::initializer_list<std::string_view> wanted) {
   LoadedConfig loaded;
-  Result<GivenValues> values = Collect(sources, loaded.warnings);
-  if (!values) return std::unexpected(values.error());
+  SESHAT_TRY_ASSIGN(GivenValues values, Collect(sources, loaded.warnings));
   for (const FieldReader& reader : FieldReaders()) {
     if (wanted.size() > 0 && std::ranges::count(wanted, reader.field.key) == 0) continue;
-    const auto given = values->fields.find(reader.field.key);
-    if (given == values->fields.end()) continue;
+    const auto given = values.fields.find(reader.field.key);
+    if (given == values.fields.end()) continue;
     const auto& [text, origin] = given->second;
     if (Status set = reader.set(loaded.config, text); !set) {
       const std::size_t at = text.rfind('@');  // a URL may have a password before it
@@ -370,9 +355,9 @@ Result<LoadedConfig> ReadFields(const ConfigSources& sources,
                                       origin, set.error().message()));
     }
   }
-  loaded.config.redis_parameters = std::move(values->redis_parameters);
+  loaded.config.redis_parameters = std::move(values.redis_parameters);
   loaded.config.file = ConfigFileOf(sources);
-  if (Status read = ReadSecretFiles(loaded); !read) return std::unexpected(read.error());
+  SESHAT_TRY(ReadSecretFiles(loaded));
   return loaded;
 }
 
@@ -446,18 +431,18 @@ std::vector<FoundingMember> NodeConfig::FoundingMembers() const {
   return {{node_id, AdvertisedInternal()}};
 }
 
+std::vector<NodeId> NodeConfig::FounderIds() const {
+  std::vector<NodeId> ids;
+  for (const FoundingMember& member : FoundingMembers()) ids.push_back(member.node);
+  return ids;
+}
+
 Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources) {
-  Result<LoadedConfig> read = ReadFields(sources, {});
-  if (!read) return read;
-  LoadedConfig& loaded = *read;
-  if (Status checked = CheckUnknownVariables(sources, loaded.config); !checked) {
-    return std::unexpected(checked.error());
-  }
-  if (Status checked = CheckNodeConfig(loaded.config); !checked) {
-    return std::unexpected(checked.error());
-  }
+  SESHAT_TRY_ASSIGN(LoadedConfig loaded, ReadFields(sources, {}));
+  SESHAT_TRY(CheckUnknownVariables(sources, loaded.config));
+  SESHAT_TRY(CheckNodeConfig(loaded.config));
   std::ranges::move(SecurityWarnings(loaded.config), std::back_inserter(loaded.warnings));
-  return read;
+  return loaded;
 }
 
 Result<NodeConfig> LoadOperatorConfig(const ConfigSources& sources) {

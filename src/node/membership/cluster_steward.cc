@@ -6,8 +6,10 @@
 #include <chrono>
 
 #include "seshat/base/size_limits.h"
+#include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/node/data_directory.h"
+#include "seshat/ports/periodic_task.h"
 #include "seshat/service/memory_limit.h"
 #include "seshat/telemetry/log.h"
 
@@ -16,14 +18,8 @@ namespace {
 
 constexpr Duration kRoundInterval = std::chrono::milliseconds(50);
 constexpr Duration kProgressInterval = std::chrono::seconds(5);
-constexpr Duration kMeasureInterval = std::chrono::seconds(2);
+constexpr Duration kHousekeepingInterval = std::chrono::seconds(2);
 constexpr Duration kProposeRetry = std::chrono::milliseconds(500);
-
-std::vector<NodeId> NodesOf(const std::vector<FoundingMember>& members) {
-  std::vector<NodeId> nodes;
-  for (const FoundingMember& member : members) nodes.push_back(member.node);
-  return nodes;
-}
 
 std::uint64_t CommandBytesMax(const NodeLimits& limits) {
   if (limits.command_bytes_max != 0) return limits.command_bytes_max;
@@ -84,7 +80,20 @@ void ClusterSteward::Start() {
                           .open = std::bind_front(&GroupHost::OpenDataGroup, ports_.groups),
                           .on_closed = std::bind_front(&GroupHost::OnClosed, ports_.groups),
                           .log_of_shards = LogOfShard});
-  executor_.Post([this] { Round(); });
+  // Housekeeping comes first, so that no write reaches a disk that was full at the start.
+  Repeat(kHousekeepingInterval, ports_.housekeeping);
+  Repeat(kRoundInterval, [this] { Round(); });
+}
+
+void ClusterSteward::Repeat(Duration interval, std::function<void()> task) {
+  const auto step = [this, task = std::move(task)] {
+    if (is_stopping_ || has_failed_) return false;
+    task();
+    return true;
+  };
+  executor_.Post([this, interval, step] {
+    if (step()) RunPeriodically(executor_, *ports_.clock, interval, step);
+  });
 }
 
 void ClusterSteward::Stop() {
@@ -104,17 +113,8 @@ MonotonicTime ClusterSteward::LastRound() const {
 }
 
 void ClusterSteward::Round() {
-  if (is_stopping_ || has_failed_) return;
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
   dialer_.Update(*state, ports_.admission->Announced(*state), ports_.clock->Now());
-  // Before a group opens, so that no write is let through to a disk that was full at the start.
-  const MonotonicTime now = ports_.clock->Now();
-  if (now - measured_at_ >= kMeasureInterval) {
-    measured_at_ = now;
-    ports_.service->RefreshMetrics();
-    ports_.engine->AgeRowCaches();
-    MeasureDisk();
-  }
   if (Status advanced = Advance(); !advanced) {
     has_failed_ = true;
     SetObstacles({advanced.error().message()});
@@ -123,22 +123,20 @@ void ClusterSteward::Round() {
   }
   ReportRepeats();
   last_round_ns_ = ports_.clock->Now().since_boot.count();
-  executor_.PostAt(ports_.clock->Now() + kRoundInterval, [this] { Round(); });
 }
 
 Status ClusterSteward::Advance() {
   if (!has_system_group_) {
-    const Result<bool> may_open = MayOpenSystemGroup();
-    if (!may_open) return std::unexpected(may_open.error());
-    if (!*may_open) return {};
-    if (Status opened = OpenSystemGroup(); !opened) return opened;
+    SESHAT_TRY_ASSIGN(const bool may_open, MayOpenSystemGroup());
+    if (!may_open) return {};
+    SESHAT_TRY(OpenSystemGroup());
   }
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
   if (!state->IsBootstrapped()) return AwaitState();
-  if (Status adopted = AdoptClusterId(state->cluster_id); !adopted) return adopted;
-  if (Status stays = CheckNotRemoved(*state); !stays) return stays;
-  if (Status allowed = CheckLevel(*state); !allowed) return allowed;
-  if (Status kept = replicas_->Round(); !kept) return kept;
+  SESHAT_TRY(AdoptClusterId(state->cluster_id));
+  SESHAT_TRY(CheckNotRemoved(*state));
+  SESHAT_TRY(CheckLevel(*state));
+  SESHAT_TRY(replicas_->Round());
   RegisterIfNeeded(*state);
   RaiseLevelIfSupported(*state);
   CompareWithJoin();
@@ -158,7 +156,7 @@ Result<bool> ClusterSteward::MayOpenSystemGroup() {
 
 Status ClusterSteward::OpenSystemGroup() {
   Status opened = ports_.groups->OpenSystemGroup(
-      NodesOf(config_.FoundingMembers()), *ports_.cluster, [this](const StateVerdict& verdict) {
+      config_.FounderIds(), *ports_.cluster, [this](const StateVerdict& verdict) {
         executor_.Post([this, verdict] { OnStateVerdict(verdict); });
       });
   has_system_group_ = opened.has_value();
@@ -169,9 +167,8 @@ Status ClusterSteward::AwaitState() {
   if (joining_) {
     // Once more after a restart: this node has to know where the members are, to answer their
     // leader.
-    const Result<bool> joined = HasJoined();
-    if (!joined) return std::unexpected(joined.error());
-    if (*joined) Report({"waiting for the cluster's leader to send its state"});
+    SESHAT_TRY_ASSIGN(const bool has_joined, HasJoined());
+    if (has_joined) Report({"waiting for the cluster's leader to send its state"});
     return {};
   }
   if (WasAboutToJoin()) return {};
@@ -191,18 +188,15 @@ bool ClusterSteward::WasAboutToJoin() {
 
 Result<bool> ClusterSteward::HasJoined() {
   if (has_joined_) return true;
-  const Result<std::optional<JoinReply>> reply = joining_->Round(OwnEntry());
-  if (!reply) return std::unexpected(reply.error());
-  if (!*reply) {
+  SESHAT_TRY_ASSIGN(const std::optional<JoinReply> reply, joining_->Round(OwnEntry()));
+  if (!reply) {
     Report({fmt::format("waiting to be let into the cluster of {}: {}", config_.join->ToString(),
                         joining_->problem().empty() ? "no answer yet" : joining_->problem())});
     return false;
   }
-  if (Status adopted = AdoptClusterId((*reply)->cluster_id); !adopted) {
-    return std::unexpected(adopted.error());
-  }
+  SESHAT_TRY(AdoptClusterId(reply->cluster_id));
   std::vector<FoundingMember> members;
-  for (const ClusterMember& member : (*reply)->members) {
+  for (const ClusterMember& member : reply->members) {
     const Result<Endpoint> address = ParseEndpoint(member.internal_address);
     if (address) members.push_back({member.id, *address});
   }
@@ -218,7 +212,7 @@ void ClusterSteward::CompareWithJoin() {
   has_compared_ = !reply || *reply || !joining_->problem().empty();
   if (reply) return;
   Log(LogLevel::kWarn, "node",
-      "this node is part of a cluster, and stays in it: who is asked to let it join refuses it",
+      "the node given by --join rejected the request; this node stays in its present cluster",
       {{"why", reply.error().message()}});
 }
 
@@ -232,7 +226,7 @@ Result<bool> ClusterSteward::HasMetFounders() {
     }
     const std::string why = ports_.transport->LastError(member.node);
     const std::string cluster_id = ports_.admission->ClusterIdOf(member.node);
-    if (!cluster_id.empty() && IsWipedDiskRefusal(why)) {
+    if (!cluster_id.empty() && ClassifyPeerRefusal(why) == PeerRefusal::kWipedDisk) {
       return MakeError(ErrorCode::kFailedPrecondition,
                        fmt::format("data_dir = \"{}\" is empty, but node {} at {} already belongs "
                                    "to cluster {} and knows this node with other data: {}",
@@ -267,7 +261,7 @@ Status ClusterSteward::AdoptClusterId(const std::string& cluster_id) {
   }
   NodeIdentity adopted = identity_;
   adopted.cluster_id = cluster_id;
-  if (Status written = WriteIdentity(config_.data_dir, adopted); !written) return written;
+  SESHAT_TRY(WriteIdentity(config_.data_dir, adopted));
   identity_ = adopted;
   ports_.transport->SetIdentity(DescribeSelf(config_, identity_));
   ports_.admission->SetClusterId(cluster_id);
@@ -275,14 +269,14 @@ Status ClusterSteward::AdoptClusterId(const std::string& cluster_id) {
   return {};
 }
 
-// By what it has applied itself, or, as nobody sends it anything any more, by what it is told when
-// it knocks.
+// A removed node gets no more log entries, so it may learn of its removal only from a handshake.
 Status ClusterSteward::CheckNotRemoved(const ClusterState& state) const {
-  bool is_removed = state.WasRemoved(config_.node_id);
-  for (const ClusterMember& member : state.members) {
-    is_removed = is_removed || IsRemovalRefusal(ports_.transport->LastError(member.id));
+  const auto says_removed = [this](const ClusterMember& member) {
+    return ClassifyPeerRefusal(ports_.transport->LastError(member.id)) == PeerRefusal::kRemoved;
+  };
+  if (!state.WasRemoved(config_.node_id) && std::ranges::none_of(state.members, says_removed)) {
+    return {};
   }
-  if (!is_removed) return {};
   return MakeError(
       ErrorCode::kFailedPrecondition,
       fmt::format("node {} was removed from this cluster; data_dir = \"{}\" may be given up, and a "
@@ -385,47 +379,18 @@ void ClusterSteward::RaiseLevelIfSupported(const ClusterState& state) {
 }
 
 void ClusterSteward::Propose(std::string what, std::string command) {
-  if (is_proposing_ || ports_.clock->Now() < propose_not_before_) return;
-  is_proposing_ = true;
+  if (ports_.clock->Now() < propose_not_before_) return;
+  propose_not_before_ = kNever;
   ports_.service->ProposeSystemCommand(
-      std::move(command), [this, what = std::move(what)](Result<Reply> reply) mutable {
-        std::string refusal;
-        if (!reply) {
-          refusal = reply.error().message();
-        } else if (reply->IsError()) {
-          refusal = reply->text;
-        }
-        executor_.Post([this, what = std::move(what), refusal = std::move(refusal)] {
-          is_proposing_ = false;
-          if (refusal.empty()) return;
+      std::move(command), [this, what = std::move(what)](Result<Reply> reply) {
+        executor_.Post([this, what, reply = std::move(reply)] {
+          propose_not_before_ = ports_.clock->Now();
+          if (reply && !reply->IsError()) return;
           propose_not_before_ = ports_.clock->Now() + kProposeRetry;
-          Log(LogLevel::kWarn, "node", "cannot " + what + " yet", {{"why", refusal}});
+          Log(LogLevel::kWarn, "node", "cannot " + what + " yet",
+              {{"why", reply ? reply->text : reply.error().message()}});
         });
       });
-}
-
-void ClusterSteward::MeasureDisk() {
-  ports_.engine->RefreshMetrics();
-  const Result<DiskSpace> space = ports_.engine->MeasureDisk();
-  if (!space) {
-    Log(LogLevel::kWarn, "storage", "cannot measure the free space",
-        {{"why", space.error().message()}});
-    return;
-  }
-  ports_.metrics
-      ->GetGauge("storage_disk_free_min_bytes", "With less free space writes are refused.",
-                 {{"node_id", fmt::to_string(config_.node_id.value())}})
-      .Set(static_cast<double>(ports_.disk->Needed(*space)));
-  // Best effort: without the reserve a start on a full disk has to wait for room.
-  if (ports_.disk->CanSpare(ports_.engine->ReserveBytes(), *space)) {
-    [[maybe_unused]] const Status kept = ports_.engine->KeepReserve();
-  }
-  if (!ports_.disk->Update(*space)) return;
-  if (const std::optional<std::string> refusal = ports_.disk->Refusal()) {
-    Log(LogLevel::kError, "storage", "writes are refused: " + *refusal);
-  } else {
-    Log(LogLevel::kInfo, "storage", "writes are accepted again");
-  }
 }
 
 ClusterMember ClusterSteward::OwnEntry() const {

@@ -26,7 +26,6 @@
 #include "membership/joining.h"
 #include "membership/member_dialer.h"
 #include "membership/peer_admission.h"
-#include "runtime/disk_guard.h"
 #include "runtime/group_host.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/replica_steward.h"
@@ -52,9 +51,10 @@ struct StewardPorts {
   GroupHost* groups = nullptr;
   ClusterStateSource* cluster = nullptr;
   Service* service = nullptr;
-  DiskGuard* disk = nullptr;
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;
+  // Runs every 2 s on the steward's thread, so a disk that hangs fails the liveness check.
+  std::function<void()> housekeeping = {};
 };
 
 // Threads: it works on a thread of its own, which may block on the disk; the methods that say so
@@ -86,6 +86,8 @@ class ClusterSteward {
  private:
   // Where the others' streams go that have this internal address.
   std::string PeerAddressOf(const std::string& internal_address) const;
+  // Runs `task` now and then every `interval`, until the steward stops or fails.
+  void Repeat(Duration interval, std::function<void()> task);
   void Round();
   Status Advance();
   // Whether the system group may begin here. Errors: this node is refused for good.
@@ -110,7 +112,6 @@ class ClusterSteward {
   // Errors: the cluster has removed this node.
   Status CheckNotRemoved(const ClusterState& state) const;
   void Propose(std::string what, std::string command);
-  void MeasureDisk();
   // For operators to see; if this node's replica is the odd one, its end.
   void OnStateVerdict(const StateVerdict& verdict);
   void Quarantine(const StateVerdict& verdict);
@@ -133,10 +134,8 @@ class ClusterSteward {
   bool has_joined_ = false;
   bool has_compared_ = false;
   std::optional<ReplicaSteward> replicas_;  // from Start on
-  bool is_proposing_ = false;
-  MonotonicTime propose_not_before_;
+  MonotonicTime propose_not_before_;        // kNever while a proposal is in flight
   MonotonicTime progress_logged_at_;
-  MonotonicTime measured_at_;
 
   std::atomic<std::int64_t> last_round_ns_;
   std::atomic<bool> is_stopping_{false};

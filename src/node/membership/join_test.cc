@@ -81,7 +81,7 @@ TEST_F(JoinRequestsTest, WithoutASecretTheNodeMustBeKnown) {
 
 TEST_F(JoinRequestsTest, OnlyWhatMayChangeByItselfIsForNow) {
   EXPECT_TRUE(Ask(true, Reply::Error("ERR taken")).is_permanent);
-  EXPECT_FALSE(Ask(true, Reply::Error(std::string(kTryAgain) + "busy")).is_permanent);
+  EXPECT_FALSE(Ask(true, Reply::Error("TRYAGAIN busy")).is_permanent);
   EXPECT_FALSE(Ask(true, MakeError(ErrorCode::kUnavailable, "no leader")).is_permanent);
 }
 

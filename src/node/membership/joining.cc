@@ -24,8 +24,8 @@ JoinReply Refusal(std::string why, bool is_permanent) {
 Result<std::optional<JoinReply>> JoinAttempts::Round(const ClusterMember& own) {
   if (refusal_) return std::unexpected(*refusal_);
   const MonotonicTime now = clock_.Now();
-  if (reply_ || is_asking_ || now < not_before_) return reply_;
-  is_asking_ = true;
+  if (reply_ || now < not_before_) return reply_;
+  not_before_ = kNever;
   ask_(EncodeJoinRequest(own), now + kAnswerMax,
        [executor = &executor_, weak = std::weak_ptr(self_)](Result<std::string> answer) {
          executor->Post([weak, answer = std::move(answer)] {
@@ -36,7 +36,6 @@ Result<std::optional<JoinReply>> JoinAttempts::Round(const ClusterMember& own) {
 }
 
 void JoinAttempts::OnAnswer(const Result<std::string>& answer) {
-  is_asking_ = false;
   not_before_ = clock_.Now() + kPause;
   bool is_permanent = false;
   if (!answer) {
@@ -85,9 +84,9 @@ JoinReply JoinRequests::Outcome(const ClusterMember& node, const Result<Reply>& 
             .cluster_id = state->cluster_id,
             .members = state->members};
   }
-  std::string why = RefusalText(*reply);
+  auto [kind, why] = ParseSystemRefusal(*reply);
   // It asks again soon, and logs what it waits for itself.
-  if (reply->text.starts_with(kTryAgain)) return Refusal(std::move(why), false);
+  if (kind == SystemRefusal::kTryAgain) return Refusal(std::move(why), false);
   Log(LogLevel::kWarn, "node", "refused a node that wants to join",
       {{"peer", node.id.value()}, {"why", why}});
   if (!has_secret_ && state->FindMember(node.id) == nullptr && !state->WasRemoved(node.id)) {

@@ -45,12 +45,11 @@ class JoinAttempts {
   const Ask ask_;
   Executor& executor_;
   const Clock& clock_;
-  bool is_asking_ = false;
-  MonotonicTime not_before_;
+  MonotonicTime not_before_;        // kNever while a request is in flight
   std::optional<JoinReply> reply_;  // that lets this node in
   std::optional<Error> refusal_;    // for good
   std::string problem_;
-  // An answer outlives the attempts at most as a word that nobody hears.
+  // An answer that arrives after destruction is ignored.
   const std::shared_ptr<JoinAttempts*> self_ = std::make_shared<JoinAttempts*>(this);
 };
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "seshat/base/try.h"
+
 namespace seshat {
 namespace {
 
@@ -14,6 +16,7 @@ std::unexpected<Error> RefusePeer(std::string message) {
 // A node that was away may find many new members, and any of them may lead.
 constexpr std::size_t kNewcomersMax = 1024;
 
+// Part of the peer protocol: released versions recognize a refusal by these words.
 constexpr std::string_view kWipedDisk = "is known with another store id";
 constexpr std::string_view kRemoved = "was removed from this cluster";
 
@@ -27,12 +30,9 @@ Error WipedDisk(NodeId node) {
 
 }  // namespace
 
-bool IsWipedDiskRefusal(std::string_view text) {
-  return text.find(kWipedDisk) != std::string_view::npos;
-}
-
-bool IsRemovalRefusal(std::string_view text) {
-  return text.find(kRemoved) != std::string_view::npos;
+PeerRefusal ClassifyPeerRefusal(std::string_view text) {
+  if (text.contains(kWipedDisk)) return PeerRefusal::kWipedDisk;
+  return text.contains(kRemoved) ? PeerRefusal::kRemoved : PeerRefusal::kOther;
 }
 
 PeerIdentity DescribeSelf(const NodeConfig& config, const NodeIdentity& identity) {
@@ -57,8 +57,8 @@ Status PeerAdmission::Admit(const PeerHello& peer) {
     const MutexLock lock(mutex_);
     cluster_ids_[peer.node_id] = peer.identity.cluster_id;
   }
-  if (Status checked = CheckMember(peer, *state); !checked) return checked;
-  if (Status checked = CheckStoreId(peer); !checked) return checked;
+  SESHAT_TRY(CheckMember(peer, *state));
+  SESHAT_TRY(CheckStoreId(peer));
   const MutexLock lock(mutex_);
   levels_[peer.node_id] = peer.identity.feature_level_max;
   if (peer.identity.internal_address.empty()) return {};
@@ -103,7 +103,7 @@ Status PeerAdmission::CheckMember(const PeerHello& peer, const ClusterState& sta
   }
   const ClusterMember* const member = state.FindMember(peer.node_id);
   if (member == nullptr) {
-    if (Status may = CheckNewcomer(peer, state); !may) return may;
+    SESHAT_TRY(CheckNewcomer(peer, state));
   } else if (!member->store_id.empty() && member->store_id != peer.identity.store_id) {
     return std::unexpected(WipedDisk(peer.node_id));
   }
@@ -158,9 +158,7 @@ Status PeerAdmission::CheckStoreId(const PeerHello& peer) {
     if (known != recorded_store_ids_.end()) recorded = known->second;
   }
   if (recorded.empty()) {
-    Result<std::string> remembered = remember_(peer.node_id, peer.identity.store_id);
-    if (!remembered) return std::unexpected(remembered.error());
-    recorded = *std::move(remembered);
+    SESHAT_TRY_ASSIGN(recorded, remember_(peer.node_id, peer.identity.store_id));
     const MutexLock lock(mutex_);
     recorded_store_ids_[peer.node_id] = recorded;
   }

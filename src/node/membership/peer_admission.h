@@ -24,12 +24,14 @@
 
 namespace seshat {
 
-// Whether `text` is, or contains, the refusal of a node whose store id has changed. It crosses the
-// wire as text; a node that does not recognise it only waits where it could have stopped.
-bool IsWipedDiskRefusal(std::string_view text);
+enum class PeerRefusal {
+  kOther,      // may pass; the refused node keeps dialing
+  kWipedDisk,  // the peer knows the node's id with another store id
+  kRemoved,    // the node was removed from the cluster
+};
 
-// The same of a node that was removed: it has nothing to wait for.
-bool IsRemovalRefusal(std::string_view text);
+// A handshake carries its refusal as text. `text` is or contains such a refusal.
+PeerRefusal ClassifyPeerRefusal(std::string_view text);
 
 // What this node says of itself to its peers.
 PeerIdentity DescribeSelf(const NodeConfig& config, const NodeIdentity& identity);

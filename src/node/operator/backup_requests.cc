@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <thread>
 
 #include "seshat/base/try.h"
 #include "seshat/keyspace/applied_state.h"
@@ -18,8 +17,8 @@
 namespace seshat {
 namespace {
 
-constexpr int kBackupAttemptsMax = 5;
-constexpr Duration kBackupRetryDelay = std::chrono::milliseconds(500);  // clients go on meanwhile
+// Clients are served between two attempts.
+constexpr RetryPolicy kBackupRetries{.delay = std::chrono::milliseconds(500), .attempts_max = 5};
 constexpr Duration kHoldWaitMax = std::chrono::seconds(30);
 // All clients wait meanwhile, so a replica that lags is given up soon.
 constexpr Duration kPinWaitMax = std::chrono::seconds(1);
@@ -95,14 +94,13 @@ Status BackupRequests::Begin(v1::BeginBackupResponse& response) {
   }
   std::set<NodeId> failed;
   Status pinned;
-  for (int attempt = 0; attempt < kBackupAttemptsMax; ++attempt) {
-    if (attempt > 0) std::this_thread::sleep_for(kBackupRetryDelay);
+  Retry retry(kBackupRetries);
+  do {
     pinned = PinAtOneMoment(failed, response);
     Log(LogLevel::kInfo, "node", "asked to hold all shards for a backup",
         {{"held_ms", response.held_ms()},
          {"problem", pinned ? std::string() : pinned.error().message()}});
-    if (pinned || is_stopping_) break;
-  }
+  } while (!pinned && !is_stopping_ && retry.Wait());
   is_beginning_ = false;
   if (pinned || !WhyTurnedAway(pinned.error().message())) return pinned;
   return MakeError(ErrorCode::kUnavailable,
@@ -195,25 +193,22 @@ Status BackupRequests::PinEverywhere(const v1::BeginBackupResponse& backup,
 }
 
 Result<std::unique_ptr<StateView>> BackupRequests::AwaitView(GroupId group, LogIndex index,
-                                                             MonotonicTime end) const {
-  while (true) {
+                                                             Retry& poll) const {
+  do {
     SESHAT_TRY_ASSIGN(std::unique_ptr<StateView> view, ports_.state->View(group));
     SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
     if (applied.index >= index) return view;
-    if (ports_.clock->Now() >= end) {
-      return MakeError(ErrorCode::kDeadlineExceeded, fmt::format("node {} lags behind in shard {}",
-                                                                 self_.value(), group.value()));
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
+  } while (poll.Wait());
+  return MakeError(ErrorCode::kDeadlineExceeded,
+                   fmt::format("node {} lags behind in shard {}", self_.value(), group.value()));
 }
 
 Status BackupRequests::Pin(const v1::PinGroupsRequest& request) {
-  const MonotonicTime end = ports_.clock->Now() + kPinWaitMax;
+  Retry poll({.delay = std::chrono::milliseconds(1), .timeout = kPinWaitMax});
   Views views;  // the former ones go with it, outside of the lock
   for (const v1::PinnedGroup& wanted : request.groups()) {
     const GroupId group(wanted.group_id());
-    SESHAT_TRY_ASSIGN(views[group], AwaitView(group, LogIndex(wanted.index()), end));
+    SESHAT_TRY_ASSIGN(views[group], AwaitView(group, LogIndex(wanted.index()), poll));
   }
   const MutexLock lock(mutex_);
   if (views.empty() && backup_ != request.backup()) return {};

@@ -16,6 +16,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/cluster_state.h"
+#include "seshat/node/retry.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/rpc/backup_source.h"
@@ -59,8 +60,7 @@ class BackupRequests final : public BackupSource {
   Status ChooseReplicas(const std::vector<HeldShard>& shards, const std::set<NodeId>& failed,
                         v1::BeginBackupResponse& response) const;
   Status PinEverywhere(const v1::BeginBackupResponse& backup, std::set<NodeId>& failed);
-  Result<std::unique_ptr<StateView>> AwaitView(GroupId group, LogIndex index,
-                                               MonotonicTime end) const;
+  Result<std::unique_ptr<StateView>> AwaitView(GroupId group, LogIndex index, Retry& poll) const;
   template <typename Value>
   Result<Value> Await(std::future<Result<Value>> answer) const;
 

@@ -74,7 +74,7 @@ TEST_F(MemberRequestsTest, EachKindOfRefusalIsToldApart) {
   EXPECT_EQ(refused.outcome, ControlOutcome::kRefused);
   EXPECT_EQ(refused.problem, "taken");
 
-  decision = Reply::Error(std::string(kTryAgain) + "busy");
+  decision = Reply::Error("TRYAGAIN busy");
   EXPECT_EQ(Requests().AddMember(NodeId(4), "").outcome, ControlOutcome::kTryAgain);
   EXPECT_EQ(Requests().AddMember(NodeId(4), "").problem, "busy");
   decision = MakeError(ErrorCode::kUnavailable, "no leader");

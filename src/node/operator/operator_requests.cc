@@ -6,7 +6,6 @@
 #include <chrono>
 #include <memory>
 #include <optional>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -14,6 +13,7 @@
 #include "seshat/admin/group_names.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/node/node_config.h"
+#include "seshat/node/retry.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -45,18 +45,13 @@ std::optional<Status> RunTransfer(GroupDriver& driver, NodeId to) {
 constexpr std::chrono::milliseconds kLookInterval{100};
 
 SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeperStatus& status) {
-  SnapshotAnswer answer;
-  answer.node = self;
-  if (!taken) {
-    answer.problem = taken.error().message();
-    return answer;
-  }
-  answer.outcome = ControlOutcome::kDone;
-  answer.name = status.last_name;
-  answer.size_bytes = status.last_size_bytes;
-  answer.took_ms = static_cast<std::uint64_t>(
-      std::chrono::duration_cast<std::chrono::milliseconds>(*status.last_took).count());
-  return answer;
+  if (!taken) return {.node = self, .problem = taken.error().message()};
+  const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(*status.last_took);
+  return {.outcome = ControlOutcome::kDone,
+          .node = self,
+          .name = status.last_name,
+          .size_bytes = status.last_size_bytes,
+          .took_ms = static_cast<std::uint64_t>(took.count())};
 }
 
 }  // namespace
@@ -87,7 +82,7 @@ TransferAnswer OperatorRequests::Transfer(GroupId group, NodeId to) {
 }
 
 TransferAnswer OperatorRequests::HandOver(GroupDriver& driver, GroupId group, NodeId to) {
-  const MonotonicTime end = ports_.clock->Now() + kTransferMax;
+  Retry poll({.delay = kPollInterval, .timeout = kTransferMax});
   const std::optional<Status> result = RunTransfer(driver, to);
   if (!result.has_value()) {
     return AnswerTransfer(ControlOutcome::kFailed, LeaderOf(driver),
@@ -101,8 +96,9 @@ TransferAnswer OperatorRequests::HandOver(GroupDriver& driver, GroupId group, No
     return AnswerTransfer(is_refusal ? ControlOutcome::kRefused : ControlOutcome::kFailed, self_,
                           error.message());
   }
-  const NodeId leader = AwaitSuccessor(driver, end);
-  if (leader == kNoNode) {
+  NodeId leader = LeaderOf(driver);
+  for (; leader == kNoNode || leader == self_; leader = LeaderOf(driver)) {
+    if (poll.Wait()) continue;
     return AnswerTransfer(
         ControlOutcome::kFailed, kNoNode,
         fmt::format("node {} leads no more, and who does is not known yet", self_.value()));
@@ -113,15 +109,6 @@ TransferAnswer OperatorRequests::HandOver(GroupDriver& driver, GroupId group, No
         fmt::format("node {} leads now, not node {}", leader.value(), to.value()));
   }
   return AnswerTransfer(ControlOutcome::kDone, leader, "");
-}
-
-NodeId OperatorRequests::AwaitSuccessor(const GroupDriver& driver, MonotonicTime end) const {
-  while (true) {
-    const NodeId leader = LeaderOf(driver);
-    if (leader != kNoNode && leader != self_) return leader;
-    if (ports_.clock->Now() >= end) return kNoNode;
-    std::this_thread::sleep_for(kPollInterval);
-  }
 }
 
 TransferAnswer OperatorRequests::PointToLeader(GroupId group, NodeId leader) const {
@@ -143,11 +130,7 @@ TransferAnswer OperatorRequests::PointToLeader(GroupId group, NodeId leader) con
 
 TransferAnswer OperatorRequests::AnswerTransfer(ControlOutcome outcome, NodeId leader,
                                                 std::string problem) const {
-  return {.outcome = outcome,
-          .node = self_,
-          .leader = leader,
-          .leader_address = "",
-          .problem = std::move(problem)};
+  return {.outcome = outcome, .node = self_, .leader = leader, .problem = std::move(problem)};
 }
 
 template <typename Word>
@@ -167,30 +150,25 @@ SnapshotAnswer OperatorRequests::TakeSnapshot() {
       ports_.keeper->TakeNow([word, self = self_, keeper = ports_.keeper](const Status& status) {
         word->set_value(AnswerFrom(self, status, keeper->status()));
       });
-  if (!is_begun) return NoSnapshot(ControlOutcome::kRefused, "a snapshot is being taken already");
+  if (!is_begun) {
+    return {.outcome = ControlOutcome::kRefused,
+            .node = self_,
+            .problem = "a snapshot is being taken already"};
+  }
   if (Await(taken, ports_.snapshot_wait_max)) return taken.get();
-  if (is_stopping_) return NoSnapshot(ControlOutcome::kFailed, "the node is stopping");
+  if (is_stopping_) return {.node = self_, .problem = "the node is stopping"};
   const auto waited = std::chrono::duration_cast<std::chrono::seconds>(ports_.snapshot_wait_max);
-  return NoSnapshot(ControlOutcome::kFailed,
-                    fmt::format("not there after {} s; it goes on, and the node's log will tell",
-                                waited.count()));
-}
-
-SnapshotAnswer OperatorRequests::NoSnapshot(ControlOutcome outcome, std::string problem) const {
-  SnapshotAnswer answer;
-  answer.outcome = outcome;
-  answer.node = self_;
-  answer.problem = std::move(problem);
-  return answer;
+  return {.node = self_,
+          .problem = fmt::format("not there after {} s; it goes on, and the node's log will tell",
+                                 waited.count())};
 }
 
 MemberAnswer OperatorRequests::AddMember(NodeId node, const std::string& internal_address) {
   if (!internal_address.empty()) {
     const Result<Endpoint> address = ParseEndpoint(internal_address);
     if (!address || address->port == 0) {
-      return MemberAnswer{
-          ControlOutcome::kRefused,
-          fmt::format("internal address \"{}\": allowed: HOST:PORT", internal_address)};
+      return {ControlOutcome::kRefused,
+              fmt::format("internal address \"{}\": allowed: HOST:PORT", internal_address)};
     }
   }
   ClusterMember member;
@@ -250,18 +228,18 @@ std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& st
 }
 
 MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
-  if (!CatchUp()) return MemberAnswer{ControlOutcome::kFailed, "the system group does not answer"};
+  if (!CatchUp()) return {ControlOutcome::kFailed, "the system group does not answer"};
   const Result<ShardChange> change = ResolveShardRequest(
       request, *ports_.cluster->Get(), ports_.replicas,
       [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
-  if (!change) return MemberAnswer{ControlOutcome::kRefused, change.error().message()};
+  if (!change) return {ControlOutcome::kRefused, change.error().message()};
   MemberAnswer answer = Decide(EncodeShardChange(*change));
   Log(LogLevel::kInfo, "node", "asked to change a shard", {{"problem", answer.problem}},
       {.group = request.shard});
   // A caller who finds no move in this node's status takes it for finished.
   if (answer.outcome != ControlOutcome::kDone || CatchUp()) return answer;
-  return MemberAnswer{ControlOutcome::kUnknown,
-                      "the move was decided, but this node cannot tell how far it has come"};
+  return {ControlOutcome::kUnknown,
+          "the move was decided, but this node cannot tell how far it has come"};
 }
 
 bool OperatorRequests::CatchUp() const {
@@ -276,9 +254,8 @@ bool OperatorRequests::CatchUp() const {
 
 MemberAnswer OperatorRequests::Decide(std::string command) {
   if (is_deciding_.exchange(true)) {
-    return MemberAnswer{
-        ControlOutcome::kTryAgain,
-        fmt::format("node {} waits for another change to be decided", self_.value())};
+    return {ControlOutcome::kTryAgain,
+            fmt::format("node {} waits for another change to be decided", self_.value())};
   }
   MemberAnswer answer = AwaitDecision(std::move(command));
   is_deciding_ = false;
@@ -291,22 +268,20 @@ MemberAnswer OperatorRequests::AwaitDecision(std::string command) const {
   ports_.propose(std::move(command),
                  [word](Result<Reply> reply) { word->set_value(std::move(reply)); });
   if (!Await(decision, ports_.member_wait_max)) {
-    return MemberAnswer{ControlOutcome::kUnknown,
-                        "the cluster has not decided in time: it may do so later"};
+    return {ControlOutcome::kUnknown, "the cluster has not decided in time: it may do so later"};
   }
   const Result<Reply> reply = decision.get();
   if (!reply) {
     const bool is_unknown = reply.error().code() == ErrorCode::kOutcomeUnknown;
-    return MemberAnswer{is_unknown ? ControlOutcome::kUnknown : ControlOutcome::kFailed,
-                        reply.error().message()};
+    return {is_unknown ? ControlOutcome::kUnknown : ControlOutcome::kFailed,
+            reply.error().message()};
   }
   if (!reply->IsError()) {
-    return MemberAnswer{ControlOutcome::kDone, "",
-                        GroupId(static_cast<GroupId::Value>(reply->integer))};
+    return {ControlOutcome::kDone, "", GroupId(static_cast<GroupId::Value>(reply->integer))};
   }
-  const bool is_for_now = reply->text.starts_with(kTryAgain);
-  return MemberAnswer{is_for_now ? ControlOutcome::kTryAgain : ControlOutcome::kRefused,
-                      RefusalText(*reply)};
+  const auto [kind, reason] = ParseSystemRefusal(*reply);
+  return {kind == SystemRefusal::kTryAgain ? ControlOutcome::kTryAgain : ControlOutcome::kRefused,
+          reason};
 }
 
 }  // namespace seshat

@@ -14,11 +14,9 @@
 #include "seshat/admin/node_control.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/ids.h"
-#include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/cluster/cluster_state.h"
-#include "seshat/ports/clock.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_keeper.h"
@@ -28,7 +26,6 @@ namespace seshat {
 
 // Lifetime: all of it outlives the requests.
 struct OperatorRequestPorts {
-  const Clock* clock = nullptr;
   const GroupRegistry* groups = nullptr;
   SnapshotKeeper* keeper = nullptr;
   const ClusterStateSource* cluster = nullptr;
@@ -70,11 +67,7 @@ class OperatorRequests final : public NodeControl {
 
   TransferAnswer HandOver(GroupDriver& driver, GroupId group, NodeId to);
   TransferAnswer PointToLeader(GroupId group, NodeId leader) const;
-  // The group's leader once it is another node than this, kNoNode if that takes too long.
-  NodeId AwaitSuccessor(const GroupDriver& driver, MonotonicTime end) const;
   TransferAnswer AnswerTransfer(ControlOutcome outcome, NodeId leader, std::string problem) const;
-
-  SnapshotAnswer NoSnapshot(ControlOutcome outcome, std::string problem) const;
 
   // Why `node` may not leave; empty: it may.
   std::string RemovalRefusal(NodeId node, const ClusterState& state) const;

@@ -28,8 +28,7 @@ class SnapshotRequestsTest : public ::testing::Test {
     gate_.set_value();
   }
   OperatorRequests MakeRequests(Duration wait_max = std::chrono::seconds(30)) {
-    return OperatorRequests(NodeId(3),
-                            {.clock = &clock_, .keeper = &keeper_, .snapshot_wait_max = wait_max});
+    return OperatorRequests(NodeId(3), {.keeper = &keeper_, .snapshot_wait_max = wait_max});
   }
 
   SystemClock clock_;

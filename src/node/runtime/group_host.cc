@@ -4,10 +4,10 @@
 
 #include <algorithm>
 #include <chrono>
-#include <thread>
+#include <future>
 
 #include "runtime/node_memory.h"
-#include "seshat/base/mutex.h"
+#include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/service/memory_limit.h"
@@ -183,13 +183,11 @@ GroupHost::~GroupHost() {
 Status GroupHost::OpenSystemGroup(const std::vector<NodeId>& voters, ClusterStateSource& source,
                                   StateReports::Listener on_odd) {
   cluster_ = &source;
-  if (Status created = CreateIfMissing(kSystemGroup, voters); !created) return created;
-  Result<std::unique_ptr<SystemStateMachine>> machine =
-      SystemStateMachine::Open(*ports_.state, source, std::move(on_odd));
-  if (!machine) return std::unexpected(machine.error());
-  Result<std::shared_ptr<GroupDriver>> driver = OpenDriver(kSystemGroup, *std::move(machine));
-  if (!driver) return std::unexpected(driver.error());
-  Start(kSystemGroup, *driver);
+  SESHAT_TRY(CreateIfMissing(kSystemGroup, voters));
+  SESHAT_TRY_ASSIGN(auto machine,
+                    SystemStateMachine::Open(*ports_.state, source, std::move(on_odd)));
+  SESHAT_TRY_ASSIGN(const auto driver, OpenDriver(kSystemGroup, std::move(machine)));
+  Start(kSystemGroup, driver);
   return {};
 }
 
@@ -205,14 +203,10 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},
        {"shard", std::to_string(group.value())}});
-  Result<std::unique_ptr<DataStateMachine>> machine =
-      DataStateMachine::Open(*ports_.state, options);
-  if (!machine) return std::unexpected(machine.error());
+  SESHAT_TRY_ASSIGN(auto machine, DataStateMachine::Open(*ports_.state, options));
   HostedDataGroup hosted;
-  hosted.info = (*machine)->info();
-  Result<std::shared_ptr<GroupDriver>> driver = OpenDriver(group, *std::move(machine));
-  if (!driver) return std::unexpected(driver.error());
-  hosted.driver = *std::move(driver);
+  hosted.info = machine->info();
+  SESHAT_TRY_ASSIGN(hosted.driver, OpenDriver(group, std::move(machine)));
   Start(group, hosted.driver);
   return hosted;
 }
@@ -232,36 +226,24 @@ void GroupHost::Start(GroupId group, const std::shared_ptr<GroupDriver>& driver)
 }
 
 void GroupHost::HandOverLeadership() {
-  struct Waiting {
-    Mutex mutex;
-    CondVar changed;
-    std::size_t groups SESHAT_GUARDED_BY(mutex) = 0;
-  };
-  const auto waiting = std::make_shared<Waiting>();
+  std::vector<std::future<void>> transfers;
   for (const auto& [id, driver] : registry_.All()) {
     if (!driver->view().is_leader.load(std::memory_order_acquire)) continue;
-    {
-      MutexLock lock(waiting->mutex);
-      ++waiting->groups;
-    }
-    const auto done = [waiting, group = id](const Status& status) {
+    const auto ended = std::make_shared<std::promise<void>>();
+    transfers.push_back(ended->get_future());
+    const auto done = [ended, group = id](const Status& status) {
       if (status) {
         Log(LogLevel::kInfo, "node", "handed leadership over", {}, {.group = group});
       } else {
         Log(LogLevel::kInfo, "node", "could not hand leadership over",
             {{"reason", status.error().message()}}, {.group = group});
       }
-      MutexLock lock(waiting->mutex);
-      --waiting->groups;
-      waiting->changed.NotifyAll();
+      ended->set_value();
     };
     driver->TransferLeadership(kNoNode, done, TransferReason::kStopping);
   }
-  const MonotonicTime end = ports_.clock->Now() + kHandOverMax;
-  MutexLock lock(waiting->mutex);
-  while (waiting->groups > 0 && ports_.clock->Now() < end) {
-    waiting->changed.WaitFor(waiting->mutex, std::chrono::milliseconds(100));
-  }
+  const auto deadline = std::chrono::steady_clock::now() + kHandOverMax;
+  for (const std::future<void>& transfer : transfers) transfer.wait_until(deadline);
 }
 
 void GroupHost::Stop() {

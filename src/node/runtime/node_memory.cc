@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "seshat/ports/periodic_task.h"
 #include "seshat/service/memory_limit.h"
 #include "seshat/telemetry/log.h"
 
@@ -42,13 +43,10 @@ void SetThreadStackBytes(std::size_t bytes) {
 
 NodeMemory::NodeMemory(const NodeConfig& config, StorageEngine& engine, Clock& clock,
                        Metrics& metrics)
-    : config_(config),
-      engine_(engine),
-      clock_(clock),
-      metrics_(metrics),
-      executor_("memory", clock) {
+    : config_(config), engine_(engine), metrics_(metrics), executor_("memory", clock) {
   FollowLimit();
   executor_.Post([this] { Tick(); });
+  RunPeriodically(executor_, clock, MemoryAccount::kTickInterval, [this] { return Tick(); });
 }
 
 void NodeMemory::SetMaxMemory(std::uint64_t bytes) {
@@ -68,13 +66,13 @@ void NodeMemory::FollowLimit() {
   engine_.SetMemory(plan.storage);
 }
 
-void NodeMemory::Tick() {
+bool NodeMemory::Tick() {
   constexpr std::uint64_t kTicksPerLimitCheck = 100;  // a running container can be resized
   constexpr std::uint64_t kTicksPerExport = 10;
   if (ticks_ % kTicksPerExport == 0) ExportMetrics();
   if (++ticks_ % kTicksPerLimitCheck == 0) FollowLimit();
   account_->Tick(MeasureAndTrimMemory(limit_));
-  executor_.PostAt(clock_.Now() + MemoryAccount::kTickInterval, [this] { Tick(); });
+  return true;
 }
 
 void NodeMemory::ExportMetrics() {

@@ -48,12 +48,11 @@ class NodeMemory {
 
  private:
   void FollowLimit();
-  void Tick();
+  bool Tick();  // always true, for RunPeriodically
   void ExportMetrics();
 
   const NodeConfig& config_;
   StorageEngine& engine_;
-  const Clock& clock_;
   Metrics& metrics_;
   const std::shared_ptr<MemoryAccount> account_ = std::make_shared<MemoryAccount>();
   std::atomic<std::size_t> apply_cache_bytes_{0};

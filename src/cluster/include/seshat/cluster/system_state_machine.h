@@ -17,11 +17,16 @@
 
 namespace seshat {
 
-// How an error reply begins that another time may not be given: nothing was done.
-inline constexpr std::string_view kTryAgain = "TRYAGAIN ";
+// Why the system group refused a command; nothing was done. It travels as an error reply.
+struct SystemRefusal {
+  enum Kind { kRejected, kTryAgain };
+  Kind kind = kRejected;
+  std::string reason;
+};
 
-// What a refusal of this group says, without the word that it begins with. Pre: reply.IsError().
-std::string RefusalText(const Reply& reply);
+Reply RefusalReply(SystemRefusal::Kind kind, std::string_view reason);
+// The inverse. Pre: reply.IsError().
+SystemRefusal ParseSystemRefusal(const Reply& reply);
 
 // Commands of the system group, as proposals carry them.
 // The group's first: fixes cluster id, members, shards and settings. Later ones change nothing and
@@ -33,8 +38,8 @@ std::string EncodeRegisterNode(const ClusterMember& member);
 
 // The cluster is to have this member, which gets a replica of the system group and of shard 1:
 // asked by the node itself, or by an operator who does not know its store id yet. Refused for an id
-// that was removed or is another node's, for an address that is another member's, and, by a reply
-// that begins with kTryAgain, while another change is under way or the cluster is not founded yet.
+// that was removed or is another node's, for an address that is another member's, and, with
+// kTryAgain, while another change is under way or the cluster is not founded yet.
 // One that `replaces` another has not joined yet: the other leaves as soon as this one is placed.
 std::string EncodeAddNode(const ClusterMember& member);
 // The cluster is to do without this member; one that is still joining is called back. Refused for

@@ -30,20 +30,13 @@ class Node {
   static Result<std::unique_ptr<Node>> Start(const NodeConfig& config,
                                              std::function<void(const Error&)> on_failure);
   // Stops.
-  ~Node();
-  Node(const Node&) = delete;
-  Node& operator=(const Node&) = delete;
+  virtual ~Node() = default;
 
-  NodeAddresses addresses() const;
+  virtual NodeAddresses addresses() const = 0;
 
   // Takes no more requests, answers those in flight within a few seconds, writes out what is
   // queued for the disk, and ends every thread. May be called twice.
-  void Stop();
-
- private:
-  class Impl;
-  std::unique_ptr<Impl> impl_;
-  explicit Node(std::unique_ptr<Impl> impl);
+  virtual void Stop() = 0;
 };
 
 }  // namespace seshat

@@ -171,6 +171,7 @@ struct NodeConfig {
   Endpoint AdvertisedAdmin() const;
   // initial_members, or this node alone; nobody for a node that joins.
   std::vector<FoundingMember> FoundingMembers() const;
+  std::vector<NodeId> FounderIds() const;
 };
 
 // How one field may be given.
