@@ -1,10 +1,9 @@
 # The one binary. CLI11 is header-only and found by its header alone.
 add_executable(seshat
-  answer_output.cc backup_command.cc child_processes.cc cluster_command.cc
-  inspect_command.cc inspection_output.cc leader_command.cc main.cc member_progress.cc
-  node_command.cc port_owner.cc recover_command.cc restore_command.cc serve_command.cc
-  snapshot_command.cc snapshot_create_command.cc snapshot_fetch_command.cc status_command.cc
-  shard_command.cc admin_address.cc migrate_command.cc usage.cc)
+  backup_command.cc cluster_command.cc commands.cc inspect_command.cc leader_command.cc main.cc
+  member_progress.cc migrate_command.cc node_command.cc operator_commands.cc recover_command.cc
+  serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
+  inspection_output.cc port_owner.cc status_output.cc)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
 add_custom_target(seshat_build_commit
@@ -27,8 +26,8 @@ if(NOT SESHAT_SANITIZE)
 endif()
 
 if(SESHAT_TESTS)
-  seshat_test(seshat_command_test SOURCES admin_address.cc answer_output.cc port_owner.cc port_owner_test.cc
-                                          status_command.cc status_command_test.cc
+  seshat_test(seshat_command_test
+              SOURCES port_owner.cc port_owner_test.cc status_output.cc status_output_test.cc
               LIBRARIES seshat::rpc seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json)
 endif()
 

@@ -1,17 +1,17 @@
-#include "backup_command.h"
-
+// `seshat backup`: exits with 0 when the backup is complete and synced.
 #include <fmt/format.h>
 
-#include <cstdio>
+#include <memory>
 #include <nlohmann/json.hpp>
 
-#include "answer_output.h"
-#include "member_progress.h"
+#include "operator_commands.h"
 #include "seshat/offline/cluster_backup.h"
+#include "status_output.h"
 
 namespace seshat {
+namespace {
 
-int RunBackup(const OperatorClient& node, const std::filesystem::path& to, bool as_json) {
+CommandResult RunBackup(const OperatorClient& node, const std::filesystem::path& to, bool as_json) {
   const Result<ClusterBackup> backup = [&] {
     ProgressLine line;
     return BackUpCluster(node, to, [&](std::size_t copied, std::size_t groups) {
@@ -19,12 +19,11 @@ int RunBackup(const OperatorClient& node, const std::filesystem::path& to, bool 
     });
   }();
   if (!backup) {
-    fmt::print(stderr, "seshat backup: {}\n", backup.error().message());
     const ErrorCode code = backup.error().code();
     const bool is_unanswered = code == ErrorCode::kUnavailable ||
                                code == ErrorCode::kDeadlineExceeded ||
                                code == ErrorCode::kPermissionDenied;
-    return is_unanswered ? 2 : 1;
+    return Fail(is_unanswered ? kExitUsage : kExitFailure, backup.error().message());
   }
   if (as_json) {
     const nlohmann::ordered_json json{{"folder", backup->folder.string()},
@@ -38,6 +37,17 @@ int RunBackup(const OperatorClient& node, const std::filesystem::path& to, bool 
                backup->held_ms);
   }
   return 0;
+}
+
+}  // namespace
+
+void AddBackupCommand(CLI::App& app) {
+  CLI::App& backup = *app.add_subcommand("backup", "Take a consistent backup of a running cluster");
+  const auto to = std::make_shared<std::filesystem::path>();
+  AddOption(backup, "--to", *to, "DIR", "the directory in which to create the backup")->required();
+  SetOperatorAction(backup, [to](const OperatorClient& node, bool as_json) {
+    return RunBackup(node, *to, as_json);
+  });
 }
 
 }  // namespace seshat

@@ -1,24 +1,30 @@
-#include "cluster_command.h"
-
+// `seshat cluster`: runs several nodes on this machine, each a `seshat serve` process, until SIGINT
+// or SIGTERM. If a node dies the others keep running, and the exit status will be 1.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <cstdlib>
+#include <cstring>
 #include <filesystem>
-#include <set>
-#include <string>
-#include <system_error>
+#include <fstream>
+#include <memory>
+#include <nlohmann/json.hpp>
 #include <vector>
 
-#include "child_processes.h"
+#include "commands.h"
 #include "port_owner.h"
 #include "seshat/admin/admin_client.h"
 #include "seshat/base/slot.h"
+#include "seshat/base/try.h"
 #include "seshat/service/memory_limit.h"
 
 namespace seshat {
@@ -27,6 +33,16 @@ namespace {
 constexpr int kPollMs = 100;
 constexpr std::chrono::seconds kStopMax{30};
 constexpr std::chrono::seconds kProgressInterval{5};
+constexpr std::streamoff kTailBytes = 64 << 10;
+
+struct ClusterOptions {
+  std::uint64_t nodes = 3;                    // 1 to 7
+  std::uint64_t shards = 0;                   // at least so many; 0: as configured
+  std::string data_dir = "./seshat-cluster";  // holds node-1, node-2, ...
+  std::uint64_t client_port = 6379;           // of node 1; node N has N - 1 more
+  std::uint64_t internal_port = 7379;
+  std::uint64_t admin_port = 9090;
+};
 
 struct ClusterNode {
   std::uint64_t id = 0;
@@ -49,14 +65,84 @@ void Complain(const std::string& line) {
   fmt::print(stderr, "seshat cluster: {}\n", line);
 }
 
-bool CheckOptions(const ClusterOptions& options) {
+// After fork: only calls that are safe there. The child gets a process group of its own, so that
+// Ctrl-C reaches only the supervisor, and SIGTERM from the kernel if the supervisor dies.
+[[noreturn]] void BecomeChild(const char* executable, char* const* arguments, int log,
+                              pid_t supervisor) {
+  ::setpgid(0, 0);
+  ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+  if (::getppid() != supervisor) ::_exit(1);  // it died before the line above
+  const int nothing = ::open("/dev/null", O_RDONLY);
+  ::dup2(nothing, STDIN_FILENO);
+  ::dup2(log, STDOUT_FILENO);
+  ::dup2(log, STDERR_FILENO);
+  ::execv(executable, arguments);
+  ::_exit(127);
+}
+
+// Starts this executable with `arguments`, and appends its output to `log_file`. Errors: kIo.
+Result<pid_t> StartChild(const std::vector<std::string>& arguments, const std::string& log_file) {
+  const int log = ::open(log_file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+  if (log < 0) {
+    return MakeError(ErrorCode::kIo,
+                     fmt::format("cannot write {}: {}", log_file, std::strerror(errno)));
+  }
+  std::vector<std::string> owned = {"seshat"};
+  owned.insert(owned.end(), arguments.begin(), arguments.end());
+  std::vector<char*> pointers;
+  for (std::string& argument : owned) pointers.push_back(argument.data());
+  pointers.push_back(nullptr);
+  // By its own name, which is what ps and top then show.
+  std::error_code unreadable;
+  const std::string executable =
+      std::filesystem::read_symlink("/proc/self/exe", unreadable).string();
+  const pid_t supervisor = ::getpid();
+  const pid_t child = ::fork();
+  if (child == 0) BecomeChild(executable.c_str(), pointers.data(), log, supervisor);
+  const int error = errno;
+  ::close(log);
+  if (child < 0) {
+    return MakeError(ErrorCode::kIo,
+                     fmt::format("cannot start a process: {}", std::strerror(error)));
+  }
+  return child;
+}
+
+// How a child ended, such as "exited with status 1". Empty while it runs.
+std::optional<std::string> PollChild(pid_t child) {
+  int status = 0;
+  if (::waitpid(child, &status, WNOHANG) != child) return std::nullopt;
+  if (WIFEXITED(status)) return fmt::format("exited with status {}", WEXITSTATUS(status));
+  const int number = WTERMSIG(status);
+  return fmt::format("was killed by signal {} ({})", number, ::strsignal(number));
+}
+
+// The newest error in a log since the node started, or else its newest line.
+std::string LastLogMessage(const std::string& log_file) {
+  std::ifstream file(log_file);
+  file.seekg(0, std::ios::end);
+  file.seekg(std::max<std::streamoff>(0, file.tellg() - kTailBytes));
+  std::string last;
+  bool is_error = false;
+  for (std::string line; std::getline(file, line);) {
+    if (line.empty()) continue;
+    const nlohmann::json event = nlohmann::json::parse(line, nullptr, false);
+    const bool is_event = event.is_object() && event.contains("message") && event.contains("level");
+    if (is_event && event["message"] == "started") is_error = false;  // what was before is over
+    if (is_error && (!is_event || event["level"] != "error")) continue;
+    last = is_event && event["message"].is_string() ? event["message"].get<std::string>() : line;
+    is_error = is_event && event["level"] == "error";
+  }
+  return last;
+}
+
+CommandResult CheckOptions(const ClusterOptions& options) {
   if (options.nodes < 1 || options.nodes > 7) {
-    Complain(fmt::format("--nodes {}: allowed: 1 to 7", options.nodes));
-    return false;
+    return Fail(kExitUsage, fmt::format("--nodes {}: allowed: 1 to 7", options.nodes));
   }
   if (options.shards > kSlotCount) {
-    Complain(fmt::format("--shards {}: allowed: 1 to {}", options.shards, kSlotCount));
-    return false;
+    return Fail(kExitUsage,
+                fmt::format("--shards {}: allowed: 1 to {}", options.shards, kSlotCount));
   }
   const std::pair<const char*, std::uint64_t> ranges[] = {
       {"--client-port", options.client_port},
@@ -64,23 +150,22 @@ bool CheckOptions(const ClusterOptions& options) {
       {"--admin-port", options.admin_port}};
   for (const auto& [flag, first] : ranges) {
     if (first < 1 || first + options.nodes - 1 > 65535) {
-      Complain(fmt::format("{} {}: allowed: 1 to {}", flag, first, 65536 - options.nodes));
-      return false;
+      return Fail(kExitUsage,
+                  fmt::format("{} {}: allowed: 1 to {}", flag, first, 65536 - options.nodes));
     }
     for (const auto& [other_flag, other] : ranges) {
       if (flag == other_flag || first > other || other >= first + options.nodes) continue;
-      Complain(
-          fmt::format("{} {} and {} {} overlap: each node takes one port of each, counted up "
-                      "from there",
+      return Fail(
+          kExitUsage,
+          fmt::format("{} {} and {} {} overlap: each begins a range with a port for each node",
                       flag, first, other_flag, other));
-      return false;
     }
   }
-  return true;
+  return 0;
 }
 
-// A founded cluster keeps its number of nodes: a fresh one would be refused by the others.
-bool CheckExistingNodes(const ClusterOptions& options) {
+// An existing cluster keeps its number of nodes: the others would refuse a fresh one.
+CommandResult CheckExistingNodes(const ClusterOptions& options) {
   std::uint64_t existing = 0;
   for (std::uint64_t id = 1; id <= 64; ++id) {
     std::error_code error;
@@ -88,13 +173,12 @@ bool CheckExistingNodes(const ClusterOptions& options) {
         std::filesystem::path(options.data_dir) / fmt::format("node-{}", id) / "IDENTITY";
     if (std::filesystem::exists(identity, error)) existing = id;
   }
-  if (existing == 0 || existing == options.nodes) return true;
-  Complain(
-      fmt::format("--nodes {}: {} holds a cluster of {} nodes; allowed: --nodes {}, or another "
-                  "--data-dir; to change their number, start it with --nodes {}, then see `seshat "
-                  "node --help` and `seshat serve --join`",
-                  options.nodes, options.data_dir, existing, existing, existing));
-  return false;
+  if (existing == 0 || existing == options.nodes) return 0;
+  return Fail(
+      kExitUsage,
+      fmt::format("--nodes {0}: {1} holds a cluster of {2} nodes. Use --nodes {2}, or "
+                  "another --data-dir. To resize a running cluster, see `seshat node --help`.",
+                  options.nodes, options.data_dir, existing));
 }
 
 bool CheckPorts(const std::vector<ClusterNode>& nodes) {
@@ -109,9 +193,9 @@ bool CheckPorts(const std::vector<ClusterNode>& nodes) {
       const std::optional<PortOwner> owner = FindPortOwner(port);
       const std::string who = owner && owner->pid > 0
                                   ? fmt::format("by {} (pid {})", owner->command, owner->pid)
-                                  : std::string("by a process that cannot be looked up");
-      Complain(
-          fmt::format("port {} of node {} is in use {}; {} moves it", port, node.id, who, flag));
+                                  : std::string("by an unknown process");
+      Complain(fmt::format("port {} of node {} is in use {}; change it with {}", port, node.id, who,
+                           flag));
     }
   }
   return all_free;
@@ -167,7 +251,8 @@ class Supervisor {
 
  private:
   bool StartAll();
-  void ReportDeaths();
+  void ReapChildren(bool is_stopping);
+  void SignalAll(int number) const;
   void AskWhetherReady();
   void StopAll();
   // True when a signal to end has come within `timeout_ms`.
@@ -200,18 +285,25 @@ bool Supervisor::StartAll() {
   return true;
 }
 
-void Supervisor::ReportDeaths() {
+// An exit with status 0 is a failure unless the supervisor asked for it.
+void Supervisor::ReapChildren(bool is_stopping) {
   for (ClusterNode& node : nodes_) {
     if (!node.is_running) continue;
     const std::optional<std::string> end = PollChild(node.pid);
     if (!end) continue;
     node.is_running = false;
+    if (is_stopping && *end == "exited with status 0") continue;
     has_failed_ = true;
     Complain(fmt::format("node {} {}; {} says: {}", node.id, *end, node.log_file,
-                         LastWords(node.log_file)));
-    if (AnyRunning()) {
-      Complain("the other nodes go on; Ctrl-C stops them, `seshat cluster` starts all again");
-    }
+                         LastLogMessage(node.log_file)));
+    if (is_stopping || !AnyRunning()) continue;
+    Complain("the other nodes keep running; to restart all, press Ctrl-C and run this again");
+  }
+}
+
+void Supervisor::SignalAll(int number) const {
+  for (const ClusterNode& node : nodes_) {
+    if (node.is_running) ::kill(node.pid, number);
   }
 }
 
@@ -240,30 +332,12 @@ void Supervisor::AskWhetherReady() {
   Say(waiting);
 }
 
+// Kills the nodes after a second signal, or when they take too long.
 void Supervisor::StopAll() {
-  for (const ClusterNode& node : nodes_) {
-    if (node.is_running) ::kill(node.pid, SIGTERM);
-  }
+  SignalAll(SIGTERM);
   const auto deadline = std::chrono::steady_clock::now() + kStopMax;
-  bool is_killing = false;
-  while (AnyRunning()) {
-    for (ClusterNode& node : nodes_) {
-      if (!node.is_running) continue;
-      const std::optional<std::string> end = PollChild(node.pid);
-      if (!end) continue;
-      node.is_running = false;
-      if (*end == "exited with status 0") continue;
-      has_failed_ = true;
-      Complain(fmt::format("node {} {}; {} says: {}", node.id, *end, node.log_file,
-                           LastWords(node.log_file)));
-    }
-    if (!AnyRunning()) break;
-    const bool is_impatient = WasInterrupted(kPollMs);
-    if (is_killing || (!is_impatient && std::chrono::steady_clock::now() < deadline)) continue;
-    is_killing = true;
-    for (const ClusterNode& node : nodes_) {
-      if (node.is_running) ::kill(node.pid, SIGKILL);
-    }
+  for (ReapChildren(true); AnyRunning(); ReapChildren(true)) {
+    if (WasInterrupted(kPollMs) || std::chrono::steady_clock::now() >= deadline) SignalAll(SIGKILL);
   }
 }
 
@@ -286,26 +360,25 @@ int Supervisor::Run() {
       Say("stopping");
       break;
     }
-    ReportDeaths();
+    ReapChildren(false);
     if (!has_said_ready_) AskWhetherReady();
   }
   StopAll();
   if (!has_failed_) Say("stopped");
-  return has_failed_ ? 1 : 0;
+  return has_failed_ ? kExitFailure : 0;
 }
 
-}  // namespace
-
-int RunCluster(const ClusterOptions& options) {
-  if (!CheckOptions(options) || !CheckExistingNodes(options)) return 2;
+CommandResult RunCluster(const ClusterOptions& options) {
+  SESHAT_TRY(CheckOptions(options));
+  SESHAT_TRY(CheckExistingNodes(options));
   std::error_code error;
   std::filesystem::create_directories(options.data_dir, error);
   if (error) {
-    Complain(fmt::format("--data-dir {} cannot be made: {}", options.data_dir, error.message()));
-    return 1;
+    return Fail(kExitFailure,
+                fmt::format("cannot create --data-dir {}: {}", options.data_dir, error.message()));
   }
   std::vector<ClusterNode> nodes = PlanNodes(options);
-  if (!CheckPorts(nodes)) return 1;
+  if (!CheckPorts(nodes)) return kExitFailure;
   // Each would take up to a quarter of the machine's memory for rows.
   const std::string share =
       std::to_string(MemoryLimit() / std::max<std::size_t>(4 * nodes.size(), 8));
@@ -314,6 +387,24 @@ int RunCluster(const ClusterOptions& options) {
     setenv("SESHAT_SHARDS_COUNT_MIN", std::to_string(options.shards).c_str(), 1);
   }
   return Supervisor(std::move(nodes)).Run();
+}
+
+}  // namespace
+
+void AddClusterCommand(CLI::App& app) {
+  CLI::App& cluster =
+      *app.add_subcommand("cluster", "Run several nodes on this machine in the foreground");
+  const auto options = std::make_shared<ClusterOptions>();
+  const auto add = [&](const char* name, auto& value, const char* help) {
+    cluster.add_option(name, value, help)->capture_default_str();
+  };
+  add("--nodes", options->nodes, "the number of nodes, 1 to 7");
+  cluster.add_option("--shards", options->shards, "split until the cluster has this many shards");
+  add("--data-dir", options->data_dir, "the directory for node-1, node-2, and so on");
+  add("--client-port", options->client_port, "the Redis port of node 1; node 2 uses the next");
+  add("--internal-port", options->internal_port, "the gRPC port of node 1; node 2 uses the next");
+  add("--admin-port", options->admin_port, "the HTTP port of node 1; node 2 uses the next");
+  SetAction(cluster, [options] { return RunCluster(*options); });
 }
 
 }  // namespace seshat

@@ -1,22 +1,24 @@
-#include "inspect_command.h"
-
+// `seshat inspect`: changes nothing, and exits with 1 if it finds damage.
 #include <fmt/format.h>
 
 #include <charconv>
-#include <cstdint>
-#include <cstdio>
+#include <memory>
 #include <optional>
 #include <string_view>
-#include <system_error>
 
+#include "commands.h"
 #include "inspection_output.h"
 #include "seshat/admin/group_names.h"
-#include "seshat/offline/directory_inspection.h"
 
 namespace seshat {
 namespace {
 
-constexpr int kBadUsage = 2;
+struct InspectFlags {
+  InspectionOptions options;
+  std::string group;    // a name or a number; empty: all
+  std::string entries;  // "FROM:TO"; empty: none
+  bool as_json = false;
+};
 
 // False for what is no number. `bound` stays empty for an empty text.
 bool ParseBound(std::string_view text, std::optional<LogIndex>& bound) {
@@ -40,34 +42,38 @@ bool ParseEntries(std::string_view text, InspectionOptions& options) {
   return !options.entries_to || *options.entries_from <= *options.entries_to;
 }
 
+CommandResult RunInspect(const InspectFlags& flags) {
+  InspectionOptions options = flags.options;
+  options.group = ParseGroupName(flags.group);
+  if (!flags.group.empty() && !options.group) {
+    return Fail(kExitUsage,
+                "--group " + flags.group + ": allowed: data, system, or a group's number");
+  }
+  if (!flags.entries.empty() && !ParseEntries(flags.entries, options)) {
+    return Fail(kExitUsage,
+                "--entries " + flags.entries + ": allowed: FROM:TO; either index may be omitted");
+  }
+  const Result<DirectoryInspection> inspection = InspectDirectory(options);
+  if (!inspection) return Fail(kExitUsage, inspection.error().message());
+  fmt::print("{}", flags.as_json ? ToJson(*inspection) : ToTable(*inspection));
+  return inspection->damage.empty() ? 0 : kExitFailure;
+}
+
 }  // namespace
 
-int RunInspect(const InspectCommandOptions& options) {
-  InspectionOptions inspect;
-  inspect.data_dir = options.data_dir;
-  inspect.with_arguments = options.with_values;
-  if (!options.group.empty()) {
-    inspect.group = ParseGroupName(options.group);
-    if (!inspect.group) {
-      fmt::print(stderr, "seshat inspect: --group {}: allowed: data, system, or a group's number\n",
-                 options.group);
-      return kBadUsage;
-    }
-  }
-  if (!options.entries.empty() && !ParseEntries(options.entries, inspect)) {
-    fmt::print(stderr,
-               "seshat inspect: --entries {}: allowed: FROM:TO, two indexes, either may be left "
-               "out\n",
-               options.entries);
-    return kBadUsage;
-  }
-  const Result<DirectoryInspection> inspection = InspectDirectory(inspect);
-  if (!inspection) {
-    fmt::print(stderr, "seshat inspect: {}\n", inspection.error().message());
-    return kBadUsage;
-  }
-  fmt::print("{}", options.as_json ? ToJson(*inspection) : ToTable(*inspection));
-  return inspection->damage.empty() ? 0 : 1;
+void AddInspectCommand(CLI::App& app) {
+  CLI::App& inspect =
+      *app.add_subcommand("inspect", "Show and check a stopped node's data directory, read-only");
+  const auto flags = std::make_shared<InspectFlags>();
+  AddOption(inspect, "--data-dir", flags->options.data_dir, "DIR", "the node's data directory")
+      ->required();
+  AddOption(inspect, "--group", flags->group, "G",
+            "data, system, or a number; default: all groups");
+  AddOption(inspect, "--entries", flags->entries, "FROM:TO", "show these log entries, inclusive");
+  inspect.add_flag("--values", flags->options.with_arguments,
+                   "show the arguments of their commands");
+  inspect.add_flag("--json", flags->as_json, "print JSON");
+  SetAction(inspect, [flags] { return RunInspect(*flags); });
 }
 
 }  // namespace seshat

@@ -5,12 +5,12 @@
 
 #include <chrono>
 #include <cstdint>
-#include <cstdio>
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <vector>
 
 #include "seshat/admin/group_names.h"
+#include "status_output.h"
 
 namespace seshat {
 namespace {
@@ -28,10 +28,6 @@ std::string Digest(std::uint64_t digest) {
   return fmt::format("{:016x}", digest);
 }
 
-std::string OrDash(const std::string& text) {
-  return text.empty() ? "-" : text;
-}
-
 std::string NodeList(const std::vector<NodeId>& nodes) {
   std::string list;
   for (const NodeId node : nodes)
@@ -39,7 +35,7 @@ std::string NodeList(const std::vector<NodeId>& nodes) {
   return list;
 }
 
-std::string MembersText(const InspectedMembers& members) {
+std::string MembersText(const Configuration& members) {
   std::string text = fmt::format("voters {}", OrDash(NodeList(members.voters)));
   if (!members.voters_outgoing.empty()) {
     text += fmt::format(", outgoing {}", NodeList(members.voters_outgoing));
@@ -62,7 +58,7 @@ void AddIdentity(const std::optional<InspectedIdentity>& identity, Lines out) {
   fmt::format_to(out, "node         {}\n", identity->node.value());
   fmt::format_to(out, "cluster      {}\n", OrDash(identity->cluster_id));
   fmt::format_to(out, "store        {}\n", OrDash(identity->store_id));
-  fmt::format_to(out, "format       {}\n", identity->format_version);
+  fmt::format_to(out, "IDENTITY     file version {}\n", identity->format_version);
   fmt::format_to(out, "quarantine   {}\n",
                  identity->quarantine.empty() ? "no" : Printable(identity->quarantine));
 }
@@ -75,7 +71,7 @@ void AddEntry(const InspectedEntry& entry, Lines out) {
   }
   if (entry.type == "configuration") fmt::format_to(out, "  {}", MembersText(entry.members));
   fmt::format_to(out, "\n");
-  for (const InspectedLogCommand& command : entry.commands) {
+  for (const InspectedCommand& command : entry.commands) {
     const bool has_arguments = !command.arguments.empty();
     fmt::format_to(out, "              {}{}\n", Printable(command.name),
                    has_arguments
@@ -135,7 +131,7 @@ Json NodesJson(const std::vector<NodeId>& nodes) {
   return list;
 }
 
-Json MembersJson(const InspectedMembers& members) {
+Json MembersJson(const Configuration& members) {
   return {{"voters", NodesJson(members.voters)},
           {"voters_outgoing", NodesJson(members.voters_outgoing)},
           {"learners", NodesJson(members.learners)}};
@@ -153,7 +149,7 @@ Json EntryJson(const InspectedEntry& entry) {
   if (!entry.stamp) return json;
   json["stamp_ms"] = entry.stamp->value;
   Json commands = Json::array();
-  for (const InspectedLogCommand& command : entry.commands) {
+  for (const InspectedCommand& command : entry.commands) {
     Json one{{"name", Printable(command.name)}, {"keys", TextsJson(command.keys)}};
     if (!command.arguments.empty()) one["arguments"] = TextsJson(command.arguments);
     commands.push_back(std::move(one));
@@ -225,12 +221,13 @@ Json SnapshotsJson(const std::vector<InspectedSnapshot>& snapshots) {
 
 }  // namespace
 
-int PrintFailure(std::string_view command, const Error& why) {
-  fmt::print(stderr, "{}: {}\n", command, why.message());
-  const bool is_refused = why.code() == ErrorCode::kNotFound ||
-                          why.code() == ErrorCode::kFailedPrecondition ||
-                          why.code() == ErrorCode::kInvalidArgument;
-  return is_refused ? 2 : 1;
+std::string InitialMembersText(const std::vector<FoundingMember>& members) {
+  std::string list;
+  for (const FoundingMember& member : members) {
+    list += fmt::format("{}{}={}", list.empty() ? "" : ",", member.node.value(),
+                        member.internal_address.ToString());
+  }
+  return list;
 }
 
 std::string Printable(std::string_view bytes) {
@@ -258,7 +255,7 @@ std::string ToTable(const DirectoryInspection& inspection) {
   for (const std::string& note : inspection.notes) {
     fmt::format_to(out, "note: {}\n", Printable(note));
   }
-  AddVerdict(inspection.damage, "sound: every file was read, and every check passed", out);
+  AddVerdict(inspection.damage, "No damage found: all files were read and checked.", out);
   return text;
 }
 
@@ -286,7 +283,7 @@ std::string ToTable(const SnapshotsInspection& inspection, bool is_verified) {
   const Lines out(text);
   AddSnapshots(inspection.snapshots, out);
   if (is_verified || !inspection.damage.empty()) {
-    AddVerdict(inspection.damage, "sound: every file was read, and holds what METADATA says", out);
+    AddVerdict(inspection.damage, "No damage found: all files were read and match METADATA.", out);
   }
   return text;
 }

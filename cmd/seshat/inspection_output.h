@@ -3,8 +3,9 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
-#include "seshat/base/error.h"
+#include "seshat/node/node_config.h"
 #include "seshat/offline/directory_inspection.h"
 
 namespace seshat {
@@ -16,9 +17,8 @@ std::string ToJson(const DirectoryInspection& inspection);
 std::string ToTable(const SnapshotsInspection& inspection, bool is_verified);
 std::string ToJson(const SnapshotsInspection& inspection, bool is_verified);
 
-// Says on stderr why an offline command could not do its work, and gives the exit status: 1 when
-// something is damaged, full or failed, 2 when what was asked for cannot be.
-int PrintFailure(std::string_view command, const Error& why);
+// As the flag --initial-members takes them.
+std::string InitialMembersText(const std::vector<FoundingMember>& members);
 
 // Printable ASCII as it is, but for the backslash, which is doubled; others as \xNN.
 std::string Printable(std::string_view bytes);

@@ -1,32 +1,38 @@
-#include "leader_command.h"
-
+// `seshat leader transfer`: may be sent to any node, and follows redirects to the leader.
 #include <fmt/format.h>
 
-#include "answer_output.h"
+#include <cstdint>
+#include <memory>
+
+#include "operator_commands.h"
 #include "seshat/admin/group_names.h"
-#include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
 namespace {
 
+struct TransferFlags {
+  std::string group;
+  std::uint64_t to = 0;  // 0: the leader chooses
+};
+
 // Two nodes may name each other for a moment, while leadership changes.
 constexpr int kHopsMax = 3;
 
-OperatorAnswer Failed(std::string problem) {
-  return {.outcome = ControlOutcome::kFailed, .problem = std::move(problem), .leader_address = ""};
+OperatorAnswer TransferFailed(std::string problem) {
+  return {.outcome = ControlOutcome::kFailed, .problem = std::move(problem)};
 }
 
-// Follows the word of each node to the leader. Errors: those of the first node.
+// Follows each node's redirect. Errors: those of the first node.
 Result<OperatorAnswer> FollowToLeader(const OperatorClient& node,
                                       const v1::TransferLeadershipRequest& request,
                                       v1::TransferLeadershipResponse& response) {
   Result<OperatorAnswer> answer = node.TransferLeadership(request, response);
   for (int hop = 0; answer && answer->outcome == ControlOutcome::kNotLeader; ++hop) {
     if (answer->leader_address.empty()) {
-      return Failed(answer->problem + ", whose internal address is not known");
+      return TransferFailed(answer->problem + ", whose internal address is not known");
     }
     if (hop == kHopsMax) {
-      return Failed(
+      return TransferFailed(
           fmt::format("{}: gave up after {} nodes; does each advertise an internal "
                       "address of its own (advertise_internal_addr)?",
                       answer->problem, kHopsMax + 1));
@@ -34,8 +40,8 @@ Result<OperatorAnswer> FollowToLeader(const OperatorClient& node,
     Result<OperatorAnswer> next =
         node.At(answer->leader_address).TransferLeadership(request, response);
     if (!next) {
-      return Failed(fmt::format("{}, and it could not be asked: {}", answer->problem,
-                                next.error().message()));
+      return TransferFailed(fmt::format("{}, and it could not be asked: {}", answer->problem,
+                                        next.error().message()));
     }
     answer = std::move(next);
   }
@@ -61,22 +67,38 @@ std::string TransferJson(const OperatorClient& node, GroupId group, const Operat
   return ToJson(shown, group, status);
 }
 
-}  // namespace
-
-int RunLeaderTransfer(const OperatorClient& node, const LeaderTransferOptions& options,
-                      bool as_json) {
+CommandResult RunLeaderTransfer(const OperatorClient& node, const TransferFlags& flags,
+                                bool as_json) {
   v1::TransferLeadershipRequest request;
-  request.set_group(options.group);
-  request.set_to(options.to);
+  request.set_group(flags.group);
+  request.set_to(flags.to);
   v1::TransferLeadershipResponse response;
   const Result<OperatorAnswer> answer = FollowToLeader(node, request, response);
   const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
-    return TransferJson(node, ParseGroupName(options.group).value(), given, response);
+    return TransferJson(node, ParseGroupName(flags.group).value(), given, response);
   };
-  return PrintAnswer("leader transfer", answer,
+  return PrintAnswer(answer,
                      fmt::format("node {} leads group {} now; node {} handed over",
-                                 response.leader(), options.group, response.node_id()),
+                                 response.leader(), flags.group, response.node_id()),
                      as_json ? to_json : nullptr);
+}
+
+}  // namespace
+
+void AddLeaderCommands(CLI::App& app) {
+  CLI::App& leader = *app.add_subcommand("leader", "Transfer leadership")->require_subcommand(1);
+  CLI::App& transfer =
+      *leader.add_subcommand("transfer", "Make another node the leader of a Raft group");
+  const auto flags = std::make_shared<TransferFlags>();
+  const auto is_group = [](const std::string& text) { return ParseGroupName(text).has_value(); };
+  AddOption(transfer, "--group", flags->group, "G", "the group: data, system, or a number")
+      ->required()
+      ->check(Allow("data, system, or a group's number", is_group));
+  AddOption(transfer, "--to", flags->to, "N", "the new leader; default: chosen by the current one")
+      ->check(IdOf("node"));
+  SetOperatorAction(transfer, [flags](const OperatorClient& node, bool as_json) {
+    return RunLeaderTransfer(node, *flags, as_json);
+  });
 }
 
 }  // namespace seshat

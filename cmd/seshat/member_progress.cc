@@ -1,16 +1,11 @@
 #include "member_progress.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <chrono>
-#include <cstdio>
-#include <thread>
 
-#include "answer_output.h"
 #include "seshat/admin/group_names.h"
-#include "status_command.h"
+#include "status_output.h"
 
 namespace seshat {
 namespace {
@@ -48,23 +43,23 @@ double Share(std::uint64_t part, std::uint64_t whole) {
   return whole == 0 ? 1 : std::min(1.0, static_cast<double>(part) / static_cast<double>(whole));
 }
 
-std::optional<MemberProgress> FetchProgress(const Sources& sources, std::uint64_t node,
+std::optional<ChangeProgress> FetchProgress(const Sources& sources, std::uint64_t node,
                                             const v1::GroupReport& group) {
   const std::optional<v1::StatusReport> own = sources.StatusOf(node);
   const v1::GroupReport* const replica = own ? FindGroup(*own, group.group_id()) : nullptr;
   if (replica == nullptr || replica->fetching_snapshot() == 0) return std::nullopt;
-  return MemberProgress{
-      .text = fmt::format("node {} fetches a snapshot of group {}: {} of {} keys, {}", node,
+  return ChangeProgress{
+      .text = fmt::format("node {} is fetching a snapshot of group {}: {} of {} keys, {}", node,
                           group.name(), replica->keys_fetched(), replica->fetching_keys(),
                           SizeText(replica->bytes_fetched())),
       .done = Share(replica->keys_fetched(), replica->fetching_keys())};
 }
 
 // A learner that every entry has still to reach, or that votes before the cluster has noted it.
-MemberProgress LearnerProgress(const Sources& sources, std::uint64_t node,
+ChangeProgress LearnerProgress(const Sources& sources, std::uint64_t node,
                                const v1::GroupReport& group) {
   if (auto fetch = FetchProgress(sources, node, group)) return *std::move(fetch);
-  MemberProgress progress;
+  ChangeProgress progress;
   progress.text = fmt::format("node {} is a learner of group {}", node, group.name());
   const std::optional<v1::StatusReport> leader = sources.StatusOf(group.leader());
   const v1::GroupReport* const led = leader ? FindGroup(*leader, group.group_id()) : nullptr;
@@ -96,36 +91,34 @@ bool IsVoter(const v1::StatusReport& status, std::uint64_t node) {
          });
 }
 
-MemberProgress ProgressOf(const OperatorClient& asked, const v1::StatusReport& status,
+ChangeProgress ProgressOf(const OperatorClient& asked, const v1::StatusReport& status,
                           std::uint64_t node) {
   const v1::MemberReport* const member = FindMember(status, node);
   if (member == nullptr) {
-    return {.text = fmt::format("node {} is no member", node), .done = std::nullopt};
+    return {fmt::format("node {} is not a member", node)};
   }
   const bool is_leaving = member->state() == "leaving";
   if (!is_leaving && member->admin_address().empty()) {
-    return {.text = fmt::format("waiting for node {} to join", node), .done = std::nullopt};
+    return {fmt::format("waiting for node {} to join", node)};
   }
   const auto left = std::ranges::count_if(status.shards(), [&](const v1::ShardReport& shard) {
     return shard.shard_id() != kFirstDataGroup.value() && Has(shard.replicas(), node);
   });
   if (is_leaving && left > 0) {
-    return {.text = fmt::format("node {}: replicas left to move: {}", node, left),
-            .done = std::nullopt};
+    return {fmt::format("node {}: replicas left to move: {}", node, left)};
   }
   for (const v1::GroupReport& group : status.groups()) {
     if (!IsOnEveryNode(group)) continue;
     const bool is_voter = Has(group.voters(), node);
     if (is_leaving && (is_voter || Has(group.learners(), node))) {
-      return {.text = fmt::format("node {} leaves group {}", node, group.name()),
-              .done = std::nullopt};
+      return {fmt::format("node {} is leaving group {}", node, group.name())};
     }
     if (!is_leaving && !is_voter) return LearnerProgress({asked, status}, node, group);
   }
-  return {.text = fmt::format("node {}: the cluster takes note", node), .done = std::nullopt};
+  return {fmt::format("node {}: updating the membership", node)};
 }
 
-MemberProgress ReplicaProgress(const OperatorClient& asked, const v1::StatusReport& status,
+ChangeProgress ReplicaProgress(const OperatorClient& asked, const v1::StatusReport& status,
                                const v1::ShardReport& shard) {
   v1::GroupReport group;
   group.set_group_id(shard.shard_id());
@@ -134,49 +127,7 @@ MemberProgress ReplicaProgress(const OperatorClient& asked, const v1::StatusRepo
     if (Has(shard.replicas(), node)) continue;
     if (auto fetch = FetchProgress({asked, status}, node, group)) return *std::move(fetch);
   }
-  return {.text = ReplicaMoveText(shard), .done = std::nullopt};
-}
-
-ProgressLine::ProgressLine() : is_terminal_(::isatty(STDERR_FILENO) == 1) {}
-
-ProgressLine::~ProgressLine() {
-  if (is_terminal_ && !last_text_.empty()) fmt::print(stderr, "\r\x1b[K");
-}
-
-void ProgressLine::Show(const MemberProgress& progress) {
-  constexpr int kWidth = 30;
-  if (!is_terminal_ && progress.text == last_text_) return;
-  last_text_ = progress.text;
-  if (!is_terminal_) {
-    fmt::print(stderr, "{}\n", progress.text);
-  } else if (progress.done) {
-    const int full = static_cast<int>(*progress.done * kWidth);
-    fmt::print(stderr, "\r\x1b[K[{:#<{}}{:.<{}}] {}", "", full, "", kWidth - full, progress.text);
-  } else {
-    fmt::print(stderr, "\r\x1b[K{}", progress.text);
-  }
-  std::fflush(stderr);
-}
-
-Result<OperatorAnswer> AwaitChange(
-    const OperatorClient& asked,
-    const std::function<std::optional<MemberProgress>(const v1::StatusReport&)>& progress_of) {
-  constexpr std::chrono::seconds kSilenceMax{30};
-  ProgressLine line;
-  auto heard_at = std::chrono::steady_clock::now();
-  while (true) {
-    const Result<v1::StatusReport> status = asked.GetStatus();
-    const auto now = std::chrono::steady_clock::now();
-    if (status) {
-      heard_at = now;
-      const std::optional<MemberProgress> progress = progress_of(*status);
-      if (!progress) return OperatorAnswer{ControlOutcome::kDone, "", ""};
-      line.Show(*progress);
-    } else if (now - heard_at > kSilenceMax) {
-      return std::unexpected(status.error());
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(500));
-  }
+  return {ReplicaMoveText(shard)};
 }
 
 }  // namespace seshat

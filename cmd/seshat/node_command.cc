@@ -1,69 +1,25 @@
-#include "node_command.h"
-
+// `seshat node list|add|remove|drain|replace`: may be sent to any node of the cluster.
 #include <fmt/format.h>
 
-#include <chrono>
+#include <cstdint>
 #include <cstdio>
-#include <functional>
-#include <optional>
-#include <thread>
+#include <memory>
 
-#include "admin_address.h"
-#include "answer_output.h"
 #include "member_progress.h"
-#include "seshat/v1/cluster.pb.h"
-#include "status_command.h"
+#include "operator_commands.h"
+#include "status_output.h"
 
 namespace seshat {
 namespace {
 
-constexpr std::chrono::milliseconds kLookInterval{500};
-constexpr Duration kLeaderWaitMax = std::chrono::seconds(5);
+struct NodeFlags {
+  std::uint64_t node = 0;        // the one to add, remove or replace
+  std::uint64_t by = 0;          // its replacement
+  std::string internal_address;  // of the one to add; may be empty
+  bool waits = false;
+};
 
-// Waits for a leader as a client's command does: an election is no reason to ask again. Nor is an
-// unknown outcome: to add or remove a member twice is to do it once.
-template <typename Request>
-Result<OperatorAnswer> Ask(const OperatorClient& asked, const Request& request) {
-  ProgressLine line;
-  const auto give_up_at = std::chrono::steady_clock::now() + kLeaderWaitMax;
-  bool may_be_done = false;
-  while (true) {
-    Result<OperatorAnswer> answer = asked.Change(request);
-    if (!answer) return answer;
-    if (answer->outcome != ControlOutcome::kFailed && answer->outcome != ControlOutcome::kUnknown) {
-      return answer;
-    }
-    may_be_done = may_be_done || answer->outcome == ControlOutcome::kUnknown;
-    if (std::chrono::steady_clock::now() >= give_up_at) {
-      if (may_be_done) answer->outcome = ControlOutcome::kUnknown;
-      return answer;
-    }
-    line.Show({.text = "waiting for a leader: " + answer->problem, .done = std::nullopt});
-    std::this_thread::sleep_for(kLookInterval);
-  }
-}
-
-// One change may have to wait for another: asks until it has its turn.
-template <typename Request>
-Result<OperatorAnswer> AskUntilItsTurn(const OperatorClient& asked, const Request& request) {
-  ProgressLine line;
-  while (true) {
-    Result<OperatorAnswer> answer = Ask(asked, request);
-    if (!answer || answer->outcome != ControlOutcome::kTryAgain) return answer;
-    line.Show({.text = "waiting: " + answer->problem, .done = std::nullopt});
-    std::this_thread::sleep_for(kLookInterval);
-  }
-}
-
-// Shows how `node` comes along until `is_done`. Errors: the node that is asked is silent.
-Result<OperatorAnswer> Await(const OperatorClient& asked, std::uint64_t node,
-                             const std::function<bool(const v1::StatusReport&)>& is_done) {
-  return AwaitChange(asked, [&](const v1::StatusReport& status) {
-    return is_done(status) ? std::nullopt : std::optional(ProgressOf(asked, status, node));
-  });
-}
-
-// From where a removal is watched: not from the node that goes, which stops.
+// The node to poll during a removal. The one that leaves will stop, so it is avoided.
 OperatorClient WatchFrom(const OperatorClient& asked, std::uint64_t leaving) {
   const Result<v1::StatusReport> status = asked.GetStatus();
   if (!status || status->node_id() != leaving) return asked;
@@ -75,18 +31,19 @@ OperatorClient WatchFrom(const OperatorClient& asked, std::uint64_t leaving) {
   return asked;
 }
 
-Result<OperatorAnswer> AwaitVoter(const OperatorClient& asked, std::uint64_t node) {
-  return Await(asked, node,
-               [node](const v1::StatusReport& status) { return IsVoter(status, node); });
-}
-
-Result<OperatorAnswer> AwaitGone(const OperatorClient& asked, std::uint64_t node) {
-  return Await(asked, node, [node](const v1::StatusReport& status) {
-    return FindMember(status, node) == nullptr;
+// Polls until `is_done` holds for `node`.
+Result<OperatorAnswer> AwaitMember(const OperatorClient& asked, std::uint64_t node,
+                                   bool (*is_done)(const v1::StatusReport&, std::uint64_t)) {
+  return AwaitChange(asked, [&](const v1::StatusReport& status) {
+    return is_done(status, node) ? std::nullopt : std::optional(ProgressOf(asked, status, node));
   });
 }
 
-// How a node that was added is started, from the place where the cluster is asked.
+bool IsGone(const v1::StatusReport& status, std::uint64_t node) {
+  return FindMember(status, node) == nullptr;
+}
+
+// The command that starts a node that was added.
 std::string HowToJoin(const OperatorClient& asked, std::uint64_t node) {
   std::string member = "HOST:PORT";
   if (const Result<v1::StatusReport> status = asked.GetStatus()) {
@@ -107,77 +64,113 @@ AnswerAsJson MemberJson(const OperatorClient& asked, bool as_json) {
   };
 }
 
-int PrintMembers(const Result<v1::ListMembersResponse>& members, bool as_json) {
-  if (!members) return PrintNoAnswer("node list", members.error());
+CommandResult PrintMembers(const Result<v1::ListMembersResponse>& members, bool as_json) {
+  if (!members) return NoAnswer(members.error());
   fmt::print("{}", as_json ? ToJson(*members) : ToMemberTable(members->nodes()));
   return 0;
 }
 
-}  // namespace
-
-int RunNodeList(const OperatorClient& asked, bool as_json) {
-  return PrintMembers(asked.ListMembers(), as_json);
-}
-
-int RunNodeListAtAdmin(const std::string& admin_address, bool as_json) {
+CommandResult RunNodeListAtAdmin(const std::string& admin_address, bool as_json) {
   const Result<v1::StatusReport> status = GetStatusAtAdmin(admin_address);
-  if (!status) return PrintNoAnswer("node list", status.error());
+  if (!status) return NoAnswer(status.error());
   v1::ListMembersResponse members;
   *members.mutable_nodes() = status->nodes();
   *members.mutable_removed_nodes() = status->removed_nodes();
   return PrintMembers(members, as_json);
 }
 
-int RunNodeAdd(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json) {
+CommandResult RunNodeAdd(const OperatorClient& asked, const NodeFlags& flags, bool as_json) {
   const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::AddMemberRequest request;
-  request.set_node_id(options.node);
-  request.set_internal_address(options.internal_address);
-  Result<OperatorAnswer> answer = Ask(asked, request);
+  request.set_node_id(flags.node);
+  request.set_internal_address(flags.internal_address);
+  Result<OperatorAnswer> answer =
+      SendWithRetries(Idempotent::kYes, [&] { return asked.Change(request); });
   const Result<v1::StatusReport> status = asked.GetStatus();
   std::string good =
-      status && IsVoter(*status, options.node)
-          ? fmt::format("node {} is a member already", options.node)
-          : fmt::format("node {} may join: {}", options.node, HowToJoin(asked, options.node));
-  if (answer && answer->outcome == ControlOutcome::kDone && options.waits) {
-    answer = AwaitVoter(asked, options.node);
-    good = fmt::format("node {} has joined", options.node);
+      status && IsVoter(*status, flags.node)
+          ? fmt::format("node {} is already a member", flags.node)
+          : fmt::format("node {} may join: {}", flags.node, HowToJoin(asked, flags.node));
+  if (IsDone(answer) && flags.waits) {
+    answer = AwaitMember(asked, flags.node, IsVoter);
+    good = fmt::format("node {} has joined", flags.node);
   }
-  return PrintAnswer("node add", answer, good, to_json);
+  return PrintAnswer(answer, good, to_json);
 }
 
-int RunNodeRemove(std::string_view command, const OperatorClient& asked,
-                  const NodeCommandOptions& options, bool as_json) {
-  const OperatorClient watched = WatchFrom(asked, options.node);
+CommandResult RunNodeRemove(const OperatorClient& asked, const NodeFlags& flags, bool as_json) {
+  const OperatorClient watched = WatchFrom(asked, flags.node);
   const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::RemoveMemberRequest request;
-  request.set_node_id(options.node);
-  Result<OperatorAnswer> answer = Ask(asked, request);
-  if (answer && answer->outcome == ControlOutcome::kDone) answer = AwaitGone(watched, options.node);
-  return PrintAnswer(command, answer, fmt::format("node {} is no member any more", options.node),
+  request.set_node_id(flags.node);
+  Result<OperatorAnswer> answer =
+      SendWithRetries(Idempotent::kYes, [&] { return asked.Change(request); });
+  if (IsDone(answer)) answer = AwaitMember(watched, flags.node, IsGone);
+  return PrintAnswer(answer, fmt::format("node {} was removed from the cluster", flags.node),
                      to_json);
 }
 
-int RunNodeReplace(const OperatorClient& asked, const NodeCommandOptions& options, bool as_json) {
-  const OperatorClient watched = WatchFrom(asked, options.node);
+CommandResult RunNodeReplace(const OperatorClient& asked, const NodeFlags& flags, bool as_json) {
+  const OperatorClient watched = WatchFrom(asked, flags.node);
   const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::ReplaceMemberRequest request;
-  request.set_node_id(options.node);
-  request.set_by(options.by);
-  Result<OperatorAnswer> answer = AskUntilItsTurn(asked, request);
-  if (answer && answer->outcome == ControlOutcome::kDone) {
+  request.set_node_id(flags.node);
+  request.set_by(flags.by);
+  Result<OperatorAnswer> answer =
+      SendInTurn(Idempotent::kYes, [&] { return asked.Change(request); });
+  if (IsDone(answer)) {
     const Result<v1::StatusReport> status = watched.GetStatus();
-    const v1::MemberReport* const newcomer = status ? FindMember(*status, options.by) : nullptr;
+    const v1::MemberReport* const newcomer = status ? FindMember(*status, flags.by) : nullptr;
     if (newcomer == nullptr || newcomer->admin_address().empty()) {
-      fmt::print(stderr, "start node {} now, if it is not running: {}\n", options.by,
-                 HowToJoin(asked, options.by));
+      fmt::print(stderr, "start node {} now, if it is not running: {}\n", flags.by,
+                 HowToJoin(asked, flags.by));
     }
-    answer = AwaitVoter(watched, options.by);
-    if (answer) answer = AwaitGone(watched, options.node);
+    answer = AwaitMember(watched, flags.by, IsVoter);
+    if (answer) answer = AwaitMember(watched, flags.node, IsGone);
   }
   return PrintAnswer(
-      "node replace", answer,
-      fmt::format("node {} has taken the place of node {}", options.by, options.node), to_json);
+      answer, fmt::format("node {} has taken the place of node {}", flags.by, flags.node), to_json);
+}
+
+}  // namespace
+
+void AddNodeCommands(CLI::App& app) {
+  CLI::App& node =
+      *app.add_subcommand("node", "Manage the nodes of a cluster")->require_subcommand(1);
+  const auto flags = std::make_shared<NodeFlags>();
+  const auto with_flags = [flags](auto run) {
+    return [flags, run](const OperatorClient& asked, bool as_json) {
+      return run(asked, *flags, as_json);
+    };
+  };
+  const auto add_id = [](CLI::App& command, const char* name, std::uint64_t& id, const char* hint,
+                         const char* help) {
+    AddOption(command, name, id, hint, help)->required()->check(IdOf("node"));
+  };
+  const auto list = [](const OperatorClient& asked, bool as_json) {
+    return PrintMembers(asked.ListMembers(), as_json);
+  };
+  SetOperatorAction(*node.add_subcommand("list", "List the nodes"), list, RunNodeListAtAdmin);
+
+  CLI::App& add = *node.add_subcommand("add", "Allow a new node to join the cluster");
+  add_id(add, "node", flags->node, "N", "the id of the new node");
+  AddOption(add, "--internal-addr", flags->internal_address, "H:P",
+            "its internal address; default: the one that it reports when it joins");
+  add.add_flag("--wait", flags->waits, "wait until it has joined");
+  SetOperatorAction(add, with_flags(RunNodeAdd));
+
+  for (CLI::App* const remove :
+       {node.add_subcommand("remove", "Move all replicas off a node, remove it, and wait"),
+        node.add_subcommand("drain", "The same as remove")}) {
+    add_id(*remove, "node", flags->node, "N", "the id of the node");
+    SetOperatorAction(*remove, with_flags(RunNodeRemove));
+  }
+
+  CLI::App& replace =
+      *node.add_subcommand("replace", "Add a node, remove an old one, and wait for both");
+  add_id(replace, "old", flags->node, "OLD", "the id of the node to remove");
+  add_id(replace, "new", flags->by, "NEW", "the id of the new node");
+  SetOperatorAction(replace, with_flags(RunNodeReplace));
 }
 
 }  // namespace seshat

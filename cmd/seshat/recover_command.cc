@@ -1,22 +1,26 @@
-#include "recover_command.h"
-
+// `seshat recover`: without --accept-data-loss it only shows its plan, and exits with 2.
 #include <fmt/format.h>
 
-#include <cstdio>
+#include <memory>
 
-#include "inspection_output.h"
+#include "commands.h"
 #include "seshat/admin/group_names.h"
+#include "seshat/base/try.h"
 #include "seshat/offline/directory_recovery.h"
 
 namespace seshat {
 namespace {
 
-constexpr int kExitRefused = 2;
+struct RecoverFlags {
+  std::string data_dir;
+  bool accepts_data_loss = false;
+  bool accepts_partial_transactions = false;
+};
 
 void PrintPlan(const RecoveryPlan& plan) {
   fmt::print("node         {}\n", plan.node.value());
   fmt::print("cluster      {}{}\n", plan.cluster_id,
-             plan.is_resumed ? ", a recovery of it was interrupted here" : "");
+             plan.is_resumed ? ", resuming an interrupted recovery" : "");
   for (const RecoveryMember& member : plan.members) {
     fmt::print("member       {} at {}{}\n", member.node.value(), member.internal_address,
                member.node == plan.node ? ", this node" : "");
@@ -31,48 +35,52 @@ void PrintPlan(const RecoveryPlan& plan) {
 
 void PrintWarning(const RecoveryPlan& plan) {
   fmt::print(
-      "\n"
-      "Recovery makes node {} the only member of a NEW cluster, with what its log holds.\n"
-      "DATA MAY BE LOST: every acknowledged write that this node does not hold. Writes behind the\n"
-      "committed index, whose outcome nobody knows, will count as done. The other members can "
-      "never\n"
-      "come back with their data: use it only when a majority of them is lost for good, and on "
-      "the\n"
-      "survivor whose last entries are of the highest term, then of the highest index.\n",
+      "\nRecovery makes node {} the only member of a NEW cluster, with the data in its log.\n"
+      "DATA MAY BE LOST: acknowledged writes that this node lacks are discarded, and writes\n"
+      "after the commit index, whose outcome is unknown, are applied. The other nodes can never\n"
+      "rejoin with their data. Proceed only if a majority is permanently lost, and choose the\n"
+      "surviving node whose last entries have the highest term, then the highest index.\n",
       plan.node.value());
   if (!plan.has_several_shards) return;
   fmt::print(
-      "TRANSACTIONS MAY COUNT IN PART: this node's shards may end at different moments, so a "
-      "command\n"
-      "on several shards may be in some and not in others. A backup is older, but of one "
-      "moment.\n");
+      "TRANSACTIONS MAY BE PARTLY APPLIED: this node's shards may end at different times, so a\n"
+      "command on several shards may be in only some. A backup is older, but consistent.\n");
 }
 
-}  // namespace
-
-int RunRecover(const RecoverCommandOptions& options) {
-  const Result<RecoveryPlan> plan = PlanRecovery(options.data_dir);
-  if (!plan) return PrintFailure("seshat recover", plan.error());
-  PrintPlan(*plan);
-  PrintWarning(*plan);
-  if (!options.accepts_data_loss ||
-      (plan->has_several_shards && !options.accepts_partial_transactions)) {
-    fflush(stdout);
-    fmt::print(stderr,
-               "seshat recover: nothing was changed: allowed: --accept-data-loss{}, once you do\n",
-               plan->has_several_shards ? " --accept-partial-transactions" : "");
-    return kExitRefused;
+CommandResult RunRecover(const RecoverFlags& flags) {
+  SESHAT_TRY_ASSIGN(const RecoveryPlan plan, PlanRecovery(flags.data_dir));
+  PrintPlan(plan);
+  PrintWarning(plan);
+  if (!flags.accepts_data_loss ||
+      (plan.has_several_shards && !flags.accepts_partial_transactions)) {
+    return Fail(kExitUsage,
+                fmt::format("No changes made. Run again with --accept-data-loss{} to proceed.",
+                            plan.has_several_shards ? " --accept-partial-transactions" : ""));
   }
-  const Result<RecoveredDirectory> recovered = RecoverDirectory(options.data_dir);
-  if (!recovered) return PrintFailure("seshat recover", recovered.error());
-  fmt::print("\nrecovered: node {} is the only member of cluster {}\n", plan->node.value(),
-             recovered->cluster_id);
-  for (const RecoveryGroup& group : recovered->groups) {
+  SESHAT_TRY_ASSIGN(const RecoveredDirectory recovered, RecoverDirectory(flags.data_dir));
+  fmt::print("\nrecovered: node {} is the only member of cluster {}\n", plan.node.value(),
+             recovered.cluster_id);
+  for (const RecoveryGroup& group : recovered.groups) {
     fmt::print("{:<12} {}applied up to entry {} of term {}\n", GroupName(group.group),
                group.group == kSystemGroup ? "" : fmt::format("{} keys, ", group.key_count),
                group.applied.value(), group.last_term.value());
   }
   return 0;
+}
+
+}  // namespace
+
+void AddRecoverCommand(CLI::App& app) {
+  CLI::App& recover = *app.add_subcommand(
+      "recover", "Make a new cluster from one node after a majority is permanently lost");
+  const auto flags = std::make_shared<RecoverFlags>();
+  AddOption(recover, "--data-dir", flags->data_dir, "DIR", "the stopped node's data directory")
+      ->required();
+  recover.add_flag("--accept-data-loss", flags->accepts_data_loss,
+                   "perform the recovery; without this flag, only show the plan");
+  recover.add_flag("--accept-partial-transactions", flags->accepts_partial_transactions,
+                   "also required if the cluster has several shards");
+  SetAction(recover, [flags] { return RunRecover(*flags); });
 }
 
 }  // namespace seshat

@@ -1,5 +1,4 @@
-#include "serve_command.h"
-
+// `seshat serve`: runs one node until SIGTERM or SIGINT. A second signal ends the process at once.
 #include <poll.h>
 #include <signal.h>
 #include <sys/eventfd.h>
@@ -7,15 +6,16 @@
 #include <unistd.h>
 
 #include <cstdint>
+#include <map>
+#include <memory>
 
+#include "commands.h"
 #include "seshat/node/node.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
 namespace {
 
-constexpr int kExitFailed = 1;
-constexpr int kExitBadConfiguration = 2;
 // A stop that takes longer is cut off by SIGALRM, whose default is to end the process.
 constexpr unsigned kStopSecondsMax = 20;
 
@@ -35,8 +35,7 @@ bool WaitForEnd(int signal_descriptor, int failure_event) {
   return entries[0].revents != 0;
 }
 
-}  // namespace
-
+// Pre: no thread has been started.
 int RunServe(const ConfigSources& sources) {
   // Blocked before any thread exists, so that all inherit it and only the wait below sees them.
   const sigset_t signals = EndSignals();
@@ -48,7 +47,7 @@ int RunServe(const ConfigSources& sources) {
   const Result<LoadedConfig> loaded = LoadNodeConfig(sources);
   if (!loaded) {
     Log(LogLevel::kFatal, "config", loaded.error().message());
-    return kExitBadConfiguration;
+    return kExitUsage;
   }
   StartLog(loaded->config.log_level, loaded->config.log_format, loaded->config.node_id);
   for (const std::string& warning : loaded->warnings) Log(LogLevel::kWarn, "config", warning);
@@ -60,7 +59,7 @@ int RunServe(const ConfigSources& sources) {
       });
   if (!node) {
     Log(LogLevel::kFatal, "node", "cannot start: " + node.error().message());
-    return kExitFailed;
+    return kExitFailure;
   }
   const bool was_asked = WaitForEnd(signal_descriptor, failure_event);
   if (was_asked) Log(LogLevel::kInfo, "node", "asked to stop");
@@ -71,7 +70,36 @@ int RunServe(const ConfigSources& sources) {
   ::sigprocmask(SIG_UNBLOCK, &signals, nullptr);
   ::alarm(kStopSecondsMax);
   (*node)->Stop();
-  return was_asked ? 0 : kExitFailed;
+  return was_asked ? 0 : kExitFailure;
+}
+
+}  // namespace
+
+void AddServeCommand(CLI::App& app) {
+  CLI::App& serve = *app.add_subcommand("serve", "Run one node in the foreground");
+  const auto values = std::make_shared<std::map<std::string, std::string>>();  // by flag
+  const auto file = std::make_shared<std::string>();
+  AddOption(serve, "--config", *file, "FILE", "a TOML file; docs/settings.md lists the settings");
+  for (const ConfigField& field : ConfigFields()) {
+    if (field.flag.empty()) continue;
+    const std::string flag(field.flag);
+    const std::string help(field.meaning);
+    std::string& value = (*values)[flag];
+    if (field.is_switch) {
+      serve.add_flag_callback(flag, [&value] { value = "yes"; }, help);
+    } else {
+      AddOption(serve, flag, value, std::string(field.hint), help)
+          ->multi_option_policy(CLI::MultiOptionPolicy::TakeLast);
+    }
+  }
+  SetAction(serve, [&serve, values, file] {
+    ConfigSources sources = EnvironmentSources();
+    sources.file = *file;
+    for (const auto& [flag, value] : *values) {
+      if (serve.count(flag) > 0) sources.flags.emplace_back(flag, value);
+    }
+    return RunServe(sources);
+  });
 }
 
 }  // namespace seshat

@@ -1,60 +1,46 @@
-#include "shard_command.h"
-
+// `seshat shard list|split|move|merge`: may be sent to any node of the cluster.
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
-#include <cstdio>
-#include <functional>
-#include <optional>
-#include <string_view>
-#include <thread>
+#include <cstdint>
+#include <memory>
 
-#include "answer_output.h"
 #include "member_progress.h"
-#include "seshat/v1/cluster.pb.h"
-#include "status_command.h"
+#include "operator_commands.h"
+#include "status_output.h"
 
 namespace seshat {
 namespace {
 
-// Waits for another move to end, and for a leader. An unknown outcome is final here: to split twice
-// is not to split once.
-Result<OperatorAnswer> AskInTurn(const std::function<Result<OperatorAnswer>()>& ask) {
-  constexpr int kFailuresMax = 10;
-  ProgressLine line;
-  int failures = 0;
-  while (true) {
-    Result<OperatorAnswer> answer = ask();
-    if (!answer) return answer;
-    const bool may_work = answer->outcome == ControlOutcome::kFailed && ++failures < kFailuresMax;
-    if (answer->outcome != ControlOutcome::kTryAgain && !may_work) return answer;
-    line.Show({.text = "waiting: " + answer->problem, .done = std::nullopt});
-    std::this_thread::sleep_for(std::chrono::milliseconds(500));
-  }
-}
+struct ShardFlags {
+  std::uint64_t shard = 0;
+  std::string slots;           // empty: the upper half for a split, else all
+  std::uint64_t to_shard = 0;  // a move of slots, or a merge
+  std::uint64_t from = 0;      // a move of a replica: nodes
+  std::uint64_t to = 0;
+};
 
 // Shows the progress of the move that was answered, and then where the shard `target` is.
-int FollowMove(std::string_view command, const OperatorClient& asked, Result<OperatorAnswer> answer,
-               std::uint64_t source, std::uint64_t target, bool as_json,
-               std::uint64_t to_node = 0) {
+CommandResult FollowMove(const OperatorClient& asked, Result<OperatorAnswer> answer,
+                         std::uint64_t source, std::uint64_t target, bool as_json,
+                         std::uint64_t to_node = 0) {
   v1::ShardReport result;
-  if (answer && answer->outcome == ControlOutcome::kDone) {
+  if (IsDone(answer)) {
     answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
-      std::optional<MemberProgress> progress;
+      std::optional<ChangeProgress> progress;
       for (const v1::ShardReport& shard : status.shards()) {
         if (shard.shard_id() == target) result = shard;
         if (shard.shard_id() != source) continue;
         if (source == target && AreReplicasMoving(shard)) {
           progress = ReplicaProgress(asked, status, shard);
         } else if (shard.moving_to() == target) {
-          progress = MemberProgress{.text = SlotMoveText(shard), .done = std::nullopt};
+          progress = ChangeProgress{SlotMoveText(shard)};
         }
       }
       return progress;
     });
   }
-  if (answer && answer->outcome == ControlOutcome::kDone && to_node != 0 &&
+  if (IsDone(answer) && to_node != 0 &&
       std::count(result.replicas().begin(), result.replicas().end(), to_node) == 0) {
     answer->outcome = ControlOutcome::kFailed;
     answer->problem =
@@ -65,58 +51,92 @@ int FollowMove(std::string_view command, const OperatorClient& asked, Result<Ope
     const bool is_done = given.outcome == ControlOutcome::kDone;
     return ToJson(given.outcome, is_done ? &result : nullptr, given.problem);
   };
-  return PrintAnswer(command, answer,
+  return PrintAnswer(answer,
                      fmt::format("shard {} has slots {} on nodes {}", target, result.slots(),
                                  fmt::join(result.replicas(), ",")),
                      as_json ? to_json : nullptr);
 }
 
-int MoveSlots(std::string_view command, const OperatorClient& asked,
-              const ShardCommandOptions& options, bool as_json) {
+CommandResult RunSlotMove(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
   v1::MoveSlotsRequest request;
-  request.set_shard_id(options.shard);
-  request.set_slots(options.slots);
-  request.set_to_shard(options.to_shard);
-  return FollowMove(command, asked, AskInTurn([&] { return asked.Change(request); }), options.shard,
-                    options.to_shard, as_json);
+  request.set_shard_id(flags.shard);
+  request.set_slots(flags.slots);
+  request.set_to_shard(flags.to_shard);
+  return FollowMove(asked, SendInTurn(Idempotent::kNo, [&] { return asked.Change(request); }),
+                    flags.shard, flags.to_shard, as_json);
 }
 
-}  // namespace
-
-int RunShardList(const OperatorClient& asked, bool as_json) {
+CommandResult RunShardList(const OperatorClient& asked, bool as_json) {
   const Result<v1::ListShardsResponse> list = asked.ListShards();
-  if (!list) return PrintNoAnswer("shard list", list.error());
+  if (!list) return NoAnswer(list.error());
   fmt::print("{}", as_json ? ToJson(*list) : ToShardTable(list->shards()));
   return 0;
 }
 
-int RunShardSplit(const OperatorClient& asked, const ShardCommandOptions& options, bool as_json) {
+CommandResult RunShardSplit(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
   v1::SplitShardRequest request;
-  request.set_shard_id(options.shard);
-  request.set_slots(options.slots);
+  request.set_shard_id(flags.shard);
+  request.set_slots(flags.slots);
   v1::SplitShardResponse response;
-  const auto answer = AskInTurn([&] { return asked.SplitShard(request, response); });
-  return FollowMove("shard split", asked, answer, options.shard, response.shard_id(), as_json);
+  const auto answer =
+      SendInTurn(Idempotent::kNo, [&] { return asked.SplitShard(request, response); });
+  return FollowMove(asked, answer, flags.shard, response.shard_id(), as_json);
 }
 
-int RunShardMove(const OperatorClient& asked, const ShardCommandOptions& options, bool as_json) {
-  if (options.to_shard != 0 && !options.slots.empty()) {
-    return MoveSlots("shard move", asked, options, as_json);
+CommandResult RunShardMove(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
+  if (flags.to_shard != 0 && !flags.slots.empty()) {
+    return RunSlotMove(asked, flags, as_json);
   }
-  if (options.to == 0) {
-    fmt::print(stderr, "seshat shard move: allowed: --from and --to, or --slots and --to-shard\n");
-    return 2;
-  }
+  if (flags.to == 0) return Fail(kExitUsage, "allowed: --from and --to, or --slots and --to-shard");
   v1::MoveReplicaRequest request;
-  request.set_shard_id(options.shard);
-  request.set_from_node(options.from);
-  request.set_to_node(options.to);
-  return FollowMove("shard move", asked, AskInTurn([&] { return asked.Change(request); }),
-                    options.shard, options.shard, as_json, options.to);
+  request.set_shard_id(flags.shard);
+  request.set_from_node(flags.from);
+  request.set_to_node(flags.to);
+  return FollowMove(asked, SendInTurn(Idempotent::kNo, [&] { return asked.Change(request); }),
+                    flags.shard, flags.shard, as_json, flags.to);
 }
 
-int RunShardMerge(const OperatorClient& asked, const ShardCommandOptions& options, bool as_json) {
-  return MoveSlots("shard merge", asked, options, as_json);
+}  // namespace
+
+void AddShardCommands(CLI::App& app) {
+  CLI::App& shard =
+      *app.add_subcommand("shard", "Manage the shards of a cluster")->require_subcommand(1);
+  SetOperatorAction(*shard.add_subcommand("list", "List the shards and the moves in progress"),
+                    RunShardList);
+  const auto flags = std::make_shared<ShardFlags>();
+  const auto add_change = [&](const char* name, const char* help) -> CLI::App& {
+    CLI::App& command = *shard.add_subcommand(name, help);
+    AddOption(command, "shard", flags->shard, "N", "the shard's id")
+        ->required()
+        ->check(IdOf("shard"));
+    return command;
+  };
+  const auto set_action = [&](CLI::App& command, auto run) {
+    SetOperatorAction(command, [flags, run](const OperatorClient& asked, bool as_json) {
+      return run(asked, *flags, as_json);
+    });
+  };
+
+  CLI::App& split = add_change("split", "Move slots of a shard to a new shard");
+  AddOption(split, "--slots", flags->slots, "SLOTS", "such as 0-99,120; default: the upper half");
+  set_action(split, RunShardSplit);
+
+  CLI::App& move = add_change("move", "Move a replica to another node, or slots to another shard");
+  AddOption(move, "--from", flags->from, "N", "the node that has the replica")->check(IdOf("node"));
+  AddOption(move, "--to", flags->to, "N", "the node that receives the replica")
+      ->check(IdOf("node"))
+      ->needs("--from");
+  AddOption(move, "--slots", flags->slots, "SLOTS", "such as 0-99,120")->excludes("--from");
+  AddOption(move, "--to-shard", flags->to_shard, "N", "the shard that receives the slots")
+      ->check(IdOf("shard"))
+      ->needs("--slots");
+  set_action(move, RunShardMove);
+
+  CLI::App& merge = add_change("merge", "Move all slots of a shard to another shard");
+  AddOption(merge, "into", flags->to_shard, "N", "the shard that receives the slots")
+      ->required()
+      ->check(IdOf("shard"));
+  set_action(merge, RunSlotMove);
 }
 
 }  // namespace seshat

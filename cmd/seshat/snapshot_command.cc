@@ -1,34 +1,165 @@
-#include "snapshot_command.h"
-
+// `seshat snapshot create|list|verify|restore`. Only `create` talks to a running node.
 #include <fmt/format.h>
+#include <unistd.h>
 
+#include <chrono>
 #include <cstdio>
-#include <string_view>
+#include <future>
+#include <memory>
 
 #include "inspection_output.h"
-#include "seshat/offline/directory_inspection.h"
+#include "operator_commands.h"
+#include "seshat/admin/group_names.h"
+#include "seshat/base/try.h"
+#include "seshat/offline/snapshot_restore.h"
+#include "seshat/v1/snapshots.pb.h"
+#include "status_output.h"
 
 namespace seshat {
 namespace {
 
-int Print(std::string_view command, const Result<SnapshotsInspection>& inspection, bool as_json,
-          bool is_verified) {
-  if (!inspection) {
-    fmt::print(stderr, "seshat snapshot {}: {}\n", command, inspection.error().message());
-    return 2;
+struct SnapshotFlags {
+  std::string data_dir;
+  std::string name;  // empty: all
+  bool as_json = false;
+};
+
+struct RestoreFlags {
+  RestoreOptions options;
+  std::uint64_t node_id = 1;
+  std::string initial_members;  // empty: this node alone
+};
+
+// As OperatorClient::TakeSnapshot; meanwhile shows on a terminal how long it takes.
+Result<OperatorAnswer> TakeShowingProgress(const OperatorClient& node,
+                                           v1::TakeSnapshotResponse& response) {
+  std::future<Result<OperatorAnswer>> answer =
+      std::async(std::launch::async, [&node, &response] { return node.TakeSnapshot(response); });
+  const bool is_shown = ::isatty(STDERR_FILENO) == 1;
+  int elapsed_s = 0;
+  while (answer.wait_for(std::chrono::seconds(1)) == std::future_status::timeout) {
+    if (!is_shown) continue;
+    fmt::print(stderr, "\rtaking a snapshot: {} s", ++elapsed_s);
+    std::fflush(stderr);
   }
+  if (elapsed_s > 0) fmt::print(stderr, "\r\x1b[K");  // the line is the result's
+  return answer.get();
+}
+
+CommandResult RunSnapshotCreate(const OperatorClient& node, bool as_json) {
+  v1::TakeSnapshotResponse taken;
+  const Result<OperatorAnswer> answer = TakeShowingProgress(node, taken);
+  const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
+    // A call that fails has no response.
+    if (given.outcome != ControlOutcome::kDone) {
+      taken.set_node_id(node.GetStatus().value_or(v1::StatusReport()).node_id());
+    }
+    return ToJson(given.outcome, &taken, given.problem);
+  };
+  return PrintAnswer(
+      answer,
+      fmt::format("{}  {}  node {}, in {:.1f} s", taken.name(), SizeText(taken.size_bytes()),
+                  taken.node_id(), static_cast<double>(taken.took_ms()) / 1000),
+      as_json ? to_json : nullptr);
+}
+
+CommandResult PrintSnapshots(const Result<SnapshotsInspection>& inspection, bool as_json,
+                             bool is_verified) {
+  if (!inspection) return Fail(kExitUsage, inspection.error().message());
   fmt::print("{}", as_json ? ToJson(*inspection, is_verified) : ToTable(*inspection, is_verified));
-  return inspection->damage.empty() ? 0 : 1;
+  return inspection->damage.empty() ? 0 : kExitFailure;
+}
+
+void PrintRestored(const RestoreOptions& options, const RestoredDirectory& restored) {
+  fmt::print("restored {} to {} for node {}\n", restored.snapshot, options.data_dir.string(),
+             options.node.value());
+  fmt::print("  cluster    {}, new; it was {}\n", restored.cluster_id, restored.former_cluster_id);
+  fmt::print("  members    {}\n", InitialMembersText(options.members));
+  for (const InspectedSnapshotGroup& group : restored.groups) {
+    std::string nodes;
+    if (restored.replicas.contains(group.group)) {
+      for (const NodeId node : restored.replicas.at(group.group)) {
+        nodes += fmt::format("{}{}", nodes.empty() ? "; on nodes " : ",", node.value());
+      }
+    }
+    fmt::print("  {:<10} {} keys, digest {:016x}, as of index {}, term {}{}\n",
+               GroupName(group.group), group.key_count, group.digest, group.index.value(),
+               group.term.value(), nodes);
+  }
+  if (options.members.size() == 1) return;
+  fmt::print("Restore this snapshot with the same members on every other node, then start all.\n");
+}
+
+CommandResult RunRestore(const RestoreFlags& flags) {
+  RestoreOptions options = flags.options;
+  options.node = NodeId(flags.node_id);
+  options.members = {{options.node, NodeConfig().internal_addr}};
+  if (!flags.initial_members.empty()) {
+    const auto members = ParseFoundingMembers(flags.initial_members);
+    if (!members) {
+      return Fail(kExitUsage, fmt::format("--initial-members {}: allowed: {}",
+                                          flags.initial_members, members.error().message()));
+    }
+    options.members = *members;
+  }
+  SESHAT_TRY_ASSIGN(const RestoredDirectory restored, RestoreSnapshot(options));
+  PrintRestored(options, restored);
+  return 0;
+}
+
+void AddRestoreCommand(CLI::App& snapshot) {
+  CLI::App& restore = *snapshot.add_subcommand(
+      "restore", "Restore a snapshot or backup for one node of a new cluster");
+  const auto flags = std::make_shared<RestoreFlags>();
+  RestoreOptions& options = flags->options;
+  AddOption(restore, "--from", options.snapshot, "SNAPSHOT-DIR",
+            "the directory of the snapshot or backup")
+      ->required();
+  AddOption(restore, "--data-dir", options.data_dir, "DIR",
+            "the node's data directory, empty or new")
+      ->required();
+  AddOption(restore, "--node-id", flags->node_id, "N", "the id of the node; default: 1")
+      ->check(IdOf("node"));
+  AddOption(restore, "--initial-members", flags->initial_members, "ID=H:P,...",
+            "the nodes of the new cluster, equal on all; default: only this node");
+  AddOption(restore, "--cluster-name", options.cluster_name, "NAME",
+            "equal on all nodes; use a new name to restore to the same nodes again");
+  AddOption(restore, "--replicas", options.replicas, "N",
+            "replicas of each shard, equal on all nodes; default: 3")
+      ->check(CLI::Range(1, 7));
+  SetAction(restore, [flags] { return RunRestore(*flags); });
 }
 
 }  // namespace
 
-int RunSnapshotList(const SnapshotCommandOptions& options) {
-  return Print("list", ListSnapshots(options.data_dir), options.as_json, false);
-}
+void AddSnapshotCommands(CLI::App& app) {
+  CLI::App& snapshot =
+      *app.add_subcommand("snapshot", "Manage the snapshots of a node")->require_subcommand(1);
+  SetOperatorAction(
+      *snapshot.add_subcommand("create", "Take a snapshot on a running node, and wait"),
+      RunSnapshotCreate);
+  AddSnapshotFetchCommand(snapshot);
 
-int RunSnapshotVerify(const SnapshotCommandOptions& options) {
-  return Print("verify", VerifySnapshots(options.data_dir, options.name), options.as_json, true);
+  const auto flags = std::make_shared<SnapshotFlags>();
+  CLI::App& list = *snapshot.add_subcommand("list", "List the snapshots of a stopped node");
+  AddOption(list, "--data-dir", flags->data_dir, "DIR", "the node's data directory")->required();
+  list.add_flag("--json", flags->as_json, "print JSON");
+  SetAction(list, [flags] {
+    return PrintSnapshots(ListSnapshots(flags->data_dir), flags->as_json, false);
+  });
+
+  CLI::App& verify =
+      *snapshot.add_subcommand("verify", "Verify the checksums of snapshots or of a backup");
+  AddOption(verify, "name", flags->name, "NAME", "the snapshot to verify; default: all");
+  AddOption(verify, "--data-dir", flags->data_dir, "DIR",
+            "a stopped node's data directory, or the directory of a backup")
+      ->required();
+  verify.add_flag("--json", flags->as_json, "print JSON");
+  SetAction(verify, [flags] {
+    return PrintSnapshots(VerifySnapshots(flags->data_dir, flags->name), flags->as_json, true);
+  });
+
+  AddRestoreCommand(snapshot);
 }
 
 }  // namespace seshat

@@ -1,20 +1,18 @@
-#include "snapshot_fetch_command.h"
-
+// `seshat snapshot fetch`: copies a snapshot from a running node, and resumes an interrupted copy.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <chrono>
 #include <cstring>
-#include <system_error>
-#include <thread>
+#include <filesystem>
+#include <memory>
 #include <utility>
 
-#include "member_progress.h"
+#include "operator_commands.h"
 #include "seshat/base/try.h"
-#include "seshat/v1/cluster.pb.h"
+#include "seshat/node/retry.h"
 #include "seshat/v1/snapshots.pb.h"
 
 namespace seshat {
@@ -23,10 +21,13 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::string_view kPartial = ".partial";
-// For so long it asks again when nothing comes.
-constexpr std::chrono::seconds kPatience{60};
 
-std::unexpected<Error> Failure(const fs::path& path, int error) {
+struct FetchFlags {
+  std::string name;  // empty: the newest, or the one whose copy was interrupted
+  fs::path to;
+};
+
+std::unexpected<Error> FileError(const fs::path& path, int error) {
   return MakeError(ErrorCode::kIo, fmt::format("{}: {}", path.string(), std::strerror(error)));
 }
 
@@ -35,20 +36,20 @@ Status Sync(const fs::path& path) {
   const bool is_synced = descriptor >= 0 && ::fsync(descriptor) == 0;
   const int error = errno;
   if (descriptor >= 0) ::close(descriptor);
-  if (!is_synced) return Failure(path, error);
+  if (!is_synced) return FileError(path, error);
   return {};
 }
 
 // A copy that grows: NAME.partial, and NAME once it is whole.
-class Copy {
+class SnapshotCopy {
  public:
-  explicit Copy(fs::path parent) : parent_(std::move(parent)) {}
+  explicit SnapshotCopy(fs::path parent) : parent_(std::move(parent)) {}
 
   // What to ask for next: `name`, or what was broken off before, from its end on.
   Result<v1::ReadSnapshotRequest> Next(const std::string& name) {
     std::error_code error;
     fs::create_directories(parent_, error);
-    if (error) return Failure(parent_, error.value());
+    if (error) return FileError(parent_, error.value());
     v1::ReadSnapshotRequest request;
     request.set_name(name);
     for (const fs::directory_entry& entry : fs::directory_iterator(parent_, error)) {
@@ -81,7 +82,7 @@ class Copy {
     fs::create_directory(folder, error);
     const fs::path file = folder / chunk.file();
     const int descriptor = ::open(file.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
-    if (descriptor < 0) return Failure(file, errno);
+    if (descriptor < 0) return FileError(file, errno);
     std::string_view left = chunk.data();
     auto offset = static_cast<off_t>(chunk.offset());
     ssize_t written = 0;
@@ -92,7 +93,7 @@ class Copy {
     }
     const int why = errno;
     ::close(descriptor);
-    if (written < 0) return Failure(file, why);
+    if (written < 0) return FileError(file, why);
     return {};
   }
 
@@ -106,7 +107,7 @@ class Copy {
     SESHAT_TRY(Sync(partial));
     fs::path whole = parent_ / name_;
     fs::rename(partial, whole, error);
-    if (error) return Failure(whole, error.value());
+    if (error) return FileError(whole, error.value());
     SESHAT_TRY(Sync(parent_));
     return whole;
   }
@@ -116,55 +117,62 @@ class Copy {
   std::string name_;
 };
 
-Result<fs::path> Fetch(const OperatorClient& node, const BackupOptions& options) {
-  Copy copy(options.to);
+Result<fs::path> FetchSnapshot(const OperatorClient& node, const FetchFlags& flags) {
+  SnapshotCopy copy(flags.to);
   ProgressLine progress;
   std::uint64_t received = 0;
-  auto last_chunk_at = std::chrono::steady_clock::now();
+  Retry retry({.delay = std::chrono::seconds(1), .timeout = std::chrono::seconds(60)});
   const auto take = [&](const v1::BackupChunk& chunk) {
     received += chunk.data().size();
-    last_chunk_at = std::chrono::steady_clock::now();
+    retry.Reset();
     const double total = static_cast<double>(received + chunk.bytes_left());
     progress.Show({fmt::format("fetching {}", chunk.name()),
                    total == 0 ? 1.0 : static_cast<double>(received) / total});
     return copy.Take(chunk);
   };
   while (true) {
-    SESHAT_TRY_ASSIGN(const v1::ReadSnapshotRequest request, copy.Next(options.name));
+    SESHAT_TRY_ASSIGN(const v1::ReadSnapshotRequest request, copy.Next(flags.name));
     const Status read = node.ReadSnapshot(request, take);
     if (read) return copy.Finish();
-    const bool may_go_on = read.error().code() == ErrorCode::kUnavailable && received > 0 &&
-                           std::chrono::steady_clock::now() - last_chunk_at < kPatience;
-    if (!may_go_on) return std::unexpected(read.error());
-    std::this_thread::sleep_for(std::chrono::seconds(1));
+    const bool may_resume = read.error().code() == ErrorCode::kUnavailable && received > 0;
+    if (!may_resume || !retry.Wait()) return std::unexpected(read.error());
   }
 }
 
-// A cluster splits by itself. A job that has fetched backups until then must not seem to go on.
-bool WarnsOfShards(const OperatorClient& node) {
+// A cluster splits automatically. From then on, a job that fetches snapshots as backups must fail.
+CommandResult CheckOneShard(const OperatorClient& node) {
   const auto listed = node.ListShards();
-  if (!listed || listed->shards_size() <= 1) return false;
-  fmt::print(stderr,
-             "seshat snapshot fetch: this cluster has {} shards, so one node's snapshot cannot "
-             "be restored; use `seshat backup --to DIR`\n",
-             listed->shards_size());
-  return true;
+  if (!listed || listed->shards_size() <= 1) return 0;
+  return Fail(kExitFailure, fmt::format("this cluster has {} shards, so one node's snapshot cannot "
+                                        "be restored; use `seshat backup --to DIR`",
+                                        listed->shards_size()));
+}
+
+CommandResult RunSnapshotFetch(const OperatorClient& node, const FetchFlags& flags) {
+  SESHAT_TRY(CheckOneShard(node));
+  const Result<fs::path> copied = FetchSnapshot(node, flags);
+  if (!copied) {
+    const Error& why = copied.error();
+    if (why.code() == ErrorCode::kPermissionDenied) return Fail(kExitUsage, why.message());
+    return Fail(why.code() == ErrorCode::kUnavailable ? kExitUsage : kExitFailure,
+                why.message() + "\nRun the same command again to resume.");
+  }
+  SESHAT_TRY(CheckOneShard(node));  // the node may not have answered before
+  fmt::print("{}\n", copied->string());
+  return 0;
 }
 
 }  // namespace
 
-int RunSnapshotFetch(const OperatorClient& node, const BackupOptions& options) {
-  if (WarnsOfShards(node)) return 1;
-  const Result<fs::path> copied = Fetch(node, options);
-  if (copied) {
-    if (WarnsOfShards(node)) return 1;  // the node may not have answered before
-    fmt::print("{}\n", copied->string());
-    return 0;
-  }
-  fmt::print(stderr, "seshat snapshot fetch: {}\n", copied.error().message());
-  if (copied.error().code() == ErrorCode::kPermissionDenied) return 2;
-  fmt::print(stderr, "the same command goes on where this one has ended\n");
-  return copied.error().code() == ErrorCode::kUnavailable ? 2 : 1;
+void AddSnapshotFetchCommand(CLI::App& snapshot) {
+  CLI::App& fetch =
+      *snapshot.add_subcommand("fetch", "Copy a snapshot from a running node, or resume a copy");
+  const auto flags = std::make_shared<FetchFlags>();
+  AddOption(fetch, "name", flags->name, "NAME", "the snapshot to copy; default: the newest");
+  AddOption(fetch, "--to", flags->to, "DIR", "the directory in which to create the copy")
+      ->required();
+  SetOperatorAction(
+      fetch, [flags](const OperatorClient& node, bool) { return RunSnapshotFetch(node, *flags); });
 }
 
 }  // namespace seshat

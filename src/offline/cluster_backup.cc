@@ -7,20 +7,18 @@
 #include <chrono>
 #include <memory>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "directory_rewrite.h"
 #include "seshat/base/try.h"
-#include "seshat/node/real_ports.h"
+#include "seshat/node/retry.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"
 #include "seshat/rpc/operator_client.h"
 #include "seshat/storage/scratch_directory.h"
 #include "seshat/storage/storage_engine.h"
-#include "seshat/telemetry/metric_registry.h"
 #include "seshat/v1/snapshots.pb.h"
 
 namespace seshat {
@@ -28,7 +26,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::chrono::seconds kBackupPatience{60};  // with a node that does not answer
+// For a node that does not answer.
+constexpr RetryPolicy kReadRetries{.delay = std::chrono::seconds(1),
+                                   .timeout = std::chrono::seconds(60)};
 constexpr std::chrono::seconds kReminderInterval{60};
 
 // Fetches the pinned groups into an engine of its own. At its end the nodes let go of them.
@@ -99,15 +99,11 @@ class BackupCopy {
 
   Result<v1::ReadRowsResponse> Fetch(const OperatorClient& node,
                                      const v1::ReadRowsRequest& request) {
-    const auto start = std::chrono::steady_clock::now();
-    if (start - reminded_at_ > kReminderInterval) Remind();
+    Retry retry(kReadRetries);
+    if (std::chrono::steady_clock::now() - reminded_at_ > kReminderInterval) Remind();
     while (true) {
       Result<v1::ReadRowsResponse> chunk = node.ReadRows(request);
-      if (chunk || chunk.error().code() != ErrorCode::kUnavailable ||
-          std::chrono::steady_clock::now() - start > kBackupPatience) {
-        return chunk;
-      }
-      std::this_thread::sleep_for(std::chrono::seconds(1));
+      if (chunk || chunk.error().code() != ErrorCode::kUnavailable || !retry.Wait()) return chunk;
     }
   }
 
@@ -136,11 +132,10 @@ class BackupCopy {
 
 Result<ClusterBackup> BackUpCluster(const OperatorClient& node, const fs::path& to,
                                     const BackupProgress& progress) {
-  ProcessFatalHandler fatal;
-  MetricRegistry metrics;
+  SystemPorts ports;
   SESHAT_TRY_ASSIGN(const auto scratch, ScratchDirectory::Make(to / "backup.partial"));
-  SESHAT_TRY_ASSIGN(const auto engine, StorageEngine::Open({.data_dir = scratch->data_dir()}, fatal,
-                                                           metrics, kNoNode));
+  SESHAT_TRY_ASSIGN(const auto engine, StorageEngine::Open({.data_dir = scratch->data_dir()},
+                                                           ports.fatal, ports.metrics, kNoNode));
   SESHAT_TRY_ASSIGN(const v1::BeginBackupResponse backup, node.BeginBackup());
   SESHAT_TRY_ASSIGN(const auto snapshot, BackupCopy(node, backup, *engine).Run(progress));
   const fs::path folder =

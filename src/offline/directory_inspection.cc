@@ -192,7 +192,7 @@ void DirectoryInspector::InspectLog(InspectedGroup& group,
   if (const std::optional<SnapshotDescriptor>& snapshot = audit.snapshot()) {
     group.compacted_to = snapshot->index;
     group.compacted_term = snapshot->term;
-    group.members = MembersOf(snapshot->configuration);
+    group.members = snapshot->configuration;
   }
 }
 
@@ -212,7 +212,7 @@ void DirectoryInspector::AddEntry(const AuditedEntry& entry, InspectedGroup& gro
                        .members = {}};
   const bool is_shown = IsAskedFor(entry.index);
   if (entry.type == EntryType::kNormal) shown.stamp = entry.stamp;
-  if (entry.configuration) shown.members = MembersOf(*entry.configuration);
+  if (entry.configuration) shown.members = *entry.configuration;
   for (const std::string_view bytes : entry.commands) {
     Result<InspectedCommand> command = InspectCommand(group.group, bytes);
     if (!command) {
@@ -220,9 +220,7 @@ void DirectoryInspector::AddEntry(const AuditedEntry& entry, InspectedGroup& gro
                                              entry.index.value(), command.error().message()));
     } else if (is_shown) {
       if (!options_.with_arguments) command->arguments.clear();
-      shown.commands.push_back({.name = std::move(command->name),
-                                .keys = std::move(command->keys),
-                                .arguments = std::move(command->arguments)});
+      shown.commands.push_back(*std::move(command));
     }
   }
   if (is_shown) group.entries.push_back(std::move(shown));
@@ -242,17 +240,15 @@ Result<SnapshotsInspection> VerifyFolder(const std::filesystem::path& folder) {
 }  // namespace
 
 Result<DirectoryInspection> InspectDirectory(const InspectionOptions& options) {
-  const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(options.data_dir);
-  if (!reader) return std::unexpected(reader.error());
-  return DirectoryInspector(options, **reader).Run();
+  SESHAT_TRY_ASSIGN(const auto reader, DirectoryReader::Open(options.data_dir));
+  return DirectoryInspector(options, *reader).Run();
 }
 
 Result<SnapshotsInspection> ListSnapshots(const std::filesystem::path& data_dir) {
-  const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(data_dir);
-  if (!reader) return std::unexpected(reader.error());
+  SESHAT_TRY_ASSIGN(const auto reader, DirectoryReader::Open(data_dir));
   SnapshotsInspection inspection;
   DirectoryFindings findings;
-  for (const std::shared_ptr<const Snapshot>& snapshot : (*reader)->Snapshots(findings)) {
+  for (const std::shared_ptr<const Snapshot>& snapshot : reader->Snapshots(findings)) {
     inspection.snapshots.push_back(DescribeSnapshot(*snapshot, findings));
   }
   inspection.damage = std::move(findings.damage);
@@ -264,11 +260,10 @@ Result<SnapshotsInspection> VerifySnapshots(const std::filesystem::path& data_di
   std::error_code unknown;
   if (name.empty() && std::filesystem::exists(data_dir / "METADATA", unknown))
     return VerifyFolder(data_dir);
-  const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(data_dir);
-  if (!reader) return std::unexpected(reader.error());
+  SESHAT_TRY_ASSIGN(const auto reader, DirectoryReader::Open(data_dir));
   SnapshotsInspection inspection;
   DirectoryFindings findings;
-  const std::vector<std::shared_ptr<const Snapshot>> snapshots = (*reader)->Snapshots(findings);
+  const std::vector<std::shared_ptr<const Snapshot>> snapshots = reader->Snapshots(findings);
   if (!name.empty()) {
     // Another one that cannot be used is not what was asked about.
     const std::string folder = (data_dir / "snapshots" / name / "").string();
@@ -279,7 +274,7 @@ Result<SnapshotsInspection> VerifySnapshots(const std::filesystem::path& data_di
     if (!name.empty() && snapshot->name() != name) continue;
     SESHAT_TRY(CheckSnapshotFormat(*snapshot, data_dir / "snapshots" / snapshot->name()));
     inspection.snapshots.push_back(DescribeSnapshot(*snapshot, findings));
-    VerifySnapshot(**reader, *snapshot, findings);
+    VerifySnapshot(*reader, *snapshot, findings);
   }
   if (!name.empty() && inspection.snapshots.empty() && findings.damage.empty()) {
     return MakeError(ErrorCode::kNotFound,

@@ -11,13 +11,11 @@
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/node/data_directory.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/offline/directory_inspection.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/storage/directory_reader.h"
 #include "seshat/storage/scratch_directory.h"
-#include "seshat/telemetry/metric_registry.h"
 
 namespace seshat {
 namespace {
@@ -30,15 +28,14 @@ std::unexpected<Error> Refuse(const fs::path& data_dir, std::string_view why) {
 
 // Pre: its groups were found sound.
 Result<ClusterState> ReadCluster(const fs::path& data_dir) {
-  const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(data_dir);
-  if (!reader) return std::unexpected(reader.error());
+  SESHAT_TRY_ASSIGN(const auto reader, DirectoryReader::Open(data_dir));
   DirectoryFindings findings;
-  const bool is_open = (*reader)->OpenDatabase(findings);
-  const std::vector<GroupGenerations> groups = (*reader)->Groups();
+  const bool is_open = reader->OpenDatabase(findings);
+  const std::vector<GroupGenerations> groups = reader->Groups();
   if (!is_open || std::ranges::count(groups, kSystemGroup, &GroupGenerations::group) == 0) {
     return ClusterState();
   }
-  return ReadClusterState(*(*reader)->View(kSystemGroup));
+  return ReadClusterState(*reader->View(kSystemGroup));
 }
 
 bool IsAlone(const DirectoryInspection& inspection, const ClusterState& cluster) {
@@ -96,44 +93,6 @@ RecoveryPlan PlanOf(const DirectoryInspection& inspection, const ClusterState& c
   return plan;
 }
 
-// A group's whole log is applied, and what it stands at then.
-Result<MovingGroup> Replay(StorageEngine& engine, GroupId group, StateMachine& machine) {
-  const Result<Term> highest = ReplayLog(group, engine.log(), machine);
-  if (!highest) return std::unexpected(highest.error());
-  const Result<AppliedState> applied = ReadAppliedState(engine.state(), group);
-  if (!applied) return std::unexpected(applied.error());
-  return MovingGroup{.group = group,
-                     .applied = *applied,
-                     .highest = std::max(*highest, applied->term),
-                     .state = {}};
-}
-
-// What the cluster is once the system group's log is applied.
-Result<ClusterState> ReplaySystemGroup(StorageEngine& engine, std::vector<MovingGroup>& groups) {
-  ClusterStateSource source;
-  const Result<std::unique_ptr<SystemStateMachine>> machine =
-      SystemStateMachine::Open(engine.state(), source, [](const StateVerdict&) {});
-  if (!machine) return std::unexpected(machine.error());
-  Result<MovingGroup> replayed = Replay(engine, kSystemGroup, **machine);
-  if (!replayed) return std::unexpected(replayed.error());
-  groups.push_back(*std::move(replayed));
-  return *source.Get();
-}
-
-Status ReplayDataGroups(StorageEngine& engine, const ReplicatedLimits& limits,
-                        std::vector<MovingGroup>& groups) {
-  for (const GroupId group : engine.log().Groups()) {
-    if (group == kSystemGroup) continue;
-    const Result<std::unique_ptr<DataStateMachine>> machine =
-        DataStateMachine::Open(engine.state(), {.group = group, .limits = limits});
-    if (!machine) return std::unexpected(machine.error());
-    Result<MovingGroup> replayed = Replay(engine, group, **machine);
-    if (!replayed) return std::unexpected(replayed.error());
-    groups.push_back(*std::move(replayed));
-  }
-  return {};
-}
-
 // A directory once all its logs are applied.
 struct ReplayedGroups {
   ClusterState cluster;
@@ -141,13 +100,29 @@ struct ReplayedGroups {
   SlotsByShard shards;
 };
 
+// Applies the group's whole log, and adds the result to `all`.
+Status Replay(StorageEngine& engine, GroupId group, StateMachine& machine, ReplayedGroups& all) {
+  SESHAT_TRY_ASSIGN(const Term highest, ReplayLog(group, engine.log(), machine));
+  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(engine.state(), group));
+  all.groups.push_back(
+      {.group = group, .applied = applied, .highest = std::max(highest, applied.term)});
+  if (group != kSystemGroup) all.shards[group] = ServedSlots(group, applied);
+  return {};
+}
+
 Result<ReplayedGroups> ReplayAll(const fs::path& data_dir, StorageEngine& engine) {
   ReplayedGroups all;
-  SESHAT_TRY_ASSIGN(all.cluster, ReplaySystemGroup(engine, all.groups));
-  SESHAT_TRY(ReplayDataGroups(engine, all.cluster.limits, all.groups));
-  for (const MovingGroup& each : all.groups) {
-    if (each.group == kSystemGroup) continue;
-    all.shards[each.group] = ServedSlots(each.group, each.applied);
+  ClusterStateSource source;
+  SESHAT_TRY_ASSIGN(const auto system,
+                    SystemStateMachine::Open(engine.state(), source, [](const StateVerdict&) {}));
+  SESHAT_TRY(Replay(engine, kSystemGroup, *system, all));
+  all.cluster = *source.Get();
+  for (const GroupId group : engine.log().Groups()) {
+    if (group == kSystemGroup) continue;
+    SESHAT_TRY_ASSIGN(
+        const auto machine,
+        DataStateMachine::Open(engine.state(), {.group = group, .limits = all.cluster.limits}));
+    SESHAT_TRY(Replay(engine, group, *machine, all));
   }
   if (const Status whole = CheckSlots(all.shards); !whole) {
     return Refuse(data_dir,
@@ -187,37 +162,30 @@ ClusterMember Survivor(const ClusterState& former, const NodeIdentity& identity)
   return survivor;
 }
 
-Result<DirectoryInspection> InspectForRecovery(const fs::path& data_dir) {
-  return InspectDirectory({.data_dir = data_dir, .resumed = std::string(kRecoverCommand)});
-}
-
 }  // namespace
 
 Result<RecoveryPlan> PlanRecovery(const fs::path& data_dir) {
-  const Result<DirectoryInspection> inspection = InspectForRecovery(data_dir);
-  if (!inspection) return std::unexpected(inspection.error());
-  const Result<ClusterState> cluster = ReadCluster(data_dir);
-  if (!cluster) return std::unexpected(cluster.error());
-  if (Status may = CheckRecoverable(data_dir, *inspection, *cluster); !may) {
-    return std::unexpected(may.error());
-  }
-  return PlanOf(*inspection, *cluster);
+  SESHAT_TRY_ASSIGN(
+      const DirectoryInspection inspection,
+      InspectDirectory({.data_dir = data_dir, .resumed = std::string(kRecoverCommand)}));
+  SESHAT_TRY_ASSIGN(const ClusterState cluster, ReadCluster(data_dir));
+  SESHAT_TRY(CheckRecoverable(data_dir, inspection, cluster));
+  return PlanOf(inspection, cluster);
 }
 
 Result<RecoveredDirectory> RecoverDirectoryOn(const OfflinePorts& ports, const fs::path& data_dir) {
-  const Result<std::optional<NodeIdentity>> on_disk = ReadIdentity(data_dir);
-  if (!on_disk) return std::unexpected(on_disk.error());
+  SESHAT_TRY_ASSIGN(const auto on_disk, ReadIdentity(data_dir));
   SESHAT_TRY_ASSIGN(const RecoveryPlan plan, PlanRecovery(data_dir));
   if (plan.has_several_shards) SESHAT_TRY(ReplayOnACopy(ports, data_dir));
-  NodeIdentity marked = **on_disk;  // a plan needs one
+  NodeIdentity marked = *on_disk;  // a plan needs one
   marked.store_id = NewStoreId(*ports.rng);
   // Nobody who still has the former list of founding members may found a cluster with this node.
   marked.bootstrap_hash = RandomBytes(*ports.rng, marked.bootstrap_hash.size());
   marked.unfinished = kRecoverCommand;
-  Result<DirectoryRewrite> rewrite = DirectoryRewrite::Begin(data_dir, *on_disk, marked, ports);
-  if (!rewrite) return std::unexpected(rewrite.error());
+  SESHAT_TRY_ASSIGN(DirectoryRewrite rewrite,
+                    DirectoryRewrite::Begin(data_dir, on_disk, marked, ports));
 
-  SESHAT_TRY_ASSIGN(ReplayedGroups former, ReplayAll(data_dir, rewrite->engine()));
+  SESHAT_TRY_ASSIGN(ReplayedGroups former, ReplayAll(data_dir, rewrite.engine()));
   RecoveredDirectory recovered;
   for (const MovingGroup& group : former.groups) {
     recovered.groups.push_back({.group = group.group,
@@ -231,20 +199,13 @@ Result<RecoveredDirectory> RecoverDirectoryOn(const OfflinePorts& ports, const f
   const ClusterState cluster =
       RefoundWithShards(former.cluster, former.shards, NewClusterId(*ports.rng),
                         {Survivor(former.cluster, marked)}, /*replicas=*/1);
-  if (Status done = rewrite->Finish(cluster, std::move(former.groups)); !done) {
-    return std::unexpected(done.error());
-  }
+  SESHAT_TRY(rewrite.Finish(cluster, std::move(former.groups)));
   recovered.cluster_id = ToHex(cluster.cluster_id);
   return recovered;
 }
 
 Result<RecoveredDirectory> RecoverDirectory(const fs::path& data_dir) {
-  SystemClock clock;
-  SystemRng rng;
-  ProcessFatalHandler fatal;
-  MetricRegistry metrics;
-  return RecoverDirectoryOn({.clock = &clock, .rng = &rng, .fatal = &fatal, .metrics = &metrics},
-                            data_dir);
+  return RecoverDirectoryOn(SystemPorts().Get(), data_dir);
 }
 
 }  // namespace seshat

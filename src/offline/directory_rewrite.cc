@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "seshat/base/check.h"
+#include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/raft/group_beginning.h"
@@ -86,21 +87,17 @@ Result<DirectoryRewrite> DirectoryRewrite::Begin(const std::filesystem::path& da
   StorageOptions options;
   options.data_dir = data_dir;
   options.env = ports.env;
-  Result<std::unique_ptr<StorageEngine>> engine =
-      StorageEngine::Open(options, *ports.fatal, *ports.metrics, marked.node_id);
-  if (!engine) return std::unexpected(engine.error());
+  SESHAT_TRY_ASSIGN(auto engine,
+                    StorageEngine::Open(options, *ports.fatal, *ports.metrics, marked.node_id));
   // From here on no node can have the directory: what was read before must still be so.
-  const Result<std::optional<NodeIdentity>> on_disk = ReadIdentity(data_dir);
-  if (!on_disk) return std::unexpected(on_disk.error());
-  if (*on_disk != expected) {
+  SESHAT_TRY_ASSIGN(const auto on_disk, ReadIdentity(data_dir));
+  if (on_disk != expected) {
     return MakeError(
         ErrorCode::kFailedPrecondition,
         fmt::format("{} was changed by somebody else meanwhile", (data_dir / "IDENTITY").string()));
   }
-  if (Status written = WriteIdentity(data_dir, marked); !written) {
-    return std::unexpected(written.error());
-  }
-  return DirectoryRewrite(data_dir, std::move(marked), ports, *std::move(engine));
+  SESHAT_TRY(WriteIdentity(data_dir, marked));
+  return DirectoryRewrite(data_dir, std::move(marked), ports, std::move(engine));
 }
 
 Status DirectoryRewrite::Finish(const ClusterState& cluster, std::vector<MovingGroup> groups) {
@@ -108,7 +105,7 @@ Status DirectoryRewrite::Finish(const ClusterState& cluster, std::vector<MovingG
   for (MovingGroup& group : groups) {
     beginnings.push_back(BeginningOf(std::move(group), cluster, ports_.clock->WallNow()));
   }
-  if (Status begun = engine_->BeginAnew(beginnings); !begun) return begun;
+  SESHAT_TRY(engine_->BeginAnew(beginnings));
   NodeIdentity identity = marked_;
   identity.cluster_id = cluster.cluster_id;
   identity.unfinished.clear();

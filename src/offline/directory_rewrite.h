@@ -18,15 +18,13 @@
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/node/node_config.h"
+#include "seshat/node/real_ports.h"
 #include "seshat/offline/directory_recovery.h"
 #include "seshat/offline/snapshot_restore.h"
 #include "seshat/offline/state_inspection.h"
-#include "seshat/ports/clock.h"
-#include "seshat/ports/fatal.h"
-#include "seshat/ports/metrics.h"
-#include "seshat/ports/rng.h"
 #include "seshat/storage/identity_file.h"
 #include "seshat/storage/storage_engine.h"
+#include "seshat/telemetry/metric_registry.h"
 
 namespace seshat {
 
@@ -39,6 +37,18 @@ struct OfflinePorts {
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;
   rocksdb::Env* env = nullptr;  // null: RocksDB's own; tests put a faulty disk here
+};
+
+// The ports of a real process.
+struct SystemPorts {
+  SystemClock clock;
+  SystemRng rng;
+  ProcessFatalHandler fatal;
+  MetricRegistry metrics;
+
+  OfflinePorts Get() {
+    return {.clock = &clock, .rng = &rng, .fatal = &fatal, .metrics = &metrics};
+  }
 };
 
 // What the shards' own states say. The shard map may be of another moment.

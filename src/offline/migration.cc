@@ -15,13 +15,11 @@
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/node/data_format.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"
 #include "seshat/storage/scratch_directory.h"
 #include "seshat/storage/snapshot_source.h"
-#include "seshat/telemetry/metric_registry.h"
 
 namespace seshat {
 namespace {
@@ -54,11 +52,11 @@ class MigrationBackup {
     const StorageMemory memory{.block_cache_bytes = kCacheBytes,
                                .row_cache_bytes = kCacheBytes,
                                .write_buffer_bytes = 4 * kCacheBytes};
-    SESHAT_TRY_ASSIGN(
-        engine_, StorageEngine::Open({.data_dir = scratch_->data_dir(), .memory = memory}, fatal_,
-                                     metrics_, kNoNode));
+    SESHAT_TRY_ASSIGN(engine_,
+                      StorageEngine::Open({.data_dir = scratch_->data_dir(), .memory = memory},
+                                          ports_.fatal, ports_.metrics, kNoNode));
     for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
-      SESHAT_TRY(engine_->log().CreateGroup(group, InitialSnapshotRow({}, clock_.WallNow())));
+      SESHAT_TRY(engine_->log().CreateGroup(group, InitialSnapshotRow({}, ports_.clock.WallNow())));
     }
     return {};
   }
@@ -67,7 +65,7 @@ class MigrationBackup {
 
   // Checks the converted rows and makes them durable, still in the scratch folder.
   Status Seal() {
-    const UnixMillis now = clock_.WallNow();
+    const UnixMillis now = ports_.clock.WallNow();
     SESHAT_TRY_ASSIGN(std::shared_ptr<Snapshot> taken, engine_->snapshots().Take(now));
     std::vector<GroupSnapshot> groups;
     for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
@@ -87,9 +85,7 @@ class MigrationBackup {
  private:
   static constexpr std::size_t kCacheBytes = std::size_t{16} << 20;
 
-  SystemClock clock_;
-  ProcessFatalHandler fatal_;
-  MetricRegistry metrics_;
+  SystemPorts ports_;
   fs::path folder_;
   std::string name_;
   std::unique_ptr<ScratchDirectory> scratch_;
@@ -146,12 +142,9 @@ Status ReadLogs(GivenDirectory& given) {
   if (!HasFormat1(*reader->View(kSystemGroup))) {
     return CannotMigrate(given.path, "does not have data format 1, and needs no migration");
   }
-  const auto name_directory = [&](const Error& error) {
-    return std::unexpected(Error(error).WithContext(given.path.string()));
-  };
   for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
     const Result<Format1Log> log = ReadFormat1Log(*reader, group);
-    if (!log) return name_directory(log.error());
+    if (!log) return std::unexpected(Error(log.error()).WithContext(given.path.string()));
     (group == kSystemGroup ? given.system : given.data) = *log;
   }
   return {};
@@ -277,11 +270,7 @@ Status RestoreInPlace(const GivenDirectory& given, const MigrationReport& report
     return MakeError(ErrorCode::kIo,
                      fmt::format("cannot move {}: {}", snapshots.string(), failure.message()));
   }
-  SystemClock clock;
-  SystemRng rng;
-  ProcessFatalHandler fatal;
-  MetricRegistry metrics;
-  SESHAT_TRY(RestoreSnapshotOn({.clock = &clock, .rng = &rng, .fatal = &fatal, .metrics = &metrics},
+  SESHAT_TRY(RestoreSnapshotOn(SystemPorts().Get(),
                                {.snapshot = report.backup,
                                 .data_dir = given.path,
                                 .node = given.identity.node_id,

@@ -42,12 +42,6 @@ void CompareGroup(const Snapshot& snapshot, GroupId group, const SnapshotDescrip
 
 }  // namespace
 
-InspectedMembers MembersOf(const Configuration& configuration) {
-  return {.voters = configuration.voters,
-          .voters_outgoing = configuration.voters_outgoing,
-          .learners = configuration.learners};
-}
-
 InspectedSnapshot DescribeSnapshot(const Snapshot& snapshot, DirectoryFindings& findings) {
   InspectedSnapshot inspected{.name = snapshot.name(),
                               .created_at = snapshot.created_at(),
@@ -64,7 +58,7 @@ InspectedSnapshot DescribeSnapshot(const Snapshot& snapshot, DirectoryFindings& 
                                 .term = described->term,
                                 .key_count = described->key_count,
                                 .digest = described->digest,
-                                .members = MembersOf(described->configuration)});
+                                .members = described->configuration});
   }
   return inspected;
 }

@@ -3,12 +3,9 @@
 
 #include "seshat/offline/directory_inspection.h"
 #include "seshat/ports/snapshot_store.h"
-#include "seshat/raft/configuration.h"
 #include "seshat/storage/directory_reader.h"
 
 namespace seshat {
-
-InspectedMembers MembersOf(const Configuration& configuration);
 
 // By its metadata alone; a part that does not decode goes into the findings.
 InspectedSnapshot DescribeSnapshot(const Snapshot& snapshot, DirectoryFindings& findings);

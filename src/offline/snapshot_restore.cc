@@ -14,13 +14,11 @@
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/node/data_directory.h"
 #include "seshat/node/data_format.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/raft/group_audit.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"
 #include "seshat/storage/directory_reader.h"
 #include "seshat/storage/snapshot_source.h"
-#include "seshat/telemetry/metric_registry.h"
 #include "snapshot_inspection.h"
 
 namespace seshat {
@@ -36,18 +34,17 @@ std::unexpected<Error> NotEmpty(const fs::path& data_dir, std::string_view what)
 
 // Of a directory without IDENTITY: nothing of anybody's, at most what a start leaves before it.
 Status CheckUnused(const fs::path& data_dir) {
-  if (Status ours = CheckDataDirectory(data_dir); !ours) return ours;
+  SESHAT_TRY(CheckDataDirectory(data_dir));
   std::error_code unknown;
   const fs::path snapshots = data_dir / "snapshots";
   if (fs::exists(snapshots, unknown) && !fs::is_empty(snapshots, unknown)) {
     return NotEmpty(data_dir, "snapshots and no IDENTITY");
   }
   if (!fs::exists(data_dir / "rocksdb", unknown)) return {};
-  const Result<std::unique_ptr<DirectoryReader>> reader = DirectoryReader::Open(data_dir);
-  if (!reader) return std::unexpected(reader.error());
+  SESHAT_TRY_ASSIGN(const auto reader, DirectoryReader::Open(data_dir));
   DirectoryFindings findings;
-  (*reader)->OpenDatabase(findings);
-  if (!findings.damage.empty() || !(*reader)->Groups().empty()) {
+  reader->OpenDatabase(findings);
+  if (!findings.damage.empty() || !reader->Groups().empty()) {
     return NotEmpty(data_dir, "data and no IDENTITY");
   }
   return {};
@@ -62,7 +59,7 @@ Result<std::optional<NodeIdentity>> CheckTarget(const fs::path& data_dir,
     if ((*identity)->unfinished == command) return identity;
     return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
   }
-  if (Status unused = CheckUnused(data_dir); !unused) return std::unexpected(unused.error());
+  SESHAT_TRY(CheckUnused(data_dir));
   return identity;
 }
 
@@ -135,46 +132,37 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
                               const InspectedSnapshotGroup& wanted, UnixMillis now) {
   const std::vector<GroupId> existing = engine.log().Groups();
   if (std::ranges::count(existing, wanted.group) == 0) {
-    Status created = engine.log().CreateGroup(wanted.group, InitialSnapshotRow({}, now));
-    if (!created) return std::unexpected(created.error());
+    SESHAT_TRY(engine.log().CreateGroup(wanted.group, InitialSnapshotRow({}, now)));
   }
-  const Result<std::unique_ptr<StateView>> view = snapshot.View(wanted.group);
-  if (!view) return std::unexpected(view.error());
-  Result<std::unique_ptr<IncomingState>> state = engine.snapshots().BeginIncoming(wanted.group);
-  if (!state) return std::unexpected(state.error());
+  SESHAT_TRY_ASSIGN(const auto view, snapshot.View(wanted.group));
+  SESHAT_TRY_ASSIGN(auto state, engine.snapshots().BeginIncoming(wanted.group));
   const std::unique_ptr<StateAudit> audit =
       MakeStateAudit(wanted.group == kSystemGroup ? AuditedRows::kSystem : AuditedRows::kData);
   Status added;
-  const Status scanned =
-      (*view)->Scan("", kRowsEnd, [&](std::string_view key, std::string_view value) {
-        if (key.starts_with(kDecisionRowPrefix)) return true;
-        audit->Add(key, value);
-        added = (*state)->Add(key, value);
-        return added.has_value();
-      });
-  if (!scanned) return std::unexpected(scanned.error());
-  if (!added) return std::unexpected(added.error());
-  const Result<StateFacts> facts = audit->Finish();
-  if (!facts) return std::unexpected(facts.error());
+  SESHAT_TRY(view->Scan("", kRowsEnd, [&](std::string_view key, std::string_view value) {
+    if (key.starts_with(kDecisionRowPrefix)) return true;
+    audit->Add(key, value);
+    added = state->Add(key, value);
+    return added.has_value();
+  }));
+  SESHAT_TRY(added);
+  SESHAT_TRY_ASSIGN(const StateFacts facts, audit->Finish());
   // It was found whole a moment ago.
-  if (*facts != StateFacts{.index = wanted.index,
-                           .term = wanted.term,
-                           .key_count = wanted.key_count,
-                           .digest = wanted.digest}) {
+  if (facts != StateFacts{.index = wanted.index,
+                          .term = wanted.term,
+                          .key_count = wanted.key_count,
+                          .digest = wanted.digest}) {
     return MakeError(ErrorCode::kCorruption,
                      fmt::format("{}: group {}: what was copied is not what was verified",
                                  snapshot.name(), wanted.group.value()));
   }
-  if (Status finished = (*state)->Finish(); !finished) return std::unexpected(finished.error());
-  Result<AppliedState> applied = ReadAppliedState(**view);
-  if (!applied) return std::unexpected(applied.error());
+  SESHAT_TRY(state->Finish());
+  SESHAT_TRY_ASSIGN(AppliedState applied, ReadAppliedState(*view));
   // At the moment of a backup each transaction is applied in all of its shards or in none.
-  applied->shard.locks.clear();
-  applied->shard.decisions.clear();
-  return MovingGroup{.group = wanted.group,
-                     .applied = *applied,
-                     .highest = wanted.term,
-                     .state = *std::move(state)};
+  applied.shard.locks.clear();
+  applied.shard.decisions.clear();
+  return MovingGroup{
+      .group = wanted.group, .applied = applied, .highest = wanted.term, .state = std::move(state)};
 }
 
 }  // namespace
@@ -203,61 +191,50 @@ Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
                                  "ids listed there",
                                  options.node.value()));
   }
-  const Result<std::unique_ptr<SnapshotSource>> source = SnapshotSource::Open(options.snapshot);
-  if (!source) return std::unexpected(source.error());
-  SESHAT_TRY(CheckSnapshotFormat((*source)->snapshot(), options.snapshot));
-  const Result<VerifiedSnapshot> verified = Verify(**source);
-  if (!verified) return std::unexpected(verified.error());
-  const Result<std::optional<NodeIdentity>> target = CheckTarget(options.data_dir, command);
-  if (!target) return std::unexpected(target.error());
+  SESHAT_TRY_ASSIGN(const auto source, SnapshotSource::Open(options.snapshot));
+  SESHAT_TRY(CheckSnapshotFormat(source->snapshot(), options.snapshot));
+  SESHAT_TRY_ASSIGN(const VerifiedSnapshot verified, Verify(*source));
+  SESHAT_TRY_ASSIGN(const auto target, CheckTarget(options.data_dir, command));
 
   const std::string hash =
-      RestoredClusterHash(options, verified->cluster.cluster_id, verified->groups);
+      RestoredClusterHash(options, verified.cluster.cluster_id, verified.groups);
   const ClusterState cluster =
-      RefoundWithShards(verified->cluster, verified->shards, hash.substr(0, kClusterIdBytes),
+      RefoundWithShards(verified.cluster, verified.shards, hash.substr(0, kClusterIdBytes),
                         MembersOf(options.members), options.replicas);
-  Result<DirectoryRewrite> rewrite = DirectoryRewrite::Begin(options.data_dir, *target,
-                                                             {.node_id = options.node,
-                                                              .cluster_id = "",
-                                                              .store_id = NewStoreId(*ports.rng),
-                                                              .bootstrap_hash = hash,
-                                                              .quarantine = "",
-                                                              .unfinished = std::string(command)},
-                                                             ports);
-  if (!rewrite) return std::unexpected(rewrite.error());
+  SESHAT_TRY_ASSIGN(DirectoryRewrite rewrite,
+                    DirectoryRewrite::Begin(options.data_dir, target,
+                                            {.node_id = options.node,
+                                             .cluster_id = "",
+                                             .store_id = NewStoreId(*ports.rng),
+                                             .bootstrap_hash = hash,
+                                             .quarantine = "",
+                                             .unfinished = std::string(command)},
+                                            ports));
   std::vector<MovingGroup> groups;
   std::map<GroupId, std::vector<NodeId>> replicas;
-  for (const InspectedSnapshotGroup& wanted : verified->groups) {
+  for (const InspectedSnapshotGroup& wanted : verified.groups) {
     if (wanted.group > kFirstDataGroup) {
       replicas[wanted.group] = cluster.FindShard(wanted.group)->replicas;
       if (!std::ranges::binary_search(replicas[wanted.group], options.node)) continue;
     }
-    Result<MovingGroup> copied =
-        CopyGroup(rewrite->engine(), (*source)->snapshot(), wanted, ports.clock->WallNow());
-    if (!copied) return std::unexpected(copied.error());
-    groups.push_back(*std::move(copied));
+    SESHAT_TRY_ASSIGN(MovingGroup copied, CopyGroup(rewrite.engine(), source->snapshot(), wanted,
+                                                    ports.clock->WallNow()));
+    groups.push_back(std::move(copied));
   }
-  if (rewrite->engine().log().Groups().size() != groups.size()) {
+  if (rewrite.engine().log().Groups().size() != groups.size()) {
     return NotEmpty(options.data_dir,
                     "groups that an interrupted restore of another snapshot left");
   }
-  if (Status done = rewrite->Finish(cluster, std::move(groups)); !done) {
-    return std::unexpected(done.error());
-  }
-  return RestoredDirectory{.snapshot = (*source)->snapshot().name(),
-                           .former_cluster_id = ToHex(verified->cluster.cluster_id),
+  SESHAT_TRY(rewrite.Finish(cluster, std::move(groups)));
+  return RestoredDirectory{.snapshot = source->snapshot().name(),
+                           .former_cluster_id = ToHex(verified.cluster.cluster_id),
                            .cluster_id = ToHex(cluster.cluster_id),
-                           .groups = verified->groups,
+                           .groups = verified.groups,
                            .replicas = std::move(replicas)};
 }
 
 Result<RestoredDirectory> RestoreSnapshot(const RestoreOptions& options) {
-  SystemClock clock;
-  SystemRng rng;
-  ProcessFatalHandler fatal;
-  MetricRegistry metrics;
-  return RestoreSnapshotOn({.clock = &clock, .rng = &rng, .fatal = &fatal, .metrics = &metrics},
-                           options);
+  return RestoreSnapshotOn(SystemPorts().Get(), options);
 }
 
 }  // namespace seshat

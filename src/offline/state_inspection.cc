@@ -11,6 +11,8 @@
 
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/try.h"
 #include "seshat/cluster/cluster_records.h"
 #include "seshat/keyspace/expiry_index.h"
 #include "seshat/keyspace/key_layout.h"
@@ -140,9 +142,7 @@ class StateInspector {
 InspectedCommand ClientCommand(const std::vector<std::string_view>& arguments) {
   InspectedCommand inspected;
   inspected.name = std::string(arguments.front());
-  std::ranges::transform(inspected.name, inspected.name.begin(), [](char letter) {
-    return letter >= 'a' && letter <= 'z' ? static_cast<char>(letter - 'a' + 'A') : letter;
-  });
+  std::ranges::transform(inspected.name, inspected.name.begin(), ToUpper);
   inspected.arguments.assign(arguments.begin(), arguments.end());
   const std::expected<const CommandSpec*, Reply> spec = DataCommandTable().Resolve(arguments);
   if (!spec) return inspected;  // of a newer version, perhaps: its keys are not known
@@ -179,9 +179,7 @@ InspectedCommand InspectShardStep(std::string_view bytes) {
 
 Result<InspectedCommand> InspectDataCommand(std::string_view bytes) {
   DataCommand command;
-  if (const Status decoded = DecodeDataCommand(bytes, command); !decoded) {
-    return std::unexpected(decoded.error());
-  }
+  SESHAT_TRY(DecodeDataCommand(bytes, command));
   if (command.arguments.size() == 2 && command.arguments[0] == kShardStep) {
     return InspectShardStep(command.arguments[1]);
   }

@@ -201,7 +201,7 @@ def test_recover_of_several_shards_needs_its_own_consent(old, tmp_path):
 
         refused = seshat("recover", "--data-dir", survivor.directory, ACCEPT[0])
         assert refused.returncode == 2
-        assert "TRANSACTIONS MAY COUNT IN PART" in refused.stdout
+        assert "TRANSACTIONS MAY BE PARTLY APPLIED" in refused.stdout
         succeeds(seshat("recover", "--data-dir", survivor.directory, *ACCEPT))
 
         survivor.members = None

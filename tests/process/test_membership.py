@@ -68,7 +68,7 @@ def remove(cluster, node, by=None):
     asked = by or cluster.others(node)[0]
     done = asked.ask("node", "remove", node.id)
     assert done.returncode == 0, done.stderr
-    assert done.stdout == f"node {node.id} is no member any more\n"
+    assert done.stdout == f"node {node.id} was removed from the cluster\n"
     wait_until(lambda: not node.is_running(), 30, f"node {node.id} stopped")
     cluster.forget(node)
     wait_for_members(cluster.nodes, sorted(each.id for each in cluster.nodes))

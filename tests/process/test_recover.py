@@ -252,7 +252,7 @@ def test_a_recovery_that_was_killed_is_refused_by_a_node_and_finished_by_another
     result = recover(survivor.directory, "--accept-data-loss")
 
     assert result.returncode == 0, result.stderr
-    assert "interrupted here" in result.stdout
+    assert "resuming an interrupted recovery" in result.stdout
     assert serves(survivor)
 
 

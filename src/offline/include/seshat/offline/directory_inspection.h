@@ -12,11 +12,13 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
+#include "seshat/offline/state_inspection.h"
+#include "seshat/raft/configuration.h"
 
 namespace seshat {
 
 struct InspectedIdentity {
-  std::uint64_t format_version = 0;
+  std::uint64_t format_version = 0;  // of the file IDENTITY, not of the data
   NodeId node;
   std::string cluster_id;  // hexadecimal; empty until the cluster has one
   std::string store_id;    // hexadecimal
@@ -24,25 +26,13 @@ struct InspectedIdentity {
   std::string unfinished;  // the offline command that was interrupted here; empty: none
 };
 
-struct InspectedMembers {
-  std::vector<NodeId> voters;
-  std::vector<NodeId> voters_outgoing;
-  std::vector<NodeId> learners;
-};
-
-struct InspectedLogCommand {
-  std::string name;
-  std::vector<std::string> keys;
-  std::vector<std::string> arguments;  // empty unless asked for
-};
-
 struct InspectedEntry {
   LogIndex index;
   Term term;
-  std::string type;                           // "normal", "configuration", "no-op"
-  std::optional<UnixMillis> stamp;            // of a normal one
-  std::vector<InspectedLogCommand> commands;  // of a normal one
-  InspectedMembers members;                   // of a configuration
+  std::string type;                        // "normal", "configuration", "no-op"
+  std::optional<UnixMillis> stamp;         // of a normal one
+  std::vector<InspectedCommand> commands;  // of a normal one
+  Configuration members;                   // of a configuration
 };
 
 struct InspectedGroup {
@@ -67,7 +57,7 @@ struct InspectedGroup {
   // The entry that the log begins behind, and the configuration there.
   LogIndex compacted_to;
   Term compacted_term;
-  InspectedMembers members;
+  Configuration members;
 
   // What the row applied says, and what the rows come to.
   LogIndex applied;
@@ -92,7 +82,7 @@ struct InspectedSnapshotGroup {
   Term term;
   std::uint64_t key_count = 0;
   std::uint64_t digest = 0;
-  InspectedMembers members;
+  Configuration members;
 };
 
 struct InspectedSnapshot {

@@ -1,9 +1,9 @@
-#include "status_command.h"
+#include "status_output.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "answer_output.h"
+#include "seshat/admin/answer_json.h"
 
 namespace seshat {
 namespace {

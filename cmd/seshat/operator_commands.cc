@@ -1,0 +1,190 @@
+#include "operator_commands.h"
+
+#include <fmt/format.h>
+#include <google/protobuf/util/json_util.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <cstdio>
+#include <memory>
+#include <utility>
+
+#include "seshat/admin/admin_client.h"
+#include "seshat/base/try.h"
+#include "seshat/node/retry.h"
+
+namespace seshat {
+namespace {
+
+constexpr Duration kPollInterval = std::chrono::milliseconds(500);
+
+struct OperatorFlags {
+  std::string address;
+  std::string admin_address;  // instead of `address`
+  std::string secret_file;
+  bool as_json = false;
+};
+
+Result<std::string> InternalAddressAtAdmin(const std::string& admin_address) {
+  SESHAT_TRY_ASSIGN(const v1::StatusReport report, GetStatusAtAdmin(admin_address));
+  for (const v1::MemberReport& member : report.nodes()) {
+    if (member.is_self() && !member.internal_address().empty()) return member.internal_address();
+  }
+  return MakeError(ErrorCode::kUnavailable,
+                   fmt::format("the node at {} is not a member of a cluster yet", admin_address));
+}
+
+// Without flags, finds the address and the secret as `seshat serve` would find its own.
+Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
+  ConfigSources sources = EnvironmentSources();
+  if (!flags.address.empty()) sources.flags.emplace_back("--internal-addr", flags.address);
+  if (!flags.secret_file.empty()) {
+    sources.flags.emplace_back("--cluster-secret-file", flags.secret_file);
+  }
+  SESHAT_TRY_ASSIGN(const NodeConfig config, LoadOperatorConfig(sources));
+  std::string address = config.internal_addr.ToString();
+  if (!flags.admin_address.empty()) {
+    SESHAT_TRY_ASSIGN(address, InternalAddressAtAdmin(flags.admin_address));
+  }
+  return OperatorClient(address, config.cluster_secret);
+}
+
+}  // namespace
+
+void SetOperatorAction(CLI::App& command,
+                       std::function<CommandResult(const OperatorClient&, bool)> action,
+                       std::function<CommandResult(const std::string&, bool)> at_admin) {
+  const auto flags = std::make_shared<OperatorFlags>();
+  const CLI::Validator is_endpoint =
+      Allow("HOST:PORT", [](const std::string& text) { return ParseEndpoint(text).has_value(); });
+  AddOption(command, "--addr", flags->address, "H:P",
+            "a node's internal address; default: SESHAT_INTERNAL_ADDR, else 127.0.0.1:7379")
+      ->check(is_endpoint);
+  AddOption(command, "--admin", flags->admin_address, "H:P",
+            "a node's admin address, instead of --addr")
+      ->check(is_endpoint)
+      ->excludes("--addr");
+  AddOption(command, "--cluster-secret-file", flags->secret_file, "F",
+            "the file with the cluster secret; default: SESHAT_CLUSTER_SECRET_FILE");
+  command.add_flag("--json", flags->as_json, "print JSON");
+  SetAction(command,
+            [flags, action = std::move(action), at_admin = std::move(at_admin)]() -> CommandResult {
+              if (at_admin && !flags->admin_address.empty()) {
+                return at_admin(flags->admin_address, flags->as_json);
+              }
+              const Result<OperatorClient> node = NodeToAsk(*flags);
+              if (!node) return Fail(kExitUsage, node.error().message());
+              return action(*node, flags->as_json);
+            });
+}
+
+Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address) {
+  SESHAT_TRY_ASSIGN(const AdminResponse page,
+                    AdminGet(admin_address, "/status", std::chrono::seconds(5)));
+  google::protobuf::util::JsonParseOptions options;
+  options.ignore_unknown_fields = true;
+  v1::StatusReport report;
+  if (page.status == 200 &&
+      google::protobuf::util::JsonStringToMessage(page.body, &report, options).ok() &&
+      report.node_id() != 0) {
+    return report;
+  }
+  return MakeError(ErrorCode::kFailedPrecondition,
+                   fmt::format("{} does not serve a node's /status (HTTP {}); use --addr with the "
+                               "node's internal address",
+                               admin_address, page.status));
+}
+
+std::unexpected<CommandFailure> NoAnswer(const Error& why) {
+  const bool is_silent =
+      why.code() == ErrorCode::kUnavailable || why.code() == ErrorCode::kDeadlineExceeded;
+  const char* const advice = "\nIs a node running there? Use --addr to give its internal address.";
+  return Fail(kExitUsage, why.message() + (is_silent ? advice : ""));
+}
+
+bool IsDone(const Result<OperatorAnswer>& answer) {
+  return answer && answer->outcome == ControlOutcome::kDone;
+}
+
+CommandResult PrintAnswer(const Result<OperatorAnswer>& answer, std::string_view success,
+                          const AnswerAsJson& to_json) {
+  if (!answer) return NoAnswer(answer.error());
+  if (to_json) {
+    fmt::print("{}", to_json(*answer));
+  } else if (IsDone(answer)) {
+    fmt::print("{}\n", success);
+  }
+  if (IsDone(answer)) return 0;
+  const bool is_unknown = answer->outcome == ControlOutcome::kUnknown;
+  return Fail(kExitFailure, (is_unknown ? "outcome unknown: " : "") + answer->problem);
+}
+
+ProgressLine::ProgressLine() : is_terminal_(::isatty(STDERR_FILENO) == 1) {}
+
+ProgressLine::~ProgressLine() {
+  if (is_terminal_ && !last_text_.empty()) fmt::print(stderr, "\r\x1b[K");
+}
+
+void ProgressLine::Show(const ChangeProgress& progress) {
+  constexpr int kWidth = 30;
+  if (!is_terminal_ && progress.text == last_text_) return;
+  last_text_ = progress.text;
+  if (!is_terminal_) {
+    fmt::print(stderr, "{}\n", progress.text);
+  } else if (progress.done) {
+    const int full = static_cast<int>(*progress.done * kWidth);
+    fmt::print(stderr, "\r\x1b[K[{:#<{}}{:.<{}}] {}", "", full, "", kWidth - full, progress.text);
+  } else {
+    fmt::print(stderr, "\r\x1b[K{}", progress.text);
+  }
+  std::fflush(stderr);
+}
+
+Result<OperatorAnswer> SendWithRetries(Idempotent idempotent, const SendRequest& send) {
+  const bool may_repeat = idempotent == Idempotent::kYes;
+  Retry retry(may_repeat ? RetryPolicy{.delay = kPollInterval, .timeout = std::chrono::seconds(5)}
+                         : RetryPolicy{.delay = kPollInterval, .attempts_max = 10});
+  ProgressLine line;
+  bool may_be_done = false;
+  while (true) {
+    SESHAT_TRY_ASSIGN(OperatorAnswer answer, send());
+    if (answer.outcome == ControlOutcome::kUnknown && may_repeat) {
+      may_be_done = true;
+    } else if (answer.outcome != ControlOutcome::kFailed) {
+      return answer;
+    }
+    if (!retry.Wait()) {
+      if (may_be_done) answer.outcome = ControlOutcome::kUnknown;
+      return answer;
+    }
+    line.Show({"retrying: " + answer.problem});
+  }
+}
+
+Result<OperatorAnswer> SendInTurn(Idempotent idempotent, const SendRequest& send) {
+  ProgressLine line;
+  for (Retry retry({.delay = kPollInterval});; retry.Wait()) {
+    Result<OperatorAnswer> answer = SendWithRetries(idempotent, send);
+    if (!answer || answer->outcome != ControlOutcome::kTryAgain) return answer;
+    line.Show({"waiting: " + answer->problem});
+  }
+}
+
+Result<OperatorAnswer> AwaitChange(
+    const OperatorClient& node,
+    const std::function<std::optional<ChangeProgress>(const v1::StatusReport&)>& progress_of) {
+  ProgressLine line;
+  Retry poll({.delay = kPollInterval, .timeout = std::chrono::seconds(30)});
+  while (true) {
+    const Result<v1::StatusReport> status = node.GetStatus();
+    if (status) {
+      const std::optional<ChangeProgress> progress = progress_of(*status);
+      if (!progress) return OperatorAnswer{.outcome = ControlOutcome::kDone};
+      line.Show(*progress);
+      poll.Reset();
+    }
+    if (!poll.Wait() && !status) return std::unexpected(status.error());
+  }
+}
+
+}  // namespace seshat
