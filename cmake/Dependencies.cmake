@@ -26,6 +26,10 @@ add_library(seshat_asio INTERFACE)
 target_compile_definitions(seshat_asio INTERFACE ASIO_STANDALONE ASIO_NO_DEPRECATED)
 target_link_libraries(seshat_asio INTERFACE Threads::Threads)
 
+find_path(SESHAT_PROTOZERO_INCLUDE_DIR protozero/varint.hpp REQUIRED)
+add_library(seshat_protozero INTERFACE)
+target_include_directories(seshat_protozero SYSTEM INTERFACE ${SESHAT_PROTOZERO_INCLUDE_DIR})
+
 if(SESHAT_TESTS)
   find_package(GTest REQUIRED)
   find_package(rapidcheck REQUIRED)

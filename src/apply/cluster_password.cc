@@ -47,11 +47,8 @@ Result<ClusterPassword> ClusterPassword::Decode(std::string_view row) {
     return MakeError(ErrorCode::kCorruption, "the row of the cluster's password does not decode");
   };
   std::vector<std::string> fields;
-  while (!row.empty()) {
-    std::uint64_t size = 0;
-    if (!command_wire::TakeVarint(row, size) || size > row.size()) return malformed();
-    fields.emplace_back(row.substr(0, size));
-    row.remove_prefix(size);
+  for (std::string_view field; !row.empty(); fields.emplace_back(field)) {
+    if (!TakeWithLength(row, field)) return malformed();
   }
   if (fields.size() % 2 != 0 || fields[0].empty()) return malformed();
   ClusterPassword password{.rules = fields[0], .cluster_id = fields[1]};
@@ -61,15 +58,11 @@ Result<ClusterPassword> ClusterPassword::Decode(std::string_view row) {
 
 std::string ClusterPassword::Encode() const {
   std::string row;
-  const auto append = [&](std::string_view field) {
-    command_wire::AppendVarint(row, field.size());
-    row += field;
-  };
-  append(rules);
-  append(cluster_id);
+  AppendWithLength(row, rules);
+  AppendWithLength(row, cluster_id);
   for (const auto& [node, file] : files) {
-    append(node);
-    append(file);
+    AppendWithLength(row, node);
+    AppendWithLength(row, file);
   }
   return row;
 }

@@ -5,12 +5,11 @@
 #include <cstdint>
 
 #include "seshat/base/check.h"
+#include "seshat/base/try.h"
 #include "seshat/base/wire_format.h"
 #include "seshat/keyspace/key_layout.h"
 
 namespace seshat {
-
-using namespace command_wire;
 
 namespace {
 
@@ -62,20 +61,21 @@ std::unexpected<Error> Malformed(std::string_view what) {
   return MakeError(ErrorCode::kCorruption, fmt::format("data command {}", what));
 }
 
-// The size of a field with a tag of one byte.
-std::size_t BytesElementSize(std::size_t bytes) {
-  return 1 + VarintBytes(bytes) + bytes;
-}
-
 void BeginCommand(std::string& out, std::uint32_t kind_field, std::size_t body_bytes) {
   out.reserve(body_bytes + 48);
-  AppendNumberField(out, kVersionField, kCommandVersion);
-  AppendTag(out, kind_field, WireType::kBytes);
-  AppendVarint(out, body_bytes);
+  AppendVarintField(out, kVersionField, kCommandVersion);
+  AppendBytesHeader(out, kind_field, body_bytes);
+}
+
+std::string WrapCommand(std::uint32_t kind_field, std::string_view body) {
+  std::string out;
+  BeginCommand(out, kind_field, body.size());
+  out.append(body);
+  return out;
 }
 
 bool ReadDatabase(const WireField& field, int& database) {
-  if (field.type != WireType::kVarint || field.varint >= kDatabaseCount) return false;
+  if (!field.is_varint() || field.varint >= kDatabaseCount) return false;
   database = static_cast<int>(field.varint);
   return true;
 }
@@ -88,7 +88,7 @@ Status DecodeClient(std::string_view body, DataCommand& command) {
       return Malformed("names a database that there is not");
     }
     if (field.number != kArgumentsField) continue;
-    if (field.type != WireType::kBytes) return Malformed("has a malformed argument");
+    if (!field.is_bytes()) return Malformed("has a malformed argument");
     command.arguments.push_back(field.bytes);
   }
   if (!reader.ok()) return Malformed("has malformed arguments");
@@ -100,9 +100,9 @@ Result<WatchedKey> DecodeWatchedKey(std::string_view body) {
   WatchedKey watched;
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if (field.number == kWatchedKeyField && field.type == WireType::kBytes) {
+    if (field.number == kWatchedKeyField && field.is_bytes()) {
       watched.key = field.bytes;
-    } else if (field.number == kWatchedRevisionField && field.type == WireType::kVarint) {
+    } else if (field.number == kWatchedRevisionField && field.is_varint()) {
       watched.revision = Revision(field.varint);
     } else if (field.number != kWatchedDatabaseField || !ReadDatabase(field, watched.database)) {
       return Malformed("has a malformed watched key");
@@ -115,13 +115,11 @@ Result<WatchedKey> DecodeWatchedKey(std::string_view body) {
 Status DecodeTransaction(std::string_view body, DataCommand& command) {
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if (field.type != WireType::kBytes) return Malformed("has a malformed transaction");
+    if (!field.is_bytes()) return Malformed("has a malformed transaction");
     if (field.number == kCommandsField) {
       command.commands.push_back(field.bytes);
     } else if (field.number == kWatchedField) {
-      Result<WatchedKey> watched = DecodeWatchedKey(field.bytes);
-      if (!watched) return std::unexpected(std::move(watched).error());
-      command.watched.push_back(*watched);
+      SESHAT_TRY_ASSIGN(command.watched.emplace_back(), DecodeWatchedKey(field.bytes));
     }
   }
   if (!reader.ok()) return Malformed("has a malformed transaction");
@@ -132,7 +130,7 @@ Result<FinishedRun> DecodeFinishedRun(std::string_view body) {
   FinishedRun run;
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if ((field.number <= kReplyField) != (field.type == WireType::kBytes)) {
+    if ((field.number <= kReplyField) != field.is_bytes()) {
       return Malformed("has a malformed run");
     }
     if (field.number == kWritesField) run.writes.push_back(field.bytes);
@@ -151,15 +149,13 @@ Status DecodeFinishedRuns(std::string_view body, DataCommand& command) {
   command.ran_at = {};
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if ((field.number == kRunsField) != (field.type == WireType::kBytes)) {
+    if ((field.number == kRunsField) != field.is_bytes()) {
       return Malformed("has malformed runs");
     }
     if (field.number == kExpectedField) command.expected_revision = Revision(field.varint);
     if (field.number == kRanAtField) command.ran_at.value = static_cast<std::int64_t>(field.varint);
     if (field.number != kRunsField) continue;
-    Result<FinishedRun> run = DecodeFinishedRun(field.bytes);
-    if (!run) return std::unexpected(std::move(run).error());
-    command.runs.push_back(*std::move(run));
+    SESHAT_TRY_ASSIGN(command.runs.emplace_back(), DecodeFinishedRun(field.bytes));
   }
   if (!reader.ok()) return Malformed("has malformed runs");
   return {};
@@ -169,25 +165,14 @@ Result<ExpiringKey> DecodeExpiringKey(std::string_view body) {
   ExpiringKey key;
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if (field.number <= kKeyPlaceField &&
-        (field.type == WireType::kBytes) != (field.number == kKeyField)) {
+    if (field.number <= kKeyPlaceField && field.is_bytes() != (field.number == kKeyField)) {
       return Malformed("has a malformed expiring key");
     }
-    switch (field.number) {
-      case kKeyField:
-        key.key = field.bytes;
-        break;
-      case kExpiresAtField:
-        key.expires_at.value = static_cast<std::int64_t>(field.varint);
-        break;
-      case kRevisionField:
-        key.revision = Revision(field.varint);
-        break;
-      case kKeyPlaceField:
-        if (!ReadDatabase(field, key.place)) return Malformed("has a malformed expiring key");
-        break;
-      default:
-        break;
+    if (field.number == kKeyField) key.key = field.bytes;
+    if (field.number == kExpiresAtField) key.expires_at = {static_cast<std::int64_t>(field.varint)};
+    if (field.number == kRevisionField) key.revision = Revision(field.varint);
+    if (field.number == kKeyPlaceField && !ReadDatabase(field, key.place)) {
+      return Malformed("has a malformed expiring key");
     }
   }
   if (!reader.ok()) return Malformed("has a malformed expiring key");
@@ -198,11 +183,9 @@ Status DecodeExpire(std::string_view body, DataCommand& command) {
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
     if (field.number != kKeysField) continue;
-    if (field.type != WireType::kBytes) return Malformed("has a malformed expiring key");
+    if (!field.is_bytes()) return Malformed("has a malformed expiring key");
     if (command.expiring_keys.size() == kExpiringKeysMax) return Malformed("expires too many keys");
-    Result<ExpiringKey> key = DecodeExpiringKey(field.bytes);
-    if (!key) return std::unexpected(std::move(key).error());
-    command.expiring_keys.push_back(*key);
+    SESHAT_TRY_ASSIGN(command.expiring_keys.emplace_back(), DecodeExpiringKey(field.bytes));
   }
   if (!reader.ok()) return Malformed("has malformed expiring keys");
   return {};
@@ -212,11 +195,12 @@ Status DecodeExpire(std::string_view body, DataCommand& command) {
 
 std::string EncodeClientCommand(int database, Arguments arguments) {
   std::size_t body_bytes = database == 0 ? 0 : 2;
-  for (std::string_view argument : arguments) body_bytes += BytesElementSize(argument.size());
+  for (std::string_view argument : arguments)
+    body_bytes += BytesElementSize(kArgumentsField, argument.size());
   std::string out;
   BeginCommand(out, kClientField, body_bytes);
   for (std::string_view argument : arguments) AppendBytesElement(out, kArgumentsField, argument);
-  AppendNumberField(out, kDatabaseField, static_cast<std::uint64_t>(database));
+  AppendVarintField(out, kDatabaseField, static_cast<std::uint64_t>(database));
   return out;
 }
 
@@ -226,27 +210,24 @@ std::string EncodeTransaction(std::span<const WatchedKey> watched,
   for (const WatchedKey& key : watched) {
     std::string element;
     AppendBytesField(element, kWatchedKeyField, key.key);
-    AppendNumberField(element, kWatchedRevisionField, key.revision.value());
-    AppendNumberField(element, kWatchedDatabaseField, static_cast<std::uint64_t>(key.database));
+    AppendVarintField(element, kWatchedRevisionField, key.revision.value());
+    AppendVarintField(element, kWatchedDatabaseField, static_cast<std::uint64_t>(key.database));
     AppendBytesElement(body, kWatchedField, element);
   }
   for (const std::string& command : commands) AppendBytesElement(body, kCommandsField, command);
-  std::string out;
-  BeginCommand(out, kTransactionField, body.size());
-  out.append(body);
-  return out;
+  return WrapCommand(kTransactionField, body);
 }
 
 void AppendOrigin(std::string& command, const CommandOrigin& origin) {
-  AppendNumberField(command, kSessionField, origin.session);
-  AppendNumberField(command, kNumberField, origin.number);
-  AppendNumberField(command, kAnsweredBelowField, origin.answered_below);
-  AppendNumberField(command, kNodeField, origin.node);
+  AppendVarintField(command, kSessionField, origin.session);
+  AppendVarintField(command, kNumberField, origin.number);
+  AppendVarintField(command, kAnsweredBelowField, origin.answered_below);
+  AppendVarintField(command, kNodeField, origin.node);
   AppendBytesField(command, kUserField, origin.user);
-  AppendNumberField(command, kFollowsField, origin.follows ? 1 : 0);
-  AppendNumberField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
-  AppendNumberField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
-  AppendNumberField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
+  AppendVarintField(command, kFollowsField, origin.follows ? 1 : 0);
+  AppendVarintField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
+  AppendVarintField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
+  AppendVarintField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
 bool MayRunScripts(std::string_view command) {
@@ -258,23 +239,20 @@ std::string EncodeFinishedRun(const FinishedRun& run) {
   std::string out;
   for (std::string_view write : run.writes) AppendBytesElement(out, kWritesField, write);
   AppendBytesField(out, kReplyField, run.reply);
-  AppendNumberField(out, kRunSessionField, run.origin.session);
-  AppendNumberField(out, kRunNumberField, run.origin.number);
-  AppendNumberField(out, kRunAnsweredBelowField, run.origin.answered_below);
-  AppendNumberField(out, kReadsKeysField, run.reads_keys ? 1 : 0);
+  AppendVarintField(out, kRunSessionField, run.origin.session);
+  AppendVarintField(out, kRunNumberField, run.origin.number);
+  AppendVarintField(out, kRunAnsweredBelowField, run.origin.answered_below);
+  AppendVarintField(out, kReadsKeysField, run.reads_keys ? 1 : 0);
   return out;
 }
 
 std::string EncodeFinishedRuns(Revision expected, UnixMillis ran_at,
                                std::span<const std::string> runs) {
   std::string body;
-  AppendNumberField(body, kExpectedField, expected.value());
-  AppendNumberField(body, kRanAtField, static_cast<std::uint64_t>(ran_at.value));
+  AppendVarintField(body, kExpectedField, expected.value());
+  AppendVarintField(body, kRanAtField, static_cast<std::uint64_t>(ran_at.value));
   for (const std::string& run : runs) AppendBytesElement(body, kRunsField, run);
-  std::string out;
-  BeginCommand(out, kFinishedRunsField, body.size());
-  out.append(body);
-  return out;
+  return WrapCommand(kFinishedRunsField, body);
 }
 
 std::string EncodeExpireKeys(std::span<const ExpiringKey> keys) {
@@ -284,21 +262,16 @@ std::string EncodeExpireKeys(std::span<const ExpiringKey> keys) {
   for (const ExpiringKey& key : keys) {
     element.clear();
     AppendBytesField(element, kKeyField, key.key);
-    AppendNumberField(element, kExpiresAtField, static_cast<std::uint64_t>(key.expires_at.value));
-    AppendNumberField(element, kRevisionField, key.revision.value());
-    AppendNumberField(element, kKeyPlaceField, static_cast<std::uint64_t>(key.place));
+    AppendVarintField(element, kExpiresAtField, static_cast<std::uint64_t>(key.expires_at.value));
+    AppendVarintField(element, kRevisionField, key.revision.value());
+    AppendVarintField(element, kKeyPlaceField, static_cast<std::uint64_t>(key.place));
     AppendBytesElement(body, kKeysField, element);
   }
-  std::string out;
-  BeginCommand(out, kExpireField, body.size());
-  out.append(body);
-  return out;
+  return WrapCommand(kExpireField, body);
 }
 
 std::string EncodeMarkState() {
-  std::string out;
-  BeginCommand(out, kMarkField, 0);
-  return out;
+  return WrapCommand(kMarkField, "");
 }
 
 Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
@@ -312,7 +285,7 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
   WireField kind;
   WireReader reader(bytes);
   for (WireField field; reader.Next(field);) {
-    if (field.number == kVersionField && field.type == WireType::kVarint) version = field.varint;
+    if (field.number == kVersionField && field.is_varint()) version = field.varint;
     if ((field.number >= kClientField && field.number <= kTransactionField) ||
         field.number == kFinishedRunsField) {
       kind = field;
@@ -334,7 +307,7 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
                                  "by a newer Seshat",
                                  version, kCommandVersion));
   }
-  if (kind.number == 0 || kind.type != WireType::kBytes) return Malformed("has no kind");
+  if (kind.number == 0 || !kind.is_bytes()) return Malformed("has no kind");
   if (kind.number == kClientField) {
     command.kind = DataCommand::Kind::kClient;
     return DecodeClient(kind.bytes, command);

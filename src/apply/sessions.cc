@@ -21,9 +21,6 @@
 
 namespace seshat {
 
-using command_wire::AppendVarint;
-using command_wire::TakeVarint;
-
 namespace {
 
 // A longer reply is not kept: nearly all are short, and each is written to every replica's disk.
@@ -148,10 +145,7 @@ Run ReadRun(std::string_view& rest) {
   Run run{.bytes = rest};
   run.first = ReadNumber(rest);
   run.count = ReadNumber(rest);
-  const std::uint64_t size = ReadNumber(rest);
-  if (size > rest.size()) ThrowMalformed();
-  run.reply = rest.substr(0, size);
-  rest.remove_prefix(size);
+  if (!TakeWithLength(rest, run.reply)) ThrowMalformed();
   run.bytes.remove_suffix(rest.size());
   return run;
 }
@@ -316,8 +310,7 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
   row.resize(head.last_run);
   AppendVarint(row, run.first);
   AppendVarint(row, run.count + 1);
-  AppendVarint(row, encoded.size());
-  row += encoded;
+  AppendWithLength(row, encoded);
 
   head.done_below = std::max(head.done_below, origin.answered_below);
   head.highest = std::max(head.highest, origin.number);

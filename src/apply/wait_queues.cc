@@ -29,8 +29,8 @@ std::string BlockedRowKey(char kind) {
 
 std::string WithLength(std::string_view bytes) {
   std::string field;
-  command_wire::AppendVarint(field, bytes.size());
-  return field.append(bytes);
+  AppendWithLength(field, bytes);
+  return field;
 }
 
 // A list of distinct, non-empty strings. One row names the first and the last member. Each member
@@ -78,9 +78,9 @@ class LinkedRows {
   Pair Read(const std::string& row_key) const {
     std::string_view bytes = rows_.Find(row_key).bytes;
     if (bytes.empty()) return {};
-    std::uint64_t size = 0;
-    if (!command_wire::TakeVarint(bytes, size) || size > bytes.size()) ThrowDamagedIndex();
-    return {std::string(bytes.substr(0, size)), std::string(bytes.substr(size))};
+    std::string_view left;
+    if (!TakeWithLength(bytes, left)) ThrowDamagedIndex();
+    return {std::string(left), std::string(bytes)};
   }
 
   void Write(const std::string& row_key, const Pair& pair) {

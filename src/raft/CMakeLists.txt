@@ -3,8 +3,8 @@ seshat_layer(raft
     core/configuration.cc core/core.cc core/core_step.cc core/core_values.cc core/election.cc
     core/follower.cc core/membership.cc core/progress.cc core/raft_log.cc core/read_index.cc
     core/replication.cc core/snapshots.cc core/transfer.cc
-    codec/entry_codec.cc codec/message_codec.cc codec/snapshot_chunk.cc codec/state_codec.cc
-    codec/wire_codec.cc
+    codec/entry_codec.cc codec/message_codec.cc codec/record.cc codec/snapshot_chunk.cc
+    codec/state_codec.cc
     driver/entry_timing.cc driver/group_audit.cc driver/group_beginning.cc
     driver/group_driver_apply.cc driver/group_driver_impl.cc driver/group_driver_members.cc
     driver/group_driver_metrics.cc driver/group_driver_proposals.cc driver/group_driver_snapshots.cc

@@ -3,8 +3,8 @@
 #include <memory>
 #include <utility>
 
+#include "codec/record.h"
 #include "codec/state_codec.h"
-#include "codec/wire_codec.h"
 #include "seshat/base/try.h"
 
 namespace seshat {
@@ -38,7 +38,7 @@ std::size_t EncodedEntrySize(const Entry& entry) {
          VarintFieldSize(kEntryIndex, entry.index.value()) +
          VarintFieldSize(kEntryType, static_cast<std::uint64_t>(entry.type)) +
          VarintFieldSize(kEntryFeatureLevel, entry.feature_level.value()) +
-         (data_bytes == 0 ? 0 : BytesFieldSize(kEntryData, data_bytes));
+         (data_bytes == 0 ? 0 : BytesElementSize(kEntryData, data_bytes));
 }
 
 void AppendEntry(std::string& out, const Entry& entry) {
@@ -47,10 +47,7 @@ void AppendEntry(std::string& out, const Entry& entry) {
   AppendVarintField(out, kEntryIndex, entry.index.value());
   AppendVarintField(out, kEntryType, static_cast<std::uint64_t>(entry.type));
   AppendVarintField(out, kEntryFeatureLevel, entry.feature_level.value());
-  if (entry.data && !entry.data->empty()) {
-    AppendBytesHeader(out, kEntryData, entry.data->size());
-    out.append(*entry.data);
-  }
+  if (entry.data) AppendBytesField(out, kEntryData, *entry.data);
 }
 
 std::string EncodeEntry(const Entry& entry) {
@@ -102,16 +99,13 @@ Payload EncodeProposalBatch(UnixMillis stamp, std::span<const std::string_view> 
                      VarintFieldSize(kBatchStamp, stamp_bits) +
                      VarintFieldSize(kBatchCommandBytesMax, command_bytes_max);
   for (const std::string_view command : commands)
-    size += BytesFieldSize(kBatchCommands, command.size());
+    size += BytesElementSize(kBatchCommands, command.size());
 
   auto out = std::make_shared<std::string>();
   out->reserve(size);
   AppendVarintField(*out, kBatchVersion, kRecordVersion);
   AppendVarintField(*out, kBatchStamp, stamp_bits);
-  for (const std::string_view command : commands) {
-    AppendBytesHeader(*out, kBatchCommands, command.size());
-    out->append(command);
-  }
+  for (const std::string_view command : commands) AppendBytesElement(*out, kBatchCommands, command);
   AppendVarintField(*out, kBatchCommandBytesMax, command_bytes_max);
   return out;
 }

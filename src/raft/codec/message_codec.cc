@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "codec/entry_codec.h"
+#include "codec/record.h"
 #include "codec/state_codec.h"
-#include "codec/wire_codec.h"
 #include "seshat/base/try.h"
 
 namespace seshat {
@@ -135,15 +135,15 @@ void MessageBatchWriter::Add(GroupId group, const Message& message) {
 
   const std::string trace = message.trace.IsSet() ? ToTraceParent(message.trace) : std::string();
 
-  std::size_t size = message.snapshot ? BytesFieldSize(kSnapshot, snapshot.size()) : 0;
-  if (!trace.empty()) size += BytesFieldSize(kTraceParent, trace.size());
+  std::size_t size = message.snapshot ? BytesElementSize(kSnapshot, snapshot.size()) : 0;
+  if (!trace.empty()) size += BytesElementSize(kTraceParent, trace.size());
   for (const Entry& entry : message.entries) {
-    size += BytesFieldSize(kEntries, EncodedEntrySize(entry));
+    size += BytesElementSize(kEntries, EncodedEntrySize(entry));
   }
   for (std::uint32_t i = 1; i < fields.size(); ++i) size += VarintFieldSize(i, fields[i]);
 
   if (payload_.empty()) AppendVarintField(payload_, kMessagesVersion, kRecordVersion);
-  payload_.reserve(payload_.size() + BytesFieldSize(kBatchMessages, size));
+  payload_.reserve(payload_.size() + BytesElementSize(kBatchMessages, size));
   AppendBytesHeader(payload_, kBatchMessages, size);
   for (std::uint32_t i = 1; i < fields.size(); ++i) {
     AppendVarintField(payload_, i, fields[i]);
@@ -152,13 +152,9 @@ void MessageBatchWriter::Add(GroupId group, const Message& message) {
         AppendBytesHeader(payload_, kEntries, EncodedEntrySize(entry));
         AppendEntry(payload_, entry);
       }
-    } else if (i == kSnapshot && message.snapshot) {
-      AppendBytesHeader(payload_, kSnapshot, snapshot.size());
-      payload_.append(snapshot);
-    } else if (i == kTraceParent && !trace.empty()) {
-      AppendBytesHeader(payload_, kTraceParent, trace.size());
-      payload_.append(trace);
     }
+    if (i == kSnapshot) AppendBytesField(payload_, kSnapshot, snapshot);
+    if (i == kTraceParent) AppendBytesField(payload_, kTraceParent, trace);
   }
 }
 

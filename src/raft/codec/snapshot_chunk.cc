@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/wire_codec.h"
+#include "codec/record.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/snapshot.pb.h"
@@ -47,12 +47,9 @@ v1::SnapshotChunk ChunkMessage(v1::SnapshotChunkStatus status, std::string_view 
   return message;
 }
 
-bool TakeBytes(std::string_view& rest, std::string_view& bytes) {
-  std::uint64_t size = 0;
-  if (!TakeVarint(rest, size) || size > rest.size()) return false;
-  bytes = rest.substr(0, size);
-  rest.remove_prefix(size);
-  return true;
+bool TakeRow(std::string_view& rest, std::string_view& key, std::string_view& value) {
+  return TakeWithLength(rest, key, VarintOverflow::kTruncate) &&
+         TakeWithLength(rest, value, VarintOverflow::kTruncate);
 }
 
 }  // namespace
@@ -81,10 +78,8 @@ Result<SnapshotChunkRequest> DecodeChunkRequest(std::string_view bytes) {
 }
 
 void ChunkWriter::Add(std::string_view key, std::string_view value) {
-  AppendVarint(rows_, key.size());
-  rows_.append(key);
-  AppendVarint(rows_, value.size());
-  rows_.append(value);
+  AppendWithLength(rows_, key);
+  AppendWithLength(rows_, value);
 }
 
 std::string ChunkWriter::Finish(std::string_view after_key, bool is_last) const {
@@ -115,7 +110,7 @@ Status SnapshotChunk::ForEach(
   std::string_view key;
   std::string_view value;
   for (std::string_view rest = rows; !rest.empty();) {
-    if (!TakeBytes(rest, key) || !TakeBytes(rest, value)) return MalformedRecord(kChunkRecord);
+    if (!TakeRow(rest, key, value)) return MalformedRecord(kChunkRecord);
     SESHAT_TRY(visit(key, value));
   }
   return {};
@@ -125,7 +120,7 @@ std::string SnapshotChunk::LastKey() const {
   std::string_view key;
   std::string_view value;
   for (std::string_view rest = rows; !rest.empty();) {
-    if (!TakeBytes(rest, key) || !TakeBytes(rest, value)) break;
+    if (!TakeRow(rest, key, value)) break;
   }
   return std::string(key);
 }

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <utility>
 
-#include "codec/wire_codec.h"
+#include "codec/record.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/storage.pb.h"
 

@@ -1,89 +1,131 @@
-// Protobuf's wire format for the two messages on the hot path, StoredValue and DataCommand:
-// written without a message object, read as views into the bytes.
+// Protobuf's wire format for the messages on the hot path, on top of protozero. They are written
+// without a message object, and read as views into the bytes.
 //
-// Field numbers are those of proto/seshat/v1; the tests compare every byte with what protobuf
-// writes. Fields are written ascending, and defaults are left out, as protobuf does.
-// In a namespace of its own: raft has a codec of the same names, and one program links both.
-// Source: protobuf encoding guide.
+// Callers write fields in ascending order, so that the bytes equal those of the generated classes.
+// No function here throws or asserts on malformed input. Source: protobuf encoding guide.
 #pragma once
+
+#include <protozero/pbf_writer.hpp>
+#include <protozero/varint.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
 
-namespace seshat::command_wire {
+namespace seshat {
+
+using WireType = protozero::pbf_wire_type;
 
 inline void AppendVarint(std::string& out, std::uint64_t value) {
-  while (value >= 0x80) {
-    out.push_back(static_cast<char>(value | 0x80));
-    value >>= 7;
-  }
-  out.push_back(static_cast<char>(value));
+  protozero::add_varint_to_buffer(&out, value);
 }
 
-// Takes a number off the beginning of `rest`. False: there is none, and `rest` stays as it is.
-bool TakeVarint(std::string_view& rest, std::uint64_t& value);
-
-inline std::size_t VarintBytes(std::uint64_t value) {
-  std::size_t bytes = 1;
-  while (value >= 0x80) {
-    value >>= 7;
-    ++bytes;
-  }
-  return bytes;
+// Absent when zero, as in proto3. Cast signed values, as int64 does.
+inline void AppendVarintField(std::string& out, std::uint32_t field, std::uint64_t value) {
+  if (value != 0) protozero::pbf_writer(out).add_uint64(field, value);
 }
 
-enum class WireType : std::uint8_t { kVarint = 0, kFixed64 = 1, kBytes = 2, kFixed32 = 5 };
-
-// Field numbers up to 15 have tags of one byte; ours have no more.
-inline void AppendTag(std::string& out, std::uint32_t field, WireType type) {
-  AppendVarint(out, field << 3 | static_cast<std::uint32_t>(type));
+// The tag and length of a bytes or message field; `size` bytes must follow.
+inline void AppendBytesHeader(std::string& out, std::uint32_t field, std::size_t size) {
+  AppendVarint(out, protozero::tag_and_type(field, WireType::length_delimited));
+  AppendVarint(out, size);
 }
 
-inline void AppendNumberField(std::string& out, std::uint32_t field, std::uint64_t value) {
-  if (value == 0) return;
-  AppendTag(out, field, WireType::kVarint);
-  AppendVarint(out, value);
-}
-
-// Writes the field even when empty: for elements of repeated fields.
+// Present even when empty, as an element of a repeated field is.
 inline void AppendBytesElement(std::string& out, std::uint32_t field, std::string_view bytes) {
-  AppendTag(out, field, WireType::kBytes);
-  AppendVarint(out, bytes.size());
-  out.append(bytes);
+  protozero::pbf_writer(out).add_bytes(field, bytes.data(), bytes.size());
 }
 
 inline void AppendBytesField(std::string& out, std::uint32_t field, std::string_view bytes) {
   if (!bytes.empty()) AppendBytesElement(out, field, bytes);
 }
 
+// Appends the length as a varint, then the bytes.
+inline void AppendWithLength(std::string& out, std::string_view bytes) {
+  AppendVarint(out, bytes.size());
+  out.append(bytes);
+}
+
+inline std::size_t VarintFieldSize(std::uint32_t field, std::uint64_t value) {
+  if (value == 0) return 0;
+  return protozero::length_of_varint(field << 3) + protozero::length_of_varint(value);
+}
+
+inline std::size_t BytesElementSize(std::uint32_t field, std::size_t size) {
+  return protozero::length_of_varint(field << 3) + protozero::length_of_varint(size) + size;
+}
+
+// What to do with a ten-byte varint that has more than 64 bits. Protobuf itself truncates it.
+enum class VarintOverflow { kRefuse, kTruncate };
+
+// Removes a varint from the front of `rest`. False if there is none.
+inline bool TakeVarint(std::string_view& rest, std::uint64_t& value,
+                       VarintOverflow overflow = VarintOverflow::kRefuse) {
+  const char* next = rest.data();
+  try {
+    value = protozero::decode_varint(&next, rest.data() + rest.size());
+  } catch (const protozero::exception&) {
+    return false;
+  }
+  const auto size = static_cast<std::size_t>(next - rest.data());
+  rest.remove_prefix(size);
+  return size < 10 || next[-1] <= 1 || overflow == VarintOverflow::kTruncate;
+}
+
+// Removes what AppendWithLength wrote from the front of `rest`. False if that is malformed.
+inline bool TakeWithLength(std::string_view& rest, std::string_view& bytes,
+                           VarintOverflow overflow = VarintOverflow::kRefuse) {
+  std::uint64_t size = 0;
+  if (!TakeVarint(rest, size, overflow) || size > rest.size()) return false;
+  bytes = rest.substr(0, size);
+  rest.remove_prefix(size);
+  return true;
+}
+
 struct WireField {
+  bool is_varint() const { return type == WireType::varint; }
+  bool is_bytes() const { return type == WireType::length_delimited; }
+
   std::uint32_t number = 0;
-  WireType type = WireType::kVarint;
-  std::uint64_t varint = 0;     // kVarint
-  std::string_view bytes = {};  // kBytes
+  WireType type = WireType::varint;
+  std::uint64_t varint = 0;
+  std::string_view bytes = {};  // a view into the message
 };
 
-// Walks the fields of one message.
-// Threads: owned by its user. Lifetime: fields lie in the message's bytes.
+// Reads the fields of one message. Groups are refused. It does not use protozero::pbf_reader, which
+// truncates tags and lengths to 32 bits, and so accepts some damaged messages.
+// Threads: owned by its user.
 class WireReader {
  public:
-  explicit WireReader(std::string_view message) : rest_(message) {}
+  explicit WireReader(std::string_view message, VarintOverflow overflow = VarintOverflow::kRefuse)
+      : rest_(message), overflow_(overflow) {}
 
-  // False at the end and on malformed bytes: ask ok() which.
-  bool Next(WireField& field);
+  // False at the end and on malformed bytes; ok() tells which.
+  bool Next(WireField& field) {
+    if (!ok_ || rest_.empty()) return false;
+    ok_ = Read(field);
+    return ok_;
+  }
   bool ok() const { return ok_; }
 
  private:
-  bool Skip(std::size_t bytes);
-  bool Fail() {
-    ok_ = false;
-    return false;
+  bool Read(WireField& field) {
+    std::uint64_t tag = 0;
+    if (!TakeVarint(rest_, tag, overflow_) || tag > UINT32_MAX || tag >> 3 == 0) return false;
+    field = {static_cast<std::uint32_t>(tag >> 3), static_cast<WireType>(tag & 7)};
+    if (field.is_varint()) return TakeVarint(rest_, field.varint, overflow_);
+    if (field.is_bytes()) return TakeWithLength(rest_, field.bytes, overflow_);
+    if (field.type != WireType::fixed64 && field.type != WireType::fixed32) return false;
+    const std::size_t size = field.type == WireType::fixed64 ? 8 : 4;
+    if (size > rest_.size()) return false;
+    rest_.remove_prefix(size);
+    return true;
   }
 
   std::string_view rest_;
+  const VarintOverflow overflow_;
   bool ok_ = true;
 };
 
-}  // namespace seshat::command_wire
+}  // namespace seshat
