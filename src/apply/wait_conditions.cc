@@ -98,8 +98,8 @@ std::string WaitSignatureOf(const DataCommand& command) {
     if (condition.test.front() == kAlwaysMet) {
       return kAlwaysMet + EncodeClientCommand(command.database, command.arguments);
     }
-    command_wire::AppendBytesElement(signature, 1, condition.row_key);
-    command_wire::AppendBytesElement(signature, 2, condition.test);
+    AppendBytesElement(signature, 1, condition.row_key);
+    AppendBytesElement(signature, 2, condition.test);
   }
   return signature;
 }
