@@ -22,13 +22,6 @@ std::size_t EventBytesMax(GroupId group) {
   return group == kFirstDataGroup ? 0 : 16 << 20;
 }
 
-// When the first key is due; empty: none has an expiry.
-Result<std::optional<UnixMillis>> EarliestExpiry(const StateStore& store, GroupId group) {
-  Result<std::unique_ptr<StateView>> view = store.View(group);
-  if (!view) return std::unexpected(std::move(view).error());
-  return NextExpiry(**view, UnixMillis{0});
-}
-
 // Entries below kFeatureLevelBounded have no budget, and cannot be refused either.
 Status OutOfMemory(std::size_t held_bytes) {
   return MakeError(ErrorCode::kResourceExhausted,
@@ -52,23 +45,20 @@ DataStateMachine::DataStateMachine(StateStore& store, const DataStateMachineOpti
 Result<std::unique_ptr<DataStateMachine>> DataStateMachine::Open(
     StateStore& store, const DataStateMachineOptions& options) {
   std::unique_ptr<DataStateMachine> machine(new DataStateMachine(store, options));
-  if (Status opened = machine->Reopen(); !opened) {
-    return std::unexpected(std::move(opened).error());
-  }
+  SESHAT_TRY(machine->Reopen());
   return machine;
 }
 
 Status DataStateMachine::Reopen() {
-  Result<AppliedState> applied = ReadAppliedState(store_, options_.group);
-  if (!applied) return std::unexpected(std::move(applied).error());
-  Result<std::optional<UnixMillis>> expiry = EarliestExpiry(store_, options_.group);
-  if (!expiry) return std::unexpected(std::move(expiry).error());
-  keyspace_.emplace(*rows_, *applied);
-  info_->hints.Reopen(*applied);
-  last_term_ = applied->term;
+  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(store_, options_.group));
+  SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, store_.View(options_.group));
+  SESHAT_TRY_ASSIGN(const std::optional<UnixMillis> expiry, NextExpiry(*view, UnixMillis{0}));
+  keyspace_.emplace(*rows_, applied);
+  info_->hints.Reopen(applied);
+  last_term_ = applied.term;
   if (const auto changed = info_->changed_rows.load()) changed->LoseTrack();
   info_->expiries.Clear();
-  info_->expiries.Lower(*expiry);
+  info_->expiries.Lower(expiry);
   PublishCounts();
   ForgetEvents();
   return {};

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "seshat/apply/data_command.h"
+#include "seshat/ports/periodic_task.h"
 #include "seshat/replica/command_waiter.h"
 
 namespace seshat {
@@ -23,22 +24,12 @@ void StateComparer::Start() {
     if (self == nullptr) return;
     self->ports_.background->Post([self, mark] { self->Report(mark); });
   });
-  Arm();
-}
-
-void StateComparer::Arm() {
-  ports_.background->PostAt(ports_.clock->Now() + interval_, [weak = weak_from_this()] {
-    if (const auto self = weak.lock()) self->Wake();
-  });
-}
-
-void StateComparer::Wake() {
-  if (stopped_.load(std::memory_order_acquire)) return;
-  Mark();
-  Arm();
+  RunPeriodically(*ports_.background, *ports_.clock, interval_, weak_from_this(),
+                  &StateComparer::Mark);
 }
 
 void StateComparer::Mark() {
+  if (stopped_.load(std::memory_order_acquire)) return;
   const std::uint64_t commands = info_->commands_applied.load(std::memory_order_relaxed);
   if (!group_->IsLeader() || commands == commands_at_mark_) return;
   commands_at_mark_ = commands;

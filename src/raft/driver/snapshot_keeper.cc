@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "codec/state_codec.h"
+#include "seshat/ports/periodic_task.h"
 
 namespace seshat {
 
@@ -36,7 +37,11 @@ void SnapshotKeeper::Introduce(GroupId group, GroupDriver& driver) {
 }
 
 void SnapshotKeeper::Start() {
-  ports_.worker->PostAt(ports_.clock->Now() + policy_.check_interval, [this] { Check(); });
+  RunPeriodically(*ports_.worker, *ports_.clock, policy_.check_interval, [this] {
+    if (is_stopped()) return false;
+    if (IsDue(ports_.clock->Now()) && Claim()) Take([](const Status&) {});
+    return true;
+  });
 }
 
 void SnapshotKeeper::Stop() {
@@ -69,12 +74,6 @@ bool SnapshotKeeper::Claim() {
   status_.is_taking = true;
   status_.taking_since = ports_.clock->Now();
   return true;
-}
-
-void SnapshotKeeper::Check() {
-  if (is_stopped()) return;
-  if (IsDue(ports_.clock->Now()) && Claim()) Take([](const Status&) {});
-  Start();
 }
 
 bool SnapshotKeeper::IsDue(MonotonicTime now) const {

@@ -6,6 +6,7 @@
 #include "codec/snapshot_chunk.h"
 #include "codec/state_codec.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/periodic_task.h"
 
 namespace seshat {
 namespace {
@@ -138,6 +139,12 @@ Result<SnapshotSender::Sending*> SnapshotSender::Open(NodeId from,
              .large_row = nullptr,
              .large_row_after = {}};
   CloseIdle();
+  if (std::exchange(is_close_armed_, true)) return &sending;
+  RunPeriodically(*ports_.worker, *ports_.clock, options_.held_open, [this] {
+    CloseIdle();
+    is_close_armed_ = !sendings_.empty();
+    return is_close_armed_;
+  });
   return &sending;
 }
 
@@ -162,11 +169,6 @@ void SnapshotSender::CloseIdle() {
   std::erase_if(sendings_,
                 [&](const auto& each) { return now >= each.second.used_at + options_.held_open; });
   if (held_open_ != nullptr) held_open_->Set(static_cast<double>(sendings_.size()));
-  if (sendings_.empty() || std::exchange(is_close_armed_, true)) return;
-  ports_.worker->PostAt(now + options_.held_open, [this] {
-    is_close_armed_ = false;
-    CloseIdle();
-  });
 }
 
 }  // namespace seshat

@@ -96,7 +96,6 @@ class SnapshotKeeper {
     Done done;
   };
 
-  void Check();
   bool IsDue(MonotonicTime now) const;
   // The right to take the next one. False: somebody has it.
   bool Claim() SESHAT_EXCLUDES(mutex_);
