@@ -5,12 +5,12 @@ seshat_layer(raft
     core/replication.cc core/snapshots.cc core/transfer.cc
     codec/entry_codec.cc codec/message_codec.cc codec/record.cc codec/snapshot_chunk.cc
     codec/state_codec.cc
-    driver/entry_timing.cc driver/group_audit.cc driver/group_beginning.cc
-    driver/group_driver_apply.cc driver/group_driver_impl.cc driver/group_driver_members.cc
-    driver/group_driver_metrics.cc driver/group_driver_proposals.cc driver/group_driver_snapshots.cc
-    driver/group_driver_waits.cc driver/group_registry.cc driver/group_time.cc
-    driver/heartbeat_batcher.cc driver/log_sizes.cc driver/slow_disk.cc driver/snapshot_fetch.cc
-    driver/snapshot_keeper.cc driver/snapshot_sender.cc driver/stored_log.cc
+    driver/driver_gauges.cc driver/entry_applier.cc driver/entry_timing.cc driver/group_audit.cc
+    driver/group_beginning.cc driver/group_driver.cc driver/group_registry.cc driver/group_time.cc
+    driver/heartbeat_batcher.cc driver/log_sizes.cc driver/peer_outbox.cc driver/proposals.cc
+    driver/proposer.cc driver/ready_writer.cc driver/role_changes.cc driver/slow_disk.cc
+    driver/snapshot_fetch.cc driver/snapshot_installer.cc driver/snapshot_keeper.cc
+    driver/snapshot_sender.cc driver/stored_log.cc driver/waits.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto fmt::fmt PkgConfig::liblz4 PkgConfig::xxhash
   TESTS

@@ -12,7 +12,9 @@ namespace {
 // kReplicate, by its node.
 enum Stage : std::uint64_t { kPropose = 1, kQueue, kReplicate, kApply };
 
-// On its own disk. In the name, so that nodes can be told apart at one look.
+}  // namespace
+
+// The names include the node, so that nodes can be told apart at a glance.
 void RecordDisk(Tracer& tracer, NodeId node, const TraceContext& parent, MonotonicTime start,
                 MonotonicTime sync_began, MonotonicTime durable) {
   const std::string where = " on node " + std::to_string(node.value());
@@ -28,8 +30,6 @@ void RecordDisk(Tracer& tracer, NodeId node, const TraceContext& parent, Monoton
                  .start = sync_began,
                  .end = durable});
 }
-
-}  // namespace
 
 TraceContext FollowerTrace(const TraceContext& command) {
   return command.Child(kPropose).Child(kReplicate);
@@ -58,11 +58,6 @@ void RecordEntry(Tracer& tracer, NodeId node, const EntryTiming& timing, Monoton
                timing.durable);
     record(kApply, "apply", std::max(timing.committed, timing.durable), applied);
   }
-}
-
-void RecordAppend(Tracer& tracer, NodeId node, const FollowerTiming& timing,
-                  MonotonicTime sync_began, MonotonicTime durable) {
-  RecordDisk(tracer, node, timing.trace, timing.received, sync_began, durable);
 }
 
 }  // namespace seshat

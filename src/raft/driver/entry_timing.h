@@ -31,7 +31,8 @@ TraceContext FollowerTrace(const TraceContext& command);
 
 // Records the spans of an entry that has been applied at `applied`.
 void RecordEntry(Tracer& tracer, NodeId node, const EntryTiming& timing, MonotonicTime applied);
-void RecordAppend(Tracer& tracer, NodeId node, const FollowerTiming& timing,
-                  MonotonicTime sync_began, MonotonicTime durable);
+// Records the spans of a write to this node's disk.
+void RecordDisk(Tracer& tracer, NodeId node, const TraceContext& parent, MonotonicTime start,
+                MonotonicTime sync_began, MonotonicTime durable);
 
 }  // namespace seshat

@@ -9,9 +9,9 @@
 
 #include <gtest/gtest.h>
 
-#include "driver/group_driver_metrics.h"
-#include "driver/group_driver_proposals.h"
-#include "driver/group_driver_waits.h"
+#include "driver/driver_gauges.h"
+#include "driver/proposals.h"
+#include "driver/waits.h"
 
 namespace seshat {
 namespace {
@@ -104,9 +104,7 @@ class ReplicationWaitsTest : public testing::Test {
                }});
   }
   std::string Look(const std::vector<std::uint64_t>& held, MonotonicTime now = kStart) {
-    for (auto& wait : waits.TakeFinished({held.begin(), held.end()}, now)) {
-      wait.done(std::move(wait.result));
-    }
+    waits.OnProgress({held.begin(), held.end()}, now);
     return std::exchange(outcome, "");
   }
 
@@ -152,9 +150,7 @@ TEST_F(ReplicationWaitsTest, OfSeveralEachEndsOnItsOwn) {
 TEST_F(ReplicationWaitsTest, AllAreToldWhenThereIsNoMoreToWaitFor) {
   Add(5, 1);
 
-  for (auto& wait : waits.TakeAll(Error(ErrorCode::kUnavailable, "lost"))) {
-    wait.done(std::move(wait.result));
-  }
+  waits.FailAll(Error(ErrorCode::kUnavailable, "lost"));
 
   EXPECT_EQ(outcome, "lost ");
   EXPECT_TRUE(waits.empty());

@@ -1,4 +1,4 @@
-#include "driver/group_driver_metrics.h"
+#include "driver/driver_gauges.h"
 
 #include <algorithm>
 #include <chrono>

@@ -1,4 +1,4 @@
-#include "driver/group_driver_proposals.h"
+#include "driver/proposals.h"
 
 #include <algorithm>
 #include <utility>

@@ -6,50 +6,35 @@
 // answer to any of its contexts serves, because each was asked after all its reads had begun.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <vector>
 
-#include "seshat/base/error.h"
-#include "seshat/base/time.h"
-#include "seshat/base/unique_function.h"
-#include "seshat/raft/core.h"
-#include "seshat/raft/group_driver.h"
+#include "driver/group_context.h"
 
 namespace seshat {
 
-using ReadDone = UniqueFunction<void(Result<ReadPermit>)>;
-
-struct PendingRead {
-  ReadDone done;
-  MonotonicTime deadline;
-};
-
-// Threads: owned by the group's raft executor. The caller bounds how many reads wait.
+// Threads: owned by the group's raft executor, except where marked.
 class ReadQueue {
  public:
-  // `first_context`: one that no earlier run of this node used, lest a late answer to that run be
-  // taken for one to this.
-  ReadQueue(Duration retry, std::uint64_t first_context)
-      : retry_(retry), next_context_(first_context) {}
+  explicit ReadQueue(GroupContext& group);
+
+  // See GroupDriver. Any thread.
+  void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done);
+  bool TryLeaseRead(ReadPermit& permit) const;
+  std::size_t count() const { return count_.load(std::memory_order_relaxed); }
 
   void Add(PendingRead read) { waiting_.push_back(std::move(read)); }
   // Starts a round for what waits, and asks again what got no answer.
-  void Ask(Core& core, MonotonicTime now);
+  void Ask(MonotonicTime now);
   // Asks again at the next chance: the leader is a new one.
   void OnLeaderKnown();
-  // `leader_time`: by which the reads are to be judged.
-  void OnGranted(const ReadGrant& grant, UnixMillis leader_time);
-  void OnFailed(std::uint64_t context, MonotonicTime now);
-
-  // Each of these moves out the reads that are over; the caller calls them back.
-  struct Finished {
-    ReadDone done;
-    Result<ReadPermit> result;
-  };
-  std::vector<Finished> TakeServable(LogIndex applied);
-  std::vector<Finished> TakeExpired(MonotonicTime now);
-  std::vector<Finished> TakeAll(const Error& why);
+  // Takes the core's answers to rounds.
+  void OnReady(const Ready& ready, MonotonicTime now);
+  // Calls back the reads that can be served, and those that have timed out.
+  void Poll(MonotonicTime now);
+  void FailAll(const Error& why);
 
   MonotonicTime NextDeadline() const;
 
@@ -68,39 +53,34 @@ class ReadQueue {
     UnixMillis leader_time;
   };
   std::vector<Round>::iterator FindRound(std::uint64_t context);
+  void OnFailed(std::uint64_t context, MonotonicTime now);
 
-  const Duration retry_;
+  GroupContext& group_;
+  std::atomic<std::size_t> count_{0};  // including those in the inbox
   std::uint64_t next_context_;
   std::vector<PendingRead> waiting_;
   std::vector<Round> rounds_;
   std::vector<Granted> granted_;
 };
 
-struct ReplicationWait {
-  LogIndex index;
-  std::size_t wanted = 0;
-  MonotonicTime until;
-  UniqueFunction<void(Result<std::size_t>)> done;
-};
-
-// Threads: owned by the group's raft executor. The caller bounds how many wait.
+// Threads: owned by the group's raft executor, except Submit.
 class ReplicationWaits {
  public:
+  // See GroupDriver::WhenReplicated.
+  void Submit(GroupContext& group, ReplicationWait wait);
   void Add(ReplicationWait wait);
   bool empty() const { return waits_.empty(); }
 
-  // Each of these moves out the waits that are over; the caller calls them back.
-  struct Finished {
-    UniqueFunction<void(Result<std::size_t>)> done;
-    Result<std::size_t> result;
-  };
+  // Each of these calls back the waits that are over.
+  void Poll(const Core& core, MonotonicTime now);
   // `held`: for each other voter, up to where it is known to hold the log.
-  std::vector<Finished> TakeFinished(const std::vector<LogIndex>& held, MonotonicTime now);
-  std::vector<Finished> TakeAll(const Error& why);
+  void OnProgress(const std::vector<LogIndex>& held, MonotonicTime now);
+  void FailAll(const Error& why);
 
   MonotonicTime NextDeadline() const { return next_deadline_; }
 
  private:
+  std::atomic<std::size_t> count_{0};  // including those in the inbox
   std::vector<ReplicationWait> waits_;
   MonotonicTime next_deadline_ = kNever;
   // With nothing new since the last look there is nothing to look for.

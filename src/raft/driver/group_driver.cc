@@ -1,0 +1,493 @@
+// The driver's cycle, which passes events to the core and the core's output to the driver's parts.
+//
+// Work enters through one inbox. Whoever fills an empty inbox schedules one Cycle() on the raft
+// executor, which takes everything that has arrived: the more load, the larger the batches. When
+// the executor is idle, the cycle runs on the thread that brought the work.
+#include "seshat/raft/group_driver.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "driver/proposer.h"
+#include "driver/ready_writer.h"
+#include "driver/role_changes.h"
+#include "driver/snapshot_installer.h"
+#include "driver/waits.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/try.h"
+
+namespace seshat {
+namespace {
+
+constexpr Duration kStatusInterval = std::chrono::milliseconds(100);
+constexpr Duration kIdleStatusInterval = std::chrono::milliseconds(750);
+constexpr MonotonicTime kLongAgo{Duration::min()};
+
+std::unexpected<Error> GroupNotRunning() {
+  return MakeError(ErrorCode::kUnavailable, "the group does not run on this node");
+}
+
+// On a leader: a quorum answers. On other nodes: a leader is known.
+bool IsQuorumInContact(const CoreStatus& status) {
+  if (status.role != Role::kLeader) return status.leader != kNoNode;
+  return status.configuration.HasQuorum([&](NodeId node) {
+    const auto follower = std::ranges::find(status.followers, node, &FollowerStatus::id);
+    return node == status.id || (follower != status.followers.end() && follower->recently_active);
+  });
+}
+
+}  // namespace
+
+// Threads: the overrides are as in GroupDriver. The rest runs on the raft executor.
+class GroupDriverImpl final : public GroupDriver,
+                              public std::enable_shared_from_this<GroupDriverImpl> {
+ public:
+  GroupDriverImpl(GroupId group, const GroupDriverOptions& options, const GroupPorts& ports,
+                  std::unique_ptr<StateMachine> state_machine, LoadedGroup loaded);
+
+  void Start() override;
+  void BeginStop(UniqueFunction<void()> done) override;
+  void OnMessages(std::vector<Message> messages) override;
+  void Propose(std::vector<Proposal> proposals) override { proposer_.Submit(std::move(proposals)); }
+  void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) override {
+    reads_.RequestRead(std::move(done));
+  }
+  bool TryLeaseRead(ReadPermit& permit) const override { return reads_.TryLeaseRead(permit); }
+  void WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) override {
+    applier_.WhenAppliedPast(index, std::move(done));
+  }
+  void WhenReplicated(LogIndex index, std::size_t wanted, MonotonicTime until,
+                      UniqueFunction<void(Result<std::size_t>)> done) override {
+    replication_waits_.Submit(group_, {index, wanted, until, std::move(done)});
+  }
+  void Campaign() override {
+    group_.inbox.Enqueue(Urgency::kBatched, [](GroupEvents& events) { events.campaigns = true; });
+  }
+  void TransferLeadership(NodeId to, UniqueFunction<void(Status)> done,
+                          TransferReason reason) override {
+    GroupEvents::Transfer transfer{to, std::move(done), reason};
+    if (!group_.inbox.Push(&GroupEvents::transfers, transfer)) transfer.done(GroupNotRunning());
+  }
+  void ChangeMembers(std::vector<NodeId> voters, std::vector<NodeId> learners,
+                     UniqueFunction<void(Status)> done) override {
+    GroupEvents::MemberChange change{{}, std::move(done)};
+    change.target.voters = std::move(voters);
+    change.target.learners = std::move(learners);
+    if (!group_.inbox.Push(&GroupEvents::member_changes, change)) change.done(GroupNotRunning());
+  }
+  Result<StateFacts> Describe(const StateView& view) const override {
+    return applier_.state_machine().Describe(view);
+  }
+  void DescribeAt(LogIndex index,
+                  UniqueFunction<void(std::optional<SnapshotDescriptor>)> done) override {
+    GroupEvents::Describe request{index, std::move(done)};
+    if (!group_.inbox.Push(&GroupEvents::describes, request, Urgency::kBatched)) request.done({});
+  }
+  void OnSnapshotKept(SnapshotDescriptor snapshot) override {
+    group_.inbox.Enqueue(Urgency::kBatched,
+                         [&](GroupEvents& events) { events.kept = std::move(snapshot); });
+  }
+  LogIndex AppliedAtOpen() const override { return applied_at_open_; }
+  UnixMillis CurrentStamp() const override { return group_.time.AtLeast(group_.Now()); }
+  const GroupView& view() const override { return group_.view; }
+  GroupStatus GetStatus() const override {
+    const MutexLock lock(status_mutex_);
+    return status_;
+  }
+  void OnLeadershipChange(UniqueFunction<void(bool, Term)> listener) override {
+    leadership_listener_ = std::move(listener);
+  }
+
+ private:
+  using Urgency = GroupInbox::Urgency;
+
+  void ScheduleCycle(Urgency urgency);  // any thread
+  void Cycle();
+  void HandleCompletions(GroupEvents& events, MonotonicTime now);
+  void Step(Message& message, MonotonicTime now);
+  void HandleRequests(GroupEvents& events, MonotonicTime now);
+  void AddWaits(GroupEvents& events);
+  void HandleReadys(MonotonicTime now);
+  void FetchForFollower(const FetchRequest& fetch);
+  void SteerTime(const Configuration& configuration, MonotonicTime now);
+  void PublishView(MonotonicTime now);
+  void PublishStatus(bool has_news, MonotonicTime now);
+  void ArmTimer();
+  void Halt();
+
+  const LogIndex applied_at_open_;
+  GroupContext group_;
+  Core& core_ = group_.core;
+
+  // The parts. Each uses only those above it.
+  ProposalBudget budget_{group_.options.proposals_max, group_.options.proposal_bytes_max};
+  ProposalsInFlight in_flight_{budget_, group_.options.outcome_wait};
+  ReadQueue reads_{group_};
+  ReplicationWaits replication_waits_;
+  SyncLatency disk_{group_.options.slow_disk.sustained / 5, group_.Now()};
+  PeerOutbox outbox_{group_, in_flight_, disk_};
+  Proposer proposer_{group_, budget_, in_flight_, outbox_};
+  EntryApplier applier_;
+  ReadyWriter writer_;
+  SnapshotInstaller installer_{group_, applier_};
+  MemberChanger members_{core_};
+  LeaderTransfer transfer_{group_};
+
+  bool is_halted_ = false;
+  MonotonicTime timer_at_ = kNever;
+  UniqueFunction<void(bool, Term)> leadership_listener_;
+  // See GroupStatus.
+  MonotonicTime leader_since_ = kNever;
+  LogIndex known_commit_ = core_.commit_index();
+  LogIndex commit_at_start_;
+  MonotonicTime status_at_ = kLongAgo;  // when it was last published
+  MonotonicTime status_due_ = kNever;   // it may have changed since
+
+  mutable Mutex status_mutex_;
+  GroupStatus status_ SESHAT_GUARDED_BY(status_mutex_);
+};
+
+Result<std::shared_ptr<GroupDriver>> GroupDriver::Open(
+    GroupId group, const GroupDriverOptions& options, const GroupPorts& ports,
+    std::unique_ptr<StateMachine> state_machine) {
+  SESHAT_TRY(ValidateCoreOptions(options.core));
+  SESHAT_TRY_ASSIGN(LoadedGroup loaded,
+                    LoadGroup(group, *ports.log, state_machine->AppliedIndex()));
+  return std::make_shared<GroupDriverImpl>(group, options, ports, std::move(state_machine),
+                                           std::move(loaded));
+}
+
+GroupDriverImpl::GroupDriverImpl(GroupId group, const GroupDriverOptions& options,
+                                 const GroupPorts& ports,
+                                 std::unique_ptr<StateMachine> state_machine, LoadedGroup loaded)
+    : applied_at_open_(loaded.restored.applied),
+      group_{.id = group,
+             .options = options,
+             .ports = ports,
+             .time = GroupTime(state_machine->GroupClock(), ports.clock->Now()),
+             .core = Core(options.core, loaded.restored, ports.clock->Now()),
+             .inbox = GroupInbox([this](Urgency urgency) { ScheduleCycle(urgency); })},
+      applier_(group_, in_flight_, std::move(state_machine), applied_at_open_),
+      writer_(group_, loaded, outbox_, in_flight_, applier_, disk_) {
+  if (ports.metrics != nullptr) {
+    group_.gauges = std::make_unique<DriverGauges>(*ports.metrics, options.core.id, group);
+  }
+  group_.view.applied.store(applied_at_open_.value());
+  group_.view.commit.store(core_.commit_index().value());
+  group_.view.term.store(core_.term().value());
+  status_.group = group;
+  status_.core = core_.GetStatus();
+  status_.applied_index = applied_at_open_;
+  status_.log_size_bytes = writer_.log_bytes();
+  status_.known_commit = known_commit_;
+  status_.leader_since = kNever;
+}
+
+void GroupDriverImpl::Start() {
+  if (!group_.driver.expired()) return;  // started before
+  group_.driver = weak_from_this();
+  if (!group_.inbox.Open()) return;
+  applier_.AcceptWaiters(true);
+  group_.inbox.Enqueue(Urgency::kNow, [](GroupEvents&) {});
+}
+
+void GroupDriver::Stop() {
+  Mutex mutex;
+  CondVar stopped;
+  bool is_stopped = false;
+  BeginStop([&] {
+    MutexLock lock(mutex);
+    is_stopped = true;
+    stopped.NotifyAll();  // under the lock: the waiter may not return before this is done with it
+  });
+  MutexLock lock(mutex);
+  while (!is_stopped) stopped.Wait(mutex);
+}
+
+void GroupDriverImpl::BeginStop(UniqueFunction<void()> done) {
+  group_.inbox.Close();
+  applier_.AcceptWaiters(false);
+  // From one executor to the next: each has run all tasks of this driver when its turn comes.
+  group_.ports.raft->Post([self = shared_from_this(), done = std::move(done)]() mutable {
+    self->Halt();
+    Executor* apply = self->group_.ports.apply;
+    apply->Post([self = std::move(self), done = std::move(done)]() mutable {
+      self->applier_.RunWaiters(true);
+      const GroupPorts ports = self->group_.ports;
+      self.reset();
+      if (ports.snapshot_worker != nullptr) {
+        done = [worker = ports.snapshot_worker, done = std::move(done)]() mutable {
+          worker->Post(std::move(done));
+        };
+      }
+      if (ports.log_reader == nullptr) return done();
+      ports.log_reader->Post(std::move(done));
+    });
+  });
+}
+
+void GroupDriverImpl::Halt() {
+  is_halted_ = true;
+  const std::unexpected<Error> stopping = MakeError(ErrorCode::kCancelled, "the node is stopping");
+  GroupEvents events = group_.inbox.Take();
+  installer_.Cancel();
+  for (auto& request : events.describes) request.done(std::nullopt);
+  transfer_.Finish(stopping);
+  for (auto& transfer : events.transfers) transfer.done(stopping);
+  members_.Finish(stopping);
+  for (auto& change : events.member_changes) change.done(stopping);
+  proposer_.Refuse(events.proposals, stopping.error());
+  in_flight_.AbandonAll("the node stopped before the write was committed");
+  AddWaits(events);
+  reads_.FailAll(stopping.error());
+  replication_waits_.FailAll(stopping.error());
+  group_.view.lease_until_ns.store(0, std::memory_order_release);
+  group_.view.is_leader.store(false, std::memory_order_release);
+}
+
+void GroupDriverImpl::OnMessages(std::vector<Message> messages) {
+  const GroupDriverOptions& options = group_.options;
+  group_.inbox.Enqueue(Urgency::kNow, [&](GroupEvents& events) {
+    if (std::ranges::all_of(messages, IsPlainHeartbeat)) --events.news;
+    for (Message& message : messages) {
+      const std::size_t bytes = sizeof(Message) + SizeOfEntries(message.entries);
+      // Dropping is safe: Raft tolerates lost messages.
+      const bool is_full =
+          events.messages.size() >= options.messages_max ||
+          (events.message_bytes > 0 && events.message_bytes + bytes > options.message_bytes_max);
+      if (is_full) continue;
+      events.message_bytes += bytes;
+      events.messages.push_back(std::move(message));
+    }
+  });
+}
+
+void GroupDriverImpl::ScheduleCycle(Urgency urgency) {
+  auto cycle = [self = shared_from_this()] { self->Cycle(); };
+  if (urgency == Urgency::kNow) return group_.ports.raft->Dispatch(std::move(cycle));
+  group_.ports.raft->Post(std::move(cycle));
+}
+
+void GroupDriverImpl::Cycle() {
+  GroupEvents events = group_.inbox.Take();
+  if (is_halted_) return;
+
+  // Messages come before deadlines: after a pause the leader's heartbeat may already be here.
+  const MonotonicTime now = group_.Now();
+  HandleCompletions(events, now);
+  for (Message& message : events.messages) Step(message, now);
+  if (now >= core_.NextDeadline()) core_.Tick(now);
+  HandleRequests(events, now);
+  installer_.Advance(events, now);
+  HandleReadys(now);
+  writer_.TraceNextAppend(std::nullopt);  // a traced append that was refused, or had nothing new
+  PublishView(now);  // leadership may just have changed: proposals and reads meet the new state
+  proposer_.Propose(events, now);
+  AddWaits(events);
+  reads_.Ask(now);
+  HandleReadys(now);
+  outbox_.Flush();
+  PublishView(now);
+  if (!installer_.is_installing()) applier_.DispatchCommitted();
+  in_flight_.Expire(now);
+  transfer_.Poll();
+  members_.Poll();
+  reads_.Poll(now);
+  replication_waits_.Poll(core_, now);
+  PublishStatus(events.news > 0, now);
+  ArmTimer();
+}
+
+void GroupDriverImpl::HandleCompletions(GroupEvents& events, MonotonicTime now) {
+  for (const GroupEvents::Persisted& persisted : events.persisted) writer_.OnPersisted(persisted);
+  writer_.ReleaseDurable(now);
+  for (const GroupEvents::Applied& applied : events.applied) {
+    budget_.Release(applied.proposals, applied.proposal_bytes);
+    applier_.OnApplied(applied.index);
+  }
+  for (GroupEvents::Fetched& fetched : events.fetched) {
+    // What was read in an earlier term may have been truncated and rewritten since.
+    if (fetched.term != core_.term()) continue;
+    core_.OnFetched(fetched.follower, std::move(fetched.entries), now);
+  }
+  if (events.loaded) applier_.OnLoaded(*std::move(events.loaded));
+}
+
+// Passes a message to the core, then reads the fields that the sender's driver has added.
+void GroupDriverImpl::Step(Message& message, MonotonicTime now) {
+  if (message.to != group_.options.core.id) return;
+  const MessageType type = message.type;
+  const NodeId from = message.from;
+  const Term term = message.term;
+  const LogIndex commit = std::max(message.commit, message.hint_index);
+  const UnixMillis time = message.leader_time;
+  const Duration log_sync = message.log_sync;
+  if (message.trace.IsSet() && group_.ports.tracer != nullptr) {
+    writer_.TraceNextAppend(FollowerTiming{.trace = message.trace, .received = now});
+  }
+  // TTLs are being counted already: a vote that comes now must not make the time jump.
+  const bool is_late_vote = type == MessageType::kVoteResponse && group_.IsLeader() &&
+                            group_.time.Current(now).value != 0;
+  core_.Step(std::move(message), now);
+  if (term != core_.term()) return;
+
+  const bool has_time = time.value > 0;
+  const bool is_heartbeat = type == MessageType::kHeartbeatRequest;
+  if ((is_heartbeat || type == MessageType::kAppendRequest) && from == core_.leader()) {
+    if (is_heartbeat && has_time) group_.time.OnLeaderTime(time, now);
+    known_commit_ = std::max(known_commit_, commit);
+    if (commit_at_start_ == LogIndex{}) commit_at_start_ = commit;
+  } else if (type == MessageType::kVoteResponse && has_time && !is_late_vote) {
+    group_.time.OnVoterTime(time, now);
+  } else if (type == MessageType::kHeartbeatResponse && group_.IsLeader()) {
+    transfer_.slow_disk().OnReport(from, log_sync);
+    if (!has_time) return;
+    group_.time.OnWallClock(from, time, now);
+    if (group_.time.Current(now).value == 0) SteerTime(core_.GetStatus().configuration, now);
+  }
+}
+
+void GroupDriverImpl::SteerTime(const Configuration& configuration, MonotonicTime now) {
+  group_.time.OnWallClock(group_.options.core.id, group_.ports.clock->WallNow(), now);
+  group_.time.Steer(configuration, now);
+}
+
+void GroupDriverImpl::HandleRequests(GroupEvents& events, MonotonicTime now) {
+  if (events.campaigns && core_.role() != Role::kCandidate) core_.Campaign(now);
+  // No thread may find a lease once a transfer has begun, so the view is published at once.
+  for (GroupEvents::Transfer& transfer : events.transfers) {
+    if (transfer_.Begin(std::move(transfer), now)) PublishView(now);
+  }
+  for (GroupEvents::MemberChange& change : events.member_changes) members_.Begin(change, now);
+  members_.LeaveJointIfDue(now);
+  const bool has_period_ended = disk_.Advance(now, writer_.OldestWait(now));
+  if (has_period_ended && transfer_.BeginIfDiskIsSlow(disk_, leader_since_, now)) PublishView(now);
+  for (auto& request : events.describes) request.done(core_.DescribeAt(request.index));
+  if (events.kept) writer_.OnSnapshotKept(*std::move(events.kept));
+}
+
+void GroupDriverImpl::AddWaits(GroupEvents& events) {
+  for (PendingRead& read : events.reads) reads_.Add(std::move(read));
+  for (ReplicationWait& wait : events.replication_waits) replication_waits_.Add(std::move(wait));
+}
+
+void GroupDriverImpl::HandleReadys(MonotonicTime now) {
+  while (core_.HasReady()) {
+    Ready ready = core_.TakeReady();
+    outbox_.Send(ready.messages);
+    writer_.Write(ready, ready.install ? installer_.TakeState(*ready.install) : nullptr, now);
+    reads_.OnReady(ready, now);
+    for (const FetchRequest& fetch : ready.fetches) FetchForFollower(fetch);
+    if (ready.offer) installer_.OnOffer(*ready.offer, now);
+    writer_.ReleaseDurable(now);
+  }
+}
+
+void GroupDriverImpl::FetchForFollower(const FetchRequest& fetch) {
+  const GroupPorts& ports = group_.ports;
+  Executor* reader = ports.log_reader != nullptr ? ports.log_reader : ports.apply;
+  reader->Post([group = group_.Share(&group_), fetch, term = core_.term()] {
+    Result<std::vector<Entry>> entries =
+        ReadEntries(group->id, *group->ports.log, fetch.first, fetch.end, fetch.bytes_max);
+    // Entries that were truncated or compacted meanwhile give an empty answer. Any other error
+    // means that the log cannot be read, and a node must not continue with such a log.
+    if (!entries && entries.error().code() != ErrorCode::kNotFound) {
+      return group->ports.fatal->StopNode(entries.error());
+    }
+    GroupEvents::Fetched fetched{fetch.follower, term, {}};
+    if (entries) fetched.entries = *std::move(entries);
+    group->inbox.Push(&GroupEvents::fetched, fetched);
+  });
+}
+
+void GroupDriverImpl::PublishView(MonotonicTime now) {
+  GroupView& view = group_.view;
+  const bool is_leader = group_.IsLeader();
+  const Term term = core_.term();
+  const NodeId leader = core_.leader();
+  // Only this executor writes these three.
+  const bool was_leader = view.is_leader.load(std::memory_order_relaxed);
+  const bool has_term_changed = view.term.load(std::memory_order_relaxed) != term.value();
+  const bool has_leader_changed = view.leader.load(std::memory_order_relaxed) != leader.value();
+  // Commit before lease: see TryLeaseRead. Both before any entry goes to the state machine.
+  view.commit.store(core_.commit_index().value(), std::memory_order_release);
+  view.lease_until_ns.store(core_.LeaseUntil().since_boot.count(), std::memory_order_release);
+  view.term.store(term.value(), std::memory_order_release);
+  view.leader.store(leader.value(), std::memory_order_release);
+  view.is_leader.store(is_leader, std::memory_order_release);
+  known_commit_ = std::max(known_commit_, core_.commit_index());
+  in_flight_.OnQuorum(core_.commit_index(), now);
+
+  if (has_leader_changed || has_term_changed) {
+    transfer_.slow_disk().Forget();
+    leader_since_ = leader == kNoNode ? kNever : now;
+    status_at_ = kLongAgo;
+    if (leader != kNoNode) reads_.OnLeaderKnown();
+  }
+  if (is_leader == was_leader && !has_term_changed) return;
+  if (was_leader) in_flight_.OnLeadershipLost(now);
+  if (is_leader) SteerTime(core_.GetStatus().configuration, now);  // a group of one has no answers
+  status_at_ = kLongAgo;
+  if (leadership_listener_) leadership_listener_(is_leader, term);
+}
+
+void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
+  const GroupPorts& ports = group_.ports;
+  const bool is_idle = ports.heartbeats != nullptr && !has_news && status_due_ == kNever;
+  if (is_idle && now < status_at_ + kIdleStatusInterval) return;
+  const bool is_due = now >= status_at_ + kStatusInterval;
+  status_due_ = is_due ? kNever : status_at_ + kStatusInterval;
+  if (!is_due) return;
+  status_at_ = now;
+  const std::size_t cache_bytes = ports.cache_bytes ? ports.cache_bytes->load() : SIZE_MAX;
+  core_.LimitCache(group_.PartOf(std::min(group_.options.core.cached_bytes_max, cache_bytes)));
+
+  GroupStatus status;
+  status.group = group_.id;
+  status.core = core_.GetStatus();
+  if (group_.IsLeader()) SteerTime(status.core.configuration, now);
+  status.time = group_.time.Current(now);
+  status.applied_index = LogIndex(group_.view.applied.load(std::memory_order_acquire));
+  status.proposals_in_flight = budget_.count();
+  status.reads_waiting = reads_.count();
+  status.log_size_bytes = writer_.log_bytes();
+  status.snapshot_index = writer_.snapshot_index();
+  if (status.applied_index > status.snapshot_index) {
+    status.entries_since_snapshot = status.applied_index.value() - status.snapshot_index.value();
+  }
+  status.log_bytes_since_snapshot = writer_.bytes_since_snapshot();
+  installer_.AddTo(status);
+  status.log_sync = disk_.typical();
+  status.leader_since = leader_since_;
+  status.known_commit = known_commit_;
+  status.commit_at_start = commit_at_start_;
+  status.has_quorum = IsQuorumInContact(status.core);
+  if (group_.gauges) {
+    const std::chrono::milliseconds wall(ports.clock->WallNow().value);
+    group_.gauges->Update(status, wall - now.since_boot);
+  }
+  const MutexLock lock(status_mutex_);
+  status_ = std::move(status);
+}
+
+void GroupDriverImpl::ArmTimer() {
+  MonotonicTime next =
+      std::min({core_.NextDeadline(), reads_.NextDeadline(), replication_waits_.NextDeadline(),
+                status_due_, in_flight_.NextDeadline(), proposer_.NextDeadline()});
+  if (next >= timer_at_) return;
+  if (group_.options.core.aligns_heartbeats) {
+    // A far deadline has mostly moved on by then: look at it when the thread is awake anyway.
+    const MonotonicTime beat = next - next.since_boot % group_.options.core.heartbeat_interval;
+    if (beat > group_.Now()) next = beat;
+  }
+  timer_at_ = next;
+  group_.ports.raft->PostAt(next, [weak = weak_from_this(), next] {
+    const auto self = weak.lock();
+    if (!self || next != self->timer_at_) return;  // an earlier timer has replaced this one
+    self->timer_at_ = kNever;
+    if (!self->is_halted_) self->Cycle();
+  });
+}
+
+}  // namespace seshat

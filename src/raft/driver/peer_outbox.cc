@@ -1,0 +1,97 @@
+#include "driver/peer_outbox.h"
+
+#include <algorithm>
+
+#include "seshat/raft/heartbeat_batcher.h"
+
+namespace seshat {
+namespace {
+
+// A payload is closed once it is this long; one larger append goes alone.
+constexpr std::size_t kPayloadBytes = 512 * 1024;
+// Copying this much takes long enough to matter for heartbeats.
+constexpr std::size_t kLargeCopyBytes = std::size_t{4} << 20;
+
+Channel ChannelOf(MessageType type) {
+  const bool is_log = type == MessageType::kAppendRequest || type == MessageType::kAppendResponse ||
+                      type == MessageType::kSnapshotRequest ||
+                      type == MessageType::kSnapshotResponse;
+  return is_log ? Channel::kAppend : Channel::kControl;
+}
+
+}  // namespace
+
+bool IsPlainHeartbeat(const Message& message) {
+  return message.read_context == 0 && (message.type == MessageType::kHeartbeatRequest ||
+                                       message.type == MessageType::kHeartbeatResponse);
+}
+
+std::size_t SizeOfEntries(std::span<const Entry> entries) {
+  std::size_t bytes = 0;
+  for (const Entry& entry : entries) bytes += entry.SizeBytes();
+  return bytes;
+}
+
+void PeerOutbox::AddDriverFields(Message& message) {
+  if (message.type == MessageType::kHeartbeatRequest) {
+    message.leader_time = group_.time.Current(group_.Now());
+    message.hint_index = group_.core.commit_index();
+  } else if (message.type == MessageType::kVoteResponse ||
+             (message.type == MessageType::kReadIndexResponse && !message.reject)) {
+    message.leader_time = group_.time.Current(group_.Now());
+  } else if (message.type == MessageType::kHeartbeatResponse) {
+    message.leader_time = group_.ports.clock->WallNow();
+    message.log_sync = disk_.reported();
+  }
+  if (group_.ports.tracer == nullptr || message.entries.empty()) return;
+  const TraceContext command =
+      in_flight_.SampledTrace(message.entries.front().index, message.entries.back().index);
+  if (command.IsSet()) message.trace = FollowerTrace(command);
+}
+
+void PeerOutbox::Send(std::vector<Message>& messages) {
+  for (Message& message : messages) {
+    AddDriverFields(message);
+    if (message.type == MessageType::kHeartbeatRequest) last_heartbeats_[message.to] = message;
+    RepeatHeartbeatsBeforeCopying(SizeOfEntries(message.entries));
+    if (group_.ports.heartbeats != nullptr && IsPlainHeartbeat(message)) {
+      group_.ports.heartbeats->Add(group_.id, message);
+      continue;
+    }
+    const Channel channel = ChannelOf(message.type);
+    auto it = std::ranges::find_if(outgoing_, [&](const Outgoing& out) {
+      return out.to == message.to && out.channel == channel;
+    });
+    if (it == outgoing_.end()) it = outgoing_.insert(it, Outgoing{message.to, channel, {}});
+    it->writer.Add(group_.id, message);
+    if (it->writer.size_bytes() >= kPayloadBytes) {
+      group_.ports.transport->Send(message.to, channel, it->writer.Take());
+    }
+  }
+}
+
+void PeerOutbox::Flush() {
+  for (Outgoing& out : outgoing_) {
+    if (!out.writer.empty()) group_.ports.transport->Send(out.to, out.channel, out.writer.Take());
+  }
+}
+
+void PeerOutbox::RepeatHeartbeatsBeforeCopying(std::size_t bytes) {
+  if (bytes < kLargeCopyBytes || !group_.IsLeader()) return;
+  const MonotonicTime now = group_.Now();
+  // Each answer may make the leader probe with a large entry again.
+  if (now < repeat_heartbeats_at_) return;
+  repeat_heartbeats_at_ = now + group_.options.core.heartbeat_interval;
+  std::erase_if(last_heartbeats_, [&](const auto& last) {
+    return last.second.term != group_.core.term() ||
+           last.second.sent_at + group_.options.core.election_timeout_max < now;
+  });
+  for (auto& [follower, heartbeat] : last_heartbeats_) {
+    heartbeat.leader_time = group_.time.Current(now);
+    MessageBatchWriter writer;
+    writer.Add(group_.id, heartbeat);
+    group_.ports.transport->Send(follower, Channel::kControl, writer.Take());
+  }
+}
+
+}  // namespace seshat

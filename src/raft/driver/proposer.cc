@@ -1,0 +1,106 @@
+#include "driver/proposer.h"
+
+#include <chrono>
+#include <string_view>
+#include <utility>
+
+#include "codec/entry_codec.h"
+
+namespace seshat {
+namespace {
+
+// Less than a round takes where it matters, and more than one between processes of one machine.
+constexpr Duration kGatheringMax = std::chrono::milliseconds(1);
+constexpr Duration kUnknownTimeRetry = std::chrono::milliseconds(100);
+constexpr const char* kNotTheLeader = "this node does not lead the group";
+
+}  // namespace
+
+void Proposer::Submit(std::vector<Proposal> proposals) {
+  ErrorCode code = ErrorCode::kUnavailable;
+  const char* refusal = kNotTheLeader;
+  std::size_t admitted = 0;
+  if (group_.view.is_leader.load(std::memory_order_acquire)) {
+    while (admitted < proposals.size() && budget_.Admit(proposals[admitted].command.size())) {
+      ++admitted;
+    }
+    code = ErrorCode::kResourceExhausted;
+    refusal = "too many writes are in flight (proposals_max, proposal_bytes_max)";
+  }
+
+  const MonotonicTime now = group_.Now();
+  const auto add = [&](GroupEvents& events) {
+    if (events.proposals.empty()) events.proposals_since = now;
+    for (std::size_t i = 0; i < admitted; ++i) events.proposals.push_back(std::move(proposals[i]));
+    if (events.is_gathering) events.is_gathering = !IsWorthABatch(events.proposals.size());
+  };
+  // A lone write avoids the switch to another thread; concurrent writes share an entry.
+  using enum GroupInbox::Urgency;
+  if (admitted > 0 && !group_.inbox.Enqueue(budget_.count() <= admitted ? kNow : kGathered, add)) {
+    for (std::size_t i = 0; i < admitted; ++i) budget_.Release(1, proposals[i].command.size());
+    admitted = 0;
+    code = ErrorCode::kCancelled;
+    refusal = "the node is stopping";
+  }
+  const NodeId leader(group_.view.leader.load(std::memory_order_acquire));
+  for (std::size_t i = admitted; i < proposals.size(); ++i) {
+    proposals[i].waiter->OnNotApplied(Error(code, refusal), leader);
+  }
+}
+
+void Proposer::Propose(GroupEvents& events, MonotonicTime now) {
+  retry_at_ = kNever;
+  if (events.proposals.empty()) return;
+  if (!group_.IsLeader()) {
+    return Refuse(events.proposals, Error(ErrorCode::kUnavailable, kNotTheLeader));
+  }
+  // The group's time is unknown until the first answers to our heartbeats arrive.
+  if (group_.time.Current(now).value == 0) {
+    retry_at_ = now + kUnknownTimeRetry;  // an isolated leader gets no answers
+    return group_.inbox.PutBack(events, false);
+  }
+  if (!IsWorthABatch(events.proposals.size()) && now < events.proposals_since + kGatheringMax) {
+    retry_at_ = events.proposals_since + kGatheringMax;
+    return group_.inbox.PutBack(events, true);
+  }
+  Append(events.proposals, events.proposals_since, now);
+}
+
+void Proposer::Append(std::span<Proposal> proposals, MonotonicTime since, MonotonicTime now) {
+  std::vector<std::string_view> commands;
+  for (; !proposals.empty(); proposals = proposals.subspan(commands.size())) {
+    commands.clear();
+    std::size_t bytes = 0;
+    for (const Proposal& proposal : proposals) {
+      const std::size_t size = proposal.command.size();
+      if (!commands.empty() && bytes + size > group_.options.entry_bytes_max) break;
+      if (commands.size() == group_.options.entry_commands_max) break;
+      commands.push_back(proposal.command);
+      bytes += size;
+    }
+
+    outbox_.RepeatHeartbeatsBeforeCopying(bytes);
+    const EntryRules rules = group_.ports.entry_rules ? group_.ports.entry_rules() : EntryRules();
+    const Result<ProposalPosition> position = group_.core.Propose(
+        EncodeProposalBatch(group_.time.Current(now), commands, rules.command_bytes_max), now,
+        rules.level);
+    if (!position) return Refuse(proposals, position.error());
+    ProposalWaiters waiters;
+    waiters.reserve(commands.size());
+    EntryTiming timing{.queued = since, .proposed = now};
+    for (Proposal& proposal : proposals.first(commands.size())) {
+      waiters.push_back(std::move(proposal.waiter));
+      if (proposal.trace.IsSet()) timing.traces.push_back(proposal.trace);
+    }
+    in_flight_.Add(position->term, position->index, std::move(waiters), bytes, std::move(timing));
+  }
+}
+
+void Proposer::Refuse(std::span<Proposal> proposals, const Error& why) {
+  for (Proposal& proposal : proposals) {
+    budget_.Release(1, proposal.command.size());
+    proposal.waiter->OnNotApplied(why, group_.core.leader());
+  }
+}
+
+}  // namespace seshat

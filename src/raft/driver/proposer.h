@@ -1,0 +1,44 @@
+// Proposer: admits commands against the budget, and batches them into log entries.
+#pragma once
+
+#include <cstddef>
+#include <span>
+#include <vector>
+
+#include "driver/peer_outbox.h"
+
+namespace seshat {
+
+// Threads: owned by the group's raft executor, except Submit.
+class Proposer {
+ public:
+  Proposer(GroupContext& group, ProposalBudget& budget, ProposalsInFlight& in_flight,
+           PeerOutbox& outbox)
+      : group_(group), budget_(budget), in_flight_(in_flight), outbox_(outbox) {}
+
+  // See GroupDriver::Propose.
+  void Submit(std::vector<Proposal> proposals);
+  // Appends the proposals of `events` to the log, refuses them, or returns them to the inbox until
+  // NextDeadline at the latest.
+  void Propose(GroupEvents& events, MonotonicTime now);
+  // Answers "not applied". Pre: they were admitted, and are not in the log.
+  void Refuse(std::span<Proposal> proposals, const Error& why);
+  MonotonicTime NextDeadline() const { return retry_at_; }
+
+ private:
+  // Each batch costs every node a sync, messages and wake-ups. So a batch waits briefly until it is
+  // as large as all others in flight together. Many clients then share few batches, and a single
+  // client does not wait.
+  bool IsWorthABatch(std::size_t proposals) const {
+    return proposals >= group_.options.entry_commands_max || 2 * proposals >= budget_.count();
+  }
+  void Append(std::span<Proposal> proposals, MonotonicTime since, MonotonicTime now);
+
+  GroupContext& group_;
+  ProposalBudget& budget_;
+  ProposalsInFlight& in_flight_;
+  PeerOutbox& outbox_;
+  MonotonicTime retry_at_ = kNever;
+};
+
+}  // namespace seshat

@@ -1,0 +1,127 @@
+#include "driver/ready_writer.h"
+
+#include <algorithm>
+
+#include "codec/entry_codec.h"
+#include "codec/state_codec.h"
+#include "seshat/base/check.h"
+
+namespace seshat {
+
+ReadyWriter::ReadyWriter(GroupContext& group, LoadedGroup& loaded, PeerOutbox& outbox,
+                         ProposalsInFlight& in_flight, EntryApplier& applier, SyncLatency& disk)
+    : group_(group),
+      outbox_(outbox),
+      in_flight_(in_flight),
+      applier_(applier),
+      disk_(disk),
+      log_sizes_(std::move(loaded.log_sizes)),
+      snapshot_index_(loaded.restored.snapshot.index),
+      bytes_since_snapshot_(log_sizes_.total()) {}
+
+void ReadyWriter::Write(Ready& ready, std::shared_ptr<IncomingState> state, MonotonicTime now) {
+  PendingReady pending{.number = ready.number,
+                       .is_durable = !ready.NeedsWrite(),
+                       .messages = std::move(ready.messages_after_persist),
+                       .queued_at = now};
+  if (!ready.entries.empty()) {
+    pending.last_index = ready.entries.back().index;
+    pending.traced = std::exchange(traced_append_, std::nullopt);
+    if (group_.ports.tracer != nullptr) pending.sync_took = std::make_shared<Duration>();
+  }
+  if (ready.install) {
+    pending.installed = snapshot_index_ = ready.install->index;
+    bytes_since_snapshot_ = 0;
+  }
+  if (ready.NeedsWrite()) {
+    LogWrite write = Encode(ready);
+    write.install = std::move(state);
+    write.sync_took = pending.sync_took;
+    TrackLogSize(write);
+    Submit(std::move(write), ready.number, ready.compact.has_value());
+  }
+  pending_.push_back(std::move(pending));
+}
+
+LogWrite ReadyWriter::Encode(const Ready& ready) {
+  LogWrite write;
+  write.group = group_.id;
+  if (const auto& start = ready.compact ? ready.compact : ready.install) {
+    write.start =
+        LogStart{.first_index = start->index.Next(),
+                 .snapshot_row = EncodeSnapshotMetadata(*start, group_.ports.clock->WallNow())};
+  }
+  write.truncate_from = ready.truncate_from;
+  outbox_.RepeatHeartbeatsBeforeCopying(SizeOfEntries(ready.entries));
+  write.records.reserve(ready.entries.size());
+  for (const Entry& entry : ready.entries) {
+    write.records.push_back({entry.index, EncodeEntry(entry)});
+  }
+  if (ready.hard_state) write.state_row = EncodeHardState(*ready.hard_state);
+  return write;
+}
+
+void ReadyWriter::TrackLogSize(const LogWrite& write) {
+  if (write.install) log_sizes_ = LogSizes(write.start->first_index);
+  if (write.start) log_sizes_.CutBefore(write.start->first_index);
+  if (write.truncate_from) log_sizes_.TruncateFrom(*write.truncate_from);
+  for (const LogRecord& record : write.records) {
+    log_sizes_.Append(record.value.size());
+    bytes_since_snapshot_ += record.value.size();
+  }
+}
+
+void ReadyWriter::Submit(LogWrite write, std::uint64_t number, bool compacts) {
+  // The store may finish after the driver is gone: it must not keep it alive.
+  std::weak_ptr<ReadyWriter> weak = group_.Share(this);
+  group_.ports.log->Write(std::move(write), [weak = std::move(weak), number, compacts] {
+    const auto self = weak.lock();
+    if (!self) return;
+    self->NotifyPersisted(number);
+    if (!compacts) return;
+    const GroupContext& group = self->group_;
+    group.ports.snapshot_worker->Post(
+        [log = group.ports.log, id = group.id] { log->RemoveCompacted(id); });
+  });
+}
+
+void ReadyWriter::NotifyPersisted(std::uint64_t number) {
+  GroupEvents::Persisted persisted{number, group_.Now()};
+  group_.inbox.Push(&GroupEvents::persisted, persisted);
+}
+
+void ReadyWriter::OnPersisted(const GroupEvents::Persisted& persisted) {
+  const auto ready = std::ranges::find(pending_, persisted.number, &PendingReady::number);
+  SESHAT_CHECK(ready != pending_.end());
+  ready->is_durable = true;
+  const MonotonicTime at = persisted.at;
+  const MonotonicTime sync_began = at - (ready->sync_took ? *ready->sync_took : Duration(0));
+  in_flight_.OnDurable(ready->last_index, sync_began, at);
+  if (ready->traced) {
+    RecordDisk(*group_.ports.tracer, group_.options.core.id, ready->traced->trace,
+               ready->traced->received, sync_began, at);
+  }
+  disk_.OnDurable(at - ready->queued_at);
+}
+
+void ReadyWriter::ReleaseDurable(MonotonicTime now) {
+  while (!pending_.empty() && pending_.front().is_durable) {
+    PendingReady ready = std::move(pending_.front());
+    pending_.pop_front();
+    group_.core.OnPersisted(ready.number, now);
+    outbox_.Send(ready.messages);
+    if (ready.installed) applier_.Reopen(*ready.installed);
+  }
+}
+
+void ReadyWriter::OnSnapshotKept(SnapshotDescriptor snapshot) {
+  if (snapshot.index < snapshot_index_) return;  // a newer one has been installed
+  const LogIndex tail = log_sizes_.TailStart(group_.PartOf(group_.options.log_tail_bytes));
+  const LogIndex to = std::min(snapshot.index, tail.Previous());
+  snapshot_index_ = snapshot.index;
+  bytes_since_snapshot_ = log_sizes_.BytesFrom(snapshot.index.Next());
+  group_.core.OnSnapshotKept(std::move(snapshot));
+  group_.core.Compact(to, log_sizes_.total() > group_.options.log_bytes_max);
+}
+
+}  // namespace seshat

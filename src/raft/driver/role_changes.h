@@ -1,0 +1,54 @@
+// Who belongs to the group and who leads it: membership changes and leadership transfers. One of
+// each can be in progress. Both are owned by the group's raft executor.
+#pragma once
+
+#include <optional>
+
+#include "driver/group_context.h"
+#include "driver/slow_disk.h"
+
+namespace seshat {
+
+// Changes the members, through a joint configuration if the voters change.
+class MemberChanger {
+ public:
+  explicit MemberChanger(Core& core) : core_(core) {}
+
+  void Begin(GroupEvents::MemberChange& change, MonotonicTime now);
+  // Whichever node leads when a joint configuration is committed completes the change.
+  void LeaveJointIfDue(MonotonicTime now);
+  // Reports the outcome of the change in progress, if it is known.
+  void Poll();
+  void Finish(Status outcome);
+
+ private:
+  Status Propose(const Configuration& next, MonotonicTime now);
+
+  Core& core_;
+  std::optional<GroupEvents::MemberChange> change_;
+};
+
+// Transfers leadership on request, or because this node's disk is slow.
+class LeaderTransfer {
+ public:
+  explicit LeaderTransfer(GroupContext& group)
+      : group_(group), slow_disk_(group.options.slow_disk) {}
+
+  // True if a transfer has begun. The caller must then withdraw the published lease before any
+  // message is sent.
+  bool Begin(GroupEvents::Transfer transfer, MonotonicTime now);
+  // As Begin. Call it at the end of each period of `disk`.
+  bool BeginIfDiskIsSlow(const SyncLatency& disk, MonotonicTime leader_since, MonotonicTime now);
+  // Reports the outcome of the transfer in progress, if it is known.
+  void Poll();
+  void Finish(Status outcome);
+
+  SlowDiskRule& slow_disk() { return slow_disk_; }
+
+ private:
+  GroupContext& group_;
+  SlowDiskRule slow_disk_;
+  std::optional<GroupEvents::Transfer> transfer_;
+};
+
+}  // namespace seshat
