@@ -6,13 +6,14 @@ seshat_layer(storage
     recovery/manifest_check.cc recovery/rocksdb_files.cc recovery/synced_manifest.cc
     recovery/torn_tail.cc recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
     recovery/wal_record.cc
-    db/database.cc db/family_names.cc db/hash_memtable.cc db/rocks_options.cc db/row_cache.cc
-    db/table_files.cc db/tombstone_compactor.cc db/write_throttle.cc
-    stores/checkpoint.cc stores/log_rows.cc stores/log_writer.cc stores/rocks_incoming_state.cc
-    stores/rocks_log_store.cc stores/rocks_snapshot.cc stores/rocks_snapshot_store.cc
-    stores/rocks_state_store.cc stores/snapshot_folder.cc stores/state_reads.cc
-    offline/directory_reader.cc offline/new_beginning.cc offline/read_only_database.cc
-    offline/scratch_directory.cc offline/snapshot_source.cc
+    db/database.cc db/family_names.cc db/hash_memtable.cc db/read_only_database.cc
+    db/rocks_options.cc db/row_cache.cc db/table_files.cc db/tombstone_compactor.cc
+    db/write_throttle.cc
+    stores/checkpoint.cc stores/family_view.cc stores/log_rows.cc stores/log_writer.cc
+    stores/rocks_incoming_state.cc stores/rocks_log_store.cc stores/rocks_snapshot.cc
+    stores/rocks_snapshot_store.cc stores/rocks_state_store.cc stores/snapshot_folder.cc
+    offline/directory_reader.cc offline/new_beginning.cc offline/scratch_directory.cc
+    offline/snapshot_source.cc
     storage_engine.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::proto RocksDB::rocksdb-shared fmt::fmt PkgConfig::xxhash Threads::Threads

@@ -8,19 +8,19 @@
 #include <system_error>
 #include <utility>
 
+#include "db/read_only_database.h"
 #include "db/rocks_options.h"
 #include "files/bounded_file.h"
 #include "files/directory_lock.h"
 #include "files/posix_file.h"
 #include "files/rocks_status.h"
-#include "offline/read_only_database.h"
 #include "recovery/manifest_check.h"
 #include "recovery/wal_check.h"
 #include "seshat/base/try.h"
+#include "stores/family_view.h"
 #include "stores/log_rows.h"
 #include "stores/rocks_snapshot.h"
 #include "stores/snapshot_folder.h"
-#include "stores/state_reads.h"
 
 namespace seshat {
 namespace {
@@ -53,45 +53,27 @@ void Note(const Result<std::optional<TornTail>>& torn, DirectoryFindings& findin
   }
 }
 
-}  // namespace
-
-class DirectoryReader::Impl {
- public:
-  Impl(const fs::path& dir, DirectoryLock taken)
-      : data_dir(dir), lock(std::move(taken)), options(OptionsFor(dir)) {}
-
-  fs::path rocksdb_dir() const { return data_dir / "rocksdb"; }
-  fs::path snapshots_dir() const { return data_dir / "snapshots"; }
-  std::string FamilyOf(GroupId group, FamilyKind kind) const {
-    return fmt::format("{}, family {}", rocksdb_dir().string(),
-                       database->handle(group, kind)->GetName());
-  }
-  Result<std::optional<std::string>> StateRow(GroupId group, std::string_view key) const;
-  Result<LogIndex> LastIndex(GroupId group, LogIndex first) const;
-
-  const fs::path data_dir;
-  const DirectoryLock lock;
-  const RocksOptions options;
-  std::unique_ptr<rocksdb::Env> bounded_env;   // of the database, when its manifest is torn
-  std::unique_ptr<ReadOnlyDatabase> database;  // null until it is open
-};
-
-Result<std::optional<std::string>> DirectoryReader::Impl::StateRow(GroupId group,
-                                                                   std::string_view key) const {
-  std::string value;
-  const rocksdb::Status status = database->rocks().Get(
-      rocksdb::ReadOptions(), database->handle(group, FamilyKind::kState), key, &value);
-  if (status.IsNotFound()) return std::nullopt;
-  if (status.ok()) return value;
-  return std::unexpected(
-      ErrorFrom(status, fmt::format("{}, row {}", FamilyOf(group, FamilyKind::kState), key)));
+std::string NameOfFamily(const ReadOnlyDatabase& database, GroupId group, FamilyKind kind) {
+  return fmt::format("{}, family {}", database.rocks().GetName(),
+                     database.handle(group, kind)->GetName());
 }
 
-Result<LogIndex> DirectoryReader::Impl::LastIndex(GroupId group, LogIndex first) const {
+Result<std::optional<std::string>> ReadStateRow(const ReadOnlyDatabase& database, GroupId group,
+                                                std::string_view key) {
+  std::string value;
+  const rocksdb::Status status = database.rocks().Get(
+      rocksdb::ReadOptions(), database.handle(group, FamilyKind::kState), key, &value);
+  if (status.IsNotFound()) return std::nullopt;
+  if (status.ok()) return value;
+  return std::unexpected(ErrorFrom(
+      status, fmt::format("{}, row {}", NameOfFamily(database, group, FamilyKind::kState), key)));
+}
+
+Result<LogIndex> ReadLogEnd(const ReadOnlyDatabase& database, GroupId group, LogIndex first) {
   const std::unique_ptr<rocksdb::Iterator> it(
-      database->rocks().NewIterator(IterationOptions(), database->handle(group, FamilyKind::kLog)));
+      database.rocks().NewIterator(IterationOptions(), database.handle(group, FamilyKind::kLog)));
   it->SeekToLast();
-  const std::string family = FamilyOf(group, FamilyKind::kLog);
+  const std::string family = NameOfFamily(database, group, FamilyKind::kLog);
   if (!it->status().ok()) return std::unexpected(ErrorFrom(it->status(), family));
   const LogIndex empty(first.value() - 1);
   if (!it->Valid()) return empty;
@@ -102,7 +84,14 @@ Result<LogIndex> DirectoryReader::Impl::LastIndex(GroupId group, LogIndex first)
   return std::max(*last, empty);
 }
 
-DirectoryReader::DirectoryReader(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+}  // namespace
+
+DirectoryReader::DirectoryReader(const fs::path& data_dir, DirectoryLock lock)
+    : rocksdb_dir_(data_dir / "rocksdb"),
+      snapshots_dir_(data_dir / "snapshots"),
+      lock_(std::make_unique<DirectoryLock>(std::move(lock))),
+      options_(std::make_unique<RocksOptions>(OptionsFor(data_dir))) {}
+
 DirectoryReader::~DirectoryReader() = default;
 
 Result<std::unique_ptr<DirectoryReader>> DirectoryReader::Open(const fs::path& data_dir) {
@@ -113,61 +102,61 @@ Result<std::unique_ptr<DirectoryReader>> DirectoryReader::Open(const fs::path& d
                                  data_dir.string()));
   }
   SESHAT_TRY_ASSIGN(DirectoryLock lock, DirectoryLock::Share(data_dir));
-  return std::unique_ptr<DirectoryReader>(
-      new DirectoryReader(std::make_unique<Impl>(data_dir, std::move(lock))));
+  return std::unique_ptr<DirectoryReader>(new DirectoryReader(data_dir, std::move(lock)));
 }
 
 void DirectoryReader::CheckLogFiles(DirectoryFindings& findings) const {
-  if (!Exists(impl_->rocksdb_dir())) return;
-  const Result<std::optional<TornTail>> manifest = FindTornManifest(impl_->rocksdb_dir());
+  if (!Exists(rocksdb_dir_)) return;
+  const Result<std::optional<TornTail>> manifest = FindTornManifest(rocksdb_dir_);
   Note(manifest, findings);
   // The check of the log asks the manifest, as a start does once it is whole.
-  if (manifest && !manifest->has_value()) Note(FindTornWal(impl_->rocksdb_dir()), findings);
+  if (manifest && !manifest->has_value()) Note(FindTornWal(rocksdb_dir_), findings);
 }
 
 bool DirectoryReader::OpenDatabase(DirectoryFindings& findings) {
-  if (!Exists(impl_->rocksdb_dir() / "CURRENT")) return false;
-  RocksOptions options = impl_->options;
+  if (!Exists(rocksdb_dir_ / "CURRENT")) return false;
+  RocksOptions options = *options_;
   // RocksDB would stop at a tail that the next start cuts off.
-  const Result<std::optional<TornTail>> torn = FindTornManifest(impl_->rocksdb_dir());
+  const Result<std::optional<TornTail>> torn = FindTornManifest(rocksdb_dir_);
   if (torn && torn->has_value()) {
-    impl_->bounded_env = MakeBoundedEnv(options.db().env, (*torn)->file, (*torn)->offset);
-    options.db().env = impl_->bounded_env.get();
+    bounded_env_ = MakeBoundedEnv(options.db().env, (*torn)->file, (*torn)->offset);
+    options.db().env = bounded_env_.get();
   }
   Result<std::unique_ptr<ReadOnlyDatabase>> opened =
-      ReadOnlyDatabase::Open(options, impl_->rocksdb_dir(), findings);
+      ReadOnlyDatabase::Open(options, rocksdb_dir_, ReadOnlyDatabase::Source::kNode);
   if (!opened) {
     findings.damage.push_back(opened.error().message());
     return false;
   }
-  impl_->database = *std::move(opened);
+  database_ = *std::move(opened);
+  if (const Status found = database_->FindGroups(findings); !found) {
+    findings.damage.push_back(found.error().message());
+  }
   return true;
 }
 
 void DirectoryReader::CheckTables(DirectoryFindings& findings) const {
-  if (impl_->database == nullptr) {
-    if (Exists(impl_->rocksdb_dir())) {
-      CheckTablesIn(impl_->options, impl_->rocksdb_dir(), findings);
-    }
+  if (database_ == nullptr) {
+    if (Exists(rocksdb_dir_)) CheckTablesIn(*options_, rocksdb_dir_, findings);
     return;
   }
   std::vector<fs::path> tables;
   std::vector<rocksdb::LiveFileMetaData> live;
-  impl_->database->rocks().GetLiveFilesMetaData(&live);
+  database_->rocks().GetLiveFilesMetaData(&live);
   for (const rocksdb::LiveFileMetaData& file : live) {
     tables.push_back(fs::path(file.directory) / file.relative_filename);
   }
   std::ranges::sort(tables);
   for (const fs::path& table : tables) {
-    const Status whole = CheckTable(impl_->options, table);
+    const Status whole = CheckTable(*options_, table);
     if (!whole) findings.damage.push_back(whole.error().message());
   }
 }
 
 std::vector<GroupGenerations> DirectoryReader::Groups() const {
   std::vector<GroupGenerations> groups;
-  if (impl_->database == nullptr) return groups;
-  for (const auto& [group, families] : impl_->database->groups()) {
+  if (database_ == nullptr) return groups;
+  for (const auto& [group, families] : database_->groups()) {
     const auto generation = [&families](FamilyKind kind) {
       return families[static_cast<std::size_t>(kind)].generation;
     };
@@ -181,15 +170,16 @@ std::vector<GroupGenerations> DirectoryReader::Groups() const {
 
 Result<LogContents> DirectoryReader::Load(GroupId group) const {
   LogContents contents;
-  SESHAT_TRY_ASSIGN(contents.state_row, impl_->StateRow(group, kStateRow));
-  SESHAT_TRY_ASSIGN(contents.snapshot_row, impl_->StateRow(group, kSnapshotRow));
-  SESHAT_TRY_ASSIGN(const std::optional<std::string> row, impl_->StateRow(group, kLogStartRow));
-  const std::string family = impl_->FamilyOf(group, FamilyKind::kState);
+  SESHAT_TRY_ASSIGN(contents.state_row, ReadStateRow(*database_, group, kStateRow));
+  SESHAT_TRY_ASSIGN(contents.snapshot_row, ReadStateRow(*database_, group, kSnapshotRow));
+  SESHAT_TRY_ASSIGN(const std::optional<std::string> row,
+                    ReadStateRow(*database_, group, kLogStartRow));
+  const std::string family = NameOfFamily(*database_, group, FamilyKind::kState);
   if (!row) return MakeError(ErrorCode::kCorruption, family + ": the row log_start is missing");
   const Result<LogIndex> first = DecodeLogStart(*row);
   if (!first) return MakeError(first.error().code(), family + ": " + first.error().message());
   contents.first_index = *first;
-  SESHAT_TRY_ASSIGN(contents.last_index, impl_->LastIndex(group, *first));
+  SESHAT_TRY_ASSIGN(contents.last_index, ReadLogEnd(*database_, group, *first));
   return contents;
 }
 
@@ -197,37 +187,38 @@ Status DirectoryReader::ScanLog(
     GroupId group, const std::function<void(LogIndex, std::string_view)>& visit) const {
   rocksdb::ReadOptions options = IterationOptions();
   options.fill_cache = false;
-  const std::unique_ptr<rocksdb::Iterator> it(impl_->database->rocks().NewIterator(
-      options, impl_->database->handle(group, FamilyKind::kLog)));
+  const std::unique_ptr<rocksdb::Iterator> it(
+      database_->rocks().NewIterator(options, database_->handle(group, FamilyKind::kLog)));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     const std::optional<LogIndex> index = LogKey::Parse(it->key().ToStringView());
     if (!index) {
-      return MakeError(ErrorCode::kCorruption,
-                       impl_->FamilyOf(group, FamilyKind::kLog) + ": a key is no log record's");
+      return MakeError(ErrorCode::kCorruption, NameOfFamily(*database_, group, FamilyKind::kLog) +
+                                                   ": a key is no log record's");
     }
     visit(*index, it->value().ToStringView());
   }
   if (it->status().ok()) return {};
-  return std::unexpected(ErrorFrom(it->status(), impl_->FamilyOf(group, FamilyKind::kLog)));
+  return std::unexpected(
+      ErrorFrom(it->status(), NameOfFamily(*database_, group, FamilyKind::kLog)));
 }
 
 std::unique_ptr<StateView> DirectoryReader::View(GroupId group) const {
-  return std::make_unique<UnchangingView>(StateReads(
-      nullptr, impl_->database->rocks(), impl_->database->handle(group, FamilyKind::kKv)));
+  return std::make_unique<FamilyView>(nullptr, database_->rocks(),
+                                      database_->handle(group, FamilyKind::kKv));
 }
 
 std::vector<std::shared_ptr<const Snapshot>> DirectoryReader::Snapshots(
     DirectoryFindings& findings) const {
   std::vector<std::shared_ptr<const Snapshot>> snapshots;
-  if (!Exists(impl_->snapshots_dir())) return snapshots;  // of a release before them
-  Result<std::vector<KeptFolder>> kept = ListKeptSnapshots(impl_->snapshots_dir(), findings.damage);
+  if (!Exists(snapshots_dir_)) return snapshots;  // of a release before them
+  Result<std::vector<KeptFolder>> kept = ListKeptSnapshots(snapshots_dir_, findings.damage);
   if (!kept) {
     findings.damage.push_back(kept.error().message());
     return snapshots;
   }
   for (KeptFolder& folder : *kept) {
     snapshots.push_back(std::make_shared<RocksSnapshot>(
-        impl_->options, nullptr,
+        *options_, nullptr,
         std::make_shared<SnapshotFolder>(std::move(folder.path), /*is_kept=*/true),
         std::move(folder.metadata)));
   }
@@ -236,7 +227,7 @@ std::vector<std::shared_ptr<const Snapshot>> DirectoryReader::Snapshots(
 }
 
 void DirectoryReader::CheckTablesOf(const Snapshot& snapshot, DirectoryFindings& findings) const {
-  CheckTablesIn(impl_->options, impl_->snapshots_dir() / snapshot.name(), findings);
+  CheckTablesIn(*options_, snapshots_dir_ / snapshot.name(), findings);
 }
 
 }  // namespace seshat

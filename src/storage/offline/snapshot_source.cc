@@ -7,8 +7,8 @@
 #include <system_error>
 #include <utility>
 
+#include "db/read_only_database.h"
 #include "db/rocks_options.h"
-#include "offline/read_only_database.h"
 #include "seshat/base/try.h"
 #include "stores/rocks_snapshot.h"
 #include "stores/snapshot_folder.h"

@@ -31,16 +31,11 @@ std::optional<std::uint64_t> ParseNumber(std::string_view text) {
 Result<std::vector<NumberedFile>> ListNumberedFiles(const fs::path& rocksdb_dir,
                                                     std::string_view extension) {
   std::vector<NumberedFile> files;
-  std::error_code failure;
-  for (fs::directory_iterator it(rocksdb_dir, failure), end; !failure && it != end;
-       it.increment(failure)) {
-    if (it->path().extension() != extension) continue;
-    const std::optional<std::uint64_t> number = ParseNumber(it->path().stem().string());
-    if (number) files.push_back({.number = *number, .path = it->path()});
-  }
-  if (failure) {
-    return MakeError(ErrorCode::kIo, fmt::format("cannot list the folder {}: {}",
-                                                 rocksdb_dir.string(), failure.message()));
+  SESHAT_TRY_ASSIGN(const std::vector<std::string> names, ListFolder(rocksdb_dir));
+  for (const std::string& name : names) {
+    const fs::path path = rocksdb_dir / name;
+    const std::optional<std::uint64_t> number = ParseNumber(path.stem().string());
+    if (number && path.extension() == extension) files.push_back({.number = *number, .path = path});
   }
   std::ranges::sort(files, {}, &NumberedFile::number);
   return files;

@@ -1,109 +1,21 @@
 #include "stores/rocks_snapshot.h"
 
 #include <fmt/core.h>
-#include <rocksdb/db.h>
 
 #include <algorithm>
-#include <map>
 #include <utility>
 
-#include "db/database.h"
-#include "files/rocks_status.h"
+#include "db/read_only_database.h"
 #include "seshat/base/try.h"
-#include "stores/state_reads.h"
+#include "stores/family_view.h"
 
 namespace seshat {
 
-// The open files of a snapshot, with the kv family of each group.
-// Threads: immutable.
-class SnapshotReader {
- public:
-  // Errors: kCorruption, kIo.
-  static Result<std::shared_ptr<const SnapshotReader>> Open(const RocksOptions& options,
-                                                            std::shared_ptr<SnapshotFolder> folder);
-  explicit SnapshotReader(std::shared_ptr<SnapshotFolder> folder) : folder_(std::move(folder)) {}
-  ~SnapshotReader() {
-    for (rocksdb::ColumnFamilyHandle* handle : handles_) {
-      rocks_->DestroyColumnFamilyHandle(handle).PermitUncheckedError();
-    }
-  }
-  SnapshotReader(const SnapshotReader&) = delete;
-  SnapshotReader& operator=(const SnapshotReader&) = delete;
-
-  rocksdb::DB& rocks() const { return *rocks_; }
-  // Null for a group that is not there.
-  rocksdb::ColumnFamilyHandle* KvFamily(GroupId group) const {
-    const auto found = kv_families_.find(group);
-    return found == kv_families_.end() ? nullptr : found->second;
-  }
-
- private:
-  Status OpenFiles(const RocksOptions& options);
-  Status ReadMap();
-
-  const std::shared_ptr<SnapshotFolder> folder_;  // goes after the database in it
-  std::unique_ptr<rocksdb::DB> rocks_;
-  std::vector<rocksdb::ColumnFamilyHandle*> handles_;
-  std::map<GroupId, rocksdb::ColumnFamilyHandle*> kv_families_;
+// The open files of a snapshot.
+struct SnapshotReader {
+  std::shared_ptr<SnapshotFolder> folder;  // outlives the database in it
+  std::unique_ptr<ReadOnlyDatabase> database;
 };
-
-namespace {
-
-constexpr int kSnapshotOpenFilesMax = 256;
-
-}  // namespace
-
-Result<std::shared_ptr<const SnapshotReader>> SnapshotReader::Open(
-    const RocksOptions& options, std::shared_ptr<SnapshotFolder> folder) {
-  auto reader = std::make_shared<SnapshotReader>(std::move(folder));
-  Status done = reader->OpenFiles(options);
-  if (done) done = reader->ReadMap();
-  if (!done) return std::unexpected(done.error());
-  return reader;
-}
-
-Status SnapshotReader::OpenFiles(const RocksOptions& node_options) {
-  rocksdb::DBOptions options = node_options.db();
-  options.create_if_missing = false;
-  options.listeners.clear();
-  options.write_buffer_manager = nullptr;
-  options.max_open_files = kSnapshotOpenFilesMax;
-  const std::string path = folder_->path();
-  std::vector<std::string> names;
-  rocksdb::Status status = rocksdb::DB::ListColumnFamilies(options, path, &names);
-  std::vector<rocksdb::ColumnFamilyDescriptor> families;
-  for (const std::string& name : names) {
-    const std::optional<FamilyRole> role = RoleOfPhysicalFamily(name);
-    if (name == rocksdb::kDefaultColumnFamilyName) {
-      families.emplace_back(name, node_options.ForDefault());
-    } else if (role && role->kind == FamilyKind::kKv) {
-      families.emplace_back(name, node_options.ForKind(FamilyKind::kKv));
-    }
-  }
-  rocksdb::DB* opened = nullptr;
-  if (status.ok()) {
-    status = rocksdb::DB::OpenForReadOnly(options, path, families, &handles_, &opened);
-  }
-  if (!status.ok()) {
-    return std::unexpected(ErrorFrom(status, "cannot open the snapshot " + path));
-  }
-  rocks_.reset(opened);
-  return {};
-}
-
-Status SnapshotReader::ReadMap() {
-  std::map<std::string, rocksdb::ColumnFamilyHandle*> by_name;
-  for (rocksdb::ColumnFamilyHandle* handle : handles_) by_name.emplace(handle->GetName(), handle);
-  SESHAT_TRY_ASSIGN(auto map,
-                    ReadFamilyMap(*rocks_, by_name.at(rocksdb::kDefaultColumnFamilyName)));
-  for (const auto& [name, generation] : map) {
-    const std::optional<FamilyRole> role = ParseFamilyName(name);
-    if (!role || role->kind != FamilyKind::kKv) continue;
-    const auto found = by_name.find(PhysicalFamilyName(name, generation));
-    if (found != by_name.end()) kv_families_.emplace(role->group, found->second);
-  }
-  return {};
-}
 
 Result<std::shared_ptr<const SnapshotReader>> RocksSnapshot::Reader() const {
   {
@@ -118,10 +30,13 @@ Result<std::shared_ptr<const SnapshotReader>> RocksSnapshot::Reader() const {
                     folder_->path().string()));
   }
   // Two may open it at once: no harm, and nobody waits for a lock while the disk works.
-  Result<std::shared_ptr<const SnapshotReader>> opened = SnapshotReader::Open(options_, folder_);
-  if (!opened) return opened;
+  auto opened = std::make_shared<SnapshotReader>(SnapshotReader{folder_, nullptr});
+  SESHAT_TRY_ASSIGN(opened->database, ReadOnlyDatabase::Open(options_, folder_->path(),
+                                                             ReadOnlyDatabase::Source::kSnapshot));
+  DirectoryFindings ignored;  // View reports a group that is missing
+  SESHAT_TRY(opened->database->FindGroups(ignored));
   const MutexLock lock(mutex_);
-  reader_ = *opened;
+  reader_ = opened;
   return opened;
 }
 
@@ -131,12 +46,13 @@ Result<std::unique_ptr<StateView>> RocksSnapshot::View(GroupId group) const {
                      fmt::format("{} does not hold group {}", name_, group.value()));
   }
   SESHAT_TRY_ASSIGN(std::shared_ptr<const SnapshotReader> reader, Reader());
-  rocksdb::ColumnFamilyHandle* const family = reader->KvFamily(group);
-  if (family == nullptr) {
+  const ReadOnlyDatabase& database = *reader->database;
+  if (!database.groups().contains(group)) {
     return MakeError(ErrorCode::kCorruption, fmt::format("{} has no keys of group {}",
                                                          folder_->path().string(), group.value()));
   }
-  return std::make_unique<UnchangingView>(StateReads(stop_, reader->rocks(), family), reader);
+  return std::make_unique<FamilyView>(stop_, database.rocks(),
+                                      database.handle(group, FamilyKind::kKv), reader);
 }
 
 }  // namespace seshat

@@ -15,7 +15,7 @@
 
 namespace seshat {
 
-class SnapshotReader;
+struct SnapshotReader;
 
 // Threads: thread-safe.
 class RocksSnapshot : public Snapshot {

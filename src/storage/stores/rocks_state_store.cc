@@ -18,7 +18,7 @@
 #include "seshat/base/check.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
-#include "stores/state_reads.h"
+#include "stores/family_view.h"
 
 namespace seshat {
 namespace {
@@ -95,36 +95,6 @@ Status AddInKeyOrder(Database& database, const Family& family, const StateBatch&
   return added;
 }
 
-// Threads: immutable.
-class RocksStateView : public StateView {
- public:
-  RocksStateView(Database& database, std::shared_ptr<const GroupFamilies> families)
-      : database_(database),
-        families_(std::move(families)),
-        snapshot_(database.rocks().GetSnapshot()) {}
-  ~RocksStateView() override { database_.rocks().ReleaseSnapshot(snapshot_); }
-  RocksStateView(const RocksStateView&) = delete;
-  RocksStateView& operator=(const RocksStateView&) = delete;
-
-  Result<Lookup> Get(std::string_view key, ReadTier tier) const override {
-    return reads().Get(key, tier, snapshot_);
-  }
-
-  Status Scan(std::string_view first, std::string_view end,
-              const std::function<bool(std::string_view, std::string_view)>& visit) const override {
-    return reads().Scan(first, end, snapshot_, visit);
-  }
-
- private:
-  StateReads reads() const {
-    return {&database_.stop(), database_.rocks(), families_->handle(FamilyKind::kKv)};
-  }
-
-  Database& database_;
-  const std::shared_ptr<const GroupFamilies> families_;
-  const rocksdb::Snapshot* const snapshot_;
-};
-
 }  // namespace
 
 Result<Lookup> RocksStateStore::Get(GroupId group, std::string_view key, ReadTier tier) const {
@@ -133,8 +103,8 @@ Result<Lookup> RocksStateStore::Get(GroupId group, std::string_view key, ReadTie
   RowCache& cache = families->family(FamilyKind::kKv)->rows();
   std::uint64_t ticket = 0;
   if (std::optional<Lookup> row = cache.Find(key, ticket)) return *std::move(row);
-  const StateReads reads(&database_.stop(), database_.rocks(), families->handle(FamilyKind::kKv));
-  Result<Lookup> row = reads.Get(key, tier, nullptr);
+  const FamilyView latest(&database_.stop(), database_.rocks(), families->handle(FamilyKind::kKv));
+  Result<Lookup> row = latest.Get(key, tier);
   if (row && row->outcome != Lookup::Outcome::kWouldBlock) cache.Add(key, *row, ticket);
   return row;
 }
@@ -142,7 +112,9 @@ Result<Lookup> RocksStateStore::Get(GroupId group, std::string_view key, ReadTie
 Result<std::unique_ptr<StateView>> RocksStateStore::View(GroupId group) const {
   std::shared_ptr<const GroupFamilies> families = database_.Find(group);
   if (families == nullptr) return UnknownGroup(group);
-  return std::make_unique<RocksStateView>(database_, std::move(families));
+  rocksdb::ColumnFamilyHandle* const family = families->handle(FamilyKind::kKv);
+  return std::make_unique<FamilyView>(&database_.stop(), database_.rocks(), family,
+                                      std::move(families), database_.rocks().GetSnapshot());
 }
 
 void RocksStateStore::Write(GroupId group, StateBatch batch) {

@@ -17,13 +17,17 @@
 #include "seshat/ports/log_store.h"
 #include "seshat/ports/snapshot_store.h"
 #include "seshat/ports/state_store.h"
+#include "seshat/storage/storage_options.h"
+
+namespace rocksdb {
+class Env;
+}  // namespace rocksdb
 
 namespace seshat {
 
-struct DirectoryFindings {
-  std::vector<std::string> damage;  // each names the file or the row
-  std::vector<std::string> notes;   // no loss: what the next start of the node mends by itself
-};
+class DirectoryLock;
+class ReadOnlyDatabase;
+class RocksOptions;
 
 // The generation of each family of a group.
 struct GroupGenerations {
@@ -75,9 +79,14 @@ class DirectoryReader {
   void CheckTablesOf(const Snapshot& snapshot, DirectoryFindings& findings) const;
 
  private:
-  class Impl;
-  explicit DirectoryReader(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
+  DirectoryReader(const std::filesystem::path& data_dir, DirectoryLock lock);
+
+  const std::filesystem::path rocksdb_dir_;
+  const std::filesystem::path snapshots_dir_;
+  const std::unique_ptr<DirectoryLock> lock_;
+  const std::unique_ptr<const RocksOptions> options_;
+  std::unique_ptr<rocksdb::Env> bounded_env_;   // of the database, when its manifest is torn
+  std::unique_ptr<ReadOnlyDatabase> database_;  // null until it is open
 };
 
 }  // namespace seshat

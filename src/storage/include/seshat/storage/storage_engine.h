@@ -4,7 +4,9 @@
 // appliers'. The rules it follows, and why, are in docs/design.md#rocksdb.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <filesystem>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -12,6 +14,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/ports/log_store.h"
@@ -21,6 +24,16 @@
 #include "seshat/storage/storage_options.h"
 
 namespace seshat {
+
+class Database;
+class DirectoryLock;
+class DiskReserve;
+class LogWriter;
+class RocksLogStore;
+class RocksSnapshotStore;
+class RocksStateStore;
+class StopSwitch;
+class TombstoneCompactor;
 
 struct DiskSpace {
   std::uint64_t free_bytes = 0;  // for an unprivileged process
@@ -44,7 +57,7 @@ class StorageEngine {
   LogStore& log();
   StateStore& state();
   SnapshotStore& snapshots();
-  const OpenReport& open_report() const;
+  const OpenReport& open_report() const { return report_; }
 
   // The store id on record for `peer`: `store_id` itself the first time (trust on first use).
   // Errors:     kCorruption for a damaged row; kIo (the node is stopping).
@@ -100,9 +113,34 @@ class StorageEngine {
   void Stop();
 
  private:
-  class Impl;
-  explicit StorageEngine(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
+  StorageEngine(const StorageOptions& options, FatalHandler& fatal, Metrics& metrics, NodeId node);
+  Status Start();
+  Status MakeRoom();
+  std::uint64_t SpareBytes() const;
+  Status PutPeer(const std::string& key, std::string_view store_id);
+
+  const StorageOptions options_;
+  const std::filesystem::path rocksdb_dir_;
+  const std::unique_ptr<DiskReserve> reserve_;
+  Metrics& metrics_;
+  const MetricLabels labels_;
+  Gauge& disk_free_;
+  Counter& stall_seconds_;
+  std::atomic<std::uint64_t> stalled_us_counted_{0};  // in stall_seconds_
+  OpenReport report_;
+  bool is_open_ = false;
+
+  // In the order of dependence: each uses those above it.
+  const std::unique_ptr<StopSwitch> stop_;
+  std::unique_ptr<DirectoryLock> lock_;
+  std::unique_ptr<Database> database_;
+  std::unique_ptr<LogWriter> writer_;
+  std::unique_ptr<RocksLogStore> log_;
+  std::unique_ptr<RocksStateStore> state_;
+  std::unique_ptr<RocksSnapshotStore> snapshots_;
+  std::unique_ptr<TombstoneCompactor> compactor_;
+
+  Mutex peers_mutex_;  // two first handshakes of one peer must not both be the first
 };
 
 }  // namespace seshat

@@ -85,4 +85,10 @@ struct TableBytes {
   std::uint64_t only_in_snapshots = 0;
 };
 
+// What an inspection of a data directory or a snapshot has found.
+struct DirectoryFindings {
+  std::vector<std::string> damage;  // each names the file or the row
+  std::vector<std::string> notes;   // no loss: what the next start of the node mends by itself
+};
+
 }  // namespace seshat

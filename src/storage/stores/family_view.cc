@@ -1,4 +1,4 @@
-#include "stores/state_reads.h"
+#include "stores/family_view.h"
 
 #include <fmt/core.h>
 #include <rocksdb/perf_level.h>
@@ -11,12 +11,11 @@
 
 namespace seshat {
 
-Result<Lookup> StateReads::Get(std::string_view key, ReadTier tier,
-                               const rocksdb::Snapshot* snapshot) const {
+Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
   rocksdb::ReadOptions options;
   options.read_tier = tier == ReadTier::kMemory ? rocksdb::kBlockCacheTier : rocksdb::kReadAllTier;
-  options.snapshot = snapshot;
+  options.snapshot = snapshot_;
   Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
   rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
   const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
@@ -33,12 +32,12 @@ Result<Lookup> StateReads::Get(std::string_view key, ReadTier tier,
   return ReadFailed(status, "cannot read a key");
 }
 
-Status StateReads::Scan(
-    std::string_view first, std::string_view end, const rocksdb::Snapshot* snapshot,
+Status FamilyView::Scan(
+    std::string_view first, std::string_view end,
     const std::function<bool(std::string_view, std::string_view)>& visit) const {
   const rocksdb::Slice upper_bound(end);
   rocksdb::ReadOptions options = IterationOptions();
-  options.snapshot = snapshot;
+  options.snapshot = snapshot_;
   options.iterate_upper_bound = &upper_bound;
   const std::unique_ptr<rocksdb::Iterator> it(rocks_.NewIterator(options, family_));
   for (it->Seek(first); it->Valid(); it->Next()) {
@@ -48,7 +47,7 @@ Status StateReads::Scan(
   return ReadFailed(it->status(), "cannot scan keys");
 }
 
-std::unexpected<Error> StateReads::ReadFailed(const rocksdb::Status& status,
+std::unexpected<Error> FamilyView::ReadFailed(const rocksdb::Status& status,
                                               std::string_view what) const {
   // Not every error of RocksDB names a file: the folder at least.
   Error error =

@@ -1,4 +1,4 @@
-// The node's RocksDB opened for reading alone, and its families found by the family map.
+// A stopped node's RocksDB, or a snapshot's, opened read-only, and its families by group.
 //
 // Not for a running node (database.h): it takes what is there, writes nothing, and says what does
 // not fit together instead of stopping at it.
@@ -18,11 +18,11 @@
 #include "db/rocks_options.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
-#include "seshat/storage/directory_reader.h"
+#include "seshat/storage/storage_options.h"
 
 namespace seshat {
 
-// Threads: immutable.
+// Threads: immutable after FindGroups.
 class ReadOnlyDatabase {
  public:
   struct MappedFamily {
@@ -31,14 +31,22 @@ class ReadOnlyDatabase {
   };
   using Families = std::array<MappedFamily, kFamilyKinds.size()>;
 
-  // Replays the write-ahead log into memory up to the first damage.
+  enum class Source {
+    kNode,      // all families; the write-ahead log is replayed into memory up to the first damage
+    kSnapshot,  // only the kv families
+  };
+
   // Errors: kCorruption, kIo.
   static Result<std::unique_ptr<ReadOnlyDatabase>> Open(const RocksOptions& options,
                                                         const std::filesystem::path& rocksdb_dir,
-                                                        DirectoryFindings& findings);
+                                                        Source source);
   ~ReadOnlyDatabase();
   ReadOnlyDatabase(const ReadOnlyDatabase&) = delete;
   ReadOnlyDatabase& operator=(const ReadOnlyDatabase&) = delete;
+
+  // Fills groups() from the family map. Groups that lack a family are left out, and reported.
+  // Errors: kCorruption, kIo: the map cannot be read.
+  Status FindGroups(DirectoryFindings& findings);
 
   rocksdb::DB& rocks() const { return *rocks_; }
   const std::map<GroupId, Families>& groups() const { return groups_; }
@@ -48,9 +56,10 @@ class ReadOnlyDatabase {
   }
 
  private:
-  ReadOnlyDatabase() = default;
-  void FindGroups(DirectoryFindings& findings);
+  explicit ReadOnlyDatabase(Source source) : source_(source) {}
+  bool Opens(FamilyKind kind) const { return source_ == Source::kNode || kind == FamilyKind::kKv; }
 
+  const Source source_;
   std::unique_ptr<rocksdb::DB> rocks_;
   std::vector<rocksdb::ColumnFamilyHandle*> handles_;
   std::map<GroupId, Families> groups_;

@@ -1,4 +1,4 @@
-#include "offline/read_only_database.h"
+#include "db/read_only_database.h"
 
 #include <fmt/core.h>
 #include <rocksdb/sst_file_reader.h>
@@ -10,6 +10,7 @@
 #include "db/database.h"
 #include "files/rocks_status.h"
 #include "recovery/rocksdb_files.h"
+#include "seshat/base/try.h"
 
 namespace seshat {
 namespace {
@@ -19,14 +20,16 @@ constexpr int kOpenFilesMax = 256;
 }  // namespace
 
 Result<std::unique_ptr<ReadOnlyDatabase>> ReadOnlyDatabase::Open(
-    const RocksOptions& options, const std::filesystem::path& rocksdb_dir,
-    DirectoryFindings& findings) {
+    const RocksOptions& options, const std::filesystem::path& rocksdb_dir, Source source) {
+  std::unique_ptr<ReadOnlyDatabase> database(new ReadOnlyDatabase(source));
+  const bool is_snapshot = source == Source::kSnapshot;
   rocksdb::DBOptions db_options = options.db();
   db_options.create_if_missing = false;
   db_options.write_buffer_manager = nullptr;
   db_options.max_open_files = kOpenFilesMax;
+  if (is_snapshot) db_options.listeners.clear();  // those of the running node
   // Whatever is wrong with the log was named by its check: show what lies before it.
-  db_options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
+  if (!is_snapshot) db_options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
 
   std::vector<std::string> names;
   const std::string path = rocksdb_dir.string();
@@ -34,19 +37,20 @@ Result<std::unique_ptr<ReadOnlyDatabase>> ReadOnlyDatabase::Open(
   std::vector<rocksdb::ColumnFamilyDescriptor> families;
   for (const std::string& name : names) {
     const std::optional<FamilyRole> role = RoleOfPhysicalFamily(name);
+    const bool is_default = name == rocksdb::kDefaultColumnFamilyName;
+    if (role ? !database->Opens(role->kind) : is_snapshot && !is_default) continue;
     families.emplace_back(name, role ? options.ForKind(role->kind) : options.ForDefault());
   }
-  std::unique_ptr<ReadOnlyDatabase> database(new ReadOnlyDatabase());
   rocksdb::DB* opened = nullptr;
   if (status.ok()) {
     status = rocksdb::DB::OpenForReadOnly(db_options, path, families, &database->handles_, &opened);
   }
   if (!status.ok()) {
     database->handles_.clear();
-    return std::unexpected(ErrorFrom(status, "cannot open " + path));
+    return std::unexpected(
+        ErrorFrom(status, (is_snapshot ? "cannot open the snapshot " : "cannot open ") + path));
   }
   database->rocks_.reset(opened);
-  database->FindGroups(findings);
   return database;
 }
 
@@ -56,18 +60,15 @@ ReadOnlyDatabase::~ReadOnlyDatabase() {
   }
 }
 
-void ReadOnlyDatabase::FindGroups(DirectoryFindings& findings) {
+Status ReadOnlyDatabase::FindGroups(DirectoryFindings& findings) {
   std::map<std::string, rocksdb::ColumnFamilyHandle*> by_name;
   for (rocksdb::ColumnFamilyHandle* handle : handles_) by_name.emplace(handle->GetName(), handle);
-  const Result<std::map<std::string, std::uint64_t>> map =
-      ReadFamilyMap(*rocks_, by_name.at(rocksdb::kDefaultColumnFamilyName));
-  if (!map) {
-    findings.damage.push_back(map.error().message());
-    return;
-  }
+  SESHAT_TRY_ASSIGN(const auto map,
+                    ReadFamilyMap(*rocks_, by_name.at(rocksdb::kDefaultColumnFamilyName)));
   by_name.erase(rocksdb::kDefaultColumnFamilyName);
-  for (const auto& [name, generation] : *map) {
+  for (const auto& [name, generation] : map) {
     const std::optional<FamilyRole> role = ParseFamilyName(name);
+    if (role && !Opens(role->kind)) continue;
     const auto found = by_name.find(PhysicalFamilyName(name, generation));
     if (!role || found == by_name.end()) {
       findings.damage.push_back(
@@ -80,9 +81,8 @@ void ReadOnlyDatabase::FindGroups(DirectoryFindings& findings) {
     by_name.erase(found);
   }
   std::erase_if(groups_, [&](const auto& group) {
-    if (std::ranges::find(group.second, nullptr, &MappedFamily::handle) == group.second.end()) {
-      return false;
-    }
+    const auto lacks = [&](FamilyKind kind) { return Opens(kind) && !handle(group.first, kind); };
+    if (std::ranges::none_of(kFamilyKinds, lacks)) return false;
     findings.damage.push_back(fmt::format("{}: the map does not name all families of group {}",
                                           rocks_->GetName(), group.first.value()));
     return true;
@@ -91,6 +91,7 @@ void ReadOnlyDatabase::FindGroups(DirectoryFindings& findings) {
     findings.notes.push_back(fmt::format(
         "{}: no row names the family {}, which the next start drops", rocks_->GetName(), name));
   }
+  return {};
 }
 
 Status CheckTable(const RocksOptions& options, const std::filesystem::path& path) {
