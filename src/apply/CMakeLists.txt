@@ -1,13 +1,13 @@
 seshat_layer(apply
   SOURCES
-    cluster_password.cc command_scope.cc data_command.cc data_command_table.cc executor.cc
+    cluster_password.cc command_scope.cc data_command.cc executor.cc
     gathered_rows.cc read_hints.cc script_round.cc sessions.cc shard_commands.cc slot_copy.cc
     wait_conditions.cc wait_queues.cc waiting_clients.cc
   PUBLIC seshat::commands
   PRIVATE seshat::proto fmt::fmt PkgConfig::xxhash
   TESTS
-    command_levels_test.cc data_command_test.cc executor_test.cc script_round_test.cc
-    sessions_test.cc store_scope_test.cc waiting_clients_test.cc
+    command_levels_test.cc command_rows_test.cc data_command_test.cc executor_test.cc
+    script_round_test.cc sessions_test.cc store_scope_test.cc waiting_clients_test.cc
   TEST_LIBRARIES seshat_test_shard rapidcheck_gtest)
 
 seshat_fuzzer(commands_decoders_fuzz

@@ -9,6 +9,11 @@
 
 namespace seshat {
 
+// For bytes from the log or the store.
+void DecodeOrThrow(std::string_view bytes, DataCommand& command);
+// Pre: the table has the command, and its arguments fit.
+const CommandSpec& SpecOf(const DataCommand& command);
+
 // Why the shard turns the command away. Nothing: it may run.
 std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows);
 // A blocking command of a client. Throws MustWait when it finds nothing.

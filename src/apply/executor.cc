@@ -12,9 +12,10 @@
 #include <vector>
 
 #include "command_runs.h"
+#include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
-#include "seshat/base/ascii_case.h"
+#include "seshat/apply/script_round.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/key_events.h"
@@ -167,18 +168,8 @@ bool HasBudget(const DataCommand& command) {
     return command.kind == DataCommand::Kind::kTransaction;
   }
   const CommandSpec* const spec = DataCommandTable().Find(command.arguments[0]);
-  return spec != nullptr &&
-         (spec->categories != AclCategory::kNone || !spec->full_name.starts_with("seshat."));
-}
-
-// Also keeps what one entry can add to a value within bounds.
-void CheckArgumentSizes(Arguments arguments, const ReplicatedLimits& limits) {
-  for (std::string_view argument : arguments) {
-    if (argument.size() <= limits.value_bytes_max) continue;
-    throw CommandError{
-        Reply::Error(fmt::format("ERR value of {} bytes exceeds the limit of {} bytes",
-                                 argument.size(), limits.value_bytes_max))};
-  }
+  // Every command of a client has an ACL category, or subcommands.
+  return spec != nullptr && (spec->categories != AclCategory::kNone || !spec->subcommands.empty());
 }
 
 void CountLookups(const CommandSpec& spec, const Transaction& txn, KeyLookups* lookups) {
@@ -203,7 +194,10 @@ Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& row
   const bool is_of_client = !Has(spec.flags, CommandFlag::kBetweenNodes);
   Reply reply;
   try {
-    if (is_of_client) CheckArgumentSizes(command.arguments, options.limits);
+    // This also bounds what one entry can add to a value.
+    for (std::string_view argument : command.arguments) {
+      if (is_of_client) txn.CheckValueSize(argument);
+    }
     reply = spec.run(txn, command.arguments);
   } catch (CommandError& error) {
     reply = std::move(error.reply);
@@ -212,7 +206,8 @@ Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& row
   }
   CountLookups(spec, txn, options.lookups);
   if (rows.reports_keys() && is_of_client) {
-    NameEvents(spec, command.arguments, std::span(rows.events().changes).subspan(first_change));
+    NameEvents(spec, command.arguments, txn.event_names(),
+               std::span(rows.events().changes).subspan(first_change));
   }
   return reply;
 }
@@ -269,9 +264,7 @@ Reply RunFinished(const DataCommand& finished, Keyspace& rows, ApplyOptions opti
   for (const FinishedRun& run : finished.runs) {
     const std::size_t first_change = rows.events().changes.size();
     for (std::string_view bytes : run.writes) {
-      if (Status decoded = DecodeDataCommand(bytes, write); !decoded) {
-        throw StoreFailure{std::move(decoded).error()};
-      }
+      DecodeOrThrow(bytes, write);
       RunDataCommand(write, rows, options);
     }
     SignChanges(rows, first_change, run.origin);
@@ -297,11 +290,9 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
   std::size_t reply_bytes = 0;
   DataCommand command;
   for (std::string_view bytes : transaction.commands) {
-    if (Status decoded = DecodeDataCommand(bytes, command); !decoded) {
-      throw StoreFailure{std::move(decoded).error()};
-    }
+    DecodeOrThrow(bytes, command);
     if (command.kind != DataCommand::Kind::kClient) {
-      throw StoreFailure{Error(ErrorCode::kCorruption, "a transaction holds no client's command")};
+      ThrowCorruption("a transaction holds no client's command");
     }
     Reply reply = RunClientCommand(command, rows, options);
     if (reply_bytes > kAppliedReplyBytesMax) {
@@ -362,10 +353,31 @@ std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& 
   return shard.Check(ScopeOf(command, DataCommandTable()));
 }
 
+const CommandTable& DataCommandTable() {
+  static const CommandTable table([] {
+    std::vector<std::span<const CommandSpec>> rows = DataCommands();
+    rows.insert(rows.end(), {ClusterPasswordCommands(), KeySubcommands(), RoundCommands(),
+                             SessionCommands(), ShardCommands(), WaitingCommands()});
+    return rows;
+  }());
+  return table;
+}
+
+void DecodeOrThrow(std::string_view bytes, DataCommand& command) {
+  if (Status decoded = DecodeDataCommand(bytes, command); !decoded) {
+    throw StoreFailure{std::move(decoded).error()};
+  }
+}
+
+const CommandSpec& SpecOf(const DataCommand& command) {
+  const auto spec = DataCommandTable().Resolve(command.arguments);
+  SESHAT_CHECK(spec.has_value());
+  return **spec;
+}
+
 Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
                          bool has_waited) {
-  const CommandSpec& spec = **DataCommandTable().Resolve(command.arguments);
-  return RunSpec(spec, command, rows, options, has_waited);
+  return RunSpec(SpecOf(command), command, rows, options, has_waited);
 }
 
 Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
@@ -424,11 +436,7 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
 Reply ReadTransaction(Transaction& txn, Arguments arguments) {
   DataCommand transaction;
   DataCommand command;
-  const auto decode = [](std::string_view bytes, DataCommand& decoded) {
-    const Status done = DecodeDataCommand(bytes, decoded);
-    SESHAT_CHECK(done.has_value());  // this node encoded it
-  };
-  decode(arguments[1], transaction);
+  SESHAT_CHECK(DecodeDataCommand(arguments[1], transaction).has_value());  // this node encoded it
   for (const WatchedKey& watched : transaction.watched) {
     txn.SelectDatabase(watched.database);
     if (!txn.IsUnchanged(watched.key, watched.revision)) return Reply::NullArray();
@@ -436,11 +444,10 @@ Reply ReadTransaction(Transaction& txn, Arguments arguments) {
   std::vector<Reply> replies;
   replies.reserve(transaction.commands.size());
   for (std::string_view bytes : transaction.commands) {
-    decode(bytes, command);
+    SESHAT_CHECK(DecodeDataCommand(bytes, command).has_value());
     txn.SelectDatabase(command.database);
-    const CommandSpec& spec = **DataCommandTable().Resolve(command.arguments);
     try {
-      replies.push_back(spec.run(txn, command.arguments));
+      replies.push_back(SpecOf(command).run(txn, command.arguments));
     } catch (CommandError& error) {
       replies.push_back(std::move(error.reply));
     }
@@ -470,15 +477,9 @@ void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
 // A lock turns most reads away. Those that promise no single instant only wait. Throws NotYet.
 std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments arguments,
                                      const ShardState& shard, const ReadOptions& options) {
-  // SESHAT.RANGE holds all locks itself.
-  if (spec.full_name == kReadPart && !EqualsIgnoringCase(arguments[1], "seshat.range")) {
-    AwaitEarlierLocks(shard, SlotSet::All(), options.awaited_locks);
-  }
-  const CommandScope scope = ScopeOf(spec, arguments);
-  const std::optional<TurnedAway> why = shard.Check(scope);
-  const bool only_waits = spec.full_name == "scan" || spec.full_name == "watch";
-  if (!only_waits || why == TurnedAway::kElsewhere) return why;
-  AwaitEarlierLocks(shard, scope.slots, options.awaited_locks);
+  const std::optional<TurnedAway> why = shard.Check(ScopeOf(spec, arguments));
+  if (spec.data.awaited_slots == nullptr || why == TurnedAway::kElsewhere) return why;
+  AwaitEarlierLocks(shard, spec.data.awaited_slots(arguments), options.awaited_locks);
   return std::nullopt;
 }
 

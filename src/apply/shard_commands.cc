@@ -35,7 +35,7 @@ Reply Accepted(bool is_accepted) {
 // --- What other nodes send is checked before anything changes.
 
 void RequireSound(bool is_sound) {
-  if (!is_sound) throw CommandError{Reply::Error("ERR another node's request is malformed")};
+  if (!is_sound) ThrowError("ERR another node's request is malformed");
 }
 
 template <typename Message>
@@ -410,6 +410,12 @@ Reply AwaitChange(Transaction& txn, Arguments args) {
   throw NotYet{};
 }
 
+// A read with Merge::kSortByKey holds all locks itself, so it waits for none.
+SlotSet SlotsOfPart(Arguments args) {
+  const CommandSpec* const spec = DataCommandTable().Find(args[1]);
+  return spec != nullptr && spec->data.merge == Merge::kSortByKey ? SlotSet() : SlotSet::All();
+}
+
 Reply ReadPart(Transaction& txn, Arguments args) {
   const auto spec = DataCommandTable().Resolve(args.subspan(1));
   RequireSound(spec && Has((*spec)->flags, CommandFlag::kReadOnly));
@@ -423,10 +429,11 @@ Reply ReadPart(Transaction& txn, Arguments args) {
 }  // namespace
 
 std::span<const CommandSpec> ShardCommands() {
+  constexpr DataPolicy kPart{.awaited_slots = SlotsOfPart};
   static constexpr CommandSpec kCommands[] = {
       {kAwaitChange, -3, CommandFlag::kBetweenNodes, {}, {}, AwaitChange},
       {kFetch, 2, CommandFlag::kBetweenNodes, {}, {}, Fetch},
-      {kReadPart, -2, CommandFlag::kBetweenNodes, {}, {}, ReadPart},
+      {kReadPart, -2, CommandFlag::kBetweenNodes, {}, {}, ReadPart, {}, kPart},
       {kShardStep, 2, CommandFlag::kBetweenNodes | CommandFlag::kWrite, {}, {}, RunShardStep},
   };
   return kCommands;

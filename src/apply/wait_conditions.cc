@@ -4,10 +4,9 @@
 #include <cstddef>
 #include <utility>
 
-#include "seshat/apply/data_command_table.h"
-#include "seshat/base/check.h"
-#include "seshat/base/wire_format.h"
-#include "seshat/commands/stream_reading.h"
+#include "command_runs.h"
+#include "seshat/base/big_endian.h"
+#include "seshat/commands/command_table.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "seshat/types/consumer_group.h"
@@ -26,10 +25,14 @@ constexpr char kAlwaysMet = '*';      // the command runs after every change of 
 // The name is stored once for each key of the command, so a long one is left out.
 constexpr std::size_t kStoredGroupNameBytesMax = 256;
 
-std::string StreamTest(const StreamWait& wait, std::size_t key) {
-  if (!wait.group) return kHasEntryAfter + BytesOf(ToStreamId(wait.ids[key]));
-  if (wait.group->size() > kStoredGroupNameBytesMax) return {kAlwaysMet};
-  return kGroupHasNews + std::string(*wait.group);
+std::string TestOf(const CommandSpec& spec, const AwaitedKey& awaited) {
+  if (awaited.group) {
+    if (awaited.group->size() > kStoredGroupNameBytesMax) return {kAlwaysMet};
+    return kGroupHasNews + std::string(*awaited.group);
+  }
+  if (awaited.after_id) return kHasEntryAfter + BytesOf(ToStreamId(*awaited.after_id));
+  if (Has(spec.categories, AclCategory::kList)) return {kIsList};
+  return {Has(spec.categories, AclCategory::kSortedSet) ? kIsSortedSet : kAlwaysMet};
 }
 
 bool HasEntryAfter(const Stream& stream, StreamId id) {
@@ -40,23 +43,16 @@ bool HasEntryAfter(const Stream& stream, StreamId id) {
 }  // namespace
 
 std::vector<WaitCondition> WaitConditionsOf(const DataCommand& command) {
-  const auto resolved = DataCommandTable().Resolve(command.arguments);
-  SESHAT_CHECK(resolved.has_value());
-  const CommandSpec& spec = **resolved;
+  const CommandSpec& spec = SpecOf(command);
   std::vector<WaitCondition> conditions;
-  const auto add = [&](std::string_view key, std::string test) {
-    conditions.push_back({ValueRowKey(RowKind::kValue, command.database, key), std::move(test)});
+  const auto add = [&](const AwaitedKey& awaited) {
+    conditions.push_back(
+        {ValueRowKey(RowKind::kValue, command.database, awaited.key), TestOf(spec, awaited)});
   };
-  if (spec.full_name == "xread" || spec.full_name == "xreadgroup") {
-    const StreamWait wait = ParseStreamWait(command.arguments, spec.full_name == "xreadgroup");
-    for (std::size_t i = 0; i < wait.keys.size(); ++i) add(wait.keys[i], StreamTest(wait, i));
-  } else if (spec.full_name == "blmove" || spec.full_name == "brpoplpush") {
-    add(command.arguments[1], {kIsList});  // not the destination
+  if (spec.data.awaited_keys != nullptr) {
+    std::ranges::for_each(spec.data.awaited_keys(command.arguments), add);
   } else {
-    const char test = Has(spec.categories, AclCategory::kList)        ? kIsList
-                      : Has(spec.categories, AclCategory::kSortedSet) ? kIsSortedSet
-                                                                      : kAlwaysMet;
-    for (const std::string_view key : KeysOf(spec, command.arguments)) add(key, {test});
+    for (const std::string_view key : KeysOf(spec, command.arguments)) add({.key = key});
   }
   std::ranges::sort(conditions);
   conditions.erase(std::ranges::unique(conditions).begin(), conditions.end());
@@ -98,8 +94,10 @@ std::string WaitSignatureOf(const DataCommand& command) {
     if (condition.test.front() == kAlwaysMet) {
       return kAlwaysMet + EncodeClientCommand(command.database, command.arguments);
     }
-    command_wire::AppendBytesElement(signature, 1, condition.row_key);
-    command_wire::AppendBytesElement(signature, 2, condition.test);
+    for (const std::string* part : {&condition.row_key, &condition.test}) {
+      AppendBigEndian64(signature, part->size());
+      signature += *part;
+    }
   }
   return signature;
 }

@@ -26,7 +26,8 @@ struct WaitCondition {
 std::vector<WaitCondition> WaitConditionsOf(const DataCommand& command);
 bool IsMet(Keyspace& rows, const WaitCondition& condition);
 
-// Equal for two commands if, whenever one of them has to wait, the other has to as well.
+// Equal for two commands if, whenever one of them has to wait, the other has to as well. It is
+// only compared in memory.
 // Pre: as WaitConditionsOf.
 std::string WaitSignatureOf(const DataCommand& command);
 

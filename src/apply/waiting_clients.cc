@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "command_runs.h"
-#include "seshat/apply/data_command_table.h"
 #include "seshat/apply/executor.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/argument_reading.h"
+#include "seshat/commands/command_table.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "wait_conditions.h"
@@ -29,7 +29,7 @@ constexpr std::size_t kCommandBytesMax = 64 << 10;
 
 // A client's row: node, session, a term in which the node was alive (8 bytes each), the command.
 constexpr std::size_t kTermAt = 16;
-constexpr std::size_t kHeadBytes = 24;
+constexpr std::size_t kWaitingHeadBytes = 24;
 constexpr std::size_t kNumberBytes = 8;
 
 struct Waiting {
@@ -40,14 +40,12 @@ struct Waiting {
 };
 
 Waiting ReadWaiting(std::string_view row) {
-  if (row.size() <= kHeadBytes) {
-    throw StoreFailure{
-        Error(ErrorCode::kCorruption, "the row of a waiting client does not decode")};
-  }
+  if (row.size() <= kWaitingHeadBytes)
+    ThrowCorruption("the row of a waiting client does not decode");
   return {.node = ReadBigEndian64(row),
           .session = ReadBigEndian64(row.substr(8)),
           .term = ReadBigEndian64(row.substr(kTermAt)),
-          .command = row.substr(kHeadBytes)};
+          .command = row.substr(kWaitingHeadBytes)};
 }
 
 Row& ClientRow(Keyspace& rows, std::uint64_t number) {
@@ -58,26 +56,13 @@ Row& ClientRow(Keyspace& rows, std::uint64_t number) {
 
 // What clients wait for is the key that a database has at the time, wherever SWAPDB has put its
 // rows. So here a value's row key has the database as SELECT knows it.
-Row& ValueRow(Keyspace& rows, std::string row_key) {
-  row_key[1] = static_cast<char>(rows.applied().places.PlaceOf(DatabaseOf(row_key)));
-  return rows.Find(row_key);
+Row& ValueRow(Keyspace& rows, std::string_view row_key) {
+  return rows.Find(InDatabase(row_key, rows.applied().places.PlaceOf(DatabaseOf(row_key))));
 }
 
 // Below level 3: the numbers of those who wait for a key, ascending.
 Row& QueueRow(Keyspace& rows, std::string_view value_row_key) {
   return rows.Find(std::string(kQueueRowPrefix).append(value_row_key));
-}
-
-void Decode(std::string_view bytes, DataCommand& command) {
-  if (Status decoded = DecodeDataCommand(bytes, command); !decoded) {
-    throw StoreFailure{std::move(decoded).error()};
-  }
-}
-
-const CommandSpec& SpecOf(const DataCommand& command) {
-  const auto spec = DataCommandTable().Resolve(command.arguments);
-  SESHAT_CHECK(spec.has_value());
-  return **spec;
 }
 
 // The rows of the command's keys, each once.
@@ -109,7 +94,7 @@ std::vector<std::uint64_t> FindClients(Keyspace& rows, const IsWanted& is_wanted
 struct StoredClient {
   StoredClient(Keyspace& rows, std::uint64_t its_number)
       : number(its_number), bytes(ClientRow(rows, number).bytes), waiting(ReadWaiting(bytes)) {
-    Decode(waiting.command, command);
+    DecodeOrThrow(waiting.command, command);
   }
   StoredClient(const StoredClient&) = delete;
   StoredClient& operator=(const StoredClient&) = delete;
@@ -395,7 +380,7 @@ void ResumeWaiting(Keyspace& rows) {
   for (std::string_view rest = deferred; !rest.empty(); rest.remove_prefix(kNumberBytes)) {
     const Row& client = ClientRow(rows, ReadBigEndian64(rest));
     if (!client.exists()) continue;
-    Decode(ReadWaiting(client.bytes).command, command);
+    DecodeOrThrow(ReadWaiting(client.bytes).command, command);
     NoteChanges(rows, command);
   }
 }
@@ -404,7 +389,7 @@ void TurnAwayWaiting(Keyspace& rows) {
   UpgradeQueues(rows);
   DataCommand command;
   const auto has_moved = [&](const Waiting& waiting) {
-    Decode(waiting.command, command);
+    DecodeOrThrow(waiting.command, command);
     return WhyNotRun(command, rows) == TurnedAway::kElsewhere;
   };
   for (const std::uint64_t number : FindClients(rows, has_moved)) {

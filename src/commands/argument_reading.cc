@@ -1,5 +1,7 @@
 #include "seshat/commands/argument_reading.h"
 
+#include <fmt/format.h>
+
 #include <cmath>
 #include <limits>
 #include <optional>
@@ -7,6 +9,7 @@
 
 #include "seshat/base/integer_text.h"
 #include "seshat/base/number_text.h"
+#include "seshat/keyspace/key_layout.h"
 
 namespace seshat {
 namespace {
@@ -14,72 +17,91 @@ namespace {
 constexpr std::int64_t kInt64Max = std::numeric_limits<std::int64_t>::max();
 constexpr std::int64_t kInt64Min = std::numeric_limits<std::int64_t>::min();
 
-constexpr ExpiryOption kExpiryOptions[] = {
-    {.name = "ex", .is_relative = true, .unit_ms = 1000},
-    {.name = "px", .is_relative = true, .unit_ms = 1},
-    {.name = "exat", .is_relative = false, .unit_ms = 1000},
-    {.name = "pxat", .is_relative = false, .unit_ms = 1},
-};
-
 }  // namespace
 
-std::int64_t ToInteger(std::string_view text) {
-  const std::optional<std::int64_t> number = ParseInteger(text);
-  if (!number.has_value()) throw CommandError{NotAnInteger()};
-  return *number;
+void ThrowSyntaxError() {
+  ThrowError(kSyntaxErrorText);
+}
+
+void ThrowQuoting(std::string_view error, std::string_view first, std::string_view second) {
+  throw CommandError{
+      ErrorQuoting(fmt::format(fmt::runtime(error), QuotableText(first), QuotableText(second)))};
 }
 
 std::int64_t ToInteger(std::string_view text, std::string_view error) {
   const std::optional<std::int64_t> number = ParseInteger(text);
-  if (!number.has_value()) throw CommandError{Reply::Error(std::string(error))};
+  if (!number.has_value()) ThrowError(error);
   return *number;
 }
 
 std::int64_t ToIntegerFrom(std::int64_t least, std::string_view text, std::string_view error) {
-  const std::int64_t number = ToInteger(text, error);
-  if (number < least) throw CommandError{Reply::Error(std::string(error))};
+  return AtLeast(least, ToInteger(text, error), error);
+}
+
+std::int64_t AtLeast(std::int64_t least, std::int64_t number, std::string_view error) {
+  if (number < least) ThrowError(error);
   return number;
+}
+
+bool OptionCursor::TakeFlags(std::initializer_list<std::pair<std::string_view, bool*>> flags) {
+  const std::size_t before = rest_.size();
+  const auto take = [&](const auto& flag) { return Take(flag.first); };
+  while (true) {
+    const auto* const taken = std::ranges::find_if(flags, take);
+    if (taken == flags.end()) return rest_.size() < before;
+    *taken->second = true;
+  }
+}
+
+void OptionCursor::Skip(std::initializer_list<std::pair<std::string_view, std::size_t>> keywords) {
+  const auto* const taken =
+      std::ranges::find_if(keywords, [&](const auto& keyword) { return Take(keyword.first); });
+  rest_ = rest_.subspan(std::min(taken == keywords.end() ? 1 : taken->second, rest_.size()));
+}
+
+void OptionCursor::Expect(std::string_view keyword, std::size_t values) {
+  if (!Take(keyword, values)) ThrowSyntaxError();
+}
+
+Arguments OptionCursor::Next(std::size_t count) {
+  if (count > rest_.size()) ThrowSyntaxError();
+  return std::exchange(rest_, rest_.subspan(count)).first(count);
+}
+
+Arguments OptionCursor::NextKeys(std::string_view if_too_few) {
+  const std::int64_t count = ToIntegerFrom(1, Next(), "ERR numkeys should be greater than 0");
+  if (count > std::ssize(rest_)) ThrowError(if_too_few);
+  return Next(static_cast<std::size_t>(count));
 }
 
 double ToDouble(std::string_view text, std::string_view error) {
   const std::optional<double> number = ParseDouble(text);
-  if (!number.has_value()) throw CommandError{Reply::Error(std::string(error))};
+  if (!number.has_value()) ThrowError(error);
+  return *number;
+}
+
+long double ToLongDouble(std::string_view text, std::string_view error) {
+  const std::optional<long double> number = ParseLongDouble(text);
+  if (!number.has_value()) ThrowError(error);
   return *number;
 }
 
 std::int64_t ToTimeout(std::string_view seconds) {
-  const std::optional<long double> parsed = ParseLongDouble(seconds);
-  if (!parsed) throw CommandError{Reply::Error("ERR timeout is not a float or out of range")};
-  const long double ms = std::ceil(*parsed * 1000);
+  const long double ms =
+      std::ceil(ToLongDouble(seconds, "ERR timeout is not a float or out of range") * 1000);
   // Redis calls also those negative that are too long for it.
-  if (ms < 0 || ms >= 9223372036854775807.0L) {
-    throw CommandError{Reply::Error("ERR timeout is negative")};
-  }
+  if (ms < 0 || ms >= 9223372036854775807.0L) ThrowError("ERR timeout is negative");
   return static_cast<std::int64_t>(ms);
 }
 
 ManyKeysPop ToManyKeysPop(Arguments from_numkeys, std::string_view first, std::string_view last) {
-  const auto key_count = static_cast<std::uint64_t>(
-      ToIntegerFrom(1, from_numkeys[0], "ERR numkeys should be greater than 0"));
-  if (key_count >= from_numkeys.size() - 1) throw CommandError{SyntaxError()};
-  const Arguments options = from_numkeys.subspan(1 + key_count);
-  ManyKeysPop pop{.keys = from_numkeys.subspan(1, key_count),
-                  .from_last = EqualsIgnoringCase(options[0], last)};
-  if (!pop.from_last && !EqualsIgnoringCase(options[0], first)) throw CommandError{SyntaxError()};
-  if (options.size() == 1) return pop;
-  if (options.size() < 3 || !EqualsIgnoringCase(options[1], "count")) {
-    throw CommandError{SyntaxError()};
-  }
-  pop.count = ToIntegerFrom(1, options[2], "ERR count should be greater than 0");
-  if (options.size() > 3) throw CommandError{SyntaxError()};
+  OptionCursor cursor(from_numkeys, 0);
+  ManyKeysPop pop{.keys = cursor.NextKeys(kSyntaxErrorText), .from_last = cursor.Take(last)};
+  if (!pop.from_last) cursor.Expect(first);
+  if (cursor.Take("count", 1))
+    pop.count = ToIntegerFrom(1, cursor.Next(), "ERR count should be greater than 0");
+  if (!cursor.empty()) ThrowSyntaxError();
   return pop;
-}
-
-const ExpiryOption* FindExpiryOption(std::string_view name) {
-  for (const ExpiryOption& option : kExpiryOptions) {
-    if (EqualsIgnoringCase(name, option.name)) return &option;
-  }
-  return nullptr;
 }
 
 UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMillis now,
@@ -88,28 +110,30 @@ UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMil
   const std::int64_t start = option.is_relative ? now.value : 0;
   if ((must_be_positive && number <= 0) || number > kInt64Max / option.unit_ms ||
       number < kInt64Min / option.unit_ms || number * option.unit_ms > kInt64Max - start) {
-    throw CommandError{InvalidExpireTime(command)};
+    ThrowError("ERR invalid expire time in '" + std::string(command) + "' command");
   }
   return UnixMillis{start + number * option.unit_ms};
 }
 
-bool ReadLifetime(Arguments args, std::size_t& i, std::string_view keyword, Lifetime& lifetime) {
-  if (EqualsIgnoringCase(args[i], keyword)) {
-    lifetime.has_keyword = true;
-    return lifetime.option == nullptr;
+void ReadTtl(OptionCursor& cursor, std::string_view keyword, TtlOptions& ttl) {
+  if (ttl.option == nullptr && cursor.TakeFlags({{keyword, &ttl.has_keyword}})) return;
+  for (const ExpiryOption* option : {&kInSeconds, &kInMillis, &kAtSeconds, &kAtMillis}) {
+    const bool conflicts = ttl.has_keyword || (ttl.option != nullptr && ttl.option != option);
+    if (conflicts || !cursor.Take(option->name, 1)) continue;
+    ttl = {.option = option, .amount = cursor.Next()};
+    return;
   }
-  const ExpiryOption* const option = FindExpiryOption(args[i]);
-  const bool fits = option != nullptr && !lifetime.has_keyword && i + 1 < args.size() &&
-                    (lifetime.option == nullptr || lifetime.option == option);
-  if (!fits) return false;
-  lifetime.option = option;
-  lifetime.amount = args[++i];
-  return true;
+  ThrowSyntaxError();
 }
 
-UnixMillis ToExpiry(const Lifetime& lifetime, UnixMillis now, std::string_view command) {
-  if (lifetime.option == nullptr) return {};
-  return ToExpiry(lifetime.amount, *lifetime.option, now, command, true);
+UnixMillis ToExpiry(const TtlOptions& ttl, UnixMillis now, std::string_view command) {
+  if (ttl.option == nullptr) return {};
+  return ToExpiry(ttl.amount, *ttl.option, now, command, true);
+}
+
+SlotSet SlotsOfPrefix(std::string_view prefix) {
+  const std::optional<Slot> slot = SlotOfPrefix(prefix);
+  return slot ? SlotSet{SlotRange{*slot, *slot}} : SlotSet::All();
 }
 
 }  // namespace seshat

@@ -6,13 +6,14 @@
 #include <cstring>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/types/string_value.h"
 
 namespace seshat {
@@ -25,7 +26,7 @@ std::uint64_t ToBitOffset(std::string_view text, int unit) {
   std::int64_t offset = number.value_or(-1);
   if (__builtin_mul_overflow(offset, counts_units ? unit : 1, &offset) || offset < 0 ||
       static_cast<std::uint64_t>(offset) / 8 >= kStringBytesMax) {
-    throw CommandError{Reply::Error("ERR bit offset is not an integer or out of range")};
+    ThrowError("ERR bit offset is not an integer or out of range");
   }
   return static_cast<std::uint64_t>(offset);
 }
@@ -55,7 +56,7 @@ Reply SetBit(Transaction& txn, Arguments args) {
   constexpr std::string_view kNoBit = "ERR bit is not an integer or out of range";
   const std::uint64_t offset = ToBitOffset(args[2], 0);
   const std::int64_t bit = ToInteger(args[3], kNoBit);
-  if (bit != 0 && bit != 1) throw CommandError{Reply::Error(std::string(kNoBit))};
+  if (bit != 0 && bit != 1) ThrowError(kNoBit);
   StringValue text(txn, args[1]);
   const int shift = static_cast<int>(7 - offset % 8);
   const std::uint8_t byte = ByteAt(text, offset / 8);
@@ -71,9 +72,7 @@ Reply SetBit(Transaction& txn, Arguments args) {
 // --- Looking through a range.
 
 bool IsInBits(std::string_view unit) {
-  if (EqualsIgnoringCase(unit, "bit")) return true;
-  if (EqualsIgnoringCase(unit, "byte")) return false;
-  throw CommandError{SyntaxError()};
+  return ToChoice<bool>(unit, {{"bit", true}, {"byte", false}});
 }
 
 // In bits, whatever the client counts in.
@@ -104,7 +103,7 @@ Reply BitCount(Transaction& txn, Arguments args) {
     if (first < 0 && last < 0 && first > last) return Reply::Integer(0);
     range = ToBitRange(first, last, args.size() == 5 && IsInBits(args[4]), text.size());
   } else if (args.size() != 2) {
-    throw CommandError{SyntaxError()};
+    ThrowSyntaxError();
   }
   if (range.empty()) return Reply::Integer(0);
 
@@ -148,12 +147,10 @@ std::optional<std::uint64_t> FindBit(StringValue& text, IndexRange range, bool b
 
 Reply BitPos(Transaction& txn, Arguments args) {
   const std::int64_t bit = ToInteger(args[2]);
-  if (bit != 0 && bit != 1) {
-    throw CommandError{Reply::Error("ERR The bit argument must be 1 or 0.")};
-  }
+  if (bit != 0 && bit != 1) ThrowError("ERR The bit argument must be 1 or 0.");
   StringValue text(txn, args[1]);
   if (!text.exists()) return Reply::Integer(bit == 1 ? -1 : 0);
-  if (args.size() > 6) throw CommandError{SyntaxError()};
+  if (args.size() > 6) ThrowSyntaxError();
   const std::int64_t first = args.size() > 3 ? ToInteger(args[3]) : 0;
   const bool in_bits = args.size() == 6 && IsInBits(args[5]);
   const std::int64_t last = args.size() > 4 ? ToInteger(args[4]) : -1;
@@ -169,40 +166,20 @@ Reply BitPos(Transaction& txn, Arguments args) {
 
 // --- BITOP.
 
-enum class BitOperation { kAnd, kOr, kXor, kNot };
-
-BitOperation ToBitOperation(std::string_view name) {
-  if (EqualsIgnoringCase(name, "and")) return BitOperation::kAnd;
-  if (EqualsIgnoringCase(name, "or")) return BitOperation::kOr;
-  if (EqualsIgnoringCase(name, "xor")) return BitOperation::kXor;
-  if (EqualsIgnoringCase(name, "not")) return BitOperation::kNot;
-  throw CommandError{SyntaxError()};
-}
-
 template <typename Operation>
-void Combine(std::string& result, std::string_view other, Operation&& operation) {
-  for (std::size_t i = 0; i < result.size(); ++i) {
-    result[i] = static_cast<char>(operation(result[i], other[i]));
-  }
-}
-
-void Combine(std::string& result, BitOperation operation, std::string_view other) {
-  switch (operation) {
-    case BitOperation::kAnd:
-      return Combine(result, other, std::bit_and<int>());
-    case BitOperation::kOr:
-      return Combine(result, other, std::bit_or<int>());
-    case BitOperation::kXor:
-      return Combine(result, other, std::bit_xor<int>());
-    case BitOperation::kNot:
-      return Combine(result, other, [](int, int byte) { return ~byte; });
-  }
+void Combine(std::string& result, std::string_view other) {
+  std::ranges::transform(result, other, result.begin(), Operation());
 }
 
 Reply BitOp(Transaction& txn, Arguments args) {
-  const BitOperation operation = ToBitOperation(args[1]);
-  if (operation == BitOperation::kNot && args.size() != 4) {
-    throw CommandError{Reply::Error("ERR BITOP NOT must be called with a single source key.")};
+  using Operation = void (*)(std::string&, std::string_view);
+  // Null: NOT.
+  const auto operation = ToChoice<Operation>(args[1], {{"and", Combine<std::bit_and<char>>},
+                                                       {"or", Combine<std::bit_or<char>>},
+                                                       {"xor", Combine<std::bit_xor<char>>},
+                                                       {"not", nullptr}});
+  if (operation == nullptr && args.size() != 4) {
+    ThrowError("ERR BITOP NOT must be called with a single source key.");
   }
   std::vector<StringValue> sources;
   std::uint64_t size = 0;
@@ -213,9 +190,12 @@ Reply BitOp(Transaction& txn, Arguments args) {
   const auto combine = [&](std::uint64_t at, std::size_t count) {
     txn.budget().StepOver(count * sources.size());
     std::string block = ReadPadded(sources[0], at, count);
-    if (operation == BitOperation::kNot) Combine(block, operation, block);
-    for (std::size_t i = 1; i < sources.size(); ++i) {
-      Combine(block, operation, ReadPadded(sources[i], at, count));
+    if (operation == nullptr) {
+      std::ranges::transform(block, block.begin(), std::bit_not<char>());
+      return block;
+    }
+    for (StringValue& source : std::span(sources).subspan(1)) {
+      operation(block, ReadPadded(source, at, count));
     }
     return block;
   };
@@ -253,44 +233,36 @@ Field ToField(std::string_view type, std::string_view offset) {
   const std::int64_t bits =
       is_signed || type.starts_with('u') ? ParseInteger(type.substr(1)).value_or(0) : 0;
   if (bits < 1 || bits > (is_signed ? 64 : 63)) {
-    throw CommandError{
-        Reply::Error("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not "
-                     "supported but i64 is.")};
+    ThrowError(
+        "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but "
+        "i64 is.");
   }
   const int width = static_cast<int>(bits);
   return {.is_signed = is_signed, .bits = width, .offset = ToBitOffset(offset, width)};
 }
 
-Overflow ToOverflow(std::string_view name) {
-  if (EqualsIgnoringCase(name, "wrap")) return Overflow::kWrap;
-  if (EqualsIgnoringCase(name, "sat")) return Overflow::kSaturate;
-  if (EqualsIgnoringCase(name, "fail")) return Overflow::kFail;
-  throw CommandError{Reply::Error("ERR Invalid OVERFLOW type specified")};
-}
-
 std::vector<FieldOperation> ToFieldOperations(Arguments args) {
+  using enum Overflow;
   std::vector<FieldOperation> operations;
-  Overflow overflow = Overflow::kWrap;
-  for (std::size_t i = 2; i < args.size();) {
-    const std::size_t left = args.size() - i - 1;
-    if (EqualsIgnoringCase(args[i], "overflow") && left >= 1) {
-      overflow = ToOverflow(args[i + 1]);
-      i += 2;
+  Overflow overflow = kWrap;
+  for (OptionCursor cursor(args, 2); !cursor.empty();) {
+    if (cursor.Take("overflow", 1)) {
+      overflow =
+          ToChoice<Overflow>(cursor.Next(), {{"wrap", kWrap}, {"sat", kSaturate}, {"fail", kFail}},
+                             "ERR Invalid OVERFLOW type specified");
       continue;
     }
-    FieldOperation operation{.overflow = overflow};
-    if (EqualsIgnoringCase(args[i], "set") && left >= 3) {
+    FieldOperation& operation = operations.emplace_back(FieldOperation{.overflow = overflow});
+    if (cursor.Take("set", 3)) {
       operation.kind = FieldOperation::Kind::kSet;
-    } else if (EqualsIgnoringCase(args[i], "incrby") && left >= 3) {
+    } else if (cursor.Take("incrby", 3)) {
       operation.kind = FieldOperation::Kind::kIncrBy;
-    } else if (!EqualsIgnoringCase(args[i], "get") || left < 2) {
-      throw CommandError{SyntaxError()};
+    } else {
+      cursor.Expect("get", 2);
     }
-    operation.field = ToField(args[i + 1], args[i + 2]);
-    const bool writes = operation.kind != FieldOperation::Kind::kGet;
-    if (writes) operation.operand = ToInteger(args[i + 3]);
-    i += writes ? 4 : 3;
-    operations.push_back(operation);
+    const Arguments field = cursor.Next(2);
+    operation.field = ToField(field[0], field[1]);
+    if (operation.kind != FieldOperation::Kind::kGet) operation.operand = cursor.NextInteger();
   }
   return operations;
 }
@@ -390,26 +362,35 @@ Reply BitField(Transaction& txn, Arguments args) {
 Reply BitFieldRo(Transaction& txn, Arguments args) {
   for (const FieldOperation& operation : ToFieldOperations(args)) {
     if (operation.kind == FieldOperation::Kind::kGet) continue;
-    throw CommandError{Reply::Error("ERR BITFIELD_RO only supports the GET subcommand")};
+    ThrowError("ERR BITFIELD_RO only supports the GET subcommand");
   }
   return BitField(txn, args);
+}
+
+std::optional<KeyUse> UseOfBitField(Arguments args) {
+  OptionCursor cursor(args, 2);
+  while (!cursor.empty()) {
+    const bool is_get = cursor.Take("get", 2);
+    if (!is_get && !cursor.Take("overflow", 1)) return std::nullopt;
+    cursor.Next(is_get ? 2 : 1);
+  }
+  return KeyUse{.reads = true};
 }
 
 }  // namespace
 
 std::span<const CommandSpec> BitmapCommands() {
-  constexpr auto kGrow = CommandFlag::kWrite | CommandFlag::kDenyOom;
-  constexpr auto kReadFast = CommandFlag::kReadOnly | CommandFlag::kFast;
   constexpr auto kBitmap = AclCategory::kBitmap;
+  constexpr DataPolicy kBitFieldPolicy{.event = "setbit", .lesser_use = UseOfBitField};
 
   static constexpr CommandSpec kCommands[] = {
-      {"bitcount", -2, CommandFlag::kReadOnly, kBitmap, {1, 1, 1}, BitCount},
-      {"bitfield", -2, kGrow, kBitmap, {1, 1, 1}, BitField},
-      {"bitfield_ro", -2, kReadFast, kBitmap, {1, 1, 1}, BitFieldRo},
-      {"bitop", -4, kGrow, kBitmap, {2, -1, 1}, BitOp},
-      {"bitpos", -3, CommandFlag::kReadOnly, kBitmap, {1, 1, 1}, BitPos},
-      {"getbit", 3, kReadFast, kBitmap, {1, 1, 1}, GetBit},
-      {"setbit", 4, kGrow, kBitmap, {1, 1, 1}, SetBit},
+      {"bitcount", -2, kReads, kBitmap, {1, 1, 1}, BitCount},
+      {"bitfield", -2, kGrows, kBitmap, {1, 1, 1}, BitField, {}, kBitFieldPolicy},
+      {"bitfield_ro", -2, kReadsFast, kBitmap, {1, 1, 1}, BitFieldRo},
+      {"bitop", -4, kGrows, kBitmap, {2, -1, 1}, BitOp, {}, {.event = "set"}},
+      {"bitpos", -3, kReads, kBitmap, {1, 1, 1}, BitPos},
+      {"getbit", 3, kReadsFast, kBitmap, {1, 1, 1}, GetBit},
+      {"setbit", 4, kGrows, kBitmap, {1, 1, 1}, SetBit},
   };
   return kCommands;
 }

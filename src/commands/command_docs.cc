@@ -123,7 +123,7 @@ const CommandDocs& DocsOf(std::string_view full_name) {
   return found == Docs().end() ? none : found->second;
 }
 
-std::vector<std::string_view> DocumentedNames() {
+std::vector<std::string_view> RedisCommands() {
   std::vector<std::string_view> names;
   for (const auto& [name, docs] : Docs()) names.push_back(name);
   return names;

@@ -25,7 +25,4 @@ struct CommandDocs {
 // Empty for a command that the file does not have. `full_name` is in lower case.
 const CommandDocs& DocsOf(std::string_view full_name);
 
-// All commands that the file has, ascending.
-std::vector<std::string_view> DocumentedNames();
-
 }  // namespace seshat

@@ -145,31 +145,8 @@ bool HasFlag(const Reply& flags, std::string_view name) {
   return std::ranges::find(flags.items, name, &Reply::text) != flags.items.end();
 }
 
-// Whether a call of BITFIELD changes nothing.
-bool OnlyReadsBits(Arguments call) {
-  std::size_t at = 2;
-  while (at < call.size()) {
-    const bool is_get = EqualsIgnoringCase(call[at], "get");
-    if (!is_get && !EqualsIgnoringCase(call[at], "overflow")) return false;
-    at += is_get ? 3 : 2;
-  }
-  return at == call.size();
-}
-
-bool HasGetOption(Arguments set) {
-  for (std::size_t i = 3; i < set.size(); ++i) {
-    const auto is = [&](std::string_view option) { return EqualsIgnoringCase(set[i], option); };
-    if (is("get")) return true;
-    if (is("ex") || is("px") || is("exat") || is("pxat")) ++i;
-  }
-  return false;
-}
-
-// Two commands do less with their key than their specification says, when they are called so.
 std::optional<KeyUse> LesserUse(const CommandSpec& spec, Arguments call) {
-  if (spec.full_name == "set" && !HasGetOption(call)) return KeyUse{.changes = true};
-  if (spec.full_name == "bitfield" && OnlyReadsBits(call)) return KeyUse{.reads = true};
-  return std::nullopt;
+  return spec.data.lesser_use != nullptr ? spec.data.lesser_use(call) : std::nullopt;
 }
 
 // What a call does with its first key, or with those behind it.
@@ -234,10 +211,6 @@ AclCategory CategoryNamed(std::string_view name) {
     return EqualsIgnoringCase(candidate.name.substr(1), name);
   });
   return named == std::end(kCategoryNames) ? AclCategory::kNone : named->bit;
-}
-
-std::vector<std::string_view> RedisCommands() {
-  return DocumentedNames();
 }
 
 std::vector<UsedKey> UsedKeysOf(const CommandSpec& spec, Arguments call) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "command_docs.h"
+#include "seshat/apply/data_command_table.h"
 #include "test_shard.h"
 
 namespace seshat {
@@ -21,15 +22,18 @@ constexpr CommandSpec kCommands[] = {
     {.full_name = "client", .arity = -2, .subcommands = kClientSubcommands},
     {"eval", -3, CommandFlag::kNoScript, AclCategory::kScripting, {.count_at = 2}},
     {"get", 2, CommandFlag::kReadOnly | CommandFlag::kFast, AclCategory::kString, {1, 1, 1}},
-    {"set", -3, CommandFlag::kWrite, AclCategory::kString, {1, 1, 1}},
     {"ssubscribe", -2, CommandFlag::kPubSub, AclCategory::kNone, {1, -1, 1}},
     {"zunionstore", -4, CommandFlag::kWrite, AclCategory::kSortedSet, {1, 1, 1, 2}},
 };
 
+const CommandTable& Table() {
+  static const CommandTable table({kCommands, {DataCommandTable().Find("set"), 1}});
+  return table;
+}
+
 std::string Ask(Inspect inspect, const std::string& line) {
-  static const CommandTable table({kCommands});
   const std::vector<std::string> words = SplitLine(line);
-  return ToText(inspect(table, std::vector<std::string_view>(words.begin(), words.end())));
+  return ToText(inspect(Table(), std::vector<std::string_view>(words.begin(), words.end())));
 }
 
 TEST(CommandInspectionTest, InfoJoinsTheRowWithTheFile) {
@@ -95,7 +99,7 @@ TEST(CommandInspectionTest, DocsHaveTheSubcommandsOfTheTable) {
     "O(1)"
 )-");
   const std::vector<std::string_view> call = {"COMMAND", "DOCS"};
-  const Reply all = DocumentCommands(CommandTable({kCommands}), call);
+  const Reply all = DocumentCommands(Table(), call);
   ASSERT_EQ(all.items.size(), 12);
   EXPECT_EQ(all.items[1].items.back().items.size(), 4);
 }

@@ -1,14 +1,14 @@
 #include "seshat/commands/command_table.h"
-#include "seshat/base/ascii_case.h"
 
 #include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <string>
 
+#include "command_groups.h"
+#include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/integer_text.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
@@ -101,24 +101,11 @@ std::expected<const CommandSpec*, Reply> CommandTable::Resolve(Arguments argumen
 }
 
 std::vector<std::span<const CommandSpec>> DataCommands() {
-  return {BitmapCommands(),
-          DumpCommands(),
-          GeoCommands(),
-          HashCommands(),
-          HyperLogLogCommands(),
-          KeyCommands(),
-          ListCommands(),
-          RevisionCommands(),
-          SetCommands(),
-          SortCommands(),
-          SortedSetAlgebraCommands(),
-          SortedSetCommands(),
-          SortedSetRangeCommands(),
-          StreamCommands(),
-          StreamGroupCommands(),
-          StreamPendingCommands(),
-          StreamReadingCommands(),
-          StringCommands()};
+  return {BitmapCommands(),           GeoCommands(),       HashCommands(),
+          HyperLogLogCommands(),      KeyCommands(),       ListCommands(),
+          RevisionCommands(),         SetCommands(),       SortCommands(),
+          SortedSetAlgebraCommands(), SortedSetCommands(), StreamCommands(),
+          StreamGroupCommands(),      StringCommands()};
 }
 
 bool FitsArity(const CommandSpec& spec, std::size_t count) {

@@ -12,29 +12,26 @@
 #include <utility>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/types/geohash.h"
 #include "seshat/types/sorted_set.h"
 
 namespace seshat {
 namespace {
 
-Position ReadPosition(std::string_view longitude, std::string_view latitude) {
-  const Position position{ToDouble(longitude), ToDouble(latitude)};
+Position ReadPosition(Arguments pair) {
+  const Position position{ToDouble(pair[0]), ToDouble(pair[1])};
   if (position.IsOnMap()) return position;
-  throw CommandError{Reply::Error(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}",
-                                              position.longitude, position.latitude))};
+  ThrowError(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}", position.longitude,
+                         position.latitude));
 }
 
 // In meters.
 double ToUnit(std::string_view name) {
-  if (EqualsIgnoringCase(name, "m")) return 1;
-  if (EqualsIgnoringCase(name, "km")) return 1000;
-  if (EqualsIgnoringCase(name, "ft")) return 0.3048;
-  if (EqualsIgnoringCase(name, "mi")) return 1609.34;
-  throw CommandError{Reply::Error("ERR unsupported unit provided. please use M, KM, FT, MI")};
+  return ToChoice<double>(name, {{"m", 1}, {"km", 1000}, {"ft", 0.3048}, {"mi", 1609.34}},
+                          "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 // Four digits behind the point.
@@ -54,25 +51,13 @@ Reply GeoAdd(Transaction& txn, Arguments args) {
   bool if_absent = false;
   bool if_present = false;
   bool count_changed = false;
-  std::size_t first = 2;
-  for (; first < args.size(); ++first) {
-    if (EqualsIgnoringCase(args[first], "nx")) {
-      if_absent = true;
-    } else if (EqualsIgnoringCase(args[first], "xx")) {
-      if_present = true;
-    } else if (EqualsIgnoringCase(args[first], "ch")) {
-      count_changed = true;
-    } else {
-      break;
-    }
-  }
-  const Arguments places = args.subspan(first);
-  if (places.empty() || places.size() % 3 != 0 || (if_absent && if_present)) {
-    throw CommandError{SyntaxError()};
-  }
+  OptionCursor cursor(args, 2);
+  cursor.TakeFlags({{"nx", &if_absent}, {"xx", &if_present}, {"ch", &count_changed}});
+  const Arguments places = cursor.rest();
+  if (places.empty() || places.size() % 3 != 0 || (if_absent && if_present)) ThrowSyntaxError();
   std::vector<double> scores;
   for (std::size_t i = 0; i < places.size(); i += 3) {
-    scores.push_back(ToScore(ReadPosition(places[i], places[i + 1])));
+    scores.push_back(ToScore(ReadPosition(places.subspan(i))));
   }
 
   SortedSet set(txn, args[1]);
@@ -89,7 +74,7 @@ Reply GeoAdd(Transaction& txn, Arguments args) {
 }
 
 Reply GeoDist(Transaction& txn, Arguments args) {
-  if (args.size() > 5) throw CommandError{SyntaxError()};
+  if (args.size() > 5) ThrowSyntaxError();
   const double unit = args.size() == 5 ? ToUnit(args[4]) : 1;
   SortedSet set(txn, args[1]);
   const std::optional<double> from = set.Score(args[2]);
@@ -123,11 +108,11 @@ Reply GeoPos(Transaction& txn, Arguments args) {
 // How a command says where: GEORADIUS, GEORADIUSBYMEMBER, GEOSEARCH, GEOSEARCHSTORE.
 enum class Form { kRadius, kRadiusByMember, kSearch, kSearchStore };
 enum class From { kNothing, kMember, kPosition };
-enum class By { kNothing, kRadius, kBox };
+enum class GeoShape { kNothing, kRadius, kBox };
 
 struct Search {
   From from = From::kNothing;
-  By by = By::kNothing;
+  GeoShape by = GeoShape::kNothing;
   GeoArea area = {};
   double unit = 1;  // of distances that are shown or stored, in meters
   std::optional<Direction> order = {};
@@ -145,129 +130,110 @@ void SetCenter(Search& search, SortedSet& set, std::string_view member) {
   search.from = From::kMember;
   if (set.Count() == 0) return;
   const std::optional<double> score = set.Score(member);
-  if (!score) throw CommandError{Reply::Error("ERR could not decode requested zset member")};
+  if (!score) ThrowError("ERR could not decode requested zset member");
   search.area.center = ToPosition(*score);
 }
 
-void SetRadius(Search& search, std::string_view radius, std::string_view unit) {
-  const double number = ToDouble(radius, "ERR need numeric radius");
-  if (number < 0) throw CommandError{Reply::Error("ERR radius cannot be negative")};
-  search.by = By::kRadius;
-  search.unit = ToUnit(unit);
+void SetRadius(Search& search, Arguments args) {
+  const double number = ToDouble(args[0], "ERR need numeric radius");
+  if (number < 0) ThrowError("ERR radius cannot be negative");
+  search.by = GeoShape::kRadius;
+  search.unit = ToUnit(args[1]);
   search.area.half_width_m = search.area.half_height_m = number * search.unit;
 }
 
 void SetBox(Search& search, Arguments args) {
   const double width = ToDouble(args[0], "ERR need numeric width");
   const double height = ToDouble(args[1], "ERR need numeric height");
-  if (width < 0 || height < 0) {
-    throw CommandError{Reply::Error("ERR height or width cannot be negative")};
-  }
-  search.by = By::kBox;
+  if (width < 0 || height < 0) ThrowError("ERR height or width cannot be negative");
+  search.by = GeoShape::kBox;
   search.unit = ToUnit(args[2]);
   search.area.is_box = true;
   search.area.half_width_m = width * search.unit / 2;
   search.area.half_height_m = height * search.unit / 2;
 }
 
-// These read the option at args[i] with what belongs to it. False: it is none of theirs.
+// These consume an option and its values. False: none of theirs is next.
 
-bool ReadArea(Arguments args, std::size_t& i, SortedSet& set, Search& search) {
-  const std::size_t left = args.size() - i - 1;
-  if (EqualsIgnoringCase(args[i], "frommember") && left >= 1 && search.from != From::kPosition) {
-    SetCenter(search, set, args[i + 1]);
-    i += 1;
-  } else if (EqualsIgnoringCase(args[i], "fromlonlat") && left >= 2 &&
-             search.from != From::kMember) {
+bool TakeArea(OptionCursor& cursor, SortedSet& set, Search& search) {
+  if (search.from != From::kPosition && cursor.Take("frommember", 1)) {
+    SetCenter(search, set, cursor.Next());
+  } else if (search.from != From::kMember && cursor.Take("fromlonlat", 2)) {
     search.from = From::kPosition;
-    search.area.center = ReadPosition(args[i + 1], args[i + 2]);
-    i += 2;
-  } else if (EqualsIgnoringCase(args[i], "byradius") && left >= 2 && search.by != By::kBox) {
-    SetRadius(search, args[i + 1], args[i + 2]);
-    i += 2;
-  } else if (EqualsIgnoringCase(args[i], "bybox") && left >= 3 && search.by != By::kRadius) {
-    SetBox(search, args.subspan(i + 1, 3));
-    i += 3;
+    search.area.center = ReadPosition(cursor.Next(2));
+  } else if (search.by != GeoShape::kBox && cursor.Take("byradius", 2)) {
+    SetRadius(search, cursor.Next(2));
+  } else if (search.by != GeoShape::kRadius && cursor.Take("bybox", 3)) {
+    SetBox(search, cursor.Next(3));
   } else {
     return false;
   }
   return true;
 }
 
-bool ReadDestination(Arguments args, std::size_t& i, Search& search) {
-  const bool is_distance = EqualsIgnoringCase(args[i], "storedist");
-  if ((!is_distance && !EqualsIgnoringCase(args[i], "store")) || i + 1 == args.size()) return false;
+bool TakeDestination(OptionCursor& cursor, Search& search) {
+  const bool is_distance = cursor.Take("storedist", 1);
+  if (!is_distance && !cursor.Take("store", 1)) return false;
   search.stores_distances = is_distance;
-  search.destination = args[++i];
+  search.destination = cursor.Next();
   return true;
 }
 
-bool ReadOption(Arguments args, std::size_t& i, Search& search) {
-  if (EqualsIgnoringCase(args[i], "withdist")) {
-    search.with_distance = true;
-  } else if (EqualsIgnoringCase(args[i], "withhash")) {
-    search.with_hash = true;
-  } else if (EqualsIgnoringCase(args[i], "withcoord")) {
-    search.with_position = true;
-  } else if (EqualsIgnoringCase(args[i], "any")) {
-    search.takes_any = true;
-  } else if (EqualsIgnoringCase(args[i], "asc")) {
+bool TakeSearchOption(OptionCursor& cursor, Search& search) {
+  if (cursor.Take("asc")) {
     search.order = Direction::kAscending;
-  } else if (EqualsIgnoringCase(args[i], "desc")) {
+  } else if (cursor.Take("desc")) {
     search.order = Direction::kDescending;
-  } else if (EqualsIgnoringCase(args[i], "count") && i + 1 < args.size()) {
-    const std::int64_t count = ToInteger(args[++i]);
-    if (count <= 0) throw CommandError{Reply::Error("ERR COUNT must be > 0")};
-    search.count = static_cast<std::uint64_t>(count);
+  } else if (cursor.Take("count", 1)) {
+    search.count =
+        static_cast<std::uint64_t>(AtLeast(1, cursor.NextInteger(), "ERR COUNT must be > 0"));
   } else {
-    return false;
+    return cursor.TakeFlags({{"withdist", &search.with_distance},
+                             {"withhash", &search.with_hash},
+                             {"withcoord", &search.with_position},
+                             {"any", &search.takes_any}});
   }
   return true;
 }
 
 void CheckOptions(const Search& search, Form form, std::string_view command) {
   if (search.destination && (search.with_distance || search.with_hash || search.with_position)) {
-    throw CommandError{Reply::Error(
+    ThrowError(
         fmt::format("ERR {} is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
-                    form == Form::kSearchStore ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"))};
+                    form == Form::kSearchStore ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"));
   }
   const bool says_all = form == Form::kRadius || form == Form::kRadiusByMember;
   if (!says_all && search.from == From::kNothing) {
-    throw CommandError{Reply::Error(fmt::format(
-        "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {}", command))};
+    ThrowError(fmt::format("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {}",
+                           command));
   }
-  if (!says_all && search.by == By::kNothing) {
-    throw CommandError{Reply::Error(
-        fmt::format("ERR exactly one of BYRADIUS and BYBOX can be specified for {}", command))};
+  if (!says_all && search.by == GeoShape::kNothing) {
+    ThrowError(
+        fmt::format("ERR exactly one of BYRADIUS and BYBOX can be specified for {}", command));
   }
   if (search.takes_any && search.count == 0) {
-    throw CommandError{Reply::Error("ERR the ANY argument requires COUNT argument")};
+    ThrowError("ERR the ANY argument requires COUNT argument");
   }
 }
 
 Search ToSearch(Arguments args, Form form, bool may_store, SortedSet& set) {
   Search search;
-  std::size_t first = 2;
+  OptionCursor cursor(args, form == Form::kSearchStore ? 3 : 2);
   if (form == Form::kRadius) {
-    search.area.center = ReadPosition(args[2], args[3]);
-    SetRadius(search, args[4], args[5]);
-    first = 6;
+    search.area.center = ReadPosition(cursor.Next(2));
+    SetRadius(search, cursor.Next(2));
   } else if (form == Form::kRadiusByMember) {
-    SetCenter(search, set, args[2]);
-    if (set.Count() > 0) SetRadius(search, args[3], args[4]);
-    first = 5;
+    SetCenter(search, set, cursor.Next());
+    if (const Arguments radius = cursor.Next(2); set.Count() > 0) SetRadius(search, radius);
   } else if (form == Form::kSearchStore) {
     search.destination = args[1];
-    first = 3;
   }
   const bool is_search = form == Form::kSearch || form == Form::kSearchStore;
-  for (std::size_t i = first; i < args.size(); ++i) {
-    if (ReadOption(args, i, search)) continue;
-    if (is_search && ReadArea(args, i, set, search)) continue;
-    if (!is_search && may_store && ReadDestination(args, i, search)) continue;
-    if (form != Form::kSearchStore || !EqualsIgnoringCase(args[i], "storedist")) {
-      throw CommandError{SyntaxError()};
-    }
+  while (!cursor.empty()) {
+    if (TakeSearchOption(cursor, search)) continue;
+    if (is_search ? TakeArea(cursor, set, search) : may_store && TakeDestination(cursor, search))
+      continue;
+    if (form != Form::kSearchStore || !cursor.Take("storedist")) ThrowSyntaxError();
     search.stores_distances = true;
   }
   CheckOptions(search, form, args[0]);
@@ -354,47 +320,56 @@ std::vector<std::string_view> FindRadiusKeys(Arguments args) {
   std::vector<std::string_view> keys = {args[1]};
   // In Redis's order: the keys of STORE come first.
   for (std::string_view option : {"store", "storedist"}) {
-    for (std::size_t i = kFirstOption; i + 1 < args.size(); ++i) {
-      if (!EqualsIgnoringCase(args[i], "store") && !EqualsIgnoringCase(args[i], "storedist")) {
-        continue;
+    for (OptionCursor cursor(args, kFirstOption); !cursor.empty();) {
+      if (cursor.Take(option, 1)) {
+        keys.push_back(cursor.Next());
+      } else {
+        cursor.Skip({{"store", 1}, {"storedist", 1}});
       }
-      if (EqualsIgnoringCase(args[i], option)) keys.push_back(args[i + 1]);
-      ++i;
     }
   }
   return keys;
 }
 
+// Below feature level 3, the key after STORE is also read as an option.
+template <std::size_t kFirstOption>
+std::vector<std::string_view> RadiusKeysBeforeLevel3(Arguments args) {
+  std::vector<std::string_view> keys = {args[1]};
+  for (OptionCursor cursor(args, kFirstOption); !cursor.empty(); cursor.Skip()) {
+    while (cursor.Take("store", 1) || cursor.Take("storedist", 1)) keys.push_back(cursor.rest()[0]);
+  }
+  return keys;
+}
+
+template <Form kForm, std::size_t kFirstOption>
+constexpr CommandSpec RadiusRow(std::string_view name) {
+  return {.full_name = name,
+          .arity = -static_cast<int>(kFirstOption),
+          .flags = kGrows,
+          .categories = AclCategory::kGeo,
+          .keys = {1, 1, 1},
+          .run = GeoSearch<kForm, true>,
+          .data = {.event = "georadiusstore",
+                   .keys_before_level3 = RadiusKeysBeforeLevel3<kFirstOption>},
+          .find_keys = FindRadiusKeys<kFirstOption>};
+}
+
 }  // namespace
 
 std::span<const CommandSpec> GeoCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kAdd = CommandFlag::kWrite | CommandFlag::kDenyOom;
   constexpr auto kGeo = AclCategory::kGeo;
 
   static constexpr CommandSpec kCommands[] = {
-      {"geoadd", -5, kAdd, kGeo, {1, 1, 1}, GeoAdd},
-      {"geodist", -4, kRead, kGeo, {1, 1, 1}, GeoDist},
-      {"geohash", -2, kRead, kGeo, {1, 1, 1}, GeoHash},
-      {"geopos", -2, kRead, kGeo, {1, 1, 1}, GeoPos},
-      {.full_name = "georadius",
-       .arity = -6,
-       .flags = kAdd,
-       .categories = kGeo,
-       .keys = {1, 1, 1},
-       .run = GeoSearch<Form::kRadius, true>,
-       .find_keys = FindRadiusKeys<6>},
-      {"georadius_ro", -6, kRead, kGeo, {1, 1, 1}, GeoSearch<Form::kRadius>},
-      {.full_name = "georadiusbymember",
-       .arity = -5,
-       .flags = kAdd,
-       .categories = kGeo,
-       .keys = {1, 1, 1},
-       .run = GeoSearch<Form::kRadiusByMember, true>,
-       .find_keys = FindRadiusKeys<5>},
-      {"georadiusbymember_ro", -5, kRead, kGeo, {1, 1, 1}, GeoSearch<Form::kRadiusByMember>},
-      {"geosearch", -7, kRead, kGeo, {1, 1, 1}, GeoSearch<Form::kSearch>},
-      {"geosearchstore", -8, kAdd, kGeo, {1, 2, 1}, GeoSearch<Form::kSearchStore>},
+      {"geoadd", -5, kGrows, kGeo, {1, 1, 1}, GeoAdd, {}, {.event = "zadd"}},
+      {"geodist", -4, kReads, kGeo, {1, 1, 1}, GeoDist},
+      {"geohash", -2, kReads, kGeo, {1, 1, 1}, GeoHash},
+      {"geopos", -2, kReads, kGeo, {1, 1, 1}, GeoPos},
+      RadiusRow<Form::kRadius, 6>("georadius"),
+      {"georadius_ro", -6, kReads, kGeo, {1, 1, 1}, GeoSearch<Form::kRadius>},
+      RadiusRow<Form::kRadiusByMember, 5>("georadiusbymember"),
+      {"georadiusbymember_ro", -5, kReads, kGeo, {1, 1, 1}, GeoSearch<Form::kRadiusByMember>},
+      {"geosearch", -7, kReads, kGeo, {1, 1, 1}, GeoSearch<Form::kSearch>},
+      {"geosearchstore", -8, kGrows, kGeo, {1, 2, 1}, GeoSearch<Form::kSearchStore>},
   };
   return kCommands;
 }

@@ -6,39 +6,25 @@
 #include <utility>
 #include <vector>
 
-#include "random_picks.h"
-#include "seshat/base/integer_text.h"
+#include "collections.h"
+#include "command_groups.h"
 #include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/collection_scan.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/types/hash.h"
 
 namespace seshat {
 namespace {
 
-Reply Text(Transaction& txn, std::string_view bytes) {
-  txn.CountReply(bytes.size());
-  return Reply::Bulk(std::string(bytes));
-}
-
 // --- Writing.
 
-std::int64_t SetFields(Transaction& txn, Arguments args, std::string_view name) {
-  if (args.size() % 2 != 0) throw CommandError{WrongArity(name)};
+// HSET, and HMSET, which differs only in its reply.
+template <bool kCounts>
+Reply HSet(Transaction& txn, Arguments args) {
+  if (args.size() % 2 != 0) throw CommandError{WrongArity(kCounts ? "hset" : "hmset")};
   Hash hash(txn, args[1]);
   std::int64_t added = 0;
   for (std::size_t i = 2; i < args.size(); i += 2) added += hash.Set(args[i], args[i + 1]) ? 1 : 0;
-  return added;
-}
-
-Reply HSet(Transaction& txn, Arguments args) {
-  return Reply::Integer(SetFields(txn, args, "hset"));
-}
-
-Reply HMSet(Transaction& txn, Arguments args) {
-  SetFields(txn, args, "hmset");
-  return Reply::Ok();
+  return kCounts ? Reply::Integer(added) : Reply::Ok();
 }
 
 Reply HSetNx(Transaction& txn, Arguments args) {
@@ -61,23 +47,19 @@ Reply HIncrBy(Transaction& txn, Arguments args) {
   const std::string_view old = hash.Get(args[2]).value_or("0");
   std::int64_t sum = 0;
   if (__builtin_add_overflow(ToInteger(old, "ERR hash value is not an integer"), increment, &sum)) {
-    throw CommandError{Reply::Error("ERR increment or decrement would overflow")};
+    ThrowError("ERR increment or decrement would overflow");
   }
   hash.Set(args[2], std::to_string(sum));
   return Reply::Integer(sum);
 }
 
 Reply HIncrByFloat(Transaction& txn, Arguments args) {
-  const std::optional<long double> increment = ParseLongDouble(args[3]);
-  if (!increment) throw CommandError{Reply::Error("ERR value is not a valid float")};
-  if (std::isinf(*increment)) throw CommandError{Reply::Error("ERR value is NaN or Infinity")};
+  const long double increment = ToLongDouble(args[3]);
+  if (std::isinf(increment)) ThrowError("ERR value is NaN or Infinity");
   Hash hash(txn, args[1]);
-  const std::optional<long double> old = ParseLongDouble(hash.Get(args[2]).value_or("0"));
-  if (!old) throw CommandError{Reply::Error("ERR hash value is not a float")};
-  const long double sum = *old + *increment;
-  if (!std::isfinite(sum)) {
-    throw CommandError{Reply::Error("ERR increment would produce NaN or Infinity")};
-  }
+  const std::string_view old = hash.Get(args[2]).value_or("0");
+  const long double sum = ToLongDouble(old, "ERR hash value is not a float") + increment;
+  if (!std::isfinite(sum)) ThrowError("ERR increment would produce NaN or Infinity");
   std::string text = FormatLongDouble(sum);
   hash.Set(args[2], text);
   return Reply::Bulk(std::move(text));
@@ -87,7 +69,7 @@ Reply HIncrByFloat(Transaction& txn, Arguments args) {
 
 Reply ValueOf(Transaction& txn, const Hash& hash, std::string_view field) {
   const std::optional<std::string_view> value = hash.Get(field);
-  return value ? Text(txn, *value) : Reply::Null();
+  return value ? txn.CountedBulk(*value) : Reply::Null();
 }
 
 Reply HGet(Transaction& txn, Arguments args) {
@@ -122,8 +104,8 @@ struct Parts {
 // Appends what a command replies about each field that is visited.
 Hash::Visitor AppendTo(std::vector<Reply>& items, Transaction& txn, Parts parts) {
   return [&items, &txn, parts](std::string_view field, std::string_view value) {
-    if (parts.fields) items.push_back(Text(txn, field));
-    if (parts.values) items.push_back(Text(txn, value));
+    if (parts.fields) items.push_back(txn.CountedBulk(field));
+    if (parts.values) items.push_back(txn.CountedBulk(value));
   };
 }
 
@@ -173,29 +155,25 @@ Reply HScan(Transaction& txn, Arguments args) {
 }  // namespace
 
 std::span<const CommandSpec> HashCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kFastRead = CommandFlag::kReadOnly | CommandFlag::kFast;
-  constexpr auto kAdd = CommandFlag::kWrite | CommandFlag::kDenyOom | CommandFlag::kFast;
-  constexpr auto kRemove = CommandFlag::kWrite | CommandFlag::kFast;
   constexpr auto kHash = AclCategory::kHash;
 
   static constexpr CommandSpec kCommands[] = {
-      {"hdel", -3, kRemove, kHash, {1, 1, 1}, HDel},
-      {"hexists", 3, kFastRead, kHash, {1, 1, 1}, HExists},
-      {"hget", 3, kFastRead, kHash, {1, 1, 1}, HGet},
-      {"hgetall", 2, kRead, kHash, {1, 1, 1}, HGetAll},
-      {"hincrby", 4, kAdd, kHash, {1, 1, 1}, HIncrBy},
-      {"hincrbyfloat", 4, kAdd, kHash, {1, 1, 1}, HIncrByFloat},
-      {"hkeys", 2, kRead, kHash, {1, 1, 1}, HKeys},
-      {"hlen", 2, kFastRead, kHash, {1, 1, 1}, HLen},
-      {"hmget", -3, kFastRead, kHash, {1, 1, 1}, HMGet},
-      {"hmset", -4, kAdd, kHash, {1, 1, 1}, HMSet},
-      {"hrandfield", -2, kRead, kHash, {1, 1, 1}, HRandField},
-      {"hscan", -3, kRead, kHash, {1, 1, 1}, HScan},
-      {"hset", -4, kAdd, kHash, {1, 1, 1}, HSet},
-      {"hsetnx", 4, kAdd, kHash, {1, 1, 1}, HSetNx},
-      {"hstrlen", 3, kFastRead, kHash, {1, 1, 1}, HStrLen},
-      {"hvals", 2, kRead, kHash, {1, 1, 1}, HVals},
+      {"hdel", -3, kWritesFast, kHash, {1, 1, 1}, HDel},
+      {"hexists", 3, kReadsFast, kHash, {1, 1, 1}, HExists},
+      {"hget", 3, kReadsFast, kHash, {1, 1, 1}, HGet},
+      {"hgetall", 2, kReads, kHash, {1, 1, 1}, HGetAll},
+      {"hincrby", 4, kGrowsFast, kHash, {1, 1, 1}, HIncrBy},
+      {"hincrbyfloat", 4, kGrowsFast, kHash, {1, 1, 1}, HIncrByFloat},
+      {"hkeys", 2, kReads, kHash, {1, 1, 1}, HKeys},
+      {"hlen", 2, kReadsFast, kHash, {1, 1, 1}, HLen},
+      {"hmget", -3, kReadsFast, kHash, {1, 1, 1}, HMGet},
+      {"hmset", -4, kGrowsFast, kHash, {1, 1, 1}, HSet<false>, {}, {.event = "hset"}},
+      {"hrandfield", -2, kReads, kHash, {1, 1, 1}, HRandField},
+      {"hscan", -3, kReads, kHash, {1, 1, 1}, HScan},
+      {"hset", -4, kGrowsFast, kHash, {1, 1, 1}, HSet<true>},
+      {"hsetnx", 4, kGrowsFast, kHash, {1, 1, 1}, HSetNx, {}, {.event = "hset"}},
+      {"hstrlen", 3, kReadsFast, kHash, {1, 1, 1}, HStrLen},
+      {"hvals", 2, kReads, kHash, {1, 1, 1}, HVals},
   };
   return kCommands;
 }

@@ -13,10 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "seshat/base/ascii_case.h"
-#include "seshat/commands/command_groups.h"
-#include "seshat/keyspace/command_stops.h"
-#include "seshat/keyspace/error_replies.h"
+#include "command_groups.h"
+#include "seshat/commands/argument_reading.h"
 #include "seshat/types/hyperloglog.h"
 #include "seshat/types/string_value.h"
 
@@ -29,12 +27,12 @@ std::optional<HyperLogLog> Find(Transaction& txn, std::string_view key) {
   if (!text.exists()) return std::nullopt;
   const std::uint64_t start = std::min<std::uint64_t>(text.size(), HyperLogLog::kHeaderBytes);
   if (!HyperLogLog::IsOne(text.Read(0, start), text.size())) {
-    throw CommandError{Reply::Error("WRONGTYPE Key is not a valid HyperLogLog string value.")};
+    ThrowError("WRONGTYPE Key is not a valid HyperLogLog string value.");
   }
   txn.budget().StepOver(HyperLogLog::kBytesMax);
   std::optional<HyperLogLog> found;
   if (text.size() <= HyperLogLog::kBytesMax) found = HyperLogLog::Decode(text.ReadAll());
-  if (!found) throw CommandError{Reply::Error("INVALIDOBJ Corrupted HLL object detected")};
+  if (!found) ThrowError("INVALIDOBJ Corrupted HLL object detected");
   return found;
 }
 
@@ -52,21 +50,22 @@ Reply PfAdd(Transaction& txn, Arguments args) {
   return Reply::Integer(changed ? 1 : 0);
 }
 
-Reply PfCount(Transaction& txn, Arguments args) {
-  HyperLogLog all = Find(txn, args[1]).value_or(HyperLogLog());
-  if (args.size() > 2) all.ForgetEstimate();
-  for (std::string_view key : args.subspan(2)) {
+// The union of `keys`. Only a single key keeps its cached estimate.
+HyperLogLog UnionOf(Transaction& txn, Arguments keys) {
+  HyperLogLog all = Find(txn, keys[0]).value_or(HyperLogLog());
+  if (keys.size() > 1) all.ForgetEstimate();
+  for (std::string_view key : keys.subspan(1)) {
     if (const std::optional<HyperLogLog> other = Find(txn, key)) all.Merge(*other);
   }
-  return Reply::Integer(static_cast<std::int64_t>(all.Estimate()));
+  return all;
+}
+
+Reply PfCount(Transaction& txn, Arguments args) {
+  return Reply::Integer(static_cast<std::int64_t>(UnionOf(txn, args.subspan(1)).Estimate()));
 }
 
 Reply PfMerge(Transaction& txn, Arguments args) {
-  HyperLogLog all = Find(txn, args[1]).value_or(HyperLogLog());
-  for (std::string_view key : args.subspan(2)) {
-    if (const std::optional<HyperLogLog> other = Find(txn, key)) all.Merge(*other);
-  }
-  Store(txn, args[1], all);
+  Store(txn, args[1], UnionOf(txn, args.subspan(1)));
   return Reply::Ok();
 }
 
@@ -81,9 +80,7 @@ Reply PfDebug(Transaction& txn, Arguments args) {
     return was_dense ? Reply::Error("ERR HLL encoding is not sparse")
                      : Reply::Bulk(value->DescribeRuns());
   }
-  if (!is("getreg") && !is("todense")) {
-    return ErrorQuoting(fmt::format("ERR Unknown PFDEBUG subcommand '{}'", QuotableText(args[1])));
-  }
+  if (!is("getreg") && !is("todense")) ThrowQuoting("ERR Unknown PFDEBUG subcommand '{}'", args[1]);
   value->MakeDense();
   if (!was_dense) Store(txn, args[2], *value);
   if (is("todense")) return Reply::Integer(was_dense ? 0 : 1);
@@ -115,15 +112,14 @@ Reply PfSelfTest(Transaction& /*txn*/, Arguments /*args*/) {
 }  // namespace
 
 std::span<const CommandSpec> HyperLogLogCommands() {
-  constexpr auto kGrow = CommandFlag::kWrite | CommandFlag::kDenyOom;
-  constexpr auto kCount = CommandFlag::kReadOnly | CommandFlag::kMayReplicate;
+  constexpr auto kCount = kReads | CommandFlag::kMayReplicate;
   constexpr auto kHyperLogLog = AclCategory::kHyperLogLog;
 
   static constexpr CommandSpec kCommands[] = {
-      {"pfadd", -2, kGrow | CommandFlag::kFast, kHyperLogLog, {1, 1, 1}, PfAdd},
+      {"pfadd", -2, kGrowsFast, kHyperLogLog, {1, 1, 1}, PfAdd},
       {"pfcount", -2, kCount, kHyperLogLog, {1, -1, 1}, PfCount},
-      {"pfdebug", 3, kGrow | CommandFlag::kAdmin, kHyperLogLog, {2, 2, 1}, PfDebug},
-      {"pfmerge", -2, kGrow, kHyperLogLog, {1, -1, 1}, PfMerge},
+      {"pfdebug", 3, kGrows | CommandFlag::kAdmin, kHyperLogLog, {2, 2, 1}, PfDebug},
+      {"pfmerge", -2, kGrows, kHyperLogLog, {1, -1, 1}, PfMerge, {}, {.event = "pfadd"}},
       {"pfselftest", 1, CommandFlag::kAdmin, kHyperLogLog, {}, PfSelfTest},
   };
   return kCommands;

@@ -1,32 +1,29 @@
 // Commands on keys, whatever their type, and on whole databases.
-// Source: Redis 7.0, db.c and expire.c.
+// Source: Redis 7.0, db.c, expire.c and cluster.c.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
+#include <limits>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "collections.h"
+#include "command_groups.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/slot.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/collection_scan.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/commands/command_inspection.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
-#include "seshat/types/hash.h"
-#include "seshat/types/set.h"
-#include "seshat/types/sorted_set.h"
-#include "seshat/types/string_value.h"
+#include "value_types.h"
 
 namespace seshat {
 namespace {
-
-constexpr std::int64_t kMillisPerSecond = 1000;
 
 Reply Del(Transaction& txn, Arguments args) {
   std::int64_t removed = 0;
@@ -56,27 +53,18 @@ struct ExpireConditions {
 
 ExpireConditions ToExpireConditions(Arguments options) {
   ExpireConditions conditions;
-  for (std::string_view option : options) {
-    if (EqualsIgnoringCase(option, "nx")) {
-      conditions.if_persistent = true;
-    } else if (EqualsIgnoringCase(option, "xx")) {
-      conditions.if_volatile = true;
-    } else if (EqualsIgnoringCase(option, "gt")) {
-      conditions.if_later = true;
-    } else if (EqualsIgnoringCase(option, "lt")) {
-      conditions.if_earlier = true;
-    } else {
-      throw CommandError{
-          ErrorQuoting("ERR Unsupported option " + std::string(QuotableText(option)))};
-    }
-  }
+  OptionCursor cursor(options, 0);
+  cursor.TakeFlags({{"nx", &conditions.if_persistent},
+                    {"xx", &conditions.if_volatile},
+                    {"gt", &conditions.if_later},
+                    {"lt", &conditions.if_earlier}});
+  if (!cursor.empty()) ThrowQuoting("ERR Unsupported option {}", cursor.Next());
   if (conditions.if_persistent &&
       (conditions.if_volatile || conditions.if_later || conditions.if_earlier)) {
-    throw CommandError{
-        Reply::Error("ERR NX and XX, GT or LT options at the same time are not compatible")};
+    ThrowError("ERR NX and XX, GT or LT options at the same time are not compatible");
   }
   if (conditions.if_later && conditions.if_earlier) {
-    throw CommandError{Reply::Error("ERR GT and LT options at the same time are not compatible")};
+    ThrowError("ERR GT and LT options at the same time are not compatible");
   }
   return conditions;
 }
@@ -108,11 +96,6 @@ Reply Expire(Transaction& txn, Arguments args) {
   return Reply::Integer(1);
 }
 
-constexpr ExpiryOption kSeconds{.is_relative = true, .unit_ms = kMillisPerSecond};
-constexpr ExpiryOption kMillis{.is_relative = true, .unit_ms = 1};
-constexpr ExpiryOption kUnixSeconds{.is_relative = false, .unit_ms = kMillisPerSecond};
-constexpr ExpiryOption kUnixMillis{.is_relative = false, .unit_ms = 1};
-
 Reply Persist(Transaction& txn, Arguments args) {
   Row* const row = txn.Find(args[1]);
   if (row == nullptr || ReadHead(row->bytes).expires_at.value == 0) return Reply::Integer(0);
@@ -120,66 +103,36 @@ Reply Persist(Transaction& txn, Arguments args) {
   return Reply::Integer(1);
 }
 
-// What `of(expiry)` makes of the key's expiry; -1: it has none, -2: there is no such key.
-template <typename Of>
-Reply AboutExpiry(Transaction& txn, Arguments args, Of&& of) {
+// TTL, PTTL, EXPIRETIME and PEXPIRETIME. -1: the key has no TTL; -2: it does not exist.
+template <const ExpiryOption& kUnit>
+Reply Ttl(Transaction& txn, Arguments args) {
   const Row* const row = txn.Find(args[1]);
   if (row == nullptr) return Reply::Integer(-2);
   const std::int64_t expires_at = ReadHead(row->bytes).expires_at.value;
-  return Reply::Integer(expires_at == 0 ? -1 : of(expires_at));
-}
-
-// To the nearest second. Divided before rounding, because an expiry may be near the end of time.
-std::int64_t InSeconds(std::int64_t ms) {
-  return ms / kMillisPerSecond + (ms % kMillisPerSecond >= kMillisPerSecond / 2 ? 1 : 0);
-}
-
-Reply Ttl(Transaction& txn, Arguments args) {
-  return AboutExpiry(txn, args, [&](std::int64_t at) { return InSeconds(at - txn.now().value); });
-}
-
-Reply PTtl(Transaction& txn, Arguments args) {
-  return AboutExpiry(txn, args, [&](std::int64_t at) { return at - txn.now().value; });
-}
-
-Reply ExpireTime(Transaction& txn, Arguments args) {
-  return AboutExpiry(txn, args, InSeconds);
-}
-
-Reply PExpireTime(Transaction& txn, Arguments args) {
-  return AboutExpiry(txn, args, [](std::int64_t at) { return at; });
+  if (expires_at == 0) return Reply::Integer(-1);
+  const std::int64_t ms = expires_at - (kUnit.is_relative ? txn.now().value : 0);
+  // Rounded to the nearest unit. Divided first, because an expiry may be near the largest integer.
+  return Reply::Integer(ms / kUnit.unit_ms + (ms % kUnit.unit_ms * 2 >= kUnit.unit_ms ? 1 : 0));
 }
 
 // --- Moving keys.
 
-Row& FindSource(Transaction& txn, std::string_view key) {
-  Row* const row = txn.Find(key);
-  if (row == nullptr) throw CommandError{Reply::Error("ERR no such key")};
-  return *row;
-}
-
+template <bool kIfAbsent>
 Reply Rename(Transaction& txn, Arguments args) {
-  Row& from = FindSource(txn, args[1]);
-  if (args[1] != args[2]) txn.Rename(from, args[2]);
-  return Reply::Ok();
-}
-
-Reply RenameNx(Transaction& txn, Arguments args) {
-  Row& from = FindSource(txn, args[1]);
-  if (txn.Find(args[2]) != nullptr) return Reply::Integer(0);
-  txn.Rename(from, args[2]);
-  return Reply::Integer(1);
+  txn.event_names() = {.name = "rename_to", .removal = "rename_from"};
+  Row* const from = txn.Find(args[1]);
+  if (from == nullptr) ThrowError("ERR no such key");
+  if (kIfAbsent && txn.Find(args[2]) != nullptr) return Reply::Integer(0);
+  if (args[1] != args[2]) txn.Rename(*from, args[2]);
+  return kIfAbsent ? Reply::Integer(1) : Reply::Ok();
 }
 
 int ToDatabase(std::string_view text) {
   const std::int64_t number = ToInteger(text);
   if (number != static_cast<std::int32_t>(number)) {
-    throw CommandError{
-        Reply::Error("ERR value is out of range, value must between -2147483648 and 2147483647")};
+    ThrowError("ERR value is out of range, value must between -2147483648 and 2147483647");
   }
-  if (number < 0 || number >= kDatabaseCount) {
-    throw CommandError{Reply::Error("ERR DB index is out of range")};
-  }
+  if (number < 0 || number >= kDatabaseCount) ThrowError("ERR DB index is out of range");
   return static_cast<int>(number);
 }
 
@@ -195,17 +148,13 @@ bool ExistsIn(Transaction& txn, int place, std::string_view key) {
 Reply Copy(Transaction& txn, Arguments args) {
   int place = txn.place();
   bool replace = false;
-  for (std::size_t i = 3; i < args.size(); ++i) {
-    if (EqualsIgnoringCase(args[i], "replace")) {
-      replace = true;
-    } else if (EqualsIgnoringCase(args[i], "db") && i + 1 < args.size()) {
-      place = txn.PlaceOf(ToDatabase(args[++i]));
-    } else {
-      throw CommandError{SyntaxError()};
-    }
+  for (OptionCursor cursor(args, 3); !cursor.empty();) {
+    if (cursor.TakeFlags({{"replace", &replace}})) continue;
+    cursor.Expect("db", 1);
+    place = txn.PlaceOf(ToDatabase(cursor.Next()));
   }
   if (place == txn.place() && args[1] == args[2]) {
-    throw CommandError{Reply::Error("ERR source and destination objects are the same")};
+    ThrowError("ERR source and destination objects are the same");
   }
   const Row* const from = txn.Find(args[1]);
   if (from == nullptr || (!replace && ExistsIn(txn, place, args[2]))) return Reply::Integer(0);
@@ -215,11 +164,10 @@ Reply Copy(Transaction& txn, Arguments args) {
 
 Reply Move(Transaction& txn, Arguments args) {
   const int place = txn.PlaceOf(ToDatabase(args[2]));
-  if (place == txn.place()) {
-    throw CommandError{Reply::Error("ERR source and destination objects are the same")};
-  }
+  if (place == txn.place()) ThrowError("ERR source and destination objects are the same");
   Row* const from = txn.Find(args[1]);
   if (from == nullptr || ExistsIn(txn, place, args[1])) return Reply::Integer(0);
+  txn.event_names() = {.name = "move_to", .removal = "move_from"};
   txn.Move(*from, place);
   return Reply::Integer(1);
 }
@@ -227,10 +175,9 @@ Reply Move(Transaction& txn, Arguments args) {
 // --- Whole databases.
 
 void CheckFlushOption(Arguments args) {
-  if (args.size() > 2 || (args.size() == 2 && !EqualsIgnoringCase(args[1], "sync") &&
-                          !EqualsIgnoringCase(args[1], "async"))) {
-    throw CommandError{SyntaxError()};
-  }
+  OptionCursor cursor(args, 1);
+  if (!cursor.Take("sync")) cursor.Take("async");
+  if (!cursor.empty()) ThrowSyntaxError();
 }
 
 Reply FlushAll(Transaction& txn, Arguments args) {
@@ -249,7 +196,7 @@ Reply FlushDb(Transaction& txn, Arguments args) {
 int ToSwapped(std::string_view text, std::string_view which) {
   const std::optional<std::int64_t> number = ParseInteger(text);
   if (!number || *number != static_cast<std::int32_t>(*number)) {
-    throw CommandError{Reply::Error(fmt::format("ERR invalid {} DB index", which))};
+    ThrowError(fmt::format("ERR invalid {} DB index", which));
   }
   return static_cast<int>(*number);
 }
@@ -258,7 +205,7 @@ Reply SwapDb(Transaction& txn, Arguments args) {
   const int one = ToSwapped(args[1], "first");
   const int other = ToSwapped(args[2], "second");
   if (std::min(one, other) < 0 || std::max(one, other) >= kDatabaseCount) {
-    throw CommandError{Reply::Error("ERR DB index is out of range")};
+    ThrowError("ERR DB index is out of range");
   }
   if (one != other) txn.SwapDatabases(one, other);
   return Reply::Ok();
@@ -273,11 +220,9 @@ Reply Keys(Transaction& txn, Arguments args) {
   std::vector<Reply> keys;
   txn.ScanKeys(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view bytes) {
     const std::string_view key = UserKeyOf(row_key);
-    if (ReadHead(bytes).IsDue(txn.now()) || !txn.Matches(args[1], key)) {
-      return true;
+    if (!ReadHead(bytes).IsDue(txn.now()) && txn.Matches(args[1], key)) {
+      keys.push_back(txn.CountedBulk(key));
     }
-    txn.CountReply(key.size());
-    keys.push_back(Reply::Bulk(std::string(key)));
     return true;
   });
   return Reply::Array(std::move(keys));
@@ -314,12 +259,10 @@ Reply Scan(Transaction& txn, Arguments args) {
     last = here;
     const std::string_view key = UserKeyOf(row_key);
     const ValueHead head = ReadHead(bytes);
-    if (head.IsDue(txn.now()) || !txn.Matches(options.pattern, key) ||
-        (options.type && !EqualsIgnoringCase(*options.type, NameOf(head.type)))) {
-      return true;
+    if (!head.IsDue(txn.now()) && txn.Matches(options.pattern, key) &&
+        (!options.type || EqualsIgnoringCase(*options.type, NameOf(head.type)))) {
+      keys.push_back(txn.CountedBulk(key));
     }
-    txn.CountReply(key.size());
-    keys.push_back(Reply::Bulk(std::string(key)));
     return true;
   };
   txn.ScanKeys(first + place.substr(2), end, visit);
@@ -347,63 +290,142 @@ Reply RandomKey(Transaction& txn, Arguments /*args*/) {
   txn.ScanKeys(start, PrefixEnd(first), visit);
   if (seen < kSampleMin) txn.ScanKeys(first, start, visit);
   if (seen == 0) return Reply::Null();
-  txn.CountReply(picked.size());
-  return Reply::Bulk(std::move(picked));
+  return txn.CountedBulk(picked);
 }
 
-// --- What OBJECT tells.
+// --- Slots.
 
-// Whether a value is over the limits, those by which it is stored or those that are set.
-bool IsLarge(const Hash& hash, const EncodingLimits& limits) {
-  bool is_large = hash.is_large() || hash.Count() > limits.hash_entries;
-  if (is_large) return true;
-  hash.Visit(0, hash.Count(), [&](std::string_view field, std::string_view value) {
-    is_large = is_large || std::max(field.size(), value.size()) > limits.hash_value_bytes;
-  });
-  return is_large;
+SlotSet AllSlots(Arguments /*args*/) {
+  return SlotSet::All();
 }
 
-bool IsLarge(SortedSet& set, const EncodingLimits& limits) {
-  bool is_large = set.is_large() || set.Count() > limits.sorted_set_entries;
-  if (is_large) return true;
-  set.Visit({0, set.Count()}, Direction::kAscending, [&](std::string_view member, double) {
-    is_large = member.size() > limits.sorted_set_value_bytes;
-    return !is_large;
-  });
-  return is_large;
+// Empty if `number` is not a slot: any shard gives the error.
+SlotSet SlotNumbered(std::uint64_t number) {
+  const Slot slot(static_cast<std::uint16_t>(std::min<std::uint64_t>(number, kSlotCount - 1)));
+  return number < kSlotCount ? SlotSet{SlotRange{slot, slot}} : SlotSet();
 }
 
-// In Redis's words. They say what holds here, too: whether a value is small enough for one piece.
-std::string_view EncodingOf(Transaction& txn, std::string_view key, ValueType type) {
-  switch (type) {
-    case ValueType::kHash:
-      return IsLarge(Hash(txn, key), txn.encodings()) ? "hashtable" : "listpack";
-    case ValueType::kList:
-      return "quicklist";
-    case ValueType::kSet: {
-      const Set set(txn, key);
-      return set.is_large() || set.Count() > txn.encodings().set_entries ? "hashtable" : "intset";
-    }
-    case ValueType::kSortedSet: {
-      SortedSet set(txn, key);
-      return IsLarge(set, txn.encodings()) ? "skiplist" : "listpack";
-    }
-    case ValueType::kStream:
-      return "stream";
-    case ValueType::kString:
-      break;
+SlotSet SlotOfScan(Arguments args) {
+  try {
+    return SlotNumbered(ToScanCursor(args[1]) >> 32);
+  } catch (const CommandError&) {
+    return {};
   }
-  constexpr std::size_t kIntegerBytesMax = 20;
-  constexpr std::size_t kEmbeddedBytesMax = 44;
-  StringValue value(txn, key);
-  if (value.size() <= kIntegerBytesMax && ParseInteger(value.ReadAll())) return "int";
-  return value.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
 }
+
+SlotSet SlotArgument(Arguments args) {
+  return SlotNumbered(static_cast<std::uint64_t>(ParseInteger(args[2]).value_or(-1)));
+}
+
+// Until `visit` returns false.
+void VisitKeysInSlot(Transaction& txn, std::int64_t number,
+                     const std::function<bool(std::string_view key)>& visit) {
+  const Slot slot(static_cast<std::uint16_t>(number));
+  const RowRange rows = RowsOfSlots(RowKind::kValue, txn.place(), {slot, slot});
+  txn.ScanKeys(rows.first, rows.end, [&](std::string_view row_key, std::string_view bytes) {
+    return ReadHead(bytes).IsDue(txn.now()) || visit(UserKeyOf(row_key));
+  });
+}
+
+Reply CountKeysInSlot(Transaction& txn, Arguments args) {
+  const std::int64_t slot = ToInteger(args[2]);
+  if (SlotArgument(args).empty()) return Reply::Error("ERR Invalid slot");
+  std::int64_t count = 0;
+  VisitKeysInSlot(txn, slot, [&](std::string_view /*key*/) {
+    ++count;
+    return true;
+  });
+  return Reply::Integer(count);
+}
+
+Reply GetKeysInSlot(Transaction& txn, Arguments args) {
+  const std::int64_t slot = ToInteger(args[2]);
+  const std::int64_t count = ToInteger(args[3]);
+  if (SlotArgument(args).empty() || count < 0)
+    return Reply::Error("ERR Invalid slot or number of keys");
+  std::vector<Reply> keys;
+  VisitKeysInSlot(txn, slot, [&](std::string_view key) {
+    if (std::cmp_equal(keys.size(), count)) return false;
+    keys.push_back(txn.CountedBulk(key));
+    return true;
+  });
+  return Reply::Array(std::move(keys));
+}
+
+// --- DUMP and RESTORE.
+
+Reply Dump(Transaction& txn, Arguments args) {
+  Row* const row = txn.Find(args[1]);
+  if (row == nullptr) return Reply::Null();
+  std::string dump = TraitsOf(ReadHead(row->bytes).type).dump(txn, args[1], row);
+  SealDump(dump);
+  return Reply::Bulk(std::move(dump));
+}
+
+void CheckItemSizes(const Transaction& txn, const DumpedValue& value) {
+  if (value.type == ValueType::kString) return;  // it may grow to more, too
+  const auto check = [&](const std::string& item) { txn.CheckValueSize(item); };
+  std::ranges::for_each(value.items, check);
+  for (const DumpedEntry& entry : value.stream.entries) std::ranges::for_each(entry.fields, check);
+  for (const auto& [name, group] : value.stream.groups) {
+    check(name);
+    for (const auto& [consumer_name, consumer] : group.consumers) check(consumer_name);
+  }
+}
+
+struct RestoreOptions {
+  bool replaces = false;
+  bool is_absolute = false;
+};
+
+// IDLETIME and FREQ are only validated, because keys are never evicted.
+RestoreOptions ToRestoreOptions(Arguments args) {
+  constexpr std::string_view kBadFrequency = "ERR Invalid FREQ value, must be >= 0 and <= 255";
+  RestoreOptions options;
+  bool has_idle_time = false;
+  bool has_frequency = false;
+  for (OptionCursor cursor(args, 4); !cursor.empty();) {
+    if (!has_frequency && cursor.Take("idletime", 1)) {
+      has_idle_time = true;
+      AtLeast(0, cursor.NextInteger(), "ERR Invalid IDLETIME value, must be >= 0");
+    } else if (!has_idle_time && cursor.Take("freq", 1)) {
+      has_frequency = true;
+      if (AtLeast(0, cursor.NextInteger(), kBadFrequency) > 255) ThrowError(kBadFrequency);
+    } else if (!cursor.TakeFlags(
+                   {{"replace", &options.replaces}, {"absttl", &options.is_absolute}})) {
+      ThrowSyntaxError();
+    }
+  }
+  return options;
+}
+
+Reply Restore(Transaction& txn, Arguments args) {
+  const std::string_view key = args[1];
+  const RestoreOptions options = ToRestoreOptions(args);
+  if (!options.replaces && txn.Find(key) != nullptr) {
+    ThrowError("BUSYKEY Target key name already exists.");
+  }
+  constexpr std::string_view kBadTtl = "ERR Invalid TTL value, must be >= 0";
+  const std::int64_t ttl = AtLeast(0, ToInteger(args[2]), kBadTtl);
+  const std::int64_t start = options.is_absolute ? 0 : txn.now().value;
+  const DumpedValue value = ReadDump(args[3], txn.budget());
+  if (ttl > std::numeric_limits<std::int64_t>::max() - start) ThrowError(kBadTtl);
+  CheckItemSizes(txn, value);
+  txn.CheckKeySize(key);
+  txn.Delete(key);
+  const UnixMillis expires_at{ttl == 0 ? 0 : start + ttl};
+  if (ttl != 0 && expires_at <= txn.now()) return Reply::Ok();
+  TraitsOf(value.type).restore(txn, key, value);
+  if (ttl != 0) txn.SetExpiry(*txn.Find(key), expires_at);
+  return Reply::Ok();
+}
+
+// --- OBJECT, MEMORY USAGE and WATCH.
 
 Reply ObjectEncoding(Transaction& txn, Arguments args) {
   const Row* const row = txn.Find(args[2]);
   if (row == nullptr) return Reply::Null();
-  return Reply::Bulk(std::string(EncodingOf(txn, args[2], ReadHead(row->bytes).type)));
+  return Reply::Bulk(std::string(TraitsOf(ReadHead(row->bytes).type).encoding(txn, args[2])));
 }
 
 Reply ObjectRefCount(Transaction& txn, Arguments args) {
@@ -440,12 +462,9 @@ std::uint64_t BytesOf(Transaction& txn, const Row& row, std::int64_t samples) {
 
 Reply MemoryUsage(Transaction& txn, Arguments args) {
   std::int64_t samples = 5;
-  for (std::size_t i = 3; i < args.size(); i += 2) {
-    if (!EqualsIgnoringCase(args[i], "samples") || i + 1 == args.size()) {
-      throw CommandError{SyntaxError()};
-    }
-    samples = ToInteger(args[i + 1]);
-    if (samples < 0) throw CommandError{SyntaxError()};
+  for (OptionCursor cursor(args, 3); !cursor.empty();) {
+    cursor.Expect("samples", 1);
+    samples = AtLeast(0, cursor.NextInteger(), kSyntaxErrorText);
   }
   const Row* const row = txn.Find(args[2]);
   if (row == nullptr) return Reply::Null();
@@ -461,71 +480,79 @@ Reply Watch(Transaction& txn, Arguments args) {
   return Reply::Array(std::move(revisions));
 }
 
+SlotSet WatchedSlots(Arguments args) {
+  SlotSet slots;
+  for (std::string_view key : args.subspan(1)) slots.Add(SlotOf(key));
+  return slots;
+}
+
 }  // namespace
 
 std::span<const CommandSpec> KeyCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly | CommandFlag::kFast;
-  constexpr auto kWrite = CommandFlag::kWrite | CommandFlag::kFast;
-  constexpr auto kGrow = CommandFlag::kWrite | CommandFlag::kDenyOom;
   constexpr auto kKeyspace = AclCategory::kKeyspace;
   constexpr auto kDangerous = AclCategory::kKeyspace | AclCategory::kDangerous;
+  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
+  constexpr auto kWatch = kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast |
+                          CommandFlag::kAllowBusy | CommandFlag::kAlone;
+  constexpr DataPolicy kWatchPolicy{.awaited_slots = WatchedSlots, .merge = Merge::kPerKey};
+  constexpr DataPolicy kScanPolicy{.slots = SlotOfScan, .awaited_slots = SlotOfScan};
+  constexpr auto kAllKeys = [](Merge merge) {
+    return DataPolicy{.slots = AllSlots, .merge = merge};
+  };
 
   static constexpr CommandSpec kObjectCommands[] = {
-      {"object|encoding", 3, CommandFlag::kReadOnly, kKeyspace, {2, 2, 1}, ObjectEncoding},
-      {"object|freq", 3, CommandFlag::kReadOnly, kKeyspace, {2, 2, 1}, ObjectFreq},
-      {"object|help",
-       2,
-       CommandFlag::kLoading | CommandFlag::kStale,
-       kKeyspace,
-       {},
-       DataCommandHelp},
-      {"object|refcount", 3, CommandFlag::kReadOnly, kKeyspace, {2, 2, 1}, ObjectRefCount},
+      {"object|encoding", 3, kReads, kKeyspace, {2, 2, 1}, ObjectEncoding},
+      {"object|freq", 3, kReads, kKeyspace, {2, 2, 1}, ObjectFreq},
+      {"object|help", 2, kAnyTime, kKeyspace, {}, DataCommandHelp},
+      {"object|refcount", 3, kReads, kKeyspace, {2, 2, 1}, ObjectRefCount},
   };
 
   static constexpr CommandSpec kCommands[] = {
-      {"copy", -3, kGrow, kKeyspace, {1, 2, 1}, Copy},
-      {"dbsize", 1, kRead, kKeyspace, {}, DbSize},
-      {"del", -2, CommandFlag::kWrite, kKeyspace, {1, -1, 1}, Del},
-      {"exists", -2, kRead, kKeyspace, {1, -1, 1}, Exists},
-      {"expire", -3, kWrite, kKeyspace, {1, 1, 1}, Expire<kSeconds>},
-      {"expireat", -3, kWrite, kKeyspace, {1, 1, 1}, Expire<kUnixSeconds>},
-      {"expiretime", 2, kRead, kKeyspace, {1, 1, 1}, ExpireTime},
-      {"flushall", -1, CommandFlag::kWrite, kDangerous, {}, FlushAll},
-      {"flushdb", -1, CommandFlag::kWrite, kDangerous, {}, FlushDb},
-      {"keys", 2, CommandFlag::kReadOnly, kDangerous, {}, Keys},
-      {"move", 3, kWrite, kKeyspace, {1, 1, 1}, Move},
+      {"copy", -3, kGrows, kKeyspace, {1, 2, 1}, Copy, {}, {.event = "copy_to"}},
+      {"dbsize", 1, kReadsFast, kKeyspace, {}, DbSize, {}, kAllKeys(Merge::kKeyCount)},
+      {"del", -2, kWrites, kKeyspace, {1, -1, 1}, Del},
+      {"dump", 2, kReads, kKeyspace, {1, 1, 1}, Dump},
+      {"exists", -2, kReadsFast, kKeyspace, {1, -1, 1}, Exists},
+      {"expire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInSeconds>},
+      {"expireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtSeconds>},
+      {"expiretime", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kAtSeconds>},
+      {"flushall", -1, kWrites, kDangerous, {}, FlushAll, {}, {.slots = AllSlots}},
+      {"flushdb", -1, kWrites, kDangerous, {}, FlushDb, {}, {.slots = AllSlots}},
+      {"keys", 2, kReads, kDangerous, {}, Keys, {}, kAllKeys(Merge::kConcatenate)},
+      {"move", 3, kWritesFast, kKeyspace, {1, 1, 1}, Move},
       {.full_name = "object", .arity = -2, .subcommands = kObjectCommands},
-      {"persist", 2, kWrite, kKeyspace, {1, 1, 1}, Persist},
-      {"pexpire", -3, kWrite, kKeyspace, {1, 1, 1}, Expire<kMillis>},
-      {"pexpireat", -3, kWrite, kKeyspace, {1, 1, 1}, Expire<kUnixMillis>},
-      {"pexpiretime", 2, kRead, kKeyspace, {1, 1, 1}, PExpireTime},
-      {"pttl", 2, kRead, kKeyspace, {1, 1, 1}, PTtl},
-      {"randomkey", 1, CommandFlag::kReadOnly, kKeyspace, {}, RandomKey},
-      {"rename", 3, CommandFlag::kWrite, kKeyspace, {1, 2, 1}, Rename},
-      {"renamenx", 3, kWrite, kKeyspace, {1, 2, 1}, RenameNx},
-      {"scan", -2, CommandFlag::kReadOnly, kKeyspace, {}, Scan},
-      {"swapdb", 3, kWrite, kDangerous, {}, SwapDb},
-      {"touch", -2, kRead, kKeyspace, {1, -1, 1}, Exists},
-      {"ttl", 2, kRead, kKeyspace, {1, 1, 1}, Ttl},
-      {"type", 2, kRead, kKeyspace, {1, 1, 1}, Type},
-      {"unlink", -2, kWrite, kKeyspace, {1, -1, 1}, Del},
-      {"watch",
-       -2,
-       CommandFlag::kNoScript | CommandFlag::kLoading | CommandFlag::kStale | CommandFlag::kFast |
-           CommandFlag::kAllowBusy | CommandFlag::kAlone,
-       AclCategory::kTransaction,
-       {1, -1, 1},
-       Watch},
+      {"persist", 2, kWritesFast, kKeyspace, {1, 1, 1}, Persist},
+      {"pexpire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInMillis>},
+      {"pexpireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtMillis>},
+      {"pexpiretime", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kAtMillis>},
+      {"pttl", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kInMillis>},
+      {"randomkey", 1, kReads, kKeyspace, {}, RandomKey, {}, kAllKeys(Merge::kPickOne)},
+      {"rename", 3, kWrites, kKeyspace, {1, 2, 1}, Rename<false>},
+      {"renamenx", 3, kWritesFast, kKeyspace, {1, 2, 1}, Rename<true>},
+      {"restore", -4, kGrows, kDangerous, {1, 1, 1}, Restore},
+      {"scan", -2, kReads, kKeyspace, {}, Scan, {}, kScanPolicy},
+      {"swapdb", 3, kWritesFast, kDangerous, {}, SwapDb, {}, {.slots = AllSlots}},
+      {"touch", -2, kReadsFast, kKeyspace, {1, -1, 1}, Exists},
+      {"ttl", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kInSeconds>},
+      {"type", 2, kReadsFast, kKeyspace, {1, 1, 1}, Type},
+      {"unlink", -2, kWritesFast, kKeyspace, {1, -1, 1}, Del},
+      {"watch", -2, kWatch, AclCategory::kTransaction, {1, -1, 1}, Watch, {}, kWatchPolicy},
   };
   return kCommands;
 }
 
-std::span<const CommandSpec> MemoryUsageCommands() {
-  static constexpr CommandSpec kSubcommands[] = {
-      {"memory|usage", -3, CommandFlag::kReadOnly, {}, {2, 2, 1}, MemoryUsage},
+std::span<const CommandSpec> KeySubcommands() {
+  constexpr DataPolicy kInSlot{.slots = SlotArgument};
+  static constexpr CommandSpec kClusterCommands[] = {
+      {"cluster|countkeysinslot", 3, CommandFlag::kStale, {}, {}, CountKeysInSlot, {}, kInSlot},
+      {"cluster|getkeysinslot", 4, CommandFlag::kStale, {}, {}, GetKeysInSlot, {}, kInSlot},
+  };
+  static constexpr CommandSpec kMemoryCommands[] = {
+      {"memory|usage", -3, kReads, {}, {2, 2, 1}, MemoryUsage},
   };
   static constexpr CommandSpec kCommands[] = {
-      {.full_name = "memory", .arity = -2, .subcommands = kSubcommands},
+      {.full_name = "cluster", .arity = -2, .subcommands = kClusterCommands},
+      {.full_name = "memory", .arity = -2, .subcommands = kMemoryCommands},
   };
   return kCommands;
 }

@@ -8,8 +8,9 @@
 #include <utility>
 #include <vector>
 
+#include "collections.h"
+#include "command_groups.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/types/list.h"
 
 namespace seshat {
@@ -20,9 +21,7 @@ constexpr std::uint64_t kAll = std::numeric_limits<std::uint64_t>::max();
 // --- Arguments.
 
 ListEnd ToEnd(std::string_view text) {
-  if (EqualsIgnoringCase(text, "left")) return ListEnd::kLeft;
-  if (EqualsIgnoringCase(text, "right")) return ListEnd::kRight;
-  throw CommandError{SyntaxError()};
+  return ToChoice<ListEnd>(text, {{"left", ListEnd::kLeft}, {"right", ListEnd::kRight}});
 }
 
 // -1 is the last element.
@@ -38,20 +37,6 @@ std::uint64_t Magnitude(std::int64_t number) {
   return number < 0 ? 0 - bits : bits;
 }
 
-// The places [begin, end), from the left.
-struct PlaceRange {
-  std::uint64_t begin = 0;
-  std::uint64_t end = 0;
-};
-
-// `stop` is the last place that belongs to the range. Negative numbers count from the end.
-PlaceRange ToRange(const List& list, std::int64_t start, std::int64_t stop) {
-  const auto size = static_cast<std::int64_t>(list.Count());
-  const std::int64_t begin = std::clamp<std::int64_t>(start < 0 ? size + start : start, 0, size);
-  const std::int64_t end = std::min(stop < 0 ? size + stop : stop, size - 1) + 1;
-  return {static_cast<std::uint64_t>(begin), static_cast<std::uint64_t>(std::max(begin, end))};
-}
-
 // --- Reading.
 
 // As many as there are, `count` at most.
@@ -59,8 +44,7 @@ std::vector<Reply> Read(Transaction& txn, const List& list, ListPlace first, std
   std::vector<Reply> elements;
   if (count == 0) return elements;
   list.Visit(first, [&](std::string_view element) {
-    txn.CountReply(element.size());
-    elements.push_back(Reply::Bulk(std::string(element)));
+    elements.push_back(txn.CountedBulk(element));
     return elements.size() < count;
   });
   return elements;
@@ -81,13 +65,13 @@ Reply LRange(Transaction& txn, Arguments args) {
   const std::int64_t start = ToInteger(args[2]);
   const std::int64_t stop = ToInteger(args[3]);
   const List list(txn, args[1]);
-  const PlaceRange range = ToRange(list, start, stop);
+  const IndexRange range = ToElementRange(start, stop, list.Count());
   return Reply::Array(Read(txn, list, {ListEnd::kLeft, range.begin}, range.end - range.begin));
 }
 
 // --- Searching.
 
-struct Search {
+struct ListSearch {
   ListEnd from = ListEnd::kLeft;
   std::uint64_t skipped = 0;  // of the equal ones
   std::uint64_t found_max = kAll;
@@ -96,7 +80,7 @@ struct Search {
 
 // Where elements are equal to `wanted`, counted from the end at which the search begins.
 std::vector<std::uint64_t> Find(Transaction& txn, const List& list, std::string_view wanted,
-                                Search search) {
+                                ListSearch search) {
   std::vector<std::uint64_t> found;
   std::uint64_t compared = 0;
   list.Visit({search.from, 0}, [&](std::string_view element) {
@@ -114,49 +98,37 @@ std::vector<std::uint64_t> Find(Transaction& txn, const List& list, std::string_
   return found;
 }
 
-struct PositionOptions {
+Reply LPos(Transaction& txn, Arguments args) {
   std::int64_t rank = 1;
-  std::optional<std::int64_t> count = {};
+  std::optional<std::int64_t> count;
   std::int64_t length_max = 0;
-};
-
-PositionOptions ToPositionOptions(Arguments args) {
-  PositionOptions options;
-  for (std::size_t i = 0; i < args.size(); i += 2) {
-    if (i + 1 == args.size()) throw CommandError{SyntaxError()};
-    if (EqualsIgnoringCase(args[i], "rank")) {
-      options.rank = ToInteger(args[i + 1]);
-      if (options.rank == 0) {
-        throw CommandError{
-            Reply::Error("ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
-                         "second ... or use negative to start from the end of the list")};
-      }
-    } else if (EqualsIgnoringCase(args[i], "count")) {
-      options.count = ToIntegerFrom(0, args[i + 1], "ERR COUNT can't be negative");
-    } else if (EqualsIgnoringCase(args[i], "maxlen")) {
-      options.length_max = ToIntegerFrom(0, args[i + 1], "ERR MAXLEN can't be negative");
+  for (OptionCursor cursor(args, 3); !cursor.empty();) {
+    if (cursor.Take("count", 1)) {
+      count = ToIntegerFrom(0, cursor.Next(), "ERR COUNT can't be negative");
+    } else if (cursor.Take("maxlen", 1)) {
+      length_max = ToIntegerFrom(0, cursor.Next(), "ERR MAXLEN can't be negative");
     } else {
-      throw CommandError{SyntaxError()};
+      cursor.Expect("rank", 1);
+      rank = cursor.NextInteger();
+      if (rank != 0) continue;
+      ThrowError(
+          "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
+          "use negative to start from the end of the list");
     }
   }
-  return options;
-}
-
-Reply LPos(Transaction& txn, Arguments args) {
-  const PositionOptions options = ToPositionOptions(args.subspan(3));
   const auto or_all = [](std::int64_t max) { return max == 0 ? kAll : Magnitude(max); };
   const List list(txn, args[1]);
-  const Search search{.from = options.rank < 0 ? ListEnd::kRight : ListEnd::kLeft,
-                      .skipped = Magnitude(options.rank) - 1,
-                      .found_max = or_all(options.count.value_or(1)),
-                      .compared_max = or_all(options.length_max)};
+  const ListSearch search{.from = rank < 0 ? ListEnd::kRight : ListEnd::kLeft,
+                          .skipped = Magnitude(rank) - 1,
+                          .found_max = or_all(count.value_or(1)),
+                          .compared_max = or_all(length_max)};
   std::vector<Reply> places;
   for (std::uint64_t n : Find(txn, list, args[2], search)) {
     txn.Hold(0);
-    const std::uint64_t place = options.rank < 0 ? list.Count() - 1 - n : n;
+    const std::uint64_t place = rank < 0 ? list.Count() - 1 - n : n;
     places.push_back(Reply::Integer(static_cast<std::int64_t>(place)));
   }
-  if (options.count) return Reply::Array(std::move(places));
+  if (count) return Reply::Array(std::move(places));
   return places.empty() ? Reply::Null() : std::move(places[0]);
 }
 
@@ -168,13 +140,13 @@ template <ListEnd kEnd, Condition kCondition>
 Reply Push(Transaction& txn, Arguments args) {
   List list(txn, args[1]);
   if (kCondition == Condition::kIfExists && list.Count() == 0) return Reply::Integer(0);
+  txn.event_names().name = kEnd == ListEnd::kLeft ? "lpush" : "rpush";
   for (std::string_view element : args.subspan(2)) list.Insert({kEnd, 0}, element);
   return Reply::Integer(static_cast<std::int64_t>(list.Count()));
 }
 
 Reply LInsert(Transaction& txn, Arguments args) {
-  const bool is_after = EqualsIgnoringCase(args[2], "after");
-  if (!is_after && !EqualsIgnoringCase(args[2], "before")) throw CommandError{SyntaxError()};
+  const bool is_after = ToChoice<bool>(args[2], {{"after", true}, {"before", false}});
   List list(txn, args[1]);
   if (list.Count() == 0) return Reply::Integer(0);
   const std::vector<std::uint64_t> pivot = Find(txn, list, args[3], {.found_max = 1});
@@ -192,9 +164,14 @@ Reply LSet(Transaction& txn, Arguments args) {
 
 // --- Removing.
 
+std::string_view PopEvent(ListEnd end) {
+  return end == ListEnd::kLeft ? "lpop" : "rpop";
+}
+
 // Pre: list.Count() > 0.
 std::vector<Reply> PopFrom(Transaction& txn, List& list, ListEnd end, std::int64_t count) {
   std::vector<Reply> elements = Read(txn, list, {end, 0}, static_cast<std::uint64_t>(count));
+  txn.event_names().name = PopEvent(end);
   list.Erase({end, 0}, elements.size());
   return elements;
 }
@@ -239,13 +216,10 @@ Reply BLMPop(Transaction& txn, Arguments args) {
 template <ListEnd kEnd>
 Reply BPop(Transaction& txn, Arguments args) {
   const std::int64_t timeout_ms = ToTimeout(args.back());
-  for (std::string_view key : args.subspan(1, args.size() - 2)) {
-    if (txn.IsPassedOver(key, ValueType::kList)) continue;
-    List list(txn, key);
-    if (list.Count() == 0) continue;
-    return Reply::Array({Reply::Bulk(std::string(key)), std::move(PopFrom(txn, list, kEnd, 1)[0])});
-  }
-  return OrWait(Reply::NullArray(), timeout_ms);
+  const ManyKeysPop pop{.keys = args.subspan(1, args.size() - 2),
+                        .from_last = kEnd == ListEnd::kRight};
+  Reply popped = OrWait(PopFromFirst(txn, pop), timeout_ms);
+  return Reply::Array({std::move(popped.items[0]), std::move(popped.items[1].items[0])});
 }
 
 Reply LRem(Transaction& txn, Arguments args) {
@@ -265,7 +239,7 @@ Reply LTrim(Transaction& txn, Arguments args) {
   List list(txn, args[1]);
   const std::uint64_t size = list.Count();
   if (size == 0) return Reply::Ok();
-  const PlaceRange kept = ToRange(list, start, stop);
+  const IndexRange kept = ToElementRange(start, stop, list.Count());
   if (kept.begin == kept.end) {
     list.Erase({ListEnd::kLeft, 0}, size);
   } else {
@@ -281,6 +255,7 @@ Reply MoveElement(Transaction& txn, Arguments keys, ListEnd from, ListEnd to) {
   if (txn.IsPassedOver(keys[0], ValueType::kList)) return Reply::Null();
   std::vector<Reply> moved = Read(txn, List(txn, keys[0]), {from, 0}, 1);
   if (moved.empty()) return Reply::Null();
+  txn.event_names() = {.name = to == ListEnd::kLeft ? "lpush" : "rpush", .source = PopEvent(from)};
   // Added before it is removed: if both are one list, that must not be gone in between.
   List(txn, keys[1]).Insert({to, 0}, moved[0].text);
   List(txn, keys[0]).Erase({from, 0}, 1);
@@ -309,17 +284,16 @@ Reply BRPopLPush(Transaction& txn, Arguments args) {
   return OrWait(RPopLPush(txn, args), timeout_ms);
 }
 
+std::vector<AwaitedKey> AwaitSource(Arguments args) {
+  return {{.key = args[1]}};
+}
+
 }  // namespace
 
 std::span<const CommandSpec> ListCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kAdd = CommandFlag::kWrite | CommandFlag::kDenyOom;
-  constexpr auto kFastAdd = kAdd | CommandFlag::kFast;
-  constexpr auto kRemove = CommandFlag::kWrite;
-  constexpr auto kFastRemove = CommandFlag::kWrite | CommandFlag::kFast;
   constexpr auto kList = AclCategory::kList;
 
-  constexpr auto kBlock = CommandFlag::kWrite | CommandFlag::kBlocking;
+  constexpr auto kBlock = kWrites | CommandFlag::kBlocking;
   constexpr auto kBlockNoScript = kBlock | CommandFlag::kNoScript;
   constexpr auto kBlockAdd = kBlockNoScript | CommandFlag::kDenyOom;
 
@@ -327,28 +301,28 @@ std::span<const CommandSpec> ListCommands() {
   constexpr auto kIfExists = Condition::kIfExists;
 
   static constexpr CommandSpec kCommands[] = {
-      {"blmove", 6, kBlockAdd, kList, {1, 2, 1}, BLMove},
+      {"blmove", 6, kBlockAdd, kList, {1, 2, 1}, BLMove, {}, {.awaited_keys = AwaitSource}},
       {"blmpop", -5, kBlock, kList, {.count_at = 2}, BLMPop},
       {"blpop", -3, kBlockNoScript, kList, {1, -2, 1}, BPop<ListEnd::kLeft>},
       {"brpop", -3, kBlockNoScript, kList, {1, -2, 1}, BPop<ListEnd::kRight>},
-      {"brpoplpush", 4, kBlockAdd, kList, {1, 2, 1}, BRPopLPush},
-      {"lindex", 3, kRead, kList, {1, 1, 1}, LIndex},
-      {"linsert", 5, kAdd, kList, {1, 1, 1}, LInsert},
-      {"llen", 2, kRead | CommandFlag::kFast, kList, {1, 1, 1}, LLen},
-      {"lmove", 5, kAdd, kList, {1, 2, 1}, LMove},
-      {"lmpop", -4, kRemove, kList, {.count_at = 1}, LMPop},
-      {"lpop", -2, kFastRemove, kList, {1, 1, 1}, Pop<ListEnd::kLeft>},
-      {"lpos", -3, kRead, kList, {1, 1, 1}, LPos},
-      {"lpush", -3, kFastAdd, kList, {1, 1, 1}, Push<ListEnd::kLeft, kAlways>},
-      {"lpushx", -3, kFastAdd, kList, {1, 1, 1}, Push<ListEnd::kLeft, kIfExists>},
-      {"lrange", 4, kRead, kList, {1, 1, 1}, LRange},
-      {"lrem", 4, kRemove, kList, {1, 1, 1}, LRem},
-      {"lset", 4, kAdd, kList, {1, 1, 1}, LSet},
-      {"ltrim", 4, kRemove, kList, {1, 1, 1}, LTrim},
-      {"rpop", -2, kFastRemove, kList, {1, 1, 1}, Pop<ListEnd::kRight>},
-      {"rpoplpush", 3, kAdd, kList, {1, 2, 1}, RPopLPush},
-      {"rpush", -3, kFastAdd, kList, {1, 1, 1}, Push<ListEnd::kRight, kAlways>},
-      {"rpushx", -3, kFastAdd, kList, {1, 1, 1}, Push<ListEnd::kRight, kIfExists>},
+      {"brpoplpush", 4, kBlockAdd, kList, {1, 2, 1}, BRPopLPush, {}, {.awaited_keys = AwaitSource}},
+      {"lindex", 3, kReads, kList, {1, 1, 1}, LIndex},
+      {"linsert", 5, kGrows, kList, {1, 1, 1}, LInsert},
+      {"llen", 2, kReadsFast, kList, {1, 1, 1}, LLen},
+      {"lmove", 5, kGrows, kList, {1, 2, 1}, LMove},
+      {"lmpop", -4, kWrites, kList, {.count_at = 1}, LMPop},
+      {"lpop", -2, kWritesFast, kList, {1, 1, 1}, Pop<ListEnd::kLeft>},
+      {"lpos", -3, kReads, kList, {1, 1, 1}, LPos},
+      {"lpush", -3, kGrowsFast, kList, {1, 1, 1}, Push<ListEnd::kLeft, kAlways>},
+      {"lpushx", -3, kGrowsFast, kList, {1, 1, 1}, Push<ListEnd::kLeft, kIfExists>},
+      {"lrange", 4, kReads, kList, {1, 1, 1}, LRange},
+      {"lrem", 4, kWrites, kList, {1, 1, 1}, LRem},
+      {"lset", 4, kGrows, kList, {1, 1, 1}, LSet},
+      {"ltrim", 4, kWrites, kList, {1, 1, 1}, LTrim},
+      {"rpop", -2, kWritesFast, kList, {1, 1, 1}, Pop<ListEnd::kRight>},
+      {"rpoplpush", 3, kGrows, kList, {1, 2, 1}, RPopLPush},
+      {"rpush", -3, kGrowsFast, kList, {1, 1, 1}, Push<ListEnd::kRight, kAlways>},
+      {"rpushx", -3, kGrowsFast, kList, {1, 1, 1}, Push<ListEnd::kRight, kIfExists>},
   };
   return kCommands;
 }

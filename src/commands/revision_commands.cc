@@ -1,15 +1,16 @@
 // Commands that only Seshat has: strings with their revisions. A revision that nobody can have
 // again is a fencing token.
 #include <algorithm>
+#include <compare>
 #include <cstdint>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/base/slot.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/types/string_value.h"
 
@@ -24,30 +25,27 @@ Reply GetWithRevision(Transaction& txn, Arguments args) {
   Row* const row = txn.Find(args[1], ValueType::kString);
   if (row == nullptr) return Reply::Null();
   const Revision revision = ReadHead(row->bytes).revision;
-  return Reply::Array({ToReply(StringValue(txn, args[1], row)),
-                       Reply::Integer(static_cast<std::int64_t>(revision.value()))});
+  return Reply::Array({ToReply(StringValue(txn, args[1], row)), ToReply(revision)});
 }
 
 // An absent key has the revision 0, which no value ever gets.
 Reply CompareAndSet(Transaction& txn, Arguments args) {
-  Lifetime lifetime;
-  for (std::size_t i = 4; i < args.size(); ++i) {
-    if (!ReadLifetime(args, i, "keepttl", lifetime)) throw CommandError{SyntaxError()};
-  }
+  TtlOptions ttl;
+  for (OptionCursor cursor(args, 4); !cursor.empty();) ReadTtl(cursor, "keepttl", ttl);
   const std::int64_t expected =
       ToIntegerFrom(0, args[2], "ERR revision is not an integer or out of range");
-  UnixMillis expires_at = ToExpiry(lifetime, txn.now(), "seshat.cas");
+  UnixMillis expires_at = ToExpiry(ttl, txn.now(), "seshat.cas");
   const Row* const old = txn.Find(args[1], ValueType::kString);
   const ValueHead head = old == nullptr ? ValueHead() : ReadHead(old->bytes);
   if (head.revision != Revision(static_cast<std::uint64_t>(expected))) return Reply::Null();
-  if (lifetime.has_keyword) expires_at = head.expires_at;
+  if (ttl.has_keyword) expires_at = head.expires_at;
   SetString(txn, args[1], args[3], expires_at);
   return Reply::Integer(static_cast<std::int64_t>(txn.rows().applied().revision.value()));
 }
 
 // --- SESHAT.RANGE.
 
-constexpr std::int64_t kRangeLimitMax = 10'000;
+constexpr std::size_t kRangeLimitMax = 10'000;
 
 struct KeyRangeOptions {
   std::string_view after;
@@ -55,20 +53,15 @@ struct KeyRangeOptions {
 };
 
 KeyRangeOptions ToKeyRangeOptions(Arguments args) {
+  constexpr std::string_view kBadLimit = "ERR LIMIT should be between 1 and 10000";
   KeyRangeOptions options;
-  for (std::size_t i = 2; i < args.size(); i += 2) {
-    const bool has_value = i + 1 < args.size();
-    if (has_value && EqualsIgnoringCase(args[i], "after")) {
-      options.after = args[i + 1];
-    } else if (has_value && EqualsIgnoringCase(args[i], "limit")) {
-      const std::int64_t limit =
-          ToIntegerFrom(1, args[i + 1], "ERR LIMIT should be between 1 and 10000");
-      if (limit > kRangeLimitMax) {
-        throw CommandError{Reply::Error("ERR LIMIT should be between 1 and 10000")};
-      }
-      options.limit = static_cast<std::size_t>(limit);
+  for (OptionCursor cursor(args, 2); !cursor.empty();) {
+    if (cursor.Take("after", 1)) {
+      options.after = cursor.Next();
     } else {
-      throw CommandError{SyntaxError()};
+      cursor.Expect("limit", 1);
+      options.limit = static_cast<std::size_t>(ToIntegerFrom(1, cursor.Next(), kBadLimit));
+      if (options.limit > kRangeLimitMax) ThrowError(kBadLimit);
     }
   }
   return options;
@@ -101,7 +94,7 @@ Reply Range(Transaction& txn, Arguments args) {
     }
     if (options.limit == 0) txn.CountReply(key.size());
     keys.emplace_back(key);
-    if (keys.size() >= 2 * static_cast<std::size_t>(kRangeLimitMax)) keep_first();
+    if (keys.size() >= 2 * kRangeLimitMax) keep_first();
     return true;
   });
   keep_first();
@@ -131,66 +124,44 @@ struct Step {
 // Reads the arguments from left to right.
 class TransactionReader {
  public:
-  TransactionReader(Transaction& txn, Arguments args) : txn_(txn) {
-    const auto count = static_cast<std::uint64_t>(
-        ToIntegerFrom(1, args[1], "ERR numkeys should be greater than 0"));
-    if (count > args.size() - 2) {
-      throw CommandError{Reply::Error("ERR Number of keys can't be greater than number of args")};
-    }
-    keys_ = args.subspan(2, count);
-    rest_ = args.subspan(2 + count);
-  }
+  TransactionReader(Transaction& txn, Arguments args)
+      : txn_(txn), cursor_(args, 1), keys_(cursor_.NextKeys()) {}
 
   bool AllComparisonsHold() {
     bool all_hold = true;
-    while (Take("if")) all_hold = Holds() && all_hold;
+    while (cursor_.Take("if")) all_hold = Holds() && all_hold;
     return all_hold;
   }
 
   // Those before ELSE, and those behind it.
   std::pair<std::vector<Step>, std::vector<Step>> ReadSteps() {
     std::pair<std::vector<Step>, std::vector<Step>> steps;
-    while (!rest_.empty() && !Take("else")) steps.first.push_back(ReadStep());
-    while (!rest_.empty()) steps.second.push_back(ReadStep());
+    while (!cursor_.empty() && !cursor_.Take("else")) steps.first.push_back(ReadStep());
+    while (!cursor_.empty()) steps.second.push_back(ReadStep());
     return steps;
   }
 
  private:
-  std::string_view Next() {
-    if (rest_.empty()) throw CommandError{SyntaxError()};
-    const std::string_view argument = rest_.front();
-    rest_ = rest_.subspan(1);
-    return argument;
-  }
-
-  bool Take(std::string_view word) {
-    if (rest_.empty() || !EqualsIgnoringCase(rest_.front(), word)) return false;
-    rest_ = rest_.subspan(1);
-    return true;
-  }
-
   std::string_view NextKey() {
     constexpr std::string_view kError = "ERR key number is out of range";
-    const std::int64_t number = ToIntegerFrom(1, Next(), kError);
-    if (static_cast<std::uint64_t>(number) > keys_.size()) {
-      throw CommandError{Reply::Error(std::string(kError))};
-    }
+    const std::int64_t number = ToIntegerFrom(1, cursor_.Next(), kError);
+    if (static_cast<std::uint64_t>(number) > keys_.size()) ThrowError(kError);
     return keys_[static_cast<std::size_t>(number) - 1];
   }
 
   bool Holds() {
     const std::string_view key = NextKey();
-    const std::string_view relation = Next();
-    const bool is_about_revision = Take("revision");
-    if (!is_about_revision && !Take("value")) throw CommandError{SyntaxError()};
+    const std::string_view relation = cursor_.Next();
+    const bool is_about_revision = cursor_.Take("revision");
+    if (!is_about_revision) cursor_.Expect("value");
     Row* const row = txn_.Find(key, ValueType::kString);
     if (is_about_revision) {
       const std::int64_t wanted =
-          ToIntegerFrom(0, Next(), "ERR revision is not an integer or out of range");
+          ToIntegerFrom(0, cursor_.Next(), "ERR revision is not an integer or out of range");
       const Revision revision = row == nullptr ? Revision(0) : ReadHead(row->bytes).revision;
       return Compare(revision <=> Revision(static_cast<std::uint64_t>(wanted)), relation);
     }
-    const std::string_view wanted = Next();
+    const std::string_view wanted = cursor_.Next();
     StringValue value(txn_, key, row);
     // It counts for the limit on a reply, too, although it goes into none: reading it takes as
     // long.
@@ -200,30 +171,28 @@ class TransactionReader {
   }
 
   static bool Compare(std::strong_ordering order, std::string_view relation) {
-    if (EqualsIgnoringCase(relation, "=")) return order == std::strong_ordering::equal;
-    if (EqualsIgnoringCase(relation, "!=")) return order != std::strong_ordering::equal;
-    if (EqualsIgnoringCase(relation, "<")) return order == std::strong_ordering::less;
-    if (EqualsIgnoringCase(relation, ">")) return order == std::strong_ordering::greater;
-    throw CommandError{SyntaxError()};
+    return ToChoice<bool>(relation, {{"=", std::is_eq(order)},
+                                     {"!=", std::is_neq(order)},
+                                     {"<", std::is_lt(order)},
+                                     {">", std::is_gt(order)}});
   }
 
   Step ReadStep() {
-    if (Take("get")) return {.kind = StepKind::kGet, .key = NextKey()};
-    if (Take("delete")) return {.kind = StepKind::kDelete, .key = NextKey()};
-    if (!Take("put")) throw CommandError{SyntaxError()};
+    if (cursor_.Take("get")) return {.kind = StepKind::kGet, .key = NextKey()};
+    if (cursor_.Take("delete")) return {.kind = StepKind::kDelete, .key = NextKey()};
+    cursor_.Expect("put");
     Step put{.kind = StepKind::kPut, .key = NextKey()};
-    put.value = Next();
+    put.value = cursor_.Next();
     txn_.CheckKeySize(put.key);
-    if (Take("px")) {
-      put.expires_at =
-          ToExpiry(Next(), *FindExpiryOption("px"), txn_.now(), "seshat.transact", true);
+    if (cursor_.Take("px")) {
+      put.expires_at = ToExpiry(cursor_.Next(), kInMillis, txn_.now(), "seshat.transact", true);
     }
     return put;
   }
 
   Transaction& txn_;
-  Arguments keys_;
-  Arguments rest_;
+  OptionCursor cursor_;
+  const Arguments keys_;
 };
 
 // What a GET sees: `put` or deleted before it by the same transaction, else what is stored.
@@ -270,18 +239,18 @@ Reply Transact(Transaction& txn, Arguments args) {
 
 std::span<const CommandSpec> RevisionCommands() {
   using enum AclCategory;
-  constexpr CommandFlag kGrow = CommandFlag::kWrite | CommandFlag::kDenyOom;
-  constexpr CommandFlag kReads = CommandFlag::kReadOnly;
+  constexpr auto kTransact = kGrows | CommandFlag::kMovableKeys;
+  constexpr DataPolicy kRangePolicy{
+      .slots = [](Arguments args) { return SlotsOfPrefix(args[1]); },
+      .merge = Merge::kSortByKey,
+      .other_keys_error = [](Arguments) -> std::string_view {
+        return "NOPERM SESHAT.RANGE needs the permission to read all keys";
+      }};
   static constexpr CommandSpec kCommands[] = {
-      {"seshat.cas", -4, kGrow, kString, {1, 1, 1}, CompareAndSet},
-      {"seshat.getv", 2, kReads | CommandFlag::kFast, kString, {1, 1, 1}, GetWithRevision},
-      {"seshat.range", -2, kReads, kKeyspace | kString | kDangerous, {}, Range},
-      {"seshat.transact",
-       -3,
-       kGrow | CommandFlag::kMovableKeys,
-       kString,
-       {.count_at = 1},
-       Transact},
+      {"seshat.cas", -4, kGrows, kString, {1, 1, 1}, CompareAndSet, {}, {.event = "set"}},
+      {"seshat.getv", 2, kReadsFast, kString, {1, 1, 1}, GetWithRevision},
+      {"seshat.range", -2, kReads, kKeyspace | kString | kDangerous, {}, Range, {}, kRangePolicy},
+      {"seshat.transact", -3, kTransact, kString, {.count_at = 1}, Transact},
   };
   return kCommands;
 }

@@ -5,26 +5,20 @@
 #include <iterator>
 #include <list>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_set>
 #include <utility>
 #include <vector>
 
-#include "excluded_members.h"
-#include "random_picks.h"
+#include "collections.h"
+#include "command_groups.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/collection_scan.h"
-#include "seshat/commands/command_groups.h"
-#include "seshat/types/set.h"
+#include "seshat/types/hash.h"
 
 namespace seshat {
 namespace {
-
-Reply MemberReply(Transaction& txn, std::string_view bytes) {
-  txn.CountReply(bytes.size());
-  return Reply::Bulk(std::string(bytes));
-}
 
 // The members in the order in which Redis shows them: it keeps small sets of integers sorted.
 std::vector<Reply> InOrder(std::vector<Reply> members) {
@@ -64,6 +58,7 @@ Reply SMove(Transaction& txn, Arguments args) {
   if (!from.Has(args[3])) return Reply::Integer(0);
   if (args[1] == args[2]) return Reply::Integer(1);
   txn.CheckKeySize(args[2]);
+  txn.event_names() = {.name = "sadd", .source = "srem"};
   from.Erase(args[3]);
   to.Add(args[3]);
   return Reply::Integer(1);
@@ -95,7 +90,7 @@ Reply SScan(Transaction& txn, Arguments args) {
   const std::uint64_t next =
       set.Scan(cursor, options.count, [&](std::string_view member, std::string_view) {
         if (txn.Matches(options.pattern, member)) {
-          members.push_back(MemberReply(txn, member));
+          members.push_back(txn.CountedBulk(member));
         }
       });
   return ScanReply(next, InOrder(std::move(members)));
@@ -107,7 +102,7 @@ std::vector<Reply> Pick(Transaction& txn, const Set& set, std::int64_t count) {
   std::vector<Reply> members;
   PickElements(txn, count, set.Count(), [&](std::uint64_t begin, std::uint64_t end) {
     set.Visit(begin, end, [&](std::string_view member, std::string_view) {
-      members.push_back(MemberReply(txn, member));
+      members.push_back(txn.CountedBulk(member));
     });
   });
   return members;
@@ -119,7 +114,7 @@ Reply SRandMember(Transaction& txn, Arguments args) {
 }
 
 Reply SPop(Transaction& txn, Arguments args) {
-  if (args.size() > 3) throw CommandError{SyntaxError()};
+  if (args.size() > 3) ThrowSyntaxError();
   const bool has_count = args.size() == 3;
   const std::int64_t count =
       has_count ? ToIntegerFrom(0, args[2], "ERR value is out of range, must be positive") : 1;
@@ -138,17 +133,12 @@ Reply SPop(Transaction& txn, Arguments args) {
 
 enum class SetOperation { kUnion, kIntersection, kDifference };
 
-std::list<Set> ToSets(Transaction& txn, Arguments keys) {
-  std::list<Set> sets;
-  for (std::string_view key : keys) sets.emplace_back(txn, key);
-  return sets;
-}
-
 // Calls `found` for each member of the result until it returns false. An intersection reads only
 // the smallest set as a whole.
 void Combine(Transaction& txn, SetOperation operation, Arguments keys,
              const std::function<bool(std::string_view member)>& found) {
-  std::list<Set> sets = ToSets(txn, keys);
+  std::list<Set> sets;
+  for (std::string_view key : keys) sets.emplace_back(txn, key);
   if (operation == SetOperation::kUnion) {
     std::unordered_set<std::string> seen;
     for (const Set& set : sets) {
@@ -161,20 +151,14 @@ void Combine(Transaction& txn, SetOperation operation, Arguments keys,
     return;
   }
   const bool is_intersection = operation == SetOperation::kIntersection;
+  std::set<std::string, std::less<>> excluded;
   if (is_intersection) {
     sets.sort([](const Set& a, const Set& b) { return a.Count() < b.Count(); });
-  }
-  ExcludedMembers excluded(txn, sets.front().Count());
-  for (auto other = std::next(sets.begin()); !is_intersection && other != sets.end();) {
-    if (!excluded.IsWorthReading(other->Count())) {
-      ++other;
-      continue;
-    }
-    other->VisitWhile([&](std::string_view member) { return excluded.Add(member), true; });
-    other = sets.erase(other);
+  } else {
+    excluded = TakeSmallSets(txn, sets);
   }
   sets.front().VisitWhile([&](std::string_view member) {
-    if (excluded.Has(member)) return true;
+    if (excluded.contains(member)) return true;
     const bool belongs = std::all_of(std::next(sets.begin()), sets.end(), [&](const Set& other) {
       return other.Has(member) == is_intersection;
     });
@@ -186,7 +170,7 @@ template <SetOperation kOperation>
 Reply SCombine(Transaction& txn, Arguments args) {
   std::vector<Reply> members;
   Combine(txn, kOperation, args.subspan(1), [&](std::string_view member) {
-    members.push_back(MemberReply(txn, member));
+    members.push_back(txn.CountedBulk(member));
     return true;
   });
   return Reply::Set(InOrder(std::move(members)));
@@ -205,21 +189,15 @@ Reply SCombineStore(Transaction& txn, Arguments args) {
 }
 
 Reply SInterCard(Transaction& txn, Arguments args) {
-  const auto key_count =
-      static_cast<std::uint64_t>(ToIntegerFrom(1, args[1], "ERR numkeys should be greater than 0"));
-  const Arguments rest = args.subspan(2);
-  if (key_count > rest.size()) {
-    throw CommandError{Reply::Error("ERR Number of keys can't be greater than number of args")};
-  }
+  OptionCursor cursor(args, 1);
+  const Arguments keys = cursor.NextKeys();
   std::int64_t limit = 0;  // none
-  for (std::size_t i = key_count; i < rest.size(); i += 2) {
-    if (!EqualsIgnoringCase(rest[i], "limit") || i + 1 == rest.size()) {
-      throw CommandError{SyntaxError()};
-    }
-    limit = ToIntegerFrom(0, rest[i + 1], "ERR LIMIT can't be negative");
+  while (!cursor.empty()) {
+    cursor.Expect("limit", 1);
+    limit = ToIntegerFrom(0, cursor.Next(), "ERR LIMIT can't be negative");
   }
   std::int64_t count = 0;
-  Combine(txn, SetOperation::kIntersection, rest.first(key_count),
+  Combine(txn, SetOperation::kIntersection, keys,
           [&](std::string_view) { return ++count != limit; });
   return Reply::Integer(count);
 }
@@ -227,31 +205,26 @@ Reply SInterCard(Transaction& txn, Arguments args) {
 }  // namespace
 
 std::span<const CommandSpec> SetCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kFastRead = CommandFlag::kReadOnly | CommandFlag::kFast;
-  constexpr auto kAdd = CommandFlag::kWrite | CommandFlag::kDenyOom | CommandFlag::kFast;
-  constexpr auto kRemove = CommandFlag::kWrite | CommandFlag::kFast;
-  constexpr auto kStore = CommandFlag::kWrite | CommandFlag::kDenyOom;
   constexpr auto kSet = AclCategory::kSet;
 
   static constexpr CommandSpec kCommands[] = {
-      {"sadd", -3, kAdd, kSet, {1, 1, 1}, SAdd},
-      {"scard", 2, kFastRead, kSet, {1, 1, 1}, SCard},
-      {"sdiff", -2, kRead, kSet, {1, -1, 1}, SCombine<SetOperation::kDifference>},
-      {"sdiffstore", -3, kStore, kSet, {1, -1, 1}, SCombineStore<SetOperation::kDifference>},
-      {"sinter", -2, kRead, kSet, {1, -1, 1}, SCombine<SetOperation::kIntersection>},
-      {"sintercard", -3, kRead, kSet, {.count_at = 1}, SInterCard},
-      {"sinterstore", -3, kStore, kSet, {1, -1, 1}, SCombineStore<SetOperation::kIntersection>},
-      {"sismember", 3, kFastRead, kSet, {1, 1, 1}, SIsMember},
-      {"smembers", 2, kRead, kSet, {1, 1, 1}, SCombine<SetOperation::kIntersection>},
-      {"smismember", -3, kFastRead, kSet, {1, 1, 1}, SMIsMember},
-      {"smove", 4, kRemove, kSet, {1, 2, 1}, SMove},
-      {"spop", -2, kRemove, kSet, {1, 1, 1}, SPop},
-      {"srandmember", -2, kRead, kSet, {1, 1, 1}, SRandMember},
-      {"srem", -3, kRemove, kSet, {1, 1, 1}, SRem},
-      {"sscan", -3, kRead, kSet, {1, 1, 1}, SScan},
-      {"sunion", -2, kRead, kSet, {1, -1, 1}, SCombine<SetOperation::kUnion>},
-      {"sunionstore", -3, kStore, kSet, {1, -1, 1}, SCombineStore<SetOperation::kUnion>},
+      {"sadd", -3, kGrowsFast, kSet, {1, 1, 1}, SAdd},
+      {"scard", 2, kReadsFast, kSet, {1, 1, 1}, SCard},
+      {"sdiff", -2, kReads, kSet, {1, -1, 1}, SCombine<SetOperation::kDifference>},
+      {"sdiffstore", -3, kGrows, kSet, {1, -1, 1}, SCombineStore<SetOperation::kDifference>},
+      {"sinter", -2, kReads, kSet, {1, -1, 1}, SCombine<SetOperation::kIntersection>},
+      {"sintercard", -3, kReads, kSet, {.count_at = 1}, SInterCard},
+      {"sinterstore", -3, kGrows, kSet, {1, -1, 1}, SCombineStore<SetOperation::kIntersection>},
+      {"sismember", 3, kReadsFast, kSet, {1, 1, 1}, SIsMember},
+      {"smembers", 2, kReads, kSet, {1, 1, 1}, SCombine<SetOperation::kIntersection>},
+      {"smismember", -3, kReadsFast, kSet, {1, 1, 1}, SMIsMember},
+      {"smove", 4, kWritesFast, kSet, {1, 2, 1}, SMove},
+      {"spop", -2, kWritesFast, kSet, {1, 1, 1}, SPop},
+      {"srandmember", -2, kReads, kSet, {1, 1, 1}, SRandMember},
+      {"srem", -3, kWritesFast, kSet, {1, 1, 1}, SRem},
+      {"sscan", -3, kReads, kSet, {1, 1, 1}, SScan},
+      {"sunion", -2, kReads, kSet, {1, -1, 1}, SCombine<SetOperation::kUnion>},
+      {"sunionstore", -3, kGrows, kSet, {1, -1, 1}, SCombineStore<SetOperation::kUnion>},
   };
   return kCommands;
 }

@@ -12,11 +12,10 @@
 #include <variant>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/types/hash.h"
 #include "seshat/types/list.h"
-#include "seshat/types/set.h"
 #include "seshat/types/sorted_set.h"
 #include "seshat/types/string_value.h"
 
@@ -36,25 +35,21 @@ struct SortOptions {
 
 SortOptions ToSortOptions(Arguments options, bool may_store) {
   SortOptions sort;
-  for (std::size_t i = 0; i < options.size(); ++i) {
-    const std::size_t more = options.size() - i - 1;
-    const auto is = [&](std::string_view name) { return EqualsIgnoringCase(options[i], name); };
-    if (is("asc") || is("desc")) {
-      sort.is_descending = is("desc");
-    } else if (is("alpha")) {
-      sort.is_alphabetic = true;
-    } else if (is("limit") && more >= 2) {
-      sort.offset = ToInteger(options[++i]);
-      sort.count = ToInteger(options[++i]);
-    } else if (is("by") && more >= 1) {
-      sort.by = options[++i];
+  for (OptionCursor cursor(options, 0); !cursor.empty();) {
+    if (const bool is_descending = cursor.Take("desc"); is_descending || cursor.Take("asc")) {
+      sort.is_descending = is_descending;
+    } else if (cursor.Take("limit", 2)) {
+      sort.offset = cursor.NextInteger();
+      sort.count = cursor.NextInteger();
+    } else if (cursor.Take("by", 1)) {
+      sort.by = cursor.Next();
       sort.is_unsorted = sort.is_unsorted || !sort.by.contains('*');
-    } else if (is("get") && more >= 1) {
-      sort.gets.push_back(options[++i]);
-    } else if (may_store && is("store") && more >= 1) {
-      sort.destination = options[++i];
-    } else {
-      throw CommandError{SyntaxError()};
+    } else if (cursor.Take("get", 1)) {
+      sort.gets.push_back(cursor.Next());
+    } else if (may_store && cursor.Take("store", 1)) {
+      sort.destination = cursor.Next();
+    } else if (!cursor.TakeFlags({{"alpha", &sort.is_alphabetic}})) {
+      ThrowSyntaxError();
     }
   }
   return sort;
@@ -133,9 +128,7 @@ void SortElements(Transaction& txn, const SortOptions& sort, std::vector<Element
     element.score = std::strtod(number.c_str(), &end);
     are_numbers = are_numbers && *end == '\0' && errno != ERANGE && !std::isnan(element.score);
   }
-  if (!are_numbers) {
-    throw CommandError{Reply::Error("ERR One or more scores can't be converted into double")};
-  }
+  if (!are_numbers) ThrowError("ERR One or more scores can't be converted into double");
   const auto is_less = [&](const Element& a, const Element& b) {
     if (!sort.is_alphabetic) return std::tie(a.score, a.text) < std::tie(b.score, b.text);
     return sort.by.empty() ? a.text < b.text : a.weight < b.weight;
@@ -196,26 +189,50 @@ Reply Sort(Transaction& txn, Arguments args) {
   std::vector<Reply> results = Sorted(txn, args[1], options);
   if (!options.destination) return Reply::Array(std::move(results));
   if (!results.empty()) txn.CheckKeySize(*options.destination);
+  txn.event_names() = {.name = "sortstore", .removal = "del"};
   txn.Delete(*options.destination);
   List list(txn, *options.destination);
   for (const Reply& result : results) list.Insert({ListEnd::kRight, 0}, result.text);
   return Reply::Integer(static_cast<std::int64_t>(results.size()));
 }
 
-// The last STORE counts.
+// The last STORE counts. Below feature level 3, its key is also read as an option.
+template <bool kIsBeforeLevel3>
 std::vector<std::string_view> KeysOfSort(Arguments args) {
   std::vector<std::string_view> keys = {args[1]};
-  for (std::size_t i = 2; i < args.size(); ++i) {
-    if (EqualsIgnoringCase(args[i], "limit")) {
-      i += 2;
-    } else if (EqualsIgnoringCase(args[i], "get") || EqualsIgnoringCase(args[i], "by")) {
-      ++i;
-    } else if (EqualsIgnoringCase(args[i], "store") && i + 1 < args.size()) {
-      keys.resize(1);
-      keys.push_back(args[++i]);
+  for (OptionCursor cursor(args, 2); !cursor.empty();) {
+    if (cursor.Take("store", 1)) {
+      keys = {args[1], kIsBeforeLevel3 ? cursor.rest()[0] : cursor.Next()};
+    } else {
+      cursor.Skip({{"limit", 2}, {"get", 1}, {"by", 1}});
     }
   }
   return keys;
+}
+
+// The slots of the keys that BY and GET may read.
+SlotSet SlotsOfPatterns(Arguments args) {
+  SlotSet slots;
+  for (OptionCursor cursor(args, 2); !cursor.empty(); cursor.Skip()) {
+    while (cursor.Take("by", 1) || cursor.Take("get", 1)) {
+      const std::string_view pattern = cursor.rest()[0];
+      if (pattern.contains('*')) slots.Add(SlotsOfPrefix(pattern.substr(0, pattern.find('*'))));
+    }
+  }
+  return slots;
+}
+
+std::string_view PatternsDenied(Arguments args) {
+  for (OptionCursor cursor(args, 2); !cursor.empty();) {
+    if (cursor.Take("get", 1))
+      return "ERR GET option of SORT denied due to insufficient ACL permissions.";
+    if (!cursor.Take("by", 1)) {
+      cursor.Skip({{"limit", 2}, {"store", 1}});
+    } else if (cursor.Next().contains('*')) {
+      return "ERR BY option of SORT denied due to insufficient ACL permissions.";
+    }
+  }
+  return {};
 }
 
 }  // namespace
@@ -223,16 +240,14 @@ std::vector<std::string_view> KeysOfSort(Arguments args) {
 std::span<const CommandSpec> SortCommands() {
   constexpr auto kCategories =
       AclCategory::kSet | AclCategory::kSortedSet | AclCategory::kList | AclCategory::kDangerous;
+  constexpr DataPolicy kReading{.slots = SlotsOfPatterns, .other_keys_error = PatternsDenied};
+  constexpr DataPolicy kStoring{.slots = SlotsOfPatterns,
+                                .keys_before_level3 = KeysOfSort<true>,
+                                .other_keys_error = PatternsDenied};
 
   static constexpr CommandSpec kCommands[] = {
-      {.full_name = "sort",
-       .arity = -2,
-       .flags = CommandFlag::kWrite | CommandFlag::kDenyOom,
-       .categories = kCategories,
-       .keys = {1, 1, 1},
-       .run = Sort<true>,
-       .find_keys = KeysOfSort},
-      {"sort_ro", -2, CommandFlag::kReadOnly, kCategories, {1, 1, 1}, Sort<false>},
+      {"sort", -2, kGrows, kCategories, {1, 1, 1}, Sort<true>, {}, kStoring, KeysOfSort<false>},
+      {"sort_ro", -2, kReads, kCategories, {1, 1, 1}, Sort<false>, {}, kReading},
   };
   return kCommands;
 }

@@ -12,10 +12,10 @@
 #include <utility>
 #include <vector>
 
-#include "excluded_members.h"
+#include "collections.h"
+#include "command_groups.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
-#include "seshat/types/set.h"
+#include "seshat/types/hash.h"
 #include "seshat/types/sorted_set.h"
 
 namespace seshat {
@@ -46,7 +46,7 @@ class Input {
     return score ? std::optional(*score * weight_) : std::nullopt;
   }
   // Until `visit` returns false. Weighted, with 0 in the place of NaN.
-  void Visit(const std::function<bool(std::string_view member, double score)>& visit) {
+  void VisitWhile(const std::function<bool(std::string_view member, double score)>& visit) {
     if (plain_) {
       plain_->VisitWhile([&](std::string_view member) { return visit(member, weight_); });
       return;
@@ -71,30 +71,25 @@ struct Combination {
   std::uint64_t limit = 0;  // 0: none
 };
 
-Aggregate ToAggregate(std::string_view text) {
-  if (EqualsIgnoringCase(text, "sum")) return Aggregate::kSum;
-  if (EqualsIgnoringCase(text, "min")) return Aggregate::kMin;
-  if (EqualsIgnoringCase(text, "max")) return Aggregate::kMax;
-  throw CommandError{SyntaxError()};
-}
-
-void ReadOptions(Arguments args, Operation operation, Purpose purpose, Combination& combination) {
+void ReadOptions(OptionCursor cursor, Operation operation, Purpose purpose,
+                 Combination& combination) {
+  using enum Aggregate;
   const bool has_scores = operation != Operation::kDifference && purpose != Purpose::kCount;
-  for (std::size_t i = 0; i < args.size(); ++i) {
-    const std::size_t left = args.size() - i - 1;
-    if (has_scores && left >= combination.inputs.size() && EqualsIgnoringCase(args[i], "weights")) {
+  while (!cursor.empty()) {
+    if (has_scores && cursor.Take("weights", combination.inputs.size())) {
       for (Input& input : combination.inputs) {
-        input.set_weight(ToDouble(args[++i], "ERR weight value is not a float"));
+        input.set_weight(ToDouble(cursor.Next(), "ERR weight value is not a float"));
       }
-    } else if (has_scores && left >= 1 && EqualsIgnoringCase(args[i], "aggregate")) {
-      combination.aggregate = ToAggregate(args[++i]);
-    } else if (purpose == Purpose::kReply && EqualsIgnoringCase(args[i], "withscores")) {
+    } else if (has_scores && cursor.Take("aggregate", 1)) {
+      combination.aggregate =
+          ToChoice<Aggregate>(cursor.Next(), {{"sum", kSum}, {"min", kMin}, {"max", kMax}});
+    } else if (purpose == Purpose::kReply && cursor.Take("withscores")) {
       combination.with_scores = true;
-    } else if (purpose == Purpose::kCount && left >= 1 && EqualsIgnoringCase(args[i], "limit")) {
-      combination.limit =
-          static_cast<std::uint64_t>(ToIntegerFrom(0, args[++i], "ERR LIMIT can't be negative"));
+    } else if (purpose == Purpose::kCount && cursor.Take("limit", 1)) {
+      combination.limit = static_cast<std::uint64_t>(
+          ToIntegerFrom(0, cursor.Next(), "ERR LIMIT can't be negative"));
     } else {
-      throw CommandError{SyntaxError()};
+      ThrowSyntaxError();
     }
   }
 }
@@ -102,18 +97,17 @@ void ReadOptions(Arguments args, Operation operation, Purpose purpose, Combinati
 // Reads the arguments from the number of keys on, which is at args[at].
 Combination ToCombination(Transaction& txn, Arguments args, std::size_t at, Operation operation,
                           Purpose purpose) {
-  const std::int64_t key_count = ToInteger(args[at]);
+  OptionCursor cursor(args, at);
+  const std::int64_t key_count = cursor.NextInteger();
   if (key_count < 1) {
     std::string error = "ERR at least 1 input key is needed for '";
     for (char c : args[0]) error.push_back(ToLower(c));
-    throw CommandError{Reply::Error(error + "' command")};
+    ThrowError(error + "' command");
   }
-  const Arguments rest = args.subspan(at + 1);
-  if (static_cast<std::uint64_t>(key_count) > rest.size()) throw CommandError{SyntaxError()};
-  const auto keys = static_cast<std::size_t>(key_count);
+  const Arguments keys = cursor.Next(static_cast<std::size_t>(key_count));
   Combination combination;
-  for (std::string_view key : rest.first(keys)) combination.inputs.emplace_back(txn, key);
-  ReadOptions(rest.subspan(keys), operation, purpose, combination);
+  for (std::string_view key : keys) combination.inputs.emplace_back(txn, key);
+  ReadOptions(cursor, operation, purpose, combination);
   if (operation != Operation::kDifference) {
     // The smallest first. This sort is stable, which matters: the order decides how sums round.
     combination.inputs.sort([](const Input& a, const Input& b) { return a.Count() < b.Count(); });
@@ -132,7 +126,7 @@ double Combine(Aggregate aggregate, double a, double b) {
 void Intersect(Combination& combination,
                const std::function<bool(std::string_view member, double score)>& found) {
   std::list<Input>& inputs = combination.inputs;
-  inputs.front().Visit([&](std::string_view member, double score) {
+  inputs.front().VisitWhile([&](std::string_view member, double score) {
     for (auto input = std::next(inputs.begin()); input != inputs.end(); ++input) {
       const std::optional<double> other = input->Score(member);
       if (!other) return true;
@@ -145,7 +139,7 @@ void Intersect(Combination& combination,
 std::vector<ScoredMember> Unite(Transaction& txn, Combination& combination) {
   std::unordered_map<std::string, double> scores;
   for (Input& input : combination.inputs) {
-    input.Visit([&](std::string_view member, double score) {
+    input.VisitWhile([&](std::string_view member, double score) {
       const auto [entry, is_new] = scores.emplace(member, score);
       if (is_new) txn.Hold(2 * member.size());  // here and in the result
       if (!is_new) entry->second = Combine(combination.aggregate, entry->second, score);
@@ -161,18 +155,10 @@ std::vector<ScoredMember> Unite(Transaction& txn, Combination& combination) {
 std::vector<ScoredMember> Subtract(Transaction& txn, Combination& combination) {
   std::vector<ScoredMember> members;
   std::list<Input>& inputs = combination.inputs;
-  ExcludedMembers excluded(txn, inputs.front().Count());
-  for (auto other = std::next(inputs.begin()); other != inputs.end();) {
-    if (!excluded.IsWorthReading(other->Count())) {
-      ++other;
-      continue;
-    }
-    other->Visit([&](std::string_view member, double) { return excluded.Add(member), true; });
-    other = inputs.erase(other);
-  }
-  inputs.front().Visit([&](std::string_view member, double score) {
+  const auto excluded = TakeSmallSets(txn, inputs);
+  inputs.front().VisitWhile([&](std::string_view member, double score) {
     const bool is_elsewhere =
-        excluded.Has(member) ||
+        excluded.contains(member) ||
         std::any_of(std::next(inputs.begin()), inputs.end(),
                     [&](Input& other) { return other.Score(member).has_value(); });
     if (is_elsewhere) return true;
@@ -185,20 +171,14 @@ std::vector<ScoredMember> Subtract(Transaction& txn, Combination& combination) {
 
 std::vector<ScoredMember> Run(Transaction& txn, Operation operation, Combination& combination) {
   std::vector<ScoredMember> members;
-  switch (operation) {
-    case Operation::kUnion:
-      members = Unite(txn, combination);
-      break;
-    case Operation::kIntersection:
-      Intersect(combination, [&](std::string_view member, double score) {
-        txn.Hold(member.size());
-        members.push_back({std::string(member), score});
-        return true;
-      });
-      break;
-    case Operation::kDifference:
-      members = Subtract(txn, combination);
-      break;
+  if (operation == Operation::kIntersection) {
+    Intersect(combination, [&](std::string_view member, double score) {
+      txn.Hold(member.size());
+      members.push_back({std::string(member), score});
+      return true;
+    });
+  } else {
+    members = operation == Operation::kUnion ? Unite(txn, combination) : Subtract(txn, combination);
   }
   std::ranges::sort(members, [](const ScoredMember& a, const ScoredMember& b) {
     return a.score != b.score ? a.score < b.score : a.member < b.member;
@@ -236,22 +216,20 @@ Reply ZInterCard(Transaction& txn, Arguments args) {
 }  // namespace
 
 std::span<const CommandSpec> SortedSetAlgebraCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kStore = CommandFlag::kWrite | CommandFlag::kDenyOom;
   constexpr auto kSortedSet = AclCategory::kSortedSet;
   constexpr KeyPositions kInputs{.count_at = 1};
   constexpr KeyPositions kTargetAndInputs{.first = 1, .last = 1, .step = 1, .count_at = 2};
 
   static constexpr CommandSpec kCommands[] = {
-      {"zdiff", -3, kRead, kSortedSet, kInputs, ZCombine<Operation::kDifference>},
-      {"zdiffstore", -4, kStore, kSortedSet, kTargetAndInputs,
+      {"zdiff", -3, kReads, kSortedSet, kInputs, ZCombine<Operation::kDifference>},
+      {"zdiffstore", -4, kGrows, kSortedSet, kTargetAndInputs,
        ZCombineStore<Operation::kDifference>},
-      {"zinter", -3, kRead, kSortedSet, kInputs, ZCombine<Operation::kIntersection>},
-      {"zintercard", -3, kRead, kSortedSet, kInputs, ZInterCard},
-      {"zinterstore", -4, kStore, kSortedSet, kTargetAndInputs,
+      {"zinter", -3, kReads, kSortedSet, kInputs, ZCombine<Operation::kIntersection>},
+      {"zintercard", -3, kReads, kSortedSet, kInputs, ZInterCard},
+      {"zinterstore", -4, kGrows, kSortedSet, kTargetAndInputs,
        ZCombineStore<Operation::kIntersection>},
-      {"zunion", -3, kRead, kSortedSet, kInputs, ZCombine<Operation::kUnion>},
-      {"zunionstore", -4, kStore, kSortedSet, kTargetAndInputs, ZCombineStore<Operation::kUnion>},
+      {"zunion", -3, kReads, kSortedSet, kInputs, ZCombine<Operation::kUnion>},
+      {"zunionstore", -4, kGrows, kSortedSet, kTargetAndInputs, ZCombineStore<Operation::kUnion>},
   };
   return kCommands;
 }

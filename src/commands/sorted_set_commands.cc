@@ -1,19 +1,20 @@
-// Commands on members of sorted sets. Those on ranges and on several sets are in
-// sorted_set_ranges.cc and sorted_set_algebra.cc. Source: Redis 7.0, t_zset.c.
+// Commands on one sorted set. Those that combine several are in sorted_set_algebra.cc.
+// Source: Redis 7.0, t_zset.c.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <cstdlib>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "random_picks.h"
+#include "collections.h"
+#include "command_groups.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/collection_scan.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/types/sorted_set.h"
 
 namespace seshat {
@@ -34,39 +35,15 @@ struct AddOptions {
   bool increment = false;
 };
 
-// Reads the options that begin at args[at], and moves `at` behind them.
-AddOptions ToAddOptions(Arguments args, std::size_t& at) {
-  AddOptions options;
-  for (; at < args.size(); ++at) {
-    if (EqualsIgnoringCase(args[at], "nx")) {
-      options.if_absent = true;
-    } else if (EqualsIgnoringCase(args[at], "xx")) {
-      options.if_present = true;
-    } else if (EqualsIgnoringCase(args[at], "gt")) {
-      options.if_greater = true;
-    } else if (EqualsIgnoringCase(args[at], "lt")) {
-      options.if_less = true;
-    } else if (EqualsIgnoringCase(args[at], "ch")) {
-      options.count_changed = true;
-    } else if (EqualsIgnoringCase(args[at], "incr")) {
-      options.increment = true;
-    } else {
-      break;
-    }
-  }
-  return options;
-}
-
 void CheckAddOptions(const AddOptions& options, std::size_t pair_count) {
   if (options.if_absent && options.if_present) {
-    throw CommandError{Reply::Error("ERR XX and NX options at the same time are not compatible")};
+    ThrowError("ERR XX and NX options at the same time are not compatible");
   }
   if (options.if_absent + options.if_greater + options.if_less > 1) {
-    throw CommandError{
-        Reply::Error("ERR GT, LT, and/or NX options at the same time are not compatible")};
+    ThrowError("ERR GT, LT, and/or NX options at the same time are not compatible");
   }
   if (options.increment && pair_count > 1) {
-    throw CommandError{Reply::Error("ERR INCR option supports a single increment-element pair")};
+    ThrowError("ERR INCR option supports a single increment-element pair");
   }
 }
 
@@ -75,9 +52,7 @@ std::optional<double> NewScore(const AddOptions& options, std::optional<double> 
   if (!old) return options.if_present ? std::nullopt : std::optional(given);
   if (options.if_absent) return std::nullopt;
   const double score = options.increment ? *old + given : given;
-  if (std::isnan(score)) {
-    throw CommandError{Reply::Error("ERR resulting score is not a number (NaN)")};
-  }
+  if (std::isnan(score)) ThrowError("ERR resulting score is not a number (NaN)");
   if ((options.if_less && score >= *old) || (options.if_greater && score <= *old)) {
     return std::nullopt;
   }
@@ -86,11 +61,17 @@ std::optional<double> NewScore(const AddOptions& options, std::optional<double> 
 
 template <bool kIncrement>
 Reply ZAdd(Transaction& txn, Arguments args) {
-  std::size_t first = 2;
-  AddOptions options = ToAddOptions(args, first);
-  options.increment |= kIncrement;
-  const Arguments pairs = args.subspan(first);
-  if (pairs.empty() || pairs.size() % 2 != 0) throw CommandError{SyntaxError()};
+  AddOptions options{.increment = kIncrement};
+  OptionCursor cursor(args, 2);
+  cursor.TakeFlags({{"nx", &options.if_absent},
+                    {"xx", &options.if_present},
+                    {"gt", &options.if_greater},
+                    {"lt", &options.if_less},
+                    {"ch", &options.count_changed},
+                    {"incr", &options.increment}});
+  if (options.increment) txn.event_names().name = "zincr";
+  const Arguments pairs = cursor.rest();
+  if (pairs.empty() || pairs.size() % 2 != 0) ThrowSyntaxError();
   CheckAddOptions(options, pairs.size() / 2);
   std::vector<double> scores;
   for (std::size_t i = 0; i < pairs.size(); i += 2) scores.push_back(ToDouble(pairs[i]));
@@ -147,28 +128,27 @@ Reply ZRank(Transaction& txn, Arguments args) {
 // --- Popping.
 
 // The first `count` members in `direction`, with their scores. They are gone.
-std::vector<Reply> Pop(SortedSet& set, Direction direction, std::int64_t count) {
+std::vector<Reply> Pop(Transaction& txn, SortedSet& set, Direction direction, std::int64_t count) {
   const std::uint64_t size = set.Count();
   const std::uint64_t popped = std::min(size, static_cast<std::uint64_t>(count));
   const RankRange ranks =
       direction == Direction::kAscending ? RankRange{0, popped} : RankRange{size - popped, size};
   std::vector<Reply> items;
   set.AppendTo(items, ranks, direction, true);
+  txn.event_names().name = direction == Direction::kAscending ? "zpopmin" : "zpopmax";
   set.Remove(ranks);
   return items;
 }
 
 template <Direction kDirection>
 Reply ZPop(Transaction& txn, Arguments args) {
-  if (args.size() > 3) throw CommandError{SyntaxError()};
-  if (args.size() == 2) {
-    SortedSet set(txn, args[1]);
-    return Reply::Array(Pop(set, kDirection, 1));
-  }
+  if (args.size() > 3) ThrowSyntaxError();
+  const bool has_count = args.size() == 3;
   const std::int64_t count =
-      ToIntegerFrom(0, args[2], "ERR value is out of range, must be positive");
+      has_count ? ToIntegerFrom(0, args[2], "ERR value is out of range, must be positive") : 1;
   SortedSet set(txn, args[1]);
-  return Reply::Pairs(Pop(set, kDirection, count));
+  std::vector<Reply> items = Pop(txn, set, kDirection, count);
+  return has_count ? Reply::Pairs(std::move(items)) : Reply::Array(std::move(items));
 }
 
 // Null: all are empty.
@@ -178,7 +158,7 @@ Reply PopFromFirstSet(Transaction& txn, const ManyKeysPop& pop) {
     if (txn.IsPassedOver(key, ValueType::kSortedSet)) continue;
     SortedSet set(txn, key);
     if (set.Count() == 0) continue;
-    std::vector<Reply> items = Pop(set, direction, pop.count);
+    std::vector<Reply> items = Pop(txn, set, direction, pop.count);
     std::vector<Reply> pairs;
     for (std::size_t i = 0; i < items.size(); i += 2) {
       pairs.push_back(Reply::Array({std::move(items[i]), std::move(items[i + 1])}));
@@ -201,15 +181,11 @@ Reply BZMPop(Transaction& txn, Arguments args) {
 template <Direction kDirection>
 Reply BZPop(Transaction& txn, Arguments args) {
   const std::int64_t timeout_ms = ToTimeout(args.back());
-  for (std::string_view key : args.subspan(1, args.size() - 2)) {
-    if (txn.IsPassedOver(key, ValueType::kSortedSet)) continue;
-    SortedSet set(txn, key);
-    if (set.Count() == 0) continue;
-    std::vector<Reply> reply = Pop(set, kDirection, 1);
-    reply.insert(reply.begin(), Reply::Bulk(std::string(key)));
-    return Reply::Array(std::move(reply));
-  }
-  return OrWait(Reply::NullArray(), timeout_ms);
+  const ManyKeysPop pop{.keys = args.subspan(1, args.size() - 2),
+                        .from_last = kDirection == Direction::kDescending};
+  Reply popped = OrWait(PopFromFirstSet(txn, pop), timeout_ms);
+  std::vector<Reply>& pair = popped.items[1].items[0].items;
+  return Reply::Array({std::move(popped.items[0]), std::move(pair[0]), std::move(pair[1])});
 }
 
 // --- Picking and iterating.
@@ -248,35 +224,215 @@ Reply ZScan(Transaction& txn, Arguments args) {
   return ScanReply(next, std::move(items));
 }
 
+// --- Ranges by rank, score or member. Each becomes a range of ranks, which the tree finds without
+// reading the members in it.
+
+enum class By { kRank, kScore, kMember };
+
+// A range begins, or ends, behind the members that are less than this one and, with `and_equal`,
+// behind itself.
+template <typename T>
+struct Bound {
+  T value = {};
+  bool and_equal = false;
+};
+
+// Takes everything that C reads as a number, also nothing: that is 0.
+Bound<double> ToScoreBound(std::string_view text, bool is_end) {
+  const bool is_exclusive = text.starts_with('(');
+  const std::string number(text.substr(is_exclusive ? 1 : 0));
+  char* end = nullptr;
+  const double score = std::strtod(number.c_str(), &end);
+  if (*end != '\0' || std::isnan(score)) ThrowError("ERR min or max is not a float");
+  return {score, is_exclusive != is_end};
+}
+
+// No value: behind all members.
+Bound<std::optional<std::string_view>> ToMemberBound(std::string_view text, bool is_end) {
+  if (text == "-") return {"", false};
+  if (text == "+") return {};
+  const bool is_exclusive = text.starts_with('(');
+  if (!is_exclusive && !text.starts_with('[')) {
+    ThrowError("ERR min or max not valid string range item");
+  }
+  return {text.substr(1), is_exclusive != is_end};
+}
+
+// Of `ranks`, in `direction`: `limit` ranks behind the first `offset`. A negative limit is none;
+// with a negative offset there is nothing.
+RankRange Slice(RankRange ranks, Direction direction, std::int64_t offset, std::int64_t limit) {
+  const std::uint64_t size = offset < 0 ? 0 : ranks.size();
+  const std::uint64_t skipped = std::min(size, static_cast<std::uint64_t>(offset));
+  const std::uint64_t taken = std::min(size - skipped, static_cast<std::uint64_t>(limit));
+  if (direction == Direction::kAscending) {
+    return {ranks.begin + skipped, ranks.begin + skipped + taken};
+  }
+  return {ranks.end - skipped - taken, ranks.end - skipped};
+}
+
+// A range as read from the arguments, to be looked for in a set.
+// Lifetime: of the arguments.
+using RangeFinder = std::function<RankRange(SortedSet& set)>;
+
+RangeFinder ToRange(By by, Direction direction, std::string_view first, std::string_view last) {
+  if (by == By::kRank) {
+    return [direction, start = ToInteger(first), stop = ToInteger(last)](SortedSet& set) {
+      const std::uint64_t size = set.Count();
+      const auto [begin, end] = ToElementRange(start, stop, size);
+      return direction == Direction::kAscending ? RankRange{begin, end}
+                                                : RankRange{size - end, size - begin};
+    };
+  }
+  if (direction == Direction::kDescending) std::swap(first, last);
+  if (by == By::kScore) {
+    return [from = ToScoreBound(first, false), to = ToScoreBound(last, true)](SortedSet& set) {
+      return RankRange{set.CountBelow(from.value, from.and_equal),
+                       set.CountBelow(to.value, to.and_equal)};
+    };
+  }
+  return [from = ToMemberBound(first, false), to = ToMemberBound(last, true)](SortedSet& set) {
+    const auto rank_of = [&](const auto& bound) {
+      return bound.value ? set.CountBelow(*bound.value, bound.and_equal) : set.Count();
+    };
+    return RankRange{rank_of(from), rank_of(to)};
+  };
+}
+
+template <By kBy>
+Reply ZCount(Transaction& txn, Arguments args) {
+  const RangeFinder range = ToRange(kBy, Direction::kAscending, args[2], args[3]);
+  SortedSet set(txn, args[1]);
+  return Reply::Integer(static_cast<std::int64_t>(range(set).size()));
+}
+
+template <By kBy>
+Reply ZRemRange(Transaction& txn, Arguments args) {
+  const RangeFinder range = ToRange(kBy, Direction::kAscending, args[2], args[3]);
+  SortedSet set(txn, args[1]);
+  const RankRange ranks = range(set);
+  set.Remove(ranks);
+  return Reply::Integer(static_cast<std::int64_t>(ranks.size()));
+}
+
+// --- ZRANGE and its kin.
+
+// What a command's name says, and then its options.
+struct RangeOptions {
+  std::optional<By> by = {};
+  std::optional<Direction> direction = {};
+  bool with_scores = false;
+  std::int64_t offset = 0;
+  std::int64_t limit = -1;
+};
+
+void ReadRangeOptions(Arguments args, bool is_stored, RangeOptions& options) {
+  for (OptionCursor cursor(args, 0); !cursor.empty();) {
+    if (cursor.Take("limit", 2)) {
+      options.offset = cursor.NextInteger();
+      options.limit = cursor.NextInteger();
+    } else if (!options.direction && cursor.Take("rev")) {
+      options.direction = Direction::kDescending;
+    } else if (!options.by && cursor.Take("bylex")) {
+      options.by = By::kMember;
+    } else if (!options.by && cursor.Take("byscore")) {
+      options.by = By::kScore;
+    } else if (is_stored || !cursor.TakeFlags({{"withscores", &options.with_scores}})) {
+      ThrowSyntaxError();
+    }
+  }
+  if (options.limit != -1 && options.by.value_or(By::kRank) == By::kRank) {
+    ThrowError(
+        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
+  }
+  if (options.with_scores && options.by == By::kMember) {
+    ThrowError("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+  }
+}
+
+// What a command that gets a key, two bounds and options selects.
+struct Selection {
+  SortedSet set;
+  RankRange ranks = {};
+  Direction direction = Direction::kAscending;
+  bool with_scores = false;
+};
+
+Selection Select(Transaction& txn, Arguments args, bool is_stored, RangeOptions options) {
+  ReadRangeOptions(args.subspan(3), is_stored, options);
+  const By by = options.by.value_or(By::kRank);
+  const Direction direction = options.direction.value_or(Direction::kAscending);
+  const RangeFinder range = ToRange(by, direction, args[1], args[2]);
+  SortedSet set(txn, args[0]);
+  RankRange ranks = range(set);
+  if (by != By::kRank) ranks = Slice(ranks, direction, options.offset, options.limit);
+  return {std::move(set), ranks, direction, options.with_scores};
+}
+
+template <const RangeOptions& kNamed>
+Reply ZRange(Transaction& txn, Arguments args) {
+  Selection selected = Select(txn, args.subspan(1), false, kNamed);
+  std::vector<Reply> items;
+  selected.set.AppendTo(items, selected.ranks, selected.direction, selected.with_scores);
+  return selected.with_scores ? Reply::Pairs(std::move(items)) : Reply::Array(std::move(items));
+}
+
+Reply ZRangeStore(Transaction& txn, Arguments args) {
+  Selection selected = Select(txn, args.subspan(2), true, {});
+  std::vector<ScoredMember> members;
+  selected.set.Visit(selected.ranks, Direction::kAscending,
+                     [&](std::string_view member, double score) {
+                       txn.Hold(member.size());
+                       members.push_back({std::string(member), score});
+                       return true;
+                     });
+  SortedSet::Store(txn, args[1], members);
+  return Reply::Integer(static_cast<std::int64_t>(members.size()));
+}
+
+constexpr RangeOptions kAny;
+constexpr RangeOptions kReversed{.by = By::kRank, .direction = Direction::kDescending};
+constexpr RangeOptions kByScore{.by = By::kScore, .direction = Direction::kAscending};
+constexpr RangeOptions kByScoreReversed{.by = By::kScore, .direction = Direction::kDescending};
+constexpr RangeOptions kByMember{.by = By::kMember, .direction = Direction::kAscending};
+constexpr RangeOptions kByMemberReversed{.by = By::kMember, .direction = Direction::kDescending};
+
 }  // namespace
 
 std::span<const CommandSpec> SortedSetCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kFastRead = CommandFlag::kReadOnly | CommandFlag::kFast;
-  constexpr auto kRemove = CommandFlag::kWrite | CommandFlag::kFast;
-  constexpr auto kAdd = CommandFlag::kWrite | CommandFlag::kDenyOom | CommandFlag::kFast;
   constexpr auto kSortedSet = AclCategory::kSortedSet;
 
-  constexpr auto kBlock = CommandFlag::kWrite | CommandFlag::kBlocking;
+  constexpr auto kBlock = kWrites | CommandFlag::kBlocking;
   constexpr auto kBlockFast = kBlock | CommandFlag::kNoScript | CommandFlag::kFast;
 
   static constexpr CommandSpec kCommands[] = {
       {"bzmpop", -5, kBlock, kSortedSet, {.count_at = 2}, BZMPop},
       {"bzpopmax", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kDescending>},
       {"bzpopmin", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kAscending>},
-      {"zadd", -4, kAdd, kSortedSet, {1, 1, 1}, ZAdd<false>},
-      {"zcard", 2, kFastRead, kSortedSet, {1, 1, 1}, ZCard},
-      {"zincrby", 4, kAdd, kSortedSet, {1, 1, 1}, ZAdd<true>},
-      {"zmpop", -4, CommandFlag::kWrite, kSortedSet, {.count_at = 1}, ZMPop},
-      {"zmscore", -3, kFastRead, kSortedSet, {1, 1, 1}, ZMScore},
-      {"zpopmax", -2, kRemove, kSortedSet, {1, 1, 1}, ZPop<Direction::kDescending>},
-      {"zpopmin", -2, kRemove, kSortedSet, {1, 1, 1}, ZPop<Direction::kAscending>},
-      {"zrandmember", -2, kRead, kSortedSet, {1, 1, 1}, ZRandMember},
-      {"zrank", 3, kFastRead, kSortedSet, {1, 1, 1}, ZRank<Direction::kAscending>},
-      {"zrem", -3, kRemove, kSortedSet, {1, 1, 1}, ZRem},
-      {"zrevrank", 3, kFastRead, kSortedSet, {1, 1, 1}, ZRank<Direction::kDescending>},
-      {"zscan", -3, kRead, kSortedSet, {1, 1, 1}, ZScan},
-      {"zscore", 3, kFastRead, kSortedSet, {1, 1, 1}, ZScore},
+      {"zadd", -4, kGrowsFast, kSortedSet, {1, 1, 1}, ZAdd<false>},
+      {"zcard", 2, kReadsFast, kSortedSet, {1, 1, 1}, ZCard},
+      {"zcount", 4, kReadsFast, kSortedSet, {1, 1, 1}, ZCount<By::kScore>},
+      {"zincrby", 4, kGrowsFast, kSortedSet, {1, 1, 1}, ZAdd<true>},
+      {"zlexcount", 4, kReadsFast, kSortedSet, {1, 1, 1}, ZCount<By::kMember>},
+      {"zmpop", -4, kWrites, kSortedSet, {.count_at = 1}, ZMPop},
+      {"zmscore", -3, kReadsFast, kSortedSet, {1, 1, 1}, ZMScore},
+      {"zpopmax", -2, kWritesFast, kSortedSet, {1, 1, 1}, ZPop<Direction::kDescending>},
+      {"zpopmin", -2, kWritesFast, kSortedSet, {1, 1, 1}, ZPop<Direction::kAscending>},
+      {"zrandmember", -2, kReads, kSortedSet, {1, 1, 1}, ZRandMember},
+      {"zrange", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kAny>},
+      {"zrangebylex", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByMember>},
+      {"zrangebyscore", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByScore>},
+      {"zrangestore", -5, kGrows, kSortedSet, {1, 2, 1}, ZRangeStore},
+      {"zrank", 3, kReadsFast, kSortedSet, {1, 1, 1}, ZRank<Direction::kAscending>},
+      {"zrem", -3, kWritesFast, kSortedSet, {1, 1, 1}, ZRem},
+      {"zremrangebylex", 4, kWrites, kSortedSet, {1, 1, 1}, ZRemRange<By::kMember>},
+      {"zremrangebyrank", 4, kWrites, kSortedSet, {1, 1, 1}, ZRemRange<By::kRank>},
+      {"zremrangebyscore", 4, kWrites, kSortedSet, {1, 1, 1}, ZRemRange<By::kScore>},
+      {"zrevrange", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kReversed>},
+      {"zrevrangebylex", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByMemberReversed>},
+      {"zrevrangebyscore", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByScoreReversed>},
+      {"zrevrank", 3, kReadsFast, kSortedSet, {1, 1, 1}, ZRank<Direction::kDescending>},
+      {"zscan", -3, kReads, kSortedSet, {1, 1, 1}, ZScan},
+      {"zscore", 3, kReadsFast, kSortedSet, {1, 1, 1}, ZScore},
   };
   return kCommands;
 }

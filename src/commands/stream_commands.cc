@@ -1,14 +1,15 @@
-// Commands on the entries of streams, but for those that may wait for some (stream_reading.cc).
-// Source: Redis 7.0, t_stream.c.
+// Commands on the entries of streams. Source: Redis 7.0, t_stream.c.
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
+#include "seshat/types/consumer_group.h"
 #include "seshat/types/stream.h"
 
 namespace seshat {
@@ -28,43 +29,32 @@ struct TrimOptions {
   bool AreGiven() const { return length || lowest_id; }
 };
 
-// Reads the option at `args[at]`, if it is one about trimming, and moves `at` to its last argument.
-bool TakeTrimOption(Arguments args, std::size_t& at, TrimOptions& options) {
-  if (at + 1 == args.size()) return false;
-  if (EqualsIgnoringCase(args[at], "limit")) {
-    options.limit = ToInteger(args[++at]);
-    if (*options.limit >= 0) return true;
-    throw CommandError{Reply::Error("ERR The LIMIT argument must be >= 0.")};
+// False: the next argument is not an option about trimming.
+bool TakeTrimOption(OptionCursor& cursor, TrimOptions& options) {
+  if (cursor.Take("limit", 1)) {
+    options.limit = AtLeast(0, cursor.NextInteger(), "ERR The LIMIT argument must be >= 0.");
+    return true;
   }
-  const bool by_length = EqualsIgnoringCase(args[at], "maxlen");
-  if (!by_length && !EqualsIgnoringCase(args[at], "minid")) return false;
+  const bool by_length = cursor.Take("maxlen", 1);
+  if (!by_length && !cursor.Take("minid", 1)) return false;
   if (options.AreGiven()) {
-    throw CommandError{Reply::Error(
-        "ERR syntax error, MAXLEN and MINID options at the same time are not compatible")};
+    ThrowError("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
   }
-  ++at;
-  const bool has_operator = at + 1 < args.size() && (args[at] == "~" || args[at] == "=");
-  options.is_exact = !has_operator || args[at] == "=";
-  if (has_operator) ++at;
+  options.is_exact = cursor.Take("=", 1) || !cursor.Take("~", 1);
   if (by_length) {
-    options.length = ToInteger(args[at]);
-    if (*options.length < 0) {
-      throw CommandError{Reply::Error("ERR The MAXLEN argument must be >= 0.")};
-    }
+    options.length = AtLeast(0, cursor.NextInteger(), "ERR The MAXLEN argument must be >= 0.");
   } else {
-    options.lowest_id = ToStreamId(args[at]);
+    options.lowest_id = ToStreamId(cursor.Next());
   }
   return true;
 }
 
 void CheckLimit(const TrimOptions& options) {
   if (options.limit.value_or(0) != 0 && !options.AreGiven()) {
-    throw CommandError{Reply::Error(
-        "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")};
+    ThrowError("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
   }
   if (options.limit && options.is_exact) {
-    throw CommandError{
-        Reply::Error("ERR syntax error, LIMIT cannot be used without the special ~ option")};
+    ThrowError("ERR syntax error, LIMIT cannot be used without the special ~ option");
   }
 }
 
@@ -91,68 +81,63 @@ std::uint64_t Trim(Stream& stream, const TrimOptions& options) {
 
 struct NewEntryOptions {
   TrimOptions trim = {};
-  bool may_create = true;           // without NOMKSTREAM
+  bool must_exist = false;          // NOMKSTREAM
   std::optional<StreamId> id = {};  // none: it follows from the time
   bool has_sequence = true;         // without "-*"
-  std::size_t fields_at = 0;
+  Arguments fields = {};
 };
 
 NewEntryOptions ToAddOptions(Arguments args) {
   NewEntryOptions options;
-  std::size_t at = 2;
-  for (; at < args.size() && args[at] != "*"; ++at) {
-    if (TakeTrimOption(args, at, options.trim)) continue;
-    if (EqualsIgnoringCase(args[at], "nomkstream")) {
-      options.may_create = false;
-      continue;
-    }
-    const std::size_t dash = std::min(args[at].find('-'), args[at].size());
-    options.has_sequence = args[at].substr(dash) != "-*";
-    options.id = ToStreamId(options.has_sequence ? args[at] : args[at].substr(0, dash));
-    break;
+  OptionCursor cursor(args, 2);
+  while (TakeTrimOption(cursor, options.trim) ||
+         cursor.TakeFlags({{"nomkstream", &options.must_exist}})) {
+  }
+  if (!cursor.empty() && !cursor.Take("*")) {
+    const std::string_view id = cursor.Next();
+    const std::size_t dash = std::min(id.find('-'), id.size());
+    options.has_sequence = id.substr(dash) != "-*";
+    options.id = ToStreamId(options.has_sequence ? id : id.substr(0, dash));
   }
   CheckLimit(options.trim);
-  options.fields_at = at + 1;
-  if (args.size() < at + 3 || (args.size() - at) % 2 == 0) throw CommandError{WrongArity("xadd")};
+  options.fields = cursor.rest();
+  if (cursor.empty() || options.fields.size() % 2 != 0) throw CommandError{WrongArity("xadd")};
   if (options.id == StreamId() && options.has_sequence) {
-    throw CommandError{Reply::Error("ERR The ID specified in XADD must be greater than 0-0")};
+    ThrowError("ERR The ID specified in XADD must be greater than 0-0");
   }
   return options;
 }
 
 StreamId IdOfNewEntry(const NewEntryOptions& options, StreamId last_id, UnixMillis now) {
   if (last_id == kHighestStreamId) {
-    throw CommandError{Reply::Error(
-        "ERR The stream has exhausted the last possible ID, unable to add more items")};
+    ThrowError("ERR The stream has exhausted the last possible ID, unable to add more items");
   }
   const StreamId next = NextAfter(last_id);
   if (!options.id) return std::max(next, {.ms = static_cast<std::uint64_t>(now.value)});
   StreamId id = *options.id;
   if (!options.has_sequence && next.ms == id.ms) id = std::max(id, next);
   if (id > last_id) return id;
-  throw CommandError{Reply::Error(
-      "ERR The ID specified in XADD is equal or smaller than the target stream top item")};
+  ThrowError("ERR The ID specified in XADD is equal or smaller than the target stream top item");
 }
 
 Reply XAdd(Transaction& txn, Arguments args) {
   const NewEntryOptions options = ToAddOptions(args);
   Stream stream(txn, args[1]);
-  if (!stream.exists() && !options.may_create) return Reply::Null();
+  if (!stream.exists() && options.must_exist) return Reply::Null();
   const StreamId id = IdOfNewEntry(options, stream.state().last_id, txn.now());
   if (!stream.exists()) stream.Create();
-  stream.Add(id, args.subspan(options.fields_at));
+  stream.Add(id, options.fields);
   if (options.trim.AreGiven()) Trim(stream, options.trim);
   return Reply::Bulk(TextOf(id));
 }
 
 Reply XTrim(Transaction& txn, Arguments args) {
   TrimOptions options;
-  for (std::size_t at = 2; at < args.size(); ++at) {
-    if (!TakeTrimOption(args, at, options)) throw CommandError{SyntaxError()};
+  for (OptionCursor cursor(args, 2); !cursor.empty();) {
+    if (!TakeTrimOption(cursor, options)) ThrowSyntaxError();
   }
   if (!options.AreGiven() && options.limit.value_or(0) == 0) {
-    throw CommandError{
-        Reply::Error("ERR syntax error, XTRIM must be called with a trimming strategy")};
+    ThrowError("ERR syntax error, XTRIM must be called with a trimming strategy");
   }
   CheckLimit(options);
   Stream stream(txn, args[1]);
@@ -173,31 +158,27 @@ Reply XSetId(Transaction& txn, Arguments args) {
   const StreamId id = ToStreamId(args[2]);
   std::optional<std::uint64_t> added_count;
   StreamId highest_deleted;
-  for (std::size_t i = 3; i < args.size(); i += 2) {
-    if (i + 1 < args.size() && EqualsIgnoringCase(args[i], "entriesadded")) {
-      const std::int64_t number = ToInteger(args[i + 1]);
-      if (number < 0) throw CommandError{Reply::Error("ERR entries_added must be positive")};
-      added_count = static_cast<std::uint64_t>(number);
-    } else if (i + 1 < args.size() && EqualsIgnoringCase(args[i], "maxdeletedid")) {
-      highest_deleted = ToStreamId(args[i + 1]);
-      if (id < highest_deleted) {
-        throw CommandError{
-            Reply::Error("ERR The ID specified in XSETID is smaller than the provided "
-                         "max_deleted_entry_id")};
-      }
-    } else {
-      throw CommandError{SyntaxError()};
+  for (OptionCursor cursor(args, 3); !cursor.empty();) {
+    if (cursor.Take("entriesadded", 1)) {
+      added_count = static_cast<std::uint64_t>(
+          AtLeast(0, cursor.NextInteger(), "ERR entries_added must be positive"));
+      continue;
+    }
+    cursor.Expect("maxdeletedid", 1);
+    highest_deleted = ToStreamId(cursor.Next());
+    if (id < highest_deleted) {
+      ThrowError(
+          "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
     }
   }
   Stream stream(txn, args[1]);
-  if (!stream.exists()) throw CommandError{Reply::Error("ERR no such key")};
+  if (!stream.exists()) ThrowError("ERR no such key");
   if (id < stream.FindEnd(Direction::kDescending).value_or(StreamId())) {
-    throw CommandError{
-        Reply::Error("ERR The ID specified in XSETID is smaller than the target stream top item")};
+    ThrowError("ERR The ID specified in XSETID is smaller than the target stream top item");
   }
   if (added_count && *added_count < stream.Count()) {
-    throw CommandError{Reply::Error(
-        "ERR The entries_added specified in XSETID is smaller than the target stream length")};
+    ThrowError(
+        "ERR The entries_added specified in XSETID is smaller than the target stream length");
   }
   StreamState state = stream.state();
   state.last_id = id;
@@ -215,11 +196,9 @@ Reply XLen(Transaction& txn, Arguments args) {
 
 Reply Range(Transaction& txn, Arguments args, const StreamIdRange& range, Direction direction) {
   std::optional<std::int64_t> count;
-  for (std::size_t i = 4; i < args.size(); i += 2) {
-    if (i + 1 == args.size() || !EqualsIgnoringCase(args[i], "count")) {
-      throw CommandError{SyntaxError()};
-    }
-    count = std::max<std::int64_t>(ToInteger(args[i + 1]), 0);
+  for (OptionCursor cursor(args, 4); !cursor.empty();) {
+    cursor.Expect("count", 1);
+    count = std::max<std::int64_t>(cursor.NextInteger(), 0);
   }
   const Stream stream(txn, args[1]);
   if (stream.exists() && count == 0) return Reply::NullArray();
@@ -235,23 +214,283 @@ Reply XRevRange(Transaction& txn, Arguments args) {
   return Range(txn, args, ToStreamIdRange(args[3], args[2]), Direction::kDescending);
 }
 
+// --- XREAD and XREADGROUP.
+
+// Who has waited gets at most this many entries of a stream, unless the call has a COUNT: an id
+// that is too low must not give the whole stream to somebody who wants what is new.
+constexpr std::string_view kCountAfterWaiting = "1000";
+
+struct ReadingOptions {
+  std::optional<std::string_view> group = {};
+  std::string_view consumer = {};
+  bool has_no_ack = false;
+  std::uint64_t count = 0;                      // 0: all
+  std::optional<std::int64_t> timeout_ms = {};  // none: it does not wait. 0: for ever
+  Arguments keys = {};
+  Arguments ids = {};
+};
+
+[[noreturn]] void ThrowOnlyForGroups(std::string_view option) {
+  ThrowError("ERR The " + std::string(option) +
+             " option is only supported by XREADGROUP. You called XREAD "
+             "instead.");
+}
+
+ReadingOptions ToReadingOptions(Arguments args, bool for_group) {
+  ReadingOptions options;
+  OptionCursor cursor(args, 1);
+  while (!cursor.Take("streams", 1)) {
+    if (cursor.Take("block", 1)) {
+      const std::int64_t ms =
+          ToInteger(cursor.Next(), "ERR timeout is not an integer or out of range");
+      options.timeout_ms = AtLeast(0, ms, "ERR timeout is negative");
+    } else if (cursor.Take("count", 1)) {
+      options.count = static_cast<std::uint64_t>(std::max<std::int64_t>(cursor.NextInteger(), 0));
+    } else if (cursor.Take("group", 2)) {
+      if (!for_group) ThrowOnlyForGroups("GROUP");
+      options.group = cursor.Next();
+      options.consumer = cursor.Next();
+    } else {
+      cursor.Expect("noack");
+      if (!for_group) ThrowOnlyForGroups("NOACK");
+      options.has_no_ack = true;
+    }
+  }
+  if (cursor.rest().size() % 2 != 0) {
+    ThrowError(
+        "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
+        "specified.");
+  }
+  options.keys = cursor.Next(cursor.rest().size() / 2);
+  options.ids = cursor.rest();
+  if (for_group && !options.group) ThrowError("ERR Missing GROUP option for XREADGROUP");
+  return options;
+}
+
+// Throws MustWait, unless the call does not wait: then its answer is that there is nothing. The
+// next runs must not take "$" anew, or they would miss what came in between.
+Reply WaitForEntries(Arguments args, const ReadingOptions& options,
+                     const std::vector<StreamId>& after) {
+  if (!options.timeout_ms) return Reply::NullArray();
+  std::vector<std::string> next(args.begin(), args.end());
+  for (std::size_t i = 0; i < after.size(); ++i) {
+    std::string& id = next[next.size() - after.size() + i];
+    if (id == "$") id = TextOf(after[i]);
+  }
+  if (options.count == 0) {
+    const auto streams = next.end() - 2 * std::ssize(options.keys) - 1;
+    next.insert(streams, {"COUNT", std::string(kCountAfterWaiting)});
+  }
+  throw MustWait{.if_it_cannot = Reply::NullArray(),
+                 .timeout_ms = *options.timeout_ms,
+                 .arguments = std::move(next)};
+}
+
+Reply XRead(Transaction& txn, Arguments args) {
+  const ReadingOptions options = ToReadingOptions(args, false);
+  for (std::string_view key : options.keys) {
+    if (txn.IsPassedOver(key, ValueType::kStream) && !txn.rows().AtLevel(kFeatureLevelBounded)) {
+      return WaitForEntries(args, options, {});
+    }
+  }
+  std::vector<std::optional<Stream>> streams(options.keys.size());
+  std::vector<StreamId> after;
+  for (std::size_t i = 0; i < options.keys.size(); ++i) {
+    if (txn.IsPassedOver(options.keys[i], ValueType::kStream)) {
+      after.push_back(kHighestStreamId);
+      continue;
+    }
+    const Stream& stream = streams[i].emplace(txn, options.keys[i]);
+    if (options.ids[i] == ">") {
+      ThrowError(
+          "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
+          "<consumer> option.");
+    }
+    after.push_back(options.ids[i] == "$" ? stream.state().last_id : ToStreamId(options.ids[i]));
+  }
+  std::vector<Reply> found;
+  for (std::size_t i = 0; i < streams.size(); ++i) {
+    if (after[i] == kHighestStreamId) continue;
+    std::vector<Reply> entries = streams[i]->FindEntries({.first = NextAfter(after[i])},
+                                                         Direction::kAscending, options.count);
+    if (entries.empty()) continue;
+    found.push_back(Reply::Bulk(std::string(options.keys[i])));
+    found.push_back(Reply::Array(std::move(entries)));
+  }
+  if (!found.empty()) return Reply::PairsOrMap(std::move(found));
+  if (options.timeout_ms) txn.RequireWrites();
+  return WaitForEntries(args, options, after);
+}
+
+// --- For a group.
+
+// What a consumer gets of one stream. The reply is complete before anything is changed.
+struct Delivery {
+  Stream* stream = nullptr;
+  bool is_new = false;  // or what is pending for the consumer already
+  std::vector<StreamId> ids = {};
+};
+
+StreamId ToGroupStart(std::string_view id) {
+  if (id == ">") return kHighestStreamId;
+  if (id != "$") return ToStreamId(id);
+  ThrowError(
+      "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
+      "this consumer by specifying a proper ID, or use the > ID to get new "
+      "messages. The $ ID would just return an empty result set.");
+}
+
+// An entry that is gone is an id without fields, and does not count as delivered again.
+std::vector<Reply> FindHistory(const ConsumerGroup& group, const ReadingOptions& options,
+                               StreamId after, Delivery& delivery) {
+  std::vector<Reply> entries;
+  const std::optional<Consumer> consumer = group.FindConsumer(options.consumer);
+  if (!consumer) return entries;
+  const auto visit = [&](StreamId id, const PendingEntry&) {
+    if (std::optional<Reply> entry = delivery.stream->FindEntry(id)) {
+      entries.push_back(*std::move(entry));
+      delivery.ids.push_back(id);
+    } else {
+      entries.push_back(Reply::Array({Reply::Bulk(TextOf(id)), Reply::NullArray()}));
+    }
+    return entries.size() != options.count;
+  };
+  group.VisitPending(consumer->number, {.first = NextAfter(after)}, Direction::kAscending, visit);
+  return entries;
+}
+
+GroupPosition PositionAfter(const StreamSummary& stream, GroupPosition position, StreamId id) {
+  position.last_id = id;
+  if (position.entries_read != -1 && !stream.HasGapFrom(id)) {
+    ++position.entries_read;
+  } else {
+    position.entries_read = stream.AddedUpTo(id);
+  }
+  return position;
+}
+
+void Deliver(const Delivery& delivery, const ReadingOptions& options, UnixMillis now) {
+  ConsumerGroup group(*delivery.stream, *options.group);
+  const std::uint64_t consumer = group.See(options.consumer, now);
+  if (delivery.is_new) {
+    const StreamSummary summary = delivery.stream->Summary();
+    GroupPosition position = group.position();
+    for (StreamId id : delivery.ids) position = PositionAfter(summary, position, id);
+    group.MoveTo(position);
+    if (options.has_no_ack) return;
+  }
+  for (StreamId id : delivery.ids) {
+    const std::int64_t before = delivery.is_new ? 0 : group.FindPending(id)->deliveries;
+    group.SetPending(id, {.consumer = consumer, .delivered_at = now, .deliveries = before + 1});
+  }
+}
+
+// Who waits for a group must hear that it is gone.
+void CheckIsThere(Transaction& txn, std::string_view key, std::string_view group) {
+  if (txn.IsPassedOver(key, ValueType::kStream) || txn.Find(key) == nullptr) {
+    ThrowError("UNBLOCKED the stream key no longer exists");
+  }
+  Stream stream(txn, key);
+  if (ConsumerGroup(stream, group).exists()) return;
+  ThrowError("NOGROUP the consumer group this client was blocked on no longer exists");
+}
+
+Reply XReadGroup(Transaction& txn, Arguments args) {
+  const ReadingOptions options = ToReadingOptions(args, true);
+  std::vector<Stream> streams;
+  std::vector<StreamId> after;
+  for (std::size_t i = 0; i < options.keys.size(); ++i) {
+    if (txn.has_waited()) CheckIsThere(txn, options.keys[i], *options.group);
+    Stream& stream = streams.emplace_back(txn, options.keys[i]);
+    if (!ConsumerGroup(stream, *options.group).exists()) {
+      ThrowQuoting(
+          "NOGROUP No such key '{}' or consumer group '{}' in XREADGROUP with GROUP option",
+          options.keys[i], *options.group);
+    }
+    after.push_back(ToGroupStart(options.ids[i]));
+  }
+
+  std::vector<Reply> found;
+  std::vector<Delivery> deliveries;
+  std::set<std::string_view> read;  // a key that comes twice has nothing new the second time
+  for (std::size_t i = 0; i < streams.size(); ++i) {
+    const ConsumerGroup group(streams[i], *options.group);
+    Delivery delivery{.stream = &streams[i], .is_new = after[i] == kHighestStreamId};
+    std::vector<Reply> entries;
+    if (!delivery.is_new) {
+      entries = FindHistory(group, options, after[i], delivery);
+    } else if (group.position().last_id != kHighestStreamId &&
+               read.insert(options.keys[i]).second) {
+      entries = streams[i].FindEntries({.first = NextAfter(group.position().last_id)},
+                                       Direction::kAscending, options.count, &delivery.ids);
+    }
+    if (delivery.is_new && entries.empty()) continue;
+    found.push_back(Reply::Bulk(std::string(options.keys[i])));
+    found.push_back(Reply::Array(std::move(entries)));
+    deliveries.push_back(std::move(delivery));
+  }
+  if (found.empty()) return WaitForEntries(args, options, after);
+  for (const Delivery& delivery : deliveries) Deliver(delivery, options, txn.now());
+  return Reply::PairsOrMap(std::move(found));
+}
+
+// The first half of what follows STREAMS. A group may have that name, too.
+std::vector<std::string_view> FindStreamKeys(Arguments args) {
+  OptionCursor cursor(args, 1);
+  while (!cursor.empty() && !cursor.Take("streams")) {
+    if (!cursor.Take("count")) cursor.Take("block");  // Skip consumes its value
+    cursor.Skip({{"group", 2}});
+  }
+  const Arguments keys = cursor.Next(cursor.rest().size() / 2);
+  return {keys.begin(), keys.end()};
+}
+
+Blocks BlocksOnStreams(Arguments args) {
+  OptionCursor cursor(args, 1);
+  while (!cursor.Take("block", 1)) {
+    if (cursor.empty() || cursor.Take("streams")) return Blocks::kNo;
+    cursor.Skip({{"count", 1}, {"group", 2}});
+  }
+  return args.back() == "$" && FindStreamKeys(args).size() == 1 ? Blocks::kAlways
+                                                                : Blocks::kIfEmpty;
+}
+
+template <bool kForGroup>
+std::vector<AwaitedKey> AwaitStreams(Arguments args) {
+  const ReadingOptions options = ToReadingOptions(args, kForGroup);
+  std::vector<AwaitedKey> awaited;
+  for (std::size_t i = 0; i < options.keys.size(); ++i) {
+    awaited.push_back({.key = options.keys[i], .group = options.group, .after_id = options.ids[i]});
+  }
+  return awaited;
+}
+
+template <bool kForGroup>
+constexpr CommandSpec ReadingRow(std::string_view name, int arity, CommandFlag flags) {
+  return {.full_name = name,
+          .arity = arity,
+          .flags = flags | CommandFlag::kBlocking,
+          .categories = AclCategory::kStream,
+          .run = kForGroup ? XReadGroup : XRead,
+          .data = {.event = "", .awaited_keys = AwaitStreams<kForGroup>, .blocks = BlocksOnStreams},
+          .find_keys = FindStreamKeys};
+}
+
 }  // namespace
 
 std::span<const CommandSpec> StreamCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kFastRead = CommandFlag::kReadOnly | CommandFlag::kFast;
-  constexpr auto kAdd = CommandFlag::kWrite | CommandFlag::kDenyOom | CommandFlag::kFast;
-  constexpr auto kRemove = CommandFlag::kWrite | CommandFlag::kFast;
   constexpr auto kStream = AclCategory::kStream;
 
   static constexpr CommandSpec kCommands[] = {
-      {"xadd", -5, kAdd, kStream, {1, 1, 1}, XAdd},
-      {"xdel", -3, kRemove, kStream, {1, 1, 1}, XDel},
-      {"xlen", 2, kFastRead, kStream, {1, 1, 1}, XLen},
-      {"xrange", -4, kRead, kStream, {1, 1, 1}, XRange},
-      {"xrevrange", -4, kRead, kStream, {1, 1, 1}, XRevRange},
-      {"xsetid", -3, kAdd, kStream, {1, 1, 1}, XSetId},
-      {"xtrim", -4, CommandFlag::kWrite, kStream, {1, 1, 1}, XTrim},
+      {"xadd", -5, kGrowsFast, kStream, {1, 1, 1}, XAdd},
+      {"xdel", -3, kWritesFast, kStream, {1, 1, 1}, XDel},
+      {"xlen", 2, kReadsFast, kStream, {1, 1, 1}, XLen},
+      {"xrange", -4, kReads, kStream, {1, 1, 1}, XRange},
+      ReadingRow<false>("xread", -4, kReads | CommandFlag::kAlone),
+      ReadingRow<true>("xreadgroup", -7, kWrites),
+      {"xrevrange", -4, kReads, kStream, {1, 1, 1}, XRevRange},
+      {"xsetid", -3, kGrowsFast, kStream, {1, 1, 1}, XSetId},
+      {"xtrim", -4, kWrites, kStream, {1, 1, 1}, XTrim},
   };
   return kCommands;
 }

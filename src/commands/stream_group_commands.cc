@@ -1,14 +1,15 @@
-// XGROUP and XINFO: consumer groups, and what there is to know of a stream.
+// Commands on consumer groups and their pending entries, and XINFO.
 // Source: Redis 7.0, t_stream.c.
 #include <algorithm>
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
 #include "seshat/commands/command_inspection.h"
 #include "seshat/types/consumer_group.h"
 #include "seshat/types/stream.h"
@@ -17,25 +18,25 @@ namespace seshat {
 namespace {
 
 [[noreturn]] void ThrowBadSubcommand(Arguments args, std::string_view container) {
-  throw CommandError{ErrorQuoting("ERR unknown subcommand or wrong number of arguments for '" +
-                                  std::string(QuotableText(args[1]).substr(0, 128)) + "'. Try " +
-                                  std::string(container) + " HELP.")};
+  ThrowQuoting("ERR unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
+               args[1].substr(0, 128), container);
 }
 
-void CheckExists(const ConsumerGroup& group, Arguments args) {
-  if (group.exists()) return;
-  throw CommandError{ErrorQuoting("NOGROUP No such consumer group '" +
-                                  std::string(QuotableText(args[3])) + "' for key name '" +
-                                  std::string(QuotableText(args[2])) + "'")};
+// For subcommands: args[2] is the key, args[3] the group.
+ConsumerGroup OpenGroup(Stream& stream, Arguments args) {
+  ConsumerGroup group(stream, args[3]);
+  if (group.exists()) return group;
+  ThrowQuoting("NOGROUP No such consumer group '{}' for key name '{}'", args[3], args[2]);
 }
 
 // --- XGROUP.
 
-void CheckExists(const Stream& stream) {
-  if (stream.exists()) return;
-  throw CommandError{
-      Reply::Error("ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you "
-                   "may want to use the MKSTREAM option to create an empty stream automatically.")};
+Stream OpenStream(Transaction& txn, std::string_view key, bool may_be_absent = false) {
+  Stream stream(txn, key);
+  if (stream.exists() || may_be_absent) return stream;
+  ThrowError(
+      "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to "
+      "use the MKSTREAM option to create an empty stream automatically.");
 }
 
 struct GroupOptions {
@@ -45,14 +46,12 @@ struct GroupOptions {
 
 GroupOptions ToGroupOptions(Arguments args, bool for_new_group) {
   GroupOptions options;
-  for (std::size_t i = 5; i < args.size(); ++i) {
-    if (for_new_group && EqualsIgnoringCase(args[i], "mkstream")) {
+  for (OptionCursor cursor(args, 5); !cursor.empty();) {
+    if (for_new_group && cursor.Take("mkstream")) {
       options.may_create_stream = true;
-    } else if (i + 1 < args.size() && EqualsIgnoringCase(args[i], "entriesread")) {
-      options.entries_read = ToInteger(args[++i]);
-      if (options.entries_read < -1) {
-        throw CommandError{Reply::Error("ERR value for ENTRIESREAD must be positive or -1")};
-      }
+    } else if (cursor.Take("entriesread", 1)) {
+      options.entries_read =
+          AtLeast(-1, cursor.NextInteger(), "ERR value for ENTRIESREAD must be positive or -1");
     } else {
       ThrowBadSubcommand(args, "XGROUP");
     }
@@ -61,27 +60,24 @@ GroupOptions ToGroupOptions(Arguments args, bool for_new_group) {
 }
 
 Reply XGroupCreate(Transaction& txn, Arguments args) {
+  txn.event_names().name = "xgroup-create";
   constexpr std::size_t kArgumentsMax = 8;
   const GroupOptions options = ToGroupOptions(args, true);
-  Stream stream(txn, args[2]);
-  if (!options.may_create_stream) CheckExists(stream);
+  Stream stream = OpenStream(txn, args[2], options.may_create_stream);
   if (args.size() > kArgumentsMax) ThrowBadSubcommand(args, "XGROUP");
   const StreamId last_id = args[4] == "$" ? stream.state().last_id : ToStreamId(args[4]);
   ConsumerGroup group(stream, args[3]);
-  if (group.exists()) {
-    throw CommandError{Reply::Error("BUSYGROUP Consumer Group name already exists")};
-  }
+  if (group.exists()) ThrowError("BUSYGROUP Consumer Group name already exists");
   if (!stream.exists()) stream.Create();
   group.Create({.last_id = last_id, .entries_read = options.entries_read});
   return Reply::Ok();
 }
 
 Reply XGroupSetId(Transaction& txn, Arguments args) {
+  txn.event_names().name = "xgroup-setid";
   const GroupOptions options = ToGroupOptions(args, false);
-  Stream stream(txn, args[2]);
-  CheckExists(stream);
-  ConsumerGroup group(stream, args[3]);
-  CheckExists(group, args);
+  Stream stream = OpenStream(txn, args[2]);
+  ConsumerGroup group = OpenGroup(stream, args);
   if (args.size() > 7) ThrowBadSubcommand(args, "XGROUP");
   const StreamId last_id = args[4] == "$" ? stream.state().last_id : ToStreamIdOrEnd(args[4]);
   group.MoveTo({.last_id = last_id, .entries_read = options.entries_read});
@@ -89,8 +85,8 @@ Reply XGroupSetId(Transaction& txn, Arguments args) {
 }
 
 Reply XGroupDestroy(Transaction& txn, Arguments args) {
-  Stream stream(txn, args[2]);
-  CheckExists(stream);
+  txn.event_names().name = "xgroup-destroy";
+  Stream stream = OpenStream(txn, args[2]);
   ConsumerGroup group(stream, args[3]);
   if (!group.exists()) return Reply::Integer(0);
   group.Destroy();
@@ -98,20 +94,17 @@ Reply XGroupDestroy(Transaction& txn, Arguments args) {
 }
 
 Reply XGroupCreateConsumer(Transaction& txn, Arguments args) {
-  Stream stream(txn, args[2]);
-  CheckExists(stream);
-  ConsumerGroup group(stream, args[3]);
-  CheckExists(group, args);
+  Stream stream = OpenStream(txn, args[2]);
+  ConsumerGroup group = OpenGroup(stream, args);
   if (group.FindConsumer(args[4])) return Reply::Integer(0);
   group.See(args[4], txn.now());
   return Reply::Integer(1);
 }
 
 Reply XGroupDelConsumer(Transaction& txn, Arguments args) {
-  Stream stream(txn, args[2]);
-  CheckExists(stream);
-  ConsumerGroup group(stream, args[3]);
-  CheckExists(group, args);
+  txn.event_names().name = "xgroup-delconsumer";
+  Stream stream = OpenStream(txn, args[2]);
+  ConsumerGroup group = OpenGroup(stream, args);
   return Reply::Integer(static_cast<std::int64_t>(group.DeleteConsumer(args[4])));
 }
 
@@ -145,7 +138,7 @@ class Fields {
 
 Stream FindStream(Transaction& txn, std::string_view key) {
   Stream stream(txn, key);
-  if (!stream.exists()) throw CommandError{Reply::Error("ERR no such key")};
+  if (!stream.exists()) ThrowError("ERR no such key");
   return stream;
 }
 
@@ -170,8 +163,7 @@ Reply PendingOf(Transaction& txn, const ConsumerGroup& group, std::uint64_t of,
     std::vector<Reply> facts = {Reply::Bulk(TextOf(id))};
     if (of == group.number()) {
       const std::string_view name = group.NameOf(entry.consumer);
-      txn.CountReply(name.size());
-      facts.push_back(Reply::Bulk(std::string(name)));
+      facts.push_back(txn.CountedBulk(name));
     }
     facts.push_back(Reply::Integer(entry.delivered_at.value));
     facts.push_back(Reply::Integer(entry.deliveries));
@@ -207,12 +199,12 @@ Reply AllOf(Transaction& txn, const ConsumerGroup& group, std::string_view name,
 // None: not FULL. 0: all.
 std::optional<std::uint64_t> ToFullCount(Arguments args) {
   constexpr std::uint64_t kUsualCount = 10;
-  if (args.size() == 3) return std::nullopt;
-  const bool has_count = args.size() == 6 && EqualsIgnoringCase(args[4], "count");
-  if (!EqualsIgnoringCase(args[3], "full") || (args.size() != 4 && !has_count)) {
+  OptionCursor cursor(args, 3);
+  if (cursor.empty()) return std::nullopt;
+  if (!cursor.Take("full") || !(cursor.empty() || (args.size() == 6 && cursor.Take("count")))) {
     ThrowBadSubcommand(args, "XINFO");
   }
-  const std::int64_t count = has_count ? ToInteger(args[5]) : -1;
+  const std::int64_t count = cursor.empty() ? -1 : cursor.NextInteger();
   return count < 0 ? kUsualCount : static_cast<std::uint64_t>(count);
 }
 
@@ -269,8 +261,7 @@ Reply XInfoGroups(Transaction& txn, Arguments args) {
 
 Reply XInfoConsumers(Transaction& txn, Arguments args) {
   Stream stream = FindStream(txn, args[2]);
-  const ConsumerGroup group(stream, args[3]);
-  CheckExists(group, args);
+  const ConsumerGroup group = OpenGroup(stream, args);
   std::vector<Reply> consumers;
   group.VisitConsumers([&](std::string_view name, const Consumer& consumer) {
     const std::int64_t idle_ms = txn.now().value - consumer.seen_at.value;
@@ -283,32 +274,264 @@ Reply XInfoConsumers(Transaction& txn, Arguments args) {
   return Reply::Array(std::move(consumers));
 }
 
+// --- Pending entries: delivered to a consumer, and not acknowledged yet.
+
+// args[1] is the key, args[2] the group.
+ConsumerGroup OpenPending(Stream& stream, Arguments args) {
+  ConsumerGroup group(stream, args[2]);
+  if (group.exists()) return group;
+  ThrowQuoting("NOGROUP No such key '{}' or consumer group '{}'", args[1], args[2]);
+}
+
+std::int64_t IdleMs(const PendingEntry& entry, UnixMillis now) {
+  return now.value - entry.delivered_at.value;
+}
+
+Reply XAck(Transaction& txn, Arguments args) {
+  Stream stream(txn, args[1]);
+  ConsumerGroup group(stream, args[2]);
+  if (!group.exists()) return Reply::Integer(0);
+  std::vector<StreamId> ids;
+  for (std::string_view id : args.subspan(3)) ids.push_back(ToStreamId(id));
+  std::int64_t acknowledged = 0;
+  for (StreamId id : ids) acknowledged += group.ErasePending(id) ? 1 : 0;
+  return Reply::Integer(acknowledged);
+}
+
+// --- XPENDING.
+
+Reply SummaryOf(Transaction& txn, const ConsumerGroup& group) {
+  std::vector<Reply> summary(4);
+  summary[0] = Reply::Integer(static_cast<std::int64_t>(group.PendingCount(group.number())));
+  summary[3] = Reply::NullArray();
+  if (summary[0].integer == 0) return Reply::Array(std::move(summary));
+  for (const Direction end : {Direction::kAscending, Direction::kDescending}) {
+    group.VisitPending(group.number(), {}, end, [&](StreamId id, const PendingEntry&) {
+      summary[end == Direction::kAscending ? 1 : 2] = Reply::Bulk(TextOf(id));
+      return false;
+    });
+  }
+  std::vector<Reply> consumers;
+  group.VisitConsumers([&](std::string_view name, const Consumer& consumer) {
+    const std::uint64_t count = group.PendingCount(consumer.number);
+    if (count == 0) return;
+    txn.CountReply(name.size());
+    consumers.push_back(
+        Reply::Array({Reply::Bulk(std::string(name)), Reply::Bulk(std::to_string(count))}));
+  });
+  summary[3] = Reply::Array(std::move(consumers));
+  return Reply::Array(std::move(summary));
+}
+
+Reply XPending(Transaction& txn, Arguments args) {
+  if (args.size() != 3 && (args.size() < 6 || args.size() > 9)) ThrowSyntaxError();
+  StreamIdRange range;
+  std::int64_t idle_min = 0;
+  std::int64_t count = 0;
+  OptionCursor cursor(args, 3);
+  if (!cursor.empty()) {
+    if (cursor.Take("idle")) idle_min = cursor.NextInteger();
+    const Arguments bounds = cursor.Next(2);
+    count = cursor.NextInteger();
+    range = ToStreamIdRange(bounds[0], bounds[1]);
+  }
+  Stream stream(txn, args[1]);
+  const ConsumerGroup group = OpenPending(stream, args);
+  if (args.size() == 3) return SummaryOf(txn, group);
+
+  std::uint64_t of = group.number();
+  if (!cursor.empty()) {
+    const std::optional<Consumer> consumer = group.FindConsumer(cursor.Next());
+    if (!consumer) return Reply::Array({});
+    of = consumer->number;
+  }
+  std::vector<Reply> entries;
+  if (count <= 0) return Reply::Array({});
+  group.VisitPending(of, range, Direction::kAscending, [&](StreamId id, const PendingEntry& entry) {
+    const std::int64_t idle = IdleMs(entry, txn.now());
+    if (idle_min != 0 && idle < idle_min) return true;
+    const std::string_view name = group.NameOf(entry.consumer);
+    txn.CountReply(name.size(), 5);
+    entries.push_back(Reply::Array({Reply::Bulk(TextOf(id)), Reply::Bulk(std::string(name)),
+                                    Reply::Integer(std::max<std::int64_t>(idle, 0)),
+                                    Reply::Integer(entry.deliveries)}));
+    return entries.size() != static_cast<std::uint64_t>(count);
+  });
+  return Reply::Array(std::move(entries));
+}
+
+// --- XCLAIM and XAUTOCLAIM.
+
+struct ClaimOptions {
+  std::vector<StreamId> ids = {};
+  std::int64_t idle_min = 0;
+  UnixMillis delivered_at = {};
+  std::optional<std::int64_t> deliveries = {};
+  StreamId last_id = {};
+  bool may_create = false;  // FORCE
+  bool only_ids = false;    // JUSTID
+};
+
+// IDLE and TIME. Clients reckon with their own clocks, so what cannot be means now.
+UnixMillis ToDeliveryTime(std::string_view text, bool is_idle, UnixMillis now) {
+  const std::int64_t number =
+      ToInteger(text, is_idle ? "ERR Invalid IDLE option argument for XCLAIM"
+                              : "ERR Invalid TIME option argument for XCLAIM");
+  if (number < 0 || number > now.value) return now;
+  return UnixMillis{is_idle ? now.value - number : number};
+}
+
+// Null: there is no such entry any more.
+std::optional<Reply> FindAnswer(const Stream& stream, StreamId id, bool is_only_id) {
+  if (!is_only_id) return stream.FindEntry(id);
+  return stream.Has(id) ? std::optional(Reply::Bulk(TextOf(id))) : std::nullopt;
+}
+
+ClaimOptions ToClaimOptions(Arguments args, UnixMillis now) {
+  ClaimOptions options{.delivered_at = now};
+  options.idle_min = ToInteger(args[4], "ERR Invalid min-idle-time argument for XCLAIM");
+  OptionCursor cursor(args, 5);
+  while (!cursor.empty() && ParseStreamId(cursor.rest()[0])) {
+    options.ids.push_back(*ParseStreamId(cursor.Next()));
+  }
+  while (!cursor.empty()) {
+    if (const bool is_idle = cursor.Take("idle", 1); is_idle || cursor.Take("time", 1)) {
+      options.delivered_at = ToDeliveryTime(cursor.Next(), is_idle, now);
+    } else if (cursor.Take("retrycount", 1)) {
+      const std::int64_t count =
+          ToInteger(cursor.Next(), "ERR Invalid RETRYCOUNT option argument for XCLAIM");
+      options.deliveries = count < 0 ? std::nullopt : std::optional(count);
+    } else if (cursor.Take("lastid", 1)) {
+      options.last_id = ToStreamId(cursor.Next());
+    } else if (!cursor.TakeFlags({{"force", &options.may_create}, {"justid", &options.only_ids}})) {
+      ThrowQuoting("ERR Unrecognized XCLAIM option '{}'", cursor.Next());
+    }
+  }
+  return options;
+}
+
+Reply XClaim(Transaction& txn, Arguments args) {
+  Stream stream(txn, args[1]);
+  ConsumerGroup group = OpenPending(stream, args);
+  const ClaimOptions options = ToClaimOptions(args, txn.now());
+  // First what the reply may have, because it may be too much, and then nothing is to change.
+  std::vector<std::optional<Reply>> answers;
+  for (StreamId id : options.ids) answers.push_back(FindAnswer(stream, id, options.only_ids));
+
+  if (options.last_id > group.position().last_id) {
+    group.MoveTo({.last_id = options.last_id, .entries_read = group.position().entries_read});
+  }
+  std::optional<std::uint64_t> consumer;
+  std::vector<Reply> claimed;
+  for (std::size_t i = 0; i < answers.size(); ++i) {
+    const StreamId id = options.ids[i];
+    if (!answers[i]) {
+      group.ErasePending(id);
+      continue;
+    }
+    const std::optional<PendingEntry> old = group.FindPending(id);
+    if (!old && !options.may_create) continue;
+    if (old && options.idle_min > 0 && IdleMs(*old, txn.now()) < options.idle_min) continue;
+    if (!consumer) consumer = group.See(args[3], txn.now());
+    const std::int64_t before = old ? old->deliveries : 1;
+    group.SetPending(
+        id, {.consumer = *consumer,
+             .delivered_at = options.delivered_at,
+             .deliveries = options.deliveries.value_or(before + (options.only_ids ? 0 : 1))});
+    claimed.push_back(*std::move(answers[i]));
+  }
+  return Reply::Array(std::move(claimed));
+}
+
+struct AutoClaimOptions {
+  std::int64_t idle_min = 0;
+  StreamId start = {};
+  std::int64_t count = 100;
+  bool only_ids = false;
+};
+
+AutoClaimOptions ToAutoClaimOptions(Arguments args) {
+  constexpr std::int64_t kCountMax = std::numeric_limits<std::int64_t>::max() / 16;
+  AutoClaimOptions options;
+  options.idle_min = ToInteger(args[4], "ERR Invalid min-idle-time argument for XAUTOCLAIM");
+  options.start = ToFirstStreamId(args[5]);
+  for (OptionCursor cursor(args, 6); !cursor.empty();) {
+    if (cursor.TakeFlags({{"justid", &options.only_ids}})) continue;
+    cursor.Expect("count", 1);
+    options.count = ToIntegerFrom(1, cursor.Next(), "ERR COUNT must be > 0");
+    if (options.count > kCountMax) ThrowError("ERR COUNT must be > 0");
+  }
+  return options;
+}
+
+Reply XAutoClaim(Transaction& txn, Arguments args) {
+  constexpr std::int64_t kLooksPerEntry = 10;
+  const AutoClaimOptions options = ToAutoClaimOptions(args);
+  Stream stream(txn, args[1]);
+  ConsumerGroup group = OpenPending(stream, args);
+
+  StreamId next;
+  std::vector<std::pair<StreamId, PendingEntry>> claimed;
+  std::vector<Reply> entries;
+  std::vector<StreamId> gone;
+  std::int64_t looks = options.count * kLooksPerEntry;
+  const auto visit = [&](StreamId id, const PendingEntry& entry) {
+    if (looks-- == 0 || std::ssize(claimed) + std::ssize(gone) == options.count) {
+      next = id;
+      return false;
+    }
+    if (!stream.Has(id)) {
+      gone.push_back(id);
+    } else if (options.idle_min <= 0 || IdleMs(entry, txn.now()) >= options.idle_min) {
+      claimed.emplace_back(id, entry);
+      entries.push_back(*FindAnswer(stream, id, options.only_ids));
+    }
+    return true;
+  };
+  group.VisitPending(group.number(), {.first = options.start}, Direction::kAscending, visit);
+
+  std::vector<Reply> gone_ids;
+  for (StreamId id : gone) {
+    group.ErasePending(id);
+    gone_ids.push_back(Reply::Bulk(TextOf(id)));
+  }
+  const std::uint64_t consumer = claimed.empty() ? 0 : group.See(args[3], txn.now());
+  for (const auto& [id, entry] : claimed) {
+    group.SetPending(id, {.consumer = consumer,
+                          .delivered_at = txn.now(),
+                          .deliveries = entry.deliveries + (options.only_ids ? 0 : 1)});
+  }
+  return Reply::Array({Reply::Bulk(TextOf(next)), Reply::Array(std::move(entries)),
+                       Reply::Array(std::move(gone_ids))});
+}
+
 }  // namespace
 
 std::span<const CommandSpec> StreamGroupCommands() {
-  constexpr auto kGrow = CommandFlag::kWrite | CommandFlag::kDenyOom;
-  constexpr auto kWrite = CommandFlag::kWrite;
-  constexpr auto kRead = CommandFlag::kReadOnly;
   constexpr auto kHelp = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kStream = AclCategory::kStream;
 
   static constexpr CommandSpec kGroupCommands[] = {
-      {"xgroup|create", -5, kGrow, kStream, {2, 2, 1}, XGroupCreate},
-      {"xgroup|createconsumer", 5, kGrow, kStream, {2, 2, 1}, XGroupCreateConsumer},
-      {"xgroup|delconsumer", 5, kWrite, kStream, {2, 2, 1}, XGroupDelConsumer},
-      {"xgroup|destroy", 4, kWrite, kStream, {2, 2, 1}, XGroupDestroy},
+      {"xgroup|create", -5, kGrows, kStream, {2, 2, 1}, XGroupCreate},
+      {"xgroup|createconsumer", 5, kGrows, kStream, {2, 2, 1}, XGroupCreateConsumer, {}, kNoEvent},
+      {"xgroup|delconsumer", 5, kWrites, kStream, {2, 2, 1}, XGroupDelConsumer},
+      {"xgroup|destroy", 4, kWrites, kStream, {2, 2, 1}, XGroupDestroy},
       {"xgroup|help", 2, kHelp, kStream, {}, DataCommandHelp},
-      {"xgroup|setid", -5, kWrite, kStream, {2, 2, 1}, XGroupSetId},
+      {"xgroup|setid", -5, kWrites, kStream, {2, 2, 1}, XGroupSetId},
   };
   static constexpr CommandSpec kInfoCommands[] = {
-      {"xinfo|consumers", 4, kRead, kStream, {2, 2, 1}, XInfoConsumers},
-      {"xinfo|groups", 3, kRead, kStream, {2, 2, 1}, XInfoGroups},
+      {"xinfo|consumers", 4, kReads, kStream, {2, 2, 1}, XInfoConsumers},
+      {"xinfo|groups", 3, kReads, kStream, {2, 2, 1}, XInfoGroups},
       {"xinfo|help", 2, kHelp, kStream, {}, DataCommandHelp},
-      {"xinfo|stream", -3, kRead, kStream, {2, 2, 1}, XInfoStream},
+      {"xinfo|stream", -3, kReads, kStream, {2, 2, 1}, XInfoStream},
   };
   static constexpr CommandSpec kCommands[] = {
+      {"xack", -4, kWritesFast, kStream, {1, 1, 1}, XAck, {}, kNoEvent},
+      {"xautoclaim", -6, kWritesFast, kStream, {1, 1, 1}, XAutoClaim, {}, kNoEvent},
+      {"xclaim", -6, kWritesFast, kStream, {1, 1, 1}, XClaim, {}, kNoEvent},
       {.full_name = "xgroup", .arity = -2, .subcommands = kGroupCommands},
       {.full_name = "xinfo", .arity = -2, .subcommands = kInfoCommands},
+      {"xpending", -3, kReads, kStream, {1, 1, 1}, XPending},
   };
   return kCommands;
 }

@@ -9,10 +9,9 @@
 #include <utility>
 #include <vector>
 
+#include "command_groups.h"
 #include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
-#include "seshat/commands/command_groups.h"
-#include "seshat/types/longest_subsequence.h"
 #include "seshat/types/string_value.h"
 
 namespace seshat {
@@ -45,23 +44,28 @@ struct SetOptions {
   bool if_absent = false;   // NX
   bool if_present = false;  // XX
   bool get = false;
-  Lifetime lifetime = {};
+  TtlOptions ttl = {};
 };
 
 SetOptions ToSetOptions(Arguments args) {
   SetOptions options;
-  for (std::size_t i = 3; i < args.size(); ++i) {
-    if (EqualsIgnoringCase(args[i], "nx") && !options.if_present) {
-      options.if_absent = true;
-    } else if (EqualsIgnoringCase(args[i], "xx") && !options.if_absent) {
-      options.if_present = true;
-    } else if (EqualsIgnoringCase(args[i], "get")) {
-      options.get = true;
-    } else if (!ReadLifetime(args, i, "keepttl", options.lifetime)) {
-      throw CommandError{SyntaxError()};
-    }
+  for (OptionCursor cursor(args, 3); !cursor.empty();) {
+    if (cursor.TakeFlags(
+            {{"nx", &options.if_absent}, {"xx", &options.if_present}, {"get", &options.get}}))
+      continue;
+    ReadTtl(cursor, "keepttl", options.ttl);
   }
+  if (options.if_absent && options.if_present) ThrowSyntaxError();
   return options;
+}
+
+std::optional<KeyUse> UseOfSet(Arguments args) {
+  OptionCursor cursor(args, 3);
+  while (!cursor.Take("get")) {
+    if (cursor.empty()) return KeyUse{.changes = true};
+    cursor.Skip({{"ex", 1}, {"px", 1}, {"exat", 1}, {"pxat", 1}});
+  }
+  return std::nullopt;
 }
 
 Reply SetKey(Transaction& txn, Arguments args) {
@@ -70,13 +74,13 @@ Reply SetKey(Transaction& txn, Arguments args) {
     return Reply::Ok();
   }
   const SetOptions options = ToSetOptions(args);
-  UnixMillis expires_at = ToExpiry(options.lifetime, txn.now(), "set");
+  UnixMillis expires_at = ToExpiry(options.ttl, txn.now(), "set");
   Row* const old = options.get ? txn.Find(args[1], ValueType::kString) : txn.Find(args[1]);
   Reply reply = options.get ? ToReply(StringValue(txn, args[1], old)) : Reply::Ok();
   if ((options.if_absent && old != nullptr) || (options.if_present && old == nullptr)) {
     return options.get ? reply : Reply::Null();
   }
-  if (options.lifetime.has_keyword && old != nullptr) expires_at = ReadHead(old->bytes).expires_at;
+  if (options.ttl.has_keyword && old != nullptr) expires_at = ReadHead(old->bytes).expires_at;
   SetString(txn, args[1], args[2], expires_at);
   return reply;
 }
@@ -89,20 +93,11 @@ Reply SetNx(Transaction& txn, Arguments args) {
   return Reply::Integer(1);
 }
 
-Reply SetWithExpiry(Transaction& txn, Arguments args, std::string_view unit,
-                    std::string_view command) {
-  const UnixMillis expires_at =
-      ToExpiry(args[2], *FindExpiryOption(unit), txn.now(), command, true);
-  SetString(txn, args[1], args[3], expires_at);
-  return Reply::Ok();
-}
-
+template <const ExpiryOption& kUnit>
 Reply SetEx(Transaction& txn, Arguments args) {
-  return SetWithExpiry(txn, args, "ex", "setex");
-}
-
-Reply PSetEx(Transaction& txn, Arguments args) {
-  return SetWithExpiry(txn, args, "px", "psetex");
+  const std::string_view name = kUnit.unit_ms == 1 ? "psetex" : "setex";
+  SetString(txn, args[1], args[3], ToExpiry(args[2], kUnit, txn.now(), name, true));
+  return Reply::Ok();
 }
 
 Reply GetSet(Transaction& txn, Arguments args) {
@@ -118,46 +113,35 @@ Reply GetDel(Transaction& txn, Arguments args) {
 }
 
 Reply GetEx(Transaction& txn, Arguments args) {
-  Lifetime lifetime;
-  for (std::size_t i = 2; i < args.size(); ++i) {
-    if (!ReadLifetime(args, i, "persist", lifetime)) throw CommandError{SyntaxError()};
-  }
+  TtlOptions ttl;
+  for (OptionCursor cursor(args, 2); !cursor.empty();) ReadTtl(cursor, "persist", ttl);
   Row* const row = txn.Find(args[1], ValueType::kString);
   if (row == nullptr) return Reply::Null();
-  const UnixMillis expires_at = ToExpiry(lifetime, txn.now(), "getex");
+  const UnixMillis expires_at = ToExpiry(ttl, txn.now(), "getex");
   Reply reply = ToReply(StringValue(txn, args[1], row));
   const bool is_volatile = ReadHead(row->bytes).expires_at.value != 0;
-  if (lifetime.option != nullptr || (lifetime.has_keyword && is_volatile)) {
+  if (ttl.option != nullptr || (ttl.has_keyword && is_volatile)) {
     txn.SetExpiry(*row, expires_at);
   }
   return reply;
 }
 
-void SetAll(Transaction& txn, Arguments args) {
-  for (std::size_t i = 1; i < args.size(); i += 2) txn.CheckKeySize(args[i]);
-  for (std::size_t i = 1; i < args.size(); i += 2) SetString(txn, args[i], args[i + 1]);
-}
-
+template <bool kIfAllAbsent>
 Reply MSet(Transaction& txn, Arguments args) {
-  if (args.size() % 2 == 0) throw CommandError{WrongArity("mset")};
-  SetAll(txn, args);
-  return Reply::Ok();
-}
-
-Reply MSetNx(Transaction& txn, Arguments args) {
-  if (args.size() % 2 == 0) throw CommandError{WrongArity("msetnx")};
-  for (std::size_t i = 1; i < args.size(); i += 2) {
+  if (args.size() % 2 == 0) throw CommandError{WrongArity(kIfAllAbsent ? "msetnx" : "mset")};
+  for (std::size_t i = 1; kIfAllAbsent && i < args.size(); i += 2) {
     if (txn.Find(args[i]) != nullptr) return Reply::Integer(0);
   }
-  SetAll(txn, args);
-  return Reply::Integer(1);
+  for (std::size_t i = 1; i < args.size(); i += 2) txn.CheckKeySize(args[i]);
+  for (std::size_t i = 1; i < args.size(); i += 2) SetString(txn, args[i], args[i + 1]);
+  return kIfAllAbsent ? Reply::Integer(1) : Reply::Ok();
 }
 
 // --- Ranges.
 
 void CheckStringSize(std::uint64_t size) {
   if (size <= kStringBytesMax) return;
-  throw CommandError{Reply::Error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")};
+  ThrowError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
 }
 
 Reply Append(Transaction& txn, Arguments args) {
@@ -169,7 +153,7 @@ Reply Append(Transaction& txn, Arguments args) {
 
 Reply SetRange(Transaction& txn, Arguments args) {
   const std::int64_t offset = ToInteger(args[2]);
-  if (offset < 0) throw CommandError{Reply::Error("ERR offset is out of range")};
+  if (offset < 0) ThrowError("ERR offset is out of range");
   StringValue text(txn, args[1]);
   if (!args[3].empty()) {
     CheckStringSize(static_cast<std::uint64_t>(offset) + args[3].size());
@@ -191,6 +175,51 @@ Reply GetRange(Transaction& txn, Arguments args) {
 
 // --- LCS.
 
+// Bytes that lie together in both strings.
+struct CommonRun {
+  std::size_t in_first = 0;  // where it begins
+  std::size_t in_second = 0;
+  std::size_t size = 0;
+};
+
+// The parts of the longest common subsequence, the last one first. Of several that are equally long
+// it is the one that Redis finds. Takes time, and an eighth of a byte, for each pair of bytes.
+std::vector<CommonRun> LongestCommonSubsequence(std::string_view first, std::string_view second) {
+  // For each pair of prefixes that end differently: whether to shorten the first one, because that
+  // leaves more in common than shortening the second one. The way back needs no more than this.
+  std::vector<bool> shortens_first(first.size() * second.size());
+  std::vector<std::uint32_t> above(second.size() + 1);  // lengths in common with `first` up to i
+  std::vector<std::uint32_t> row(second.size() + 1);
+  for (std::size_t i = 0; i < first.size(); ++i) {
+    for (std::size_t j = 0; j < second.size(); ++j) {
+      if (first[i] == second[j]) {
+        row[j + 1] = above[j] + 1;
+      } else {
+        row[j + 1] = std::max(above[j + 1], row[j]);
+        if (above[j + 1] > row[j]) shortens_first[i * second.size() + j] = true;
+      }
+    }
+    row.swap(above);
+  }
+
+  std::vector<CommonRun> runs;
+  bool in_run = false;
+  for (std::size_t i = first.size(), j = second.size(); i > 0 && j > 0;) {
+    if (first[i - 1] == second[j - 1]) {
+      --i;
+      --j;
+      const std::size_t size = in_run ? runs.back().size + 1 : 1;
+      if (!in_run) runs.emplace_back();
+      runs.back() = {.in_first = i, .in_second = j, .size = size};
+      in_run = true;
+    } else {
+      --(shortens_first[(i - 1) * second.size() + j - 1] ? i : j);
+      in_run = false;
+    }
+  }
+  return runs;
+}
+
 struct LcsOptions {
   bool only_length = false;  // LEN
   bool indexes = false;      // IDX
@@ -200,22 +229,17 @@ struct LcsOptions {
 
 LcsOptions ToLcsOptions(Arguments args) {
   LcsOptions options;
-  for (std::size_t i = 3; i < args.size(); ++i) {
-    if (EqualsIgnoringCase(args[i], "idx")) {
-      options.indexes = true;
-    } else if (EqualsIgnoringCase(args[i], "len")) {
-      options.only_length = true;
-    } else if (EqualsIgnoringCase(args[i], "withmatchlen")) {
-      options.match_sizes = true;
-    } else if (EqualsIgnoringCase(args[i], "minmatchlen") && i + 1 < args.size()) {
-      options.match_size_min = ToInteger(args[++i]);
-    } else {
-      throw CommandError{SyntaxError()};
+  for (OptionCursor cursor(args, 3); !cursor.empty();) {
+    if (cursor.Take("minmatchlen", 1)) {
+      options.match_size_min = cursor.NextInteger();
+    } else if (!cursor.TakeFlags({{"idx", &options.indexes},
+                                  {"len", &options.only_length},
+                                  {"withmatchlen", &options.match_sizes}})) {
+      ThrowSyntaxError();
     }
   }
   if (options.only_length && options.indexes) {
-    throw CommandError{
-        Reply::Error("ERR If you want both the length and indexes, please just use IDX.")};
+    ThrowError("ERR If you want both the length and indexes, please just use IDX.");
   }
   return options;
 }
@@ -223,7 +247,7 @@ LcsOptions ToLcsOptions(Arguments args) {
 StringValue FindForLcs(Transaction& txn, std::string_view key) {
   Row* const row = txn.Find(key);
   if (row != nullptr && ReadHead(row->bytes).type != ValueType::kString) {
-    throw CommandError{Reply::Error("ERR The specified keys must contain string values")};
+    ThrowError("ERR The specified keys must contain string values");
   }
   return StringValue(txn, key, row);
 }
@@ -244,8 +268,7 @@ Reply Lcs(Transaction& txn, Arguments args) {
   const LcsOptions options = ToLcsOptions(args);
   // Redis fills a table with 4 bytes for each pair.
   if ((first.size() + 1) * (second.size() + 1) * 4 > kStringBytesMax) {
-    throw CommandError{Reply::Error(
-        "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")};
+    ThrowError("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }
   txn.Hold(first.size() * second.size() / 8 + second.size() * 8);
   txn.budget().Step(first.size() * second.size() / 32);
@@ -274,21 +297,19 @@ std::string ReadNumber(StringValue& text) {
 }
 
 Reply Add(Transaction& txn, std::string_view key, std::int64_t increment) {
+  txn.event_names().name = "incrby";
   StringValue old(txn, key);
   std::int64_t sum = ToInteger(ReadNumber(old));
   if (__builtin_add_overflow(sum, increment, &sum)) {
-    throw CommandError{Reply::Error("ERR increment or decrement would overflow")};
+    ThrowError("ERR increment or decrement would overflow");
   }
   SetString(txn, key, std::to_string(sum), old.expires_at());
   return Reply::Integer(sum);
 }
 
+template <int kStep>
 Reply Incr(Transaction& txn, Arguments args) {
-  return Add(txn, args[1], 1);
-}
-
-Reply Decr(Transaction& txn, Arguments args) {
-  return Add(txn, args[1], -1);
+  return Add(txn, args[1], kStep);
 }
 
 Reply IncrBy(Transaction& txn, Arguments args) {
@@ -298,23 +319,15 @@ Reply IncrBy(Transaction& txn, Arguments args) {
 Reply DecrBy(Transaction& txn, Arguments args) {
   const std::int64_t decrement = ToInteger(args[2]);
   if (decrement == std::numeric_limits<std::int64_t>::min()) {
-    throw CommandError{Reply::Error("ERR decrement would overflow")};
+    ThrowError("ERR decrement would overflow");
   }
   return Add(txn, args[1], -decrement);
-}
-
-long double ToLongDouble(std::string_view text) {
-  const std::optional<long double> number = ParseLongDouble(text);
-  if (!number) throw CommandError{Reply::Error("ERR value is not a valid float")};
-  return *number;
 }
 
 Reply IncrByFloat(Transaction& txn, Arguments args) {
   StringValue old(txn, args[1]);
   const long double sum = ToLongDouble(ReadNumber(old)) + ToLongDouble(args[2]);
-  if (!std::isfinite(sum)) {
-    throw CommandError{Reply::Error("ERR increment would produce NaN or Infinity")};
-  }
+  if (!std::isfinite(sum)) ThrowError("ERR increment would produce NaN or Infinity");
   std::string text = FormatLongDouble(sum);
   SetString(txn, args[1], text, old.expires_at());
   return Reply::Bulk(std::move(text));
@@ -323,36 +336,31 @@ Reply IncrByFloat(Transaction& txn, Arguments args) {
 }  // namespace
 
 std::span<const CommandSpec> StringCommands() {
-  constexpr auto kRead = CommandFlag::kReadOnly;
-  constexpr auto kReadFast = CommandFlag::kReadOnly | CommandFlag::kFast;
-  constexpr auto kGrow = CommandFlag::kWrite | CommandFlag::kDenyOom;
-  constexpr auto kGrowFast = kGrow | CommandFlag::kFast;
-  constexpr auto kWriteFast = CommandFlag::kWrite | CommandFlag::kFast;
   constexpr auto kString = AclCategory::kString;
 
   static constexpr CommandSpec kCommands[] = {
-      {"append", 3, kGrowFast, kString, {1, 1, 1}, Append},
-      {"decr", 2, kGrowFast, kString, {1, 1, 1}, Decr},
-      {"decrby", 3, kGrowFast, kString, {1, 1, 1}, DecrBy},
-      {"get", 2, kReadFast, kString, {1, 1, 1}, Get},
-      {"getdel", 2, kWriteFast, kString, {1, 1, 1}, GetDel},
-      {"getex", -2, kWriteFast, kString, {1, 1, 1}, GetEx},
-      {"getrange", 4, kRead, kString, {1, 1, 1}, GetRange},
-      {"getset", 3, kGrowFast, kString, {1, 1, 1}, GetSet},
-      {"incr", 2, kGrowFast, kString, {1, 1, 1}, Incr},
-      {"incrby", 3, kGrowFast, kString, {1, 1, 1}, IncrBy},
-      {"incrbyfloat", 3, kGrowFast, kString, {1, 1, 1}, IncrByFloat},
-      {"lcs", -3, kRead, kString, {1, 2, 1}, Lcs},
-      {"mget", -2, kReadFast, kString, {1, -1, 1}, MGet},
-      {"mset", -3, kGrow, kString, {1, -1, 2}, MSet},
-      {"msetnx", -3, kGrow, kString, {1, -1, 2}, MSetNx},
-      {"psetex", 4, kGrow, kString, {1, 1, 1}, PSetEx},
-      {"set", -3, kGrow, kString, {1, 1, 1}, SetKey},
-      {"setex", 4, kGrow, kString, {1, 1, 1}, SetEx},
-      {"setnx", 3, kGrowFast, kString, {1, 1, 1}, SetNx},
-      {"setrange", 4, kGrow, kString, {1, 1, 1}, SetRange},
-      {"strlen", 2, kReadFast, kString, {1, 1, 1}, StrLen},
-      {"substr", 4, kRead, kString, {1, 1, 1}, GetRange},
+      {"append", 3, kGrowsFast, kString, {1, 1, 1}, Append},
+      {"decr", 2, kGrowsFast, kString, {1, 1, 1}, Incr<-1>},
+      {"decrby", 3, kGrowsFast, kString, {1, 1, 1}, DecrBy},
+      {"get", 2, kReadsFast, kString, {1, 1, 1}, Get},
+      {"getdel", 2, kWritesFast, kString, {1, 1, 1}, GetDel},
+      {"getex", -2, kWritesFast, kString, {1, 1, 1}, GetEx},
+      {"getrange", 4, kReads, kString, {1, 1, 1}, GetRange},
+      {"getset", 3, kGrowsFast, kString, {1, 1, 1}, GetSet, {}, {.event = "set"}},
+      {"incr", 2, kGrowsFast, kString, {1, 1, 1}, Incr<1>},
+      {"incrby", 3, kGrowsFast, kString, {1, 1, 1}, IncrBy},
+      {"incrbyfloat", 3, kGrowsFast, kString, {1, 1, 1}, IncrByFloat},
+      {"lcs", -3, kReads, kString, {1, 2, 1}, Lcs},
+      {"mget", -2, kReadsFast, kString, {1, -1, 1}, MGet},
+      {"mset", -3, kGrows, kString, {1, -1, 2}, MSet<false>, {}, {.event = "set"}},
+      {"msetnx", -3, kGrows, kString, {1, -1, 2}, MSet<true>, {}, {.event = "set"}},
+      {"psetex", 4, kGrows, kString, {1, 1, 1}, SetEx<kInMillis>, {}, {.event = "set"}},
+      {"set", -3, kGrows, kString, {1, 1, 1}, SetKey, {}, {.lesser_use = UseOfSet}},
+      {"setex", 4, kGrows, kString, {1, 1, 1}, SetEx<kInSeconds>, {}, {.event = "set"}},
+      {"setnx", 3, kGrowsFast, kString, {1, 1, 1}, SetNx, {}, {.event = "set"}},
+      {"setrange", 4, kGrows, kString, {1, 1, 1}, SetRange},
+      {"strlen", 2, kReadsFast, kString, {1, 1, 1}, StrLen},
+      {"substr", 4, kReads, kString, {1, 1, 1}, GetRange},
   };
   return kCommands;
 }

@@ -5,25 +5,15 @@
 namespace seshat {
 
 Reply SyntaxError() {
-  return Reply::Error("ERR syntax error");
+  return Reply::Error(std::string(kSyntaxErrorText));
 }
 
 Reply NotAnInteger() {
-  return Reply::Error("ERR value is not an integer or out of range");
-}
-
-Reply WrongType() {
-  return Reply::Error("WRONGTYPE Operation against a key holding the wrong kind of value");
+  return Reply::Error(std::string(kNotAnIntegerText));
 }
 
 Reply WrongArity(std::string_view full_name) {
   std::string text = "ERR wrong number of arguments for '";
-  text.append(full_name).append("' command");
-  return Reply::Error(std::move(text));
-}
-
-Reply InvalidExpireTime(std::string_view full_name) {
-  std::string text = "ERR invalid expire time in '";
   text.append(full_name).append("' command");
   return Reply::Error(std::move(text));
 }

@@ -409,8 +409,7 @@ void Keyspace::SwapDatabases(int one, int other) {
 
 void Keyspace::NoteChange(const Row& row) {
   if (applied_.waiting_clients == 0) return;
-  std::string waited_for(row.key);
-  waited_for[1] = static_cast<char>(applied_.places.DatabaseAt(DatabaseOf(row.key)));
+  std::string waited_for = InDatabase(row.key, applied_.places.DatabaseAt(DatabaseOf(row.key)));
   if (noted_changes_.empty() || noted_changes_.back() != waited_for) {
     noted_changes_.push_back(std::move(waited_for));
   }

@@ -11,7 +11,6 @@
 #include "seshat/base/glob_pattern.h"
 #include "seshat/keyspace/absent_keys.h"
 #include "seshat/keyspace/command_stops.h"
-#include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
 
 namespace seshat {
@@ -48,7 +47,9 @@ Row* Transaction::Find(std::string_view key) {
 
 Row* Transaction::Find(std::string_view key, ValueType type) {
   Row* const row = Find(key);
-  if (row != nullptr && ReadHead(row->bytes).type != type) throw CommandError{WrongType()};
+  if (row != nullptr && ReadHead(row->bytes).type != type) {
+    ThrowError("WRONGTYPE Operation against a key holding the wrong kind of value");
+  }
   return row;
 }
 
@@ -64,8 +65,14 @@ void Transaction::RequireWrites() const {
 
 void Transaction::CheckKeySize(std::string_view key) const {
   if (key.size() <= options_.limits.key_bytes_max) return;
-  throw CommandError{Reply::Error(fmt::format("ERR key of {} bytes exceeds the limit of {} bytes",
-                                              key.size(), options_.limits.key_bytes_max))};
+  ThrowError(fmt::format("ERR key of {} bytes exceeds the limit of {} bytes", key.size(),
+                         options_.limits.key_bytes_max));
+}
+
+void Transaction::CheckValueSize(std::string_view value) const {
+  if (value.size() <= options_.limits.value_bytes_max) return;
+  ThrowError(fmt::format("ERR value of {} bytes exceeds the limit of {} bytes", value.size(),
+                         options_.limits.value_bytes_max));
 }
 
 Row& Transaction::Create(std::string_view key, ValueType type, UnixMillis expires_at) {
@@ -339,10 +346,15 @@ void Transaction::CountReply(std::size_t bytes, std::size_t elements) {
   if (options_.other_reply_bytes + reply_bytes_ <= options_.reply_bytes_max) {
     return Hold(bytes, elements);
   }
-  throw CommandError{Reply::Error(
+  ThrowError(
       fmt::format("ERR the reply, with those sent along with it, would have more than {} bytes "
                   "(limits.client_output_hard_bytes_max)",
-                  options_.reply_bytes_max))};
+                  options_.reply_bytes_max));
+}
+
+Reply Transaction::CountedBulk(std::string_view bytes) {
+  CountReply(bytes.size());
+  return Reply::Bulk(std::string(bytes));
 }
 
 }  // namespace seshat

@@ -100,8 +100,7 @@ void Tree::EnterChild(Place& place) {
   place.path_.push_back({.row = PinnedRow(ChildRow(parent, place.path_.back().index))});
   const TreePage page = place.page(depth);
   if (page.height() + 1 != parent.height() || page.order() != parent.order()) {
-    throw StoreFailure{
-        Error(ErrorCode::kCorruption, "a page of a collection is not of its parent's kind")};
+    ThrowCorruption("a page of a collection is not of its parent's kind");
   }
 }
 
@@ -146,12 +145,6 @@ Place Tree::SeekHash(std::uint32_t hash) {
 Place Tree::At(std::uint64_t n) {
   Place place(root_);
   Descend(place, [&](const TreePage& page) { return page.IndexOf(n); });
-  return place;
-}
-
-Place Tree::Last() {
-  Place place(root_);
-  Descend(place, [](const TreePage& page) { return std::max<std::size_t>(page.count(), 1) - 1; });
   return place;
 }
 
@@ -254,10 +247,7 @@ void Tree::EraseRange(std::uint64_t begin, std::uint64_t end) {
   if (rows_.AtLevel(kFeatureLevelBounded) && RebuildWithout(begin, end)) return;
   while (begin < end) {
     Place place = At(begin);
-    if (!place.found()) {
-      throw StoreFailure{
-          Error(ErrorCode::kCorruption, "a collection has fewer elements than it counts")};
-    }
+    if (!place.found()) ThrowCorruption("a collection has fewer elements than it counts");
     const std::size_t rest = place.page(place.path_.size() - 1).count() - place.path_.back().index;
     const std::uint64_t count = std::min<std::uint64_t>(end - begin, rest);
     Erase(std::move(place), count);

@@ -35,7 +35,7 @@ void AppendNumber(std::string& to, T number) {
 }
 
 [[noreturn]] void ThrowDamaged() {
-  throw StoreFailure{Error(ErrorCode::kCorruption, "a page of a collection does not decode")};
+  ThrowCorruption("a page of a collection does not decode");
 }
 
 std::size_t KeyBytes(Order order, std::size_t size) {

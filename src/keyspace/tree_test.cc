@@ -80,7 +80,8 @@ Elements ElementsOf(Tree tree) {
 
 Elements ElementsBackwards(Tree tree) {
   Elements elements;
-  for (Place place = tree.Last(); place.found(); tree.Previous(place)) {
+  Place last = tree.At(tree.Count() == 0 ? 0 : tree.Count() - 1);
+  for (Place place = std::move(last); place.found(); tree.Previous(place)) {
     elements.emplace_back(place.key(), place.value());
   }
   std::ranges::reverse(elements);

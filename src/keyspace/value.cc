@@ -17,9 +17,6 @@ constexpr std::uint8_t kHasExpiry = 0x10;
 constexpr std::uint8_t kHasTree = 0x20;
 constexpr std::uint8_t kHasMembers = 0x40;
 
-constexpr std::array<std::string_view, 7> kNames = {"",     "string", "list",  "set",
-                                                    "zset", "hash",   "stream"};
-
 template <typename T>
 T ReadNumber(std::string_view bytes, std::size_t& at) {
   T number;
@@ -34,10 +31,6 @@ std::size_t SizeFor(std::uint8_t flags) {
 }
 
 }  // namespace
-
-std::string_view NameOf(ValueType type) {
-  return kNames[static_cast<std::size_t>(type)];
-}
 
 std::size_t HeadSize(std::string_view bytes) {
   const auto flags = static_cast<std::uint8_t>(bytes[0]);
@@ -88,7 +81,8 @@ bool HasSoundHead(std::string_view bytes) {
   if (bytes.empty()) return false;
   const auto flags = static_cast<std::uint8_t>(bytes[0]);
   const std::uint8_t type = flags & kTypeBits;
-  if (type == 0 || type >= kNames.size() || (flags & 0x80) != 0 || bytes.size() < HeadSize(bytes)) {
+  if (type == 0 || type > std::size(kTypeNames) || (flags & 0x80) != 0 ||
+      bytes.size() < HeadSize(bytes)) {
     return false;
   }
   const ValueHead head = ReadHead(bytes);

@@ -1,7 +1,7 @@
 seshat_layer(types
   SOURCES
-    consumer_group.cc dump_bytes.cc geohash.cc hash.cc hyperloglog.cc list.cc longest_subsequence.cc
-    redis_dump.cc set.cc sorted_set.cc stream.cc stream_id.cc string_value.cc
+    consumer_group.cc geohash.cc hash.cc hyperloglog.cc list.cc redis_dump.cc sorted_set.cc
+    stream.cc stream_id.cc string_value.cc
   PUBLIC seshat::keyspace
   PRIVATE fmt::fmt PkgConfig::xxhash
   TESTS

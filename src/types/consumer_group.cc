@@ -18,9 +18,7 @@ std::string Packed(std::initializer_list<std::uint64_t> numbers) {
 
 // The n-th number of a value from the store.
 std::uint64_t NumberAt(std::string_view value, std::size_t n) {
-  if (value.size() < 8 * (n + 1)) {
-    throw StoreFailure{Error(ErrorCode::kCorruption, "a consumer group does not decode")};
-  }
+  if (value.size() < 8 * (n + 1)) ThrowCorruption("a consumer group does not decode");
   return ReadBigEndian64(value.substr(8 * n));
 }
 
@@ -108,9 +106,7 @@ std::optional<Consumer> ConsumerGroup::FindConsumer(std::string_view name) const
 
 std::string_view ConsumerGroup::NameOf(std::uint64_t consumer) const {
   const auto name = stream_.Elements(StreamPart::kConsumerNames).Get(Packed({consumer}));
-  if (!name) {
-    throw StoreFailure{Error(ErrorCode::kCorruption, "a consumer of a stream has no name")};
-  }
+  if (!name) ThrowCorruption("a consumer of a stream has no name");
   return *name;
 }
 

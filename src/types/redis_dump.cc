@@ -1,5 +1,6 @@
 #include "seshat/types/redis_dump.h"
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cmath>
@@ -11,7 +12,6 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/base/number_text.h"
 #include "seshat/keyspace/command_stops.h"
-#include "seshat/types/dump_bytes.h"
 
 namespace seshat {
 namespace {
@@ -51,6 +51,77 @@ constexpr std::size_t kBlockBytes = std::size_t{1} << 20;
 // What a map needs for an element, beside its size.
 constexpr std::size_t kNodeBytes = 48;
 
+constexpr std::size_t kListpackHeadBytes = 6;  // its size (4) and the number of its items (2)
+
+[[noreturn]] void FailAsBadFormat() {
+  ThrowError("ERR Bad data format");
+}
+
+void AppendLittleEndian(std::uint64_t value, std::size_t bytes, std::string& out) {
+  for (std::size_t i = 0; i < bytes; ++i) out.push_back(static_cast<char>(value >> 8 * i));
+}
+
+// Behind an item of a listpack is its size, with 7 bits in a byte.
+std::size_t BytesOfItemSize(std::size_t size) {
+  return size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : size < 268435455 ? 4 : 5;
+}
+
+// Bytes from outside, taken off one after the other. Too few are bad format.
+// Threads: owned by its user.
+class DumpBytes {
+ public:
+  explicit DumpBytes(std::string_view bytes) : rest_(bytes) {}
+
+  std::size_t size() const { return rest_.size(); }
+  std::string_view Take(std::uint64_t count) {
+    if (count > rest_.size()) FailAsBadFormat();
+    const std::string_view taken = rest_.substr(0, count);
+    rest_.remove_prefix(count);
+    return taken;
+  }
+  std::uint8_t Byte() { return static_cast<std::uint8_t>(Take(1)[0]); }
+  // The rest of a number whose highest bits are known.
+  std::uint64_t Below(std::uint64_t high) { return high << 8 | Byte(); }
+  // Little-endian, with a sign. Pre: 1 <= bytes <= 8.
+  std::int64_t Integer(std::size_t bytes) {
+    std::uint64_t value = 0;
+    for (std::size_t i = 0; i < bytes; ++i) value |= std::uint64_t{Byte()} << 8 * i;
+    const std::size_t unused = 64 - 8 * bytes;
+    return static_cast<std::int64_t>(value << unused) >> unused;
+  }
+  StreamId Id() { return ReadStreamId(Take(16)); }
+  // The next item of a listpack; none: that was all.
+  std::optional<std::string> ListpackItem();
+
+ private:
+  std::string_view rest_;
+};
+
+std::optional<std::string> DumpBytes::ListpackItem() {
+  const std::size_t left = size();
+  const std::uint8_t code = Byte();
+  std::string item;
+  if (code == 0xff) return std::nullopt;
+  if (code < 0x80) {
+    item = std::to_string(code);
+  } else if (code < 0xc0) {
+    item = Take(code & 0x3f);
+  } else if (code < 0xe0) {
+    const auto number = static_cast<std::int64_t>(Below(code & 0x1f));
+    item = std::to_string(number < 0x1000 ? number : number - 0x2000);
+  } else if (code < 0xf0) {
+    item = Take(Below(code & 0x0f));
+  } else if (code == 0xf0) {
+    item = Take(static_cast<std::uint32_t>(Integer(4)));
+  } else if (code <= 0xf4) {
+    item = std::to_string(Integer(code == 0xf4 ? 8 : code - 0xefU));
+  } else {
+    FailAsBadFormat();
+  }
+  Take(BytesOfItemSize(left - size()));
+  return item;
+}
+
 // CRC-64 as Redis has it: polynomial 0xad93d23594c935a9, bits reflected.
 std::uint64_t ChecksumOf(std::string_view bytes) {
   static constexpr auto kTable = [] {
@@ -67,15 +138,6 @@ std::uint64_t ChecksumOf(std::string_view bytes) {
   std::uint64_t crc = 0;
   for (char c : bytes) crc = kTable[(crc ^ static_cast<unsigned char>(c)) & 0xff] ^ (crc >> 8);
   return crc;
-}
-
-void AppendLength(std::uint64_t length, std::string& out) {
-  if (length < 64) {
-    out.push_back(static_cast<char>(length));
-  } else {
-    out.push_back('\x81');
-    AppendBigEndian64(out, length);
-  }
 }
 
 // Threads: owned by its user.
@@ -104,7 +166,7 @@ class DumpReader {
   std::vector<std::string> ReadLibraries() {
     while (in_.size() > 0) {
       if (static_cast<char>(in_.Byte()) != kDumpedLibrary) {
-        throw CommandError{Reply::Error("ERR given type is not a function")};
+        ThrowError("ERR given type is not a function");
       }
       Add(String());
     }
@@ -309,7 +371,7 @@ void DumpReader::SplitScores() {
   for (std::size_t i = 0; i < value_.items.size(); i += 2) {
     members.push_back(std::move(value_.items[i]));
     const std::optional<double> score = ParseDouble(value_.items[i + 1]);
-    if (!score) throw CommandError{Reply::Error("ERR Bad data format")};
+    if (!score) FailAsBadFormat();
     value_.scores.push_back(*score);
   }
   value_.items = std::move(members);
@@ -434,22 +496,40 @@ void DumpReader::ReadGroup(Form form, const StreamSummary& stream) {
   if (!pending.empty()) FailAsBadFormat();
 }
 
+// The dump without its seal.
+std::string_view Unsealed(std::string_view dump) {
+  const std::size_t size = dump.size() < kSealBytes ? 0 : dump.size() - kSealBytes;
+  DumpBytes seal(dump.substr(size));
+  if (dump.size() < kSealBytes || static_cast<std::uint16_t>(seal.Integer(2)) > kVersion ||
+      static_cast<std::uint64_t>(seal.Integer(8)) != ChecksumOf(dump.substr(0, size + 2))) {
+    ThrowError("ERR DUMP payload version or checksum are wrong");
+  }
+  return dump.substr(0, size);
+}
+
 }  // namespace
 
 std::string BeginDump(ValueType type, std::uint64_t count) {
-  const Form form = type == ValueType::kString   ? Form::kString
-                    : type == ValueType::kList   ? Form::kList
-                    : type == ValueType::kSet    ? Form::kSet
-                    : type == ValueType::kHash   ? Form::kHash
-                    : type == ValueType::kStream ? Form::kStream
-                                                 : Form::kSortedSet;
+  constexpr Form kForms[] = {Form::kString, Form::kList,  Form::kSet, Form::kSortedSet,
+                             Form::kHash,   Form::kStream};  // in the order of ValueType
+  static_assert(std::size(kForms) == std::size(kTypeNames));
+  const Form form = kForms[static_cast<std::size_t>(type) - 1];
   std::string dump(1, static_cast<char>(form));
-  if (form != Form::kString) AppendLength(count, dump);
+  if (form != Form::kString) AppendDumpedNumber(count, dump);
   return dump;
 }
 
+void AppendDumpedNumber(std::uint64_t number, std::string& dump) {
+  if (number < 64) {
+    dump.push_back(static_cast<char>(number));
+  } else {
+    dump.push_back('\x81');
+    AppendBigEndian64(dump, number);
+  }
+}
+
 void AppendDumpedText(std::string_view text, std::string& dump) {
-  AppendLength(text.size(), dump);
+  AppendDumpedNumber(text.size(), dump);
   dump += text;
 }
 
@@ -457,13 +537,9 @@ void AppendDumpedScore(double score, std::string& dump) {
   AppendLittleEndian(std::bit_cast<std::uint64_t>(score), 8, dump);
 }
 
-void AppendDumpedNumber(std::uint64_t number, std::string& dump) {
-  AppendLength(number, dump);
-}
-
 void AppendDumpedId(StreamId id, std::string& dump) {
-  AppendLength(id.ms, dump);
-  AppendLength(id.sequence, dump);
+  AppendDumpedNumber(id.ms, dump);
+  AppendDumpedNumber(id.sequence, dump);
 }
 
 void AppendDumpedTime(UnixMillis time, std::string& dump) {
@@ -471,6 +547,50 @@ void AppendDumpedTime(UnixMillis time, std::string& dump) {
 }
 
 // --- Blocks of a stream.
+
+void Listpack::Add(std::string_view text) {
+  const std::size_t begin = items.size();
+  if (text.size() < 64) {
+    items.push_back(static_cast<char>(0x80 | text.size()));
+  } else {
+    items.push_back('\xf0');
+    AppendLittleEndian(text.size(), 4, items);
+  }
+  items += text;
+  EndItem(begin);
+}
+
+void Listpack::Add(std::uint64_t number) {
+  const std::size_t begin = items.size();
+  if (number < 128) {
+    items.push_back(static_cast<char>(number));
+  } else {
+    items.push_back('\xf4');
+    AppendLittleEndian(number, 8, items);
+  }
+  EndItem(begin);
+}
+
+void Listpack::Add(const Listpack& other) {
+  items += other.items;
+  count += other.count;
+}
+
+void Listpack::EndItem(std::size_t begin) {
+  const std::size_t size = items.size() - begin;
+  for (std::size_t left = BytesOfItemSize(size); left > 0; --left) {
+    const bool is_first = left == BytesOfItemSize(size);
+    items.push_back(static_cast<char>((size >> 7 * (left - 1) & 127) | (is_first ? 0 : 128)));
+  }
+  ++count;
+}
+
+std::string Listpack::Sealed() const {
+  std::string bytes;
+  AppendLittleEndian(kListpackHeadBytes + items.size() + 1, 4, bytes);
+  AppendLittleEndian(std::min<std::size_t>(count, 65535), 2, bytes);  // or more
+  return bytes + items + '\xff';
+}
 
 void DumpedBlocks::Add(StreamId id, Arguments fields) {
   if (entry_count_ == kBlockEntriesMax || entries_.items.size() >= kBlockBytes) EndBlock();
@@ -516,21 +636,6 @@ void SealDump(std::string& dump) {
   AppendLittleEndian(kVersion, 2, dump);
   AppendLittleEndian(ChecksumOf(dump), 8, dump);
 }
-
-namespace {
-
-// The dump without its seal.
-std::string_view Unsealed(std::string_view dump) {
-  const std::size_t size = dump.size() < kSealBytes ? 0 : dump.size() - kSealBytes;
-  DumpBytes seal(dump.substr(size));
-  if (dump.size() < kSealBytes || static_cast<std::uint16_t>(seal.Integer(2)) > kVersion ||
-      static_cast<std::uint64_t>(seal.Integer(8)) != ChecksumOf(dump.substr(0, size + 2))) {
-    throw CommandError{Reply::Error("ERR DUMP payload version or checksum are wrong")};
-  }
-  return dump.substr(0, size);
-}
-
-}  // namespace
 
 DumpedValue ReadDump(std::string_view dump, const CommandBudget& budget) {
   return DumpReader(Unsealed(dump), budget).Read();

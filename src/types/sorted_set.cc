@@ -26,9 +26,7 @@ std::uint64_t OrderOf(double score) {
 
 // `key` is from the store, and begins with such a number.
 double ScoreOf(std::string_view key) {
-  if (key.size() < kScoreBytes) {
-    throw StoreFailure{Error(ErrorCode::kCorruption, "a member of a sorted set has no score")};
-  }
+  if (key.size() < kScoreBytes) ThrowCorruption("a member of a sorted set has no score");
   const std::uint64_t order = ReadBigEndian64(key);
   return std::bit_cast<double>((order & kSignBit) != 0 ? order & ~kSignBit : ~order);
 }
@@ -65,6 +63,7 @@ void SortedSet::Open(Row& row) {
 void SortedSet::Store(Transaction& txn, std::string_view key,
                       const std::vector<ScoredMember>& set) {
   if (set.empty()) {
+    txn.event_names().removal = "del";
     txn.Delete(key);
     return;
   }
@@ -75,9 +74,7 @@ void SortedSet::Store(Transaction& txn, std::string_view key,
 
 Tree SortedSet::Members() {
   Row& row = txn_.MembersOf(*row_);
-  if (!HasSoundHead(row.bytes)) {
-    throw StoreFailure{Error(ErrorCode::kCorruption, "a sorted set has no row for its members")};
-  }
+  if (!HasSoundHead(row.bytes)) ThrowCorruption("a sorted set has no row for its members");
   return {txn_.rows(), DatabaseOf(row.key), row};
 }
 

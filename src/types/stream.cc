@@ -13,7 +13,7 @@ namespace {
 constexpr std::size_t kLongText = 255;
 
 [[noreturn]] void ThrowDamaged() {
-  throw StoreFailure{Error(ErrorCode::kCorruption, "an entry of a stream does not decode")};
+  ThrowCorruption("an entry of a stream does not decode");
 }
 
 void AppendText(std::string_view text, std::string& out) {

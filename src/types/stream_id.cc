@@ -38,7 +38,7 @@ bool IsExclusive(std::string_view text) {
 StreamId ToLastStreamId(std::string_view text) {
   if (!IsExclusive(text)) return ToStreamIdOrEnd(text, kHighest);
   const StreamId id = ToStreamId(text.substr(1), kHighest);
-  if (id == StreamId()) throw CommandError{Reply::Error("ERR invalid end ID for the interval")};
+  if (id == StreamId()) ThrowError("ERR invalid end ID for the interval");
   if (id.sequence > 0) return {.ms = id.ms, .sequence = id.sequence - 1};
   return {.ms = id.ms - 1, .sequence = kHighest};
 }
@@ -62,9 +62,7 @@ std::string BytesOf(StreamId id) {
 }
 
 StreamId ReadStreamId(std::string_view bytes) {
-  if (bytes.size() < 16) {
-    throw StoreFailure{Error(ErrorCode::kCorruption, "an id in a stream does not decode")};
-  }
+  if (bytes.size() < 16) ThrowCorruption("an id in a stream does not decode");
   return {.ms = ReadBigEndian64(bytes), .sequence = ReadBigEndian64(bytes.substr(8))};
 }
 
@@ -80,7 +78,7 @@ std::optional<StreamId> ParseStreamId(std::string_view text, std::uint64_t missi
 StreamId ToStreamId(std::string_view text, std::uint64_t missing_sequence) {
   const std::optional<StreamId> id = ParseStreamId(text, missing_sequence);
   if (id) return *id;
-  throw CommandError{Reply::Error("ERR Invalid stream ID specified as stream command argument")};
+  ThrowError("ERR Invalid stream ID specified as stream command argument");
 }
 
 StreamId ToStreamIdOrEnd(std::string_view text, std::uint64_t missing_sequence) {
@@ -92,9 +90,7 @@ StreamId ToStreamIdOrEnd(std::string_view text, std::uint64_t missing_sequence) 
 StreamId ToFirstStreamId(std::string_view text) {
   if (!IsExclusive(text)) return ToStreamIdOrEnd(text);
   const StreamId id = ToStreamId(text.substr(1));
-  if (id == kHighestStreamId) {
-    throw CommandError{Reply::Error("ERR invalid start ID for the interval")};
-  }
+  if (id == kHighestStreamId) ThrowError("ERR invalid start ID for the interval");
   return NextAfter(id);
 }
 

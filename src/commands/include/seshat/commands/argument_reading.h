@@ -2,10 +2,15 @@
 // these before the first change.
 #pragma once
 
+#include <algorithm>
+#include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <string_view>
+#include <utility>
 
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/slot_set.h"
 #include "seshat/base/time.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/error_replies.h"
@@ -13,15 +18,65 @@
 
 namespace seshat {
 
-// "ERR value is not an integer or out of range".
-std::int64_t ToInteger(std::string_view text);
-// The same with `error` in place of Redis's usual text.
-std::int64_t ToInteger(std::string_view text, std::string_view error);
-// The same with `error` for numbers below `least`, too.
+[[noreturn]] void ThrowSyntaxError();
+// Throws `error` with each {} replaced by a client's bytes, quoted as Redis does.
+[[noreturn]] void ThrowQuoting(std::string_view error, std::string_view first,
+                               std::string_view second = {});
+
+std::int64_t ToInteger(std::string_view text, std::string_view error = kNotAnIntegerText);
+// The same, with `error` also for numbers below `least`.
 std::int64_t ToIntegerFrom(std::int64_t least, std::string_view text, std::string_view error);
+// Returns `number`, or throws `error` if it is below `least`.
+std::int64_t AtLeast(std::int64_t least, std::int64_t number, std::string_view error);
+
+// The value of the keyword that `text` is, in any letter case.
+template <typename T>
+T ToChoice(std::string_view text, std::initializer_list<std::pair<std::string_view, T>> choices,
+           std::string_view error = kSyntaxErrorText) {
+  for (const auto& [keyword, value] : choices) {
+    if (EqualsIgnoringCase(text, keyword)) return value;
+  }
+  ThrowError(error);
+}
+
+// Reads arguments from left to right. Keywords match in any letter case.
+// Threads: owned by its user. Lifetime: of the arguments.
+class OptionCursor {
+ public:
+  OptionCursor(Arguments arguments, std::size_t first)
+      : rest_(arguments.subspan(std::min(first, arguments.size()))) {}
+
+  bool empty() const { return rest_.empty(); }
+  Arguments rest() const { return rest_; }
+
+  // Consumes `keyword` if it is next and at least `values` arguments follow it.
+  bool Take(std::string_view keyword, std::size_t values = 0) {
+    if (rest_.size() <= values || !EqualsIgnoringCase(rest_[0], keyword)) return false;
+    rest_ = rest_.subspan(1);
+    return true;
+  }
+  // Consumes these keywords, in any order, and sets their flags. False: none was next.
+  bool TakeFlags(std::initializer_list<std::pair<std::string_view, bool*>> flags);
+  // Consumes one argument. If it is one of these keywords, also that number of values.
+  void Skip(std::initializer_list<std::pair<std::string_view, std::size_t>> keywords = {});
+
+  // These throw a syntax error if the arguments are not there.
+  void Expect(std::string_view keyword, std::size_t values = 0);
+  Arguments Next(std::size_t count);
+  std::string_view Next() { return Next(1)[0]; }
+  std::int64_t NextInteger() { return ToInteger(Next()); }
+  // numkeys key [key ...]. Throws `if_too_few` if there are fewer keys than numkeys.
+  Arguments NextKeys(
+      std::string_view if_too_few = "ERR Number of keys can't be greater than number of args");
+
+ private:
+  Arguments rest_;
+};
 
 // A double as C writes it, infinities included, but no NaN.
 double ToDouble(std::string_view text, std::string_view error = "ERR value is not a valid float");
+long double ToLongDouble(std::string_view text,
+                         std::string_view error = "ERR value is not a valid float");
 
 // Of a command that waits: seconds, as Redis writes them. In ms; 0: for ever.
 std::int64_t ToTimeout(std::string_view seconds);
@@ -35,29 +90,34 @@ struct ManyKeysPop {
 };
 ManyKeysPop ToManyKeysPop(Arguments from_numkeys, std::string_view first, std::string_view last);
 
-// The options that give a lifetime: EX, PX (from now on), EXAT, PXAT (a point in time).
+// The options that set a TTL.
 struct ExpiryOption {
-  std::string_view name = {};  // lower case
+  std::string_view name = {};
   bool is_relative = false;
   std::int64_t unit_ms = 1;
 };
-// Null when `name`, in any letter case, is none of them.
-const ExpiryOption* FindExpiryOption(std::string_view name);
+inline constexpr ExpiryOption kInSeconds{"ex", true, 1000};
+inline constexpr ExpiryOption kInMillis{"px", true, 1};
+inline constexpr ExpiryOption kAtSeconds{"exat", false, 1000};
+inline constexpr ExpiryOption kAtMillis{"pxat", false, 1};
 
 // The instant that `amount` means. Throws "invalid expire time in '...' command" when it does not
 // fit into a time, or is not positive although `must_be_positive`.
 UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMillis now,
                     std::string_view command, bool must_be_positive);
 
-// What SET and GETEX say about the time that the key has left.
-struct Lifetime {
+// What SET and GETEX say about the key's TTL.
+struct TtlOptions {
   const ExpiryOption* option = nullptr;
   std::string_view amount = {};  // of the option
   bool has_keyword = false;      // KEEPTTL in SET, PERSIST in GETEX
 };
-// Reads args[i], and the number behind it, into `lifetime`. False: it does not belong here.
-bool ReadLifetime(Arguments args, std::size_t& i, std::string_view keyword, Lifetime& lifetime);
+// Reads one option into `ttl`. Throws a syntax error for any other, and for a conflicting one.
+void ReadTtl(OptionCursor& cursor, std::string_view keyword, TtlOptions& ttl);
 // 0: the key has no expiry.
-UnixMillis ToExpiry(const Lifetime& lifetime, UnixMillis now, std::string_view command);
+UnixMillis ToExpiry(const TtlOptions& ttl, UnixMillis now, std::string_view command);
+
+// The slots of the keys that begin with `prefix`: only one if it has a whole hash tag.
+SlotSet SlotsOfPrefix(std::string_view prefix);
 
 }  // namespace seshat

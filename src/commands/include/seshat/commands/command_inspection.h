@@ -35,12 +35,6 @@ AclCategory CategoryNamed(std::string_view name);
 // All commands of Redis 7.0, ascending, also those that do not exist here.
 std::vector<std::string_view> RedisCommands();
 
-// What a command does with a key. Neither: it tells of it no more than whether there is one, of
-// which type and how large.
-struct KeyUse {
-  bool reads = false;
-  bool changes = false;
-};
 struct UsedKey {
   std::string_view key = {};
   KeyUse use = {};

@@ -4,12 +4,14 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <type_traits>
 #include <vector>
 
 #include "seshat/base/ids.h"
+#include "seshat/base/slot_set.h"
 #include "seshat/commands/node_policy.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
@@ -102,6 +104,56 @@ using SessionFunction = Reply (*)(Session& session, Arguments arguments);
 // The keys of a command that has them behind keywords.
 using KeyFinder = std::vector<std::string_view> (*)(Arguments arguments);
 
+// What a command does with a key. Neither: it reveals at most the key's existence, type and size.
+struct KeyUse {
+  bool reads = false;
+  bool changes = false;
+};
+
+// A key that a blocked command waits for. Without `group` or `after_id`, it waits for any value of
+// its type. Lifetime: of the arguments.
+struct AwaitedKey {
+  std::string_view key = {};
+  std::optional<std::string_view> group = {};     // a stream: new entries for this consumer group
+  std::optional<std::string_view> after_id = {};  // a stream: an entry after this id
+};
+
+// What the options of a command with an optional BLOCK ask for.
+enum class Blocks { kNo, kIfEmpty, kAlways };
+
+// How the replies of several shards combine, for a read that each shard runs on its own keys.
+enum class Merge {
+  kNone,         // it is not such a read
+  kKeyCount,     // the number of keys in all shards
+  kConcatenate,  // the items of all replies
+  kPickOne,      // one reply, weighted by the number of keys in each shard
+  kSortByKey,    // the items, sorted by key and cut at LIMIT; all shards are locked meanwhile
+  kPerKey,       // each shard gets its own keys, and the items return to the order of the keys
+};
+
+// What is special about a command on keys. The functions get arguments that fit the arity, but are
+// otherwise not validated. They do not throw.
+struct DataPolicy {
+  // The keyspace event, if it is not the command's name; empty: none. See also EventNames.
+  std::optional<std::string_view> event = {};
+  // The slots that it needs in addition to those of its keys.
+  SlotSet (*slots)(Arguments) = nullptr;
+  // A read that locks do not reject: it waits for the earlier locks on these slots.
+  SlotSet (*awaited_slots)(Arguments) = nullptr;
+  Merge merge = Merge::kNone;
+  // The keys that log entries below kFeatureLevelBounded are checked by, if they differ.
+  KeyFinder keys_before_level3 = nullptr;
+  // What it waits for while it blocks; default: all its keys. The arguments are valid.
+  std::vector<AwaitedKey> (*awaited_keys)(Arguments) = nullptr;
+  // Only for a command that has a BLOCK option.
+  Blocks (*blocks)(Arguments) = nullptr;
+  // The use of the key, if this call does less than the key specification in command_docs.json.
+  std::optional<KeyUse> (*lesser_use)(Arguments) = nullptr;
+  // The error for a user who may not read all keys, if this call reads keys that are not among its
+  // arguments; otherwise empty.
+  std::string_view (*other_keys_error)(Arguments) = nullptr;
+};
+
 // Threads: immutable. Source: Redis 7.0's command table, for everything but the functions.
 struct CommandSpec {
   std::string_view full_name = {};  // lower case: "get", "client|setname"
@@ -111,6 +163,7 @@ struct CommandSpec {
   KeyPositions keys = {};
   DataFunction run = nullptr;  // at most one of the two
   SessionFunction serve = nullptr;
+  DataPolicy data = {};
   KeyFinder find_keys = nullptr;
   std::span<const CommandSpec> subcommands = {};
   // Refused until the cluster has this level, since a replica stops at a command it does not know.

@@ -34,6 +34,8 @@ class CommandTable {
 
 // The commands that run on keys. Those that a node serves itself are the service's.
 std::vector<std::span<const CommandSpec>> DataCommands();
+// The subcommands of CLUSTER and MEMORY that read keys. The service has the others.
+std::span<const CommandSpec> KeySubcommands();
 
 // Whether `count` arguments, name included, fit.
 bool FitsArity(const CommandSpec& spec, std::size_t count);
@@ -41,5 +43,14 @@ bool FitsArity(const CommandSpec& spec, std::size_t count);
 // The arguments that are keys, in order. Empty for a command without keys, and where there are too
 // few arguments. Lifetime: of the arguments.
 std::vector<std::string_view> KeysOf(const CommandSpec& spec, Arguments arguments);
+
+// Whether the call has a BLOCK option. False for commands that block without one, such as BLPOP.
+inline bool AsksToBlock(const CommandSpec& spec, Arguments arguments) {
+  return spec.data.blocks != nullptr && spec.data.blocks(arguments) != Blocks::kNo;
+}
+// Whether the call blocks whatever its keys hold, so that running it as a read is useless.
+inline bool IsSureToBlock(const CommandSpec& spec, Arguments arguments) {
+  return spec.data.blocks != nullptr && spec.data.blocks(arguments) == Blocks::kAlways;
+}
 
 }  // namespace seshat

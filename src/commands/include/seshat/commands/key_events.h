@@ -8,8 +8,10 @@
 
 namespace seshat {
 
-// `changes` are those of one run of the command, in order. Most events have the command's name.
+// Gives events to the `changes` of one run of a command. Their class follows from the command's
+// category. A removed key gets "del", after the command's event if that took its last element.
 // Source: Redis 7.0.15, the calls of notifyKeyspaceEvent.
-void NameEvents(const CommandSpec& spec, Arguments arguments, std::span<KeyChange> changes);
+void NameEvents(const CommandSpec& spec, Arguments arguments, EventNames names,
+                std::span<KeyChange> changes);
 
 }  // namespace seshat

@@ -34,6 +34,14 @@ struct KeyEvent {
   std::string name = {};
 };
 
+// What a running command says about its keyspace events. An empty name keeps the default.
+// Lifetime: the names are literals.
+struct EventNames {
+  std::string_view name = {};     // default: the event of the command's row
+  std::string_view source = {};   // of the first key, if an element moves from it to the second
+  std::string_view removal = {};  // the only event of a removed key; default: see NameEvents
+};
+
 // What a command did to a key. Only while somebody wants to know (Keyspace::ReportKeys).
 struct KeyChange {
   int database = 0;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -22,6 +23,10 @@ namespace seshat {
 struct CommandError {
   Reply reply;
 };
+
+[[noreturn]] inline void ThrowError(std::string_view text) {
+  throw CommandError{Reply::Error(std::string(text))};
+}
 
 // A row is not in memory: run it again where blocking is allowed.
 struct NotInMemory {};
@@ -65,10 +70,13 @@ struct StoreFailure {
   Error error;
 };
 
+[[noreturn]] inline void ThrowCorruption(std::string message) {
+  throw StoreFailure{Error(ErrorCode::kCorruption, std::move(message))};
+}
+
 // A stored row that is empty or does not decode is damage. It never counts as an absent key.
 [[noreturn]] inline void ThrowMalformedRow(std::string_view row_key) {
-  throw StoreFailure{
-      Error(ErrorCode::kCorruption, "row " + PrintableKey(row_key) + " does not decode")};
+  ThrowCorruption("row " + PrintableKey(row_key) + " does not decode");
 }
 
 }  // namespace seshat

@@ -8,11 +8,12 @@
 
 namespace seshat {
 
-Reply SyntaxError();                           // ERR syntax error
-Reply NotAnInteger();                          // ERR value is not an integer or out of range
-Reply WrongType();                             // WRONGTYPE ...
+inline constexpr std::string_view kSyntaxErrorText = "ERR syntax error";
+inline constexpr std::string_view kNotAnIntegerText = "ERR value is not an integer or out of range";
+
+Reply SyntaxError();
+Reply NotAnInteger();
 Reply WrongArity(std::string_view full_name);  // ERR wrong number of arguments for ...
-Reply InvalidExpireTime(std::string_view full_name);
 
 // An error reply that quotes a client's bytes: line breaks, which would end the reply early,
 // become blanks, and go at its end.

@@ -82,6 +82,8 @@ class Transaction {
   // Throws an error reply when a key is too long to be created. Create does so itself; who creates
   // several keys asks first for all of them.
   void CheckKeySize(std::string_view key) const;
+  // Throws an error reply when an argument or an element exceeds limits().value_bytes_max.
+  void CheckValueSize(std::string_view value) const;
   // A new value in the place of what the key had. Its row has a head and nothing behind it.
   Row& Create(std::string_view key, ValueType type, UnixMillis expires_at = {});
   // Gives the row's key the revision of this command. Call it with every change of a value.
@@ -89,6 +91,8 @@ class Transaction {
   void Delete(Row& row);
   bool Delete(std::string_view key);  // false: there was none
   void Expire(Row& row);              // the same, because it is due
+  // A command whose keyspace events depend on its options sets these before its first change.
+  EventNames& event_names() { return event_names_; }
   // Tells who listens to keyspace events of something beside the command's own event.
   void Report(const Row& row, KeyEvent event);
   // 0: never. A time that has passed removes the key.
@@ -117,6 +121,8 @@ class Transaction {
   // Counts bytes of values that the reply will have; past the limit it throws an error reply.
   // It also calls Hold.
   void CountReply(std::size_t bytes, std::size_t elements = 1);
+  // A bulk reply with these bytes, counted by CountReply.
+  Reply CountedBulk(std::string_view bytes);
   std::size_t reply_bytes() const { return reply_bytes_; }
   // Charges memory that the command keeps until it ends, such as the elements of an intermediate
   // result. Call it for whatever can be larger than the request. Throws OverBudget.
@@ -141,6 +147,7 @@ class Transaction {
   int place_;
   Random random_;
   const std::size_t first_change_;  // of this command, among the keyspace's events
+  EventNames event_names_;
   std::size_t reply_bytes_ = 0;
   std::size_t held_bytes_ = 0;
   std::uint64_t hits_ = 0;

@@ -71,7 +71,6 @@ class Tree {
     return TreeKey::Of(Order::kHashed, key).hint;
   }
   Place At(std::uint64_t n);  // the n-th, from 0; not found: there are not as many
-  Place Last();
   std::uint64_t Rank(const Place& place) const;  // how many are before it
   void Next(Place& place);                       // Pre: found()
   // The element before it; also of a place that was not found.

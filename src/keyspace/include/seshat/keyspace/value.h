@@ -28,8 +28,13 @@ enum class ValueType : std::uint8_t {
   kStream = 6,
 };
 
-// As TYPE says it: "string", "list", "set", "zset", "hash", "stream".
-std::string_view NameOf(ValueType type);
+// As TYPE reports them, in the order of ValueType.
+inline constexpr std::string_view kTypeNames[] = {"string", "list", "set",
+                                                  "zset",   "hash", "stream"};
+
+constexpr std::string_view NameOf(ValueType type) {
+  return kTypeNames[static_cast<std::size_t>(type) - 1];
+}
 
 struct ValueHead {
   ValueType type = ValueType::kString;

@@ -1,15 +1,17 @@
-// Hash: what a key has as a hash: fields, each with a value.
+// Hash and Set: the value of a key as fields with values, or as members.
 //
 // The key's row is a tree. A small hash keeps the order in which its fields came, and a field is
 // searched from the beginning. A large one has the order of a hash of the field, and stays large.
-// What commands say about it is not known here. A set is a hash without values (set.h).
+// What commands say about it is not known here.
 // Source: docs/design.md#rows.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
@@ -56,6 +58,24 @@ class Hash {
   const std::string_view key_;
   const ValueType type_;
   Row* row_ = nullptr;  // null: there is no such key
+};
+
+// A set is a hash whose fields have no values. A small set of integers keeps the order in which
+// they came; any other is ordered by a hash of the member. Threads, Lifetime: as for Hash.
+class Set : public Hash {
+ public:
+  // Throws WRONGTYPE. A key that does not exist is an empty set.
+  Set(Transaction& txn, std::string_view key) : Hash(txn, key, ValueType::kSet) {}
+
+  // A new set in the place of what `key` has. Without members, the key is gone.
+  static void Store(Transaction& txn, std::string_view key,
+                    const std::vector<std::string>& members);
+
+  bool Has(std::string_view member) const { return Get(member).has_value(); }
+  // True: it is new. `member` must not lie in the set.
+  bool Add(std::string_view member) { return Hash::Set(member, {}); }
+  // Calls `visit` for each member until it returns false. It changes nothing.
+  void VisitWhile(const std::function<bool(std::string_view member)>& visit) const;
 };
 
 }  // namespace seshat

@@ -17,7 +17,6 @@
 #include "seshat/keyspace/value.h"
 #include "seshat/resp/request.h"
 #include "seshat/types/consumer_group.h"
-#include "seshat/types/dump_bytes.h"
 #include "seshat/types/stream_id.h"
 
 namespace seshat {
@@ -61,6 +60,21 @@ void AppendDumpedId(StreamId id, std::string& dump);  // as two numbers
 void AppendDumpedTime(UnixMillis time, std::string& dump);
 // Version and checksum.
 void SealDump(std::string& dump);
+
+// Redis's compact sequence of texts and integers, being written.
+// Threads: a value type.
+struct Listpack {
+  std::string items = {};
+  std::size_t count = 0;
+
+  void Add(std::string_view text);
+  void Add(std::uint64_t number);
+  void Add(const Listpack& other);
+  std::string Sealed() const;  // as Redis has it
+
+ private:
+  void EndItem(std::size_t begin);
+};
 
 // The entries of a stream in blocks, as Redis keeps them: ids are differences, and fields that are
 // those of the first entry are not repeated.

@@ -7,26 +7,29 @@
 
 namespace seshat {
 
+// The usual flags of a row.
+inline constexpr CommandFlag kReads = CommandFlag::kReadOnly;
+inline constexpr CommandFlag kWrites = CommandFlag::kWrite;
+inline constexpr CommandFlag kGrows = kWrites | CommandFlag::kDenyOom;
+inline constexpr CommandFlag kReadsFast = kReads | CommandFlag::kFast;
+inline constexpr CommandFlag kWritesFast = kWrites | CommandFlag::kFast;
+inline constexpr CommandFlag kGrowsFast = kGrows | CommandFlag::kFast;
+
+inline constexpr DataPolicy kNoEvent{.event = ""};
+
 std::span<const CommandSpec> BitmapCommands();
-std::span<const CommandSpec> DumpCommands();
 std::span<const CommandSpec> GeoCommands();
 std::span<const CommandSpec> HashCommands();
 std::span<const CommandSpec> HyperLogLogCommands();
 std::span<const CommandSpec> KeyCommands();
 std::span<const CommandSpec> ListCommands();
-// Not among DataCommands(): the others of MEMORY are about a node, and the service has them all.
-std::span<const CommandSpec> MemoryUsageCommands();
 std::span<const CommandSpec> RevisionCommands();
 std::span<const CommandSpec> SetCommands();
-std::span<const CommandSpec> SlotCommands();  // the service has the rest of CLUSTER
 std::span<const CommandSpec> SortCommands();
 std::span<const CommandSpec> SortedSetAlgebraCommands();
 std::span<const CommandSpec> SortedSetCommands();
-std::span<const CommandSpec> SortedSetRangeCommands();
 std::span<const CommandSpec> StreamCommands();
 std::span<const CommandSpec> StreamGroupCommands();
-std::span<const CommandSpec> StreamPendingCommands();
-std::span<const CommandSpec> StreamReadingCommands();
 std::span<const CommandSpec> StringCommands();
 
 }  // namespace seshat

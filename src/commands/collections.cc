@@ -1,30 +1,70 @@
-#include "random_picks.h"
+#include "collections.h"
 
 #include <algorithm>
+#include <cctype>
+#include <cerrno>
+#include <cstdlib>
 #include <limits>
-#include <set>
 #include <utility>
 
 #include "seshat/commands/argument_reading.h"
 
 namespace seshat {
 
+std::uint64_t ToScanCursor(std::string_view text) {
+  const std::string terminated(text);
+  char* end = nullptr;
+  errno = 0;
+  const std::uint64_t cursor = std::strtoull(terminated.c_str(), &end, 10);
+  if (std::isspace(static_cast<unsigned char>(terminated[0])) != 0 || *end != '\0' ||
+      errno == ERANGE) {
+    ThrowError("ERR invalid cursor");
+  }
+  return cursor;
+}
+
+ScanOptions ToScanOptions(Arguments options, bool may_have_type) {
+  ScanOptions scan;
+  for (OptionCursor cursor(options, 0); !cursor.empty();) {
+    if (cursor.Take("count", 1)) {
+      scan.count = static_cast<std::uint64_t>(AtLeast(1, cursor.NextInteger(), kSyntaxErrorText));
+    } else if (may_have_type && cursor.Take("type", 1)) {
+      scan.type = cursor.Next();
+    } else {
+      cursor.Expect("match", 1);
+      scan.pattern = cursor.Next();
+    }
+  }
+  return scan;
+}
+
+Reply ScanReply(std::uint64_t cursor, std::vector<Reply> items) {
+  return Reply::Array({Reply::Bulk(std::to_string(cursor)), Reply::Array(std::move(items))});
+}
+
+IndexRange ToElementRange(std::int64_t start, std::int64_t stop, std::uint64_t count) {
+  const auto size = static_cast<std::int64_t>(count);
+  const std::int64_t begin = std::clamp<std::int64_t>(start < 0 ? size + start : start, 0, size);
+  const std::int64_t end = std::min(stop < 0 ? size + stop : stop, size - 1) + 1;
+  return {static_cast<std::uint64_t>(begin), static_cast<std::uint64_t>(std::max(begin, end))};
+}
+
 PickOptions ToPickOptions(Arguments options, std::string_view with_values) {
   constexpr std::int64_t kMax = std::numeric_limits<std::int64_t>::max();
   if (options.empty()) return {};
-  if (with_values.empty() && options.size() > 1) throw CommandError{SyntaxError()};
+  if (with_values.empty() && options.size() > 1) ThrowSyntaxError();
   const PickOptions picks{
       .has_count = true, .count = ToInteger(options[0]), .with_values = options.size() > 1};
   if (picks.count < -kMax) {
-    throw CommandError{
-        Reply::Error("ERR value is out of range, value must between -9223372036854775807 and "
-                     "9223372036854775807")};
+    ThrowError(
+        "ERR value is out of range, value must between -9223372036854775807 and "
+        "9223372036854775807");
   }
   if (options.size() > 2 || (picks.with_values && !EqualsIgnoringCase(options[1], with_values))) {
-    throw CommandError{SyntaxError()};
+    ThrowSyntaxError();
   }
   if (picks.with_values && (picks.count < -kMax / 2 || picks.count > kMax / 2)) {
-    throw CommandError{Reply::Error("ERR value is out of range")};
+    ThrowError("ERR value is out of range");
   }
   return picks;
 }
