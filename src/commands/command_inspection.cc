@@ -298,6 +298,7 @@ Reply HelpWithSubcommands(const CommandTable& table, Arguments arguments) {
     const CommandDocs& docs = DocsOf(sub.full_name);
     const std::string blank = docs.syntax.empty() ? "" : " ";
     lines.push_back(Reply::Simple(InUpperCase(sub.Name()) + blank + docs.syntax));
+    if (docs.description.items.empty()) continue;
     lines.push_back(Reply::Simple("    " + FieldOf(docs.description, "summary").text));
   }
   return Reply::Array(std::move(lines));

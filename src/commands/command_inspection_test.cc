@@ -111,6 +111,19 @@ TEST(CommandInspectionTest, ListTakesOneFilter) {
   EXPECT_EQ(Ask(ListCommands, "COMMAND LIST FILTERBY PATTERN"), "-ERR syntax error\n");
 }
 
+TEST(CommandInspectionTest, HelpListsASubcommandThatHasNoDocs) {
+  static constexpr CommandSpec kSubcommands[] = {{"client|idempotency", -3}, {"client|new", 2}};
+  static constexpr CommandSpec kClient[] = {
+      {.full_name = "client", .arity = -2, .subcommands = kSubcommands}};
+  const std::vector<std::string_view> call = {"CLIENT", "HELP"};
+
+  const Reply help = HelpWithSubcommands(CommandTable({kClient}), call);
+
+  ASSERT_EQ(help.items.size(), 4);
+  EXPECT_EQ(help.items[1].text, "IDEMPOTENCY <BEGIN|id number>");
+  EXPECT_EQ(help.items[3].text, "NEW");
+}
+
 TEST(CommandInspectionTest, FlagsOfKeysDependOnTheCall) {
   const auto flags_of = [](const std::string& call) {
     std::string flags;
