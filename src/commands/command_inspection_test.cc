@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "command_docs.h"
+#include "seshat/apply/data_command_table.h"
 #include "test_shard.h"
 
 namespace seshat {
@@ -21,15 +22,18 @@ constexpr CommandSpec kCommands[] = {
     {.full_name = "client", .arity = -2, .subcommands = kClientSubcommands},
     {"eval", -3, CommandFlag::kNoScript, AclCategory::kScripting, {.count_at = 2}},
     {"get", 2, CommandFlag::kReadOnly | CommandFlag::kFast, AclCategory::kString, {1, 1, 1}},
-    {"set", -3, CommandFlag::kWrite, AclCategory::kString, {1, 1, 1}},
     {"ssubscribe", -2, CommandFlag::kPubSub, AclCategory::kNone, {1, -1, 1}},
     {"zunionstore", -4, CommandFlag::kWrite, AclCategory::kSortedSet, {1, 1, 1, 2}},
 };
 
+const CommandTable& Table() {
+  static const CommandTable table({kCommands, {DataCommandTable().Find("set"), 1}});
+  return table;
+}
+
 std::string Ask(Inspect inspect, const std::string& line) {
-  static const CommandTable table({kCommands});
   const std::vector<std::string> words = SplitLine(line);
-  return ToText(inspect(table, std::vector<std::string_view>(words.begin(), words.end())));
+  return ToText(inspect(Table(), std::vector<std::string_view>(words.begin(), words.end())));
 }
 
 TEST(CommandInspectionTest, InfoJoinsTheRowWithTheFile) {
@@ -95,7 +99,7 @@ TEST(CommandInspectionTest, DocsHaveTheSubcommandsOfTheTable) {
     "O(1)"
 )-");
   const std::vector<std::string_view> call = {"COMMAND", "DOCS"};
-  const Reply all = DocumentCommands(CommandTable({kCommands}), call);
+  const Reply all = DocumentCommands(Table(), call);
   ASSERT_EQ(all.items.size(), 12);
   EXPECT_EQ(all.items[1].items.back().items.size(), 4);
 }
@@ -105,6 +109,19 @@ TEST(CommandInspectionTest, ListTakesOneFilter) {
   EXPECT_EQ(Ask(ListCommands, "COMMAND LIST FILTERBY PATTERN ?ET"), "*2\n  \"get\"\n  \"set\"\n");
   EXPECT_EQ(Ask(ListCommands, "COMMAND LIST FILTERBY ACLCAT none"), "*0\n");
   EXPECT_EQ(Ask(ListCommands, "COMMAND LIST FILTERBY PATTERN"), "-ERR syntax error\n");
+}
+
+TEST(CommandInspectionTest, HelpListsASubcommandThatHasNoDocs) {
+  static constexpr CommandSpec kSubcommands[] = {{"client|idempotency", -3}, {"client|new", 2}};
+  static constexpr CommandSpec kClient[] = {
+      {.full_name = "client", .arity = -2, .subcommands = kSubcommands}};
+  const std::vector<std::string_view> call = {"CLIENT", "HELP"};
+
+  const Reply help = HelpWithSubcommands(CommandTable({kClient}), call);
+
+  ASSERT_EQ(help.items.size(), 4);
+  EXPECT_EQ(help.items[1].text, "IDEMPOTENCY <BEGIN|id number>");
+  EXPECT_EQ(help.items[3].text, "NEW");
 }
 
 TEST(CommandInspectionTest, FlagsOfKeysDependOnTheCall) {
