@@ -536,7 +536,11 @@ std::span<const CommandSpec> KeyCommands() {
       {"ttl", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kInSeconds>},
       {"type", 2, kReadsFast, kKeyspace, {1, 1, 1}, Type},
       {"unlink", -2, kWritesFast, kKeyspace, {1, -1, 1}, Del},
-      {"watch", -2, kWatch, AclCategory::kTransaction, {1, -1, 1}, Watch, {}, kWatchPolicy},
+      CommandSpec{
+          "watch", -2, kWatch, AclCategory::kTransaction, {1, -1, 1}, Watch, {}, kWatchPolicy}
+          .With({.runs_in_multi = true,
+                 .watches_keys = true,
+                 .error_in_multi = "ERR WATCH inside MULTI is not allowed"}),
   };
   return kCommands;
 }

@@ -513,25 +513,10 @@ std::string Sha256Hex(std::string_view text) {
 
 std::optional<Reply> UserRules::DenialOfOtherKeys(const CommandSpec& spec,
                                                   Arguments arguments) const {
-  if (spec.full_name == "seshat.range" && !MayReadOtherKeys(spec, arguments)) {
-    return Reply::Error("NOPERM SESHAT.RANGE needs the permission to read all keys");
-  }
-  if (spec.full_name != "sort" && spec.full_name != "sort_ro") return std::nullopt;
-  for (std::size_t i = 2; i + 1 < arguments.size(); ++i) {
-    const auto is = [&](std::string_view word) { return EqualsIgnoringCase(arguments[i], word); };
-    const bool reads_others = is("get") || (is("by") && arguments[i + 1].contains('*'));
-    if (reads_others && !MayReadOtherKeys(spec, arguments)) {
-      return Reply::Error(
-          fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.",
-                      is("get") ? "GET" : "BY"));
-    }
-    if (is("get") || is("by") || is("store")) {
-      ++i;
-    } else if (is("limit")) {
-      i += 2;
-    }
-  }
-  return std::nullopt;
+  if (spec.data.other_keys_error == nullptr) return std::nullopt;
+  const std::string_view error = spec.data.other_keys_error(arguments);
+  if (error.empty() || MayReadOtherKeys(spec, arguments)) return std::nullopt;
+  return Reply::Error(std::string(error));
 }
 
 }  // namespace seshat

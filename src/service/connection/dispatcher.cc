@@ -7,7 +7,6 @@
 #include <string>
 #include <utility>
 
-#include "clients/blocking_options.h"
 #include "connection/admission.h"
 #include "routing/node_calls.h"
 #include "routing/request_traces.h"

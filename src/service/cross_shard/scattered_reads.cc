@@ -63,7 +63,7 @@ class ReadParts {
  public:
   ReadParts(const ShardCalls& calls, const CommandSpec& spec, Arguments arguments)
       : calls_(calls),
-        name_(spec.full_name),
+        merge_(spec.data.merge),
         arguments_(arguments),
         random_(calls.env().NextSeed()) {}
 
@@ -94,7 +94,7 @@ class ReadParts {
       picked_ = reply;
     }
     std::ranges::move(reply.items, std::back_inserter(listed_.items));
-    if (name_ == "seshat.range") KeepFirstByName();
+    if (merge_ == Merge::kSortByKey) KeepFirstByName();
     const std::size_t bytes_max = calls_.env().options.reply_bytes_max;
     if (TextBytesOf(listed_) <= bytes_max) return Reply::Ok();
     listed_.items.clear();
@@ -118,12 +118,12 @@ class ReadParts {
 
   Reply Whole() {
     if (!slots_.IsAll()) return ReplyOf(TurnedAway::kElsewhere);
-    if (name_ == "dbsize") return Reply::Integer(static_cast<std::int64_t>(keys_));
-    return std::move(name_ == "randomkey" ? picked_ : listed_);
+    if (merge_ == Merge::kKeyCount) return Reply::Integer(static_cast<std::int64_t>(keys_));
+    return std::move(merge_ == Merge::kPickOne ? picked_ : listed_);
   }
 
   const ShardCalls& calls_;
-  const std::string_view name_;
+  const Merge merge_;
   const Arguments arguments_;
   Random random_;
   SlotSet slots_;
@@ -134,19 +134,13 @@ class ReadParts {
 
 }  // namespace
 
-bool IsScattered(const CommandSpec& spec) {
-  const std::string_view name = spec.full_name;
-  return name == "dbsize" || name == "keys" || name == "randomkey" || name == "seshat.range" ||
-         name == "watch";
-}
-
 Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command) {
   const OwnedArguments arguments(command.arguments);
   const int database = command.database;
-  if (spec.full_name == "watch")
+  if (spec.data.merge == Merge::kPerKey)
     co_return co_await WatchInEachShard(calls, database, arguments.view());
   ReadParts parts(calls, spec, arguments.view());
-  if (spec.full_name != "seshat.range") co_return co_await parts.Read(database);
+  if (spec.data.merge != Merge::kSortByKey) co_return co_await parts.Read(database);
 
   ShardTransaction locks(calls, kFirstDataGroup, /*needs_room=*/false);
   SESHAT_CO_TRY(co_await locks.LockAll());

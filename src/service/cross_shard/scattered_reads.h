@@ -6,8 +6,9 @@
 
 namespace seshat {
 
-// DBSIZE, KEYS, RANDOMKEY, SESHAT.RANGE and WATCH.
-bool IsScattered(const CommandSpec& spec);
+inline bool IsScattered(const CommandSpec& spec) {
+  return spec.data.merge != Merge::kNone;
+}
 
 // Each slot is read exactly once, also while slots move. Only SESHAT.RANGE locks, and so shows one
 // moment. After a reply that WhyTurnedAway knows, another attempt may succeed.

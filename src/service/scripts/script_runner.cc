@@ -6,7 +6,6 @@
 #include <expected>
 #include <utility>
 
-#include "clients/blocking_options.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/integer_text.h"

@@ -44,10 +44,8 @@ enum class CommandFlag : std::uint32_t {
   // Seshat's own; COMMAND does not show them.
   kAlone = 1 << 24,        // begins when all earlier commands of its connection are answered, and
                            // later ones wait for it
-  kAsksLeader = 1 << 25,   // the leader of the shard answers it, without its log
-  kAsksNodes = 1 << 26,    // every node answers it for its own clients
-  kRunsScripts = 1 << 27,  // the leader runs it, and the log has what it wrote
-  kBetweenNodes = 1 << 28  // a part of a command on several shards, or of a move of slots
+  kRunsScripts = 1 << 25,  // the leader runs it, and the log has what it wrote
+  kBetweenNodes = 1 << 26  // a part of a command on several shards, or of a move of slots
 };
 
 // The categories that a row has to name. Those that follow from the flags (@read, @write, @fast,
