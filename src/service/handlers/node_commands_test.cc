@@ -42,7 +42,7 @@ TEST(NodeCommandsTest, EveryHelpListsItsSubcommands) {
     SCOPED_TRACE(spec->full_name);
 
     const std::string lines = "*" + std::to_string(1 + 2 * spec->subcommands.size()) + "\r\n";
-    EXPECT_THAT(client.Run({spec->full_name, "help"}), testing::StartsWith(lines));
+    EXPECT_THAT(client.Run({std::string(spec->full_name), "help"}), testing::StartsWith(lines));
   }
 }
 

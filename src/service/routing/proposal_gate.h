@@ -1,7 +1,7 @@
 // ProposalGate: the way of a data group's commands into its log.
 //
 // Scripts run at the leader before they are in the log, on what everything before them has come to
-// (commands' script_round.h). So while they run, other commands wait here; those that have no
+// (apply/script_round.h). So while they run, other commands wait here; those that have no
 // scripts go on as soon as the scripts' writes are on their way. Everything goes through here,
 // expiry too: a write that overtook a script would make it run again.
 #pragma once

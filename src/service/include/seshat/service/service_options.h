@@ -38,7 +38,7 @@ struct ServiceOptions {
   // Random, new at each start: this node's commands are told from all others by it.
   std::uint64_t first_session = 1;
   std::string idempotency_key;  // secret and random: makes idempotency ids unpredictable
-  // From this node's password file (commands/cluster_password.h); empty: it has none.
+  // From this node's password file (apply/cluster_password.h); empty: it has none.
   std::string password;
   std::string raw_password;            // accepted too, unless it is empty
   bool default_user_recovery = false;  // this node ignores what ACL SETUSER made of `default`
