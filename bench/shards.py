@@ -110,7 +110,7 @@ def set_in_own_slot(client):
 
 
 def measure_count(arguments):
-    """SET, 50 clients, pipeline of 16. Asked for: a ratio of at most 1.15."""
+    """SET, 50 clients, pipeline of 16. Target: a ratio of at most 1.15."""
     found = {}
     with contextlib.ExitStack() as stack:
         clusters = {count: stack.enter_context(started(count)) for count in arguments.counts}
@@ -121,7 +121,7 @@ def measure_count(arguments):
 
 
 def measure_forward(arguments):
-    """SET, 50 clients, 4 shards. Asked for: a ratio of at most 1.6."""
+    """SET, 50 clients, 4 shards. Target: a ratio of at most 1.6."""
     found = {}
     with started(4) as cluster:
         for pipeline in (1, 16):
@@ -132,7 +132,7 @@ def measure_forward(arguments):
 
 
 def measure_mset(arguments):
-    """50 clients, 4 shards. Asked for: a ratio of at most 4."""
+    """50 clients, 4 shards. Target: a ratio of at most 4."""
     with started(4) as cluster:
         node = cluster.node(1)
         keys = [b"key:%012d" % number for number in range(KEYS)]
@@ -154,7 +154,7 @@ def quiet_window(seconds):
 
 def measure_move(arguments):
     """All slots go to a new shard, until the source has removed their keys. Three replicas share
-    the disk. Asked for: at least 0.5 of the disk's speed, and p99 at most doubled."""
+    the disk. Target: at least 0.5 of the disk's speed, and p99 at most doubled."""
     value_bytes = 1000
     keys = arguments.bytes // value_bytes
     with started(1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
@@ -184,7 +184,7 @@ def measure_move(arguments):
 
 
 def measure_idle(arguments):
-    """Each node has all shards. Asked for: under 2% of a core with 200."""
+    """Each node has all shards. Target: under 2% of a core with 200."""
     found = {}
     for count in (1, arguments.idle_shards):
         with started(count, leader=None) as cluster:
@@ -201,7 +201,7 @@ def measure_idle(arguments):
 
 
 def measure_hand_over(arguments):
-    """The longest SET of one client while half of the slots move. Asked for: under 100 ms."""
+    """The longest SET of one client while half of the slots move. Target: under 100 ms."""
     keys = 10_000
     with started(2) as cluster:
         node = cluster.node(1)
