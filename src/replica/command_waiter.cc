@@ -22,18 +22,6 @@ class CallbackWaiter final : public CommandWaiter {
 
 }  // namespace
 
-CommandOutcome CommandOutcome::Applied(Reply reply) {
-  return {.kind = Kind::kApplied, .reply = std::move(reply)};
-}
-
-CommandOutcome CommandOutcome::NotApplied(Error why, NodeId leader) {
-  return {.kind = Kind::kNotApplied, .error = std::move(why), .leader = leader};
-}
-
-CommandOutcome CommandOutcome::Unknown(Error why) {
-  return {.kind = Kind::kOutcomeUnknown, .error = std::move(why)};
-}
-
 std::unique_ptr<CommandWaiter> MakeCommandWaiter(UniqueFunction<void(CommandOutcome)> done) {
   return std::make_unique<CallbackWaiter>(std::move(done));
 }

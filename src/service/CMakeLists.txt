@@ -2,18 +2,15 @@ seshat_layer(service
   SOURCES
     acl/user_rules.cc acl/users.cc
     clients/client_registry.cc clients/command_watch.cc clients/key_tracking.cc
-    clients/keyspace_events.cc clients/local_clients.cc clients/memory_limit.cc
-    clients/process_usage.cc clients/request_metrics.cc clients/running_script.cc
-    clients/subscriptions.cc
+    clients/local_clients.cc clients/process_usage.cc clients/request_metrics.cc
+    clients/running_script.cc clients/subscriptions.cc
     routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/node_calls.cc routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
     routing/stage.cc routing/write_stage.cc
-    scripts/recent_scripts.cc scripts/script_calls.cc scripts/script_libraries.cc
     scripts/script_runner.cc
-    events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/held_polls.cc
-    events/shard_feed.cc
+    events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
     cross_shard/coordinator.cc cross_shard/routing_stage.cc cross_shard/scattered_reads.cc
     cross_shard/shard_transaction.cc cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
@@ -22,10 +19,9 @@ seshat_layer(service
     connection/reply_writer.cc connection/session.cc
     handlers/acl_commands.cc handlers/client_commands.cc handlers/cluster_report.cc
     handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
-    handlers/idempotency_ids.cc handlers/info_report.cc handlers/leader_commands.cc
-    handlers/memory_commands.cc handlers/observation_commands.cc handlers/pubsub_commands.cc
-    handlers/replication_report.cc handlers/script_commands.cc handlers/server_commands.cc
-    handlers/snapshot_commands.cc
+    handlers/info_report.cc handlers/leader_commands.cc handlers/memory_commands.cc
+    handlers/observation_commands.cc handlers/pubsub_commands.cc handlers/script_commands.cc
+    handlers/server_commands.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt

@@ -14,7 +14,6 @@
 #include "cross_shard/shard_upkeep.h"
 #include "events/event_feeds.h"
 #include "handlers/node_commands.h"
-#include "handlers/node_reports.h"
 #include "routing/forward_receiver.h"
 #include "routing/io_lane.h"
 #include "seshat/base/check.h"

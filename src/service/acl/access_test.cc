@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "handlers/idempotency_ids.h"
 #include "handlers/node_commands.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/data_command_table.h"

@@ -6,13 +6,12 @@
 
 #include <algorithm>
 #include <array>
-#include <iterator>
-#include <map>
 #include <utility>
 
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/glob_pattern.h"
+#include "seshat/base/hmac.h"
 #include "seshat/commands/command_table.h"
 
 namespace seshat {
@@ -36,26 +35,11 @@ constexpr std::string_view kBadHash =
 
 constexpr char kEndOfRule = '\0';
 
-std::string InLowerCase(std::string_view text) {
-  std::string lower(text);
-  std::ranges::transform(lower, lower.begin(), ToLower);
-  return lower;
-}
-
 // The channels that it publishes to or subscribes to.
 Arguments ChannelsOf(const CommandSpec& spec, Arguments arguments) {
   if (spec.node.channels == ChannelArguments::kNone) return {};
   return spec.node.channels == ChannelArguments::kFirst ? arguments.subspan(1, 1)
                                                         : arguments.subspan(1);
-}
-
-// In time that does not depend on where the two differ.
-bool SameHash(std::string_view one, std::string_view other) {
-  unsigned char difference = one.size() == other.size() ? 0 : 1;
-  for (std::size_t i = 0; i < std::min(one.size(), other.size()); ++i) {
-    difference = static_cast<unsigned char>(difference | (one[i] ^ other[i]));
-  }
-  return difference == 0;
 }
 
 bool IsHash(std::string_view text) {
@@ -89,6 +73,15 @@ std::expected<std::vector<std::string>, std::string> JoinSelectors(Arguments rul
       fmt::format("Unmatched parenthesis in acl selector starting at '{}'.", *opened_by));
 }
 
+// In hex, lower case.
+std::string Sha256Hex(std::string_view text) {
+  std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
+  unsigned int size = 0;
+  SESHAT_CHECK(EVP_Digest(text.data(), text.size(), digest.data(), &size, EVP_sha256(), nullptr) ==
+               1);
+  return fmt::format("{:02x}", fmt::join(std::span(digest).first(size), ""));
+}
+
 }  // namespace
 
 // --- Selector
@@ -117,7 +110,8 @@ RuleProblem Selector::Apply(std::string_view rule) {
   if (rule.starts_with('&')) return AddChannels(rule.substr(1));
   if (!rule.starts_with('+') && !rule.starts_with('-')) return kSyntaxError;
   const bool is_allowed = rule.front() == '+';
-  const std::string name = InLowerCase(rule.substr(1));
+  std::string name(rule.substr(1));
+  std::ranges::transform(name, name.begin(), ToLower);
   if (name.starts_with('@')) return SetCategory(name.substr(1), is_allowed);
   return is_allowed ? AllowCommand(name) : ForbidCommand(name);
 }
@@ -447,13 +441,6 @@ std::optional<Denial> UserRules::Check(const CommandSpec& spec, Arguments argume
   return last;
 }
 
-bool UserRules::MayReadOtherKeys(const CommandSpec& spec, Arguments arguments) const {
-  std::optional<std::vector<UsedKey>> keys;
-  return std::ranges::any_of(selectors_, [&](const Selector& selector) {
-    return selector.AllowsToReadAllKeys() && !selector.Check(spec, arguments, keys);
-  });
-}
-
 bool UserRules::AllowsEverything() const {
   return std::ranges::any_of(selectors_, &Selector::AllowsEverything);
 }
@@ -468,7 +455,7 @@ bool UserRules::Accepts(std::string_view password) const {
   if (needs_no_password_) return true;
   const std::string hash = Sha256Hex(password);
   bool is_known = false;
-  for (const std::string& known : passwords_) is_known |= SameHash(hash, known);
+  for (const std::string& known : passwords_) is_known |= EqualInConstantTime(hash, known);
   return is_known;
 }
 
@@ -503,19 +490,15 @@ bool HasBlanks(std::string_view text) {
   return text.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) != std::string_view::npos;
 }
 
-std::string Sha256Hex(std::string_view text) {
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
-  unsigned int size = 0;
-  SESHAT_CHECK(EVP_Digest(text.data(), text.size(), digest.data(), &size, EVP_sha256(), nullptr) ==
-               1);
-  return fmt::format("{:02x}", fmt::join(std::span(digest).first(size), ""));
-}
-
 std::optional<Reply> UserRules::DenialOfOtherKeys(const CommandSpec& spec,
                                                   Arguments arguments) const {
   if (spec.data.other_keys_error == nullptr) return std::nullopt;
   const std::string_view error = spec.data.other_keys_error(arguments);
-  if (error.empty() || MayReadOtherKeys(spec, arguments)) return std::nullopt;
+  std::optional<std::vector<UsedKey>> keys;
+  const auto allows = [&](const Selector& selector) {
+    return selector.AllowsToReadAllKeys() && !selector.Check(spec, arguments, keys);
+  };
+  if (error.empty() || std::ranges::any_of(selectors_, allows)) return std::nullopt;
   return Reply::Error(std::string(error));
 }
 

@@ -121,7 +121,6 @@ class UserRules {
 
  private:
   RuleProblem Apply(std::string_view rule);
-  bool MayReadOtherKeys(const CommandSpec& spec, Arguments arguments) const;
   RuleProblem AddSelector(std::string_view rules);
   RuleProblem ChangePassword(std::string_view rule);
 
@@ -138,8 +137,5 @@ std::vector<std::string> WithoutPasswords(Arguments set_user);
 
 // Also zero bytes. No name of a user has one, and no rule.
 bool HasBlanks(std::string_view text);
-
-// In hex, lower case.
-std::string Sha256Hex(std::string_view text);
 
 }  // namespace seshat

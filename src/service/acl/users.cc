@@ -7,7 +7,6 @@
 #include <optional>
 #include <utility>
 
-#include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/error_replies.h"

@@ -24,19 +24,9 @@ ClientRecord::Names ClientRecord::GetNames() const {
   return names_;
 }
 
-void ClientRecord::SetName(std::string name) {
+void ClientRecord::SetName(std::string_view name, std::string Names::* which) {
   MutexLock lock(mutex_);
-  names_.name = std::move(name);
-}
-
-void ClientRecord::SetLibraryName(std::string name) {
-  MutexLock lock(mutex_);
-  names_.library_name = std::move(name);
-}
-
-void ClientRecord::SetLibraryVersion(std::string version) {
-  MutexLock lock(mutex_);
-  names_.library_version = std::move(version);
+  names_.*which = name;
 }
 
 void ClientRecord::SetUser(std::shared_ptr<const User> user) {

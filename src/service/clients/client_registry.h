@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -39,9 +40,8 @@ class ClientRecord {
     std::string library_version;
   };
   Names GetNames() const SESHAT_EXCLUDES(mutex_);
-  void SetName(std::string name) SESHAT_EXCLUDES(mutex_);
-  void SetLibraryName(std::string name) SESHAT_EXCLUDES(mutex_);
-  void SetLibraryVersion(std::string version) SESHAT_EXCLUDES(mutex_);
+  void SetName(std::string_view name, std::string Names::* which = &Names::name)
+      SESHAT_EXCLUDES(mutex_);
   void SetUser(std::shared_ptr<const User> user) SESHAT_EXCLUDES(mutex_);
   std::shared_ptr<const User> GetUser() const SESHAT_EXCLUDES(mutex_);
   // Of its connection, once that is there.

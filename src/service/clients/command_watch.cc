@@ -7,10 +7,6 @@
 #include <iterator>
 #include <utility>
 
-#include "seshat/apply/data_command.h"
-#include "seshat/base/ascii_case.h"
-#include "seshat/base/check.h"
-
 namespace seshat {
 namespace {
 
@@ -53,8 +49,7 @@ std::vector<std::string> CutArguments(const std::vector<std::string_view>& argum
   return cut;
 }
 
-}  // namespace
-
+// The arguments as others may see them: passwords are "(redacted)".
 std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments) {
   std::vector<std::string_view> shown(arguments.begin(), arguments.end());
   for (std::size_t i = 1; spec.node.is_secret != nullptr && i < shown.size(); ++i) {
@@ -62,6 +57,8 @@ std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments 
   }
   return shown;
 }
+
+}  // namespace
 
 void Monitors::Add(std::shared_ptr<Inbox> inbox) {
   MutexLock lock(mutex_);
@@ -97,58 +94,25 @@ void SlowLog::Add(SlowCommand command, const CommandSpec& spec, Arguments argume
   command.arguments = CutArguments(ShownArguments(spec, arguments));
   MutexLock lock(mutex_);
   command.id = next_id_++;
-  newest_first_.push_front(std::move(command));
-  if (newest_first_.size() > entries_max) newest_first_.resize(entries_max);
-}
-
-std::vector<SlowCommand> SlowLog::Newest(std::size_t count) const {
-  MutexLock lock(mutex_);
-  const auto end =
-      newest_first_.begin() + static_cast<std::ptrdiff_t>(std::min(count, newest_first_.size()));
-  return {newest_first_.begin(), end};
-}
-
-std::size_t SlowLog::size() const {
-  MutexLock lock(mutex_);
-  return newest_first_.size();
-}
-
-void SlowLog::Clear() {
-  MutexLock lock(mutex_);
-  newest_first_.clear();
-}
-
-bool RefusedAccess::IsLike(const RefusedAccess& other) const {
-  constexpr std::int64_t kTogetherMs = 60'000;
-  return reason == other.reason && context == other.context && object == other.object &&
-         user == other.user && std::abs(at.value - other.at.value) <= kTogetherMs;
+  Push(std::move(command), entries_max);
 }
 
 void AccessLog::Add(RefusedAccess refused, std::size_t entries_max) {
-  constexpr std::ptrdiff_t kCompared = 10;  // as in Redis
+  // Redis counts a refusal with an equal one among the last ten, if that is at most a minute old.
+  constexpr std::ptrdiff_t kCompared = 10;
+  constexpr std::int64_t kTogetherMs = 60'000;
   MutexLock lock(mutex_);
   const auto end = newest_first_.begin() + std::min(kCompared, std::ssize(newest_first_));
   const auto known = std::find_if(newest_first_.begin(), end, [&](const RefusedAccess& other) {
-    return refused.IsLike(other);
+    return refused.reason == other.reason && refused.context == other.context &&
+           refused.object == other.object && refused.user == other.user &&
+           std::abs(refused.at.value - other.at.value) <= kTogetherMs;
   });
   if (known != end) {
     refused.count += known->count;
     newest_first_.erase(known);
   }
-  newest_first_.push_front(std::move(refused));
-  if (newest_first_.size() > entries_max) newest_first_.resize(entries_max);
-}
-
-std::vector<RefusedAccess> AccessLog::Newest(std::size_t count) const {
-  MutexLock lock(mutex_);
-  const auto end =
-      newest_first_.begin() + static_cast<std::ptrdiff_t>(std::min(count, newest_first_.size()));
-  return {newest_first_.begin(), end};
-}
-
-void AccessLog::Clear() {
-  MutexLock lock(mutex_);
-  newest_first_.clear();
+  Push(std::move(refused), entries_max);
 }
 
 void LatencyMonitor::Add(std::string_view event, UnixMillis now, Duration took) {

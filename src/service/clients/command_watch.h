@@ -1,6 +1,7 @@
 // What operators see of the commands as they run: MONITOR, SLOWLOG and LATENCY.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -9,18 +10,15 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include "clients/client_registry.h"
 #include "clients/inbox.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
 
 namespace seshat {
-
-// The arguments as others may see them: passwords are "(redacted)".
-std::vector<std::string_view> ShownArguments(const CommandSpec& spec, Arguments arguments);
 
 // The clients that see every command of this node.
 // Threads: thread-safe.
@@ -40,6 +38,36 @@ class Monitors {
   std::vector<std::shared_ptr<Inbox>> inboxes_ SESHAT_GUARDED_BY(mutex_);
 };
 
+// A log that keeps only its newest entries.
+// Threads: thread-safe.
+template <typename Entry>
+class BoundedLog {
+ public:
+  std::vector<Entry> Newest(std::size_t count) const SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    const auto taken = static_cast<std::ptrdiff_t>(std::min(count, newest_first_.size()));
+    return {newest_first_.begin(), newest_first_.begin() + taken};
+  }
+  std::size_t size() const SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    return newest_first_.size();
+  }
+  void Clear() SESHAT_EXCLUDES(mutex_) {
+    MutexLock lock(mutex_);
+    newest_first_.clear();
+  }
+
+ protected:
+  // Drops the oldest entries beyond `entries_max`.
+  void Push(Entry entry, std::size_t entries_max) SESHAT_REQUIRES(mutex_) {
+    newest_first_.push_front(std::move(entry));
+    if (newest_first_.size() > entries_max) newest_first_.resize(entries_max);
+  }
+
+  mutable Mutex mutex_;
+  std::deque<Entry> newest_first_ SESHAT_GUARDED_BY(mutex_);
+};
+
 struct SlowCommand {
   std::uint64_t id = 0;
   UnixMillis at = {};
@@ -50,19 +78,14 @@ struct SlowCommand {
 };
 
 // Threads: thread-safe.
-class SlowLog {
+class SlowLog : public BoundedLog<SlowCommand> {
  public:
-  // The oldest go when there are more than `entries_max`. The id is given here.
+  // Assigns the id.
   void Add(SlowCommand command, const CommandSpec& spec, Arguments arguments,
            std::size_t entries_max) SESHAT_EXCLUDES(mutex_);
-  std::vector<SlowCommand> Newest(std::size_t count) const SESHAT_EXCLUDES(mutex_);
-  std::size_t size() const SESHAT_EXCLUDES(mutex_);
-  void Clear() SESHAT_EXCLUDES(mutex_);
 
  private:
-  mutable Mutex mutex_;
   std::uint64_t next_id_ SESHAT_GUARDED_BY(mutex_) = 0;
-  std::deque<SlowCommand> newest_first_ SESHAT_GUARDED_BY(mutex_);
 };
 
 // What was refused to a client: ACL LOG.
@@ -74,22 +97,12 @@ struct RefusedAccess {
   UnixMillis at = {};       // the last time
   std::string client = {};  // as in CLIENT LIST; empty: of another node
   std::uint64_t count = 1;
-
-  // Redis counts those as one that come within a minute.
-  bool IsLike(const RefusedAccess& other) const;
 };
 
 // Threads: thread-safe.
-class AccessLog {
+class AccessLog : public BoundedLog<RefusedAccess> {
  public:
-  // The oldest go when there are more than `entries_max`.
   void Add(RefusedAccess refused, std::size_t entries_max) SESHAT_EXCLUDES(mutex_);
-  std::vector<RefusedAccess> Newest(std::size_t count) const SESHAT_EXCLUDES(mutex_);
-  void Clear() SESHAT_EXCLUDES(mutex_);
-
- private:
-  mutable Mutex mutex_;
-  std::deque<RefusedAccess> newest_first_ SESHAT_GUARDED_BY(mutex_);
 };
 
 // How long events took that were over latency-monitor-threshold.

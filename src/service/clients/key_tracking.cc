@@ -6,6 +6,8 @@
 #include <memory>
 #include <utility>
 
+#include "clients/command_text.h"
+
 namespace seshat {
 namespace {
 
@@ -129,8 +131,7 @@ void KeyTracking::Tell(std::uint64_t id, Client& client, Reply keys) {
     return Send(receiver.get(), {Reply::Bulk("invalidate"), std::move(keys)});
   }
   client.is_broken = redirect != 0;
-  Send(registry_.Find(id).get(),
-       {Reply::Bulk("tracking-redir-broken"), Reply::Integer(static_cast<std::int64_t>(redirect))});
+  Send(registry_.Find(id).get(), {Reply::Bulk("tracking-redir-broken"), IntegerReply(redirect)});
 }
 
 void KeyTracking::Invalidate(std::string_view key, const KeyChange* change) {
@@ -170,11 +171,7 @@ void KeyTracking::Broadcast(std::span<const KeyChange> changes) {
       if (!change.key.starts_with(prefix)) continue;
       if (!client.options.skips_own || !IsOwn(client, change)) by_prefix[prefix].insert(change.key);
     }
-    for (const auto& [prefix, keys] : by_prefix) {
-      std::vector<Reply> names;
-      for (std::string_view key : keys) names.push_back(Reply::Bulk(std::string(key)));
-      Tell(id, client, Reply::Array(std::move(names)));
-    }
+    for (const auto& [prefix, keys] : by_prefix) Tell(id, client, Reply::Array(BulkItems(keys)));
   }
 }
 

@@ -28,8 +28,6 @@ ProcessUsage ReadProcessUsage();
 
 // ProcessUsage::allocated_bytes alone. Threads: thread-safe.
 std::uint64_t ReadAllocatedBytes();
-// Free pages that jemalloc keeps, as of the last ReadAllocatedBytes().
-std::uint64_t ReadUnusedBytes();
 
 // What the allocator counts, for people. Empty: it tells nothing.
 // Threads: thread-safe. Takes the locks of all threads' memory, one after the other.

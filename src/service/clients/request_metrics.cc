@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <bit>
-#include <cctype>
 #include <chrono>
+
+#include "seshat/base/ascii_case.h"
 
 namespace seshat {
 namespace {
@@ -20,14 +21,6 @@ std::size_t BucketOf(Duration took) {
   const auto us = std::chrono::duration_cast<std::chrono::microseconds>(took).count();
   const auto bits = std::bit_width(static_cast<std::uint64_t>(std::max<std::int64_t>(us, 1) - 1));
   return std::min<std::size_t>(static_cast<std::size_t>(bits), kDurationBuckets - 1);
-}
-
-std::string UpperCase(std::string_view text) {
-  std::string upper(text);
-  std::ranges::transform(upper, upper.begin(), [](char c) {
-    return static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-  });
-  return upper;
 }
 
 }  // namespace
@@ -65,7 +58,8 @@ RequestMetrics::RequestMetrics(Metrics& metrics, NodeId node, const CommandTable
 
 void RequestMetrics::Resolve(Metrics& metrics, const std::string& node, std::string_view name,
                              PerCommand& command) {
-  const std::string label = UpperCase(name);
+  std::string label(name);
+  std::ranges::transform(label, label.begin(), ToUpper);
   const auto counter = [&](const char* status) -> Counter* {
     return &metrics.GetCounter("requests_total", "Requests answered.",
                                {{"node_id", node}, {"command", label}, {"status", status}});

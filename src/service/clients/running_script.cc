@@ -1,38 +1,26 @@
 #include "clients/running_script.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <chrono>
 #include <utility>
 
+#include "clients/command_text.h"
 #include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
-namespace {
-
-Reply Count(std::size_t number) {
-  return Reply::Integer(static_cast<std::int64_t>(number));
-}
-
-}  // namespace
 
 Reply ScriptStatistics(Reply running, const LibraryCounts& counts) {
-  return Reply::Map(
-      {Reply::Bulk("running_script"), std::move(running), Reply::Bulk("engines"),
-       Reply::Map({Reply::Bulk("LUA"),
-                   Reply::Map({Reply::Bulk("libraries_count"), Count(counts.libraries),
-                               Reply::Bulk("functions_count"), Count(counts.functions)})})});
+  const Reply lua = MapReply({{"libraries_count", IntegerReply(counts.libraries)},
+                              {"functions_count", IntegerReply(counts.functions)}});
+  return MapReply({{"running_script", std::move(running)}, {"engines", MapReply({{"LUA", lua}})}});
 }
 
 Reply ScriptStatistics(const ScriptStatus& script) {
-  std::vector<Reply> words;
-  for (const std::string& word : script.command) words.push_back(Reply::Bulk(word));
   const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(script.duration).count();
-  return ScriptStatistics(
-      Reply::Map({Reply::Bulk("name"), Reply::Bulk(script.name), Reply::Bulk("command"),
-                  Reply::Array(std::move(words)), Reply::Bulk("duration_ms"), Reply::Integer(ms)}),
-      script.counts);
+  return ScriptStatistics(MapReply({{"name", script.name},
+                                    {"command", Reply::Array(BulkItems(script.command))},
+                                    {"duration_ms", Reply::Integer(ms)}}),
+                          script.counts);
 }
 
 Reply ScriptBusy(ScriptKind kind) {

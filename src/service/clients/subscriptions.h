@@ -1,16 +1,21 @@
-// Subscriptions: which clients of this node get which messages. Source: Redis 7.0.15, pubsub.c.
+// Subscriptions: which clients of this node get which messages. Source: Redis 7.0.15, pubsub.c
+// and notify.c.
 #pragma once
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
+#include <expected>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "clients/inbox.h"
 #include "seshat/base/mutex.h"
+#include "seshat/keyspace/client_events.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -28,8 +33,11 @@ class Subscriptions {
       SESHAT_EXCLUDES(mutex_);
 
   // How many clients get it. A client gets it once for each subscription that fits.
-  std::size_t Publish(std::string_view channel, std::string_view text) SESHAT_EXCLUDES(mutex_);
-  std::size_t PublishToShard(std::string_view channel, std::string_view text)
+  std::size_t Publish(ChannelKind kind, std::string_view channel, std::string_view text)
+      SESHAT_EXCLUDES(mutex_);
+  // Publishes the keyspace events of `kinds` (ParseEventKinds). Each node tells its own subscribers
+  // (shard_feed.h).
+  void PublishKeyEvents(std::span<const KeyChange> changes, std::uint64_t kinds)
       SESHAT_EXCLUDES(mutex_);
 
   // Those that fit the pattern, ascending.
@@ -41,13 +49,15 @@ class Subscriptions {
   bool empty() const SESHAT_EXCLUDES(mutex_);
 
  private:
-  using Inboxes = std::vector<std::shared_ptr<Inbox>>;
-  using ByName = std::map<std::string, Inboxes, std::less<>>;
-
-  static std::size_t Send(const Inboxes& inboxes, std::vector<Reply> message);
+  using ByName = std::map<std::string, std::vector<std::shared_ptr<Inbox>>, std::less<>>;
 
   mutable Mutex mutex_;
   std::array<ByName, kChannelKinds> by_name_ SESHAT_GUARDED_BY(mutex_);
 };
+
+// notify-keyspace-events as bits, or what is wrong with it in Redis's words.
+std::expected<std::uint64_t, std::string_view> ParseEventKinds(std::string_view letters);
+bool IsEventKind(char letter);
+std::string EventKindsText(std::uint64_t kinds);
 
 }  // namespace seshat

@@ -7,7 +7,6 @@
 #include "routing/shard_calls.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
-#include "seshat/base/integer_text.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -39,27 +38,7 @@ bool IsActiveFollower(const CoreStatus& status, NodeId node) {
   return follower != status.followers.end() && follower->recently_active;
 }
 
-std::string_view NameOf(WaitingEnd why) {
-  switch (why) {
-    case WaitingEnd::kTimeout:
-      return "TIMEOUT";
-    case WaitingEnd::kError:
-      return "ERROR";
-    case WaitingEnd::kGone:
-      break;
-  }
-  return "GONE";
-}
-
 }  // namespace
-
-BlockedClients::BlockedClients(const std::shared_ptr<Routing>& routing,
-                               std::shared_ptr<IoLane> lane, GroupId group)
-    : routing_(routing),
-      node_(routing->env.options.node),
-      first_session_(routing->env.options.first_session),
-      lane_(std::move(lane)),
-      group_(group) {}
 
 void BlockedClients::Wait(std::uint64_t number, OnReply done) {
   std::optional<Reply> reply;
@@ -85,7 +64,8 @@ void BlockedClients::End(std::uint64_t number, WaitingEnd why) {
     waiting_.erase(number);
     early_.erase(number);
   }
-  Send({"seshat.endwaiting", std::to_string(number), std::string(NameOf(why))});
+  const char* const reply = why == WaitingEnd::kTimeout ? "TIMEOUT" : "ERROR";
+  Send({"seshat.endwaiting", std::to_string(number), why == WaitingEnd::kGone ? "GONE" : reply});
 }
 
 std::size_t BlockedClients::size() const {
@@ -94,7 +74,7 @@ std::size_t BlockedClients::size() const {
 }
 
 void BlockedClients::Send(std::vector<std::string> arguments) {
-  lane_->Push([weak = routing_, lane = lane_, group = group_, arguments = std::move(arguments)] {
+  lane_->Push([weak = alive_, lane = lane_, group = group_, arguments = std::move(arguments)] {
     if (std::shared_ptr<Routing> routing = weak.lock()) {
       WriteUntilApplied(ShardCalls(std::move(routing), lane), group, arguments);
     }
@@ -110,18 +90,18 @@ void BlockedClients::CheckWaiting(std::uint64_t number) {
         std::to_string(static_cast<std::int64_t>(first_session_))});
 }
 
-void BlockedClients::CheckNodes(Routing& routing, ShardGroup& group) {
+void BlockedClients::CheckNodes(ShardGroup& group) {
   if (!group.IsLeader()) return;
   const CoreStatus status = group.GetStatus().core;
-  const std::shared_ptr<const ClusterState> state = routing.env.Cluster();
-  for (const NodeId node : FindWaitingNodes(routing, status.term)) {
+  const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
+  for (const NodeId node : FindWaitingNodes(status.term)) {
     if (IsDeparting(*state, node)) {
       DropIfSilent(node, Duration::zero());
       continue;
     }
     // The question may queue behind large commands. Heartbeats have a stream of their own.
     const bool is_active = IsActiveFollower(status, node);
-    routing.Ask(
+    routing_.Ask(
         node, {},
         [weak = weak_from_this(), node, is_active](const std::optional<NodeAnswer>& answer) {
           const std::shared_ptr<BlockedClients> self = weak.lock();
@@ -132,7 +112,7 @@ void BlockedClients::CheckNodes(Routing& routing, ShardGroup& group) {
   }
 }
 
-std::vector<NodeId> BlockedClients::FindWaitingNodes(Routing& routing, Term term) {
+std::vector<NodeId> BlockedClients::FindWaitingNodes(Term term) {
   std::uint64_t after = 0;
   {
     MutexLock lock(mutex_);
@@ -142,16 +122,16 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(Routing& routing, Term term
     }
     after = last_number_;
   }
-  const Result<std::unique_ptr<StateView>> view = routing.env.ports.store->View(group_);
+  const Result<std::unique_ptr<StateView>> view = routing_.env.ports.store->View(group_);
   if (!view) return {};  // the replica has just gone
   const Result<std::vector<WaitingClient>> clients = ReadWaitingClients(**view, after);
   const Result<AppliedState> applied = ReadAppliedState(**view);
   if (!clients || !applied) {
     Error error = clients ? applied.error() : clients.error();
-    routing.env.ports.fatal->StopNode(std::move(error).WithContext("waiting clients"));
+    routing_.env.ports.fatal->StopNode(std::move(error).WithContext("waiting clients"));
     return {};
   }
-  const WaitingNode unknown{.heard_at = routing.env.Now()};
+  const WaitingNode unknown{.heard_at = routing_.env.Now()};
   MutexLock lock(mutex_);
   for (const WaitingClient& client : *clients) {
     auto& kept = nodes_.try_emplace(client.node, unknown).first->second.kept_session;
@@ -165,9 +145,7 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(Routing& routing, Term term
 }
 
 void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
-  const std::shared_ptr<Routing> routing = routing_.lock();
-  if (routing == nullptr) return;
-  const MonotonicTime now = routing->env.Now();
+  const MonotonicTime now = routing_.env.Now();
   MutexLock lock(mutex_);
   const auto known = nodes_.find(node);
   if (known == nodes_.end()) return;
@@ -177,11 +155,9 @@ void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
 }
 
 void BlockedClients::DropIfSilent(NodeId node, Duration timeout) {
-  const std::shared_ptr<Routing> routing = routing_.lock();
-  if (routing == nullptr) return;
   MutexLock lock(mutex_);
   const auto known = nodes_.find(node);
-  if (known == nodes_.end() || routing->env.Now() - known->second.heard_at < timeout) {
+  if (known == nodes_.end() || routing_.env.Now() - known->second.heard_at < timeout) {
     return;
   }
   nodes_.erase(known);

@@ -10,6 +10,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "routing/io_lane.h"
@@ -29,8 +30,8 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   using OnReply = UniqueFunction<void(Reply)>;
 
   // `lane` sends what the shard has to be told.
-  BlockedClients(const std::shared_ptr<Routing>& routing, std::shared_ptr<IoLane> lane,
-                 GroupId group);
+  BlockedClients(Routing& routing, std::shared_ptr<IoLane> lane, GroupId group)
+      : routing_(routing), lane_(std::move(lane)), group_(group) {}
 
   // Calls `done` once: with the reply, on any thread, or before this returns if it
   // has come already.
@@ -42,7 +43,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
 
   // Call it a few times a second. On the leader, it confirms the clients of nodes that are alive,
   // and removes those of nodes that are silent, have restarted or are departing. May block.
-  void CheckNodes(Routing& routing, ShardGroup& group) SESHAT_EXCLUDES(mutex_);
+  void CheckNodes(ShardGroup& group) SESHAT_EXCLUDES(mutex_);
 
   void OnServed(std::span<const ServedClient> clients) SESHAT_EXCLUDES(mutex_);
   // Events were missed. Clients that began to wait up to `through` may have been served by them.
@@ -57,7 +58,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
     std::optional<std::uint64_t> kept_session = {};  // what the shard was told last
   };
 
-  std::vector<NodeId> FindWaitingNodes(Routing& routing, Term term) SESHAT_EXCLUDES(mutex_);
+  std::vector<NodeId> FindWaitingNodes(Term term) SESHAT_EXCLUDES(mutex_);
   void OnNodeAnswer(NodeId node, std::uint64_t first_session) SESHAT_EXCLUDES(mutex_);
   // It removes the node's clients unless the node was heard from within `timeout`.
   void DropIfSilent(NodeId node, Duration timeout) SESHAT_EXCLUDES(mutex_);
@@ -65,9 +66,10 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   void Send(std::vector<std::string> arguments);
   void KeepWaiting(NodeId node, std::uint64_t first_session);
 
-  const std::weak_ptr<Routing> routing_;  // it has this object
-  const NodeId node_;
-  const std::uint64_t first_session_;
+  Routing& routing_;  // it has this object, and exists while a callback of its Ask runs
+  const std::weak_ptr<Routing> alive_ = routing_.weak_from_this();  // other callbacks must lock it
+  const NodeId node_ = routing_.env.options.node;
+  const std::uint64_t first_session_ = routing_.env.options.first_session;
   const std::shared_ptr<IoLane> lane_;
   const GroupId group_;
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
-#include <variant>
 
 #include "events/shard_feed.h"
 
@@ -27,10 +26,7 @@ Interest EventFeeds::InterestOfClients() const {
 // Clients that listen already began before this node knew of the shard, so they get all its events.
 const std::shared_ptr<ShardFeed>& EventFeeds::FeedOf(GroupId group) {
   std::shared_ptr<ShardFeed>& feed = feeds_[group];
-  if (feed == nullptr) {
-    feed =
-        std::make_shared<ShardFeed>(routing_.shared_from_this(), lane_, group, InterestOfClients());
-  }
+  if (!feed) feed = std::make_shared<ShardFeed>(routing_, lane_, group, InterestOfClients());
   return feed;
 }
 
@@ -60,7 +56,7 @@ void EventFeeds::OnWaiting(GroupId group) {
 void EventFeeds::AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) {
   const std::shared_ptr<ShardFeed> feed = Find(group);
   if (feed == nullptr) return done();
-  feed->AwaitChanges(routing_, through, std::move(done));
+  feed->AwaitChanges(through, std::move(done));
 }
 
 bool EventFeeds::PrepareFor(Interest interest) {
@@ -99,7 +95,7 @@ void EventFeeds::FollowShards(MonotonicTime now) {
     route.id = group;
     if (replicas.contains(group)) route.replica = replicas.at(group);
     if (const ShardPlacement* shard = state->FindShard(group)) route.replicas = shard->replicas;
-    feed->Follow(routing_, route, wanted_);
+    feed->Follow(route, wanted_);
   }
 }
 
@@ -131,14 +127,14 @@ void EventFeeds::Tick() {
   for (const auto& [group, replica] : routing_.router.Replicas()) {
     if (drops) replica.info->events.DropOld();
     if (replica.info->waiting_clients.load(std::memory_order_relaxed) > 0) {
-      BlockedIn(group)->CheckNodes(routing_, *replica.group);
+      BlockedIn(group)->CheckNodes(*replica.group);
     }
   }
   const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
   const bool is_departing = IsDeparting(*state, routing_.env.options.node);
   if (!is_departing_.exchange(is_departing) && is_departing) ReleaseBlockedClients();
   for (const auto& [group, feed] : All()) {
-    feed->AnswerPolls(routing_);
+    feed->AnswerPolls();
     if (group == kFirstDataGroup || !state->HasEnded(group)) continue;
     feed->blocked()->OnShardEnded();
     MutexLock lock(mutex_);
@@ -166,7 +162,7 @@ void EventFeeds::OnPoll(NodeId from, const EventPoll& poll,
   const std::shared_ptr<ShardFeed> feed = Find(poll.group);
   if (feed == nullptr) return reply("");
   if (poll.next_interest == Interest::kKeys) RecordKeysForOthers();
-  feed->OnPoll(routing_, from, poll, std::move(reply));
+  feed->OnPoll(from, poll, std::move(reply));
 }
 
 }  // namespace seshat

@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "clients/keyspace_events.h"
+#include "clients/subscriptions.h"
 #include "seshat/v1/question.pb.h"
 
 namespace seshat {

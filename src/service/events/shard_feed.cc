@@ -5,51 +5,48 @@
 #include <string>
 #include <utility>
 
-#include "clients/keyspace_events.h"
-
 namespace seshat {
 namespace {
 
 // A replica that lives answers within a second.
 constexpr Duration kPatienceWithPoll = std::chrono::seconds(2);
 constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
-
-void InvalidateAllKeys(Routing& routing) {
-  routing.clients.tracking.OnChanges({{{.is_flush = true}}});
-}
+// An answer without news tells the asker that this node lives, and who leads.
+constexpr Duration kPollHoldTime = std::chrono::milliseconds(600);
+constexpr std::size_t kEventPageBytes = 1 << 20;
 
 }  // namespace
 
-ShardFeed::ShardFeed(const std::shared_ptr<Routing>& routing, std::shared_ptr<IoLane> lane,
-                     GroupId group, Interest interest)
+ShardFeed::ShardFeed(Routing& routing, std::shared_ptr<IoLane> lane, GroupId group,
+                     Interest interest)
     : routing_(routing),
       group_(group),
       blocked_(std::make_shared<BlockedClients>(routing, std::move(lane), group)),
       interest_(interest),
       wanted_(interest) {}
 
-void ShardFeed::Follow(Routing& routing, const ShardRoute& route, Interest wanted) {
+void ShardFeed::Follow(const ShardRoute& route, Interest wanted) {
   MutexLock lock(mutex_);
-  ReleaseWriters(routing);
+  ReleaseWriters();
   wanted_ = wanted;
   interest_ = std::min(interest_, wanted);
   others_ = route.replicas;
-  std::erase(others_, routing.env.options.node);
+  std::erase(others_, routing_.env.options.node);
   if (group_ == kFirstDataGroup) others_.clear();  // every node has it, or is about to
 
-  if (local_ != nullptr) Deliver(routing, local_->events.Read(delivered_));
-  if (!HasCurrentReplica(route, routing.env.options.node)) {
+  if (local_ != nullptr) Deliver(local_->events.Read(delivered_));
+  if (!HasCurrentReplica(route, routing_.env.options.node)) {
     local_ = nullptr;
   } else if (local_ != route.replica.info) {
     // A replica that began with a snapshot lacks events which the others still have.
     const EventPage page = route.replica.info->events.Read(delivered_);
     const bool has_gap = interest_ == Interest::kKeys ? page.lacks_keys : !!page.lost_through;
     local_ = has_gap && IsWanted() && !others_.empty() ? nullptr : route.replica.info;
-    if (local_ != nullptr) Deliver(routing, page);
+    if (local_ != nullptr) Deliver(page);
   }
   if (local_ == nullptr) return;
   // The poll that was to begin with changes of keys has not come back.
-  if (polled_ == Interest::kKeys && interest_ < Interest::kKeys) InvalidateAllKeys(routing);
+  if (polled_ == Interest::kKeys && interest_ < Interest::kKeys) InvalidateAllKeys();
   polled_.reset();
   interest_ = wanted;
 }
@@ -64,9 +61,7 @@ Interest ShardFeed::interest() const {
 }
 
 void ShardFeed::Poll() {
-  const std::shared_ptr<Routing> routing = routing_.lock();
-  if (routing == nullptr) return;
-  EventPoll poll{.group = group_, .first_session = routing->env.options.first_session};
+  EventPoll poll{.group = group_, .first_session = routing_.env.options.first_session};
   NodeId source;
   std::uint64_t number = 0;
   {
@@ -80,41 +75,36 @@ void ShardFeed::Poll() {
     poll.interest = interest_;
     poll.next_interest = wanted_;
   }
-  routing->env.ports.transport->Call(
-      source, CallKind::kForward, EncodePeerRequest(poll), routing->env.Now() + kPatienceWithPoll,
-      [weak = weak_from_this(), number](const Result<std::string>& bytes) {
-        const std::shared_ptr<ShardFeed> self = weak.lock();
-        if (self != nullptr) self->OnPage(number, bytes ? DecodePage(*bytes) : std::nullopt);
-      });
+  routing_.env.ports.transport->Call(source, CallKind::kForward, EncodePeerRequest(poll),
+                                     routing_.env.Now() + kPatienceWithPoll,
+                                     WhileAlive([this, number](const Result<std::string>& bytes) {
+                                       OnPage(number, bytes ? DecodePage(*bytes) : std::nullopt);
+                                     }));
 }
 
 void ShardFeed::OnPage(std::uint64_t number, const std::optional<PolledPage>& polled) {
-  const std::shared_ptr<Routing> routing = routing_.lock();
-  if (routing == nullptr) return;
   {
     MutexLock lock(mutex_);
     if (!polled_ || number != last_poll_) return;
     const Interest next_interest = std::min(*polled_, wanted_);
     polled_.reset();
-    if (polled) Deliver(*routing, polled->page);
+    if (polled) Deliver(polled->page);
     // The leader has events first. A replica that knows none may be cut off.
     const NodeId leader = polled ? polled->leader : kNoNode;
-    if (leader != kNoNode && leader != source_ && leader != routing->env.options.node) {
+    if (leader != kNoNode && leader != source_ && leader != routing_.env.options.node) {
       source_ = leader;
     } else {
       if (leader == kNoNode) ChooseNextSource();
       if (polled && !polled->page.has_more && next_interest > interest_) {
         interest_ = next_interest;
         // Usually nobody tracks yet, but CLIENT TRACKING does not wait for ever.
-        if (interest_ == Interest::kKeys) InvalidateAllKeys(*routing);
+        if (interest_ == Interest::kKeys) InvalidateAllKeys();
       }
     }
   }
   if (polled) return Poll();
-  routing->env.ports.background->PostAt(routing->env.Now() + kPauseAfterFailedPoll,
-                                        [weak = weak_from_this()] {
-                                          if (const auto self = weak.lock()) self->Poll();
-                                        });
+  routing_.env.ports.background->PostAt(routing_.env.Now() + kPauseAfterFailedPoll,
+                                        WhileAlive([this] { Poll(); }));
 }
 
 void ShardFeed::ChooseNextSource() {
@@ -123,77 +113,102 @@ void ShardFeed::ChooseNextSource() {
   source_ = next == others_.end() ? others_.front() : *next;
 }
 
-void ShardFeed::Deliver(Routing& routing, const EventPage& page) {
+void ShardFeed::Deliver(const EventPage& page) {
   for (const auto& events : page.entries) {
-    if (!events->users.empty()) routing.clients.users.Change(events->users);
+    if (!events->users.empty()) routing_.clients.users.Change(events->users);
     for (const PublishedMessage& message : events->messages) {
-      if (message.is_for_shard) {
-        routing.clients.subscriptions.PublishToShard(message.channel, message.text);
-      } else {
-        routing.clients.subscriptions.Publish(message.channel, message.text);
-      }
+      const auto kind = message.is_for_shard ? ChannelKind::kShardChannel : ChannelKind::kChannel;
+      routing_.clients.subscriptions.Publish(kind, message.channel, message.text);
     }
     blocked_->OnServed(events->served);
-    routing.clients.tracking.OnScriptsThatRead(events->reading_scripts);
-    routing.clients.tracking.OnChanges(events->changes);
+    routing_.clients.tracking.OnScriptsThatRead(events->reading_scripts);
+    routing_.clients.tracking.OnChanges(events->changes);
     // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
-    if (routing.env.options.reads_are_stale &&
+    if (routing_.env.options.reads_are_stale &&
         std::ranges::any_of(events->changes, &KeyChange::is_repeated)) {
-      InvalidateAllKeys(routing);
+      InvalidateAllKeys();
     }
-    PublishKeyEvents(events->changes, routing.env.settings.keyspace_events.load(),
-                     routing.clients.subscriptions);
+    routing_.clients.subscriptions.PublishKeyEvents(events->changes,
+                                                    routing_.env.settings.keyspace_events.load());
   }
   if (page.lost_through) blocked_->OnRepliesLost(*page.lost_through);
-  if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys(routing);
+  if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys();
   delivered_ = page.through;
-  ReleaseWriters(routing);
+  ReleaseWriters();
 }
 
-void ShardFeed::AwaitChanges(Routing& routing, LogIndex through, UniqueFunction<void()> done) {
+void ShardFeed::AwaitChanges(LogIndex through, UniqueFunction<void()> done) {
   {
     MutexLock lock(mutex_);
     if (local_ == nullptr) {
-      writers_.push_back({through, routing.env.Now() + kWaitForChangesMax, std::move(done)});
-      return ReleaseWriters(routing);
+      writers_.push_back({through, routing_.env.Now() + kWaitForChangesMax, std::move(done)});
+      return ReleaseWriters();
     }
   }
-  routing.router.CatchUp(group_, [done = std::move(done)](const Status&) mutable { done(); });
+  routing_.router.CatchUp(group_, [done = std::move(done)](const Status&) mutable { done(); });
 }
 
-void ShardFeed::ReleaseWriters(Routing& routing) {
+void ShardFeed::ReleaseWriters() {
   while (!writers_.empty() &&
-         (writers_.front().through <= delivered_ || writers_.front().until <= routing.env.Now())) {
+         (writers_.front().through <= delivered_ || writers_.front().until <= routing_.env.Now())) {
     writers_.front().done();
     writers_.pop_front();
   }
 }
 
-void ShardFeed::OnPoll(Routing& routing, NodeId from, const EventPoll& poll, HeldPolls::Send send) {
-  polls_.Add(from, poll, routing.env.Now(), std::move(send));
-  AnswerPolls(routing);
+void ShardFeed::InvalidateAllKeys() {
+  routing_.clients.tracking.OnChanges({{{.is_flush = true}}});
 }
 
-void ShardFeed::AnswerPolls(Routing& routing) {
-  if (polls_.empty()) return;
-  polls_.Answer(routing.router.FindReplica(group_), routing.env.Now());
+void ShardFeed::OnPoll(NodeId from, const EventPoll& poll, UniqueFunction<void(std::string)> send) {
+  const MonotonicTime now = routing_.env.Now();
+  HeldPoll held{poll, poll.next_interest > poll.interest ? now : now + kPollHoldTime,
+                std::move(send)};
+  {
+    MutexLock lock(polls_mutex_);
+    std::swap(polls_[from], held);
+  }
+  if (held.send) held.send("");
+  AnswerPolls();
+}
+
+void ShardFeed::AnswerPolls() {
+  if (MutexLock lock(polls_mutex_); polls_.empty()) return;
+  const GroupReplica replica = routing_.router.FindReplica(group_);
+  const MonotonicTime now = routing_.env.Now();
+  const bool has_replica = replica.info != nullptr;
+  std::vector<std::pair<HeldPoll, EventPage>> due;
+  {
+    MutexLock lock(polls_mutex_);
+    for (auto next = polls_.begin(); next != polls_.end();) {
+      HeldPoll& held = next->second;
+      EventPage page;
+      if (has_replica) page = replica.info->events.Read(held.poll.after, kEventPageBytes);
+      if (has_replica && now < held.until && !HasNews(page, held.poll)) {
+        held.poll.after = page.through;
+        ++next;
+        continue;
+      }
+      due.emplace_back(std::move(held), std::move(page));
+      next = polls_.erase(next);
+    }
+  }
+  for (auto& [held, page] : due) {
+    held.send(has_replica ? EncodePage(page, held.poll, replica.group->Leader()) : "");
+  }
 }
 
 void ShardFeed::OnEvents() {
-  const std::shared_ptr<Routing> routing = routing_.lock();
-  if (routing == nullptr) return;
-  AnswerPolls(*routing);
+  const std::shared_ptr<Routing> alive = alive_.lock();
+  if (alive == nullptr) return;
+  AnswerPolls();
   MutexLock lock(mutex_);
-  if (local_ != nullptr) Deliver(*routing, local_->events.Read(delivered_));
+  if (local_ != nullptr) Deliver(local_->events.Read(delivered_));
 }
 
 void ShardFeed::OnStateReplaced() {
   OnEvents();
-  if (const auto routing = routing_.lock()) routing->clients.ReadUsers(group_);
-}
-
-void ShardFeed::OnNewTerm() {
-  blocked_->OnNewTerm();
+  if (const auto alive = alive_.lock()) routing_.clients.ReadUsers(group_);
 }
 
 }  // namespace seshat

@@ -5,13 +5,14 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "events/blocked_clients.h"
 #include "events/event_pages.h"
-#include "events/held_polls.h"
 #include "routing/router.h"
 #include "seshat/base/mutex.h"
 #include "seshat/replica/event_log.h"
@@ -22,29 +23,30 @@ namespace seshat {
 class ShardFeed final : public ClientEventListener, public std::enable_shared_from_this<ShardFeed> {
  public:
   // `interest`: what clients want of the shard from its first entry on.
-  ShardFeed(const std::shared_ptr<Routing>& routing, std::shared_ptr<IoLane> lane, GroupId group,
-            Interest interest);
+  ShardFeed(Routing& routing, std::shared_ptr<IoLane> lane, GroupId group, Interest interest);
 
   // Tells where the shard is, and what clients want from now on. Call Poll next.
   // Pre: for kKeys, this node's replica records changes of keys.
-  void Follow(Routing& routing, const ShardRoute& route, Interest wanted) SESHAT_EXCLUDES(mutex_);
+  void Follow(const ShardRoute& route, Interest wanted) SESHAT_EXCLUDES(mutex_);
   // Asks another node, if that is needed and no such poll is on its way.
   void Poll() SESHAT_EXCLUDES(mutex_);
   // No event of this kind that happens from now on is missed.
   Interest interest() const SESHAT_EXCLUDES(mutex_);
   // As EventFeeds::AwaitChanges.
-  void AwaitChanges(Routing& routing, LogIndex through, UniqueFunction<void()> done)
-      SESHAT_EXCLUDES(mutex_);
+  void AwaitChanges(LogIndex through, UniqueFunction<void()> done) SESHAT_EXCLUDES(mutex_);
 
-  // The other end: a node polls this node's replica.
-  void OnPoll(Routing& routing, NodeId from, const EventPoll& poll, HeldPolls::Send send);
-  void AnswerPolls(Routing& routing);
+  // The other end: a node polls this node's replica. A node has one poll here; its earlier one is
+  // refused.
+  void OnPoll(NodeId from, const EventPoll& poll, UniqueFunction<void(std::string)> send)
+      SESHAT_EXCLUDES(polls_mutex_);
+  // Answers those that have news or have waited long enough. Without a replica it refuses all.
+  void AnswerPolls() SESHAT_EXCLUDES(polls_mutex_);
 
   const std::shared_ptr<BlockedClients>& blocked() const { return blocked_; }
 
   void OnEvents() override SESHAT_EXCLUDES(mutex_);
   void OnStateReplaced() override;
-  void OnNewTerm() override;
+  void OnNewTerm() override { blocked_->OnNewTerm(); }
 
  private:
   struct Writer {
@@ -52,18 +54,35 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
     MonotonicTime until;
     UniqueFunction<void()> done;
   };
+  struct HeldPoll {
+    EventPoll poll = {};
+    MonotonicTime until = {};
+    UniqueFunction<void(std::string)> send = {};
+  };
 
-  void ReleaseWriters(Routing& routing) SESHAT_REQUIRES(mutex_);
+  // Wraps a callback so that it runs only while this feed and `routing_` exist.
+  template <typename Callback>
+  auto WhileAlive(Callback callback) {
+    return [weak = weak_from_this(), alive = alive_, callback](const auto&... results) {
+      const auto routing = alive.lock();
+      if (const auto self = weak.lock(); self && routing) callback(results...);
+    };
+  }
+  void InvalidateAllKeys();
+  void ReleaseWriters() SESHAT_REQUIRES(mutex_);
   bool IsWanted() const SESHAT_REQUIRES(mutex_);
   void OnPage(std::uint64_t number, const std::optional<PolledPage>& polled)
       SESHAT_EXCLUDES(mutex_);
   void ChooseNextSource() SESHAT_REQUIRES(mutex_);
-  void Deliver(Routing& routing, const EventPage& page) SESHAT_REQUIRES(mutex_);
+  void Deliver(const EventPage& page) SESHAT_REQUIRES(mutex_);
 
-  const std::weak_ptr<Routing> routing_;  // it has this object
+  Routing& routing_;                                                // it has this object
+  const std::weak_ptr<Routing> alive_ = routing_.weak_from_this();  // callbacks must lock it
   const GroupId group_;
   const std::shared_ptr<BlockedClients> blocked_;
-  HeldPolls polls_;
+
+  Mutex polls_mutex_;
+  std::map<NodeId, HeldPoll> polls_ SESHAT_GUARDED_BY(polls_mutex_);
 
   mutable Mutex mutex_;
   LogIndex delivered_ SESHAT_GUARDED_BY(mutex_);

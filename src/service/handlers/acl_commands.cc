@@ -1,7 +1,6 @@
 // ACL and its subcommands. SETUSER and DELUSER run at the leader (script_runner.cc), as they change
 // what all nodes share. Source: Redis 7.0.15, acl.c.
 #include <fmt/format.h>
-#include <openssl/rand.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -10,23 +9,15 @@
 #include <utility>
 #include <vector>
 
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
-#include "seshat/base/check.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/command_inspection.h"
 #include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
 namespace {
-
-// What Redis says where a subcommand has too many arguments.
-Reply WrongSubcommand(Arguments arguments) {
-  return ErrorQuoting(
-      fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.",
-                  QuotableText(arguments[1])));
-}
 
 Reply WhoAmI(Session& session, Arguments /*arguments*/) {
   return Reply::Bulk(session.user->name);
@@ -47,41 +38,36 @@ Reply List(Session& session, Arguments /*arguments*/) {
   return Reply::Array(std::move(lines));
 }
 
-std::vector<Reply> FieldsOf(const Selector& selector) {
-  return {Reply::Bulk("commands"), Reply::Bulk(selector.Commands()),  //
-          Reply::Bulk("keys"),     Reply::Bulk(selector.Keys()),      //
-          Reply::Bulk("channels"), Reply::Bulk(selector.Channels())};
+Reply WithSelector(const Selector& selector, Reply map = Reply::Map({})) {
+  return MapReply({{"commands", selector.Commands()},
+                   {"keys", selector.Keys()},
+                   {"channels", selector.Channels()}},
+                  std::move(map));
 }
 
 Reply GetUser(Session& session, Arguments arguments) {
   const std::shared_ptr<const User> user = session.node->clients.users.Find(arguments[2]);
   if (user == nullptr) return Reply::Null();
   const std::shared_ptr<const UserRules> rules = user->rules();
-  std::vector<Reply> flags;
-  for (std::string_view flag : rules->Flags()) flags.push_back(Reply::Bulk(std::string(flag)));
-  std::vector<Reply> passwords;
-  for (const std::string& hash : rules->passwords()) passwords.push_back(Reply::Bulk(hash));
   std::vector<Reply> selectors;
   for (const Selector& selector : std::span(rules->selectors()).subspan(1)) {
-    selectors.push_back(Reply::Map(FieldsOf(selector)));
+    selectors.push_back(WithSelector(selector));
   }
-  std::vector<Reply> fields{Reply::Bulk("flags"), Reply::Set(std::move(flags)),
-                            Reply::Bulk("passwords"), Reply::Array(std::move(passwords))};
-  std::ranges::move(FieldsOf(rules->selectors().front()), std::back_inserter(fields));
-  fields.push_back(Reply::Bulk("selectors"));
-  fields.push_back(Reply::Array(std::move(selectors)));
-  return Reply::Map(std::move(fields));
+  const Reply own = MapReply({{"flags", Reply::Set(BulkItems(rules->Flags()))},
+                              {"passwords", Reply::Array(BulkItems(rules->passwords()))}});
+  return MapReply({{"selectors", Reply::Array(std::move(selectors))}},
+                  WithSelector(rules->selectors().front(), own));
 }
 
 Reply Categories(Session& /*session*/, Arguments arguments) {
-  return arguments.size() > 3 ? WrongSubcommand(arguments)
+  return arguments.size() > 3 ? WrongSubcommand("ACL", arguments[1])
                               : ListCategories(AllCommands(), arguments);
 }
 
 // ACL GENPASS [bits]
 Reply MakePassword(Session& /*session*/, Arguments arguments) {
   constexpr std::int64_t kBitsMax = 4096;
-  if (arguments.size() > 3) return WrongSubcommand(arguments);
+  if (arguments.size() > 3) return WrongSubcommand("ACL", arguments[1]);
   const std::optional<std::int64_t> bits = arguments.size() == 3 ? ParseInteger(arguments[2]) : 256;
   if (!bits) return NotAnInteger();
   if (*bits <= 0 || *bits > kBitsMax) {
@@ -90,12 +76,8 @@ Reply MakePassword(Session& /*session*/, Arguments arguments) {
                     "a positive number up to {}",
                     kBitsMax));
   }
-  unsigned char random[kBitsMax / 8];
-  SESHAT_CHECK(RAND_bytes(random, sizeof random) == 1);
-  std::string password;
-  for (std::size_t i = 0; i < static_cast<std::size_t>(*bits + 3) / 4; ++i) {
-    password.push_back("0123456789abcdef"[i % 2 == 0 ? random[i / 2] >> 4 : random[i / 2] & 15]);
-  }
+  std::string password = UnpredictableBytes(static_cast<std::size_t>(*bits + 3) / 4);
+  for (char& digit : password) digit = "0123456789abcdef"[digit & 15];
   return Reply::Bulk(std::move(password));
 }
 
@@ -103,7 +85,7 @@ Reply MakePassword(Session& /*session*/, Arguments arguments) {
 Reply Log(Session& session, Arguments arguments) {
   constexpr std::int64_t kUsual = 10;
   AccessLog& log = session.node->clients.access_log;
-  if (arguments.size() > 3) return WrongSubcommand(arguments);
+  if (arguments.size() > 3) return WrongSubcommand("ACL", arguments[1]);
   if (arguments.size() == 3 && EqualsIgnoringCase(arguments[2], "reset")) {
     log.Clear();
     return Reply::Ok();
@@ -113,17 +95,16 @@ Reply Log(Session& session, Arguments arguments) {
   if (!count) return NotAnInteger();
   const UnixMillis now = session.node->env.ports.clock->WallNow();
   std::vector<Reply> entries;
-  for (RefusedAccess& refused :
+  for (const RefusedAccess& refused :
        log.Newest(static_cast<std::size_t>(std::max(*count, std::int64_t{0})))) {
     const double age_seconds = static_cast<double>(now.value - refused.at.value) / 1000;
-    entries.push_back(
-        Reply::Map({Reply::Bulk("count"), Reply::Integer(static_cast<std::int64_t>(refused.count)),
-                    Reply::Bulk("reason"), Reply::Bulk(std::string(refused.reason)),    //
-                    Reply::Bulk("context"), Reply::Bulk(std::string(refused.context)),  //
-                    Reply::Bulk("object"), Reply::Bulk(std::move(refused.object)),      //
-                    Reply::Bulk("username"), Reply::Bulk(std::move(refused.user)),      //
-                    Reply::Bulk("age-seconds"), Reply::Double(age_seconds),             //
-                    Reply::Bulk("client-info"), Reply::Bulk(std::move(refused.client))}));
+    entries.push_back(MapReply({{"count", IntegerReply(refused.count)},
+                                {"reason", refused.reason},
+                                {"context", refused.context},
+                                {"object", refused.object},
+                                {"username", refused.user},
+                                {"age-seconds", Reply::Double(age_seconds)},
+                                {"client-info", refused.client}}));
   }
   return Reply::Array(std::move(entries));
 }
@@ -168,19 +149,19 @@ std::string EncodeWithoutPasswords(const Session& /*session*/, int database, Arg
 }  // namespace
 
 std::span<const CommandSpec> AclCommands() {
-  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale | CommandFlag::kNoScript;
-  constexpr auto kAdmin = kAnyTime | CommandFlag::kAdmin;
+  constexpr auto kAnybody = kAnyTime | CommandFlag::kNoScript;
+  constexpr auto kAdmin = kAnybody | CommandFlag::kAdmin;
   // What follows on the connection has to find what they have changed.
   constexpr auto kChanges = kAdmin | CommandFlag::kRunsScripts | CommandFlag::kAlone;
 
   static constexpr CommandSpec kAcl[] = {
-      NodeCommand("acl|cat", -2, kAnyTime, {}, Categories),
+      NodeCommand("acl|cat", -2, kAnybody, {}, Categories),
       NodeCommand("acl|deluser", -3, kChanges, {}, nullptr,
                   {.changes_users = true, .before_log = &ScriptRunner::DeleteUsers}),
       NodeCommand("acl|dryrun", -4, kAdmin, {}, DryRun, {.is_secret = SecretFrom<4>}),
-      NodeCommand("acl|genpass", -2, kAnyTime, {}, MakePassword),
+      NodeCommand("acl|genpass", -2, kAnybody, {}, MakePassword),
       NodeCommand("acl|getuser", 3, kAdmin, {}, GetUser),
-      NodeCommand("acl|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("acl|help", 2, kAnyTime, {}, TellHelp),
       NodeCommand("acl|list", 2, kAdmin, {}, List),
       NodeCommand("acl|load", 2, kAdmin, {}, HasNoFile),
       NodeCommand("acl|log", -2, kAdmin, {}, Log),
@@ -191,7 +172,7 @@ std::span<const CommandSpec> AclCommands() {
                    .encode = EncodeWithoutPasswords,
                    .before_log = &ScriptRunner::SetUser}),
       NodeCommand("acl|users", 2, kAdmin, {}, ListNames),
-      NodeCommand("acl|whoami", 2, kAnyTime, {}, WhoAmI),
+      NodeCommand("acl|whoami", 2, kAnybody, {}, WhoAmI),
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "acl", .arity = -2, .subcommands = kAcl},

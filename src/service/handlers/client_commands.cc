@@ -4,19 +4,21 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "connection/session.h"
-#include "handlers/idempotency_ids.h"
 #include "handlers/node_commands.h"
+#include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/big_endian.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
@@ -35,11 +37,8 @@ Reply ClientSetInfo(Session& session, Arguments arguments) {
     return Reply::Error(fmt::format("ERR {} cannot contain spaces, newlines or special characters.",
                                     is_name ? "lib-name" : "lib-ver"));
   }
-  if (is_name) {
-    session.record->SetLibraryName(std::string(arguments[3]));
-  } else {
-    session.record->SetLibraryVersion(std::string(arguments[3]));
-  }
+  using Names = ClientRecord::Names;
+  session.record->SetName(arguments[3], is_name ? &Names::library_name : &Names::library_version);
   return Reply::Ok();
 }
 
@@ -63,44 +62,42 @@ Reply ClientLines(const std::vector<std::shared_ptr<const ClientRecord>>& record
   return Reply::Verbatim(std::move(lines));
 }
 
-bool IsClientType(std::string_view type) {
-  constexpr std::string_view kTypes[] = {"normal", "master", "replica", "slave", "pubsub"};
-  return std::ranges::any_of(kTypes, [&](auto one) { return EqualsIgnoringCase(one, type); });
+std::string_view ToClientType(std::string_view type) {
+  for (std::string_view known : {"normal", "master", "replica", "slave", "pubsub"}) {
+    if (EqualsIgnoringCase(known, type)) return known;
+  }
+  throw CommandError{ErrorQuoting(fmt::format("ERR Unknown client type '{}'", type))};
 }
 
 // No other nodes are clients here.
 bool IsOfType(const ClientRecord& record, std::string_view type) {
-  return record.is_subscribed.load(std::memory_order_relaxed) ? EqualsIgnoringCase(type, "pubsub")
-                                                              : EqualsIgnoringCase(type, "normal");
+  return type == (record.is_subscribed.load(std::memory_order_relaxed) ? "pubsub" : "normal");
 }
 
-Reply UnknownType(std::string_view type) {
-  return ErrorQuoting(fmt::format("ERR Unknown client type '{}'", type));
+bool IsOn(std::string_view word, std::string_view error = kSyntaxErrorText) {
+  return ToChoice<bool>(word, {{"on", true}, {"off", false}}, error);
+}
+
+// The optional fourth and last argument: true for `yes`, false for `no` or none.
+bool LastOption(Arguments arguments, std::string_view yes, std::string_view no,
+                std::string_view error) {
+  if (arguments.size() > 4) ThrowError(error);
+  return arguments.size() == 4 && ToChoice<bool>(arguments[3], {{yes, true}, {no, false}}, error);
 }
 
 // CLIENT LIST [TYPE normal|master|replica|pubsub] [ID client-id ...]
 Reply ClientList(Session& session, Arguments arguments) {
   std::vector<std::shared_ptr<const ClientRecord>> records = session.node->clients.registry.All();
-  if (arguments.size() == 2) return ClientLines(records, session, arguments);
-  if (arguments.size() == 4 && EqualsIgnoringCase(arguments[2], "TYPE")) {
-    const std::string_view type = arguments[3];
-    if (!IsClientType(type)) return UnknownType(type);
+  OptionCursor cursor(arguments, 2);
+  if (arguments.size() == 4 && cursor.Take("type")) {
+    const std::string_view type = ToClientType(cursor.Next());
     std::erase_if(records, [&](const auto& record) { return !IsOfType(*record, type); });
-    return ClientLines(records, session, arguments);
+  } else if (cursor.Take("id", 1)) {
+    std::set<std::uint64_t> ids;
+    while (!cursor.empty()) ids.emplace(ToIntegerFrom(1, cursor.Next(), "ERR Invalid client ID"));
+    std::erase_if(records, [&](const auto& record) { return !ids.contains(record->id); });
   }
-  if (arguments.size() > 3 && EqualsIgnoringCase(arguments[2], "ID")) {
-    std::vector<std::uint64_t> ids;
-    for (std::string_view text : arguments.subspan(3)) {
-      const std::optional<std::int64_t> id = ParseInteger(text);
-      if (!id.has_value() || *id < 1) return Reply::Error("ERR Invalid client ID");
-      ids.push_back(static_cast<std::uint64_t>(*id));
-    }
-    std::erase_if(records, [&](const auto& record) {
-      return std::ranges::find(ids, record->id) == ids.end();
-    });
-    return ClientLines(records, session, arguments);
-  }
-  return SyntaxError();
+  return cursor.empty() ? ClientLines(records, session, arguments) : SyntaxError();
 }
 
 std::size_t KillClients(Session& session, bool skips_itself,
@@ -129,71 +126,49 @@ Reply ClientKill(Session& session, Arguments arguments) {
   if (arguments.size() % 2 != 0) return SyntaxError();
   bool skips_itself = true;
   std::vector<std::function<bool(const ClientRecord&)>> filters;
-  for (std::size_t i = 2; i < arguments.size(); i += 2) {
-    const std::string_view filter = arguments[i];
-    const std::string_view value = arguments[i + 1];
-    if (EqualsIgnoringCase(filter, "id")) {
-      const std::optional<std::int64_t> id = ParseInteger(value);
-      if (!id || *id < 1) return Reply::Error("ERR client-id should be greater than 0");
-      filters.emplace_back([id = static_cast<std::uint64_t>(*id)](const ClientRecord& record) {
-        return record.id == id;
-      });
-    } else if (EqualsIgnoringCase(filter, "type")) {
-      if (!IsClientType(value)) return UnknownType(value);
-      filters.emplace_back([=](const ClientRecord& record) { return IsOfType(record, value); });
-    } else if (EqualsIgnoringCase(filter, "addr")) {
-      filters.emplace_back(
-          [=](const ClientRecord& record) { return record.address.remote == value; });
-    } else if (EqualsIgnoringCase(filter, "laddr")) {
-      filters.emplace_back(
-          [=](const ClientRecord& record) { return record.address.local == value; });
-    } else if (EqualsIgnoringCase(filter, "user")) {
-      if (session.node->clients.users.Find(value) == nullptr) {
-        return ErrorQuoting(fmt::format("ERR No such user '{}'", QuotableText(value)));
-      }
+  for (OptionCursor cursor(arguments, 2); !cursor.empty(); cursor.Next()) {
+    const std::string_view value = cursor.rest()[1];
+    if (cursor.Take("id")) {
+      const std::int64_t id = ToIntegerFrom(1, value, "ERR client-id should be greater than 0");
+      filters.emplace_back([=](const auto& record) { return std::cmp_equal(record.id, id); });
+    } else if (cursor.Take("type")) {
+      const std::string_view type = ToClientType(value);
+      filters.emplace_back([=](const auto& record) { return IsOfType(record, type); });
+    } else if (cursor.Take("addr")) {
+      filters.emplace_back([=](const auto& record) { return record.address.remote == value; });
+    } else if (cursor.Take("laddr")) {
+      filters.emplace_back([=](const auto& record) { return record.address.local == value; });
+    } else if (cursor.Take("user")) {
+      if (!session.node->clients.users.Find(value)) ThrowQuoting("ERR No such user '{}'", value);
       filters.emplace_back([=](const ClientRecord& record) {
         const std::shared_ptr<const User> user = record.GetUser();
         return user != nullptr && user->name == value;
       });
-    } else if (EqualsIgnoringCase(filter, "skipme") &&
-               (EqualsIgnoringCase(value, "yes") || EqualsIgnoringCase(value, "no"))) {
-      skips_itself = EqualsIgnoringCase(value, "yes");
     } else {
-      return SyntaxError();
+      cursor.Expect("skipme");
+      skips_itself = ToChoice<bool>(value, {{"yes", true}, {"no", false}});
     }
   }
-  const std::size_t killed = KillClients(session, skips_itself, [&](const ClientRecord& record) {
+  return IntegerReply(KillClients(session, skips_itself, [&](const ClientRecord& record) {
     return std::ranges::all_of(filters, [&](const auto& filter) { return filter(record); });
-  });
-  return Reply::Integer(static_cast<std::int64_t>(killed));
+  }));
 }
 
 // CLIENT UNBLOCK client-id [TIMEOUT|ERROR]
 Reply ClientUnblock(Session& session, Arguments arguments) {
-  const bool has_reason = arguments.size() == 4;
-  const bool with_error = has_reason && EqualsIgnoringCase(arguments[3], "error");
-  if (arguments.size() > 4 ||
-      (has_reason && !with_error && !EqualsIgnoringCase(arguments[3], "timeout"))) {
-    return Reply::Error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-  }
-  const std::optional<std::int64_t> id = ParseInteger(arguments[2]);
-  if (!id) return NotAnInteger();
-  for (const auto& record : session.node->clients.registry.All()) {
-    if (record->id != static_cast<std::uint64_t>(*id) ||
-        !record->is_waiting.load(std::memory_order_relaxed)) {
-      continue;
-    }
-    record->Give(with_error ? ClientOrder::kStopWaitingWithError : ClientOrder::kStopWaiting);
-    return Reply::Integer(1);
-  }
-  return Reply::Integer(0);
+  const bool with_error = LastOption(arguments, "error", "timeout",
+                                     "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  const auto id = static_cast<std::uint64_t>(ToInteger(arguments[2]));
+  const std::shared_ptr<const ClientRecord> record = session.node->clients.registry.Find(id);
+  if (!record || !record->is_waiting.load(std::memory_order_relaxed)) return Reply::Integer(0);
+  record->Give(with_error ? ClientOrder::kStopWaitingWithError : ClientOrder::kStopWaiting);
+  return Reply::Integer(1);
 }
 
 // No effect: a client that cannot be evicted could make others wait for memory for ever.
 Reply ClientNoEvict(Session& /*session*/, Arguments arguments) {
-  const bool is_known =
-      EqualsIgnoringCase(arguments[2], "on") || EqualsIgnoringCase(arguments[2], "off");
-  return is_known ? Reply::Ok() : SyntaxError();
+  IsOn(arguments[2]);  // checks the syntax
+  return Reply::Ok();
 }
 
 Reply ClientGetName(Session& session, Arguments /*arguments*/) {
@@ -206,7 +181,7 @@ Reply ClientSetName(Session& session, Arguments arguments) {
 }
 
 Reply ClientId(Session& session, Arguments /*arguments*/) {
-  return Reply::Integer(static_cast<std::int64_t>(session.record->id));
+  return IntegerReply(session.record->id);
 }
 
 Reply ClientInfo(Session& session, Arguments arguments) {
@@ -217,12 +192,8 @@ Reply ClientInfo(Session& session, Arguments arguments) {
 
 // CLIENT REPLY ON|OFF|SKIP
 Reply ClientReply(Session& session, Arguments arguments) {
-  if (EqualsIgnoringCase(arguments[2], "on")) {
-    session.replies_to_drop = 0;
-  } else if (EqualsIgnoringCase(arguments[2], "off")) {
-    session.replies_to_drop = Session::kAllReplies;
-  } else if (!EqualsIgnoringCase(arguments[2], "skip")) {
-    return SyntaxError();
+  if (!EqualsIgnoringCase(arguments[2], "skip")) {
+    session.replies_to_drop = IsOn(arguments[2]) ? 0 : Session::kAllReplies;
   } else if (session.replies_to_drop != Session::kAllReplies) {
     session.replies_to_drop = 2;  // this one, and the next
   }
@@ -231,17 +202,14 @@ Reply ClientReply(Session& session, Arguments arguments) {
 
 // CLIENT PAUSE timeout [WRITE|ALL]: for the clients of this node.
 Reply ClientPause(Session& session, Arguments arguments) {
-  const bool only_writes = arguments.size() == 4 && EqualsIgnoringCase(arguments[3], "write");
-  if (arguments.size() > 4 ||
-      (arguments.size() == 4 && !only_writes && !EqualsIgnoringCase(arguments[3], "all"))) {
-    return Reply::Error("ERR CLIENT PAUSE mode must be WRITE or ALL");
-  }
-  const std::optional<std::int64_t> timeout_ms = ParseInteger(arguments[2]);
-  if (!timeout_ms) return Reply::Error("ERR timeout is not an integer or out of range");
-  if (*timeout_ms < 0) return Reply::Error("ERR timeout is negative");
+  const bool only_writes =
+      LastOption(arguments, "write", "all", "ERR CLIENT PAUSE mode must be WRITE or ALL");
+  const std::int64_t timeout_ms =
+      ToInteger(arguments[2], "ERR timeout is not an integer or out of range");
+  if (timeout_ms < 0) return Reply::Error("ERR timeout is negative");
   constexpr std::int64_t kLongest = std::int64_t{100} * 365 * 24 * 3600 * 1000;
   session.node->clients.pause.Begin(session.node->env.Now(),
-                                    std::chrono::milliseconds(std::min(*timeout_ms, kLongest)),
+                                    std::chrono::milliseconds(std::min(timeout_ms, kLongest)),
                                     only_writes);
   return Reply::Ok();
 }
@@ -294,63 +262,49 @@ struct TrackingWords {
   std::vector<std::string_view> prefixes = {};
 };
 
-std::expected<TrackingWords, Reply> ReadTrackingWords(const ClientRegistry& clients,
-                                                      Arguments words) {
+TrackingWords ReadTrackingWords(const ClientRegistry& clients, OptionCursor cursor) {
   using Choice = TrackingOptions::Choice;
-  const auto refuse = [](std::string_view why) {
-    return std::unexpected(Reply::Error(std::string(why)));
-  };
   TrackingWords read;
   TrackingOptions& options = read.options;
-  for (std::size_t i = 0; i < words.size(); ++i) {
-    const std::string_view word = words[i];
-    const bool has_value = i + 1 < words.size();
-    if (EqualsIgnoringCase(word, "redirect") && has_value) {
-      if (options.redirect != 0) {
-        return refuse("ERR A client can only redirect to a single other client");
-      }
-      const std::optional<std::int64_t> id = ParseInteger(words[++i]);
-      if (!id) return refuse("ERR Invalid client ID");
-      options.redirect = static_cast<std::uint64_t>(*id);
+  while (!cursor.empty()) {
+    if (cursor.Take("redirect", 1)) {
+      if (options.redirect != 0)
+        ThrowError("ERR A client can only redirect to a single other client");
+      options.redirect =
+          static_cast<std::uint64_t>(ToInteger(cursor.Next(), "ERR Invalid client ID"));
       if (clients.Find(options.redirect) == nullptr) {
-        return refuse("ERR The client ID you want redirect to does not exist");
+        ThrowError("ERR The client ID you want redirect to does not exist");
       }
-    } else if (EqualsIgnoringCase(word, "optin") || EqualsIgnoringCase(word, "optout")) {
-      const Choice choice = EqualsIgnoringCase(word, "optin") ? Choice::kOptIn : Choice::kOptOut;
+    } else if (cursor.Take("prefix", 1)) {
+      read.prefixes.push_back(cursor.Next());
+    } else if (!cursor.TakeFlags(
+                   {{"bcast", &options.broadcasts}, {"noloop", &options.skips_own}})) {
+      const auto choice =
+          ToChoice<Choice>(cursor.Next(), {{"optin", Choice::kOptIn}, {"optout", Choice::kOptOut}});
       if (options.choice != Choice::kAllReads && options.choice != choice) {
-        return refuse("ERR You can't use both OPTIN and OPTOUT at the same time");
+        ThrowError("ERR You can't use both OPTIN and OPTOUT at the same time");
       }
       options.choice = choice;
-    } else if (EqualsIgnoringCase(word, "bcast")) {
-      options.broadcasts = true;
-    } else if (EqualsIgnoringCase(word, "noloop")) {
-      options.skips_own = true;
-    } else if (EqualsIgnoringCase(word, "prefix") && has_value) {
-      read.prefixes.push_back(words[++i]);
-    } else {
-      return std::unexpected(SyntaxError());
     }
   }
   if (!options.broadcasts && !read.prefixes.empty()) {
-    return refuse("ERR PREFIX option requires BCAST mode to be enabled");
+    ThrowError("ERR PREFIX option requires BCAST mode to be enabled");
   }
   if (options.broadcasts && options.choice != Choice::kAllReads) {
-    return refuse("ERR OPTIN and OPTOUT are not compatible with BCAST");
+    ThrowError("ERR OPTIN and OPTOUT are not compatible with BCAST");
   }
   return read;
 }
 
 // CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]
 Reply ClientTracking(Session& session, Arguments arguments) {
-  const bool is_on = EqualsIgnoringCase(arguments[2], "on");
-  if (!is_on && !EqualsIgnoringCase(arguments[2], "off")) return SyntaxError();
-  auto words = ReadTrackingWords(session.node->clients.registry, arguments.subspan(3));
-  if (!words) return words.error();
+  const bool is_on = IsOn(arguments[2]);
+  TrackingWords words = ReadTrackingWords(session.node->clients.registry, {arguments, 3});
   if (!is_on) {
     session.EndTracking();
     return Reply::Ok();
   }
-  TrackingOptions& options = words->options;
+  TrackingOptions& options = words.options;
   if (const std::optional<TrackingOptions>& old = session.tracking) {
     const auto stay = [](std::string_view mode) {
       return Reply::Error(fmt::format(
@@ -366,8 +320,8 @@ Reply ClientTracking(Session& session, Arguments arguments) {
     options.prefixes = old->prefixes;
   }
   if (options.broadcasts) {
-    if (auto refusal = CheckPrefixes(words->prefixes, options.prefixes)) return *refusal;
-    options.prefixes.insert(words->prefixes.begin(), words->prefixes.end());
+    if (auto refusal = CheckPrefixes(words.prefixes, options.prefixes)) return *refusal;
+    options.prefixes.insert(words.prefixes.begin(), words.prefixes.end());
     if (options.prefixes.empty()) options.prefixes.insert("");
   }
   session.tracking = options;
@@ -384,8 +338,7 @@ Reply ClientCaching(Session& session, Arguments arguments) {
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
         "OPTOUT mode enabled");
   }
-  const bool is_yes = EqualsIgnoringCase(arguments[2], "yes");
-  if (!is_yes && !EqualsIgnoringCase(arguments[2], "no")) return SyntaxError();
+  const bool is_yes = ToChoice<bool>(arguments[2], {{"yes", true}, {"no", false}});
   if (session.tracking->choice != (is_yes ? Choice::kOptIn : Choice::kOptOut)) {
     return Reply::Error(
         fmt::format("ERR CLIENT CACHING {} is only valid when tracking is enabled "
@@ -398,17 +351,12 @@ Reply ClientCaching(Session& session, Arguments arguments) {
 
 // CLIENT REDIRECT ON|OFF
 Reply ClientRedirect(Session& session, Arguments arguments) {
-  const bool is_on = EqualsIgnoringCase(arguments[2], "on");
-  if (!is_on && !EqualsIgnoringCase(arguments[2], "off")) {
-    return Reply::Error("ERR CLIENT REDIRECT takes ON or OFF");
-  }
-  session.redirects = is_on;
+  session.redirects = IsOn(arguments[2], "ERR CLIENT REDIRECT takes ON or OFF");
   return Reply::Ok();
 }
 
 Reply ClientGetRedirection(Session& session, Arguments /*arguments*/) {
-  return Reply::Integer(session.tracking ? static_cast<std::int64_t>(session.tracking->redirect)
-                                         : -1);
+  return session.tracking ? IntegerReply(session.tracking->redirect) : Reply::Integer(-1);
 }
 
 Reply ClientTrackingInfo(Session& session, Arguments /*arguments*/) {
@@ -427,14 +375,23 @@ Reply ClientTrackingInfo(Session& session, Arguments /*arguments*/) {
     }
     if (options->skips_own) flags.push_back(Reply::Bulk("noloop"));
     if (is_broken) flags.push_back(Reply::Bulk("broken_redirect"));
-    for (const std::string& prefix : options->prefixes) prefixes.push_back(Reply::Bulk(prefix));
+    prefixes = BulkItems(options->prefixes);
   } else {
     flags.push_back(Reply::Bulk("off"));
   }
-  return Reply::Map({Reply::Bulk("flags"), Reply::Set(std::move(flags)), Reply::Bulk("redirect"),
-                     ClientGetRedirection(session, {}), Reply::Bulk("prefixes"),
-                     Reply::Array(std::move(prefixes))});
+  return MapReply({{"flags", Reply::Set(std::move(flags))},
+                   {"redirect", ClientGetRedirection(session, {})},
+                   {"prefixes", Reply::Array(std::move(prefixes))}});
 }
+
+// --- Idempotency.
+
+// An id is a random number from 2^52 to 2^53 - 1, which JavaScript and Lua represent exactly. Its
+// session is a hash of the id and the user's name, so the id is unknown to every other user. Lower
+// ids were issued below kFeatureLevelBounded. They have no owner and name their session directly.
+constexpr std::uint64_t kOwnedIdMin = std::uint64_t{1} << 52;
+// Keeps hashed sessions apart from those that an id names directly.
+constexpr std::uint64_t kOwnedSession = std::uint64_t{1} << 62;
 
 // CLIENT IDEMPOTENCY id number. With BEGIN it goes to shard 1 instead.
 std::optional<Reply> SetRetry(Session& session, Arguments arguments) {
@@ -451,9 +408,19 @@ std::optional<Reply> SetRetry(Session& session, Arguments arguments) {
   return Reply::Ok();
 }
 
+// The internal command for CLIENT IDEMPOTENCY BEGIN. Its reply is the new id.
 std::string EncodeBegin(const Session& session, int database, Arguments /*arguments*/) {
-  const std::vector<std::string> begin = BeginSessionCommand(session.node->env, session.user->name);
-  return EncodeClientCommand(database, std::vector<std::string_view>(begin.begin(), begin.end()));
+  Environment& env = session.node->env;
+  if (env.Cluster()->feature_level < kFeatureLevelBounded) {
+    return EncodeClientCommand(database, std::vector<std::string_view>{kBeginSession});
+  }
+  const std::string random =
+      HmacSha256(env.options.idempotency_key, std::to_string(env.NextSeed()));
+  const std::uint64_t id = kOwnedIdMin + ReadBigEndian64(random) % kOwnedIdMin;
+  const std::string owned = std::to_string(SessionOfId(session.user->name, id) & ~kClientSession);
+  const std::string text = std::to_string(id);
+  return EncodeClientCommand(
+      database, std::vector<std::string_view>{"seshat.beginownedsession", owned, text});
 }
 
 bool IsSessionId(Arguments arguments, std::size_t position) {
@@ -464,51 +431,68 @@ Interest InterestOfTracking(const Session& /*session*/, Arguments arguments) {
   return EqualsIgnoringCase(arguments[2], "on") ? Interest::kKeys : Interest::kReplies;
 }
 
+// `kServe` may throw CommandError, as argument_reading.h does.
+template <SessionFunction kServe>
 constexpr CommandSpec ClientCommand(std::string_view full_name, int arity, CommandFlag flags,
-                                    SessionFunction serve, NodePolicy policy = {}) {
+                                    NodePolicy policy = {}) {
+  const auto serve = [](Session& session, Arguments arguments) {
+    try {
+      return kServe(session, arguments);
+    } catch (CommandError& error) {
+      return std::move(error.reply);
+    }
+  };
   policy.keeps_caching = true;
   return NodeCommand(full_name, arity, flags, AclCategory::kConnection, serve, policy);
 }
 
 }  // namespace
 
+std::uint64_t SessionOfId(std::string_view user, std::uint64_t id) {
+  if (id < kOwnedIdMin) return kClientSession | id;
+  return kClientSession | kOwnedSession | ReadBigEndian64(HmacSha256(std::to_string(id), user));
+}
+
 Reply SetClientName(std::string_view name, Session& session) {
   if (!IsPlainText(name)) {
     return Reply::Error("ERR Client names cannot contain spaces, newlines or special characters.");
   }
-  session.record->SetName(std::string(name));
+  session.record->SetName(name);
   return Reply::Ok();
 }
 
 std::span<const CommandSpec> ClientCommands() {
-  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kClient = kAnyTime | CommandFlag::kNoScript;
   constexpr auto kAdmin = kClient | CommandFlag::kAdmin;
   // They change what the commands behind them do.
   constexpr auto kOrdered = kClient | CommandFlag::kAlone;
 
   static constexpr CommandSpec kClientCommands[] = {
-      ClientCommand("client|caching", 3, kOrdered, ClientCaching),
-      ClientCommand("client|getname", 2, kClient, ClientGetName),
-      ClientCommand("client|getredir", 2, kClient, ClientGetRedirection),
-      ClientCommand("client|help", 2, kAnyTime, TellHelp),
-      ClientCommand("client|id", 2, kClient, ClientId),
-      ClientCommand("client|idempotency", -3, kOrdered | CommandFlag::kNoMulti, nullptr,
-                    {.is_secret = IsSessionId, .answer_locally = SetRetry, .encode = EncodeBegin}),
-      ClientCommand("client|info", 2, kClient, ClientInfo),
-      ClientCommand("client|kill", -3, kAdmin, ClientKill),
-      ClientCommand("client|list", -2, kAdmin, ClientList),
-      ClientCommand("client|no-evict", 3, kAdmin, ClientNoEvict),
-      ClientCommand("client|pause", -3, kAdmin | CommandFlag::kAlone, ClientPause),
-      ClientCommand("client|redirect", 3, kClient, ClientRedirect),
-      ClientCommand("client|reply", 3, kOrdered, ClientReply),
-      ClientCommand("client|setinfo", 4, kClient, ClientSetInfo),
-      ClientCommand("client|setname", 3, kClient, ClientSetName),
-      ClientCommand("client|tracking", -3, kOrdered, ClientTracking,
-                    {.listens_to = InterestOfTracking}),
-      ClientCommand("client|trackinginfo", 2, kClient, ClientTrackingInfo),
-      ClientCommand("client|unblock", -3, kAdmin, ClientUnblock),
-      ClientCommand("client|unpause", 2, kAdmin, ClientUnpause, {.ignores_pause = true}),
+      ClientCommand<ClientCaching>("client|caching", 3, kOrdered),
+      ClientCommand<ClientGetName>("client|getname", 2, kClient),
+      ClientCommand<ClientGetRedirection>("client|getredir", 2, kClient),
+      ClientCommand<TellHelp>("client|help", 2, kAnyTime),
+      ClientCommand<ClientId>("client|id", 2, kClient),
+      NodeCommand("client|idempotency", -3, kOrdered | CommandFlag::kNoMulti,
+                  AclCategory::kConnection, nullptr,
+                  {.keeps_caching = true,
+                   .is_secret = IsSessionId,
+                   .answer_locally = SetRetry,
+                   .encode = EncodeBegin}),
+      ClientCommand<ClientInfo>("client|info", 2, kClient),
+      ClientCommand<ClientKill>("client|kill", -3, kAdmin),
+      ClientCommand<ClientList>("client|list", -2, kAdmin),
+      ClientCommand<ClientNoEvict>("client|no-evict", 3, kAdmin),
+      ClientCommand<ClientPause>("client|pause", -3, kAdmin | CommandFlag::kAlone),
+      ClientCommand<ClientRedirect>("client|redirect", 3, kClient),
+      ClientCommand<ClientReply>("client|reply", 3, kOrdered),
+      ClientCommand<ClientSetInfo>("client|setinfo", 4, kClient),
+      ClientCommand<ClientSetName>("client|setname", 3, kClient),
+      ClientCommand<ClientTracking>("client|tracking", -3, kOrdered,
+                                    {.listens_to = InterestOfTracking}),
+      ClientCommand<ClientTrackingInfo>("client|trackinginfo", 2, kClient),
+      ClientCommand<ClientUnblock>("client|unblock", -3, kAdmin),
+      ClientCommand<ClientUnpause>("client|unpause", 2, kAdmin, {.ignores_pause = true}),
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "client", .arity = -2, .subcommands = kClientCommands},

@@ -1,15 +1,16 @@
-#include "handlers/cluster_report.h"
-
+// CLUSTER: this cluster as a Redis Cluster client understands it.
+//
+// A shard's leader is its master, the other replicas are its replicas, and the leader has the
+// shard's slots. So a node can be the master of some slots and a replica of others.
+// Source: Redis 7.0.15, cluster.c, for the shapes of the replies.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>
-#include <cstdlib>
 #include <set>
 #include <utility>
 #include <vector>
 
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/host_port.h"
@@ -32,13 +33,13 @@ struct ClusterPicture {
   std::shared_ptr<const RoutingTable> table;
   std::vector<ShardPicture> shards;
   std::set<NodeId> silent = {};  // nodes that do not answer
-  bool healthy = false;          // every slot has a leader
+  NodeId self = {};
 };
 
 ClusterPicture TakePicture(Subsystems& node) {
-  ClusterPicture picture{.table = node.routing->router.Table(), .shards = {}, .healthy = true};
+  ClusterPicture picture{
+      .table = node.routing->router.Table(), .shards = {}, .self = node.env.options.node};
   const ClusterState& state = picture.table->state();
-  std::uint32_t slots = 0;
   const LeaderDirectory& leaders = node.routing->leaders;
   for (const ClusterMember& member : state.members) {
     if (state.shards.size() > 1 && leaders.IsSilent(member.id)) picture.silent.insert(member.id);
@@ -50,7 +51,6 @@ ClusterPicture TakePicture(Subsystems& node) {
     const ShardRoute& route = *picture.table->FindGroup(placement.group);
     shard.leader = leaders.LeaderForClients(route);
     shard.term = leaders.TermOf(route).value();
-    picture.healthy = picture.healthy && shard.leader != kNoNode;
     // Clients want a master for every slot. While there is no leader, any node takes their
     // commands and keeps them until there is one.
     NodeId master = shard.leader;
@@ -62,12 +62,8 @@ ClusterPicture TakePicture(Subsystems& node) {
       const ClusterMember* member = state.FindMember(replica);
       if (member != nullptr && member != shard.master) shard.replicas.push_back(member);
     }
-    for (const SlotRange& range : placement.slots) {
-      slots += 1u + range.last.value() - range.first.value();
-    }
     picture.shards.push_back(std::move(shard));
   }
-  picture.healthy = picture.healthy && slots == kSlotCount;
   return picture;
 }
 
@@ -99,22 +95,13 @@ Reply Slots(const ClusterPicture& picture) {
 Reply ShardsNode(const ClusterPicture& picture, const ClusterMember& member, bool is_master) {
   const ClusterState& state = picture.table->state();
   const HostPort address = SplitHostPort(member.client_address);
-  return Reply::Map({
-      Reply::Bulk("id"),
-      Reply::Bulk(ClusterNodeName(state.cluster_id, member.id)),  //
-      Reply::Bulk("port"),
-      Reply::Integer(address.port),  //
-      Reply::Bulk("ip"),
-      Reply::Bulk(address.host),  //
-      Reply::Bulk("endpoint"),
-      Reply::Bulk(address.host),  //
-      Reply::Bulk("role"),
-      Reply::Bulk(is_master ? "master" : "replica"),  //
-      Reply::Bulk("replication-offset"),
-      Reply::Integer(0),  //
-      Reply::Bulk("health"),
-      Reply::Bulk(picture.silent.contains(member.id) ? "fail" : "online"),
-  });
+  return MapReply({{"id", ClusterNodeName(state.cluster_id, member.id)},
+                   {"port", Reply::Integer(address.port)},
+                   {"ip", address.host},
+                   {"endpoint", address.host},
+                   {"role", is_master ? "master" : "replica"},
+                   {"replication-offset", Reply::Integer(0)},
+                   {"health", picture.silent.contains(member.id) ? "fail" : "online"}});
 }
 
 Reply Shards(const ClusterPicture& picture) {
@@ -156,7 +143,7 @@ NodePlace PlaceOf(const ClusterPicture& picture, const ClusterMember& member) {
 }
 
 // <id> <ip:port@cport> <flags> <master> <ping-sent> <pong-recv> <config-epoch> <link-state> <slots>
-std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member, NodeId self) {
+std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member) {
   const ClusterState& state = picture.table->state();
   const NodePlace place = PlaceOf(picture, member);
   const ShardPicture* const shard = place.leads != nullptr ? place.leads : place.follows;
@@ -165,7 +152,7 @@ std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member,
   const bool is_silent = picture.silent.contains(member.id);
   std::string line = fmt::format(
       "{} {}:{}@{} {}{}{} {} 0 0 {} {}", ClusterNodeName(state.cluster_id, member.id), client.host,
-      client.port, internal.port, member.id == self ? "myself," : "",
+      client.port, internal.port, member.id == picture.self ? "myself," : "",
       place.IsReplica() ? "slave" : "master", is_silent ? ",fail" : "",
       place.IsReplica() ? ClusterNodeName(state.cluster_id, place.follows->master->id) : "-",
       shard != nullptr ? shard->term : 0, is_silent ? "disconnected" : "connected");
@@ -181,23 +168,24 @@ std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member,
   return line;
 }
 
-Reply Nodes(const ClusterPicture& picture, NodeId self) {
+Reply Nodes(const ClusterPicture& picture) {
   std::string lines;
   for (const ClusterMember& member : picture.table->state().members) {
     // One that is expected and has not come yet is no place to send a client to.
-    if (!member.client_address.empty()) lines += NodeLine(picture, member, self) + '\n';
+    if (!member.client_address.empty()) lines += NodeLine(picture, member) + '\n';
   }
   return Reply::Verbatim(std::move(lines));
 }
 
 // The lines that CLUSTER NODES has of those that follow the node named.
-Reply Replicas(const ClusterPicture& picture, std::string_view name, NodeId self) {
+Reply ReplicasCommand(Session& session, Arguments arguments) {
+  const ClusterPicture picture = TakePicture(*session.node);
   const ClusterState& state = picture.table->state();
   const auto master = std::ranges::find_if(state.members, [&](const ClusterMember& member) {
-    return ClusterNodeName(state.cluster_id, member.id) == name;
+    return ClusterNodeName(state.cluster_id, member.id) == arguments[2];
   });
   if (master == state.members.end()) {
-    return ErrorQuoting(fmt::format("ERR Unknown node {}", QuotableText(name)));
+    return ErrorQuoting(fmt::format("ERR Unknown node {}", QuotableText(arguments[2])));
   }
   if (PlaceOf(picture, *master).IsReplica()) {
     return Reply::Error("ERR The specified node is not a master");
@@ -206,7 +194,7 @@ Reply Replicas(const ClusterPicture& picture, std::string_view name, NodeId self
   for (const ClusterMember& member : state.members) {
     const NodePlace place = PlaceOf(picture, member);
     if (!place.IsReplica() || place.follows->master != &*master) continue;
-    lines.push_back(Reply::Bulk(NodeLine(picture, member, self)));
+    lines.push_back(Reply::Bulk(NodeLine(picture, member)));
   }
   return Reply::Array(std::move(lines));
 }
@@ -232,8 +220,8 @@ Reply Info(const ClusterPicture& picture) {
                   "cluster_size:{}\r\ncluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n"
                   "cluster_stats_messages_sent:0\r\ncluster_stats_messages_received:0\r\n"
                   "total_cluster_links_buffer_limit_exceeded:0\r\n",
-                  picture.healthy ? "ok" : "fail", assigned, served, assigned - served,
-                  state.members.size(), masters.size(), epoch, epoch));
+                  assigned == kSlotCount && served == assigned ? "ok" : "fail", assigned, served,
+                  assigned - served, state.members.size(), masters.size(), epoch, epoch));
 }
 
 Reply KeySlot(Session& /*session*/, Arguments arguments) {
@@ -251,14 +239,6 @@ Reply Report(Session& session, Arguments /*arguments*/) {
   return kReport(TakePicture(*session.node));
 }
 
-Reply NodesCommand(Session& session, Arguments /*arguments*/) {
-  return Nodes(TakePicture(*session.node), session.node->env.options.node);
-}
-
-Reply ReplicasCommand(Session& session, Arguments arguments) {
-  return Replicas(TakePicture(*session.node), arguments[2], session.node->env.options.node);
-}
-
 }  // namespace
 
 std::span<const CommandSpec> ClusterCommands() {
@@ -271,11 +251,11 @@ std::span<const CommandSpec> ClusterCommands() {
       *DataCommandTable().FindByFullName("cluster|countkeysinslot"),
       kClusterFailover,
       *DataCommandTable().FindByFullName("cluster|getkeysinslot"),
-      NodeCommand("cluster|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("cluster|help", 2, kAnyTime, {}, TellHelp),
       NodeCommand("cluster|info", 2, kStale, {}, Report<Info>, kSurveys),
       NodeCommand("cluster|keyslot", 3, kStale, {}, KeySlot),
       NodeCommand("cluster|myid", 2, kStale, {}, MyId),
-      NodeCommand("cluster|nodes", 2, kStale, {}, NodesCommand, kSurveys),
+      NodeCommand("cluster|nodes", 2, kStale, {}, Report<Nodes>, kSurveys),
       NodeCommand("cluster|replicas", 3, kAdmin, {}, ReplicasCommand, kSurveys),
       NodeCommand("cluster|shards", 2, kStale, {}, Report<Shards>, kSurveys),
       NodeCommand("cluster|slaves", 3, kAdmin, {}, ReplicasCommand, kSurveys),

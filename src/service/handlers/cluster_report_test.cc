@@ -1,9 +1,8 @@
 // CLUSTER as cluster clients read it, and the routing behind it.
-#include "handlers/cluster_report.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "handlers/node_commands.h"
 #include "seshat/apply/data_command_table.h"
 #include "test_node.h"
 

@@ -1,6 +1,4 @@
 // CONFIG: Redis's parameters that clients and tools ask for, and this node's own.
-#include "handlers/node_reports.h"
-
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "clients/keyspace_events.h"
+#include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
@@ -253,8 +251,6 @@ Reply SetFailed(std::string_view name, std::string_view why) {
       fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", name, why));
 }
 
-}  // namespace
-
 Reply ConfigGet(Session& session, Arguments arguments) {
   const Subsystems& node = *session.node;
   std::vector<Reply> found;
@@ -269,14 +265,58 @@ Reply ConfigGet(Session& session, Arguments arguments) {
   return Reply::Map(std::move(found));
 }
 
+Reply ConfigSet(Session& session, Arguments arguments) {
+  return SetConfig(*session.node, arguments);
+}
+
+// The value of requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like
+// them.
+bool IsSecretValue(Arguments arguments, std::size_t position) {
+  const std::string name = InLowerCase(arguments[position - 1]);
+  return name.contains("pass") || name.contains("auth") || name.contains("secret") ||
+         name.ends_with("user");
+}
+
+Interest InterestOfConfigSet(const Session& session, Arguments arguments) {
+  if (session.node->clients.subscriptions.empty()) return Interest::kReplies;
+  for (std::size_t i = 2; i < arguments.size(); i += 2) {
+    if (EqualsIgnoringCase(arguments[i], kEvents)) return Interest::kKeys;
+  }
+  return Interest::kReplies;
+}
+
+Future<Reply> RewriteConfig(const AsyncCall& call) {
+  const Environment& env = call.node->env;
+  if (!env.ports.rewrite_config)
+    co_return Reply::Error("ERR The server is running without a config file");
+  const Future<Status> rewritten;
+  env.ports.background->Post([&env, done = call.calls.lane().Bind(PromiseOf(rewritten))]() mutable {
+    done(env.ports.rewrite_config(env.settings.Changes()));
+  });
+  const Status status = co_await rewritten;
+  co_return status ? Reply::Ok()
+                   : Reply::Error("ERR Rewriting config file: " + status.error().message());
+}
+
+Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
+  session.node->clients.metrics.Reset();
+  for (const auto& [group, replica] : session.node->routing->router.Replicas()) {
+    replica.info->keys_expired.store(0, std::memory_order_relaxed);
+    replica.info->lookups.hits.store(0, std::memory_order_relaxed);
+    replica.info->lookups.misses.store(0, std::memory_order_relaxed);
+  }
+  return Reply::Ok();
+}
+
+}  // namespace
+
 Reply SetConfig(Subsystems& node, Arguments arguments) {
   if (arguments.size() % 2 != 0) return SyntaxError();
   const std::map<std::string, std::string> parameters = Parameters(node);
   std::set<std::string> names;
   std::vector<std::pair<std::string, std::string_view>> wanted;
   for (std::size_t i = 2; i < arguments.size(); i += 2) {
-    std::string name(arguments[i]);
-    std::ranges::transform(name, name.begin(), ToLower);
+    std::string name = InLowerCase(arguments[i]);
     if (!parameters.contains(name)) {
       return ErrorQuoting(
           fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'",
@@ -326,17 +366,20 @@ Reply SetConfig(Subsystems& node, Arguments arguments) {
   return Reply::Ok();
 }
 
-Future<Reply> RewriteConfig(const AsyncCall& call) {
-  const Environment& env = call.node->env;
-  if (!env.ports.rewrite_config)
-    co_return Reply::Error("ERR The server is running without a config file");
-  const Future<Status> rewritten;
-  env.ports.background->Post([&env, done = call.calls.lane().Bind(PromiseOf(rewritten))]() mutable {
-    done(env.ports.rewrite_config(env.settings.Changes()));
-  });
-  const Status status = co_await rewritten;
-  co_return status ? Reply::Ok()
-                   : Reply::Error("ERR Rewriting config file: " + status.error().message());
+std::span<const CommandSpec> ConfigCommands() {
+  constexpr auto kAdmin = kAnyTime | CommandFlag::kAdmin | CommandFlag::kNoScript;
+  static constexpr CommandSpec kConfigCommands[] = {
+      NodeCommand("config|get", -3, kAdmin, {}, ConfigGet),
+      NodeCommand("config|help", 2, kAnyTime, {}, TellHelp),
+      NodeCommand("config|resetstat", 2, kAdmin, {}, ResetStatistics),
+      NodeCommand("config|rewrite", 2, kAdmin | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
+                  nullptr, {.serve_async = RewriteConfig}),
+      NodeCommand("config|set", -4, kAdmin, {}, ConfigSet,
+                  {.is_secret = IsSecretValue, .listens_to = InterestOfConfigSet}),
+  };
+  static constexpr CommandSpec kConfig{
+      .full_name = "config", .arity = -2, .subcommands = kConfigCommands};
+  return {&kConfig, 1};
 }
 
 }  // namespace seshat

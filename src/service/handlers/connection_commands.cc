@@ -3,18 +3,16 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "connection/admission.h"
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
 
@@ -41,14 +39,13 @@ Reply Auth(Session& session, Arguments arguments) {
 }
 
 Reply HelloReply(const Session& session) {
-  return Reply::Map({Reply::Bulk("server"), Reply::Bulk("redis"),                              //
-                     Reply::Bulk("version"), Reply::Bulk(std::string(kRedisVersion)),          //
-                     Reply::Bulk("proto"), Reply::Integer(static_cast<int>(session.version)),  //
-                     Reply::Bulk("id"),
-                     Reply::Integer(static_cast<std::int64_t>(session.record->id)),  //
-                     Reply::Bulk("mode"), Reply::Bulk("cluster"),                    //
-                     Reply::Bulk("role"), Reply::Bulk("master"),                     //
-                     Reply::Bulk("modules"), Reply::Array({})});
+  return MapReply({{"server", "redis"},
+                   {"version", kRedisVersion},
+                   {"proto", Reply::Integer(static_cast<int>(session.version))},
+                   {"id", IntegerReply(session.record->id)},
+                   {"mode", "cluster"},
+                   {"role", "master"},
+                   {"modules", Reply::Array({})}});
 }
 
 // HELLO [protover [AUTH username password] [SETNAME clientname]]
@@ -63,17 +60,16 @@ Reply Hello(Session& session, Arguments arguments) {
     version = *number == 3 ? RespVersion::kResp3 : RespVersion::kResp2;
   }
   std::optional<std::string_view> name;
-  for (std::size_t i = 2; i < arguments.size(); ++i) {
-    const std::size_t more = arguments.size() - i - 1;
-    if (EqualsIgnoringCase(arguments[i], "AUTH") && more >= 2) {
-      if (!Authenticate(session, arguments[0], arguments[i + 1], arguments[i + 2])) {
+  for (OptionCursor cursor(arguments, 2); !cursor.empty();) {
+    if (cursor.Take("auth", 2)) {
+      const Arguments login = cursor.Next(2);
+      if (!Authenticate(session, arguments[0], login[0], login[1])) {
         return Reply::Error(std::string(kWrongPassword));
       }
-      i += 2;
-    } else if (EqualsIgnoringCase(arguments[i], "SETNAME") && more >= 1) {
-      name = arguments[++i];
+    } else if (cursor.Take("setname", 1)) {
+      name = cursor.Next();
     } else {
-      return ErrorQuoting(fmt::format("ERR Syntax error in HELLO option '{}'", arguments[i]));
+      return ErrorQuoting(fmt::format("ERR Syntax error in HELLO option '{}'", cursor.Next()));
     }
   }
   if (!session.IsAuthenticated()) {
@@ -186,7 +182,6 @@ bool IsSecretOfHello(Arguments arguments, std::size_t position) {
 }  // namespace
 
 std::span<const CommandSpec> ConnectionCommands() {
-  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kFast = kAnyTime | CommandFlag::kFast;
   // Before a client has authenticated. They change how replies are encoded or whether there are
   // any.

@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/keyspace/error_replies.h"
@@ -118,9 +117,7 @@ Reply Debug(Session& session, Arguments arguments) {
     }
     return Reply::Error("ERR DEBUG SLEEP is not possible inside a transaction");
   }
-  return ErrorQuoting(
-      fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try DEBUG HELP.",
-                  QuotableText(arguments[1]).substr(0, 128)));
+  return WrongSubcommand("DEBUG", arguments[1].substr(0, 128));
 }
 
 }  // namespace
@@ -128,9 +125,8 @@ Reply Debug(Session& session, Arguments arguments) {
 std::span<const CommandSpec> DebugCommands() {
   static constexpr CommandSpec kCommands[] = {
       NodeCommand("debug", -2,
-                  CommandFlag::kAdmin | CommandFlag::kNoScript | CommandFlag::kLoading |
-                      CommandFlag::kStale | CommandFlag::kAlone,
-                  {}, Debug, {.pauses_node = SleepOf}),
+                  CommandFlag::kAdmin | CommandFlag::kNoScript | kAnyTime | CommandFlag::kAlone, {},
+                  Debug, {.pauses_node = SleepOf}),
   };
   return kCommands;
 }

@@ -1,7 +1,6 @@
-// INFO: Redis's sections and fields, as far as they mean something here, and our own `# Raft`.
+// INFO: Redis's sections and fields, as far as they mean something here, and our own `# Raft`. A
+// field whose value would be invented is left out. ROLE and LASTSAVE show parts of the same.
 // Source: Redis 7.0.15, genRedisInfoString.
-#include "handlers/node_reports.h"
-
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,49 +11,15 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "clients/process_usage.h"
+#include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/host_port.h"
 
 namespace seshat {
 namespace {
-
-// Threads: owned by its user, for one command.
-class InfoReport {
- public:
-  explicit InfoReport(Subsystems& node) : node_(node), usage_(ReadProcessUsage()) {}
-
-  void Server();
-  void Clients();
-  void Memory();
-  void Persistence();
-  void Stats();
-  void Replication();
-  void Cpu();
-  void CommandStats();
-  void LatencyStats();
-  void ErrorStats();
-  void Cluster();
-  void Keyspace();
-  void Raft();
-
-  std::string Take() { return std::move(text_); }
-
- private:
-  void Heading(std::string_view title) {
-    fmt::format_to(std::back_inserter(text_), "{}# {}\r\n", text_.empty() ? "" : "\r\n", title);
-  }
-  template <typename T>
-  void Field(std::string_view name, const T& value) {
-    fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
-  }
-  void RaftGroup(GroupId group, const ShardGroup& replica);
-
-  Subsystems& node_;
-  const ProcessUsage usage_;
-  std::string text_;
-};
 
 std::string HumanBytes(std::uint64_t bytes) {
   const auto value = static_cast<double>(bytes);
@@ -64,217 +29,274 @@ std::string HumanBytes(std::uint64_t bytes) {
   return fmt::format("{:.2f}G", value / (1024 * 1024 * 1024));
 }
 
-void InfoReport::Server() {
-  const auto uptime =
-      std::chrono::duration_cast<std::chrono::seconds>(node_.env.Now() - node_.env.started_at)
-          .count();
-  const ClusterMember* self = node_.env.Cluster()->FindMember(node_.env.options.node);
-  Heading("Server");
-  Field("redis_version", "7.0.15");
-  Field("redis_git_sha1", "00000000");
-  Field("redis_git_dirty", 0);
-  Field("redis_mode", "cluster");
-  Field("seshat_version", node_.env.options.seshat_version);
-  Field("os", usage_.os);
-  Field("arch_bits", 64);
-  Field("process_id", usage_.process_id);
-  Field("run_id", node_.env.options.run_id);
-  Field("tcp_port", self == nullptr ? 0 : SplitHostPort(self->client_address).port);
-  Field("server_time_usec", node_.env.ports.clock->WallNow().value * 1000);
-  Field("uptime_in_seconds", uptime);
-  Field("uptime_in_days", uptime / 86400);
-  Field("io_threads_active", 0);
+std::int64_t WholeSeconds(Duration span) {
+  return std::chrono::duration_cast<std::chrono::seconds>(span).count();
 }
 
-void InfoReport::Clients() {
-  Heading("Clients");
-  Field("connected_clients", node_.clients.registry.size());
-  Field("maxclients", node_.env.options.clients_max);
-  const auto blocked = std::ranges::count_if(node_.clients.registry.All(), [](const auto& client) {
-    return client->is_waiting.load(std::memory_order_relaxed);
-  });
-  Field("blocked_clients", blocked);
-  Field("throttled_clients", node_.env.ports.memory->GetStatistics().waiting_clients);
-  Field("tracking_clients", node_.clients.tracking.GetCounts().clients);
+// Unix time of the last snapshot, or of the node's start if there is none.
+std::int64_t LastSaveTime(const Environment& env, const SnapshotKeeperStatus& saves) {
+  return (saves.last_kept_at.value != 0 ? saves.last_kept_at : env.started_at_wall).value / 1000;
 }
 
-void InfoReport::Memory() {
-  Heading("Memory");
-  Field("used_memory", usage_.allocated_bytes);
-  Field("used_memory_human", HumanBytes(usage_.allocated_bytes));
-  Field("used_memory_rss", usage_.resident_bytes);
-  Field("used_memory_rss_human", HumanBytes(usage_.resident_bytes));
-  Field("used_memory_peak", usage_.resident_bytes_max);
-  Field("used_memory_peak_human", HumanBytes(usage_.resident_bytes_max));
-  Field("total_system_memory", usage_.memory_total_bytes);
-  Field("total_system_memory_human", HumanBytes(usage_.memory_total_bytes));
-  const std::uint64_t limit = node_.env.settings.memory_bytes_max.load(std::memory_order_relaxed);
-  Field("maxmemory", limit);
-  Field("maxmemory_human", HumanBytes(limit));
-  Field("maxmemory_policy", "noeviction");
-  const MemoryAccount::Statistics account = node_.env.ports.memory->GetStatistics();
-  Field("mem_clients_normal", account.usage.total());
-  Field("mem_clients_limit", account.bound_bytes);
-  // More than 1: the allocator holds memory that the program has given back.
-  const auto allocated = static_cast<double>(std::max<std::uint64_t>(usage_.allocated_bytes, 1));
-  Field("mem_fragmentation_ratio",
-        fmt::format("{:.2f}", static_cast<double>(usage_.resident_bytes) / allocated));
-  Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage_.resident_bytes) -
-                                       static_cast<std::int64_t>(usage_.allocated_bytes));
-  Field("number_of_cached_scripts", node_.scripts->script_count());
-  // What is removed is gone at once; its room on the disk comes back by compaction.
-  Field("lazyfree_pending_objects", 0);
-  Field("lazyfreed_objects", 0);
-  Field("mem_allocator", usage_.allocator);
-}
+// Replication in Redis's words. Every node takes writes, so each says that it is a master. Only a
+// leader knows how far others are: it has them as replicas; the other nodes have none.
+struct ReplicaPicture {
+  HostPort address = {};
+  bool is_online = false;        // else it is receiving a snapshot
+  std::uint64_t offset = 0;      // of what it holds on disk; no more than the picture's
+  std::int64_t lag_seconds = 0;  // since it was heard of last
+};
 
-void InfoReport::Persistence() {
-  std::uint64_t log_bytes = 0;
-  for (const auto& [group, replica] : node_.routing->router.Replicas()) {
-    log_bytes += replica.group->GetStatus().log_size_bytes;
+// Of the first data group.
+struct ReplicationPicture {
+  std::uint64_t offset = 0;              // the log index that is applied here
+  std::vector<ReplicaPicture> replicas;  // those that answer; ascending by node
+};
+
+ReplicationPicture TakeReplicationPicture(Subsystems& node) {
+  ReplicationPicture picture;
+  const std::shared_ptr<const RoutingTable> table = node.routing->router.Table();
+  const ShardRoute* const route = table->FindGroup(kFirstDataGroup);
+  if (route == nullptr || route->replica.group == nullptr) return picture;
+  const GroupStatus status = route->replica.group->GetStatus();
+  picture.offset = status.applied_index.value();
+  const MonotonicTime now = node.env.Now();
+  for (const FollowerStatus& follower : status.core.followers) {
+    const ClusterMember* const member = table->state().FindMember(follower.id);
+    if (member == nullptr || !follower.recently_active) continue;
+    picture.replicas.push_back({.address = SplitHostPort(member->client_address),
+                                .is_online = follower.state != FollowerStatus::State::kSnapshot,
+                                // What is not committed yet counts for nobody.
+                                .offset = std::min(picture.offset, follower.match.value()),
+                                .lag_seconds = WholeSeconds(now - follower.last_contact)});
   }
-  Heading("Persistence");
-  Field("loading", 0);
-  const SnapshotPicture picture = TakeSnapshotPicture(node_);
-  Field("rdb_changes_since_last_save", picture.entries_since_last);
-  Field("rdb_bgsave_in_progress", picture.is_taking ? 1 : 0);
-  Field("rdb_last_save_time", picture.last_kept_at_s);
-  Field("rdb_last_bgsave_status", picture.has_last_failed ? "err" : "ok");
-  Field("rdb_last_bgsave_time_sec", picture.last_took_s);
-  Field("rdb_current_bgsave_time_sec", picture.taking_for_s);
-  Field("rdb_saves", picture.taken);
-  // What Redis's append-only file is for, the Raft log does here.
-  Field("aof_enabled", 1);
-  Field("aof_rewrite_in_progress", 0);
-  Field("aof_last_write_status", "ok");
-  Field("aof_current_size", log_bytes);
+  return picture;
 }
 
-void InfoReport::Stats() {
-  std::uint64_t expired = 0;
-  std::uint64_t hits = 0;
-  std::uint64_t misses = 0;
-  for (const auto& [group, replica] : node_.routing->router.Replicas()) {
-    expired += replica.info->keys_expired.load(std::memory_order_relaxed);
-    hits += replica.info->lookups.hits.load(std::memory_order_relaxed);
-    misses += replica.info->lookups.misses.load(std::memory_order_relaxed);
+// Threads: owned by its user, for one command.
+class InfoReport {
+ public:
+  explicit InfoReport(Subsystems& node) : node_(node), usage_(ReadProcessUsage()) {}
+
+  void Heading(std::string_view title) {
+    fmt::format_to(std::back_inserter(text_), "{}# {}\r\n", text_.empty() ? "" : "\r\n", title);
   }
-  const RequestMetrics& requests = node_.clients.metrics;
-  const RequestRates rates = requests.RatesAt(node_.env.Now());
-  Heading("Stats");
-  Field("total_connections_received", node_.clients.registry.accepted());
-  Field("total_commands_processed", requests.total());
-  Field("instantaneous_ops_per_sec", std::lround(rates.requests));
-  Field("total_net_input_bytes", requests.bytes_in());
-  Field("total_net_output_bytes", requests.bytes_out());
-  Field("instantaneous_input_kbps", fmt::format("{:.2f}", rates.bytes_in / 1024));
-  Field("instantaneous_output_kbps", fmt::format("{:.2f}", rates.bytes_out / 1024));
-  Field("rejected_connections", node_.clients.registry.refused());
-  Field("expired_keys", expired);
-  Field("evicted_keys", 0);
-  Field("evicted_clients", node_.env.ports.memory->GetStatistics().evicted_clients);
-  Field("keyspace_hits", hits);
-  Field("keyspace_misses", misses);
-  Field("pubsub_channels", node_.clients.subscriptions.size(ChannelKind::kChannel));
-  Field("pubsub_patterns", node_.clients.subscriptions.size(ChannelKind::kPattern));
-  Field("pubsubshard_channels", node_.clients.subscriptions.size(ChannelKind::kShardChannel));
-  Field("total_error_replies", requests.errors());
-  const KeyTracking::Counts tracking = node_.clients.tracking.GetCounts();
-  Field("tracking_total_keys", tracking.keys);
-  Field("tracking_total_items", tracking.items);
-  Field("tracking_total_prefixes", tracking.prefixes);
-}
 
-void InfoReport::Replication() {
-  Heading("Replication");
-  Field("role", "master");
-  const ReplicationPicture picture = TakeReplicationPicture(node_);
-  Field("connected_slaves", picture.replicas.size());
-  for (std::size_t i = 0; i < picture.replicas.size(); ++i) {
-    const ReplicaPicture& replica = picture.replicas[i];
-    Field(fmt::format("slave{}", i),
-          fmt::format("ip={},port={},state={},offset={},lag={}", replica.host, replica.port,
-                      replica.state, replica.offset, replica.lag_seconds));
+  void Server() {
+    const std::int64_t uptime = WholeSeconds(node_.env.Now() - node_.env.started_at);
+    const ClusterMember* self = node_.env.Cluster()->FindMember(node_.env.options.node);
+    Field("redis_version", "7.0.15");
+    Field("redis_git_sha1", "00000000");
+    Field("redis_git_dirty", 0);
+    Field("redis_mode", "cluster");
+    Field("seshat_version", node_.env.options.seshat_version);
+    Field("os", usage_.os);
+    Field("arch_bits", 64);
+    Field("process_id", usage_.process_id);
+    Field("run_id", node_.env.options.run_id);
+    Field("tcp_port", self == nullptr ? 0 : SplitHostPort(self->client_address).port);
+    Field("server_time_usec", node_.env.ports.clock->WallNow().value * 1000);
+    Field("uptime_in_seconds", uptime);
+    Field("uptime_in_days", uptime / 86400);
+    Field("io_threads_active", 0);
   }
-  Field("master_repl_offset", picture.offset);
-}
 
-void InfoReport::Cpu() {
-  Heading("CPU");
-  Field("used_cpu_sys", fmt::format("{:.6f}", usage_.system_seconds));
-  Field("used_cpu_user", fmt::format("{:.6f}", usage_.user_seconds));
-  Field("used_cpu_sys_children", fmt::format("{:.6f}", usage_.children_system_seconds));
-  Field("used_cpu_user_children", fmt::format("{:.6f}", usage_.children_user_seconds));
-}
-
-void InfoReport::CommandStats() {
-  Heading("Commandstats");
-  for (const auto& command : node_.clients.metrics.ByCommand()) {
-    const auto usec = std::chrono::duration_cast<std::chrono::microseconds>(command.total).count();
-    Field(fmt::format("cmdstat_{}", command.name),
-          fmt::format("calls={},usec={},usec_per_call={:.2f},rejected_calls=0,failed_calls={}",
-                      command.calls, usec,
-                      static_cast<double>(usec) / static_cast<double>(command.calls),
-                      command.failed_calls));
+  void Clients() {
+    Field("connected_clients", node_.clients.registry.size());
+    Field("maxclients", node_.env.options.clients_max);
+    const auto blocked = std::ranges::count_if(
+        node_.clients.registry.All(),
+        [](const auto& client) { return client->is_waiting.load(std::memory_order_relaxed); });
+    Field("blocked_clients", blocked);
+    Field("throttled_clients", node_.env.ports.memory->GetStatistics().waiting_clients);
+    Field("tracking_clients", node_.clients.tracking.GetCounts().clients);
   }
-}
 
-void InfoReport::LatencyStats() {
-  Heading("Latencystats");
-  for (const auto& command : node_.clients.metrics.ByCommand()) {
-    Field(fmt::format("latency_percentiles_usec_{}", command.name),
-          fmt::format("p50={},p99={},p99.9={}", command.Percentile(0.5).count(),
-                      command.Percentile(0.99).count(), command.Percentile(0.999).count()));
+  void Memory() {
+    Field("used_memory", usage_.allocated_bytes);
+    Field("used_memory_human", HumanBytes(usage_.allocated_bytes));
+    Field("used_memory_rss", usage_.resident_bytes);
+    Field("used_memory_rss_human", HumanBytes(usage_.resident_bytes));
+    Field("used_memory_peak", usage_.resident_bytes_max);
+    Field("used_memory_peak_human", HumanBytes(usage_.resident_bytes_max));
+    Field("total_system_memory", usage_.memory_total_bytes);
+    Field("total_system_memory_human", HumanBytes(usage_.memory_total_bytes));
+    const std::uint64_t limit = node_.env.settings.memory_bytes_max.load(std::memory_order_relaxed);
+    Field("maxmemory", limit);
+    Field("maxmemory_human", HumanBytes(limit));
+    Field("maxmemory_policy", "noeviction");
+    const MemoryAccount::Statistics account = node_.env.ports.memory->GetStatistics();
+    Field("mem_clients_normal", account.usage.total());
+    Field("mem_clients_limit", account.bound_bytes);
+    // More than 1: the allocator holds memory that the program has given back.
+    const auto allocated = static_cast<double>(std::max<std::uint64_t>(usage_.allocated_bytes, 1));
+    Field("mem_fragmentation_ratio",
+          fmt::format("{:.2f}", static_cast<double>(usage_.resident_bytes) / allocated));
+    Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage_.resident_bytes) -
+                                         static_cast<std::int64_t>(usage_.allocated_bytes));
+    Field("number_of_cached_scripts", node_.scripts->script_count());
+    // What is removed is gone at once; its room on the disk comes back by compaction.
+    Field("lazyfree_pending_objects", 0);
+    Field("lazyfreed_objects", 0);
+    Field("mem_allocator", usage_.allocator);
   }
-}
 
-void InfoReport::ErrorStats() {
-  Heading("Errorstats");
-  for (const auto& [prefix, count] : node_.clients.metrics.ByError()) {
-    Field(fmt::format("errorstat_{}", prefix), fmt::format("count={}", count));
+  void Persistence() {
+    std::uint64_t log_bytes = 0;
+    std::uint64_t entries_since_snapshot = 0;
+    for (const auto& [group, replica] : node_.routing->router.Replicas()) {
+      const GroupStatus status = replica.group->GetStatus();
+      log_bytes += status.log_size_bytes;
+      entries_since_snapshot += status.entries_since_snapshot;
+    }
+    // This node's own snapshots stand for Redis's RDB files.
+    const Environment& env = node_.env;
+    const auto saves = env.ports.snapshots ? env.ports.snapshots->status() : SnapshotKeeperStatus{};
+    Field("loading", 0);
+    Field("rdb_changes_since_last_save", entries_since_snapshot);
+    Field("rdb_bgsave_in_progress", saves.is_taking ? 1 : 0);
+    Field("rdb_last_save_time", LastSaveTime(env, saves));
+    Field("rdb_last_bgsave_status", saves.has_last_failed ? "err" : "ok");
+    Field("rdb_last_bgsave_time_sec", saves.last_took ? WholeSeconds(*saves.last_took) : -1);
+    Field("rdb_current_bgsave_time_sec",
+          saves.is_taking ? WholeSeconds(env.Now() - saves.taking_since) : -1);
+    Field("rdb_saves", saves.taken);
+    // What Redis's append-only file is for, the Raft log does here.
+    Field("aof_enabled", 1);
+    Field("aof_rewrite_in_progress", 0);
+    Field("aof_last_write_status", "ok");
+    Field("aof_current_size", log_bytes);
   }
-}
 
-void InfoReport::Cluster() {
-  Heading("Cluster");
-  Field("cluster_enabled", 1);
-}
-
-void InfoReport::Keyspace() {
-  Heading("Keyspace");
-  for (const auto& [database, keys] : node_.routing->leaders.CountKeys()) {
-    Field(fmt::format("db{}", database),
-          fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry));
+  void Stats() {
+    std::uint64_t expired = 0;
+    std::uint64_t hits = 0;
+    std::uint64_t misses = 0;
+    for (const auto& [group, replica] : node_.routing->router.Replicas()) {
+      expired += replica.info->keys_expired.load(std::memory_order_relaxed);
+      hits += replica.info->lookups.hits.load(std::memory_order_relaxed);
+      misses += replica.info->lookups.misses.load(std::memory_order_relaxed);
+    }
+    const RequestMetrics& requests = node_.clients.metrics;
+    const RequestRates rates = requests.RatesAt(node_.env.Now());
+    Field("total_connections_received", node_.clients.registry.accepted());
+    Field("total_commands_processed", requests.total());
+    Field("instantaneous_ops_per_sec", std::lround(rates.requests));
+    Field("total_net_input_bytes", requests.bytes_in());
+    Field("total_net_output_bytes", requests.bytes_out());
+    Field("instantaneous_input_kbps", fmt::format("{:.2f}", rates.bytes_in / 1024));
+    Field("instantaneous_output_kbps", fmt::format("{:.2f}", rates.bytes_out / 1024));
+    Field("rejected_connections", node_.clients.registry.refused());
+    Field("expired_keys", expired);
+    Field("evicted_keys", 0);
+    Field("evicted_clients", node_.env.ports.memory->GetStatistics().evicted_clients);
+    Field("keyspace_hits", hits);
+    Field("keyspace_misses", misses);
+    Field("pubsub_channels", node_.clients.subscriptions.size(ChannelKind::kChannel));
+    Field("pubsub_patterns", node_.clients.subscriptions.size(ChannelKind::kPattern));
+    Field("pubsubshard_channels", node_.clients.subscriptions.size(ChannelKind::kShardChannel));
+    Field("total_error_replies", requests.errors());
+    const KeyTracking::Counts tracking = node_.clients.tracking.GetCounts();
+    Field("tracking_total_keys", tracking.keys);
+    Field("tracking_total_items", tracking.items);
+    Field("tracking_total_prefixes", tracking.prefixes);
   }
-}
 
-void InfoReport::RaftGroup(GroupId group, const ShardGroup& replica) {
-  const GroupStatus status = replica.GetStatus();
-  const std::string prefix = fmt::format("group_{}_", group.value());
-  Field(prefix + "role", ToString(status.core.role));
-  Field(prefix + "term", status.core.term.value());
-  Field(prefix + "leader", status.core.leader.value());
-  Field(prefix + "commit_index", status.core.commit_index.value());
-  Field(prefix + "applied_index", status.applied_index.value());
-  Field(prefix + "last_index", status.core.last_index.value());
-  Field(prefix + "snapshot_index", status.snapshot_index.value());
-  Field(prefix + "snapshots_installed", status.snapshots_installed);
-  Field(prefix + "log_size_bytes", status.log_size_bytes);
-  Field(prefix + "has_quorum", status.has_quorum ? 1 : 0);
-  Field(prefix + "proposals_in_flight", status.proposals_in_flight);
-}
-
-void InfoReport::Raft() {
-  const std::shared_ptr<const ClusterState> state = node_.env.Cluster();
-  Heading("Raft");
-  Field("node_id", node_.env.options.node.value());
-  Field("cluster_nodes", state->members.size());
-  Field("cluster_shards", state->shards.size());
-  Field("feature_level", state->feature_level.value());
-  for (const auto& [group, replica] : node_.routing->router.Replicas()) {
-    RaftGroup(group, *replica.group);
+  void Replication() {
+    Field("role", "master");
+    const ReplicationPicture picture = TakeReplicationPicture(node_);
+    Field("connected_slaves", picture.replicas.size());
+    for (std::size_t i = 0; i < picture.replicas.size(); ++i) {
+      const ReplicaPicture& replica = picture.replicas[i];
+      Field(fmt::format("slave{}", i),
+            fmt::format("ip={},port={},state={},offset={},lag={}", replica.address.host,
+                        replica.address.port, replica.is_online ? "online" : "send_bulk",
+                        replica.offset, replica.lag_seconds));
+    }
+    Field("master_repl_offset", picture.offset);
   }
-}
+
+  void Cpu() {
+    Field("used_cpu_sys", fmt::format("{:.6f}", usage_.system_seconds));
+    Field("used_cpu_user", fmt::format("{:.6f}", usage_.user_seconds));
+    Field("used_cpu_sys_children", fmt::format("{:.6f}", usage_.children_system_seconds));
+    Field("used_cpu_user_children", fmt::format("{:.6f}", usage_.children_user_seconds));
+  }
+
+  void CommandStats() {
+    for (const auto& command : node_.clients.metrics.ByCommand()) {
+      const auto usec =
+          std::chrono::duration_cast<std::chrono::microseconds>(command.total).count();
+      Field(fmt::format("cmdstat_{}", command.name),
+            fmt::format("calls={},usec={},usec_per_call={:.2f},rejected_calls=0,failed_calls={}",
+                        command.calls, usec,
+                        static_cast<double>(usec) / static_cast<double>(command.calls),
+                        command.failed_calls));
+    }
+  }
+
+  void LatencyStats() {
+    for (const auto& command : node_.clients.metrics.ByCommand()) {
+      Field(fmt::format("latency_percentiles_usec_{}", command.name),
+            fmt::format("p50={},p99={},p99.9={}", command.Percentile(0.5).count(),
+                        command.Percentile(0.99).count(), command.Percentile(0.999).count()));
+    }
+  }
+
+  void ErrorStats() {
+    for (const auto& [prefix, count] : node_.clients.metrics.ByError()) {
+      Field(fmt::format("errorstat_{}", prefix), fmt::format("count={}", count));
+    }
+  }
+
+  void Cluster() { Field("cluster_enabled", 1); }
+
+  void Keyspace() {
+    for (const auto& [database, keys] : node_.routing->leaders.CountKeys()) {
+      Field(fmt::format("db{}", database),
+            fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry));
+    }
+  }
+
+  void RaftGroup(GroupId group, const ShardGroup& replica) {
+    const GroupStatus status = replica.GetStatus();
+    const std::string prefix = fmt::format("group_{}_", group.value());
+    Field(prefix + "role", ToString(status.core.role));
+    Field(prefix + "term", status.core.term.value());
+    Field(prefix + "leader", status.core.leader.value());
+    Field(prefix + "commit_index", status.core.commit_index.value());
+    Field(prefix + "applied_index", status.applied_index.value());
+    Field(prefix + "last_index", status.core.last_index.value());
+    Field(prefix + "snapshot_index", status.snapshot_index.value());
+    Field(prefix + "snapshots_installed", status.snapshots_installed);
+    Field(prefix + "log_size_bytes", status.log_size_bytes);
+    Field(prefix + "has_quorum", status.has_quorum ? 1 : 0);
+    Field(prefix + "proposals_in_flight", status.proposals_in_flight);
+  }
+
+  void Raft() {
+    const std::shared_ptr<const ClusterState> state = node_.env.Cluster();
+    Field("node_id", node_.env.options.node.value());
+    Field("cluster_nodes", state->members.size());
+    Field("cluster_shards", state->shards.size());
+    Field("feature_level", state->feature_level.value());
+    for (const auto& [group, replica] : node_.routing->router.Replicas()) {
+      RaftGroup(group, *replica.group);
+    }
+  }
+
+  std::string Take() { return std::move(text_); }
+
+ private:
+  template <typename T>
+  void Field(std::string_view name, const T& value) {
+    fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
+  }
+
+  Subsystems& node_;
+  const ProcessUsage usage_;
+  std::string text_;
+};
 
 // A section and whether INFO without arguments shows it.
 struct Section {
@@ -284,19 +306,19 @@ struct Section {
 };
 
 constexpr Section kSections[] = {
-    {"server", true, &InfoReport::Server},
-    {"clients", true, &InfoReport::Clients},
-    {"memory", true, &InfoReport::Memory},
-    {"persistence", true, &InfoReport::Persistence},
-    {"stats", true, &InfoReport::Stats},
-    {"replication", true, &InfoReport::Replication},
-    {"cpu", true, &InfoReport::Cpu},
-    {"commandstats", false, &InfoReport::CommandStats},
-    {"latencystats", false, &InfoReport::LatencyStats},
-    {"errorstats", true, &InfoReport::ErrorStats},
-    {"cluster", true, &InfoReport::Cluster},
-    {"keyspace", true, &InfoReport::Keyspace},
-    {"raft", true, &InfoReport::Raft},
+    {"Server", true, &InfoReport::Server},
+    {"Clients", true, &InfoReport::Clients},
+    {"Memory", true, &InfoReport::Memory},
+    {"Persistence", true, &InfoReport::Persistence},
+    {"Stats", true, &InfoReport::Stats},
+    {"Replication", true, &InfoReport::Replication},
+    {"CPU", true, &InfoReport::Cpu},
+    {"Commandstats", false, &InfoReport::CommandStats},
+    {"Latencystats", false, &InfoReport::LatencyStats},
+    {"Errorstats", true, &InfoReport::ErrorStats},
+    {"Cluster", true, &InfoReport::Cluster},
+    {"Keyspace", true, &InfoReport::Keyspace},
+    {"Raft", true, &InfoReport::Raft},
 };
 
 bool IsWanted(const Section& section, Arguments wanted) {
@@ -311,8 +333,6 @@ bool IsWanted(const Section& section, Arguments wanted) {
   return false;
 }
 
-}  // namespace
-
 bool ShowsKeyspace(Arguments arguments) {
   return IsWanted({.name = "keyspace"}, arguments.subspan(1));
 }
@@ -320,9 +340,44 @@ bool ShowsKeyspace(Arguments arguments) {
 Reply ServeInfo(Session& session, Arguments arguments) {
   InfoReport report(*session.node);
   for (const Section& section : kSections) {
-    if (IsWanted(section, arguments.subspan(1))) (report.*section.write)();
+    if (!IsWanted(section, arguments.subspan(1))) continue;
+    report.Heading(section.name);
+    (report.*section.write)();
   }
   return Reply::Verbatim(report.Take());
+}
+
+Reply LastSave(Session& session, Arguments /*arguments*/) {
+  const Environment& env = session.node->env;
+  if (env.ports.snapshots == nullptr) return Reply::Error("ERR this node takes no snapshots");
+  return Reply::Integer(LastSaveTime(env, env.ports.snapshots->status()));
+}
+
+Reply TellRole(Session& session, Arguments /*arguments*/) {
+  const ReplicationPicture picture = TakeReplicationPicture(*session.node);
+  std::vector<Reply> replicas;
+  for (const ReplicaPicture& replica : picture.replicas) {
+    if (!replica.is_online) continue;  // as Redis has it
+    replicas.push_back(Reply::Array({Reply::Bulk(replica.address.host),
+                                     Reply::Bulk(std::to_string(replica.address.port)),
+                                     Reply::Bulk(std::to_string(replica.offset))}));
+  }
+  return Reply::Array(
+      {Reply::Bulk("master"), IntegerReply(picture.offset), Reply::Array(std::move(replicas))});
+}
+
+}  // namespace
+
+std::span<const CommandSpec> InfoCommands() {
+  constexpr auto kOperators = AclCategory::kAdmin | AclCategory::kDangerous;
+  static constexpr CommandSpec kCommands[] = {
+      NodeCommand("info", -1, kAnyTime, AclCategory::kDangerous, ServeInfo,
+                  {.needs_survey = ShowsKeyspace}),
+      NodeCommand("lastsave", 1, kAnyTime | CommandFlag::kFast, kOperators, LastSave),
+      NodeCommand("role", 1, kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast, kOperators,
+                  TellRole),
+  };
+  return kCommands;
 }
 
 }  // namespace seshat

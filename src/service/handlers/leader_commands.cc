@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -51,7 +50,7 @@ void WaitOnLeader(LeaderCall call) {
     call.group->WhenReplicated(permit->applied, wanted, call.until,
                                [done = std::move(call.done)](Result<std::size_t> holders) mutable {
                                  if (!holders) return done(std::unexpected(holders.error()));
-                                 done(Reply::Integer(static_cast<std::int64_t>(*holders)));
+                                 done(IntegerReply(*holders));
                                });
   };
   if (ReadPermit permit; group->TryLeaseRead(permit)) return count(permit);
@@ -76,10 +75,7 @@ Future<Reply> ServeWait(const AsyncCall& call) {
 }
 
 std::optional<Reply> CheckFailover(Arguments arguments) {
-  if (arguments.size() > 3) {
-    return ErrorQuoting("ERR unknown subcommand or wrong number of arguments for '" +
-                        std::string(QuotableText(arguments[1])) + "'. Try CLUSTER HELP.");
-  }
+  if (arguments.size() > 3) return WrongSubcommand("CLUSTER", arguments[1]);
   if (arguments.size() == 2 || EqualsIgnoringCase(arguments[2], "force") ||
       EqualsIgnoringCase(arguments[2], "takeover")) {
     return std::nullopt;

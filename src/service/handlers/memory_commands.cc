@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "clients/process_usage.h"
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/apply/data_command_table.h"
 
@@ -168,7 +167,7 @@ Reply Purge(Session& session, Arguments /*arguments*/) {
 std::span<const CommandSpec> MemoryCommands() {
   static const CommandSpec kSubcommands[] = {
       NodeCommand("memory|doctor", 2, {}, {}, Doctor),
-      NodeCommand("memory|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("memory|help", 2, kAnyTime, {}, TellHelp),
       NodeCommand("memory|malloc-stats", 2, {}, {}, MallocStats),
       NodeCommand("memory|purge", 2, {}, {}, Purge),
       NodeCommand("memory|stats", 2, {}, {}, Stats),

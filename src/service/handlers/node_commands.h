@@ -3,14 +3,15 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <span>
+#include <string>
 #include <string_view>
 
+#include "clients/command_text.h"
 #include "connection/session.h"
-#include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/commands/command_table.h"
-#include "seshat/keyspace/client_events.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -18,8 +19,10 @@ namespace seshat {
 std::span<const CommandSpec> AclCommands();
 std::span<const CommandSpec> ClientCommands();
 std::span<const CommandSpec> ClusterCommands();
+std::span<const CommandSpec> ConfigCommands();
 std::span<const CommandSpec> ConnectionCommands();
 std::span<const CommandSpec> DebugCommands();
+std::span<const CommandSpec> InfoCommands();
 std::span<const CommandSpec> LeaderCommands();
 std::span<const CommandSpec> MemoryCommands();
 std::span<const CommandSpec> ObservationCommands();
@@ -28,6 +31,8 @@ std::span<const CommandSpec> ScriptCommands();
 std::span<const CommandSpec> ServerCommands();
 
 extern const CommandSpec kClusterFailover;
+
+inline constexpr CommandFlag kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
 
 // The row of a command without keys. `serve` is null if `policy` says how it runs.
 constexpr CommandSpec NodeCommand(std::string_view full_name, int arity, CommandFlag flags,
@@ -51,6 +56,13 @@ bool SecretFrom(Arguments /*arguments*/, std::size_t position) {
 Reply TellHelp(Session& session, Arguments arguments);
 // CLIENT SETNAME, and HELLO's option.
 Reply SetClientName(std::string_view name, Session& session);
+// Changes all that is named, or nothing. Pre: arguments are those of CONFIG SET.
+Reply SetConfig(Subsystems& node, Arguments arguments);
+// The session of an id of CLIENT IDEMPOTENCY. It always has the bit kClientSession, so a client
+// cannot name a node's session.
+std::uint64_t SessionOfId(std::string_view user, std::uint64_t id);
+// A node's name among Redis Cluster clients: 40 hex digits made of the cluster's id and the node's.
+std::string ClusterNodeName(const std::string& cluster_id, NodeId node);
 
 // Everything that a client can call.
 const CommandTable& AllCommands();

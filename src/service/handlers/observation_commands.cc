@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
@@ -18,10 +17,6 @@
 
 namespace seshat {
 namespace {
-
-Reply Count(std::size_t number) {
-  return Reply::Integer(static_cast<std::int64_t>(number));
-}
 
 Reply Monitor(Session& session, Arguments /*arguments*/) {
   if (!std::exchange(session.is_monitor, true)) session.node->clients.monitors.Add(session.inbox);
@@ -44,21 +39,19 @@ Reply SlowLogGet(Session& session, Arguments arguments) {
     return Reply::Error("ERR count should be greater than or equal to -1");
   }
   std::vector<Reply> entries;
-  for (SlowCommand& slow :
+  for (const SlowCommand& slow :
        session.node->clients.slow_log.Newest(static_cast<std::size_t>(*count))) {
-    std::vector<Reply> words;
-    for (std::string& argument : slow.arguments) words.push_back(Reply::Bulk(std::move(argument)));
     entries.push_back(Reply::Array(
-        {Reply::Integer(static_cast<std::int64_t>(slow.id)), Reply::Integer(slow.at.value / 1000),
+        {IntegerReply(slow.id), Reply::Integer(slow.at.value / 1000),
          Reply::Integer(std::chrono::duration_cast<std::chrono::microseconds>(slow.took).count()),
-         Reply::Array(std::move(words)), Reply::Bulk(slow.address),
+         Reply::Array(BulkItems(slow.arguments)), Reply::Bulk(slow.address),
          Reply::Bulk(slow.client_name)}));
   }
   return Reply::Array(std::move(entries));
 }
 
 Reply SlowLogLength(Session& session, Arguments /*arguments*/) {
-  return Count(session.node->clients.slow_log.size());
+  return IntegerReply(session.node->clients.slow_log.size());
 }
 
 Reply SlowLogReset(Session& session, Arguments /*arguments*/) {
@@ -92,7 +85,7 @@ Reply LatencyLatest(Session& session, Arguments /*arguments*/) {
 
 Reply LatencyReset(Session& session, Arguments arguments) {
   LatencyMonitor& latency = session.node->clients.latency;
-  if (arguments.size() == 2) return Count(latency.Clear());
+  if (arguments.size() == 2) return IntegerReply(latency.Clear());
   return Reply::Integer(std::ranges::count_if(
       arguments.subspan(2), [&](std::string_view event) { return latency.Clear(event); }));
 }
@@ -151,10 +144,10 @@ Reply HistogramOf(const CommandStats& command) {
     if (command.by_duration[i] == 0) continue;
     below += command.by_duration[i];
     buckets.push_back(Reply::Integer(std::int64_t{1} << i));
-    buckets.push_back(Count(below));
+    buckets.push_back(IntegerReply(below));
   }
-  return Reply::Map({Reply::Bulk("calls"), Count(command.calls), Reply::Bulk("histogram_usec"),
-                     Reply::Map(std::move(buckets))});
+  return Reply::Map({Reply::Bulk("calls"), IntegerReply(command.calls),
+                     Reply::Bulk("histogram_usec"), Reply::Map(std::move(buckets))});
 }
 
 // LATENCY HISTOGRAM [command ...]
@@ -180,7 +173,6 @@ Reply LatencyHistogram(Session& session, Arguments arguments) {
 }  // namespace
 
 std::span<const CommandSpec> ObservationCommands() {
-  constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kAdmin = kAnyTime | CommandFlag::kAdmin | CommandFlag::kNoScript;
 
   static constexpr CommandSpec kLatency[] = {

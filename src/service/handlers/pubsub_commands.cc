@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "connection/session.h"
 #include "handlers/node_commands.h"
 
 namespace seshat {
@@ -22,34 +21,14 @@ std::size_t SubscriptionBytes(std::string_view name) {
   return 2 * (96 + name.size());
 }
 
-Reply CountOf(std::size_t count) {
-  return Reply::Integer(static_cast<std::int64_t>(count));
-}
-
-std::string_view WordOf(ChannelKind kind) {
-  switch (kind) {
-    case ChannelKind::kChannel:
-      return "subscribe";
-    case ChannelKind::kPattern:
-      return "psubscribe";
-    case ChannelKind::kShardChannel:
-      break;
-  }
-  return "ssubscribe";
-}
-
-std::string Unsubscribed(ChannelKind kind) {
-  const std::string_view word = WordOf(kind);
-  return kind == ChannelKind::kChannel ? "unsubscribe"
-                                       : std::string(word.substr(0, 1)) + "unsubscribe";
-}
-
 // Redis counts channels and patterns together, and those of shards by themselves.
-Reply CountedReply(const Session& session, ChannelKind kind, std::string word, Reply name) {
+Reply CountedReply(const Session& session, ChannelKind kind, const char* verb, Reply name) {
+  constexpr const char* kPrefixes[kChannelKinds] = {"", "p", "s"};
+  std::string word = kPrefixes[static_cast<std::size_t>(kind)] + std::string(verb);
   const std::size_t count = kind == ChannelKind::kShardChannel
                                 ? session.subscriptions[2].size()
                                 : session.subscriptions[0].size() + session.subscriptions[1].size();
-  return Reply::Push({Reply::Bulk(std::move(word)), std::move(name), CountOf(count)});
+  return Reply::Push({Reply::Bulk(std::move(word)), std::move(name), IntegerReply(count)});
 }
 
 // The last of several replies is the command's own.
@@ -75,8 +54,7 @@ Reply Subscribe(Session& session, Arguments arguments) {
       session.subscription_bytes += SubscriptionBytes(name);
       session.node->clients.subscriptions.Add(kKind, name, session.inbox);
     }
-    replies.push_back(
-        CountedReply(session, kKind, std::string(WordOf(kKind)), Reply::Bulk(std::string(name))));
+    replies.push_back(CountedReply(session, kKind, "subscribe", Reply::Bulk(std::string(name))));
   }
   return LastOf(session, std::move(replies));
 }
@@ -92,22 +70,18 @@ Reply Unsubscribe(Session& session, Arguments arguments) {
       session.subscription_bytes -= SubscriptionBytes(name);
       session.node->clients.subscriptions.Remove(kKind, name, session.inbox);
     }
-    replies.push_back(CountedReply(session, kKind, Unsubscribed(kKind), Reply::Bulk(name)));
+    replies.push_back(CountedReply(session, kKind, "unsubscribe", Reply::Bulk(name)));
   }
   if (replies.empty()) {
-    replies.push_back(CountedReply(session, kKind, Unsubscribed(kKind), Reply::Null()));
+    replies.push_back(CountedReply(session, kKind, "unsubscribe", Reply::Null()));
   }
   return LastOf(session, std::move(replies));
 }
 
 template <ChannelKind kKind>
 Reply Names(Routing& routing, Arguments arguments) {
-  std::vector<Reply> names;
-  for (std::string& name :
-       routing.clients.subscriptions.Names(kKind, arguments.size() > 2 ? arguments[2] : "*")) {
-    names.push_back(Reply::Bulk(std::move(name)));
-  }
-  return Reply::Array(std::move(names));
+  const std::string_view pattern = arguments.size() > 2 ? arguments[2] : "*";
+  return Reply::Array(BulkItems(routing.clients.subscriptions.Names(kKind, pattern)));
 }
 
 template <ChannelKind kKind>
@@ -115,21 +89,18 @@ Reply Counts(Routing& routing, Arguments arguments) {
   std::vector<Reply> counts;
   for (std::string_view name : arguments.subspan(2)) {
     counts.push_back(Reply::Bulk(std::string(name)));
-    counts.push_back(CountOf(routing.clients.subscriptions.SubscriberCount(kKind, name)));
+    counts.push_back(IntegerReply(routing.clients.subscriptions.SubscriberCount(kKind, name)));
   }
   return Reply::Array(std::move(counts));
 }
 
 Reply CountPatterns(Routing& routing, Arguments /*arguments*/) {
-  return CountOf(routing.clients.subscriptions.size(ChannelKind::kPattern));
+  return IntegerReply(routing.clients.subscriptions.size(ChannelKind::kPattern));
 }
 
 template <ChannelKind kKind>
 Reply Publish(Routing& routing, Arguments arguments) {
-  Subscriptions& subscriptions = routing.clients.subscriptions;
-  return CountOf(kKind == ChannelKind::kChannel
-                     ? subscriptions.Publish(arguments[1], arguments[2])
-                     : subscriptions.PublishToShard(arguments[1], arguments[2]));
+  return IntegerReply(routing.clients.subscriptions.Publish(kKind, arguments[1], arguments[2]));
 }
 
 template <ChannelKind kKind>
@@ -164,8 +135,7 @@ Interest InterestOfSubscriber(const Session& session, Arguments /*arguments*/) {
                                                                 : Interest::kMessages;
 }
 
-constexpr auto kPubSubFlags =
-    CommandFlag::kPubSub | CommandFlag::kLoading | CommandFlag::kStale | CommandFlag::kAlone;
+constexpr auto kPubSubFlags = CommandFlag::kPubSub | kAnyTime | CommandFlag::kAlone;
 
 constexpr CommandSpec UnsubscribeRow(std::string_view name, SessionFunction serve) {
   return NodeCommand(name, -1, kPubSubFlags | CommandFlag::kNoScript, {}, serve,
@@ -202,7 +172,7 @@ std::span<const CommandSpec> PubSubCommands() {
                        {.on_each_node = on_each_node, .combine = combine});
   };
   static constexpr CommandSpec kPubSub[] = {
-      NodeCommand("pubsub|help", 2, CommandFlag::kLoading | CommandFlag::kStale, {}, TellHelp),
+      NodeCommand("pubsub|help", 2, kAnyTime, {}, TellHelp),
       kAsk("pubsub|channels", -2, Names<kChannel>, UniteNames),
       kAsk("pubsub|numpat", 2, CountPatterns, AddCounts),
       kAsk("pubsub|numsub", -2, Counts<kChannel>, AddCounts),

@@ -98,14 +98,13 @@ std::span<const CommandSpec> ScriptCommands() {
   constexpr auto kCalls = CommandFlag::kStale | CommandFlag::kMovableKeys;
   constexpr auto kMayWrite = kCalls | CommandFlag::kMayReplicate;
   constexpr auto kReads = kCalls | CommandFlag::kReadOnly;
-  constexpr auto kHelp = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kScripting = AclCategory::kScripting;
 
   static constexpr CommandSpec kFunction[] = {
       RunnerRow("function|delete", 3, CommandFlag::kWrite, &Runner::DeleteLibrary),
       RunnerRow("function|dump", 2, {}, &Runner::DumpLibraries),
       RunnerRow("function|flush", -2, CommandFlag::kWrite, &Runner::FlushLibraries),
-      NodeCommand("function|help", 2, kHelp, kScripting, TellHelp),
+      NodeCommand("function|help", 2, kAnyTime, kScripting, TellHelp),
       KillRow<ScriptKind::kFunction>("function|kill"),
       RunnerRow("function|list", -2, {}, &Runner::ListLibraries),
       RunnerRow("function|load", -3, kGrows, &Runner::LoadLibrary),
@@ -117,7 +116,7 @@ std::span<const CommandSpec> ScriptCommands() {
       NodeCommand("script|debug", 3, CommandFlag::kNoScript, kScripting, RefuseDebugger),
       RunnerRow("script|exists", -3, {}, &Runner::FindScripts, {.needs_coordinator = true}),
       RunnerRow("script|flush", -2, {}, &Runner::FlushScripts, {.encode = EncodeScriptFlush}),
-      NodeCommand("script|help", 2, kHelp, kScripting, TellHelp),
+      NodeCommand("script|help", 2, kAnyTime, kScripting, TellHelp),
       KillRow<ScriptKind::kScript>("script|kill"),
       RunnerRow("script|load", 3, CommandFlag::kStale, &Runner::LoadScript),
   };

@@ -1,4 +1,4 @@
-// Commands about this node: INFO, CONFIG, COMMAND, BGSAVE, ...
+// Commands about this node: COMMAND, SAVE, SHUTDOWN, ...
 #include <algorithm>
 #include <iterator>
 #include <map>
@@ -6,9 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "connection/session.h"
 #include "handlers/node_commands.h"
-#include "handlers/node_reports.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/command_inspection.h"
@@ -17,41 +15,42 @@
 namespace seshat {
 namespace {
 
-Reply ConfigSet(Session& session, Arguments arguments) {
-  return SetConfig(*session.node, arguments);
+Reply NoSnapshots() {
+  return Reply::Error("ERR this node takes no snapshots");
 }
 
-// The value of requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like
-// them.
-bool IsSecretValue(Arguments arguments, std::size_t position) {
-  std::string name(arguments[position - 1]);
-  std::ranges::transform(name, name.begin(), ToLower);
-  return name.contains("pass") || name.contains("auth") || name.contains("secret") ||
-         name.ends_with("user");
+Reply AlreadySaving() {
+  return Reply::Error("ERR Background save already in progress");
 }
 
-Interest InterestOfConfigSet(const Session& session, Arguments arguments) {
-  if (session.node->clients.subscriptions.empty()) return Interest::kReplies;
-  for (std::size_t i = 2; i < arguments.size(); i += 2) {
-    if (EqualsIgnoringCase(arguments[i], "notify-keyspace-events")) return Interest::kKeys;
-  }
-  return Interest::kReplies;
+// Answers when the snapshot is kept, however long that takes. Source: Redis 7.0.15, rdb.c.
+Future<Reply> Save(const AsyncCall& call) {
+  SnapshotKeeper* const snapshots = call.node->env.ports.snapshots;
+  if (snapshots == nullptr) co_return NoSnapshots();
+  if (snapshots->status().is_taking) co_return AlreadySaving();
+  const Future<Status> taken;
+  snapshots->TakeNow(call.calls.lane().Bind(PromiseOf(taken)));
+  const Status kept = co_await taken;
+  co_return kept ? Reply::Ok() : Reply::Error("ERR " + kept.error().message());
+}
+
+// As in Redis, SCHEDULE makes a difference only where something else is in the way, which does not
+// happen here.
+Reply BgSave(Session& session, Arguments arguments) {
+  if (arguments.size() > 2 ||
+      (arguments.size() == 2 && !EqualsIgnoringCase(arguments[1], "schedule")))
+    return SyntaxError();
+  SnapshotKeeper* const snapshots = session.node->env.ports.snapshots;
+  if (snapshots == nullptr) return NoSnapshots();
+  // What becomes of it is in the log and in INFO.
+  if (!snapshots->TakeNow([](const Status&) {})) return AlreadySaving();
+  return Reply::Simple("Background saving started");
 }
 
 // Redis makes its log shorter so; here a snapshot does.
 Reply BgRewriteAof(Session& session, Arguments arguments) {
   const Reply reply = BgSave(session, arguments);
   return reply.IsError() ? reply : Reply::Simple("Background append only file rewriting started");
-}
-
-Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
-  session.node->clients.metrics.Reset();
-  for (const auto& [group, replica] : session.node->routing->router.Replicas()) {
-    replica.info->keys_expired.store(0, std::memory_order_relaxed);
-    replica.info->lookups.hits.store(0, std::memory_order_relaxed);
-    replica.info->lookups.misses.store(0, std::memory_order_relaxed);
-  }
-  return Reply::Ok();
 }
 
 // Everything that was acknowledged is on the disk, so it makes no difference whether to save, to
@@ -124,7 +123,6 @@ Reply Lolwut(Session& session, Arguments arguments) {
                          session.node->env.options.seshat_version + "\n");
 }
 
-constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
 constexpr auto kConnection = AclCategory::kConnection;
 
 constexpr CommandSpec kCommandCommands[] = {
@@ -147,19 +145,6 @@ Reply TellHelp(Session& /*session*/, Arguments arguments) {
 
 std::span<const CommandSpec> ServerCommands() {
   constexpr auto kAdmin = CommandFlag::kAdmin | CommandFlag::kNoScript;
-
-  constexpr auto kOperators = AclCategory::kAdmin | AclCategory::kDangerous;
-  static constexpr CommandSpec kConfigCommands[] = {
-      NodeCommand("config|get", -3, kAdmin | kAnyTime, {}, ConfigGet),
-      NodeCommand("config|help", 2, kAnyTime, {}, TellHelp),
-      NodeCommand("config|resetstat", 2, kAdmin | kAnyTime, {}, ResetStatistics),
-      NodeCommand("config|rewrite", 2,
-                  kAdmin | kAnyTime | CommandFlag::kNoMulti | CommandFlag::kAlone, {}, nullptr,
-                  {.serve_async = RewriteConfig}),
-      NodeCommand("config|set", -4, kAdmin | kAnyTime, {}, ConfigSet,
-                  {.is_secret = IsSecretValue, .listens_to = InterestOfConfigSet}),
-  };
-
   static constexpr CommandSpec kCommands[] = {
       NodeCommand("bgrewriteaof", 1, kAdmin | CommandFlag::kNoAsyncLoading, {}, BgRewriteAof),
       // What was written before it shall be in the snapshot.
@@ -171,13 +156,7 @@ std::span<const CommandSpec> ServerCommands() {
        .categories = kConnection,
        .serve = Inspect<DescribeCommands>,
        .subcommands = kCommandCommands},
-      {.full_name = "config", .arity = -2, .subcommands = kConfigCommands},
-      NodeCommand("info", -1, kAnyTime, AclCategory::kDangerous, ServeInfo,
-                  {.needs_survey = ShowsKeyspace}),
-      NodeCommand("lastsave", 1, kAnyTime | CommandFlag::kFast, kOperators, LastSave),
       NodeCommand("lolwut", -1, CommandFlag::kReadOnly | CommandFlag::kFast, {}, Lolwut),
-      NodeCommand("role", 1, kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast, kOperators,
-                  TellRole),
       NodeCommand(
           "save", 1,
           kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
@@ -194,10 +173,10 @@ std::span<const CommandSpec> ServerCommands() {
 const CommandTable& AllCommands() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(),
-                {AclCommands(), ClientCommands(), ClusterCommands(), ConnectionCommands(),
-                 DebugCommands(), LeaderCommands(), MemoryCommands(), ObservationCommands(),
-                 PubSubCommands(), ScriptCommands(), ServerCommands()});
+    rows.insert(rows.end(), {AclCommands(), ClientCommands(), ClusterCommands(), ConfigCommands(),
+                             ConnectionCommands(), DebugCommands(), InfoCommands(),
+                             LeaderCommands(), MemoryCommands(), ObservationCommands(),
+                             PubSubCommands(), ScriptCommands(), ServerCommands()});
     return rows;
   }());
   return table;

@@ -6,11 +6,13 @@
 #include <expected>
 #include <utility>
 
-#include "seshat/base/ascii_case.h"
+#include "clients/command_text.h"
+#include "clients/owned_arguments.h"
 #include "seshat/base/check.h"
+#include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
-#include "seshat/keyspace/error_replies.h"
+#include "seshat/commands/argument_reading.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/service/memory_limit.h"
 
@@ -24,16 +26,13 @@ constexpr std::size_t kWrittenBytesMax = 32 << 20;
 constexpr std::size_t kWrittenWithLastCallBytesMax = 56 << 20;
 // A round takes no further command once its writes, changed rows and replies are this large.
 constexpr std::size_t kRoundBytesTarget = 4 << 20;
+// MONITOR omits the calls of a round beyond this size.
+constexpr std::size_t kMonitorBytesMax = 1 << 20;
 // Lua gets an eighth of the node's memory, but enough to work with the largest value.
 constexpr std::size_t kLuaBytesMin = 64 << 20;
 
 // What follows the name of a script or function: numkeys key [key ...] arg [arg ...].
-struct ScriptArguments {
-  Arguments keys;
-  Arguments others;
-};
-
-std::expected<ScriptArguments, Reply> SplitArguments(Arguments from_numkeys, Reply if_no_number) {
+std::expected<ScriptCall, Reply> SplitArguments(Arguments from_numkeys, Reply if_no_number) {
   const std::optional<std::int64_t> count = ParseInteger(from_numkeys[0]);
   const Arguments rest = from_numkeys.subspan(1);
   if (!count) return std::unexpected(std::move(if_no_number));
@@ -42,11 +41,7 @@ std::expected<ScriptArguments, Reply> SplitArguments(Arguments from_numkeys, Rep
   }
   if (*count < 0) return std::unexpected(Reply::Error("ERR Number of keys can't be negative"));
   const auto key_count = static_cast<std::size_t>(*count);
-  return ScriptArguments{rest.first(key_count), rest.subspan(key_count)};
-}
-
-Reply Missing(std::string_view what) {
-  return Reply::Error("ERR " + std::string(what) + " not found");
+  return ScriptCall{.keys = rest.first(key_count), .arguments = rest.subspan(key_count)};
 }
 
 Reply WritesTooMuch() {
@@ -91,6 +86,31 @@ std::optional<Reply> DenialInScript(LocalClients& clients, const User* user,
                                   kReasons[static_cast<std::size_t>(denial->reason)]));
 }
 
+Reply FlagNames(const ScriptFlags& flags) {
+  std::vector<Reply> names;
+  const auto add = [&](bool is_set, std::string_view name) {
+    if (is_set) names.push_back(Reply::Simple(name));
+  };
+  add(flags.no_writes, "no-writes");
+  add(flags.allow_oom, "allow-oom");
+  add(flags.allow_stale, "allow-stale");
+  add(flags.no_cluster, "no-cluster");
+  add(flags.allow_cross_slot_keys, "allow-cross-slot-keys");
+  return Reply::Set(std::move(names));
+}
+
+void CountCall(v1::ScriptCalls& calls, const CommandSpec& spec, bool is_error, Duration took) {
+  auto& totals = *calls.mutable_totals();
+  const auto found = std::find_if(totals.begin(), totals.end(), [&](const auto& each) {
+    return each.command() == spec.full_name && each.is_error() == is_error;
+  });
+  v1::ScriptCalls::Total& total = found == totals.end() ? *totals.Add() : *found;
+  if (total.calls() == 0) total.set_command(std::string(spec.full_name));
+  total.set_is_error(is_error);
+  total.set_calls(total.calls() + 1);
+  total.set_nanoseconds(total.nanoseconds() + took.count());
+}
+
 }  // namespace
 
 // What the running script calls.
@@ -114,12 +134,16 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     const CommandSpec& spec = **found;
     const Environment& env = runner_.env_;
     if (runner_.is_monitored_) {
-      runner_.calls_.AddLine(
-          Monitors::Line(env.ports.clock->WallNow(), database_, "lua", spec, arguments));
+      std::string line =
+          Monitors::Line(env.ports.clock->WallNow(), database_, "lua", spec, arguments);
+      if (runner_.monitor_bytes_ + line.size() <= kMonitorBytesMax) {
+        runner_.monitor_bytes_ += line.size();
+        runner_.calls_.add_lines(std::move(line));
+      }
     }
     const MonotonicTime begun_at = env.Now();
     Reply reply = Run(spec, arguments);
-    runner_.calls_.Count(spec, reply.IsError(), env.Now() - begun_at);
+    CountCall(runner_.calls_, spec, reply.IsError(), env.Now() - begun_at);
     return reply;
   }
 
@@ -168,18 +192,15 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
   }
 
   bool FitsInEntry(Arguments arguments) const {
-    std::size_t bytes = runner_.round_->written_bytes();
-    if (bytes > kWrittenBytesMax) return false;
-    for (const std::string_view argument : arguments) bytes += argument.size();
-    return bytes <= kWrittenWithLastCallBytesMax;
+    const std::size_t bytes = runner_.round_->written_bytes();
+    return bytes <= kWrittenBytesMax && bytes + BytesOf(arguments) <= kWrittenWithLastCallBytesMax;
   }
 
   UnixMillis now() const override { return runner_.round_->now(); }
   void SelectDatabase(int database) override { database_ = database; }
   Reply Publish(ChannelKind kind, std::string_view channel, std::string_view text) override {
     runner_.Take(runner_.round_->Publish(kind == ChannelKind::kShardChannel, channel, text));
-    const std::size_t count = runner_.clients_.subscriptions.SubscriberCount(kind, channel);
-    return Reply::Integer(static_cast<std::int64_t>(count));
+    return IntegerReply(runner_.clients_.subscriptions.SubscriberCount(kind, channel));
   }
 
   ScriptRunner& runner_;
@@ -187,18 +208,6 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
   const bool may_write_;
   const bool may_use_memory_;
 };
-
-ScriptRunner::ScriptRunner(const Environment& env, LocalClients& clients)
-    : env_(env), clients_(clients), random_(env.options.first_session) {}
-ScriptRunner::~ScriptRunner() = default;
-
-std::atomic<bool>& ScriptRunner::stop() {
-  return clients_.running_script.stop();
-}
-
-std::size_t ScriptRunner::script_count() const {
-  return loaded_count_.load(std::memory_order_relaxed) + recent_.size();
-}
 
 void ScriptRunner::BeginRound(ScriptRound& round) {
   if (engine_ == nullptr) {
@@ -209,13 +218,14 @@ void ScriptRunner::BeginRound(ScriptRound& round) {
   }
   round_ = &round;
   libraries_are_read_ = false;
-  calls_.BeginRound();
+  monitor_bytes_ = 0;
 }
 
 CommandOutcome ScriptRunner::WithCalls(Reply reply) {
   CommandOutcome outcome = CommandOutcome::Applied(std::move(reply));
-  std::string calls = calls_.Take();
-  if (!round_->interruption()) outcome.script_calls = std::move(calls);  // else it will run again
+  // An interrupted command will run again.
+  if (!round_->interruption()) outcome.script_calls = calls_.SerializeAsString();
+  calls_.Clear();
   return outcome;
 }
 
@@ -360,8 +370,7 @@ Reply ScriptRunner::EvalSha(Arguments arguments) {
 }
 
 std::optional<LuaScript> ScriptRunner::FindScript(std::string_view sha1) {
-  std::string name(sha1);
-  std::ranges::transform(name, name.begin(), ToLower);
+  const std::string name = InLowerCase(sha1);
   if (const auto recent = recent_.Find(name)) return *recent;
   const std::optional<std::string> text = Take(round_->FindText(TextKind::kScript, name));
   if (!text) return std::nullopt;
@@ -377,12 +386,13 @@ Reply ScriptRunner::RunScript(const LuaScript& script, Arguments arguments) {
   if (script.has_shebang && IsOutOfMemory(script.flags)) return NeedsMemory();
   Host host(*this, script.flags, is_read_only_);
   const Busy busy(*this, ScriptKind::kScript, script.sha1, arguments);
-  return engine_->Run(script,
-                      {.keys = split->keys,
-                       .arguments = split->others,
-                       .random_seed = static_cast<std::uint32_t>(round_->NextSeed()),
-                       .stop = &stop()},
-                      host);
+  return engine_->Run(script, Seeded(*split), host);
+}
+
+ScriptCall ScriptRunner::Seeded(ScriptCall call) {
+  call.random_seed = static_cast<std::uint32_t>(round_->NextSeed());
+  call.stop = &stop();
+  return call;
 }
 
 bool ScriptRunner::IsOutOfMemory(const ScriptFlags& flags) const {
@@ -472,7 +482,7 @@ ScriptRunner::Found ScriptRunner::FindFunction(std::string_view name) const {
 Reply ScriptRunner::CallFunction(Arguments arguments) {
   ReadLibraries();
   const Found found = FindFunction(arguments[1]);
-  if (found.function == nullptr) return Missing("Function");
+  if (found.function == nullptr) return Reply::Error("ERR Function not found");
   const auto split =
       SplitArguments(arguments.subspan(2), Reply::Error("ERR Bad number of keys provided"));
   if (!split) return split.error();
@@ -481,12 +491,7 @@ Reply ScriptRunner::CallFunction(Arguments arguments) {
   if (IsOutOfMemory(flags)) return NeedsMemory();
   Host host(*this, flags, false);
   const Busy busy(*this, ScriptKind::kFunction, found.function->name, arguments);
-  return engine_->Run(found.library->text, found.function->name,
-                      {.keys = split->keys,
-                       .arguments = split->others,
-                       .random_seed = static_cast<std::uint32_t>(round_->NextSeed()),
-                       .stop = &stop()},
-                      host);
+  return engine_->Run(found.library->text, found.function->name, Seeded(*split), host);
 }
 
 Reply ScriptRunner::LoadLibrary(Arguments arguments) {
@@ -523,17 +528,14 @@ Reply ScriptRunner::AddLibrary(std::string_view code, bool replaces) {
 Reply ScriptRunner::DeleteLibrary(Arguments arguments) {
   ReadLibraries();
   const auto library = libraries_.find(arguments[2]);
-  if (library == libraries_.end()) return Missing("Library");
+  if (library == libraries_.end()) return Reply::Error("ERR Library not found");
   libraries_.erase(library);
   Take(round_->SetText(TextKind::kLibrary, arguments[2], ""));
   return Reply::Ok();
 }
 
 Reply ScriptRunner::FlushLibraries(Arguments arguments) {
-  if (arguments.size() > 3) {
-    return Reply::Error(
-        "ERR unknown subcommand or wrong number of arguments for 'flush'. Try FUNCTION HELP.");
-  }
+  if (arguments.size() > 3) return WrongSubcommand("FUNCTION", "flush");
   if (!IsFlushOption(arguments)) {
     return Reply::Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
@@ -542,18 +544,94 @@ Reply ScriptRunner::FlushLibraries(Arguments arguments) {
   return Reply::Ok();
 }
 
+Reply ScriptRunner::ListLibraries(Arguments arguments) {
+  std::optional<std::string_view> pattern;
+  bool has_code = false;
+  for (OptionCursor cursor(arguments, 2); !cursor.empty();) {
+    if (!has_code && cursor.Take("withcode")) {
+      has_code = true;
+    } else if (pattern || !cursor.Take("libraryname")) {
+      return Reply::Error("ERR Unknown argument " + std::string(cursor.Next()));
+    } else if (cursor.empty()) {
+      return Reply::Error("ERR library name argument was not given");
+    } else {
+      pattern = cursor.Next();
+    }
+  }
+  ReadLibraries();
+  std::vector<Reply> libraries;
+  for (const auto& [name, library] : libraries_) {
+    if (pattern && !MatchesGlob(*pattern, name, LetterCase::kIgnored)) continue;
+    std::vector<Reply> functions;
+    for (const ScriptFunction& function : library.functions) {
+      functions.push_back(
+          MapReply({{"name", function.name},
+                    {"description",
+                     function.description ? Reply::Bulk(*function.description) : Reply::Null()},
+                    {"flags", FlagNames(function.flags)}}));
+    }
+    Reply facts = MapReply({{"library_name", name},
+                            {"engine", "LUA"},
+                            {"functions", Reply::Array(std::move(functions))}});
+    if (has_code) facts = MapReply({{"library_code", library.text.body}}, std::move(facts));
+    libraries.push_back(std::move(facts));
+  }
+  return Reply::Array(std::move(libraries));
+}
+
+Reply ScriptRunner::CountFunctions(Arguments /*arguments*/) {
+  ReadLibraries();
+  return ScriptStatistics(Reply::Null(), CountLibraries());
+}
+
+LibraryCounts ScriptRunner::CountLibraries() const {
+  LibraryCounts counts{.libraries = libraries_.size()};
+  for (const auto& [name, library] : libraries_) counts.functions += library.functions.size();
+  return counts;
+}
+
+Reply ScriptRunner::DumpLibraries(Arguments /*arguments*/) {
+  return Reply::Bulk(DumpTexts(Take(round_->Texts(TextKind::kLibrary))));
+}
+
+// All of them, or none.
+Reply ScriptRunner::RestoreLibraries(Arguments arguments) {
+  if (arguments.size() > 4) return WrongSubcommand("FUNCTION", "restore");
+  const std::string_view policy = arguments.size() == 4 ? arguments[3] : "append";
+  const bool flushes = EqualsIgnoringCase(policy, "flush");
+  const bool replaces = EqualsIgnoringCase(policy, "replace");
+  if (!flushes && !replaces && !EqualsIgnoringCase(policy, "append")) {
+    return Reply::Error(
+        "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+  }
+  const std::expected<std::vector<std::string>, Reply> texts = ReadDumpedTexts(arguments[2]);
+  if (!texts) return texts.error();
+  ReadLibraries();
+  const std::vector<std::string> old = Take(round_->Texts(TextKind::kLibrary));
+  const auto clear = [&] {
+    libraries_.clear();
+    Take(round_->ClearTexts(TextKind::kLibrary));
+  };
+  if (flushes) clear();
+  for (const std::string& text : *texts) {
+    Reply added = AddLibrary(text, replaces);
+    if (!added.IsError()) continue;
+    std::erase(added.text, '\'');  // as Redis words it here
+    clear();
+    for (const std::string& before : old) AddLibrary(before, false);
+    return added;
+  }
+  return Reply::Ok();
+}
+
+// --- Users.
+
 Reply ScriptRunner::SetUser(Arguments arguments) {
   return Take(clients_.users.SetUser(*round_, arguments));
 }
 
 Reply ScriptRunner::DeleteUsers(Arguments arguments) {
   return Take(Users::DeleteUsers(*round_, arguments.subspan(2)));
-}
-
-ScriptRunner::Busy::Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name,
-                         Arguments command)
-    : script_(runner.clients_.running_script) {
-  script_.Begin(kind, name, command, runner.CountLibraries(), runner.env_.Now());
 }
 
 }  // namespace seshat

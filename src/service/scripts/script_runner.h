@@ -13,17 +13,15 @@
 #include <string_view>
 #include <vector>
 
-#include "acl/users.h"
 #include "clients/local_clients.h"
-#include "clients/running_script.h"
 #include "routing/proposal_gate.h"
 #include "scripts/recent_scripts.h"
-#include "scripts/script_calls.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/random.h"
 #include "seshat/replica/command_waiter.h"
 #include "seshat/replica/shard_group.h"
 #include "seshat/scripting/script_engine.h"
+#include "seshat/v1/forward.pb.h"
 
 namespace seshat {
 
@@ -42,8 +40,8 @@ class ScriptCaller {
 class ScriptRunner {
  public:
   // Lifetime: both outlive every call.
-  ScriptRunner(const Environment& env, LocalClients& clients);
-  ~ScriptRunner();
+  ScriptRunner(const Environment& env, LocalClients& clients)
+      : env_(env), clients_(clients), random_(env.options.first_session) {}
 
   // Runs encoded commands one after the other. Ends early once the round is large: the commands
   // without an outcome are for the next round.
@@ -57,7 +55,7 @@ class ScriptRunner {
                                      std::string_view user, bool& was_stopped);
 
   // Of those that EVAL brought, for INFO. Thread-safe.
-  std::size_t script_count() const;
+  std::size_t script_count() const { return loaded_count_.load() + recent_.size(); }
   // Thread-safe.
   RecentScripts& recent() { return recent_; }
 
@@ -92,7 +90,10 @@ class ScriptRunner {
   // As long as a script runs.
   class Busy {
    public:
-    Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name, Arguments command);
+    Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name, Arguments command)
+        : script_(runner.clients_.running_script) {
+      script_.Begin(kind, name, command, runner.CountLibraries(), runner.env_.Now());
+    }
     ~Busy() { script_.End(); }
     Busy(const Busy&) = delete;
     Busy& operator=(const Busy&) = delete;
@@ -103,7 +104,7 @@ class ScriptRunner {
 
   void BeginRound(ScriptRound& round);
   // Set: the script that runs has to end.
-  std::atomic<bool>& stop();
+  std::atomic<bool>& stop() { return clients_.running_script.stop(); }
   // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
   // `stopped` then, and all has to run anew without it.
   std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<RoundCommand>& commands,
@@ -118,6 +119,8 @@ class ScriptRunner {
   T Take(Result<T> result);
 
   Reply RunScript(const LuaScript& script, Arguments arguments);
+  // Adds the random seed and the stop flag.
+  ScriptCall Seeded(ScriptCall call);
   bool IsOutOfMemory(const ScriptFlags& flags) const;
   std::optional<LuaScript> FindScript(std::string_view sha1);
   // When there is no room for one more.
@@ -150,7 +153,10 @@ class ScriptRunner {
   bool libraries_are_read_ = false;
   bool is_monitored_ = false;
   bool is_out_of_memory_ = false;  // this node, or that of the client
-  ScriptCalls calls_;
+  // The commands that scripts have called. They travel with the reply, so that MONITOR and the
+  // statistics show them once, on the node of the script's client.
+  v1::ScriptCalls calls_;
+  std::size_t monitor_bytes_ = 0;
 
   std::atomic<std::size_t> loaded_count_{0};  // by this node
 };

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -35,9 +36,15 @@ struct CommandOutcome {
   NodeId leader = kNoNode;
   std::string script_calls = {};  // with kApplied: what its scripts have called, encoded
 
-  static CommandOutcome Applied(Reply reply);
-  static CommandOutcome NotApplied(Error why, NodeId leader);
-  static CommandOutcome Unknown(Error why);
+  static CommandOutcome Applied(Reply reply) {
+    return {.kind = Kind::kApplied, .reply = std::move(reply)};
+  }
+  static CommandOutcome NotApplied(Error why, NodeId leader) {
+    return {.kind = Kind::kNotApplied, .error = std::move(why), .leader = leader};
+  }
+  static CommandOutcome Unknown(Error why) {
+    return {.kind = Kind::kOutcomeUnknown, .error = std::move(why)};
+  }
 };
 
 // A waiter that calls `done` with the outcome, on the thread that brings it.

@@ -23,10 +23,26 @@ class StateMarks {
  public:
   using Listener = std::function<void(const StateMark&)>;
 
-  void Record(StateMark mark) SESHAT_EXCLUDES(mutex_);
+  void Record(StateMark mark) SESHAT_EXCLUDES(mutex_) {
+    Listener listener;
+    {
+      MutexLock lock(mutex_);
+      newest_ = mark;
+      listener = listener_;
+    }
+    if (listener) listener(mark);
+  }
   // `listener` hears each mark from now on, on the group's apply executor, and the newest of those
   // before at once. It must not block. Replaces a former listener.
-  void Subscribe(Listener listener) SESHAT_EXCLUDES(mutex_);
+  void Subscribe(Listener listener) SESHAT_EXCLUDES(mutex_) {
+    std::optional<StateMark> newest;
+    {
+      MutexLock lock(mutex_);
+      listener_ = listener;
+      newest = newest_;
+    }
+    if (listener && newest) listener(*newest);
+  }
 
  private:
   Mutex mutex_;
