@@ -8,7 +8,7 @@
 
 #include "commands.h"
 #include "inspection_output.h"
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 
 namespace seshat {
 namespace {

@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 #include "status_output.h"
 
 namespace seshat {

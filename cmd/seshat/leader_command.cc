@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "operator_commands.h"
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 
 namespace seshat {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 #include "status_output.h"
 
 namespace seshat {

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "commands.h"
-#include "seshat/admin/answer_json.h"
+#include "seshat/admin/operator_output.h"
 #include "seshat/rpc/operator_client.h"
 #include "seshat/v1/cluster.pb.h"
 

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "commands.h"
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 #include "seshat/base/try.h"
 #include "seshat/offline/directory_recovery.h"
 

@@ -9,7 +9,7 @@
 
 #include "inspection_output.h"
 #include "operator_commands.h"
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 #include "seshat/base/try.h"
 #include "seshat/offline/snapshot_restore.h"
 #include "seshat/v1/snapshots.pb.h"

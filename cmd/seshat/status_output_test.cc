@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "seshat/admin/answer_json.h"
+#include "seshat/admin/operator_output.h"
 
 namespace seshat {
 namespace {

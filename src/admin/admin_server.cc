@@ -12,8 +12,7 @@
 #include <thread>
 
 #include "seshat/admin/admin_client.h"
-#include "seshat/admin/answer_json.h"
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/cluster.pb.h"
 

@@ -1,4 +1,4 @@
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 seshat_layer(balance
   SOURCES
-    balancer.cc distribution.cc planner.cc reports.cc survey.cc
+    balancer.cc distribution.cc planner.cc survey.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::cluster seshat::proto fmt::fmt
   TESTS

@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "planner.h"
-#include "reports.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/shard_host.h"
 #include "seshat/raft/group_registry.h"

@@ -1,6 +1,6 @@
 seshat_layer(cluster
   SOURCES
-    cluster_records.cc cluster_state.cc join_messages.cc member_changes.cc member_steward.cc
+    cluster_records.cc cluster_state.cc member_changes.cc member_steward.cc
     replica_steward.cc shard_changes.cc system_state_machine.cc
   PUBLIC seshat::replica
   PRIVATE seshat::proto fmt::fmt

@@ -11,6 +11,7 @@
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/v1/command.pb.h"
+#include "seshat/v1/join.pb.h"
 #include "seshat/v1/storage.pb.h"
 
 namespace seshat {
@@ -175,6 +176,22 @@ void TakeSettings(const v1::ReplicatedSettings& settings, ClusterState& state) {
   state.feature_level = FeatureLevel(settings.feature_level());
   state.limits.key_bytes_max = settings.key_bytes_max();
   state.limits.value_bytes_max = settings.value_bytes_max();
+}
+
+constexpr std::uint32_t kJoinVersion = 1;
+
+template <typename Message>
+Result<Message> ParseJoinMessage(std::string_view what, std::string_view bytes) {
+  Message message;
+  if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+      message.version() == 0) {
+    return MakeError(ErrorCode::kCorruption, std::string(what) + ": does not decode");
+  }
+  if (message.version() > kJoinVersion) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     std::string(what) + ": of a newer version of Seshat");
+  }
+  return message;
 }
 
 }  // namespace
@@ -368,6 +385,41 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
   }
   return MakeError(ErrorCode::kFailedPrecondition,
                    "system command: of a kind that this version of Seshat does not know");
+}
+
+std::string EncodeJoinRequest(const ClusterMember& node) {
+  v1::JoinRequest request;
+  request.set_version(kJoinVersion);
+  *request.mutable_node() = ToProto(node);
+  return request.SerializeAsString();
+}
+
+Result<ClusterMember> DecodeJoinRequest(std::string_view bytes) {
+  SESHAT_TRY_ASSIGN(const auto request, ParseJoinMessage<v1::JoinRequest>("join request", bytes));
+  return FromProto(request.node());
+}
+
+std::string EncodeJoinReply(const JoinReply& reply) {
+  v1::JoinReply message;
+  message.set_version(kJoinVersion);
+  message.set_refusal(reply.refusal);
+  message.set_permanent(reply.is_permanent);
+  message.set_cluster_id(reply.cluster_id);
+  for (const ClusterMember& member : reply.members) *message.add_members() = ToProto(member);
+  return message.SerializeAsString();
+}
+
+Result<JoinReply> DecodeJoinReply(std::string_view bytes) {
+  SESHAT_TRY_ASSIGN(const auto message, ParseJoinMessage<v1::JoinReply>("join reply", bytes));
+  JoinReply reply{.refusal = message.refusal(),
+                  .is_permanent = message.permanent(),
+                  .cluster_id = message.cluster_id(),
+                  .members = {}};
+  for (const v1::NodeInfo& member : message.members()) reply.members.push_back(FromProto(member));
+  if (reply.refusal.empty() && (reply.cluster_id.empty() || reply.members.empty())) {
+    return MakeError(ErrorCode::kCorruption, "join reply: without a cluster or its members");
+  }
+  return reply;
 }
 
 }  // namespace seshat

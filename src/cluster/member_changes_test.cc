@@ -5,7 +5,6 @@
 #include <gtest/gtest.h>
 
 #include "seshat/cluster/cluster_records.h"
-#include "seshat/cluster/join_messages.h"
 #include "seshat/cluster/system_state_machine.h"
 
 namespace seshat {

@@ -1,7 +1,6 @@
 #include "seshat/cluster/system_state_machine.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 #include "member_changes.h"
@@ -56,7 +55,7 @@ Result<std::unique_ptr<SystemStateMachine>> SystemStateMachine::Open(
     StateStore& store, ClusterStateSource& source, StateReports::Listener on_odd) {
   std::unique_ptr<SystemStateMachine> machine(
       new SystemStateMachine(store, source, std::move(on_odd)));
-  if (Status status = machine->Reopen(); !status) return std::unexpected(std::move(status).error());
+  SESHAT_TRY(machine->Reopen());
   return machine;
 }
 
@@ -82,7 +81,7 @@ Status SystemStateMachine::Apply(std::vector<CommittedEntry> entries) {
   const ClusterState before = state_;
   std::vector<std::pair<std::unique_ptr<ProposalWaiter>, Reply>> answers;
   for (CommittedEntry& entry : entries) {
-    if (Status status = CheckEntry(kSystemGroup, entry); !status) return status;
+    SESHAT_TRY(CheckEntry(kSystemGroup, entry));
     if (entry.type == EntryType::kNormal) applied_.clock = std::max(applied_.clock, entry.stamp);
     for (std::size_t i = 0; i < entry.commands.size(); ++i) {
       Result<Reply> reply = ApplyCommand(entry.commands[i]);

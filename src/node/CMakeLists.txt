@@ -1,15 +1,13 @@
 seshat_layer(node
   SOURCES
-    config/config_rewrite.cc config/config_values.cc config/node_config.cc config/secret_files.cc
-    config/unknown_variables.cc
+    config/config_rewrite.cc config/config_values.cc config/node_config.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
-    runtime/real_ports.cc runtime/housekeeping.cc runtime/thread_executor.cc
+    runtime/real_ports.cc
     runtime/throttled_executor.cc
-    membership/cluster_steward.cc membership/data_directory.cc membership/data_format.cc
+    membership/cluster_steward.cc membership/data_directory.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
-    operator/shard_requests.cc
-    node.cc peer_dispatch.cc
+    node.cc
   PUBLIC seshat::base seshat::ports seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::proto seshat::protocol seshat::rpc seshat::service

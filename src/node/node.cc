@@ -5,37 +5,40 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <filesystem>
 #include <functional>
 #include <optional>
+#include <string>
 #include <system_error>
 #include <vector>
 
 #include "config/config_rewrite.h"
 #include "membership/cluster_steward.h"
+#include "membership/joining.h"
 #include "membership/peer_admission.h"
 #include "operator/backup_requests.h"
 #include "operator/node_health.h"
 #include "operator/operator_requests.h"
-#include "peer_dispatch.h"
 #include "runtime/disk_guard.h"
 #include "runtime/group_host.h"
-#include "runtime/housekeeping.h"
 #include "runtime/node_memory.h"
 #include "runtime/open_files.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
+#include "seshat/base/check.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
+#include "seshat/base/unique_function.h"
 #include "seshat/node/data_directory.h"
-#include "seshat/node/data_format.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/node/retry.h"
-#include "seshat/node/thread_executor.h"
-#include "seshat/protocol/file_limit.h"
+#include "seshat/ports/transport.h"
 #include "seshat/protocol/tcp_server.h"
+#include "seshat/raft/group_registry.h"
+#include "seshat/raft/snapshot_sender.h"
 #include "seshat/rpc/operator_proof.h"
 #include "seshat/rpc/rpc_server.h"
 #include "seshat/service/memory_limit.h"
@@ -44,9 +47,93 @@
 #include "seshat/telemetry/log.h"
 #include "seshat/telemetry/metric_registry.h"
 #include "seshat/transport/tcp_transport.h"
+#include "seshat/transport/transport_options.h"
 
 namespace seshat {
 namespace {
+
+// Lifetime: all of it outlives the transport.
+struct PeerServices {
+  GroupRegistry* groups = nullptr;
+  Service* service = nullptr;
+  SnapshotSender* snapshots = nullptr;
+  const JoinRequests* joins = nullptr;
+  Balancer* balancer = nullptr;
+};
+
+// Passes on what arrives from peers: Raft messages to the groups, commands to the service, requests
+// for snapshots and to join to whoever serves them.
+// The transport starts before what stands on it: until Connect, messages are dropped and calls
+// broken, as a network may do with them.
+// Threads: thread-safe.
+class PeerDispatch final : public PeerHandler {
+ public:
+  using Reply = UniqueFunction<void(std::string)>;
+
+  // Called once.
+  void Connect(const PeerServices& services);
+
+  void OnMessage(NodeId from, Channel channel, std::string payload) override;
+  void OnCall(NodeId from, CallKind kind, std::string request, Reply reply) override;
+  // As TransportOptions::on_join.
+  void OnJoin(const PeerHello& from, const std::string& request, Reply reply) const;
+
+ private:
+  PeerServices services_;  // immutable once is_connected_
+  std::atomic<bool> is_connected_{false};
+};
+
+std::string_view TextOf(LinkEvent::Kind kind) {
+  switch (kind) {
+    case LinkEvent::Kind::kConnected:
+      return "connected to a peer";
+    case LinkEvent::Kind::kDisconnected:
+      return "lost a peer";
+    case LinkEvent::Kind::kDialFailed:
+      return "cannot reach a peer";
+    case LinkEvent::Kind::kRefusedInbound:
+      return "refused a peer";
+  }
+  return "";
+}
+
+void PeerDispatch::Connect(const PeerServices& services) {
+  SESHAT_CHECK(!is_connected_);
+  services_ = services;
+  is_connected_ = true;
+}
+
+void PeerDispatch::OnMessage(NodeId from, Channel /*channel*/, std::string payload) {
+  if (!is_connected_) return;
+  if (Status dispatched = services_.groups->Dispatch(from, payload); !dispatched) {
+    Log(LogLevel::kWarn, "raft", "dropped a message: " + dispatched.error().message(),
+        {{"peer", from.value()}});
+  }
+}
+
+void PeerDispatch::OnCall(NodeId from, CallKind kind, std::string request, Reply reply) {
+  if (!is_connected_) return;
+  switch (kind) {
+    case CallKind::kForward:
+      if (Balancer::IsItsCall(request)) {
+        return services_.balancer->OnCall(from, request, std::move(reply));
+      }
+      return services_.service->OnCall(from, std::move(request), std::move(reply));
+    case CallKind::kSnapshot:
+      return services_.snapshots->OnCall(from, std::move(request), std::move(reply));
+  }
+}
+
+void PeerDispatch::OnJoin(const PeerHello& from, const std::string& request, Reply reply) const {
+  if (is_connected_) services_.joins->OnJoin(from, request, std::move(reply));
+}
+
+// Logs what happens on the links between nodes.
+void LogLinkEvent(const LinkEvent& event) {
+  const bool is_good = event.kind == LinkEvent::Kind::kConnected;
+  Log(is_good ? LogLevel::kInfo : LogLevel::kWarn, "transport", TextOf(event.kind),
+      {{"peer", event.peer.value()}, {"detail", event.detail}});
+}
 
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);

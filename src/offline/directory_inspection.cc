@@ -10,7 +10,6 @@
 
 #include "seshat/base/try.h"
 #include "seshat/node/data_directory.h"
-#include "seshat/node/data_format.h"
 #include "seshat/offline/state_inspection.h"
 #include "seshat/raft/group_audit.h"
 #include "seshat/storage/directory_reader.h"
@@ -72,7 +71,8 @@ Result<DirectoryInspection> DirectoryInspector::Run() {
   }
   for (const std::shared_ptr<const Snapshot>& snapshot : reader_.Snapshots(findings_)) {
     inspection_.snapshots.push_back(DescribeSnapshot(*snapshot, findings_));
-    VerifySnapshot(reader_, *snapshot, findings_);
+    reader_.CheckTablesOf(*snapshot, findings_);
+    VerifyState(*snapshot, findings_);
   }
   inspection_.damage = std::move(findings_.damage);
   inspection_.notes = std::move(findings_.notes);
@@ -274,7 +274,8 @@ Result<SnapshotsInspection> VerifySnapshots(const std::filesystem::path& data_di
     if (!name.empty() && snapshot->name() != name) continue;
     SESHAT_TRY(CheckSnapshotFormat(*snapshot, data_dir / "snapshots" / snapshot->name()));
     inspection.snapshots.push_back(DescribeSnapshot(*snapshot, findings));
-    VerifySnapshot(*reader, *snapshot, findings);
+    reader->CheckTablesOf(*snapshot, findings);
+    VerifyState(*snapshot, findings);
   }
   if (!name.empty() && inspection.snapshots.empty() && findings.damage.empty()) {
     return MakeError(ErrorCode::kNotFound,

@@ -14,7 +14,7 @@
 #include "format1_conversion.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
-#include "seshat/node/data_format.h"
+#include "seshat/node/data_directory.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"

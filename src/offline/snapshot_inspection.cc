@@ -5,7 +5,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
 
 #include "seshat/offline/state_inspection.h"
 #include "seshat/raft/group_audit.h"
@@ -61,12 +60,6 @@ InspectedSnapshot DescribeSnapshot(const Snapshot& snapshot, DirectoryFindings& 
                                 .members = described->configuration});
   }
   return inspected;
-}
-
-void VerifySnapshot(const DirectoryReader& reader, const Snapshot& snapshot,
-                    DirectoryFindings& findings) {
-  reader.CheckTablesOf(snapshot, findings);
-  VerifyState(snapshot, findings);
 }
 
 void VerifyState(const Snapshot& snapshot, DirectoryFindings& findings) {

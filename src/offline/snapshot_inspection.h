@@ -10,10 +10,8 @@ namespace seshat {
 // By its metadata alone; a part that does not decode goes into the findings.
 InspectedSnapshot DescribeSnapshot(const Snapshot& snapshot, DirectoryFindings& findings);
 
-// Reads all of it. Each finding begins with its name. May block for long.
-void VerifySnapshot(const DirectoryReader& reader, const Snapshot& snapshot,
-                    DirectoryFindings& findings);
-// The same without the checksums of its files.
+// Reads all its rows and compares them with its metadata; the checksums of its files are the
+// reader's to check. Each finding begins with its name. May block for long.
 void VerifyState(const Snapshot& snapshot, DirectoryFindings& findings);
 
 }  // namespace seshat

@@ -13,7 +13,6 @@
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/node/data_directory.h"
-#include "seshat/node/data_format.h"
 #include "seshat/raft/group_audit.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"

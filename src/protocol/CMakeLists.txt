@@ -11,8 +11,8 @@ seshat_fuzzer(reply_decoder_fuzz SOURCES reply_decoder_fuzz.cc LIBRARIES seshat:
 
 seshat_layer(protocol
   SOURCES
-    connection_buffers.cc file_limit.cc io_executor.cc tcp_server.cc tcp_session.cc tcp_worker.cc
+    connection_buffers.cc io_executor.cc tcp_server.cc tcp_session.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat_asio fmt::fmt
-  TESTS connection_buffers_test.cc file_limit_test.cc io_executor_test.cc tcp_server_test.cc
+  TESTS connection_buffers_test.cc io_executor_test.cc tcp_server_test.cc
   TEST_LIBRARIES rapidcheck rapidcheck_gtest)

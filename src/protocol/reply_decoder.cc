@@ -7,6 +7,8 @@
 #include <limits>
 #include <utility>
 
+#include "seshat/base/try.h"
+
 namespace seshat {
 namespace {
 
@@ -98,9 +100,7 @@ Result<RespDecoder::Step> RespDecoder::ReadOne(Reply& value) {
   const char type = buffer_[position_];
   const std::string_view line =
       std::string_view(buffer_).substr(position_ + 1, found - 1 - (position_ + 1));
-  if (Status counted = CountBytes(found + 1 - position_); !counted) {
-    return std::unexpected(counted.error());
-  }
+  SESHAT_TRY(CountBytes(found + 1 - position_));
   if (++items_ > limits_.items_max) return TooLarge("the item limit", limits_.items_max);
   const Result<Step> step = ReadLine(type, line, value);
   position_ = found + 1;
@@ -164,7 +164,7 @@ Result<RespDecoder::Step> RespDecoder::OpenText(char type, std::string_view line
   if (!length || *length < 0) return Malformed("a bad length");
   const auto bytes = static_cast<std::size_t>(*length);
   if (bytes > limits_.bytes_max) return TooLarge("the byte limit", limits_.bytes_max);
-  if (Status counted = CountBytes(bytes + 2); !counted) return std::unexpected(counted.error());
+  SESHAT_TRY(CountBytes(bytes + 2));
   text_bytes_ = bytes;
   text_type_ = type;
   return Step::kOpened;

@@ -103,7 +103,7 @@ void AppendResp3(const Reply& reply, std::string& out) {
       out.append(reply.integer != 0 ? "#t\r\n" : "#f\r\n");
       return;
     case Type::kNullArray:
-      return EncodeNull(RespVersion::kResp3, out);
+      return AppendLine('_', "", out);
     case Type::kSet:
       AppendHeader('~', reply.items.size(), out);
       break;
@@ -126,15 +126,16 @@ void AppendResp3(const Reply& reply, std::string& out) {
 void EncodeReply(const Reply& reply, RespVersion version, std::string& out) {
   switch (reply.type) {
     case Reply::Type::kSimpleString:
-      return EncodeSimpleString(reply.text, out);
+      return AppendLine('+', reply.text, out);
     case Reply::Type::kError:
       return EncodeError(reply.text, out);
     case Reply::Type::kInteger:
-      return EncodeInteger(reply.integer, out);
+      return AppendHeader(':', reply.integer, out);
     case Reply::Type::kBulkString:
       return EncodeBulk(reply.text, out);
     case Reply::Type::kNull:
-      return EncodeNull(version, out);
+      out.append(version == RespVersion::kResp2 ? "$-1\r\n" : "_\r\n");
+      return;
     case Reply::Type::kArray:
       EncodeArrayHeader(reply.items.size(), out);
       return AppendItems(reply, version, out);
@@ -145,20 +146,8 @@ void EncodeReply(const Reply& reply, RespVersion version, std::string& out) {
   }
 }
 
-void EncodeOk(std::string& out) {
-  out.append("+OK\r\n");
-}
-
-void EncodeSimpleString(std::string_view text, std::string& out) {
-  AppendLine('+', text, out);
-}
-
 void EncodeError(std::string_view text, std::string& out) {
   AppendLine('-', text, out);
-}
-
-void EncodeInteger(std::int64_t value, std::string& out) {
-  AppendHeader(':', value, out);
 }
 
 void EncodeBulk(std::string_view text, std::string& out) {
@@ -167,10 +156,6 @@ void EncodeBulk(std::string_view text, std::string& out) {
   if (text.size() > out.capacity()) out.reserve(out.size() + text.size() + kLineEnd.size());
   out.append(text);
   out.append(kLineEnd);
-}
-
-void EncodeNull(RespVersion version, std::string& out) {
-  out.append(version == RespVersion::kResp2 ? "$-1\r\n" : "_\r\n");
 }
 
 void EncodeArrayHeader(std::size_t count, std::string& out) {

@@ -81,14 +81,11 @@ TEST(ReplyEncoderTest, DoublesThatAreNoNumbersHaveNames) {
 
 TEST(ReplyEncoderTest, ShortcutsEncodeLikeTheirReplies) {
   std::string shortcuts;
-  EncodeOk(shortcuts);
-  EncodeInteger(-7, shortcuts);
   EncodeBulk("text", shortcuts);
   EncodeError("ERR no", shortcuts);
 
   std::string replies;
-  for (const Reply& reply :
-       {Reply::Ok(), Reply::Integer(-7), Reply::Bulk("text"), Reply::Error("ERR no")}) {
+  for (const Reply& reply : {Reply::Bulk("text"), Reply::Error("ERR no")}) {
     EncodeReply(reply, RespVersion::kResp3, replies);
   }
 

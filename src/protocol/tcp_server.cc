@@ -18,8 +18,8 @@
 #include <utility>
 
 #include "seshat/base/check.h"
+#include "seshat/base/try.h"
 #include "tcp_session.h"
-#include "tcp_worker.h"
 
 namespace seshat {
 namespace {
@@ -126,14 +126,13 @@ TcpListener::TcpListener(TcpServerContext& context, std::vector<TcpWorker*> work
       pause_(workers_.front()->executor().context()) {}
 
 Result<std::string> TcpListener::Open(const std::string& address) {
-  const Result<HostAndPort> parts = Split(address);
-  if (!parts) return std::unexpected(parts.error());
+  SESHAT_TRY_ASSIGN(const HostAndPort parts, Split(address));
   const auto failed = [&](const asio::error_code& error, ErrorCode code) {
     return MakeError(code, fmt::format("cannot listen on {}: {}", address, error.message()));
   };
   asio::error_code error;
   tcp::resolver resolver(acceptor_.get_executor());
-  const auto found = resolver.resolve(parts->host, parts->port, tcp::resolver::passive, error);
+  const auto found = resolver.resolve(parts.host, parts.port, tcp::resolver::passive, error);
   if (error || found.empty()) return failed(error, ErrorCode::kInvalidArgument);
   const tcp::endpoint endpoint = found.begin()->endpoint();
 
@@ -223,7 +222,7 @@ TcpServer::~TcpServer() {
 
 Status TcpServer::Start() {
   SESHAT_CHECK(workers_.empty());
-  if (Status valid = Validate(context_->options); !valid) return valid;
+  SESHAT_TRY(Validate(context_->options));
   std::vector<TcpWorker*> workers;
   for (std::size_t i = 0; i < context_->options.io_threads; ++i) {
     workers_.push_back(std::make_unique<TcpWorker>(fmt::format("io-{}", i), *context_));

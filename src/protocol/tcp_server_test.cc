@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 
 #include <atomic>
@@ -14,7 +15,6 @@
 #include <vector>
 
 #include "seshat/base/random.h"
-#include "seshat/protocol/file_limit.h"
 #include "tcp_test_support.h"
 
 namespace seshat {
@@ -419,8 +419,11 @@ bool ServesAtOnce(const std::string& address, std::size_t count, int done_fd, in
 TEST_F(TcpServerTest, TenThousandConnectionsAreServedAndSmall) {
   constexpr std::size_t kConnections = 10'000;
   constexpr std::size_t kBytesEach = 4 * 1024;
-  if (RaiseFileLimit(kConnections + 100) < kConnections + 100)
-    GTEST_SKIP() << "not that many files allowed here";
+  rlimit files{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &files), 0);
+  files.rlim_cur = std::max<rlim_t>(files.rlim_cur, kConnections + 100);
+  files.rlim_max = std::max(files.rlim_max, files.rlim_cur);
+  if (::setrlimit(RLIMIT_NOFILE, &files) != 0) GTEST_SKIP() << "not that many files allowed here";
   // A process of their own holds the clients' ends; it is split off before any thread runs.
   int address_pipe[2];
   int done_pipe[2];

@@ -5,9 +5,9 @@ seshat_layer(raft
     core/replication.cc core/snapshots.cc core/transfer.cc
     codec/entry_codec.cc codec/message_codec.cc codec/record.cc codec/snapshot_chunk.cc
     codec/state_codec.cc
-    driver/driver_gauges.cc driver/entry_applier.cc driver/entry_timing.cc driver/group_audit.cc
+    driver/driver_telemetry.cc driver/entry_applier.cc driver/group_audit.cc
     driver/group_beginning.cc driver/group_driver.cc driver/group_registry.cc driver/group_time.cc
-    driver/heartbeat_batcher.cc driver/log_sizes.cc driver/peer_outbox.cc driver/proposals.cc
+    driver/heartbeat_batcher.cc driver/peer_outbox.cc driver/proposals.cc
     driver/proposer.cc driver/ready_writer.cc driver/role_changes.cc driver/slow_disk.cc
     driver/snapshot_fetch.cc driver/snapshot_installer.cc driver/snapshot_keeper.cc
     driver/snapshot_sender.cc driver/stored_log.cc driver/waits.cc

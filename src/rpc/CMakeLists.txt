@@ -1,6 +1,6 @@
 seshat_layer(rpc
   SOURCES
-    call_status.cc command_client.cc key_value_service.cc operator_client.cc operator_proof.cc
+    call_status.cc key_value_service.cc operator_client.cc operator_proof.cc
     operator_services.cc rpc_server.cc
   PUBLIC seshat::admin seshat::base seshat::ports seshat::resp
   PRIVATE seshat::service_proto gRPC::grpc++_reflection ZLIB::ZLIB fmt::fmt

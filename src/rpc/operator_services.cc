@@ -12,7 +12,7 @@
 
 #include "call_status.h"
 #include "chunk_checksum.h"
-#include "seshat/admin/group_names.h"
+#include "seshat/admin/operator_output.h"
 #include "seshat/rpc/operator_proof.h"
 
 namespace seshat {

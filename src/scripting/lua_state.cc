@@ -1,6 +1,5 @@
 #include "lua_state.h"
 
-#include <algorithm>
 #include <cstdlib>
 #include <utility>
 

@@ -1,5 +1,4 @@
-#include "redis_functions.h"
-
+// The table `redis`, and math.random as Redis has it.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -12,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "lua_libraries.h"
+#include "lua_state.h"
 #include "reply_conversion.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/scripting/script_text.h"
@@ -317,21 +318,10 @@ int MathRandomSeed(lua_State* lua) {
   return 0;
 }
 
-struct NamedFunction {
-  const char* name;
-  lua_CFunction function;
-};
 struct NamedNumber {
   const char* name;
   int number;
 };
-
-void SetFunctions(lua_State* lua, std::span<const NamedFunction> functions) {
-  for (const NamedFunction& entry : functions) {
-    lua_pushcfunction(lua, entry.function);
-    lua_setfield(lua, -2, entry.name);
-  }
-}
 
 void SetNumbers(lua_State* lua, std::span<const NamedNumber> numbers) {
   for (const NamedNumber& entry : numbers) {
@@ -340,17 +330,18 @@ void SetNumbers(lua_State* lua, std::span<const NamedNumber> numbers) {
   }
 }
 
-constexpr NamedFunction kLoadFunctions[] = {{"register_function", RegisterFunction}};
-constexpr NamedFunction kRunFunctions[] = {{"call", Call},
-                                           {"pcall", PCall},
-                                           {"setresp", SetResp},
-                                           {"sha1hex", Sha1},
-                                           {"set_repl", SetRepl},
-                                           {"error_reply", ErrorReply},
-                                           {"status_reply", StatusReply},
-                                           {"acl_check_cmd", AclCheckCommand}};
-constexpr NamedFunction kEvalFunctions[] = {
-    {"breakpoint", Breakpoint}, {"debug", Debug}, {"replicate_commands", ReplicateCommands}};
+constexpr luaL_Reg kLoadFunctions[] = {{"register_function", RegisterFunction}, {}};
+constexpr luaL_Reg kRunFunctions[] = {{"call", Call},
+                                      {"pcall", PCall},
+                                      {"setresp", SetResp},
+                                      {"sha1hex", Sha1},
+                                      {"set_repl", SetRepl},
+                                      {"error_reply", ErrorReply},
+                                      {"status_reply", StatusReply},
+                                      {"acl_check_cmd", AclCheckCommand},
+                                      {}};
+constexpr luaL_Reg kEvalFunctions[] = {
+    {"breakpoint", Breakpoint}, {"debug", Debug}, {"replicate_commands", ReplicateCommands}, {}};
 constexpr NamedNumber kNumbers[] = {{"LOG_DEBUG", 0},
                                     {"LOG_VERBOSE", 1},
                                     {"LOG_NOTICE", 2},
@@ -368,17 +359,15 @@ void PushRedisTable(lua_State* lua, RedisTable kind) {
   lua_pushstring(lua, kRedisVersion);
   lua_setfield(lua, -2, "REDIS_VERSION");
   SetNumbers(lua, kNumbers);
-  if (kind == RedisTable::kLoad) return SetFunctions(lua, kLoadFunctions);
-  SetFunctions(lua, kRunFunctions);
+  if (kind == RedisTable::kLoad) return luaL_register(lua, nullptr, kLoadFunctions);
+  luaL_register(lua, nullptr, kRunFunctions);
   SetNumbers(lua, kReplicationFlags);
-  if (kind == RedisTable::kEval) SetFunctions(lua, kEvalFunctions);
+  if (kind == RedisTable::kEval) luaL_register(lua, nullptr, kEvalFunctions);
 }
 
 void AddRandomFunctions(lua_State* lua) {
-  lua_pushcfunction(lua, MathRandom);
-  lua_setfield(lua, -2, "random");
-  lua_pushcfunction(lua, MathRandomSeed);
-  lua_setfield(lua, -2, "randomseed");
+  constexpr luaL_Reg kFunctions[] = {{"random", MathRandom}, {"randomseed", MathRandomSeed}, {}};
+  luaL_register(lua, nullptr, kFunctions);
 }
 
 std::uint64_t RandomState(std::uint32_t seed) {

@@ -4,7 +4,6 @@
 
 #include "lua_libraries.h"
 #include "lua_state.h"
-#include "redis_functions.h"
 
 namespace seshat {
 namespace {

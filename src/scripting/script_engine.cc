@@ -1,13 +1,12 @@
 #include "seshat/scripting/script_engine.h"
 
-#include <algorithm>
 #include <iterator>
 #include <list>
 #include <unordered_map>
 #include <utility>
 
+#include "lua_libraries.h"
 #include "lua_state.h"
-#include "redis_functions.h"
 #include "reply_conversion.h"
 #include "sandbox.h"
 #include "seshat/base/check.h"

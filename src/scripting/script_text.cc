@@ -10,6 +10,7 @@
 
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
+#include "seshat/base/try.h"
 #include "seshat/resp/request_parser.h"
 
 namespace seshat {
@@ -80,9 +81,7 @@ Result<LuaScript> ReadScript(std::string_view body) {
     constexpr std::string_view kFlags = "flags=";
     if (!words[i].starts_with(kFlags)) return Wrong("Unknown lua shebang option: " + words[i]);
     const std::string_view names = std::string_view(words[i]).substr(kFlags.size());
-    if (const Status read = ReadFlags(names, script.flags); !read) {
-      return std::unexpected(read.error());
-    }
+    SESHAT_TRY(ReadFlags(names, script.flags));
   }
   return script;
 }

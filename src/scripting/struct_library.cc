@@ -32,6 +32,8 @@ class FormatReader {
     return true;
   }
   char option() const { return option_; }
+  // The option, or 'i' for any kind of integer.
+  char kind() const { return std::string_view("bBhHlLTI").contains(option_) ? 'i' : option_; }
   // In bytes; 0 when it depends on the value, or for what is no value.
   std::size_t size() const { return size_; }
 
@@ -157,16 +159,8 @@ int PackStruct(lua_State* lua) {
   int argument = 2;
   while (format.Next()) {
     for (std::size_t i = format.Padding(out.view().size()); i > 0; --i) out.Append('\0');
-    switch (format.option()) {
-      case 'b':
-      case 'B':
-      case 'h':
-      case 'H':
-      case 'l':
-      case 'L':
-      case 'T':
+    switch (format.kind()) {
       case 'i':
-      case 'I':
         PackInteger(IntegerBits(luaL_checknumber(lua, argument++)), format, out);
         break;
       case 'x':
@@ -248,16 +242,8 @@ int UnpackStruct(lua_State* lua) {
                   "data string too short");
     luaL_checkstack(lua, 2, "too many results");
     const std::string_view rest = data.substr(position);
-    switch (format.option()) {
-      case 'b':
-      case 'B':
-      case 'h':
-      case 'H':
-      case 'l':
-      case 'L':
-      case 'T':
+    switch (format.kind()) {
       case 'i':
-      case 'I':
         lua_pushnumber(lua, UnpackInteger(rest.substr(0, size), format));
         ++results;
         break;

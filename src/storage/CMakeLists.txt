@@ -1,18 +1,18 @@
 seshat_layer(storage
   SOURCES
     files/bounded_file.cc files/crc32c.cc files/directory_lock.cc files/disk_reserve.cc
-    files/framed_file.cc files/identity_file.cc files/info_log.cc files/posix_file.cc
+    files/framed_file.cc files/identity_file.cc files/posix_file.cc
     files/rocks_status.cc
-    recovery/manifest_check.cc recovery/rocksdb_files.cc recovery/synced_manifest.cc
-    recovery/torn_tail.cc recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
+    recovery/manifest_check.cc recovery/rocksdb_files.cc
+    recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
     recovery/wal_record.cc
-    db/database.cc db/family_names.cc db/hash_memtable.cc db/read_only_database.cc
+    db/database.cc db/family_layout.cc db/hash_memtable.cc db/read_only_database.cc
     db/rocks_options.cc db/row_cache.cc db/table_files.cc db/tombstone_compactor.cc
     db/write_throttle.cc
-    stores/checkpoint.cc stores/family_view.cc stores/log_rows.cc stores/log_writer.cc
+    stores/family_view.cc stores/log_writer.cc
     stores/rocks_incoming_state.cc stores/rocks_log_store.cc stores/rocks_snapshot.cc
-    stores/rocks_snapshot_store.cc stores/rocks_state_store.cc stores/snapshot_folder.cc
-    offline/directory_reader.cc offline/new_beginning.cc offline/scratch_directory.cc
+    stores/rocks_snapshot_store.cc stores/rocks_state_store.cc
+    offline/directory_reader.cc offline/scratch_directory.cc
     offline/snapshot_source.cc
     storage_engine.cc
   PUBLIC seshat::base seshat::ports
@@ -53,7 +53,7 @@ if(TARGET storage_test)
   endforeach()
 endif()
 set_source_files_properties(
-  files/bounded_file.cc files/info_log.cc files/rocks_status.cc recovery/manifest_check.cc
-  recovery/synced_manifest.cc recovery/wal_file_system.cc recovery/wal_record.cc db/hash_memtable.cc
+  files/bounded_file.cc files/rocks_status.cc recovery/manifest_check.cc
+  recovery/wal_file_system.cc recovery/wal_record.cc db/hash_memtable.cc
   ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
   PROPERTIES COMPILE_OPTIONS -fno-rtti)

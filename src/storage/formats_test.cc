@@ -6,12 +6,11 @@
 #include <fstream>
 #include <string>
 
-#include "db/family_names.h"
+#include "db/family_layout.h"
 #include "files/crc32c.h"
 #include "files/posix_file.h"
 #include "recovery/wal_record.h"
 #include "seshat/storage/identity_file.h"
-#include "stores/log_rows.h"
 
 namespace seshat {
 namespace {

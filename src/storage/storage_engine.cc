@@ -8,24 +8,30 @@
 #include <algorithm>
 #include <cstdlib>
 #include <map>
+#include <memory>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "db/database.h"
+#include "db/family_layout.h"
 #include "db/tombstone_compactor.h"
 #include "files/directory_lock.h"
 #include "files/disk_reserve.h"
 #include "files/posix_file.h"
 #include "files/rocks_status.h"
-#include "offline/new_beginning.h"
 #include "recovery/manifest_check.h"
 #include "recovery/wal_check.h"
 #include "seshat/base/check.h"
+#include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
+#include "seshat/storage/storage_options.h"
 #include "seshat/v1/storage.pb.h"
 #include "stores/log_writer.h"
+#include "stores/rocks_incoming_state.h"
 #include "stores/rocks_log_store.h"
 #include "stores/rocks_snapshot_store.h"
 #include "stores/rocks_state_store.h"
@@ -33,13 +39,11 @@
 namespace seshat {
 namespace {
 
+// What the rows of the default family begin with that hold the store ids of peers.
+constexpr std::string_view kPeerRowPrefix = "peer:";
 constexpr std::uint32_t kKnownPeerVersion = 1;
 // What a start writes besides the tables: a manifest, the options, the first block of a log.
 constexpr std::uint64_t kStartBytes = std::uint64_t{16} << 20;
-
-std::string PeerKey(NodeId peer) {
-  return fmt::format("{}{}", kPeerRowPrefix, peer.value());
-}
 
 Result<struct statvfs> FileSystemOf(const std::filesystem::path& path) {
   struct statvfs facts{};
@@ -62,6 +66,50 @@ std::uint64_t SizeOf(const std::filesystem::path& folder) {
     if (!gone) bytes += size;
   }
   return bytes;
+}
+
+// What a group's families are before the batch, and with it.
+struct Change {
+  std::shared_ptr<const GroupFamilies> before;
+  std::shared_ptr<const GroupFamilies> after;
+};
+
+void AddRows(const NewBeginning& group, const GroupFamilies& families, rocksdb::WriteBatch& batch) {
+  rocksdb::ColumnFamilyHandle* const kv = families.handle(FamilyKind::kKv);
+  for (const StateOp& op : group.rows) {
+    SESHAT_CHECK((op.value ? batch.Put(kv, op.key, *op.value) : batch.Delete(kv, op.key)).ok());
+  }
+  // Records of the log as it was lie before its beginning, and go with the next compaction.
+  rocksdb::ColumnFamilyHandle* const state = families.handle(FamilyKind::kState);
+  SESHAT_CHECK(batch.Put(state, kLogStartRow, EncodeLogStart(group.first_index)).ok());
+  SESHAT_CHECK(batch.Put(state, kSnapshotRow, group.snapshot_row).ok());
+  SESHAT_CHECK(batch.Put(state, kStateRow, group.state_row).ok());
+}
+
+Change AddBeginning(Database& database, const NewBeginning& group, rocksdb::WriteBatch& batch) {
+  Change change{.before = database.Find(group.group), .after = {}};
+  SESHAT_CHECK_MSG(change.before != nullptr, "an unknown group begins anew");
+  change.after = change.before;
+  if (group.state != nullptr) {
+    // No other kind of incoming state is made here.
+    change.after = static_cast<RocksIncomingState&>(*group.state).Install(*change.before);
+    for (const FamilyKind kind : {FamilyKind::kLog, FamilyKind::kKv}) {
+      database.AddMapRow(*change.after, kind, batch);
+    }
+  }
+  AddRows(group, *change.after, batch);
+  return change;
+}
+
+Status ForgetRows(Database& database, std::string_view prefix, rocksdb::WriteBatch& batch) {
+  rocksdb::ColumnFamilyHandle* const family = database.default_family();
+  const std::unique_ptr<rocksdb::Iterator> rows(
+      database.rocks().NewIterator(IterationOptions(), family));
+  for (rows->Seek(prefix); rows->Valid() && rows->key().starts_with(prefix); rows->Next()) {
+    SESHAT_CHECK(batch.Delete(family, rows->key()).ok());
+  }
+  if (rows->status().ok()) return {};
+  return database.ReadFailed(rows->status(), "cannot read the rows about the former cluster");
 }
 
 }  // namespace
@@ -162,7 +210,7 @@ Status StorageEngine::PutPeer(const std::string& key, std::string_view store_id)
 }
 
 Result<std::string> StorageEngine::RememberPeer(NodeId peer, std::string_view store_id) {
-  const std::string key = PeerKey(peer);
+  const std::string key = fmt::format("{}{}", kPeerRowPrefix, peer.value());
   const MutexLock lock(peers_mutex_);
   SESHAT_TRY_ASSIGN(std::optional<std::string> row,
                     database_->ReadRow(database_->default_family(), key));
@@ -179,14 +227,31 @@ Result<std::string> StorageEngine::RememberPeer(NodeId peer, std::string_view st
   return known.store_id();
 }
 
-Status StorageEngine::ReplacePeer(NodeId peer, std::string_view store_id) {
-  const MutexLock lock(peers_mutex_);
-  return PutPeer(PeerKey(peer), store_id);
-}
-
 Status StorageEngine::BeginAnew(const std::vector<NewBeginning>& groups) {
   const MutexLock lock(peers_mutex_);
-  return WriteNewBeginnings(*database_, *writer_, groups);
+  const MutexLock changing(database_->family_changes());
+  rocksdb::WriteBatch batch;
+  std::vector<Change> changes;
+  for (const NewBeginning& group : groups) {
+    changes.push_back(AddBeginning(*database_, group, batch));
+  }
+  for (const std::string_view prefix : {kPeerRowPrefix, kTombstoneRowPrefix}) {
+    SESHAT_TRY(ForgetRows(*database_, prefix, batch));
+  }
+  if (!database_->Write(batch, "cannot begin anew") || !database_->Sync()) {
+    return MakeError(ErrorCode::kIo, "cannot write to " + database_->path().string());
+  }
+  writer_->RecordSync();
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    const Change& change = changes[i];
+    writer_->AddGroup(*change.after, groups[i].first_index, groups[i].first_index);
+    if (change.after == change.before) continue;
+    database_->Publish(change.after);
+    for (const FamilyKind kind : {FamilyKind::kLog, FamilyKind::kKv}) {
+      database_->Drop(*change.before->family(kind));
+    }
+  }
+  return {};
 }
 
 void StorageEngine::SetMemory(const StorageMemory& memory) {

@@ -500,15 +500,6 @@ TEST_F(StorageEngineTest, APeersFirstStoreIdIsRememberedAcrossRestarts) {
   EXPECT_EQ(*other, "store-two");
 }
 
-TEST_F(StorageEngineTest, APeerReplacedOnPurposeHasItsNewStoreId) {
-  Open();
-  ASSERT_TRUE(engine_->RememberPeer(NodeId(2), "store-one"));
-
-  ASSERT_TRUE(engine_->ReplacePeer(NodeId(2), "store-two"));
-
-  EXPECT_EQ(*engine_->RememberPeer(NodeId(2), "store-three"), "store-two");
-}
-
 TEST_F(StorageEngineTest, TheSizeOfTheDatabaseIsAMetric) {
   OpenWithGroup();
 

@@ -1,5 +1,5 @@
 seshat_layer(telemetry
-  SOURCES log.cc metric_registry.cc metric_source.cc otlp_exporter.cc
+  SOURCES log.cc metric_registry.cc otlp_exporter.cc
     repeat_limiter.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE

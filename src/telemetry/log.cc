@@ -133,10 +133,12 @@ void AppendJsonText(std::string_view text, std::string& out) {
   out += '"';
 }
 
+// Ends with a comma.
 void AppendJsonMember(std::string_view name, std::string_view text, std::string& out) {
   AppendJsonText(name, out);
   out += ':';
   AppendJsonText(text, out);
+  out += ',';
 }
 
 std::string TimeText(UnixMillis time) {
@@ -158,25 +160,20 @@ void WriteHeldBack(MonotonicTime now) {
 std::string ToJsonLine(const LogEvent& event) {
   std::string out = "{";
   AppendJsonMember("time", TimeText(event.time), out);
-  out += ',';
   AppendJsonMember("level", NamesOf(event.level).text, out);
-  out += ',';
   AppendJsonMember("target", event.target, out);
-  out += ',';
   AppendJsonMember("thread", event.thread, out);
-  out += ',';
   AppendJsonMember("file", event.file, out);
-  out += fmt::format(",\"line\":{},", event.line);
+  out += fmt::format("\"line\":{},", event.line);
   if (event.node != kNoNode) out += fmt::format("\"node\":{},", event.node.value());
   const LogScope& scope = event.scope;
   if (scope.group) out += fmt::format("\"group\":{},", scope.group->value());
   if (scope.term) out += fmt::format("\"term\":{},", scope.term->value());
   if (scope.trace.IsSet()) {
     AppendJsonMember("trace_id", scope.trace.TraceId(), out);
-    out += ',';
   }
   AppendJsonMember("message", event.message, out);
-  out += ",\"fields\":{";
+  out += "\"fields\":{";
   bool is_first = true;
   for (const LogField& field : event.fields) {
     if (!std::exchange(is_first, false)) out += ',';

@@ -15,17 +15,22 @@
 #include <opentelemetry/exporters/otlp/otlp_http_metric_exporter_options.h>
 #include <opentelemetry/logs/severity.h>
 #include <opentelemetry/sdk/common/global_log_handler.h>
+#include <opentelemetry/sdk/instrumentationscope/instrumentation_scope.h>
 #include <opentelemetry/sdk/logs/batch_log_record_processor.h>
 #include <opentelemetry/sdk/logs/exporter.h>
 #include <opentelemetry/sdk/logs/recordable.h>
+#include <opentelemetry/sdk/metrics/export/metric_producer.h>
 #include <opentelemetry/sdk/metrics/export/periodic_exporting_metric_reader.h>
 #include <opentelemetry/sdk/metrics/push_metric_exporter.h>
+#include <opentelemetry/sdk/resource/resource.h>
 #include <opentelemetry/sdk/trace/batch_span_processor.h>
 #include <opentelemetry/sdk/trace/exporter.h>
 #include <opentelemetry/sdk/trace/recordable.h>
+#include <prometheus/metric_family.h>
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <future>
@@ -33,11 +38,12 @@
 #include <random>
 #include <string_view>
 #include <utility>
+#include <vector>
 
-#include "metric_source.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/random.h"
+#include "seshat/telemetry/metric_registry.h"
 
 namespace seshat {
 namespace {
@@ -155,6 +161,100 @@ Random& ThreadsRandom() {
   thread_local Random random((std::uint64_t{std::random_device()()} << 32) |
                              std::random_device()());
   return random;
+}
+
+// The registry's metrics in the OpenTelemetry SDK's own form.
+// Threads: thread-safe. Lifetime: all that it is given outlives it.
+class MetricSource final : public opentelemetry::sdk::metrics::MetricProducer {
+ public:
+  MetricSource(const MetricRegistry& registry,
+               const opentelemetry::sdk::resource::Resource& resource,
+               const opentelemetry::sdk::instrumentationscope::InstrumentationScope& scope)
+      : registry_(registry), resource_(resource), scope_(scope) {}
+
+  Result Produce() noexcept override;
+
+ private:
+  const MetricRegistry& registry_;
+  const opentelemetry::sdk::resource::Resource& resource_;
+  const opentelemetry::sdk::instrumentationscope::InstrumentationScope& scope_;
+  const std::chrono::system_clock::time_point started_at_ = std::chrono::system_clock::now();
+};
+
+namespace metrics_sdk = opentelemetry::sdk::metrics;
+
+// As the standard writes them.
+std::string_view UnitOf(std::string_view name) {
+  if (name.ends_with("_total")) name.remove_suffix(std::string_view("_total").size());
+  if (name.ends_with("_seconds")) return "s";
+  if (name.ends_with("_bytes")) return "By";
+  return "";
+}
+
+metrics_sdk::InstrumentType TypeOf(prometheus::MetricType type) {
+  if (type == prometheus::MetricType::Counter) return metrics_sdk::InstrumentType::kCounter;
+  if (type == prometheus::MetricType::Histogram) return metrics_sdk::InstrumentType::kHistogram;
+  return metrics_sdk::InstrumentType::kGauge;
+}
+
+metrics_sdk::HistogramPointData HistogramPoint(
+    const prometheus::ClientMetric::Histogram& histogram) {
+  metrics_sdk::HistogramPointData point;
+  std::uint64_t below = 0;
+  for (const auto& bucket : histogram.bucket) {
+    // The last one has no bound.
+    if (&bucket != &histogram.bucket.back()) point.boundaries_.push_back(bucket.upper_bound);
+    point.counts_.push_back(bucket.cumulative_count - below);
+    below = bucket.cumulative_count;
+  }
+  point.count_ = histogram.sample_count;
+  point.sum_ = histogram.sample_sum;
+  point.record_min_max_ = false;
+  return point;
+}
+
+metrics_sdk::PointType PointOf(prometheus::MetricType type, const prometheus::ClientMetric& metric,
+                               std::chrono::system_clock::time_point now) {
+  if (type == prometheus::MetricType::Histogram) return HistogramPoint(metric.histogram);
+  if (type == prometheus::MetricType::Counter) {
+    metrics_sdk::SumPointData point;
+    point.value_ = metric.counter.value;
+    return point;
+  }
+  metrics_sdk::LastValuePointData point;
+  point.value_ = metric.gauge.value;
+  point.is_lastvalue_valid_ = true;
+  point.sample_ts_ = now;
+  return point;
+}
+
+metrics_sdk::MetricProducer::Result MetricSource::Produce() noexcept {
+  const auto now = std::chrono::system_clock::now();
+  metrics_sdk::ScopeMetrics scope;
+  scope.scope_ = &scope_;
+  for (const prometheus::MetricFamily& family : registry_.Collect()) {
+    metrics_sdk::MetricData data;
+    data.instrument_descriptor = {.name_ = family.name,
+                                  .description_ = family.help,
+                                  .unit_ = std::string(UnitOf(family.name)),
+                                  .type_ = TypeOf(family.type),
+                                  .value_type_ = metrics_sdk::InstrumentValueType::kDouble};
+    data.aggregation_temporality = metrics_sdk::AggregationTemporality::kCumulative;
+    data.start_ts = started_at_;
+    data.end_ts = now;
+    for (const prometheus::ClientMetric& metric : family.metric) {
+      metrics_sdk::PointDataAttributes point;
+      for (const auto& label : metric.label) point.attributes[label.name] = label.value;
+      point.point_data = PointOf(family.type, metric, now);
+      data.point_data_attr_.push_back(std::move(point));
+    }
+    scope.metric_data_.push_back(std::move(data));
+  }
+  Result result;
+  result.points_.resource_ = &resource_;
+  result.points_.scope_metric_data_.push_back(std::move(scope));
+  result.status_ = Status::kSuccess;
+  return result;
 }
 
 }  // namespace

@@ -2,13 +2,10 @@ seshat_layer(transport
   SOURCES
     framing.cc
     handshake.cc
-    inbound_stream.cc
-    join_call.cc
     outbound_stream.cc
     peer_acceptor.cc
     peer_connection.cc
     peer_dialer.cc
-    stream_kind.cc
     tcp_transport.cc
     timer_queue.cc
     transport_context.cc

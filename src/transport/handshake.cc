@@ -4,10 +4,11 @@
 
 #include <algorithm>
 
+#include "framing.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/hmac.h"
+#include "seshat/base/try.h"
 #include "seshat/v1/peer.pb.h"
-#include "stream_kind.h"
 
 namespace seshat {
 namespace {
@@ -159,7 +160,7 @@ Status CheckChallenge(const LocalEnd& local, const v1::Hello& hello,
                               hello.to_node_id()));
   }
   const PeerHello peer = DescribePeer(challenge);
-  if (Status checked = CheckIdentity(local, peer, IsJoin(hello)); !checked) return checked;
+  SESHAT_TRY(CheckIdentity(local, peer, IsJoin(hello)));
   return CheckSecret(local, peer.node_id, challenge.proof(), AcceptProof(local, hello, challenge));
 }
 

@@ -1,21 +1,114 @@
-// The door of one node: accepts peers' streams and keeps at most one of a kind from each.
+// The accepting side of the transport. PeerAcceptor listens, and keeps at most one stream of a kind
+// from each peer. An InboundStream runs the acceptor's half of the handshake, hands what arrives to
+// the PeerHandler and, if it carries calls, sends the replies.
 #pragma once
 
 #include <asio/ip/tcp.hpp>
 #include <asio/steady_timer.hpp>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
-#include "inbound_stream.h"
+#include "framing.h"
+#include "peer_connection.h"
+#include "seshat/v1/peer.pb.h"
 #include "transport_context.h"
 
 namespace seshat {
 
+class PeerAcceptor;
+
+// Keeps itself alive from Start until its connection is done; replies that are still owed keep it
+// longer. Threads: thread-safe.
+class InboundStream final : public PeerConnectionHandler,
+                            public std::enable_shared_from_this<InboundStream> {
+ public:
+  // Lifetime: `owner` must live until OnStreamEnd.
+  InboundStream(std::shared_ptr<TransportContext> context, PeerAcceptor& owner);
+
+  // Awaits the Hello. Called once, on the transport's thread.
+  void Start(asio::ip::tcp::socket socket);
+  // Ends the stream soon; nothing of it is handed on any more.
+  void Close();
+
+  // After OnStreamAdmitted:
+  NodeId peer() const { return peer_; }
+  StreamKind kind() const { return kind_; }
+
+  // Answers a call; nothing in `reply` tells the peer that there will be no answer.
+  void Reply(std::uint64_t call_id, std::optional<std::string> reply);
+
+  bool OnMessage(v1::PeerMessage& message) override;
+  void OnReadEnd(const Error& why) override;
+  void OnWriteDone(bool ok) override;
+  void OnIdle() override;
+  void OnDone() override;
+
+ private:
+  enum class Phase { kAwaitHello, kAwaitProof, kOpen };
+  // What must be started on the stream once the lock is released.
+  struct Next {
+    bool resume = false;
+    bool write = false;
+    bool finish = false;
+  };
+
+  Status HandleMessage(v1::PeerMessage& message);
+  Status HandleHello(const v1::Hello& hello);
+  Status HandleProof(const v1::Proof& proof);
+  Status HandleFrames(v1::FrameBatch& batch);
+  void Deliver(Payload payload);
+  void DeliverCall(CallKind kind, Payload payload);
+  void Refuse(const Error& why);
+  void WriteHandshake(v1::PeerMessage message);
+  void EndReading();
+  bool IsOpen();
+
+  // Decides what the stream does next, and claims it: the writer when idle and something waits;
+  // the reader when it was paused and may go on; the end when both have come to theirs.
+  Next Advance() SESHAT_REQUIRES(mutex_);
+  bool PrepareWrite() SESHAT_REQUIRES(mutex_);
+  bool MayRead() const SESHAT_REQUIRES(mutex_);
+  // Does it, and what comes next after a write that ended at once.
+  void Begin(Next next);
+  Next FinishWrite(bool ok);
+
+  const std::shared_ptr<TransportContext> context_;
+  PeerAcceptor& owner_;
+
+  // Owned by the transport's thread. The first two are immutable once admitted.
+  NodeId peer_;
+  StreamKind kind_ = StreamKind::kControl;
+  Phase phase_ = Phase::kAwaitHello;
+  LocalEnd local_;
+  v1::Hello hello_;
+  v1::Challenge challenge_;
+  FrameAssembler assembler_;
+
+  // Owned by whoever claimed the writer.
+  v1::PeerMessage write_message_;
+
+  const std::shared_ptr<PeerConnection> connection_;
+
+  Mutex mutex_;
+  std::shared_ptr<InboundStream> self_ SESHAT_GUARDED_BY(mutex_);
+  bool open_ SESHAT_GUARDED_BY(mutex_) = false;
+  bool closed_ SESHAT_GUARDED_BY(mutex_) = false;
+  bool writing_ SESHAT_GUARDED_BY(mutex_) = false;
+  bool read_paused_ SESHAT_GUARDED_BY(mutex_) = false;
+  bool reading_ended_ SESHAT_GUARDED_BY(mutex_) = false;
+  bool finished_ SESHAT_GUARDED_BY(mutex_) = false;
+  std::optional<v1::PeerMessage> handshake_message_ SESHAT_GUARDED_BY(mutex_);
+  SendQueue replies_ SESHAT_GUARDED_BY(mutex_);  // bounded once it is known what the stream carries
+  std::size_t calls_unanswered_ SESHAT_GUARDED_BY(mutex_) = 0;
+};
+
 // Threads: thread-safe.
-class PeerAcceptor final : public InboundStreamOwner {
+class PeerAcceptor {
  public:
   // `on_peer_alive` is called when a peer has proven itself; on transport threads, must not block.
   PeerAcceptor(std::shared_ptr<TransportContext> context,
@@ -32,8 +125,11 @@ class PeerAcceptor final : public InboundStreamOwner {
   // transport's thread must be stopped before this goes.
   void Stop();
 
-  void OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream) override;
-  void OnStreamEnd(InboundStream& stream) override;
+  // Streams call these on the transport's thread, under no lock.
+  // The peer has proven itself: closes whatever else it had open of this kind.
+  void OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream);
+  // The stream has ended, admitted or not. Called once.
+  void OnStreamEnd(InboundStream& stream);
 
  private:
   using Key = std::pair<NodeId, StreamKind>;

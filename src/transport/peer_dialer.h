@@ -1,10 +1,11 @@
-// This node's way to one peer: dials, keeps a link of one stream of each kind up, dials again with
-// back-off.
+// The two owners of outbound streams: PeerDialer for a peer, and JoinCall for a node of which only
+// the address is known.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "outbound_stream.h"
@@ -12,6 +13,7 @@
 
 namespace seshat {
 
+// Dials, keeps a link of one stream of each kind up, and dials again with back-off.
 // A link is all its streams: when one ends, all are ended and a new link is dialled.
 // Threads: thread-safe.
 class PeerDialer final : public OutboundStreamOwner,
@@ -62,6 +64,35 @@ class PeerDialer final : public OutboundStreamOwner,
   std::string last_error_ SESHAT_GUARDED_BY(mutex_) = "not dialled yet";
   Streams streams_ SESHAT_GUARDED_BY(mutex_);
   std::size_t streams_open_ SESHAT_GUARDED_BY(mutex_) = 0;
+};
+
+// One request to join a cluster.
+// Threads: thread-safe.
+class JoinCall final : public OutboundStreamOwner, public std::enable_shared_from_this<JoinCall> {
+ public:
+  // `done`: as TcpTransport::AskToJoin. To be followed by Start or Refuse.
+  static std::shared_ptr<JoinCall> Make(const std::shared_ptr<TransportContext>& context,
+                                        std::string request, OutboundStream::Done done);
+
+  // Asks. Pre: its stream is counted in context->dialed_streams.
+  void Start(const std::string& address);
+  // Ends the stream soon; then `done` is told `why`, unless it has heard something already.
+  void Cancel(const Error& why);
+  // In place of Start: there will be no answer.
+  void Refuse(const Error& why);
+
+  void OnStreamOpen(OutboundStream& stream) override;
+  void OnStreamEnd(OutboundStream& stream, const Error& why) override;
+
+ private:
+  JoinCall(std::string request, OutboundStream::Done done);
+
+  std::string request_;  // owned by the transport's thread once started
+
+  Mutex mutex_;
+  std::optional<OutboundStream::Done> done_ SESHAT_GUARDED_BY(mutex_);  // until the stream has it
+  // Until it has ended: the two hold each other.
+  std::shared_ptr<OutboundStream> stream_ SESHAT_GUARDED_BY(mutex_);
 };
 
 }  // namespace seshat

@@ -5,7 +5,6 @@
 #include <map>
 #include <utility>
 
-#include "join_call.h"
 #include "peer_acceptor.h"
 #include "peer_dialer.h"
 #include "seshat/base/try.h"

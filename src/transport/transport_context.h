@@ -8,6 +8,7 @@
 #include <string>
 #include <thread>
 
+#include "framing.h"
 #include "handshake.h"
 #include "name_resolver.h"
 #include "seshat/base/mutex.h"
@@ -17,7 +18,6 @@
 #include "seshat/ports/transport.h"
 #include "seshat/transport/handshake_policy.h"
 #include "seshat/transport/transport_options.h"
-#include "stream_kind.h"
 #include "timer_queue.h"
 
 namespace seshat {

@@ -3,19 +3,28 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <iconv.h>
+#include <toml++/toml.h>
 #include <unistd.h>
 
-#include <toml++/toml.h>
 #include <algorithm>
 #include <cerrno>
+#include <cstddef>
+#include <cstdint>
 #include <cstring>
+#include <filesystem>
 #include <iterator>
 #include <map>
+#include <string>
+#include <string_view>
+#include <system_error>
 #include <tuple>
+#include <utility>
+#include <vector>
 
 #include "config/config_values.h"
-#include "config/secret_files.h"
-#include "config/unknown_variables.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/error.h"
 #include "seshat/base/try.h"
 
 namespace seshat {
@@ -337,6 +346,85 @@ std::vector<std::string> SecurityWarnings(const NodeConfig& config) {
   return warnings;
 }
 
+struct SecretFile {
+  std::string bytes;  // without the line breaks at its end
+  std::string text;   // what an editor shows, without the white space around it
+};
+
+// Removes a byte order mark, and converts UTF-16, which Windows PowerShell writes.
+std::string DecodeByOrderMark(std::string bytes) {
+  if (bytes.starts_with("\xef\xbb\xbf")) return bytes.substr(3);
+  if (!bytes.starts_with("\xff\xfe") && !bytes.starts_with("\xfe\xff")) return bytes;
+  iconv_t converter = ::iconv_open("UTF-8", "UTF-16");
+  if (reinterpret_cast<std::intptr_t>(converter) == -1) return bytes;
+  std::string text(2 * bytes.size(), '\0');
+  char* in = bytes.data();
+  char* out = text.data();
+  std::size_t in_left = bytes.size();
+  std::size_t out_left = text.size();
+  ::iconv(converter, &in, &in_left, &out, &out_left);
+  ::iconv_close(converter);
+  text.resize(text.size() - out_left);
+  return in_left == 0 ? text : bytes;
+}
+
+Result<SecretFile> ReadSecretFile(std::string_view field, const std::string& file,
+                                  std::size_t bytes_min, std::vector<std::string>& warnings) {
+  Result<std::string> content = ReadWholeFile(file);
+  if (!content) return std::unexpected(std::move(content).error().WithContext(field));
+  constexpr std::string_view kWhiteSpace = " \t\r\n";
+  SecretFile secret{.bytes = *content, .text = DecodeByOrderMark(*content)};
+  secret.bytes.erase(secret.bytes.find_last_not_of("\r\n") + 1);
+  secret.text.erase(secret.text.find_last_not_of(kWhiteSpace) + 1);
+  secret.text.erase(0, secret.text.find_first_not_of(kWhiteSpace));
+  if (secret.bytes.size() < bytes_min) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("{} = \"{}\": the file holds {} bytes; allowed: at least {}",
+                                 field, file, secret.bytes.size(), bytes_min));
+  }
+  if (secret.text.empty()) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("{} = \"{}\": the file is blank", field, file));
+  }
+  using std::filesystem::perms;
+  std::error_code error;
+  const perms mode = std::filesystem::status(file, error).permissions();
+  if (!error && (mode & perms::others_read) != perms::none) {
+    warnings.push_back(fmt::format("{} is readable by all users: run chmod o-r {}", field, file));
+  }
+  return secret;
+}
+
+// Reads the password and the cluster secret from their files, however an editor saved them.
+// Sets the secrets of `loaded.config` and adds warnings. No message quotes a file's content.
+// Errors: kIo; kInvalidArgument for a file that is blank or too short.
+Status ReadSecretFiles(LoadedConfig& loaded) {
+  NodeConfig& config = loaded.config;
+  if (!config.cluster_secret_file.empty()) {
+    SESHAT_TRY_ASSIGN(
+        const SecretFile secret,
+        ReadSecretFile("cluster_secret_file", config.cluster_secret_file, 32, loaded.warnings));
+    // It may be binary, and nodes of every version must get the same key from the same file.
+    config.cluster_secret = secret.bytes;
+    if (secret.text != secret.bytes) {
+      loaded.warnings.emplace_back(
+          "cluster_secret_file has a byte order mark or surrounding white space, which is part of "
+          "the secret: every node and operator needs an exact copy of the file");
+    }
+  }
+  if (!config.password_file.empty()) {
+    SESHAT_TRY_ASSIGN(const SecretFile password,
+                      ReadSecretFile("password_file", config.password_file, 1, loaded.warnings));
+    config.password = password.text;
+    if (password.bytes != password.text) config.raw_password = password.bytes;
+    if (password.text.contains('\n')) {
+      loaded.warnings.emplace_back(
+          "password_file has several lines: all of them together are the password");
+    }
+  }
+  return {};
+}
+
 // Reads the fields that `wanted` names, or all where it names none. No field is compared with
 // others.
 Result<LoadedConfig> ReadFields(const ConfigSources& sources,
@@ -359,6 +447,67 @@ Result<LoadedConfig> ReadFields(const ConfigSources& sources,
   loaded.config.file = ConfigFileOf(sources);
   SESHAT_TRY(ReadSecretFiles(loaded));
   return loaded;
+}
+
+// For a service "seshat-auth": SESHAT_AUTH_SERVICE_HOST, SESHAT_AUTH_PORT_6379_TCP, and so on.
+bool IsServiceLink(std::string_view name, std::string_view value) {
+  return name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT") ||
+         name.contains("_PORT_") || name.contains("_ENV_") ||
+         (name.ends_with("_PORT") && value.contains("://"));
+}
+
+std::string LettersOfVariable(std::string_view name) {
+  std::string letters;
+  for (const char c : name) {
+    if (c != '_' && c != '-' && c != '.') letters += ToUpper(c);
+  }
+  return letters;
+}
+
+// What to do instead. Empty: the variable can be ignored.
+std::string AdviceForVariable(std::string name, std::string_view value,
+                              const ConfigSources& sources, const NodeConfig& config) {
+  for (const ConfigField& field : ConfigFields()) {
+    if (LettersOfVariable(field.variable) != LettersOfVariable(name)) continue;
+    const auto is_field = [&](const auto& given) {
+      return given.first == field.variable || given.first == field.flag;
+    };
+    const bool is_set = std::ranges::any_of(sources.variables, is_field) ||
+                        std::ranges::any_of(sources.flags, is_field);
+    return is_set ? "" : fmt::format("use {}", field.variable);
+  }
+  if (value.empty() || IsServiceLink(name, value)) return "";
+  std::ranges::transform(name, name.begin(), ToUpper);
+  name += '_';
+  const auto has = [&](auto... words) { return (name.contains(words) || ...); };
+  if (has("PASSW", "PASWORD", "_PASS_", "REQUIREPASS", "_PWD_", "AUTH_") &&
+      config.password.empty()) {
+    return "put the password in a file and set SESHAT_PASSWORD_FILE";
+  }
+  if (has("_SECRET_") && config.cluster_secret.empty()) {
+    return "put the secret in a file and set SESHAT_CLUSTER_SECRET_FILE";
+  }
+  if (has("_ACL_", "_ACLFILE_")) return "create users with ACL SETUSER";
+  if (has("_TLS_", "_SSL_")) return "use a proxy for TLS, which Seshat does not support";
+  if (has("_CONFIG_FILE_", "_CONFIG_PATH_", "_CONFIGFILE_", "_CONF_") && config.file.empty()) {
+    return "use SESHAT_CONFIG";
+  }
+  return "";
+}
+
+// Checks the variables that begin with SESHAT_ and are not settings. Most only cause a warning,
+// because Kubernetes, Docker and scripts set such variables too.
+// Errors: kInvalidArgument if ignoring a variable would leave the node less protected than the
+// operator intended, or if it misspells a setting. The message never has its value.
+Status CheckUnknownVariables(const ConfigSources& sources, const NodeConfig& config) {
+  for (const auto& [name, value] : sources.variables) {
+    const std::string advice = AdviceForVariable(name, value, sources, config);
+    if (advice.empty()) continue;
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("the environment variable {} is not a setting: unset it, and {}",
+                                 name, advice));
+  }
+  return {};
 }
 
 }  // namespace

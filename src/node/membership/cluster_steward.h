@@ -30,7 +30,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/replica_steward.h"
 #include "seshat/node/node_config.h"
-#include "seshat/node/thread_executor.h"
+#include "seshat/node/real_ports.h"
 #include "seshat/ports/fatal.h"
 #include "seshat/ports/metrics.h"
 #include "seshat/replica/state_reports.h"

@@ -8,8 +8,8 @@
 #include <filesystem>
 #include <system_error>
 
-#include "operator/shard_requests.h"
-#include "seshat/admin/group_names.h"
+#include "operator/operator_requests.h"
+#include "seshat/admin/operator_output.h"
 #include "seshat/node/data_directory.h"
 
 namespace seshat {

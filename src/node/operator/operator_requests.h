@@ -7,22 +7,35 @@
 #pragma once
 
 #include <atomic>
+#include <cstddef>
 #include <functional>
 #include <future>
 #include <string>
 
 #include "seshat/admin/node_control.h"
 #include "seshat/balance/balancer.h"
+#include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/cluster/cluster_state.h"
+#include "seshat/cluster/shard_changes.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
+
+// Errors: kInvalidArgument, when no majority of the shard's voters can be reached.
+Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeId)>& is_reachable);
+
+// Turns what an operator asks of a shard into the command of the system group that does it.
+// A new shard gets `replicas` of the reachable members, those that have the fewest.
+// Errors: kInvalidArgument, saying what is allowed. The system group checks the rest.
+Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
+                                        std::size_t replicas,
+                                        const std::function<bool(NodeId)>& is_reachable);
 
 // Lifetime: all of it outlives the requests.
 struct OperatorRequestPorts {

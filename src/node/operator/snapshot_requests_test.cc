@@ -5,7 +5,6 @@
 #include <future>
 
 #include "seshat/node/real_ports.h"
-#include "seshat/node/thread_executor.h"
 #include "support/memory_snapshot_store.h"
 #include "support/memory_state_store.h"
 

@@ -16,7 +16,7 @@
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/cluster/replica_steward.h"
 #include "seshat/node/node_config.h"
-#include "seshat/node/thread_executor.h"
+#include "seshat/node/real_ports.h"
 #include "seshat/ports/rng.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "seshat/node/node_config.h"
-#include "seshat/node/thread_executor.h"
+#include "seshat/node/real_ports.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
 #include "seshat/resp/memory_account.h"

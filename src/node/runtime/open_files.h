@@ -17,6 +17,10 @@ struct OpenFiles {
 inline constexpr std::size_t kTableFiles = 4096;
 inline constexpr std::size_t kOtherFiles = 1024;  // logs, snapshots, links to peers, admin
 
+// Raises RLIMIT_NOFILE to `files`, or as far as the system allows; never lowers it. Returns what it
+// is then.
+std::size_t RaiseFileLimit(std::size_t files);
+
 // Of `allowed` files in all. Fewer clients than are `wanted` where more do not fit.
 OpenFiles ShareOpenFiles(std::size_t allowed, std::size_t wanted);
 

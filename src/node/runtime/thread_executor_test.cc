@@ -1,4 +1,3 @@
-#include "seshat/node/thread_executor.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

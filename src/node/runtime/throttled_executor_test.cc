@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "seshat/node/real_ports.h"
-#include "seshat/node/thread_executor.h"
 
 namespace seshat {
 namespace {

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "driver/driver_gauges.h"
+#include "driver/driver_telemetry.h"
 #include "driver/group_time.h"
 #include "seshat/base/mutex.h"
 #include "seshat/raft/core.h"

@@ -9,7 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "driver/driver_gauges.h"
+#include "driver/driver_telemetry.h"
 #include "driver/proposals.h"
 #include "driver/waits.h"
 

@@ -1,5 +1,5 @@
 // LogSizes against a plain list of sizes.
-#include "driver/log_sizes.h"
+#include "driver/stored_log.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

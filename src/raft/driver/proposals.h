@@ -12,7 +12,7 @@
 #include <memory>
 #include <vector>
 
-#include "driver/entry_timing.h"
+#include "driver/driver_telemetry.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "db/deleted_keys.h"
-#include "db/family_names.h"
+#include "db/family_layout.h"
 #include "db/rocks_options.h"
 #include "db/row_cache.h"
 #include "db/write_throttle.h"

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <utility>
 
 #include "db/database.h"
 #include "files/rocks_status.h"

@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "db/family_names.h"
+#include "db/family_layout.h"
 #include "db/rocks_options.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"

@@ -5,8 +5,8 @@
 
 #include <memory>
 
-#include "db/family_names.h"
-#include "recovery/synced_manifest.h"
+#include "db/family_layout.h"
+#include "recovery/wal_file_system.h"
 #include "seshat/storage/storage_options.h"
 
 namespace rocksdb {

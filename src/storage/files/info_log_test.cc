@@ -1,5 +1,3 @@
-#include "files/info_log.h"
-
 #include <rocksdb/env.h>
 
 #include <filesystem>
@@ -12,7 +10,6 @@
 #include <gtest/gtest.h>
 
 #include "faulty_disk.h"
-#include "recovery/synced_manifest.h"
 #include "recovery/wal_file_system.h"
 #include "storage_fixture.h"
 

@@ -8,6 +8,7 @@
 #include <system_error>
 #include <utility>
 
+#include "db/family_layout.h"
 #include "db/read_only_database.h"
 #include "db/rocks_options.h"
 #include "files/bounded_file.h"
@@ -18,9 +19,7 @@
 #include "recovery/wal_check.h"
 #include "seshat/base/try.h"
 #include "stores/family_view.h"
-#include "stores/log_rows.h"
 #include "stores/rocks_snapshot.h"
-#include "stores/snapshot_folder.h"
 
 namespace seshat {
 namespace {

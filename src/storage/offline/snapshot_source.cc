@@ -11,7 +11,6 @@
 #include "db/rocks_options.h"
 #include "seshat/base/try.h"
 #include "stores/rocks_snapshot.h"
-#include "stores/snapshot_folder.h"
 
 namespace seshat {
 namespace {

@@ -15,7 +15,6 @@
 #include "files/posix_file.h"
 #include "files/rocks_status.h"
 #include "recovery/rocksdb_files.h"
-#include "recovery/torn_tail.h"
 #include "recovery/wal_reader.h"
 #include "recovery/wal_record.h"
 #include "seshat/base/try.h"

@@ -7,7 +7,7 @@
 #include "files/crc32c.h"
 #include "files/posix_file.h"
 #include "snapshot_fixture.h"
-#include "stores/snapshot_folder.h"
+#include "stores/rocks_snapshot.h"
 
 namespace seshat {
 namespace {

@@ -13,7 +13,6 @@
 #include "files/posix_file.h"
 #include "recovery/manifest_check.h"
 #include "recovery/rocksdb_files.h"
-#include "recovery/torn_tail.h"
 #include "recovery/wal_reader.h"
 #include "recovery/wal_record.h"
 #include "seshat/base/try.h"

@@ -14,11 +14,36 @@
 
 #include <rocksdb/env.h>
 
+#include <compare>
+#include <cstdint>
 #include <memory>
 
-#include "recovery/synced_manifest.h"
+#include "seshat/base/mutex.h"
 
 namespace seshat {
+
+// How far RocksDB's manifest has been synced. The durable marks in the write-ahead log carry it, so
+// that the next start can tell a manifest whose un-synced tail was torn by a power failure from one
+// that is damaged (manifest_check.h).
+//
+// In order of time: a manifest with a higher number is a later one.
+struct ManifestPosition {
+  std::uint64_t number = 0;  // of the file; 0: none yet
+  std::uint64_t bytes = 0;
+
+  auto operator<=>(const ManifestPosition&) const = default;
+};
+
+// Threads: thread-safe.
+class SyncedManifest {
+ public:
+  ManifestPosition position() const;
+  void Advance(ManifestPosition to);
+
+ private:
+  mutable Mutex mutex_;
+  ManifestPosition position_ SESHAT_GUARDED_BY(mutex_);
+};
 
 // `base`: the default one when null; not owned, outlives the result. `manifest`: to be told of each
 // sync of the manifest.

@@ -9,7 +9,6 @@
 
 #include <gtest/gtest.h>
 
-#include "recovery/synced_manifest.h"
 #include "storage_fixture.h"
 
 namespace seshat {

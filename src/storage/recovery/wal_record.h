@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "recovery/synced_manifest.h"
+#include "recovery/wal_file_system.h"
 #include "seshat/base/error.h"
 
 namespace rocksdb {

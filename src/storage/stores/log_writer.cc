@@ -7,8 +7,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "db/family_layout.h"
 #include "seshat/base/check.h"
-#include "stores/log_rows.h"
 #include "stores/rocks_incoming_state.h"
 
 namespace seshat {

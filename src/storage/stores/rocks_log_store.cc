@@ -8,9 +8,9 @@
 #include <optional>
 #include <utility>
 
+#include "db/family_layout.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
-#include "stores/log_rows.h"
 
 namespace seshat {
 namespace {

@@ -14,7 +14,6 @@
 #include "seshat/ports/snapshot_store.h"
 #include "seshat/storage/storage_options.h"
 #include "stores/rocks_snapshot.h"
-#include "stores/snapshot_folder.h"
 
 namespace seshat {
 

@@ -316,7 +316,7 @@ inline void TestHandler::OnRequests(std::span<const Arguments> requests) {
 inline void TestHandler::OnRequest(const Arguments& arguments) {
   std::string reply;
   if (arguments[0] == "PING") {
-    EncodeSimpleString("PONG", reply);
+    reply += "+PONG\r\n";
   } else if (arguments[0] == "ECHO" && arguments.size() == 2) {
     EncodeBulk(arguments[1], reply);
   } else if (arguments[0] == "FILL" && arguments.size() == 2) {
@@ -327,9 +327,9 @@ inline void TestHandler::OnRequest(const Arguments& arguments) {
     return;
   } else if (arguments[0] == "AUTH") {
     needs_authentication_ = false;
-    EncodeOk(reply);
+    reply += "+OK\r\n";
   } else if (arguments[0] == "QUIT") {
-    EncodeOk(reply);
+    reply += "+OK\r\n";
     sink_.Send(std::move(reply));
     return sink_.CloseAfterFlush();
   } else {

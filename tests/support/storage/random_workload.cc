@@ -239,14 +239,9 @@ void RandomWorkload::WriteState(StorageEngine& engine, GroupId id, Group& group,
 }
 
 void RandomWorkload::NamePeer(StorageEngine& engine) {
-  const NodeId peer(random_.Below(3) + 2);
+  const NodeId peer(++last_peer_);
   const std::string store_id = fmt::format("store {}", random_.Next());
-  if (engine.ReplacePeer(peer, store_id) && !Over()) {
-    peers_[peer] = store_id;
-    unsure_of_peers_.erase(peer);
-  } else {
-    unsure_of_peers_[peer].push_back(store_id);
-  }
+  if (engine.RememberPeer(peer, store_id) && !Over()) peers_[peer] = store_id;
 }
 
 void RandomWorkload::WriteNextIdentity() {
@@ -486,14 +481,11 @@ Status RandomWorkload::VerifyPeers(StorageEngine& engine) {
   for (const auto& [peer, promised] : peers_) {
     Result<std::string> known = engine.RememberPeer(peer, "unknown");
     if (!known) return std::unexpected(known.error());
-    const std::vector<std::string>& others = unsure_of_peers_[peer];
-    if (*known != promised && std::ranges::find(others, *known) == others.end()) {
+    if (*known != promised) {
       return Broken(fmt::format("peer {} is known as \"{}\", promised \"{}\"", peer.value(), *known,
                                 promised));
     }
-    peers_[peer] = *known;
   }
-  unsure_of_peers_.clear();
   return {};
 }
 

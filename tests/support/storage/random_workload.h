@@ -110,8 +110,8 @@ class RandomWorkload : public FatalHandler {
   const std::filesystem::path data_dir_;
   Random random_;
   std::map<GroupId, Group> groups_;
-  std::map<NodeId, std::string> peers_;                         // promised
-  std::map<NodeId, std::vector<std::string>> unsure_of_peers_;  // written without an answer
+  std::map<NodeId, std::string> peers_;  // promised
+  std::uint64_t last_peer_ = 1;
   bool was_refused_ = false;
   std::uint64_t snapshots_ = 0;           // kept or tried: the index of the last
   std::uint64_t snapshots_promised_ = 0;  // the index of the newest

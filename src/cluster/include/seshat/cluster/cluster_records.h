@@ -1,4 +1,5 @@
-// ClusterState as the rows of `system_data`, and the commands of the system group, as bytes.
+// The cluster's records as bytes: ClusterState as the rows of `system_data`, the commands of the
+// system group, and the messages of a join.
 //
 // The messages' meaning is in docs/formats.md; nothing else in this layer knows their encoding.
 #pragma once
@@ -6,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <variant>
+#include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/cluster/cluster_state.h"
@@ -59,5 +61,24 @@ using SystemCommand = std::variant<BootstrapClusterCommand, RegisterNodeCommand,
 
 // Errors: kCorruption; kFailedPrecondition for a newer version or an unknown kind.
 Result<SystemCommand> DecodeSystemCommand(std::string_view bytes);
+
+// What a node that wants to join a cluster asks one of its members.
+std::string EncodeJoinRequest(const ClusterMember& node);
+// Errors: kCorruption; kFailedPrecondition for a newer version.
+Result<ClusterMember> DecodeJoinRequest(std::string_view bytes);
+
+struct JoinReply {
+  std::string refusal;        // empty: the node is a member now
+  bool is_permanent = false;  // trying again will not help until an operator acts
+  // Of one that is not refused: whom it belongs to from now on, and whom to turn to.
+  std::string cluster_id;
+  std::vector<ClusterMember> members;  // ascending by id; maybe not the newest
+
+  bool operator==(const JoinReply&) const = default;
+};
+
+std::string EncodeJoinReply(const JoinReply& reply);
+// Errors: as DecodeJoinRequest.
+Result<JoinReply> DecodeJoinReply(std::string_view bytes);
 
 }  // namespace seshat

@@ -1,4 +1,5 @@
-// The data directory before anything runs: whose it is, and whether this node may use it.
+// The data directory before anything runs: whose it is, whether this node may use it, and whether
+// this release reads its format.
 #pragma once
 
 #include <filesystem>
@@ -9,6 +10,8 @@
 #include "seshat/base/ids.h"
 #include "seshat/node/node_config.h"
 #include "seshat/ports/rng.h"
+#include "seshat/ports/snapshot_store.h"
+#include "seshat/ports/state_store.h"
 #include "seshat/storage/identity_file.h"
 
 namespace seshat {
@@ -54,5 +57,13 @@ struct IdentityDecision {
 Result<IdentityDecision> DecideIdentity(const NodeConfig& config,
                                         const std::optional<NodeIdentity>& on_disk, bool has_groups,
                                         Rng& rng);
+
+// False also if the rows cannot be read.
+bool HasFormat1(const StateView& rows);
+
+// Errors: kFailedPrecondition if this release cannot open the format. For format 1 the message has
+//         the command that converts it. Damage is no error here: the caller will find it.
+Status CheckDirectoryFormat(const StateView& rows, const std::filesystem::path& data_dir);
+Status CheckSnapshotFormat(const Snapshot& snapshot, const std::filesystem::path& folder);
 
 }  // namespace seshat

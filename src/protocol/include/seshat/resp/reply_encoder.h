@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -16,14 +15,10 @@ namespace seshat {
 // break the framing.
 void EncodeReply(const Reply& reply, RespVersion version, std::string& out);
 
-// The common replies without a Reply in between; the same in both versions but for null.
-void EncodeOk(std::string& out);
-void EncodeSimpleString(std::string_view text, std::string& out);
+// The common replies without a Reply in between; the same in both versions.
 // `text` with its prefix and without the dash: "ERR syntax error".
 void EncodeError(std::string_view text, std::string& out);
-void EncodeInteger(std::int64_t value, std::string& out);
 void EncodeBulk(std::string_view text, std::string& out);
-void EncodeNull(RespVersion version, std::string& out);
 // The caller appends `count` items next.
 void EncodeArrayHeader(std::size_t count, std::string& out);
 

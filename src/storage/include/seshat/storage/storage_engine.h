@@ -64,9 +64,6 @@ class StorageEngine {
   // Durability: synced at return.
   Result<std::string> RememberPeer(NodeId peer, std::string_view store_id);
 
-  // Replaces what is on record, for a node that was replaced on purpose. Same contract.
-  Status ReplacePeer(NodeId peer, std::string_view store_id);
-
   // Has groups go on in another cluster, all of them at once, and forgets the store ids of peers.
   // For a directory that no node runs on.
   // Pre:        the groups exist, each once; first_index lies beyond its log; nobody else writes.

@@ -1,4 +1,5 @@
-// What a group's log and state families hold, as far as this layer knows it.
+// The column families of a Raft group: the one place that spells their names, and the keys of the
+// rows that this layer knows in the log and state families.
 #pragma once
 
 #include <array>
@@ -14,6 +15,28 @@
 #include "seshat/base/ids.h"
 
 namespace seshat {
+
+enum class FamilyKind : std::size_t { kLog, kState, kKv };
+inline constexpr std::array kFamilyKinds{FamilyKind::kLog, FamilyKind::kState, FamilyKind::kKv};
+
+struct FamilyRole {
+  GroupId group;
+  FamilyKind kind = FamilyKind::kLog;
+
+  bool operator==(const FamilyRole&) const = default;
+};
+
+// The logical name: `system_raft_log`, `data_raft_state`, `shard_7_kv`, ...
+std::string FamilyName(FamilyRole role);
+
+// The inverse; empty for any other name.
+std::optional<FamilyRole> ParseFamilyName(std::string_view name);
+
+// The family on disk: the name itself for generation 0, else `<name>.<generation>`.
+std::string PhysicalFamilyName(std::string_view name, std::uint64_t generation);
+
+// What a family on disk is for, whatever its generation; empty for a name that is none of ours.
+std::optional<FamilyRole> RoleOfPhysicalFamily(std::string_view name);
 
 // The rows of a state family.
 inline constexpr std::string_view kStateRow = "state";

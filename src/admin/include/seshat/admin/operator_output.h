@@ -1,8 +1,10 @@
-// The JSON of operator requests, which the admin routes and `seshat ... --json` share.
+// What operators read: the names of groups, and the JSON that the admin routes and
+// `seshat ... --json` share.
 //
 // Field names are public: docs/upgrading.md.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -15,6 +17,12 @@ class Message;
 }  // namespace google::protobuf
 
 namespace seshat {
+
+// "system", "data"; "shard 2" and so on for the groups after the first shard.
+std::string GroupName(GroupId group);
+
+// The group that `text` names: "system", "data", or any group's number.
+std::optional<GroupId> ParseGroupName(std::string_view text);
 
 // All fields by their names, in the order of the .proto file.
 std::string ToJson(const google::protobuf::Message& message);

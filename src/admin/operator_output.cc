@@ -1,11 +1,12 @@
-#include "seshat/admin/answer_json.h"
+#include "seshat/admin/operator_output.h"
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
+#include <charconv>
+#include <cstdint>
 #include <nlohmann/json.hpp>
 
-#include "seshat/admin/group_names.h"
 #include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
@@ -84,6 +85,21 @@ std::string PageOf(ControlOutcome outcome, const Json& fields, std::string_view 
 }
 
 }  // namespace
+
+std::string GroupName(GroupId group) {
+  if (group == kSystemGroup) return "system";
+  if (group == kFirstDataGroup) return "data";
+  return "shard " + std::to_string(group.value());
+}
+
+std::optional<GroupId> ParseGroupName(std::string_view text) {
+  if (text == "system") return kSystemGroup;
+  if (text == "data") return kFirstDataGroup;
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return GroupId(number);
+}
 
 std::string ToJson(const Message& message) {
   return PageOf(FieldsOf(message));

@@ -1,9 +1,11 @@
-#include "db/family_names.h"
+#include "db/family_layout.h"
 
 #include <fmt/core.h>
 
 #include <charconv>
 #include <system_error>
+
+#include "seshat/v1/storage.pb.h"
 
 namespace seshat {
 namespace {
@@ -17,6 +19,8 @@ constexpr std::string_view kShardPrefix = "shard_";
 std::size_t At(FamilyKind kind) {
   return static_cast<std::size_t>(kind);
 }
+
+constexpr std::uint32_t kLogStartVersion = 1;
 
 }  // namespace
 
@@ -52,6 +56,28 @@ std::string PhysicalFamilyName(std::string_view name, std::uint64_t generation) 
 
 std::optional<FamilyRole> RoleOfPhysicalFamily(std::string_view name) {
   return ParseFamilyName(name.substr(0, name.find('.')));
+}
+
+std::string EncodeLogStart(LogIndex first_index) {
+  v1::LogStart start;
+  start.set_version(kLogStartVersion);
+  start.set_first_index(first_index.value());
+  return start.SerializeAsString();
+}
+
+Result<LogIndex> DecodeLogStart(std::string_view row) {
+  v1::LogStart start;
+  if (!start.ParseFromArray(row.data(), static_cast<int>(row.size())) || start.version() == 0 ||
+      start.first_index() == 0) {
+    return MakeError(ErrorCode::kCorruption, "the row log_start does not decode");
+  }
+  if (start.version() > kLogStartVersion) {
+    return MakeError(ErrorCode::kCorruption,
+                     fmt::format("the row log_start has version {}, newer than {}, the newest that "
+                                 "this version of Seshat reads",
+                                 start.version(), kLogStartVersion));
+  }
+  return LogIndex(start.first_index());
 }
 
 }  // namespace seshat
