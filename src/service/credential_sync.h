@@ -1,5 +1,5 @@
 // CredentialSync: what a node does after its start before it serves clients. It catches up with
-// shard 1, which has the users, and reports its password file (commands/cluster_password.h).
+// shard 1, which has the users, and reports its password file (apply/cluster_password.h).
 #pragma once
 
 #include <atomic>

@@ -1,6 +1,6 @@
 // Users: who may connect to this node, and what they may do.
 //
-// Users are rows of the first data group (commands' script_round.h): what ACL SETUSER changes
+// Users are rows of the first data group (apply/script_round.h): what ACL SETUSER changes
 // through any node is applied on all of them, and told here. `default` has no row until somebody
 // changes it. Until then it has the ClusterPassword or, without one, this node's configured
 // password. Source: Redis 7.0.15, acl.c;

@@ -1,5 +1,5 @@
 // BlockedClients: this node's clients whose blocking command found nothing in a shard. They wait in
-// the shard's state (commands' waiting_clients.h); their replies are events of later log entries
+// the shard's state (apply/waiting_clients.h); their replies are events of later log entries
 // (shard_feed.h).
 #pragma once
 

@@ -1,4 +1,4 @@
-// The spans of a request, except those of its way through the log (raft's entry_timing.h).
+// The spans of a request, except those of its way through the log, which the Raft driver records.
 #pragma once
 
 #include <cstdint>

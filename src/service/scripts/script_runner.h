@@ -1,5 +1,5 @@
 // ScriptRunner: EVAL, FCALL and their like, on the leader of a data group or on a coordinator. What
-// they write is for the log (commands' script_round.h). Source: Redis 7.0.15, eval.c, functions.c,
+// they write is for the log (apply/script_round.h). Source: Redis 7.0.15, eval.c, functions.c,
 // script.c.
 #pragma once
 

@@ -1,6 +1,6 @@
 // DataStateMachine: what a data group's committed entries are applied to: keys and values.
 //
-// It runs the commands of an entry over commands' Keyspace, writes them in atomic batches of
+// It runs the commands of an entry over a Keyspace, writes them in atomic batches of
 // bounded size, and hands the replies to whoever proposed them on this node. It reads nothing but
 // the entries and the group's own keyspace, so all replicas come to the same bytes.
 #pragma once
