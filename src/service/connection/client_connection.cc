@@ -56,7 +56,8 @@ void ClientConnection::OnClosed() {
 
 void ClientConnection::OnRequests(std::span<const Arguments> requests) {
   if (closing_ || requests.empty()) return;
-  dispatcher_.BeginTurn(sink_.LastRead());
+  dispatcher_.BeginTurn();
+  dispatcher_.set_received_at(sink_.LastRead());
   session_.record->last_active_ns.store(dispatcher_.now().since_boot.count(),
                                         std::memory_order_relaxed);
   replies_.AddInFlight(requests.size());
@@ -191,6 +192,7 @@ void ClientConnection::Resume(const Step& step) {
 
 void ClientConnection::OnStageDone() {
   const std::shared_ptr<Stage> stage = dispatcher_.ReleaseStage();
+  dispatcher_.set_received_at({});
   const bool was_blocked = blocked_.EndWaitInStage();
   const bool is_repeated = std::ranges::any_of(
       stage->answers(), [](const Stage::Answer& answer) { return answer.unsent != nullptr; });

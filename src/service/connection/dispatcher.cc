@@ -62,9 +62,8 @@ Dispatcher::Dispatcher(Session& session, std::shared_ptr<IoLane> lane, ReplyWrit
       random_(static_cast<std::uint64_t>(session.record->connected_at.since_boot.count()) +
               session.record->id) {}
 
-void Dispatcher::BeginTurn(MonotonicTime received_at) {
+void Dispatcher::BeginTurn() {
   now_ = env_.Now();
-  received_at_ = received_at;
   const std::shared_ptr<const RoutingTable>& newest = lane_->Table(session_.node->routing->router);
   if (table_ != newest) table_ = newest;
 }

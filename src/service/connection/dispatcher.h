@@ -24,9 +24,10 @@ class Dispatcher {
   Dispatcher(Session& session, std::shared_ptr<IoLane> lane, ReplyWriter& replies,
              StageOwner& owner);
 
-  // Reads the clock and the routing table, which hold until the next call. `received_at`: of the
-  // requests that follow; 0: they have waited.
-  void BeginTurn(MonotonicTime received_at = {});
+  // Reads the clock and the routing table, which hold until the next call.
+  void BeginTurn();
+  // For traces: when the requests that follow were read; 0: they have waited behind a stage.
+  void set_received_at(MonotonicTime time) { received_at_ = time; }
   MonotonicTime now() const { return now_; }
   const RoutingTable& table() const { return *table_; }
 
