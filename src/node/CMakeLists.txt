@@ -8,10 +8,10 @@ seshat_layer(node
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
     node.cc
-  PUBLIC seshat::base seshat::ports seshat::telemetry
+  PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::proto seshat::protocol seshat::rpc seshat::service
-    seshat::service_proto seshat::storage seshat::transport fmt::fmt OpenSSL::Crypto
+    seshat::service_proto seshat::transport fmt::fmt OpenSSL::Crypto
     tomlplusplus::tomlplusplus
   TESTS
     config/node_config_test.cc

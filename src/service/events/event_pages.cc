@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "clients/subscriptions.h"
+#include "seshat/apply/data_command.h"
 #include "seshat/v1/question.pb.h"
 
 namespace seshat {
