@@ -1,5 +1,6 @@
 seshat_layer(node
   SOURCES
+    config/component_options.cc
     config/config_rewrite.cc config/config_values.cc config/node_config.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
     runtime/real_ports.cc

@@ -14,6 +14,7 @@
 #include <system_error>
 #include <vector>
 
+#include "config/component_options.h"
 #include "config/config_rewrite.h"
 #include "membership/cluster_steward.h"
 #include "membership/joining.h"
@@ -138,11 +139,6 @@ void LogLinkEvent(const LinkEvent& event) {
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
 
-// A longer request could not be replicated.
-std::size_t RequestBytesMax(const NodeConfig& config) {
-  return std::min<std::size_t>(config.limits.request_bytes_max, kRowBytesMax);
-}
-
 TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch) {
   TransportOptions options;
   options.node_id = config.node_id;
@@ -162,61 +158,6 @@ TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch
     dispatch.OnJoin(from, request, std::move(reply));
   };
   return options;
-}
-
-// A move has one chunk in flight, so on busy nodes its rate is the chunk size per round of
-// consensus. A rate limit is applied between chunks, and is smoother with small ones.
-std::size_t MoveChunkBytes(std::uint64_t bytes_per_second_max) {
-  constexpr std::uint64_t kMin = 256 << 10;
-  constexpr std::uint64_t kMax = 1 << 20;
-  return bytes_per_second_max == 0 ? kMax : std::clamp(bytes_per_second_max / 16, kMin, kMax);
-}
-
-ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
-  ServiceOptions options;
-  options.node = config.node_id;
-  options.seshat_version = SESHAT_VERSION;
-  options.run_id = ToHex(RandomBytes(rng, 20));
-  options.first_session = rng.Next() % kClientSession;
-  options.log_level = config.log_level;
-  options.password = config.password;
-  options.raw_password = config.raw_password;
-  options.idempotency_key = UnpredictableBytes(32);
-  options.default_user_recovery = config.default_user_recovery;
-  options.protected_mode = config.protected_mode;
-  options.state_comparison_interval = std::chrono::seconds(config.state_comparison_seconds);
-  options.debug_is_on = config.enable_debug_command != DebugAccess::kNo;
-  options.debug_is_local = config.enable_debug_command == DebugAccess::kLocal;
-  options.reads_are_stale = config.read_mode == ReadMode::kStale;
-  options.clients_max = config.limits.clients_max;
-  options.request_bytes_max = RequestBytesMax(config);
-  options.reply_bytes_max = config.limits.client_output_hard_bytes_max;
-  options.leaderless_wait = std::chrono::milliseconds(config.limits.leader_wait_ms_max);
-  options.parked_commands_max = config.limits.parked_commands_max;
-  options.request_timeout = std::chrono::milliseconds(config.limits.request_ms_max);
-  options.forward_bytes_max = config.limits.forward_bytes_max;
-  options.move_bytes_per_second_max = config.shards.move_bytes_per_second_max;
-  options.move_chunk_bytes = MoveChunkBytes(config.shards.move_bytes_per_second_max);
-  std::error_code ignored;
-  options.config_parameters = {
-      {"dir", std::filesystem::weakly_canonical(config.data_dir, ignored).string()},
-      {"port", std::to_string(config.client_addr.port)},
-      {"bind", config.client_addr.host}};
-  return options;
-}
-
-BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
-  const ShardSettings& shards = config.shards;
-  return {.replicas = shards.replicas,
-          .count_min = shards.count_min,
-          .is_on = shards.balance,
-          .split_bytes = shards.split_bytes,
-          .split_load = shards.split_commands_per_second,
-          .moves_max = shards.moves_max,
-          .dead_after = std::chrono::seconds(shards.dead_node_seconds),
-          .rest = std::chrono::seconds(shards.rest_seconds),
-          .remove_after = std::chrono::milliseconds(2 * config.limits.request_ms_max),
-          .slow_sync = std::chrono::milliseconds(config.slow_disk.sync_ms_min)};
 }
 
 TcpServerOptions TcpServerOptionsOf(const NodeConfig& config) {
@@ -263,17 +204,6 @@ void LogOpenReport(const OpenReport& report) {
   }
 }
 
-OtlpOptions OtlpOptionsOf(const NodeConfig& config) {
-  const TelemetrySettings& telemetry = config.telemetry;
-  return {.endpoint = telemetry.otlp_endpoint,
-          .protocol = telemetry.otlp_protocol,
-          .metrics_interval = std::chrono::seconds(telemetry.metrics_interval_seconds),
-          .trace_one_in = telemetry.trace_one_in,
-          .trace_slow = std::chrono::milliseconds(telemetry.trace_slow_ms),
-          .node = config.node_id,
-          .version = SESHAT_VERSION};
-}
-
 // "host:port" as bound, with the host as configured.
 Endpoint WithBoundPort(Endpoint configured, const std::string& bound) {
   if (const Result<Endpoint> address = ParseEndpoint(bound)) configured.port = address->port;
@@ -289,6 +219,8 @@ class RunningNode final : public Node {
   ~RunningNode() override { Stop(); }
 
   Status Open();
+  std::vector<std::string> WhyNotReady() const override { return health_->GetReadiness().reasons; }
+  Status Reload(const NodeConfig& config) override;
   void Stop() override;
   NodeAddresses addresses() const override {
     return {config_.client_addr, config_.internal_addr, config_.admin_addr};
@@ -621,6 +553,14 @@ Status RunningNode::StartOperatorListeners() {
   admin_ = *std::move(admin);
   config_.admin_addr.port = admin_->port();
   steward_->SetPorts(rpc_->port(), admin_->port());
+  return {};
+}
+
+Status RunningNode::Reload(const NodeConfig& config) {
+  SetLogLevel(config.log_level);
+  if (Status set = service_->SetParameters(config.redis_parameters); !set) {
+    return std::unexpected(std::move(set).error().WithContext(config.file + ": [redis]"));
+  }
   return {};
 }
 

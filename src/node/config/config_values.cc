@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <charconv>
 #include <limits>
 
@@ -70,6 +71,35 @@ constexpr std::array kLogFormats = {std::pair{std::string_view("auto"), LogForma
                                     std::pair{std::string_view("text"), LogFormatSetting::kText}};
 constexpr std::array kOtlpProtocols = {std::pair{std::string_view("grpc"), OtlpProtocol::kGrpc},
                                        std::pair{std::string_view("http"), OtlpProtocol::kHttp}};
+
+constexpr std::array kTlsClientAuths = {
+    std::pair{std::string_view("yes"), TlsClientAuth::kYes},
+    std::pair{std::string_view("no"), TlsClientAuth::kNo},
+    std::pair{std::string_view("optional"), TlsClientAuth::kOptional}};
+constexpr std::array kTlsModes = {std::pair{std::string_view("allow"), TlsMode::kAllow},
+                                  std::pair{std::string_view("prefer"), TlsMode::kPrefer},
+                                  std::pair{std::string_view("require"), TlsMode::kRequire}};
+
+Result<std::uint64_t> ParseFileMode(std::string_view text) {
+  std::uint64_t mode = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), mode, 8);
+  if (error != std::errc() || end != text.data() + text.size() || mode > 0777) {
+    return Allowed("permissions in octal, such as 770");
+  }
+  return mode;
+}
+
+// The characters and the length of a Kubernetes label value.
+Status StoreZone(std::string_view text, std::string& target) {
+  const auto is_allowed = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
+  };
+  if (text.size() > 63 || !std::ranges::all_of(text, is_allowed)) {
+    return Allowed("at most 63 letters, digits, '-', '_' and '.'");
+  }
+  target = text;
+  return {};
+}
 
 constexpr std::uint64_t kKiB = 1 << 10;
 constexpr std::uint64_t kMiB = 1 << 20;

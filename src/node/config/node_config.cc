@@ -302,6 +302,14 @@ Status CheckTelemetry(const TelemetrySettings& telemetry) {
       "traces go: allowed: http://HOST:PORT, https://HOST:PORT");
 }
 
+Status CheckTls(const TlsSettings& tls) {
+  if (tls == TlsSettings()) return {};
+  if (!tls.cert_file.empty() && !tls.key_file.empty() && !tls.ca_cert_file.empty()) return {};
+  return InvalidValue(
+      "TLS needs all of tls.cert_file, tls.key_file and tls.ca_cert_file; `seshat cert create` "
+      "makes these files");
+}
+
 // What no single field shows. Errors: kInvalidArgument naming the fields that contradict each
 // other, their values and what is allowed.
 Status CheckNodeConfig(const NodeConfig& config) {
@@ -310,6 +318,7 @@ Status CheckNodeConfig(const NodeConfig& config) {
   SESHAT_TRY(CheckMemory(config));
   SESHAT_TRY(CheckMembers(config));
   SESHAT_TRY(CheckDoors(config));
+  SESHAT_TRY(CheckTls(config.tls));
   SESHAT_TRY(CheckTelemetry(config.telemetry));
   return CheckAddresses(config);
 }
@@ -488,7 +497,9 @@ std::string AdviceForVariable(std::string name, std::string_view value,
     return "put the secret in a file and set SESHAT_CLUSTER_SECRET_FILE";
   }
   if (has("_ACL_", "_ACLFILE_")) return "create users with ACL SETUSER";
-  if (has("_TLS_", "_SSL_")) return "use a proxy for TLS, which Seshat does not support";
+  if (has("_TLS_", "_SSL_") && !config.tls.IsOn()) {
+    return "set SESHAT_TLS_CERT_FILE, SESHAT_TLS_KEY_FILE and SESHAT_TLS_CA_CERT_FILE";
+  }
   if (has("_CONFIG_FILE_", "_CONFIG_PATH_", "_CONFIGFILE_", "_CONF_") && config.file.empty()) {
     return "use SESHAT_CONFIG";
   }
@@ -595,7 +606,9 @@ Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources) {
 }
 
 Result<NodeConfig> LoadOperatorConfig(const ConfigSources& sources) {
-  Result<LoadedConfig> read = ReadFields(sources, {"internal_addr", "cluster_secret_file"});
+  Result<LoadedConfig> read =
+      ReadFields(sources, {"internal_addr", "cluster_secret_file", "tls.cert_file", "tls.key_file",
+                           "tls.ca_cert_file"});
   if (!read) return std::unexpected(read.error());
   return std::move(read->config);
 }

@@ -3,6 +3,8 @@
 
 #include <functional>
 #include <memory>
+#include <string>
+#include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/node/node_config.h"
@@ -33,6 +35,13 @@ class Node {
   virtual ~Node() = default;
 
   virtual NodeAddresses addresses() const = 0;
+
+  // The reasons that /ready gives. Empty: the node serves.
+  virtual std::vector<std::string> WhyNotReady() const = 0;
+
+  // Applies the settings of `config` that can change while the node runs: log.level, the table
+  // [redis] and the certificates. Errors: kInvalidArgument, kIo; the node keeps running.
+  virtual Status Reload(const NodeConfig& config) = 0;
 
   // Takes no more requests, answers those in flight within a few seconds, writes out what is
   // queued for the disk, and ends every thread. May be called twice.

@@ -17,6 +17,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/size_limits.h"
+#include "seshat/base/tls_settings.h"
 #include "seshat/telemetry/log.h"
 #include "seshat/telemetry/otlp_exporter.h"
 
@@ -114,10 +115,13 @@ struct TelemetrySettings {
 struct NodeConfig {
   NodeId node_id{1};
   std::string cluster_name;
+  std::string zone;  // empty: none
   std::string data_dir = "./seshat-data";
   Endpoint client_addr{"127.0.0.1", 6379};
   Endpoint internal_addr{"127.0.0.1", 7379};
   Endpoint admin_addr{"127.0.0.1", 9090};
+  std::string unix_socket;  // empty: none
+  std::uint64_t unix_socket_mode = 0700;
   // What others are told; unset: the address bound, for the internal one this node's entry in
   // initial_members first.
   std::optional<Endpoint> advertise_client_addr;
@@ -139,6 +143,7 @@ struct NodeConfig {
   LogLevel log_level = LogLevel::kInfo;
   LogFormatSetting log_format = LogFormatSetting::kAuto;
 
+  TlsSettings tls;
   NodeLimits limits;
   SnapshotSettings snapshots;
   SlowDiskSettings slow_disk;
@@ -204,7 +209,7 @@ struct LoadedConfig {
 //         the fields that contradict each other; kIo for a file that cannot be read.
 Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources);
 
-// internal_addr and cluster_secret alone, by the same rules: for commands that ask a node.
+// internal_addr, cluster_secret and tls alone, by the same rules: for commands that ask a node.
 // Errors: as LoadNodeConfig.
 Result<NodeConfig> LoadOperatorConfig(const ConfigSources& sources);
 

@@ -1,0 +1,91 @@
+#include "config/component_options.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <system_error>
+
+#include "seshat/base/hmac.h"
+#include "seshat/base/size_limits.h"
+#include "seshat/node/data_directory.h"
+#include "seshat/node/real_ports.h"
+
+namespace seshat {
+namespace {
+
+// A move has one chunk in flight, so on busy nodes its rate is the chunk size per round of
+// consensus. A rate limit is applied between chunks, and is smoother with small ones.
+std::size_t MoveChunkBytes(std::uint64_t bytes_per_second_max) {
+  constexpr std::uint64_t kMin = 256 << 10;
+  constexpr std::uint64_t kMax = 1 << 20;
+  return bytes_per_second_max == 0 ? kMax : std::clamp(bytes_per_second_max / 16, kMin, kMax);
+}
+
+}  // namespace
+
+// A longer request could not be replicated.
+std::size_t RequestBytesMax(const NodeConfig& config) {
+  return std::min<std::size_t>(config.limits.request_bytes_max, kRowBytesMax);
+}
+
+ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
+  ServiceOptions options;
+  options.node = config.node_id;
+  options.seshat_version = SESHAT_VERSION;
+  options.run_id = ToHex(RandomBytes(rng, 20));
+  options.first_session = rng.Next() % kClientSession;
+  options.log_level = config.log_level;
+  options.password = config.password;
+  options.raw_password = config.raw_password;
+  options.idempotency_key = UnpredictableBytes(32);
+  options.default_user_recovery = config.default_user_recovery;
+  options.protected_mode = config.protected_mode;
+  options.state_comparison_interval = std::chrono::seconds(config.state_comparison_seconds);
+  options.debug_is_on = config.enable_debug_command != DebugAccess::kNo;
+  options.debug_is_local = config.enable_debug_command == DebugAccess::kLocal;
+  options.reads_are_stale = config.read_mode == ReadMode::kStale;
+  options.clients_max = config.limits.clients_max;
+  options.request_bytes_max = RequestBytesMax(config);
+  options.reply_bytes_max = config.limits.client_output_hard_bytes_max;
+  options.leaderless_wait = std::chrono::milliseconds(config.limits.leader_wait_ms_max);
+  options.parked_commands_max = config.limits.parked_commands_max;
+  options.request_timeout = std::chrono::milliseconds(config.limits.request_ms_max);
+  options.forward_bytes_max = config.limits.forward_bytes_max;
+  options.move_bytes_per_second_max = config.shards.move_bytes_per_second_max;
+  options.move_chunk_bytes = MoveChunkBytes(config.shards.move_bytes_per_second_max);
+  std::error_code ignored;
+  options.config_parameters = {
+      {"dir", std::filesystem::weakly_canonical(config.data_dir, ignored).string()},
+      {"port", std::to_string(config.client_addr.port)},
+      {"bind", config.client_addr.host}};
+  return options;
+}
+
+BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
+  const ShardSettings& shards = config.shards;
+  return {.replicas = shards.replicas,
+          .count_min = shards.count_min,
+          .is_on = shards.balance,
+          .split_bytes = shards.split_bytes,
+          .split_load = shards.split_commands_per_second,
+          .moves_max = shards.moves_max,
+          .dead_after = std::chrono::seconds(shards.dead_node_seconds),
+          .rest = std::chrono::seconds(shards.rest_seconds),
+          .remove_after = std::chrono::milliseconds(2 * config.limits.request_ms_max),
+          .slow_sync = std::chrono::milliseconds(config.slow_disk.sync_ms_min)};
+}
+
+OtlpOptions OtlpOptionsOf(const NodeConfig& config) {
+  const TelemetrySettings& telemetry = config.telemetry;
+  return {.endpoint = telemetry.otlp_endpoint,
+          .protocol = telemetry.otlp_protocol,
+          .metrics_interval = std::chrono::seconds(telemetry.metrics_interval_seconds),
+          .trace_one_in = telemetry.trace_one_in,
+          .trace_slow = std::chrono::milliseconds(telemetry.trace_slow_ms),
+          .node = config.node_id,
+          .version = SESHAT_VERSION};
+}
+
+}  // namespace seshat
