@@ -23,7 +23,7 @@ enable_testing()
 add_subdirectory(proto)
 add_subdirectory(src/base)
 add_subdirectory(src/ports)
-foreach(layer telemetry protocol scripting transport storage raft keyspace types commands apply
+foreach(layer telemetry net protocol scripting transport storage raft keyspace types commands apply
               replica cluster service balance admin rpc node offline)
   if(EXISTS ${CMAKE_SOURCE_DIR}/src/${layer}/CMakeLists.txt)
     add_subdirectory(src/${layer})
