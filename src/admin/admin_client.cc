@@ -1,12 +1,11 @@
 #include "seshat/admin/admin_client.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
 #include <netdb.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <charconv>
 #include <chrono>
@@ -15,6 +14,7 @@
 
 #include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
+#include "seshat/net/connection.h"
 
 namespace seshat {
 namespace {
@@ -23,24 +23,9 @@ constexpr std::size_t kResponseBytesMax = 16 << 20;
 
 using Deadline = std::chrono::steady_clock::time_point;
 
-// Closes the descriptor it holds.
-class Socket {
- public:
-  explicit Socket(int descriptor) : descriptor_(descriptor) {}
-  ~Socket() {
-    if (descriptor_ >= 0) ::close(descriptor_);
-  }
-  Socket(Socket&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
-  Socket& operator=(Socket&&) = delete;
-
-  int descriptor() const { return descriptor_; }
-
- private:
-  int descriptor_;
-};
-
-// Waits until `events` are possible. Errors: kDeadlineExceeded; kIo.
-Status Await(int descriptor, short events, Deadline deadline) {
+// Errors: kDeadlineExceeded; kIo.
+Status Await(int descriptor, Connection::Wait wait, Deadline deadline) {
+  const short events = wait == Connection::Wait::kReadable ? POLLIN : POLLOUT;
   while (true) {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
         deadline - std::chrono::steady_clock::now());
@@ -52,12 +37,12 @@ Status Await(int descriptor, short events, Deadline deadline) {
   }
 }
 
-Result<Socket> Connect(const addrinfo& address, Deadline deadline) {
-  Socket socket(::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+Result<Connection> Connect(const addrinfo& address, Deadline deadline) {
+  Connection socket(::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (socket.descriptor() < 0) return MakeError(ErrorCode::kIo, std::strerror(errno));
   if (::connect(socket.descriptor(), address.ai_addr, address.ai_addrlen) != 0) {
     if (errno != EINPROGRESS) return MakeError(ErrorCode::kUnavailable, std::strerror(errno));
-    SESHAT_TRY(Await(socket.descriptor(), POLLOUT, deadline));
+    SESHAT_TRY(Await(socket.descriptor(), Connection::Wait::kWritable, deadline));
     int error = 0;
     socklen_t length = sizeof error;
     ::getsockopt(socket.descriptor(), SOL_SOCKET, SO_ERROR, &error, &length);
@@ -67,7 +52,8 @@ Result<Socket> Connect(const addrinfo& address, Deadline deadline) {
 }
 
 // Tries each address that the name stands for.
-Result<Socket> ConnectByName(const std::string& host, const std::string& port, Deadline deadline) {
+Result<Connection> ConnectByName(const std::string& host, const std::string& port,
+                                 Deadline deadline) {
   addrinfo wanted{};
   wanted.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
@@ -77,43 +63,43 @@ Result<Socket> ConnectByName(const std::string& host, const std::string& port, D
                      fmt::format("cannot resolve {}: {}", host, ::gai_strerror(failure)));
   }
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> addresses(found, &::freeaddrinfo);
-  Result<Socket> socket = MakeError(ErrorCode::kUnavailable, "no address");
+  Error failure(ErrorCode::kUnavailable, "no address");
   for (const addrinfo* address = found; address != nullptr; address = address->ai_next) {
-    Result<Socket> attempt = Connect(*address, deadline);
+    Result<Connection> attempt = Connect(*address, deadline);
     if (attempt) return attempt;
-    socket = std::unexpected(attempt.error());
-    if (attempt.error().code() == ErrorCode::kDeadlineExceeded) break;
+    failure = attempt.error();
+    if (failure.code() == ErrorCode::kDeadlineExceeded) break;
   }
-  return socket;
+  return std::unexpected(failure);
 }
 
-Status SendAll(const Socket& socket, std::string_view bytes, Deadline deadline) {
+Status CompleteHandshake(Connection& socket, Deadline deadline) {
+  while (true) {
+    SESHAT_TRY_ASSIGN(const bool is_complete, socket.Handshake());
+    if (is_complete) return {};
+    SESHAT_TRY(Await(socket.descriptor(), socket.read_wait(), deadline));
+  }
+}
+
+Status SendAll(Connection& socket, std::string_view bytes, Deadline deadline) {
   while (!bytes.empty()) {
-    const ssize_t sent = ::send(socket.descriptor(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
-    if (sent >= 0) {
-      bytes.remove_prefix(static_cast<std::size_t>(sent));
-    } else if (errno == EAGAIN) {
-      SESHAT_TRY(Await(socket.descriptor(), POLLOUT, deadline));
-    } else if (errno != EINTR) {
-      return MakeError(ErrorCode::kUnavailable, std::strerror(errno));
-    }
+    const IoResult sent = socket.Write(bytes);
+    if (sent.error) return MakeError(ErrorCode::kUnavailable, sent.error.message());
+    if (sent.WouldBlock()) SESHAT_TRY(Await(socket.descriptor(), socket.write_wait(), deadline));
+    bytes.remove_prefix(sent.bytes);
   }
   return {};
 }
 
-Result<std::string> ReceiveAll(const Socket& socket, Deadline deadline) {
+Result<std::string> ReceiveAll(Connection& socket, Deadline deadline) {
   std::string received;
-  char buffer[16 * 1024];
+  std::array<char, 16 << 10> buffer;
   while (received.size() <= kResponseBytesMax) {
-    const ssize_t count = ::recv(socket.descriptor(), buffer, sizeof buffer, 0);
-    if (count == 0) return received;
-    if (count > 0) {
-      received.append(buffer, static_cast<std::size_t>(count));
-    } else if (errno == EAGAIN) {
-      SESHAT_TRY(Await(socket.descriptor(), POLLIN, deadline));
-    } else if (errno != EINTR) {
-      return MakeError(ErrorCode::kUnavailable, std::strerror(errno));
-    }
+    const IoResult read = socket.Read(buffer);
+    if (read.IsEnd()) return received;
+    if (read.error) return MakeError(ErrorCode::kUnavailable, read.error.message());
+    if (read.WouldBlock()) SESHAT_TRY(Await(socket.descriptor(), socket.read_wait(), deadline));
+    received.append(buffer.data(), read.bytes);
   }
   return MakeError(ErrorCode::kCorruption, "the answer is larger than 16 MiB");
 }
@@ -134,8 +120,12 @@ Result<AdminResponse> ParseResponse(const std::string& text) {
 }
 
 Result<AdminResponse> Exchange(const std::string& host, const std::string& port,
-                               std::string_view request, Deadline deadline) {
-  SESHAT_TRY_ASSIGN(const Socket socket, ConnectByName(host, port, deadline));
+                               std::string_view request, Deadline deadline, const TlsContext* tls) {
+  SESHAT_TRY_ASSIGN(Connection socket, ConnectByName(host, port, deadline));
+  if (tls != nullptr) {
+    socket.ConnectTls(*tls, host);
+    SESHAT_TRY(CompleteHandshake(socket, deadline));
+  }
   SESHAT_TRY(SendAll(socket, request, deadline));
   SESHAT_TRY_ASSIGN(const std::string text, ReceiveAll(socket, deadline));
   return ParseResponse(text);
@@ -144,7 +134,7 @@ Result<AdminResponse> Exchange(const std::string& host, const std::string& port,
 }  // namespace
 
 Result<AdminResponse> AdminGet(const std::string& address, const std::string& path,
-                               Duration timeout) {
+                               Duration timeout, const TlsContext* tls) {
   const Deadline deadline = std::chrono::steady_clock::now() + timeout;
   const std::size_t colon = address.rfind(':');
   if (colon == std::string::npos || colon == 0 || colon + 1 == address.size()) {
@@ -155,7 +145,7 @@ Result<AdminResponse> AdminGet(const std::string& address, const std::string& pa
   const std::string request =
       fmt::format("GET {} HTTP/1.0\r\nHost: {}\r\nConnection: close\r\n\r\n", path, address);
   Result<AdminResponse> response =
-      Exchange(SplitHostPort(address).host, address.substr(colon + 1), request, deadline);
+      Exchange(SplitHostPort(address).host, address.substr(colon + 1), request, deadline, tls);
   if (response) return response;
   return std::unexpected(std::move(response).error().WithContext("admin endpoint " + address));
 }

@@ -13,6 +13,6 @@ seshat_layer(protocol
   SOURCES
     connection_buffers.cc io_executor.cc tcp_server.cc tcp_session.cc
   PUBLIC seshat::base seshat::ports seshat::resp
-  PRIVATE seshat_asio fmt::fmt
+  PRIVATE seshat::net fmt::fmt
   TESTS connection_buffers_test.cc io_executor_test.cc tcp_server_test.cc
   TEST_LIBRARIES rapidcheck rapidcheck_gtest)

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <asio/buffer.hpp>
 #include <chrono>
 #include <span>
 #include <string_view>
@@ -23,9 +22,8 @@ constexpr std::size_t kBatchRequestsMax = 128;
 // Read in one turn from one client, so that a busy one leaves time for the others.
 constexpr std::size_t kTurnBytesMax = 64 * 1024;
 constexpr std::size_t kReadBytesMax = 1024 * 1024;
-// Pieces of one gathering write; Asio passes on no more.
+// Pieces of one gathering write.
 constexpr std::size_t kWritePartsMax = 64;
-constexpr std::size_t kDiscardBytesMax = 256 * 1024;
 
 }  // namespace
 
@@ -61,8 +59,8 @@ TcpWorker::TcpWorker(const std::string& thread_name, TcpServerContext& context)
   executor_.Post([this] { ScheduleTick(); });
 }
 
-void TcpWorker::Adopt(asio::ip::tcp::socket socket) {
-  auto session = std::make_shared<TcpSession>(std::move(socket), *this);
+void TcpWorker::Adopt(Connection connection) {
+  auto session = std::make_shared<TcpSession>(std::move(connection), *this);
   sessions_.insert(session);
   session->Start();
   if (draining_) session->Drain();
@@ -121,25 +119,16 @@ void TcpWorker::Tick() {
   ScheduleTick();
 }
 
-std::string AddressText(const asio::ip::tcp::endpoint& endpoint) {
-  const std::string host = endpoint.address().to_string();
-  const std::string port = std::to_string(endpoint.port());
-  return endpoint.address().is_v6() ? "[" + host + "]:" + port : host + ":" + port;
-}
-
-TcpSession::TcpSession(asio::ip::tcp::socket socket, TcpWorker& worker)
+TcpSession::TcpSession(Connection connection, TcpWorker& worker)
     : worker_(worker),
       context_(worker.context()),
-      socket_(std::move(socket)),
+      socket_(worker.executor().context(), std::move(connection)),
       last_read_(context_.clock.Now()) {}
 
 void TcpSession::Start() {
   Touch();
-  asio::error_code error;
-  const auto remote = socket_.remote_endpoint(error);
-  if (error) return Abort();  // gone already
-  const auto local = socket_.local_endpoint(error);
-  const PeerAddress peer{AddressText(remote), AddressText(local), remote.address().is_loopback()};
+  const ConnectionAddresses& addresses = socket_.connection().addresses();
+  const PeerAddress peer{addresses.remote, addresses.local, addresses.is_loopback};
   std::string refusal;
   handler_ = context_.factory.Accept(peer, *this, worker_.executor(), refusal);
   if (handler_) {
@@ -231,24 +220,28 @@ void TcpSession::Tick(MonotonicTime now) {
 void TcpSession::WaitReadable() {
   if (waits_readable_ || input_ended_) return;
   waits_readable_ = true;
-  // async_wait would tell the kernel anew each time what to wait for: a tenth of what a read costs.
-  socket_.async_read_some(
-      asio::buffer(first_bytes_),
-      [self = shared_from_this()](const asio::error_code& error, std::size_t got) {
-        self->OnReadable(error, got);
-      });
+  socket_.Read(first_bytes_,
+               [self = shared_from_this()](const IoResult& read) { self->OnReadable(read); });
 }
 
-void TcpSession::OnReadable(const asio::error_code& error, std::size_t got) {
+void TcpSession::OnReadable(const IoResult& read) {
   waits_readable_ = false;
   if (closed_) return;
   Touch();
+  const std::size_t got = read.bytes;
+  if (!std::exchange(has_read_, true) && IsTlsHandshake({first_bytes_.data(), got})) {
+    // As an inline command it could lack a line break, and the client would wait forever.
+    context_.metrics.protocol_errors.Increment();
+    Send("-ERR this port does not use TLS\r\n");
+    CloseAfterFlush();
+    return worker_.EndTurn();
+  }
   if (got > 0) {
     std::ranges::copy(std::string_view(first_bytes_.data(), got),
                       input_.Space(std::max(missing_, got)).begin());
     has_unparsed_ = true;
   }
-  Received(error, got);
+  Received(read);
   if (got > 0) AdmitInput();
   if (MayTakeRequests()) {
     // When memory is short, a new request shows its size before more of it is read.
@@ -287,18 +280,18 @@ void TcpSession::Read() {
   for (std::size_t total = 0; total < kTurnBytesMax;) {
     std::span<char> space = input_.Space(missing_);
     space = space.first(std::min(space.size(), kReadBytesMax));
-    asio::error_code error;
-    const std::size_t got = socket_.read_some(asio::buffer(space.data(), space.size()), error);
-    Received(error, got);
-    total += got;
-    if (got < space.size()) return;
+    const IoResult read = socket_.connection().Read(space);
+    Received(read);
+    total += read.bytes;
+    if (read.bytes < space.size()) return;
   }
 }
 
-void TcpSession::Received(const asio::error_code& error, std::size_t bytes) {
-  if (error == asio::error::eof) {
+void TcpSession::Received(const IoResult& read) {
+  const std::size_t bytes = read.bytes;
+  if (read.IsEnd()) {
     input_ended_ = true;
-  } else if (error && error != asio::error::would_block && error != asio::error::interrupted) {
+  } else if (read.error) {
     aborted_ = true;
   }
   if (bytes == 0) return;
@@ -333,8 +326,7 @@ void TcpSession::HandleInput() {
       return;
     }
     if (progress.is_http) {
-      asio::error_code ignored;
-      context_.NoteHttp(AddressText(socket_.remote_endpoint(ignored)));
+      context_.NoteHttp(socket_.connection().addresses().remote);
       has_unparsed_ = false;
       return Drain();
     }
@@ -362,14 +354,9 @@ RequestLimits TcpSession::Limits() const {
 // Writes once; what does not fit into the socket waits until the client has taken some of it.
 void TcpSession::Write() {
   std::array<std::string_view, kWritePartsMax> parts;
-  std::array<asio::const_buffer, kWritePartsMax> buffers;
   const std::size_t count = output_.Gather(parts);
-  for (std::size_t i = 0; i < count; ++i) {
-    buffers[i] = asio::const_buffer(parts[i].data(), parts[i].size());
-  }
-  asio::error_code error;
-  const std::size_t written = socket_.write_some(std::span(buffers).first(count), error);
-  if (error && error != asio::error::would_block && error != asio::error::interrupted) {
+  const auto [written, error] = socket_.connection().Write(std::span(parts).first(count));
+  if (error) {
     aborted_ = true;
     return;
   }
@@ -380,8 +367,8 @@ void TcpSession::Write() {
   NoteOutputSize();
   if (output_.empty()) return;
   waits_writable_ = true;
-  socket_.async_wait(asio::ip::tcp::socket::wait_write,
-                     [self = shared_from_this()](const asio::error_code&) { self->OnWritable(); });
+  socket_.AwaitWritable(
+      [self = shared_from_this()](const asio::error_code&) { self->OnWritable(); });
 }
 
 void TcpSession::OnWritable() {
@@ -411,29 +398,17 @@ bool TcpSession::IsDone() const {
 void TcpSession::Close() {
   const std::shared_ptr<TcpSession> self = shared_from_this();
   closed_ = true;
-  asio::error_code ignored;
   if (output_.empty()) {
-    // Closing with unread input would reset the connection, and the client might never see what
-    // was written last.
-    socket_.shutdown(asio::ip::tcp::socket::shutdown_send, ignored);
-    DiscardInput();
+    socket_.CloseGracefully();
+  } else {
+    socket_.Close();
   }
-  socket_.close(ignored);
   memory_ = nullptr;
   input_charge_.reset();
   output_charge_.reset();
   if (handler_) handler_->OnClosed();
   handler_.reset();
   worker_.Remove(self);
-}
-
-void TcpSession::DiscardInput() {
-  std::array<char, 16 * 1024> scrap;
-  asio::error_code error;
-  std::size_t total = 0;
-  while (!error && total < kDiscardBytesMax) {
-    total += socket_.read_some(asio::buffer(scrap), error);
-  }
 }
 
 }  // namespace seshat

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <array>
-#include <asio/ip/tcp.hpp>
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -19,6 +18,7 @@
 #include "connection_buffers.h"
 #include "io_executor.h"
 #include "seshat/base/time.h"
+#include "seshat/net/socket.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
 #include "seshat/protocol/tcp_server.h"
@@ -64,6 +64,7 @@ struct TcpServerContext {
   ClientMetrics metrics;
   // Sockets accepted and not yet closed, those on their way to a thread included.
   std::atomic<std::size_t> connections{0};
+  std::atomic<std::size_t> next_worker{0};
   std::atomic<Duration::rep> http_reported_at{0};  // 0: never
 };
 
@@ -78,7 +79,7 @@ class TcpWorker {
   RequestBatch& batch() { return batch_; }
 
   // Takes over a socket that was counted in TcpServerContext::connections.
-  void Adopt(asio::ip::tcp::socket socket);
+  void Adopt(Connection connection);
 
   // `session` has something to do at the end of this turn.
   void Touch(std::shared_ptr<TcpSession> session) { touched_.push_back(std::move(session)); }
@@ -110,13 +111,10 @@ class TcpWorker {
   IoExecutor executor_;  // last: its thread uses the members above
 };
 
-// "127.0.0.1:6379", "[::1]:6379".
-std::string AddressText(const asio::ip::tcp::endpoint& endpoint);
-
 // Threads: owned by its worker's executor.
 class TcpSession final : public ReplySink, public std::enable_shared_from_this<TcpSession> {
  public:
-  TcpSession(asio::ip::tcp::socket socket, TcpWorker& worker);
+  TcpSession(Connection connection, TcpWorker& worker);
 
   // Asks the factory for a handler and begins to read, or refuses the client.
   void Start();
@@ -142,12 +140,12 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
 
  private:
   void WaitReadable();
-  void OnReadable(const asio::error_code& error, std::size_t got);
+  void OnReadable(const IoResult& read);
   // Reserves memory for the request that is arriving, or throttles the client.
   void AdmitInput();
   void Read();
-  // `bytes` have been put into the space of input_.
-  void Received(const asio::error_code& error, std::size_t bytes);
+  // The bytes of `read` have been put into the space of input_.
+  void Received(const IoResult& read);
   void HandleInput();
   bool MayTakeRequests() const;
   RequestLimits Limits() const;
@@ -160,11 +158,10 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
 
   bool IsDone() const;
   void Close();
-  void DiscardInput();
 
   TcpWorker& worker_;
   TcpServerContext& context_;
-  asio::ip::tcp::socket socket_;
+  Socket socket_;
   std::unique_ptr<RequestHandler> handler_;  // null: the client was refused, or is gone
   ClientMemory* memory_ = nullptr;  // the handler's; the charges exist while it is not null
   std::optional<MemoryCharge> input_charge_;
@@ -179,6 +176,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   std::optional<MonotonicTime> over_soft_since_;
   MonotonicTime last_read_;
 
+  bool has_read_ = false;
   bool touched_ = false;
   bool throttled_ = false;  // the memory account has no room for its input
   bool waits_readable_ = false;

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "seshat/base/host_port.h"
+#include "seshat/net/tls_relay.h"
 
 namespace seshat {
 namespace {
@@ -28,14 +29,13 @@ constexpr CodeOf kCodes[] = {
     {"WRONGPASS", grpc::StatusCode::UNAUTHENTICATED},
 };
 
-// gRPC writes "ipv4:127.0.0.1:80" and "ipv6:%5B::1%5D:80".
-std::string WithoutScheme(std::string address) {
-  address.erase(0, address.find(':') + 1);
-  for (const auto& [code, bracket] : {std::pair("%5B", "["), std::pair("%5D", "]")}) {
-    const std::size_t at = address.find(code);
-    if (at != std::string::npos) address.replace(at, 3, bracket);
+// gRPC writes a URI, such as "ipv4:127.0.0.1:80" or "ipv6:%5B::1%5D:80".
+std::string RemoteAddressOf(std::string uri) {
+  for (const auto& [code, text] :
+       {std::pair("%5B", "["), std::pair("%5D", "]"), std::pair("%3A", ":")}) {
+    for (std::size_t at = 0; (at = uri.find(code)) != std::string::npos;) uri.replace(at, 3, text);
   }
-  return address;
+  return TlsRelay::RemoteOf(uri).value_or(uri.substr(uri.find(':') + 1));
 }
 
 }  // namespace
@@ -70,7 +70,7 @@ grpc::Status ToStatus(ControlOutcome outcome, const std::string& problem,
 }
 
 PeerAddress PeerOf(const grpc::ServerContextBase& context) {
-  const std::string remote = WithoutScheme(context.peer());
+  const std::string remote = RemoteAddressOf(context.peer());
   const std::string host = SplitHostPort(remote).host;
   return {.remote = remote,
           .local = "grpc",

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/security/credentials.h>
 
 #include <chrono>
 #include <future>
@@ -13,6 +14,7 @@
 #include "chunk_checksum.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
+#include "seshat/net/tls_context.h"
 #include "seshat/rpc/operator_proof.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
@@ -57,14 +59,22 @@ Result<ControlOutcome> OutcomeOf(const grpc::Status& status, const grpc::ClientC
   }
 }
 
-std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address) {
+std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const TlsContext* tls) {
+  if (tls == nullptr || !tls->DialsWithTls()) return grpc::InsecureChannelCredentials();
+  const std::shared_ptr<const TlsCredentials> files = tls->credentials();
+  return grpc::SslCredentials({.pem_root_certs = files->ca_pem,
+                               .pem_private_key = files->key_pem,
+                               .pem_cert_chain = files->certificate_pem});
+}
+
+std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address, const TlsContext* tls) {
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);  // it is not for what is inside of a cluster
   // A node that has gone without a word is noticed within half a minute.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 10'000);
   arguments.SetMaxReceiveMessageSize(static_cast<int>(kMessageBytesMax));
-  return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+  return grpc::CreateCustomChannel(address, CredentialsOf(tls), arguments);
 }
 
 Status StatusOfStep(const Result<OperatorAnswer>& answer) {
@@ -87,7 +97,7 @@ void OperatorClient::Prove(const char* method, grpc::ClientContext& context) con
 template <typename Request, typename Response>
 Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& request,
                                             Response& response, Duration timeout) const {
-  grpc::TemplatedGenericStub<Request, Response> stub(ChannelTo(address_));
+  grpc::TemplatedGenericStub<Request, Response> stub(ChannelTo(address_, tls()));
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + timeout);
   Prove(method, context);
@@ -155,7 +165,8 @@ Result<v1::ReadRowsResponse> OperatorClient::ReadRows(const v1::ReadRowsRequest&
 Status OperatorClient::ReadSnapshot(
     const v1::ReadSnapshotRequest& request,
     const std::function<Status(const v1::BackupChunk&)>& take) const {
-  const std::unique_ptr<v1::Snapshots::Stub> stub = v1::Snapshots::NewStub(ChannelTo(address_));
+  const std::unique_ptr<v1::Snapshots::Stub> stub =
+      v1::Snapshots::NewStub(ChannelTo(address_, tls()));
   grpc::ClientContext context;
   Prove("/seshat.v1.Snapshots/ReadSnapshot", context);
   const auto reader = stub->ReadSnapshot(&context, request);

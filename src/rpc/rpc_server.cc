@@ -5,22 +5,57 @@
 #include <grpcpp/ext/proto_server_reflection_plugin.h>
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/health_check_service_interface.h>
+#include <grpcpp/support/server_interceptor.h>
 
+#include <atomic>
 #include <chrono>
+#include <future>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "key_value_service.h"
 #include "operator_services.h"
 #include "seshat/base/try.h"
 #include "seshat/ports/periodic_task.h"
 #include "seshat/v1/key_value.grpc.pb.h"
+#include "tls_acceptor.h"
 
 namespace seshat {
 namespace {
 
 constexpr Duration kHealthInterval = std::chrono::seconds(1);
 
+constexpr Duration kDrainInterval = std::chrono::milliseconds(50);
+
 void (*rpc_log)(std::string_view text) = nullptr;
+
+// Counts the open calls of Seshat's own services. Those of health and reflection may never end.
+class CallCounter final : public grpc::experimental::ServerInterceptorFactoryInterface {
+ public:
+  explicit CallCounter(std::atomic<int>& count) : count_(count) {}
+
+  grpc::experimental::Interceptor* CreateServerInterceptor(
+      grpc::experimental::ServerRpcInfo* call) override {
+    const bool is_own =
+        call->method() != nullptr && std::string_view(call->method()).starts_with("/seshat.");
+    return is_own ? new OpenCall(count_) : nullptr;
+  }
+
+ private:
+  // gRPC deletes it when the call has ended.
+  class OpenCall final : public grpc::experimental::Interceptor {
+   public:
+    explicit OpenCall(std::atomic<int>& count) : count_(count) { ++count_; }
+    ~OpenCall() override { --count_; }
+    void Intercept(grpc::experimental::InterceptorBatchMethods* step) override { step->Proceed(); }
+
+   private:
+    std::atomic<int>& count_;
+  };
+
+  std::atomic<int>& count_;
+};
 
 }  // namespace
 
@@ -46,7 +81,9 @@ class RpcServer::Impl {
   const std::unique_ptr<grpc::Service> cluster_ = MakeClusterService(for_operators_);
   SnapshotsService snapshots_{for_operators_};
   int port_ = 0;
+  std::atomic<int> open_calls_{0};
   std::unique_ptr<grpc::Server> server_;
+  std::optional<TlsAcceptor> tls_;
 };
 
 Status RpcServer::Impl::Listen() {
@@ -58,14 +95,23 @@ Status RpcServer::Impl::Listen() {
   // Callers that have gone without a word free what they held within half a minute.
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 10'000);
-  builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 10'000);
+  builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 5'000);
+  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+  builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   builder.SetMaxReceiveMessageSize(static_cast<int>(options_.request_bytes_max));
-  builder.AddListeningPort(options_.address, grpc::InsecureServerCredentials(), &port_);
+  if (options_.tls) {
+    tls_.emplace(builder);
+  } else {
+    builder.AddListeningPort(options_.address, grpc::InsecureServerCredentials(), &port_);
+  }
+  std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> interceptors;
+  interceptors.push_back(std::make_unique<CallCounter>(open_calls_));
+  builder.experimental().SetInterceptorCreators(std::move(interceptors));
   builder.RegisterService(key_values_.get());
   builder.RegisterService(cluster_.get());
   builder.RegisterService(&snapshots_);
   server_ = builder.BuildAndStart();
-  if (server_ == nullptr || port_ == 0) {
+  if (server_ == nullptr || (!tls_ && port_ == 0)) {
     return MakeError(
         ErrorCode::kIo,
         fmt::format("cannot listen for gRPC on {}: the port is in use, or the address is "
@@ -76,6 +122,9 @@ Status RpcServer::Impl::Listen() {
   grpc::HealthCheckServiceInterface& health = *server_->GetHealthCheckService();
   health.SetServingStatus(false);
   health.SetServingStatus(v1::KeyValue::service_full_name(), false);
+  if (tls_) {
+    SESHAT_TRY_ASSIGN(port_, tls_->Listen(options_.address, options_.tls));
+  }
   return {};
 }
 
@@ -86,8 +135,14 @@ void RpcServer::Impl::Refresh() {
 
 void RpcServer::Impl::Stop(Duration drain_max) {
   if (server_ == nullptr) return;
+  if (tls_) tls_->StopListening();
   server_->GetHealthCheckService()->Shutdown();
-  server_->Shutdown(std::chrono::system_clock::now() + drain_max);
+  const std::future<void> stopped = std::async(std::launch::async, [this, drain_max] {
+    server_->Shutdown(std::chrono::system_clock::now() + drain_max);
+  });
+  while (stopped.wait_for(kDrainInterval) != std::future_status::ready) {
+    if (open_calls_ == 0) grpc_server_cancel_all_calls(server_->c_server());
+  }
 }
 
 RpcServer::RpcServer(std::shared_ptr<Impl> impl) : impl_(std::move(impl)) {}

@@ -11,13 +11,13 @@ seshat_layer(transport
     transport_context.cc
     name_resolver.cc
   PUBLIC seshat::base seshat::ports
-  PRIVATE seshat::proto seshat_asio fmt::fmt
+  PRIVATE seshat::net seshat::proto fmt::fmt
   TESTS
     framing_test.cc
     handshake_test.cc
     join_call_test.cc
     strange_peer_test.cc
     tcp_transport_test.cc transport_calls_test.cc
-    timer_queue_test.cc
+    timer_queue_test.cc tls_transport_test.cc
     name_resolver_test.cc
   TEST_LIBRARIES rapidcheck seshat_asio)

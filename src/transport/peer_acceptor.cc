@@ -2,9 +2,7 @@
 
 #include <fmt/format.h>
 
-#include <asio/ip/v6_only.hpp>
 #include <asio/post.hpp>
-#include <chrono>
 #include <utility>
 #include <vector>
 
@@ -38,25 +36,13 @@ class ReplyOnce {
   std::uint64_t call_id_;
 };
 
-using asio::ip::tcp;
-
-// After a failure to accept (no file descriptor left, say): long enough not to spin.
-constexpr auto kAcceptPause = std::chrono::milliseconds(100);
-
-// Opens, binds and listens on the first address that the host stands for.
-asio::error_code Open(tcp::acceptor& acceptor, const HostPort& address) {
-  asio::error_code error;
-  tcp::resolver resolver(acceptor.get_executor());
-  const auto found =
-      resolver.resolve(address.host, std::to_string(address.port), tcp::resolver::passive, error);
-  if (error) return error;
-  const tcp::endpoint endpoint = found.begin()->endpoint();
-  acceptor.open(endpoint.protocol(), error);
-  if (!error) acceptor.set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error && endpoint.address().is_v6()) acceptor.set_option(asio::ip::v6_only(true), error);
-  if (!error) acceptor.bind(endpoint, error);
-  if (!error) acceptor.listen(tcp::acceptor::max_listen_connections, error);
-  return error;
+// What a node reads that dials with plain text, if this one requires TLS.
+std::string PlainTextRefusal() {
+  v1::PeerMessage message;
+  FillRefusal(Error(ErrorCode::kUnavailable, "it requires TLS"), *message.mutable_refusal());
+  std::string bytes;
+  EncodePeerMessage(message, bytes);
+  return bytes;
 }
 
 }  // namespace
@@ -70,7 +56,7 @@ InboundStream::InboundStream(std::shared_ptr<TransportContext> context, PeerAcce
                                                    context_->clock, *this)),
       replies_(0) {}
 
-void InboundStream::Start(asio::ip::tcp::socket socket) {
+void InboundStream::Start(Connection connection) {
   {
     MutexLock lock(mutex_);
     self_ = shared_from_this();
@@ -80,7 +66,7 @@ void InboundStream::Start(asio::ip::tcp::socket socket) {
                         const auto stream = weak.lock();
                         if (stream && !stream->IsOpen()) stream->Close();
                       });
-  connection_->Adopt(std::move(socket));
+  connection_->Adopt(std::move(connection));
 }
 
 void InboundStream::Close() {
@@ -327,46 +313,43 @@ void InboundStream::Reply(std::uint64_t call_id, std::optional<std::string> repl
 
 PeerAcceptor::PeerAcceptor(std::shared_ptr<TransportContext> context,
                            std::function<void(NodeId)> on_peer_alive)
-    : context_(std::move(context)),
-      on_peer_alive_(std::move(on_peer_alive)),
-      acceptor_(context_->io.context()),
-      pause_(context_->io.context()) {}
+    : context_(std::move(context)), on_peer_alive_(std::move(on_peer_alive)) {}
 
 Status PeerAcceptor::Listen() {
-  const std::string& wanted = context_->options.listen_address;
-  if (const asio::error_code error = Open(acceptor_, SplitHostPort(wanted))) {
-    return MakeError(ErrorCode::kIo,
-                     fmt::format("cannot listen for peers on {}: {}", wanted, error.message()));
-  }
-  asio::error_code ignored;
+  const TransportOptions& options = context_->options;
+  const auto post_to_transport = [this](Connection connection) {
+    ++handshakes_;
+    asio::post(context_->io.context(), [this, connection = std::move(connection)]() mutable {
+      Adopt(std::move(connection));
+    });
+  };
+  Result<std::unique_ptr<Listener>> listener = Listener::Open(
+      {.name = "peer",
+       .address = options.listen_address,
+       .tls = options.tls,
+       .certificate = PeerCertificate::kNode,
+       .plain_text_refusal = PlainTextRefusal(),
+       .on_connection = post_to_transport,
+       .has_room = [this] { return handshakes_ < context_->options.inbound_handshakes_max; }});
+  if (!listener) return MakeError(ErrorCode::kIo, "the peer port: " + listener.error().message());
+  listener_ = *std::move(listener);
+  const std::string& wanted = options.listen_address;
   address_ = fmt::format("{}:{}", wanted.substr(0, wanted.rfind(':')),
-                         acceptor_.local_endpoint(ignored).port());
+                         SplitHostPort(listener_->address()).port);
   live_.Add();
-  asio::post(context_->io.context(), [this] { AcceptNext(); });
+  listener_->Start();
   return {};
 }
 
-void PeerAcceptor::AcceptNext() {
-  if (!acceptor_.is_open() || is_accepting_) return;
-  if (in_handshake_.size() >= context_->options.inbound_handshakes_max) return;
-  is_accepting_ = true;
-  acceptor_.async_accept([this](const asio::error_code& error, tcp::socket socket) {
-    is_accepting_ = false;
-    OnAccepted(error, std::move(socket));
-  });
-}
-
-void PeerAcceptor::OnAccepted(const asio::error_code& error, tcp::socket socket) {
-  if (!acceptor_.is_open()) return;
-  if (error) {
-    pause_.expires_after(kAcceptPause);
-    return pause_.async_wait([this](const asio::error_code&) { AcceptNext(); });
-  }
+void PeerAcceptor::Adopt(Connection connection) {
   const auto stream = std::make_shared<InboundStream>(context_, *this);
   in_handshake_.emplace(stream.get(), stream);
   live_.Add();
-  stream->Start(std::move(socket));
-  AcceptNext();
+  stream->Start(std::move(connection));
+}
+
+void PeerAcceptor::EndHandshake(const InboundStream& stream) {
+  handshakes_ -= in_handshake_.erase(&stream);
 }
 
 void PeerAcceptor::OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream) {
@@ -377,8 +360,7 @@ void PeerAcceptor::OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream
     replaced = std::exchange(place, stream);
   }
   if (replaced) replaced->Close();
-  in_handshake_.erase(stream.get());
-  AcceptNext();
+  EndHandshake(*stream);
   if (stream->kind() == StreamKind::kControl) on_peer_alive_(stream->peer());
 }
 
@@ -392,8 +374,7 @@ void PeerAcceptor::OnStreamEnd(InboundStream& stream) {
       admitted_.erase(place);
     }
   }
-  in_handshake_.erase(&stream);
-  AcceptNext();
+  EndHandshake(stream);
   live_.Remove();
 }
 
@@ -409,14 +390,12 @@ void PeerAcceptor::ClosePeer(NodeId peer) {
 }
 
 void PeerAcceptor::Stop() {
+  listener_.reset();
   asio::post(context_->io.context(), [this] { CloseAll(); });
   live_.WaitForNone();
 }
 
 void PeerAcceptor::CloseAll() {
-  asio::error_code ignored;
-  acceptor_.close(ignored);
-  pause_.cancel();
   std::vector<std::shared_ptr<InboundStream>> streams;
   for (const auto& [key, stream] : in_handshake_) streams.push_back(stream);
   {

@@ -3,8 +3,7 @@
 // the PeerHandler and, if it carries calls, sends the replies.
 #pragma once
 
-#include <asio/ip/tcp.hpp>
-#include <asio/steady_timer.hpp>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -15,6 +14,7 @@
 
 #include "framing.h"
 #include "peer_connection.h"
+#include "seshat/net/listener.h"
 #include "seshat/v1/peer.pb.h"
 #include "transport_context.h"
 
@@ -31,7 +31,7 @@ class InboundStream final : public PeerConnectionHandler,
   InboundStream(std::shared_ptr<TransportContext> context, PeerAcceptor& owner);
 
   // Awaits the Hello. Called once, on the transport's thread.
-  void Start(asio::ip::tcp::socket socket);
+  void Start(Connection connection);
   // Ends the stream soon; nothing of it is handed on any more.
   void Close();
 
@@ -134,20 +134,19 @@ class PeerAcceptor {
  private:
   using Key = std::pair<NodeId, StreamKind>;
 
-  // Unless there are as many handshakes as there may be: then the next one that ends calls it
-  // again, and whoever comes meanwhile waits in the kernel's queue.
-  void AcceptNext();
-  void OnAccepted(const asio::error_code& error, asio::ip::tcp::socket socket);
+  void Adopt(Connection connection);
+  void EndHandshake(const InboundStream& stream);
   void CloseAll();
 
   const std::shared_ptr<TransportContext> context_;
   const std::function<void(NodeId)> on_peer_alive_;
   std::string address_;
 
-  // Owned by the transport's thread once listening.
-  asio::ip::tcp::acceptor acceptor_;
-  asio::steady_timer pause_;
-  bool is_accepting_ = false;
+  std::unique_ptr<Listener> listener_;
+  // Streams that are accepted and not yet admitted. At the limit, others wait in the kernel.
+  std::atomic<std::size_t> handshakes_{0};
+
+  // Owned by the transport's thread.
   std::map<const InboundStream*, std::shared_ptr<InboundStream>> in_handshake_;
 
   Mutex mutex_;

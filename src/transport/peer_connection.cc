@@ -3,15 +3,12 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <netinet/tcp.h>
-#include <sys/socket.h>
 
+#include <netinet/in.h>
+#include <sys/ioctl.h>
 #include <algorithm>
-#include <array>
-#include <asio/buffer.hpp>
 #include <asio/connect.hpp>
 #include <asio/post.hpp>
-#include <asio/write.hpp>
-#include <cerrno>
 #include <chrono>
 #include <cstring>
 #include <utility>
@@ -19,6 +16,7 @@
 
 #include "seshat/base/big_endian.h"
 #include "seshat/base/host_port.h"
+#include "seshat/net/tls_context.h"
 #include "seshat/v1/peer.pb.h"
 
 namespace seshat {
@@ -36,23 +34,26 @@ std::chrono::milliseconds Millis(Duration span) {
   return std::chrono::duration_cast<std::chrono::milliseconds>(span);
 }
 
-Error Unavailable(const asio::error_code& error) {
-  if (error == asio::error::eof) {
-    return Error(ErrorCode::kUnavailable, "the peer closed the connection");
-  }
+Error Unavailable(const std::error_code& error) {
   return Error(ErrorCode::kUnavailable, error.message());
 }
 
-void SetTcpOption(tcp::socket& socket, int name, int value) {
-  // Best effort: without it the connection works all the same.
-  (void)setsockopt(socket.native_handle(), IPPROTO_TCP, name, &value, sizeof(value));
+bool HasUnreadBytes(const Connection& connection) {
+  int count = 0;
+  return ::ioctl(connection.descriptor(), FIONREAD, &count) == 0 && count > 0;
 }
 
 }  // namespace
 
+void EncodePeerMessage(const v1::PeerMessage& message, std::string& output) {
+  output.assign(kLengthBytes, '\0');
+  message.AppendToString(&output);
+  WriteBigEndian32(static_cast<std::uint32_t>(output.size() - kLengthBytes), output.data());
+}
+
 PeerConnection::PeerConnection(asio::io_context& io, const TransportOptions& options,
                                const Clock& clock, PeerConnectionHandler& handler)
-    : io_(io), options_(options), clock_(clock), handler_(handler), socket_(io), tick_(io) {}
+    : io_(io), options_(options), clock_(clock), handler_(handler), dialing_(io), tick_(io) {}
 
 void PeerConnection::Dial(NameResolver& names, const std::string& address) {
   asio::post(io_, [self = shared_from_this(), &names, address] { self->Resolve(names, address); });
@@ -62,6 +63,7 @@ void PeerConnection::Resolve(NameResolver& names, const std::string& address) {
   if (why_broken_) return EndReading(*why_broken_);
   is_resolving_ = true;
   const HostPort parts = SplitHostPort(address);
+  host_ = parts.host;
   names.Resolve(parts.host,
                 [weak = weak_from_this(), port = static_cast<std::uint16_t>(parts.port)](
                     const Result<NameResolver::Addresses>& addresses) {
@@ -69,8 +71,8 @@ void PeerConnection::Resolve(NameResolver& names, const std::string& address) {
                 });
 }
 
-void PeerConnection::Adopt(tcp::socket socket) {
-  socket_ = std::move(socket);
+void PeerConnection::Adopt(Connection connection) {
+  socket_.emplace(io_, std::move(connection));
   Begin();
 }
 
@@ -82,21 +84,32 @@ void PeerConnection::Connect(const Result<NameResolver::Addresses>& addresses, s
   for (const asio::ip::address& address : *addresses) endpoints.emplace_back(address, port);
   is_dialing_ = true;
   asio::async_connect(
-      socket_, endpoints,
+      dialing_, endpoints,
       [self = shared_from_this()](const asio::error_code& error, const tcp::endpoint&) {
         if (error || self->why_broken_) return self->EndReading(Unavailable(error));
-        self->is_dialing_ = false;
-        self->Begin();
+        self->OnDialed();
       });
 }
 
-void PeerConnection::Begin() {
+void PeerConnection::OnDialed() {
+  is_dialing_ = false;
   asio::error_code ignored;
-  socket_.non_blocking(true, ignored);
-  SetTcpOption(socket_, TCP_NODELAY, 1);
+  socket_.emplace(io_, Connection(dialing_.release(ignored)));
+  if (!options_.tls || !options_.tls->DialsWithTls()) return Begin();
+  socket_->connection().ConnectTls(*options_.tls, host_);
+  is_reading_ = true;
+  socket_->Handshake([self = shared_from_this()](const Status& status) {
+    self->is_reading_ = false;
+    if (status && !self->why_broken_) return self->Begin();
+    // Not permanent: either side may get other certificates at any moment.
+    self->EndReading(Error(ErrorCode::kUnavailable, status ? "" : status.error().message()));
+  });
+}
+
+void PeerConnection::Begin() {
   // For a peer whose machine is gone while we write: a stopped process is noticed by its silence.
-  SetTcpOption(
-      socket_, TCP_USER_TIMEOUT,
+  socket_->connection().SetOption(
+      IPPROTO_TCP, TCP_USER_TIMEOUT,
       static_cast<int>(Millis(options_.keepalive_interval + options_.keepalive_timeout).count()));
   ScheduleTick();
   handler_.OnConnected();
@@ -107,11 +120,8 @@ void PeerConnection::AwaitBytes() {
   MakeRoom();
   is_reading_ = true;
   heard_at_ = clock_.Now();
-  socket_.async_read_some(
-      asio::buffer(input_.data() + input_end_, input_.size() - input_end_),
-      [self = shared_from_this()](const asio::error_code& error, std::size_t count) {
-        self->OnBytes(error, count);
-      });
+  socket_->Read(std::span(input_).subspan(input_end_),
+                [self = shared_from_this()](const IoResult& read) { self->OnBytes(read); });
 }
 
 void PeerConnection::MakeRoom() {
@@ -132,10 +142,10 @@ void PeerConnection::MakeRoom() {
   }
 }
 
-void PeerConnection::OnBytes(const asio::error_code& error, std::size_t count) {
+void PeerConnection::OnBytes(const IoResult& read) {
   is_reading_ = false;
-  if (error) return EndReading(Unavailable(error));
-  input_end_ += count;
+  if (read.error) return EndReading(Unavailable(read.error));
+  input_end_ += read.bytes;
   ReadOn();
 }
 
@@ -144,6 +154,9 @@ void PeerConnection::ReadOn() {
     const std::string_view input(input_.data() + input_begin_, input_end_ - input_begin_);
     const std::size_t length = ReadBigEndian32(input);
     const std::size_t length_max = options_.frame_bytes_max + kMessageSlackBytes;
+    if (length > length_max && IsTlsHandshake(input)) {
+      return EndReading(Error(ErrorCode::kCorruption, "the peer uses TLS, and this node does not"));
+    }
     if (length > length_max) {
       return EndReading(Error(ErrorCode::kCorruption,
                               fmt::format("a message of {} bytes where {} are allowed: not the "
@@ -174,32 +187,27 @@ void PeerConnection::ResumeReading() {
 }
 
 bool PeerConnection::Write(const v1::PeerMessage& message) {
-  output_.assign(kLengthBytes, '\0');
-  message.AppendToString(&output_);
-  WriteBigEndian32(static_cast<std::uint32_t>(output_.size() - kLengthBytes), output_.data());
+  EncodePeerMessage(message, output_);
   has_written_.store(true, std::memory_order_relaxed);
   // Straight from this thread: the transport's need not wake up for what the kernel takes at once.
-  const ssize_t sent =
-      send(socket_.native_handle(), output_.data(), output_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-  if (sent == static_cast<ssize_t>(output_.size())) {
+  const IoResult sent = socket_->connection().Write(output_);
+  if (sent.bytes == output_.size()) {
     ReleaseLargeOutput();
     return true;
   }
-  const bool is_broken = sent < 0 && errno != EAGAIN && errno != EINTR;
-  const std::size_t done = static_cast<std::size_t>(std::max<ssize_t>(sent, 0));
-  asio::post(io_, [self = shared_from_this(), is_broken, done] {
-    if (is_broken) return self->handler_.OnWriteDone(false);
-    self->WriteRest(done);
+  asio::post(io_, [self = shared_from_this(), sent] {
+    if (sent.error) return self->handler_.OnWriteDone(false);
+    self->WriteRest(sent.bytes);
   });
   return false;
 }
 
 void PeerConnection::WriteRest(std::size_t sent) {
-  asio::async_write(socket_, asio::buffer(output_.data() + sent, output_.size() - sent),
-                    [self = shared_from_this()](const asio::error_code& error, std::size_t) {
-                      self->ReleaseLargeOutput();
-                      self->handler_.OnWriteDone(!error);
-                    });
+  socket_->Write(std::string_view(output_).substr(sent),
+                 [self = shared_from_this()](const std::error_code& error) {
+                   self->ReleaseLargeOutput();
+                   self->handler_.OnWriteDone(!error);
+                 });
 }
 
 void PeerConnection::ReleaseLargeOutput() {
@@ -217,9 +225,9 @@ void PeerConnection::Break(Error why) {
   why_broken_ = std::move(why);
   asio::error_code ignored;
   if (is_dialing_) {
-    socket_.close(ignored);
-  } else if (socket_.is_open()) {
-    socket_.shutdown(tcp::socket::shutdown_both, ignored);
+    dialing_.close(ignored);
+  } else if (socket_) {
+    socket_->connection().Shutdown();
     if (!is_reading_) EndReading(*why_broken_);
   } else if (is_resolving_) {
     EndReading(*why_broken_);  // the look-up goes on, for the next attempt
@@ -236,8 +244,8 @@ void PeerConnection::ScheduleTick() {
 
 void PeerConnection::Tick() {
   const Duration silence_max = options_.keepalive_interval + options_.keepalive_timeout;
-  asio::error_code ignored;
-  if (is_reading_ && clock_.Now() - heard_at_ > silence_max && socket_.available(ignored) == 0) {
+  if (is_reading_ && clock_.Now() - heard_at_ > silence_max &&
+      !HasUnreadBytes(socket_->connection())) {
     return Break(Error(ErrorCode::kUnavailable,
                        fmt::format("nothing was heard for {}", Millis(silence_max))));
   }
@@ -253,14 +261,8 @@ void PeerConnection::Close() {
   is_done_ = true;
   tick_.cancel();
   asio::error_code ignored;
-  if (socket_.is_open()) {
-    socket_.shutdown(tcp::socket::shutdown_send, ignored);
-    // What the peer has sent already must be read, or closing resets the connection before the
-    // peer has seen our last words.
-    std::array<char, 4096> scrap;
-    socket_.read_some(asio::buffer(scrap), ignored);
-    socket_.close(ignored);
-  }
+  dialing_.close(ignored);
+  if (socket_) socket_->CloseGracefully();
   handler_.OnDone();
 }
 

@@ -17,6 +17,7 @@
 #include "name_resolver.h"
 #include "seshat/base/error.h"
 #include "seshat/base/time.h"
+#include "seshat/net/socket.h"
 #include "seshat/ports/clock.h"
 #include "seshat/transport/transport_options.h"
 
@@ -25,6 +26,9 @@ namespace seshat {
 namespace v1 {
 class PeerMessage;
 }  // namespace v1
+
+// Replaces `output` by the length and the bytes of `message`.
+void EncodePeerMessage(const v1::PeerMessage& message, std::string& output);
 
 // Called on the transport's thread, under no lock.
 class PeerConnectionHandler {
@@ -55,7 +59,7 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
 
   // One of the two, once. `address`: host:port, where the host may be a name.
   void Dial(NameResolver& names, const std::string& address);
-  void Adopt(asio::ip::tcp::socket socket);
+  void Adopt(Connection connection);
 
   void ResumeReading();
   // Pre: connected. True: the kernel has taken the whole message. False: OnWriteDone follows.
@@ -68,9 +72,10 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
  private:
   void Resolve(NameResolver& names, const std::string& address);
   void Connect(const Result<NameResolver::Addresses>& addresses, std::uint16_t port);
+  void OnDialed();
   void Begin();
   void AwaitBytes();
-  void OnBytes(const asio::error_code& error, std::size_t count);
+  void OnBytes(const IoResult& read);
   // Hands on the messages that are here whole, as far as the handler wants them.
   void ReadOn();
   // Room for the rest of the message that has begun.
@@ -88,14 +93,16 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   const Clock& clock_;
   PeerConnectionHandler& handler_;
 
-  // Owned by the transport's thread. The descriptor is also written by whoever writes: it stays
+  // Owned by the transport's thread. The connection is also written by whoever writes: it stays
   // open until Finish.
-  asio::ip::tcp::socket socket_;
+  std::string host_;               // that is dialled
+  asio::ip::tcp::socket dialing_;  // becomes socket_
+  std::optional<Socket> socket_;
   asio::steady_timer tick_;
   std::optional<Error> why_broken_;
   bool is_resolving_ = false;
   bool is_dialing_ = false;
-  bool is_reading_ = false;
+  bool is_reading_ = false;  // or in the TLS handshake
   bool has_read_end_ = false;
   bool is_done_ = false;
   MonotonicTime heard_at_{};

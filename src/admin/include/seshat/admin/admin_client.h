@@ -8,6 +8,8 @@
 
 namespace seshat {
 
+class TlsContext;
+
 struct AdminResponse {
   int status = 0;  // the HTTP status code
   std::string body;
@@ -15,9 +17,10 @@ struct AdminResponse {
 
 // Asks `address` ("host:port") for `path` and waits at most `timeout` for the whole answer.
 // Errors: kInvalidArgument: the address; kUnavailable: nobody answers there; kDeadlineExceeded;
-//         kCorruption: the answer is not HTTP, or larger than 16 MiB.
+//         kCorruption: the answer is not HTTP, or larger than 16 MiB; kPermissionDenied: the
+//         TLS handshake failed.
 // Threads: thread-safe; blocks.
 Result<AdminResponse> AdminGet(const std::string& address, const std::string& path,
-                               Duration timeout);
+                               Duration timeout, const TlsContext* tls = nullptr);
 
 }  // namespace seshat

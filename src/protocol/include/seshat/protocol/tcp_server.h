@@ -1,4 +1,5 @@
-// The door for clients: RESP over TCP. Knows connections and bytes, no command and no Raft.
+// The port for clients: RESP over TCP, TLS or a Unix socket.
+// Knows connections and bytes, no command and no Raft.
 //
 // Each connection lives on one I/O thread. Requests go to its RequestHandler as they arrive;
 // whatever the handler sends in one turn of the thread leaves in one write.
@@ -20,18 +21,22 @@
 
 namespace seshat {
 
-class TcpListener;
+class Connection;
+class Listener;
 struct TcpServerContext;
 class TcpWorker;
+class TlsContext;
 
 struct TcpServerOptions {
   // "127.0.0.1:6379", "[::1]:6379", "localhost:6379"; port 0 takes a free one. A name stands for
   // the first address it resolves to.
   std::vector<std::string> listen = {"127.0.0.1:6379"};
+  std::shared_ptr<const TlsContext> tls = {};  // for `listen`; null: plain text
+  std::string unix_socket = {};                // a path; empty: none
+  int unix_socket_mode = 0700;
   NodeId node_id{1};  // the label of the metrics
   std::size_t io_threads = 1;
   std::size_t connections_max = 10'000;
-  int backlog = 511;
 
   std::size_t request_bytes_max = 64 * 1024 * 1024;  // less where the handler says so
   // More replies waiting than this: the client is cut off at once.
@@ -75,9 +80,13 @@ class TcpServer {
   const std::string& bound_address() const { return bound_addresses().front(); }
 
  private:
+  Status Listen();
+  // Called on the listeners' threads.
+  void OnConnection(Connection connection);
+
   const std::unique_ptr<TcpServerContext> context_;
   std::vector<std::unique_ptr<TcpWorker>> workers_;
-  std::vector<std::unique_ptr<TcpListener>> listeners_;  // after the workers, whose loops they use
+  std::vector<std::unique_ptr<Listener>> listeners_;
   std::vector<std::string> bound_addresses_;
   bool stopped_ = false;
 };

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -14,6 +15,8 @@ class ClientContext;
 }  // namespace grpc
 
 namespace seshat {
+
+class TlsContext;
 
 namespace v1 {
 class AddMemberRequest;
@@ -51,12 +54,19 @@ struct OperatorAnswer {
 class OperatorClient {
  public:
   // `address`: a node's internal address. `cluster_secret`: empty where the cluster has none.
-  OperatorClient(std::string address, std::string cluster_secret)
-      : address_(std::move(address)), cluster_secret_(std::move(cluster_secret)) {}
+  // `tls`: null for plain text.
+  OperatorClient(std::string address, std::string cluster_secret,
+                 std::shared_ptr<const TlsContext> tls = {})
+      : address_(std::move(address)),
+        cluster_secret_(std::move(cluster_secret)),
+        tls_(std::move(tls)) {}
 
   const std::string& address() const { return address_; }
   // The same for another node of the cluster.
-  OperatorClient At(std::string address) const { return {std::move(address), cluster_secret_}; }
+  OperatorClient At(std::string address) const {
+    return {std::move(address), cluster_secret_, tls_};
+  }
+  const TlsContext* tls() const { return tls_.get(); }
   bool has_secret() const { return !cluster_secret_.empty(); }
 
   Result<v1::StatusReport> GetStatus() const;
@@ -94,6 +104,7 @@ class OperatorClient {
 
   std::string address_;
   std::string cluster_secret_;
+  std::shared_ptr<const TlsContext> tls_;
 };
 
 }  // namespace seshat

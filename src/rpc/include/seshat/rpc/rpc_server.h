@@ -27,12 +27,15 @@
 
 namespace seshat {
 
+class TlsContext;
+
 struct RpcServerOptions {
   std::string address;  // "host:port"; port 0: any free one
   std::size_t request_bytes_max =
-      kDefaultRequestBytesMax;               // a larger one is refused with RESOURCE_EXHAUSTED
-  std::string cluster_secret = {};           // which operators prove; empty: there is none
-  std::filesystem::path snapshots_dir = {};  // has a folder for each that the node keeps
+      kDefaultRequestBytesMax;                 // a larger one is refused with RESOURCE_EXHAUSTED
+  std::string cluster_secret = {};             // which operators prove; empty: there is none
+  std::filesystem::path snapshots_dir = {};    // has a folder for each that the node keeps
+  std::shared_ptr<const TlsContext> tls = {};  // null: plain text
 };
 
 // Lifetime: all outlive the server; `executor` until it has run what was posted to it.

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,8 @@
 #include "seshat/transport/handshake_policy.h"
 
 namespace seshat {
+
+class TlsContext;
 
 // Something an operator wants in the log. Not for decisions: it may be late.
 struct LinkEvent {
@@ -33,8 +36,9 @@ struct LinkEvent {
 
 struct TransportOptions {
   NodeId node_id;
-  std::string listen_address;  // host:port or [v6]:port; port 0 takes a free one
-  std::string cluster_secret;  // empty: no proofs, and peers must have none either
+  std::string listen_address;             // host:port or [v6]:port; port 0 takes a free one
+  std::string cluster_secret;             // empty: no proofs, and peers must have none either
+  std::shared_ptr<const TlsContext> tls;  // null: plain text
 
   // Payload bytes in one message, for one payload's piece or many payloads.
   std::size_t frame_bytes_max = std::size_t{1} << 20;
