@@ -3,6 +3,7 @@ add_executable(seshat
   backup_command.cc cluster_command.cc commands.cc inspect_command.cc leader_command.cc main.cc
   member_progress.cc migrate_command.cc node_command.cc operator_commands.cc recover_command.cc
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
+  cert_command.cc certificate_directory.cc
   inspection_output.cc port_owner.cc status_output.cc)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
@@ -14,7 +15,7 @@ add_custom_target(seshat_build_commit
 add_dependencies(seshat seshat_build_commit)
 target_sources(seshat PRIVATE ${build_commit})
 set_source_files_properties(${build_commit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-target_link_libraries(seshat PRIVATE seshat::admin seshat::node seshat::offline seshat::rpc
+target_link_libraries(seshat PRIVATE seshat::admin seshat::net seshat::node seshat::offline seshat::rpc
                                      seshat::service
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cctype>
 #include <cerrno>
 #include <chrono>
 #include <cstdlib>
@@ -20,11 +21,13 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
+#include "certificate_directory.h"
 #include "commands.h"
 #include "port_owner.h"
 #include "seshat/admin/admin_client.h"
 #include "seshat/base/slot.h"
 #include "seshat/base/try.h"
+#include "seshat/net/tls_context.h"
 #include "seshat/service/memory_limit.h"
 
 namespace seshat {
@@ -42,6 +45,13 @@ struct ClusterOptions {
   std::uint64_t client_port = 6379;           // of node 1; node N has N - 1 more
   std::uint64_t internal_port = 7379;
   std::uint64_t admin_port = 9090;
+  bool uses_tls = false;
+};
+
+// The files of the nodes, and a client's certificate for the supervisor and the user.
+struct ClusterTls {
+  TlsSettings nodes = {};
+  std::shared_ptr<const TlsContext> client = {};  // null: plain text
 };
 
 struct ClusterNode {
@@ -218,34 +228,80 @@ std::vector<ClusterNode> PlanNodes(const ClusterOptions& options) {
   return nodes;
 }
 
+// Keeps the CA of an earlier run, and issues new certificates.
+Result<ClusterTls> PrepareTls(const std::filesystem::path& path) {
+  constexpr std::int64_t kDays = CertificateDirectory::kDefaultDays;
+  SESHAT_TRY_ASSIGN(const CertificateDirectory directory, CertificateDirectory::Open(path));
+  SESHAT_TRY_ASSIGN(const IssuedCertificate node,
+                    directory.Issue("node", {"localhost", "127.0.0.1", "::1"}, kDays));
+  SESHAT_TRY_ASSIGN(const IssuedCertificate client, directory.Issue("client", {}, kDays));
+  ClusterTls tls{.nodes = {node.cert_file, node.key_file, directory.ca_cert_file()}};
+  SESHAT_TRY_ASSIGN(tls.client, TlsContext::ForClient(
+                                    {client.cert_file, client.key_file, directory.ca_cert_file()}));
+  return tls;
+}
+
+// For a command that the user may paste.
+std::string ShellQuoted(const std::string& word) {
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) != 0 || std::string_view("/._-").contains(static_cast<char>(c));
+  };
+  if (std::ranges::all_of(word, is_plain)) return word;
+  std::string quoted = "'";
+  for (const char c : word) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return quoted + "'";
+}
+
+void SuggestCommands(const ClusterNode& node, const TlsContext* tls) {
+  if (tls == nullptr) {
+    return Say(fmt::format("try: redis-cli -p {} SET greeting hello", node.client_port));
+  }
+  const std::string ca = ShellQuoted(tls->settings().ca_cert_file);
+  const std::string cert = ShellQuoted(tls->settings().cert_file);
+  const std::string key = ShellQuoted(tls->settings().key_file);
+  Say(fmt::format("try: redis-cli -p {} --tls --cacert {} --cert {} --key {} SET greeting hello",
+                  node.client_port, ca, cert, key));
+  Say(
+      fmt::format("try: seshat status --addr 127.0.0.1:{} --tls-ca-cert-file {} --tls-cert-file {} "
+                  "--tls-key-file {}",
+                  node.internal_port, ca, cert, key));
+}
+
 std::vector<std::string> ServeArguments(const ClusterNode& node,
-                                        const std::vector<ClusterNode>& nodes) {
+                                        const std::vector<ClusterNode>& nodes,
+                                        const TlsSettings& tls) {
   std::string members;
   for (const ClusterNode& member : nodes) {
     members += fmt::format("{}{}=127.0.0.1:{}", members.empty() ? "" : ",", member.id,
                            member.internal_port);
   }
-  return {"serve",
-          "--node-id",
-          std::to_string(node.id),
-          "--client-addr",
-          fmt::format("127.0.0.1:{}", node.client_port),
-          "--internal-addr",
-          fmt::format("127.0.0.1:{}", node.internal_port),
-          "--admin-addr",
-          fmt::format("127.0.0.1:{}", node.admin_port),
-          "--data-dir",
-          node.data_dir.string(),
-          "--bootstrap",
-          "--initial-members",
-          members};
+  std::vector<std::string> arguments = {"serve",
+                                        "--node-id",
+                                        std::to_string(node.id),
+                                        "--client-addr",
+                                        fmt::format("127.0.0.1:{}", node.client_port),
+                                        "--internal-addr",
+                                        fmt::format("127.0.0.1:{}", node.internal_port),
+                                        "--admin-addr",
+                                        fmt::format("127.0.0.1:{}", node.admin_port),
+                                        "--data-dir",
+                                        node.data_dir.string(),
+                                        "--bootstrap",
+                                        "--initial-members",
+                                        members};
+  if (tls.IsOn()) {
+    arguments.insert(arguments.end(), {"--tls-cert-file", tls.cert_file, "--tls-key-file",
+                                       tls.key_file, "--tls-ca-cert-file", tls.ca_cert_file});
+  }
+  return arguments;
 }
 
 // The nodes' life, from the first fork to the last wait.
 // Threads: owned by the main thread, the only one.
 class Supervisor {
  public:
-  explicit Supervisor(std::vector<ClusterNode> nodes) : nodes_(std::move(nodes)) {}
+  Supervisor(std::vector<ClusterNode> nodes, ClusterTls tls)
+      : nodes_(std::move(nodes)), tls_(std::move(tls)) {}
 
   int Run();
 
@@ -260,6 +316,7 @@ class Supervisor {
   bool AnyRunning() const { return std::ranges::any_of(nodes_, &ClusterNode::is_running); }
 
   std::vector<ClusterNode> nodes_;
+  const ClusterTls tls_;
   int signal_descriptor_ = -1;
   bool has_said_ready_ = false;
   bool has_failed_ = false;
@@ -268,7 +325,7 @@ class Supervisor {
 
 bool Supervisor::StartAll() {
   for (ClusterNode& node : nodes_) {
-    const Result<pid_t> child = StartChild(ServeArguments(node, nodes_), node.log_file);
+    const Result<pid_t> child = StartChild(ServeArguments(node, nodes_, tls_.nodes), node.log_file);
     if (!child) {
       Complain(fmt::format("node {}: {}", node.id, child.error().message()));
       return false;
@@ -312,7 +369,8 @@ void Supervisor::AskWhetherReady() {
   for (ClusterNode& node : nodes_) {
     if (!node.is_running || node.is_ready) continue;
     const Result<AdminResponse> answer =
-        AdminGet(fmt::format("127.0.0.1:{}", node.admin_port), "/ready", std::chrono::seconds(1));
+        AdminGet(fmt::format("127.0.0.1:{}", node.admin_port), "/ready", std::chrono::seconds(1),
+                 tls_.client.get());
     node.is_ready = answer && answer->status == 200;
     if (!node.is_ready) {
       waiting = fmt::format("node {} is not ready: {}", node.id,
@@ -322,7 +380,9 @@ void Supervisor::AskWhetherReady() {
   if (std::ranges::all_of(nodes_, &ClusterNode::is_ready)) {
     has_said_ready_ = true;
     Say("ready");
-    Say(fmt::format("try: redis-cli -p {} SET greeting hello", nodes_.front().client_port));
+    SuggestCommands(nodes_.front(), tls_.client.get());
+    Say(fmt::format("console: {}://127.0.0.1:{}/", tls_.client ? "https" : "http",
+                    nodes_.front().admin_port));
     return;
   }
   const auto now = std::chrono::steady_clock::now();
@@ -386,7 +446,11 @@ CommandResult RunCluster(const ClusterOptions& options) {
   if (options.shards > 0) {
     setenv("SESHAT_SHARDS_COUNT_MIN", std::to_string(options.shards).c_str(), 1);
   }
-  return Supervisor(std::move(nodes)).Run();
+  ClusterTls tls;
+  if (options.uses_tls) {
+    SESHAT_TRY_ASSIGN(tls, PrepareTls(nodes.front().data_dir.parent_path() / "certs"));
+  }
+  return Supervisor(std::move(nodes), std::move(tls)).Run();
 }
 
 }  // namespace
@@ -404,6 +468,8 @@ void AddClusterCommand(CLI::App& app) {
   add("--client-port", options->client_port, "the Redis port of node 1; node 2 uses the next");
   add("--internal-port", options->internal_port, "the gRPC port of node 1; node 2 uses the next");
   add("--admin-port", options->admin_port, "the HTTP port of node 1; node 2 uses the next");
+  cluster.add_flag("--tls", options->uses_tls,
+                   "require TLS on all ports, with certificates created in the data directory");
   SetAction(cluster, [options] { return RunCluster(*options); });
 }
 

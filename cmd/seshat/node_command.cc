@@ -70,8 +70,7 @@ CommandResult PrintMembers(const Result<v1::ListMembersResponse>& members, bool 
   return 0;
 }
 
-CommandResult RunNodeListAtAdmin(const std::string& admin_address, bool as_json) {
-  const Result<v1::StatusReport> status = GetStatusAtAdmin(admin_address);
+CommandResult RunNodeListAtAdmin(const Result<v1::StatusReport>& status, bool as_json) {
   if (!status) return NoAnswer(status.error());
   v1::ListMembersResponse members;
   *members.mutable_nodes() = status->nodes();

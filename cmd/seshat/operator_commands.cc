@@ -11,6 +11,7 @@
 
 #include "seshat/admin/admin_client.h"
 #include "seshat/base/try.h"
+#include "seshat/net/tls_context.h"
 #include "seshat/node/retry.h"
 
 namespace seshat {
@@ -21,12 +22,15 @@ constexpr Duration kPollInterval = std::chrono::milliseconds(500);
 struct OperatorFlags {
   std::string address;
   std::string admin_address;  // instead of `address`
+  std::string config_file;
   std::string secret_file;
+  TlsSettings tls;
   bool as_json = false;
 };
 
-Result<std::string> InternalAddressAtAdmin(const std::string& admin_address) {
-  SESHAT_TRY_ASSIGN(const v1::StatusReport report, GetStatusAtAdmin(admin_address));
+Result<std::string> InternalAddressAtAdmin(const std::string& admin_address,
+                                           const TlsContext* tls) {
+  SESHAT_TRY_ASSIGN(const v1::StatusReport report, GetStatusAtAdmin(admin_address, tls));
   for (const v1::MemberReport& member : report.nodes()) {
     if (member.is_self() && !member.internal_address().empty()) return member.internal_address();
   }
@@ -34,26 +38,51 @@ Result<std::string> InternalAddressAtAdmin(const std::string& admin_address) {
                    fmt::format("the node at {} is not a member of a cluster yet", admin_address));
 }
 
-// Without flags, finds the address and the secret as `seshat serve` would find its own.
-Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
+// Without flags, finds the settings as `seshat serve` would find its own.
+Result<NodeConfig> OperatorConfigOf(const OperatorFlags& flags) {
   ConfigSources sources = EnvironmentSources();
-  if (!flags.address.empty()) sources.flags.emplace_back("--internal-addr", flags.address);
-  if (!flags.secret_file.empty()) {
-    sources.flags.emplace_back("--cluster-secret-file", flags.secret_file);
+  sources.file = flags.config_file;
+  for (const auto& [flag, value] : {std::pair("--internal-addr", flags.address),
+                                    std::pair("--cluster-secret-file", flags.secret_file),
+                                    std::pair("--tls-ca-cert-file", flags.tls.ca_cert_file),
+                                    std::pair("--tls-cert-file", flags.tls.cert_file),
+                                    std::pair("--tls-key-file", flags.tls.key_file)}) {
+    if (!value.empty()) sources.flags.emplace_back(flag, value);
   }
-  SESHAT_TRY_ASSIGN(const NodeConfig config, LoadOperatorConfig(sources));
-  std::string address = config.internal_addr.ToString();
+  return LoadOperatorConfig(sources);
+}
+
+// Null for plain text.
+Result<std::shared_ptr<TlsContext>> TlsOfOperator(const TlsSettings& settings) {
+  if (settings == TlsSettings()) return nullptr;
+  return TlsContext::ForClient(settings);
+}
+
+Result<v1::StatusReport> ReadStatusPage(const OperatorFlags& flags) {
+  // The page needs no secret, so one that this user cannot read is no error.
+  const Result<NodeConfig> config = OperatorConfigOf(flags);
+  SESHAT_TRY_ASSIGN(const auto tls, TlsOfOperator(config ? config->tls : flags.tls));
+  return GetStatusAtAdmin(flags.admin_address, tls.get());
+}
+
+Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
+  SESHAT_TRY_ASSIGN(const NodeConfig config, OperatorConfigOf(flags));
+  SESHAT_TRY_ASSIGN(const auto tls, TlsOfOperator(config.tls));
+  Endpoint internal = config.internal_addr;
+  // No certificate names a wildcard address.
+  if (internal.IsWildcard()) internal.host = internal.host == "::" ? "::1" : "127.0.0.1";
+  std::string address = internal.ToString();
   if (!flags.admin_address.empty()) {
-    SESHAT_TRY_ASSIGN(address, InternalAddressAtAdmin(flags.admin_address));
+    SESHAT_TRY_ASSIGN(address, InternalAddressAtAdmin(flags.admin_address, tls.get()));
   }
-  return OperatorClient(address, config.cluster_secret);
+  return OperatorClient(address, config.cluster_secret, tls);
 }
 
 }  // namespace
 
-void SetOperatorAction(CLI::App& command,
-                       std::function<CommandResult(const OperatorClient&, bool)> action,
-                       std::function<CommandResult(const std::string&, bool)> at_admin) {
+void SetOperatorAction(
+    CLI::App& command, std::function<CommandResult(const OperatorClient&, bool)> action,
+    std::function<CommandResult(const Result<v1::StatusReport>&, bool)> at_admin) {
   const auto flags = std::make_shared<OperatorFlags>();
   const CLI::Validator is_endpoint =
       Allow("HOST:PORT", [](const std::string& text) { return ParseEndpoint(text).has_value(); });
@@ -66,11 +95,19 @@ void SetOperatorAction(CLI::App& command,
       ->excludes("--addr");
   AddOption(command, "--cluster-secret-file", flags->secret_file, "F",
             "the file with the cluster secret; default: SESHAT_CLUSTER_SECRET_FILE");
+  AddOption(command, "--tls-ca-cert-file", flags->tls.ca_cert_file, "F",
+            "use TLS, and trust these CAs; default: SESHAT_TLS_CA_CERT_FILE");
+  AddOption(command, "--tls-cert-file", flags->tls.cert_file, "F",
+            "the certificate to present; default: SESHAT_TLS_CERT_FILE");
+  AddOption(command, "--tls-key-file", flags->tls.key_file, "F",
+            "the key of that certificate; default: SESHAT_TLS_KEY_FILE");
+  AddOption(command, "--config", flags->config_file, "FILE",
+            "a node's TOML file, for the defaults of the flags above; default: SESHAT_CONFIG");
   command.add_flag("--json", flags->as_json, "print JSON");
   SetAction(command,
             [flags, action = std::move(action), at_admin = std::move(at_admin)]() -> CommandResult {
               if (at_admin && !flags->admin_address.empty()) {
-                return at_admin(flags->admin_address, flags->as_json);
+                return at_admin(ReadStatusPage(*flags), flags->as_json);
               }
               const Result<OperatorClient> node = NodeToAsk(*flags);
               if (!node) return Fail(kExitUsage, node.error().message());
@@ -78,9 +115,9 @@ void SetOperatorAction(CLI::App& command,
             });
 }
 
-Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address) {
+Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address, const TlsContext* tls) {
   SESHAT_TRY_ASSIGN(const AdminResponse page,
-                    AdminGet(admin_address, "/status", std::chrono::seconds(5)));
+                    AdminGet(admin_address, "/status", std::chrono::seconds(5), tls));
   google::protobuf::util::JsonParseOptions options;
   options.ignore_unknown_fields = true;
   v1::StatusReport report;
@@ -88,6 +125,10 @@ Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address) {
       google::protobuf::util::JsonStringToMessage(page.body, &report, options).ok() &&
       report.node_id() != 0) {
     return report;
+  }
+  if (page.status == 400 && page.body.contains("TLS")) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("{} requires TLS; use --tls-ca-cert-file", admin_address));
   }
   return MakeError(ErrorCode::kFailedPrecondition,
                    fmt::format("{} does not serve a node's /status (HTTP {}); use --addr with the "
@@ -98,7 +139,9 @@ Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address) {
 std::unexpected<CommandFailure> NoAnswer(const Error& why) {
   const bool is_silent =
       why.code() == ErrorCode::kUnavailable || why.code() == ErrorCode::kDeadlineExceeded;
-  const char* const advice = "\nIs a node running there? Use --addr to give its internal address.";
+  const char* const advice =
+      "\nIs a node running there? Use --addr to give its internal address."
+      "\nIf it uses TLS, check the flags --tls-*; its log tells why it refused a connection.";
   return Fail(kExitUsage, why.message() + (is_silent ? advice : ""));
 }
 

@@ -3,7 +3,7 @@ seshat_layer(node
     config/component_options.cc
     config/config_rewrite.cc config/config_values.cc config/node_config.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
-    runtime/real_ports.cc
+    runtime/certificate_monitor.cc runtime/real_ports.cc
     runtime/throttled_executor.cc
     membership/cluster_steward.cc membership/data_directory.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
@@ -11,7 +11,7 @@ seshat_layer(node
     node.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
-    seshat::admin seshat::balance seshat::proto seshat::protocol seshat::rpc seshat::service
+    seshat::admin seshat::balance seshat::net seshat::proto seshat::protocol seshat::rpc seshat::service
     seshat::service_proto seshat::transport fmt::fmt OpenSSL::Crypto
     tomlplusplus::tomlplusplus
   TESTS
