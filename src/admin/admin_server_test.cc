@@ -9,6 +9,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <future>
+#include <list>
+
 #include "seshat/admin/admin_client.h"
 #include "seshat/v1/cluster.pb.h"
 
@@ -16,6 +19,7 @@ namespace seshat {
 namespace {
 
 using ::testing::AllOf;
+using ::testing::ContainsRegex;
 using ::testing::HasSubstr;
 
 class FakeHealth final : public HealthSource {
@@ -30,14 +34,45 @@ class FakeHealth final : public HealthSource {
   HealthAnswer health;
 };
 
+class RawConnection {
+ public:
+  RawConnection(std::uint16_t port, const std::string& bytes) {
+    sockaddr_in address{};
+    address.sin_family = AF_INET;
+    address.sin_port = htons(port);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    EXPECT_EQ(::connect(descriptor_, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
+    EXPECT_EQ(::send(descriptor_, bytes.data(), bytes.size(), MSG_NOSIGNAL),
+              static_cast<ssize_t>(bytes.size()));
+  }
+  ~RawConnection() { ::close(descriptor_); }
+  RawConnection(const RawConnection&) = delete;
+  RawConnection& operator=(const RawConnection&) = delete;
+
+  void EndSending() const { ::shutdown(descriptor_, SHUT_WR); }
+  std::string ReadUntilClosed() const {
+    std::string received;
+    char buffer[4096];
+    ssize_t count = 0;
+    while ((count = ::recv(descriptor_, buffer, sizeof buffer, 0)) > 0) {
+      received.append(buffer, static_cast<std::size_t>(count));
+    }
+    return received;
+  }
+
+ private:
+  const int descriptor_ = ::socket(AF_INET, SOCK_STREAM, 0);
+};
+
 class AdminServerTest : public ::testing::Test {
  protected:
-  void SetUp() override {
-    AdminServerOptions options;
-    options.address = "127.0.0.1:0";
-    auto server = AdminServer::Start(options, Handlers());
+  void SetUp() override { Restart({.address = "127.0.0.1:0"}); }
+
+  void Restart(const AdminServerOptions& options) {
+    auto server = AdminServer::Start(options);
     ASSERT_TRUE(server.has_value()) << server.error().message();
     server_ = std::move(*server);
+    server_->Serve(Handlers());
   }
 
   AdminHandlers Handlers() {
@@ -56,23 +91,9 @@ class AdminServerTest : public ::testing::Test {
 
   // Sends `bytes` as they are and returns everything that comes back.
   std::string SendRaw(const std::string& bytes) {
-    const int descriptor = ::socket(AF_INET, SOCK_STREAM, 0);
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_port = htons(server_->port());
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    EXPECT_EQ(::connect(descriptor, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
-    EXPECT_EQ(::send(descriptor, bytes.data(), bytes.size(), MSG_NOSIGNAL),
-              static_cast<ssize_t>(bytes.size()));
-    ::shutdown(descriptor, SHUT_WR);
-    std::string received;
-    char buffer[4096];
-    ssize_t count = 0;
-    while ((count = ::recv(descriptor, buffer, sizeof buffer, 0)) > 0) {
-      received.append(buffer, static_cast<std::size_t>(count));
-    }
-    ::close(descriptor);
-    return received;
+    const RawConnection connection(server_->port(), bytes);
+    connection.EndSending();
+    return connection.ReadUntilClosed();
   }
 
   FakeHealth health_;
@@ -145,20 +166,82 @@ TEST_F(AdminServerTest, ARequestOverTheLimitGetsA4xxAndTheServerGoesOn) {
 
   const std::string response = SendRaw(line + "\r\n\r\n");
 
-  EXPECT_TRUE(response.empty() || response.starts_with("HTTP/1.0 4")) << response.substr(0, 100);
+  EXPECT_TRUE(response.starts_with("HTTP/1.1 431 ")) << response.substr(0, 100);
   EXPECT_EQ(Get("/live").status, 200);
 }
 
 TEST_F(AdminServerTest, APortInUseIsAnErrorThatNamesIt) {
-  AdminServerOptions options;
-  options.address = Address();
-
-  const auto second = AdminServer::Start(options, Handlers());
+  const auto second = AdminServer::Start({.address = Address()});
 
   ASSERT_FALSE(second.has_value());
   EXPECT_EQ(second.error().code(), ErrorCode::kIo);
   EXPECT_THAT(second.error().message(), HasSubstr(Address()));
   EXPECT_THAT(second.error().message(), HasSubstr("in use"));
+}
+
+TEST_F(AdminServerTest, AnswersSeveralRequestsOfAConnectionInOrder) {
+  const std::string responses = SendRaw(
+      "GET /metrics HTTP/1.1\r\n\r\nHEAD /live HTTP/1.1\r\n\r\nGET /ready HTTP/1.1\r\n\r\n");
+
+  EXPECT_THAT(responses, ContainsRegex("a_metric 1\nHTTP.*\r\n\r\nHTTP.*\"ready\""));
+}
+
+TEST_F(AdminServerTest, AtTheLimitAProbeReplacesTheOldestWaitingConnection) {
+  Restart(
+      {.address = "127.0.0.1:0", .connections_max = 8, .request_timeout = std::chrono::hours(1)});
+  std::list<RawConnection> waiting;
+  for (int i = 0; i < 20; ++i) waiting.emplace_back(server_->port(), i % 2 == 0 ? "" : "GET /li");
+
+  EXPECT_EQ(Get("/live").status, 200);
+  EXPECT_EQ(waiting.front().ReadUntilClosed(), "");
+}
+
+TEST_F(AdminServerTest, ClosesConnectionsThatStallOrStayIdle) {
+  Restart({.address = "127.0.0.1:0",
+           .request_timeout = std::chrono::milliseconds(500),
+           .idle_timeout = std::chrono::milliseconds(10)});
+  const RawConnection silent(server_->port(), "");
+  const RawConnection stalled(server_->port(), "GET /live HT");
+  const RawConnection idle(server_->port(), "GET /live HTTP/1.1\r\n\r\n");
+
+  EXPECT_EQ(silent.ReadUntilClosed(), "");
+  EXPECT_EQ(stalled.ReadUntilClosed(), "");
+  EXPECT_THAT(idle.ReadUntilClosed(), HasSubstr("Connection: keep-alive"));
+}
+
+TEST_F(AdminServerTest, ProbesDoNotWaitForBlockedRequestsWhoseQueueIsBounded) {
+  std::promise<void> release;
+  server_ = *AdminServer::Start({.address = "127.0.0.1:0"});
+  server_->Serve({.health = health_, .render_metrics = [released = release.get_future().share()] {
+                    released.wait();
+                    return std::string("late");
+                  }});
+  std::list<RawConnection> blocked;
+  for (int i = 0; i < 100; ++i)
+    blocked.emplace_back(server_->port(), "GET /metrics HTTP/1.0\r\n\r\n");
+
+  EXPECT_THAT(blocked.back().ReadUntilClosed(), HasSubstr(" 503 "));
+  EXPECT_EQ(Get("/live").status, 200);
+  release.set_value();
+  EXPECT_THAT(blocked.front().ReadUntilClosed(), HasSubstr("late"));
+}
+
+TEST_F(AdminServerTest, WhileTheNodeStartsItIsLiveAndNothingElse) {
+  server_ = *AdminServer::Start({.address = "127.0.0.1:0"});
+
+  EXPECT_EQ(Get("/live").status, 200);
+  for (const char* path : {"/ready", "/health", "/metrics", "/status"}) {
+    const AdminResponse response = Get(path);
+    EXPECT_EQ(response.status, 503) << path;
+    EXPECT_THAT(response.body, HasSubstr("starting")) << path;
+  }
+}
+
+TEST_F(AdminServerTest, ServesTheConsoleWithAStrictPolicy) {
+  EXPECT_THAT(SendRaw("GET / HTTP/1.1\r\n\r\n"),
+              AllOf(HasSubstr("Content-Type: text/html; charset=utf-8\r\n"),
+                    HasSubstr("default-src 'none'"), HasSubstr("frame-ancestors 'none'"),
+                    HasSubstr("nosniff"), HasSubstr("<!doctype html>")));
 }
 
 TEST(AdminClientTest, NobodyListeningIsUnavailable) {

@@ -26,6 +26,8 @@ Json ValueOf(const Message& message, const FieldDescriptor& field) {
       return values.GetBool(message, &field);
     case FieldDescriptor::CPPTYPE_STRING:
       return values.GetString(message, &field);
+    case FieldDescriptor::CPPTYPE_MESSAGE:
+      return FieldsOf(values.GetMessage(message, &field));
     default:
       return values.GetUInt64(message, &field);
   }

@@ -9,11 +9,12 @@ seshat_layer(node
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
     node.cc
+    operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::proto seshat::protocol seshat::rpc seshat::service
     seshat::service_proto seshat::transport fmt::fmt OpenSSL::Crypto
-    tomlplusplus::tomlplusplus
+    nlohmann_json::nlohmann_json tomlplusplus::tomlplusplus
   TESTS
     config/node_config_test.cc
     runtime/disk_guard_test.cc runtime/node_memory_test.cc runtime/open_files_test.cc
@@ -21,6 +22,7 @@ seshat_layer(node
     membership/cluster_steward_test.cc membership/data_directory_test.cc membership/join_test.cc
     membership/member_dialer_test.cc membership/peer_admission_test.cc
     operator/member_requests_test.cc operator/node_health_test.cc operator/snapshot_requests_test.cc
+    operator/activity_history_test.cc
     node_test.cc
   TEST_LIBRARIES seshat::test_support)
 target_compile_definitions(seshat_node PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

@@ -20,6 +20,7 @@
 #include "membership/joining.h"
 #include "membership/peer_admission.h"
 #include "operator/backup_requests.h"
+#include "operator/node_console.h"
 #include "operator/node_health.h"
 #include "operator/operator_requests.h"
 #include "runtime/disk_guard.h"
@@ -228,6 +229,7 @@ class RunningNode final : public Node {
 
  private:
   void ShareOutFiles();
+  Status OpenAdminPort();
   Status OpenStorage();
   Status OpenIdentity();
   Status OpenTransport();
@@ -235,6 +237,7 @@ class RunningNode final : public Node {
   void StartBalancer();
   Status StartListeners();
   Status StartOperatorListeners();
+  void ServeAdminPort();
   void DoHousekeeping();
   Status CheckRoomForSnapshot() const;
   // Null: nothing is traced.
@@ -277,6 +280,7 @@ class RunningNode final : public Node {
   std::unique_ptr<OperatorRequests> requests_;
   std::unique_ptr<BackupRequests> backups_;
   std::unique_ptr<RpcServer> rpc_;
+  std::unique_ptr<NodeConsole> console_;
   std::unique_ptr<AdminServer> admin_;
 };
 
@@ -287,6 +291,9 @@ Status RunningNode::Open() {
     exporter_ = std::make_shared<OtlpExporter>(OtlpOptionsOf(config_), metrics_, clock_);
     SetLogListener([exporter = exporter_](const LogEvent& event) { exporter->Export(event); });
   }
+  // /live answers during a long recovery. A failure is reported by the second attempt, so that a
+  // data directory in use is named before a port in use.
+  [[maybe_unused]] const Status is_open_early = OpenAdminPort();
   SESHAT_TRY(OpenStorage());
   SESHAT_TRY(OpenIdentity());
   SESHAT_TRY(OpenTransport());
@@ -325,6 +332,15 @@ void RunningNode::ShareOutFiles() {
       "raise that limit (ulimit -n, or LimitNOFILE= of systemd)",
       {{"files_allowed", allowed}, {"clients_max", open_files_.clients_max}, {"wanted", wanted}});
   config_.limits.clients_max = open_files_.clients_max;
+}
+
+Status RunningNode::OpenAdminPort() {
+  if (admin_) return {};
+  Result<std::unique_ptr<AdminServer>> admin =
+      AdminServer::Start({.address = config_.admin_addr.ToString()});
+  if (!admin) return std::unexpected(std::move(admin).error().WithContext("admin_addr"));
+  admin_ = *std::move(admin);
+  return {};
 }
 
 Status RunningNode::OpenStorage() {
@@ -537,23 +553,29 @@ Status RunningNode::StartOperatorListeners() {
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();
   transport_->SetIdentity(DescribeSelf(config_, identity_));
-  AdminServerOptions options;
-  options.address = config_.admin_addr.ToString();
+  SESHAT_TRY(OpenAdminPort());
+  ServeAdminPort();
+  config_.admin_addr.port = admin_->port();
+  steward_->SetPorts(rpc_->port(), admin_->port());
+  return {};
+}
+
+void RunningNode::ServeAdminPort() {
+  console_ = std::make_unique<NodeConsole>(NodeConsolePorts{.clock = &clock_,
+                                                            .health = health_.get(),
+                                                            .service = service_.get(),
+                                                            .commands = calls_.get(),
+                                                            .backups = backups_.get()});
   const auto refuse_operator = [this, secret = config_.cluster_secret](std::string_view path,
                                                                        std::string_view proof,
                                                                        bool is_loopback) {
     return RefuseOperator(secret, path, proof, is_loopback, clock_.WallNow());
   };
-  Result<std::unique_ptr<AdminServer>> admin =
-      AdminServer::Start(options, {.health = *health_,
-                                   .render_metrics = [this] { return metrics_.Render(); },
-                                   .control = requests_.get(),
-                                   .refuse_operator = refuse_operator});
-  if (!admin) return std::unexpected(std::move(admin).error().WithContext("admin_addr"));
-  admin_ = *std::move(admin);
-  config_.admin_addr.port = admin_->port();
-  steward_->SetPorts(rpc_->port(), admin_->port());
-  return {};
+  admin_->Serve({.health = *health_,
+                 .render_metrics = [this] { return metrics_.Render(); },
+                 .control = requests_.get(),
+                 .refuse_operator = refuse_operator,
+                 .console = console_.get()});
 }
 
 Status RunningNode::Reload(const NodeConfig& config) {
@@ -567,6 +589,8 @@ Status RunningNode::Reload(const NodeConfig& config) {
 void RunningNode::Stop() {
   if (std::exchange(is_stopped_, true)) return;
   if (health_) health_->SetStopping();
+  if (console_) console_->Stop();
+  if (admin_) admin_->StopConsoleLists();
   if (backups_) backups_->Stop();
   if (requests_) requests_->Stop();
   if (memory_) memory_->Stop();

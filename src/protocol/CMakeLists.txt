@@ -2,6 +2,7 @@
 # use too, and `protocol`, the TCP sessions on Asio (docs/design.md#resp).
 seshat_layer(resp
   SOURCES reply.cc reply_decoder.cc reply_encoder.cc request_parser.cc memory_account.cc
+    command_client.cc
   PUBLIC seshat::base seshat::ports
   TESTS reply_decoder_test.cc reply_encoder_test.cc request_parser_test.cc resp_golden_test.cc
     memory_account_test.cc

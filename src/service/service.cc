@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <functional>
+#include <map>
 #include <ranges>
 #include <utility>
 #include <variant>
@@ -200,6 +201,35 @@ std::unique_ptr<RequestHandler> Service::Accept(const PeerAddress& peer, ReplySi
 
 bool Service::HasLoadedUsers() const {
   return node_->clients.users.IsLoaded();
+}
+
+bool Service::NeedsPassword(std::string_view user) const {
+  const auto found = node_->clients.users.Find(user);
+  return found != nullptr && !found->rules()->needs_no_password();
+}
+
+RequestTotals Service::CountRequests() const {
+  std::map<std::string_view, const CommandSpec*> specs;
+  for (const CommandSpec* spec : node_->env.commands.commands()) {
+    specs[spec->full_name] = spec;
+    for (const CommandSpec& subcommand : spec->subcommands)
+      specs[subcommand.full_name] = &subcommand;
+  }
+  RequestTotals totals{.errors = node_->clients.metrics.errors()};
+  for (const CommandStats& stats : node_->clients.metrics.ByCommand()) {
+    const CommandSpec* const spec = specs[stats.name];  // null: an unknown command
+    const auto has = [spec](CommandFlag flag) { return spec != nullptr && Has(spec->flags, flag); };
+    const bool may_write = has(CommandFlag::kWrite) || has(CommandFlag::kRunsScripts) ||
+                           (spec != nullptr && spec->node.runs_queue);
+    RequestTotals::Kind& kind = has(CommandFlag::kReadOnly) ? totals.reads
+                                : may_write                 ? totals.writes
+                                                            : totals.others;
+    kind.calls += stats.calls;
+    if (has(CommandFlag::kBlocking)) continue;
+    kind.by_duration.resize(kDurationBuckets);
+    for (std::size_t i = 0; i < kDurationBuckets; ++i) kind.by_duration[i] += stats.by_duration[i];
+  }
+  return totals;
 }
 
 std::shared_ptr<IoLane> Service::LaneOf(Executor& executor, const Environment& env) {

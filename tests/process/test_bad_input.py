@@ -59,7 +59,7 @@ def test_an_almost_full_disk_refuses_writes_and_goes_on_reading(tmp_path):
     config.write_text(f"[limits]\nfree_disk_bytes_min = '{more_than_free} GiB'\n")
     node = single_node(tmp_path, "--config", str(config)).start()
     try:
-        wait_until(lambda: node.admin("/health")[0] is not None, 20, "the admin endpoint answers")
+        wait_until(lambda: node.admin("/status")[0] == 200, 20, "the node has started")
         client = node.client()
 
         def refusal():

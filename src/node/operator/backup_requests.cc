@@ -215,6 +215,9 @@ Status BackupRequests::Pin(const v1::PinGroupsRequest& request) {
   backup_ = request.backup();
   views_.swap(views);
   used_at_ = ports_.clock->Now();
+  if (views_.empty()) return {};
+  transfer_ = {.started_at = used_at_, .read_at = used_at_};
+  for (const auto& [group, view] : views_) transfer_.groups[group] = {};
   return {};
 }
 
@@ -234,14 +237,42 @@ Status BackupRequests::Read(const v1::ReadRowsRequest& request, v1::ReadRowsResp
   }
   if (request.from_key() >= kRowsEnd) return {};
   std::size_t bytes = 0;
-  return view->Scan(request.from_key(), kRowsEnd,
-                    [&](std::string_view key, std::string_view value) {
-                      v1::BackupRow& row = *response.add_rows();
-                      row.set_key(std::string(key));
-                      row.set_value(std::string(value));
-                      bytes += key.size() + value.size();
-                      return bytes < kRowChunkBytes;
-                    });
+  const auto add_row = [&](std::string_view key, std::string_view value) {
+    v1::BackupRow& row = *response.add_rows();
+    row.set_key(std::string(key));
+    row.set_value(std::string(value));
+    bytes += key.size() + value.size();
+    return bytes < kRowChunkBytes;
+  };
+  SESHAT_TRY(view->Scan(request.from_key(), kRowsEnd, add_row));
+  CountSent(request, response, bytes);
+  return {};
+}
+
+void BackupRequests::CountSent(const v1::ReadRowsRequest& request,
+                               const v1::ReadRowsResponse& response, std::size_t bytes) {
+  const GroupId id(request.group_id());
+  const auto keys = std::ranges::count_if(response.rows(), [&](const v1::BackupRow& row) {
+    return id != kSystemGroup && !row.key().empty() && KindOf(row.key()) == RowKind::kValue;
+  });
+  const MutexLock lock(mutex_);
+  const auto found = transfer_.groups.find(id);
+  if (backup_ != request.backup() || found == transfer_.groups.end()) return;
+  BackupTransfer::Group& group = found->second;
+  if (request.from_key() < group.next_key) return;
+  group.keys += static_cast<std::uint64_t>(keys);
+  group.is_complete = response.rows().empty();
+  if (!group.is_complete) group.next_key = response.rows().rbegin()->key() + '\0';
+  transfer_.bytes += bytes;
+  transfer_.read_at = ports_.clock->Now();
+}
+
+std::optional<BackupTransfer> BackupRequests::LatestTransfer() const {
+  const MutexLock lock(mutex_);
+  if (transfer_.groups.empty()) return std::nullopt;
+  BackupTransfer transfer = transfer_;
+  transfer.is_open = !views_.empty();
+  return transfer;
 }
 
 void BackupRequests::ForgetReaders() {

@@ -4,10 +4,12 @@
 #pragma once
 
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <future>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -35,6 +37,21 @@ struct BackupRequestPorts {
   std::string cluster_secret = {};
 };
 
+// How much of its part of a backup a node has sent.
+struct BackupTransfer {
+  struct Group {
+    std::uint64_t keys = 0;
+    bool is_complete = false;
+    std::string next_key = {};  // a read before it is a retry
+  };
+
+  std::map<GroupId, Group> groups = {};
+  std::uint64_t bytes = 0;
+  MonotonicTime started_at = {};
+  MonotonicTime read_at = {};
+  bool is_open = false;  // the views are still pinned
+};
+
 // Threads: thread-safe; blocks.
 class BackupRequests final : public BackupSource {
  public:
@@ -46,6 +63,9 @@ class BackupRequests final : public BackupSource {
   Status Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) override
       SESHAT_EXCLUDES(mutex_);
   void ForgetReaders() override SESHAT_EXCLUDES(mutex_);
+
+  // Of the latest backup in which this node had a part.
+  std::optional<BackupTransfer> LatestTransfer() const SESHAT_EXCLUDES(mutex_);
 
   // Nobody waits for shards any more, now or later.
   void Stop() { is_stopping_ = true; }
@@ -61,6 +81,8 @@ class BackupRequests final : public BackupSource {
                         v1::BeginBackupResponse& response) const;
   Status PinEverywhere(const v1::BeginBackupResponse& backup, std::set<NodeId>& failed);
   Result<std::unique_ptr<StateView>> AwaitView(GroupId group, LogIndex index, Retry& poll) const;
+  void CountSent(const v1::ReadRowsRequest& request, const v1::ReadRowsResponse& response,
+                 std::size_t bytes) SESHAT_EXCLUDES(mutex_);
   template <typename Value>
   Result<Value> Await(std::future<Result<Value>> answer) const;
 
@@ -69,9 +91,10 @@ class BackupRequests final : public BackupSource {
   std::atomic<bool> is_beginning_{false};
   std::atomic<bool> is_stopping_{false};
 
-  Mutex mutex_;
+  mutable Mutex mutex_;
   std::uint64_t backup_ SESHAT_GUARDED_BY(mutex_) = 0;
   Views views_ SESHAT_GUARDED_BY(mutex_);
+  BackupTransfer transfer_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime used_at_ SESHAT_GUARDED_BY(mutex_);
 };
 

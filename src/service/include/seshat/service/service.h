@@ -6,9 +6,11 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -39,6 +41,20 @@ struct HeldShard {
 };
 // Lets clients go on. `released` gets OK only if all shards were held until now.
 using ReleaseShards = UniqueFunction<void(UniqueFunction<void(Status)> released)>;
+
+// The requests that this node has answered since its start or CONFIG RESETSTAT.
+struct RequestTotals {
+  struct Kind {
+    std::uint64_t calls = 0;
+    // Calls that took up to 1 us, 2 us, 4 us and so on, without those of blocking commands.
+    std::vector<std::uint64_t> by_duration = {};
+  };
+
+  Kind reads = {};
+  Kind writes = {};  // also EXEC, and scripts that may write
+  Kind others = {};
+  std::uint64_t errors = 0;
+};
 
 // Threads: thread-safe.
 class Service final : public RequestHandlerFactory, public ShardHost {
@@ -78,6 +94,10 @@ class Service final : public RequestHandlerFactory, public ShardHost {
 
   // Until then it serves no client.
   bool HasLoadedUsers() const;
+  // Whether the user exists and needs a password, as far as this node has applied.
+  bool NeedsPassword(std::string_view user) const;
+
+  RequestTotals CountRequests() const;
 
   // Sets the gauges of memory, of clients that wait and of snapshots. Asks the allocator: call it
   // every few seconds.

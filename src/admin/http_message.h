@@ -1,0 +1,79 @@
+// HTTP/1 requests and responses of the admin port, without sockets. http-parser does the parsing.
+#pragma once
+
+#include <http_parser.h>
+
+#include <cstddef>
+#include <nlohmann/json_fwd.hpp>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace seshat {
+
+using HttpHeaders = std::vector<std::pair<std::string, std::string>>;
+
+struct HttpRequest {
+  std::string method = {};
+  std::string path = {};   // decoded and normalized
+  std::string query = {};  // as sent
+  HttpHeaders headers = {};
+  bool has_body = false;  // it is never read, so the connection cannot be reused
+  bool keeps_alive = false;
+  std::string client_address = {};  // "host:port"
+  bool is_loopback = false;
+
+  // The first one of that name, in any letter case.
+  std::optional<std::string> Header(std::string_view name) const;
+  std::optional<std::string> Parameter(std::string_view name) const;
+};
+
+struct HttpResponse {
+  int status = 200;
+  std::string_view content_type = "application/json";
+  std::string body = {};
+  std::string_view allow = {};  // with 405: the methods of the path
+};
+
+HttpResponse JsonResponse(int status, const nlohmann::ordered_json& body);
+HttpResponse ErrorResponse(int status, std::string_view text);
+
+// The bytes to send, with the headers that restrict what a browser may do with them.
+std::string EncodeResponse(const HttpResponse& response, const HttpRequest& request);
+
+// Replaces %XX. An incomplete escape stays as it is.
+std::string PercentDecode(std::string_view text);
+
+// Parses one request. Threads: owned by its user.
+class HttpRequestParser {
+ public:
+  enum class State { kIncomplete, kComplete, kMalformed, kTooLarge };
+
+  explicit HttpRequestParser(std::size_t bytes_max);
+  HttpRequestParser(const HttpRequestParser&) = delete;
+  HttpRequestParser& operator=(const HttpRequestParser&) = delete;
+
+  // Removes the bytes that belong to the request from the front of `input`.
+  // Pre: all earlier calls returned kIncomplete.
+  State Feed(std::string& input);
+  // Pre: Feed returned kComplete.
+  HttpRequest Take() { return std::move(request_); }
+
+ private:
+  static const http_parser_settings& Callbacks();
+  void AddToHeader(std::string_view text, bool is_value);
+  void EndHeaders();
+  void End(bool has_body);
+  bool SplitTarget();
+
+  std::size_t bytes_left_;
+  http_parser parser_ = {};
+  std::string target_;
+  HttpRequest request_;
+  bool is_in_name_ = false;
+  bool has_all_headers_ = false;
+};
+
+}  // namespace seshat
