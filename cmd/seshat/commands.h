@@ -13,6 +13,7 @@ namespace seshat {
 
 void AddServeCommand(CLI::App& app);
 void AddClusterCommand(CLI::App& app);
+void AddCertCommand(CLI::App& app);
 void AddLeaderCommands(CLI::App& app);
 void AddNodeCommands(CLI::App& app);
 void AddShardCommands(CLI::App& app);

@@ -220,6 +220,9 @@ void AdminRouter::Route(const HttpRequest& request, HttpResponder respond) {
     return respond(*std::move(response));
   }
   if (handlers == nullptr) return respond(ErrorResponse(503, "the node is starting"));
+  if (request.lacks_certificate && (is_change || ListAt(request.path))) {
+    return respond(ErrorResponse(403, "this needs a client certificate (tls.auth_clients)"));
+  }
   const auto submit = [&](RequestPool& pool, auto* serve) {
     pool.Submit([serve, request, handlers] { return serve(request, *handlers); },
                 std::move(respond));

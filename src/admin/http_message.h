@@ -24,6 +24,7 @@ struct HttpRequest {
   bool keeps_alive = false;
   std::string client_address = {};  // "host:port"
   bool is_loopback = false;
+  bool lacks_certificate = false;  // the Redis and gRPC ports would have refused this client
 
   // The first one of that name, in any letter case.
   std::optional<std::string> Header(std::string_view name) const;

@@ -4,12 +4,10 @@
 #include <pthread.h>
 
 #include <array>
+#include <asio/executor_work_guard.hpp>
 #include <asio/io_context.hpp>
-#include <asio/ip/tcp.hpp>
-#include <asio/ip/v6_only.hpp>
 #include <asio/post.hpp>
 #include <asio/steady_timer.hpp>
-#include <asio/write.hpp>
 #include <chrono>
 #include <list>
 #include <optional>
@@ -19,14 +17,13 @@
 
 #include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
+#include "seshat/net/listener.h"
+#include "seshat/net/socket.h"
 
 namespace seshat {
 namespace {
 
-using asio::ip::tcp;
-
 constexpr Duration kLingerMax = std::chrono::seconds(1);
-constexpr Duration kAcceptRetryDelay = std::chrono::milliseconds(100);
 
 class HttpConnection;
 
@@ -43,8 +40,8 @@ struct HttpServerState {
 // Threads: owned by the server's thread.
 class HttpConnection final : public std::enable_shared_from_this<HttpConnection> {
  public:
-  HttpConnection(HttpServerState& server, tcp::socket socket)
-      : server_(server), socket_(std::move(socket)), timer_(socket_.get_executor()) {}
+  HttpConnection(HttpServerState& server, asio::io_context& io, Connection connection)
+      : server_(server), socket_(io, std::move(connection)), timer_(io) {}
 
   void Start();
   void Close();
@@ -65,11 +62,10 @@ class HttpConnection final : public std::enable_shared_from_this<HttpConnection>
   void OnWritten();
 
   HttpServerState& server_;
-  tcp::socket socket_;
+  Socket socket_;
   asio::steady_timer timer_;
   std::list<std::shared_ptr<HttpConnection>>::iterator place_;
   Phase phase_ = Phase::kReading;
-  tcp::endpoint client_;
   std::array<char, 4096> buffer_ = {};
   std::string input_;
   std::optional<HttpRequestParser> parser_;
@@ -79,20 +75,13 @@ class HttpConnection final : public std::enable_shared_from_this<HttpConnection>
 
 void HttpConnection::Start() {
   place_ = server_.connections.insert(server_.connections.end(), shared_from_this());
-  asio::error_code error;
-  client_ = socket_.remote_endpoint(error);
-  if (error) return Close();
-  if (client_.address().is_v6() && client_.address().to_v6().is_v4_mapped()) {
-    client_.address(asio::ip::make_address_v4(asio::ip::v4_mapped, client_.address().to_v6()));
-  }
   Enter(Phase::kReading, server_.options.request_timeout);
   Read();
 }
 
 void HttpConnection::Close() {
   if (std::exchange(phase_, Phase::kClosed) == Phase::kClosed) return;
-  asio::error_code ignored;
-  socket_.close(ignored);
+  socket_.CloseGracefully();
   timer_.cancel();
   server_.connections.erase(place_);  // last: it may destroy this
 }
@@ -112,11 +101,10 @@ void HttpConnection::SetTimeout(Duration timeout) {
 }
 
 void HttpConnection::Read() {
-  socket_.async_read_some(asio::buffer(buffer_), [this, self = shared_from_this()](
-                                                     asio::error_code error, std::size_t size) {
-    if (error || phase_ == Phase::kClosed) return Close();
+  socket_.Read(buffer_, [this, self = shared_from_this()](const IoResult& read) {
+    if (read.error || phase_ == Phase::kClosed) return Close();
     if (phase_ == Phase::kLingering) return Read();
-    input_.append(buffer_.data(), size);
+    input_.append(buffer_.data(), read.bytes);
     Parse();
   });
 }
@@ -142,10 +130,12 @@ void HttpConnection::Parse() {
 void HttpConnection::Handle() {
   request_ = parser_->Take();
   parser_.reset();
-  const std::string host = client_.address().to_string();
-  request_.client_address = client_.address().is_v6() ? fmt::format("[{}]:{}", host, client_.port())
-                                                      : fmt::format("{}:{}", host, client_.port());
-  request_.is_loopback = client_.address().is_loopback();
+  const Connection& connection = socket_.connection();
+  request_.client_address = connection.addresses().remote;
+  request_.is_loopback = connection.addresses().is_loopback;
+  request_.lacks_certificate =
+      connection.IsTls() && !connection.HasPeerCertificate() &&
+      ClientCertificateOf(server_.options.tls.get()) == PeerCertificate::kClient;
   phase_ = Phase::kHandling;
   timer_.expires_at(asio::steady_timer::time_point::max());  // a snapshot may take minutes
   server_.handler(
@@ -160,11 +150,10 @@ void HttpConnection::Handle() {
 void HttpConnection::Write(const HttpResponse& response) {
   output_ = EncodeResponse(response, request_);
   Enter(Phase::kWriting, server_.options.response_timeout);
-  asio::async_write(socket_, asio::buffer(output_),
-                    [this, self = shared_from_this()](asio::error_code error, std::size_t) {
-                      if (error || phase_ == Phase::kClosed || server_.is_stopping) return Close();
-                      OnWritten();
-                    });
+  socket_.Write(output_, [this, self = shared_from_this()](std::error_code error) {
+    if (error || phase_ == Phase::kClosed || server_.is_stopping) return Close();
+    OnWritten();
+  });
 }
 
 void HttpConnection::OnWritten() {
@@ -174,8 +163,7 @@ void HttpConnection::OnWritten() {
     return Parse();
   }
   // Closing with unread input would reset the connection, and could lose the response.
-  asio::error_code ignored;
-  socket_.shutdown(tcp::socket::shutdown_send, ignored);
+  socket_.connection().EndWriting();
   Enter(Phase::kLingering, kLingerMax);
   Read();
 }
@@ -191,80 +179,62 @@ class AsioHttpServer final : public HttpServer {
   std::uint16_t port() const override { return port_; }
 
  private:
-  asio::error_code Bind();
-  void Accept();
+  void Adopt(Connection connection);
   void MakeRoom();
 
   asio::io_context io_;
-  tcp::acceptor acceptor_{io_};
-  asio::steady_timer retry_{io_};
+  asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
   HttpServerState state_;
   std::uint16_t port_ = 0;
+  std::unique_ptr<Listener> listener_;
   std::thread thread_;
 };
 
 AsioHttpServer::~AsioHttpServer() {
   if (!thread_.joinable()) return;
+  listener_.reset();
   asio::post(io_, [this] {
     state_.is_stopping = true;
-    asio::error_code ignored;
-    acceptor_.close(ignored);
-    retry_.cancel();
+    work_.reset();
     for (const auto& connection : std::list(state_.connections)) connection->Stop();
   });
   thread_.join();
 }
 
-asio::error_code AsioHttpServer::Bind() {
-  const HostPort address = SplitHostPort(state_.options.address);
-  asio::error_code error;
-  const tcp::resolver::results_type found = tcp::resolver(io_).resolve(
-      address.host, std::to_string(address.port), tcp::resolver::numeric_service, error);
-  if (error) return error;
-  // Of a name with both kinds of addresses, such as localhost, IPv4 is used.
-  tcp::endpoint endpoint = *found.begin();
-  for (const auto& entry : found) {
-    if (endpoint.address().is_v6() && entry.endpoint().address().is_v4()) endpoint = entry;
-  }
-  acceptor_.open(endpoint.protocol(), error);
-  if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error && endpoint.address().is_v6()) acceptor_.set_option(asio::ip::v6_only(false), error);
-  if (!error) acceptor_.bind(endpoint, error);
-  if (!error) acceptor_.listen(tcp::acceptor::max_listen_connections, error);
-  if (!error) port_ = acceptor_.local_endpoint(error).port();
-  return error;
-}
-
 Status AsioHttpServer::Listen() {
-  if (const asio::error_code error = Bind()) {
-    return MakeError(ErrorCode::kIo, fmt::format("admin endpoint cannot listen on {}: {}",
-                                                 state_.options.address, error.message()));
-  }
-  Accept();
+  const AdminServerOptions& options = state_.options;
+  const auto post_to_server = [this](Connection connection) {
+    asio::post(io_, [this, connection = std::move(connection)]() mutable {
+      Adopt(std::move(connection));
+    });
+  };
+  // Probes cannot present a certificate, so the port never demands one.
+  const bool asks_for_certificate =
+      ClientCertificateOf(options.tls.get()) == PeerCertificate::kClient;
+  Result<std::unique_ptr<Listener>> listener = Listener::Open(
+      {.name = "admin",
+       .address = options.address,
+       .dual_stack = true,
+       .tls = options.tls,
+       .certificate = asks_for_certificate ? PeerCertificate::kOptional : PeerCertificate::kNone,
+       .plain_text_refusal =
+           EncodeResponse(ErrorResponse(400, "this port requires TLS: use https://"), {}),
+       .on_connection = post_to_server});
+  if (!listener) return MakeError(ErrorCode::kIo, "admin endpoint " + listener.error().message());
+  listener_ = *std::move(listener);
+  port_ = static_cast<std::uint16_t>(SplitHostPort(listener_->address()).port);
   thread_ = std::thread([this] {
     pthread_setname_np(pthread_self(), "admin");
     io_.run();
   });
+  listener_->Start();
   return {};
 }
 
-void AsioHttpServer::Accept() {
-  acceptor_.async_accept([this](asio::error_code error, tcp::socket socket) {
-    if (state_.is_stopping) return;
-    if (error) {  // for example, no file descriptor is free
-      retry_.expires_after(kAcceptRetryDelay);
-      retry_.async_wait([this](asio::error_code /*cancelled*/) {
-        if (!state_.is_stopping) Accept();
-      });
-      return;
-    }
-    MakeRoom();
-    if (state_.connections.size() < state_.options.connections_max) {
-      socket.set_option(tcp::no_delay(true), error);
-      std::make_shared<HttpConnection>(state_, std::move(socket))->Start();
-    }
-    Accept();
-  });
+void AsioHttpServer::Adopt(Connection connection) {
+  MakeRoom();
+  if (state_.connections.size() >= state_.options.connections_max) return;
+  std::make_shared<HttpConnection>(state_, io_, std::move(connection))->Start();
 }
 
 void AsioHttpServer::MakeRoom() {

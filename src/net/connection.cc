@@ -351,14 +351,15 @@ void Connection::AcceptTls(const TlsContext& context, PeerCertificate certificat
 }
 
 void Connection::ConnectTls(const TlsContext& context, const std::string& host) {
-  SESHAT_CHECK(!host.empty());  // OpenSSL would accept any name
   tls_ = std::make_unique<Tls>(context, descriptor_);
   SSL* const ssl = tls_->ssl();
   SSL_set_connect_state(ssl);
   SSL_set_verify(ssl, SSL_VERIFY_PEER, nullptr);
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1) return;
-  SESHAT_CHECK(X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), host.c_str(), 0) == 1);
-  SSL_set_tlsext_host_name(ssl, host.c_str());
+  // With an empty name OpenSSL would accept any certificate.
+  const char* const name = std::strlen(host.c_str()) == 0 ? "invalid" : host.c_str();
+  SESHAT_CHECK(X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), name, 0) == 1);
+  SSL_set_tlsext_host_name(ssl, name);
 }
 
 Result<bool> Connection::Handshake() {
@@ -393,10 +394,14 @@ void Connection::Shutdown() const {
   ::shutdown(descriptor_, SHUT_RDWR);
 }
 
-void Connection::CloseGracefully() {
-  if (descriptor_ < 0) return;
+void Connection::EndWriting() {
   if (tls_) tls_->SendCloseNotify();
   ::shutdown(descriptor_, SHUT_WR);
+}
+
+void Connection::CloseGracefully() {
+  if (descriptor_ < 0) return;
+  EndWriting();
   // Closing with unread input would reset the connection, and the peer might never see what was
   // written last.
   std::array<char, kRecordBytesMax> scrap;

@@ -70,6 +70,10 @@ Result<std::string> BindTcp(Acceptor& acceptor, const ListenerOptions& options) 
                      CannotListen(options.address, error).error().message());
   }
   asio::ip::tcp::endpoint endpoint = found.begin()->endpoint();
+  for (const auto& entry : found) {
+    const bool is_preferred = endpoint.address().is_v6() && entry.endpoint().address().is_v4();
+    if (options.dual_stack && is_preferred) endpoint = entry.endpoint();
+  }
   const bool is_v6 = endpoint.address().is_v6();
   acceptor.open(endpoint.protocol(), error);
   if (!error) acceptor.set_option(Acceptor::reuse_address(true), error);

@@ -23,6 +23,7 @@
 #include "operator/node_console.h"
 #include "operator/node_health.h"
 #include "operator/operator_requests.h"
+#include "runtime/certificate_monitor.h"
 #include "runtime/disk_guard.h"
 #include "runtime/group_host.h"
 #include "runtime/node_memory.h"
@@ -140,8 +141,10 @@ void LogLinkEvent(const LinkEvent& event) {
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
 
-TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch) {
+TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch,
+                                    std::shared_ptr<const TlsContext> tls) {
   TransportOptions options;
+  options.tls = std::move(tls);
   options.node_id = config.node_id;
   options.listen_address = config.PeerAddressOf(config.internal_addr).ToString();
   options.cluster_secret = config.cluster_secret;
@@ -161,9 +164,13 @@ TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch
   return options;
 }
 
-TcpServerOptions TcpServerOptionsOf(const NodeConfig& config) {
+TcpServerOptions TcpServerOptionsOf(const NodeConfig& config,
+                                    std::shared_ptr<const TlsContext> tls) {
   TcpServerOptions options;
   options.listen = {config.client_addr.ToString()};
+  options.tls = std::move(tls);
+  options.unix_socket = config.unix_socket;
+  options.unix_socket_mode = static_cast<int>(config.unix_socket_mode);
   options.node_id = config.node_id;
   // The Raft, apply and transport threads want the other cores.
   options.io_threads =
@@ -240,6 +247,10 @@ class RunningNode final : public Node {
   void ServeAdminPort();
   void DoHousekeeping();
   Status CheckRoomForSnapshot() const;
+  // Null: plain text.
+  std::shared_ptr<const TlsContext> Tls() const {
+    return certificates_ ? certificates_->context() : nullptr;
+  }
   // Null: nothing is traced.
   Tracer* Tracing() const {
     const TelemetrySettings& telemetry = config_.telemetry;
@@ -255,7 +266,8 @@ class RunningNode final : public Node {
   SystemRng rng_;
   ProcessFatalHandler fatal_;
   MetricRegistry metrics_;
-  std::shared_ptr<OtlpExporter> exporter_;  // null: none is configured
+  std::shared_ptr<OtlpExporter> exporter_;            // null: none is configured
+  std::unique_ptr<CertificateMonitor> certificates_;  // null without TLS
   DiskGuard disk_{config_.limits.free_disk_bytes_min, config_.limits.free_disk_percent_min};
   ClusterStateSource cluster_;
   PeerDispatch dispatch_;
@@ -290,6 +302,9 @@ Status RunningNode::Open() {
   if (!config_.telemetry.otlp_endpoint.empty()) {
     exporter_ = std::make_shared<OtlpExporter>(OtlpOptionsOf(config_), metrics_, clock_);
     SetLogListener([exporter = exporter_](const LogEvent& event) { exporter->Export(event); });
+  }
+  if (config_.tls.IsOn()) {
+    SESHAT_TRY_ASSIGN(certificates_, CertificateMonitor::Start(config_, clock_, metrics_));
   }
   // /live answers during a long recovery. A failure is reported by the second attempt, so that a
   // data directory in use is named before a port in use.
@@ -337,7 +352,7 @@ void RunningNode::ShareOutFiles() {
 Status RunningNode::OpenAdminPort() {
   if (admin_) return {};
   Result<std::unique_ptr<AdminServer>> admin =
-      AdminServer::Start({.address = config_.admin_addr.ToString()});
+      AdminServer::Start({.address = config_.admin_addr.ToString(), .tls = Tls()});
   if (!admin) return std::unexpected(std::move(admin).error().WithContext("admin_addr"));
   admin_ = *std::move(admin);
   return {};
@@ -375,9 +390,9 @@ Status RunningNode::OpenTransport() {
                                                  return engine_->RememberPeer(peer, store_id);
                                                });
   admission_->SetClusterId(identity_.cluster_id);
-  Result<std::unique_ptr<TcpTransport>> transport =
-      TcpTransport::Start(TransportOptionsOf(config_, dispatch_), DescribeSelf(config_, identity_),
-                          dispatch_, *admission_, clock_, rng_, metrics_);
+  Result<std::unique_ptr<TcpTransport>> transport = TcpTransport::Start(
+      TransportOptionsOf(config_, dispatch_, Tls()), DescribeSelf(config_, identity_), dispatch_,
+      *admission_, clock_, rng_, metrics_);
   if (!transport) {
     return std::unexpected(std::move(transport).error().WithContext("internal_addr"));
   }
@@ -487,9 +502,12 @@ Status RunningNode::CheckRoomForSnapshot() const {
 }
 
 Status RunningNode::StartListeners() {
-  clients_ = std::make_unique<TcpServer>(TcpServerOptionsOf(config_), *service_, clock_, metrics_);
+  clients_ =
+      std::make_unique<TcpServer>(TcpServerOptionsOf(config_, Tls()), *service_, clock_, metrics_);
   if (Status started = clients_->Start(); !started) {
-    return std::unexpected(std::move(started).error().WithContext("client_addr"));
+    const bool is_unix = !clients_->bound_addresses().empty();  // the TCP port comes first
+    return std::unexpected(
+        std::move(started).error().WithContext(is_unix ? "unix_socket" : "client_addr"));
   }
   config_.client_addr = WithBoundPort(config_.client_addr, clients_->bound_address());
   steward_ =
@@ -535,13 +553,15 @@ Status RunningNode::StartOperatorListeners() {
                                           .cluster = &cluster_,
                                           .service = service_.get(),
                                           .transport = transport_.get(),
-                                          .cluster_secret = config_.cluster_secret});
+                                          .cluster_secret = config_.cluster_secret,
+                                          .tls = Tls()});
   SetRpcLog([](std::string_view text) { Log(LogLevel::kWarn, "rpc", text); });
   Result<std::unique_ptr<RpcServer>> rpc =
       RpcServer::Start({.address = config_.internal_addr.ToString(),
                         .request_bytes_max = RequestBytesMax(config_),
                         .cluster_secret = config_.cluster_secret,
-                        .snapshots_dir = std::filesystem::path(config_.data_dir) / "snapshots"},
+                        .snapshots_dir = std::filesystem::path(config_.data_dir) / "snapshots",
+                        .tls = Tls()},
                        {.node = *service_,
                         .executor = *calls_,
                         .clock = clock_,
@@ -580,10 +600,11 @@ void RunningNode::ServeAdminPort() {
 
 Status RunningNode::Reload(const NodeConfig& config) {
   SetLogLevel(config.log_level);
+  const Status reloaded = certificates_ ? certificates_->Reload() : Status();
   if (Status set = service_->SetParameters(config.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config.file + ": [redis]"));
   }
-  return {};
+  return reloaded;
 }
 
 void RunningNode::Stop() {
@@ -618,6 +639,7 @@ void RunningNode::Stop() {
   if (compactions_) compactions_->Stop();
   if (engine_) engine_->Stop();
   admin_.reset();
+  certificates_.reset();
   SetLogListener({});
   exporter_.reset();
   metrics_.SetRefresh({});

@@ -179,7 +179,8 @@ Status BackupRequests::PinEverywhere(const v1::BeginBackupResponse& backup,
       request.set_backup(backup.backup());
       *request.mutable_groups() = part.groups();
       if (NodeId(part.node_id()) == self_) return Pin(request);
-      return OperatorClient(part.internal_address(), ports_.cluster_secret).PinGroups(request);
+      return OperatorClient(part.internal_address(), ports_.cluster_secret, ports_.tls)
+          .PinGroups(request);
     });
   }
   Status all;

@@ -35,6 +35,7 @@ struct BackupRequestPorts {
   Service* service = nullptr;
   const TcpTransport* transport = nullptr;
   std::string cluster_secret = {};
+  std::shared_ptr<const TlsContext> tls = {};
 };
 
 // How much of its part of a backup a node has sent.

@@ -8,7 +8,8 @@
 //
 // GET needs no authentication, except for the console's lists. A POST must pass
 // AdminHandlers::refuse_operator. It must also have the header X-Seshat and no Origin, so that a
-// web page cannot send it from a browser on loopback.
+// web page cannot send it from a browser on loopback. Where tls.auth_clients demands a client
+// certificate, the lists and the POST routes need one too.
 #pragma once
 
 #include <chrono>
@@ -27,8 +28,11 @@
 
 namespace seshat {
 
+class TlsContext;
+
 struct AdminServerOptions {
-  std::string address = "127.0.0.1:9090";  // port 0: any free one
+  std::string address = "127.0.0.1:9090";      // port 0: any free one
+  std::shared_ptr<const TlsContext> tls = {};  // null: plain HTTP
   std::size_t connections_max = 256;
   std::size_t request_bytes_max = 8 * 1024;              // line and headers together; more gets 431
   Duration request_timeout = std::chrono::seconds(5);    // for a client to send a request

@@ -86,6 +86,8 @@ class Connection {
 
   // Makes reads and writes fail, and wakes whoever waits for the socket.
   void Shutdown() const;
+  // The peer reads the end of the stream, and may still write.
+  void EndWriting();
   // Ends the stream so that the peer receives everything that was written, and closes the socket.
   void CloseGracefully();
   void Close();

@@ -24,7 +24,7 @@ struct ListenerOptions {
   // address. Or the path of a Unix socket, if `unix_mode` is set.
   std::string address;
   int unix_mode = -1;       // the permissions of the Unix socket
-  bool dual_stack = false;  // "[::]" takes IPv4 too
+  bool dual_stack = false;  // "[::]" takes IPv4 too, and a name stands for its IPv4 address
 
   std::shared_ptr<const TlsContext> tls = {};  // null: plain text
   PeerCertificate certificate = PeerCertificate::kNone;
