@@ -9,7 +9,11 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <bit>
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
 #include <ctime>
 #include <memory>
 #include <utility>
@@ -108,27 +112,50 @@ std::string_view FileName(std::string_view path) {
   return path.substr(path.find_last_of('/') + 1);
 }
 
+struct Utf8Character {
+  std::uint32_t code = 0;
+  std::size_t bytes = 0;  // 0: not valid
+};
+
+// The character of several bytes at the front of `text`. Source: RFC 3629, section 3.
+Utf8Character DecodeUtf8(std::string_view text) {
+  constexpr std::uint32_t kCodeMinByLength[] = {0, 0, 0x80, 0x800, 0x10000};
+  const auto first = static_cast<unsigned char>(text.front());
+  const auto length = static_cast<std::size_t>(std::countl_one(first));
+  if (length < 2 || length > 4 || length > text.size()) return {};
+  std::uint32_t code = first & (0x7fU >> length);
+  for (const char c : text.substr(1, length - 1)) {
+    const auto next = static_cast<unsigned char>(c);
+    if ((next & 0xc0) != 0x80) return {};
+    code = (code << 6) | (next & 0x3fU);
+  }
+  const bool is_surrogate = code >= 0xd800 && code <= 0xdfff;
+  if (code < kCodeMinByLength[length] || code > 0x10ffff || is_surrogate) return {};
+  return {code, length};
+}
+
+// Some terminals obey the C1 controls, and some readers split lines at U+2028 and U+2029.
+bool IsControlCharacter(std::uint32_t code) {
+  return code < 0x20 || (code >= 0x7f && code < 0xa0) || code == 0x2028 || code == 0x2029;
+}
+
 void AppendJsonText(std::string_view text, std::string& out) {
   out += '"';
-  for (const char c : text) {
-    switch (c) {
-      case '"':
-        out += "\\\"";
-        break;
-      case '\\':
-        out += "\\\\";
-        break;
-      case '\n':
-        out += "\\n";
-        break;
-      default:
-        // Bytes above ASCII may come from a peer and need not be UTF-8: Latin-1 escapes are valid.
-        if (static_cast<unsigned char>(c) < 0x20 || static_cast<unsigned char>(c) >= 0x7f) {
-          out += fmt::format("\\u{:04x}", static_cast<unsigned char>(c));
-        } else {
-          out += c;
-        }
+  while (!text.empty()) {
+    const auto first = static_cast<unsigned char>(text.front());
+    const Utf8Character character = first < 0x80 ? Utf8Character{first, 1} : DecodeUtf8(text);
+    if (first == '"' || first == '\\') {
+      out += {'\\', text.front()};
+    } else if (first == '\n') {
+      out += "\\n";
+    } else if (character.bytes == 0) {
+      out += fmt::format("\\u{:04x}", first);  // as Latin-1, which is valid JSON
+    } else if (IsControlCharacter(character.code)) {
+      out += fmt::format("\\u{:04x}", character.code);
+    } else {
+      out += text.substr(0, character.bytes);
     }
+    text.remove_prefix(std::max<std::size_t>(character.bytes, 1));
   }
   out += '"';
 }

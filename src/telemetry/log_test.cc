@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "repeat_limiter.h"
@@ -51,6 +52,20 @@ TEST(LogLineTest, JsonLineEscapesWhatAPeerOrAPathMayBring) {
   const std::string line = ToJsonLine({.time = kTime, .message = "a\"b\\c\nd\x01\xff"});
 
   EXPECT_NE(line.find(R"("message":"a\"b\\c\nd\u0001\u00ff")"), std::string::npos) << line;
+}
+
+TEST(LogLineTest, JsonLineKeepsUtf8AndEscapesEverythingElse) {
+  const std::pair<std::string, std::string> cases[] = {
+      {"/donn\u00e9es/\u6570\u636e/\U0001f600", "/donn\u00e9es/\u6570\u636e/\U0001f600"},
+      {"\x7f\xc2\x9b\xe2\x80\xa8", "\\u007f\\u009b\\u2028"},
+      {"\xc0\xaf", "\\u00c0\\u00af"},                        // overlong
+      {"\xed\xa0\x80", "\\u00ed\\u00a0\\u0080"},             // a surrogate
+      {"\xf4\x90\x80\x80", "\\u00f4\\u0090\\u0080\\u0080"},  // above U+10FFFF
+      {"\xe6\"\xe6\x95", "\\u00e6\\\"\\u00e6\\u0095"}};      // cut short
+  for (const auto& [message, written] : cases) {
+    EXPECT_THAT(ToJsonLine({.time = kTime, .message = message}),
+                testing::HasSubstr("\"message\":\"" + written + "\","));
+  }
 }
 
 TEST(LogLineTest, TextLineKeepsToOneLineAndOffTheTerminalsControls) {
