@@ -10,7 +10,10 @@ const { KeyValue } = grpc.loadPackageDefinition(loader.loadSync(proto, { longs: 
 // Calls any node, and another one where that has certainly changed nothing.
 class Nodes {
   constructor(addresses) {
-    this.clients = addresses.map((address) => new KeyValue(address, grpc.credentials.createInsecure()));
+    // By default gRPC receives at most 4 MiB, but a value may be larger.
+    const options = { 'grpc.max_receive_message_length': -1 };
+    this.clients = addresses.map(
+      (address) => new KeyValue(address, grpc.credentials.createInsecure(), options));
   }
 
   async call(method, request, seconds = 30) {

@@ -18,7 +18,9 @@ class Nodes:
     """Calls any node, and another one where that has certainly changed nothing."""
 
     def __init__(self, addresses):
-        self.stubs = [KeyValueStub(grpc.insecure_channel(address)) for address in addresses]
+        # By default gRPC receives at most 4 MiB, but a value may be larger.
+        options = [("grpc.max_receive_message_length", -1)]
+        self.stubs = [KeyValueStub(grpc.insecure_channel(address, options)) for address in addresses]
 
     def call(self, method, request, seconds=30):
         for _ in range(len(self.stubs) * 3):

@@ -12,7 +12,7 @@ import sys
 import grpc
 import pytest
 
-from cluster import PATIENCE, wait_until
+from cluster import PATIENCE, Cluster, wait_until
 from test_javascript_clients import CACHE, CLIENTS
 
 ROOT = pathlib.Path(__file__).parents[2]
@@ -44,6 +44,23 @@ def raw_call(node, method, request, seconds=10 * PATIENCE):
     """The bytes of the response."""
     with channel_to(node) as channel:
         return channel.unary_unary(method)(request, timeout=seconds)
+
+
+def test_the_example_clients_read_a_value_above_the_default_limit_of_grpc(tmp_path, example):
+    script = """
+        const nodes = new (require(process.argv[1]).Nodes)([process.argv[2]]);
+        nodes.call('get', { key: Buffer.from('large') })
+          .then(({ entry }) => console.log(entry.value.length)).finally(() => nodes.close());"""
+    with Cluster(tmp_path, 1) as single:
+        node = single.nodes[0]
+        node.client().set("large", bytes(5 << 20))
+
+        answer = example.Nodes([node.internal_address]).call("Get", example.GetRequest(key=b"large"))
+        printed = subprocess.check_output(
+            ["node", "-e", script, ROOT / "examples/grpc_client.js", node.internal_address],
+            env=dict(os.environ, NODE_PATH=str(CACHE / "seshat/npm-clients/node_modules")))
+
+    assert len(answer.entry.value) == int(printed) == 5 << 20
 
 
 def test_clients_in_two_languages_go_on_when_the_leader_dies(cluster, example):
