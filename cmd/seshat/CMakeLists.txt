@@ -3,6 +3,7 @@ add_executable(seshat
   backup_command.cc cluster_command.cc commands.cc inspect_command.cc leader_command.cc main.cc
   member_progress.cc migrate_command.cc node_command.cc operator_commands.cc recover_command.cc
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
+  config_command.cc
   inspection_output.cc port_owner.cc status_output.cc)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)

@@ -63,8 +63,11 @@ ConfigSources EnvironmentSources() {
   for (char** entry = environ; *entry != nullptr; ++entry) {
     const std::string_view text = *entry;
     const std::size_t equals = text.find('=');
-    if (!text.starts_with("SESHAT_") || equals == std::string_view::npos) continue;
-    sources.variables.emplace_back(text.substr(0, equals), text.substr(equals + 1));
+    if (equals == std::string_view::npos) continue;
+    const std::string_view name = text.substr(0, equals);
+    const std::string_view value = text.substr(equals + 1);
+    if (name.starts_with("SESHAT_")) sources.variables.emplace_back(name, value);
+    if (name.starts_with("OTEL_")) sources.otel_variables.emplace_back(name, value);
   }
   return sources;
 }

@@ -12,6 +12,7 @@
 namespace seshat {
 
 void AddServeCommand(CLI::App& app);
+void AddConfigCommands(CLI::App& app);
 void AddClusterCommand(CLI::App& app);
 void AddLeaderCommands(CLI::App& app);
 void AddNodeCommands(CLI::App& app);
@@ -56,7 +57,7 @@ CLI::Validator Allow(const std::string& allowed, std::function<bool(const std::s
 // The id of a "node" or a "shard".
 CLI::Validator IdOf(const std::string& kind);
 
-// The SESHAT_ variables of this process.
+// The SESHAT_ and OTEL_ variables of this process.
 ConfigSources EnvironmentSources();
 
 }  // namespace seshat

@@ -2,6 +2,8 @@ seshat_layer(node
   SOURCES
     config/component_options.cc
     config/config_rewrite.cc config/config_values.cc config/node_config.cc
+    config/config_checks.cc config/config_sources.cc config/otel_variables.cc config/redis_conf.cc
+    config/redis_import.cc config/redis_parameters.cc config/secret_files.cc config/text_files.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
     runtime/real_ports.cc
     runtime/throttled_executor.cc
@@ -15,7 +17,7 @@ seshat_layer(node
     seshat::service_proto seshat::transport fmt::fmt OpenSSL::Crypto
     tomlplusplus::tomlplusplus
   TESTS
-    config/node_config_test.cc
+    config/node_config_test.cc config/redis_import_test.cc
     runtime/disk_guard_test.cc runtime/node_memory_test.cc runtime/open_files_test.cc
     runtime/retry_test.cc runtime/thread_executor_test.cc runtime/throttled_executor_test.cc
     membership/cluster_steward_test.cc membership/data_directory_test.cc membership/join_test.cc

@@ -13,6 +13,7 @@
 #include <opentelemetry/exporters/otlp/otlp_http_log_record_exporter_options.h>
 #include <opentelemetry/exporters/otlp/otlp_http_metric_exporter_factory.h>
 #include <opentelemetry/exporters/otlp/otlp_http_metric_exporter_options.h>
+#include <opentelemetry/ext/http/common/url_parser.h>
 #include <opentelemetry/logs/severity.h>
 #include <opentelemetry/sdk/common/global_log_handler.h>
 #include <opentelemetry/sdk/instrumentationscope/instrumentation_scope.h>
@@ -23,6 +24,7 @@
 #include <opentelemetry/sdk/metrics/export/periodic_exporting_metric_reader.h>
 #include <opentelemetry/sdk/metrics/push_metric_exporter.h>
 #include <opentelemetry/sdk/resource/resource.h>
+#include <opentelemetry/sdk/resource/resource_detector.h>
 #include <opentelemetry/sdk/trace/batch_span_processor.h>
 #include <opentelemetry/sdk/trace/exporter.h>
 #include <opentelemetry/sdk/trace/recordable.h>
@@ -35,6 +37,7 @@
 #include <functional>
 #include <future>
 #include <initializer_list>
+#include <optional>
 #include <random>
 #include <string_view>
 #include <utility>
@@ -51,10 +54,15 @@ namespace {
 namespace otlp = opentelemetry::exporter::otlp;
 namespace sdk = opentelemetry::sdk;
 namespace trace = opentelemetry::trace;
+using opentelemetry::ext::http::common::UrlDecoder;
 
-constexpr std::chrono::seconds kTimeout{2};  // of one request to the collector
+constexpr std::size_t kMetricsSignal = 0;  // positions in kOtlpSignals
+constexpr std::size_t kTracesSignal = 1;
+constexpr std::size_t kLogsSignal = 2;
+
 // How long a node that stops goes on sending what waits.
 constexpr std::chrono::seconds kLastSendingMax{1};
+constexpr std::chrono::seconds kShutdownMax{2};
 
 // Of each text: a client's error or log line may be megabytes long, and thousands of them wait.
 constexpr std::size_t kExportedTextBytesMax = 1000;
@@ -72,8 +80,9 @@ class SdkLog final : public sdk::common::internal_log::LogHandler {
   static constexpr std::string_view kLogTarget = "telemetry";
 };
 
-// Headers as gRPC takes them: it ends the process for any other, also for capitals in a name.
-otlp::OtlpHeaders GrpcHeaders(const otlp::OtlpHeaders& configured) {
+// Headers as gRPC takes them: it ends the process for any other, also for capitals in a name. Over
+// HTTP, a line break would begin another header. The SDK decodes %XX in the values when it sends.
+otlp::OtlpHeaders LegalHeaders(const otlp::OtlpHeaders& configured) {
   otlp::OtlpHeaders headers;
   for (const auto& [name, value] : configured) {
     std::string key;
@@ -81,7 +90,7 @@ otlp::OtlpHeaders GrpcHeaders(const otlp::OtlpHeaders& configured) {
     const bool is_legal =
         !key.empty() &&
         key.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_.") == std::string::npos &&
-        std::ranges::all_of(value, [](char c) { return c >= ' ' && c <= '~'; });
+        std::ranges::all_of(UrlDecoder::Decode(value), [](char c) { return c >= ' ' && c <= '~'; });
     if (is_legal) {
       headers.emplace(std::move(key), value);
     } else {
@@ -96,23 +105,23 @@ otlp::OtlpHeaders GrpcHeaders(const otlp::OtlpHeaders& configured) {
 
 // `give_up` gets what makes the exporter refuse all that it is given from then on.
 template <typename GrpcFactory, typename GrpcOptions, typename HttpFactory, typename HttpOptions>
-auto MakeExporter(const OtlpOptions& options, std::string_view http_path,
-                  std::function<void()>& give_up) {
+auto MakeExporter(const OtlpDestination& destination, std::function<void()>& give_up) {
   const auto made = [&](auto exporter) {
     give_up = [raw = exporter.get()] { raw->Shutdown(std::chrono::seconds(0)); };
     return exporter;
   };
-  if (options.protocol == OtlpProtocol::kHttp) {
+  if (destination.protocol == OtlpProtocol::kHttp) {
     HttpOptions http;
-    http.url = options.endpoint + std::string(http_path);
-    http.timeout = kTimeout;
+    http.url = destination.url;
+    http.timeout = destination.timeout;
+    http.http_headers = LegalHeaders(http.http_headers);
     return made(HttpFactory::Create(http));
   }
   GrpcOptions grpc;
-  grpc.endpoint = options.endpoint;
-  grpc.use_ssl_credentials = options.endpoint.starts_with("https:");
-  grpc.timeout = kTimeout;
-  grpc.metadata = GrpcHeaders(grpc.metadata);
+  grpc.endpoint = destination.url;
+  grpc.use_ssl_credentials = destination.url.starts_with("https:");
+  grpc.timeout = destination.timeout;
+  grpc.metadata = LegalHeaders(grpc.metadata);
   return made(GrpcFactory::Create(grpc));
 }
 
@@ -151,10 +160,30 @@ std::string Readable(std::string_view text) {
 }
 
 // The SDK wants the timeout below the interval, or ignores both.
-sdk::metrics::PeriodicExportingMetricReaderOptions ReaderOptions(Duration interval) {
-  const auto every = std::chrono::duration_cast<std::chrono::milliseconds>(interval);
-  return {.export_interval_millis = every,
-          .export_timeout_millis = std::min<std::chrono::milliseconds>(kTimeout, every / 2)};
+sdk::metrics::PeriodicExportingMetricReaderOptions ReaderOptions(const OtlpOptions& options) {
+  const auto every =
+      std::chrono::duration_cast<std::chrono::milliseconds>(options.metrics_interval);
+  return {
+      .export_interval_millis = every,
+      .export_timeout_millis = std::min(options.destinations[kMetricsSignal].timeout, every / 2)};
+}
+
+// OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES replace our attributes.
+sdk::resource::Resource ResourceOf(const OtlpOptions& options) {
+  sdk::resource::ResourceAttributes attributes;
+  attributes["service.name"] = std::string("seshat");
+  attributes["service.version"] = options.version;
+  attributes["service.instance.id"] = Readable(options.instance);
+  attributes["seshat.node.id"] = std::to_string(options.node.value());
+  if (!options.cluster_name.empty()) {
+    attributes["seshat.cluster.name"] = Readable(options.cluster_name);
+  }
+  const sdk::resource::Resource given = sdk::resource::OTELResourceDetector().Detect();
+  for (const auto& [name, value] : given.GetAttributes()) {
+    const auto* const text = opentelemetry::nostd::get_if<std::string>(&value);
+    if (text != nullptr && !text->empty()) attributes[name] = Readable(UrlDecoder::Decode(*text));
+  }
+  return sdk::resource::Resource::Create(attributes);
 }
 
 Random& ThreadsRandom() {
@@ -264,45 +293,53 @@ class OtlpExporter::Sender {
  public:
   Sender(const OtlpOptions& options, const MetricRegistry& metrics, const Clock& clock)
       : clock_(clock),
-        resource_(sdk::resource::Resource::Create(
-            {{"service.name", "seshat"},
-             {"service.version", options.version},
-             {"service.instance.id", std::to_string(options.node.value())}})),
+        resource_(ResourceOf(options)),
         scope_(sdk::instrumentationscope::InstrumentationScope::Create("seshat", options.version)),
-        source_(metrics, resource_, *scope_),
-        reader_(
-            MakeExporter<otlp::OtlpGrpcMetricExporterFactory, otlp::OtlpGrpcMetricExporterOptions,
-                         otlp::OtlpHttpMetricExporterFactory, otlp::OtlpHttpMetricExporterOptions>(
-                options, "/v1/metrics", give_up_[0]),
-            ReaderOptions(options.metrics_interval)),
-        spans_(MakeExporter<otlp::OtlpGrpcExporterFactory, otlp::OtlpGrpcExporterOptions,
-                            otlp::OtlpHttpExporterFactory, otlp::OtlpHttpExporterOptions>(
-                   options, "/v1/traces", give_up_[1]),
-               {}),
-        logs_(MakeExporter<
-              otlp::OtlpGrpcLogRecordExporterFactory, otlp::OtlpGrpcLogRecordExporterOptions,
-              otlp::OtlpHttpLogRecordExporterFactory, otlp::OtlpHttpLogRecordExporterOptions>(
-            options, "/v1/logs", give_up_[2])) {
-    reader_.SetMetricProducer(&source_);
+        source_(metrics, resource_, *scope_) {
+    if (const OtlpDestination& to = options.destinations[kMetricsSignal]; !to.url.empty()) {
+      reader_.emplace(
+          MakeExporter<otlp::OtlpGrpcMetricExporterFactory, otlp::OtlpGrpcMetricExporterOptions,
+                       otlp::OtlpHttpMetricExporterFactory, otlp::OtlpHttpMetricExporterOptions>(
+              to, give_up_[kMetricsSignal]),
+          ReaderOptions(options));
+      reader_->SetMetricProducer(&source_);
+    }
+    if (const OtlpDestination& to = options.destinations[kTracesSignal]; !to.url.empty()) {
+      spans_.emplace(MakeExporter<otlp::OtlpGrpcExporterFactory, otlp::OtlpGrpcExporterOptions,
+                                  otlp::OtlpHttpExporterFactory, otlp::OtlpHttpExporterOptions>(
+                         to, give_up_[kTracesSignal]),
+                     sdk::trace::BatchSpanProcessorOptions());
+    }
+    if (const OtlpDestination& to = options.destinations[kLogsSignal]; !to.url.empty()) {
+      logs_.emplace(MakeExporter<
+                    otlp::OtlpGrpcLogRecordExporterFactory, otlp::OtlpGrpcLogRecordExporterOptions,
+                    otlp::OtlpHttpLogRecordExporterFactory, otlp::OtlpHttpLogRecordExporterOptions>(
+          to, give_up_[kLogsSignal]));
+    }
   }
 
   // Each part of the SDK first sends all that it has, however long the collector takes for each
   // request. What is shut down below it refuses the rest.
   ~Sender() {
     const auto end = [](auto& part) {
-      return std::async(std::launch::async, [&part] { part.Shutdown(kTimeout); });
+      return std::async(std::launch::async, [&part] {
+        if (part) part->Shutdown(kShutdownMax);
+      });
     };
     const std::array ends{end(reader_), end(spans_), end(logs_)};
     const auto give_up_at = std::chrono::steady_clock::now() + kLastSendingMax;
     for (std::size_t i = 0; i < ends.size(); ++i) {
-      if (ends[i].wait_until(give_up_at) != std::future_status::ready) give_up_[i]();
+      if (ends[i].wait_until(give_up_at) != std::future_status::ready && give_up_[i]) {
+        give_up_[i]();
+      }
     }
   }
   Sender(const Sender&) = delete;
   Sender& operator=(const Sender&) = delete;
 
   void Record(const Span& span) {
-    std::unique_ptr<sdk::trace::Recordable> made = spans_.MakeRecordable();
+    if (!spans_) return;
+    std::unique_ptr<sdk::trace::Recordable> made = spans_->MakeRecordable();
     const auto now = std::chrono::system_clock::now();
     made->SetIdentity(
         trace::SpanContext(IdOf<trace::TraceId>({span.context.trace_high, span.context.trace_low}),
@@ -318,11 +355,12 @@ class OtlpExporter::Sender {
     for (const auto& [name, value] : span.attributes)
       made->SetAttribute(View(name), View(Readable(value)));
     if (!span.error.empty()) made->SetStatus(trace::StatusCode::kError, View(Readable(span.error)));
-    spans_.OnEnd(std::move(made));
+    spans_->OnEnd(std::move(made));
   }
 
   void Export(const LogEvent& event) {
-    std::unique_ptr<sdk::logs::Recordable> made = logs_.MakeRecordable();
+    if (!logs_) return;
+    std::unique_ptr<sdk::logs::Recordable> made = logs_->MakeRecordable();
     made->SetTimestamp(
         std::chrono::system_clock::time_point(std::chrono::milliseconds(event.time.value)));
     made->SetResource(resource_);
@@ -348,7 +386,7 @@ class OtlpExporter::Sender {
         made->SetAttribute(View(field.name), field.number != 0);
       }
     }
-    logs_.OnEmit(std::move(made));
+    logs_->OnEmit(std::move(made));
   }
 
  private:
@@ -356,10 +394,11 @@ class OtlpExporter::Sender {
   const sdk::resource::Resource resource_;
   const std::unique_ptr<sdk::instrumentationscope::InstrumentationScope> scope_;
   MetricSource source_;
-  std::array<std::function<void()>, 3> give_up_;  // of metrics, traces and logs
-  sdk::metrics::PeriodicExportingMetricReader reader_;
-  sdk::trace::BatchSpanProcessor spans_;
-  sdk::logs::BatchLogRecordProcessor logs_;
+  std::array<std::function<void()>, kOtlpSignals.size()> give_up_;
+  // Each is empty if its signal is not sent.
+  std::optional<sdk::metrics::PeriodicExportingMetricReader> reader_;
+  std::optional<sdk::trace::BatchSpanProcessor> spans_;
+  std::optional<sdk::logs::BatchLogRecordProcessor> logs_;
 };
 
 OtlpExporter::OtlpExporter(const OtlpOptions& options, const MetricRegistry& metrics,

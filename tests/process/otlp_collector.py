@@ -28,7 +28,8 @@ class Collector:
         self.metrics = collections.defaultdict(dict)  # by node and name: the newest
         self.logs = collections.defaultdict(list)     # by node: messages
         self.severities = {}                          # by message
-        self.headers = {}                             # of the last request by gRPC
+        self.headers = {}                             # of the last request
+        self.resource = {}                            # likewise: its attributes
         self._stop = getattr(self, f"_serve_{protocol}")()
 
     def __enter__(self):
@@ -40,9 +41,13 @@ class Collector:
     def trace_of(self, span):
         return [each for each in self.spans if each.trace == span.trace]
 
+    def _node_of(self, resource):
+        self.resource = plain(resource.resource.attributes)
+        return self.resource["seshat.node.id"]
+
     def _take_traces(self, request):
         for resource in request.resource_spans:
-            node = plain(resource.resource.attributes)["service.instance.id"]
+            node = self._node_of(resource)
             for scope in resource.scope_spans:
                 for span in scope.spans:
                     self.spans.append(Span(
@@ -53,7 +58,7 @@ class Collector:
 
     def _take_metrics(self, request):
         for resource in request.resource_metrics:
-            node = plain(resource.resource.attributes)["service.instance.id"]
+            node = self._node_of(resource)
             for scope in resource.scope_metrics:
                 for metric in scope.metrics:
                     self.metrics[int(node)][metric.name] = metric
@@ -61,7 +66,7 @@ class Collector:
 
     def _take_logs(self, request):
         for resource in request.resource_logs:
-            node = plain(resource.resource.attributes)["service.instance.id"]
+            node = self._node_of(resource)
             for scope in resource.scope_logs:
                 self.logs[int(node)] += [each.body.string_value for each in scope.log_records]
                 self.severities |= {each.body.string_value: each.severity_text
@@ -98,13 +103,16 @@ class Collector:
 
     def _serve_http(self):
         services = self._services()
+        collector = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 if self.headers.get("Content-Encoding") == "gzip":
                     body = gzip.decompress(body)
-                _, request, take = services[self.path]
+                collector.headers = {name.lower(): value for name, value in self.headers.items()}
+                # self.path would hide a doubled slash.
+                _, request, take = services[self.requestline.split()[1]]
                 answer = take(request.FromString(body)).SerializeToString()
                 self.send_response(200)
                 self.send_header("Content-Type", "application/x-protobuf")

@@ -1,5 +1,8 @@
 #include "config/component_options.h"
 
+#include <fmt/format.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
@@ -9,8 +12,6 @@
 
 #include "seshat/base/hmac.h"
 #include "seshat/base/size_limits.h"
-#include "seshat/node/data_directory.h"
-#include "seshat/node/real_ports.h"
 
 namespace seshat {
 namespace {
@@ -21,6 +22,18 @@ std::size_t MoveChunkBytes(std::uint64_t bytes_per_second_max) {
   constexpr std::uint64_t kMin = 256 << 10;
   constexpr std::uint64_t kMax = 1 << 20;
   return bytes_per_second_max == 0 ? kMax : std::clamp(bytes_per_second_max / 16, kMin, kMax);
+}
+
+// Tells node 1 of this cluster from node 1 of any other. The cluster's id cannot serve: a new node
+// exports before it knows it.
+std::string InstanceIdOf(const NodeConfig& config) {
+  Endpoint address = config.AdvertisedInternal();
+  char machine[256] = "";
+  if (address.IsLoopback() && ::gethostname(machine, sizeof machine - 1) == 0) {
+    address.host = machine;
+  }
+  return fmt::format("{}{}{}@{}", config.cluster_name, config.cluster_name.empty() ? "" : "/",
+                     config.node_id.value(), address.ToString());
 }
 
 }  // namespace
@@ -34,7 +47,7 @@ ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
   ServiceOptions options;
   options.node = config.node_id;
   options.seshat_version = SESHAT_VERSION;
-  options.run_id = ToHex(RandomBytes(rng, 20));
+  options.run_id = fmt::format("{:016x}{:016x}{:08x}", rng.Next(), rng.Next(), rng.Next() >> 32);
   options.first_session = rng.Next() % kClientSession;
   options.log_level = config.log_level;
   options.password = config.password;
@@ -79,12 +92,13 @@ BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
 
 OtlpOptions OtlpOptionsOf(const NodeConfig& config) {
   const TelemetrySettings& telemetry = config.telemetry;
-  return {.endpoint = telemetry.otlp_endpoint,
-          .protocol = telemetry.otlp_protocol,
+  return {.destinations = telemetry.destinations,
           .metrics_interval = std::chrono::seconds(telemetry.metrics_interval_seconds),
           .trace_one_in = telemetry.trace_one_in,
           .trace_slow = std::chrono::milliseconds(telemetry.trace_slow_ms),
           .node = config.node_id,
+          .cluster_name = config.cluster_name,
+          .instance = InstanceIdOf(config),
           .version = SESHAT_VERSION};
 }
 

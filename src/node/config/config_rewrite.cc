@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "config/config_values.h"
+#include "config/text_files.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/try.h"
 #include "seshat/storage/replace_file.h"
@@ -133,7 +133,7 @@ Result<std::string> WithRedisParameters(const std::string& text, const RedisPara
 }
 
 Status RewriteConfigFile(const std::string& file, const RedisParameters& changed) {
-  SESHAT_TRY_ASSIGN(const std::string text, ReadWholeFile(file));
+  SESHAT_TRY_ASSIGN(const std::string text, ReadTextFile(file));
   SESHAT_TRY_ASSIGN(const std::string edited, WithRedisParameters(text, changed));
   std::error_code ignored;
   const std::filesystem::path path = std::filesystem::canonical(file, ignored);  // behind links

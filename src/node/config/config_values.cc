@@ -7,53 +7,59 @@
 #include <cctype>
 #include <charconv>
 #include <limits>
+#include <optional>
+#include <sstream>
+#include <utility>
+
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/setting_text.h"
+#include "seshat/base/try.h"
 
 namespace seshat {
 namespace {
-
-std::unexpected<Error> Allowed(std::string text) {
-  return MakeError(ErrorCode::kInvalidArgument, std::move(text));
-}
 
 // Stores a parsed value, or passes the error on.
 template <typename Value, typename Target>
 Status Store(Result<Value> value, Target& target) {
   if (!value) return std::unexpected(value.error());
-  target = std::move(*value);
+  target = static_cast<Target>(std::move(*value));
   return {};
 }
 
 Status StoreText(std::string_view text, std::string_view allowed, std::string& target) {
-  if (text.empty()) return Allowed(std::string(allowed));
+  if (text.empty()) return InvalidValue(std::string(allowed));
   target = text;
   return {};
 }
 
 Status StoreUrl(std::string_view text, std::string& target) {
-  for (const std::string_view scheme : {"http://", "https://"}) {
-    if (!text.starts_with(scheme)) continue;
-    std::string address(text.substr(scheme.size()));
-    address.resize(std::min(address.find('/'), address.size()));
-    const bool has_port = address.find(':', address.rfind(']') + 1) != std::string::npos;
-    if (!ParseEndpoint(has_port ? address : address + ":0")) continue;
-    target = text;
-    return {};
-  }
-  return Allowed("http://HOST:PORT, https://HOST:PORT");
+  text = TrimBlanks(text);
+  if (!IsHttpUrl(text)) return InvalidValue("http://HOST:PORT, https://HOST:PORT");
+  target = text;
+  return {};
 }
+
+// Other spellings of choices: Redis's log levels, and OpenTelemetry's name of the protocol.
+constexpr std::pair<std::string_view, std::string_view> kChoiceSynonyms[] = {
+    {"verbose", "debug"}, {"notice", "info"}, {"warning", "warn"}, {"http/protobuf", "http"}};
 
 template <typename Enum, std::size_t N>
 Status StoreChoice(std::string_view text,
                    const std::array<std::pair<std::string_view, Enum>, N>& choices, Enum& target) {
+  text = TrimBlanks(text);
+  if (const std::optional<bool> is_on = ParseYesNo(text)) text = *is_on ? "yes" : "no";
+  for (const auto& [synonym, name] : kChoiceSynonyms) {
+    if (EqualsIgnoringCase(synonym, text)) text = name;
+  }
   std::string allowed;
   for (const auto& [name, value] : choices) {
-    if (name == text) {
+    if (EqualsIgnoringCase(name, text)) {
       target = value;
       return {};
     }
     allowed += (allowed.empty() ? "" : ", ") + std::string(name);
   }
-  return Allowed(allowed);
+  return InvalidValue(allowed);
 }
 
 constexpr std::array kReadModes = {std::pair{std::string_view("lease"), ReadMode::kLease},
@@ -81,10 +87,11 @@ constexpr std::array kTlsModes = {std::pair{std::string_view("allow"), TlsMode::
                                   std::pair{std::string_view("require"), TlsMode::kRequire}};
 
 Result<std::uint64_t> ParseFileMode(std::string_view text) {
+  text = TrimBlanks(text);
   std::uint64_t mode = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), mode, 8);
   if (error != std::errc() || end != text.data() + text.size() || mode > 0777) {
-    return Allowed("permissions in octal, such as 770");
+    return InvalidValue("permissions in octal, such as 770");
   }
   return mode;
 }
@@ -95,66 +102,108 @@ Status StoreZone(std::string_view text, std::string& target) {
     return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
   };
   if (text.size() > 63 || !std::ranges::all_of(text, is_allowed)) {
-    return Allowed("at most 63 letters, digits, '-', '_' and '.'");
+    return InvalidValue("at most 63 letters, digits, '-', '_' and '.'");
   }
   target = text;
   return {};
 }
 
+// Redis takes a list, in which "-" marks an address as optional. A node listens on one.
+Result<std::string> ParseBindHost(std::string_view text) {
+  std::vector<std::string> hosts;
+  std::istringstream words{std::string(text)};
+  for (std::string word; words >> word;) {
+    if (!word.starts_with('-')) hosts.push_back(word);
+  }
+  const Result<std::string> host = hosts.size() == 1 ? ParseRedisHost(hosts[0]) : InvalidValue("");
+  if (!host) return InvalidValue("one address without a port; 0.0.0.0 or :: for all addresses");
+  return *host;
+}
+
 constexpr std::uint64_t kKiB = 1 << 10;
 constexpr std::uint64_t kMiB = 1 << 20;
-constexpr std::uint64_t kGiB = 1 << 30;
 
 }  // namespace
 
+std::unexpected<Error> InvalidValue(std::string message) {
+  return MakeError(ErrorCode::kInvalidArgument, std::move(message));
+}
+
 Result<std::uint64_t> ParseNumber(std::string_view text, std::uint64_t min, std::uint64_t max) {
+  text = TrimBlanks(text);
   std::uint64_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc() || end != text.data() + text.size() || value < min || value > max) {
-    return Allowed(fmt::format("a whole number from {} to {}", min, max));
+    return InvalidValue(fmt::format("a whole number from {} to {}", min, max));
   }
   return value;
 }
 
 Result<std::uint64_t> ParseBytes(std::string_view text, std::uint64_t min, std::uint64_t max) {
-  constexpr std::array kUnits = {std::pair{std::string_view("KiB"), kKiB},
-                                 std::pair{std::string_view("MiB"), kMiB},
-                                 std::pair{std::string_view("GiB"), kGiB}};
-  std::uint64_t unit = 1;
-  std::string_view digits = text;
-  for (const auto& [suffix, factor] : kUnits) {
-    if (!digits.ends_with(suffix)) continue;
-    unit = factor;
-    digits.remove_suffix(suffix.size());
-    while (digits.ends_with(' ')) digits.remove_suffix(1);
-    break;
+  const std::optional<std::uint64_t> bytes = ParseByteSize(text);
+  if (!bytes || *bytes < min || *bytes > max) {
+    return InvalidValue(
+        fmt::format("a size from {} to {} bytes, such as 4096, 512mb or 1GiB", min, max));
   }
-  const Result<std::uint64_t> count = ParseNumber(digits, 0, max / unit);
-  if (!count || *count * unit < min) {
-    return Allowed(
-        fmt::format("a number of bytes from {} to {}, or one with KiB, MiB or GiB", min, max));
+  return *bytes;
+}
+
+Result<std::uint64_t> ParseDuration(std::string_view text, const SettingUnit& unit,
+                                    std::uint64_t min, std::uint64_t max) {
+  const std::optional<std::uint64_t> count = ParseDurationIn(unit.length, text);
+  if (!count || *count < min || *count > max) {
+    return InvalidValue(
+        fmt::format("a whole number of {} from {} to {}, also written with ms, s, m, h or d",
+                    unit.name, min, max));
   }
-  return *count * unit;
+  return *count;
 }
 
 Result<bool> ParseSwitch(std::string_view text) {
-  if (text == "yes" || text == "true") return true;
-  if (text == "no" || text == "false") return false;
-  return Allowed("yes, no");
+  if (const std::optional<bool> is_on = ParseYesNo(text)) return *is_on;
+  return InvalidValue("yes, no, on, off, true, false");
+}
+
+Result<LogLevel> ParseLevel(std::string_view text) {
+  LogLevel level = LogLevel::kInfo;
+  SESHAT_TRY(StoreChoice(text, kLogLevels, level));
+  return level;
+}
+
+Result<std::string> ParseRedisHost(std::string_view text) {
+  if (text == "*") return "0.0.0.0";
+  if (text == "::*") return "::";
+  const bool needs_brackets = std::ranges::count(text, ':') > 1 && !text.starts_with('[');
+  SESHAT_TRY_ASSIGN(
+      const Endpoint address,
+      ParseEndpoint(needs_brackets ? fmt::format("[{}]:0", text) : fmt::format("{}:0", text)));
+  return address.host;
+}
+
+bool IsHttpUrl(std::string_view text) {
+  for (const std::string_view scheme : {"http://", "https://"}) {
+    if (!text.starts_with(scheme)) continue;
+    std::string address(text.substr(scheme.size()));
+    address.resize(std::min(address.find('/'), address.size()));
+    const bool has_port = address.find(':', address.rfind(']') + 1) != std::string::npos;
+    return ParseEndpoint(has_port ? address : address + ":0").has_value();
+  }
+  return false;
 }
 
 Result<Endpoint> ParseEndpoint(std::string_view text) {
   constexpr std::string_view kAllowed =
       "HOST:PORT with a port from 0 to 65535; an IPv6 address in brackets";
+  text = TrimBlanks(text);
   const std::size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos || colon == 0) return Allowed(std::string(kAllowed));
+  if (colon == std::string_view::npos || colon == 0) return InvalidValue(std::string(kAllowed));
   std::string_view host = text.substr(0, colon);
   const bool in_brackets = host.size() > 2 && host.front() == '[' && host.back() == ']';
   if (in_brackets) host = host.substr(1, host.size() - 2);
   const Result<std::uint64_t> port = ParseNumber(text.substr(colon + 1), 0, 65535);
   const bool is_host_clean = host.find_first_of(" ,=[]\t\n/") == std::string_view::npos;
   if (!port || !is_host_clean || (!in_brackets && host.find(':') != std::string_view::npos)) {
-    return Allowed(std::string(kAllowed));
+    return InvalidValue(std::string(kAllowed));
   }
   return Endpoint{std::string(host), static_cast<std::uint16_t>(*port)};
 }
@@ -174,20 +223,20 @@ Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text) 
     const std::size_t comma = text.find(',');
     const std::string_view item = text.substr(0, comma);
     const std::size_t equals = item.find('=');
-    if (equals == std::string_view::npos) return Allowed(std::string(kAllowed));
+    if (equals == std::string_view::npos) return InvalidValue(std::string(kAllowed));
     const Result<NodeId> id = ParseNodeId(item.substr(0, equals));
     const Result<Endpoint> address = ParseEndpoint(item.substr(equals + 1));
-    if (!id || !address || address->port == 0) return Allowed(std::string(kAllowed));
+    if (!id || !address || address->port == 0) return InvalidValue(std::string(kAllowed));
     for (const FoundingMember& other : members) {
       if (other.node == *id || other.internal_address == *address) {
-        return Allowed(std::string(kAllowed));
+        return InvalidValue(std::string(kAllowed));
       }
     }
     members.push_back({*id, *address});
     if (comma == std::string_view::npos) break;
     text.remove_prefix(comma + 1);
   }
-  if (members.size() > 7) return Allowed(std::string(kAllowed));
+  if (members.size() > 7) return InvalidValue(std::string(kAllowed));
   std::sort(members.begin(), members.end(),
             [](const auto& a, const auto& b) { return a.node < b.node; });
   return members;
@@ -197,6 +246,10 @@ Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text) 
 #define SESHAT_SETTER(...) [](NodeConfig& c, std::string_view t) -> Status { __VA_ARGS__; }
 #define SESHAT_NUMBER(target, min, max) \
   SESHAT_SETTER(return Store(ParseNumber(t, min, max), target))
+#define SESHAT_MILLISECONDS(target, min, max) \
+  SESHAT_SETTER(return Store(ParseDuration(t, kInMilliseconds, min, max), target))
+#define SESHAT_SECONDS(target, min, max) \
+  SESHAT_SETTER(return Store(ParseDuration(t, kInSeconds, min, max), target))
 #define SESHAT_BYTES(target, min) SESHAT_SETTER(return Store(ParseBytes(t, min), target))
 
 std::span<const FieldReader> FieldReaders() {
@@ -208,6 +261,8 @@ std::span<const FieldReader> FieldReaders() {
 }
 
 #undef SESHAT_BYTES
+#undef SESHAT_SECONDS
+#undef SESHAT_MILLISECONDS
 #undef SESHAT_NUMBER
 #undef SESHAT_SETTER
 

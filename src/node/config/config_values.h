@@ -1,6 +1,7 @@
 // Texts into values of configuration fields, and what to say when that fails.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <span>
 #include <string>
@@ -12,18 +13,30 @@
 
 namespace seshat {
 
-// The whole of a small file, such as a configuration or a secret.
-// Errors: kIo naming it; kInvalidArgument beyond 1 MiB.
-Result<std::string> ReadWholeFile(const std::string& file);
+std::unexpected<Error> InvalidValue(std::string message);
+
+// The unit of a duration that is given as a bare number.
+struct SettingUnit {
+  std::chrono::microseconds length = {};
+  std::string_view name = {};
+};
+inline constexpr SettingUnit kInMilliseconds{std::chrono::milliseconds(1), "milliseconds"};
+inline constexpr SettingUnit kInSeconds{std::chrono::seconds(1), "seconds"};
 
 // Each gives kInvalidArgument with only what is allowed ("1 to 65535"): the caller knows the
 // field's name and value.
 Result<std::uint64_t> ParseNumber(std::string_view text, std::uint64_t min, std::uint64_t max);
-// A number of bytes, with KiB, MiB or GiB after it or nothing.
 Result<std::uint64_t> ParseBytes(std::string_view text, std::uint64_t min,
                                  std::uint64_t max = std::uint64_t{1} << 40);
+Result<std::uint64_t> ParseDuration(std::string_view text, const SettingUnit& unit,
+                                    std::uint64_t min, std::uint64_t max);
 Result<NodeId> ParseNodeId(std::string_view text);
 Result<bool> ParseSwitch(std::string_view text);
+Result<LogLevel> ParseLevel(std::string_view text);
+// One address of Redis's `bind`, which may be "*" or "::*".
+Result<std::string> ParseRedisHost(std::string_view text);
+
+bool IsHttpUrl(std::string_view text);
 
 // One field: its description and how a text becomes its value.
 struct FieldReader {

@@ -95,7 +95,7 @@ TEST(NodeConfigTest, EveryFieldHasItsOwnKeyAndVariable) {
   for (const ConfigField& field : ConfigFields()) {
     std::string variable = "SESHAT_" + std::string(field.key);
     for (char& c : variable) c = c == '.' ? '_' : static_cast<char>(std::toupper(c));
-    EXPECT_EQ(field.variable, variable);
+    EXPECT_EQ(field.variable, field.key == "dir" ? "" : variable);
     EXPECT_TRUE(names.insert(field.key).second) << field.key;
     EXPECT_FALSE(field.meaning.empty()) << field.key;
   }
@@ -121,7 +121,7 @@ TEST(NodeConfigTest, ParametersOfRedisStandInATableOfTheFile) {
   EXPECT_EQ(config.node_id, NodeId(3));
   EXPECT_EQ(config.file, file);
   EXPECT_THAT(config.redis_parameters,
-              ElementsAre(Pair("maxmemory", "1gb"), Pair("slowlog-max-len", "10")));
+              ElementsAre(Pair("maxmemory", "1073741824"), Pair("slowlog-max-len", "10")));
 }
 
 std::string Rewritten(const std::string& text, const RedisParameters& changed) {
@@ -300,14 +300,182 @@ TEST(NodeConfigTest, ContradictionsNameBothFields) {
   }
 }
 
-TEST(NodeConfigTest, AWildcardAddressNeedsAnAdvertisedOne) {
-  EXPECT_THAT(FlagError("--client-addr", "0.0.0.0:6379"), HasSubstr("advertise_client_addr"));
+TEST(NodeConfigTest, AWildcardAddressIsNeverAdvertised) {
+  const auto advertised = [](std::vector<std::pair<std::string, std::string>> flags) {
+    flags.insert(flags.begin(), {{"--bind", "0.0.0.0"}, {"--insecure-internal", "yes"}});
+    return Load({.file = "", .flags = flags, .variables = {}}).AdvertisedClient();
+  };
 
-  const NodeConfig config =
-      Load({.file = "",
-            .flags = {{"--client-addr", "0.0.0.0:6379"}, {"--advertise-client-addr", "h:6379"}},
-            .variables = {}});
-  EXPECT_EQ(config.AdvertisedClient().ToString(), "h:6379");
+  EXPECT_EQ(advertised({}).ToString(), "127.0.0.1:6379") << "protected mode serves no other";
+  EXPECT_EQ(advertised({{"--advertise-client-addr", "h:1"}}).ToString(), "h:1");
+  EXPECT_EQ(advertised({{"--internal-addr", "db1:7379"}}).ToString(), "db1:6379");
+  EXPECT_FALSE(advertised({{"--protected-mode", "no"}}).IsWildcard());
+  EXPECT_THAT(FlagError("--advertise-client-addr", "0.0.0.0:1"), HasSubstr("others can reach"));
+  EXPECT_THAT(FileError("internal_addr = '0.0.0.0:7379'\ninsecure_internal = true"),
+              HasSubstr("advertise_internal_addr"));
+}
+
+NodeConfig LoadText(const std::string& text) {
+  return Load({.file = WriteFile(".toml", text), .flags = {}, .variables = {}});
+}
+
+TEST(NodeConfigTest, ValuesAreTakenAsPeopleTypeThem) {
+  const NodeConfig config = LoadText(
+      "protected_mode = 'OFF'\nenable_debug_command = 'On'\nread_mode = 'Quorum'\n"
+      "unix_socket_mode = 0o770\n[log]\nlevel = 'WARNING'\n[raft]\nrpc_timeout_ms = '2.5s'\n"
+      "[shards]\nrest_seconds = '2m'\nsplit_bytes = '1gb'\n[redis]\nmaxmemory = '1 GiB'\n"
+      "busy-reply-threshold = '5s'\nslowlog-log-slower-than = '10ms'\ncluster-redirect = 'on'\n"
+      "loglevel = 'Info'\nrequirepass = 'on'\n");
+
+  EXPECT_FALSE(config.protected_mode);
+  EXPECT_EQ(config.enable_debug_command, DebugAccess::kYes);
+  EXPECT_EQ(config.read_mode, ReadMode::kQuorum);
+  EXPECT_EQ(config.unix_socket_mode, 0770u);
+  EXPECT_EQ(config.log_level, LogLevel::kWarn);
+  EXPECT_EQ(config.rpc_timeout_ms, 2500u);
+  EXPECT_EQ(config.shards.rest_seconds, 120u);
+  EXPECT_EQ(config.shards.split_bytes, 1u << 30);
+  EXPECT_THAT(config.redis_parameters,
+              ElementsAre(Pair("busy-reply-threshold", "5000"), Pair("cluster-redirect", "yes"),
+                          Pair("loglevel", "notice"), Pair("maxmemory", "1073741824"),
+                          Pair("requirepass", "on"), Pair("slowlog-log-slower-than", "10000")));
+}
+
+TEST(NodeConfigTest, EveryDurationIsReadInTheUnitThatItsNameSays) {
+  for (const ConfigField& field : ConfigFields()) {
+    const bool is_in_ms = field.key.contains("_ms");
+    if (!is_in_ms && !field.key.ends_with("_seconds")) continue;
+    EXPECT_THAT(
+        LoadError({.file = "",
+                   .flags = {},
+                   .variables = {{std::string(field.variable), is_in_ms ? "1.5ms" : "1500ms"}}}),
+        HasSubstr(is_in_ms ? "whole number of milliseconds" : "whole number of seconds"));
+  }
+}
+
+TEST(NodeConfigTest, RedisNamesChangeTheirSettingUnlessItsSourceIsStronger) {
+  const std::string file = WriteFile(
+      ".toml", "client_addr = '127.0.0.2:1'\nport = 2\ndir = 'file'\n[redis]\nloglevel = 'debug'");
+  const auto load = [&](std::vector<std::pair<std::string, std::string>> flags) {
+    return Load({.file = file,
+                 .flags = std::move(flags),
+                 .variables = {{"SESHAT_PORT", "tcp://10.0.0.1:6379"}, {"SESHAT_DIR", "/opt"}}});
+  };
+
+  EXPECT_EQ(load({}).client_addr.ToString(), "127.0.0.2:2");
+  EXPECT_EQ(load({{"--bind", "::1 -::2"}}).client_addr.ToString(), "[::1]:2");
+  EXPECT_EQ(load({{"--client-addr", "127.0.0.3:3"}}).client_addr.ToString(), "127.0.0.3:3");
+  EXPECT_EQ(load({}).data_dir, "file");
+  EXPECT_EQ(load({{"--data-dir", "flag"}}).data_dir, "flag");
+  EXPECT_THAT(load({{"--log-level", "error"}}).redis_parameters, IsEmpty());
+  EXPECT_THAT(FileError("dir = 'a'\ndata_dir = 'b'"), HasSubstr("contradicts"));
+  for (const char* host : {"", "h:6379", "10.0.0.1 10.0.0.2"}) {
+    EXPECT_THAT(FlagError("--bind", host), HasSubstr("one address")) << host;
+  }
+}
+
+TEST(NodeConfigTest, AMistakeInTheFileIsNamed) {
+  const std::pair<std::string, std::string> cases[] = {
+      {"# Redis\nbind 127.0.0.1\nport 6379\n", "seshat config import"},
+      {"data_dir = \u201cx\u201d\n", "typographic quotes"},
+      {"[redis]\nmaxmemory = 1gb\n", "needs quotes"},
+      {"[redis]\nmaxmemory = 'lots'\n", ".toml:2): allowed: a size"},
+      {"maxmemory = '1gb'\n", "[redis]"},
+      {"[log]\ndata-dir = 'x'\n", "use data_dir, above"},
+      {"log_level = 'info'\n", "use level in [log]"},
+      {std::string("a\0=\0001\0", 6), "UTF-16"}};
+  for (const auto& [text, advice] : cases) EXPECT_THAT(FileError(text), HasSubstr(advice));
+}
+
+TEST(NodeConfigTest, TheFileIsReadAndRewrittenHoweverItWasSaved) {
+  const std::string plain = "redis.hz = 1\r\nnode_id = 7\r\n";
+  std::string utf16 = "\xff\xfe";
+  for (const char c : plain) utf16 += {c, '\0'};
+  for (const std::string& saved : {plain, "\xef\xbb\xbf" + plain, utf16}) {
+    const std::string file = WriteFile(".toml", saved);
+
+    ASSERT_TRUE(RewriteConfigFile(file, {{"hz", "2"}}).has_value());
+
+    EXPECT_THAT(Load({.file = file, .flags = {}, .variables = {}}).redis_parameters,
+                ElementsAre(Pair("hz", "2")));
+    EXPECT_EQ(LoadText(saved).node_id, NodeId(7));
+  }
+}
+
+TEST(NodeConfigTest, AWarningNamesWhatIsInvisibleInASecretFile) {
+  const std::string secret(32, 's');
+  const std::pair<std::string, std::string> cases[] = {
+      {"\xef\xbb\xbf" + secret, "has a UTF-8 byte order mark (BOM);"},
+      {secret + " \r\n", "has trailing spaces or tabs;"},
+      {"\t" + secret + " ", "has leading spaces or tabs and trailing spaces or tabs;"}};
+  for (const char* flag : {"--password-file", "--cluster-secret-file"}) {
+    for (const auto& [saved, named] : cases) {
+      const Result<LoadedConfig> loaded =
+          LoadNodeConfig({.file = "", .flags = {{flag, WriteFile(".s", saved)}}, .variables = {}});
+      ASSERT_TRUE(loaded.has_value());
+      EXPECT_THAT(loaded->warnings, ElementsAre(AllOf(HasSubstr(named), Not(HasSubstr(secret)))));
+    }
+  }
+}
+
+LoadedConfig LoadWithOtel(const std::string& telemetry,
+                          std::vector<std::pair<std::string, std::string>> variables) {
+  return LoadNodeConfig({.file = WriteFile(".toml", "[telemetry]\n" + telemetry),
+                         .flags = {},
+                         .variables = {},
+                         .otel_variables = std::move(variables)})
+      .value();
+}
+
+std::vector<std::string> DestinationsOf(const LoadedConfig& loaded) {
+  std::vector<std::string> texts;
+  for (const OtlpDestination& each : loaded.config.telemetry.destinations) {
+    const char* const protocol = each.protocol == OtlpProtocol::kGrpc ? "grpc " : "http ";
+    texts.push_back(each.url.empty() ? "" : protocol + each.url);
+  }
+  return texts;
+}
+
+TEST(OtelVariablesTest, AreDefaultsBelowTheSettings) {
+  const std::vector<std::pair<std::string, std::string>> variables = {
+      {"OTEL_EXPORTER_OTLP_ENDPOINT", "http://all:4318/"},
+      {"OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"},
+      {"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://traces/path"},
+      {"OTEL_EXPORTER_OTLP_TIMEOUT", "500"},
+      {"OTEL_LOGS_EXPORTER", "none"},
+      {"OTEL_METRIC_EXPORT_INTERVAL", "60000"}};
+
+  const LoadedConfig standard = LoadWithOtel("trace_one_in = 1", variables);
+  const LoadedConfig own =
+      LoadWithOtel("otlp_endpoint = 'http://own:1'\nmetrics_interval_seconds = 3", variables);
+
+  EXPECT_THAT(DestinationsOf(standard),
+              ElementsAre("http http://all:4318/v1/metrics", "http http://traces/path", ""));
+  EXPECT_EQ(standard.config.telemetry.destinations[0].timeout.count(), 500);
+  EXPECT_EQ(standard.config.telemetry.metrics_interval_seconds, 60u);
+  EXPECT_THAT(DestinationsOf(own), ElementsAre("grpc http://own:1", "grpc http://own:1", ""));
+  EXPECT_EQ(own.config.telemetry.metrics_interval_seconds, 3u);
+  EXPECT_EQ(DestinationsOf(LoadWithOtel("", {{"OTEL_EXPORTER_OTLP_ENDPOINT", "c:4317"}}))[0],
+            "grpc https://c:4317");
+}
+
+TEST(OtelVariablesTest, SdkDisabledTurnsOffEvenAConfiguredCollector) {
+  const LoadedConfig loaded = LoadWithOtel("otlp_endpoint = 'http://own:1'\ntrace_one_in = 1",
+                                           {{"OTEL_SDK_DISABLED", "TRUE"}});
+
+  EXPECT_EQ(loaded.config.telemetry.otlp_endpoint, "");
+  EXPECT_THAT(loaded.warnings, ElementsAre(HasSubstr("OTEL_SDK_DISABLED")));
+}
+
+TEST(OtelVariablesTest, AnUnusableValueIsOneWarningThatDoesNotQuoteIt) {
+  for (const char* name :
+       {"OTEL_SDK_DISABLED", "OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_PROTOCOL",
+        "OTEL_EXPORTER_OTLP_TIMEOUT", "OTEL_METRIC_EXPORT_INTERVAL", "OTEL_TRACES_EXPORTER"}) {
+    const LoadedConfig loaded =
+        LoadWithOtel("", {{name, "hidden"}, {"OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", "http://c"}});
+
+    EXPECT_THAT(loaded.warnings, ElementsAre(AllOf(HasSubstr(name), Not(HasSubstr("hidden")))));
+  }
 }
 
 TEST(NodeConfigTest, TheInternalPortBeyondLoopbackNeedsASecret) {

@@ -4,6 +4,7 @@
 // reader, the command line and docs/settings.md all follow that table.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -110,6 +111,9 @@ struct TelemetrySettings {
   std::uint64_t metrics_interval_seconds = 10;
   std::uint64_t trace_one_in = 0;   // 0: none is sampled
   std::uint64_t trace_slow_ms = 0;  // 0: slow ones are not
+
+  // From the settings above and the OTEL_ variables, in the order of kOtlpSignals.
+  std::array<OtlpDestination, kOtlpSignals.size()> destinations = {};
 };
 
 struct NodeConfig {
@@ -168,6 +172,8 @@ struct NodeConfig {
   std::string password;
   // With the file's byte order mark and spaces, for clients that read the file; empty: the same.
   std::string raw_password;
+  // Advertised instead of a wildcard in client_addr or admin_addr; empty: none is known.
+  std::string reachable_host;
 
   // Where a node listens for the streams of the others that has this internal address.
   Endpoint PeerAddressOf(Endpoint internal_address) const;
@@ -182,7 +188,7 @@ struct NodeConfig {
 // How one field may be given.
 struct ConfigField {
   std::string_view key;       // in the TOML file, as "data_dir" or "limits.clients_max"
-  std::string_view variable;  // "SESHAT_DATA_DIR"
+  std::string_view variable;  // "SESHAT_DATA_DIR"; empty: none
   std::string_view flag;      // "--data-dir"; empty: none
   bool is_switch = false;     // the flag takes no value and means "yes"
   std::string_view hint;      // what a value looks like, "DIR"
@@ -197,6 +203,7 @@ struct ConfigSources {
   std::string file;                                            // --config; empty: none
   std::vector<std::pair<std::string, std::string>> flags;      // flag and value; switches "yes"
   std::vector<std::pair<std::string, std::string>> variables;  // SESHAT_..., SESHAT_CONFIG too
+  std::vector<std::pair<std::string, std::string>> otel_variables = {};  // OTEL_...
 };
 
 struct LoadedConfig {

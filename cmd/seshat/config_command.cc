@@ -1,0 +1,167 @@
+// `seshat config`: checks a configuration, and converts a redis.conf.
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstddef>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <memory>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <system_error>
+
+#include "commands.h"
+#include "seshat/base/try.h"
+#include "seshat/node/redis_import.h"
+
+namespace seshat {
+namespace {
+
+// What `serve` finds out only while the node starts. Opens no port and no data directory, so that
+// it can run beside a node.
+Status CheckBeyondLoading(const NodeConfig& config) {
+  std::error_code ignored;
+  if (std::filesystem::exists(config.data_dir, ignored) &&
+      !std::filesystem::is_directory(config.data_dir, ignored)) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("data_dir = \"{}\" is not a directory", config.data_dir));
+  }
+  return {};
+}
+
+CommandResult RunConfigCheck(const std::string& file) {
+  ConfigSources sources = EnvironmentSources();
+  sources.file = file;
+  const Result<LoadedConfig> loaded = LoadNodeConfig(sources);
+  if (!loaded) return Fail(kExitUsage, loaded.error().message());
+  for (const std::string& warning : loaded->warnings) fmt::print(stderr, "warning: {}\n", warning);
+  const NodeConfig& config = loaded->config;
+  if (const Status checked = CheckBeyondLoading(config); !checked) {
+    return Fail(kExitUsage, checked.error().message());
+  }
+  if (config.file.empty()) {
+    fmt::print("No file was given; the settings in the environment are valid.\n");
+  } else {
+    fmt::print("{} is valid.\n", config.file);
+  }
+  return 0;
+}
+
+struct ImportFlags {
+  std::string file;
+  std::string output;
+  std::string password_file;
+};
+
+// Errors: kFailedPrecondition if the file exists; kIo, and no file is left.
+Status CreateNewFile(const std::string& file, std::string_view content, mode_t mode) {
+  const int descriptor = ::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  if (descriptor < 0 && errno == EEXIST) {
+    return MakeError(ErrorCode::kFailedPrecondition,
+                     fmt::format("{} already exists: remove it, or choose another name", file));
+  }
+  bool is_written = descriptor >= 0 && ::fchmod(descriptor, mode) == 0;
+  while (is_written && !content.empty()) {
+    const ssize_t count = ::write(descriptor, content.data(), content.size());
+    is_written = count > 0;
+    if (is_written) content.remove_prefix(static_cast<std::size_t>(count));
+  }
+  is_written = is_written && ::fsync(descriptor) == 0;
+  const int error = errno;
+  if (descriptor >= 0) ::close(descriptor);
+  if (is_written) return {};
+  if (descriptor >= 0) ::unlink(file.c_str());
+  return MakeError(ErrorCode::kIo, fmt::format("cannot write {}: {}", file, std::strerror(error)));
+}
+
+Status WriteImportedToml(const std::string& output, const std::string& toml) {
+  // It has no secret, and root may write it for the node's user.
+  if (!output.empty()) return CreateNewFile(output, toml, 0644);
+  if (std::fputs(toml.c_str(), stdout) >= 0 && std::fflush(stdout) == 0) return {};
+  return MakeError(ErrorCode::kIo,
+                   fmt::format("cannot write to standard output: {}", std::strerror(errno)));
+}
+
+void PrintWrapped(const std::string& text, std::string_view first_indent) {
+  constexpr std::size_t kColumns = 100;
+  std::istringstream words(text);
+  std::string line(first_indent);
+  for (std::string word; words >> word;) {
+    if (line.size() > first_indent.size() && line.size() + 1 + word.size() > kColumns) {
+      fmt::print(stderr, "{}\n", line);
+      line = std::string(first_indent.size(), ' ');
+    }
+    line += " " + word;
+  }
+  fmt::print(stderr, "{}\n", line);
+}
+
+void PrintImportReport(const RedisImport& imported) {
+  if (!imported.left_out.empty()) fmt::print(stderr, "\nNot imported:\n");
+  for (const auto& [reason, names] : imported.left_out) {
+    PrintWrapped(fmt::format("{}: {}", reason, fmt::join(names, ", ")), "  -");
+  }
+  if (!imported.advice.empty()) fmt::print(stderr, "\nReview before you start the node:\n");
+  for (const std::string& advice : imported.advice) PrintWrapped(advice, "  -");
+}
+
+CommandResult RunConfigImport(const ImportFlags& flags) {
+  std::filesystem::path password_file = flags.password_file;
+  if (password_file.empty() && !flags.output.empty()) {
+    password_file = std::filesystem::path(flags.output).replace_extension(".password");
+  }
+  std::error_code ignored;
+  if (!password_file.empty()) password_file = std::filesystem::absolute(password_file, ignored);
+  const Result<RedisImport> imported = ImportRedisConf(flags.file, password_file);
+  if (!imported) return Fail(kExitUsage, imported.error().message());
+
+  const bool has_password = !imported->password.empty();
+  if (has_password && password_file.empty()) {
+    return Fail(kExitUsage,
+                fmt::format("{} has requirepass, and Seshat keeps the password in a file of its "
+                            "own: name a new file with --password-file, or use --output",
+                            flags.file));
+  }
+  if (has_password) SESHAT_TRY(CreateNewFile(password_file, imported->password + "\n", 0600));
+  if (const Status written = WriteImportedToml(flags.output, imported->toml); !written) {
+    if (has_password) std::filesystem::remove(password_file, ignored);
+    return std::unexpected(written.error());
+  }
+  if (!flags.output.empty()) fmt::print(stderr, "Wrote {}.\n", flags.output);
+  if (has_password) {
+    fmt::print(stderr, "Wrote requirepass to {}. The node's user must be able to read it.\n",
+               password_file.string());
+  }
+  PrintImportReport(*imported);
+  return 0;
+}
+
+}  // namespace
+
+void AddConfigCommands(CLI::App& app) {
+  CLI::App& config = *app.add_subcommand("config", "Check a configuration, or import a redis.conf");
+  config.require_subcommand(1);
+
+  CLI::App& check =
+      *config.add_subcommand("check", "Validate a file and the environment, as serve would");
+  const auto file = std::make_shared<std::string>();
+  AddOption(check, "file,--config", *file, "FILE", "a TOML file; default: SESHAT_CONFIG");
+  SetAction(check, [file] { return RunConfigCheck(*file); });
+
+  CLI::App& convert =
+      *config.add_subcommand("import", "Convert a redis.conf to TOML, and list what is left out");
+  const auto flags = std::make_shared<ImportFlags>();
+  AddOption(convert, "file", flags->file, "FILE", "the redis.conf or valkey.conf")->required();
+  AddOption(convert, "-o,--output", flags->output, "FILE",
+            "a new file for the TOML; default: standard output");
+  AddOption(convert, "--password-file", flags->password_file, "F",
+            "a new file for requirepass; default: --output with the extension .password");
+  SetAction(convert, [flags] { return RunConfigImport(*flags); });
+}
+
+}  // namespace seshat

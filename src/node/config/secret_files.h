@@ -1,0 +1,13 @@
+// Reads the password and the cluster secret from their files, however an editor saved them.
+#pragma once
+
+#include "seshat/base/error.h"
+#include "seshat/node/node_config.h"
+
+namespace seshat {
+
+// Sets the secrets of `loaded.config` and adds warnings. No message quotes a file's content.
+// Errors: kIo; kInvalidArgument for a file that is blank or too short.
+Status ReadSecretFiles(LoadedConfig& loaded);
+
+}  // namespace seshat
