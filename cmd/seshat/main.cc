@@ -50,9 +50,9 @@ int Main(std::vector<std::string> arguments) {
   app.set_version_flag("--version", VersionText());
   app.require_subcommand(1);
   for (const auto add :
-       {AddServeCommand, AddClusterCommand, AddCertCommand, AddLeaderCommands, AddNodeCommands,
-        AddShardCommands, AddInspectCommand, AddSnapshotCommands, AddBackupCommand,
-        AddRecoverCommand, AddMigrateCommand, AddStatusCommand}) {
+       {AddServeCommand, AddClusterCommand, AddLeaderCommands, AddNodeCommands, AddShardCommands,
+        AddInspectCommand, AddSnapshotCommands, AddBackupCommand, AddRecoverCommand,
+        AddMigrateCommand, AddStatusCommand, AddConfigCommands, AddCertCommand}) {
     add(app);
   }
   if (!arguments.empty() && arguments.front() == "help") {
