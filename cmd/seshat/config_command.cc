@@ -17,7 +17,9 @@
 
 #include "commands.h"
 #include "seshat/base/try.h"
+#include "seshat/net/tls_context.h"
 #include "seshat/node/redis_import.h"
+#include "seshat/node/redis_table_check.h"
 
 namespace seshat {
 namespace {
@@ -25,6 +27,14 @@ namespace {
 // What `serve` finds out only while the node starts. Opens no port and no data directory, so that
 // it can run beside a node.
 Status CheckBeyondLoading(const NodeConfig& config) {
+  SESHAT_TRY(CheckRedisTable(config));
+  if (config.tls.IsOn()) {
+    SESHAT_TRY_ASSIGN(const auto tls,
+                      TlsContext::ForNode(config.tls, config.AdvertisedInternal().host));
+    for (const std::string& warning : tls->credentials()->warnings) {
+      fmt::print(stderr, "warning: {}\n", warning);
+    }
+  }
   std::error_code ignored;
   if (std::filesystem::exists(config.data_dir, ignored) &&
       !std::filesystem::is_directory(config.data_dir, ignored)) {

@@ -85,6 +85,9 @@ def test_another_port_alone_gets_a_warning_about_the_other_ports(tmp_path):
     ("password_file = '/nonexistent'\n", "/nonexistent"),
     ("data_dir = '/dev/null'\n", "not a directory"),
     ("[redis]\nmaxmemory = 'lots'\n", "maxmemory"),
+    ("[redis]\nmaxmemroy = '1gb'\n", "maxmemroy"),
+    ("[redis]\nmaxmemory-policy = 'allkeys-lru'\n", "noeviction"),
+    ("[redis]\nnotify-keyspace-events = 'KEy'\n", "notify-keyspace-events"),
     ("# Redis\nport 6379\n", "seshat config import"),
 ])
 def test_check_exits_with_2_and_names_the_fault(tmp_path, monkeypatch, text, message):

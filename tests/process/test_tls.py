@@ -247,6 +247,10 @@ def test_a_bad_pair_keeps_the_old_one_and_the_ca_can_be_replaced(tmp_path, certi
         wait_until(lambda: "the key does not belong to" in node.log_tail(), 10, "the reason")
         assert node.client().ping()
         assert "does not belong" in run(node.arguments()).stderr
+        (tmp_path / "node.toml").write_text(
+            f'[tls]\ncert_file = "{cert}"\nkey_file = "{key}"\nca_cert_file = "{ca}"\n')
+        checked = seshat("config", "check", tmp_path / "node.toml")
+        assert checked.returncode == 2 and "does not belong" in checked.stderr
 
         ca.write_bytes(ca.read_bytes() + pathlib.Path(other.ca).read_bytes())
         cert.write_bytes(pathlib.Path(other.pair("localhost")[0]).read_bytes())
@@ -262,6 +266,8 @@ def test_a_bad_pair_keeps_the_old_one_and_the_ca_can_be_replaced(tmp_path, certi
         wait_until(is_old_client_refused, 10, "the end of trust in the old CA")
         node.certificates = other
         assert node.client().ping() and client.ping()
+        assert seshat("node", "list", "--config", tmp_path / "node.toml", "--addr",
+                      node.internal_address).returncode == 0
 
 
 @contextlib.contextmanager

@@ -9,9 +9,12 @@
 #include <filesystem>
 #include <string>
 #include <system_error>
+#include <utility>
 
 #include "seshat/base/hmac.h"
 #include "seshat/base/size_limits.h"
+#include "seshat/node/redis_table_check.h"
+#include "seshat/service/parameter_check.h"
 
 namespace seshat {
 namespace {
@@ -43,12 +46,11 @@ std::size_t RequestBytesMax(const NodeConfig& config) {
   return std::min<std::size_t>(config.limits.request_bytes_max, kRowBytesMax);
 }
 
-ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
+// All but the random ones.
+static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   ServiceOptions options;
   options.node = config.node_id;
   options.seshat_version = SESHAT_VERSION;
-  options.run_id = fmt::format("{:016x}{:016x}{:08x}", rng.Next(), rng.Next(), rng.Next() >> 32);
-  options.first_session = rng.Next() % kClientSession;
   options.log_level = config.log_level;
   options.password = config.password;
   options.raw_password = config.raw_password;
@@ -74,6 +76,19 @@ ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
       {"port", std::to_string(config.client_addr.port)},
       {"bind", config.client_addr.host}};
   return options;
+}
+
+ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng) {
+  ServiceOptions options = ConfiguredServiceOptions(config);
+  options.run_id = fmt::format("{:016x}{:016x}{:08x}", rng.Next(), rng.Next(), rng.Next() >> 32);
+  options.first_session = rng.Next() % kClientSession;
+  return options;
+}
+
+Status CheckRedisTable(const NodeConfig& config) {
+  Status checked = CheckParameters(ConfiguredServiceOptions(config), config.redis_parameters);
+  if (checked) return {};
+  return std::unexpected(std::move(checked).error().WithContext(config.file + ": [redis]"));
 }
 
 BalanceOptions BalanceOptionsOf(const NodeConfig& config) {

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <limits>
 #include <map>
 #include <optional>
@@ -22,6 +23,7 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/service/parameter_check.h"
 
 namespace seshat {
 namespace {
@@ -119,9 +121,9 @@ std::string TextOf(const Setting& setting, std::uint64_t value) {
 
 // What Redis calls them, and what is true here: nothing is evicted, and every write is on the disks
 // of a majority.
-std::map<std::string, std::string> Parameters(const Subsystems& node) {
-  const ServiceOptions& options = node.env.options;
-  const ReplicatedLimits limits = node.env.Cluster()->limits;
+std::map<std::string, std::string> Parameters(const ServiceOptions& options,
+                                              const ReplicatedLimits& limits,
+                                              const RuntimeSettings& settings, bool has_password) {
   std::map<std::string, std::string> parameters{
       {"acl-pubsub-default", "resetchannels"},
       {"aclfile", ""},
@@ -137,8 +139,7 @@ std::map<std::string, std::string> Parameters(const Subsystems& node) {
       {"maxmemory-policy", "noeviction"},
       {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
       {"protected-mode", options.protected_mode ? "yes" : "no"},
-      {"requirepass",
-       node.clients.users.default_user()->rules()->needs_no_password() ? "" : "(hidden)"},
+      {"requirepass", has_password ? "(hidden)" : ""},
       {"slave-read-only", "no"},
       {"replica-read-only", "no"},
       {"replicaof", ""},
@@ -148,15 +149,20 @@ std::map<std::string, std::string> Parameters(const Subsystems& node) {
       {"timeout", "0"},
   };
   for (const Setting& setting : kSettings) {
-    parameters.emplace(setting.name, TextOf(setting, (node.env.settings.*setting.value).load()));
+    parameters.emplace(setting.name, TextOf(setting, (settings.*setting.value).load()));
   }
   parameters.insert(std::begin(kWithoutEffect), std::end(kWithoutEffect));
-  const auto more = {node.env.settings.WithoutEffect(),
+  const auto more = {settings.WithoutEffect(),
                      std::map<std::string, std::string>(options.config_parameters.begin(),
                                                         options.config_parameters.end())};
   for (const auto& [name, value] : more | std::views::join)
     parameters.insert_or_assign(name, value);
   return parameters;
+}
+
+std::map<std::string, std::string> Parameters(const Subsystems& node) {
+  return Parameters(node.env.options, node.env.Cluster()->limits, node.env.settings,
+                    !node.clients.users.default_user()->rules()->needs_no_password());
 }
 
 // "100mb", as Redis takes it, also without a number: that is 0. Source: Redis 7.0.15, memtoull.
@@ -308,47 +314,75 @@ Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
   return Reply::Ok();
 }
 
-}  // namespace
+struct ConfigPlan {
+  std::vector<std::pair<const Setting*, std::uint64_t>> changes;
+  std::vector<std::pair<std::string, std::string>> without_effect;
+  std::vector<std::pair<std::string, std::string_view>> noted;  // for CONFIG REWRITE
+};
 
-Reply SetConfig(Subsystems& node, Arguments arguments) {
-  if (arguments.size() % 2 != 0) return SyntaxError();
-  const std::map<std::string, std::string> parameters = Parameters(node);
+// Validates a CONFIG SET against the current `parameters`, and changes nothing.
+std::expected<ConfigPlan, Reply> PlanConfigSet(
+    Arguments arguments, const std::map<std::string, std::string>& parameters,
+    const std::function<bool(std::string_view)>& is_current_password) {
+  if (arguments.size() % 2 != 0) return std::unexpected(SyntaxError());
   std::set<std::string> names;
   std::vector<std::pair<std::string, std::string_view>> wanted;
   for (std::size_t i = 2; i < arguments.size(); i += 2) {
     std::string name = InLowerCase(arguments[i]);
     if (!parameters.contains(name)) {
-      return ErrorQuoting(
+      return std::unexpected(ErrorQuoting(
           fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'",
-                      QuotableText(arguments[i])));
+                      QuotableText(arguments[i]))));
     }
-    if (!names.insert(name).second) return SetFailed(arguments[i], "duplicate parameter");
+    if (!names.insert(name).second)
+      return std::unexpected(SetFailed(arguments[i], "duplicate parameter"));
     wanted.emplace_back(std::move(name), arguments[i + 1]);
   }
 
-  std::vector<std::pair<const Setting*, std::uint64_t>> changes;
-  std::vector<std::pair<std::string, std::string>> without_effect;
-  std::vector<std::pair<std::string, std::string_view>> noted;  // for CONFIG REWRITE
+  ConfigPlan plan;
+  auto& [changes, without_effect, noted] = plan;
   for (const auto& [name, text] : wanted) {
     const auto* const setting = std::ranges::find(kSettings, name, &Setting::name);
     const auto* const ignored = std::ranges::find(
         kWithoutEffect, name, &std::pair<std::string_view, std::string_view>::first);
     if (setting != std::end(kSettings)) {
       const auto value = ParseValue(*setting, text);
-      if (!value) return SetFailed(name, value.error());
+      if (!value) return std::unexpected(SetFailed(name, value.error()));
       changes.emplace_back(setting, *value);
       // Under its newer name, which comes first in the table.
       noted.emplace_back(std::ranges::find(kSettings, setting->value, &Setting::value)->name, text);
     } else if (ignored != std::end(kWithoutEffect)) {
       const auto value = ParseLike(ignored->second, text);
-      if (!value) return SetFailed(name, value.error());
+      if (!value) return std::unexpected(SetFailed(name, value.error()));
       without_effect.emplace_back(name, *value);
       noted.emplace_back(name, text);
-    } else if (name == "requirepass" ? !IsCurrentPassword(node, text)
-                                     : parameters.at(name) != text) {
-      return SetFailed(name, WhyFixed(name));
+    } else if (name == "requirepass" ? !is_current_password(text) : parameters.at(name) != text) {
+      return std::unexpected(SetFailed(name, WhyFixed(name)));
     }
   }
+  return plan;
+}
+
+}  // namespace
+
+Status CheckParameters(const ServiceOptions& options,
+                       const std::map<std::string, std::string>& parameters) {
+  std::vector<std::string_view> arguments{"config", "set"};
+  for (const auto& [name, value] : parameters) arguments.insert(arguments.end(), {name, value});
+  const auto plan = PlanConfigSet(
+      arguments,
+      Parameters(options, ReplicatedLimits(), RuntimeSettings(), !options.password.empty()),
+      [&](std::string_view text) { return text == options.password; });
+  if (!plan) return MakeError(ErrorCode::kInvalidArgument, plan.error().text);
+  return {};
+}
+
+Reply SetConfig(Subsystems& node, Arguments arguments) {
+  const auto plan = PlanConfigSet(arguments, Parameters(node), [&](std::string_view text) {
+    return IsCurrentPassword(node, text);
+  });
+  if (!plan) return plan.error();
+  const auto& [changes, without_effect, noted] = *plan;
   node.env.settings.MeasureMemory();  // a new maxmemory holds for the next command
   for (const auto& [setting, value] : changes) {
     (node.env.settings.*setting->value).store(value, std::memory_order_relaxed);
@@ -359,7 +393,7 @@ Reply SetConfig(Subsystems& node, Arguments arguments) {
       node.env.ports.set_memory_max(value);
     }
   }
-  for (auto& [name, value] : without_effect) node.env.settings.SetWithoutEffect(name, value);
+  for (const auto& [name, value] : without_effect) node.env.settings.SetWithoutEffect(name, value);
   for (const auto& [name, text] : noted) node.env.settings.NoteChange(name, text);
   node.clients.tracking.LimitKeys(node.env.settings.tracked_keys_max.load());
   node.feeds.Refresh();
