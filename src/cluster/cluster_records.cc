@@ -207,6 +207,7 @@ v1::NodeInfo ToProto(const ClusterMember& member) {
   info.set_leaving(member.is_leaving);
   info.set_replaces(member.replaces.value());
   info.set_command_bytes_max(member.command_bytes_max);
+  info.set_zone(member.zone);
   return info;
 }
 
@@ -219,7 +220,8 @@ ClusterMember FromProto(const v1::NodeInfo& info) {
           .feature_level_max = FeatureLevel(info.feature_level_max()),
           .is_leaving = info.leaving(),
           .replaces = NodeId(info.replaces()),
-          .command_bytes_max = info.command_bytes_max()};
+          .command_bytes_max = info.command_bytes_max(),
+          .zone = info.zone()};
 }
 
 std::string EncodeMembershipRow(const ClusterState& state) {

@@ -2,6 +2,8 @@
 #include "seshat/base/size_limits.h"
 
 #include <algorithm>
+#include <map>
+#include <string_view>
 #include <utility>
 
 namespace seshat {
@@ -58,14 +60,39 @@ EntryRules ClusterState::Rules() const {
           .command_bytes_max = lowest == UINT64_MAX ? kCommandBytesFloor : lowest};
 }
 
+std::size_t ClusterState::VotersMax() const {
+  const ShardPlacement* const first = FindShard(kFirstDataGroup);
+  if (first == nullptr) return kMembersMax;
+  std::map<std::string_view, std::size_t> zone_sizes;
+  std::size_t candidates = 0;
+  for (const ClusterMember& member : members) {
+    // A node that was added but has not started cannot vote.
+    const bool is_absent =
+        member.store_id.empty() && !std::ranges::binary_search(first->replicas, member.id);
+    if (member.is_leaving || is_absent) continue;
+    ++candidates;
+    ++zone_sizes[member.zone];
+  }
+  const std::size_t all = std::min(candidates, kMembersMax);
+  for (std::size_t voters = all; voters >= 3; --voters) {
+    const std::size_t minority = (voters - 1) / 2;
+    std::size_t usable = 0;
+    for (const auto& [zone, size] : zone_sizes) {
+      usable += zone.empty() ? size : std::min(size, minority);
+    }
+    if (usable >= voters) return voters == all ? kMembersMax : voters;
+  }
+  return kMembersMax;
+}
+
 bool ClusterState::IsPlaced(NodeId node) const {
   const ShardPlacement* const first = FindShard(kFirstDataGroup);
   if (first == nullptr) return false;
   if (std::ranges::binary_search(first->replicas, node)) return true;
   // One that an operator has added is a learner before it has come.
   const ClusterMember* const member = FindMember(node);
-  return first->replicas.size() >= kMembersMax && first->Names(node) && member != nullptr &&
-         !member->store_id.empty();
+  return first->Names(node) && member != nullptr && !member->store_id.empty() &&
+         first->replicas.size() >= VotersMax();
 }
 
 bool ClusterState::HasReplica(NodeId node) const {
@@ -112,6 +139,9 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
                      .feature_level = kFeatureLevelMin,
                      .limits = limits};
   if (state.SupportedLevel() >= kFeatureLevelBounded) state.feature_level = state.SupportedLevel();
+  if (state.feature_level < kFeatureLevelZones) {
+    for (ClusterMember& member : state.members) member.zone.clear();
+  }
   return state;
 }
 

@@ -58,6 +58,12 @@ void RetireReplaced(ClusterState& state) {
   }
 }
 
+// An older release ignores the zone in a command, and all replicas must store the same record.
+ClusterMember RecordOf(ClusterMember member, const ClusterState& state) {
+  if (state.feature_level < kFeatureLevelZones) member.zone.clear();
+  return member;
+}
+
 // What a member says of itself, for the first time or again.
 Reply Update(ClusterMember& member, ClusterMember reported, ClusterState& state) {
   const std::uint64_t id = member.id.value();
@@ -115,7 +121,7 @@ std::optional<Reply> Replace(std::vector<ClusterMember>::iterator known, const C
 
 Reply RegisterMember(const ClusterMember& reported, ClusterState& state) {
   const auto member = std::ranges::find(state.members, reported.id, &ClusterMember::id);
-  if (member != state.members.end()) return Update(*member, reported, state);
+  if (member != state.members.end()) return Update(*member, RecordOf(reported, state), state);
   return Refusal(fmt::format("node {} is not a member of this cluster", reported.id.value()));
 }
 
@@ -136,11 +142,12 @@ Reply AddMember(const ClusterMember& added, ClusterState& state) {
   }
   if (known != state.members.end()) {
     // What the node has said of itself counts for more than an operator's word.
-    return added.store_id.empty() ? Reply::Ok() : Update(*known, added, state);
+    return added.store_id.empty() ? Reply::Ok() : Update(*known, RecordOf(added, state), state);
   }
   if (const auto clash = Clash(added, state)) return Refusal(*clash);
   if (const auto other = ChangeUnderWay(state)) return OneAtATime(*other);
-  state.members.insert(std::ranges::upper_bound(state.members, id, {}, &ClusterMember::id), added);
+  state.members.insert(std::ranges::upper_bound(state.members, id, {}, &ClusterMember::id),
+                       RecordOf(added, state));
   ++state.membership_version;
   return Reply::Ok();
 }

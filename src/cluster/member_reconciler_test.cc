@@ -1,6 +1,9 @@
 // The steps by which a leader moves its group's members towards those that are wanted.
 #include "member_steward.h"
 
+#include <string>
+#include <string_view>
+
 #include <gtest/gtest.h>
 
 namespace seshat {
@@ -48,7 +51,22 @@ struct MemberReconcilerTest : ::testing::Test {
     }
   }
   MembersStep Next(std::initializer_list<std::uint64_t> desired) {
-    return reconciler.Next({.voters = Nodes(desired)}, status, now);
+    return reconciler.Next({.voters = Nodes(desired), .zones = zones}, status, now);
+  }
+  // One letter for each node.
+  void SetZones(std::string_view letters) {
+    ClusterState state;
+    for (const char letter : letters) {
+      ClusterMember& member = state.members.emplace_back();
+      member.id = NodeId(state.members.size());
+      member.zone = std::string(1, letter);
+    }
+    zones = ZoneMap(state);
+  }
+  // The step once the learners have caught up.
+  MembersStep Promotion(std::initializer_list<std::uint64_t> desired) {
+    const MembersStep step = Next(desired);
+    return step.kind == Kind::kNone ? Next(desired) : step;
   }
   static MembersStep Change(std::initializer_list<std::uint64_t> voters,
                             std::initializer_list<std::uint64_t> learners = {}) {
@@ -57,6 +75,7 @@ struct MemberReconcilerTest : ::testing::Test {
 
   MonotonicTime now{std::chrono::hours(1)};
   CoreStatus status;
+  ZoneMap zones;
   MemberReconciler reconciler{kRoundMax, kLagMax};
 };
 
@@ -147,6 +166,38 @@ TEST_F(MemberReconcilerTest, InAnExchangeTheNewOneComesBeforeTheOldOneGoes) {
   SetMembers({1, 2, 3, 4}, {});
 
   EXPECT_EQ(Next({1, 2, 4}), Change({1, 2, 4}));
+}
+
+TEST_F(MemberReconcilerTest, WithZonesTheNewVoterReplacesTheOneOfItsZoneInOneChange) {
+  SetZones("abccb");
+  SetMembers({1, 2, 3}, {4, 5});
+
+  EXPECT_EQ(Promotion({1, 4, 5}), Change({1, 2, 4}, {5}));
+}
+
+TEST_F(MemberReconcilerTest, WithZonesASilentVoterIsReplacedFirst) {
+  SetZones("abccb");
+  SetMembers({1, 2, 3}, {4, 5});
+  status.followers.front().recently_active = false;
+
+  EXPECT_EQ(Promotion({1, 4, 5}), Change({1, 3, 4}, {5}));
+}
+
+TEST_F(MemberReconcilerTest, WithZonesALeaderHandsOverBeforeItIsReplaced) {
+  SetZones("abca");
+  SetMembers({1, 2, 3}, {4});
+
+  EXPECT_EQ(Promotion({2, 3, 4}).kind, Kind::kHandOver);
+}
+
+TEST_F(MemberReconcilerTest, WithZonesAGroupThatGrowsOrHasOneVoterKeepsItsVoters) {
+  SetZones("abca");
+  SetMembers({1, 2, 3}, {4});
+  EXPECT_EQ(Promotion({1, 2, 3, 4}), Change({1, 2, 3, 4}));
+
+  SetMembers({1}, {4});
+
+  EXPECT_EQ(Promotion({4}), Change({1, 4}));
 }
 
 TEST_F(MemberReconcilerTest, ALeaderThatLeavesHandsOverAfterAllElseIsDone) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <iterator>
+#include <tuple>
 #include <utility>
 
 #include "seshat/cluster/shard_host.h"
@@ -47,6 +49,30 @@ VoterRank RankOf(NodeId node, const CoreStatus& status, MonotonicTime silent_sin
   return follower->recently_active ? VoterRank::kLearner : VoterRank::kUnfit;
 }
 
+bool HasActiveMajority(const std::vector<NodeId>& voters, const CoreStatus& status) {
+  const auto active = std::ranges::count_if(status.followers, [&](const FollowerStatus& follower) {
+    return follower.recently_active && Has(voters, follower.id);
+  });
+  return 2 * (active + (Has(voters, status.id) ? 1 : 0)) > std::ssize(voters);
+}
+
+// The voter that leaves in the same change in which `learner` is promoted. kNoNode: none does.
+NodeId VoterReplacedBy(NodeId learner, const WantedMembers& wanted, const CoreStatus& status) {
+  const std::vector<NodeId>& voters = status.configuration.voters;
+  // With fewer than three voters no zone may fail anyway, and the leader may have no successor.
+  if (wanted.zones.CountZones() == 0 || voters.size() < 3 || voters.size() < wanted.voters.size()) {
+    return kNoNode;
+  }
+  // It is not empty, because `learner` is wanted and is not one of `voters`.
+  std::vector<NodeId> unwanted;
+  std::ranges::set_difference(voters, wanted.voters, std::back_inserter(unwanted));
+  return std::ranges::min(unwanted, {}, [&](NodeId node) {
+    const auto follower = std::ranges::find(status.followers, node, &FollowerStatus::id);
+    const bool is_active = follower == status.followers.end() || follower->recently_active;
+    return std::tuple(is_active, wanted.zones.CostOfMove(voters, node, learner), node == status.id);
+  });
+}
+
 }  // namespace
 
 WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const CoreStatus& status,
@@ -61,10 +87,22 @@ WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const 
     }
   }
   std::ranges::sort(ranked);
-  WantedMembers wanted;
+  const std::size_t voters_max = state.VotersMax();
+  WantedMembers wanted{.zones = ZoneMap(state)};
+  while (!ranked.empty() && wanted.voters.size() < voters_max) {
+    // Among equals this is the first: a voter before a learner.
+    const auto best = std::ranges::min_element(ranked, {}, [&](const auto& each) {
+      return std::pair(std::max(each.first, VoterRank::kLearner),
+                       wanted.zones.CountPeers(each.second, wanted.voters));
+    });
+    if (best->first == VoterRank::kUnfit) break;
+    Insert(wanted.voters, best->second);
+    ranked.erase(best);
+  }
+  // A voter that has just failed still ranks as one. Demoting others then could cost the majority.
+  const bool may_demote = HasActiveMajority(wanted.voters, status);
   for (const auto& [rank, node] : ranked) {
-    const bool votes = rank != VoterRank::kUnfit && wanted.voters.size() < kMembersMax;
-    Insert(votes ? wanted.voters : wanted.learners, node);
+    Insert(rank == VoterRank::kVoter && !may_demote ? wanted.voters : wanted.learners, node);
   }
   return wanted;
 }
@@ -103,6 +141,10 @@ MembersStep MemberReconciler::Next(const WantedMembers& wanted, const CoreStatus
   for (const FollowerStatus& follower : status.followers) {
     const bool is_to_vote = Has(present.learners, follower.id) && Has(wanted.voters, follower.id);
     if (!is_to_vote || !HasCaughtUp(follower, status, now)) continue;
+    const NodeId replaced = VoterReplacedBy(follower.id, wanted, status);
+    if (replaced == status.id) return {.kind = MembersStep::Kind::kHandOver};
+    std::erase(step.voters, replaced);
+    if (Has(wanted.learners, replaced)) Insert(step.learners, replaced);
     std::erase(step.learners, follower.id);
     Insert(step.voters, follower.id);
     return step;
@@ -165,7 +207,7 @@ void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const Clu
   const bool is_everywhere = shard == nullptr || shard->IsOnEveryNode();
   const WantedMembers wanted =
       is_everywhere ? WantedOnEveryNode(group, state, status, now - options_.voter_silence_max)
-                    : WantedMembers{.voters = shard->wanted};
+                    : WantedMembers{.voters = shard->wanted, .zones = ZoneMap(state)};
   const MembersStep step = led.reconciler.Next(wanted, status, now);
   if (group == kFirstDataGroup && step.kind == MembersStep::Kind::kChange &&
       AwaitsDeparture(led, state, status, now)) {

@@ -17,6 +17,7 @@
 #include "seshat/base/time.h"
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/cluster/replica_steward.h"
+#include "seshat/cluster/zone_map.h"
 #include "seshat/raft/core_values.h"
 #include "seshat/raft/group_registry.h"
 
@@ -25,11 +26,13 @@ namespace seshat {
 struct WantedMembers {
   std::vector<NodeId> voters = {};    // ascending
   std::vector<NodeId> learners = {};  // ascending
+  ZoneMap zones = {};
 };
 
-// Whom the leader, `status`, wants in a group that is on every node. Up to kMembersMax vote, and
-// those that do go on unless they leave, or have been silent since `silent_since` while a learner
-// answers. A leaving member stays a learner: of shard 1 until it has given its other shards away,
+// Whom the leader, `status`, wants in a group that is on every node. Up to
+// ClusterState::VotersMax vote. A voter stays one unless it leaves, a learner would spread the
+// voters better over the zones, or it has been silent since `silent_since` while a learner answers.
+// A leaving member stays a learner: of shard 1 until it has given its other shards away,
 // and of the system group until the end, because it needs the map to hand over.
 WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const CoreStatus& status,
                                 MonotonicTime silent_since);
@@ -53,7 +56,8 @@ struct MembersStep {
 //
 // A node that joins is fed as a learner first, and votes once it has caught up: a voter that still
 // lacks most of the log would be missed by every quorum that it is needed for. A leader that is to
-// leave hands over first. Source: Raft thesis, section 4.2.
+// leave hands over first. In a cluster with zones one change swaps the new voter for the old one,
+// because with both of them a zone could hold half of the voters. Source: Raft thesis, section 4.2.
 // Threads: owned by one thread.
 class MemberReconciler {
  public:

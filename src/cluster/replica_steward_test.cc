@@ -134,6 +134,10 @@ struct ReplicaStewardTest : testing::Test {
     ClusterMember member;
     member.id = NodeId(id);
     member.store_id = "store";
+    if (!zones.empty()) {
+      member.feature_level_max = kFeatureLevelZones;
+      member.zone = zones.substr(id - 1, 1);
+    }
     return member;
   }
   // Nodes 1 to 4, with so many shards without slots on `replicas`.
@@ -182,6 +186,7 @@ struct ReplicaStewardTest : testing::Test {
     }
   }
 
+  std::string zones;  // one letter for each node
   TestLoop loop;
   StewardedNode::All nodes;
 };
@@ -262,6 +267,44 @@ TEST_F(ReplicaStewardTest, SevenNodesVoteAndALearnerTakesThePlaceOfOneThatIsSile
   for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
     EXPECT_EQ(At(1).groups.Find(group)->GetStatus().core.configuration.voters,
               Of({1, 4, 5, 6, 7, 8, 9}));
+  }
+}
+
+TEST_F(ReplicaStewardTest, TheVotersOutliveTheZoneThatHasMostOfTheNodes) {
+  zones = "bcaaa";
+  Found({1});
+  Propose(EncodeAddNode(StartNode(5, {})));
+  RunMs(4000);
+  EXPECT_TRUE(State().IsPlaced(NodeId(5)));
+  EXPECT_EQ(State().shards[0].replicas, Of({1, 2, 3}));
+
+  At(2).is_cut_off = true;
+  RunMs(8000);
+  EXPECT_EQ(State().shards[0].replicas, Of({1, 3, 4}));
+  At(2).is_cut_off = false;
+  RunMs(4000);
+  for (const std::uint64_t id : {3u, 4u, 5u}) At(id).is_cut_off = true;
+  RunMs(4000);
+
+  for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
+    const GroupStatus status = At(1).groups.Find(group)->GetStatus();
+    EXPECT_EQ(status.core.configuration.voters, Of({1, 2, 3}));
+    EXPECT_TRUE(status.has_quorum);
+  }
+}
+
+TEST_F(ReplicaStewardTest, AMoveWithinAZoneNeverGivesItTwoVoters) {
+  zones = "bcaa";
+  Found({1, 2, 3});  // node 3 campaigns
+  RunMs(2000);
+
+  for (const Ids& ids : {Ids{1, 2, 4}, Ids{1, 2, 3}}) {
+    Want(ids);
+    for (int round = 0; round < 80; ++round) {
+      RunMs(50);
+      ASSERT_EQ(At(1).groups.Find(kShard)->GetStatus().core.configuration.voters.size(), 3u);
+    }
+    ExpectPlacedOn(ids);
   }
 }
 

@@ -339,6 +339,7 @@ void ClusterSteward::RegisterIfNeeded(const ClusterState& state) {
   ClusterMember own = OwnEntry();
   // An older release would drop the field, and its membership row would differ.
   if (state.feature_level >= kFeatureLevelBounded) own.command_bytes_max = command_bytes_max_;
+  if (state.feature_level < kFeatureLevelZones) own.zone.clear();
   const ClusterMember* const known = state.FindMember(config_.node_id);
   if (known != nullptr) {
     own.is_leaving = known->is_leaving;
@@ -349,8 +350,11 @@ void ClusterSteward::RegisterIfNeeded(const ClusterState& state) {
     return;
   }
   Propose("register this node", EncodeRegisterNode(own));
-  // A budget that is not registered yet does not make the node unready.
-  if (known != nullptr) own.command_bytes_max = known->command_bytes_max;
+  // A budget or a zone that is not registered yet does not make the node unready.
+  if (known != nullptr) {
+    own.command_bytes_max = known->command_bytes_max;
+    own.zone = known->zone;
+  }
   if (known != nullptr && *known == own) return;
   SetObstacles({"the cluster does not know this node's addresses yet"});
 }
@@ -401,6 +405,7 @@ ClusterMember ClusterSteward::OwnEntry() const {
   own.internal_address = config_.AdvertisedInternal().ToString();
   own.admin_address = config_.AdvertisedAdmin().ToString();
   own.feature_level_max = FeatureLevel(static_cast<std::uint32_t>(config_.feature_level_max));
+  own.zone = config_.zone;
   return own;
 }
 

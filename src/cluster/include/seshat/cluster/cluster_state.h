@@ -18,6 +18,9 @@
 
 namespace seshat {
 
+// The first feature level at which a member's record has its zone.
+inline constexpr FeatureLevel kFeatureLevelZones = kFeatureLevelBounded;
+
 // Addresses are "host:port" in their advertised form.
 struct ClusterMember {
   NodeId id;
@@ -30,6 +33,7 @@ struct ClusterMember {
   NodeId replaces = {};     // the member that leaves once this one is placed
   // The command budget that its memory allows. 0 until reported, from kFeatureLevelBounded on.
   std::uint64_t command_bytes_max = 0;
+  std::string zone = {};  // its failure domain; empty: none, and always below kFeatureLevelZones
 
   bool operator==(const ClusterMember&) const = default;
 };
@@ -108,6 +112,9 @@ struct ClusterState {
   FeatureLevel SupportedLevel() const;
   // What leaders write into new entries of data groups.
   EntryRules Rules() const;
+  // The most voters of a group that is on every node. It is kMembersMax, unless only a smaller
+  // number of voters can keep a majority through the loss of any zone.
+  std::size_t VotersMax() const;
   // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
   bool IsPlaced(NodeId node) const;
   // Whether any shard names `node`; and any that is not on every node.
