@@ -6,10 +6,12 @@
 #include <cstddef>
 #include <functional>
 #include <map>
+#include <tuple>
 #include <utility>
 
 #include "distribution.h"
 #include "seshat/base/check.h"
+#include "seshat/cluster/zone_map.h"
 
 namespace seshat {
 namespace {
@@ -20,6 +22,12 @@ constexpr double kDensityMax = 3;
 
 bool Includes(const std::vector<NodeId>& nodes, NodeId node) {
   return std::ranges::find(nodes, node) != nodes.end();
+}
+
+std::vector<NodeId> WithReplaced(std::vector<NodeId> nodes, NodeId from, NodeId to) {
+  std::ranges::replace(nodes, from, to);
+  std::ranges::sort(nodes);
+  return nodes;
 }
 
 std::string ListText(const std::vector<NodeId>& nodes) {
@@ -69,6 +77,7 @@ class Plan {
 
   void RemoveIfUnused(Shard& shard);
   void Repair(Shard& shard);
+  void SpreadOverZones(Shard& shard);
   void SplitForCount();
   void SplitForWeights();
   void VacateFirst();
@@ -82,8 +91,15 @@ class Plan {
   // Takes the shifts of one remedy. False: there is none.
   bool Even(Distribution& distribution, bool of_leaders, const Distribution::IsAllowed& is_allowed,
             const Take& take);
-  // Adds the hosts with the fewest replicas, until there are enough or no host is left.
-  void FillUp(std::vector<NodeId>& nodes) const;
+  // The host to add to `nodes`: in the zone that has the fewest of them, and then with the fewest
+  // replicas. Null: no host is left.
+  const Host* BestHost(const std::vector<NodeId>& nodes) const;
+  // Adds hosts until there are enough, or no host is left. With `may_wait` it also stops where a
+  // silent node would give a better spread, which saves copying the shard twice.
+  void FillUp(std::vector<NodeId>& nodes, bool may_wait) const;
+  // The node to drop from `nodes`: in the zone that has the most of them, and then with the most
+  // replicas. Pre: all are hosts.
+  NodeId MostCrowded(const std::vector<NodeId>& nodes) const;
   void CountReplicas(const std::vector<NodeId>& nodes, bool are_added);
   // Whether a split would let the shard's keys spread over more nodes than have them now.
   bool HasSpareHost(const Shard& shard) const;
@@ -98,7 +114,9 @@ class Plan {
 
   const ClusterState& state_;
   const BalanceOptions& options_;
+  const ZoneMap zones_;
   std::vector<Host> hosts_;
+  std::vector<NodeId> silent_;  // members that are neither hosts, nor leaving, nor dead
   std::map<NodeId, std::size_t> host_of_;
   std::map<NodeId, Duration> dead_;  // and for how long they have been silent
   std::size_t replicas_ = 0;         // that a shard can have, once silent nodes are back
@@ -111,17 +129,22 @@ class Plan {
 
 Plan::Plan(const ClusterState& state, const ClusterCondition& condition,
            const BalanceOptions& options)
-    : state_(state), options_(options) {
+    : state_(state), options_(options), zones_(state) {
+  const bool has_zones = zones_.CountZones() > 0;
   for (std::size_t i = 0; i < state.members.size(); ++i) {
     const NodeId id = state.members[i].id;
     const NodeCondition& node = condition.nodes[i];
     if (state.members[i].is_leaving) continue;
-    if (node.silence < kSilentAfter) {
+    // An initial member may report before it has registered its zone.
+    const bool is_zone_unknown = has_zones && state.members[i].store_id.empty();
+    if (node.silence < kSilentAfter && !is_zone_unknown) {
       host_of_[id] = hosts_.size();
       hosts_.push_back({.id = id, .condition = node});
     } else if (node.silence >= options.dead_after) {
       dead_[id] = node.silence;
       continue;
+    } else {
+      silent_.push_back(id);
     }
     replicas_ = std::min(replicas_ + 1, options.replicas);
   }
@@ -169,6 +192,7 @@ std::vector<BalanceStep> Plan::Make() && {
     RemoveIfUnused(shard);
     Repair(shard);
   }
+  for (Shard& shard : shards_) SpreadOverZones(shard);
   SplitForCount();
   if (options_.is_on) {
     SplitForWeights();
@@ -210,11 +234,8 @@ void Plan::Repair(Shard& shard) {
       (dead_.contains(node) ? dead : nodes).push_back(node);
     }
   }
-  if (shard.is_whole && nodes.size() > replicas_) {
-    std::ranges::sort(nodes, {}, [&](NodeId n) { return hosts_[host_of_.at(n)].replicas; });
-    nodes.resize(replicas_);
-  }
-  FillUp(nodes);
+  while (shard.is_whole && nodes.size() > replicas_) std::erase(nodes, MostCrowded(nodes));
+  FillUp(nodes, /*may_wait=*/dead.empty());
   // A dead node that nobody can replace keeps its replica: it may come back.
   for (const NodeId node : dead) {
     if (nodes.size() < options_.replicas &&
@@ -232,6 +253,21 @@ void Plan::Repair(Shard& shard) {
   if (2 * static_cast<std::size_t>(alive) <= nodes.size()) return;
   std::ranges::sort(nodes);
   if (nodes != shard.nodes) Place(shard, std::move(nodes), cause, reason);
+}
+
+void Plan::SpreadOverZones(Shard& shard) {
+  if (shard.IsFirst() || shard.slots == 0 || !shard.IsFree() || !shard.is_whole ||
+      replica_moves_ >= options_.moves_max) {
+    return;
+  }
+  const NodeId from = MostCrowded(shard.nodes);
+  const std::size_t peers = zones_.CountPeers(from, shard.nodes);
+  if (peers == 0) return;
+  const Host* const to = BestHost(shard.nodes);
+  if (to == nullptr || zones_.CostOfMove(shard.nodes, from, to->id) >= 0) return;
+  Place(shard, WithReplaced(shard.nodes, from, to->id), "zones",
+        fmt::format("{} of its {} replicas are in zone {}", peers + 1, shard.nodes.size(),
+                    zones_.ZoneOf(from)));
 }
 
 void Plan::SplitForCount() {
@@ -308,14 +344,14 @@ void Plan::EvenReplicas() {
     const Shard& shard = shards_[shift.shard];
     const Host& to = hosts_[shift.to];
     return shard.IsFree() && shard.is_whole && !shard.condition.is_held && !to.condition.is_full &&
-           !Includes(shard.nodes, to.id);
+           !Includes(shard.nodes, to.id) &&
+           zones_.CostOfMove(shard.nodes, hosts_[shift.from].id, to.id) <= 0;
   };
   const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
                            const std::string& reason) {
-    std::vector<NodeId> nodes = shards_[shift.shard].nodes;
-    std::ranges::replace(nodes, hosts_[shift.from].id, hosts_[shift.to].id);
-    std::ranges::sort(nodes);
-    Place(shards_[shift.shard], std::move(nodes), cause, reason);
+    Shard& shard = shards_[shift.shard];
+    Place(shard, WithReplaced(shard.nodes, hosts_[shift.from].id, hosts_[shift.to].id), cause,
+          reason);
   };
   while (MayMove() && Even(distribution, false, is_allowed, take)) {
   }
@@ -389,7 +425,7 @@ void Plan::Split(Shard& shard, std::size_t slots, std::string_view cause,
                  const std::string& reason) {
   if (slots == 0 || !shard.IsFree() || !MayMove()) return;
   ShardChange change{.slots = shard.placement->slots.Highest(slots)};
-  FillUp(change.replicas);
+  FillUp(change.replicas, /*may_wait=*/true);
   if (change.replicas.size() < replicas_) return;
   std::ranges::sort(change.replicas);
   CountReplicas(change.replicas, true);
@@ -426,20 +462,41 @@ void Plan::Add(Shard& shard, BalanceStep step, const std::string& reason) {
   steps_.push_back(std::move(step));
 }
 
-void Plan::FillUp(std::vector<NodeId>& nodes) const {
+const Plan::Host* Plan::BestHost(const std::vector<NodeId>& nodes) const {
+  // Among equals the choice varies. Otherwise the same nodes would share all their shards, and
+  // two of them would take all the work of a third that fails.
+  const std::size_t start = (state_.shard_map_version + steps_.size()) * (nodes.size() + 1);
+  const Host* best = nullptr;
+  std::size_t best_peers = 0;
+  for (std::size_t i = 0; i < hosts_.size(); ++i) {
+    const Host& host = hosts_[(start + i) % hosts_.size()];
+    const std::size_t peers = zones_.CountPeers(host.id, nodes);
+    const bool is_better = best == nullptr || peers < best_peers ||
+                           (peers == best_peers && host.replicas < best->replicas);
+    if (!is_better || host.condition.is_full || Includes(nodes, host.id)) continue;
+    best = &host;
+    best_peers = peers;
+  }
+  return best;
+}
+
+void Plan::FillUp(std::vector<NodeId>& nodes, bool may_wait) const {
   while (nodes.size() < replicas_) {
-    // Among equals the choice varies. Otherwise the same nodes would share all their shards, and
-    // two of them would take all the work of a third that fails.
-    const std::size_t start = (state_.shard_map_version + steps_.size()) * (nodes.size() + 1);
-    const Host* best = nullptr;
-    for (std::size_t i = 0; i < hosts_.size(); ++i) {
-      const Host& host = hosts_[(start + i) % hosts_.size()];
-      if (best != nullptr && host.replicas >= best->replicas) continue;
-      if (!host.condition.is_full && !Includes(nodes, host.id)) best = &host;
-    }
+    const Host* const best = BestHost(nodes);
     if (best == nullptr) return;
+    const auto spreads_better = [&](NodeId node) {
+      return !Includes(nodes, node) &&
+             zones_.CountPeers(node, nodes) < zones_.CountPeers(best->id, nodes);
+    };
+    if (may_wait && std::ranges::any_of(silent_, spreads_better)) return;
     nodes.push_back(best->id);
   }
+}
+
+NodeId Plan::MostCrowded(const std::vector<NodeId>& nodes) const {
+  return std::ranges::max(nodes, {}, [&](NodeId node) {
+    return std::tuple(zones_.CountPeers(node, nodes), hosts_[host_of_.at(node)].replicas, node);
+  });
 }
 
 void Plan::CountReplicas(const std::vector<NodeId>& nodes, bool are_added) {

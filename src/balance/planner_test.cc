@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <random>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace seshat {
@@ -29,6 +31,47 @@ struct ModelCluster {
       const NodeId id(state.members.size() + 1);
       state.members.emplace_back().id = id;
       if (id.value() <= kMembersMax) state.shards[0].replicas.push_back(id);
+    }
+  }
+
+  // One letter for each node; '-' is a node without a zone.
+  void SetZones(std::string_view zones) {
+    Grow(zones.size());
+    for (std::size_t i = 0; i < zones.size(); ++i) {
+      state.members[i].store_id = "store";
+      state.members[i].zone = zones[i] == '-' ? "" : zones.substr(i, 1);
+    }
+  }
+
+  // The pairs of `replicas` that share a zone.
+  std::size_t PairsOf(const std::vector<NodeId>& replicas) const {
+    std::map<std::string, std::size_t> seen;
+    std::size_t pairs = 0;
+    for (const NodeId node : replicas) {
+      const std::string& zone = state.FindMember(node)->zone;
+      if (!zone.empty()) pairs += seen[zone]++;
+    }
+    return pairs;
+  }
+
+  // Compares each shard with every other choice of as many nodes that are up and stay.
+  void ExpectBestSpread() {
+    std::vector<NodeId> usable = state.DesiredVoters();
+    std::erase_if(usable, [&](NodeId node) { return nodes[node.value()].silence > seconds(0); });
+    std::map<std::size_t, std::size_t> fewest_pairs;  // by the number of replicas
+    for (std::size_t choice = 0; choice < std::size_t{1} << usable.size(); ++choice) {
+      std::vector<NodeId> chosen;
+      for (std::size_t i = 0; i < usable.size(); ++i) {
+        if ((choice >> i & 1) != 0) chosen.push_back(usable[i]);
+      }
+      std::size_t& fewest = fewest_pairs.try_emplace(chosen.size(), SIZE_MAX).first->second;
+      fewest = std::min(fewest, PairsOf(chosen));
+    }
+    for (const ShardPlacement& shard : state.shards) {
+      if (shard.IsOnEveryNode()) continue;
+      EXPECT_EQ(shard.replicas.size(), options.replicas) << shard.group.value();
+      EXPECT_TRUE(std::ranges::includes(usable, shard.replicas)) << shard.group.value();
+      EXPECT_EQ(PairsOf(shard.replicas), fewest_pairs[options.replicas]) << shard.group.value();
     }
   }
 
@@ -354,6 +397,118 @@ TEST(PlannerTest, UnevenBytesAndLoadAreEvenedOutAndNoiseThenMovesLittle) {
   }
   EXPECT_GT(causes["bytes"], 0);
   EXPECT_GT(causes["load"], 0);
+}
+
+ModelCluster SettledInZones(std::string_view zones, std::size_t shards) {
+  ModelCluster cluster(zones.size(), shards);
+  cluster.SetZones(zones);
+  EXPECT_EQ(cluster.Settle()["zones"], 0) << "a split chose badly";
+  return cluster;
+}
+
+TEST(PlannerTest, SplitsSpreadOverZonesAsEvenlyAsTheyAllow) {
+  for (const char* zones : {"aabbcc", "aaabc", "aaaabbcc", "aaabb", "aaaa", "aa--", "abcde"}) {
+    SCOPED_TRACE(zones);
+    SettledInZones(zones, 12).ExpectBestSpread();
+  }
+  SettledInZones("aabbcc", 12).ExpectEven();
+}
+
+TEST(PlannerTest, NodesOfOneZoneShareItsReplicasEvenly) {
+  ModelCluster cluster = SettledInZones("abc", 12);
+
+  cluster.SetZones("abcaa");
+  cluster.Settle();
+
+  EXPECT_EQ(cluster.Shares()["replicas"], (std::vector<double>{4, 12, 12, 4, 4}));
+}
+
+TEST(PlannerTest, RepairsTheSpreadAlsoWhenOffAndByFewMovesAtATime) {
+  ModelCluster cluster = Settled(3, 8);
+  cluster.Grow(6);
+  cluster.options.is_on = false;
+  cluster.SetZones("aaabbc");
+
+  EXPECT_EQ(cluster.Step().size(), cluster.options.moves_max);
+  EXPECT_TRUE(cluster.Step().empty());
+  EXPECT_EQ(cluster.Settle()["zones"], 2 * 7 - 4);
+  cluster.ExpectBestSpread();
+}
+
+TEST(PlannerTest, ASplitWaitsForAZoneThatIsSilentOrNotRegisteredYet) {
+  ModelCluster cluster(5, 2);
+  cluster.SetZones("aabb-");
+  cluster.state.members[4].store_id.clear();
+  EXPECT_TRUE(cluster.Step().empty());
+  cluster.SetZones("aabbc");
+  cluster.nodes[5].silence = seconds(9);
+  EXPECT_TRUE(cluster.Step().empty());
+
+  cluster.nodes[5].silence = cluster.options.dead_after;
+
+  EXPECT_EQ(cluster.Settle()["shard_count"], 1);
+}
+
+TEST(PlannerTest, ADrainWaitsForASilentNodeOfTheZoneButARebuildDoesNot) {
+  ModelCluster cluster = SettledInZones("aabbcc", 8);
+  cluster.options.is_on = false;
+  cluster.nodes[2].silence = seconds(9);
+  cluster.state.members[0].is_leaving = true;
+  EXPECT_TRUE(cluster.Step().empty());
+
+  cluster.state.members[0].is_leaving = false;
+  cluster.nodes[1].silence = cluster.options.dead_after;
+
+  EXPECT_EQ(cluster.Settle()["dead_node"], 4);
+}
+
+TEST(PlannerTest, ALostZoneIsRebuiltElsewhereAndGetsItsReplicasBack) {
+  ModelCluster cluster = SettledInZones("aabbcc", 8);
+  cluster.nodes[1].silence = cluster.nodes[2].silence = cluster.options.dead_after;
+  EXPECT_EQ(cluster.Settle()["dead_node"], 8);
+  cluster.ExpectBestSpread();
+
+  cluster.nodes.clear();
+
+  EXPECT_EQ(cluster.Settle()["zones"], 8);
+  cluster.ExpectBestSpread();
+  cluster.ExpectEven();
+}
+
+// Settle fails if the steps never end.
+TEST(PlannerTest, RandomUnevenZonesComeToRestWithTheBestSpreadAfterEachChange) {
+  for (std::uint64_t seed = 0; seed < 40; ++seed) {
+    std::mt19937_64 random(seed);
+    std::string zones(7 + random() % 3, ' ');
+    const std::string_view letters = std::string_view("aaabbc-de").substr(0, 4 + seed % 6);
+    for (char& zone : zones) zone = letters[random() % letters.size()];
+    SCOPED_TRACE(testing::Message() << "seed " << seed << ", zones " << zones);
+    ModelCluster cluster(zones.size(), 4 + random() % 13);
+    cluster.options.replicas = seed % 3 == 0 ? 5 : 3;
+    for (std::size_t slot = 0; slot < kSlotCount; slot += 1024) {
+      cluster.bytes[slot] = cluster.options.split_bytes / 8 >> random() % 4;
+      cluster.load[slot] = cluster.options.split_load / 8 >> random() % 4;
+    }
+    const auto settle_after = [&](const char* change) {
+      SCOPED_TRACE(change);
+      const int repairs = cluster.Settle()["zones"];
+      cluster.ExpectBestSpread();
+      return repairs;
+    };
+    cluster.Settle();
+
+    cluster.SetZones(zones);
+    settle_after("zones are set");
+    NodeCondition& dying = cluster.nodes[1 + random() % zones.size()];
+    dying.silence = hours(1);
+    EXPECT_EQ(settle_after("a node dies"), 0);
+    dying.silence = seconds(0);
+    settle_after("it returns");
+    cluster.state.members[random() % zones.size()].is_leaving = true;
+    EXPECT_EQ(settle_after("a node leaves"), 0);
+    cluster.options.replicas = 8 - cluster.options.replicas;
+    EXPECT_EQ(settle_after("the number of replicas changes"), 0);
+  }
 }
 
 TEST(PlannerTest, SpreadsFiveThousandShardsOverAHundredNodes) {

@@ -17,7 +17,8 @@ inline constexpr std::string_view kByOperator = "an operator asked for it";
 struct BalanceOptions {
   std::size_t replicas = 3;
   std::size_t count_min = 1;  // of shards that have slots
-  // Off: it only keeps `replicas` and `count_min`, and ends shards without slots.
+  // Off: it only keeps `replicas`, `count_min` and the spread over zones, and ends shards without
+  // slots.
   bool is_on = true;
   std::uint64_t split_bytes = std::uint64_t{8} << 30;  // above 0
   std::uint64_t split_load = 100'000;                  // commands a second; above 0
