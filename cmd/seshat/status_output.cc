@@ -144,6 +144,11 @@ std::string ToMemberTable(const google::protobuf::RepeatedPtrField<v1::MemberRep
                     : member.is_connected() ? "connected"
                                             : "not connected"});
   }
+  if (std::ranges::any_of(members, [](const auto& member) { return !member.zone().empty(); })) {
+    auto row = rows.begin();
+    row->emplace_back("ZONE");
+    for (const v1::MemberReport& member : members) (++row)->push_back(OrDash(member.zone()));
+  }
   return AlignedRows(rows);
 }
 
@@ -165,6 +170,9 @@ std::string ToTable(const v1::StatusReport& report) {
   if (report.shards_size() > 1) out += SharesSection(report) + MovesSection(report.shards());
   out += Section("the balancer's latest steps",
                  {report.balancer_steps().begin(), report.balancer_steps().end()});
+  // A node of an older release does not report it.
+  const std::string& tolerance = report.fault_tolerance().summary();
+  if (!tolerance.empty()) out += "\n" + tolerance + "\n";
   std::vector<std::string> problems(report.problems().begin(), report.problems().end());
   for (const v1::MemberReport& member : report.nodes()) {
     if (member.problem().empty()) continue;

@@ -61,6 +61,20 @@ TEST(StatusCommandTest, TableNamesGroupsLeaderAndEveryProblem) {
   EXPECT_THAT(table, HasSubstr("disk almost full"));
 }
 
+TEST(StatusCommandTest, ShowsZonesAndFaultToleranceIfTheNodeReportsThem) {
+  v1::StatusReport report = TwoNodeReport();
+  EXPECT_THAT(ToTable(report), HasSubstr("LINK\n"));
+
+  report.mutable_nodes(0)->set_zone("east");
+  report.mutable_fault_tolerance()->set_summary("Survives.");
+  report.mutable_fault_tolerance()->set_nodes(1);
+
+  EXPECT_THAT(ToTable(report), AllOf(HasSubstr("  ZONE\n"), HasSubstr("not connected  east\n"),
+                                     HasSubstr("\nSurvives.\n\nhealthy\n")));
+  EXPECT_THAT(ToJson(report), HasSubstr("\"fault_tolerance\": {\n    \"summary\": \"Survives.\",\n"
+                                        "    \"nodes\": 1,\n    \"zones\": 0\n  }"));
+}
+
 TEST(StatusCommandTest, TableShowsTheSnapshotAndWhichOneIsBeingFetched) {
   v1::StatusReport report = TwoNodeReport();
   EXPECT_THAT(ToTable(report), HasSubstr("yes     8 (fetching 20)\n"));

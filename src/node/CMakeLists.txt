@@ -8,6 +8,7 @@ seshat_layer(node
     membership/cluster_steward.cc membership/data_directory.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
+    operator/fault_tolerance.cc
     node.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
@@ -21,6 +22,7 @@ seshat_layer(node
     membership/cluster_steward_test.cc membership/data_directory_test.cc membership/join_test.cc
     membership/member_dialer_test.cc membership/peer_admission_test.cc
     operator/member_requests_test.cc operator/node_health_test.cc operator/snapshot_requests_test.cc
+    operator/fault_tolerance_test.cc operator/shard_requests_test.cc
     node_test.cc
   TEST_LIBRARIES seshat::test_support)
 target_compile_definitions(seshat_node PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
+#include <map>
 #include <system_error>
+#include <utility>
 
 #include "operator/operator_requests.h"
 #include "seshat/admin/operator_output.h"
@@ -21,6 +23,12 @@ constexpr Duration kLivenessMax = std::chrono::seconds(30);
 
 std::string NameInReason(const v1::GroupReport& group) {
   return group.group_id() > kFirstDataGroup.value() ? group.name() : group.name() + " group";
+}
+
+// The same label as on the raft_* metrics.
+MetricLabels::value_type GroupLabel(GroupId group) {
+  return {"raft_group",
+          group > kFirstDataGroup ? fmt::format("shard_{}", group.value()) : GroupName(group)};
 }
 
 // With bytes that are not UTF-8, which a path may have and a message may not, as \xNN.
@@ -107,7 +115,7 @@ NodeHealth::NodeHealth(const NodeConfig& config, const std::string& store_id,
       data_dir_(AbsolutePath(config.data_dir)),
       started_at_(ports.clock->Now()) {}
 
-void NodeHealth::ExportMetrics(Metrics& metrics) const {
+void NodeHealth::ExportMetrics(MetricRegistry& metrics) {
   const std::vector<v1::MemberReport> members = Members();
   const auto nodes = std::ranges::count_if(members, &v1::MemberReport::is_connected);
   const std::vector<v1::GroupReport> groups = Groups();
@@ -121,6 +129,61 @@ void NodeHealth::ExportMetrics(Metrics& metrics) const {
       .Set(static_cast<double>(nodes));
   metrics.GetGauge("cluster_shards_healthy", "Shards with a quorum, as this node sees it.", {})
       .Set(static_cast<double>(shards));
+  ExportVoters(metrics);
+}
+
+void NodeHealth::ExportVoters(MetricRegistry& metrics) {
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  const std::vector<VoterSet> sets = VoterSets(*state);
+  std::map<GroupId, const VoterSet*> weakest;  // a joint configuration has two sets
+  for (const VoterSet& set : sets) {
+    const VoterSet*& known = weakest[set.group];
+    if (known == nullptr || set.Margin() < known->Margin()) known = &set;
+  }
+  for (const GroupId group : std::exchange(exported_groups_, {})) {
+    if (!weakest.contains(group)) metrics.Remove("cluster_voters", GroupLabel(group));
+  }
+  for (const auto& [group, set] : weakest) {
+    exported_groups_.insert(group);
+    const MetricLabels labels{GroupLabel(group)};
+    metrics.GetGauge("cluster_voters", "Voters of each group of the cluster.", labels)
+        .Set(static_cast<double>(set->voters));
+    metrics.GetGauge("cluster_voters_live", "Voters that this node can reach.", labels)
+        .Set(static_cast<double>(set->live.size()));
+  }
+  const ZoneMap zones(*state);
+  const v1::FaultTolerance tolerance = FaultToleranceOf(sets, zones);
+  metrics.GetGauge("cluster_zones", "Zones that have a member.", {})
+      .Set(static_cast<double>(zones.CountZones()));
+  const std::string help = "Further nodes, or zones, whose loss leaves every group a majority.";
+  metrics.GetGauge("cluster_fault_tolerance", help, {{"kind", "nodes"}})
+      .Set(static_cast<double>(tolerance.nodes()));
+  metrics.GetGauge("cluster_fault_tolerance", help, {{"kind", "zones"}})
+      .Set(static_cast<double>(tolerance.zones()));
+}
+
+std::vector<VoterSet> NodeHealth::VoterSets(const ClusterState& state) const {
+  if (!state.IsBootstrapped()) return {};
+  std::set<NodeId> live;
+  for (const ClusterMember& member : state.members) {
+    if (IsReachable(member.id)) live.insert(member.id);
+  }
+  const auto is_live = [&](NodeId node) { return live.contains(node); };
+  const auto local_configuration = [&](GroupId group) {
+    const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
+    return driver ? driver->GetStatus().core.configuration : Configuration();
+  };
+  std::vector<VoterSet> sets;
+  for (const ShardPlacement& shard : state.shards) {
+    if (!shard.IsOnEveryNode() && shard.slots.empty() && !state.MoveOf(shard.group)) continue;
+    // A voter's log is ahead of the shard map, and has the joint configurations.
+    const bool votes = std::ranges::binary_search(shard.replicas, config_.node_id);
+    Configuration configuration = votes ? local_configuration(shard.group) : Configuration();
+    if (configuration.voters.empty()) configuration.voters = shard.replicas;
+    AppendVoterSets(shard.group, configuration, is_live, sets);
+  }
+  AppendVoterSets(kSystemGroup, local_configuration(kSystemGroup), is_live, sets);
+  return sets;
 }
 
 HealthAnswer NodeHealth::GetLiveness() const {
@@ -184,6 +247,7 @@ v1::StatusReport NodeHealth::GetStatus() const {
     *report.add_groups() = std::move(group);
   }
   AddShards(*state, report);
+  *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state));
   for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
   for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
   if (is_stopping_) report.add_problems("shutting down");
@@ -255,6 +319,7 @@ std::vector<v1::MemberReport> NodeHealth::Members() const {
     row.set_client_address(member.client_address);
     row.set_internal_address(member.internal_address);
     row.set_admin_address(member.admin_address);
+    row.set_zone(member.zone);
     row.set_state(StateOfMember(member, *state));
     row.set_is_self(member.id == config_.node_id);
     row.set_is_connected(IsReachable(member.id));

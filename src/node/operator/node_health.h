@@ -2,18 +2,20 @@
 #pragma once
 
 #include <atomic>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "membership/cluster_steward.h"
+#include "operator/fault_tolerance.h"
 #include "runtime/disk_guard.h"
 #include "seshat/admin/health_source.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/node/node_config.h"
 #include "seshat/ports/clock.h"
-#include "seshat/ports/metrics.h"
 #include "seshat/raft/group_registry.h"
+#include "seshat/telemetry/metric_registry.h"
 #include "seshat/transport/tcp_transport.h"
 #include "seshat/v1/cluster.pb.h"
 
@@ -41,8 +43,8 @@ class NodeHealth final : public HealthSource {
   // From now on the node is not ready.
   void SetStopping() { is_stopping_ = true; }
 
-  // Sets the gauges that are about the cluster as a whole.
-  void ExportMetrics(Metrics& metrics) const;
+  // Sets the gauges that are about the cluster as a whole. One caller at a time.
+  void ExportMetrics(MetricRegistry& metrics);
 
   HealthAnswer GetLiveness() const override;
   HealthAnswer GetReadiness() const override;
@@ -53,6 +55,9 @@ class NodeHealth final : public HealthSource {
   std::vector<v1::GroupReport> Groups() const;
   std::vector<v1::MemberReport> Members() const;
   bool IsReachable(NodeId node) const;
+  // Of the shards that clients depend on, in order, and then of the system group.
+  std::vector<VoterSet> VoterSets(const ClusterState& state) const;
+  void ExportVoters(MetricRegistry& metrics);
   // Of those in which this node does not vote.
   std::vector<std::string> ProblemsOfOtherShards() const;
   void AddShards(const ClusterState& state, v1::StatusReport& report) const;
@@ -63,6 +68,7 @@ class NodeHealth final : public HealthSource {
   const std::string data_dir_;  // absolute, as text
   const MonotonicTime started_at_;
   std::atomic<bool> is_stopping_{false};
+  std::set<GroupId> exported_groups_;  // owned by the caller of ExportMetrics
 };
 
 }  // namespace seshat

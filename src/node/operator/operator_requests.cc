@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "seshat/balance/balance_options.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
+#include "seshat/cluster/zone_map.h"
 #include "seshat/node/node_config.h"
 #include "seshat/node/retry.h"
 #include "seshat/telemetry/log.h"
@@ -62,9 +64,38 @@ Result<std::vector<NodeId>> EmptiestNodes(const ClusterState& state, std::size_t
   for (const ShardPlacement& shard : state.shards) {
     for (const NodeId node : shard.wanted) ++counts[node];
   }
-  std::ranges::sort(nodes, {}, [&](NodeId node) { return std::pair(counts[node], node); });
-  nodes.resize(needed);
-  return nodes;
+  const ZoneMap zones(state);
+  std::vector<NodeId> chosen;
+  while (chosen.size() < needed) {
+    chosen.push_back(std::ranges::min(nodes, {}, [&](NodeId node) {
+      return std::tuple(zones.CountPeers(node, chosen), counts[node], node);
+    }));
+    std::erase(nodes, chosen.back());
+  }
+  return chosen;
+}
+
+// A move may crowd a zone only to get a replica off a node that is down or leaving, and only if no
+// other node would spread the shard better.
+Status CheckZoneSpread(const ShardRequest& request, const ShardPlacement& shard,
+                       const ClusterState& state, const std::function<bool(NodeId)>& is_reachable) {
+  const ZoneMap zones(state);
+  const auto cost = [&](NodeId to) { return zones.CostOfMove(shard.wanted, request.from, to); };
+  if (cost(request.to) <= 0) return {};
+  std::vector<std::uint64_t> better;
+  bool may_stay = false;
+  for (const NodeId node : state.DesiredVoters()) {
+    if (!is_reachable(node)) continue;
+    if (node == request.from) may_stay = true;
+    if (std::ranges::binary_search(shard.wanted, node) || cost(node) >= cost(request.to)) continue;
+    better.push_back(node.value());
+  }
+  if (!may_stay && better.empty()) return {};
+  return BadRequest("shard {} would have {} of its {} replicas in zone {}; {}", shard.group.value(),
+                    zones.CountPeers(request.to, shard.wanted) + 1, shard.wanted.size(),
+                    zones.ZoneOf(request.to),
+                    better.empty() ? "add a node in another zone first"
+                                   : fmt::format("use node {} instead", fmt::join(better, " or ")));
 }
 
 Result<std::vector<NodeId>> WithReplicaMoved(const ShardRequest& request,
@@ -145,6 +176,7 @@ Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const Clust
     }
     change.kind = ShardChange::Kind::kMoveReplicas;
     SESHAT_TRY_ASSIGN(change.replicas, WithReplicaMoved(request, *shard, is_reachable(request.to)));
+    SESHAT_TRY(CheckZoneSpread(request, *shard, state, is_reachable));
   } else if (request.kind == ShardRequest::Kind::kMoveSlots) {
     if (const ShardPlacement* const target = state.FindShard(request.to_shard)) {
       SESHAT_TRY(CheckMajority(*target, is_reachable));
@@ -325,7 +357,9 @@ std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& st
       ++spare;
     }
   }
-  remaining = std::max(remaining, std::min(remaining + spare, kMembersMax));
+  ClusterState after = state;
+  std::erase_if(after.members, [&](const ClusterMember& member) { return member.id == node; });
+  remaining = std::max(remaining, std::min(remaining + spare, after.VotersMax()));
   // Who is no member, or the last one, is the cluster's to refuse.
   if (!votes(node) || remaining == 0 || 2 * (remaining - missing.size()) > remaining) return "";
   return fmt::format(

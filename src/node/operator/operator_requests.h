@@ -31,8 +31,9 @@ namespace seshat {
 Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeId)>& is_reachable);
 
 // Turns what an operator asks of a shard into the command of the system group that does it.
-// A new shard gets `replicas` of the reachable members, those that have the fewest.
-// Errors: kInvalidArgument, saying what is allowed. The system group checks the rest.
+// A new shard gets `replicas` of the reachable members: in different zones, and then those that
+// have the fewest. A move of a replica that makes the spread over zones worse is refused. Errors:
+// kInvalidArgument, saying what is allowed. The system group checks the rest.
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
                                         std::size_t replicas,
                                         const std::function<bool(NodeId)>& is_reachable);
