@@ -18,15 +18,43 @@ MANUAL = MONITORING.parent / "docs/monitoring.md"
 ALERTS = set(re.findall(r"alert: (\w+)", (MONITORING / "alerts.yml").read_text()))
 CLIENTS_MAX = 40
 SLOW_MS = 300
+DAY_S = 86400
 
-# What cannot be had of real nodes quickly: an alert, and how its series goes, a value every 15 s.
-# The fault comes after 10 minutes.
+
+def voters_seen_by(instance, group, live, voters="3x200"):
+    labels = f'{{instance="{instance}",raft_group="{group}"}}'
+    return {f"cluster_voters{labels}": voters, f"cluster_voters_live{labels}": live}
+
+
+def expiry_in(days):
+    """The time of a test begins at 0. A renewal is due from its 10th minute on."""
+    return {'tls_certificate_expiry_timestamp_seconds{certificate="node"}':
+            f"{days * DAY_S + 600}x200"}
+
+
+# Faults that real nodes do not show quickly: an alert and its series, with a value every 15 s.
+# The fault begins after 10 minutes.
 SIMULATED = {
-    "SeshatReplicaBehind": ('raft_lag_entries{node_id="3",raft_group="data"}', "0x40 5000x60"),
-    "SeshatWritesStall": ('storage_write_stall_seconds_total{node_id="1"}', "0x40 0+3x60"),
+    "SeshatReplicaBehind": {'raft_lag_entries{node_id="3",raft_group="data"}': "0x40 5000x160"},
+    "SeshatWritesStall": {'storage_write_stall_seconds_total{node_id="1"}': "0x40 0+3x160"},
     # Nobody has the series before replicas differ.
-    "SeshatReplicasDiffer": ('state_mismatches_total{node_id="1",shard="1",replica="3"}',
-                             "_x40 1x60"),
+    "SeshatReplicasDiffer": {
+        'state_mismatches_total{node_id="1",shard="1",replica="3"}': "_x40 1x160"},
+    # One node of many is down. A node that is cut off from all others does not count.
+    "SeshatFewNodesHealthy": {**voters_seen_by(1, "system", "7x40 6x160", "7x200"),
+                              **voters_seen_by(1, "shard_2", "3x40 2x160"),
+                              **voters_seen_by(9, "shard_2", "2x200"),
+                              **voters_seen_by(1, "shard_3", "1x200", "1x200")},
+    # A shard loses all its nodes, and with them its raft_* series.
+    "SeshatNoLeader": {'raft_is_leader{node_id="1",raft_group="system"}': "1x200",
+                       'raft_is_leader{node_id="7",raft_group="shard_2"}': "1x40 stale",
+                       **voters_seen_by(1, "shard_2", "3x40 0x160"),
+                       **voters_seen_by(9, "shard_2", "0x200")},
+    "SeshatZoneLossNotTolerated": {'cluster_zones{instance="1"}': "2x40 3x160",
+                                   'cluster_fault_tolerance{kind="zones"}': "0x200"},
+    "SeshatCertificateExpiresSoon": expiry_in(14),
+    "SeshatCertificateExpiryImminent": expiry_in(2),
+    "SeshatCertificateReloadFailed": {'tls_reload_failed{node_id="1"}': "0x40 1x160"},
 }
 
 
@@ -42,22 +70,43 @@ def test_prometheus_accepts_the_files_and_each_alert_says_where_to_read_on():
 
 
 @pytest.mark.parametrize("alert", SIMULATED)
-def test_an_alert_fires_on_series_like_those_of_its_fault(tmp_path, alert):
-    series, values = SIMULATED[alert]
+def test_an_alert_fires_on_series_like_those_of_its_fault_and_only_for_our_job(tmp_path, alert):
     count = f'count(ALERTS{{alertname="{alert}",alertstate="firing"}})'
     tests = {
         "rule_files": [str(MONITORING / "alerts.yml")],
-        "evaluation_interval": "15s",
+        "evaluation_interval": "1m",
         "tests": [{
             "interval": "15s",
-            "input_series": [{"series": series.replace("{", '{job="seshat",'), "values": values}],
+            "input_series": [{"series": series.replace("{", f'{{job="{job}",'), "values": values}
+                             for series, values in SIMULATED[alert].items()],
             "promql_expr_test": [
                 {"expr": count, "eval_time": "9m", "exp_samples": []},
-                {"expr": count, "eval_time": "25m", "exp_samples": [{"labels": "{}", "value": 1}]},
-            ]}]}
+                {"expr": count, "eval_time": "45m", "exp_samples": at_the_end},
+            ]} for job, at_the_end in [("seshat", [{"labels": "{}", "value": 1}]), ("other", [])]]}
     path = tmp_path / "tests.yml"
     path.write_text(json.dumps(tests))  # which is YAML, too
     promtool("test", "rules", str(path))
+
+
+def test_every_rule_and_query_selects_the_job():
+    rules = re.findall(r"expr: (.*?)\n +(?:for|labels):", (MONITORING / "alerts.yml").read_text(),
+                       re.DOTALL)
+    assert len(rules) == len(ALERTS)
+    first_column = re.findall(r"^\| (`.*?) \|", MANUAL.read_text().partition("\n## Metrics\n")[2],
+                              re.MULTILINE)
+    metrics = set(re.findall(r"\w+", " ".join(first_column)))
+    for expression in [*rules, *(expression for _, expression in queries())]:
+        selected = re.sub(r'\w+\{job="seshat"[^}]*\}', "", expression)
+        assert selected != expression and "{" not in selected, expression
+        assert not metrics & set(re.findall(r"\w+", selected)), expression
+
+
+def test_prometheus_accepts_the_variant_for_https(tmp_path):
+    config = re.sub(r"# (scheme:|tls_config:|  ca_file:)", r"\1",
+                    (MONITORING / "prometheus.yml").read_text())
+    assert "\n    scheme: https\n" in config
+    (tmp_path / "prometheus.yml").write_text(config)
+    promtool("check", "config", "--syntax-only", str(tmp_path / "prometheus.yml"))
 
 
 @pytest.fixture(name="disks")
@@ -99,7 +148,7 @@ def queries():
     dashboard = json.loads((MONITORING / "dashboard.json").read_text())
     for panel in dashboard["panels"]:
         for target in panel.get("targets", []):
-            expression = target["expr"].replace("$node_id", "1|2|3")
+            expression = target["expr"].replace("$node_id", "1|2|3").replace("$job", "seshat")
             yield panel["title"], expression.replace("$__rate_interval", "10s")
 
 
