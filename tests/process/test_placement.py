@@ -1,10 +1,13 @@
 """A shard's replica that leaves a node and comes back."""
 
+import re
+
 from cluster import Cluster, wait_until
 from snapshots import save
 
 BY_HAND = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_REPLICAS": "1",
            "SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
+REPLICA_METRIC = re.compile(r'^raft_.*raft_group="shard_2"', re.MULTILINE)
 
 
 def ask(node, *arguments):
@@ -26,7 +29,7 @@ def test_the_only_replica_comes_back_to_a_node_that_has_an_old_snapshot_of_it(tm
             ask(other, "shard", "move", 2, "--from", source.id, "--to", target.id)
 
             wait_until(lambda: "dropped this node's replica" in source.log_tail(), 30, "the drop")
-            wait_until(lambda: 'raft_group="shard_2"' not in source.metrics(), 10, "no metrics")
+            wait_until(lambda: not REPLICA_METRIC.search(source.metrics()), 10, "no metrics")
             for node in (source, target):
                 node.kill()
                 node.start()
