@@ -111,8 +111,9 @@ def test_binary_keys_are_escaped_and_many_clients_are_counted(node):
     client = node.client()
     client.config_set("slowlog-log-slower-than", 0)
     client.get(b"\xff\xc3(\x00\n\\" + "é\u202e<b>".encode() + b"\xe2\x82")
-    entries = get(node, LISTS[0])[1]["entries"]
-    assert ["GET", r"\xff\xc3(\x00\n\\é\u202e<b>\xe2\x82"] in [e["arguments"] for e in entries]
+    assert statuses(node) == [200, 200]  # these commands must not enter the slow log
+    newest = get(node, LISTS[0])[1]["entries"][0]
+    assert newest["arguments"] == ["GET", r"\xff\xc3(\x00\n\\é\u202e<b>\xe2\x82"]
 
     with contextlib.ExitStack() as stack:
         for _ in range(250):

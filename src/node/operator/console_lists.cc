@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "seshat/base/integer_text.h"
+#include "seshat/service/console_address.h"
 
 namespace seshat {
 namespace {
@@ -66,7 +67,7 @@ AdminResponse ClientListResponse(const Reply& reply) {
   for (std::string_view rest = reply.text; !rest.empty();) {
     const std::string_view line = rest.substr(0, rest.find('\n'));
     rest.remove_prefix(std::min(rest.size(), line.size() + 1));
-    if (ClientField(line, "laddr") == "console") continue;
+    if (ClientField(line, "laddr") == kConsoleAddress) continue;
     lines.emplace_back(ClientNumber(line, "idle"), line);
   }
   const std::size_t count = lines.size();

@@ -15,6 +15,7 @@
 
 #include "operator/console_lists.h"
 #include "seshat/ports/periodic_task.h"
+#include "seshat/service/console_address.h"
 
 namespace seshat {
 namespace {
@@ -131,7 +132,7 @@ AdminResponse NodeConsole::GetList(ConsoleList list, const ConsoleCaller& caller
   const std::shared_ptr<CommandClient> client =
       CommandClient::Make(*ports_.service, *ports_.commands,
                           {.remote = caller.address,
-                           .local = "console",
+                           .local = std::string(kConsoleAddress),
                            .is_loopback = caller.is_local,
                            .can_be_redirected = false});
   if (caller.login) {

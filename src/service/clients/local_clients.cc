@@ -5,6 +5,7 @@
 
 #include "seshat/apply/data_command.h"
 #include "seshat/base/check.h"
+#include "seshat/service/console_address.h"
 #include "seshat/v1/forward.pb.h"
 
 namespace seshat {
@@ -35,7 +36,8 @@ void LocalClients::NoteIfSlow(const ClientRecord& client, const CommandSpec& spe
                               Arguments arguments, Duration took) {
   const RuntimeSettings& settings = env_.settings;
   if (settings.IsLate(took)) latency.Add("command", env_.ports.clock->WallNow(), took);
-  if (!settings.IsSlow(took)) return;
+  // The console polls, and would push the entries that it is to show out of the log.
+  if (!settings.IsSlow(took) || client.address.local == kConsoleAddress) return;
   slow_log.Add({.at = env_.ports.clock->WallNow(),
                 .took = took,
                 .address = client.address.remote,
