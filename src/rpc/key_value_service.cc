@@ -16,146 +16,15 @@
 #include "call_status.h"
 #include "seshat/base/check.h"
 #include "seshat/ports/executor.h"
+#include "seshat/resp/command_client.h"
 #include "seshat/resp/connection.h"
-#include "seshat/resp/memory_account.h"
 #include "seshat/resp/reply.h"
-#include "seshat/resp/reply_decoder.h"
 #include "seshat/v1/key_value.grpc.pb.h"
 
 namespace seshat {
 namespace {
 
-using Command = std::vector<std::string>;
-
-// One gRPC call as a client of this node. It sends commands as a Redis client does, so a call has
-// the same rules, rights, retries and errors.
-// Threads: Ask is thread-safe; everything else, and `done`, runs on the executor.
-// Lifetime: `factory` and `executor` outlive it, and `executor` runs what this posts to it.
-class CommandClient final : public std::enable_shared_from_this<CommandClient>, private ReplySink {
- public:
-  using Done = std::function<void(std::vector<Reply>)>;
-
-  static std::shared_ptr<CommandClient> Make(RequestHandlerFactory& factory, Executor& executor,
-                                             PeerAddress peer);
-  ~CommandClient() override;
-
-  // `done` gets one reply for each command: errors, too, and one for each that was not answered
-  // since the node closed the connection. One at a time: the next when `done` has been called.
-  // Pre: `commands` are not empty.
-  void Ask(std::vector<Command> commands, Done done);
-
-  // Replies are charged to the memory account as long as this lives. `cancel` is called when the
-  // account evicts the client. Pre: Ask has not been called.
-  void OnEviction(std::function<void()> cancel) { cancel_ = std::move(cancel); }
-  // The caller has taken a part of its reply. Pre: `done` got no error. Threads: thread-safe.
-  void NoteProgress();
-
- private:
-  CommandClient(RequestHandlerFactory& factory, Executor& executor, PeerAddress peer);
-
-  void Send(std::string bytes) override;
-  void CloseAfterFlush() override;
-  void Abort() override;
-  void ResumeReading() override {}
-
-  void Begin(const std::vector<Command>& commands, Done done);
-  void FinishIfComplete();
-
-  RequestHandlerFactory& factory_;
-  Executor& executor_;
-  const PeerAddress peer_;
-  std::unique_ptr<RequestHandler> handler_;
-  std::optional<MemoryCharge> reply_charge_;
-  std::size_t reply_bytes_ = 0;
-  RespDecoder decoder_;
-  std::string closed_because_;  // an error reply; empty while it is open
-  std::size_t wanted_ = 0;
-  std::vector<Reply> replies_;
-  Done done_;
-  std::function<void()> cancel_;
-};
-
-std::shared_ptr<CommandClient> CommandClient::Make(RequestHandlerFactory& factory,
-                                                   Executor& executor, PeerAddress peer) {
-  // It ends on the executor: the last owner may be inside of a call from the handler, or on another
-  // thread.
-  return {new CommandClient(factory, executor, std::move(peer)),
-          [&executor](CommandClient* client) {
-            executor.Post([owned = std::unique_ptr<CommandClient>(client)] {});
-          }};
-}
-
-CommandClient::CommandClient(RequestHandlerFactory& factory, Executor& executor, PeerAddress peer)
-    : factory_(factory), executor_(executor), peer_(std::move(peer)) {}
-
-CommandClient::~CommandClient() {
-  if (handler_ != nullptr) handler_->OnClosed();
-}
-
-void CommandClient::Ask(std::vector<Command> commands, Done done) {
-  SESHAT_CHECK(!commands.empty());
-  executor_.Post([self = shared_from_this(), commands = std::move(commands),
-                  done = std::move(done)]() mutable { self->Begin(commands, std::move(done)); });
-}
-
-void CommandClient::Begin(const std::vector<Command>& commands, Done done) {
-  SESHAT_CHECK(done_ == nullptr);
-  wanted_ = commands.size();
-  done_ = std::move(done);
-  if (handler_ == nullptr && closed_because_.empty()) {
-    handler_ = factory_.Accept(peer_, *this, executor_, closed_because_);
-    if (handler_ != nullptr) reply_charge_.emplace(handler_->memory(), MemoryUse::kOutput);
-  }
-  if (closed_because_.empty() && handler_->memory() != nullptr) {
-    std::size_t bytes = 0;
-    for (const std::string& word : commands.back()) bytes += word.size();
-    // gRPC has read the whole request, so waiting would only hold its memory.
-    if (!handler_->memory()->Admit(bytes)) {
-      closed_because_ = "OOM no room for a large request now (mem_clients_limit); not applied";
-    }
-  }
-  if (closed_because_.empty()) {
-    std::vector<std::vector<std::string_view>> words;
-    for (const Command& command : commands) words.emplace_back(command.begin(), command.end());
-    const std::vector<Arguments> requests(words.begin(), words.end());
-    handler_->OnRequests(requests);
-  }
-  FinishIfComplete();
-}
-
-void CommandClient::Send(std::string bytes) {
-  reply_bytes_ += 2 * bytes.size();  // the response, and its serialized form
-  reply_charge_->Set(reply_bytes_);
-  decoder_.Feed(bytes);
-  while (true) {
-    Result<std::optional<Reply>> reply = decoder_.Next();
-    SESHAT_CHECK_MSG(reply, "the node's own reply does not decode");
-    if (!reply->has_value()) break;
-    replies_.push_back(**std::move(reply));
-  }
-  FinishIfComplete();
-}
-
-void CommandClient::CloseAfterFlush() {
-  if (closed_because_.empty()) closed_because_ = "UNKNOWN outcome: the node closed the connection";
-  FinishIfComplete();
-}
-
-void CommandClient::Abort() {
-  CloseAfterFlush();
-  if (cancel_) cancel_();
-}
-
-void CommandClient::NoteProgress() {
-  if (ClientMemory* const memory = handler_->memory()) memory->NoteProgress();
-}
-
-void CommandClient::FinishIfComplete() {
-  if (done_ == nullptr) return;
-  if (!closed_because_.empty()) replies_.resize(wanted_, Reply::Error(closed_because_));
-  if (replies_.size() < wanted_) return;
-  std::exchange(done_, nullptr)(std::exchange(replies_, {}));
-}
+using Command = CommandClient::Command;
 
 // A response of a stream is sent once it has so many bytes.
 constexpr std::size_t kChunkBytes = 256 << 10;

@@ -256,6 +256,39 @@ std::string HealthOf(const std::string& address, const std::string& service) {
   return response.DumpToSingleSlice(&bytes).ok() ? std::string(bytes.begin(), bytes.end()) : "?";
 }
 
+TEST(RpcServerTest, AStopDoesNotWaitForAHealthWatcher) {
+  FakeNode node;
+  NoClients clients;
+  ManualExecutor executor;
+  const RpcServerPorts ports{clients, executor, node, node, node, node};
+  const auto server = RpcServer::Start({.address = "127.0.0.1:0"}, ports).value();
+  grpc::GenericStub stub(grpc::CreateChannel("127.0.0.1:" + std::to_string(server->port()),
+                                             grpc::InsecureChannelCredentials()));
+  grpc::ClientContext context;
+  grpc::CompletionQueue queue;
+  const auto succeeds = [&queue] {
+    void* tag = nullptr;
+    bool is_ok = false;
+    return queue.Next(&tag, &is_ok) && is_ok;
+  };
+  const auto watch = stub.PrepareCall(&context, "/grpc.health.v1.Health/Watch", &queue);
+  watch->StartCall(&queue);
+  ASSERT_TRUE(succeeds());
+  const grpc::Slice empty;
+  watch->WriteLast(grpc::ByteBuffer(&empty, 1), {}, &queue);
+  ASSERT_TRUE(succeeds());
+  grpc::ByteBuffer health;
+  watch->Read(&health, &queue);
+  ASSERT_TRUE(succeeds());
+
+  server->Stop(std::chrono::hours(1));
+
+  grpc::Status status;
+  watch->Finish(&status, &queue);
+  succeeds();
+  EXPECT_EQ(status.error_code(), grpc::StatusCode::UNAVAILABLE);
+}
+
 TEST(RpcServerTest, HealthFollowsReadinessFromTheFirstMomentOn) {
   const std::string serving = "\x08\x01";
   const std::string not_serving = "\x08\x02";
