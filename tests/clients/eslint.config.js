@@ -1,4 +1,4 @@
-// The rules for src/admin/console; scripts/lint runs them.
+// The rules for JavaScript; scripts/lint runs them.
 const js = require("@eslint/js");
 
 const MARKUP = ["innerHTML", "outerHTML", "insertAdjacentHTML", "srcdoc"];
