@@ -1,0 +1,104 @@
+{{/* A StatefulSet's name may have 52 characters, and a Service's must start with a letter. */}}
+{{- define "seshat.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-seshat" .Release.Name) (contains "seshat" .Release.Name) -}}
+{{- $name = .Values.fullnameOverride | default $name -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" $name) -}}
+{{- fail (printf "%q cannot name a Service and a StatefulSet: set fullnameOverride" $name) -}}
+{{- end -}}
+{{- $name -}}
+{{- end }}
+
+{{- define "seshat.podDomain" -}}
+{{ include "seshat.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "seshat.releaseLabels" -}}
+app.kubernetes.io/name: seshat
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* Selects the nodes' pods, and not that of the drain job. */}}
+{{- define "seshat.selector" -}}
+{{ include "seshat.releaseLabels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{- define "seshat.labels" -}}
+{{ include "seshat.releaseLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{- define "seshat.clusterSecretName" -}}
+{{ .Values.clusterSecret.existingSecret | default (printf "%s-cluster-secret" (include "seshat.name" .)) }}
+{{- end }}
+
+{{- define "seshat.passwordName" -}}
+{{ .Values.password.existingSecret | default (printf "%s-password" (include "seshat.name" .)) }}
+{{- end }}
+
+{{/* Prints true or false. Once `auto` has seen the cluster, it stays false. */}}
+{{- define "seshat.mayBootstrap" -}}
+{{- if eq (toString .Values.bootstrap) "auto" -}}
+{{- $name := include "seshat.name" . -}}
+{{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 -}}
+{{- $before := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "bootstrap" "true" -}}
+{{- and (not $ready) (eq $before "true") -}}
+{{- else -}}
+{{- .Values.bootstrap -}}
+{{- end -}}
+{{- end }}
+
+{{- define "seshat.podSettings" -}}
+automountServiceAccountToken: false
+# A Service called seshat would add variables such as SESHAT_PORT=tcp://...
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "seshat.containerSettings" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* What node.sh and the operator commands need to reach the nodes. */}}
+{{- define "seshat.operatorEnv" -}}
+- name: STATEFULSET
+  value: {{ include "seshat.name" . | quote }}
+- name: POD_DOMAIN
+  value: {{ include "seshat.podDomain" . }}
+- name: SESHAT_CLUSTER_SECRET_FILE
+  value: /etc/seshat/secrets/cluster-secret
+{{- if .Values.tls.secretName }}
+- name: SESHAT_TLS_CERT_FILE
+  value: /etc/seshat/secrets/tls.crt
+- name: SESHAT_TLS_KEY_FILE
+  value: /etc/seshat/secrets/tls.key
+- name: SESHAT_TLS_CA_CERT_FILE
+  value: /etc/seshat/secrets/ca.crt
+{{- end }}
+{{- end }}
+
+{{/* Sources of the projected volume /etc/seshat/secrets. */}}
+{{- define "seshat.operatorSecrets" -}}
+- secret:
+    name: {{ include "seshat.clusterSecretName" . | quote }}
+    items:
+      - {key: {{ .Values.clusterSecret.key | quote }}, path: cluster-secret}
+{{- with .Values.tls.secretName }}
+- secret:
+    name: {{ . | quote }}
+    items:
+      - {key: tls.crt, path: tls.crt}
+      - {key: tls.key, path: tls.key}
+      - {key: ca.crt, path: ca.crt}
+{{- end }}
+{{- end }}

@@ -1,0 +1,62 @@
+{{- /*
+A hook rather than preStop: a drain may take longer than any grace period, and only a hook can stop
+the scale-down if it fails.
+*/}}
+{{- $name := printf "%s-drain" (include "seshat.name" .) }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "seshat.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  replicas: {{ int .Values.replicas | quote }}
+  node.sh: | {{- .Files.Get "files/node.sh" | replace "\r" "" | nindent 4 }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "seshat.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels: {{- include "seshat.releaseLabels" . | nindent 8 }}
+        app.kubernetes.io/component: drain
+    spec:
+      {{- include "seshat.podSettings" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: drain
+          {{- include "seshat.containerSettings" . | nindent 10 }}
+          command: [bash, /etc/seshat/chart/node.sh, drain]
+          env: {{- include "seshat.operatorEnv" . | nindent 12 }}
+            # Tells a scale-down when no pod answers. `helm template` cannot look it up.
+            - name: REPLICAS_BEFORE
+              value: {{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "seshat.name" .) | dig "spec" "replicas" 0 | quote }}
+          resources:
+            requests: {cpu: 50m, memory: 128Mi}
+            limits: {memory: 128Mi}
+          volumeMounts:
+            - {name: chart, mountPath: /etc/seshat/chart, readOnly: true}
+            - {name: secrets, mountPath: /etc/seshat/secrets, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: chart
+          configMap:
+            name: {{ $name }}
+        - name: secrets
+          projected:
+            defaultMode: 288 # 0440
+            sources: {{- include "seshat.operatorSecrets" . | nindent 14 }}
+        - name: tmp
+          emptyDir: {}

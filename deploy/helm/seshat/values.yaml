@@ -1,0 +1,107 @@
+# docs/containers.md explains installation, scaling and recovery.
+
+image:
+  # No image is published. Build the Dockerfile, and push it to your registry.
+  repository: localhost/seshat
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# At least 3. Change it with `helm upgrade`, which drains nodes before their pods are deleted.
+replicas: 3
+
+# Whether the pods create a new cluster if all their volumes are empty: true, false or auto.
+# auto turns to false at the first upgrade that finds a ready pod.
+bootstrap: auto
+
+# The contents of seshat.toml (docs/settings.md). The chart sets ids, addresses, secrets and TLS.
+config: ""
+# More environment variables for the nodes.
+env: []
+
+# Both are generated and kept, unless you name a Secret of your own.
+clusterSecret:
+  existingSecret: ""
+  key: cluster-secret
+password:
+  existingSecret: ""
+  key: password
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. Naming one turns TLS on.
+  secretName: ""
+  # Whether Redis and gRPC clients need a certificate: "yes", "no" or optional.
+  authClients: "yes"
+  # allow, prefer or require. A running cluster turns TLS on by one upgrade for each.
+  mode: require
+
+zones:
+  # Gives each node the zone of its Kubernetes node, and spreads the pods evenly over the zones.
+  # This creates a ClusterRole that may read nodes.
+  enabled: false
+  topologyKey: topology.kubernetes.io/zone
+
+# Whether two pods may share a machine: never (required), or only if there is no other (preferred).
+podAntiAffinity: preferred
+# These replace the chart's own affinity and constraints.
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+# These cannot be changed after the installation.
+persistence:
+  size: 10Gi
+  # Default: the cluster's default class.
+  storageClass: ""
+
+# A node sizes its caches by the memory limit.
+resources:
+  requests:
+    cpu: 500m
+    memory: 2Gi
+  limits:
+    memory: 2Gi
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  # Otherwise every start makes all data readable by the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+# How long a node may take to open its data before it is restarted.
+startupSeconds: 3600
+# How long a pod must be ready before a rolling update goes on to the next.
+minReadySeconds: 10
+
+service:
+  type: ClusterIP
+  annotations: {}
+clusterDomain: cluster.local
+
+podDisruptionBudget:
+  enabled: true
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  # The alert rules select this label. Give each further cluster another one.
+  job: seshat
+  interval: 15s
+  labels: {}
+
+# Default: RELEASE-seshat, or RELEASE if that contains "seshat".
+fullnameOverride: ""
