@@ -1,0 +1,90 @@
+"""Checks what the Helm chart renders and refuses. test_kubernetes.py runs it."""
+
+import re
+import subprocess
+
+import pytest
+import yaml
+from containers import ROOT, run
+
+CHART = ROOT / "deploy/helm/seshat"
+EVERYTHING = ("tls.secretName=certificate,zones.enabled=true,serviceMonitor.enabled=true,"
+              "podAntiAffinity=required,nodeSelector.disk=ssd,priorityClassName=high,"
+              "podLabels.team=a,podAnnotations.note=b,persistence.storageClass=fast")
+
+
+def render(values, release="db"):
+    documents = yaml.safe_load_all(run("helm", "template", release, CHART, "--set", values))
+    return {(each["kind"], each["metadata"]["name"]): each for each in documents if each}
+
+
+def pod_template(values):
+    return render(values)["StatefulSet", "db-seshat"]["spec"]["template"]
+
+
+@pytest.mark.parametrize("values", ["replicas=3", EVERYTHING])
+def test_helm_lint_passes(values):
+    run("helm", "lint", "--strict", CHART, "--set", values)
+
+
+def test_the_api_server_accepts_every_option(api):
+    objects = [each for (kind, _), each in render(EVERYTHING).items() if kind != "ServiceMonitor"]
+
+    run("kubectl", "create", "--dry-run=server", "--validate=strict", "-f", "-",
+        stdin=yaml.safe_dump_all(objects))
+
+
+def test_the_app_version_is_that_of_the_program():
+    version = re.search(r"project\(\w+\s+VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())[1]
+
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+
+
+@pytest.mark.parametrize("values, message", [
+    ("replicas=2", "replicas"),
+    ("replicas=8", "at most 7 replicas"),
+    ("replicaCount=5", "replicaCount"),
+    ("tls.mode=on", "mode"),
+    ("persistence.size=10GB", "size"),
+    ("fullnameOverride=1st", "fullnameOverride"),
+])
+def test_bad_values_are_refused(values, message):
+    result = subprocess.run(["helm", "template", "db", CHART, "--set", values],
+                            capture_output=True, text=True, check=False)
+
+    assert result.returncode != 0
+    assert message in result.stderr
+
+
+def test_scaling_restarts_no_pod_and_a_new_configuration_does():
+    assert pod_template("replicas=3") == pod_template("replicas=9,bootstrap=false")
+    assert pod_template("replicas=3") != pod_template("config=read_mode='quorum'")
+
+
+def test_existing_secrets_replace_the_generated_ones():
+    objects = render("clusterSecret.existingSecret=a,password.existingSecret=b,password.key=c")
+
+    volumes = objects["StatefulSet", "db-seshat"]["spec"]["template"]["spec"]["volumes"]
+    (sources,) = [each["projected"]["sources"] for each in volumes if each["name"] == "secrets"]
+    assert [kind for kind, _ in objects if kind == "Secret"] == []
+    assert [(each["secret"]["name"], each["secret"]["items"][0]["key"]) for each in sources] == [
+        ("a", "cluster-secret"), ("b", "c")]
+
+
+def test_an_unquoted_no_reaches_the_node_as_no():
+    (container,) = pod_template("tls.secretName=t,tls.authClients=false")["spec"]["containers"]
+
+    assert {"name": "SESHAT_TLS_AUTH_CLIENTS", "value": "no"} in container["env"]
+
+
+def test_the_service_monitor_scrapes_the_admin_ports_as_the_job_seshat():
+    objects = render(EVERYTHING)
+
+    monitor = objects["ServiceMonitor", "db-seshat"]["spec"]
+    wanted = monitor["selector"]["matchLabels"].items()
+    (service,) = [each for (kind, _), each in objects.items()
+                  if kind == "Service" and wanted <= each["metadata"]["labels"].items()]
+    assert monitor["endpoints"][0]["relabelings"] == [
+        {"targetLabel": "job", "replacement": "seshat"}]
+    assert monitor["endpoints"][0]["port"] in [port["name"] for port in service["spec"]["ports"]]
+    assert monitor["endpoints"][0]["scheme"] == "https"
