@@ -30,6 +30,8 @@ RUN cp -r /usr/local/share/seshat/dependencies/sources.list.d /etc/apt/ \
 COPY --chmod=0644 LICENSE /usr/local/share/seshat/
 COPY --chmod=0644 deploy/image/seshat.toml /etc/seshat/
 COPY --from=build /out/bin/seshat /usr/local/bin/
+# Fails if a library is missing.
+RUN seshat --version
 # The data is one level below the volume, whose owner and mode are up to the container runtime.
 ENV SESHAT_CONFIG=/etc/seshat/seshat.toml SESHAT_DATA_DIR=/var/lib/seshat/data
 # Numeric, because Kubernetes cannot verify runAsNonRoot for a name.
