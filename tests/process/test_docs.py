@@ -10,8 +10,8 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # Named, because a checkout can also hold builds and data directories.
-FOLDERS = [".ci", "bench", "cmake", "cmd", "docs", "examples", "models", "monitoring", "packages",
-           "proto", "scripts", "sim", "src", "tests"]
+FOLDERS = [".ci", "bench", "cmake", "cmd", "deploy", "docs", "examples", "models", "monitoring",
+           "packages", "packaging", "proto", "scripts", "sim", "src", "tests"]
 FENCED_CODE = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 # A path in running text or code. Anything under docs/ counts, and a Markdown file anywhere.
