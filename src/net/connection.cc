@@ -359,7 +359,8 @@ void Connection::ConnectTls(const TlsContext& context, const std::string& host) 
   // With an empty name OpenSSL would accept any certificate.
   const char* const name = std::strlen(host.c_str()) == 0 ? "invalid" : host.c_str();
   SESHAT_CHECK(X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), name, 0) == 1);
-  SSL_set_tlsext_host_name(ssl, name);
+  // SSL_set_tlsext_host_name, without its C cast.
+  SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, const_cast<char*>(name));
 }
 
 Result<bool> Connection::Handshake() {
