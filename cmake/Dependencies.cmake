@@ -5,7 +5,12 @@ find_package(spdlog REQUIRED)
 find_package(Protobuf 3.21 REQUIRED)
 find_package(gRPC 1.51 REQUIRED)
 find_program(SESHAT_GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
-find_package(RocksDB 7.8 REQUIRED)
+# RocksDB's own version check accepts only one major version. From 10.2 a database does not open
+# without an OPTIONS file, which src/storage refuses to write.
+find_package(RocksDB REQUIRED)
+if(RocksDB_VERSION VERSION_LESS 7.8 OR RocksDB_VERSION VERSION_GREATER_EQUAL 10)
+  message(FATAL_ERROR "Seshat needs RocksDB 7.8 to 9.x, but found ${RocksDB_VERSION}")
+endif()
 find_package(OpenSSL 3.0 REQUIRED)
 find_package(tomlplusplus 3.3 REQUIRED)
 find_package(prometheus-cpp REQUIRED)

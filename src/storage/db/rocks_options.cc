@@ -4,7 +4,11 @@
 #include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/table.h>
+#include <rocksdb/version.h>
 #include <rocksdb/write_buffer_manager.h>
+#if ROCKSDB_MAJOR >= 8
+#include <rocksdb/advanced_cache.h>
+#endif
 
 #include "db/hash_memtable.h"
 #include "recovery/wal_file_system.h"
@@ -33,6 +37,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
   db_.wal_compression = rocksdb::kNoCompression;
   db_.max_bgerror_resume_count = 0;
   db_.paranoid_checks = true;
+  db_.write_dbid_to_manifest = false;  // as before RocksDB 9: every build writes the same records
 
   // Bounds.
   db_.max_total_wal_size = options.wal_bytes_max;
@@ -73,6 +78,8 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   family.compression = rocksdb::kLZ4Compression;
 
   rocksdb::BlockBasedTableOptions table;
+  // RocksDB 9 defaults to 6, which 7.8 cannot read. Data and backups must open with every build.
+  table.format_version = 5;
   table.block_cache = cache_;
   // Indexes and filters count against the one cache, so that memory does not grow with the data.
   table.cache_index_and_filter_blocks = true;

@@ -3,6 +3,7 @@
 #include <fmt/chrono.h>
 #include <fmt/core.h>
 #include <rocksdb/metadata.h>
+#include <rocksdb/version.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -89,7 +90,13 @@ class FileDeletionPause {
     status_ = rocks_.DisableFileDeletions();
   }
   ~FileDeletionPause() {
-    if (status_.ok()) rocks_.EnableFileDeletions(/*force=*/false).PermitUncheckedError();
+    if (!status_.ok()) return;
+#if ROCKSDB_MAJOR >= 9
+    rocks_.EnableFileDeletions().PermitUncheckedError();
+#else
+    // The default, true, would also end the pauses of other callers.
+    rocks_.EnableFileDeletions(/*force=*/false).PermitUncheckedError();
+#endif
   }
   FileDeletionPause(const FileDeletionPause&) = delete;
   FileDeletionPause& operator=(const FileDeletionPause&) = delete;
