@@ -4,6 +4,8 @@ add_executable(seshat
   member_progress.cc migrate_command.cc node_command.cc operator_commands.cc recover_command.cc
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
   inspection_output.cc port_owner.cc status_output.cc)
+target_sources(seshat PRIVATE config_reloader.cc service_notifier.cc)
+target_link_libraries(seshat PRIVATE tomlplusplus::tomlplusplus)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
 add_custom_target(seshat_build_commit

@@ -1,16 +1,33 @@
 // `seshat serve`: runs one node until SIGTERM or SIGINT. A second signal ends the process at once.
+// SIGHUP reloads the configuration. Under systemd it reports when the node is ready.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <chrono>
 #include <cstdint>
+#include <functional>
+#include <future>
+#include <initializer_list>
 #include <map>
 #include <memory>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+#include <vector>
 
 #include "commands.h"
+#include "config_reloader.h"
+#include "service_notifier.h"
 #include "seshat/node/node.h"
+#include "seshat/node/real_ports.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -18,59 +35,164 @@ namespace {
 
 // A stop that takes longer is cut off by SIGALRM, whose default is to end the process.
 constexpr unsigned kStopSecondsMax = 20;
+// How long the start of a service waits for other nodes. Running nodes answer well within it.
+constexpr std::chrono::seconds kStartWaitForPeers{10};
 
-sigset_t EndSignals() {
+sigset_t SignalSet(std::initializer_list<int> numbers) {
   sigset_t signals;
   sigemptyset(&signals);
-  sigaddset(&signals, SIGTERM);
-  sigaddset(&signals, SIGINT);
+  for (const int number : numbers) sigaddset(&signals, number);
   return signals;
 }
 
-// Waits for a signal or for `failure_event`. True for a signal.
-bool WaitForEnd(int signal_descriptor, int failure_event) {
-  pollfd entries[] = {{signal_descriptor, POLLIN, 0}, {failure_event, POLLIN, 0}};
-  while (::poll(entries, 2, -1) <= 0) {
+// The unit in packaging/ restarts a node after kExitFailure, and not after the other two.
+int ServeExitStatus(const Error& error) {
+  switch (error.code()) {
+    case ErrorCode::kInvalidArgument:     // a bad setting
+    case ErrorCode::kFailedPrecondition:  // an unsuitable directory, a removed or refused node
+      return kExitUsage;
+    case ErrorCode::kCorruption:
+      return ProcessFatalHandler::kExitStatus;
+    default:  // may pass, such as a port that is in use
+      return kExitFailure;
   }
-  return entries[0].revents != 0;
+}
+
+void ReportServeFailure(const ServiceNotifier& notifier, std::string_view target,
+                        const std::string& message) {
+  Log(LogLevel::kFatal, target, message);
+  notifier.Status(message);
+}
+
+// Decides when the start of the service is complete: once the node is ready, so that a rolling
+// restart waits for it. The first node of a cluster cannot be ready before the others have been
+// started, so the wait for other nodes is bounded. The wait for a node that catches up is not.
+// Threads: owned by the main thread.
+class ReadinessReporter {
+ public:
+  ReadinessReporter(const Node& node, const ServiceNotifier& notifier)
+      : node_(node), notifier_(notifier) {}
+
+  // For poll(2): when to call Update again.
+  int IntervalMs() const {
+    if (!notifier_.IsEnabled()) return -1;
+    return has_started_ ? 1000 : 100;
+  }
+
+  void Update() {
+    if (!notifier_.IsEnabled()) return;
+    const std::vector<std::string> reasons = node_.WhyNotReady();
+    const std::string status =
+        reasons.empty() ? "ready" : fmt::format("not ready: {}", fmt::join(reasons, "; "));
+    const bool is_new = std::exchange(status_, status) != status;
+    if (has_started_) {
+      if (is_new) notifier_.Status(status);
+      return;
+    }
+    const auto now = std::chrono::steady_clock::now();
+    if (std::ranges::any_of(reasons, IsCatchingUp)) waiting_since_ = now;
+    has_started_ = reasons.empty() || now - waiting_since_ >= kStartWaitForPeers;
+    if (has_started_) {
+      notifier_.Ready(status);
+    } else {
+      notifier_.Starting(status);
+    }
+  }
+
+  void Reload(const std::function<void()>& reload) const {
+    // READY=1 ends a reload, but would also end the start too early.
+    if (has_started_) notifier_.Reloading();
+    reload();
+    if (has_started_) notifier_.Ready(status_);
+  }
+
+ private:
+  // /ready gives this reason only for a group that has a leader and a quorum.
+  static bool IsCatchingUp(const std::string& reason) { return reason.contains("entries behind"); }
+
+  const Node& node_;
+  const ServiceNotifier& notifier_;
+  std::chrono::steady_clock::time_point waiting_since_ = std::chrono::steady_clock::now();
+  bool has_started_ = false;
+  std::string status_;
+};
+
+// Node::Start, while another thread keeps systemd from timing out a long recovery.
+// The value of `failure_event` becomes the exit status if the node fails later.
+Result<std::unique_ptr<Node>> StartServedNode(const NodeConfig& config,
+                                              const ServiceNotifier& notifier, int failure_event) {
+  std::promise<void> opened;
+  std::jthread extender;
+  if (notifier.IsEnabled()) {
+    extender = std::jthread([&notifier, is_open = opened.get_future()] {
+      ::pthread_setname_np(::pthread_self(), "notify");
+      do {
+        notifier.Starting("opening the data directory");
+      } while (is_open.wait_for(std::chrono::seconds(1)) == std::future_status::timeout);
+    });
+  }
+  Result<std::unique_ptr<Node>> node =
+      Node::Start(config, [&notifier, failure_event](const Error& why) {
+        ReportServeFailure(notifier, "node", "cannot go on: " + why.message());
+        ::eventfd_write(failure_event, ServeExitStatus(why));
+      });
+  opened.set_value();
+  return node;
+}
+
+// Returns the exit status, once the node has failed or is asked to stop.
+int ServeUntilEnd(Node& node, const ConfigReloader& reloader, const ServiceNotifier& notifier,
+                  int signal_descriptor, int failure_event) {
+  ReadinessReporter reporter(node, notifier);
+  while (true) {
+    pollfd entries[] = {{signal_descriptor, POLLIN, 0}, {failure_event, POLLIN, 0}};
+    ::poll(entries, 2, reporter.IntervalMs());
+    signalfd_siginfo signal{};
+    const bool has_signal = ::read(signal_descriptor, &signal, sizeof signal) > 0;
+    if (has_signal && signal.ssi_signo != SIGHUP) {
+      Log(LogLevel::kInfo, "node", "asked to stop");
+      notifier.Stopping("stopping");
+      return 0;
+    }
+    if (eventfd_t status = 0; ::eventfd_read(failure_event, &status) == 0) {
+      return static_cast<int>(status);
+    }
+    if (has_signal) reporter.Reload([&] { reloader.Reload(node); });
+    reporter.Update();
+  }
 }
 
 // Pre: no thread has been started.
 int RunServe(const ConfigSources& sources) {
-  // Blocked before any thread exists, so that all inherit it and only the wait below sees them.
-  const sigset_t signals = EndSignals();
+  // Blocked before any thread exists, so that all inherit it and only ServeUntilEnd sees them.
+  const sigset_t signals = SignalSet({SIGTERM, SIGINT, SIGHUP});
   ::sigprocmask(SIG_BLOCK, &signals, nullptr);
   ::signal(SIGPIPE, SIG_IGN);
-  const int signal_descriptor = ::signalfd(-1, &signals, SFD_CLOEXEC);
-  const int failure_event = ::eventfd(0, EFD_CLOEXEC);
+  const int signal_descriptor = ::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
+  const int failure_event = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  const ServiceNotifier notifier;
 
   const Result<LoadedConfig> loaded = LoadNodeConfig(sources);
   if (!loaded) {
-    Log(LogLevel::kFatal, "config", loaded.error().message());
+    ReportServeFailure(notifier, "config", loaded.error().message());
     return kExitUsage;
   }
+  const ConfigReloader reloader(sources, loaded->config);
   StartLog(loaded->config.log_level, loaded->config.log_format, loaded->config.node_id);
   for (const std::string& warning : loaded->warnings) Log(LogLevel::kWarn, "config", warning);
-  Result<std::unique_ptr<Node>> node =
-      Node::Start(loaded->config, [failure_event](const Error& why) {
-        Log(LogLevel::kFatal, "node", "cannot go on: " + why.message());
-        const std::uint64_t one = 1;
-        (void)!::write(failure_event, &one, sizeof one);
-      });
+  const Result<std::unique_ptr<Node>> node =
+      StartServedNode(loaded->config, notifier, failure_event);
   if (!node) {
-    Log(LogLevel::kFatal, "node", "cannot start: " + node.error().message());
-    return kExitFailure;
+    ReportServeFailure(notifier, "node", "cannot start: " + node.error().message());
+    return ServeExitStatus(node.error());
   }
-  const bool was_asked = WaitForEnd(signal_descriptor, failure_event);
-  if (was_asked) Log(LogLevel::kInfo, "node", "asked to stop");
-  // From here on a signal has its default effect: the second one ends the process at once. The
-  // first is taken from the queue before that.
-  signalfd_siginfo taken{};
-  if (was_asked) (void)!::read(signal_descriptor, &taken, sizeof taken);
-  ::sigprocmask(SIG_UNBLOCK, &signals, nullptr);
+  const int status = ServeUntilEnd(**node, reloader, notifier, signal_descriptor, failure_event);
+  // From here on these have their default effect: a second signal ends the process at once.
+  const sigset_t end_signals = SignalSet({SIGTERM, SIGINT});
+  ::sigprocmask(SIG_UNBLOCK, &end_signals, nullptr);
   ::alarm(kStopSecondsMax);
   (*node)->Stop();
-  return was_asked ? 0 : kExitFailure;
+  return status;
 }
 
 }  // namespace

@@ -246,7 +246,7 @@ def test_a_recovery_that_was_killed_is_refused_by_a_node_and_finished_by_another
                                   "--accept-data-loss"], lambda: identity.read_bytes() != before)
     assert inspect(survivor.directory)[0] == 1
     survivor.start()
-    assert survivor.process.wait(timeout=120) == 1
+    assert survivor.process.wait(timeout=120) == 2
     assert "`seshat recover` was interrupted" in survivor.log_tail()
 
     result = recover(survivor.directory, "--accept-data-loss")

@@ -254,7 +254,7 @@ def test_a_restore_that_was_killed_is_refused_by_a_node_and_finished_by_another(
     assert any("`seshat snapshot restore` was interrupted in here" in finding
                for finding in document["damage"]), document["damage"]
     node.start()
-    assert node.process.wait(timeout=120) == 1
+    assert node.process.wait(timeout=120) == 2
     assert "`seshat snapshot restore` was interrupted" in node.log_tail()
 
     assert restore(snapshot, node).returncode == 0
