@@ -34,3 +34,5 @@ foreach(part sim cmd/seshat tests)
     add_subdirectory(${part})
   endif()
 endforeach()
+
+include(cmake/Install.cmake)

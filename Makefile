@@ -1,5 +1,6 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
 .PHONY: run test check check-full lint bench bench-growth soak upgrade format docs
+.PHONY: package check-packages check-containers
 
 run:
 	./scripts/run
@@ -12,6 +13,15 @@ check: test
 
 check-full: check
 	./scripts/check-full
+
+package:
+	./scripts/package
+
+check-packages:
+	./scripts/check-packages $(ARGS)
+
+check-containers:
+	./scripts/check-containers
 
 lint:
 	./scripts/lint
