@@ -1,6 +1,6 @@
 // The same commands, given to a real Redis 7.0 and to us: the same answers.
 //
-// Needs Debian's redis-server as $SESHAT_REDIS_SERVER or in PATH; skipped without one.
+// Needs Debian 12's redis-server as $SESHAT_REDIS_SERVER or in PATH; skipped without one.
 // $SESHAT_RANDOM_COMMANDS says how many random commands are compared, $SESHAT_RANDOM_SEED with what
 // seed they begin.
 #include <fmt/format.h>
@@ -492,6 +492,11 @@ class RedisComparisonTest : public testing::Test {
   void SetUp() override {
     if (redis_ == nullptr) {
       GTEST_SKIP() << "no redis-server: set SESHAT_REDIS_SERVER or put one into PATH";
+    }
+    const Reply info = RedisClient(*redis_, RespVersion::kResp2).Run({"INFO", "server"});
+    ASSERT_FALSE(info.IsError()) << info.text;
+    if (!info.text.contains("redis_version:7.0.")) {
+      GTEST_SKIP() << "this redis-server is not 7.0: set SESHAT_REDIS_SERVER to one that is";
     }
   }
 
