@@ -60,6 +60,7 @@ def test_bash_completes_every_command_and_flag(prefix, flags):
     assert complete(prefix, "node", "re") == {"remove", "replace"}
     assert complete(prefix, "serve", "--protected-mode", "") == {"yes", "no"}
     assert complete(prefix, "serve", "--config", "") == {"FILES"}
+    assert complete(prefix, "cluster", "--data-dir", "") == {"FILES"}
     assert complete(prefix, "serve", "--node-id", "") == set()
 
 
