@@ -6,6 +6,8 @@ add_executable(seshat
   cert_command.cc certificate_directory.cc
   config_command.cc
   inspection_output.cc port_owner.cc status_output.cc)
+target_sources(seshat PRIVATE config_reloader.cc service_notifier.cc)
+target_link_libraries(seshat PRIVATE tomlplusplus::tomlplusplus)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
 add_custom_target(seshat_build_commit
