@@ -36,9 +36,8 @@ constexpr Duration kNoRoomPause = std::chrono::milliseconds(5);
 constexpr Duration kEvictionAge = std::chrono::seconds(1);
 
 std::unexpected<Error> CannotListen(const std::string& address, const asio::error_code& error) {
-  return MakeError(
-      error == asio::error::address_in_use ? ErrorCode::kFailedPrecondition : ErrorCode::kIo,
-      fmt::format("cannot listen on {}: {}", address, error.message()));
+  return MakeError(ErrorCode::kIo,
+                   fmt::format("cannot listen on {}: {}", address, error.message()));
 }
 
 bool IsHostAndPort(std::string_view address) {
@@ -65,10 +64,7 @@ Result<std::string> BindTcp(Acceptor& acceptor, const ListenerOptions& options) 
   asio::ip::tcp::resolver resolver(acceptor.get_executor());
   const auto found = resolver.resolve(parts.host, std::to_string(parts.port),
                                       asio::ip::tcp::resolver::passive, error);
-  if (error || found.empty()) {
-    return MakeError(ErrorCode::kInvalidArgument,
-                     CannotListen(options.address, error).error().message());
-  }
+  if (error || found.empty()) return CannotListen(options.address, error);
   asio::ip::tcp::endpoint endpoint = found.begin()->endpoint();
   for (const auto& entry : found) {
     const bool is_preferred = endpoint.address().is_v6() && entry.endpoint().address().is_v4();

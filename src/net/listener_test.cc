@@ -280,14 +280,14 @@ TEST_F(ListenerTest, ARelayKeepsTheBytesAndTheRemoteAddress) {
 TEST_F(ListenerTest, AUnixSocketReplacesOnlyAStaleSocket) {
   options_.address = ca_.ca_file();
   options_.unix_mode = 0770;
-  EXPECT_EQ(Listener::Open(options_).error().code(), ErrorCode::kFailedPrecondition);
+  EXPECT_EQ(Listener::Open(options_).error().code(), ErrorCode::kIo);
   EXPECT_TRUE(std::filesystem::is_regular_file(options_.address));
 
   options_.address += ".sock";
   ASSERT_EQ(::mknod(options_.address.c_str(), S_IFSOCK | 0600, 0), 0);
   listener_ = Listener::Open(options_).value();
   EXPECT_EQ(std::filesystem::status(options_.address).permissions(), std::filesystem::perms{0770});
-  EXPECT_EQ(Listener::Open(options_).error().code(), ErrorCode::kFailedPrecondition);
+  EXPECT_EQ(Listener::Open(options_).error().code(), ErrorCode::kIo);
   EXPECT_TRUE(std::filesystem::is_socket(options_.address));
 
   listener_.reset();

@@ -9,7 +9,7 @@ import uuid
 
 import pytest
 
-from cluster import PATIENCE, Cluster, Node, free_ports, wait_until
+from cluster import PATIENCE, PEER_PORT_OFFSET, Cluster, Node, free_ports, wait_until
 from snapshots import leave_behind, values
 
 
@@ -161,8 +161,10 @@ def test_a_bad_setting_exits_with_2_and_its_text_stays_in_the_status(node, confi
 
 
 def test_a_port_in_use_exits_with_1(node):
-    with socket.create_server(("127.0.0.1", node.admin_port)):
-        assert exit_status(node) == 1
+    for port in (node.client_port, node.internal_port, node.internal_port + PEER_PORT_OFFSET,
+                 node.admin_port):
+        with socket.create_server(("127.0.0.1", port)):
+            assert exit_status(node) == 1
 
 
 def test_a_foreign_directory_exits_with_2_and_damaged_data_with_70(node):

@@ -394,7 +394,8 @@ def test_clients_need_no_certificate_if_so_configured_nor_on_the_unix_socket(tmp
     flags = ["--tls-auth-clients", "no", "--unixsocket", path, "--unixsocketperm", "770"]
     with TlsCluster(tmp_path, certificates, count=1, extra=flags) as cluster:
         node = cluster.nodes[0]
-        assert redis.Redis(port=node.client_port, ssl=True, ssl_ca_certs=certificates.ca).set("k", 1)
+        anonymous = redis.Redis(port=node.client_port, ssl=True, ssl_ca_certs=certificates.ca)
+        assert anonymous.set("k", 1)
         with pytest.raises(ssl.SSLError, match="certificate required"):
             read_to_end(connect_tls(ports_of(node)["peer"], certificates.context()))
         node.kill()

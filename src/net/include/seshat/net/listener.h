@@ -45,8 +45,8 @@ PeerCertificate ClientCertificateOf(const TlsContext* tls);
 // Threads: owned by its creator; address() is immutable.
 class Listener {
  public:
-  // Binds the address. Errors, which name it: kInvalidArgument; kFailedPrecondition: it is in use;
-  // kIo.
+  // Binds the address. Errors, which name it: kInvalidArgument: it is malformed; kIo: it is in use,
+  // or is not one of this machine, which may change.
   static Result<std::unique_ptr<Listener>> Open(ListenerOptions options);
   // Closes the socket and the handshakes in progress. No callback runs after it returns.
   virtual ~Listener() = default;

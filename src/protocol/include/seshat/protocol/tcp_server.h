@@ -66,8 +66,7 @@ class TcpServer {
   TcpServer& operator=(const TcpServer&) = delete;
 
   // Binds every address, then accepts. Call it once.
-  // Errors: kInvalidArgument names the option; kFailedPrecondition names the address that is in
-  //         use; kIo for what else the system refuses. Nothing runs then.
+  // Errors: kInvalidArgument names the option; those of Listener::Open. Nothing runs then.
   Status Start();
 
   // Stops accepting and reading, waits up to `drain` until every request in flight is answered and
