@@ -170,9 +170,16 @@ Status Service::SetParameters(const std::map<std::string, std::string>& paramete
   for (const auto& [name, value] : parameters | std::views::reverse) {
     arguments.insert(arguments.end(), {name, value});
   }
+  RuntimeSettings& settings = node_->env.settings;
+  const std::map<std::string, std::string> earlier = settings.Changes();
   const Reply reply = SetConfig(*node_, arguments);
   if (reply.IsError()) return MakeError(ErrorCode::kInvalidArgument, reply.text);
-  node_->env.settings.ForgetChanges();
+  // CONFIG REWRITE saves only what clients have set, and the file has not overridden.
+  std::map<std::string, std::string> current = settings.Changes();
+  settings.ForgetChanges();
+  for (const auto& [name, text] : earlier) {
+    if (current[name] == text) settings.NoteChange(name, text);
+  }
   return {};
 }
 

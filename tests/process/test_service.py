@@ -94,6 +94,17 @@ def test_sighup_applies_a_good_file_and_survives_bad_ones(node, config):
     assert node.stop() == 0
 
 
+def test_config_rewrite_after_sighup_saves_what_the_file_did_not_override(node, config):
+    start(node)
+    node.client().config_set("slowlog-max-len", 77, "acllog-max-len", 33)
+    config.write_text("[redis]\nslowlog-max-len = 20\n")
+    reload(node, "reloaded the configuration")
+
+    node.client().config_rewrite()
+
+    assert "33" in config.read_text() and "77" not in config.read_text()
+
+
 def test_sighup_during_startup_and_shutdown_does_not_kill(node, config):
     config.unlink()
     os.mkfifo(config)  # holds the node in its startup
