@@ -1,12 +1,13 @@
 """What TLS costs: throughput of three nodes with TLS on all ports, relative to plain text.
 
-    scripts/build release && /usr/bin/python3 bench/tls.py [--pairs 6]
+    scripts/build release && /usr/bin/python3 bench/tls.py [--pairs 12]
 
-The same three nodes restart with TLS and without in turn, so both see the same data.
+Two clusters with the same keys take short runs in turn, so a machine that slows down slows both.
 redis-benchmark also encrypts, on the same cores.
 """
 
 import argparse
+import contextlib
 import csv
 import pathlib
 import statistics
@@ -27,9 +28,9 @@ class Case(NamedTuple):
     requests: int
 
 
-FILL = Case("set", 16, 64, 200_000)
-CASES = [Case("get", 16, 64, 1_500_000), Case("set", 16, 64, 250_000), Case("get", 1, 64, 150_000),
-         Case("set", 1, 64, 50_000)]
+FILL = Case("set", 16, 64, 400_000)
+CASES = [Case("get", 16, 64, 320_000), Case("set", 16, 64, 64_000), Case("get", 1, 64, 50_000),
+         Case("set", 1, 64, 12_000)]
 
 
 def throughput(port: int, flags: list[str], case: Case) -> float:
@@ -43,31 +44,28 @@ def throughput(port: int, flags: list[str], case: Case) -> float:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--pairs", type=int, default=6)
+    parser.add_argument("--pairs", type=int, default=12)
     pairs = parser.parse_args().pairs
-    rates: dict[Case, tuple[list[float], list[float]]] = {case: ([], []) for case in CASES}
-    with tempfile.TemporaryDirectory() as folder, TlsCluster(folder, None) as cluster:
-        certificates = Certificates(pathlib.Path(folder, "certs"))
-        for turn in range(2 * pairs):
-            uses_tls = turn % 4 in (1, 2)  # each comes first as often as the other
-            for node in cluster.nodes:
-                node.stop()
-            for node in cluster.nodes:
-                node.certificates = None
-                if uses_tls:
-                    node.use_tls(certificates)
-                node.start()
-            cluster.wait_ready()
-            flags = certificates.redis_cli_flags() if uses_tls else []
-            port = cluster.leader().client_port
+    with contextlib.ExitStack() as stack:
+        folders = [stack.enter_context(tempfile.TemporaryDirectory()) for _ in range(2)]
+        certificates = Certificates(pathlib.Path(folders[1], "certs"))
+        plain = stack.enter_context(TlsCluster(folders[0], None))
+        encrypted = stack.enter_context(TlsCluster(folders[1], certificates))
+        targets = [(plain.leader().client_port, []),
+                   (encrypted.leader().client_port, certificates.redis_cli_flags())]
+        for port, flags in targets:
             throughput(port, flags, FILL)
-            for case, found in rates.items():
-                found[uses_tls].append(throughput(port, flags, case))
-    for case, (plain, encrypted) in rates.items():
-        ratios = [a / b for a, b in zip(encrypted, plain, strict=True)]
-        print(f"{case.command.upper()}, pipeline {case.pipeline}: {statistics.median(plain):,.0f} "
-              f"per second in plain text; with TLS {statistics.median(ratios):.2f} "
-              f"({min(ratios):.2f} to {max(ratios):.2f})")
+        for case in CASES:
+            rates: tuple[list[float], list[float]] = ([], [])
+            for turn in range(2 * pairs):
+                uses_tls = turn % 4 in (1, 2)  # each comes first as often as the other
+                port, flags = targets[uses_tls]
+                rates[uses_tls].append(throughput(port, flags, case))
+            ratios = [with_tls / without for without, with_tls in zip(*rates, strict=True)]
+            low, median, high = statistics.quantiles(ratios)
+            print(f"{case.command.upper()}, pipeline {case.pipeline}: "
+                  f"{statistics.median(rates[0]):,.0f} per second in plain text; with TLS "
+                  f"{median:.2f} (quartiles {low:.2f} and {high:.2f})", flush=True)
 
 
 if __name__ == "__main__":
