@@ -247,9 +247,9 @@ Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text) 
 #define SESHAT_NUMBER(target, min, max) \
   SESHAT_SETTER(return Store(ParseNumber(t, min, max), target))
 #define SESHAT_MILLISECONDS(target, min, max) \
-  SESHAT_SETTER(return Store(ParseDuration(t, kInMilliseconds, min, max), target))
+  SESHAT_SETTER(return Store(ParseDuration(t, kSettingInMs, min, max), target))
 #define SESHAT_SECONDS(target, min, max) \
-  SESHAT_SETTER(return Store(ParseDuration(t, kInSeconds, min, max), target))
+  SESHAT_SETTER(return Store(ParseDuration(t, kSettingInSeconds, min, max), target))
 #define SESHAT_BYTES(target, min) SESHAT_SETTER(return Store(ParseBytes(t, min), target))
 
 std::span<const FieldReader> FieldReaders() {

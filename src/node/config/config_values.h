@@ -20,8 +20,8 @@ struct SettingUnit {
   std::chrono::microseconds length = {};
   std::string_view name = {};
 };
-inline constexpr SettingUnit kInMilliseconds{std::chrono::milliseconds(1), "milliseconds"};
-inline constexpr SettingUnit kInSeconds{std::chrono::seconds(1), "seconds"};
+inline constexpr SettingUnit kSettingInMs{std::chrono::milliseconds(1), "milliseconds"};
+inline constexpr SettingUnit kSettingInSeconds{std::chrono::seconds(1), "seconds"};
 
 // Each gives kInvalidArgument with only what is allowed ("1 to 65535"): the caller knows the
 // field's name and value.

@@ -123,7 +123,7 @@ OtlpDestination DestinationOf(std::string_view signal, const TelemetrySettings& 
     destination.url += fmt::format("/v1/{}", signal);
   }
   const auto parse_timeout = [](std::string_view text) {
-    return ParseDuration(text, kInMilliseconds, 1, 3'600'000);
+    return ParseDuration(text, kSettingInMs, 1, 3'600'000);
   };
   if (const auto ms = otel.ReadOption<std::uint64_t>(upper, "TIMEOUT", parse_timeout)) {
     destination.timeout = std::chrono::milliseconds(std::min(*ms, kOtlpTimeoutMsMax));
@@ -155,7 +155,7 @@ void ApplyOtelVariables(const ConfigSources& sources, const GivenValues& given,
     return;
   }
   const auto parse_interval = [](std::string_view text) {
-    return ParseDuration(text, kInMilliseconds, 1, 3'600'000);
+    return ParseDuration(text, kSettingInMs, 1, 3'600'000);
   };
   if (const auto ms = otel.Read<std::uint64_t>("OTEL_METRIC_EXPORT_INTERVAL", parse_interval)) {
     telemetry.metrics_interval_seconds = (*ms + 999) / 1000;

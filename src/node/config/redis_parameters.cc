@@ -26,15 +26,15 @@ constexpr SettingUnit kInMinutes{std::chrono::minutes(1), "minutes"};
 
 constexpr RedisParameterKind kEffectiveParameters[] = {
     {"acllog-max-len", RedisValueKind::kCount},
-    {"busy-reply-threshold", RedisValueKind::kDuration, kInMilliseconds},
+    {"busy-reply-threshold", RedisValueKind::kDuration, kSettingInMs},
     {"cluster-redirect", RedisValueKind::kSwitch},
     {"hash-max-listpack-entries", RedisValueKind::kCount},
     {"hash-max-listpack-value", RedisValueKind::kSize},
     {"hash-max-ziplist-entries", RedisValueKind::kCount},
     {"hash-max-ziplist-value", RedisValueKind::kSize},
-    {"latency-monitor-threshold", RedisValueKind::kDuration, kInMilliseconds},
+    {"latency-monitor-threshold", RedisValueKind::kDuration, kSettingInMs},
     {"loglevel", RedisValueKind::kLevel},
-    {"lua-time-limit", RedisValueKind::kDuration, kInMilliseconds},
+    {"lua-time-limit", RedisValueKind::kDuration, kSettingInMs},
     {"maxmemory", RedisValueKind::kSize},
     {"notify-keyspace-events", RedisValueKind::kText},
     {"set-max-intset-entries", RedisValueKind::kCount},
@@ -71,14 +71,14 @@ constexpr RedisParameterKind kInertParameters[] = {
     {"proto-max-bulk-len", RedisValueKind::kSize},
     {"rdbcompression", RedisValueKind::kSwitch},
     {"repl-backlog-size", RedisValueKind::kSize},
-    {"repl-backlog-ttl", RedisValueKind::kDuration, kInSeconds},
-    {"repl-timeout", RedisValueKind::kDuration, kInSeconds},
+    {"repl-backlog-ttl", RedisValueKind::kDuration, kSettingInSeconds},
+    {"repl-timeout", RedisValueKind::kDuration, kSettingInSeconds},
     {"replica-read-only", RedisValueKind::kSwitch},
     {"slave-read-only", RedisValueKind::kSwitch},
     {"stop-writes-on-bgsave-error", RedisValueKind::kSwitch},
     {"stream-node-max-bytes", RedisValueKind::kSize},
-    {"tcp-keepalive", RedisValueKind::kDuration, kInSeconds},
-    {"timeout", RedisValueKind::kDuration, kInSeconds},
+    {"tcp-keepalive", RedisValueKind::kDuration, kSettingInSeconds},
+    {"timeout", RedisValueKind::kDuration, kSettingInSeconds},
 };
 
 Result<std::string> RedisLevelName(const std::string& text) {
