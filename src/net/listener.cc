@@ -147,7 +147,7 @@ class LoopListener final : public Listener {
   bool MakeRoom();
   void Admit(Connection connection);
   void CheckFirstByte(const ArrivalPointer& arrival);
-  void OnStalled(const ArrivalPointer& arrival);
+  void OnStalled(const ArrivalPointer& arrival, std::string_view why);
   // Takes the connection out of arrivals_.
   Connection Settle(Arrival& arrival);
   void Refuse(Connection connection, std::string_view why) const;
@@ -196,10 +196,11 @@ void LoopListener::AcceptAfter(Duration pause) {
 
 bool LoopListener::MakeRoom() {
   if (options_.has_room && !options_.has_room()) return false;
-  if (arrivals_.size() < options_.handshakes_max) return true;
+  const std::size_t spare = options_.spare_descriptors ? options_.spare_descriptors() : 0;
+  if (arrivals_.size() < options_.handshakes_max + spare) return true;
   const ArrivalPointer oldest = arrivals_.front();
   if (SteadyClock::now() - oldest->since < kEvictionAge) return false;
-  OnStalled(oldest);
+  OnStalled(oldest, "too many TLS handshakes are in progress, and this was the oldest");
   return true;
 }
 
@@ -210,7 +211,8 @@ void LoopListener::Admit(Connection connection) {
   arrival->place = arrivals_.insert(arrivals_.end(), arrival);
   arrival->timeout.expires_after(options_.handshake_timeout);
   arrival->timeout.async_wait([this, arrival](const asio::error_code&) {
-    if (!arrival->is_settled) OnStalled(arrival);
+    if (arrival->is_settled) return;
+    OnStalled(arrival, "the peer did not complete the TLS handshake in time");
   });
   CheckFirstByte(arrival);
 }
@@ -241,11 +243,11 @@ void LoopListener::CheckFirstByte(const ArrivalPointer& arrival) {
   });
 }
 
-void LoopListener::OnStalled(const ArrivalPointer& arrival) {
+void LoopListener::OnStalled(const ArrivalPointer& arrival, std::string_view why) {
   // A pool of plain connections may be silent for long. A TLS client speaks at once.
   const bool is_plain = options_.tls->AcceptsPlainText() && !arrival->socket.connection().IsTls();
   if (is_plain) return options_.on_connection(Settle(*arrival));
-  Refuse(Settle(*arrival), "the peer did not complete the TLS handshake in time");
+  Refuse(Settle(*arrival), why);
 }
 
 Connection LoopListener::Settle(Arrival& arrival) {

@@ -109,6 +109,8 @@ void ExpectLargeTransfers(Connection& a, Connection& b) {
   auto a_reads = std::async(std::launch::async, [&] { return ReadUpTo(a, data.size()); });
   EXPECT_TRUE(ReadUpTo(b, data.size()) == data);
   EXPECT_TRUE(a_reads.get() == data);
+  a_writes.wait();
+  b_writes.wait();
 }
 
 class ListenerTest : public testing::Test {
@@ -258,7 +260,7 @@ TEST_F(ListenerTest, StalledHandshakesGiveWayToANewOne) {
   const Connection client = DialWithTls({});
 
   EXPECT_EQ(accepted_.Pop().addresses().remote, client.addresses().local);
-  EXPECT_THAT(refusals_.Pop(), HasSubstr("in time"));
+  EXPECT_THAT(refusals_.Pop(), HasSubstr("too many"));
 }
 
 TEST_F(ListenerTest, ARelayKeepsTheBytesAndTheRemoteAddress) {

@@ -160,9 +160,12 @@ Status VerifyNodeCertificate(const PemFiles& files, const std::string& host,
   X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(context), certificate, intermediates);
   X509_STORE_CTX_set_purpose(check.get(), X509_PURPOSE_SSL_SERVER);
   if (X509_verify_cert(check.get()) != 1) {
-    return files.certificate.Invalid(
-        fmt::format("not a valid server certificate of a CA in {}: {}", files.ca.path,
-                    X509_verify_cert_error_string(X509_STORE_CTX_get_error(check.get()))));
+    const int error = X509_STORE_CTX_get_error(check.get());
+    const bool lacks_issuer = error == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY;
+    return files.certificate.Invalid(fmt::format(
+        "not a valid server certificate of a CA in {}: {}{}", files.ca.path,
+        X509_verify_cert_error_string(error),
+        lacks_issuer ? "; use the right CA, or append the intermediate certificates" : ""));
   }
   const STACK_OF(X509)* const chain = X509_STORE_CTX_get0_chain(check.get());
   const int root = sk_X509_num(chain) - 1;

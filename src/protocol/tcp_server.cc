@@ -93,6 +93,12 @@ Status TcpServer::Listen() {
       .tls = options.tls,
       .certificate = ClientCertificateOf(options.tls.get()),
       .plain_text_refusal = std::string(kTlsRequired),
+      // A pool may open thousands of connections before it completes the first handshake.
+      .spare_descriptors =
+          [this] {
+            const std::size_t limit = context_->options.connections_max;
+            return limit - std::min(limit, context_->connections.load());
+          },
       .on_connection = [this](Connection connection) { OnConnection(std::move(connection)); },
       .on_accept_error = [this] { context_->metrics.accept_errors.Increment(); }};
   for (const std::string& address : options.listen) {

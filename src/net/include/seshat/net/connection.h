@@ -22,6 +22,8 @@ struct IoResult {
   // The error of a read after the peer has shut down its side.
   static std::error_code EndOfStream();
   bool IsEnd() const { return error == EndOfStream(); }
+  // The error is one of TLS, such as an alert of the peer.
+  bool IsTlsFailure() const { return error.category() == EndOfStream().category() && !IsEnd(); }
   bool WouldBlock() const { return bytes == 0 && !error; }
 };
 

@@ -32,6 +32,8 @@ struct ListenerOptions {
   std::string plain_text_refusal = {};  // sent to a peer that must use TLS and does not
   Duration handshake_timeout = std::chrono::seconds(10);
   std::size_t handshakes_max = 256;
+  // Optional: how many more than handshakes_max may be in progress now.
+  std::function<std::size_t()> spare_descriptors = {};
 
   std::function<void(Connection)> on_connection = {};
   // Optional. While it is false, new connections wait in the kernel's queue.
