@@ -13,6 +13,7 @@
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/node/retry.h"
+#include "seshat/rpc/rpc_server.h"
 
 namespace seshat {
 namespace {
@@ -78,6 +79,18 @@ Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
   return OperatorClient(address, config.cluster_secret, tls);
 }
 
+// gRPC does not tell why a handshake failed, so this makes another one.
+CommandResult WithTlsReason(CommandResult result, const OperatorClient& node) {
+  if (result || result.error().status != kExitUsage) return result;
+  const Result<AdminResponse> probe =
+      AdminGet(node.address(), "/", std::chrono::seconds(2), node.tls());
+  if (probe || probe.error().code() != ErrorCode::kPermissionDenied) return result;
+  const std::string& message = probe.error().message();
+  return Fail(kExitUsage, fmt::format("no TLS connection to {}\nCheck --tls-ca-cert-file, "
+                                      "--tls-cert-file and --tls-key-file.",
+                                      message.substr(message.find(node.address()))));
+}
+
 }  // namespace
 
 void SetOperatorAction(
@@ -111,7 +124,9 @@ void SetOperatorAction(
               }
               const Result<OperatorClient> node = NodeToAsk(*flags);
               if (!node) return Fail(kExitUsage, node.error().message());
-              return action(*node, flags->as_json);
+              if (node->tls() == nullptr) return action(*node, flags->as_json);
+              SetRpcLog([](std::string_view) {});
+              return WithTlsReason(action(*node, flags->as_json), *node);
             });
 }
 

@@ -22,8 +22,7 @@ void SetOperatorAction(
     std::function<CommandResult(const Result<v1::StatusReport>&, bool as_json)> at_admin = {});
 
 // The page /status. Errors: those of AdminGet; kFailedPrecondition: no such page is served there.
-Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address,
-                                          const TlsContext* tls = nullptr);
+Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address, const TlsContext* tls);
 
 std::unexpected<CommandFailure> NoAnswer(const Error& why);
 

@@ -13,7 +13,7 @@ CommandResult RunStatus(const OperatorClient& node, bool as_json) {
   Result<v1::StatusReport> report = node.GetStatus();
   if (!report && report.error().code() == ErrorCode::kUnavailable) {
     // The address may be the node's admin address.
-    if (auto page = GetStatusAtAdmin(node.address())) report = std::move(page);
+    if (auto page = GetStatusAtAdmin(node.address(), node.tls())) report = std::move(page);
   }
   if (!report) return NoAnswer(report.error());
   fmt::print("{}", as_json ? ToJson(*report) : ToTable(*report));

@@ -97,6 +97,8 @@ Result<std::string> ReceiveAll(Connection& socket, Deadline deadline) {
   while (received.size() <= kResponseBytesMax) {
     const IoResult read = socket.Read(buffer);
     if (read.IsEnd()) return received;
+    // In TLS 1.3 a server refuses a certificate after the client has completed its handshake.
+    if (read.IsTlsFailure()) return MakeError(ErrorCode::kPermissionDenied, read.error.message());
     if (read.error) return MakeError(ErrorCode::kUnavailable, read.error.message());
     if (read.WouldBlock()) SESHAT_TRY(Await(socket.descriptor(), socket.read_wait(), deadline));
     received.append(buffer.data(), read.bytes);

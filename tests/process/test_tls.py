@@ -369,6 +369,9 @@ def test_large_values_snapshots_joins_and_backups_work_over_tls(tmp_path, certif
         assert joined.internal_address in listed.stdout
         assert "requires TLS" in seshat("status", "--admin", first.admin_address).stderr
         assert "--tls-" in seshat("status", "--addr", first.internal_address).stderr
+        anonymous = seshat("status", "--addr", first.internal_address, "--tls-ca-cert-file",
+                           certificates.ca)
+        assert "certificate required" in anonymous.stderr and "orrupt" not in anonymous.stderr
 
 
 def test_the_commands_that_seshat_cluster_tls_prints_work(tmp_path):
@@ -406,6 +409,19 @@ def test_clients_need_no_certificate_if_so_configured_nor_on_the_unix_socket(tmp
         assert f"addr={path}:0 " in run(["redis-cli", "-s", path, "CLIENT", "INFO"]).stdout
         assert stat.S_IMODE(path.stat().st_mode) == 0o770
         assert node.stop() == 0 and not path.exists()
+
+
+def test_a_pool_may_connect_long_before_its_handshakes(tmp_path, certificates):
+    with TlsCluster(tmp_path, certificates, count=1) as cluster, contextlib.ExitStack() as stack:
+        node = cluster.nodes[0]
+        context = certificates.context(certificates.pair("app"))
+        pool = [stack.enter_context(socket.create_connection(("127.0.0.1", node.client_port)))
+                for _ in range(400)]
+
+        for connection in (pool[-1], pool[0]):
+            with context.wrap_socket(connection, server_hostname="localhost") as encrypted:
+                encrypted.sendall(b"PING\r\n")
+                assert encrypted.recv(100) == b"+PONG\r\n"
 
 
 def test_a_tls_client_of_a_plain_node_fails_at_once(tmp_path, certificates):
