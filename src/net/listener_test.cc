@@ -206,7 +206,7 @@ TEST_F(ListenerTest, ADialerChecksTheHostAndTheCa) {
   const std::tuple<std::string, std::string, std::string> cases[] = {
       {ca_.ca_file(), "db2.test", "hostname mismatch"},
       {ca_.ca_file(), "127.0.0.2", "IP address mismatch"},
-      {other.ca_file(), "localhost", "self-signed certificate in certificate chain"}};
+      {other.ca_file(), "localhost", "unable to get local issuer"}};
   for (const auto& [ca_file, host, reason] : cases) {
     Connection client = Dial();
     client.ConnectTls(*TlsContext::ForClient({.ca_cert_file = ca_file}).value(), host);

@@ -146,6 +146,10 @@ Status UseKeyPair(const PemFiles& files, const TlsCredentials& credentials) {
       !std::all_of(chain.begin() + 1, chain.end(), add_to_chain)) {
     return files.certificate.Invalid(TakeOpenSslError());
   }
+  // Otherwise every handshake would build the chain, and send the root too. If this fails, the
+  // chain stays as the file has it.
+  SSL_CTX_build_cert_chain(context, SSL_BUILD_CHAIN_FLAG_UNTRUSTED | SSL_BUILD_CHAIN_FLAG_NO_ROOT);
+  ERR_clear_error();
   return {};
 }
 
