@@ -28,17 +28,24 @@ class Case(NamedTuple):
     requests: int
 
 
+CLIENTS = 50
 FILL = Case("set", 16, 64, 400_000)
-CASES = [Case("get", 16, 64, 320_000), Case("set", 16, 64, 64_000), Case("get", 1, 64, 50_000),
-         Case("set", 1, 64, 12_000)]
+CASES = [Case("get", 16, 64, 480_000), Case("set", 16, 64, 64_000), Case("get", 1, 64, 50_000)]
+
+
+def seconds(port: int, flags: list[str], case: Case) -> float:
+    output = subprocess.run(
+        ["redis-benchmark", "-p", str(port), *flags, "--csv", "-c", str(CLIENTS), "-r", "100000",
+         "-t", case.command, "-P", str(case.pipeline), "-d", str(case.value_bytes),
+         "-n", str(case.requests)], check=True, capture_output=True, text=True, timeout=600).stdout
+    return case.requests / float(next(csv.DictReader(output.splitlines()))["rps"])
 
 
 def throughput(port: int, flags: list[str], case: Case) -> float:
-    output = subprocess.run(
-        ["redis-benchmark", "-p", str(port), *flags, "--csv", "-c", "50", "-r", "100000",
-         "-t", case.command, "-P", str(case.pipeline), "-d", str(case.value_bytes),
-         "-n", str(case.requests)], check=True, capture_output=True, text=True, timeout=600).stdout
-    return float(next(csv.DictReader(output.splitlines()))["rps"])
+    """Without the time to connect, which a run of one pipeline for each client shows."""
+    first = case._replace(requests=CLIENTS * case.pipeline)
+    connecting = min(seconds(port, flags, first) for _ in range(2))
+    return (case.requests - first.requests) / (seconds(port, flags, case) - connecting)
 
 
 def main() -> None:
@@ -54,7 +61,7 @@ def main() -> None:
         targets = [(plain.leader().client_port, []),
                    (encrypted.leader().client_port, certificates.redis_cli_flags())]
         for port, flags in targets:
-            throughput(port, flags, FILL)
+            seconds(port, flags, FILL)
         for case in CASES:
             rates: tuple[list[float], list[float]] = ([], [])
             for turn in range(2 * pairs):
