@@ -283,6 +283,9 @@ TEST(RpcServerTest, AStopDoesNotWaitForAHealthWatcher) {
 
   server->Stop(std::chrono::hours(1));
 
+  do {
+    watch->Read(&health, &queue);
+  } while (succeeds());
   grpc::Status status;
   watch->Finish(&status, &queue);
   succeeds();

@@ -174,8 +174,8 @@ def test_few_entries_may_be_much_data_and_who_fetches_it_is_not_ready(tmp_path, 
 
 
 def test_a_snapshot_overtaken_while_it_is_installed(tmp_path, monkeypatch):
-    # Some 3 s for what there is.
-    monkeypatch.setenv("SESHAT_SNAPSHOTS_SEND_BYTES_PER_SECOND_MAX", str(1 << 20))
+    # Some 8 s for what there is.
+    monkeypatch.setenv("SESHAT_SNAPSHOTS_SEND_BYTES_PER_SECOND_MAX", str(384 << 10))
     rows = values(6, 300, 10_000)
     with Cluster(tmp_path) as cluster:
         leader, away = leave_behind(cluster, rows)
