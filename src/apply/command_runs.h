@@ -26,5 +26,6 @@ void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options);
 
 // The steps of cross-shard transactions and slot moves (shard_commands.cc).
 std::span<const CommandSpec> ShardCommands();
+std::span<const CommandSpec> ShardReadCommands();
 
 }  // namespace seshat

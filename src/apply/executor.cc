@@ -356,8 +356,9 @@ std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& 
 const CommandTable& DataCommandTable() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(), {ClusterPasswordCommands(), KeySubcommands(), RoundCommands(),
-                             SessionCommands(), ShardCommands(), WaitingCommands()});
+    rows.insert(rows.end(),
+                {ClusterPasswordCommands(), KeySubcommands(), RoundCommands(), SessionCommands(),
+                 ShardCommands(), ShardReadCommands(), WaitingCommands()});
     return rows;
   }());
   return table;

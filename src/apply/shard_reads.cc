@@ -1,0 +1,149 @@
+// What other nodes read from a shard for commands across shards (proto/seshat/v1/shard.proto).
+#include <algorithm>
+#include <string>
+
+#include "command_runs.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/apply/gathered_rows.h"
+#include "seshat/commands/argument_reading.h"
+#include "seshat/keyspace/key_layout.h"
+#include "shard_writes.h"
+
+namespace seshat {
+namespace {
+
+// So few pages are looked up one by one, which needs no thread that may block.
+constexpr std::uint64_t kPagesFoundSingly = 8;
+
+// Threads: owned by its user.
+class RootReader {
+ public:
+  RootReader(Transaction& txn, v1::FetchReply& reply) : txn_(txn), reply_(reply) {}
+
+  void Read(const v1::RootRequest& request) {
+    RequireSound(IsRootKey(request.row_key()) && request.first_page() > 0);
+    const Row& row = FindRoot(txn_, request.row_key());
+    v1::Root& root = Add(request.row_key(), row.bytes);
+    const ValueHead head = row.exists() ? ReadHead(row.bytes) : ValueHead();
+    const std::uint64_t end = std::min(request.end_page(), head.last_page + 1);
+    if (request.first_page() >= end) return;
+    const auto key_of = [&](std::uint64_t page) {
+      return PageRowKey(DatabaseOf(row.key), head.tree, page);
+    };
+    const auto add = [&](std::string_view row_key, std::string_view bytes) {
+      Count(bytes.size());
+      AddPage(root, row_key, bytes);
+      return true;
+    };
+    if (end - request.first_page() > kPagesFoundSingly) {
+      return txn_.rows().Scan(key_of(request.first_page()), key_of(end), add);
+    }
+    for (std::uint64_t number = request.first_page(); number < end; ++number) {
+      if (const Row& page = txn_.rows().Find(key_of(number)); page.exists()) {
+        add(page.key, page.bytes);
+      }
+    }
+  }
+
+  void ReadDatabase(int database) {
+    const std::string values = RowPrefix(RowKind::kValue, txn_.PlaceOf(database));
+    txn_.ScanKeys(values, PrefixEnd(values), [&](std::string_view row_key, std::string_view row) {
+      Add(InDatabase(row_key, database), row);
+      return true;
+    });
+  }
+
+ private:
+  v1::Root& Add(const std::string& row_key, std::string_view row) {
+    Count(row_key.size() + row.size());
+    v1::Root& root = *reply_.add_roots();
+    root.set_row_key(row_key);
+    root.set_row(std::string(row));
+    return root;
+  }
+
+  void Count(std::size_t bytes) {
+    bytes_ += bytes;
+    if (bytes_ > kTransactionBytesMax) throw CommandError{TooLargeAcrossShards()};
+  }
+
+  Transaction& txn_;
+  v1::FetchReply& reply_;
+  std::size_t bytes_ = 0;
+};
+
+Reply Fetch(Transaction& txn, Arguments args) {
+  const auto request = Parsed<v1::FetchRequest>(args[1]);
+  txn.LoadApplied();
+  const AppliedState& applied = txn.rows().applied();
+  const TransactionId id = FromProto(request.id());
+  if (applied.shard.LockOf(id) == nullptr) return ReplyOf(TurnedAway::kLocked);  // it was aborted
+  if (!applied.shard.Holds(id)) throw NotYet{};
+  v1::FetchReply reply;
+  RootReader reader(txn, reply);
+  for (const v1::RootRequest& root : request.roots()) reader.Read(root);
+  for (std::uint32_t database : request.databases()) {
+    RequireSound(database < kDatabaseCount);
+    reader.ReadDatabase(static_cast<int>(database));
+  }
+  // A locked key does not expire, so this must not wait for that.
+  Transaction watcher(txn.rows(), {.now = txn.now(), .due_is_gone = true});
+  for (const v1::WatchedKey& watched : request.watched()) {
+    RequireSound(watched.database() < kDatabaseCount);
+    watcher.SelectDatabase(static_cast<int>(watched.database()));
+    if (!watcher.IsUnchanged(watched.key(), Revision(watched.revision()))) {
+      reply.set_watched_changed(true);
+    }
+  }
+  reply.set_foreign_slots(applied.shard.foreign.Encode());
+  reply.set_index(applied.index.value());
+  reply.set_revision(applied.revision.value());
+  reply.set_time_ms(std::max(txn.now(), applied.clock).value);
+  for (int database = 0; database < kDatabaseCount; ++database) {
+    reply.add_key_counts(DatabaseAt(txn.rows(), txn.PlaceOf(database)).ServedCount());
+  }
+  return Reply::Bulk(reply.SerializeAsString());
+}
+
+Reply AwaitChange(Transaction& txn, Arguments args) {
+  txn.LoadApplied();
+  for (std::size_t i = 1; i + 1 < args.size(); i += 2) {
+    RequireSound(IsRootKey(args[i]));
+    if (txn.rows().applied().shard.foreign.Contains(SlotOfRow(args[i]))) return Reply::Ok();
+    const Row& row = FindRoot(txn, args[i]);
+    const Revision revision = row.exists() ? ReadHead(row.bytes).revision : Revision();
+    if (revision != Revision(static_cast<std::uint64_t>(ToInteger(args[i + 1]))))
+      return Reply::Ok();
+  }
+  throw NotYet{};
+}
+
+// A read with Merge::kSortByKey holds all locks itself, so it waits for none.
+SlotSet SlotsOfPart(Arguments args) {
+  const CommandSpec* const spec = DataCommandTable().Find(args[1]);
+  return spec != nullptr && spec->data.merge == Merge::kSortByKey ? SlotSet() : SlotSet::All();
+}
+
+Reply ReadPart(Transaction& txn, Arguments args) {
+  const auto spec = DataCommandTable().Resolve(args.subspan(1));
+  RequireSound(spec && Has((*spec)->flags, CommandFlag::kReadOnly));
+  txn.LoadApplied();
+  Reply part = Reply::Array({Reply::Bulk(txn.rows().applied().shard.foreign.Complement().Encode()),
+                             Reply::Integer(static_cast<std::int64_t>(txn.KeyCount()))});
+  part.items.push_back((*spec)->run(txn, args.subspan(1)));
+  return part;
+}
+
+}  // namespace
+
+std::span<const CommandSpec> ShardReadCommands() {
+  constexpr DataPolicy kPart{.awaited_slots = SlotsOfPart};
+  static constexpr CommandSpec kCommands[] = {
+      {kAwaitChange, -3, CommandFlag::kBetweenNodes, {}, {}, AwaitChange},
+      {kFetch, 2, CommandFlag::kBetweenNodes, {}, {}, Fetch},
+      {kReadPart, -2, CommandFlag::kBetweenNodes, {}, {}, ReadPart, {}, kPart},
+  };
+  return kCommands;
+}
+
+}  // namespace seshat

@@ -1,0 +1,36 @@
+// Rows that other nodes send to a shard: how they are checked and stored.
+#pragma once
+
+#include <string_view>
+
+#include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/transaction.h"
+#include "seshat/v1/shard.pb.h"
+
+namespace seshat {
+
+inline Reply Accepted(bool is_accepted) {
+  return Reply::Integer(is_accepted ? 1 : 0);
+}
+
+// These three throw an error reply. Call them before anything changes.
+inline void RequireSound(bool is_sound) {
+  if (!is_sound) ThrowError("ERR another node's request is malformed");
+}
+template <typename Message>
+Message Parsed(std::string_view bytes) {
+  Message message;
+  RequireSound(message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
+  return message;
+}
+void CheckWrite(const v1::ShardWrite& write);
+
+DatabaseState& DatabaseAt(Keyspace& rows, int place);
+// `row_key` has the database as SELECT knows it.
+Row& FindRoot(Transaction& txn, std::string_view row_key);
+// Pre: IsSoundRoot(root).
+void PutRoot(Keyspace& rows, Row& row, const v1::Root& root);
+// Pre: CheckWrite(write).
+void ApplyWrite(Transaction& txn, const v1::ShardWrite& write);
+
+}  // namespace seshat
