@@ -1,7 +1,9 @@
 seshat_layer(apply
   SOURCES
     cluster_password.cc command_scope.cc data_command.cc executor.cc
-    gathered_rows.cc read_hints.cc script_round.cc sessions.cc shard_commands.cc shard_reads.cc shard_writes.cc slot_import.cc slot_copy.cc
+    gathered_rows.cc read_hints.cc script_round.cc sessions.cc shard_commands.cc
+    gathered_writes.cc shard_messages.cc shard_reads.cc shard_writes.cc staged_trees.cc
+    slot_copy.cc slot_import.cc
     wait_conditions.cc wait_queues.cc waiting_clients.cc
   PUBLIC seshat::commands
   PRIVATE seshat::proto fmt::fmt PkgConfig::xxhash

@@ -9,6 +9,8 @@
 
 namespace seshat {
 
+// Empty: there is no such row. It also throws NotInMemory.
+std::string RowOrThrow(std::string_view row_key, Result<Lookup> row);
 // For bytes from the log or the store.
 void DecodeOrThrow(std::string_view bytes, DataCommand& command);
 // Pre: the table has the command, and its arguments fit.
@@ -21,6 +23,9 @@ Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const Apply
                          bool has_waited);
 // Whether it has run before is the caller's to know.
 Reply RunDataCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options);
+// Attributes the key changes from `first` on to a command, unless they have one. Call it before
+// blocked clients are served: their changes are nobody's, so all tracking clients hear of them.
+void SignChanges(Keyspace& rows, std::size_t first, const CommandOrigin& origin);
 // After each command that may have changed what clients wait for.
 void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options);
 

@@ -31,7 +31,9 @@ enum DataCommandField : std::uint32_t {
   kUserField = 12,
   kFollowsField = 13,
   kIsMonitoredField = 14,
-  kIsOutOfMemoryField = 15
+  kIsOutOfMemoryField = 15,
+  kHasWaitedField = 16,
+  kAwaitsDeliveryField = 17
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -227,6 +229,8 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendVarintField(command, kFollowsField, origin.follows ? 1 : 0);
   AppendVarintField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
   AppendVarintField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
+  AppendVarintField(command, kHasWaitedField, origin.has_waited ? 1 : 0);
+  AppendVarintField(command, kAwaitsDeliveryField, origin.awaits_delivery ? 1 : 0);
   AppendVarintField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
@@ -297,6 +301,8 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
     if (field.number == kFollowsField) command.origin.follows = field.varint != 0;
     if (field.number == kIsMonitoredField) command.origin.is_monitored = field.varint != 0;
     if (field.number == kIsOutOfMemoryField) command.origin.is_out_of_memory = field.varint != 0;
+    if (field.number == kHasWaitedField) command.origin.has_waited = field.varint != 0;
+    if (field.number == kAwaitsDeliveryField) command.origin.awaits_delivery = field.varint != 0;
     if (field.number == kUserField) command.origin.user = field.bytes;
     if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
   }

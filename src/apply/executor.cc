@@ -32,14 +32,6 @@ namespace {
 // Of the values in one reply of a log entry: it is kept until the entry's batch is written.
 constexpr std::size_t kAppliedReplyBytesMax = std::size_t{512} << 20;
 
-std::string Unwrap(std::string_view row_key, Result<Lookup> row) {
-  if (!row) throw StoreFailure{std::move(row).error()};
-  if (row->outcome == Lookup::Outcome::kWouldBlock) throw NotInMemory{};
-  if (row->outcome == Lookup::Outcome::kNotFound) return {};
-  if (row->value.empty()) ThrowMalformedRow(row_key);  // only the expiry index has such rows
-  return std::move(row->value);
-}
-
 void Check(const Status& scanned) {
   if (!scanned) throw StoreFailure{scanned.error()};
 }
@@ -50,7 +42,7 @@ class StoreRows final : public RowSource {
   StoreRows(const StateStore& store, GroupId group) : store_(store), group_(group) {}
 
   std::string Read(std::string_view row_key) override {
-    return Unwrap(row_key, store_.Get(group_, row_key, ReadTier::kAnywhere));
+    return RowOrThrow(row_key, store_.Get(group_, row_key, ReadTier::kAnywhere));
   }
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override {
@@ -76,12 +68,12 @@ class ReadRows final : public RowSource {
 
   std::string Read(std::string_view row_key) override {
     if (rows_.view == nullptr && !first_) {
-      std::string bytes = Unwrap(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
+      std::string bytes = RowOrThrow(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
       first_ = {row_key, bytes.substr(0, kVersionBytes)};
       return bytes;
     }
     Pin();
-    return Unwrap(row_key, rows_.view->Get(row_key, rows_.tier));
+    return RowOrThrow(row_key, rows_.view->Get(row_key, rows_.tier));
   }
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override {
@@ -98,7 +90,7 @@ class ReadRows final : public RowSource {
     owned_view_ = *std::move(view);
     rows_.view = owned_view_.get();
     if (!first_) return;
-    const std::string now = Unwrap(first_->first, rows_.view->Get(first_->first, rows_.tier));
+    const std::string now = RowOrThrow(first_->first, rows_.view->Get(first_->first, rows_.tier));
     if (std::string_view(now).substr(0, kVersionBytes) != first_->second) {
       throw Outdated{};
     }
@@ -210,15 +202,6 @@ Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& row
                std::span(rows.events().changes).subspan(first_change));
   }
   return reply;
-}
-
-// Says whose the changes are that have no name yet. Those of clients that are served after it have
-// none: better that their owners hear of their own change than that others do not.
-void SignChanges(Keyspace& rows, std::size_t first, const CommandOrigin& origin) {
-  for (KeyChange& change : std::span(rows.events().changes).subspan(first)) {
-    change.session = origin.session;
-    change.number = origin.number;
-  }
 }
 
 Reply RunClientCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
@@ -364,6 +347,22 @@ const CommandTable& DataCommandTable() {
   return table;
 }
 
+void SignChanges(Keyspace& rows, std::size_t first, const CommandOrigin& origin) {
+  for (KeyChange& change : std::span(rows.events().changes).subspan(first)) {
+    if (change.session != 0) continue;
+    change.session = origin.session;
+    change.number = origin.number;
+  }
+}
+
+std::string RowOrThrow(std::string_view row_key, Result<Lookup> row) {
+  if (!row) throw StoreFailure{std::move(row).error()};
+  if (row->outcome == Lookup::Outcome::kWouldBlock) throw NotInMemory{};
+  if (row->outcome == Lookup::Outcome::kNotFound) return {};
+  if (row->value.empty()) ThrowMalformedRow(row_key);  // only the expiry index has such rows
+  return std::move(row->value);
+}
+
 void DecodeOrThrow(std::string_view bytes, DataCommand& command) {
   if (Status decoded = DecodeDataCommand(bytes, command); !decoded) {
     throw StoreFailure{std::move(decoded).error()};
@@ -475,20 +474,23 @@ void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
   throw NotYet{};
 }
 
-// A lock turns most reads away. Those that promise no single instant only wait. Throws NotYet.
+// A lock turns a read of several slots away. A read of one slot waits instead, and takes effect
+// before the locks that follow. So do reads that promise no single instant. Throws NotYet.
 std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments arguments,
                                      const ShardState& shard, const ReadOptions& options) {
-  const std::optional<TurnedAway> why = shard.Check(ScopeOf(spec, arguments));
-  if (spec.data.awaited_slots == nullptr || why == TurnedAway::kElsewhere) return why;
-  AwaitEarlierLocks(shard, spec.data.awaited_slots(arguments), options.awaited_locks);
+  const CommandScope scope = ScopeOf(spec, arguments);
+  const std::optional<TurnedAway> why = shard.Check(scope);
+  const auto awaited_slots = spec.data.awaited_slots;
+  if (why == TurnedAway::kElsewhere || (awaited_slots == nullptr && scope.slots.Count() != 1))
+    return why;
+  AwaitEarlierLocks(shard, awaited_slots != nullptr ? awaited_slots(arguments) : scope.slots,
+                    options.awaited_locks);
   return std::nullopt;
 }
 
-// Throws ReadRows::Outdated.
-Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const ReadableRows& rows,
+Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSource& source,
                             const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
   ReadMemory memory;
-  ReadRows source(rows);
   Keyspace keyspace(source, memory);
   if (options.hints != nullptr) {
     keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
@@ -500,7 +502,8 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
                              .random_seed = options.random_seed,
                              .reply_bytes_max = budget.bytes_max,
                              .other_reply_bytes = budget.bytes,
-                             .encodings = options.encodings});
+                             .encodings = options.encodings,
+                             .changes = options.changes});
   try {
     if (!skips_applied) {
       txn.LoadApplied();
@@ -521,6 +524,8 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, const 
     return ReadOutcome{.kind = ReadOutcome::Kind::kWouldBlock};
   } catch (const NotYet&) {
     return ReadOutcome{.kind = ReadOutcome::Kind::kNotYet};
+  } catch (const Interrupted& interrupted) {
+    return ReadOutcome{.reply = ReplyOf(interrupted.why)};
   } catch (const NeedsLog&) {
     return ReadOutcome{.kind = ReadOutcome::Kind::kNeedsLog};
   } catch (MustWait& wait) {
@@ -545,7 +550,8 @@ std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Argument
   if (!options.hints->MaySkipApplied(spec, arguments)) return std::nullopt;
   const ReplyBudget before = budget;
   try {
-    Result<ReadOutcome> outcome = RunRead(spec, arguments, rows, options, true, budget);
+    ReadRows source(rows);
+    Result<ReadOutcome> outcome = RunRead(spec, arguments, source, options, true, budget);
     if (options.hints->version() == version) return outcome;
     budget = before;
     return std::nullopt;
@@ -561,7 +567,8 @@ Result<ReadOutcome> ReadFromView(const CommandSpec& spec, Arguments arguments, R
     SESHAT_TRY_ASSIGN(pinned, rows.store->View(rows.group));
     rows.view = pinned.get();
   }
-  return RunRead(spec, arguments, rows, options, false, budget);
+  ReadRows source(rows);
+  return RunRead(spec, arguments, source, options, false, budget);
 }
 
 }  // namespace
@@ -575,6 +582,11 @@ Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments,
     return ReadOutcome{.reply = ReplyOf(TurnedAway::kElsewhere)};
   }
   return *std::move(outcome);
+}
+
+Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments, RowSource& gathered,
+                                const ReadOptions& options, ReplyBudget& budget) {
+  return RunRead(spec, arguments, gathered, options, /*skips_applied=*/true, budget);
 }
 
 }  // namespace seshat

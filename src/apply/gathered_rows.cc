@@ -1,11 +1,8 @@
 #include "seshat/apply/gathered_rows.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <utility>
 
-#include "seshat/apply/command_scope.h"
+#include "command_runs.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
@@ -14,237 +11,412 @@
 namespace seshat {
 namespace {
 
-// A script may loop for ever on a key that only seems to be absent.
-constexpr std::size_t kGuessesMax = 10'000;
-// A way from the root to a leaf needs a few single pages. Who asks for more reads many.
-constexpr std::size_t kSinglePages = 3;
+// Fetching a whole block of pages costs about as much as this many round trips for single ones.
+constexpr std::uint64_t kBlockPages = 1024;
+constexpr std::size_t kMissesPerBlock = 16;
+constexpr std::size_t kFetchedPageBytesMax = 64 << 20;
+// Most scans end after a few keys, so their replies start small and double.
+constexpr std::uint32_t kScanBytesMin = 16 << 10;
+constexpr std::uint32_t kScanBytesMax = 1 << 20;
 
-[[noreturn]] void StopRun() {
-  throw Interrupted{TurnedAway::kElsewhere};
+bool HasOtherRows(std::string_view row) {
+  if (row.empty()) return false;
+  const ValueHead head = ReadHead(row);
+  return head.tree != 0 || head.has_members;
 }
 
-std::uint64_t TreeOfRoot(std::string_view row) {
-  return row.empty() ? 0 : ReadHead(row).tree;
-}
-
-void AddFlushed(const StateBatch& batch, v1::ShardWrite& write) {
-  for (int database = 0; database < kDatabaseCount; ++database) {
-    if (batch.clear_all_but_prefix ||
-        std::ranges::count(batch.erased_prefixes, RowPrefix(RowKind::kValue, database)) > 0) {
-      write.add_flushed(static_cast<std::uint32_t>(database));
-    }
-  }
+v1::FetchRequest RequestFor(std::string_view row_key, std::uint64_t first_page = 1,
+                            std::uint64_t end_page = 1) {
+  v1::FetchRequest request;
+  v1::RootRequest& root = *request.add_roots();
+  root.set_row_key(std::string(row_key));
+  root.set_first_page(first_page);
+  root.set_end_page(end_page);
+  return request;
 }
 
 }  // namespace
 
-Reply TooLargeAcrossShards() {
-  return Reply::Error(fmt::format(
-      "ERR a command on several shards may read and write {} MiB; not applied. Keys with the same "
-      "hash tag, such as {{a}}1 and {{a}}2, are in one shard",
-      kTransactionBytesMax >> 20));
+void GatheredRows::Stop(GatheringStop stop) {
+  stop_ = std::move(stop);
+  throw Interrupted{TurnedAway::kElsewhere};
 }
 
-bool IsSoundRoot(const v1::Root& root) {
-  return IsRootKey(root.row_key()) && (root.row().empty() || HasSoundHead(root.row())) &&
-         std::all_of(root.pages().begin(), root.pages().end(),
-                     [](const v1::TreePage& page) { return page.number() > 0; });
-}
+// --- Shards.
 
-void AddPage(v1::Root& root, std::string_view page_row_key, std::string_view bytes) {
-  v1::TreePage& page = *root.add_pages();
-  page.set_number(PageOfRow(page_row_key));
-  page.set_row(std::string(bytes));
-}
-
-void GatheredRows::Want(const DataCommand& command, const CommandTable& table) {
-  scope_.Add(ScopeOf(command, table));
-  ForEachCommand(command, table, [&](const CommandSpec& spec, const DataCommand& one) {
-    for (std::string_view key : KeysOf(spec, one.arguments)) {
-      const std::string row_key = ValueRowKey(RowKind::kValue, one.database, key);
-      if (!asked_.contains(row_key)) Ask(row_key, {});
-    }
-  });
-}
-
-void GatheredRows::Ask(std::string_view root_key, PageRange pages) {
-  is_complete_ = false;
-  scope_.slots.Add(SlotOfRow(root_key));
-  asked_[std::string(root_key)].pages.push_back(pages);
-}
-
-void GatheredRows::AskForMissing(const ShardOf& shard_of,
-                                 std::map<GroupId, v1::FetchRequest>& requests) {
-  for (auto& [row_key, asked] : asked_) {
-    for (; asked.sent < asked.pages.size(); ++asked.sent) {
-      v1::RootRequest& root = *requests.at(shard_of(SlotOfRow(row_key))).add_roots();
-      root.set_row_key(row_key);
-      root.set_first_page(asked.pages[asked.sent].first);
-      root.set_end_page(asked.pages[asked.sent].end);
-    }
+GatheredRows::Shard& GatheredRows::ShardAt(GroupId id) {
+  const auto [entry, is_new] = shards_.try_emplace(id);
+  Shard& shard = entry->second;
+  if (!is_new) return shard;
+  shard.id = id;
+  shard.changes = access_.ChangesOf(id);
+  if (shard.changes != nullptr) Join(shard, shard.changes->applied());
+  if (const auto held = options_.held.find(id); held != options_.held.end()) {
+    shard.held = &held->second.slots;
   }
-  for (auto& [database, is_asked] : databases_) {
-    if (std::exchange(is_asked, true)) continue;
-    for (auto& [shard, request] : requests) {
-      request.add_databases(static_cast<std::uint32_t>(database));
-    }
-  }
-  locked_ = scope_;
-  is_complete_ = true;
-  guesses_ = 0;
-  ++fetches_;
+  return shard;
 }
 
-Status GatheredRows::Add(GroupId shard, const v1::FetchReply& reply) {
-  if (reply.key_counts_size() != kDatabaseCount ||
-      !std::all_of(reply.roots().begin(), reply.roots().end(), IsSoundRoot)) {
-    return MakeError(ErrorCode::kCorruption, "another node's rows are malformed");
-  }
-  std::copy(reply.key_counts().begin(), reply.key_counts().end(), key_counts_[shard].begin());
-  revision_ = std::max(revision_, Revision(reply.revision()));
-  if (fetches_ == 1) time_ = std::max(time_, UnixMillis{reply.time_ms()});
-  const auto keep = [&](const std::string& row_key, const std::string& bytes) {
-    const auto kept = rows_.try_emplace(row_key, bytes);
-    if (kept.second) bytes_ += row_key.size() + bytes.size();
-    return kept;
-  };
-  for (const v1::Root& root : reply.roots()) {
-    const auto [row, is_new] = keep(root.row_key(), root.row());
-    if (TreeOfRoot(row->second) == 0) continue;
-    ValueHead head = ReadHead(row->second);
-    if (is_new) {
-      root_of_tree_.push_back(root.row_key());
-      head.tree = root_of_tree_.size();
-      WriteHead(row->second, head);
-    }
-    for (const v1::TreePage& page : root.pages()) {
-      keep(PageRowKey(DatabaseOf(root.row_key()), head.tree, page.number()), page.row());
-    }
-  }
-  if (bytes_ <= kTransactionBytesMax) return {};
-  return MakeError(ErrorCode::kResourceExhausted, "too many rows");
+void GatheredRows::Join(Shard& shard, std::shared_ptr<const AppliedState> applied) {
+  shard.applied = std::move(applied);
+  shard.reads.since = shard.applied->index;
+  if (applied_ != nullptr) AddCounts(*shard.applied);
 }
 
-void GatheredRows::Forget() {
-  for (auto& [row_key, asked] : asked_) asked = {.pages = {PageRange()}};
-  for (auto& [database, is_asked] : databases_) is_asked = false;
-  rows_.clear();
-  root_of_tree_.clear();
-  key_counts_.clear();
-  bytes_ = 0;
-  fetches_ = 0;
+void GatheredRows::Attach(AppliedState& applied) {
+  applied_ = &applied;
+  for (const auto& [id, shard] : shards_) {
+    if (shard.applied != nullptr) AddCounts(*shard.applied);
+  }
 }
 
-AppliedState GatheredRows::Applied() const {
-  AppliedState applied{.clock = time_, .revision = revision_, .last_tree = root_of_tree_.size()};
-  for (const auto& [shard, counts] : key_counts_) {
-    for (std::size_t i = 0; i < counts.size(); ++i) applied.databases[i].key_count += counts[i];
+void GatheredRows::AddCounts(const AppliedState& of_shard) {
+  // The next one, because a command may have begun.
+  applied_->revision = std::max(applied_->revision, of_shard.revision.Next());
+  for (int database = 0; database < kDatabaseCount; ++database) {
+    const auto place = static_cast<std::size_t>(of_shard.places.PlaceOf(database));
+    applied_->databases[static_cast<std::size_t>(database)].key_count +=
+        of_shard.databases[place].ServedCount();
   }
-  return applied;
+}
+
+UnixMillis GatheredRows::ClockOf(GroupId shard) {
+  const std::shared_ptr<const AppliedState>& applied = ShardAt(shard).applied;
+  return applied == nullptr ? UnixMillis() : applied->clock;
+}
+
+void GatheredRows::Hold(ShardScopes held) {
+  options_.held = std::move(held);
+  for (auto& [id, shard] : shards_) {
+    const auto scope = options_.held.find(id);
+    shard.held = scope == options_.held.end() ? nullptr : &scope->second.slots;
+  }
+}
+
+bool GatheredRows::IsHeld(const Shard& shard, SlotRange slots) {
+  if (shard.held == nullptr) return false;
+  return slots.first == slots.last ? shard.held->Contains(slots.first)
+                                   : shard.held->Contains(SlotSet{slots});
+}
+
+SlotRange GatheredRows::RangeFrom(Slot first, Slot last) const {
+  SlotRange range{first, first};
+  const GroupId shard = first < last ? access_.ShardOf(first) : GroupId();
+  while (range.last < last && access_.ShardOf(range.last.Next()) == shard) {
+    range.last = range.last.Next();
+  }
+  return range;
+}
+
+GatheredRows::Shard& GatheredRows::Use(SlotRange slots) {
+  using enum GatheringStop::Kind;
+  if (!avoided_.empty() && avoided_.Overlaps({slots})) Stop({kAvoidedSlot, {}, {slots}});
+  Shard& shard = ShardAt(access_.ShardOf(slots.first));
+  shard.reads.slots.Add(slots);
+  if (shard.changes == nullptr) {
+    if (!options_.is_upgraded && !IsHeld(shard, slots)) Stop({kNeedsLocks});
+  } else if (shard.held != nullptr && !shard.applied->shard.Holds(options_.holder)) {
+    Stop({kShardFailed, shard.id});  // another replica has confirmed the lock, or it was aborted
+  }
+  return shard;
 }
 
 void GatheredRows::Require(const CommandScope& scope) {
-  if (!locked_.slots.Contains(scope.slots)) {
-    is_complete_ = false;
-    scope_.Add(scope);
+  const bool is_all = scope.slots.IsAll();
+  for (const SlotRange& range : scope.slots) {
+    for (Slot first = range.first; first <= range.last;) {
+      const SlotRange part = RangeFrom(first, range.last);
+      first = part.last.Next();
+      Shard& shard = Use(part);
+      if (!is_all) continue;
+      shard.reads.has_all_rows = true;
+      if (shard.applied == nullptr) Fetch(shard, {});  // for the key counts
+    }
   }
-  if (!is_complete_ && ++guesses_ > kGuessesMax) StopRun();
 }
 
-void GatheredRows::RequirePages(std::uint64_t tree, PageRange pages) {
-  if (tree > root_of_tree_.size()) return;  // this run has made it
-  const std::string& root_key = root_of_tree_[tree - 1];
-  pages.first = std::max<std::uint64_t>(pages.first, 1);  // page 0 is each shard's own digest
-  pages.end = std::min(pages.end, ReadHead(rows_.at(root_key)).last_page + 1);
-  const std::vector<PageRange>& known = asked_[root_key].pages;
-  if (pages.first >= pages.end || std::ranges::any_of(known, [&](const PageRange& range) {
-        return range.first <= pages.first && pages.end <= range.end;
-      })) {
-    return;
+void GatheredRows::CheckReads() {
+  for (auto& [id, shard] : shards_) {
+    const bool is_held = shard.held != nullptr && shard.held->Contains(shard.reads.slots);
+    if (is_held || shard.applied == nullptr) continue;
+    bool is_valid = false;
+    if (shard.changes != nullptr) {
+      const std::shared_ptr<const AppliedState> applied = shard.changes->applied();
+      is_valid = shard.changes->Validate(shard.reads, applied->shard, {}, options_.holder) ==
+                 Validity::kValid;
+    } else {
+      v1::FetchRequest request;
+      *request.mutable_validate() = ToProto(shard.reads);
+      is_valid = Fetch(shard, request).is_valid();
+    }
+    if (!is_valid) Stop({GatheringStop::Kind::kNeedsLocks});
   }
-  if (known.size() > kSinglePages) {
-    const std::uint64_t around = std::uint64_t{1}
-                                 << std::min<std::size_t>(known.size() - kSinglePages, 10);
-    pages = {std::max(pages.first, around + 1) - around, pages.end + around};
-  }
-  Ask(root_key, pages);
-  StopRun();
 }
+
+// --- Rows.
 
 std::string GatheredRows::Read(std::string_view row_key) {
-  if (const auto row = rows_.find(row_key); row != rows_.end()) return row->second;
-  if (KindOf(row_key) == RowKind::kPage) {
-    RequirePages(TreeOfRow(row_key), {PageOfRow(row_key), PageOfRow(row_key) + 1});
-  } else if (KindOf(row_key) == RowKind::kValue) {
-    Ask(row_key, {});
-  } else if (KindOf(row_key) == RowKind::kMembers) {
-    const auto value =
-        rows_.find(ValueRowKey(RowKind::kValue, DatabaseOf(row_key), UserKeyOf(row_key)));
-    if (value == rows_.end() || value->second.empty() || !ReadHead(value->second).has_members)
-      return {};
-    Ask(row_key, {});
-    StopRun();
-  }
-  return {};
+  if (row_key == kAppliedRowKey) throw NeedsLog{};  // only a batch knows the key counts
+  if (KindOf(row_key) == RowKind::kValue) return ReadRoot(row_key);
+  if (KindOf(row_key) == RowKind::kMembers) return ReadMembers(row_key);
+  // Page 0 is each shard's own digest.
+  const bool is_stored = KindOf(row_key) == RowKind::kPage && PageOfRow(row_key) > 0 &&
+                         TreeOfRow(row_key) <= trees_.size();
+  return is_stored ? ReadPage(TreeOfRow(row_key), PageOfRow(row_key)) : std::string();
 }
 
-void GatheredRows::Scan(std::string_view first, std::string_view end,
-                        const std::function<bool(std::string_view, std::string_view)>& visit) {
-  if (KindOf(first) == RowKind::kPage) RequirePages(TreeOfRow(first), {1, UINT64_MAX});
-  if (KindOf(first) == RowKind::kValue && !databases_[DatabaseOf(first)]) {
-    is_complete_ = false;
-    scope_.slots = SlotSet::All();
-    StopRun();
+std::string GatheredRows::ReadRoot(std::string_view row_key) {
+  const Slot slot = SlotOfRow(row_key);
+  Shard& shard = Use({slot, slot});
+  std::string row;
+  if (const auto kept = roots_.find(row_key); kept != roots_.end()) {
+    row = kept->second.row;
+  } else if (shard.changes != nullptr) {
+    const std::string stored_key = StoredKey(shard, row_key);
+    row = Stored(shard, stored_key, /*from_view=*/false);
+    if (HasOtherRows(row)) row = Keep(row_key, Stored(shard, stored_key, /*from_view=*/true), {});
+  } else {
+    v1::FetchReply reply = Fetch(shard, RequestFor(row_key));
+    if (reply.roots_size() != 1) Stop({GatheringStop::Kind::kShardFailed, shard.id});
+    row = std::move(*reply.mutable_roots(0)->mutable_row());
+    if (HasOtherRows(row)) row = Keep(row_key, std::move(row), LogIndex(reply.index()));
   }
-  for (auto row = rows_.lower_bound(first); row != rows_.end() && row->first < end; ++row) {
-    if (!row->second.empty() && !visit(row->first, row->second)) return;
+  if (shard.applied->shard.foreign.Contains(slot))
+    Stop({GatheringStop::Kind::kShardFailed, shard.id});
+  if (IsHeld(shard, {slot, slot})) return row;
+  shard.reads.buckets.push_back(BucketOfRoot(row_key));
+  if (row.empty()) return row;
+  const ValueHead head = ReadHead(row);
+  if (head.tree != 0) shard.reads.buckets.push_back(BucketOfTree(TreeOf(head.tree).number));
+  UnixMillis& earliest = shard.reads.expires_at;
+  if (earliest == UnixMillis() || head.IsDue(earliest)) earliest = head.expires_at;
+  return row;
+}
+
+std::string GatheredRows::ReadMembers(std::string_view row_key) {
+  if (const auto kept = roots_.find(row_key); kept != roots_.end()) return kept->second.row;
+  const std::string value_key =
+      ValueRowKey(RowKind::kValue, DatabaseOf(row_key), UserKeyOf(row_key));
+  const auto value = roots_.find(value_key);
+  if (value == roots_.end() || value->second.row.empty() ||
+      !ReadHead(value->second.row).has_members)
+    return {};
+  Shard& shard = ShardAt(access_.ShardOf(SlotOfRow(row_key)));
+  std::string row = shard.changes != nullptr
+                        ? Stored(shard, StoredKey(shard, row_key), /*from_view=*/true)
+                        : FetchPart(row_key, value_key, 0, 1, 1).row();
+  if (!row.empty()) shard.reads.buckets.push_back(BucketOfTree(ReadHead(row).tree));
+  return Keep(row_key, std::move(row), value->second.since);
+}
+
+const std::string& GatheredRows::Keep(std::string_view row_key, std::string row, LogIndex since) {
+  const auto [root, is_new] = roots_.try_emplace(std::string(row_key), Root{std::move(row), since});
+  std::string& kept = root->second.row;
+  ValueHead head = is_new && !kept.empty() ? ReadHead(kept) : ValueHead();
+  if (head.tree == 0) return kept;
+  trees_.push_back({.root_key = root->first, .number = head.tree, .last_page = head.last_page});
+  head.tree = trees_.size();
+  WriteHead(kept, head);
+  return kept;
+}
+
+std::string GatheredRows::ReadPage(std::uint64_t tree, std::uint64_t number) {
+  Tree& source = trees_.at(tree - 1);
+  if (number > source.last_page) return {};
+  Shard& shard = ShardAt(access_.ShardOf(SlotOfRow(source.root_key)));
+  if (shard.changes != nullptr) {
+    return Stored(shard, StoredPageKey(shard, source, number), /*from_view=*/true);
+  }
+  if (!pages_.contains({tree, number})) {
+    const bool takes_block = ++source.misses[number / kBlockPages] % kMissesPerBlock == 0;
+    const std::uint64_t first = takes_block ? number - number % kBlockPages : number;
+    v1::Root part =
+        FetchPart(source.root_key, source.root_key, source.number,
+                  std::max<std::uint64_t>(first, 1), first + (takes_block ? kBlockPages : 1));
+    if (page_bytes_ > kFetchedPageBytesMax) {
+      pages_.clear();
+      page_bytes_ = 0;
+    }
+    for (v1::TreePage& page : *part.mutable_pages()) {
+      page_bytes_ += page.row().size();
+      pages_.insert_or_assign({tree, page.number()}, std::move(*page.mutable_row()));
+    }
+  }
+  auto page = pages_.extract({tree, number});
+  return page.empty() ? std::string() : std::move(page.mapped());
+}
+
+void GatheredRows::ScanPages(std::uint64_t tree, std::uint64_t first_page, const VisitPage& visit) {
+  const Tree source = TreeOf(tree);
+  Shard& shard = ShardAt(access_.ShardOf(SlotOfRow(source.root_key)));
+  if (shard.changes != nullptr) {
+    return ScanStored(shard, StoredPageKey(shard, source, first_page),
+                      StoredPageKey(shard, source, source.last_page + 1),
+                      [&](std::string_view row_key, std::string_view page) {
+                        return visit(PageOfRow(row_key), page);
+                      });
+  }
+  for (std::uint64_t first = first_page; first <= source.last_page; first += kBlockPages) {
+    const v1::Root part =
+        FetchPart(source.root_key, source.root_key, source.number, first, first + kBlockPages);
+    for (const v1::TreePage& page : part.pages()) {
+      if (!visit(page.number(), page.row())) return;
+    }
   }
 }
 
-void GatheredRows::TakeWrites(Keyspace& rows, const ShardOf& shard_of,
-                              std::map<GroupId, v1::ShardWrite>& writes) {
-  // Also keys that came and went: the batch has nothing of them, but somebody may watch them.
-  std::map<std::string, std::string> roots;
-  std::map<std::uint64_t, v1::Root> pages;  // by tree
-  for (const Row* row : rows.changed()) {
-    if (IsRootKey(row->key)) roots[std::string(row->key)] = row->bytes;
-    if (KindOf(row->key) != RowKind::kPage || PageOfRow(row->key) == 0) continue;
-    const std::uint64_t tree = TreeOfRow(row->key);
-    AddPage(pages[tree], row->key, row->bytes);
-    if (tree > root_of_tree_.size()) continue;
-    roots.try_emplace(root_of_tree_[tree - 1], rows_.at(root_of_tree_[tree - 1]));
+void GatheredRows::Scan(std::string_view first, std::string_view end, const Visit& visit) {
+  const int database = DatabaseOf(first);
+  if (KindOf(first) == RowKind::kPage && TreeOfRow(first) <= trees_.size()) {
+    const std::uint64_t tree = TreeOfRow(first);
+    return ScanPages(tree, PageOfRow(first), [&](std::uint64_t number, std::string_view page) {
+      return visit(PageRowKey(database, tree, number), page);
+    });
   }
-  for (auto& [row_key, row] : roots) {
-    v1::ShardWrite& write = writes.at(shard_of(SlotOfRow(row_key)));
-    write.set_revision(rows.applied().revision.value());
-    const std::uint64_t tree = TreeOfRoot(row);
-    v1::Root& root = *write.add_roots();
-    if (tree != 0) root = std::move(pages[tree]);
-    root.set_keeps_pages(tree != 0 && tree <= root_of_tree_.size());
-    root.set_row_key(row_key);
-    root.set_row(std::move(row));
-  }
-  const KeyspaceBatch batch = rows.TakeBatch({}, {});
-  for (auto& [shard, write] : writes) {
-    AddFlushed(batch.writes, write);
-    if (rows.applied().places.AreSwapped()) write.set_places(rows.applied().places.Encode());
-  }
-  for (const KeyChange& change : batch.events.changes) {
-    if (change.is_flush) continue;
-    v1::ChangedKey& changed = *writes.at(shard_of(SlotOf(change.key))).add_changes();
-    changed.set_database(static_cast<std::uint32_t>(change.database));
-    changed.set_key(change.key);
-    for (const KeyEvent& event : change.events) changed.add_events(event.kind + event.name);
+  if (KindOf(first) != RowKind::kValue) return;
+  // Transaction::ScanKeys ends at the beginning of a slot.
+  const Slot last = SlotOfRow(end).Previous();
+  for (Slot slot = SlotOfRow(first); slot <= last;) {
+    const SlotRange part = RangeFrom(slot, last);
+    slot = part.last.Next();
+    Shard& shard = Use(part);
+    shard.reads.has_all_rows = true;
+    const RowRange rows = RowsOfSlots(RowKind::kValue, database, part);
+    if (!ScanShard(shard, std::max(std::string(first), rows.first), rows.end, visit)) return;
   }
 }
 
-std::map<std::string, Revision> GatheredRows::Revisions() const {
-  std::map<std::string, Revision> revisions;
-  for (const auto& [row_key, row] : rows_) {
-    if (KindOf(row_key) != RowKind::kValue) break;
-    revisions[row_key] = row.empty() ? Revision() : ReadHead(row).revision;
+bool GatheredRows::ScanShard(Shard& shard, const std::string& first, const std::string& end,
+                             const Visit& visit) {
+  bool goes_on = true;
+  const auto take = [&](std::string_view row_key, std::string_view row, LogIndex since) {
+    if (!HasSoundHead(row)) ThrowMalformedRow(row_key);
+    return goes_on =
+               visit(row_key, HasOtherRows(row) ? Keep(row_key, std::string(row), since) : row);
+  };
+  if (shard.changes != nullptr) {
+    ScanStored(shard, StoredKey(shard, first), StoredKey(shard, end),
+               [&](std::string_view stored_key, std::string_view row) {
+                 return take(InDatabase(stored_key, DatabaseOf(first)), row, {});
+               });
+    return goes_on;
   }
-  return revisions;
+  std::uint32_t bytes_max = kScanBytesMin;
+  for (std::string next = first; goes_on && !next.empty();) {
+    v1::FetchRequest request;
+    if (options_.is_upgraded) {
+      request.mutable_scan()->set_first(next);
+      request.mutable_scan()->set_end(end);
+      request.mutable_scan()->set_bytes_max(bytes_max);
+    } else {
+      request.add_databases(static_cast<std::uint32_t>(DatabaseOf(first)));
+    }
+    const v1::FetchReply reply = Fetch(shard, request);
+    for (const v1::Root& root : reply.roots()) {
+      if (!goes_on || root.row().empty() || root.row_key() < first || root.row_key() >= end)
+        continue;
+      take(root.row_key(), root.row(), LogIndex(reply.index()));
+    }
+    next = reply.scan_next();
+    bytes_max = std::min(2 * bytes_max, kScanBytesMax);
+  }
+  return goes_on;
+}
+
+// --- Local replicas.
+
+std::string GatheredRows::StoredKey(const Shard& shard, std::string_view row_key) {
+  return InDatabase(row_key, shard.applied->places.PlaceOf(DatabaseOf(row_key)));
+}
+
+std::string GatheredRows::StoredPageKey(const Shard& shard, const Tree& tree,
+                                        std::uint64_t number) {
+  return PageRowKey(shard.applied->places.PlaceOf(DatabaseOf(tree.root_key)), tree.number, number);
+}
+
+const StateView& GatheredRows::ViewOf(Shard& shard) {
+  if (shard.view != nullptr) return *shard.view;
+  Result<std::unique_ptr<StateView>> view = store_.View(shard.id);
+  if (!view) Stop({GatheringStop::Kind::kShardFailed, shard.id});  // the replica was removed
+  // A move may have begun to remove values, or to bring them.
+  if (shard.changes->Validate({.since = shard.reads.since}, {}, {}) != Validity::kValid) {
+    Stop({GatheringStop::Kind::kNeedsLocks});
+  }
+  shard.view = *std::move(view);
+  return *shard.view;
+}
+
+std::string GatheredRows::Stored(Shard& shard, const std::string& stored_key, bool from_view) {
+  Result<Lookup> found = from_view ? ViewOf(shard).Get(stored_key, options_.tier)
+                                   : store_.Get(shard.id, stored_key, options_.tier);
+  if (!found && found.error().code() == ErrorCode::kNotFound) {
+    Stop({GatheringStop::Kind::kShardFailed, shard.id});
+  }
+  std::string row = RowOrThrow(stored_key, std::move(found));
+  const bool is_root = KindOf(stored_key) != RowKind::kPage;
+  if (is_root && !row.empty() && !HasSoundHead(row)) ThrowMalformedRow(stored_key);
+  return row;
+}
+
+void GatheredRows::ScanStored(Shard& shard, std::string_view first, std::string_view end,
+                              const Visit& visit) {
+  if (options_.tier == ReadTier::kMemory) throw NotInMemory{};
+  const Status scanned = ViewOf(shard).Scan(first, end, visit);
+  if (!scanned) throw StoreFailure{scanned.error()};
+}
+
+// --- Other nodes.
+
+bool GatheredRows::Note(Shard& shard, const v1::FetchReply& reply) {
+  std::optional<SlotSet> foreign = SlotSet::Decode(reply.foreign_slots());
+  if (!foreign || foreign->Overlaps(shard.reads.slots) ||
+      reply.key_counts_size() != kDatabaseCount ||
+      !std::ranges::all_of(reply.roots(), IsSoundRoot)) {
+    return false;
+  }
+  if (shard.applied != nullptr) return true;
+  AppliedState applied{.index = LogIndex(reply.index()),
+                       .clock = {reply.time_ms()},
+                       .revision = Revision(reply.revision()),
+                       .shard = {.foreign = *std::move(foreign)}};
+  for (int database = 0; database < kDatabaseCount; ++database) {
+    applied.databases[static_cast<std::size_t>(database)].key_count = reply.key_counts(database);
+  }
+  Join(shard, std::make_shared<const AppliedState>(std::move(applied)));
+  return true;
+}
+
+bool GatheredRows::Add(GroupId shard, const v1::FetchReply& reply) {
+  if (access_.ChangesOf(shard) != nullptr) return true;
+  if (!Note(ShardAt(shard), reply)) return false;
+  for (const v1::Root& root : reply.roots())
+    Keep(root.row_key(), root.row(), LogIndex(reply.index()));
+  return true;
+}
+
+v1::FetchReply GatheredRows::Fetch(Shard& shard, const v1::FetchRequest& request) {
+  v1::FetchReply reply;
+  if (!access_.Fetch(shard.id, request, reply) || !Note(shard, reply)) {
+    Stop({GatheringStop::Kind::kShardFailed, shard.id});
+  }
+  return reply;
+}
+
+v1::Root GatheredRows::FetchPart(std::string_view row_key, const std::string& root_key,
+                                 std::uint64_t number, std::uint64_t first_page,
+                                 std::uint64_t end_page) {
+  const Slot slot = SlotOfRow(row_key);
+  Shard& shard = ShardAt(access_.ShardOf(slot));
+  v1::FetchRequest request = RequestFor(row_key, first_page, end_page);
+  if (!IsHeld(shard, {slot, slot})) {
+    const ReadSet value{.since = roots_.at(root_key).since,
+                        .buckets = {BucketOfRoot(root_key), BucketOfTree(number)}};
+    *request.mutable_validate() = ToProto(value);
+  }
+  v1::FetchReply reply = Fetch(shard, request);
+  if (request.has_validate() && !reply.is_valid()) Stop({GatheringStop::Kind::kNeedsLocks});
+  if (reply.roots_size() != 1) Stop({GatheringStop::Kind::kShardFailed, shard.id});
+  return std::move(*reply.mutable_roots(0));
 }
 
 }  // namespace seshat

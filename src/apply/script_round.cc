@@ -5,20 +5,18 @@
 #include "command_runs.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/gathered_writes.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "seshat/types/redis_dump.h"
-#include "seshat/v1/shard.pb.h"
 #include "sessions.h"
 #include "wait_conditions.h"
 #include "waiting_clients.h"
 
 namespace seshat {
 namespace {
-
-constexpr std::uint64_t kGatheredCommandBytesMax = 8 * kTransactionBytesMax;
 
 constexpr std::string_view kScript = "SCRIPT";
 constexpr std::string_view kLibrary = "LIBRARY";
@@ -53,8 +51,8 @@ auto Uncharged(Keyspace& rows, const Run& run) -> Result<decltype(run())> {
   return result;
 }
 
-// Texts come from shard 1, all other rows from the shard that runs or from what was gathered.
-// Threads: owned by its round.
+// Texts come from shard 1, and so do the sessions of a batch. All other rows come from the shard
+// that runs or from what is gathered. Threads: owned by its round.
 class RoundRows final : public RowSource {
  public:
   RoundRows(const StateStore& store, GroupId group, RowSource* gathered)
@@ -73,7 +71,8 @@ class RoundRows final : public RowSource {
     const bool is_text = row_key.starts_with(kScriptRowPrefix) ||
                          row_key.starts_with(kLibraryRowPrefix) ||
                          row_key.starts_with(kUserRowPrefix);
-    return is_text ? *texts_ : others_;
+    if (is_text) return *texts_;
+    return row_key.starts_with(kSessionRowPrefix) ? *stored_ : others_;
   }
 
   const std::unique_ptr<RowSource> texts_;
@@ -115,6 +114,30 @@ Reply Publish(Transaction& txn, Arguments args) {
 
 }  // namespace
 
+Reply NothingYet::Encode() const {
+  Reply reply = Reply::Array({ReplyOf(TurnedAway::kNotYet), Reply::Bulk(command),
+                              Reply::Integer(timeout_ms), Reply::Bulk(signature)});
+  for (const auto& [row_key, revision] : revisions) {
+    reply.items.push_back(Reply::Bulk(row_key));
+    reply.items.push_back(Reply::Integer(static_cast<std::int64_t>(revision.value())));
+  }
+  return reply;
+}
+
+std::optional<NothingYet> NothingYet::Decode(const Reply& reply) {
+  const std::vector<Reply>& items = reply.items;
+  DataCommand decoded;
+  if (items.size() < 4 || WhyTurnedAway(items[0]) != TurnedAway::kNotYet ||
+      !DecodeDataCommand(items[1].text, decoded)) {
+    return std::nullopt;
+  }
+  NothingYet nothing{items[1].text, items[2].integer, items[3].text};
+  for (std::size_t i = 4; i + 1 < items.size() && IsRootKey(items[i].text); i += 2) {
+    nothing.revisions[items[i].text] = Revision(static_cast<std::uint64_t>(items[i + 1].integer));
+  }
+  return nothing;
+}
+
 Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
                                                         const Options& options) {
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(store, options.group));
@@ -123,9 +146,13 @@ Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
 
 std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
                                                 const ReplicatedLimits& limits) {
+  const bool is_upgraded = gathered.options().is_upgraded;
+  const AppliedState applied{
+      .last_tree = GatheredRows::kLastTree,
+      .feature_level = is_upgraded ? kFeatureLevelBounded : kFeatureLevelMin};
   std::unique_ptr<ScriptRound> round(
-      new ScriptRound(store, &gathered, {.limits = limits}, gathered.Applied()));
-  round->random_seed_ = round->options_.random_seed = gathered.seed() - round->begun_at_.value();
+      new ScriptRound(store, &gathered, {.group = kFirstDataGroup, .limits = limits}, applied));
+  gathered.Attach(round->rows_.applied());
   round->rows_.SpanShards();
   round->rows_.ReportKeys(true);  // clients of any node may listen
   return round;
@@ -144,9 +171,15 @@ ScriptRound::ScriptRound(const StateStore& store, GatheredRows* gathered, const 
 }
 
 void ScriptRound::BeginRun() {
-  // Gathered rows, and what may be written of them, are limited to far less anyway.
-  rows_.SetBudget(CommandBudget(gathered_ != nullptr ? kGatheredCommandBytesMax
-                                                     : rows_.applied().command_bytes_max));
+  rows_.SetBudget(CommandBudget(rows_.applied().command_bytes_max));
+}
+
+void ScriptRound::BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes) {
+  options_.entry_time = now;
+  options_.random_seed = seed - rows_.applied().revision.value();
+  random_seed_ = seed;
+  first_change_ = rows_.events().changes.size();
+  rows_.SetBudget(CommandBudget(budget_bytes));
 }
 
 Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) {
@@ -167,7 +200,7 @@ Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& 
 }
 
 const Reply& ScriptRound::Refuse(OverBudget& over) {
-  return refusal_.emplace(gathered_ != nullptr ? TooLargeAcrossShards() : std::move(over.reply));
+  return refusal_.emplace(std::move(over.reply));
 }
 
 bool ScriptRound::HoldReply(const Reply& reply) {
@@ -244,31 +277,61 @@ Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments
   return reply;
 }
 
-Result<Reply> ScriptRound::RunOrWait(const DataCommand& command, bool has_waited,
-                                     std::optional<NothingYet>& wait) {
-  try {
-    return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
-                     [&] { return RunBlockingCommand(command, rows_, options_, has_waited); });
-  } catch (const MustWait& must) {
-    const DataCommand next = WaitingForm(command, must);
-    wait = NothingYet{EncodeClientCommand(next.database, next.arguments), must.timeout_ms,
-                      WaitSignatureOf(next)};
-    return Reply::NullArray();
-  }
+Result<Reply> ScriptRound::RunOrWait(const DataCommand& command) {
+  const auto run = [&] {
+    MustWait wait;
+    try {
+      return RunBlockingCommand(command, rows_, options_, command.origin.has_waited);
+    } catch (MustWait& must) {
+      wait = std::move(must);
+    }
+    const DataCommand next = WaitingForm(command, wait);
+    NothingYet nothing{EncodeClientCommand(next.database, next.arguments), wait.timeout_ms,
+                       WaitSignatureOf(next)};
+    for (const std::string_view key : KeysOf(SpecOf(next), next.arguments)) {
+      const Row& row = rows_.Find(ValueRowKey(RowKind::kValue, next.database, key));
+      nothing.revisions.emplace(row.key, row.exists() ? ReadHead(row.bytes).revision : Revision());
+    }
+    return nothing.Encode();
+  };
+  return RunWithin([&] { return ScopeOf(command, DataCommandTable()); }, run);
 }
 
-void ScriptRound::TakeWrites(const GatheredRows::ShardOf& shard_of,
-                             std::map<GroupId, v1::ShardWrite>& writes) {
-  gathered_->TakeWrites(rows_, shard_of, writes);
-  // Where texts have changed, shard 1 has a part and is the first.
-  for (const std::string& command : writes_) writes.begin()->second.add_commands(command);
+Result<Reply> ScriptRound::CheckReads() {
+  if (gathered_ == nullptr) return Reply::Ok();
+  return RunWithin([] { return CommandScope(); },
+                   [&] {
+                     gathered_->CheckReads();
+                     return Reply::Ok();
+                   });
 }
 
-std::string ScriptRound::EncodeKeptReply(const Reply& reply) {
-  return EncodeKept(reply);
+Result<std::string> ScriptRound::EndGathered(const CommandOrigin& origin, const Reply& reply) {
+  SignChanges(rows_, first_change_, origin);
+  interruption_.reset();
+  written_bytes_ = 0;
+  rows_.SetBudget({});
+  return Guarded([&] {
+    std::string kept = EncodeKept(reply);
+    if (origin.session != 0) KeptReplies(rows_, origin.session).Keep(origin, kept);
+    return kept;
+  });
+}
+
+Result<Reply> ScriptRound::TakeWrites(GatheredWrites& writes) {
+  return RunWithin([] { return CommandScope(); },
+                   [&] {
+                     writes.Take(rows_, writes_);
+                     return Reply::Ok();
+                   });
 }
 
 Result<bool> ScriptRound::IsUnchanged(const WatchedKey& watched) {
+  if (gathered_ != nullptr) {  // its shard has compared it with the stored row
+    const Row* const row =
+        rows_.FindChanged(ValueRowKey(RowKind::kValue, watched.database, watched.key));
+    return row == nullptr || (row->exists() && ReadHead(row->bytes).revision == watched.revision);
+  }
   return Uncharged(rows_, [&] {
     rows_.DropReadRows();
     Transaction txn(rows_, {.database = watched.database, .now = now(), .due_is_gone = true});

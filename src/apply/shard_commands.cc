@@ -11,6 +11,7 @@
 #include "sessions.h"
 #include "shard_writes.h"
 #include "slot_import.h"
+#include "staged_trees.h"
 #include "waiting_clients.h"
 
 namespace seshat {
@@ -41,34 +42,70 @@ Reply ExtendLock(ShardState& shard, const v1::SlotLock& message) {
   return Accepted(own != shard.locks.end());
 }
 
-void Unlock(Keyspace& rows, const TransactionId& id) {
+// `applied`: the transaction's write to this shard, if it has one.
+void Unlock(Keyspace& rows, const TransactionId& id, const v1::ShardWrite& applied = {}) {
   ShardState& shard = rows.applied().shard;
   std::erase_if(shard.locks, [&](const SlotLock& lock) { return lock.holder == id; });
   if (shard.importing == id) shard.importing = {};
+  EndStaging(rows, id, applied);
   ResumeWaiting(rows);
+}
+
+Reply ForgetDecision(Keyspace& rows, const TransactionId& id) {
+  if (std::erase(rows.applied().shard.decisions, id) > 0) {
+    rows.Edit(rows.Find(DecisionRowKey(id))).clear();
+  }
+  return Accepted(true);
+}
+
+// At the home: from now on neither this batch nor an earlier one can be decided. False: that was
+// so before.
+bool RaiseFence(Keyspace& rows, const TransactionId& batch) {
+  RequireSound(batch.term <= rows.applied().term);
+  std::string position;
+  AppendBigEndian64(position, batch.term.value());
+  AppendBigEndian64(position, batch.number);
+  Row& fence = rows.Find(kFenceRowKey);
+  if (position <= fence.bytes) return false;
+  rows.Edit(fence) = std::move(position);
+  return true;
+}
+
+bool MayDecide(Keyspace& rows, const TransactionId& id, const v1::Decision& decision) {
+  const ShardState& shard = rows.applied().shard;
+  if (id.term == Term()) return shard.Holds(id) || shard.importing == id;
+  // An earlier coordinator may have decided a copy of a command since this one looked.
+  return RaiseFence(rows, id) &&
+         std::ranges::none_of(decision.replies(), [&](const v1::KeptReply& kept) {
+           return KeptReplies(rows, kept.session()).Find(kept.number()).has_value();
+         });
 }
 
 Reply Decide(Transaction& txn, const TransactionId& id, v1::Decision& decision) {
   for (const v1::ShardWrite& write : decision.writes()) CheckWrite(write);
   Keyspace& rows = txn.rows();
-  ShardState& shard = rows.applied().shard;
-  if (!shard.Holds(id) && shard.importing != id) return Accepted(false);
-  Unlock(rows, id);
+  if (!MayDecide(rows, id, decision)) return Accepted(false);
+  v1::ShardWrite own;
+  v1::Decision for_others;
+  for (v1::ShardWrite& write : *decision.mutable_writes()) {
+    (GroupId(write.shard()) == id.home ? own : *for_others.add_writes()) = std::move(write);
+  }
+  Unlock(rows, id, own);
   if (decision.session() != 0) {
     KeptReplies replies(rows, decision.session());
     if (std::optional<Reply> kept = replies.Find(decision.number())) return Reply::Array({*kept});
     replies.Keep({decision.session(), decision.number(), decision.number()}, decision.reply());
   }
-  v1::Decision for_others;
-  for (v1::ShardWrite& write : *decision.mutable_writes()) {
-    if (GroupId(write.shard()) == id.home) {
-      ApplyWrite(txn, write);
-    } else {
-      *for_others.add_writes() = std::move(write);
-    }
+  for (const v1::KeptReply& kept : decision.replies()) {
+    KeptReplies(rows, kept.session())
+        .Keep({kept.session(), kept.number(), kept.answered_below()}, kept.reply());
   }
+  for (const v1::TransactionId& earlier : decision.delivered()) {
+    ForgetDecision(rows, FromProto(earlier));
+  }
+  ApplyWrite(txn, own);
   if (!for_others.writes().empty()) {
-    shard.decisions.push_back(id);
+    rows.applied().shard.decisions.push_back(id);
     rows.Edit(rows.Find(DecisionRowKey(id))) = for_others.SerializeAsString();
   }
   return Accepted(true);
@@ -82,20 +119,14 @@ Reply FinishTransaction(Transaction& txn, const TransactionId& id, const v1::Sha
   for (KeyChange& change : std::span(changes).subspan(first_change)) {
     change.is_repeated = change.is_flush;
   }
-  Unlock(txn.rows(), id);
+  Unlock(txn.rows(), id, write);
   return Accepted(true);
 }
 
 Reply AbortTransaction(Keyspace& rows, const TransactionId& id) {
   if (std::ranges::count(rows.applied().shard.decisions, id) > 0) return Accepted(false);
+  if (id.term != Term()) RaiseFence(rows, id);
   Unlock(rows, id);
-  return Accepted(true);
-}
-
-Reply ForgetDecision(Keyspace& rows, const TransactionId& id) {
-  if (std::erase(rows.applied().shard.decisions, id) > 0) {
-    rows.Edit(rows.Find(DecisionRowKey(id))).clear();
-  }
   return Accepted(true);
 }
 
@@ -110,6 +141,7 @@ Reply RunShardStep(Transaction& txn, Arguments args) {
   if (step.has_finish()) return FinishTransaction(txn, id, step.finish());
   if (step.has_abort()) return AbortTransaction(rows, id);
   if (step.has_forget()) return ForgetDecision(rows, id);
+  if (step.has_stage()) return StagePages(txn, id, step.stage());
   if (step.has_begin_import()) return BeginImport(rows.applied().shard, id, step.begin_import());
   if (step.has_import()) return Import(txn, id, step.import());
   RequireSound(step.has_purge());

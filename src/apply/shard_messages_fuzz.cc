@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/gathered_writes.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/check.h"
 #include "seshat/keyspace/key_layout.h"
@@ -89,7 +89,7 @@ void AddSeedsOfKey(std::string_view key, std::vector<std::string>& seeds) {
 }
 
 std::vector<std::string> Seeds() {
-  std::vector<v1::ShardStep> steps(7, NewStep());
+  std::vector<v1::ShardStep> steps(8, NewStep());
   steps[0] = LockStep(2);
   *steps[1].mutable_extend() = LockStep(1).lock();
   steps[2].set_abort(true);
@@ -99,6 +99,7 @@ std::vector<std::string> Seeds() {
   v1::HandOver& hand_over = *steps[6].mutable_finish()->mutable_hand_over();
   hand_over.set_slots(SlotOfKeys());
   hand_over.mutable_key_counts()->Resize(kDatabaseCount, 0);
+  steps[7].mutable_stage()->add_pages()->set_number(1);
   std::vector<std::string> seeds;
   for (const v1::ShardStep& step : steps) seeds.push_back(step.SerializeAsString());
   for (const std::string_view key : kKeys) AddSeedsOfKey(key, seeds);
@@ -123,16 +124,31 @@ void ReceiveAsShard(std::string_view input, bool is_importing) {
   SESHAT_CHECK_MSG(DecodeAppliedState(EncodeAppliedState(rows.applied())), "it could not restart");
 }
 
-void ReceiveAsCoordinator(std::string_view input) {
+// A node without replicas, whose every fetch gets the same reply.
+class FixedShard final : public ShardAccess {
+ public:
+  GroupId ShardOf(Slot /*slot*/) const override { return kTestGroup; }
+  const ChangeTable* ChangesOf(GroupId /*shard*/) const override { return nullptr; }
+  bool Fetch(GroupId /*shard*/, const v1::FetchRequest& /*request*/, v1::FetchReply& out) override {
+    out = reply;
+    return true;
+  }
+
   v1::FetchReply reply;
-  GatheredRows rows(1);
-  if (!reply.ParseFromString(std::string(input)) || !rows.Add(kTestGroup, reply)) return;
+};
+
+void ReceiveAsCoordinator(std::string_view input) {
+  FixedShard shard;
+  if (!shard.reply.ParseFromString(std::string(input))) return;
+  shard.reply.set_is_valid(true);
+  GatheredRows rows(LockedShard().store(), shard, {});
+  if (!rows.Add(kTestGroup, shard.reply)) return;
   const auto round = ScriptRound::Begin(LockedShard().store(), rows, {});
   for (const std::string_view key : kKeys) {
     if (!round->Run(AsCommand("dump", key)) || !round->Run(AsCommand("persist", key))) return;
   }
-  std::map<GroupId, v1::ShardWrite> writes = {{kTestGroup, {}}};
-  round->TakeWrites([](Slot) { return kTestGroup; }, writes);
+  GatheredWrites writes(rows, /*chunk_bytes=*/1000);
+  SESHAT_CHECK(round->TakeWrites(writes).has_value());
 }
 
 void Fuzz(std::string_view input) {

@@ -4,7 +4,7 @@
 
 #include "command_runs.h"
 #include "seshat/apply/data_command_table.h"
-#include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/shard_messages.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/key_layout.h"
 #include "shard_writes.h"
@@ -45,12 +45,28 @@ class RootReader {
     }
   }
 
-  void ReadDatabase(int database) {
-    const std::string values = RowPrefix(RowKind::kValue, txn_.PlaceOf(database));
-    txn_.ScanKeys(values, PrefixEnd(values), [&](std::string_view row_key, std::string_view row) {
-      Add(InDatabase(row_key, database), row);
-      return true;
-    });
+  void ReadDatabase(std::uint32_t database) {
+    RequireSound(database < kDatabaseCount);
+    const RowRange all =
+        RowsOfSlots(RowKind::kValue, static_cast<int>(database), *SlotSet::All().begin());
+    Scan(all.first, all.end, SIZE_MAX);
+  }
+
+  void Scan(std::string_view first, std::string_view end, std::size_t bytes_max) {
+    RequireSound(first.size() >= 2 && KindOf(first) == RowKind::kValue &&
+                 DatabaseOf(first) < kDatabaseCount && end.starts_with(first.substr(0, 2)));
+    const int database = DatabaseOf(first);
+    const int place = txn_.PlaceOf(database);
+    const std::size_t before = bytes_;
+    txn_.ScanKeys(InDatabase(first, place), InDatabase(end, place),
+                  [&](std::string_view row_key, std::string_view row) {
+                    if (bytes_ - before > bytes_max) {
+                      reply_.set_scan_next(InDatabase(row_key, database));
+                      return false;
+                    }
+                    Add(InDatabase(row_key, database), row);
+                    return true;
+                  });
   }
 
  private:
@@ -72,30 +88,44 @@ class RootReader {
   std::size_t bytes_ = 0;
 };
 
+void CheckWatched(Transaction& txn, const v1::FetchRequest& request, v1::FetchReply& reply) {
+  // A locked key does not expire, so this must not wait for that.
+  Transaction watcher(txn.rows(), {.now = txn.now(), .due_is_gone = true});
+  for (int i = 0; i < request.watched_size(); ++i) {
+    const v1::WatchedKey& watched = request.watched(i);
+    RequireSound(watched.database() < kDatabaseCount);
+    watcher.SelectDatabase(static_cast<int>(watched.database()));
+    if (watcher.IsUnchanged(watched.key(), Revision(watched.revision()))) continue;
+    reply.set_watched_changed(true);
+    reply.add_changed_watches(static_cast<std::uint32_t>(i));
+  }
+}
+
 Reply Fetch(Transaction& txn, Arguments args) {
   const auto request = Parsed<v1::FetchRequest>(args[1]);
   txn.LoadApplied();
   const AppliedState& applied = txn.rows().applied();
   const TransactionId id = FromProto(request.id());
-  if (applied.shard.LockOf(id) == nullptr) return ReplyOf(TurnedAway::kLocked);  // it was aborted
-  if (!applied.shard.Holds(id)) throw NotYet{};
+  if (request.has_id()) {
+    if (applied.shard.LockOf(id) == nullptr) return ReplyOf(TurnedAway::kLocked);  // it was aborted
+    if (!applied.shard.Holds(id)) throw NotYet{};
+  }
   v1::FetchReply reply;
   RootReader reader(txn, reply);
   for (const v1::RootRequest& root : request.roots()) reader.Read(root);
-  for (std::uint32_t database : request.databases()) {
-    RequireSound(database < kDatabaseCount);
-    reader.ReadDatabase(static_cast<int>(database));
+  for (std::uint32_t database : request.databases()) reader.ReadDatabase(database);
+  if (request.has_scan()) {
+    reader.Scan(request.scan().first(), request.scan().end(), request.scan().bytes_max());
   }
-  // A locked key does not expire, so this must not wait for that.
-  Transaction watcher(txn.rows(), {.now = txn.now(), .due_is_gone = true});
-  for (const v1::WatchedKey& watched : request.watched()) {
-    RequireSound(watched.database() < kDatabaseCount);
-    watcher.SelectDatabase(static_cast<int>(watched.database()));
-    if (!watcher.IsUnchanged(watched.key(), Revision(watched.revision()))) {
-      reply.set_watched_changed(true);
-    }
+  CheckWatched(txn, request, reply);
+  if (request.has_validate()) {
+    const std::optional<ReadSet> reads = FromProto(request.validate());
+    RequireSound(reads && txn.changes() != nullptr);
+    reply.set_is_valid(txn.changes()->Validate(*reads, applied.shard, txn.now(), id) ==
+                       Validity::kValid);
   }
   reply.set_foreign_slots(applied.shard.foreign.Encode());
+  reply.set_locked_slots(applied.shard.LockedByOthers(id).Encode());
   reply.set_index(applied.index.value());
   reply.set_revision(applied.revision.value());
   reply.set_time_ms(std::max(txn.now(), applied.clock).value);
@@ -103,6 +133,15 @@ Reply Fetch(Transaction& txn, Arguments args) {
     reply.add_key_counts(DatabaseAt(txn.rows(), txn.PlaceOf(database)).ServedCount());
   }
   return Reply::Bulk(reply.SerializeAsString());
+}
+
+SlotSet SlotsToAwait(Arguments args) {
+  return SlotSet::Decode(args[1]).value_or(SlotSet());
+}
+
+// The executor has waited (DataPolicy::awaited_slots).
+Reply AwaitLocks(Transaction& /*txn*/, Arguments /*args*/) {
+  return Reply::Ok();
 }
 
 Reply AwaitChange(Transaction& txn, Arguments args) {
@@ -137,9 +176,11 @@ Reply ReadPart(Transaction& txn, Arguments args) {
 }  // namespace
 
 std::span<const CommandSpec> ShardReadCommands() {
+  constexpr DataPolicy kLocks{.awaited_slots = SlotsToAwait};
   constexpr DataPolicy kPart{.awaited_slots = SlotsOfPart};
   static constexpr CommandSpec kCommands[] = {
       {kAwaitChange, -3, CommandFlag::kBetweenNodes, {}, {}, AwaitChange},
+      {kAwaitLocks, 2, CommandFlag::kBetweenNodes, {}, {}, AwaitLocks, {}, kLocks},
       {kFetch, 2, CommandFlag::kBetweenNodes, {}, {}, Fetch},
       {kReadPart, -2, CommandFlag::kBetweenNodes, {}, {}, ReadPart, {}, kPart},
   };

@@ -6,7 +6,7 @@
 
 #include "command_runs.h"
 #include "seshat/apply/data_command_table.h"
-#include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/shard_messages.h"
 #include "seshat/keyspace/absent_keys.h"
 #include "seshat/keyspace/key_layout.h"
 #include "waiting_clients.h"
@@ -33,7 +33,10 @@ void Rearrange(Transaction& txn, const DatabasePlaces& sources) {
 
 void ReportChanges(Keyspace& rows, const v1::ShardWrite& write) {
   for (const v1::ChangedKey& changed : write.changes()) {
-    KeyChange change{.database = static_cast<int>(changed.database()), .key = changed.key()};
+    KeyChange change{.database = static_cast<int>(changed.database()),
+                     .key = changed.key(),
+                     .session = changed.session(),
+                     .number = changed.number()};
     for (std::string_view event : changed.events()) {
       if (!event.empty()) change.events.push_back({event[0], std::string(event.substr(1))});
     }
@@ -84,16 +87,26 @@ DatabaseState& DatabaseAt(Keyspace& rows, int place) {
   return rows.applied().databases[static_cast<std::size_t>(place)];
 }
 
-void PutRoot(Keyspace& rows, Row& row, const v1::Root& root) {
+std::set<std::uint64_t> TreesTakenBy(const v1::ShardWrite& write) {
+  std::set<std::uint64_t> trees;
+  for (const v1::Root& root : write.roots()) {
+    if (root.tree() != 0) trees.insert(root.tree());
+  }
+  return trees;
+}
+
+void PutRoot(Keyspace& rows, Row& row, const v1::Root& root, const std::set<std::uint64_t>& taken) {
   const int place = DatabaseOf(row.key);
   const ValueHead old = row.exists() ? ReadHead(row.bytes) : ValueHead();
   ValueHead head = root.row().empty() ? ValueHead() : ReadHead(root.row());
   const bool keeps_tree = root.keeps_pages() && old.tree != 0 && head.tree != 0;
-  if (old.tree != 0 && !keeps_tree) rows.EraseTree(place, old.tree, old.last_page);
+  if (old.tree != 0 && !keeps_tree && !taken.contains(old.tree))
+    rows.EraseTree(place, old.tree, old.last_page);
   if (KindOf(row.key) == RowKind::kValue) CountKey(rows, row, !root.row().empty());
   rows.Edit(row) = root.row();
   if (head.tree == 0) return;
-  head.tree = keeps_tree ? old.tree : rows.NewTree();
+  head.tree = keeps_tree ? old.tree : root.tree();
+  if (head.tree == 0) head.tree = rows.NewTree();
   WriteHead(rows.Edit(row), head);
   for (const v1::TreePage& page : root.pages()) {
     rows.Edit(rows.Find(PageRowKey(place, head.tree, page.number()))) = page.row();
@@ -112,9 +125,10 @@ void ApplyWrite(Transaction& txn, const v1::ShardWrite& write) {
       rows.EraseDatabase(txn.PlaceOf(static_cast<int>(database)));
     }
   }
+  const std::set<std::uint64_t> taken = TreesTakenBy(write);
   for (const v1::Root& root : write.roots()) {
     Row& row = FindRoot(txn, root.row_key());
-    PutRoot(rows, row, root);
+    PutRoot(rows, row, root, taken);
     if (KindOf(row.key) != RowKind::kValue) continue;
     txn.SelectPlace(DatabaseOf(row.key));
     txn.ForgetAbsence(UserKeyOf(row.key));

@@ -1,6 +1,8 @@
 // Rows that other nodes send to a shard: how they are checked and stored.
 #pragma once
 
+#include <cstdint>
+#include <set>
 #include <string_view>
 
 #include "seshat/keyspace/command_stops.h"
@@ -28,8 +30,11 @@ void CheckWrite(const v1::ShardWrite& write);
 DatabaseState& DatabaseAt(Keyspace& rows, int place);
 // `row_key` has the database as SELECT knows it.
 Row& FindRoot(Transaction& txn, std::string_view row_key);
-// Pre: IsSoundRoot(root).
-void PutRoot(Keyspace& rows, Row& row, const v1::Root& root);
+// The trees that the roots of `write` take over.
+std::set<std::uint64_t> TreesTakenBy(const v1::ShardWrite& write);
+// It removes the row's former tree, unless that is one of `taken`. Pre: IsSoundRoot(root).
+void PutRoot(Keyspace& rows, Row& row, const v1::Root& root,
+             const std::set<std::uint64_t>& taken = {});
 // Pre: CheckWrite(write).
 void ApplyWrite(Transaction& txn, const v1::ShardWrite& write);
 

@@ -88,6 +88,11 @@ Row& Keyspace::Find(std::string_view row_key) {
   return row;
 }
 
+const Row* Keyspace::FindChanged(std::string_view row_key) const {
+  const auto found = rows_.find(row_key);
+  return found != rows_.end() && found->second.changed_ ? &found->second : nullptr;
+}
+
 Row& Keyspace::Load(std::string_view row_key) {
   const auto added = rows_.emplace(row_key, Row()).first;
   Row& row = added->second;
@@ -367,6 +372,7 @@ void Keyspace::DropRows(const IsMeant& is_meant) {
 }
 
 void Keyspace::EraseDatabase(int place) {
+  has_changed_databases_ = true;
   applied_.databases[static_cast<std::size_t>(place)] = {};
   if (applied_.KeyCount() == 0) return EraseAll();
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
@@ -393,6 +399,7 @@ void Keyspace::EraseDatabase(int place) {
 }
 
 void Keyspace::EraseAll() {
+  has_changed_databases_ = true;
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor({});
   for (const auto& [tree, place_of_root] : MovedTrees()) Edit(MovedTreeRow(tree)).clear();
@@ -402,6 +409,7 @@ void Keyspace::EraseAll() {
 }
 
 void Keyspace::SwapDatabases(int one, int other) {
+  has_changed_databases_ = true;
   applied_.places.Swap(one, other);
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   for (int database : {one, other}) NoteWaitedFor(RowPrefix(RowKind::kValue, database));
@@ -555,6 +563,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   ops.push_back({.key = std::string(kAppliedRowKey), .value = EncodeAppliedState(applied_)});
 
   batch.events = std::exchange(events_, {});
+  has_changed_databases_ = false;
   changed_bytes_ = 0;
   sorted_changes_.clear();
   loaded_pages_.clear();

@@ -38,6 +38,14 @@ SlotSet ShardState::ForeignOrLocked() const {
   return slots;
 }
 
+SlotSet ShardState::LockedByOthers(const TransactionId& holder) const {
+  SlotSet slots;
+  for (const SlotLock& lock : locks) {
+    if (lock.holder != holder && Holds(lock.holder)) slots.Add(lock.scope.slots);
+  }
+  return slots;
+}
+
 std::optional<TurnedAway> ShardState::Check(const CommandScope& scope) const {
   if (foreign.Overlaps(scope.slots)) return TurnedAway::kElsewhere;
   std::optional<TurnedAway> why;
@@ -75,11 +83,12 @@ v1::TransactionId ToProto(const TransactionId& id) {
   message.set_session(id.session);
   message.set_number(id.number);
   message.set_home(id.home.value());
+  message.set_term(id.term.value());
   return message;
 }
 
 TransactionId FromProto(const v1::TransactionId& id) {
-  return {NodeId(id.node()), id.session(), id.number(), GroupId(id.home())};
+  return {NodeId(id.node()), id.session(), id.number(), GroupId(id.home()), Term(id.term())};
 }
 
 v1::SlotLock ToProto(const SlotLock& lock) {

@@ -165,7 +165,7 @@ void Transaction::Remove(Row& row, KeyFate fate) {
   rows_.Edit(row).clear();
   std::uint64_t& count =
       rows_.applied().databases[static_cast<std::size_t>(DatabaseOf(row.key))].key_count;
-  SESHAT_CHECK(count > 0);
+  SESHAT_CHECK(count > 0 || rows_.spans_shards());
   --count;
 }
 
@@ -193,11 +193,6 @@ Row& Transaction::MembersOf(const Row& row) {
 void Transaction::Rename(Row& from, std::string_view key) {
   RequireWrites();
   CheckKeySize(key);
-  if (rows_.spans_shards()) {
-    for (Row* root : {&from, &MembersOf(from)}) {
-      if (root->exists()) CopyPages(*root, *root);
-    }
-  }
   const std::string bytes = from.bytes;
   std::string members;
   if (Row& row = MembersOf(from); row.exists()) members = std::exchange(rows_.Edit(row), {});
@@ -312,6 +307,8 @@ void Transaction::ScanKeys(const std::string& first, const std::string& end,
 Revision Transaction::Watch(std::string_view key) {
   if (const Row* const row = Find(key); row != nullptr) return ReadHead(row->bytes).revision;
   RequireWrites();
+  // For the ChangeTable: a batch that has read the key might give it the revision returned here.
+  rows_.Edit(FindStored(key));
   return AbsentKeys(rows_).Watch(place_, key);
 }
 

@@ -139,7 +139,7 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
       MakeStateAudit(wanted.group == kSystemGroup ? AuditedRows::kSystem : AuditedRows::kData);
   Status added;
   SESHAT_TRY(view->Scan("", kRowsEnd, [&](std::string_view key, std::string_view value) {
-    if (key.starts_with(kDecisionRowPrefix)) return true;
+    if (key.starts_with(kDecisionRowPrefix) || key == kFenceRowKey) return true;
     audit->Add(key, value);
     added = state->Add(key, value);
     return added.has_value();

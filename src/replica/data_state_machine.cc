@@ -55,6 +55,7 @@ Status DataStateMachine::Reopen() {
   SESHAT_TRY_ASSIGN(const std::optional<UnixMillis> expiry, NextExpiry(*view, UnixMillis{0}));
   keyspace_.emplace(*rows_, applied);
   info_->hints.Reopen(applied);
+  info_->changes.Reopen(applied);
   last_term_ = applied.term;
   if (const auto changed = info_->changed_rows.load()) changed->LoseTrack();
   info_->expiries.Clear();
@@ -176,6 +177,7 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   if (options_.sharing_groups != nullptr) {
     keyspace_->LimitCache(options_.cache_bytes->load() / options_.sharing_groups->load());
   }
+  info_->changes.BeforeWrite(*keyspace_, applied().next_entry_commands > 0 ? index.Next() : index);
   KeyspaceBatch batch = keyspace_->TakeBatch(index, term);
   keyspace_->events() = std::move(batch.events);  // of an unfinished entry: they wait for its end
   info_->hints.BeforeWrite(applied());
@@ -190,6 +192,7 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   store_.Write(options_.group, std::move(batch.writes));
   if (changed != nullptr) changed->Add(std::move(changed_keys));
   info_->hints.AfterWrite(applied());
+  info_->changes.AfterWrite(applied());
   // Keys that were due while they were foreign have been passed over.
   if (std::exchange(last_move_, applied().shard.last_move) != applied().shard.last_move) {
     batch.earliest_expiry = UnixMillis{1};

@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::string_view kNotAppliedSuffix = "; not applied";
 constexpr std::string_view kUnknownPrefix = "UNKNOWN outcome: ";
+constexpr std::string_view kRefusedPrefix = "MISCONF ";
 constexpr std::string_view kBusyPrefix = "BUSY Redis is busy running a script.";
 constexpr std::string_view kExecAbortPrefix = "EXECABORT Transaction discarded because of: ";
 
@@ -18,7 +19,8 @@ ReplyCode CodeOf(std::string_view error) {
   if (error.starts_with(kUnknownPrefix)) return ReplyCode::kOutcomeUnknown;
   if (error.starts_with(kExecAbortPrefix)) error.remove_prefix(kExecAbortPrefix.size());
   if (error.starts_with(kBusyPrefix)) return ReplyCode::kScriptBusy;
-  return error.ends_with(kNotAppliedSuffix) ? ReplyCode::kNotApplied : ReplyCode::kOther;
+  if (!error.ends_with(kNotAppliedSuffix)) return ReplyCode::kOther;
+  return error.starts_with(kRefusedPrefix) ? ReplyCode::kWritesRefused : ReplyCode::kNotApplied;
 }
 
 Reply NotApplied(std::string_view why) {
@@ -26,15 +28,23 @@ Reply NotApplied(std::string_view why) {
 }
 
 Reply WritesRefused(std::string_view why) {
-  return ErrorQuoting(fmt::format("MISCONF {}{}", why, kNotAppliedSuffix));
+  return ErrorQuoting(fmt::format("{}{}{}", kRefusedPrefix, why, kNotAppliedSuffix));
 }
 
 Reply OutcomeUnknown(std::string_view why) {
   return ErrorQuoting(fmt::format("{}{}", kUnknownPrefix, why));
 }
 
+std::string ReasonOf(const Reply& error) {
+  std::string_view text = error.text;
+  if (text.ends_with(kNotAppliedSuffix)) text.remove_suffix(kNotAppliedSuffix.size());
+  const bool is_unknown = text.starts_with(kUnknownPrefix);
+  return std::string(text.substr(is_unknown ? kUnknownPrefix.size() : text.find(' ') + 1));
+}
+
 bool IsNotApplied(const Reply& reply) {
-  return CodeOf(reply) == ReplyCode::kNotApplied || CodeOf(reply) == ReplyCode::kScriptBusy;
+  const ReplyCode code = CodeOf(reply);
+  return code != ReplyCode::kOther && code != ReplyCode::kOutcomeUnknown;
 }
 
 Reply AsNotApplied(Reply error) {

@@ -10,7 +10,7 @@ TEST(OutcomeRepliesTest, ReleasedTextsKeepTheirCodes) {
   EXPECT_EQ(CodeOf("CLUSTERDOWN no leader for shard 1 within 5 s; not applied"),
             ReplyCode::kNotApplied);
   EXPECT_EQ(CodeOf("TRYAGAIN a slot is locked; not applied"), ReplyCode::kNotApplied);
-  EXPECT_EQ(CodeOf("MISCONF the disk is nearly full; not applied"), ReplyCode::kNotApplied);
+  EXPECT_EQ(CodeOf("MISCONF the disk is nearly full; not applied"), ReplyCode::kWritesRefused);
   EXPECT_EQ(CodeOf("UNKNOWN outcome: no result within 30 s"), ReplyCode::kOutcomeUnknown);
   EXPECT_EQ(
       CodeOf(

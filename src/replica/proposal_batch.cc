@@ -29,20 +29,6 @@ std::size_t WireBytesOf(const Reply& reply) {
   return bytes;
 }
 
-// The replies of a batch are sent together, so its client could not receive more than the limit.
-void DropIfOverLimit(Batch& batch, Reply& reply) {
-  constexpr std::size_t kAlwaysKeptBytes = 4 << 10;
-  const std::size_t bytes = WireBytesOf(reply);
-  if (bytes <= kAlwaysKeptBytes) return;
-  const std::size_t before = batch.reply_bytes.fetch_add(bytes);
-  if (before == 0 || before + bytes <= batch.reply_bytes_max) return;
-  [[maybe_unused]] const Reply dropped = std::exchange(
-      reply, OutcomeUnknown(fmt::format(
-                 "the command was applied, but the replies of its pipeline exceed {} bytes "
-                 "(limits.client_output_hard_bytes_max)",
-                 batch.reply_bytes_max)));
-}
-
 // Threads: as CommandWaiter.
 class BatchWaiter final : public CommandWaiter {
  public:
@@ -59,7 +45,7 @@ class BatchWaiter final : public CommandWaiter {
   BatchWaiter& operator=(const BatchWaiter&) = delete;
 
   void OnReply(Reply reply) override {
-    DropIfOverLimit(*batch_, reply);
+    DropIfOverLimit(reply, batch_->reply_bytes, batch_->reply_bytes_max);
     Settle(CommandOutcome::Applied(std::move(reply)));
   }
   void OnNotApplied(Error why, NodeId leader) override {
@@ -82,6 +68,20 @@ class BatchWaiter final : public CommandWaiter {
 };
 
 }  // namespace
+
+void DropIfOverLimit(Reply& reply, std::atomic<std::size_t>& pipeline_bytes,
+                     std::size_t bytes_max) {
+  constexpr std::size_t kAlwaysKeptBytes = 4 << 10;
+  const std::size_t bytes = WireBytesOf(reply);
+  if (bytes <= kAlwaysKeptBytes) return;
+  const std::size_t before = pipeline_bytes.fetch_add(bytes);
+  if (before == 0 || before + bytes <= bytes_max) return;
+  [[maybe_unused]] const Reply dropped = std::exchange(
+      reply, OutcomeUnknown(fmt::format(
+                 "the command was applied, but the replies of its pipeline exceed {} bytes "
+                 "(limits.client_output_hard_bytes_max)",
+                 bytes_max)));
+}
 
 void ProposeBatch(ShardGroup& group, std::vector<std::string> commands, const TraceContext& trace,
                   UniqueFunction<void(std::vector<CommandOutcome>)> done,

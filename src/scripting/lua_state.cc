@@ -106,8 +106,10 @@ void LuaState::EndRun() {
   }
 }
 
-void LuaState::OnHook(lua_State* lua, lua_Debug*) {
-  Of(lua).CheckStop(lua);
+void LuaState::OnHook(lua_State* lua, lua_Debug* debug) {
+  LuaState& state = Of(lua);
+  if (debug->event == LUA_HOOKCOUNT && state.run_ != nullptr) state.run_->host.OnProgress();
+  state.CheckStop(lua);
 }
 
 void LuaState::RaiseStop(lua_State* lua) {

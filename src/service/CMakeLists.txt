@@ -11,8 +11,11 @@ seshat_layer(service
     routing/stage.cc routing/write_stage.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
-    cross_shard/coordinator.cc cross_shard/routing_stage.cc cross_shard/scattered_reads.cc
-    cross_shard/shard_transaction.cc cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc
+    cross_shard/batch.cc cross_shard/batch_run.cc cross_shard/coordinator.cc
+    cross_shard/fan_out_stage.cc cross_shard/obstacles.cc cross_shard/routing_stage.cc
+    cross_shard/scattered_reads.cc cross_shard/shard_reader.cc cross_shard/shard_transaction.cc
+    cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc cross_shard/spanning_read_stage.cc
+    cross_shard/waiting_task.cc
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
@@ -41,7 +44,7 @@ seshat_layer(service
 
 if(SESHAT_TESTS)
   seshat_test(shards_test
-    SOURCES cross_shard/shards_test.cc
+    SOURCES cross_shard/batches_test.cc cross_shard/shards_test.cc cross_shard/spanning_reads_test.cc
     LIBRARIES seshat_test_node seshat_test_shard)
 endif()
 

@@ -11,6 +11,7 @@
 
 #include "connection/client_connection.h"
 #include "credential_sync.h"
+#include "cross_shard/coordinator.h"
 #include "cross_shard/shard_transaction.h"
 #include "cross_shard/shard_upkeep.h"
 #include "events/event_feeds.h"
@@ -85,8 +86,11 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   routing->events = feeds;
   node_ = std::make_shared<Subsystems>(
       Subsystems{*env, *clients, routing, *feeds, std::make_shared<ScriptRunner>(*env, *clients)});
-  forwards_ = std::make_shared<ForwardReceiver>(
-      *routing, ports.peers != nullptr ? LaneOf(*ports.peers, *env) : background);
+  const std::shared_ptr<IoLane> peers =
+      ports.peers != nullptr ? LaneOf(*ports.peers, *env) : background;
+  forwards_ = std::make_shared<ForwardReceiver>(*routing, peers);
+  coordinator_ = std::make_shared<Coordinator>(ShardCalls(routing, peers), node_->scripts);
+  routing->coordinator = coordinator_.get();
   upkeep_ = std::make_shared<ShardUpkeep>(ShardCalls(routing, background));
   credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, background));
 
@@ -333,7 +337,8 @@ void Service::StopAccepting() {
 }
 
 bool Service::IsIdle() const {
-  return node_->clients.metrics.in_flight() == 0 && forwards_->in_flight() == 0;
+  return node_->clients.metrics.in_flight() == 0 && forwards_->in_flight() == 0 &&
+         !coordinator_->is_busy();
 }
 
 }  // namespace seshat

@@ -37,6 +37,7 @@ constexpr RedisParameterKind kEffectiveParameters[] = {
     {"lua-time-limit", RedisValueKind::kDuration, kSettingInMs},
     {"maxmemory", RedisValueKind::kSize},
     {"notify-keyspace-events", RedisValueKind::kText},
+    {"pipeline-order", RedisValueKind::kText},
     {"set-max-intset-entries", RedisValueKind::kCount},
     {"slowlog-log-slower-than", RedisValueKind::kDuration, kInMicroseconds},
     {"slowlog-max-len", RedisValueKind::kCount},

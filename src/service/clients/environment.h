@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "clients/runtime_settings.h"
+#include "clients/script_queue.h"
 #include "seshat/base/random.h"
 #include "seshat/commands/command_table.h"
 #include "seshat/service/service_options.h"
@@ -20,7 +21,10 @@ namespace seshat {
 struct Environment {
   Environment(const ServiceOptions& service_options, const ServicePorts& service_ports,
               const CommandTable& all_commands)
-      : options(service_options), ports(service_ports), commands(all_commands) {
+      : options(service_options),
+        scripts(*service_ports.scripts),
+        ports(WithScripts(service_ports, scripts)),
+        commands(all_commands) {
     // Redis has no level for errors alone.
     const LogLevel level = std::min(options.log_level, LogLevel::kWarn);
     settings.log_level = std::ranges::find(kLogLevelsOfRedis, level) - kLogLevelsOfRedis.begin();
@@ -28,18 +32,21 @@ struct Environment {
 
   MonotonicTime Now() const { return ports.clock->Now(); }
   std::shared_ptr<const ClusterState> Cluster() const { return ports.cluster->Get(); }
+  // Whether all nodes know kFeatureLevelBounded.
+  bool IsUpgraded() const { return Cluster()->feature_level >= kFeatureLevelBounded; }
   Executor& NextReader() { return *ports.read_pool[next_reader_++ % ports.read_pool.size()]; }
   std::uint64_t NextSeed() { return Random(options.first_session + ++last_seed_).Next(); }
   // Looks the counter up each time, so it is not for hot paths.
-  void Count(const char* name, const char* help) const {
+  void Count(const char* name, const char* help, std::size_t amount = 1) const {
     ports.metrics->GetCounter(name, help, {{"node_id", std::to_string(options.node.value())}})
-        .Increment();
+        .Increment(static_cast<double>(amount));
   }
   void LogOfShard(LogLevel level, GroupId shard, std::string_view text) const {
     if (ports.log_of_shards) ports.log_of_shards(level, shard, text);
   }
 
   const ServiceOptions options;
+  ScriptQueue scripts;  // it is ports.scripts
   const ServicePorts ports;
   const CommandTable& commands;  // all that a client can call
   const MonotonicTime started_at = Now();
@@ -49,6 +56,11 @@ struct Environment {
   std::atomic<bool> stopping{false};
 
  private:
+  static ServicePorts WithScripts(ServicePorts ports, Executor& scripts) {
+    ports.scripts = &scripts;
+    return ports;
+  }
+
   std::atomic<std::uint64_t> last_seed_{0};
   std::atomic<std::size_t> next_reader_{0};
 };

@@ -86,11 +86,12 @@ Kind* Dispatcher::BeginStage(Rest&&... rest) {
 
 void Dispatcher::Launch() {
   if (stage_ == nullptr) return;
-  stage_->Charge(writes_ != nullptr ? MemoryUse::kWrites : MemoryUse::kReads,
+  stage_->Charge(writes_ != nullptr || fan_out_ != nullptr ? MemoryUse::kWrites : MemoryUse::kReads,
                  kRequestCopies * stage_bytes_);
   writes_ = nullptr;
   reads_ = nullptr;
-  bundle_ = nullptr;
+  spanning_reads_ = nullptr;
+  fan_out_ = nullptr;
   stage_->Launch();
 }
 
@@ -172,15 +173,14 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
     if (!ReadFrom(*route, spec, arguments, is_long)) return false;
   } else {
     if (std::optional<Reply> refusal = WriteRefusal()) return end(*std::move(refusal));
-    if (!HasRoomFor(*route, spec, session_.retry, multi.argument_bytes())) return false;
-    AddWrite(*route, spec,
-             {.encoded = std::move(transaction.encoded),
-              .runs_scripts = transaction.runs_scripts,
-              .retry = session_.retry});
+    if (!MakeRoomFor(*route, spec, session_.retry, multi.argument_bytes())) return false;
+    const std::optional<CommandNumber> number = AddWrite(*route, spec,
+                                                         {.encoded = std::move(transaction.encoded),
+                                                          .runs_scripts = transaction.runs_scripts,
+                                                          .retry = session_.retry});
     if (!transaction.own_commands.empty()) last_ = std::move(transaction.own_commands);
     for (const QueuedCommand& queued : multi.commands()) {
-      if (writes_ != nullptr)
-        session_.TrackScript(*queued.spec, queued.arguments.view(), writes_->last());
+      if (number) session_.TrackScript(*queued.spec, queued.arguments.view(), *number);
     }
   }
   if (stage_ != nullptr) stage_bytes_ += multi.argument_bytes();
@@ -198,17 +198,15 @@ bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments) {
   }
   const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
   const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
-  if (UsesBundle(*route, spec, retry)) {
-    return bundle_->Add(spec, EncodeClientCommand(session_.database, arguments));
-  }
-  if (!HasRoomFor(*route, spec, retry, BytesOf(arguments))) return false;
+  if (!MakeRoomFor(*route, spec, retry, BytesOf(arguments))) return false;
   if (may_retry) session_.retry = {};
   const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
-  AddWrite(*route, spec,
-           {.encoded = EncodeForShard(session_, session_.database, spec, arguments),
-            .runs_scripts = runs_scripts,
-            .retry = retry});
-  if (writes_ != nullptr) session_.TrackScript(spec, arguments, writes_->last());
+  const std::optional<CommandNumber> number =
+      AddWrite(*route, spec,
+               {.encoded = EncodeForShard(session_, session_.database, spec, arguments),
+                .runs_scripts = runs_scripts,
+                .retry = retry});
+  if (number) session_.TrackScript(spec, arguments, *number);
   if (runs_scripts && Has(spec.flags, CommandFlag::kAlone))
     last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   if (may_wait) last_ = MayBlock();
@@ -219,36 +217,50 @@ std::optional<Reply> Dispatcher::WriteRefusal() const {
   if (env_.stopping) {
     return NotApplied("this node is stopping");
   }
-  if (writes_ != nullptr || !env_.ports.write_refusal) return std::nullopt;
+  if (writes_ != nullptr || fan_out_ != nullptr || !env_.ports.write_refusal) return std::nullopt;
   const std::optional<std::string> why = env_.ports.write_refusal();
   return why ? std::optional(WritesRefused(*why)) : std::nullopt;
 }
 
-bool Dispatcher::HasRoomFor(const ShardRoute* route, const CommandSpec& spec,
-                            const CommandNumber& retry, std::size_t command_bytes) const {
+bool Dispatcher::MakeRoomFor(const ShardRoute* route, const CommandSpec& spec,
+                             const CommandNumber& retry, std::size_t command_bytes) {
   if (stage_ == nullptr) return true;
-  return writes_ != nullptr && retry.session == 0 &&
-         !table_->NeedsCoordinator(route, spec, retry) && writes_->group() == route->id &&
-         writes_->HasRoomFor(command_bytes);
-}
-
-void Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command) {
-  if (table_->NeedsCoordinator(route, spec, command.retry)) return Route(spec, std::move(command));
-  if (stage_ == nullptr) writes_ = BeginStage<WriteStage>(table_, *route);
-  writes_->Add(spec, std::move(command.encoded), command.runs_scripts, command.retry);
-}
-
-bool Dispatcher::UsesBundle(const ShardRoute* route, const CommandSpec& spec,
-                            const CommandNumber& retry) {
-  const bool has_changed = std::exchange(
-      changes_shard_, writes_ != nullptr && route != nullptr && route->id != writes_->group());
-  if ((!has_changed && bundle_ == nullptr) || !RoutingStage::FitsInBundle(spec, retry))
-    return false;
-  if (stage_ == nullptr && requests_left_ >= RoutingStage::kBundleCommandsMin) {
-    bundle_ = BeginStage<RoutingStage>(session_.node->scripts, std::vector<Stage::Answer>(),
-                                       std::nullopt);
+  if (retry.session != 0) return false;
+  if (fan_out_ != nullptr) {
+    return route != nullptr && FanOutStage::Takes(spec) && fan_out_->HasRoomFor(command_bytes);
   }
-  return bundle_ != nullptr;
+  if (writes_ == nullptr || !writes_->HasRoomFor(command_bytes)) return false;
+  if (!writes_->is_coordinated() && route != nullptr && route->id == writes_->group()) return true;
+  if (!WriteStage::MayShareCoordinator(spec)) return false;
+  if (writes_->is_coordinated()) return true;
+  // A batch takes two rounds of consensus, and so does one more stage. Tracking has noted the
+  // stage's scripts as those of one shard.
+  const bool is_worth_it = route == nullptr || requests_left_ > 1;
+  return is_worth_it && writes_->SendToCoordinator(/*with_scripts=*/!session_.tracking);
+}
+
+std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec,
+                                                  UnsentCommand command) {
+  const bool needs_coordinator = table_->NeedsCoordinator(route, command.retry);
+  if (needs_coordinator && Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone)) {
+    Route(spec, std::move(command));
+    return std::nullopt;
+  }
+  if (stage_ == nullptr && needs_coordinator) {
+    writes_ = BeginStage<WriteStage>(table_, table_->shards().front(), ForwardKind::kCoordinated);
+  } else if (stage_ == nullptr && session_.OrdersByKey() && table_->shards().size() > 1 &&
+             requests_left_ > 1 && command.retry.session == 0 && FanOutStage::Takes(spec)) {
+    fan_out_ = BeginStage<FanOutStage>(table_);
+  } else if (stage_ == nullptr) {
+    writes_ = BeginStage<WriteStage>(table_, *route);
+  }
+  if (fan_out_ != nullptr) {
+    fan_out_->Add(spec, *route, std::move(command.encoded));
+    return std::nullopt;
+  }
+  if (writes_->is_coordinated()) session_.TrackScripts(command);
+  writes_->Add(spec, std::move(command.encoded), command.runs_scripts, command.retry);
+  return writes_->is_coordinated() ? std::nullopt : std::optional(writes_->last());
 }
 
 bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
@@ -258,7 +270,7 @@ bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
   const bool is_short =
       Has(spec.flags, CommandFlag::kFast) && !is_long &&
       !session_.record->memory.account().IsFull();  // a reply from the log cannot wait for room
-  if (is_short && (writes_ != nullptr || bundle_ != nullptr)) return TakeWrite(spec, arguments);
+  if (is_short && (writes_ != nullptr || fan_out_ != nullptr)) return TakeWrite(spec, arguments);
   if (IsSureToBlock(spec, arguments)) return TakeWrite(spec, arguments);  // waiting needs the log
   if (env_.stopping) return Answer(&spec, Unreadable("this node is stopping"));
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
@@ -269,15 +281,33 @@ bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
 
 bool Dispatcher::ReadFrom(const ShardRoute* route, const CommandSpec& spec, Arguments arguments,
                           bool is_long) {
-  if (route == nullptr) {
-    if (stage_ != nullptr) return false;
-    Route(spec,
-          {.encoded = EncodeRead(session_.database, spec, arguments), .kind = ForwardKind::kReads});
+  if (stage_ == nullptr && route != nullptr) return ReadOnTheSpot(spec, arguments, *route, is_long);
+  if (reads_ != nullptr && route != nullptr && route->id == reads_->group()) {
+    if (reads_->IsFull()) return false;
+    reads_->Add(spec, arguments, OptionsOfNextRead(), is_long);
     return true;
   }
-  if (stage_ == nullptr) return ReadOnTheSpot(spec, arguments, *route, is_long);
-  if (reads_ == nullptr || reads_->IsFull() || reads_->group() != route->id) return false;
-  reads_->Add(spec, arguments, OptionsOfNextRead(), is_long);
+  if (SpanningReadStage::Takes(spec)) return AddSpanningRead(spec, arguments, is_long);
+  if (stage_ != nullptr) return false;
+  Route(spec,
+        {.encoded = EncodeRead(session_.database, spec, arguments), .kind = ForwardKind::kReads});
+  return true;
+}
+
+bool Dispatcher::AddSpanningRead(const CommandSpec& spec, Arguments arguments, bool is_long) {
+  if (stage_ == nullptr) spanning_reads_ = BeginStage<SpanningReadStage>();
+  if (reads_ != nullptr) {
+    const auto is_taken = [](const Stage::Answer& answer) {
+      return answer.settled || SpanningReadStage::Takes(*answer.spec);
+    };
+    if (env_.options.reads_are_stale || !std::ranges::all_of(reads_->answers(), is_taken))
+      return false;
+    const std::shared_ptr<Stage> replaced = std::move(stage_);
+    spanning_reads_ = BeginStage<SpanningReadStage>();
+    std::exchange(reads_, nullptr)->MoveInto(*spanning_reads_);
+  }
+  if (spanning_reads_ == nullptr || spanning_reads_->IsFull()) return false;
+  spanning_reads_->Add(spec, arguments, OptionsOfNextRead(), is_long);
   return true;
 }
 
@@ -336,7 +366,7 @@ void Dispatcher::Route(std::vector<Stage::Answer> answers,
     session_.TrackScripts(*answer.unsent);
     if (Has(answer.spec->flags, CommandFlag::kBlocking)) last_ = MayBlock();
   }
-  BeginStage<RoutingStage>(session_.node->scripts, std::move(answers), waits_until);
+  BeginStage<RoutingStage>(std::move(answers), waits_until);
 }
 
 bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
@@ -373,7 +403,11 @@ Reply Dispatcher::Complete(Reply reply) {
                         *own_commands);
   }
   const auto* const alone = std::get_if<QueuedCommand>(&last);
-  if (alone == nullptr || !alone->spec->node.watches_keys || reply.IsError()) return reply;
+  if (alone == nullptr || reply.IsError()) return reply;
+  if (const auto amend = alone->spec->node.amend) {
+    return amend(session_, alone->arguments.view(), std::move(reply));
+  }
+  if (!alone->spec->node.watches_keys) return reply;
   WatchedKeys& watched = session_.multi.watched;
   for (std::size_t i = 0; i < reply.items.size(); ++i) {
     watched.Add(session_.database, alone->arguments.view()[i + 1],

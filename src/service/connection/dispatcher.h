@@ -10,7 +10,9 @@
 
 #include "connection/queued_transaction.h"
 #include "connection/reply_writer.h"
+#include "cross_shard/fan_out_stage.h"
 #include "cross_shard/routing_stage.h"
+#include "cross_shard/spanning_read_stage.h"
 #include "routing/read_stage.h"
 #include "routing/write_stage.h"
 #include "seshat/base/random.h"
@@ -68,11 +70,13 @@ class Dispatcher {
   // The error reply while no write is taken, or nothing.
   std::optional<Reply> WriteRefusal() const;
   // A `route` that is null stands for several shards.
-  bool HasRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
-                  std::size_t command_bytes) const;
-  void AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command);
-  // Whether the write goes into `bundle_`, which it may have begun.
-  bool UsesBundle(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry);
+  // For a write to another shard it may hand the whole stage to the coordinator.
+  bool MakeRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
+                   std::size_t command_bytes);
+  // Returns the number of the command if it goes straight to its shard.
+  std::optional<CommandNumber> AddWrite(const ShardRoute* route, const CommandSpec& spec,
+                                        UnsentCommand command);
+  bool AddSpanningRead(const CommandSpec& spec, Arguments arguments, bool is_long);
   bool ReadFrom(const ShardRoute* route, const CommandSpec& spec, Arguments arguments,
                 bool is_long);
   // Serves a read from memory under a lease if possible, and else begins a stage with it.
@@ -100,11 +104,12 @@ class Dispatcher {
   std::size_t requests_left_ = 0;
 
   std::shared_ptr<Stage> stage_;
-  WriteStage* writes_ = nullptr;    // the stage being built, if it is one of writes
-  ReadStage* reads_ = nullptr;      // likewise
-  RoutingStage* bundle_ = nullptr;  // likewise, writes to any shards
-  bool changes_shard_ = false;      // the last write had to wait because it is for another shard
-  std::size_t stage_bytes_ = 0;     // of its requests; kept for a stage that repeats them
+  // The stage while it is being built, by its kind.
+  WriteStage* writes_ = nullptr;
+  ReadStage* reads_ = nullptr;
+  SpanningReadStage* spanning_reads_ = nullptr;
+  FanOutStage* fan_out_ = nullptr;
+  std::size_t stage_bytes_ = 0;  // of its requests; kept for a stage that repeats them
   // What the stage's last command still needs. QueuedCommand: one with kAlone, such as WATCH.
   std::variant<std::monostate, QueuedCommand, MayBlock, OwnCommands> last_;
 };

@@ -78,6 +78,13 @@ struct Session {
                               record->address.can_be_redirected);
   }
 
+  // CLIENT PIPELINE-ORDER. Nothing: as the node is configured.
+  std::optional<bool> orders_by_key = {};
+  bool OrdersByKey() const {
+    return orders_by_key.value_or(
+        node->env.settings.orders_by_key.load(std::memory_order_relaxed) != 0);
+  }
+
   // CLIENT IDEMPOTENCY: the number of the next write.
   CommandNumber retry = {};
 

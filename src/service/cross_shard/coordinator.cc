@@ -1,169 +1,259 @@
 #include "cross_shard/coordinator.h"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
-#include <vector>
 
+#include "routing/leader_client.h"
+#include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
-#include "seshat/base/try.h"
 #include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
+namespace {
 
-Coordinator::Coordinator(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
-                         const CommandSpec& spec, UnsentCommand command, std::string user)
-    : calls_(std::move(calls)),
-      scripts_(std::move(scripts)),
-      spec_(spec),
-      command_(std::move(command)),
-      user_(std::move(user)),
-      rows_(calls_.env().NextSeed()) {
-  SESHAT_CHECK(DecodeDataCommand(command_.encoded, decoded_).has_value());
-  rows_.Want(decoded_, calls_.env().commands);
-  may_write_ = command_.kind != ForwardKind::kReads;
+constexpr std::size_t kBatchCommandsMax = 2048;
+constexpr std::size_t kBatchRequestBytesMax = 4 << 20;
+// All commands wait this long, once, for a shard that has stopped answering.
+constexpr Duration kStepTimeoutMin = std::chrono::milliseconds(300);
+// Well below the age at which ShardUpkeep delivers a decision again.
+constexpr Duration kTimerInterval = std::chrono::milliseconds(25);
+
+void Decode(BatchCommand& command, const CommandTable& table) {
+  SESHAT_CHECK_MSG(DecodeDataCommand(command.bytes, command.decoded),
+                   "it was checked when it came");
+  command.scope = ScopeOf(command.decoded, table);
+  const CommandOrigin& origin = command.decoded.origin;
+  command.may_block = origin.node != 0 && command.decoded.kind == DataCommand::Kind::kClient &&
+                      DataCommandTable().Resolve(command.decoded.arguments);
+  command.may_write = origin.runs_scripts;
+  ForEachCommand(command.decoded, table, [&](const CommandSpec& spec, const DataCommand& /*one*/) {
+    command.may_write = command.may_write || spec.IsWrite();
+  });
 }
 
-ShardScopes Coordinator::Scopes() const {
-  ShardScopes scopes = table_->Split(rows_.scope());
-  // Shard 1 has the sessions of clients, so it has to decide.
-  if (scopes.empty() || command_.retry.session != 0) scopes.try_emplace(kFirstDataGroup);
-  if (home_) scopes.try_emplace(*home_);
-  return scopes;
+// Below feature level 3 a decision keeps one reply, and a shard reports watched keys together.
+bool MustRunAlone(const BatchCommand& command) {
+  return (command.decoded.origin.session & kClientSession) != 0 || !command.decoded.watched.empty();
 }
 
-Future<Reply> Coordinator::Attempt(bool has_waited) {
-  const std::shared_ptr<Coordinator> self = shared_from_this();  // its stage may go first
-  table_ = calls_.table();
-  home_.reset();
-  decision_.Clear();
-  script_calls_.clear();
-  rows_.Forget();
-  home_ = Scopes().begin()->first;
-  ShardTransaction transaction(calls_, *home_, may_write_);
-  Reply reply = co_await Execute(transaction, has_waited);
-  if (!reply.IsError()) reply = co_await Commit(transaction);
-  if (reply.IsError()) nothing_yet_.reset();
-  transaction.Abort();
+CommandOutcome Unavailable(std::string why) {
+  return CommandOutcome::NotApplied(Error(ErrorCode::kUnavailable, std::move(why)), kNoNode);
+}
+
+}  // namespace
+
+Coordinator::Coordinator(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts)
+    : calls_(std::move(calls)), scripts_(std::move(scripts)), timeout_(kStepTimeoutMin) {}
+
+void Coordinator::Submit(std::vector<std::string> commands, MonotonicTime deadline,
+                         UniqueFunction<void(std::vector<CommandOutcome>)> done) {
+  const Environment& env = calls_.env();
+  Requests one(1);
+  Request& request = one.front();
+  request.done = std::move(done);
+  request.arrived_at = env.Now();
+  request.held_until = HoldDeadline(env.options, deadline);
+  request.commands.resize(commands.size());
+  bool may_write = false;
+  for (std::size_t i = 0; i < commands.size(); ++i) {
+    BatchCommand& command = request.commands[i];
+    command.bytes = std::move(commands[i]);
+    Decode(command, env.commands);
+    may_write = may_write || command.may_write;
+    // Key counts and surveys do not wait for locks.
+    request.awaits_delivery |=
+        command.decoded.origin.awaits_delivery || command.scope.slots.IsAll();
+  }
+  // Reads may run twice, unless they would then see a later write of their request.
+  for (BatchCommand& command : request.commands) {
+    command.keeps_reply = may_write && command.decoded.origin.session != 0;
+  }
+  calls_.lane().Push([self = shared_from_this(), one = std::move(one)]() mutable {
+    self->queue_.splice(self->queue_.end(), one);
+    self->Wake();
+  });
+}
+
+void Coordinator::Wake() {
+  ArmTimer();
+  if (queue_.empty() || is_busy_.exchange(true)) return;
+  // After the requests that have arrived in the same turn.
+  calls_.lane().Push([self = shared_from_this()] { self->Serve(); });
+}
+
+Future<Reply> Coordinator::Serve() {
+  const std::shared_ptr<Coordinator> self = shared_from_this();
+  if (obstacles_ == nullptr) {
+    obstacles_ = std::make_shared<Obstacles>(calls_, [weak = weak_from_this()] {
+      if (const auto alive = weak.lock()) alive->Wake();
+    });
+  }
+  while (!queue_.empty()) {
+    const bool is_upgraded = calls_.env().IsUpgraded();
+    const std::shared_ptr<ShardGroup> home =
+        calls_.routing().router.FindReplica(kFirstDataGroup).group;
+    if (calls_.is_stopping() || home == nullptr || (is_upgraded && !home->IsLeader())) {
+      const CommandOutcome refusal = Unavailable(
+          calls_.is_stopping() ? "this node is stopping" : "this node does not lead shard 1");
+      while (!queue_.empty()) Finish(queue_.begin(), refusal);
+      break;
+    }
+    obstacles_->AddLeaderless();
+    std::vector<BatchCommand*> commands = TakeCommands(is_upgraded);
+    if (commands.empty()) break;
+    co_await RunBatch(std::move(commands), is_upgraded);
+  }
+  is_busy_ = false;
+  ArmTimer();
+  co_return Reply::Ok();
+}
+
+std::vector<BatchCommand*> Coordinator::TakeCommands(bool is_upgraded) {
+  std::vector<BatchCommand*> taken;
+  std::size_t bytes = 0;
+  for (Request& request : queue_) {
+    for (BatchCommand& command : std::span(request.commands).subspan(request.outcomes.size())) {
+      if (!Admit(request, command)) break;
+      const bool is_alone = !is_upgraded && MustRunAlone(command);
+      bytes += command.bytes.size();
+      if (!taken.empty() && (is_alone || bytes > kBatchRequestBytesMax)) return taken;
+      taken.push_back(&command);
+      ++request.in_batch;
+      if (is_alone || taken.size() == kBatchCommandsMax) return taken;
+    }
+  }
+  return taken;
+}
+
+bool Coordinator::Admit(const Request& request, BatchCommand& command) const {
+  if (command.verdict) return true;
+  const Environment& env = calls_.env();
+  if (command.may_write && env.ports.write_refusal) {  // the decision is logged here
+    if (const auto why = env.ports.write_refusal()) command.verdict = WritesRefused(*why);
+  }
+  const Obstacle* const obstacle = command.verdict ? nullptr : obstacles_->Find(command);
+  if (obstacle == nullptr) return true;
+  const Duration waited = env.Now() - std::max(request.arrived_at, obstacle->since);
+  if (obstacle->kind == Obstacle::Kind::kFull ||
+      (obstacle->kind == Obstacle::Kind::kUnreachable && waited >= env.options.leaderless_wait)) {
+    command.verdict = obstacle->why;
+  }
+  return command.verdict.has_value();
+}
+
+Future<Reply> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded) {
+  const Environment& env = calls_.env();
+  const MonotonicTime begun_at = env.Now();
+  Batch::Setup setup{.is_upgraded = is_upgraded,
+                     .terms = {.timeout = timeout_, .only_read = obstacles_->FullShards()},
+                     .avoided = obstacles_->Avoided(),
+                     .delivered = std::exchange(delivered_, {})};
+  Batch batch(calls_, scripts_, std::move(commands), setup);
+  const Reply reply = co_await batch.Commit();
+  if (reply.IsError() || !batch.has_logged()) {
+    delivered_.insert(delivered_.end(), setup.delivered.begin(), setup.delivered.end());
+  }
+  // A shard that is only slow must get through in the end.
+  const Duration took = env.Now() - begun_at;
+  const Duration next = reply.IsError() ? std::max(timeout_, 2 * took) : (timeout_ + 2 * took) / 2;
+  timeout_ =
+      std::clamp(next, kStepTimeoutMin, std::max(kStepTimeoutMin, env.options.leaderless_wait));
+  if (reply.IsError()) {
+    for (const auto& [shard, why] : batch.failures()) obstacles_->Add(shard, why);
+    FailBatch(reply, is_upgraded);
+    co_return reply;
+  }
+  env.Count("cross_shard_batches_total", "Batches that this node has coordinated.");
+
+  // The locks hide that the shards have yet to write, so most clients need not wait for that.
+  const Future<Reply> delivery;
+  batch.Deliver().Then([weak = weak_from_this(), id = batch.kept_decision(),
+                        done = PromiseOf(delivery)](const Reply& result) mutable {
+    if (const auto self = weak.lock(); self && id && !result.IsError()) self->Forget(*id);
+    done(result);
+  });
+  Requests awaiting = TakeOutcomes(batch.size());
+  const CallTimeout timeout(calls_, env.Now() + timeout_, Reply::Ok());
+  co_await timeout.Watch(delivery);
+  for (Request& request : awaiting) request.done(std::move(request.outcomes));
   co_return reply;
 }
 
-Reply Coordinator::UnlessCancelled(Reply reply) const {
-  return is_cancelled_ && !reply.IsError() ? NotApplied("the client has gone") : std::move(reply);
+void Coordinator::Forget(const TransactionId& decision) {
+  if (decision.term == Term()) return ForgetDecision(calls_, decision);
+  delivered_.push_back(decision);  // with the next decision, if there is one soon
+  ArmTimer();
 }
 
-Future<Reply> Coordinator::Execute(ShardTransaction& transaction, bool has_waited) {
-  const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
-  const bool in_order = attempts_++ > 0;
-  SESHAT_CO_TRY(UnlessCancelled(co_await transaction.Lock(Scopes(), in_order)));
-  for (bool is_first = true;; is_first = false) {
-    SESHAT_CO_TRY(UnlessCancelled(co_await transaction.Fetch(FetchRequests(is_first))));
-    for (const auto& [group, fetched] : transaction.fetched()) {
-      if (!fetched.watched_changed()) continue;
-      reply_ = Reply::NullArray();
-      co_return Reply::Ok();
+Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
+  Requests awaiting;
+  for (auto request = queue_.begin(); request != queue_.end();) {
+    for (std::size_t left = std::exchange(request->in_batch, 0); left > 0 && count > 0;
+         --left, --count) {
+      CommandOutcome& outcome = request->commands[request->outcomes.size()].outcome;
+      DropIfOverLimit(outcome.reply, request->reply_bytes, calls_.env().options.reply_bytes_max);
+      request->outcomes.push_back(std::move(outcome));
     }
-    if (is_first && command_.runs_scripts) {  // shard 1 has the scripts and users
-      SESHAT_CO_TRY(UnlessCancelled(co_await calls_.CatchUp(kFirstDataGroup)));
+    if (request->outcomes.size() < request->commands.size()) {
+      ++request;
+    } else if (request->awaits_delivery) {
+      awaiting.splice(awaiting.end(), queue_, request++);
+    } else {
+      request = Finish(request, {});
     }
-    SESHAT_CO_TRY(UnlessCancelled(co_await RunElsewhere(transaction, has_waited)));
-    if (is_final_) co_return Reply::Ok();
-    if (calls_.Now() >= until) {
-      co_return NotApplied(
-          "the command still asked for more keys of other shards when its time was up");
+  }
+  return awaiting;
+}
+
+void Coordinator::FailBatch(const Reply& error, bool is_upgraded) {
+  CommandOutcome outcome = Unavailable(ReasonOf(error));
+  if (CodeOf(error) == ReplyCode::kOutcomeUnknown) {
+    // Below feature level 3 no reply is kept, so the command must not be sent again.
+    outcome = is_upgraded
+                  ? CommandOutcome::Unknown(Error(ErrorCode::kOutcomeUnknown, ReasonOf(error)))
+                  : CommandOutcome::Applied(error);
+  }
+  for (auto request = queue_.begin(); request != queue_.end();) {
+    const std::size_t count = std::exchange(request->in_batch, 0);
+    if (count == 0 || WhyTurnedAway(error)) {
+      ++request;
+      continue;
     }
-    SESHAT_CO_TRY(UnlessCancelled(co_await transaction.Extend(Scopes())));
+    request->outcomes.resize(request->outcomes.size() + count, outcome);
+    request = Finish(request, Unavailable(ReasonOf(error)));
   }
 }
 
-std::map<GroupId, v1::FetchRequest> Coordinator::FetchRequests(bool checks_watched) {
-  std::map<GroupId, v1::FetchRequest> requests;
-  for (const auto& [group, scope] : Scopes()) requests.try_emplace(group);
-  rows_.AskForMissing([&](Slot slot) { return table_->ShardOf(slot); }, requests);
-  if (!checks_watched) return requests;
-  for (const WatchedKey& key : decoded_.watched) {
-    v1::WatchedKey& watched = *requests.at(table_->ShardOf(SlotOf(key.key))).add_watched();
-    watched.set_key(std::string(key.key));
-    watched.set_revision(key.revision.value());
-    watched.set_database(static_cast<std::uint32_t>(key.database));
-  }
-  return requests;
+Coordinator::Requests::iterator Coordinator::Finish(Requests::iterator request,
+                                                    const CommandOutcome& rest) {
+  request->outcomes.resize(request->commands.size(), rest);
+  request->done(std::move(request->outcomes));
+  return queue_.erase(request);
 }
 
-Future<Reply> Coordinator::RunElsewhere(const ShardTransaction& transaction, bool has_waited) {
-  Environment& env = calls_.env();
-  Executor& executor = command_.runs_scripts ? *env.ports.scripts : env.NextReader();
-  Future<Reply> reply;
-  executor.Post(
-      [this, &transaction, has_waited, done = calls_.lane().Bind(PromiseOf(reply))]() mutable {
-        Result<Reply> ran = Run(transaction, has_waited);
-        if (ran) return done(*std::move(ran));
-        calls_.env().ports.fatal->StopNode(std::move(ran).error().WithContext("scripts"));
-        done(NotApplied("this node is stopping"));
-      });
-  return reply;
+void Coordinator::ArmTimer() {
+  if ((queue_.empty() && delivered_.empty()) || std::exchange(is_timer_armed_, true)) return;
+  calls_.lane().PushAt(calls_.Now() + kTimerInterval, [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->OnTimer();
+  });
 }
 
-// OK, or the error reply that ends the attempt.
-Result<Reply> Coordinator::Run(const ShardTransaction& transaction, bool has_waited) {
-  for (const auto& [group, fetched] : transaction.fetched()) {
-    const Status added = rows_.Add(group, fetched);
-    if (added) continue;
-    const bool is_too_much = added.error().code() == ErrorCode::kResourceExhausted;
-    return is_too_much ? TooLargeAcrossShards() : NotApplied(added.error().message());
+void Coordinator::OnTimer() {
+  is_timer_armed_ = false;
+  const std::optional<Reply> busy = calls_.routing().clients.BusyReply();
+  const std::string why =
+      busy ? busy->text : "timed out while its slots were in use (limits.request_ms_max)";
+  const auto refusal =
+      CommandOutcome::NotApplied(Error(ErrorCode::kResourceExhausted, why), kNoNode);
+  for (auto request = queue_.begin(); request != queue_.end();) {
+    const bool is_overdue = request->in_batch == 0 && (busy || calls_.Now() >= request->held_until);
+    request = is_overdue ? Finish(request, refusal) : std::next(request);
   }
-  const auto round = ScriptRound::Begin(*calls_.env().ports.store, rows_, table_->state().limits);
-  // The shards have compared what was watched.
-  const std::string command =
-      decoded_.watched.empty()
-          ? command_.encoded
-          : EncodeTransaction(
-                {}, std::vector<std::string>(decoded_.commands.begin(), decoded_.commands.end()));
-  nothing_yet_.reset();
-  bool was_stopped = false;
-  if (command_.runs_scripts) {
-    SESHAT_TRY_ASSIGN(CommandOutcome run,
-                      scripts_->RunGathered(*round, command, user_, was_stopped));
-    reply_ = std::move(run.reply);
-    script_calls_ = std::move(run.script_calls);
-  } else if (Has(spec_.flags, CommandFlag::kBlocking) && command_.retry.session == 0) {
-    SESHAT_TRY_ASSIGN(reply_, round->RunOrWait(decoded_, has_waited, nothing_yet_));
-  } else {
-    SESHAT_TRY_ASSIGN(reply_, round->Run(command));
+  if (!is_busy_) {
+    for (const TransactionId& id : std::exchange(delivered_, {})) ForgetDecision(calls_, id);
   }
-  if (round->refusal()) return *round->refusal();
-  is_final_ = was_stopped || rows_.IsComplete();
-  if (is_final_ && !was_stopped) Prepare(*round);
-  return decision_.ByteSizeLong() > kTransactionBytesMax ? TooLargeAcrossShards() : Reply::Ok();
-}
-
-void Coordinator::Prepare(ScriptRound& round) {
-  std::map<GroupId, v1::ShardWrite> writes;
-  for (const auto& [group, scope] : Scopes()) writes.try_emplace(group);
-  round.TakeWrites([&](Slot slot) { return table_->ShardOf(slot); }, writes);
-  if (std::ranges::all_of(writes,
-                          [](const auto& each) { return each.second.ByteSizeLong() == 0; })) {
-    return;
-  }
-  for (auto& [group, write] : writes) {
-    write.set_shard(group.value());
-    *decision_.add_writes() = std::move(write);
-  }
-}
-
-// Also without writes: only the home knows that the locks have held until now.
-Future<Reply> Coordinator::Commit(ShardTransaction& transaction) {
-  if (command_.retry.session != 0) {
-    decision_.set_session(command_.retry.session);
-    decision_.set_number(command_.retry.number);
-    decision_.set_reply(ScriptRound::EncodeKeptReply(reply_));
-  }
-  Reply reply = co_await transaction.Commit(std::move(decision_));
-  if (reply.IsError()) co_return may_write_ ? reply : AsNotApplied(reply);
-  calls_.env().Count("cross_shard_transactions_total",
-                     "Commands of this node's clients that have locked slots.");
-  if (!reply.items.empty()) co_return std::move(reply.items.front());  // of an earlier attempt
-  calls_.routing().clients.ReportScriptCalls(script_calls_);
-  co_return std::move(reply_);
+  Wake();
 }
 
 }  // namespace seshat

@@ -1,68 +1,70 @@
-// Coordinator: runs one command of a client on keys of any shards, atomically and serializably. It
-// locks and fetches until a run has had all that it asked for, and commits what that run has
-// changed. Source: docs/design.md#shards.
+// Coordinator: takes the commands across shards of all nodes, and commits all that wait as one
+// Batch after another. Hot keys therefore make batches larger, not queues longer. It works on the
+// leader of shard 1; below feature level 3 each node's own does. Source:
+// docs/design.md#writes-across-shards.
 #pragma once
 
-#include <map>
+#include <atomic>
+#include <list>
 #include <memory>
-#include <optional>
 #include <string>
+#include <vector>
 
-#include "cross_shard/shard_transaction.h"
-#include "scripts/script_runner.h"
-#include "seshat/apply/gathered_rows.h"
-#include "seshat/apply/script_round.h"
+#include "cross_shard/batch.h"
+#include "cross_shard/obstacles.h"
 
 namespace seshat {
 
-// Threads: owned by the lane's executor, but for a run: until that ends, its thread has the rows.
-class Coordinator : public std::enable_shared_from_this<Coordinator> {
+// Threads: Submit and is_busy are thread-safe; the rest is owned by the lane's executor.
+class Coordinator final : public CommandCoordinator,
+                          public std::enable_shared_from_this<Coordinator> {
  public:
-  // `user`: whose rights its scripts have; empty: all rights.
-  Coordinator(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts, const CommandSpec& spec,
-              UnsentCommand command, std::string user);
+  Coordinator(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts);
 
-  // One attempt. After a reply that WhyTurnedAway knows there may be another; it then locks all
-  // that the earlier ones have found out.
-  Future<Reply> Attempt(bool has_waited);
-  // Its client has gone: it does not commit, unless it has begun to.
-  void Cancel() { is_cancelled_ = true; }
-
-  // After an attempt. Set: it is a blocking command, and has found nothing in these keys.
-  const std::optional<NothingYet>& nothing_yet() const { return nothing_yet_; }
-  std::map<std::string, Revision> Revisions() const { return rows_.Revisions(); }
+  void Submit(std::vector<std::string> commands, MonotonicTime deadline,
+              UniqueFunction<void(std::vector<CommandOutcome>)> done) override;
+  // Whether a batch is under way, or being delivered.
+  bool is_busy() const { return is_busy_.load(); }
 
  private:
-  ShardScopes Scopes() const;
-  Reply UnlessCancelled(Reply reply) const;
-  // Locks, fetches and runs until reply_ and decision_ are final.
-  Future<Reply> Execute(ShardTransaction& transaction, bool has_waited);
-  std::map<GroupId, v1::FetchRequest> FetchRequests(bool checks_watched);
-  // Run, on a thread that may block.
-  Future<Reply> RunElsewhere(const ShardTransaction& transaction, bool has_waited);
-  Result<Reply> Run(const ShardTransaction& transaction, bool has_waited);
-  void Prepare(ScriptRound& round);
-  Future<Reply> Commit(ShardTransaction& transaction);
+  // The commands of one stage. They run in order, maybe in several batches.
+  struct Request {
+    std::vector<BatchCommand> commands;
+    UniqueFunction<void(std::vector<CommandOutcome>)> done;
+    MonotonicTime arrived_at;
+    MonotonicTime held_until;
+    bool awaits_delivery = false;
+    std::vector<CommandOutcome> outcomes = {};  // of its first commands
+    std::atomic<std::size_t> reply_bytes{0};
+    std::size_t in_batch = 0;  // so many of its next commands
+  };
+  using Requests = std::list<Request>;
+
+  void Wake();
+  Future<Reply> Serve();
+  std::vector<BatchCommand*> TakeCommands(bool is_upgraded);
+  // False: it has to wait.
+  bool Admit(const Request& request, BatchCommand& command) const;
+  Future<Reply> RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded);
+  // The first `count` commands of the batch have outcomes. Returns the requests that are complete,
+  // but await the delivery.
+  Requests TakeOutcomes(std::size_t count);
+  // The decision is delivered.
+  void Forget(const TransactionId& decision);
+  void FailBatch(const Reply& error, bool is_upgraded);
+  // Gives the remaining commands the outcome `rest`, and removes the request.
+  Requests::iterator Finish(Requests::iterator request, const CommandOutcome& rest);
+  void ArmTimer();
+  void OnTimer();
 
   const ShardCalls calls_;
   const std::shared_ptr<ScriptRunner> scripts_;
-  const CommandSpec& spec_;
-  const UnsentCommand command_;
-  const std::string user_;
-  DataCommand decoded_;  // of command_
-  GatheredRows rows_;
-  bool may_write_ = false;
-  bool is_cancelled_ = false;
-  std::size_t attempts_ = 0;
-
-  // Of this attempt.
-  std::shared_ptr<const RoutingTable> table_;
-  std::optional<GroupId> home_;
-  bool is_final_ = false;  // the last run needs no other
-  Reply reply_;
-  std::string script_calls_;  // of the last run
-  v1::Decision decision_;
-  std::optional<NothingYet> nothing_yet_;
+  std::shared_ptr<Obstacles> obstacles_;  // made with the first batch
+  Requests queue_;
+  std::atomic<bool> is_busy_{false};
+  bool is_timer_armed_ = false;
+  Duration timeout_;                      // for the steps of the next batch
+  std::vector<TransactionId> delivered_;  // decisions that the home has yet to forget
 };
 
 }  // namespace seshat

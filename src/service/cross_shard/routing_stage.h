@@ -1,8 +1,9 @@
-// RoutingStage: commands that need several shards, or that a shard has turned away. It takes them
-// one after the other, and routes each again until it has a reply.
+// RoutingStage: commands that a shard has turned away, and those across shards that may block or
+// that ask each shard by itself. It takes them in order, and routes each again until it has a
+// reply.
 //
-// Many plain writes in a row are one transaction, a bundle. That keeps their order too, and costs a
-// few rounds of consensus for all of them.
+// A command that meets a lock does not poll: it joins the coordinator's next batch, together with
+// the commands behind it.
 #pragma once
 
 #include <cstddef>
@@ -17,24 +18,17 @@
 #include "routing/io_lane.h"
 #include "routing/shard_calls.h"
 #include "routing/stage.h"
+#include "seshat/apply/script_round.h"
 
 namespace seshat {
-
-class Coordinator;
-class ScriptRunner;
 
 // Threads: as Stage.
 class RoutingStage final : public Stage {
  public:
   // It runs those of `answers` that have an `unsent` command, and keeps the others in their places.
   // `waits_until`: set when the last one is a blocking command that has waited elsewhere already.
-  RoutingStage(StageSetup its_setup, std::shared_ptr<ScriptRunner> scripts,
-               std::vector<Answer> answers, std::optional<MonotonicTime> waits_until);
-
-  static constexpr std::size_t kBundleCommandsMin = 32;
-  static bool FitsInBundle(const CommandSpec& spec, const CommandNumber& retry);
-  // Before Launch. False: it is full.
-  bool Add(const CommandSpec& spec, std::string command);
+  RoutingStage(StageSetup its_setup, std::vector<Answer> answers,
+               std::optional<MonotonicTime> waits_until);
 
   void StopWaiting(Reply reply) override;
 
@@ -43,11 +37,9 @@ class RoutingStage final : public Stage {
   struct Turn {
     MonotonicTime until = {};
     std::size_t attempts = 0;
-    std::size_t lock_conflicts = 0;
     bool needs_coordinator = false;  // although its arguments name one shard
+    bool has_tried_to_wait = false;  // in its one shard, after the coordinator found nothing
     bool has_waited = false;
-    bool is_too_large = false;  // for a coordinator
-    std::shared_ptr<Coordinator> coordinator = {};
   };
 
   struct PlaceInLine {
@@ -64,17 +56,15 @@ class RoutingStage final : public Stage {
   void TakeNext();
   // Routes the current command.
   void Retry();
-  // False: the next commands make no bundle.
-  bool TakeBundle();
-  void RunBundle(std::size_t count);
-  void SendTo(const ShardRoute& route);
+  // Sends the next commands to the coordinator together. False: fewer than two may go.
+  bool SendBundle();
+  void Send(GroupId group, const UnsentCommand& command);
   void OnAnswer(Answer answer);
-  void Coordinate(bool is_in_one_shard);
   void OnReply(Reply reply);
   void OnTurnedAway(TurnedAway why);
   void Conclude(Answer answer);
 
-  void BeginWaiting(const Coordinator& coordinator);
+  void OnNothingYet(const NothingYet& nothing);
   // The next command in the line takes over.
   void LeaveLine();
   void AwaitChanges();
@@ -84,12 +74,9 @@ class RoutingStage final : public Stage {
   UnsentCommand& command() { return *answers_[next_].unsent; }
 
   const ShardCalls calls_;
-  const std::shared_ptr<ScriptRunner> scripts_;
   std::size_t next_ = 0;  // into answers_
   Turn turn_;
-  std::size_t added_bytes_ = 0;
-  std::size_t single_until_ = 0;  // into answers_: those before it make no bundle
-  std::weak_ptr<Stage> call_;     // the one to a single shard
+  std::weak_ptr<Stage> call_;
 
   // Of a blocking command on several shards.
   std::optional<MonotonicTime> waits_until_;

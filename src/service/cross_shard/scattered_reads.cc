@@ -10,6 +10,7 @@
 
 #include "clients/owned_arguments.h"
 #include "cross_shard/shard_transaction.h"
+#include "routing/read_stage.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/random.h"
@@ -49,12 +50,6 @@ Future<Reply> WatchInEachShard(const ShardCalls& calls, int database, Arguments 
     }
   }
   co_return revisions;
-}
-
-std::size_t TextBytesOf(const Reply& reply) {
-  std::size_t bytes = reply.text.size();
-  for (const Reply& item : reply.items) bytes += TextBytesOf(item);
-  return bytes;
 }
 
 // The replies to kReadPart, added up.

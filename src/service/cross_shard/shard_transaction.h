@@ -1,9 +1,11 @@
 // ShardTransaction: the coordinator's side of the protocol that locks slots in several shards and
-// changes them together. What is changed is its user's business: a client's command, the hand-over
-// of slots, or nothing. Source: docs/design.md#shards.
+// changes them together. What is changed is its user's business: a batch of commands, the hand-over
+// of slots, or nothing. Source: docs/design.md#writes-across-shards.
 #pragma once
 
 #include <map>
+#include <optional>
+#include <set>
 
 #include "routing/shard_calls.h"
 #include "seshat/v1/shard.pb.h"
@@ -15,48 +17,73 @@ v1::ShardStep StepOf(const TransactionId& id);
 inline bool IsAccepted(const Reply& reply) {
   return !reply.IsError() && reply != Reply::Integer(0);
 }
-// Brings each write to its shard, then has the home forget the decision, without waiting for that.
-// Pre: `decision` has writes, none of them the home's.
-Future<Reply> DeliverDecision(ShardCalls calls, TransactionId id, const v1::Decision& decision);
+// Brings each write to its shard. Pre: none of them is the home's.
+Future<Reply> DeliverDecision(ShardCalls calls, TransactionId id, v1::Decision decision);
+// Once it is delivered. Nobody waits for this.
+void ForgetDecision(const ShardCalls& calls, const TransactionId& id);
+// Until the locks have ended that hold any of the slots now, for half a second at most.
+Future<Reply> AwaitLocks(const ShardCalls& calls, GroupId group, const SlotSet& slots);
+
+// What only the transaction of a batch has.
+struct BatchTerms {
+  Term term = {};  // see TransactionId
+  // A shard that takes longer for a step before the decision has failed.
+  std::optional<Duration> timeout = {};
+  std::set<GroupId> only_read = {};  // shards in which it needs no room
+};
 
 // One call at a time. Each gives OK or an error reply for the client. After one that WhyTurnedAway
-// knows, another transaction may succeed. End it with Commit or Abort; else the shards' leaders do,
-// once it is destroyed.
-// Threads: owned by the lane's executor. Lifetime: it outlives its calls.
+// knows, another transaction may succeed. End it with Commit, Decide or Abort; else the shards'
+// leaders do, once it is destroyed.
+// Threads: owned by the lane's executor. Lifetime: it outlives its calls, except Deliver.
 class ShardTransaction {
  public:
   // `needs_room`: as ShardCalls::Step.
-  ShardTransaction(ShardCalls calls, GroupId home, bool needs_room);
+  ShardTransaction(ShardCalls calls, GroupId home, bool needs_room, BatchTerms batch = {});
   ~ShardTransaction();
   ShardTransaction(const ShardTransaction&) = delete;
   ShardTransaction& operator=(const ShardTransaction&) = delete;
 
   const TransactionId& id() const { return id_; }
 
-  // Once. It waits for the lock in the first shard, which is the home or a move's source. With
-  // `in_order` it then waits in one shard after the other. Else it asks all others at once, and
-  // fails if it would have to wait.
-  Future<Reply> Lock(ShardScopes scopes, bool in_order);
+  // Once. It waits for the lock in the first shard, which is the home or a move's source. It waits
+  // in the others too if `waits`, and otherwise fails if it would have to.
+  Future<Reply> Lock(ShardScopes scopes, bool waits);
   // Locks all slots, users and scripts, and fetches. Pre: the home is shard 1.
   Future<Reply> LockAll();
   // Locks what `scopes` has beyond what is locked. It never waits.
+  // Pre: Lock has succeeded, or the id has a term.
   Future<Reply> Extend(ShardScopes scopes);
-  // Sends each request that asks for something, or whose shard has new locks. Only this shows that
-  // a shard serves the slots that were locked in it.
-  Future<Reply> Fetch(std::map<GroupId, v1::FetchRequest> requests = {});
-  const std::map<GroupId, v1::FetchReply>& fetched() const { return fetched_; }
+  const ShardScopes& scopes() const { return scopes_; }
 
-  // `decision` has a write for each shard, or none at all. In the place of OK it may give an
-  // array: the client's session has a reply already, and nothing was written.
+  // Sends the requests, and an empty one to each other shard that has new locks. Only this shows
+  // that a shard serves the slots that were locked in it.
+  Future<Reply> Fetch(std::map<GroupId, v1::FetchRequest> requests = {});
+  std::map<GroupId, v1::FetchReply>& fetched() { return fetched_; }
+  // Gives the reply to the step.
+  Future<Reply> Stage(GroupId group, v1::StagedPages pages);
+  // The shards that have caused an error, other than by the lock of another transaction.
+  const std::map<GroupId, Reply>& failures() const { return failures_; }
+
+  // `decision` has a write for each shard that is locked, or none at all. If the home refuses it,
+  // the transaction is aborted.
+  Future<Reply> Decide(v1::Decision decision);
+  // After Decide has succeeded: brings the writes to their shards, and unlocks.
+  Future<Reply> Deliver();
+  // Both. A shard that cannot be reached keeps its lock until the home's leader has reached it.
   Future<Reply> Commit(v1::Decision decision = {});
   void Abort();
 
  private:
-  Future<Reply> LockIn(GroupId group, bool extends, bool may_wait);
+  CallTimeout NewTimeout() const;
+  bool NeedsRoom(GroupId group) const { return needs_room_ && !batch_.only_read.contains(group); }
+  Reply Fail(GroupId group, Reply error);
+  Future<Reply> LockIn(GroupId group, bool extends, bool may_wait, CallTimeout timeout);
   Future<Reply> SendFetch(GroupId group, v1::FetchRequest& request);
   Reply TakeFetched(GroupId group, Reply reply);
 
   const ShardCalls calls_;
+  const BatchTerms batch_;
   const TransactionId id_;
   const bool needs_room_;
   MonotonicTime waits_until_;
@@ -64,6 +91,8 @@ class ShardTransaction {
   bool locks_everything_ = false;
   std::map<GroupId, bool> locked_;  // where a lock was sent; true: it was fetched from since
   std::map<GroupId, v1::FetchReply> fetched_;
+  std::map<GroupId, Reply> failures_;
+  v1::Decision undelivered_;
 };
 
 }  // namespace seshat

@@ -111,7 +111,9 @@ Future<Reply> ShardUpkeep::Resolve(Leftover leftover) {
       calls_.env().ports.store->Get(group, DecisionRowKey(id), ReadTier::kAnywhere);
   v1::Decision decision;
   if (row && decision.ParseFromString(row->value) && !decision.writes().empty()) {
-    co_return co_await DeliverDecision(calls_, id, decision);
+    SESHAT_CO_TRY(co_await DeliverDecision(calls_, id, decision));
+    ForgetDecision(calls_, id);
+    co_return Reply::Ok();
   }
   v1::ShardStep abort = StepOf(id);
   abort.set_abort(true);

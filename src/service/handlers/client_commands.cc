@@ -349,6 +349,13 @@ Reply ClientCaching(Session& session, Arguments arguments) {
   return Reply::Ok();
 }
 
+// CLIENT PIPELINE-ORDER CONNECTION|KEY
+Reply ClientPipelineOrder(Session& session, Arguments arguments) {
+  session.orders_by_key = ToChoice<bool>(arguments[2], {{"connection", false}, {"key", true}},
+                                         "ERR CLIENT PIPELINE-ORDER takes CONNECTION or KEY");
+  return Reply::Ok();
+}
+
 // CLIENT REDIRECT ON|OFF
 Reply ClientRedirect(Session& session, Arguments arguments) {
   session.redirects = IsOn(arguments[2], "ERR CLIENT REDIRECT takes ON or OFF");
@@ -484,6 +491,7 @@ std::span<const CommandSpec> ClientCommands() {
       ClientCommand<ClientList>("client|list", -2, kAdmin),
       ClientCommand<ClientNoEvict>("client|no-evict", 3, kAdmin),
       ClientCommand<ClientPause>("client|pause", -3, kAdmin | CommandFlag::kAlone),
+      ClientCommand<ClientPipelineOrder>("client|pipeline-order", 3, kOrdered),
       ClientCommand<ClientRedirect>("client|redirect", 3, kClient),
       ClientCommand<ClientReply>("client|reply", 3, kOrdered),
       ClientCommand<ClientSetInfo>("client|setinfo", 4, kClient),

@@ -40,6 +40,7 @@ struct Setting {
 // Those that are no numbers.
 constexpr std::string_view kEvents = "notify-keyspace-events";
 constexpr std::string_view kRedirect = "cluster-redirect";
+constexpr std::string_view kPipelineOrder = "pipeline-order";
 constexpr std::string_view kLogLevel = "loglevel";
 constexpr std::array<std::string_view, kLogLevelsOfRedis.size()> kLogLevelNames = {
     "debug", "verbose", "notice", "warning"};
@@ -61,6 +62,7 @@ constexpr Setting kSettings[] = {
     {"lua-time-limit", &RuntimeSettings::busy_after_ms},
     {kMemoryMax, &RuntimeSettings::memory_bytes_max, true},
     {kEvents, &RuntimeSettings::keyspace_events},
+    {kPipelineOrder, &RuntimeSettings::orders_by_key},
     {"set-max-intset-entries", &RuntimeSettings::set_entries},
     {"slowlog-log-slower-than", &RuntimeSettings::slow_above_us, false, true},
     {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
@@ -114,6 +116,7 @@ constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
 std::string TextOf(const Setting& setting, std::uint64_t value) {
   if (setting.name == kEvents) return EventKindsText(value);
   if (setting.name == kRedirect) return value != 0 ? "yes" : "no";
+  if (setting.name == kPipelineOrder) return value != 0 ? "key" : "connection";
   if (setting.name == kLogLevel) return std::string(kLogLevelNames.at(value));
   return setting.is_signed ? std::to_string(static_cast<std::int64_t>(value))
                            : std::to_string(value);
@@ -201,6 +204,11 @@ std::expected<std::uint64_t, std::string_view> ParseValue(const Setting& setting
     if (EqualsIgnoringCase(text, "yes")) return 1;
     if (EqualsIgnoringCase(text, "no")) return 0;
     return std::unexpected("argument must be 'yes' or 'no'");
+  }
+  if (setting.name == kPipelineOrder) {
+    if (EqualsIgnoringCase(text, "key")) return 1;
+    if (EqualsIgnoringCase(text, "connection")) return 0;
+    return std::unexpected("argument(s) must be one of the following: connection, key");
   }
   std::optional<std::uint64_t> value;
   if (setting.is_bytes) {

@@ -98,6 +98,7 @@ Reply Reset(Session& session, Arguments /*arguments*/) {
   session.EndMonitoring();
   session.replies_to_drop = 0;
   session.redirects.reset();
+  session.orders_by_key.reset();
   return Reply::Simple("RESET");
 }
 

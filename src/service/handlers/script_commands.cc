@@ -43,6 +43,15 @@ std::string EncodeScriptFlush(const Session& session, int database, Arguments ar
   return EncodeClientCommand(database, arguments);
 }
 
+// To the reply of SCRIPT EXISTS.
+Reply AddRecentScripts(Session& session, Arguments arguments, Reply found) {
+  const RecentScripts* const recent = RecentScriptsOf(session);
+  for (std::size_t i = 0; recent != nullptr && i < found.items.size(); ++i) {
+    if (recent->Find(arguments[i + 2]) != nullptr) found.items[i] = Reply::Integer(1);
+  }
+  return found;
+}
+
 bool DeclaresNoWrites(Arguments arguments) {
   const Result<LuaScript> script = ReadScript(arguments[1]);
   return script && script->flags.no_writes;
@@ -114,7 +123,8 @@ std::span<const CommandSpec> ScriptCommands() {
   };
   static constexpr CommandSpec kScript[] = {
       NodeCommand("script|debug", 3, CommandFlag::kNoScript, kScripting, RefuseDebugger),
-      RunnerRow("script|exists", -3, {}, &Runner::FindScripts, {.needs_coordinator = true}),
+      RunnerRow("script|exists", -3, CommandFlag::kAlone, &Runner::FindScripts,
+                {.amend = AddRecentScripts}),
       RunnerRow("script|flush", -2, {}, &Runner::FlushScripts, {.encode = EncodeScriptFlush}),
       NodeCommand("script|help", 2, kAnyTime, kScripting, TellHelp),
       KillRow<ScriptKind::kScript>("script|kill"),

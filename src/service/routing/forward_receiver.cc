@@ -100,6 +100,9 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   const std::shared_ptr<ShardGroup>& group = replica.group;
   if (group == nullptr || routing_.env.stopping) return done(NotLeader(kNoNode));
   if (!group->IsLeader()) return done(NotLeader(group->Leader()));
+  // Below that level it would not keep the replies, so a command might run twice.
+  if (request.kind == ForwardKind::kCoordinated && !routing_.env.IsUpgraded())
+    return done(NotLeader(kNoNode));
   if (spec == nullptr || spec->node.on_leader == nullptr)
     return Propose(std::move(request), replica, std::move(done));
 
@@ -133,6 +136,7 @@ void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replic
   }
   const TraceContext trace = ports.tracer == nullptr ? TraceContext() : request.trace;
   const MonotonicTime deadline = routing_.env.Now() + request.time_left;
+  const bool is_coordinated = request.kind == ForwardKind::kCoordinated;
   Work work = Prepare(std::move(request));
   if (work.commands.empty()) return done(Conclude(std::move(work), {}));
   std::vector<std::string> commands = std::exchange(work.commands, {});
@@ -144,6 +148,8 @@ void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replic
   };
   if (is_system)
     return ProposeBatch(*replica.group, std::move(commands), trace, std::move(conclude));
+  if (is_coordinated)
+    return routing_.coordinator->Submit(std::move(commands), deadline, std::move(conclude));
   replica.gate->Propose(std::move(commands), trace, deadline, std::move(conclude));
 }
 

@@ -66,6 +66,9 @@ class LeaderClient {
   void RetrySoon() { lane_.Park(self_.lock()); }
 
   const ShardRoute& route() const { return *route_; }
+  const RoutingTable& table() const { return *table_; }
+  // Before BeginRequest. `route` is in table().
+  void set_route(const ShardRoute& route) { route_ = &route; }
   // This node's replica, or null.
   ShardGroup* replica() const { return route_->replica.group.get(); }
   bool LeadsHere() const { return replica() != nullptr && replica()->IsLeader(); }

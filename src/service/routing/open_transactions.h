@@ -11,15 +11,15 @@
 
 namespace seshat {
 
-// There is at most one for each client and each move of slots.
+// There is at most one for each client and each move of slots, and a batch.
 // Threads: thread-safe.
 class OpenTransactions {
  public:
   OpenTransactions(NodeId node, std::uint64_t session) : node_(node), session_(session) {}
 
-  TransactionId Begin(GroupId home) SESHAT_EXCLUDES(mutex_) {
+  TransactionId Begin(GroupId home, Term term) SESHAT_EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
-    const TransactionId id{node_, session_, ++last_number_, home};
+    const TransactionId id{node_, session_, ++last_number_, home, term};
     names_.insert(NameOf(id));
     return id;
   }

@@ -15,7 +15,7 @@ namespace seshat {
 namespace {
 
 constexpr std::uint32_t kEnvelopeVersion = 1;
-constexpr std::uint32_t kTransactionQuestionKind = 3;             // after those of ForwardKind
+constexpr std::uint32_t kTransactionQuestionKind = 3;             // no ForwardKind has it
 constexpr std::uint64_t kTimeLeftMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
 
 Status CheckVersion(std::string_view what, bool decoded, std::uint32_t version) {
@@ -136,7 +136,7 @@ Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
     return MakeError(ErrorCode::kCorruption,
                      "forwarded request: RESP version " + std::to_string(message.resp_version()));
   }
-  if (message.kind() > kTransactionQuestionKind) {
+  if (message.kind() > static_cast<std::uint32_t>(ForwardKind::kCoordinated)) {
     return MakeError(ErrorCode::kCorruption, "forwarded request: unknown kind");
   }
   if (message.commands().empty()) {

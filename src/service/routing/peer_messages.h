@@ -23,8 +23,9 @@ namespace seshat {
 // The numbers are on the wire.
 enum class ForwardKind {
   kWrites = 0,
-  kUpkeep = 1,  // writes that end what is under way: also a nearly full disk takes them
-  kReads = 2,   // to any replica, from a node that has none. An empty reply: it needs the log
+  kUpkeep = 1,       // writes that end what is under way: also a nearly full disk takes them
+  kReads = 2,        // to any replica, from a node that has none. An empty reply: it needs the log
+  kCoordinated = 4,  // to shard 1, for its leader's Coordinator. Needs kFeatureLevelBounded
 };
 
 // Commands for the node that leads their group.

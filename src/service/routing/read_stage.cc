@@ -163,6 +163,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     open.options.read_time = permit_->leader_time;
     open.options.lookups = &route().replica.info->lookups;
     open.options.hints = &route().replica.info->hints;
+    open.options.changes = &route().replica.info->changes;
     open.options.awaited_locks = &open.awaited_locks;
     const LogIndex applied_before = replica()->AppliedIndex();
     const ReplyBudget budget_before = budget_;

@@ -30,6 +30,13 @@ inline std::size_t ReplyMemoryBytes(const Reply& reply) {
   return bytes;
 }
 
+// Of the values in it.
+inline std::size_t TextBytesOf(const Reply& reply) {
+  std::size_t bytes = reply.text.size();
+  for (const Reply& item : reply.items) bytes += TextBytesOf(item);
+  return bytes;
+}
+
 // Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
 class ReadStage final : public Stage, private LeaderClient {
  public:
@@ -46,6 +53,19 @@ class ReadStage final : public Stage, private LeaderClient {
   void UsePermit(const ReadPermit& permit) { permit_ = permit; }
   // Before Launch: it starts when the memory account has room for so many bytes.
   void ExpectReply(std::size_t bytes) { expected_bytes_ = bytes; }
+  // In the place of Launch: gives its commands to a stage that can take more kinds.
+  template <typename Other>
+  void MoveInto(Other& other) {
+    auto open = open_.begin();
+    for (Answer& answer : answers_) {
+      if (answer.settled) {
+        other.AddSettled(answer.spec, std::move(answer.reply));
+        continue;
+      }
+      other.Add(*answer.spec, open->arguments.view(), open->options, is_long_);
+      ++open;
+    }
+  }
 
  private:
   static constexpr std::size_t kCommandsMax = 128;

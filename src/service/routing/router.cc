@@ -46,12 +46,9 @@ std::expected<const ShardRoute*, Reply> RoutingTable::Find(const CommandScope& s
   return state_->shards[index].slots.Contains(scope.slots) ? &shards_[index] : nullptr;
 }
 
-bool RoutingTable::NeedsCoordinator(const ShardRoute* route, const CommandSpec& spec,
-                                    const CommandNumber& retry) const {
-  if (route == nullptr) return true;
-  if (shards_.size() == 1) return false;
-  // Shard 1 has the sessions of clients, and this node their recent scripts.
-  return (retry.session != 0 && route->id != kFirstDataGroup) || spec.node.needs_coordinator;
+bool RoutingTable::NeedsCoordinator(const ShardRoute* route, const CommandNumber& retry) const {
+  // Shard 1 has the sessions of clients.
+  return route == nullptr || (retry.session != 0 && route->id != kFirstDataGroup);
 }
 
 ShardScopes RoutingTable::Split(const CommandScope& scope) const {

@@ -50,9 +50,6 @@ struct ShardRoute {
 // replica that was removed hears nothing any more.
 bool HasCurrentReplica(const ShardRoute& route, NodeId self);
 
-// What a command needs of each shard.
-using ShardScopes = std::map<GroupId, CommandScope>;
-
 // Threads: immutable.
 class RoutingTable {
  public:
@@ -65,10 +62,9 @@ class RoutingTable {
   // Lifetime: that of this table.
   std::expected<const ShardRoute*, Reply> Find(const CommandSpec& spec, Arguments arguments) const;
   std::expected<const ShardRoute*, Reply> Find(const CommandScope& scope) const;
-  // Whether this node has to coordinate a command for which Find gave `route`. `retry`: as
+  // Whether a command for which Find gave `route` must go to the coordinator. `retry`: as
   // UnsentCommand's.
-  bool NeedsCoordinator(const ShardRoute* route, const CommandSpec& spec,
-                        const CommandNumber& retry) const;
+  bool NeedsCoordinator(const ShardRoute* route, const CommandNumber& retry) const;
   // Pre: the cluster is founded.
   GroupId ShardOf(Slot slot) const { return shards_[shard_of_slot_[slot.value()]].id; }
   ShardScopes Split(const CommandScope& scope) const;

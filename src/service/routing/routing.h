@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "clients/environment.h"
 #include "clients/local_clients.h"
@@ -15,6 +16,7 @@
 #include "routing/peer_messages.h"
 #include "routing/remote_scripts.h"
 #include "routing/router.h"
+#include "seshat/replica/command_waiter.h"
 
 namespace seshat {
 
@@ -38,6 +40,17 @@ class ShardEvents {
   virtual void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) = 0;
   // As BlockedClients::End.
   virtual void EndWaiting(GroupId group, std::uint64_t number, WaitingEnd why) = 0;
+};
+
+// Where commands across shards go (Coordinator).
+// Threads: thread-safe.
+class CommandCoordinator {
+ public:
+  virtual ~CommandCoordinator() = default;
+
+  // As ProposalGate::Propose.
+  virtual void Submit(std::vector<std::string> commands, MonotonicTime deadline,
+                      UniqueFunction<void(std::vector<CommandOutcome>)> done) = 0;
 };
 
 // Threads: thread-safe. Callbacks run inside the call or on any thread.
@@ -81,7 +94,8 @@ struct Routing : std::enable_shared_from_this<Routing> {
   RemoteScripts remote_scripts{*this};
   OpenTransactions transactions{env.options.node, env.options.first_session};
   std::atomic<std::size_t> parked_commands{0};
-  std::shared_ptr<ShardEvents> events;  // set before the first request
+  std::shared_ptr<ShardEvents> events;        // set before the first request
+  CommandCoordinator* coordinator = nullptr;  // likewise; the Service owns it
 };
 
 }  // namespace seshat

@@ -9,6 +9,17 @@
 #include "seshat/v1/shard.pb.h"
 
 namespace seshat {
+namespace {
+
+// Unless it has been.
+void Fulfill(std::optional<Future<Reply>::Promise>& promise, Reply reply) {
+  if (!promise) return;
+  Future<Reply>::Promise taken = *std::move(promise);
+  promise.reset();
+  taken(std::move(reply));
+}
+
+}  // namespace
 
 std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
                                       const UnsentCommand& command,
@@ -83,13 +94,41 @@ Future<Reply> ShardCalls::SleepUntil(MonotonicTime when) const {
   return reply;
 }
 
-Future<Reply> AwaitAll(const std::vector<Future<Reply>>& calls) {
+Future<Reply> AwaitAll(std::vector<Future<Reply>> calls) {
   Reply result = Reply::Ok();
   for (const Future<Reply>& call : calls) {
     Reply reply = co_await call;
     if (reply.IsError() && !result.IsError()) result = std::move(reply);
   }
   co_return result;
+}
+
+CallTimeout::CallTimeout(const ShardCalls& calls, MonotonicTime when, Reply late) {
+  if (when == kNever) return;
+  watched_ = std::make_shared<Watched>();
+  watched_->late = std::move(late);
+  calls.lane().PushAt(when, [weak = std::weak_ptr(watched_)] {
+    const std::shared_ptr<Watched> watched = weak.lock();
+    if (watched == nullptr) return;
+    watched->is_due = true;
+    for (const auto& each : std::exchange(watched->promises, {})) {
+      if (const auto promise = each.lock()) Fulfill(*promise, watched->late);
+    }
+  });
+}
+
+Future<Reply> CallTimeout::Watch(const Future<Reply>& call) const {
+  if (watched_ == nullptr) return call;
+  Future<Reply> result;
+  if (watched_->is_due) {
+    PromiseOf(result)(watched_->late);
+    return result;
+  }
+  // The call owns the promise, so that a waiter goes when the call is dropped.
+  auto promise = std::make_shared<std::optional<Future<Reply>::Promise>>(PromiseOf(result));
+  watched_->promises.push_back(promise);
+  call.Then([promise](Reply reply) { Fulfill(*promise, std::move(reply)); });
+  return result;
 }
 
 }  // namespace seshat

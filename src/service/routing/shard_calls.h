@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -60,6 +61,25 @@ class ShardCalls {
 };
 
 // Awaits all calls, and gives the first error among their replies, or OK.
-Future<Reply> AwaitAll(const std::vector<Future<Reply>>& calls);
+Future<Reply> AwaitAll(std::vector<Future<Reply>> calls);
+
+// One timer for several calls. A call that has no result by then goes on unobserved.
+// Threads: owned by the lane's executor. Lifetime: there is no limit once it is destroyed.
+class CallTimeout {
+ public:
+  // `when` may be kNever. `late` is the result of the calls that are.
+  CallTimeout(const ShardCalls& calls, MonotonicTime when, Reply late);
+
+  // Pre: `call` refers to nothing that may be gone when it ends.
+  Future<Reply> Watch(const Future<Reply>& call) const;
+
+ private:
+  struct Watched {
+    std::vector<std::weak_ptr<std::optional<Future<Reply>::Promise>>> promises;
+    Reply late;
+    bool is_due = false;
+  };
+  std::shared_ptr<Watched> watched_;  // null: there is no limit
+};
 
 }  // namespace seshat

@@ -66,7 +66,25 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                    cancels_wait || origin.node != 0});
 }
 
+bool WriteStage::MayShareCoordinator(const CommandSpec& spec) {
+  const bool has_keys = spec.keys.first != 0 || spec.keys.count_at != 0 || spec.node.runs_queue;
+  return has_keys && !Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone);
+}
+
+bool WriteStage::SendToCoordinator(bool with_scripts) {
+  const auto may_go = [&](const Open& open) {
+    return MayShareCoordinator(*answers_[open.index].spec) && (with_scripts || !open.runs_scripts);
+  };
+  if (!std::ranges::all_of(open_, may_go)) return false;
+  kind_ = ForwardKind::kCoordinated;
+  group_ = kFirstDataGroup;
+  set_route(*table().FindGroup(group_));
+  return true;
+}
+
 void WriteStage::Start() {
+  awaits_delivery_ = is_coordinated() && routing().events->wants_keys();
+  if (awaits_delivery_) AppendOrigin(open_.back().command, {.awaits_delivery = true});
   if (setup().noloop_client != 0)
     clients().tracking.NoteWrites(setup().noloop_client, first(), last());
   BeginRequest(Share<LeaderClient>(this));
@@ -78,13 +96,18 @@ bool WriteStage::ServeHere() {
     End(OutcomeUnknown("the client has gone"));
     return true;
   }
-  if (!LeadsHere()) return false;
+  // Below feature level 3 each node coordinates for its own clients.
+  if (!LeadsHere() && (!is_coordinated() || env().IsUpgraded())) return false;
   is_in_flight_ = true;
   std::vector<std::string> commands;
   commands.reserve(open_.size());
   for (const Open& open : open_) commands.push_back(open.command);
-  route().replica.gate->Propose(std::move(commands), trace(), deadline(),
-                                lane().Bind(std::bind_front(&WriteStage::OnOutcomes, Share(this))));
+  auto done = lane().Bind(std::bind_front(&WriteStage::OnOutcomes, Share(this)));
+  if (is_coordinated()) {
+    routing().coordinator->Submit(std::move(commands), deadline(), std::move(done));
+  } else {
+    route().replica.gate->Propose(std::move(commands), trace(), deadline(), std::move(done));
+  }
   return true;
 }
 
@@ -116,7 +139,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
     }
   }
   open_ = std::move(still_open);
-  if (open_.empty()) return Finish();
+  if (open_.empty()) return is_coordinated() ? FinishCoordinated() : Finish();
   if (IsFullQueue(refusal->error)) return WaitForRoom(refusal->error);
   FollowHint(env().options.node, refusal->leader);
 }
@@ -168,7 +191,8 @@ void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
     OnAnswered(open_[i]);
   }
   open_ = std::move(still_open);
-  if (open_.empty()) return FinishForwarded(reply.last_change);
+  if (open_.empty())
+    return is_coordinated() ? FinishCoordinated() : FinishForwarded(reply.last_change);
   WaitForRoom(why);
 }
 
@@ -179,12 +203,36 @@ void WriteStage::FinishForwarded(LogIndex last_change) {
       answers_.back().spec != nullptr && answers_.back().spec->node.changes_users;
   if (!changes_users && !routing().events->wants_keys()) return Finish();
   if (!changes_users) replies_due_at_ = env().Now() + kWaitForChangesMax;
+  routing().events->AwaitChanges(group(), last_change, FinishLater());
+}
+
+void WriteStage::FinishCoordinated() {
+  if (!awaits_delivery_) return Finish();
+  replies_due_at_ = env().Now() + kWaitForChangesMax;
+  const ShardCalls calls(setup());
+  std::vector<Future<Reply>> replicas;
+  for (const ShardRoute& shard : table().shards()) {
+    if (HasCurrentReplica(shard, env().options.node)) replicas.push_back(calls.CatchUp(shard.id));
+  }
+  AwaitAll(std::move(replicas)).Then([finish = FinishLater()](const Reply&) mutable { finish(); });
+}
+
+UniqueFunction<void()> WriteStage::FinishLater() {
   const auto finish = [weak = weak_from_this(), this] {
     if (const auto alive = weak.lock(); alive && !finished()) Finish();
   };
-  routing().events->AwaitChanges(group(), last_change, [weak = lane().weak_from_this(), finish] {
+  return [weak = lane().weak_from_this(), finish] {
     if (const auto alive = weak.lock()) alive->Push(finish);
-  });
+  };
+}
+
+void WriteStage::OnFinished() {
+  EndRequest();
+  if (!is_coordinated()) return;
+  const auto has_run = [](const Stage::Answer& answer) { return answer.ErrorText().empty(); };
+  env().Count("cross_shard_transactions_total",
+              "Commands of this node's clients that the coordinator has run.",
+              static_cast<std::size_t>(std::ranges::count_if(answers_, has_run)));
 }
 
 void WriteStage::Answer(const Open& open, Reply reply) {
@@ -219,6 +267,13 @@ void WriteStage::CancelWait(const CommandNumber& number) {
 
 void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   const bool is_of_lane = open.number.session == lane().session();
+  // The coordinator keeps no refusal under a client's own number, so an earlier copy may still run.
+  if (Stage::Answer& answer = answers_[open.index]; is_coordinated() && !is_of_lane &&
+                                                    may_be_applied_ && !answer.WhyTurnedAway() &&
+                                                    IsNotApplied(answer.Decoded())) {
+    answer.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated");
+    answer.encoded.clear();
+  }
   if (answers_[open.index].WhyTurnedAway()) {
     answers_[open.index].unsent = std::make_unique<UnsentCommand>(
         UnsentCommand{.encoded = open.command.substr(0, open.origin_at),

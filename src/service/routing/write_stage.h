@@ -1,5 +1,7 @@
 // WriteStage: writes on their way through the log: proposed here if this node leads their group,
-// else forwarded to the node that does, in one hop; parked while nobody does.
+// else forwarded to the node that does, in one hop; parked while nobody does. Commands across
+// shards go the same way to the leader of shard 1, whose coordinator takes them in the place of its
+// log.
 //
 // A write whose outcome is not known is sent again: its session and number make it count once, and
 // bring back the reply of the first time. Source: docs/design.md#retries.
@@ -40,6 +42,12 @@ class WriteStage final : public Stage, private LeaderClient {
                              open_bytes_ + command_bytes <= kBytesMax);
   }
 
+  // Whether a command may share a stage with commands of other shards.
+  static bool MayShareCoordinator(const CommandSpec& spec);
+  bool is_coordinated() const { return kind_ == ForwardKind::kCoordinated; }
+  // Before Launch: all its commands go to the coordinator. False: one of them may not.
+  bool SendToCoordinator(bool with_scripts);
+
   // Of its first and its last command. Pre: it has not been launched.
   const CommandNumber& first() const { return open_.front().number; }
   const CommandNumber& last() const { return open_.back().number; }
@@ -59,7 +67,7 @@ class WriteStage final : public Stage, private LeaderClient {
   };
 
   void Start() override;
-  void OnFinished() override { EndRequest(); }
+  void OnFinished() override;
   void OnUnclaimed() override;
 
   bool ServeHere() override;
@@ -75,6 +83,10 @@ class WriteStage final : public Stage, private LeaderClient {
   void OnOutcomes(std::vector<CommandOutcome> outcomes);
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);
+  // The same by the coordinator.
+  void FinishCoordinated();
+  // A callback for any thread, which finishes the stage unless something else has.
+  UniqueFunction<void()> FinishLater();
   void Answer(const Open& open, Reply reply);
   // With an error that does not come from applying the command.
   void Fail(const Open& open, Reply error);
@@ -88,7 +100,7 @@ class WriteStage final : public Stage, private LeaderClient {
   // What to answer when the last attempt did nothing: an earlier one may have.
   Reply Refusal(const Error& why) const;
 
-  const ForwardKind kind_;
+  ForwardKind kind_;
   std::vector<Open> open_;
   std::size_t unanswered_ = 0;
   std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet
@@ -96,6 +108,7 @@ class WriteStage final : public Stage, private LeaderClient {
   MonotonicTime replies_due_at_ = kNever;  // all are there, and wait for their events
   bool is_in_flight_ = false;              // proposed or forwarded
   bool has_forwarded_scripts_ = false;
+  bool awaits_delivery_ = false;
   MonotonicTime forwarded_at_;
   std::uint64_t forwards_ = 0;  // that were traced
 };

@@ -186,6 +186,14 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     if (log) log(kLogLevelsOfRedis.at(static_cast<std::size_t>(level)), text);
   }
 
+  // A script that reads without locks may loop on a state that never existed.
+  void OnProgress() override {
+    if (++progress_ < next_check_) return;
+    next_check_ *= 2;
+    runner_.Take(runner_.round_->CheckReads());
+    if (runner_.round_->interruption()) runner_.stop().store(true, std::memory_order_relaxed);
+  }
+
  private:
   static Reply NotFromScripts() {
     return Reply::Error("ERR This Redis command is not allowed from script");
@@ -207,16 +215,18 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
   int database_;
   const bool may_write_;
   const bool may_use_memory_;
+  std::uint64_t progress_ = 0;
+  std::uint64_t next_check_ = 4096;  // some milliseconds
 };
 
-void ScriptRunner::BeginRound(ScriptRound& round) {
+void ScriptRunner::SetRound(ScriptRound* round) {
   if (engine_ == nullptr) {
     ScriptLimits limits;
     limits.memory_bytes =
         std::clamp<std::size_t>(MemoryLimit() / 8, kLuaBytesMin, limits.memory_bytes);
     engine_ = std::make_unique<ScriptEngine>(limits);
   }
-  round_ = &round;
+  round_ = round;
   libraries_are_read_ = false;
   monitor_bytes_ = 0;
 }
@@ -229,17 +239,12 @@ CommandOutcome ScriptRunner::WithCalls(Reply reply) {
   return outcome;
 }
 
-Result<CommandOutcome> ScriptRunner::RunGathered(ScriptRound& round, std::string_view command,
-                                                 std::string_view user, bool& was_stopped) {
-  BeginRound(round);
-  DataCommand decoded;
-  SESHAT_CHECK(DecodeDataCommand(command, decoded));
-  decoded.origin = {.runs_scripts = true, .user = user, .is_monitored = clients_.monitors.any()};
-  user_ = clients_.users.CallerOf(decoded.origin);
-  continues_until_ = {};  // the coordinator might run a killed script again for missing rows
-  CommandOutcome outcome = WithCalls(RunCommand(decoded, command));
+Result<CommandOutcome> ScriptRunner::RunGathered(const DataCommand& command, std::string_view bytes,
+                                                 bool& was_stopped) {
+  user_ = clients_.users.CallerOf(command.origin);
+  continues_until_ = {};  // the batch may run again, and the killed script with it
+  CommandOutcome outcome = WithCalls(RunCommand(command, bytes));
   was_stopped = std::exchange(was_stopped_, false);
-  round_ = nullptr;
   if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
   return outcome;
 }
@@ -254,7 +259,7 @@ Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands
                                                              .stamp = replica.CurrentStamp(),
                                                              .limits = limits,
                                                              .random_seed = random_.Next()}));
-    BeginRound(*round);
+    SetRound(round.get());
     std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
@@ -427,7 +432,12 @@ std::optional<Reply> ScriptRunner::RefusalOf(TextKind kind, std::string_view tex
 Reply ScriptRunner::FindScripts(Arguments arguments) {
   std::vector<Reply> found;
   for (std::string_view sha1 : arguments.subspan(2)) {
-    found.push_back(Reply::Integer(FindScript(sha1) ? 1 : 0));
+    // With several shards, what counts is the recent scripts of the client's node.
+    const bool is_known =
+        env_.Cluster()->shards.size() == 1
+            ? FindScript(sha1).has_value()
+            : Take(round_->FindText(TextKind::kScript, InLowerCase(sha1))).has_value();
+    found.push_back(Reply::Integer(is_known ? 1 : 0));
   }
   return Reply::Array(std::move(found));
 }

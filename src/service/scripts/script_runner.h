@@ -49,10 +49,12 @@ class ScriptRunner {
   // Errors: the store's; the node must stop.
   Result<RoundOutcome> Run(const std::vector<RoundCommand>& commands, GroupId group,
                            const ShardGroup& replica, const ReplicatedLimits& limits);
-  // One command on gathered rows, with the rights of `user`. `was_stopped`: it was killed, and what
-  // it has written must not count.
-  Result<CommandOutcome> RunGathered(ScriptRound& round, std::string_view command,
-                                     std::string_view user, bool& was_stopped);
+  // For a batch on gathered rows: the round that RunGathered uses, until it is set to null.
+  void SetRound(ScriptRound* round);
+  // `command` is decoded from `bytes`. `was_stopped`: it was killed, and what it has written must
+  // not count.
+  Result<CommandOutcome> RunGathered(const DataCommand& command, std::string_view bytes,
+                                     bool& was_stopped);
 
   // Of those that EVAL brought, for INFO. Thread-safe.
   std::size_t script_count() const { return loaded_count_.load() + recent_.size(); }
@@ -102,7 +104,6 @@ class ScriptRunner {
     RunningScript& script_;
   };
 
-  void BeginRound(ScriptRound& round);
   // Set: the script that runs has to end.
   std::atomic<bool>& stop() { return clients_.running_script.stop(); }
   // Nothing: the round has failed, or one of them was stopped after it had written. That one is in

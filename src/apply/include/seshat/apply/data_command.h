@@ -58,6 +58,9 @@ struct CommandOrigin {
   bool follows = false;           // it is turned away if the command with the number before it was
   bool is_monitored = false;      // with runs_scripts: a client of its node has sent MONITOR
   bool is_out_of_memory = false;  // with runs_scripts: its node is over maxmemory
+  // For the coordinator of commands across shards.
+  bool has_waited = false;       // a blocking command: one of its keys has changed
+  bool awaits_delivery = false;  // it is answered when all shards have its writes
 
   bool operator==(const CommandOrigin&) const = default;
 };
@@ -68,7 +71,7 @@ std::string EncodeClientCommand(int database, Arguments arguments);
 // changed.
 std::string EncodeTransaction(std::span<const WatchedKey> watched,
                               std::span<const std::string> commands);
-// To an encoded command of a client or a transaction. Pre: it has none yet.
+// To an encoded command of a client or a transaction. Only fields that are set are added.
 void AppendOrigin(std::string& command, const CommandOrigin& origin);
 // Pre: keys.size() <= kExpiringKeysMax.
 std::string EncodeExpireKeys(std::span<const ExpiringKey> keys);

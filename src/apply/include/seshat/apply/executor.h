@@ -18,6 +18,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
+#include "seshat/keyspace/change_table.h"
 #include "seshat/keyspace/encoding_limits.h"
 #include "seshat/keyspace/expiry_index.h"
 #include "seshat/keyspace/keyspace.h"
@@ -103,6 +104,7 @@ struct ReadOptions {
   KeyLookups* lookups = nullptr;     // null: not counted
   EncodingLimits encodings = {};     // this node's; in the log the defaults hold
   const ReadHints* hints = nullptr;  // null: it looks at the row `applied`
+  const ChangeTable* changes = nullptr;  // of the replica; null: it cannot validate
   // Empty at first. The caller keeps it from one run of a read to the next. Null: it runs only
   // once.
   std::vector<TransactionId>* awaited_locks = nullptr;
@@ -119,5 +121,8 @@ Reply ReadTransaction(Transaction& txn, Arguments arguments);
 Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments,
                                 const ReadableRows& rows, const ReadOptions& options,
                                 ReplyBudget& budget);
+// The same on rows of several shards (gathered_rows.h). It is turned away if they fail.
+Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments, RowSource& gathered,
+                                const ReadOptions& options, ReplyBudget& budget);
 
 }  // namespace seshat

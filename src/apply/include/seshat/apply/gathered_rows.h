@@ -1,116 +1,182 @@
-// GatheredRows: the rows that the coordinator of a transaction has fetched from its shards.
+// GatheredRows: the rows of all shards as one source, for one run of commands across shards.
 //
-// A command runs on them as on one shard. What it asks for and is not here yet is noted; the
-// coordinator locks and fetches that, and runs the command again. A missing key counts as absent
-// for the rest of such a run, so that one run finds many of them. Source: docs/design.md#shards.
+// Rows come from this node's replicas where it has any, and are otherwise fetched while the command
+// waits. It records what was read, so that the caller can lock it or validate it afterwards. Until
+// then the run may see a state that never existed, but each key is consistent with its pages.
+// Source: docs/design.md#shards.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include "seshat/apply/data_command.h"
-#include "seshat/base/error.h"
-#include "seshat/commands/command_table.h"
+#include "seshat/apply/shard_messages.h"
+#include "seshat/keyspace/change_table.h"
 #include "seshat/keyspace/keyspace.h"
-#include "seshat/keyspace/shard_state.h"
 
 namespace seshat {
 
-namespace v1 {
-class FetchReply;
-class FetchRequest;
-class Root;
-class ShardWrite;
-}  // namespace v1
-
-// Of the rows that a transaction across shards reads, and of those that it writes. They have to
-// fit into one message.
-inline constexpr std::size_t kTransactionBytesMax = 48 << 20;
-Reply TooLargeAcrossShards();
-
-// Whether a root from another node can be stored.
-bool IsSoundRoot(const v1::Root& root);
-void AddPage(v1::Root& root, std::string_view page_row_key, std::string_view bytes);
-
+// How GatheredRows reaches the shards.
 // Threads: owned by its user.
+class ShardAccess {
+ public:
+  virtual ~ShardAccess() = default;
+
+  virtual GroupId ShardOf(Slot slot) const = 0;
+  // Of this node's replica; null: it has none.
+  virtual const ChangeTable* ChangesOf(GroupId shard) const = 0;
+  // Waits for the reply. False: there is none. Throws NotInMemory where it may not wait.
+  virtual bool Fetch(GroupId shard, const v1::FetchRequest& request, v1::FetchReply& reply) = 0;
+};
+
+// Why a run on gathered rows was interrupted.
+struct GatheringStop {
+  enum class Kind {
+    kNeedsLocks,   // on what it has read so far
+    kAvoidedSlot,  // see GatheredRows::Avoid
+    kShardFailed,  // it does not answer, or does not serve a slot
+  };
+  Kind kind = Kind::kNeedsLocks;
+  GroupId shard = {};
+  SlotSet slots = {};  // kAvoidedSlot
+};
+
+// Functions that read throw Interrupted after they have set stop(), and what a RowSource throws.
+// Threads: owned by its user. Lifetime: must not outlive `store` and `access`.
 class GatheredRows final : public RowSource {
  public:
-  using ShardOf = std::function<GroupId(Slot)>;
+  struct Options {
+    ReadTier tier = ReadTier::kAnywhere;
+    // False: other nodes may be below kFeatureLevelBounded, and serve only rows that are locked.
+    bool is_upgraded = true;
+    TransactionId holder = {};
+    ShardScopes held = {};  // by `holder`
+  };
+  // Trees get numbers of their own here, from 1. A keyspace on top numbers new ones after this.
+  static constexpr std::uint64_t kLastTree = std::uint64_t{1} << 40;
 
-  // All runs have the same random numbers and the same time: keys may be made up from them.
-  explicit GatheredRows(std::uint64_t seed) : seed_(seed) {}
-  std::uint64_t seed() const { return seed_; }
+  GatheredRows(const StateStore& store, ShardAccess& access, Options options)
+      : store_(store), access_(access), options_(std::move(options)) {}
 
-  // --- Between runs.
+  // --- Before commands run.
 
-  // What a command names.
-  void Want(const DataCommand& command, const CommandTable& table);
-  // What has to be locked. It only grows.
-  const CommandScope& scope() const { return scope_; }
-  // Whether the last run had everything, so that its result counts.
-  bool IsComplete() const { return is_complete_; }
-  // Adds what is missing to `requests`, which has an element for each shard of scope().
-  void AskForMissing(const ShardOf& shard_of, std::map<GroupId, v1::FetchRequest>& requests);
-  // Errors: kCorruption; kResourceExhausted past kTransactionBytesMax.
-  Status Add(GroupId shard, const v1::FetchReply& reply);
-  // The locks were given up: all that is here is missing again.
-  void Forget();
+  // Rows that were fetched ahead. False: the reply is malformed.
+  bool Add(GroupId shard, const v1::FetchReply& reply);
+  // The revision and the key counts of each shard that is read are added to `applied`.
+  // Lifetime: `applied` outlives the last read.
+  void Attach(AppliedState& applied);
+  void AllowDiskReads() { options_.tier = ReadTier::kAnywhere; }
+  // The locks of `held` are confirmed, and the reads under them are valid.
+  void Hold(ShardScopes held);
+  // From now on these slots interrupt the run.
+  void Avoid(const SlotSet& slots) { avoided_ = slots; }
 
   // --- A run.
 
-  // As if one shard had all of it. Its clock is the latest of the first shards' clocks.
-  AppliedState Applied() const;
-  // Before each command. Like Read and Scan it throws when the run cannot go on.
+  // The latest time that the shard's rows can have been written at; 0: it is not known yet.
+  UnixMillis ClockOf(GroupId shard);
+  // Before each command that may write.
   void Require(const CommandScope& scope);
   std::string Read(std::string_view row_key) override;
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override;
+  // Interrupts a run whose reads are known to be invalid by now.
+  void CheckReads();
 
-  // --- After a complete run.
+  // --- After it.
 
-  // Adds what it has changed in `rows` to `writes`, which has an element for each shard of scope().
-  void TakeWrites(Keyspace& rows, const ShardOf& shard_of,
-                  std::map<GroupId, v1::ShardWrite>& writes);
-  // Of the keys that were fetched, by row key; 0 for those that are absent.
-  std::map<std::string, Revision> Revisions() const;
+  const std::optional<GatheringStop>& stop() const { return stop_; }
+  const Options& options() const { return options_; }
+  GroupId ShardOf(Slot slot) const { return access_.ShardOf(slot); }
+  // Calls `visit` with the id and the ReadSet of each shard that was read.
+  template <typename Visit>
+  void ForEachRead(const Visit& visit) const {
+    for (const auto& [id, shard] : shards_) {
+      if (!shard.reads.slots.empty()) visit(id, shard.reads);
+    }
+  }
+
+  // A tree as its shard has it.
+  struct Tree {
+    std::string root_key = {};
+    std::uint64_t number = 0;
+    std::uint64_t last_page = 0;
+    std::map<std::uint64_t, std::size_t> misses = {};  // by block of pages
+  };
+  // Pre: `tree` is from a root that was read here.
+  const Tree& TreeOf(std::uint64_t tree) const { return trees_.at(tree - 1); }
+  std::string RootOf(const Tree& tree) const { return roots_.at(tree.root_key).row; }
+  using VisitPage = std::function<bool(std::uint64_t number, std::string_view page)>;
+  // In the order of their numbers, until `visit` returns false.
+  void ScanPages(std::uint64_t tree, std::uint64_t first_page, const VisitPage& visit);
 
  private:
-  struct PageRange {
-    std::uint64_t first = 1;
-    std::uint64_t end = 1;  // exclusive
+  using Visit = std::function<bool(std::string_view, std::string_view)>;
+  struct Shard {
+    GroupId id = {};
+    const ChangeTable* changes = nullptr;  // null: its rows are fetched
+    const SlotSet* held = nullptr;
+    std::shared_ptr<const AppliedState> applied = nullptr;  // null: nothing was fetched yet
+    std::unique_ptr<StateView> view = nullptr;              // for values of several rows
+    ReadSet reads = {};
   };
-  // What was asked for of one root.
-  struct Asked {
-    std::vector<PageRange> pages = {};  // one for each request, maybe empty
-    std::size_t sent = 0;               // so many of them
+  struct Root {
+    std::string row = {};
+    LogIndex since = {};
   };
-  using Counts = std::array<std::uint64_t, kDatabaseCount>;
 
-  void Ask(std::string_view root_key, PageRange pages);
-  void RequirePages(std::uint64_t tree, PageRange pages);
+  [[noreturn]] void Stop(GatheringStop stop);
+  Shard& ShardAt(GroupId id);
+  void Join(Shard& shard, std::shared_ptr<const AppliedState> applied);
+  void AddCounts(const AppliedState& of_shard);
+  // Records that these slots of one shard are read.
+  Shard& Use(SlotRange slots);
+  // The slots from `first` on, up to `last`, that are in one shard.
+  SlotRange RangeFrom(Slot first, Slot last) const;
+  static bool IsHeld(const Shard& shard, SlotRange slots);
 
-  const std::uint64_t seed_;
-  CommandScope scope_;
-  CommandScope locked_;  // scope_, when it was asked for last
-  std::map<std::string, Asked, std::less<>> asked_;
-  std::map<int, bool> databases_;  // whose values are all needed; true: they were asked for
-  bool is_complete_ = false;
-  std::size_t guesses_ = 0;  // commands since the run became incomplete
+  std::string ReadRoot(std::string_view row_key);
+  std::string ReadMembers(std::string_view row_key);
+  std::string ReadPage(std::uint64_t tree, std::uint64_t number);
+  // Keeps the root, and returns it with the number that its tree has here.
+  const std::string& Keep(std::string_view row_key, std::string row, LogIndex since);
+  bool ScanShard(Shard& shard, const std::string& first, const std::string& end,
+                 const Visit& visit);
 
-  // Trees are numbered from 1 in the order in which they came.
-  std::map<std::string, std::string, std::less<>> rows_;
-  std::vector<std::string> root_of_tree_;
-  std::size_t bytes_ = 0;
-  std::map<GroupId, Counts> key_counts_;
-  Revision revision_;
-  UnixMillis time_;
-  std::size_t fetches_ = 0;
+  // Local replicas. Row keys have the database as SELECT knows it.
+  const StateView& ViewOf(Shard& shard);
+  std::string Stored(Shard& shard, const std::string& stored_key, bool from_view);
+  void ScanStored(Shard& shard, std::string_view first, std::string_view end, const Visit& visit);
+  static std::string StoredKey(const Shard& shard, std::string_view row_key);
+  static std::string StoredPageKey(const Shard& shard, const Tree& tree, std::uint64_t number);
+
+  // Other nodes.
+  v1::FetchReply Fetch(Shard& shard, const v1::FetchRequest& request);
+  // Fetches `row_key` with its pages in [first_page, end_page), as they were when `root_key` and
+  // the tree `number` (0: none) were read.
+  v1::Root FetchPart(std::string_view row_key, const std::string& root_key, std::uint64_t number,
+                     std::uint64_t first_page, std::uint64_t end_page);
+  bool Note(Shard& shard, const v1::FetchReply& reply);
+
+  const StateStore& store_;
+  ShardAccess& access_;
+  Options options_;
+  SlotSet avoided_;
+  AppliedState* applied_ = nullptr;
+  std::optional<GatheringStop> stop_;
+
+  std::map<GroupId, Shard> shards_;
+  std::map<std::string, Root, std::less<>> roots_;  // fetched ahead, or of values of several rows
+  std::vector<Tree> trees_;
+  std::map<std::pair<std::uint64_t, std::uint64_t>, std::string> pages_;  // fetched ahead
+  std::size_t page_bytes_ = 0;
 };
 
 }  // namespace seshat

@@ -4,7 +4,7 @@
 // wrote. Others apply that in the place of the script, if nothing else has changed since; else the
 // whole round runs again. Source: docs/design.md#scripts.
 //
-// The coordinator of a transaction across shards runs its command the same way, on gathered rows.
+// The coordinator of commands across shards runs its batches the same way, on gathered rows.
 #pragma once
 
 #include <cstddef>
@@ -34,11 +34,18 @@ namespace seshat {
 // Texts that a group keeps for its clients. Of a user: his rules.
 enum class TextKind { kScript, kLibrary, kUser };
 
+class GatheredWrites;
+
 // A blocking command on gathered rows has found nothing.
 struct NothingYet {
   std::string command = {};     // what runs when one of its keys has changed
   std::int64_t timeout_ms = 0;  // 0: for ever
   std::string signature = {};   // equal for commands that wait for the same thing
+  std::map<std::string, Revision> revisions = {};  // of its keys, by row key; 0: absent
+
+  // It travels to the client's node in the place of a reply.
+  Reply Encode() const;
+  static std::optional<NothingYet> Decode(const Reply& reply);
 };
 
 // Texts are read from this node's replica of shard 1. Errors are the store's: the node must stop.
@@ -102,13 +109,18 @@ class ScriptRound {
 
   // --- On gathered rows.
 
-  // In the place of Run, for a blocking command whose client can wait.
-  Result<Reply> RunOrWait(const DataCommand& command, bool has_waited,
-                          std::optional<NothingYet>& wait);
-  // In the place of EndRun and Encode; as GatheredRows::TakeWrites.
-  void TakeWrites(const GatheredRows::ShardOf& shard_of, std::map<GroupId, v1::ShardWrite>& writes);
-  // As a client's session keeps it.
-  static std::string EncodeKeptReply(const Reply& reply);
+  // Before each run. Runs with equal arguments make up the same keys from time and random numbers.
+  void BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes);
+  // In the place of Run, for a blocking command whose client can wait. It may give NothingYet.
+  Result<Reply> RunOrWait(const DataCommand& command);
+  // As GatheredRows::CheckReads. In one shard it does nothing.
+  Result<Reply> CheckReads();
+  // In the place of EndRun. Returns the reply as its session keeps it.
+  Result<std::string> EndGathered(const CommandOrigin& origin, const Reply& reply);
+  // Whether a run has flushed or swapped databases. No other run may follow it.
+  bool has_changed_databases() const { return rows_.has_changed_databases(); }
+  // In the place of Encode. It may be interrupted like a run.
+  Result<Reply> TakeWrites(GatheredWrites& writes);
 
  private:
   ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
@@ -132,6 +144,7 @@ class ScriptRound {
   std::size_t written_bytes_ = 0;
   bool reads_keys_ = false;                 // likewise
   std::optional<TurnedAway> interruption_;  // likewise
+  std::size_t first_change_ = 0;            // likewise
   std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
 };

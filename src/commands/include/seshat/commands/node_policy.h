@@ -46,9 +46,8 @@ struct NodePolicy {
   bool runs_without_users = false;     // before the node has loaded them
   bool logs_out = false;
   bool ignores_pause = false;
-  bool keeps_caching = false;      // CLIENT CACHING applies to the command after it
-  bool changes_users = false;      // its reply waits until this node has applied it
-  bool needs_coordinator = false;  // with several shards, it runs on the client's node
+  bool keeps_caching = false;  // CLIENT CACHING applies to the command after it
+  bool changes_users = false;  // its reply waits until this node has applied it
   ChannelArguments channels = ChannelArguments::kNone;
 
   // Questions about one call. Null means no, or none.
@@ -64,6 +63,9 @@ struct NodePolicy {
   std::optional<Reply> (*answer_locally)(Session&, Arguments) = nullptr;
   // The DataCommand that goes to a shard in its place.
   std::string (*encode)(const Session&, int database, Arguments) = nullptr;
+
+  // Afterwards: what the client's node makes of the shard's reply. It needs CommandFlag::kAlone.
+  Reply (*amend)(Session&, Arguments, Reply) = nullptr;
 
   // Ways to run it, besides CommandSpec::run and CommandSpec::serve.
   Future<Reply> (*serve_async)(const AsyncCall&) = nullptr;  // its connection waits for it

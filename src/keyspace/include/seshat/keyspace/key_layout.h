@@ -74,6 +74,14 @@ inline constexpr std::string_view kUserRowPrefix{
 inline constexpr std::string_view kDecisionRowPrefix{
     "\xff\xff"
     "decision"};
+// The term and number (8 bytes each) of the last batch that the home has decided or aborted.
+inline constexpr std::string_view kFenceRowKey{
+    "\xff\xff"
+    "fence"};
+// The trees that open transactions have sent ahead of their decisions (message StagedTrees).
+inline constexpr std::string_view kStagedRowKey{
+    "\xff\xff"
+    "staged"};
 // The numbers of waiting clients that a lock or a new term has kept from being served.
 inline constexpr std::string_view kDeferredRowKey{
     "\xff\xff"

@@ -122,7 +122,12 @@ class Keyspace {
 
   // Since the last batch.
   const std::vector<Row*>& changed() const { return changed_; }
-  // Whether its rows are those of several shards. Pages cannot go from one key to another then.
+  // One of them, or null. It reads nothing.
+  const Row* FindChanged(std::string_view row_key) const;
+  // Whether a database was erased or swapped since the last batch.
+  bool has_changed_databases() const { return has_changed_databases_; }
+  // Its rows are those of several shards. It cannot record moved trees then, and its key counts are
+  // exact only in a run that turns out to be valid.
   void SpanShards() { spans_shards_ = true; }
   bool spans_shards() const { return spans_shards_; }
 
@@ -256,6 +261,7 @@ class Keyspace {
   ClientEvents events_;
   bool reports_keys_ = false;
   bool spans_shards_ = false;
+  bool has_changed_databases_ = false;
   bool all_erased_ = false;  // likewise, everything but the group's own rows
   std::size_t held_bytes_ = 0;
   std::size_t held_bytes_max_ = kHeldBytesMax;

@@ -4,6 +4,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,6 +27,9 @@ struct TransactionId {
   std::uint64_t session = 0;  // of this start of the node
   std::uint64_t number = 0;
   GroupId home = {};  // the shard that decides it
+  // Of a batch: a term of the home. Such a transaction needs no lock there, because the home
+  // decides batches only in the order of term and number. Needs kFeatureLevelBounded.
+  Term term = {};
 
   auto operator<=>(const TransactionId&) const = default;
 };
@@ -44,6 +48,9 @@ struct CommandScope {
   }
   bool operator==(const CommandScope&) const = default;
 };
+
+// What a command needs of each shard.
+using ShardScopes = std::map<GroupId, CommandScope>;
 
 struct SlotLock {
   TransactionId holder = {};
@@ -82,6 +89,8 @@ struct ShardState {
 
   bool TakesEverything() const { return foreign.empty() && locks.empty(); }
   SlotSet ForeignOrLocked() const;
+  // The slots of the locks that hold, except that of `holder`.
+  SlotSet LockedByOthers(const TransactionId& holder) const;
   // Nothing: the command may run.
   std::optional<TurnedAway> Check(const CommandScope& scope) const;
   // Null: it has none.
@@ -97,6 +106,8 @@ inline constexpr std::string_view kShardStep = "seshat.shard";  // ShardStep
 inline constexpr std::string_view kFetch = "seshat.fetch";      // FetchRequest -> FetchReply
 // row_key revision [row_key revision ...]: waits until one differs; an absent key has 0.
 inline constexpr std::string_view kAwaitChange = "seshat.awaitchange";
+// slots: waits until the locks have ended that hold any of them now.
+inline constexpr std::string_view kAwaitLocks = "seshat.awaitlocks";
 // command...: a read of all keys, run on those of one shard -> [its slots, its number of keys,
 // reply]
 inline constexpr std::string_view kReadPart = "seshat.readpart";

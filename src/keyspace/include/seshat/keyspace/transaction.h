@@ -22,6 +22,8 @@
 
 namespace seshat {
 
+class ChangeTable;
+
 struct TransactionOptions {
   int database = 0;     // as SELECT knows it
   UnixMillis now = {};  // the entry's time; of a read, the time that came with its permission
@@ -34,7 +36,8 @@ struct TransactionOptions {
   // along with this one have `other_reply_bytes` already.
   std::size_t reply_bytes_max = std::size_t{256} << 20;
   std::size_t other_reply_bytes = 0;
-  EncodingLimits encodings = {};  // for OBJECT ENCODING only
+  EncodingLimits encodings = {};         // for OBJECT ENCODING only
+  const ChangeTable* changes = nullptr;  // of the replica, in a read that validates
 };
 
 // Threads: owned by its user. Lifetime: must not outlive its keyspace.
@@ -53,6 +56,7 @@ class Transaction {
   UnixMillis now() const { return options_.now; }
   const ReplicatedLimits& limits() const { return options_.limits; }
   const EncodingLimits& encodings() const { return options_.encodings; }
+  const ChangeTable* changes() const { return options_.changes; }
   // The place of the selected database (applied_state.h).
   int place() const { return place_; }
   int PlaceOf(int database) const { return rows_.applied().places.PlaceOf(database); }

@@ -18,6 +18,7 @@
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
+#include "seshat/keyspace/change_table.h"
 #include "seshat/keyspace/keyspace.h"
 #include "seshat/keyspace/replicated_limits.h"
 #include "seshat/ports/metrics.h"
@@ -46,6 +47,7 @@ struct DataGroupInfo {
   std::atomic<std::uint64_t> keys_expired{0};      // since start
   KeyLookups lookups;                              // by this node, since start
   ReadHints hints;
+  ChangeTable changes;
   std::atomic<bool> needs_upkeep{false};  // it has locks, decisions or foreign keys
   std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
   ExpirySchedule expiries;

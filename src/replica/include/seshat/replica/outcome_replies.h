@@ -2,6 +2,7 @@
 // nobody can say. Source: docs/design.md#retries.
 #pragma once
 
+#include <string>
 #include <string_view>
 
 #include "seshat/base/error.h"
@@ -32,7 +33,8 @@ Reply UnreadableBecause(const Error& error);
 enum class ReplyCode {
   kOther,
   kNotApplied,
-  kScriptBusy,  // not applied either
+  kScriptBusy,     // not applied either
+  kWritesRefused,  // likewise
   kOutcomeUnknown,
 };
 // Replies reach a node as RESP, from peers of any release and from stored sessions. This is the
@@ -42,6 +44,8 @@ inline ReplyCode CodeOf(const Reply& reply) {
   return reply.IsError() ? CodeOf(reply.text) : ReplyCode::kOther;
 }
 
+// The `why` of one of the errors above.
+std::string ReasonOf(const Reply& error);
 bool IsNotApplied(const Reply& reply);
 // For the error of a step after which the client's command is certainly not applied, whatever has
 // become of the step itself.

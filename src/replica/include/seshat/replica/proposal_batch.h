@@ -2,6 +2,7 @@
 // known.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -13,6 +14,10 @@
 #include "seshat/replica/shard_group.h"
 
 namespace seshat {
+
+// The replies of a pipeline are sent together, so its client cannot receive more than `bytes_max`.
+// Counts the reply of an applied command, and replaces it with an error if it is too much.
+void DropIfOverLimit(Reply& reply, std::atomic<std::size_t>& pipeline_bytes, std::size_t bytes_max);
 
 // Proposes `commands` in order. `done` is called once, with an outcome for each, on the thread that
 // brings the last one, which may be this one before this function returns. `trace`: of all of them.

@@ -32,6 +32,8 @@ class ScriptHost {
   virtual std::optional<bool> MayCall(Arguments arguments) = 0;
   // redis.log
   virtual void Log(ScriptLogLevel level, std::string_view text) = 0;
+  // Called at regular numbers of instructions. It may set ScriptCall::stop.
+  virtual void OnProgress() {}
 };
 
 struct ScriptLimits {

@@ -25,6 +25,7 @@
 
 namespace seshat {
 
+class Coordinator;
 class CredentialSync;
 struct Environment;
 class ForwardReceiver;
@@ -121,6 +122,7 @@ class Service final : public RequestHandlerFactory, public ShardHost {
 
   std::shared_ptr<Subsystems> node_;             // immutable after the constructor
   std::shared_ptr<ForwardReceiver> forwards_;    // likewise
+  std::shared_ptr<Coordinator> coordinator_;     // likewise
   std::shared_ptr<ShardUpkeep> upkeep_;          // likewise
   std::shared_ptr<CredentialSync> credentials_;  // likewise
 

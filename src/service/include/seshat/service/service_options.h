@@ -85,7 +85,7 @@ struct ServicePorts {
   std::vector<Executor*> read_pool;     // may block on the disk
   Executor* background = nullptr;       // may block: scans for what expires
   Executor* scripts = nullptr;          // may block for ever: a script need not end
-  Executor* peers = nullptr;            // reads of nodes without a replica; null: `background`
+  Executor* peers = nullptr;            // the coordinator, and forwarded reads; null: `background`
   std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>();
   // A reason to refuse writes, such as a disk that is nearly full; called for every batch of
   // writes on any thread, so it must be cheap. May be empty.

@@ -1,0 +1,64 @@
+#include "seshat/keyspace/change_table.h"
+
+#include <algorithm>
+
+#include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/keyspace.h"
+
+namespace seshat {
+
+ChangeBucket BucketOfRoot(std::string_view row_key) {
+  return ReadBigEndian16(row_key.substr(6)) % kChangeBucketCount;  // a part of the key's hash
+}
+
+ChangeBucket BucketOfTree(std::uint64_t tree) {
+  return static_cast<ChangeBucket>(tree % kChangeBucketCount);
+}
+
+bool ChangeTable::HasChanged(const ReadSet& reads) const {
+  const auto is_newer = [&](const std::atomic<std::uint64_t>& index) {
+    return index.load(std::memory_order_acquire) > reads.since.value();
+  };
+  if (is_newer(all_rows_)) return true;
+  if (reads.has_all_rows) return is_newer(any_row_);
+  return std::ranges::any_of(reads.buckets,
+                             [&](ChangeBucket bucket) { return is_newer(buckets_[bucket]); });
+}
+
+Validity ChangeTable::Validate(const ReadSet& reads, const ShardState& shard, UnixMillis now,
+                               const TransactionId& holder) const {
+  if (shard.LockedByOthers(holder).Overlaps(reads.slots)) return Validity::kLocked;
+  const bool is_due = reads.expires_at != UnixMillis() && reads.expires_at <= now;
+  const bool has_moved = shard.foreign.Overlaps(reads.slots);
+  return is_due || has_moved || HasChanged(reads) ? Validity::kChanged : Validity::kValid;
+}
+
+void ChangeTable::BeforeWrite(const Keyspace& rows, LogIndex index) {
+  const auto mark = [&](std::atomic<std::uint64_t>& changed_at) {
+    changed_at.store(index.value(), std::memory_order_release);
+  };
+  bool has_changes = false;
+  // These include keys that came and went, which the store never sees, but other replicas may have.
+  for (const Row* row : rows.changed()) {
+    if (row->key.starts_with(kGroupRowPrefix)) continue;
+    has_changes = true;
+    const bool is_page = KindOf(row->key) == RowKind::kPage;
+    mark(buckets_[is_page ? BucketOfTree(TreeOfRow(row->key)) : BucketOfRoot(row->key)]);
+  }
+  if (has_changes) mark(any_row_);
+  const bool has_moved = rows.applied().shard.last_move != last_move_;
+  if (rows.has_changed_databases() || has_moved) mark(all_rows_);
+}
+
+void ChangeTable::AfterWrite(const AppliedState& applied) {
+  last_move_ = applied.shard.last_move;
+  applied_.store(std::make_shared<const AppliedState>(applied));
+}
+
+void ChangeTable::Reopen(const AppliedState& applied) {
+  const LogIndex last = applied.next_entry_commands > 0 ? applied.index.Next() : applied.index;
+  all_rows_.store(last.value());
+  AfterWrite(applied);
+}
+
+}  // namespace seshat

@@ -1,0 +1,80 @@
+// Batch: commands on keys of any shards as one transaction. It runs them until all that a run has
+// read is locked and unchanged, and then logs one decision.
+// Source: docs/design.md#writes-across-shards.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "cross_shard/batch_run.h"
+
+namespace seshat {
+
+// Threads: owned by the lane's executor, but for a run: until that ends, its thread has the batch.
+// Lifetime: the commands outlive it, and it outlives Commit.
+class Batch {
+ public:
+  struct Setup {
+    bool is_upgraded = false;  // to kFeatureLevelBounded
+    BatchTerms terms = {};     // without the term
+    AvoidedSlots avoided = {};
+    std::vector<TransactionId> delivered = {};  // earlier decisions, for the home to forget
+  };
+
+  Batch(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
+        std::vector<BatchCommand*> commands, Setup setup);
+
+  // OK: the first size() commands have their outcomes, durably. After a reply that WhyTurnedAway
+  // knows, nothing was applied, and the commands may be in another batch at once. Other errors are
+  // the home's.
+  Future<Reply> Commit();
+  std::size_t size() const { return commands_.size(); }
+  // After an error: the shards that have caused it.
+  const std::map<GroupId, Reply>& failures() const { return failures_; }
+
+  // After OK.
+  Future<Reply> Deliver() { return transaction_->Deliver(); }
+  // Set: the home keeps the decision until it is told to forget it.
+  const std::optional<TransactionId>& kept_decision() const { return kept_decision_; }
+  bool has_logged() const { return has_logged_; }
+
+ private:
+  // One transaction. `waits`: for the locks of others.
+  Future<Reply> Attempt(bool waits);
+  Future<Reply> Lock(const CommandScope& scope, bool waits);
+  // Fetches what the commands name. The first time, shards also compare the watched keys.
+  Future<Reply> Prepare(bool is_first);
+  Future<Reply> Run();
+  // Of what the run has read without a lock. It also confirms new locks.
+  Future<Reply> Validate(bool& is_valid);
+  Future<Reply> Stage();
+  Future<Reply> Decide();
+  // Runs `work`, which may read gathered rows, where it may block and wait.
+  Future<Reply> RunElsewhere(WaitingTask::Options options,
+                             std::function<Result<Reply>(WaitingTask&)> work);
+  CommandScope DeclaredScope() const;
+  bool IsLocked(const CommandScope& scope) const;
+
+  const ShardCalls calls_;
+  const std::shared_ptr<ScriptRunner> scripts_;
+  std::vector<BatchCommand*> commands_;
+  Setup setup_;
+  bool has_scripts_ = false;
+  bool has_watches_ = false;
+  bool may_write_ = false;
+  CommandScope read_;  // by all runs so far
+  std::map<GroupId, Reply> failures_;
+  std::optional<TransactionId> kept_decision_;
+  bool has_logged_ = false;
+
+  // Of this attempt.
+  std::optional<ShardReader> reader_;
+  std::optional<ShardTransaction> transaction_;
+  std::optional<BatchRun> run_;
+  BatchRun::End end_ = BatchRun::End::kRepeat;
+};
+
+}  // namespace seshat

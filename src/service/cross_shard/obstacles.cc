@@ -1,0 +1,106 @@
+#include "cross_shard/obstacles.h"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <chrono>
+#include <utility>
+
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+constexpr Duration kProbePause = std::chrono::milliseconds(5);
+// Only a write shows whether there is room again.
+constexpr Duration kFullFor = std::chrono::milliseconds(200);
+
+}  // namespace
+
+SlotSet Obstacles::SlotsOf(GroupId shard) const {
+  const std::shared_ptr<const RoutingTable> table = calls_.table();
+  const ShardPlacement* const placement = table->state().FindShard(shard);
+  return placement != nullptr ? placement->slots : SlotSet();
+}
+
+void Obstacles::Add(GroupId shard, const Reply& why) {
+  const bool is_full = CodeOf(why) == ReplyCode::kWritesRefused;
+  const Obstacle obstacle{
+      .kind = is_full ? Obstacle::Kind::kFull : Obstacle::Kind::kUnreachable,
+      .slots = SlotsOf(shard),
+      .why =
+          is_full ? why : NotApplied(fmt::format("no leader for shard {} answers", shard.value())),
+      .since = calls_.Now()};
+  if (by_shard_.try_emplace(shard, obstacle).second) Watch(shard);
+}
+
+void Obstacles::AddLeaderless() {
+  const std::shared_ptr<const RoutingTable> table = calls_.table();
+  for (const ShardRoute& shard : table->shards()) {
+    const bool is_leaderless =
+        shard.replica.group != nullptr && shard.replica.group->Leader() == kNoNode;
+    if (is_leaderless && !by_shard_.contains(shard.id)) Add(shard.id, {});
+  }
+}
+
+const Obstacle* Obstacles::Find(const BatchCommand& command) const {
+  for (const auto& [shard, obstacle] : by_shard_) {
+    if (obstacle.kind == Obstacle::Kind::kFull && !command.may_write) continue;
+    if (obstacle.slots.Overlaps(command.scope.slots)) return &obstacle;
+  }
+  return nullptr;
+}
+
+AvoidedSlots Obstacles::Avoided() const {
+  AvoidedSlots avoided;
+  for (const auto& [shard, obstacle] : by_shard_) {
+    avoided.by_writes.Add(obstacle.slots);
+    if (obstacle.kind != Obstacle::Kind::kFull) avoided.by_reads.Add(obstacle.slots);
+  }
+  return avoided;
+}
+
+std::set<GroupId> Obstacles::FullShards() const {
+  std::set<GroupId> shards;
+  for (const auto& [shard, obstacle] : by_shard_) {
+    if (obstacle.kind == Obstacle::Kind::kFull) shards.insert(shard);
+  }
+  return shards;
+}
+
+Future<Reply> Obstacles::Watch(GroupId shard) {
+  const std::shared_ptr<Obstacles> self = shared_from_this();
+  const bool is_full = by_shard_.at(shard).kind == Obstacle::Kind::kFull;
+  Reply reply;
+  do {
+    reply = co_await calls_.SleepUntil(calls_.Now() + (is_full ? kFullFor : kProbePause));
+    if (!is_full) reply = co_await Probe(shard);
+  } while (reply.IsError() && !calls_.is_stopping());
+  by_shard_.erase(shard);
+  on_change_();
+  co_return reply;
+}
+
+Future<Reply> Obstacles::Probe(GroupId shard) {
+  const std::array<std::string_view, 2> peek = {kFetch, ""};
+  Reply reply = co_await calls_.Call(shard, ForwardKind::kReads, peek);
+  if (WhyTurnedAway(reply)) co_return Reply::Ok();  // it has ended, or is below feature level 3
+  Obstacle& obstacle = by_shard_.at(shard);
+  v1::FetchReply state;
+  if (reply.IsError() || !state.ParseFromString(reply.text)) {
+    obstacle.kind = Obstacle::Kind::kUnreachable;
+    obstacle.slots = SlotsOf(shard);
+    co_return obstacle.why;
+  }
+  const SlotSet moved =
+      SlotSet::Decode(state.foreign_slots()).value_or(SlotSet()).Intersection(SlotsOf(shard));
+  const SlotSet locked = SlotSet::Decode(state.locked_slots()).value_or(SlotSet());
+  obstacle.kind = Obstacle::Kind::kInUse;
+  obstacle.slots = locked.Intersection(SlotsOf(shard));
+  obstacle.slots.Add(moved);
+  on_change_();
+  if (!locked.empty()) SESHAT_CO_TRY(co_await AwaitLocks(calls_, shard, locked));
+  co_return moved.empty() ? Reply::Ok() : ReplyOf(TurnedAway::kElsewhere);
+}
+
+}  // namespace seshat

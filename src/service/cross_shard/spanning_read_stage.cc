@@ -1,0 +1,287 @@
+#include "cross_shard/spanning_read_stage.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <utility>
+
+#include "routing/read_stage.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/base/check.h"
+
+namespace seshat {
+namespace {
+
+// Then the reads join the coordinator's next batch.
+constexpr std::size_t kConflictsMax = 3;
+constexpr std::size_t kRoundReplyBytesTarget = 1 << 20;
+constexpr Duration kRetryPause = std::chrono::milliseconds(10);
+// By which a replica's estimate of its shard's time may be behind. It is far behind after a start.
+constexpr Duration kTimeErrorMax = std::chrono::milliseconds(100);
+
+using Permits = std::vector<Result<ReadPermit>>;
+
+// One hand-over to the lane for all of them.
+Future<Permits> AwaitPermits(IoLane& lane, const std::vector<ShardGroup*>& replicas) {
+  struct Waiting {
+    Permits permits;
+    std::atomic<std::size_t> missing{1};
+    UniqueFunction<void(Permits)> done;
+  };
+  Future<Permits> result;
+  const auto waiting = std::make_shared<Waiting>();
+  waiting->permits.resize(replicas.size());
+  waiting->done = lane.Bind(PromiseOf(result));
+  const auto count_down = [](Waiting& all) {
+    if (all.missing.fetch_sub(1, std::memory_order_acq_rel) == 1) all.done(std::move(all.permits));
+  };
+  for (std::size_t i = 0; i < replicas.size(); ++i) {
+    if (replicas[i]->TryLeaseRead(*waiting->permits[i])) continue;
+    waiting->missing.fetch_add(1, std::memory_order_relaxed);
+    replicas[i]->RequestRead([waiting, i, count_down](Result<ReadPermit> permit) {
+      waiting->permits[i] = std::move(permit);
+      count_down(*waiting);
+    });
+  }
+  count_down(*waiting);
+  return result;
+}
+
+}  // namespace
+
+SpanningReadStage::SpanningReadStage(StageSetup its_setup)
+    : Stage(std::move(its_setup), kFirstDataGroup),
+      calls_(setup()),
+      budget_{.bytes_max = env().options.reply_bytes_max},
+      reply_charge_(&client()->memory, MemoryUse::kReads) {}
+
+bool SpanningReadStage::Takes(const CommandSpec& spec) {
+  return spec.data.slots == nullptr && spec.data.awaited_slots == nullptr &&
+         (spec.keys.first != 0 || Has(spec.flags, CommandFlag::kMovableKeys) ||
+          spec.node.runs_queue);
+}
+
+void SpanningReadStage::Add(const CommandSpec& spec, Arguments arguments,
+                            const ReadOptions& options, bool is_long) {
+  is_long_ |= is_long;
+  open_.push_back(
+      {AddOpen(spec), OwnedArguments(arguments), options, ScopeOf(spec, arguments).slots});
+}
+
+void SpanningReadStage::Start() {
+  Serve().Then([self = Share(this)](const Reply& end) {
+    end.IsError() ? self->SettleAll(end) : self->Finish();
+  });
+}
+
+Future<Reply> SpanningReadStage::Serve() {
+  const std::shared_ptr<Stage> self = shared_from_this();
+  for (std::size_t conflicts = 0; next_ < open_.size();) {
+    if (std::exchange(must_pause_, false)) co_await calls_.SleepUntil(calls_.Now() + kRetryPause);
+    if (abandoned() || env().stopping) co_return Unreadable("this node is stopping");
+    Round round(*env().ports.store, calls_.table(), env().IsUpgraded(), calls_.Now());
+    SESHAT_CO_TRY(co_await Read(round));
+    if (round.end > next_) SESHAT_CO_TRY(co_await Validate(round));
+    if (!SettleValid(round)) {
+      must_pause_ = true;
+      if (age() < env().options.request_timeout) continue;
+      co_return Reply::Error(
+          fmt::format("OOM no room for a reply of {} bytes within {} (mem_clients_limit)",
+                      round.reply_bytes, InSeconds(env().options.request_timeout)));
+    }
+    if (must_pause_ || round.pause == Pause::kNone) continue;
+    if (round.pause == Pause::kNeedsLog && Has(answers_.front().spec->flags, CommandFlag::kAlone)) {
+      answers_.front().needs_log = true;
+      Settle(open_[next_++].index, {});
+    }
+    if (round.pause != Pause::kConflict || ++conflicts == kConflictsMax) break;
+    CountReadConflict(env());
+    std::vector<Future<Reply>> locks;
+    for (const auto& [shard, slots] : round.locked)
+      locks.push_back(AwaitLocks(calls_, shard, slots));
+    co_await AwaitAll(locks);
+  }
+  TurnAwayRest();
+  co_return Reply::Ok();
+}
+
+Future<Reply> SpanningReadStage::Read(Round& round) {
+  round.end = next_;
+  round.budget = budget_;
+  const bool has_all_replicas = round.reader.HasAllReplicas();
+  if (!has_all_replicas) {
+    round.remote.emplace(calls_, kFirstDataGroup, /*needs_room=*/false);
+    co_await FetchAhead(round);
+  }
+  if (round.pause != Pause::kNone) co_return Reply::Ok();
+  if (!is_long_) Walk(round);
+  if (!is_long_ && round.pause != Pause::kWouldBlock) co_return Reply::Ok();
+  round.rows.AllowDiskReads();
+  const Future<Reply> walked =
+      WaitingTask::Run(calls_, {.may_wait = !has_all_replicas}, [this, &round](WaitingTask& task) {
+        round.reader.FetchThrough(round.remote ? &*round.remote : nullptr, &task);
+        Walk(round);
+        return Reply::Ok();
+      });
+  co_return co_await walked;
+}
+
+Future<Reply> SpanningReadStage::FetchAhead(Round& round) {
+  if (!round.rows.options().is_upgraded) co_return Reply::Ok();
+  FetchRequests requests;
+  for (const Open& open : std::span(open_).subspan(next_)) {
+    if (unreadable_.Overlaps(open.slots)) continue;
+    const CommandSpec& spec = *answers_[open.index].spec;
+    if (!spec.node.runs_queue) {
+      round.reader.AskFor(spec, open.options.database, open.arguments.view(), requests);
+      continue;
+    }
+    DataCommand transaction;
+    SESHAT_CHECK(DecodeDataCommand(open.arguments.view()[1], transaction).has_value());
+    ForEachCommand(transaction, env().commands,
+                   [&](const CommandSpec& queued, const DataCommand& one) {
+                     round.reader.AskFor(queued, one.database, one.arguments, requests);
+                   });
+  }
+  const Reply reply = co_await round.remote->Fetch(std::move(requests));
+  for (const auto& [shard, error] : round.remote->failures()) OnShardFailed(round, shard, error);
+  if (reply.IsError()) round.pause = Pause::kConflict;
+  for (const auto& [shard, fetched] : round.remote->fetched()) {
+    if (!round.rows.Add(shard, fetched)) round.pause = Pause::kCannot;
+  }
+  co_return reply;
+}
+
+void SpanningReadStage::Walk(Round& round) {
+  const GroupReplica* const first_shard = round.reader.ReplicaOf(kFirstDataGroup);
+  round.pause = first_shard == nullptr ? Pause::kCannot : Pause::kNone;
+  for (; round.pause == Pause::kNone && round.end < open_.size(); ++round.end) {
+    if (round.reply_bytes > kRoundReplyBytesTarget) return;
+    Open& open = open_[round.end];
+    if (unreadable_.Overlaps(open.slots)) {
+      open.reply = why_unreadable_;
+      continue;
+    }
+    round.pause = Pause::kCannot;
+    if (open.slots.IsAll()) return;
+    open.options.read_time = round.reader.TimeOf(open.slots, round.rows);
+    open.options.lookups = &first_shard->info->lookups;
+    open.options.hints = &first_shard->info->hints;
+    Result<ReadOutcome> outcome = ExecuteRead(*answers_[open.index].spec, open.arguments.view(),
+                                              round.rows, open.options, round.budget);
+    if (!outcome)
+      return env().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
+    if (const std::optional<GatheringStop>& stop = round.rows.stop()) {
+      if (stop->kind == GatheringStop::Kind::kNeedsLocks) round.pause = Pause::kConflict;
+      return;
+    }
+    if (outcome->kind == ReadOutcome::Kind::kWouldBlock) round.pause = Pause::kWouldBlock;
+    if (outcome->kind == ReadOutcome::Kind::kNeedsLog) round.pause = Pause::kNeedsLog;
+    if (outcome->kind != ReadOutcome::Kind::kReply) return;
+    round.pause = Pause::kNone;
+    round.reply_bytes += ReplyMemoryBytes(outcome->reply);
+    open.reply = std::move(outcome->reply);
+  }
+}
+
+Future<Reply> SpanningReadStage::Validate(Round& round) {
+  std::vector<std::pair<GroupId, const ReadSet*>> local;
+  std::vector<std::pair<GroupId, const ReadSet*>> remote;
+  std::vector<ShardGroup*> replicas;
+  FetchRequests requests;
+  round.rows.ForEachRead([&](GroupId shard, const ReadSet& reads) {
+    const GroupReplica* const replica = round.reader.ReplicaOf(shard);
+    (replica != nullptr ? local : remote).emplace_back(shard, &reads);
+    if (replica != nullptr) replicas.push_back(replica->group.get());
+    if (replica == nullptr) *requests[shard].mutable_validate() = ToProto(reads);
+  });
+  const Future<Permits> permitted = AwaitPermits(lane(), replicas);
+  if (!remote.empty()) co_await round.remote->Fetch(std::move(requests));
+  const Permits permits = co_await permitted;
+
+  for (const auto& [shard, reads] : remote) {
+    const auto fetched = round.remote->fetched().find(shard);
+    if (fetched != round.remote->fetched().end() && fetched->second.is_valid()) continue;
+    Invalidate(round, reads->slots);
+    const auto failure = round.remote->failures().find(shard);
+    if (failure != round.remote->failures().end()) {
+      OnShardFailed(round, shard, failure->second);
+    } else if (round.rows.options().is_upgraded) {
+      round.locked[shard] = reads->slots;  // or changed
+    }
+  }
+  for (std::size_t i = 0; i < local.size(); ++i) {
+    const auto [shard, reads] = local[i];
+    const Validity validity =
+        permits[i] ? ValidateHere(round, shard, *reads, *permits[i]) : Validity::kChanged;
+    if (validity == Validity::kValid) continue;
+    Invalidate(round, reads->slots);
+    if (validity == Validity::kLocked) round.locked[shard] = reads->slots;
+    if (!permits[i]) OnShardFailed(round, shard, UnreadableBecause(permits[i].error()));
+  }
+  co_return Reply::Ok();
+}
+
+Validity SpanningReadStage::ValidateHere(Round& round, GroupId shard, const ReadSet& reads,
+                                         const ReadPermit& permit) const {
+  const DataGroupInfo& info = *round.reader.ReplicaOf(shard)->info;
+  if (info.hints.is_closed()) return Validity::kChanged;
+  if (reads.expires_at != UnixMillis()) {  // replies may show TTLs
+    const std::chrono::milliseconds behind(permit.leader_time.value -
+                                           round.reader.TimeOf(shard).value);
+    if (behind > calls_.Now() - round.begun_at + kTimeErrorMax) return Validity::kChanged;
+  }
+  return info.changes.Validate(reads, info.changes.applied()->shard, permit.leader_time);
+}
+
+void SpanningReadStage::Invalidate(Round& round, const SlotSet& slots) {
+  round.pause = Pause::kConflict;
+  // A transaction may have read more than it names.
+  const auto is_affected = [&](const Open& open) {
+    return open.slots.Overlaps(slots) || answers_[open.index].spec->node.runs_queue;
+  };
+  std::size_t end = next_;
+  while (end < round.end && !is_affected(open_[end])) ++end;
+  round.end = end;
+}
+
+void SpanningReadStage::OnShardFailed(const Round& round, GroupId shard, Reply error) {
+  const ShardPlacement* const placement = round.reader.table().state().FindShard(shard);
+  if (placement == nullptr || WhyTurnedAway(error)) return;
+  must_pause_ = true;
+  if (age() < env().options.leaderless_wait) return;
+  unreadable_.Add(placement->slots);
+  why_unreadable_ = std::move(error);
+}
+
+bool SpanningReadStage::SettleValid(Round& round) {
+  if (round.end == next_) return true;
+  if (!client()->memory.Admit(round.reply_bytes)) return false;
+  reply_charge_.Set(reply_bytes_ += round.reply_bytes);
+  for (; next_ < round.end; ++next_) {
+    Open& open = open_[next_];
+    const CommandSpec& spec = *answers_[open.index].spec;
+    budget_.bytes += TextBytesOf(open.reply);
+    Settle(open.index, std::move(open.reply));
+    if (spec.node.runs_queue) {
+      clients().NoteIfSlow(*client(), open.arguments.view()[1], age());
+    } else {
+      clients().NoteIfSlow(*client(), spec, open.arguments.view(), age());
+    }
+  }
+  return true;
+}
+
+void SpanningReadStage::TurnAwayRest() {
+  for (const Open& open : std::span(open_).subspan(next_)) {
+    Answer& answer = answers_[open.index];
+    Settle(open.index, ReplyOf(TurnedAway::kBehind));
+    answer.unsent = std::make_unique<UnsentCommand>(UnsentCommand{
+        .encoded = EncodeRead(open.options.database, *answer.spec, open.arguments.view()),
+        .kind = ForwardKind::kReads});
+  }
+}
+
+}  // namespace seshat

@@ -1,0 +1,89 @@
+// SpanningReadStage: reads of several shards that take no lock and write no log: one command such
+// as MGET, or a run of pipelined reads. It reads first, then validates in each shard that nothing
+// has changed. All values were current when the validation began. Source:
+// docs/design.md#reads-across-shards.
+#pragma once
+
+#include <cstddef>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "clients/owned_arguments.h"
+#include "cross_shard/shard_reader.h"
+#include "routing/stage.h"
+#include "seshat/apply/executor.h"
+
+namespace seshat {
+
+// Reads that it cannot serve are left `unsent`, for a RoutingStage.
+// Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
+class SpanningReadStage final : public Stage {
+ public:
+  explicit SpanningReadStage(StageSetup its_setup);
+
+  // Whether the command reads only the keys that it names.
+  static bool Takes(const CommandSpec& spec);
+  // As ReadStage's.
+  void Add(const CommandSpec& spec, Arguments arguments, const ReadOptions& options, bool is_long);
+  bool IsFull() const { return open_.size() >= kCommandsMax; }
+
+ private:
+  static constexpr std::size_t kCommandsMax = 128;
+
+  struct Open {
+    std::size_t index = 0;  // into answers_
+    OwnedArguments arguments;
+    ReadOptions options;
+    SlotSet slots = {};
+    Reply reply = {};  // not valid yet
+  };
+  enum class Pause { kNone, kWouldBlock, kConflict, kNeedsLog, kCannot };
+  // One attempt at the open reads from `next_` on.
+  struct Round {
+    Round(const StateStore& store, std::shared_ptr<const RoutingTable> table, bool is_upgraded,
+          MonotonicTime now)
+        : reader(std::move(table)),
+          rows(store, reader, {.tier = ReadTier::kMemory, .is_upgraded = is_upgraded}),
+          begun_at(now) {}
+
+    ShardReader reader;
+    GatheredRows rows;
+    const MonotonicTime begun_at;
+    std::optional<ShardTransaction> remote;  // it locks nothing, and only fetches
+    ReplyBudget budget;
+    std::size_t end = 0;  // into open_: those before it have a reply
+    std::size_t reply_bytes = 0;
+    Pause pause = Pause::kNone;
+    std::map<GroupId, SlotSet> locked;  // what has failed the validation for this reason
+  };
+
+  void Start() override;
+  Future<Reply> Serve();
+  Future<Reply> Read(Round& round);
+  Future<Reply> FetchAhead(Round& round);
+  void Walk(Round& round);
+  // Lowers round.end to the first read that is not valid.
+  Future<Reply> Validate(Round& round);
+  Validity ValidateHere(Round& round, GroupId shard, const ReadSet& reads,
+                        const ReadPermit& permit) const;
+  void Invalidate(Round& round, const SlotSet& slots);
+  // The reads of this shard get an error, unless there is time to try again.
+  void OnShardFailed(const Round& round, GroupId shard, Reply error);
+  // False: the memory account has no room for the replies.
+  bool SettleValid(Round& round);
+  void TurnAwayRest();
+
+  const ShardCalls calls_;
+  std::vector<Open> open_;
+  std::size_t next_ = 0;  // into open_
+  bool is_long_ = false;
+  ReplyBudget budget_;
+  MemoryCharge reply_charge_;
+  std::size_t reply_bytes_ = 0;
+  bool must_pause_ = false;  // before the next round
+  SlotSet unreadable_;
+  Reply why_unreadable_;
+};
+
+}  // namespace seshat

@@ -1,0 +1,66 @@
+#include "cross_shard/waiting_task.h"
+
+#include <utility>
+
+#include "seshat/base/check.h"
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::size_t kScriptStackBytes = 8 << 20;  // as a thread has
+constexpr std::size_t kCommandStackBytes = 512 << 10;
+
+}  // namespace
+
+Future<Reply> WaitingTask::Run(const ShardCalls& calls, const Options& options, Body body) {
+  Future<Reply> result;
+  const auto task = std::make_shared<WaitingTask>(calls, options, std::move(body),
+                                                  calls.lane().Bind(PromiseOf(result)));
+  task->executor_.Post([task] { task->Begin(); });
+  return result;
+}
+
+WaitingTask::WaitingTask(ShardCalls calls, const Options& options, Body body,
+                         UniqueFunction<void(Reply)> done)
+    : calls_(std::move(calls)),
+      options_(options),
+      executor_(options.runs_scripts ? calls_.env().scripts : calls_.env().NextReader()),
+      body_(std::move(body)),
+      done_(std::move(done)) {}
+
+WaitingTask::~WaitingTask() {
+  is_cancelled_ = true;
+  if (fiber_ != nullptr && fiber_->is_suspended()) fiber_->Resume();
+}
+
+void WaitingTask::Begin() {
+  if (!options_.may_wait) return done_(body_(*this));
+  fiber_ = Fiber::Create(options_.runs_scripts ? kScriptStackBytes : kCommandStackBytes,
+                         [this] { reply_ = body_(*this); });
+  if (fiber_ != nullptr) return Continue();
+  done_(NotAppliedBecause(Error(ErrorCode::kResourceExhausted, "no memory for a stack")));
+}
+
+void WaitingTask::Continue() {
+  fiber_->Resume();
+  if (!fiber_->is_suspended()) return done_(std::move(reply_));
+  if (options_.runs_scripts) calls_.env().scripts.Hold();
+  calls_.lane().Push([self = shared_from_this()] {
+    self->call_().Then([self](Reply reply) {
+      self->reply_ = std::move(reply);
+      const auto go_on = [self] { self->Continue(); };
+      self->options_.runs_scripts ? self->calls_.env().scripts.Release(go_on)
+                                  : self->executor_.Post(go_on);
+    });
+  });
+}
+
+Reply WaitingTask::Await(UniqueFunction<Future<Reply>()> call) {
+  SESHAT_CHECK(options_.may_wait);
+  call_ = std::move(call);
+  if (!is_cancelled_) fiber_->Suspend();
+  return is_cancelled_ ? NotApplied("this node is stopping") : std::move(reply_);
+}
+
+}  // namespace seshat
