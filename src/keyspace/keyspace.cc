@@ -93,6 +93,18 @@ const Row* Keyspace::FindChanged(std::string_view row_key) const {
   return found != rows_.end() && found->second.changed_ ? &found->second : nullptr;
 }
 
+Row& Keyspace::FindScanned(std::string_view row_key, std::string bytes) {
+  budget_.Step();
+  const auto [entry, is_new] = rows_.emplace(row_key, Row());
+  Row& row = entry->second;
+  if (!is_new) return row;
+  row.key = entry->first;
+  row.bytes = std::move(bytes);
+  row.transient_ = true;
+  Count(row);
+  return row;
+}
+
 Row& Keyspace::Load(std::string_view row_key) {
   const auto added = rows_.emplace(row_key, Row()).first;
   Row& row = added->second;
@@ -551,11 +563,15 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
       if (KindOf(row->key) == RowKind::kValue) IndexExpiry(*row, batch);
     }
     if (row->exists()) {
-      ops.push_back(
-          {.key = std::string(row->key),
-           .value = moves_rows ? std::exchange(row->bytes, {}) : std::string(row->bytes)});
+      const bool moves = moves_rows || row->transient_;
+      ops.push_back({.key = std::string(row->key),
+                     .value = moves ? std::exchange(row->bytes, {}) : std::string(row->bytes)});
     } else if (row->stored_) {
       ops.push_back({.key = std::string(row->key), .value = std::nullopt});
+    }
+    if (row->transient_) {
+      held_bytes_ -= row->counted_bytes_;
+      rows_.erase(rows_.find(row->key));
     }
   }
   // Sorted, so that equal changes give equal bytes on every replica.

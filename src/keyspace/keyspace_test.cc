@@ -48,6 +48,23 @@ class KeyspaceTest : public testing::Test {
   Keyspace rows_{*source_};
 };
 
+TEST_F(KeyspaceTest, AScannedRowIsNeitherReadNorKept) {
+  const std::string row_key = std::string(kScriptRowPrefix) + "s";
+  const auto store = [&](const char* bytes) {
+    StateBatch batch;
+    batch.ops.push_back({row_key, bytes});
+    store_.Write(kTestGroup, std::move(batch));
+  };
+  store("stored");
+
+  Row& row = rows_.FindScanned(row_key, "scanned");
+  EXPECT_EQ(row.bytes, "scanned");
+  rows_.Edit(row) = "changed";
+  EXPECT_EQ(rows_.FindScanned(row_key, "scanned").bytes, "changed");
+  EXPECT_EQ(rows_.TakeBatch(LogIndex(1), Term(1)).writes.ops.front().value, "changed");
+  EXPECT_EQ(rows_.Find(row_key).bytes, "stored");
+}
+
 TEST_F(KeyspaceTest, AScanSeesWhatIsStoredAndWhatIsNotYet) {
   for (std::string_view key : {"a", "b", "c"}) Put(0, key);
   Flush();

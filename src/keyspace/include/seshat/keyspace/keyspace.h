@@ -64,7 +64,8 @@ struct Row {
   std::uint64_t saved_at_ = 0;  // the number of the last savepoint that can undo its changes
   std::uint32_t pins_ = 0;
   bool changed_ = false;
-  bool used_ = false;  // since rows were last let go
+  bool used_ = false;       // since rows were last let go
+  bool transient_ = false;  // it leaves the cache with the batch that changes it
   // As the store has it; known once the row is changed.
   bool stored_ = false;
   UnixMillis stored_expiry_ = {};
@@ -108,6 +109,9 @@ class Keyspace {
   // --- Rows. These throw OverBudget.
 
   Row& Find(std::string_view row_key);
+  // Find for bulk changes: `bytes` are the row as Scan has just shown it. The source is not asked
+  // again, and the row displaces nothing from a cache.
+  Row& FindScanned(std::string_view row_key, std::string bytes);
   // The row's bytes, to be changed at once. Empty bytes: there is no such row any more.
   std::string& Edit(Row& row);
   // All rows of [first, end) in byte order, until `visit` returns false. `visit` changes nothing.
