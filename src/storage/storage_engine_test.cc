@@ -281,6 +281,23 @@ TEST_F(StorageEngineTest, AViewDoesNotSeeLaterWrites) {
   EXPECT_EQ(view->Get("a", ReadTier::kAnywhere)->value, "1");
 }
 
+TEST_F(StorageEngineTest, AScanThatOutgrowsTheCacheSeesEachRowOfItsViewOnce) {
+  OpenWithGroup();
+  const std::string large(100'000, 'v');
+  engine_->state().Write(kFirstDataGroup, Puts({{"a", large}, {"b", large}, {"c", large}}));
+  std::string seen;
+
+  const Status scanned = (*engine_->state().View(kFirstDataGroup))
+                             ->Scan("a", "z", [&](std::string_view key, std::string_view) {
+                               engine_->state().Write(kFirstDataGroup, Puts({{"bb", "later"}}));
+                               seen += key;
+                               return true;
+                             });
+
+  ASSERT_TRUE(scanned);
+  EXPECT_EQ(seen, "abc");
+}
+
 TEST_F(StorageEngineTest, AScanEndsWhenItsVisitorSaysSo) {
   OpenWithGroup();
   engine_->state().Write(kFirstDataGroup, Puts({{"a", "1"}, {"b", "1"}, {"c", "1"}}));

@@ -3,13 +3,21 @@
 #include <fmt/core.h>
 #include <rocksdb/perf_level.h>
 
+#include <cstddef>
 #include <memory>
+#include <string>
 #include <utility>
 
 #include "db/rocks_options.h"
 #include "files/rocks_status.h"
 
 namespace seshat {
+namespace {
+
+// The rest of a longer scan bypasses the block cache, from which it would evict what is read often.
+constexpr std::size_t kCachedScanBytesMax = std::size_t{64} << 10;
+
+}  // namespace
 
 Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
@@ -39,8 +47,18 @@ Status FamilyView::Scan(
   rocksdb::ReadOptions options = IterationOptions();
   options.snapshot = snapshot_;
   options.iterate_upper_bound = &upper_bound;
-  const std::unique_ptr<rocksdb::Iterator> it(rocks_.NewIterator(options, family_));
+  std::unique_ptr<rocksdb::Iterator> it(rocks_.NewIterator(options, family_));
+  std::size_t bytes = 0;
   for (it->Seek(first); it->Valid(); it->Next()) {
+    // Only a snapshot shows a second iterator the same rows.
+    if (bytes > kCachedScanBytesMax && options.fill_cache && snapshot_ != nullptr) {
+      const std::string key = it->key().ToString();
+      options.fill_cache = false;
+      it.reset(rocks_.NewIterator(options, family_));
+      it->Seek(key);
+      if (!it->Valid()) break;
+    }
+    bytes += it->key().size() + it->value().size();
     if (!visit(it->key().ToStringView(), it->value().ToStringView())) return {};
   }
   if (it->status().ok()) return {};
