@@ -88,14 +88,17 @@ Status SlotCopy::BeginPass(const DatabasePlaces& places) {
 
 Status SlotCopy::Fill(std::size_t bytes_max, v1::ShardWrite& chunk) {
   chunk.set_revision(applied_.revision.value());
-  room_ = std::max<std::size_t>(bytes_max, 1);
-  while (room_ > 0 && !IsPassDone()) {
+  bytes_max_ = std::max<std::size_t>(bytes_max, 1);
+  bytes_ = 0;
+  has_begun_tree_ = false;
+  while (bytes_ < bytes_max_ && !IsPassDone()) {
     if (roots_.empty()) {
       SESHAT_TRY(FindRoots());
       continue;
     }
     SESHAT_TRY_ASSIGN(const bool is_whole, AddRoot(roots_.front(), chunk));
-    if (is_whole) roots_.pop_front();
+    if (!is_whole) break;
+    roots_.pop_front();
   }
   return {};
 }
@@ -103,9 +106,9 @@ Status SlotCopy::Fill(std::size_t bytes_max, v1::ShardWrite& chunk) {
 Status SlotCopy::FindRoots() {
   const RowRange range = std::move(ranges_.front());
   ranges_.pop_front();
-  std::size_t bytes = 0;
+  std::size_t bytes = bytes_;
   return view_->Scan(range.first, range.end, [&](std::string_view row_key, std::string_view row) {
-    if (bytes >= room_) {
+    if (bytes >= bytes_max_) {
       ranges_.push_front({std::string(row_key), range.end});
       return false;
     }
@@ -122,35 +125,42 @@ Result<bool> SlotCopy::AddRoot(Root& root, v1::ShardWrite& chunk) {
   const int place = DatabaseOf(root.row_key);
   v1::Root& out = *chunk.add_roots();
   out.set_row_key(InDatabase(root.row_key, applied_.places.DatabaseAt(place)));
-  out.set_row(*root.row);
-  TakeRoom(root.row_key.size() + root.row->size());
+  bytes_ += kCopiedRowBytes + root.row_key.size() + root.row->size();
   const std::uint64_t tree = HasSoundHead(*root.row) ? ReadHead(*root.row).tree : 0;
   if (tree == 0) {
+    out.set_row(*std::move(root.row));
     trees_.erase(root.row_key);
     return true;
   }
+  out.set_row(*root.row);
   out.set_keeps_pages(std::exchange(trees_[root.row_key], tree) == tree);
   if (!out.keeps_pages()) root.next_page = 1;
+  // A new tree gets more room, because the rest of it would have to wait for this chunk.
+  std::size_t end = out.keeps_pages() ? bytes_max_ : bytes_ + bytes_max_;
   // Each chunk repeats the root, so a large one gets as many bytes of pages.
-  if (root.row->size() > kUsualRootBytesMax) room_ = std::max(room_, root.row->size());
-  const std::string pages = TreePrefix(place, tree);
+  if (root.row->size() > kUsualRootBytesMax) end = std::max(end, bytes_ + root.row->size());
   bool has_room = true;  // for one page at least
+  const auto add = [&](std::string_view row_key, std::string_view page) {
+    AddPage(out, row_key, page);
+    bytes_ += kCopiedRowBytes + page.size();
+    has_room = bytes_ < end;
+  };
+  const std::string pages = TreePrefix(place, tree);
   if (root.next_page != 0) {
-    const auto add = [&](std::string_view row_key, std::string_view page) {
-      AddPage(out, row_key, page);
-      root.next_page = PageOfRow(row_key) + 1;
-      has_room = TakeRoom(page.size());
-      return has_room;
-    };
-    SESHAT_TRY(view_->Scan(PageRowKey(place, tree, root.next_page), PrefixEnd(pages), add));
+    SESHAT_TRY(view_->Scan(PageRowKey(place, tree, root.next_page), PrefixEnd(pages),
+                           [&](std::string_view row_key, std::string_view page) {
+                             add(row_key, page);
+                             root.next_page = PageOfRow(row_key) + 1;
+                             return has_room;
+                           }));
+    has_begun_tree_ = !has_room && !out.keeps_pages();
     return has_room;
   }
   for (auto row_key = changed_.lower_bound(pages);
        has_room && row_key != changed_.end() && row_key->starts_with(pages);
        row_key = changed_.erase(row_key)) {
     SESHAT_TRY_ASSIGN(const std::string page, ReadRow(*row_key));
-    AddPage(out, *row_key, page);
-    has_room = TakeRoom(page.size());
+    add(*row_key, page);
   }
   return has_room;
 }
@@ -164,9 +174,22 @@ Result<std::string> SlotCopy::ReadRow(const std::string& row_key) const {
   return std::move(row.value);
 }
 
-bool SlotCopy::TakeRoom(std::size_t bytes) {
-  room_ -= std::min(room_, kCopiedRowBytes + bytes);
-  return room_ > 0;
+std::string PurgeCursorAt(std::string_view row_key) {
+  return std::string(row_key.substr(0, row_key.size() - UserKeyOf(row_key).size()));
+}
+
+Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group) {
+  SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, store.View(group));
+  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
+  std::optional<std::string> cursor;
+  for (const RowRange& range : RootRanges(applied.shard.foreign)) {
+    SESHAT_TRY(view->Scan(range.first, range.end, [&](std::string_view row_key, std::string_view) {
+      cursor = PurgeCursorAt(row_key);
+      return false;
+    }));
+    if (cursor) return *std::move(cursor);
+  }
+  return std::string(kGroupRowPrefix);
 }
 
 }  // namespace seshat

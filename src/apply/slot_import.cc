@@ -5,13 +5,37 @@
 #include <vector>
 
 #include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/slot_copy.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/value.h"
 
 namespace seshat {
 namespace {
 
-// Of one step that removes foreign keys: other commands wait for it.
+// Clients wait for a step that removes foreign keys, so its work is bounded: by the number of rows
+// below kFeatureLevelBounded, and by their weight from there on.
 constexpr std::size_t kPurgedRowsMax = 500;
+constexpr std::size_t kPurgedWeightMax = std::size_t{1} << 20;
+// What the deletion of a row or a page weighs, beside the bytes that are read.
+constexpr std::size_t kDeletionWeight = 256;
+
+std::size_t WeightOfPurge(std::string_view row_key, std::string_view row) {
+  const ValueHead head = ReadHead(row);
+  const std::uint64_t pages = head.tree == 0 ? 0 : std::min(head.last_page, kPurgedWeightMax);
+  return row_key.size() + row.size() + (1 + pages) * kDeletionWeight;
+}
+
+// The first pass of a copy fills empty ranges, so one seek saves it a lookup for each row.
+bool AreAllAbsent(Keyspace& rows, const std::vector<std::string>& row_keys) {
+  if (row_keys.empty()) return true;
+  const auto [first, last] = std::ranges::minmax_element(row_keys);
+  bool is_empty = true;
+  rows.Scan(*first, *last + '\0', [&](std::string_view, std::string_view) {
+    is_empty = false;
+    return false;
+  });
+  return is_empty;
+}
 
 }  // namespace
 
@@ -27,12 +51,18 @@ Reply BeginImport(ShardState& shard, const TransactionId& id, std::uint64_t move
 Reply Import(Transaction& txn, const TransactionId& id, const v1::ShardWrite& write) {
   Keyspace& rows = txn.rows();
   if (rows.applied().shard.importing != id) return Accepted(false);
+  std::vector<std::string> row_keys;
   for (const v1::Root& root : write.roots()) {
     RequireSound(IsSoundRoot(root) &&
                  rows.applied().shard.foreign.Contains(SlotOfRow(root.row_key())));
+    row_keys.push_back(InDatabase(root.row_key(), txn.PlaceOf(DatabaseOf(root.row_key()))));
   }
   rows.applied().revision = std::max(rows.applied().revision, Revision(write.revision()));
-  for (const v1::Root& root : write.roots()) PutRoot(rows, FindRoot(txn, root.row_key()), root);
+  const bool are_new = AreAllAbsent(rows, row_keys);
+  for (auto row_key = row_keys.begin(); const v1::Root& root : write.roots()) {
+    PutRoot(rows, are_new ? rows.FindScanned(*row_key, {}) : rows.Find(*row_key), root);
+    ++row_key;
+  }
   std::vector<Reply> facts = {Reply::Integer(txn.now().value)};
   for (int database = 0; database < kDatabaseCount; ++database) {
     facts.push_back(Reply::Integer(
@@ -43,18 +73,21 @@ Reply Import(Transaction& txn, const TransactionId& id, const v1::ShardWrite& wr
 
 Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from) {
   if (rows.applied().shard.importing != id) return Accepted(false);
-  std::vector<std::string> row_keys;
+  const bool is_weighed = rows.AtLevel(kFeatureLevelBounded);
+  std::size_t room = is_weighed ? kPurgedWeightMax : kPurgedRowsMax;
+  std::vector<std::pair<std::string, std::string>> found;
   for (const RowRange& range : RootRanges(rows.applied().shard.foreign)) {
-    if (range.end <= from || row_keys.size() == kPurgedRowsMax) continue;
+    if (range.end <= from || room == 0) continue;
     rows.Scan(std::max(range.first, from), range.end,
-              [&](std::string_view row_key, std::string_view /*row*/) {
-                row_keys.emplace_back(row_key);
-                return row_keys.size() < kPurgedRowsMax;
+              [&](std::string_view row_key, std::string_view row) {
+                found.emplace_back(row_key, row);
+                room -= std::min(room, is_weighed ? WeightOfPurge(row_key, row) : 1);
+                return room > 0;
               });
   }
-  for (const std::string& row_key : row_keys) PutRoot(rows, rows.Find(row_key), {});
-  if (row_keys.size() < kPurgedRowsMax) return Accepted(true);
-  return Reply::Bulk(row_keys.back().substr(0, 8));  // without the user's key, which may be long
+  for (auto& [row_key, row] : found) PutRoot(rows, rows.FindScanned(row_key, std::move(row)), {});
+  if (room > 0) return Accepted(true);
+  return Reply::Bulk(PurgeCursorAt(found.back().first));
 }
 
 }  // namespace seshat

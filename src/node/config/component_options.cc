@@ -19,14 +19,6 @@
 namespace seshat {
 namespace {
 
-// A move has one chunk in flight, so on busy nodes its rate is the chunk size per round of
-// consensus. A rate limit is applied between chunks, and is smoother with small ones.
-std::size_t MoveChunkBytes(std::uint64_t bytes_per_second_max) {
-  constexpr std::uint64_t kMin = 256 << 10;
-  constexpr std::uint64_t kMax = 1 << 20;
-  return bytes_per_second_max == 0 ? kMax : std::clamp(bytes_per_second_max / 16, kMin, kMax);
-}
-
 // Tells node 1 of this cluster from node 1 of any other. The cluster's id cannot serve: a new node
 // exports before it knows it.
 std::string InstanceIdOf(const NodeConfig& config) {
@@ -69,7 +61,6 @@ static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   options.request_timeout = std::chrono::milliseconds(config.limits.request_ms_max);
   options.forward_bytes_max = config.limits.forward_bytes_max;
   options.move_bytes_per_second_max = config.shards.move_bytes_per_second_max;
-  options.move_chunk_bytes = MoveChunkBytes(config.shards.move_bytes_per_second_max);
   std::error_code ignored;
   options.config_parameters = {
       {"dir", std::filesystem::weakly_canonical(config.data_dir, ignored).string()},

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <deque>
 #include <optional>
 #include <span>
 #include <string>
@@ -21,6 +22,9 @@ namespace {
 
 // Clients may write faster than it copies. Then they have to wait for the rest.
 constexpr std::size_t kPassesMax = 16;
+// Enough to overlap reading, sending, syncing and applying. More would only queue ahead of the
+// target's clients.
+constexpr std::size_t kChunksInFlightMax = 6;
 // TTLs become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
 // What a log entry and its message add to a step, at most.
@@ -99,19 +103,32 @@ class SlotMover {
   Future<Reply> CopyPass(const DatabasePlaces& places, bool is_throttled) {
     if (const Status begun = copy_->BeginPass(places); !begun)
       co_return Reply::Error(begun.error().message());
-    const std::uint64_t rate = calls_.env().options.move_bytes_per_second_max;
+    const std::uint64_t rate = is_throttled ? calls_.env().options.move_bytes_per_second_max : 0;
     for (chunks_ = 1;; ++chunks_) {
+      const MonotonicTime begun_at = calls_.Now();
       v1::ShardStep chunk = StepOf(transaction_->id());
-      if (const Status filled = Fill(chunk); !filled)
-        co_return Reply::Error(filled.error().message());
-      const std::chrono::microseconds duration(rate == 0 ? 0
-                                                         : chunk.ByteSizeLong() * 1'000'000 / rate);
-      const MonotonicTime next_at = calls_.Now() + duration;
-      const Reply imported = Checked(co_await calls_.Step(move_.to, chunk, /*needs_room=*/true));
-      SESHAT_CO_TRY(imported.IsError() ? imported : OnImported(imported));
-      if (copy_->IsPassDone()) co_return Reply::Ok();
-      if (is_throttled) SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(next_at)));
+      const Result<std::size_t> bytes = Fill(chunk);
+      if (!bytes) co_return Reply::Error(bytes.error().message());
+      // Chunks may overtake each other, and the reply to the last one must count all keys.
+      const bool is_last = copy_->IsPassDone();
+      SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : kChunksInFlightMax - 1));
+      in_flight_.push_back(calls_.Step(move_.to, chunk, /*needs_room=*/true));
+      if (is_last) co_return co_await AwaitChunks(0);
+      if (copy_->MustPrecedeNextChunk()) SESHAT_CO_TRY(co_await AwaitChunks(0));
+      const std::chrono::microseconds duration(rate == 0 ? 0 : *bytes * 1'000'000 / rate);
+      SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(begun_at + duration)));
     }
+  }
+
+  // Until no more than `count` are in flight.
+  Future<Reply> AwaitChunks(std::size_t count) {
+    while (in_flight_.size() > count) {
+      const Future<Reply> oldest = std::move(in_flight_.front());
+      in_flight_.pop_front();
+      const Reply imported = Checked(co_await oldest);
+      SESHAT_CO_TRY(imported.IsError() ? imported : OnImported(imported));
+    }
+    co_return Reply::Ok();
   }
 
   Future<Reply> CleanUp() {
@@ -143,7 +160,8 @@ class SlotMover {
     return calls_.is_stopping() ? Reply::Error("this node is stopping") : std::move(reply);
   }
 
-  Status Fill(v1::ShardStep& chunk) {
+  // Returns its size.
+  Result<std::size_t> Fill(v1::ShardStep& chunk) {
     const Environment& env = calls_.env();
     if (!source_.group->IsLeader() || source_.info->hints.is_closed()) {
       return MakeError(ErrorCode::kUnavailable, "this node leads no more");
@@ -154,7 +172,9 @@ class SlotMover {
         return MakeError(ErrorCode::kResourceExhausted, *why);
     }
     SESHAT_TRY(copy_->Fill(env.options.move_chunk_bytes, *chunk.mutable_import()));
-    return CheckStepSize(env, chunk.ByteSizeLong());
+    const std::size_t bytes = chunk.ByteSizeLong();
+    SESHAT_TRY(CheckStepSize(env, bytes));
+    return bytes;
   }
 
   // The target answers with its clock, and its number of keys in each database.
@@ -207,6 +227,7 @@ class SlotMover {
   const GroupReplica source_;
   std::optional<ShardTransaction> transaction_;
   std::optional<SlotCopy> copy_;
+  std::deque<Future<Reply>> in_flight_;  // chunks, oldest first
   v1::HandOver hand_over_;
   std::size_t chunks_ = 0;  // of the last pass
   MonotonicTime locked_at_ = kNever;
@@ -221,9 +242,13 @@ Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
 }
 
 Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id) {
+  Reply reply = Reply::Bulk("");
+  if (id == TransactionId()) {
+    const Result<std::string> cursor = FindPurgeCursor(*calls.env().ports.store, group);
+    reply = cursor ? Reply::Bulk(*cursor) : Reply::Error(cursor.error().message());
+  }
   v1::ShardStep step = StepOf(id);
   // Each step removes some keys, and answers where the next one goes on.
-  Reply reply = Reply::Bulk("");
   while (reply.type == Reply::Type::kBulkString) {
     step.set_purge(reply.text);
     reply = co_await calls.Step(group, step);

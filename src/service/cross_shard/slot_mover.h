@@ -14,6 +14,7 @@ Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
                           const GroupReplica& source);
 
 // Removes all keys in the shard's foreign slots. `id` is that of the import under way, if any.
+// Pre: without an import, this node has a replica.
 Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id);
 
 }  // namespace seshat

@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -60,8 +61,12 @@ class SlotCopy {
   // Errors: kUnavailable: a new copy is needed, as after FLUSHDB; those of the store.
   Status BeginPass(const DatabasePlaces& places);
   bool IsPassDone() const { return roots_.empty() && ranges_.empty(); }
-  // Adds roots to `chunk` until it has about `bytes_max` or the pass is done. Errors: the store's.
+  // Adds roots to `chunk` until it has about `bytes_max`, twice that to finish a tree, or the pass
+  // is done. Errors: the store's.
   Status Fill(std::size_t bytes_max, v1::ShardWrite& chunk);
+  // Whether the last chunk creates a tree that the next one adds pages to. Otherwise the chunks of
+  // a pass may be applied in any order.
+  bool MustPrecedeNextChunk() const { return has_begun_tree_; }
 
  private:
   struct Root {
@@ -74,7 +79,6 @@ class SlotCopy {
   // False: the chunk is full, and the root has more pages.
   Result<bool> AddRoot(Root& root, v1::ShardWrite& chunk);
   Result<std::string> ReadRow(const std::string& row_key) const;
-  bool TakeRoom(std::size_t bytes);  // false: the chunk is full now
 
   const StateStore& store_;
   const GroupId group_;
@@ -87,7 +91,18 @@ class SlotCopy {
   std::deque<RowRange> ranges_;  // not scanned yet
   std::deque<Root> roots_;       // not sent yet
   std::set<std::string> changed_;
-  std::size_t room_ = 0;  // bytes left in this chunk
+
+  // Of this chunk.
+  std::size_t bytes_max_ = 0;
+  std::size_t bytes_ = 0;
+  bool has_begun_tree_ = false;  // and not finished it
 };
+
+// Where a purge goes on that has come as far as this root: without the user's key, which may be
+// long.
+std::string PurgeCursorAt(std::string_view row_key);
+// At a replica's first foreign key, or behind all keys. A purge that begins there does not make the
+// applier step over what an earlier leader has deleted. May block. Errors: the store's.
+Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group);
 
 }  // namespace seshat

@@ -1,0 +1,146 @@
+// Both ends of a move of slots: slot_copy.h and slot_import.h.
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <ranges>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "seshat/apply/slot_copy.h"
+#include "slot_import.h"
+#include "test_shard.h"
+
+namespace seshat {
+namespace {
+
+constexpr TransactionId kMove{NodeId(1), 1, 1, kTestGroup};
+
+class SlotMoveTest : public testing::Test {
+ protected:
+  SlotMoveTest() {
+    store_.AddGroup(kTestGroup);
+    target_.applied().shard = {.foreign = SlotSet::All(), .importing = kMove};
+  }
+
+  void SetKeys(int count, std::size_t value_bytes) {
+    for (int i = 0; i < count; ++i) {
+      source_.Run({"SET", std::to_string(i), std::string(value_bytes, 'v'), "EX", "100"});
+    }
+  }
+  void PushElements(const std::string& key, std::size_t count) {
+    std::vector<std::string> push(2 + count, std::string(100, 'e'));
+    push[0] = "RPUSH";
+    push[1] = key;
+    source_.Run(push);
+  }
+  // Delivers the chunks as late as their copy allows, the newest first. Returns how often it had to
+  // wait for them.
+  int CopyBackwards(std::size_t chunk_bytes) {
+    SlotCopy copy(source_.store(), kTestGroup, SlotSet::All());
+    EXPECT_TRUE(copy.BeginPass({}));
+    int waits = 0;
+    for (std::vector<v1::ShardWrite> chunks; !copy.IsPassDone();) {
+      EXPECT_TRUE(copy.Fill(chunk_bytes, chunks.emplace_back()));
+      if (!copy.MustPrecedeNextChunk() && !copy.IsPassDone()) continue;
+      ++waits;
+      for (const v1::ShardWrite& chunk : chunks | std::views::reverse) {
+        Transaction txn(target_, {.may_write = true});
+        Import(txn, kMove, chunk);
+        Flush();
+      }
+      chunks.clear();
+    }
+    return waits;
+  }
+  void Flush() {
+    store_.Write(kTestGroup, target_.TakeBatch(target_.applied().index.Next(), Term(1)).writes);
+  }
+  void ExpectConsistent() {
+    // InconsistencyOf knows no foreign keys.
+    AppliedState applied = target_.applied();
+    for (DatabaseState& database : applied.databases) {
+      EXPECT_EQ(std::exchange(database.foreign_count, 0), database.key_count);
+    }
+    MemoryStateStore::Rows rows = store_.Contents(kTestGroup);
+    rows[std::string(kAppliedRowKey)] = EncodeAppliedState(applied);
+    EXPECT_EQ(InconsistencyOf(rows), "");
+  }
+  // The number of keys that one step removes.
+  std::uint64_t PurgeOnce(const std::string& from = "") {
+    const std::uint64_t before = target_.applied().KeyCount();
+    Purge(target_, kMove, from);
+    Flush();
+    ExpectConsistent();
+    return before - target_.applied().KeyCount();
+  }
+  void ExpectAsManyRowsAsTheSource() {
+    ExpectConsistent();
+    EXPECT_EQ(store_.Contents(kTestGroup).size(), source_.store().Contents(kTestGroup).size());
+  }
+  void RaiseLevel() { target_.AdoptRules({kFeatureLevelBounded, 1 << 30}); }
+
+  TestShard source_;
+  MemoryStateStore store_;
+  const std::unique_ptr<RowSource> rows_ = MakeStoreRows(store_, kTestGroup);
+  Keyspace target_{*rows_};
+};
+
+TEST_F(SlotMoveTest, ChunksMayOvertakeAllButOneThatBeginsALargeTree) {
+  SetKeys(300, 100);
+  PushElements("large", 2000);
+
+  EXPECT_EQ(CopyBackwards(8 << 10), 2);
+  ExpectAsManyRowsAsTheSource();
+}
+
+TEST_F(SlotMoveTest, TreesSmallerThanAChunkNeverMakeItWait) {
+  for (int i = 0; i < 50; ++i) PushElements(std::to_string(i), 100);
+
+  EXPECT_EQ(CopyBackwards(16 << 10), 1);
+  ExpectAsManyRowsAsTheSource();
+}
+
+TEST_F(SlotMoveTest, AnImportReplacesTheKeysThatTheTargetHas) {
+  SetKeys(100, 10);
+  CopyBackwards(1 << 10);
+  SetKeys(200, 20);
+
+  CopyBackwards(1 << 10);
+
+  ExpectAsManyRowsAsTheSource();
+}
+
+TEST_F(SlotMoveTest, APurgeStepRemoves500RowsBelowLevel3AndThousandsOfSmallOnesAtIt) {
+  SetKeys(3000, 10);
+  CopyBackwards(1 << 20);
+
+  EXPECT_EQ(PurgeOnce(), 500u);
+  RaiseLevel();
+  EXPECT_EQ(PurgeOnce(), 2500u);
+}
+
+TEST_F(SlotMoveTest, APurgeStepRemovesFewerKeysThatHaveManyPages) {
+  for (int i = 0; i < 200; ++i) PushElements(std::to_string(i), 1000);
+  CopyBackwards(1 << 20);
+  RaiseLevel();
+
+  EXPECT_LT(PurgeOnce(), 200u);
+}
+
+TEST_F(SlotMoveTest, APurgeGoesOnAtTheFirstKeyThatIsLeft) {
+  SetKeys(600, 10);
+  CopyBackwards(1 << 20);
+  PurgeOnce();
+
+  const std::string cursor = *FindPurgeCursor(store_, kTestGroup);
+
+  EXPECT_EQ(cursor, PurgeCursorAt(store_.Contents(kTestGroup).begin()->first));
+  EXPECT_EQ(PurgeOnce(cursor), 100u);
+  EXPECT_EQ(Purge(target_, kMove, *FindPurgeCursor(store_, kTestGroup)), Accepted(true));
+}
+
+}  // namespace
+}  // namespace seshat
