@@ -19,6 +19,8 @@ namespace {
 // Hashing spreads keys evenly. So a shard with this many times the mean bytes or load per slot owes
 // them to a few keys or hash tags, and no split divides those.
 constexpr double kDensityMax = 3;
+// What has merged must grow by this factor before it splits again.
+constexpr std::uint64_t kGrowthAfterMerge = 8;
 
 bool Includes(const std::vector<NodeId>& nodes, NodeId node) {
   return std::ranges::find(nodes, node) != nodes.end();
@@ -81,6 +83,7 @@ class Plan {
   void SplitForCount();
   void SplitForWeights();
   void VacateFirst();
+  void MergeCold();
   void EvenReplicas();
   void EvenLeaders();
 
@@ -103,6 +106,9 @@ class Plan {
   void CountReplicas(const std::vector<NodeId>& nodes, bool are_added);
   // Whether a split would let the shard's keys spread over more nodes than have them now.
   bool HasSpareHost(const Shard& shard) const;
+  // The number of shards that merges must leave.
+  std::size_t CountToKeep() const;
+  bool MayMerge(const Shard& shard) const;
   bool MayMove() const { return replica_moves_ + slot_moves_ < options_.moves_max; }
   Shard& ShardOf(GroupId group) {
     return *std::ranges::lower_bound(shards_, group, {}, &Shard::id);
@@ -197,6 +203,7 @@ std::vector<BalanceStep> Plan::Make() && {
   if (options_.is_on) {
     SplitForWeights();
     VacateFirst();
+    MergeCold();
     // The picture lacks the shards that these steps make.
     if (steps_.empty()) EvenReplicas();
     if (steps_.empty()) EvenLeaders();
@@ -327,6 +334,57 @@ void Plan::VacateFirst() {
     return;
   }
   Split(first, first.slots, "first_shard", "shard 1 takes room on every node");
+}
+
+void Plan::MergeCold() {
+  std::vector<Shard*> cold;
+  for (Shard& shard : shards_) {
+    if (MayMerge(shard)) cold.push_back(&shard);
+  }
+  // Neighbors merge, which keeps the ranges of slots few.
+  std::ranges::sort(cold, {},
+                    [](const Shard* shard) { return shard->placement->slots.begin()->first; });
+  const std::size_t count_min = CountToKeep();
+  for (std::size_t i = 0; i + 1 < cold.size() && serving_ > count_min && MayMove(); ++i) {
+    // The smaller one is copied, unless it is shard 1, which never ends.
+    const auto [from, to] = std::ranges::minmax({cold[i], cold[i + 1]}, {}, [](const Shard* shard) {
+      return std::tuple(shard->IsFirst(), shard->condition.bytes, shard->id());
+    });
+    const std::uint64_t bytes = from->condition.bytes + to->condition.bytes;
+    if (bytes > options_.split_bytes / kGrowthAfterMerge) continue;
+    Add(*from,
+        {.change = ShardChange{.kind = ShardChange::Kind::kMoveSlots,
+                               .to = to->id(),
+                               .slots = from->placement->slots},
+         .cause = "cold_shard",
+         .text = fmt::format("merges into shard {}", to->id().value())},
+        fmt::format("both are cold, and have {} together",
+                    WeightText(0, static_cast<double>(bytes))));
+    ++slot_moves_;
+    --serving_;
+    ++i;
+  }
+}
+
+// A node with a lower setting must not merge what another would split again. So while the setting
+// of any member is unknown, all shards stay.
+std::size_t Plan::CountToKeep() const {
+  if (!silent_.empty() || !dead_.empty()) return serving_;
+  std::size_t count = options_.count_min;
+  for (const Host& host : hosts_) {
+    if (host.condition.count_min == 0) return serving_;
+    count = std::max<std::size_t>(count, host.condition.count_min);
+  }
+  return count;
+}
+
+bool Plan::MayMerge(const Shard& shard) const {
+  // VacateFirst would take from shard 1 what it gets.
+  if (shard.IsFirst() && hosts_.size() > options_.replicas) return false;
+  return shard.slots > 0 && shard.IsFree() && shard.is_whole && !shard.condition.is_held &&
+         shard.condition.cold_for >= options_.merge_after &&
+         std::ranges::none_of(
+             shard.nodes, [&](NodeId node) { return hosts_[host_of_.at(node)].condition.is_full; });
 }
 
 void Plan::EvenReplicas() {

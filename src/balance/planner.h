@@ -21,11 +21,17 @@ namespace seshat {
 // A node that has not reported for so long gets nothing new.
 inline constexpr Duration kSilentAfter = std::chrono::seconds(3);
 
+// Far below `split_load`, so that what has merged does not split again.
+inline std::uint64_t ColdLoadMax(const BalanceOptions& options) {
+  return options.split_load / 50;
+}
+
 struct NodeCondition {
   Duration silence{0};
   Duration log_sync{0};
   bool is_full = false;
-  std::uint64_t replicas = 0;  // NodeReport::replicas
+  std::uint64_t replicas = 0;   // NodeReport::replicas
+  std::uint64_t count_min = 0;  // NodeReport::count_min
 };
 
 struct ShardCondition {
@@ -35,6 +41,7 @@ struct ShardCondition {
   std::uint64_t load = 0;
   bool is_shrinking = false;    // ShardFigures::is_shrinking
   bool is_hot = false;          // its load has been above `split_load` for `rest`
+  Duration cold_for{0};         // it has been unchanged, and its load at most ColdLoadMax
   Duration unchanged_for{0};    // its slots and replicas
   bool is_held = false;         // an operator has changed those lately
   Duration led_for{0};          // by `leader`

@@ -10,6 +10,7 @@
 #include <random>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace seshat {
@@ -86,6 +87,7 @@ struct ModelCluster {
       }
     }
     condition.is_hot = condition.load > options.split_load;
+    if (condition.load <= ColdLoadMax(options)) condition.cold_for = cold_for;
     if (distort) distort(condition);
     return condition;
   }
@@ -93,8 +95,11 @@ struct ModelCluster {
   // Plans once, and begins the steps.
   std::vector<BalanceStep> Step() {
     ClusterCondition condition;
-    for (const ClusterMember& each : state.members)
+    for (const ClusterMember& each : state.members) {
       condition.nodes.push_back(nodes[each.id.value()]);
+      condition.nodes.back().count_min =
+          other_count_min.contains(each.id) ? other_count_min.at(each.id) : options.count_min;
+    }
     for (const ShardPlacement& each : state.shards) condition.shards.push_back(ConditionOf(each));
     std::vector<BalanceStep> steps = PlanSteps(state, condition, options);
     for (const BalanceStep& step : steps) {
@@ -127,6 +132,11 @@ struct ModelCluster {
     }
     ADD_FAILURE() << "it does not come to rest";
     return causes;
+  }
+
+  std::ptrdiff_t CountServing() const {
+    return std::ranges::count_if(state.shards,
+                                 [](const ShardPlacement& shard) { return !shard.slots.empty(); });
   }
 
   // Of each node: "replicas", "bytes", "leaders" and "load".
@@ -164,6 +174,8 @@ struct ModelCluster {
   std::map<GroupId, NodeId> leaders;
   std::vector<std::uint64_t> bytes = std::vector<std::uint64_t>(kSlotCount);
   std::vector<std::uint64_t> load = std::vector<std::uint64_t>(kSlotCount);
+  std::map<NodeId, std::uint64_t> other_count_min;  // of nodes whose setting differs
+  Duration cold_for{0};                             // of each shard with little load
   std::function<void(ShardCondition&)> distort;
 };
 
@@ -323,6 +335,92 @@ TEST(PlannerTest, OneHotOrHugeKeyCausesTwoSplits) {
 
   EXPECT_EQ(hot.Settle()["hot_shard"], 2);
   EXPECT_EQ(huge.Settle()["large_shard"], 2);
+}
+
+TEST(PlannerTest, NineNodesShareTheLoadOfAHotShardAndShardOneKeepsNone) {
+  ModelCluster cluster(3, 1);
+  std::ranges::fill(cluster.load, 1000);
+  cluster.cold_for = hours(9);
+  cluster.Grow(9);
+  cluster.Settle();
+
+  EXPECT_TRUE(cluster.state.shards[0].slots.empty());
+  EXPECT_LE(std::ranges::max(cluster.Shares()["load"]), 1000 * kSlotCount / 8);
+  EXPECT_GE(std::ranges::min(cluster.Shares()["leaders"]), 1);
+  EXPECT_LE(std::ranges::max(cluster.Shares()["replicas"]), 6);
+}
+
+// With more shards than its settings ask for, all of them cold for long enough.
+ModelCluster Cooled(std::uint64_t nodes, std::size_t shards) {
+  ModelCluster cluster = Settled(nodes, shards);
+  cluster.options.count_min = 1;
+  cluster.cold_for = cluster.options.merge_after;
+  return cluster;
+}
+
+TEST(PlannerTest, ColdShardsMergeDownToTheMinimum) {
+  for (const std::uint64_t nodes : {1u, 3u, 9u}) {
+    SCOPED_TRACE(nodes);
+    ModelCluster cluster = Cooled(nodes, 16);
+    cluster.options.count_min = 5;
+    EXPECT_EQ(cluster.Settle()["cold_shard"], 11);
+    EXPECT_EQ(cluster.CountServing(), 5);
+
+    cluster.options.count_min = 1;
+    EXPECT_EQ(cluster.Settle()["cold_shard"], 4);
+    EXPECT_EQ(cluster.state.shards[0].slots.IsAll(), nodes <= 3);
+  }
+}
+
+TEST(PlannerTest, MergesLeaveRoomToGrow) {
+  ModelCluster cluster = Cooled(3, 16);
+  std::ranges::fill(cluster.bytes, cluster.options.split_bytes / 2 / kSlotCount);
+  cluster.Settle();
+
+  EXPECT_EQ(cluster.CountServing(), 4);
+}
+
+TEST(PlannerTest, NothingMergesWithoutEveryCondition) {
+  const std::map<std::string, std::function<void(ModelCluster&)>> obstacles = {
+      {"off", [](ModelCluster& c) { c.options.is_on = false; }},
+      {"cold for too short", [](ModelCluster& c) { c.cold_for -= seconds(1); }},
+      {"held", [](ModelCluster& c) { c.distort = [](ShardCondition& s) { s.is_held = true; }; }},
+      {"a silent node", [](ModelCluster& c) { c.nodes[6].silence = seconds(9); }},
+      {"full nodes",
+       [](ModelCluster& c) {
+         for (auto& [id, node] : c.nodes) node.is_full = true;
+       }},
+      {"one node's setting", [](ModelCluster& c) { c.other_count_min[NodeId(2)] = 8; }},
+      {"an older release", [](ModelCluster& c) { c.other_count_min[NodeId(2)] = 0; }},
+  };
+  for (const auto& [name, set_up] : obstacles) {
+    ModelCluster cluster = Cooled(6, 8);
+    set_up(cluster);
+    EXPECT_EQ(cluster.Settle()["cold_shard"], 0) << name;
+  }
+}
+
+// Settle fails if the steps never end.
+TEST(PlannerTest, SplitsAndMergesComeToRestWhereverBytesAndLoadLie) {
+  std::map<std::string_view, int> causes;
+  for (std::uint64_t seed = 0; seed < 20; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937_64 random(seed);
+    ModelCluster cluster = Cooled(3 + seed % 7, 1 + random() % 16);
+    for (int change = 0; change < 4; ++change) {
+      for (auto [amounts, limit] : {std::pair(&cluster.bytes, cluster.options.split_bytes),
+                                    std::pair(&cluster.load, cluster.options.split_load)}) {
+        std::ranges::fill(*amounts, 0);
+        for (std::uint64_t i = random() % 12; i > 0; --i) {
+          (*amounts)[random() % kSlotCount] = 2 * limit >> random() % 8;
+        }
+      }
+      for (const auto& [cause, count] : cluster.Settle()) causes[cause] += count;
+    }
+  }
+  EXPECT_GT(causes["cold_shard"], 0);
+  EXPECT_GT(causes["large_shard"], 0);
+  EXPECT_GT(causes["hot_shard"], 0);
 }
 
 TEST(PlannerTest, AMoveToALostShardDoesNotHoldUpOthers) {

@@ -54,6 +54,7 @@ std::string EncodeNodeReport(const NodeReport& report) {
   message.set_known_term(report.known_term.value());
   message.set_known_version(report.known_version);
   message.set_replicas(report.replicas);
+  message.set_count_min(report.count_min);
   std::string bytes(1, kReportMark);
   message.AppendToString(&bytes);
   return bytes;
@@ -71,7 +72,8 @@ std::optional<NodeReport> DecodeNodeReport(std::string_view bytes) {
       .is_full = message.is_full(),
       .known_term = Term(message.known_term()),
       .known_version = message.known_version(),
-      .replicas = message.replicas()};
+      .replicas = message.replicas(),
+      .count_min = message.count_min()};
   for (const v1::ShardFigures& each : message.led()) report.led.push_back(ReadFigures(each));
   return report;
 }
@@ -143,6 +145,7 @@ void Survey::ObserveChanges() {
     shard.is_moving = move != nullptr;
     shard.changed_at = now_;
     shard.cool_at = now_;
+    shard.warm_at = now_;
   }
 }
 
@@ -154,8 +157,10 @@ Briefing Survey::OnReport(NodeId from, const NodeReport& report) {
   node.present_since = std::max(node.present_since, now_ - report.uptime);
   node.has_reported = true;
   node.heard_at = now_;
-  node.condition = {
-      .log_sync = report.log_sync, .is_full = report.is_full, .replicas = report.replicas};
+  node.condition = {.log_sync = report.log_sync,
+                    .is_full = report.is_full,
+                    .replicas = report.replicas,
+                    .count_min = report.count_min};
 
   Briefing briefing{.term = term_};
   for (const ShardFigures& figures : report.led) {
@@ -195,6 +200,7 @@ void Survey::Take(const ShardFigures& figures, Briefing& briefing) {
   shard.figures = figures;
   shard.heard_at = now_;
   if (figures.load <= options_.split_load) shard.cool_at = now_;
+  if (figures.load > ColdLoadMax(options_)) shard.warm_at = now_;
   if (shard.successor != kNoNode && !std::exchange(shard.is_leader_told, true)) {
     briefing.hand_overs[figures.group] = shard.successor;
   }
@@ -228,16 +234,15 @@ ClusterCondition Survey::Condition() const {
 
 ShardCondition Survey::ConditionOf(const ShardRecord& shard) const {
   const ShardFigures& figures = shard.figures;
+  const bool are_figures_fresh = shard.heard_at - shard.changed_at >= kFiguresDelay;
   ShardCondition condition{
       .leader = now_ - shard.heard_at < kSilentAfter ? figures.leader : kNoNode,
       .silence = now_ - shard.heard_at,
       .bytes = figures.bytes,
       .load = figures.load,
-      .is_shrinking =
-          figures.is_shrinking ||
-          shard.heard_at -
-              shard.changed_at<kFiguresDelay, .is_hot = shard.heard_at - shard.cool_at> options_
-                  .rest,
+      .is_shrinking = figures.is_shrinking || !are_figures_fresh,
+      .is_hot = shard.heard_at - shard.cool_at > options_.rest,
+      .cold_for = shard.heard_at - shard.warm_at,
       .unchanged_for = now_ - shard.changed_at,
       .is_held = shard.is_changed_by_hand && now_ - shard.changed_at < options_.rest,
       .led_for = now_ - shard.led_since};

@@ -32,7 +32,9 @@ struct NodeReport {
   // Of the last briefing that it got.
   Term known_term = {};
   std::uint64_t known_version = 0;
-  std::uint64_t replicas = 0;  // its BalanceOptions::replicas
+  // Of its BalanceOptions; 0 from a release that does not report it.
+  std::uint64_t replicas = 0;
+  std::uint64_t count_min = 0;
 
   bool operator==(const NodeReport&) const = default;
 };
@@ -86,6 +88,7 @@ class Survey {
     std::uint64_t version = 0;  // at which its leader became known
     MonotonicTime heard_at;
     MonotonicTime cool_at;  // when its load was last below the limit
+    MonotonicTime warm_at;  // when its load was last above ColdLoadMax
     ShardPlacement placement;
     bool is_moving = false;
     MonotonicTime changed_at;

@@ -55,6 +55,18 @@ class SurveyTest : public testing::Test {
   std::map<std::uint64_t, Briefing> told_;
 };
 
+TEST_F(SurveyTest, AShardIsColdSinceItsLastLoadOrChange) {
+  reports_[1].led[1].load = ColdLoadMax({}) + 1;
+  Pass(1);
+  reports_[1].led[1].load = ColdLoadMax({});
+  Pass(30);
+  EXPECT_EQ(Second().cold_for, seconds(30));
+
+  state_.shards[1].slots = SlotSet::All();
+  Pass(3);
+  EXPECT_EQ(Second().cold_for, seconds(2));
+}
+
 TEST_F(SurveyTest, TellsANewLeaderAtOnceAndIgnoresADeposedOne) {
   ElectNode2();
   EXPECT_EQ(told_[3].shards.at(0), reports_[2].led[0]);

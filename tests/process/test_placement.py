@@ -1,4 +1,4 @@
-"""A shard's replica that leaves a node and comes back."""
+"""Where shards and their replicas end up."""
 
 import re
 
@@ -38,3 +38,19 @@ def test_the_only_replica_comes_back_to_a_node_that_has_an_old_snapshot_of_it(tm
 
         for node in cluster.nodes:
             assert [int(value) for value in node.client().mget(keys)] == [2] * len(keys)
+
+
+def test_cold_shards_merge_into_the_first_and_keep_their_keys(tmp_path):
+    environment = {"SESHAT_SHARDS_REST_SECONDS": "1", "SESHAT_SHARDS_MERGE_SECONDS": "1"}
+    with Cluster(tmp_path, environment=environment) as cluster:
+        node = cluster.nodes[0]
+        values = {f"key:{number}": b"%d" % number for number in range(200)}
+        node.client().mset(values)
+
+        ask(node, "shard", "split", 1)
+
+        wait_until(lambda: any('balancer_steps_total{reason="cold_shard"} 1' in each.metrics()
+                               for each in cluster.nodes), 30, "a merge")
+        assert [shard["slot_count"] for shard in cluster.wait_shards(1)] == [16_384]
+        assert node.shards()[0]["slot_count"] == 16_384
+        assert node.client().mget(values) == list(values.values())

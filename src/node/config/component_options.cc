@@ -92,6 +92,7 @@ BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
           .moves_max = shards.moves_max,
           .dead_after = std::chrono::seconds(shards.dead_node_seconds),
           .rest = std::chrono::seconds(shards.rest_seconds),
+          .merge_after = std::chrono::seconds(shards.merge_seconds),
           .remove_after = std::chrono::milliseconds(2 * config.limits.request_ms_max),
           .slow_sync = std::chrono::milliseconds(config.slow_disk.sync_ms_min)};
 }

@@ -26,6 +26,9 @@ struct BalanceOptions {
   Duration dead_after = std::chrono::minutes(10);      // of silence
   // How long a load must last, and how long a shard that has changed is left alone.
   Duration rest = std::chrono::minutes(5);
+  // How long shards must be cold and unchanged before they merge. It is far longer than `rest`, so
+  // that a pause in the load does not undo a split.
+  Duration merge_after = std::chrono::hours(1);
   // How long a shard stays without slots. Nodes may ask it for kept replies: at least twice
   // ServiceOptions::request_timeout.
   Duration remove_after = std::chrono::minutes(1);

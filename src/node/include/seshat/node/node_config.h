@@ -99,6 +99,7 @@ struct ShardSettings {
   std::uint64_t split_bytes = std::uint64_t{8} << 30;
   std::uint64_t split_commands_per_second = 100'000;
   std::uint64_t rest_seconds = 300;
+  std::uint64_t merge_seconds = 3600;
   std::uint64_t dead_node_seconds = 600;
   std::uint64_t moves_max = 4;
   std::uint64_t move_bytes_per_second_max = 256 << 20;  // 0: no bound
