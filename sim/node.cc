@@ -90,15 +90,18 @@ void GiveFirstSlots(const ClusterState& founded, GroupId group, SimDisk& disk) {
 
 }  // namespace
 
+ClusterMember SimulatedMember(NodeId id) {
+  ClusterMember member;
+  member.id = id;
+  member.store_id = fmt::format("{:016}", id.value());
+  member.feature_level_max = kFeatureLevelMax;
+  member.client_address = fmt::format("10.0.0.{}:6379", id.value());
+  return member;
+}
+
 ClusterState FoundedCluster(std::size_t nodes) {
   std::vector<ClusterMember> members;
-  for (std::uint64_t id = 1; id <= nodes; ++id) {
-    ClusterMember member;
-    member.id = NodeId(id);
-    member.feature_level_max = kFeatureLevelMax;
-    member.client_address = fmt::format("10.0.0.{}:6379", id);
-    members.push_back(std::move(member));
-  }
+  for (std::uint64_t id = 1; id <= nodes; ++id) members.push_back(SimulatedMember(NodeId(id)));
   return InitialClusterState(std::string(16, 'c'), std::move(members), {});
 }
 
@@ -389,10 +392,16 @@ void SimNode::StopBalancing() {
   if (is_running()) process_->StopBalancing();
 }
 
+void SimNode::Retire() {
+  is_retired_ = true;
+  Crash(false);
+}
+
 SimNode::~SimNode() = default;
 
 void SimNode::Start() {
   SESHAT_CHECK(!is_running());
+  if (is_retired_) return;
   ++starts_;
   scheduler_.Note("start", id(), starts_);
   process_ = std::make_unique<Process>(*this);
@@ -480,7 +489,7 @@ std::shared_ptr<const ClusterState> SimNode::cluster() const {
 }
 
 std::shared_ptr<SimConnection> SimNode::Connect(ConnectionListener listener) {
-  if (!is_running()) return nullptr;
+  if (!is_running() || cluster()->FindMember(id()) == nullptr) return nullptr;
   auto connection = std::make_shared<SimConnection>(scheduler_, std::move(listener));
   process_->OpenConnection(connection);
   return connection;

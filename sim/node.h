@@ -54,6 +54,7 @@ struct SimNodeOptions {
   std::optional<BalanceOptions> balance;  // empty: it has no balancer
 };
 
+ClusterMember SimulatedMember(NodeId id);
 // A new cluster of the nodes 1, 2, ...: founding is not simulated.
 ClusterState FoundedCluster(std::size_t nodes);
 
@@ -84,6 +85,8 @@ class SimNode : public FatalHandler {
   void SetPaused(bool is_paused);
   // For good, so that the shards come to rest.
   void StopBalancing();
+  // It was removed from the cluster: the process ends, and Start does nothing from now on.
+  void Retire();
 
   bool is_running() const { return process_ != nullptr; }
   bool is_paused() const { return is_paused_; }
@@ -99,7 +102,8 @@ class SimNode : public FatalHandler {
   // Null: no replica of it runs here.
   GroupDriver* FindDriver(GroupId group);
   bool Leads(GroupId group);
-  // A client's connection; null when no process listens. It breaks when the process dies.
+  // A client's connection; null when no process listens, or the node has not joined yet. It breaks
+  // when the process dies.
   std::shared_ptr<SimConnection> Connect(ConnectionListener listener);
 
   void StopNode(const Error& why) override;
@@ -110,6 +114,7 @@ class SimNode : public FatalHandler {
   SimScheduler& scheduler_;
   SimNetwork& network_;
   SimNodeOptions options_;
+  bool is_retired_ = false;
   const SimNodeObserver observer_;
   SimDisk disk_;
   SimSnapshots snapshots_;

@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <chrono>
+#include <memory>
 #include <set>
 #include <utility>
+
+#include "seshat/cluster/system_state_machine.h"
 
 namespace seshat {
 
@@ -15,15 +18,35 @@ ShardOperator::ShardOperator(SimScheduler& scheduler, std::vector<SimNode*> node
       shards_max_(shards + 1 + scheduler.random().Below(4)),
       pause_max_(std::chrono::milliseconds(60 << scheduler.random().Below(4))) {}
 
+void ShardOperator::ChangeMembers(bool removes) {
+  adds_members_ = true;
+  removes_members_ = removes;
+}
+
 void ShardOperator::Start() {
   scheduler_.After(scheduler_.Between(Duration(0), pause_max_), [this] {
     if (is_stopped_) return;
     Start();
     SimNode& node = *nodes_[scheduler_.random().Below(nodes_.size())];
     if (!node.is_running() || node.is_paused()) return;
-    const ShardChange change = DrawChange(*node.cluster());
-    node.service().ProposeSystemCommand(EncodeShardChange(change), [](const Result<Reply>&) {});
+    const std::shared_ptr<const ClusterState> state = node.cluster();
+    if (state->FindMember(node.id()) == nullptr) return;
+    std::optional<std::string> command = DrawMemberChange(*state);
+    if (!command) command = EncodeShardChange(DrawChange(*state));
+    node.service().ProposeSystemCommand(*std::move(command), [](const Result<Reply>&) {});
   });
+}
+
+std::optional<std::string> ShardOperator::DrawMemberChange(const ClusterState& state) {
+  Random& random = scheduler_.random();
+  if (!adds_members_ || state.shards.size() < 2 || !random.Chance(1, 3)) return std::nullopt;
+  const auto newcomer = std::ranges::find_if(nodes_, [&](const SimNode* node) {
+    return state.FindMember(node->id()) == nullptr && !state.WasRemoved(node->id());
+  });
+  if (newcomer != nodes_.end()) return EncodeAddNode(SimulatedMember((*newcomer)->id()));
+  const std::vector<NodeId> staying = state.DesiredVoters();
+  if (!removes_members_ || staying.size() < nodes_.size()) return std::nullopt;
+  return EncodeRemoveNode(staying[random.Below(staying.size())]);
 }
 
 // Many are refused, which is a test too.
@@ -37,10 +60,10 @@ ShardChange ShardOperator::DrawChange(const ClusterState& state) {
     return {.kind = Kind::kSplit,
             .shard = shard.group,
             .slots = DrawSlots(shard.slots),
-            .replicas = DrawReplicas()};
+            .replicas = DrawReplicas(state)};
   }
   if (random.Chance(1, 6))
-    return {.kind = Kind::kMoveReplicas, .shard = shard.group, .replicas = DrawReplicas()};
+    return {.kind = Kind::kMoveReplicas, .shard = shard.group, .replicas = DrawReplicas(state)};
   return {.kind = Kind::kMoveSlots,
           .shard = shard.group,
           .to = state.shards[random.Below(state.shards.size())].group,
@@ -54,12 +77,12 @@ SlotSet ShardOperator::DrawSlots(const SlotSet& slots) {
   return slots.Highest(count + above).Without(slots.Highest(above));
 }
 
-std::vector<NodeId> ShardOperator::DrawReplicas() {
+std::vector<NodeId> ShardOperator::DrawReplicas(const ClusterState& state) {
   Random& random = scheduler_.random();
   const std::size_t count = random.Chance(2, 3) ? 3 : 1 + random.Below(2);
   std::set<NodeId> chosen;
-  while (chosen.size() < std::min(count, nodes_.size()))
-    chosen.insert(nodes_[random.Below(nodes_.size())]->id());
+  while (chosen.size() < std::min(count, state.members.size()))
+    chosen.insert(state.members[random.Below(state.members.size())].id);
   return {chosen.begin(), chosen.end()};
 }
 

@@ -1,9 +1,11 @@
-// ShardOperator: somebody who splits, merges and removes shards and moves slots and replicas, at
-// random, through any node and by that node's view of the map.
+// ShardOperator: somebody who splits, merges and removes shards, moves slots and replicas, and adds
+// and removes nodes, at random, through any node and by that node's view of the map.
 #pragma once
 
 #include <cstddef>
 #include <functional>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "node.h"
@@ -19,19 +21,25 @@ class ShardOperator {
   ShardOperator(SimScheduler& scheduler, std::vector<SimNode*> nodes, std::size_t shards,
                 std::function<bool(GroupId)> may_remove);
 
+  // From now on it also adds the nodes that are no members. With `removes` it then has one
+  // member leave, which only a balancer drains.
+  void ChangeMembers(bool removes);
   void Start();
   void Stop() { is_stopped_ = true; }
 
  private:
+  std::optional<std::string> DrawMemberChange(const ClusterState& state);
   ShardChange DrawChange(const ClusterState& state);
   SlotSet DrawSlots(const SlotSet& slots);
-  std::vector<NodeId> DrawReplicas();
+  std::vector<NodeId> DrawReplicas(const ClusterState& state);
 
   SimScheduler& scheduler_;
   const std::vector<SimNode*> nodes_;
   const std::function<bool(GroupId)> may_remove_;
   const std::size_t shards_max_;
   const Duration pause_max_;
+  bool adds_members_ = false;
+  bool removes_members_ = false;
   bool is_stopped_ = false;
 };
 

@@ -46,6 +46,7 @@ BalanceOptions HastyBalance(std::size_t shards) {
           .split_load = 100,
           .dead_after = std::chrono::seconds(2),
           .rest = std::chrono::seconds(1),
+          .merge_after = std::chrono::seconds(1),
           .remove_after = std::chrono::seconds(1)};
 }
 
@@ -86,8 +87,12 @@ class ShardSimulation final : public SimWorld {
     const std::size_t chunk_bytes = std::size_t{64} << random.Below(8);
     const std::uint64_t bytes_per_second = random.Chance(1, 2) ? 50'000 : 0;
     const bool balances = random.Chance(1, 4) || options.shards > 1;
+    const bool changes_members =
+        random.Chance(1, 2) && std::ranges::count(options.without, Fault::kChangeMembers) == 0;
+    // They run from the start, and know the cluster as it was founded: no log has that.
+    const std::size_t newcomers = changes_members ? 1 + random.Below(2) : 0;
     const std::vector<NodeId>& voters = map_->shards.front().replicas;
-    Populate(options.nodes, [&](SimNodeOptions& node) {
+    Populate(options.nodes + newcomers, [&](SimNodeOptions& node) {
       if (node.id <= voters.back()) node.configuration.voters = voters;
       node.founded = map_;
       if (balances) node.balance = HastyBalance(options.shards);
@@ -101,6 +106,7 @@ class ShardSimulation final : public SimWorld {
     operator_ = std::make_unique<ShardOperator>(
         scheduler_, nodes_, options.shards,
         [this](GroupId group) { return shard_checks_.IsIdle(group); });
+    if (changes_members) operator_->ChangeMembers(/*removes=*/balances);
     nemesis_->AimBy([this] {
       const std::size_t place = scheduler_.random().Below(map_->shards.size() + 1);
       return place == 0 ? kSystemGroup : map_->shards[place - 1].group;
@@ -174,8 +180,23 @@ class ShardSimulation final : public SimWorld {
     for (const ShardPlacement& shard : map_->shards) {
       if (map->HasEnded(shard.group)) checks_.at(shard.group).invariants.OnEnded();
     }
+    WatchMembers(*map);
     map_ = std::move(map);
     report_.shards.removals = map_->last_group.value() - map_->shards.size();
+  }
+
+  void WatchMembers(const ClusterState& map) {
+    for (const ShardPlacement& shard : map.shards) {
+      for (const NodeId node : shard.replicas) {
+        if (!shard.IsOnEveryNode() && node.value() > options_.nodes) joined_.insert(node);
+      }
+    }
+    for (const NodeId node : map.removed) {
+      if (map_->WasRemoved(node)) continue;
+      scheduler_.After(Duration(0), [this, node] { nodes_[node.value() - 1]->Retire(); });
+    }
+    report_.shards.joins = joined_.size();
+    report_.shards.leaves = map.removed.size();
   }
 
   // Moves must end while clients go on. Then everything comes to rest, and from there on no command
@@ -241,7 +262,12 @@ class ShardSimulation final : public SimWorld {
       if (const auto unrest = FindUnrest(shard))
         return fmt::format("shard {} {}", shard.group.value(), *unrest);
     }
-    for (SimNode* node : nodes_) {
+    for (const ClusterMember& member : map_->members) {
+      if (member.is_leaving ? !map_->HasShardsToGiveAway(member.id) : !map_->IsPlaced(member.id)) {
+        return fmt::format("node {} is still {}", member.id.value(),
+                           member.is_leaving ? "leaving" : "joining");
+      }
+      SimNode* const node = nodes_[member.id.value() - 1];
       for (const GroupId group : node->disk().Groups()) {
         const ShardPlacement* const shard = map_->FindShard(group);
         if (group == kSystemGroup || (shard != nullptr && shard->Names(node->id()))) continue;
@@ -286,6 +312,7 @@ class ShardSimulation final : public SimWorld {
   ShardChecks shard_checks_;
   const bool aims_at_moves_;
   bool has_batch_ended_ = true;  // with the entry that was committed last
+  std::set<NodeId> joined_;      // newcomers that have voted in a shard other than the first
   std::unique_ptr<ShardOperator> operator_;
 };
 

@@ -41,6 +41,8 @@ struct ShardCounts {
   std::uint64_t merges = 0;      // of these: of all slots of a shard
   std::uint64_t placements = 0;  // a shard got other replicas
   std::uint64_t removals = 0;
+  std::uint64_t joins = 0;  // a node that has joined got its first replica, beside shard 1
+  std::uint64_t leaves = 0;
   std::uint64_t commits = 0;  // of clients' transactions across shards
 };
 

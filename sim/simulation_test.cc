@@ -52,6 +52,25 @@ TEST(SimulationTest, ARunWithShardsMovesSlotsAndIsDecidedByItsSeed) {
   EXPECT_EQ(report.trace_hash, RunSimulation(options).trace_hash);
 }
 
+TEST(SimulationTest, NodesJoinAndLeaveAClusterWithShards) {
+  SimOptions options;
+  options.mode = SimMode::kShards;
+  options.shards = 3;
+  options.faults_for = std::chrono::seconds(6);
+  options.without.assign(Faults().begin(), Faults().end());
+  std::erase(options.without, Fault::kChangeMembers);
+
+  ShardCounts counts;
+  for (options.seed = 1; options.seed <= 20 && counts.joins * counts.leaves == 0; ++options.seed) {
+    const SimReport report = RunSimulation(options);
+    ASSERT_EQ(report.failure, std::nullopt) << ReplayCommand(options);
+    counts = report.shards;
+  }
+
+  EXPECT_GT(counts.joins, 0u);
+  EXPECT_GT(counts.leaves, 0u);
+}
+
 TEST(SimulationTest, AnotherSeedGivesAnotherTrace) {
   SimOptions options;
   options.faults_for = std::chrono::seconds(1);

@@ -24,6 +24,8 @@ void AddShards(const ShardCounts& more, ShardCounts& sum) {
   sum.merges += more.merges;
   sum.placements += more.placements;
   sum.removals += more.removals;
+  sum.joins += more.joins;
+  sum.leaves += more.leaves;
   sum.commits += more.commits;
 }
 
@@ -33,9 +35,9 @@ std::string DescribeShards(const ShardCounts& counts) {
   if (counts.moves + counts.commits == 0) return "";
   return fmt::format(
       "shards: {} moves of slots ({} splits, {} merges), {} moves of replicas, {} removals, {} "
-      "commits across shards\n",
-      counts.moves, counts.splits, counts.merges, counts.placements, counts.removals,
-      counts.commits);
+      "joins, {} leaves, {} commits across shards\n",
+      counts.moves, counts.splits, counts.merges, counts.placements, counts.removals, counts.joins,
+      counts.leaves, counts.commits);
 }
 
 void Totals::Add(const SimReport& report) {
