@@ -6,6 +6,7 @@
 import json
 import pathlib
 import sys
+from typing import Any
 
 import matplotlib
 from matplotlib import pyplot
@@ -102,11 +103,33 @@ def draw_sizes(found, path):
     finish(figure, axes, path)
 
 
-def draw(found, directory):
+def draw_scaling(found: dict[str, Any], path: pathlib.Path) -> None:
+    """Throughput as nodes are added, each with the same CPU quota (scaling.py)."""
+    use_svg()
+    figure, plot = pyplot.subplots(figsize=(7, 4.5), layout="constrained")
+    counts = sorted({row["nodes"] for row in found["layouts"]})
+    rates = [max(row["SETs a second"] for row in found["layouts"] if row["nodes"] == count)
+             for count in counts]
+    is_measured = all(row["has quota"] for row in found["layouts"])
+    plot.plot(counts, rates, marker="o", **STYLES["seshat leader"],
+              label="measured" if is_measured else "estimated from CPU time")
+    plot.plot(counts, [rates[0] * count / counts[0] for count in counts], ":", color="#6b7280",
+              label="linear")
+    plot.set(xticks=counts, xlabel=f"nodes, each with {found['cores']:.0%} of a core",
+             ylabel="SETs a second", ylim=(0, None))
+    plot.yaxis.set_major_formatter(StrMethodFormatter("{x:,.0f}"))
+    finish(figure, [plot], path)
+
+
+def use_svg() -> None:
     matplotlib.use("svg")
     # The same figures give the same file, and text stays text.
     matplotlib.rcParams.update({"svg.hashsalt": "seshat", "svg.fonttype": "none",
                                 "font.family": "sans-serif"})
+
+
+def draw(found, directory):
+    use_svg()
     draw_load(found, directory / "benchmark-load.svg")
     draw_snapshot(found, directory / "benchmark-snapshot.svg")
 

@@ -1,6 +1,6 @@
 """What shards cost: more of them, commands across them, moves of slots, and idle ones.
 
-Processor time is that of three nodes together. What is compared is measured in turn, and the median
+Processor time is that of all nodes together. What is compared is measured in turn, and the median
 of the rounds counts.
 """
 
@@ -20,23 +20,23 @@ import tempfile
 import time
 
 from compare import machine, resident_mib
-from probes import MB, Probe, latency, synced_write_mb_s, write_keys
+from probes import MB, Probe, latency, write_keys
 from servers import KEYS, ROOT, VALUE, processor_us, resp
 
 from cluster import Cluster, run, wait_until  # noqa: E402 (servers.py has set the path)
 
 CLIENTS = 50
 SLOTS = 16_384
-# Nothing moves unless it is told to, and then at full speed.
-SETTINGS = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_MOVE_BYTES_PER_SECOND_MAX": "0",
-            "SESHAT_SHARDS_MOVES_MAX": "16"}
+MOVED_VALUE_BYTES = 1000
+# Nothing moves unless it is told to.
+SETTINGS = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_MOVES_MAX": "16"}
 
 
 @contextlib.contextmanager
-def started(shards, leader=1):
-    """Three nodes. `leader` leads all shards, so that their number alone makes a difference."""
+def started(shards, leader=1, nodes=3):
+    """`leader` leads all shards, so that their number alone makes a difference."""
     with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory, \
-            Cluster(directory, shards=shards, environment=SETTINGS) as cluster:
+            Cluster(directory, nodes, shards=shards, environment=SETTINGS) as cluster:
         def leads_all():
             node = cluster.node(leader)
             others = [group["group_id"] for group in node.status()["groups"]
@@ -49,10 +49,10 @@ def started(shards, leader=1):
         yield cluster
 
 
-def change_shards(node, *arguments):
-    """When it began and when it had ended."""
+def ask(node, *arguments):
+    """Runs a command of `seshat`: when it began and when it had ended."""
     begun = time.monotonic()
-    result = run(node.command_to_ask("shard", *arguments), deadline_s=1800)
+    result = run(node.command_to_ask(*arguments), deadline_s=1800)
     if result.returncode != 0:
         sys.exit(result.stderr)
     return begun, time.monotonic()
@@ -152,35 +152,63 @@ def quiet_window(seconds):
     return begun, time.monotonic()
 
 
-def measure_move(arguments):
-    """All slots go to a new shard, until the source has removed their keys. Three replicas share
-    the disk. Target: at least 0.5 of the disk's speed, and p99 at most doubled."""
-    value_bytes = 1000
-    keys = arguments.bytes // value_bytes
-    with started(1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
-        node = cluster.node(1)
-        disk = synced_write_mb_s(cluster.directory, arguments.bytes)
-        write_keys(node.client_port, range(keys), value_bytes, seed=1)
-        probes = {kind: Probe(kind, [node.client_port], keys, value_bytes)
-                  for kind in ("write", "read")}
-        quiet_window(2 * arguments.seconds)  # for compactions of what was written
-        before = quiet_window(2 * arguments.seconds)
-        move = pool.submit(change_shards, node, "split", 1, "--slots", f"0-{SLOTS - 1}")
-        while not move.done() and node.shards()[0]["slot_count"]:
-            time.sleep(0.5)
-        handed_over = time.monotonic()
+def fill_second_shard(cluster: Cluster, keys: int) -> None:
+    """Shard 1 is on every node, so all slots go to shard 2 first."""
+    ask(cluster.node(1), "shard", "split", 1, "--slots", f"0-{SLOTS - 1}")
+    leader = cluster.node(cluster.wait_shards(1)[0]["leader"])
+    write_keys(leader.client_port, range(keys), MOVED_VALUE_BYTES, seed=1)
+
+
+def wait_idle(cluster: Cluster) -> None:
+    """Until the compactions of what was written have ended."""
+    def is_idle() -> bool:
+        pids = [node.process.pid for node in cluster.nodes]
+        before = processor_us(pids)
+        quiet_window(1)
+        return processor_us(pids) - before < 150_000
+    wait_until(is_idle, 120, "idle nodes")
+
+
+def split_second_shard(cluster: Cluster, keys: int, seconds: float) -> dict[str, dict[str, float]]:
+    node = cluster.node(cluster.wait_shards(1)[0]["leader"])
+    pids = [each.process.pid for each in cluster.nodes]
+    probes = {kind: Probe(kind, [node.client_port], keys, MOVED_VALUE_BYTES)
+              for kind in ("write", "read")}
+    at_rest = quiet_window(2 * seconds)
+    with concurrent.futures.ThreadPoolExecutor() as pool, node.client() as client:
+        used = processor_us(pids)
+        move = pool.submit(ask, node, "shard", "split", 2)
+        while not move.done() and len(client.execute_command("CLUSTER", "SLOTS")) == 1:
+            time.sleep(0.05)
+        handed_over = time.monotonic(), processor_us(pids)
         begun, ended = move.result()
-        times = {kind: probe.finish() for kind, probe in probes.items()}
+        ends = {"until the hand-over": handed_over, "until the end": (ended, processor_us(pids))}
+    times = {kind: probe.finish() for kind, probe in probes.items()}
+    source, target = cluster.wait_shards(2)
+    if set(source["replicas"]) & set(target["replicas"]):
+        sys.exit("the two shards share a node")
+    moved_mb = keys * MOVED_VALUE_BYTES / 2 / MB
     found = {}
-    for name, end in (("until the hand-over", handed_over), ("until the end", ended)):
-        speed = arguments.bytes / MB / (end - begun)
-        found[name] = {"s": end - begun, "MB/s": speed, "disk MB/s": disk, "ratio": speed / disk}
+    for name, (end, used_by_then) in ends.items():
+        found[name] = {"s": end - begun, "MB/s": moved_mb / (end - begun),
+                       "processor ms/MB": (used_by_then - used) / 1000 / moved_mb}
         for kind, each in times.items():
-            meanwhile = latency(each, [(begun, end)])
-            found[name] |= {f"{kind} p99 ms before": latency(each, [before])["p99_ms"],
+            before, meanwhile = latency(each, [at_rest]), latency(each, [(begun, end)])
+            found[name] |= {f"{kind} p99 ms at rest": before["p99_ms"],
                             f"{kind} p99 ms": meanwhile["p99_ms"],
+                            f"{kind} p99 ratio": meanwhile["p99_ms"] / before["p99_ms"],
                             f"{kind} max ms": meanwhile["max_ms"]}
     return found
+
+
+def measure_move(arguments):
+    """A shard on three of six nodes splits, and half of it goes to the other three. The move ends
+    when the source has removed those keys. Target: 80 MB/s, and p99 ratios of at most 3."""
+    keys = arguments.bytes // MOVED_VALUE_BYTES
+    with started(1, leader=None, nodes=6) as cluster:
+        fill_second_shard(cluster, keys)
+        wait_idle(cluster)
+        return split_second_shard(cluster, keys, arguments.seconds)
 
 
 def measure_idle(arguments):
@@ -209,7 +237,7 @@ def measure_hand_over(arguments):
         probes = {each.id: Probe("write", [each.client_port], keys, len(VALUE))
                   for each in cluster.nodes[:2]}
         before = quiet_window(arguments.seconds)
-        moves = [change_shards(node, "move", source, "--slots", "1-8191", "--to-shard", target)
+        moves = [ask(node, "shard", "move", source, "--slots", "1-8191", "--to-shard", target)
                  for source, target in [(1, 2), (2, 1)] * arguments.rounds]
         found = {}
         for through, probe in probes.items():
@@ -221,8 +249,30 @@ def measure_hand_over(arguments):
     return found
 
 
+def measure_backup(arguments: argparse.Namespace) -> dict[str, dict[str, float]]:
+    """The longest request of a client during `seshat backup` of 64 shards. Target: under 100 ms."""
+    keys = 10_000
+    with started(64) as cluster:
+        node = cluster.node(1)
+        write_keys(node.client_port, range(keys), len(VALUE), seed=1)
+        probes = {f"{kind} through node {each.id}": Probe(kind, [each.client_port], keys, len(VALUE))
+                  for kind, each in (("write", node), ("read", cluster.node(2)))}
+        before = quiet_window(arguments.seconds)
+        backups = [ask(node, "backup", "--to", cluster.directory / f"backup-{number}")
+                   for number in range(arguments.rounds)]
+        found = {}
+        for client, probe in probes.items():
+            times = probe.finish()
+            longest = [latency(times, [backup])["max_ms"] for backup in backups]
+            found[client] = {"ms without a backup": latency(times, [before])["max_ms"],
+                             "median of the backups": statistics.median(longest),
+                             "worst backup": max(longest)}
+    return found
+
+
 PARTS = {"count": measure_count, "forward": measure_forward, "mset": measure_mset,
-         "move": measure_move, "idle": measure_idle, "hand-over": measure_hand_over}
+         "move": measure_move, "idle": measure_idle, "hand-over": measure_hand_over,
+         "backup": measure_backup}
 
 
 def print_table(part, rows):
@@ -242,7 +292,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3, help="of each case")
     parser.add_argument("--seconds", type=float, default=2, help="of a case in a round")
     parser.add_argument("--counts", type=int, nargs="+", default=[1, 4, 16, 64], help="of shards")
-    parser.add_argument("--bytes", type=int, default=1000 * MB, help="that move")
+    parser.add_argument("--bytes", type=int, default=2000 * MB, help="of the shard that splits")
     parser.add_argument("--idle-shards", type=int, default=200, help="on each node")
     parser.add_argument("--json", type=pathlib.Path, default=ROOT / "build/bench-shards.json")
     arguments = parser.parse_args()
