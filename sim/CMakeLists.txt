@@ -34,6 +34,7 @@ add_library(seshat_sim_lib STATIC
   script_world.cc
   simulation.cc
   snapshots.cc
+  token_story.cc
   totals.cc
   workload.cc
   write_census.cc

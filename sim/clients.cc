@@ -39,7 +39,8 @@ SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes,
                         .probe = Probe(options.spreads_keys),
                         .queue = QueueStory(queue_),
                         .order = OrderStory(order_),
-                        .relay = RelayStory(relays_)});
+                        .relay = RelayStory(relays_),
+                        .token = TokenStory(tokens_)});
   }
 }
 
@@ -111,7 +112,8 @@ KeyCommand SimClients::ChooseCommand(const Client& client) {
 }
 
 Story* SimClients::ChooseStoryOfSlots(Client& client) {
-  const std::uint64_t choice = scheduler_.random().Below(8);
+  const std::uint64_t choice = scheduler_.random().Below(14);
+  if (choice >= 8) return &client.token;
   if (choice == 0) return &client.retries;
   if (choice < 3) return &client.relay;
   if (choice < 5 && !spares_databases_ && !client.database.HasEnded()) return &client.database;
@@ -120,7 +122,7 @@ Story* SimClients::ChooseStoryOfSlots(Client& client) {
 
 Story* SimClients::ChooseStory(Client& client) {
   Random& random = scheduler_.random();
-  if (options_.spreads_keys && random.Chance(1, 3) && MayWrite(client)) {
+  if (options_.spreads_keys && random.Chance(1, 2) && MayWrite(client)) {
     return ChooseStoryOfSlots(client);
   }
   if (client.probe.IsUnderWay()) return is_lull_ ? nullptr : &client.probe;

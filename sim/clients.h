@@ -21,6 +21,7 @@
 #include "queue_story.h"
 #include "relay_story.h"
 #include "retry_story.h"
+#include "token_story.h"
 #include "workload.h"
 
 namespace seshat {
@@ -90,6 +91,7 @@ class SimClients {
     QueueStory queue;
     OrderStory order;
     RelayStory relay;
+    TokenStory token;
     DatabaseStory database = {};
     Story* story = nullptr;     // that awaits replies
     std::string demanded = {};  // the pipeline under way, if it must be answered
@@ -126,6 +128,7 @@ class SimClients {
   SharedQueue queue_;
   SharedOrder order_;
   Relays relays_;
+  SharedTokens tokens_;
   std::vector<Client> clients_;
   std::vector<ClientOperation> history_;
   std::vector<AppendTransaction> append_history_;

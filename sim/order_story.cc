@@ -27,8 +27,6 @@ std::vector<CommandText> OrderStory::Choose(Random& random, std::size_t /*client
       commands.push_back({"ZSCORE", OrderedKey(kOrderedKeys - 1 - i), "m"});
     }
   }
-  // A long pipeline takes another way: it runs as one transaction.
-  if (number_ > 0 && random.Chance(1, 8)) commands.resize(40, CommandText(commands.back()));
   return commands;
 }
 

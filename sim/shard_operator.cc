@@ -32,6 +32,9 @@ void ShardOperator::Start() {
     const std::shared_ptr<const ClusterState> state = node.cluster();
     if (state->FindMember(node.id()) == nullptr) return;
     std::optional<std::string> command = DrawMemberChange(*state);
+    if (state->feature_level < kFeatureLevelMax && scheduler_.random().Chance(1, 20)) {
+      command = EncodeRaiseFeatureLevel(kFeatureLevelMax);
+    }
     if (!command) command = EncodeShardChange(DrawChange(*state));
     node.service().ProposeSystemCommand(*std::move(command), [](const Result<Reply>&) {});
   });

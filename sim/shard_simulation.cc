@@ -21,9 +21,10 @@
 namespace seshat {
 namespace {
 
-// The slots in equal parts, each on three nodes.
-ClusterState FoundedWithShards(std::size_t nodes, std::size_t shards) {
+// The slots in equal parts, each on three nodes. Some clusters have yet to be upgraded.
+ClusterState FoundedWithShards(std::size_t nodes, std::size_t shards, Random& random) {
   ClusterState state = FoundedCluster(nodes);
+  if (random.Chance(1, 5)) state.feature_level = kFeatureLevelShards;
   state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
   for (std::size_t i = 1; i < shards; ++i) {
     std::set<NodeId> chosen;
@@ -80,7 +81,8 @@ class ShardSimulation final : public SimWorld {
  public:
   explicit ShardSimulation(const SimOptions& options)
       : SimWorld(options),
-        map_(std::make_shared<ClusterState>(FoundedWithShards(options.nodes, options.shards))),
+        map_(std::make_shared<ClusterState>(
+            FoundedWithShards(options.nodes, options.shards, scheduler_.random()))),
         shard_checks_(*map_, report_.shards, failure_handler()),
         aims_at_moves_(scheduler_.random().Chance(1, 2)) {
     Random& random = scheduler_.random();

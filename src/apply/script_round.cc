@@ -5,7 +5,6 @@
 #include "command_runs.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
-#include "seshat/apply/gathered_writes.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
@@ -318,10 +317,10 @@ Result<std::string> ScriptRound::EndGathered(const CommandOrigin& origin, const 
   });
 }
 
-Result<Reply> ScriptRound::TakeWrites(GatheredWrites& writes) {
+Result<Reply> ScriptRound::TakeWrites(const TakeChanges& take) {
   return RunWithin([] { return CommandScope(); },
                    [&] {
-                     writes.Take(rows_, writes_);
+                     take(rows_, writes_);
                      return Reply::Ok();
                    });
 }

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "seshat/apply/gathered_writes.h"
+#include "seshat/apply/gathered_rows.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/check.h"
 #include "seshat/keyspace/key_layout.h"
@@ -147,8 +147,6 @@ void ReceiveAsCoordinator(std::string_view input) {
   for (const std::string_view key : kKeys) {
     if (!round->Run(AsCommand("dump", key)) || !round->Run(AsCommand("persist", key))) return;
   }
-  GatheredWrites writes(rows, /*chunk_bytes=*/1000);
-  SESHAT_CHECK(round->TakeWrites(writes).has_value());
 }
 
 void Fuzz(std::string_view input) {

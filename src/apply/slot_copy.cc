@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/shard_messages.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/value.h"
 #include "seshat/v1/shard.pb.h"

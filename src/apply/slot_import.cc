@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/shard_messages.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"

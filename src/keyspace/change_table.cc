@@ -41,8 +41,10 @@ void ChangeTable::BeforeWrite(const Keyspace& rows, LogIndex index) {
   // These include keys that came and went, which the store never sees, but other replicas may have.
   for (const Row* row : rows.changed()) {
     if (row->key.starts_with(kGroupRowPrefix)) continue;
-    has_changes = true;
     const bool is_page = KindOf(row->key) == RowKind::kPage;
+    // A move would touch every bucket, although nobody reads its keys here.
+    if (!is_page && rows.applied().shard.foreign.Contains(SlotOfRow(row->key))) continue;
+    has_changes = true;
     mark(buckets_[is_page ? BucketOfTree(TreeOfRow(row->key)) : BucketOfRoot(row->key)]);
   }
   if (has_changes) mark(any_row_);

@@ -1,6 +1,7 @@
 #include "cross_shard/batch_run.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -40,7 +41,7 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
     const bool is_full = round_->changed_bytes() + reply_bytes_ > kBatchBytesTarget;
     if (is_full || round_->has_changed_databases()) count_ = i + 1;
   }
-  SESHAT_TRY(round_->TakeWrites(writes_));
+  SESHAT_TRY(round_->TakeWrites(std::bind_front(&GatheredWrites::Take, &writes_)));
   if (rows_.stop()) return End::kInterrupted;
   if (writes_.size_bytes() <= kTransactionBytesMax) return End::kComplete;
   if (count_ == 1) {

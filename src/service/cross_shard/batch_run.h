@@ -9,9 +9,9 @@
 #include <span>
 #include <string>
 
+#include "cross_shard/gathered_writes.h"
 #include "cross_shard/shard_reader.h"
 #include "scripts/script_runner.h"
-#include "seshat/apply/gathered_writes.h"
 
 namespace seshat {
 

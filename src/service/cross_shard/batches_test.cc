@@ -65,7 +65,7 @@ TEST_F(BatchesTest, CommandsOnHotKeysShareTheirLogEntries) {
                         "2", "a", "c"};
   const std::size_t before = groups_[2]->batches;
 
-  const std::vector<std::string> replies = Together(std::vector(50, std::vector{script}));
+  const std::vector<std::string> replies = Together(std::vector(50, std::vector<Words>(1, script)));
 
   for (std::size_t i = 0; i < replies.size(); ++i) {
     EXPECT_EQ(replies[i], ":" + std::to_string(i + 1) + "\r\n");

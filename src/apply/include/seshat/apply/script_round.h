@@ -34,8 +34,6 @@ namespace seshat {
 // Texts that a group keeps for its clients. Of a user: his rules.
 enum class TextKind { kScript, kLibrary, kUser };
 
-class GatheredWrites;
-
 // A blocking command on gathered rows has found nothing.
 struct NothingYet {
   std::string command = {};     // what runs when one of its keys has changed
@@ -119,8 +117,10 @@ class ScriptRound {
   Result<std::string> EndGathered(const CommandOrigin& origin, const Reply& reply);
   // Whether a run has flushed or swapped databases. No other run may follow it.
   bool has_changed_databases() const { return rows_.has_changed_databases(); }
-  // In the place of Encode. It may be interrupted like a run.
-  Result<Reply> TakeWrites(GatheredWrites& writes);
+  // In the place of Encode: gives `take` the changed rows, and the commands that publish or change
+  // texts. It may read more rows, and be interrupted like a run.
+  using TakeChanges = std::function<void(Keyspace& rows, const std::vector<std::string>& commands)>;
+  Result<Reply> TakeWrites(const TakeChanges& take);
 
  private:
   ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,

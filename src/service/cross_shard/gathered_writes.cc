@@ -1,4 +1,4 @@
-#include "seshat/apply/gathered_writes.h"
+#include "cross_shard/gathered_writes.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,0 +1,75 @@
+#include "token_story.h"
+
+#include <fmt/format.h>
+
+namespace seshat {
+namespace {
+
+constexpr std::array<std::int64_t, 2> kTokenLengths = {1, 24};
+
+// Replies with the length of the token.
+constexpr const char* kPassToken =
+    "local from, to = KEYS[1], KEYS[2] "
+    "if redis.call('EXISTS', to) == 1 then from, to = to, from end "
+    "if redis.call('EXISTS', from) == 0 then "
+    "for i = 1, ARGV[1] do redis.call('RPUSH', from, ('x'):rep(200)) end end "
+    "redis.call('RENAME', from, to) return #redis.call('LRANGE', to, 0, -1)";
+
+// In the slots of the workload's keys, which are often in different shards.
+std::string TokenKey(std::size_t token, const char* tag) {
+  return fmt::format("token{}{{{}}}", token, tag);
+}
+
+}  // namespace
+
+std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client*/) {
+  constexpr std::array kSteps = {Step::kPass,      Step::kPass,       Step::kFindToken,
+                                 Step::kFindToken, Step::kWriteBrief, Step::kFindBrief,
+                                 Step::kFindBrief};
+  step_ = kSteps.at(random.Below(kSteps.size()));
+  token_ = random.Chance(1, 6) ? 1 : 0;
+  const std::string one = TokenKey(token_, "ma");
+  const std::string other = TokenKey(token_, "v");
+  if (step_ == Step::kPass) {
+    return {{"EVAL", kPassToken, "2", one, other, fmt::to_string(kTokenLengths.at(token_))}};
+  }
+  was_written_ = tokens_.exists.at(token_);
+  if (step_ == Step::kFindToken) return {{"EXISTS", one, other}};
+
+  brief_ = step_ == Step::kWriteBrief
+               ? ++tokens_.last_brief
+               : tokens_.last_brief - static_cast<std::int64_t>(random.Below(2));
+  const std::string brief = fmt::format("brief{}{{u}}", brief_);
+  if (step_ == Step::kWriteBrief) {
+    return {{"SET", brief, "1", "PX", fmt::to_string(1 + random.Below(300))}};
+  }
+  was_written_ = tokens_.written.contains(brief_);
+  was_gone_ = tokens_.gone.contains(brief_);
+  return {{"EXISTS", brief, "never{ma}", "never{mb}"}};
+}
+
+std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sent,
+                                             const std::vector<Reply>& replies) {
+  const Reply& reply = replies.front();
+  if (IsOfCluster(reply)) return std::nullopt;
+  if (reply.IsError()) return sent.front().front() + " of a token answers " + ToString(reply);
+  switch (step_) {
+    case Step::kPass:
+      tokens_.exists.at(token_) = true;
+      if (reply.integer == kTokenLengths.at(token_)) break;
+      return fmt::format("a renamed list has {} elements", reply.integer);
+    case Step::kFindToken:
+      if (reply.integer == 1 || (reply.integer == 0 && !was_written_)) break;
+      return fmt::format("a read across shards finds {} of a key's two names", reply.integer);
+    case Step::kWriteBrief:
+      tokens_.written.insert(brief_);
+      break;
+    case Step::kFindBrief:
+      if (reply.integer == 0 && was_written_) tokens_.gone.insert(brief_);
+      if (reply.integer == 0 || !was_gone_) break;
+      return "a read across shards finds a key that has expired";
+  }
+  return std::nullopt;
+}
+
+}  // namespace seshat
