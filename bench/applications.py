@@ -1,0 +1,119 @@
+"""What applications notice of shards: job queues, and pipelines in either order.
+
+Each case runs in turn on three nodes with one shard and on three with several. The median of the
+rounds' ratios counts.
+"""
+
+import argparse
+import contextlib
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from compare import machine
+from servers import ROOT, processor_us
+
+from cluster import Cluster  # (servers.py has set the path)
+
+BENCH = pathlib.Path(__file__).parent
+NODE_MODULES = pathlib.Path(os.environ.get("XDG_CACHE_HOME", "~/.cache")).expanduser() \
+    / "seshat/npm-clients/node_modules"
+PIPELINED_COMMANDS = 50_000
+
+Case = Callable[[Any], float]
+
+
+@contextlib.contextmanager
+def started(shards: int) -> Iterator[Any]:
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory, \
+            Cluster(directory, shards=shards) as cluster:
+        yield cluster
+
+
+def queue_case(*command: str) -> Case:
+    """Jobs a second, as the program prints them. It uses the leader of shard 1."""
+    def run(cluster: Any) -> float:
+        node = cluster.leader()
+        node.client().flushall()
+        done = subprocess.run([*command, str(node.client_port)], capture_output=True, text=True,
+                              env={**os.environ, "NODE_PATH": str(NODE_MODULES)}, timeout=300,
+                              check=False)
+        if done.returncode != 0:
+            sys.exit(done.stderr)
+        return float(done.stdout)
+    return run
+
+
+def pipeline_case(order: str, *command: str) -> Case:
+    """Microseconds of CPU time for a command, with 50 clients and pipelines of 16."""
+    def run(cluster: Any) -> float:
+        node = cluster.leader()
+        node.client().config_set("pipeline-order", order)
+        pids = [each.process.pid for each in cluster.nodes]
+        before = processor_us(pids)
+        subprocess.run(["redis-benchmark", "-p", str(node.client_port), "-c", "50", "-P", "16",
+                        "-r", "100000", "-n", str(PIPELINED_COMMANDS), "-q", *command],
+                       capture_output=True, timeout=300, check=True)
+        node.client().config_set("pipeline-order", "connection")
+        return float(processor_us(pids) - before) / PIPELINED_COMMANDS
+    return run
+
+
+def index_case(members: int) -> Case:
+    """Milliseconds for a pipeline that adds 50 hashes, and their names to a set of this size."""
+    def run(cluster: Any) -> float:
+        client = cluster.leader().client()
+        index = f"index:{members}"
+        for first in range(client.scard(index), members, 10_000):
+            client.sadd(index, *range(first, first + 10_000))
+        times = []
+        for _ in range(20):
+            pipeline = client.pipeline(transaction=False)
+            for name in (os.urandom(8).hex() for _ in range(50)):
+                pipeline.hset(f"user:{name}", "name", name).sadd(index, name)
+            begun = time.monotonic()
+            pipeline.execute()
+            times.append(1000 * (time.monotonic() - begun))
+        return statistics.median(times)
+    return run
+
+
+CASES: dict[str, Case] = {
+    "BullMQ, jobs/s": queue_case("node", str(BENCH / "queue_bullmq.js")),
+    "Celery, jobs/s": queue_case(sys.executable, str(BENCH / "queue_python.py"), "celery"),
+    "RQ, jobs/s": queue_case(sys.executable, str(BENCH / "queue_python.py"), "rq"),
+    "SET in the connection's order, us": pipeline_case("connection", "SET", "k:__rand_int__", "v"),
+    "SET in each key's order, us": pipeline_case("key", "SET", "k:__rand_int__", "v"),
+    "GET, us": pipeline_case("key", "GET", "k:__rand_int__"),
+    "index of 40,000, ms": index_case(40_000),
+    "index of 400,000, ms": index_case(400_000),
+}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("--shards", type=int, default=16, help="of the second cluster")
+    parser.add_argument("--rounds", type=int, default=3, help="of each case")
+    parser.add_argument("--only", default="", help="the cases whose names contain this")
+    options = parser.parse_args()
+    print(machine())
+    print(f"| case | 1 shard | {options.shards} shards | ratio |\n|---|---|---|---|")
+    with started(1) as one, started(options.shards) as many:
+        for name, case in CASES.items():
+            if options.only not in name:
+                continue
+            rounds = [(case(one), case(many)) for _ in range(options.rounds)]
+            first, second = (statistics.median(column) for column in zip(*rounds, strict=True))
+            ratio = statistics.median(each[1] / each[0] for each in rounds)
+            print(f"| {name} | {first:,.1f} | {second:,.1f} | {ratio:.2f} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()
