@@ -49,6 +49,11 @@ LogIndex EventLog::last_change() const {
   return last_change_;
 }
 
+bool EventLog::empty() const {
+  MutexLock lock(mutex_);
+  return kept_.empty();
+}
+
 void EventLog::DropOld() {
   MutexLock lock(mutex_);
   while (!kept_.empty() && kept_.front().entry.index <= old_through_) DropFirst();

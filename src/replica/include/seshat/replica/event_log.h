@@ -51,6 +51,8 @@ class EventLog {
   EventPage Read(LogIndex after, std::size_t bytes_max = SIZE_MAX) const SESHAT_EXCLUDES(mutex_);
   // The newest entry with recorded changes of keys; 0: none.
   LogIndex last_change() const SESHAT_EXCLUDES(mutex_);
+  // No recent entry had events.
+  bool empty() const SESHAT_EXCLUDES(mutex_);
 
  private:
   struct Kept {
