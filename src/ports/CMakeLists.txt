@@ -1,2 +1,4 @@
 seshat_layer(ports
-  PUBLIC seshat::base)
+  SOURCES completion_batch.cc turn.cc
+  PUBLIC seshat::base
+  TESTS completion_batch_test.cc turn_test.cc)
