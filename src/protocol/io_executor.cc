@@ -7,10 +7,12 @@
 #include <chrono>
 #include <utility>
 
+#include "seshat/ports/turn.h"
+
 namespace seshat {
 
 IoExecutor::IoExecutor(const std::string& thread_name, const Clock& clock) : clock_(clock) {
-  thread_ = std::thread([this] { context_.run(); });
+  thread_ = std::thread([this] { RunInTurns(context_, clock_); });
   pthread_setname_np(thread_.native_handle(), thread_name.substr(0, 15).c_str());
 }
 
@@ -23,7 +25,16 @@ void IoExecutor::Post(UniqueFunction<void()> task) {
     const MutexLock lock(mutex_);
     if (stopped_) return;
     tasks_.push_back(std::move(task));
-    if (std::exchange(woken_, true)) return;
+    if (woken_) return;
+  }
+  if (context_.get_executor().running_in_this_thread()) return Wake();
+  Turn::Defer(Turn::Step::kOutput, this, [this] { Wake(); });
+}
+
+void IoExecutor::Wake() {
+  {
+    const MutexLock lock(mutex_);
+    if (tasks_.empty() || std::exchange(woken_, true)) return;
   }
   asio::post(context_, [this] { RunTasks(); });
 }

@@ -21,6 +21,7 @@ namespace seshat {
 // Many Posts while the thread is busy cost one wake-up: tasks wait in one queue that is emptied in
 // one turn of the loop.
 // Threads: thread-safe, except where a member says otherwise.
+// Lifetime: outlives the turns of other threads that post to it.
 class IoExecutor final : public Executor {
  public:
   // Starts the thread. `thread_name` is cut to 15 bytes. `clock` outlives this.
@@ -42,6 +43,7 @@ class IoExecutor final : public Executor {
   void Stop() SESHAT_EXCLUDES(mutex_);
 
  private:
+  void Wake() SESHAT_EXCLUDES(mutex_);
   void RunTasks() SESHAT_EXCLUDES(mutex_);
   void ArmTimer();
   void RunDue();

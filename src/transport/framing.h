@@ -3,6 +3,7 @@
 // Pure: no socket, no clock.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -77,6 +78,9 @@ class SendQueue {
   // Whether some of the call's payload is still here, so that the peer cannot have acted on it.
   // Pre: calls were pushed with ascending ids.
   bool Contains(std::uint64_t call_id) const;
+
+  // More payloads would not make the write cheaper, so it need not wait for the end of the turn.
+  bool IsWorthAWrite() const { return bytes_ >= std::min<std::size_t>(64 << 10, bytes_max_ / 4); }
 
   std::size_t bytes() const { return bytes_; }
   std::size_t bytes_max() const { return bytes_max_; }

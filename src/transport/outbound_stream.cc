@@ -7,6 +7,7 @@
 
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/turn.h"
 
 namespace seshat {
 
@@ -53,15 +54,14 @@ void OutboundStream::Cancel(Error why) {
 void OutboundStream::Send(std::string bytes) {
   const std::size_t size = bytes.size();
   bool queued = false;
-  bool write = false;
+  bool is_large = false;
   {
     MutexLock lock(mutex_);
     queued = open_ && size <= context_->options.payload_bytes_max &&
              queue_.Push({.bytes = std::move(bytes)});
-    write = queued && ClaimWriter();
+    is_large = queue_.IsWorthAWrite();
   }
-  if (write) Write();
-  if (queued) return;
+  if (queued) return is_large ? Flush() : FlushAfterTurn();
   metrics_.messages_dropped.Increment();
   metrics_.bytes_dropped.Increment(static_cast<double>(size));
 }
@@ -72,7 +72,7 @@ Status OutboundStream::Call(std::string& request, MonotonicTime deadline, Done& 
     return MakeError(ErrorCode::kResourceExhausted,
                      fmt::format("a request over {} bytes", options.payload_bytes_max));
   }
-  bool write = false;
+  bool is_large = false;
   {
     MutexLock lock(mutex_);
     if (!open_) {
@@ -98,10 +98,19 @@ Status OutboundStream::Call(std::string& request, MonotonicTime deadline, Done& 
       });
     }
     calls_.emplace(call_id, std::move(call));
-    write = ClaimWriter();
+    is_large = queue_.IsWorthAWrite();
   }
-  if (write) Write();
+  is_large ? Flush() : FlushAfterTurn();
   return {};
+}
+
+void OutboundStream::FlushAfterTurn() {
+  Turn::Defer(Turn::Step::kOutput, this, [self = shared_from_this()] { self->Flush(); });
+}
+
+void OutboundStream::Flush() {
+  if (MutexLock lock(mutex_); !ClaimWriter()) return;
+  Write();
 }
 
 bool OutboundStream::ClaimWriter() {
@@ -216,13 +225,11 @@ Status OutboundStream::HandleChallenge(const v1::Challenge& challenge) {
 }
 
 void OutboundStream::WriteHandshake(v1::PeerMessage message) {
-  bool write = false;
   {
     MutexLock lock(mutex_);
     handshake_message_ = std::move(message);
-    write = ClaimWriter();
   }
-  if (write) Write();
+  Flush();
 }
 
 Status OutboundStream::HandleFrames(v1::FrameBatch& batch) {

@@ -71,6 +71,9 @@ class OutboundStream final : public PeerConnectionHandler,
   void FinishCall(Payload reply);
   void ExpireCall(std::uint64_t call_id);
   void WriteHandshake(v1::PeerMessage message);
+  // Writes what is queued, unless another thread does.
+  void Flush();
+  void FlushAfterTurn();
   // Puts what is next into write_message_. False when there is nothing.
   bool PrepareWrite() SESHAT_REQUIRES(mutex_);
   // Claims the writer. True when the caller must Write, after unlocking.

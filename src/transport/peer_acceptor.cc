@@ -9,6 +9,7 @@
 #include "seshat/base/hmac.h"
 #include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/turn.h"
 
 namespace seshat {
 namespace {
@@ -298,7 +299,7 @@ void InboundStream::DeliverCall(CallKind kind, Payload payload) {
 }
 
 void InboundStream::Reply(std::uint64_t call_id, std::optional<std::string> reply) {
-  Next next;
+  bool is_large = false;
   {
     MutexLock lock(mutex_);
     --calls_unanswered_;
@@ -306,6 +307,16 @@ void InboundStream::Reply(std::uint64_t call_id, std::optional<std::string> repl
     const bool queued = reply && reply->size() <= context_->options.payload_bytes_max &&
                         replies_.Push({.bytes = std::move(*reply), .call_id = call_id});
     if (!queued) replies_.PushAlways({.bytes = {}, .call_id = call_id, .broken = true});
+    is_large = replies_.IsWorthAWrite();
+  }
+  if (is_large) return Flush();
+  Turn::Defer(Turn::Step::kOutput, this, [self = shared_from_this()] { self->Flush(); });
+}
+
+void InboundStream::Flush() {
+  Next next;
+  {
+    MutexLock lock(mutex_);
     next = Advance();
   }
   Begin(next);

@@ -66,6 +66,8 @@ class InboundStream final : public PeerConnectionHandler,
   void Refuse(const Error& why);
   void WriteHandshake(v1::PeerMessage message);
   void EndReading();
+  // Writes the queued replies, unless another thread does.
+  void Flush();
   bool IsOpen();
 
   // Decides what the stream does next, and claims it: the writer when idle and something waits;

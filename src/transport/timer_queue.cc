@@ -26,9 +26,8 @@ TimerQueue::Id TimerQueue::At(MonotonicTime when, Task task) {
   MutexLock lock(mutex_);
   const Id id{when, next_sequence_++};
   if (stopped_) return id;
-  const auto place = timed_.emplace(id, std::move(task)).first;
-  // Most deadlines lie behind one that the thread already waits for: no wake-up.
-  if (place == timed_.begin()) changed_.NotifyOne();
+  timed_.emplace(id, std::move(task));
+  if (when < wakes_at_) changed_.NotifyOne();
   return id;
 }
 
@@ -79,6 +78,7 @@ bool TimerQueue::WaitForWork(std::deque<Task>& work) {
     if (!work.empty()) return true;
     const Duration wait =
         timed_.empty() ? kLongestWait : std::min(kLongestWait, timed_.begin()->first.when - now);
+    wakes_at_ = now + wait;
     changed_.WaitFor(mutex_, wait);
   }
 }

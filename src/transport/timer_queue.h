@@ -56,6 +56,7 @@ class TimerQueue {
   std::deque<Task> posted_ SESHAT_GUARDED_BY(mutex_);
   std::map<Id, Task> timed_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t next_sequence_ SESHAT_GUARDED_BY(mutex_) = 0;
+  MonotonicTime wakes_at_ SESHAT_GUARDED_BY(mutex_);  // most deadlines are later: no wake-up
   bool stopped_ SESHAT_GUARDED_BY(mutex_) = false;
 
   std::thread thread_;

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "freezable_proxy.h"
+#include "seshat/ports/turn.h"
 #include "seshat/transport/tcp_transport.h"
 #include "transport_test_node.h"
 
@@ -42,6 +43,20 @@ TEST_P(TransportCallTest, MatchesManyConcurrentCallsWithTheirReplies) {
     ASSERT_TRUE(reply.has_value()) << reply.error().message();
     EXPECT_EQ(*reply, "re:" + std::to_string(i));
   }
+}
+
+TEST_P(TransportCallTest, SmallCallsLeaveWhenTheTurnEndsAndALargeOneAtOnce) {
+  a.options.keepalive_interval = b.options.keepalive_interval = std::chrono::minutes(1);
+  Connect();
+  Turn turn;
+
+  auto expired = Ask("held", std::chrono::milliseconds(20));
+  EXPECT_EQ(CodeOf(expired), ErrorCode::kUnavailable) << "it has never left";
+  EXPECT_TRUE(Ask(std::string(100'000, 'x')).get().has_value());
+
+  auto small = Ask("small");
+  turn.End();
+  EXPECT_EQ(small.get().value(), "re:small");
 }
 
 TEST_P(TransportCallTest, RepliesMayComeOutOfOrderAndFromOtherThreads) {

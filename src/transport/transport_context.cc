@@ -5,6 +5,8 @@
 
 #include <utility>
 
+#include "seshat/ports/turn.h"
+
 namespace seshat {
 namespace {
 
@@ -37,7 +39,7 @@ void LiveCount::WaitForNone() {
   while (count_ != 0) none_.Wait(mutex_);
 }
 
-IoThread::IoThread() : thread_([this] { context_.run(); }) {
+IoThread::IoThread(const Clock& clock) : thread_([this, &clock] { RunInTurns(context_, clock); }) {
   pthread_setname_np(thread_.native_handle(), "transport");
 }
 
@@ -63,6 +65,7 @@ TransportContext::TransportContext(TransportOptions options_in, PeerIdentity ide
                                             "Streams from peers that were refused",
                                             NodeLabels(options))),
       timers(clock),
+      io(clock),
       names(io.context(), options.look_up),
       identity_(std::move(identity)) {}
 

@@ -40,7 +40,7 @@ class LiveCount {
 // construction on. Threads: context() is immutable; Stop once, not from a reaction.
 class IoThread {
  public:
-  IoThread();
+  explicit IoThread(const Clock& clock);
   ~IoThread() { Stop(); }
   IoThread(const IoThread&) = delete;
   IoThread& operator=(const IoThread&) = delete;

@@ -9,6 +9,7 @@
 
 #include "db/family_layout.h"
 #include "seshat/base/check.h"
+#include "seshat/ports/turn.h"
 #include "stores/rocks_incoming_state.h"
 
 namespace seshat {
@@ -114,6 +115,7 @@ void LogWriter::Write(LogWrite write, UniqueFunction<void()> on_durable) {
     // The last resort of a caller that does not bound itself; a callback must not wait for itself.
     while (bytes_in_flight_ > queue_bytes_max_ && !stopping_ && !database_.stop().stopped() &&
            std::this_thread::get_id() != thread_.get_id()) {
+      work_.NotifyOne();  // the wake-up for the queued writes may still be deferred
       room_.Wait(mutex_);
     }
     if (stopping_) return;
@@ -136,7 +138,7 @@ void LogWriter::Write(LogWrite write, UniqueFunction<void()> on_durable) {
                             .bytes = bytes,
                             .truncate_end = truncate_end});
   }
-  work_.NotifyOne();
+  Turn::Defer(Turn::Step::kOutput, this, [this] { work_.NotifyOne(); });
 }
 
 void LogWriter::Run() {
@@ -154,6 +156,7 @@ void LogWriter::Run() {
     }
     if (!MakeDurable(batch)) break;
     PublishStarts(batch);
+    const Turn turn;
     std::size_t bytes = 0;
     for (Queued& queued : batch) {
       bytes += queued.bytes;
