@@ -4,6 +4,9 @@
 #include <map>
 #include <utility>
 
+#include "seshat/ports/completion_batch.h"
+#include "seshat/ports/turn.h"
+
 namespace seshat {
 
 struct SimExecutor::State : std::enable_shared_from_this<SimExecutor::State> {
@@ -35,10 +38,18 @@ struct SimExecutor::State : std::enable_shared_from_this<SimExecutor::State> {
   void RunNext() {
     is_scheduled = false;
     if (is_paused || tasks.empty()) return;
-    UniqueFunction<void()> task = std::move(tasks.front());
-    tasks.pop_front();
-    Run(std::move(task));
+    RunTurn();
     ScheduleRun();
+  }
+
+  void RunTurn() {
+    const Turn turn;
+    const CompletionBatch completions(clock);
+    do {
+      UniqueFunction<void()> task = std::move(tasks.front());
+      tasks.pop_front();
+      Run(std::move(task));
+    } while (!is_paused && !tasks.empty() && scheduler.random().Below(2) == 0);
   }
 
   void Run(UniqueFunction<void()> task) {

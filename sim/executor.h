@@ -10,10 +10,11 @@
 
 namespace seshat {
 
-// Each posted task starts a few simulated microseconds after the one before it, so that other
-// nodes' and other executors' events fall in between. Of those dispatched to an idle one, half at
-// random run inside the call. Tasks must not kill their own executor. Threads: owned by the
-// simulation's thread.
+// Each Turn starts a few simulated microseconds after the one before it, so that other nodes' and
+// other executors' events fall in between. It runs a random number of the posted tasks. Of those
+// dispatched to an idle executor, half at random run inside the call. Tasks must not kill their own
+// executor.
+// Threads: owned by the simulation's thread.
 class SimExecutor : public Executor {
  public:
   SimExecutor(SimScheduler& scheduler, const SimClock& clock);

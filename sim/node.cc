@@ -14,8 +14,9 @@
 #include "seshat/base/try.h"
 #include "seshat/cluster/replica_steward.h"
 #include "seshat/cluster/system_state_machine.h"
+#include "seshat/raft/control_batcher.h"
 #include "seshat/raft/group_registry.h"
-#include "seshat/raft/heartbeat_batcher.h"
+#include "seshat/raft/proposal_gatherer.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/replica/data_state_machine.h"
@@ -118,7 +119,8 @@ class SimNode::Process {
         background_(node.scheduler_, node.clock_),
         snapshot_worker_(node.scheduler_, node.clock_),
         transport_(node.network_, node.id(), io_),
-        heartbeats_(transport_, raft_, node.clock_) {}
+        control_(transport_),
+        gatherer_(std::make_shared<ProposalGatherer>(raft_, node.clock_)) {}
   ~Process();
 
   // Errors: it does not start from the node's disk.
@@ -172,7 +174,8 @@ class SimNode::Process {
   SimExecutor snapshot_worker_;
   SilentMetrics metrics_;
   SimTransport transport_;
-  HeartbeatBatcher heartbeats_;
+  ControlBatcher control_;
+  std::shared_ptr<ProposalGatherer> gatherer_;
   ClusterStateSource cluster_;
   // Behind the driver, which hands it what was in flight when it dies.
   std::unique_ptr<Service> service_;
@@ -197,7 +200,9 @@ SimNode::Process::~Process() {
 
 GroupPorts SimNode::Process::PortsOfDriver(SimNode& node, GroupId group) {
   GroupPorts ports;
-  if (group > kFirstDataGroup) ports.heartbeats = &heartbeats_;
+  if (group != kSystemGroup) ports.may_delay_apply = [] { return true; };
+  ports.control = &control_;
+  ports.gatherer = gatherer_;
   if (group != kSystemGroup) ports.entry_rules = [this] { return cluster_.Get()->Rules(); };
   ports.raft = &raft_;
   ports.apply = &apply_;

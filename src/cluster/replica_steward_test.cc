@@ -8,7 +8,8 @@
 #include "seshat/base/random.h"
 #include "seshat/cluster/shard_changes.h"
 #include "seshat/cluster/system_state_machine.h"
-#include "seshat/raft/heartbeat_batcher.h"
+#include "seshat/ports/turn.h"
+#include "seshat/raft/control_batcher.h"
 #include "seshat/service/service.h"
 #include "support/memory_state_store.h"
 #include "test_ports.h"
@@ -74,7 +75,7 @@ struct StewardedNode final : Transport {
                            .clock = &loop,
                            .log = &log,
                            .transport = this,
-                           .heartbeats = &heartbeats,
+                           .control = &control,
                            .fatal = &fatal};
     groups.Add(group, GroupDriver::Open(group, options, ports, std::move(machine)).value());
     groups.Find(group)->Start();
@@ -106,7 +107,7 @@ struct StewardedNode final : Transport {
   TestMetrics metrics;
   RecordedFatal fatal;
   ClusterStateSource cluster;
-  HeartbeatBatcher heartbeats{*this, loop, loop};
+  ControlBatcher control{*this};
   GroupRegistry groups;
   std::unique_ptr<Service> service;
   std::unique_ptr<ReplicaSteward> steward;
@@ -326,7 +327,10 @@ TEST_F(ReplicaStewardTest, IdleShardsShareTheirHeartbeatsAndKeepTheirLeases) {
   RunMs(3000);
   At(1).payloads = 0;
 
-  RunMs(1000);
+  for (int i = 0; i < 1000; ++i) {
+    const Turn turn;
+    RunMs(1);
+  }
 
   EXPECT_LE(At(1).payloads, 3U * 10 * 2) << "to 3 peers, 10 times, requests and answers";
   ReadPermit permit;

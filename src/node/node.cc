@@ -427,7 +427,8 @@ void RunningNode::MakeService() {
   SetThreadStackBytes(kScriptStackBytes);
   scripts_ = std::make_unique<ThreadExecutor>("scripts", clock_);
   SetThreadStackBytes(kThreadStackBytes);
-  calls_ = std::make_unique<ThreadExecutor>("calls", clock_);
+  calls_ = std::make_unique<ThreadExecutor>("calls", clock_, ThreadPriority::kNormal,
+                                            TaskBatching::kTurn);
   ports.clock = &clock_;
   ports.store = &engine_->state();
   ports.transport = transport_.get();

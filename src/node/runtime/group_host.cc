@@ -21,9 +21,10 @@ constexpr Duration kHandOverMax = std::chrono::seconds(5);
 // What peers say of their disks comes with heartbeats, and must not lag behind.
 constexpr std::uint64_t kHeartbeatsSustained = 10;
 
-// The system group and the data groups on different threads, where there are cores for it.
-std::size_t LaneCount() {
-  return std::clamp<std::size_t>(CpuLimit(), 1, 4);
+// Each lane wakes and sends on its own, so more lanes than there are free cores only cost. The I/O,
+// transport and log threads need the other cores.
+std::size_t DataLaneCount() {
+  return std::clamp<std::size_t>(CpuLimit() / 2, 1, 4);
 }
 
 SlowDiskOptions SlowDiskOptionsOf(const NodeConfig& config) {
@@ -65,6 +66,12 @@ SnapshotPolicy PolicyOf(const SnapshotSettings& settings) {
   policy.interval = std::chrono::seconds(settings.interval_seconds);
   policy.log_bytes = settings.log_bytes;
   return policy;
+}
+
+// Blocked clients, subscribers and tracking clients learn of an entry when their node applies it.
+bool MayHaveListeners(const DataGroupInfo& info) {
+  return info.waiting_clients.load(std::memory_order_relaxed) > 0 ||
+         info.reports_keys.load(std::memory_order_relaxed) || !info.events.empty();
 }
 
 void LogUnreadable(NodeId to, GroupId group, const Error& why) {
@@ -144,14 +151,14 @@ void LogOfShard(LogLevel level, GroupId shard, std::string_view text) {
 
 GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
     : config_(config), ports_(ports) {
-  for (std::size_t i = 0, count = LaneCount(); i < count; ++i) {
-    raft_lanes_.push_back(
-        std::make_unique<ThreadExecutor>(fmt::format("raft-{}", i), *ports_.clock));
-    apply_lanes_.push_back(
-        std::make_unique<ThreadExecutor>(fmt::format("apply-{}", i), *ports_.clock));
+  for (std::size_t i = 0, count = 1 + DataLaneCount(); i < count; ++i) {
+    raft_lanes_.push_back(std::make_unique<ThreadExecutor>(
+        fmt::format("raft-{}", i), *ports_.clock, ThreadPriority::kNormal, TaskBatching::kTurn));
+    apply_lanes_.push_back(std::make_unique<ThreadExecutor>(fmt::format("apply-{}", i),
+                                                            *ports_.clock, ThreadPriority::kNormal,
+                                                            TaskBatching::kCompletions));
   }
-  heartbeats_ =
-      std::make_unique<HeartbeatBatcher>(*ports_.transport, *raft_lanes_.front(), *ports_.clock);
+  gatherer_ = std::make_shared<ProposalGatherer>(*raft_lanes_.back(), *ports_.clock);
   log_reader_ = std::make_unique<ThreadExecutor>("log-reader", *ports_.clock);
   snapshot_worker_ =
       std::make_unique<ThreadExecutor>("snapshots", *ports_.clock, ThreadPriority::kBackground);
@@ -186,7 +193,7 @@ Status GroupHost::OpenSystemGroup(const std::vector<NodeId>& voters, ClusterStat
   SESHAT_TRY(CreateIfMissing(kSystemGroup, voters));
   SESHAT_TRY_ASSIGN(auto machine,
                     SystemStateMachine::Open(*ports_.state, source, std::move(on_odd)));
-  SESHAT_TRY_ASSIGN(const auto driver, OpenDriver(kSystemGroup, std::move(machine)));
+  SESHAT_TRY_ASSIGN(const auto driver, OpenDriver(kSystemGroup, std::move(machine), {}));
   Start(kSystemGroup, driver);
   return {};
 }
@@ -206,7 +213,12 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
   SESHAT_TRY_ASSIGN(auto machine, DataStateMachine::Open(*ports_.state, options));
   HostedDataGroup hosted;
   hosted.info = machine->info();
-  SESHAT_TRY_ASSIGN(hosted.driver, OpenDriver(group, std::move(machine)));
+  std::function<bool()> may_delay_apply;
+  if (config_.read_mode != ReadMode::kStale) {
+    may_delay_apply = [info = hosted.info] { return !MayHaveListeners(*info); };
+  }
+  SESHAT_TRY_ASSIGN(hosted.driver,
+                    OpenDriver(group, std::move(machine), std::move(may_delay_apply)));
   Start(group, hosted.driver);
   return hosted;
 }
@@ -267,8 +279,9 @@ Status GroupHost::CreateIfMissing(GroupId group, const std::vector<NodeId>& vote
 }
 
 Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
-    GroupId group, std::unique_ptr<StateMachine> state_machine) {
-  const std::size_t lane = group.value() % raft_lanes_.size();
+    GroupId group, std::unique_ptr<StateMachine> state_machine,
+    std::function<bool()> may_delay_apply) {
+  const std::size_t lane = group == kSystemGroup ? 0 : 1 + group.value() % (raft_lanes_.size() - 1);
   GroupPorts ports;
   ports.raft = raft_lanes_[lane].get();
   const auto delay = [this, group] { return ports_.write_delay(group); };
@@ -282,11 +295,13 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   ports.on_snapshot = LogSnapshotEvent;
   ports.on_slow_disk = LogSlowDisk;
   ports.transport = ports_.transport;
-  if (group > kFirstDataGroup) ports.heartbeats = heartbeats_.get();
+  ports.control = &control_;
+  ports.gatherer = gatherer_;
   if (group != kSystemGroup) {
     ports.sharing_groups = &data_groups_;
     ports.entry_rules = [cluster = cluster_] { return cluster->Get()->Rules(); };
   }
+  ports.may_delay_apply = std::move(may_delay_apply);
   ports.cache_bytes = &ports_.memory->log_cache_bytes();
   ports.fatal = ports_.fatal;
   ports.metrics = ports_.metrics;

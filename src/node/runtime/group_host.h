@@ -18,9 +18,10 @@
 #include "seshat/node/node_config.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/ports/rng.h"
+#include "seshat/raft/control_batcher.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"
-#include "seshat/raft/heartbeat_batcher.h"
+#include "seshat/raft/proposal_gatherer.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/replica/data_state_machine.h"
@@ -82,7 +83,8 @@ class GroupHost {
   void Start(GroupId group, const std::shared_ptr<GroupDriver>& driver);
   Status CreateIfMissing(GroupId group, const std::vector<NodeId>& voters);
   Result<std::shared_ptr<GroupDriver>> OpenDriver(GroupId group,
-                                                  std::unique_ptr<StateMachine> state_machine);
+                                                  std::unique_ptr<StateMachine> state_machine,
+                                                  std::function<bool()> may_delay_apply);
 
   const NodeConfig config_;
   const GroupHostPorts ports_;
@@ -91,7 +93,8 @@ class GroupHost {
   Mutex large_commands_;                         // see DataStateMachineOptions
   // Each group's way to its apply lane. Kept when the group closes, for the next time it opens.
   std::map<GroupId, ThrottledExecutor> appliers_;
-  // One raft and one apply thread for each lane; a group's id picks its lane.
+  // One raft and one apply thread for each lane. The first lane is the system group's; a shard's
+  // id picks one of the others.
   std::vector<std::unique_ptr<ThreadExecutor>> raft_lanes_;
   std::vector<std::unique_ptr<ThreadExecutor>> apply_lanes_;
   // Reads old entries for followers that lag, so that appliers do not wait for the disk.
@@ -99,7 +102,8 @@ class GroupHost {
   // Takes snapshots and writes those that come in; and reads those that others ask for.
   std::unique_ptr<ThreadExecutor> snapshot_worker_;
   std::unique_ptr<ThreadExecutor> snapshot_reader_;
-  std::unique_ptr<HeartbeatBatcher> heartbeats_;
+  ControlBatcher control_{*ports_.transport};
+  std::shared_ptr<ProposalGatherer> gatherer_;
   GroupRegistry registry_;
   std::unique_ptr<SnapshotKeeper> keeper_;
   std::unique_ptr<SnapshotSender> sender_;

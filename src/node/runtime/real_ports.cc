@@ -8,9 +8,12 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <optional>
 #include <utility>
 
 #include "seshat/base/check.h"
+#include "seshat/ports/completion_batch.h"
+#include "seshat/ports/turn.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -64,8 +67,13 @@ void ProcessFatalHandler::AwaitStop() {
   while (true) ::pause();
 }
 
-ThreadExecutor::ThreadExecutor(std::string name, const Clock& clock, ThreadPriority priority)
-    : name_(std::move(name)), clock_(clock), priority_(priority), thread_([this] { Run(); }) {
+ThreadExecutor::ThreadExecutor(std::string name, const Clock& clock, ThreadPriority priority,
+                               TaskBatching batching)
+    : name_(std::move(name)),
+      clock_(clock),
+      priority_(priority),
+      batching_(batching),
+      thread_([this] { Run(); }) {
   SESHAT_CHECK_MSG(name_.size() <= 15, name_);
 }
 
@@ -78,10 +86,14 @@ void ThreadExecutor::Post(UniqueFunction<void()> task) {
     MutexLock lock(mutex_);
     if (is_stopping_) return;
     posted_.push_back(std::move(task));
-    if (is_dispatching_ || !std::exchange(is_asleep_, false)) return;
+    if (is_dispatching_ || !is_asleep_) return;
   }
-  // Not under the lock: the thread would wake only to wait for it, a second hand-over.
-  wake_.NotifyOne();
+  WakeAfterTurn();
+}
+
+// Not under the lock: the thread would wake only to wait for it, a second hand-over.
+void ThreadExecutor::WakeAfterTurn() {
+  Turn::Defer(Turn::Step::kOutput, this, [this] { wake_.NotifyOne(); });
 }
 
 void ThreadExecutor::Dispatch(UniqueFunction<void()> task) {
@@ -93,7 +105,7 @@ void ThreadExecutor::Dispatch(UniqueFunction<void()> task) {
 
 bool ThreadExecutor::BeginDispatch() {
   MutexLock lock(mutex_);
-  // Asleep: the thread runs nothing, and has been woken for nothing that would have to run first.
+  // Asleep: the thread runs nothing.
   if (!is_asleep_ || is_dispatching_ || is_stopping_ || !posted_.empty()) return false;
   is_dispatching_ = true;
   return true;
@@ -105,9 +117,8 @@ void ThreadExecutor::EndDispatch() {
     is_dispatching_ = false;
     if (posted_.empty() && !wakes_after_dispatch_) return;
     wakes_after_dispatch_ = false;
-    is_asleep_ = false;
   }
-  wake_.NotifyOne();
+  WakeAfterTurn();
 }
 
 void ThreadExecutor::PostAt(MonotonicTime when, UniqueFunction<void()> task) {
@@ -119,16 +130,15 @@ void ThreadExecutor::PostAt(MonotonicTime when, UniqueFunction<void()> task) {
     std::push_heap(timers_.begin(), timers_.end(), kLater);
     if (!is_earliest) return;
     if (is_dispatching_) wakes_after_dispatch_ = true;
-    if (is_dispatching_ || !std::exchange(is_asleep_, false)) return;
+    if (is_dispatching_ || !is_asleep_) return;
   }
-  wake_.NotifyOne();
+  WakeAfterTurn();
 }
 
 void ThreadExecutor::Stop() {
   {
     MutexLock lock(mutex_);
     is_stopping_ = true;
-    is_asleep_ = false;
     wake_.NotifyOne();
   }
   if (!thread_.joinable()) return;
@@ -140,13 +150,17 @@ void ThreadExecutor::Run() {
   ::pthread_setname_np(::pthread_self(), name_.c_str());
   if (priority_ == ThreadPriority::kBackground) StandBack();
   std::vector<UniqueFunction<void()>> batch;
-  while (TakeBatch(batch)) {
-    for (UniqueFunction<void()>& task : batch) {
-      task();
-      task = nullptr;  // what it owns goes before the next one runs
-    }
-    batch.clear();
-  }
+  while (TakeBatch(batch)) RunBatch(batch);
+}
+
+void ThreadExecutor::RunBatch(std::vector<UniqueFunction<void()>>& batch) {
+  std::optional<Turn> turn;
+  std::optional<CompletionBatch> completions;
+  if (batching_ == TaskBatching::kTurn) turn.emplace();
+  if (batching_ == TaskBatching::kCompletions) completions.emplace(clock_);
+  // Each is destroyed before the next one runs.
+  for (UniqueFunction<void()>& task : batch) std::exchange(task, nullptr)();
+  batch.clear();
 }
 
 bool ThreadExecutor::TakeBatch(std::vector<UniqueFunction<void()>>& batch) {

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "seshat/node/real_ports.h"
+#include "seshat/ports/turn.h"
 
 namespace seshat {
 namespace {
@@ -47,6 +48,35 @@ class ThreadExecutorTest : public ::testing::Test {
   std::vector<int> ran_;  // touched by the executor until it has settled or stopped
   ThreadExecutor executor_{"test", clock_};
 };
+
+TEST_F(ThreadExecutorTest, ATurnThatHasDeferredItsWakeUpDelaysNoOtherThread) {
+  DispatchInside([] {});
+  const Turn turn;
+  executor_.Post([&] { ran_.push_back(1); });
+
+  std::thread([&] { Settle(); }).join();
+
+  EXPECT_THAT(ran_, ElementsAre(1));
+}
+
+TEST_F(ThreadExecutorTest, TasksThatAreTakenTogetherShareATurn) {
+  ThreadExecutor turns("turns", clock_, ThreadPriority::kNormal, TaskBatching::kTurn);
+  std::promise<void> posted;
+  turns.Post([&] {
+    for (const int task : {1, 2}) {
+      turns.Post([&, task] {
+        ran_.push_back(task);
+        Turn::Defer(Turn::Step::kOutput, this, [&] { ran_.push_back(0); });
+      });
+    }
+    posted.set_value();
+  });
+
+  posted.get_future().wait();
+  turns.Stop();
+
+  EXPECT_THAT(ran_, ElementsAre(1, 2, 0));
+}
 
 TEST_F(ThreadExecutorTest, TasksRunInTheOrderPosted) {
   for (int i = 0; i < 5; ++i) executor_.Post([this, i] { ran_.push_back(i); });

@@ -2,13 +2,25 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <utility>
 
 #include "driver/stored_log.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/completion_batch.h"
 
 namespace seshat {
+namespace {
+
+// A batch costs a wake-up and a write to the store, which is more than a few commands cost. So a
+// follower applies once in each interval. The intervals of all groups end together.
+constexpr Duration kFollowerApplyInterval = std::chrono::milliseconds(20);
+// These bound the work that an arriving read has to wait for.
+constexpr std::uint64_t kDelayedEntriesMax = 64;
+constexpr std::size_t kDelayedBytesMax = 32 << 10;
+
+}  // namespace
 
 EntryApplier::EntryApplier(GroupContext& group, ProposalsInFlight& in_flight,
                            std::unique_ptr<StateMachine> state_machine, LogIndex applied)
@@ -28,7 +40,22 @@ void EntryApplier::PostStep(Step step) {
   });
 }
 
-void EntryApplier::DispatchCommitted() {
+bool EntryApplier::MayDelay(MonotonicTime now) {
+  if (now >= delay_until_ || group_.IsLeader() || !in_flight_.empty()) return false;
+  if (!group_.ports.may_delay_apply || !group_.ports.may_delay_apply()) return false;
+  const LogIndex last = group_.core.ApplicableIndex();
+  if (last >= next_ + kDelayedEntriesMax) return false;
+  if (group_.core.CachedBytes(next_, last) > kDelayedBytesMax) return false;
+  const MutexLock lock(mutex_);
+  return waiters_.empty();
+}
+
+void EntryApplier::DispatchCommitted(bool has_readers, MonotonicTime now) {
+  const bool has_entries = next_ <= group_.core.ApplicableIndex();
+  is_delaying_ = has_entries && !has_readers && MayDelay(now);
+  if (!has_entries || is_delaying_) return;
+  delay_until_ = now - now.since_boot % kFollowerApplyInterval + kFollowerApplyInterval;
+
   // One batch in flight and one prepared: the state machine never waits for the raft executor.
   constexpr std::size_t kBatchesMax = 2;
   while (!is_loading_ && batches_out_ < kBatchesMax) {
@@ -63,6 +90,7 @@ void EntryApplier::Dispatch(std::vector<Entry> entries) {
   for (Entry& entry : entries) {
     SESHAT_CHECK(entry.index == next_);
     next_ = next_.Next();
+    batch.bytes += entry.SizeBytes();
     auto taken = in_flight_.OnCommitted(entry.term, entry.index, group_.core.leader());
     batch.applied.proposals += taken.waiters.size();
     batch.applied.proposal_bytes += taken.bytes;
@@ -70,11 +98,15 @@ void EntryApplier::Dispatch(std::vector<Entry> entries) {
     batch.entries.push_back(AsCommitted(std::move(entry)));
     batch.entries.back().waiters = std::move(taken.waiters);
   }
+  if (batch.applied.proposals > 0) batch.applied.dispatched_at = group_.Now();
   ++batches_out_;
   PostStep([this, batch = std::move(batch)]() mutable { return RunApply(std::move(batch)); });
 }
 
 Status EntryApplier::RunApply(Batch batch) {
+  // The results of earlier batches do not wait for a long one.
+  constexpr std::size_t kLongBatchBytes = 8 << 10;
+  if (batch.bytes >= kLongBatchBytes) CompletionBatch::Flush();
   for (CommittedEntry& entry : batch.entries) {
     SESHAT_TRY(DecodeCommands(group_.id, entry));
     // Before any result is out: time must not seem to go back.
@@ -84,7 +116,9 @@ Status EntryApplier::RunApply(Batch batch) {
   group_.view.applied.store(batch.applied.index.value(), std::memory_order_release);
   RecordTimings(batch.timings);
   RunWaiters(false);
-  group_.inbox.Push(&GroupEvents::applied, batch.applied);
+  CompletionBatch::Add([group = group_.Share(&group_), applied = batch.applied]() mutable {
+    group->inbox.Push(&GroupEvents::applied, applied);
+  });
   return {};
 }
 
@@ -134,6 +168,7 @@ void EntryApplier::AcceptWaiters(bool accepts) {
 }
 
 void EntryApplier::WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) {
+  bool is_waiting = false;
   {
     // The apply executor publishes `applied` before it takes this lock to look for waiters, so
     // either it finds this waiter, or the load below sees the new value.
@@ -143,10 +178,15 @@ void EntryApplier::WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) 
       if (is_past || waiters_.size() >= group_.options.reads_max) {
         return group_.ports.apply->Post(std::move(done));
       }
-      return waiters_.push_back({index, std::move(done)});
+      waiters_.push_back({index, std::move(done)});
+      is_waiting = true;
     }
   }
-  done();
+  if (!is_waiting) return done();
+  // The entry may be one that is being delayed.
+  if (group_.view.commit.load(std::memory_order_acquire) > index.value()) {
+    group_.inbox.Enqueue(GroupInbox::Urgency::kBatched, [](GroupEvents&) {});
+  }
 }
 
 void EntryApplier::RunWaiters(bool all) {

@@ -26,8 +26,10 @@ class EntryApplier {
   void AcceptWaiters(bool accepts);
 
   // --- raft executor ---
-  // Posts the entries that can be applied to the apply executor.
-  void DispatchCommitted();
+  // Posts the entries that can be applied to the apply executor. If nobody waits for them, a
+  // follower may keep them until NextDeadline.
+  void DispatchCommitted(bool has_readers, MonotonicTime now);
+  MonotonicTime NextDeadline() const { return is_delaying_ ? delay_until_ : kNever; }
   void OnLoaded(std::vector<Entry> entries);
   void OnApplied(LogIndex index);
   bool IsIdle() const { return batches_out_ == 0 && !is_loading_; }
@@ -41,6 +43,7 @@ class EntryApplier {
  private:
   struct Batch {
     std::vector<CommittedEntry> entries;
+    std::size_t bytes = 0;
     GroupEvents::Applied applied;
     std::vector<EntryTiming> timings;  // of this node's own entries
   };
@@ -49,6 +52,7 @@ class EntryApplier {
     UniqueFunction<void()> done;
   };
 
+  bool MayDelay(MonotonicTime now);
   void Dispatch(std::vector<Entry> entries);
   // Runs `step` on the apply executor. An error stops the node, and no later step runs.
   template <typename Step>
@@ -65,6 +69,8 @@ class EntryApplier {
   LogIndex next_;
   std::size_t batches_out_ = 0;
   bool is_loading_ = false;
+  bool is_delaying_ = false;
+  MonotonicTime delay_until_;
 
   // Owned by the apply executor.
   const std::unique_ptr<StateMachine> state_machine_;

@@ -5,8 +5,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -40,6 +42,7 @@ struct GroupEvents {
     LogIndex index = {};
     std::size_t proposals = 0;  // to be released from the budget
     std::size_t proposal_bytes = 0;
+    MonotonicTime dispatched_at = {};  // to the apply executor
   };
   struct Fetched {
     NodeId follower;
@@ -64,7 +67,6 @@ struct GroupEvents {
   std::size_t message_bytes = 0;
   std::vector<Proposal> proposals;
   MonotonicTime proposals_since;  // when the first of them arrived
-  bool is_gathering = false;      // they wait for a larger batch
   std::vector<PendingRead> reads;
   std::vector<ReplicationWait> replication_waits;
   std::vector<Persisted> persisted;
@@ -85,12 +87,11 @@ struct GroupEvents {
 class GroupInbox {
  public:
   enum class Urgency {
-    kNow,       // run the cycle on this thread if the raft executor is idle
-    kBatched,   // post it, so that later arrivals share it
-    kGathered,  // as kBatched, but no cycle while GroupEvents::is_gathering
+    kNow,      // run the cycle when this thread's turn ends, here if the raft executor is idle
+    kBatched,  // post it
   };
 
-  // `schedule_cycle` is called once for each Take that is needed.
+  // `schedule_cycle` is called for each arrival until a cycle is claimed.
   explicit GroupInbox(UniqueFunction<void(Urgency)> schedule_cycle)
       : schedule_cycle_(std::move(schedule_cycle)) {}
 
@@ -104,6 +105,7 @@ class GroupInbox {
   void Close() {
     const MutexLock lock(mutex_);
     state_ = State::kClosed;
+    MoveGathered();
   }
 
   // Calls `fill` on the events, under the lock, and schedules a cycle. False if it is not open.
@@ -114,8 +116,8 @@ class GroupInbox {
       if (state_ != State::kOpen) return false;
       ++events_.news;
       fill(events_);
-      if (urgency == Urgency::kGathered && events_.is_gathering) return true;
-      if (std::exchange(is_cycle_scheduled_, true)) return true;
+      if (cycle_ == Cycle::kClaimed) return true;
+      cycle_ = Cycle::kNeeded;
     }
     schedule_cycle_(urgency);
     return true;
@@ -127,28 +129,60 @@ class GroupInbox {
                    [&](GroupEvents& events) { (events.*list).push_back(std::move(event)); });
   }
 
+  // Holds `proposals` back until ReleaseGathered. Returns whether they are the first ones held, or
+  // nothing if the inbox is not open: then they are left untouched.
+  std::optional<bool> Gather(std::span<Proposal> proposals, MonotonicTime now) {
+    const MutexLock lock(mutex_);
+    if (state_ != State::kOpen) return std::nullopt;
+    const bool is_first = gathered_.empty();
+    if (is_first) gathered_since_ = now;
+    std::ranges::move(proposals, std::back_inserter(gathered_));
+    return is_first;
+  }
+  void ReleaseGathered() {
+    Enqueue(Urgency::kNow, [this](GroupEvents&) SESHAT_REQUIRES(mutex_) { MoveGathered(); });
+  }
+
+  // True if events wait and nobody has claimed their cycle: the caller must have it run.
+  bool ClaimCycle() {
+    const MutexLock lock(mutex_);
+    if (cycle_ != Cycle::kNeeded) return false;
+    cycle_ = Cycle::kClaimed;
+    return true;
+  }
   GroupEvents Take() {
     const MutexLock lock(mutex_);
-    is_cycle_scheduled_ = false;
+    cycle_ = Cycle::kNone;
     return std::exchange(events_, GroupEvents());
   }
   // Returns the proposals of `taken` to the front of the inbox, without scheduling a cycle.
-  void PutBack(GroupEvents& taken, bool is_gathering) {
+  void PutBack(GroupEvents& taken) {
     const MutexLock lock(mutex_);
     for (Proposal& later : events_.proposals) taken.proposals.push_back(std::move(later));
     events_.proposals = std::move(taken.proposals);
     events_.proposals_since = taken.proposals_since;
-    events_.is_gathering = is_gathering;
   }
 
  private:
   enum class State { kNew, kOpen, kClosed };
+  enum class Cycle { kNone, kNeeded, kClaimed };
+
+  void MoveGathered() SESHAT_REQUIRES(mutex_) {
+    if (events_.proposals.empty()) {
+      events_.proposals_since = gathered_since_;
+      return events_.proposals.swap(gathered_);
+    }
+    std::ranges::move(gathered_, std::back_inserter(events_.proposals));
+    gathered_.clear();
+  }
 
   UniqueFunction<void(Urgency)> schedule_cycle_;
   Mutex mutex_;
   State state_ SESHAT_GUARDED_BY(mutex_) = State::kNew;
   GroupEvents events_ SESHAT_GUARDED_BY(mutex_);
-  bool is_cycle_scheduled_ SESHAT_GUARDED_BY(mutex_) = false;
+  Cycle cycle_ SESHAT_GUARDED_BY(mutex_) = Cycle::kNone;
+  std::vector<Proposal> gathered_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime gathered_since_ SESHAT_GUARDED_BY(mutex_);
 };
 
 // Threads: `core` is owned by the raft executor. The rest is immutable or thread-safe.

@@ -1,8 +1,8 @@
 // The driver's cycle, which passes events to the core and the core's output to the driver's parts.
 //
-// Work enters through one inbox. Whoever fills an empty inbox schedules one Cycle() on the raft
-// executor, which takes everything that has arrived: the more load, the larger the batches. When
-// the executor is idle, the cycle runs on the thread that brought the work.
+// Work enters through one inbox. Whoever fills it schedules one Cycle() on the raft executor at the
+// end of its turn. The cycle takes everything that has arrived: the more load, the larger the
+// batches. When the executor is idle, the cycle runs on the thread that brought the work.
 #include "seshat/raft/group_driver.h"
 
 #include <algorithm>
@@ -16,6 +16,8 @@
 #include "driver/waits.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/completion_batch.h"
+#include "seshat/ports/turn.h"
 
 namespace seshat {
 namespace {
@@ -121,7 +123,8 @@ class GroupDriverImpl final : public GroupDriver,
   Core& core_ = group_.core;
 
   // The parts. Each uses only those above it.
-  ProposalBudget budget_{group_.options.proposals_max, group_.options.proposal_bytes_max};
+  ProposalBudget budget_{group_.options.proposals_max, group_.options.proposal_bytes_max,
+                         group_.ports.gatherer.get()};
   ProposalsInFlight in_flight_{budget_, group_.options.outcome_wait};
   ReadQueue reads_{group_};
   ReplicationWaits replication_waits_;
@@ -154,7 +157,11 @@ Result<std::shared_ptr<GroupDriver>> GroupDriver::Open(
   SESHAT_TRY(ValidateCoreOptions(options.core));
   SESHAT_TRY_ASSIGN(LoadedGroup loaded,
                     LoadGroup(group, *ports.log, state_machine->AppliedIndex()));
-  return std::make_shared<GroupDriverImpl>(group, options, ports, std::move(state_machine),
+  GroupPorts completed = ports;
+  if (ports.gatherer == nullptr) {
+    completed.gatherer = std::make_shared<ProposalGatherer>(*ports.raft, *ports.clock);
+  }
+  return std::make_shared<GroupDriverImpl>(group, options, completed, std::move(state_machine),
                                            std::move(loaded));
 }
 
@@ -213,6 +220,7 @@ void GroupDriverImpl::BeginStop(UniqueFunction<void()> done) {
     self->Halt();
     Executor* apply = self->group_.ports.apply;
     apply->Post([self = std::move(self), done = std::move(done)]() mutable {
+      CompletionBatch::Flush();
       self->applier_.RunWaiters(true);
       const GroupPorts ports = self->group_.ports;
       self.reset();
@@ -264,9 +272,14 @@ void GroupDriverImpl::OnMessages(std::vector<Message> messages) {
 }
 
 void GroupDriverImpl::ScheduleCycle(Urgency urgency) {
-  auto cycle = [self = shared_from_this()] { self->Cycle(); };
-  if (urgency == Urgency::kNow) return group_.ports.raft->Dispatch(std::move(cycle));
-  group_.ports.raft->Post(std::move(cycle));
+  if (urgency == Urgency::kBatched) {
+    if (!group_.inbox.ClaimCycle()) return;
+    return group_.ports.raft->Post([self = shared_from_this()] { self->Cycle(); });
+  }
+  Turn::Defer(Turn::Step::kWork, this, [self = shared_from_this()] {
+    if (self->group_.inbox.ClaimCycle())
+      self->group_.ports.raft->Dispatch([self] { self->Cycle(); });
+  });
 }
 
 void GroupDriverImpl::Cycle() {
@@ -289,7 +302,7 @@ void GroupDriverImpl::Cycle() {
   HandleReadys(now);
   outbox_.Flush();
   PublishView(now);
-  if (!installer_.is_installing()) applier_.DispatchCommitted();
+  if (!installer_.is_installing()) applier_.DispatchCommitted(reads_.count() > 0, now);
   in_flight_.Expire(now);
   transfer_.Poll();
   members_.Poll();
@@ -305,6 +318,7 @@ void GroupDriverImpl::HandleCompletions(GroupEvents& events, MonotonicTime now) 
   for (const GroupEvents::Applied& applied : events.applied) {
     budget_.Release(applied.proposals, applied.proposal_bytes);
     applier_.OnApplied(applied.index);
+    if (applied.proposals > 0) group_.ports.gatherer->OnApplied(now - applied.dispatched_at);
   }
   for (GroupEvents::Fetched& fetched : events.fetched) {
     // What was read in an earlier term may have been truncated and rewritten since.
@@ -434,7 +448,7 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
 
 void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   const GroupPorts& ports = group_.ports;
-  const bool is_idle = ports.heartbeats != nullptr && !has_news && status_due_ == kNever;
+  const bool is_idle = group_.id > kFirstDataGroup && !has_news && status_due_ == kNever;
   if (is_idle && now < status_at_ + kIdleStatusInterval) return;
   const bool is_due = now >= status_at_ + kStatusInterval;
   status_due_ = is_due ? kNever : status_at_ + kStatusInterval;
@@ -474,7 +488,8 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
 void GroupDriverImpl::ArmTimer() {
   MonotonicTime next =
       std::min({core_.NextDeadline(), reads_.NextDeadline(), replication_waits_.NextDeadline(),
-                status_due_, in_flight_.NextDeadline(), proposer_.NextDeadline()});
+                status_due_, in_flight_.NextDeadline(), proposer_.NextDeadline(),
+                installer_.is_installing() ? kNever : applier_.NextDeadline()});
   if (next >= timer_at_) return;
   if (group_.options.core.aligns_heartbeats) {
     // A far deadline has mostly moved on by then: look at it when the thread is awake anyway.

@@ -2,7 +2,8 @@
 
 #include <algorithm>
 
-#include "seshat/raft/heartbeat_batcher.h"
+#include "seshat/ports/turn.h"
+#include "seshat/raft/control_batcher.h"
 
 namespace seshat {
 namespace {
@@ -54,11 +55,11 @@ void PeerOutbox::Send(std::vector<Message>& messages) {
     AddDriverFields(message);
     if (message.type == MessageType::kHeartbeatRequest) last_heartbeats_[message.to] = message;
     RepeatHeartbeatsBeforeCopying(SizeOfEntries(message.entries));
-    if (group_.ports.heartbeats != nullptr && IsPlainHeartbeat(message)) {
-      group_.ports.heartbeats->Add(group_.id, message);
+    const Channel channel = ChannelOf(message.type);
+    if (channel == Channel::kControl && group_.ports.control != nullptr) {
+      group_.ports.control->Add(group_.id, message);
       continue;
     }
-    const Channel channel = ChannelOf(message.type);
     auto it = std::ranges::find_if(outgoing_, [&](const Outgoing& out) {
       return out.to == message.to && out.channel == channel;
     });
@@ -77,7 +78,12 @@ void PeerOutbox::Flush() {
 }
 
 void PeerOutbox::RepeatHeartbeatsBeforeCopying(std::size_t bytes) {
-  if (bytes < kLargeCopyBytes || !group_.IsLeader()) return;
+  if (bytes < kLargeCopyBytes) return;
+  if (group_.IsLeader()) RepeatHeartbeats();
+  Turn::FlushOutput();
+}
+
+void PeerOutbox::RepeatHeartbeats() {
   const MonotonicTime now = group_.Now();
   // Each answer may make the leader probe with a large entry again.
   if (now < repeat_heartbeats_at_) return;

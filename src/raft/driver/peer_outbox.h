@@ -41,6 +41,7 @@ class PeerOutbox {
   };
 
   void AddDriverFields(Message& message);
+  void RepeatHeartbeats();
 
   GroupContext& group_;
   const ProposalsInFlight& in_flight_;

@@ -10,6 +10,7 @@ namespace seshat {
 bool ProposalBudget::Admit(std::size_t bytes) {
   const std::size_t count_before = count_.fetch_add(1, std::memory_order_relaxed);
   const std::size_t bytes_before = bytes_.fetch_add(bytes, std::memory_order_relaxed);
+  if (gatherer_ != nullptr) gatherer_->OnAdmitted(1);
   const bool bytes_fit = bytes_before == 0 || bytes_before + bytes <= bytes_max_;
   if (count_before < count_max_ && bytes_fit) return true;
   Release(1, bytes);
@@ -19,6 +20,7 @@ bool ProposalBudget::Admit(std::size_t bytes) {
 void ProposalBudget::Release(std::size_t count, std::size_t bytes) {
   count_.fetch_sub(count, std::memory_order_relaxed);
   bytes_.fetch_sub(bytes, std::memory_order_relaxed);
+  if (gatherer_ != nullptr) gatherer_->OnFinished(count);
 }
 
 void ProposalsInFlight::Add(Term term, LogIndex index, ProposalWaiters waiters, std::size_t bytes,

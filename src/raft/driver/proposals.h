@@ -16,6 +16,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
+#include "seshat/raft/proposal_gatherer.h"
 #include "seshat/raft/state_machine.h"
 
 namespace seshat {
@@ -26,8 +27,10 @@ using ProposalWaiters = std::vector<std::unique_ptr<ProposalWaiter>>;
 // Threads: thread-safe.
 class ProposalBudget {
  public:
-  ProposalBudget(std::size_t count_max, std::size_t bytes_max)
-      : count_max_(count_max), bytes_max_(bytes_max) {}
+  // `gatherer` is told of the count; it may be null.
+  ProposalBudget(std::size_t count_max, std::size_t bytes_max, ProposalGatherer* gatherer = nullptr)
+      : count_max_(count_max), bytes_max_(bytes_max), gatherer_(gatherer) {}
+  ~ProposalBudget() { Release(count(), bytes()); }
 
   // A single command over the byte bound is admitted when nothing else is in flight.
   bool Admit(std::size_t bytes);
@@ -38,6 +41,7 @@ class ProposalBudget {
  private:
   const std::size_t count_max_;
   const std::size_t bytes_max_;
+  ProposalGatherer* const gatherer_;
   std::atomic<std::size_t> count_{0};
   std::atomic<std::size_t> bytes_{0};
 };
@@ -73,6 +77,7 @@ class ProposalsInFlight {
   // Answers everything: outcome unknown.
   void AbandonAll(const char* why);
 
+  bool empty() const { return items_.empty(); }
   MonotonicTime NextDeadline() const;
 
  private:

@@ -9,8 +9,6 @@
 namespace seshat {
 namespace {
 
-// Less than a round takes where it matters, and more than one between processes of one machine.
-constexpr Duration kGatheringMax = std::chrono::milliseconds(1);
 constexpr Duration kUnknownTimeRetry = std::chrono::milliseconds(100);
 constexpr const char* kNotTheLeader = "this node does not lead the group";
 
@@ -28,15 +26,7 @@ void Proposer::Submit(std::vector<Proposal> proposals) {
     refusal = "too many writes are in flight (proposals_max, proposal_bytes_max)";
   }
 
-  const MonotonicTime now = group_.Now();
-  const auto add = [&](GroupEvents& events) {
-    if (events.proposals.empty()) events.proposals_since = now;
-    for (std::size_t i = 0; i < admitted; ++i) events.proposals.push_back(std::move(proposals[i]));
-    if (events.is_gathering) events.is_gathering = !IsWorthABatch(events.proposals.size());
-  };
-  // A lone write avoids the switch to another thread; concurrent writes share an entry.
-  using enum GroupInbox::Urgency;
-  if (admitted > 0 && !group_.inbox.Enqueue(budget_.count() <= admitted ? kNow : kGathered, add)) {
+  if (admitted > 0 && !Gather(std::span(proposals).first(admitted))) {
     for (std::size_t i = 0; i < admitted; ++i) budget_.Release(1, proposals[i].command.size());
     admitted = 0;
     code = ErrorCode::kCancelled;
@@ -48,6 +38,19 @@ void Proposer::Submit(std::vector<Proposal> proposals) {
   }
 }
 
+bool Proposer::Gather(std::span<Proposal> proposals) {
+  const std::optional<bool> is_first = group_.inbox.Gather(proposals, group_.Now());
+  if (!is_first) return false;
+  UniqueFunction<void()> release;
+  if (*is_first) {
+    release = [weak = std::weak_ptr(group_.Share(&group_.inbox))] {
+      if (const auto inbox = weak.lock()) inbox->ReleaseGathered();
+    };
+  }
+  group_.ports.gatherer->Add(proposals.size(), std::move(release));
+  return true;
+}
+
 void Proposer::Propose(GroupEvents& events, MonotonicTime now) {
   retry_at_ = kNever;
   if (events.proposals.empty()) return;
@@ -57,11 +60,7 @@ void Proposer::Propose(GroupEvents& events, MonotonicTime now) {
   // The group's time is unknown until the first answers to our heartbeats arrive.
   if (group_.time.Current(now).value == 0) {
     retry_at_ = now + kUnknownTimeRetry;  // an isolated leader gets no answers
-    return group_.inbox.PutBack(events, false);
-  }
-  if (!IsWorthABatch(events.proposals.size()) && now < events.proposals_since + kGatheringMax) {
-    retry_at_ = events.proposals_since + kGatheringMax;
-    return group_.inbox.PutBack(events, true);
+    return group_.inbox.PutBack(events);
   }
   Append(events.proposals, events.proposals_since, now);
 }

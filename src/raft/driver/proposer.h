@@ -26,12 +26,8 @@ class Proposer {
   MonotonicTime NextDeadline() const { return retry_at_; }
 
  private:
-  // Each batch costs every node a sync, messages and wake-ups. So a batch waits briefly until it is
-  // as large as all others in flight together. Many clients then share few batches, and a single
-  // client does not wait.
-  bool IsWorthABatch(std::size_t proposals) const {
-    return proposals >= group_.options.entry_commands_max || 2 * proposals >= budget_.count();
-  }
+  // False if the driver does not run.
+  bool Gather(std::span<Proposal> proposals);
   void Append(std::span<Proposal> proposals, MonotonicTime since, MonotonicTime now);
 
   GroupContext& group_;

@@ -35,8 +35,7 @@ void ReadQueue::RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) {
     return done(MakeError(ErrorCode::kResourceExhausted, "too many reads wait (reads_max)"));
   }
   PendingRead read{std::move(done), group_.Now() + group_.options.read_timeout};
-  using enum GroupInbox::Urgency;
-  if (group_.inbox.Push(&GroupEvents::reads, read, waiting == 0 ? kNow : kBatched)) return;
+  if (group_.inbox.Push(&GroupEvents::reads, read)) return;
   count_.fetch_sub(1, std::memory_order_relaxed);
   read.done(MakeError(ErrorCode::kCancelled, "the node is stopping"));
 }

@@ -8,6 +8,7 @@
 #include "routing/leader_client.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/ports/completion_batch.h"
 #include "seshat/ports/fatal.h"
 
 namespace seshat {
@@ -136,9 +137,12 @@ void ProposalGate::Send(Batch batch) {
       *group_, std::move(batch.commands), batch.trace,
       [self = shared_from_this(), bytes,
        done = std::move(batch.done)](std::vector<CommandOutcome> outcomes) mutable {
-        self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
-        self->OnSent();
-        done(std::move(outcomes));
+        CompletionBatch::Add([self = std::move(self), bytes, done = std::move(done),
+                              outcomes = std::move(outcomes)]() mutable {
+          self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
+          self->OnSent();
+          done(std::move(outcomes));
+        });
       },
       routing_.env.options.reply_bytes_max);
 }
@@ -214,8 +218,11 @@ void ProposalGate::RunRound() {
        .waiter = MakeCommandWaiter(
            [self = shared_from_this(), round = std::move(round),
             runs = std::move(outcome->commands)](const CommandOutcome& applied) mutable {
-             self->OnRound(applied, std::move(round), std::move(runs));
-             self->OnSent();
+             CompletionBatch::Add([self = std::move(self), applied, round = std::move(round),
+                                   runs = std::move(runs)]() mutable {
+               self->OnRound(applied, std::move(round), std::move(runs));
+               self->OnSent();
+             });
            }),
        .trace = trace});
   {

@@ -43,15 +43,23 @@ class ProcessFatalHandler final : public FatalHandler {
 // Background: clients' requests come first while the processors are busy.
 enum class ThreadPriority : std::uint8_t { kNormal, kBackground };
 
+// How the tasks that a thread takes at once share their output.
+enum class TaskBatching : std::uint8_t {
+  kNone,
+  kTurn,         // they are one Turn, so none may block
+  kCompletions,  // they have one CompletionBatch
+};
+
 // The Executor port as one named thread.
 // Takes everything that waits at once and wakes only when it was asleep: one wake per batch. While
 // it is asleep a dispatched task runs on the thread that brings it.
-// Threads: thread-safe; Stop not from its own thread.
+// Threads: thread-safe; Stop not from its own thread. Lifetime: outlives the turns that post to it.
 class ThreadExecutor final : public Executor {
  public:
   // `name`: at most 15 characters, as the kernel has it. Lifetime: `clock` outlives it.
   ThreadExecutor(std::string name, const Clock& clock,
-                 ThreadPriority priority = ThreadPriority::kNormal);
+                 ThreadPriority priority = ThreadPriority::kNormal,
+                 TaskBatching batching = TaskBatching::kNone);
   // Stops.
   ~ThreadExecutor() override;
 
@@ -71,6 +79,8 @@ class ThreadExecutor final : public Executor {
   };
 
   void Run();
+  void RunBatch(std::vector<UniqueFunction<void()>>& batch);
+  void WakeAfterTurn();
   bool BeginDispatch() SESHAT_EXCLUDES(mutex_);
   void EndDispatch() SESHAT_EXCLUDES(mutex_);
   // Waits for work; false when there will be none.
@@ -80,13 +90,14 @@ class ThreadExecutor final : public Executor {
   const std::string name_;
   const Clock& clock_;
   const ThreadPriority priority_;
+  const TaskBatching batching_;
 
   Mutex mutex_;
   CondVar wake_;
   std::vector<UniqueFunction<void()>> posted_ SESHAT_GUARDED_BY(mutex_);
   std::vector<Timer> timers_ SESHAT_GUARDED_BY(mutex_);  // a heap, the earliest first
   std::uint64_t timers_posted_ SESHAT_GUARDED_BY(mutex_) = 0;
-  bool is_asleep_ SESHAT_GUARDED_BY(mutex_) = false;  // and not yet told to wake
+  bool is_asleep_ SESHAT_GUARDED_BY(mutex_) = false;
   bool is_dispatching_ SESHAT_GUARDED_BY(mutex_) = false;
   bool wakes_after_dispatch_ SESHAT_GUARDED_BY(mutex_) = false;
   bool is_stopping_ SESHAT_GUARDED_BY(mutex_) = false;

@@ -152,6 +152,10 @@ class Core {
   std::vector<Entry> CachedEntries(LogIndex first, LogIndex end, std::size_t bytes_max) const {
     return log_.Cached(first, end, bytes_max);
   }
+  // The size of those of the entries [first, last] that are in memory.
+  std::size_t CachedBytes(LogIndex first, LogIndex last) const {
+    return log_.CachedBytes(first, last);
+  }
   // The term of an entry; 0 when it is not in the log.
   Term TermAt(LogIndex index) const { return log_.TermAt(index); }
 

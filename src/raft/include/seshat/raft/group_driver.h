@@ -31,7 +31,8 @@
 
 namespace seshat {
 
-class HeartbeatBatcher;
+class ControlBatcher;
+class ProposalGatherer;
 
 struct SnapshotFetchOptions {
   Duration call_timeout = std::chrono::seconds(10);  // of one chunk
@@ -169,12 +170,17 @@ struct GroupPorts {
   std::function<void(const SnapshotEvent&)> on_snapshot = {};
   std::function<void(const SlowDiskEvent&)> on_slow_disk = {};  // likewise
   Transport* transport = nullptr;
-  // Takes the heartbeats that no read waits for, and their answers. Null: `transport` does.
-  HeartbeatBatcher* heartbeats = nullptr;
+  // Takes the messages of Channel::kControl. Null: `transport` does.
+  ControlBatcher* control = nullptr;
+  // Of all groups of the node. Null: this group has its own.
+  std::shared_ptr<ProposalGatherer> gatherer = {};
   // How many groups share cached_bytes_max and log_tail_bytes evenly. Null: they are this group's.
   const std::atomic<std::size_t>* sharing_groups = nullptr;
   // The rules of new entries. Called on the raft executor; must not block. Empty: the defaults.
   std::function<EntryRules()> entry_rules = {};
+  // Whether a follower may let committed entries wait briefly, to apply them together. It never
+  // does while a read waits. Called on the raft executor; must not block. Empty: it may not.
+  std::function<bool()> may_delay_apply = {};
   const std::atomic<std::size_t>* cache_bytes = nullptr;  // lowers cached_bytes_max; may be null
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;  // null: none are kept
@@ -189,7 +195,8 @@ struct ReadPermit {
 
 // Threads: thread-safe, except Start, Stop and BeginStop. Callbacks run on the raft or apply
 // executor, refusals also inside the call itself. The raft executor may run on the thread that
-// brings it work: call Propose, RequestRead and OnMessages without a lock that a callback may want.
+// brings it work, at the end of its Turn or else at once: call Propose, RequestRead and OnMessages
+// without a lock that a callback may want.
 class GroupDriver {
  public:
   // Loads the group from `ports.log`. Pre: the group exists there.
@@ -211,7 +218,7 @@ class GroupDriver {
   // The same without waiting: `done` runs on the last executor to let go.
   virtual void BeginStop(UniqueFunction<void()> done) = 0;
 
-  // Queues commands; those that wait when the executor comes round share one entry, in order.
+  // Queues commands; those that are gathered together share one entry, in order.
   // Refusals reach the waiters, at once or later; never both a refusal and a result. When the
   // bound is reached in the middle, all that follow are refused too: order is kept.
   virtual void Propose(std::vector<Proposal> proposals) = 0;
@@ -274,8 +281,8 @@ class GroupDriver {
   virtual UnixMillis CurrentStamp() const = 0;
 
   virtual const GroupView& view() const = 0;
-  // A recent, consistent picture for operators and CLUSTER commands; at most ~100 ms old. With
-  // GroupPorts::heartbeats, what heartbeats alone change (contacts, times) is up to a second old.
+  // A recent, consistent picture for operators and CLUSTER commands; at most ~100 ms old. After
+  // shard 1, what heartbeats alone change (contacts, times) is up to a second old.
   virtual GroupStatus GetStatus() const = 0;
   // Calls `listener` on the raft executor when leadership or term changes. Set before Start.
   virtual void OnLeadershipChange(UniqueFunction<void(bool is_leader, Term term)> listener) = 0;
