@@ -34,6 +34,7 @@ def counted(cluster, name):
 def key_of_each_shard(node):
     client, keys = node.client(), {}
     ranges = [(int(first), int(last or first), shard["shard_id"]) for shard in node.shards()
+              if shard["slot_count"]
               for first, _, last in (part.partition("-") for part in shard["slots"].split(","))]
     for number in itertools.count():
         slot = client.execute_command("CLUSTER KEYSLOT", f"key{number}")
@@ -94,9 +95,9 @@ def test_pipelines_and_reads_use_large_values_of_every_shard(cluster):
         for key in keys:
             writes.zincrby(key, 10_000, f"{node.id:0100}")
             reads.zrank(key, f"{node.id:0100}")
-        assert writes.execute() == [10_000 + node.id] * SHARDS
-        assert reads.execute() == [4999] * SHARDS
-        assert node.client().execute_command("ZINTERCARD", SHARDS, *keys) == 5000
+        assert writes.execute() == [10_000 + node.id] * len(keys)
+        assert reads.execute() == [4999] * len(keys)
+        assert node.client().execute_command("ZINTERCARD", len(keys), *keys) == 5000
 
 
 def test_reads_across_shards_need_no_batch(cluster):
@@ -137,9 +138,9 @@ def test_a_shard_without_a_quorum_fails_only_the_commands_that_need_it(tmp_path)
     with Cluster(tmp_path, count=5, shards=SHARDS, environment=environment) as cluster:
         keys = key_of_each_shard(cluster.nodes[0])
         replicas = {each["shard_id"]: set(each["replicas"]) for each in cluster.nodes[0].shards()}
-        lost = set(sorted(replicas[2])[:2])
-        healthy = [keys[shard] for shard, nodes in replicas.items()
-                   if shard == 1 or len(nodes - lost) >= 2]
+        down = max(keys)
+        lost = set(sorted(replicas[down])[:2])
+        healthy = [key for shard, key in keys.items() if len(replicas[shard] - lost) >= 2]
         for node_id in lost:
             cluster.node(node_id).kill()
         node = next(each for each in cluster.nodes if each.id not in lost)
@@ -152,7 +153,7 @@ def test_a_shard_without_a_quorum_fails_only_the_commands_that_need_it(tmp_path)
                 return False
         wait_until(is_written, 30, "new leaders")
 
-        commands = [["MGET", healthy[0], keys[2]], ["MSET", healthy[0], "never", keys[2], 1]] * 4
+        commands = [["MGET", healthy[0], keys[down]], ["MSET", healthy[0], "never", keys[down], 1]] * 4
         with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
             failing = [pool.submit(Connection(node.client_port, 60).call, *each) for each in commands]
             count = 0

@@ -60,7 +60,7 @@ CommandScope Batch::DeclaredScope() const {
 Future<Reply> Batch::Attempt(bool waits) {
   const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
   run_.reset();
-  reader_.emplace(calls_.table());
+  reader_.emplace(calls_);
   transaction_.emplace(calls_, kHome, may_write_, setup_.terms);
   // Scripts may use other keys than they name, so they run first to show which. Other commands
   // would only risk a second run.

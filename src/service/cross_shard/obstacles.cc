@@ -37,8 +37,8 @@ void Obstacles::Add(GroupId shard, const Reply& why) {
 void Obstacles::AddLeaderless() {
   const std::shared_ptr<const RoutingTable> table = calls_.table();
   for (const ShardRoute& shard : table->shards()) {
-    const bool is_leaderless =
-        shard.replica.group != nullptr && shard.replica.group->Leader() == kNoNode;
+    const bool is_leaderless = HasCurrentReplica(shard, calls_.env().options.node) &&
+                               shard.replica.group->Leader() == kNoNode;
     if (is_leaderless && !by_shard_.contains(shard.id)) Add(shard.id, {});
   }
 }

@@ -21,7 +21,7 @@ void CountReadConflict(const Environment& env) {
 
 const GroupReplica* ShardReader::ReplicaOf(GroupId shard) const {
   const ShardRoute* const route = table_->FindGroup(shard);
-  return route != nullptr && route->replica.group != nullptr ? &route->replica : nullptr;
+  return route != nullptr && HasCurrentReplica(*route, node_) ? &route->replica : nullptr;
 }
 
 const ChangeTable* ShardReader::ChangesOf(GroupId shard) const {
@@ -30,8 +30,9 @@ const ChangeTable* ShardReader::ChangesOf(GroupId shard) const {
 }
 
 bool ShardReader::HasAllReplicas() const {
-  return std::ranges::all_of(
-      table_->shards(), [](const ShardRoute& route) { return route.replica.group != nullptr; });
+  return std::ranges::all_of(table_->shards(), [this](const ShardRoute& route) {
+    return HasCurrentReplica(route, node_);
+  });
 }
 
 bool ShardReader::HasLostReplica(const GatheredRows& rows) const {

@@ -17,10 +17,11 @@ void CountReadConflict(const Environment& env);
 // Threads: owned by the lane's executor, and during a run by the thread of that.
 class ShardReader final : public ShardAccess {
  public:
-  explicit ShardReader(std::shared_ptr<const RoutingTable> table) : table_(std::move(table)) {}
+  explicit ShardReader(const ShardCalls& calls)
+      : table_(calls.table()), node_(calls.env().options.node) {}
 
   const RoutingTable& table() const { return *table_; }
-  // Of this node; null: it has none.
+  // Of this node; null: it has none that keeps up.
   const GroupReplica* ReplicaOf(GroupId shard) const;
   bool HasAllReplicas() const;
   // Whether a replica that `rows` has read was removed meanwhile. Nothing that was read counts
@@ -49,6 +50,7 @@ class ShardReader final : public ShardAccess {
 
  private:
   const std::shared_ptr<const RoutingTable> table_;
+  const NodeId node_;
   std::map<GroupId, UnixMillis> times_;
   ShardTransaction* transaction_ = nullptr;
   WaitingTask* task_ = nullptr;

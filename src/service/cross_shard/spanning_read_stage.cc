@@ -81,7 +81,7 @@ Future<Reply> SpanningReadStage::Serve() {
   for (std::size_t conflicts = 0; next_ < open_.size();) {
     if (std::exchange(must_pause_, false)) co_await calls_.SleepUntil(calls_.Now() + kRetryPause);
     if (abandoned() || env().stopping) co_return Unreadable("this node is stopping");
-    Round round(*env().ports.store, calls_.table(), env().IsUpgraded(), calls_.Now());
+    Round round(calls_);
     SESHAT_CO_TRY(co_await Read(round));
     if (round.end > next_) SESHAT_CO_TRY(co_await Validate(round));
     if (!SettleValid(round)) {

@@ -41,11 +41,11 @@ class SpanningReadStage final : public Stage {
   enum class Pause { kNone, kWouldBlock, kConflict, kNeedsLog, kCannot };
   // One attempt at the open reads from `next_` on.
   struct Round {
-    Round(const StateStore& store, std::shared_ptr<const RoutingTable> table, bool is_upgraded,
-          MonotonicTime now)
-        : reader(std::move(table)),
-          rows(store, reader, {.tier = ReadTier::kMemory, .is_upgraded = is_upgraded}),
-          begun_at(now) {}
+    explicit Round(const ShardCalls& calls)
+        : reader(calls),
+          rows(*calls.env().ports.store, reader,
+               {.tier = ReadTier::kMemory, .is_upgraded = calls.env().IsUpgraded()}),
+          begun_at(calls.Now()) {}
 
     ShardReader reader;
     GatheredRows rows;

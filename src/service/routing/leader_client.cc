@@ -43,13 +43,13 @@ void LeaderClient::Attempt() {
   to == kNoNode ? WaitForLeader() : Call(to);
 }
 
-// The hint, else whom this node's replica follows. Without a replica the last known leader, then
-// each replica in turn.
+// The hint, else whom this node's replica follows. Without a current replica the last known leader,
+// then each replica in turn.
 NodeId LeaderClient::ChooseNode() {
   const NodeId self = routing_.env.options.node;
   NodeId leader = std::exchange(hint_, kNoNode);
   if (leader == kNoNode && replica() != nullptr) leader = replica()->Leader();
-  if (leader == kNoNode && replica() == nullptr) {
+  if (leader == kNoNode && !HasCurrentReplica(*route_, self)) {
     std::vector<NodeId> others = route_->replicas;
     std::erase(others, self);
     if (guesses_ == 0) leader = routing_.leaders.LeaderOf(route_->id);

@@ -86,7 +86,8 @@ bool ReadStage::ServeHere() {
     RetrySoon();
   } else if (permit_.has_value()) {
     Continue();
-  } else if (replica() != nullptr) {
+  } else if (replica() != nullptr && (setup().is_for_peer || LeadsHere() ||
+                                      HasCurrentReplica(route(), env().options.node))) {
     AskPermit();
   } else if (group() == kFirstDataGroup || setup().is_for_peer) {
     // It is being opened, as after a start.
