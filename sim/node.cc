@@ -424,12 +424,17 @@ void SimNode::Start() {
       if (!status) observer_.on_failure("a message does not decode: " + status.error().message());
     });
   };
-  receiver.on_call = [process](NodeId from, CallKind kind, std::string request,
-                               SimNetwork::Replier reply) {
-    process->io().Post(
-        [process, from, kind, request = std::move(request), reply = std::move(reply)]() mutable {
-          process->OnCall(from, kind, std::move(request), std::move(reply));
-        });
+  receiver.on_call = [this, process](NodeId from, CallKind kind, std::string request,
+                                     SimNetwork::Replier reply) {
+    const bool is_held = options_.step_delay_max > Duration(0) && kind == CallKind::kForward &&
+                         request.find(kShardStep) != std::string::npos;
+    auto handle = [process, from, kind, request = std::move(request),
+                   reply = std::move(reply)]() mutable {
+      process->OnCall(from, kind, std::move(request), std::move(reply));
+    };
+    if (!is_held) return process->io().Post(std::move(handle));
+    process->io().PostAt(clock_.Now() + scheduler_.Between(Duration(0), options_.step_delay_max),
+                         std::move(handle));
   };
   network_.Attach(id(), std::move(receiver));
 }

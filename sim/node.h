@@ -51,6 +51,9 @@ struct SimNodeOptions {
   std::shared_ptr<const ClusterState> founded;
   std::size_t move_chunk_bytes = ServiceOptions().move_chunk_bytes;
   std::uint64_t move_bytes_per_second_max = 0;
+  // Calls arrive in order, and a step overtakes another only when that has to be sent again. This
+  // makes it common: the node holds each incoming step of a shard for up to so long.
+  Duration step_delay_max{0};
   std::optional<BalanceOptions> balance;  // empty: it has no balancer
 };
 

@@ -88,6 +88,7 @@ class ShardSimulation final : public SimWorld {
     Random& random = scheduler_.random();
     const std::size_t chunk_bytes = std::size_t{64} << random.Below(8);
     const std::uint64_t bytes_per_second = random.Chance(1, 2) ? 50'000 : 0;
+    const Duration step_delay_max = std::chrono::milliseconds(random.Chance(1, 2) ? 3 : 0);
     const bool balances = random.Chance(1, 4) || options.shards > 1;
     const bool changes_members =
         random.Chance(1, 2) && std::ranges::count(options.without, Fault::kChangeMembers) == 0;
@@ -100,6 +101,7 @@ class ShardSimulation final : public SimWorld {
       if (balances) node.balance = HastyBalance(options.shards);
       node.move_chunk_bytes = chunk_bytes;
       node.move_bytes_per_second_max = bytes_per_second;
+      node.step_delay_max = step_delay_max;
       node.snapshot_chunk_bytes *= 16;
     });
     network_.BreakLostCalls(std::chrono::milliseconds(random.Chance(1, 4) ? 3000 : 200));
