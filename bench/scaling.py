@@ -75,9 +75,22 @@ def sets_a_second(cluster: Cluster, requests: int) -> float:
     return float(rows[0][1])
 
 
+@contextlib.contextmanager
+def grown(nodes: int, shards: int) -> Iterator[Cluster]:
+    """Three nodes and those that join them, once the balancer has placed the shards."""
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory:
+        secret = pathlib.Path(directory, "secret")
+        secret.touch(mode=0o600)
+        secret.write_text(os.urandom(16).hex())
+        with Cluster(directory, extra=["--cluster-secret-file", str(secret)],
+                     shards=shards) as cluster:
+            for node_id in range(4, nodes + 1):
+                cluster.wait_ready([cluster.start_joining(node_id, cluster.node(1))])
+            yield cluster
+
+
 def measure(nodes: int, shards: int, cores: float, seconds: float) -> dict[str, float]:
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory, \
-            Cluster(directory, nodes, shards=shards) as cluster:
+    with grown(nodes, shards) as cluster:
         serving = cluster.wait_shards(shards)
         pids = [node.process.pid for node in cluster.nodes]
         with quotas(pids, cores) as is_limited:
@@ -87,6 +100,8 @@ def measure(nodes: int, shards: int, cores: float, seconds: float) -> dict[str, 
             busiest_us = max(processor_us([pid]) - used for pid, used in before.items())
     return {"nodes": nodes, "shards": shards, "has quota": is_limited,
             "leaders": len({shard["leader"] for shard in serving}),
+            "most replicas": max(sum(node.id in shard["replicas"] for shard in serving)
+                                 for node in cluster.nodes),
             "busiest node's us a SET": busiest_us / requests,
             "SETs a second": rate if is_limited else cores * 1e6 * requests / busiest_us}
 
