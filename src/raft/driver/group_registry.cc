@@ -35,25 +35,26 @@ Result<std::string> TombstoneOf(GroupId group, LogStore& log) {
 
 void GroupRegistry::Add(GroupId group, std::shared_ptr<GroupDriver> driver) {
   MutexLock lock(mutex_);
-  const bool is_new = groups_.emplace(group, std::move(driver)).second;
-  SESHAT_CHECK_MSG(is_new, "the group is registered already");
+  const auto it = std::ranges::lower_bound(groups_, group, {}, &Group::first);
+  SESHAT_CHECK_MSG(it == groups_.end() || it->first != group, "the group is registered already");
+  groups_.emplace(it, group, std::move(driver));
 }
 
 void GroupRegistry::Remove(GroupId group) {
   const std::shared_ptr<GroupDriver> driver = Find(group);  // freed outside the lock
   MutexLock lock(mutex_);
-  groups_.erase(group);
+  std::erase_if(groups_, [&](const Group& each) { return each.first == group; });
 }
 
 std::shared_ptr<GroupDriver> GroupRegistry::Find(GroupId group) const {
   MutexLock lock(mutex_);
-  const auto it = groups_.find(group);
-  return it == groups_.end() ? nullptr : it->second;
+  const auto it = std::ranges::lower_bound(groups_, group, {}, &Group::first);
+  return it == groups_.end() || it->first != group ? nullptr : it->second;
 }
 
 std::vector<std::pair<GroupId, std::shared_ptr<GroupDriver>>> GroupRegistry::All() const {
   MutexLock lock(mutex_);
-  return {groups_.begin(), groups_.end()};
+  return groups_;
 }
 
 Status GroupRegistry::Dispatch(NodeId from, const std::string& payload) {
@@ -66,10 +67,13 @@ Status GroupRegistry::Dispatch(NodeId from, const std::string& payload) {
       return MakeError(ErrorCode::kInvalidArgument, "a message claims another sender");
     }
   }
-  std::map<GroupId, std::vector<Message>> by_group;
-  for (GroupMessage& item : *messages) by_group[item.group].push_back(std::move(item.message));
-  for (auto& [group, its_messages] : by_group) {
-    if (const auto driver = Find(group)) driver->OnMessages(std::move(its_messages));
+  for (auto next = messages->begin(); next != messages->end();) {
+    const GroupId group = next->group;
+    std::vector<Message> run;
+    for (; next != messages->end() && next->group == group; ++next) {
+      run.push_back(std::move(next->message));
+    }
+    if (const auto driver = Find(group)) driver->OnMessages(std::move(run));
   }
   return {};
 }

@@ -1,7 +1,6 @@
 // GroupRegistry: the groups of this node by id, and the way of peers' messages to them.
 #pragma once
 
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -41,8 +40,11 @@ class GroupRegistry {
   void StopAll();
 
  private:
+  using Group = std::pair<GroupId, std::shared_ptr<GroupDriver>>;
+
   mutable Mutex mutex_;
-  std::map<GroupId, std::shared_ptr<GroupDriver>> groups_ SESHAT_GUARDED_BY(mutex_);
+  // Ascending. Every message is looked up, and a tree would cost a cache miss at each level.
+  std::vector<Group> groups_ SESHAT_GUARDED_BY(mutex_);
 };
 
 }  // namespace seshat
