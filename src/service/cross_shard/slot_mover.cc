@@ -93,7 +93,7 @@ class SlotMover {
     locked_at_ = calls_.Now();
     ShardScopes scopes;
     scopes[move_.from].slots = move_.slots;
-    SESHAT_CO_TRY(Checked(co_await transaction_->Lock(scopes, /*in_order=*/true)));
+    SESHAT_CO_TRY(Checked(co_await transaction_->Lock(scopes, /*waits=*/true)));
     SESHAT_CO_TRY(co_await transaction_->Fetch());
     SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
