@@ -329,7 +329,7 @@ TEST_F(ReplicaStewardTest, IdleShardsShareTheirHeartbeatsAndKeepTheirLeases) {
 
   for (int i = 0; i < 1000; ++i) {
     const Turn turn;
-    RunMs(1);
+    loop.Advance(std::chrono::milliseconds(1));
   }
 
   EXPECT_LE(At(1).payloads, 3U * 10 * 2) << "to 3 peers, 10 times, requests and answers";
