@@ -109,6 +109,7 @@ def main() -> None:
         for name, case in CASES.items():
             if options.only not in name:
                 continue
+            case(one), case(many)  # fills caches and tables
             rounds = [(case(one), case(many)) for _ in range(options.rounds)]
             first, second = (statistics.median(column) for column in zip(*rounds, strict=True))
             ratio = statistics.median(each[1] / each[0] for each in rounds)

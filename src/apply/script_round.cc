@@ -343,6 +343,7 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
   FinishedRun run{.origin = origin, .reply = kept, .reads_keys = std::exchange(reads_keys_, false)};
   run.writes.assign(writes_.begin(), writes_.end());
   runs_.push_back(EncodeFinishedRun(run));
+  needs_log_ = needs_log_ || !writes_.empty() || interruption_ || rows_.has_hidden_due_key();
   interruption_.reset();
   writes_.clear();
   written_bytes_ = 0;

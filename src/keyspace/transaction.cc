@@ -31,6 +31,7 @@ Row* Transaction::Find(std::string_view key) {
     return &row;
   }
   if (options_.due_is_gone) {
+    rows_.NoteHiddenDueKey();
     ++misses_;
     return nullptr;
   }

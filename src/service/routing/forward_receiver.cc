@@ -137,6 +137,7 @@ void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replic
   const TraceContext trace = ports.tracer == nullptr ? TraceContext() : request.trace;
   const MonotonicTime deadline = routing_.env.Now() + request.time_left;
   const bool is_coordinated = request.kind == ForwardKind::kCoordinated;
+  const bool may_skip_log = request.may_skip_log;
   Work work = Prepare(std::move(request));
   if (work.commands.empty()) return done(Conclude(std::move(work), {}));
   std::vector<std::string> commands = std::exchange(work.commands, {});
@@ -150,7 +151,7 @@ void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replic
     return ProposeBatch(*replica.group, std::move(commands), trace, std::move(conclude));
   if (is_coordinated)
     return routing_.coordinator->Submit(std::move(commands), deadline, std::move(conclude));
-  replica.gate->Propose(std::move(commands), trace, deadline, std::move(conclude));
+  replica.gate->Propose(std::move(commands), trace, deadline, std::move(conclude), may_skip_log);
 }
 
 void ForwardReceiver::Read(const ForwardRequest& request, Done done) {

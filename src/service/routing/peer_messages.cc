@@ -85,6 +85,7 @@ std::string EncodePeerRequest(const ForwardRequest& request) {
   const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(request.time_left);
   message.set_deadline_ms(static_cast<std::uint64_t>(std::max<std::int64_t>(0, left.count())));
   message.set_kind(static_cast<std::uint32_t>(request.kind));
+  message.set_may_skip_log(request.may_skip_log);
   if (request.trace.IsSet()) message.set_trace_parent(ToTraceParent(request.trace));
   return message.SerializeAsString();
 }
@@ -152,7 +153,8 @@ Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
       .version = message.resp_version() == 3 ? RespVersion::kResp3 : RespVersion::kResp2,
       .time_left = std::chrono::milliseconds(std::min(message.deadline_ms(), kTimeLeftMsMax)),
       .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext()),
-      .kind = static_cast<ForwardKind>(message.kind())};
+      .kind = static_cast<ForwardKind>(message.kind()),
+      .may_skip_log = message.may_skip_log()};
 }
 
 Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {

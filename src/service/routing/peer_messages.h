@@ -36,6 +36,7 @@ struct ForwardRequest {
   Duration time_left{0};
   TraceContext trace = {};
   ForwardKind kind = ForwardKind::kWrites;
+  bool may_skip_log = false;  // see ProposalGate::Propose
 };
 
 struct ForwardReply {

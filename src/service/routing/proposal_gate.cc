@@ -42,7 +42,7 @@ void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
 }
 
 void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
-                           MonotonicTime deadline, Done done) {
+                           MonotonicTime deadline, Done done, bool may_skip_log) {
   if (const std::optional<Reply> busy = routing_.clients.BusyReply()) {
     const MonotonicTime now = routing_.env.Now();
     std::vector<CommandOutcome> outcomes;
@@ -56,7 +56,8 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
   Batch batch{.commands = std::move(commands),
               .done = std::move(done),
               .trace = trace,
-              .held_until = HoldDeadline(routing_.env.options, deadline)};
+              .held_until = HoldDeadline(routing_.env.options, deadline),
+              .may_skip_log = may_skip_log};
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
   if (!batch.has_scripts || id_ == kFirstDataGroup) {
     if (PassOrHold(batch)) Send(std::move(batch));
@@ -211,13 +212,23 @@ void ProposalGate::RunRound() {
     OnRound(CommandOutcome::NotApplied(why, kNoNode), std::move(round), {});
     return EndRound();
   }
+  // A command that is left for the next round might be logged, and these be run again after it.
+  if (outcome->is_read && outcome->commands.size() == commands.size() &&
+      std::ranges::all_of(round, &Batch::may_skip_log)) {
+    OnRound(CommandOutcome::Applied(Reply::Ok()), std::move(round), std::move(outcome->commands));
+    return EndRound();
+  }
+  ProposeRound(std::move(round), *std::move(outcome));
+}
+
+void ProposalGate::ProposeRound(Batches round, RoundOutcome outcome) {
   const TraceContext trace = round.front().trace;
   std::vector<Proposal> proposals;
   proposals.push_back(
-      {.command = std::move(outcome->finished),
+      {.command = std::move(outcome.finished),
        .waiter = MakeCommandWaiter(
            [self = shared_from_this(), round = std::move(round),
-            runs = std::move(outcome->commands)](const CommandOutcome& applied) mutable {
+            runs = std::move(outcome.commands)](const CommandOutcome& applied) mutable {
              CompletionBatch::Add([self = std::move(self), applied, round = std::move(round),
                                    runs = std::move(runs)]() mutable {
                self->OnRound(applied, std::move(round), std::move(runs));

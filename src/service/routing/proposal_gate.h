@@ -31,6 +31,7 @@ struct RoundCommand {
 struct RoundOutcome {
   std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
   std::string finished;                  // for the log
+  bool is_read = false;  // it has changed nothing, and was linearizable without the log
 };
 // As ScriptRunner::Run.
 using RunScripts = std::function<Result<RoundOutcome>(const std::vector<RoundCommand>&)>;
@@ -53,8 +54,10 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
 
   // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
   // if they still wait at its HoldDeadline, or a script on this node is busy (the message is BUSY).
+  // `may_skip_log`: scripts that write nothing are answered as reads, and their replies not kept.
+  // Pre: then no earlier copy of the commands can still run; it might write after the reply.
   void Propose(std::vector<std::string> commands, const TraceContext& trace, MonotonicTime deadline,
-               Done done) SESHAT_EXCLUDES(mutex_);
+               Done done, bool may_skip_log = false) SESHAT_EXCLUDES(mutex_);
   // A command of the leader itself. Only scripts of this shard delay it.
   void ProposeInternal(std::string command, UniqueFunction<void(CommandOutcome)> done)
       SESHAT_EXCLUDES(mutex_);
@@ -75,6 +78,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     Done done;
     TraceContext trace;
     MonotonicTime held_until;
+    bool may_skip_log = false;
     bool has_scripts = false;
     std::vector<CommandOutcome> outcomes = {};  // of its first commands, from earlier rounds
 
@@ -99,6 +103,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   bool MayBegin() SESHAT_REQUIRES(mutex_);
   void PostRound();
   void RunRound() SESHAT_EXCLUDES(mutex_);
+  void ProposeRound(Batches round, RoundOutcome outcome) SESHAT_EXCLUDES(mutex_);
   Batches TakeScripts() SESHAT_EXCLUDES(mutex_);
   // Lets the others go on.
   void EndRound() SESHAT_EXCLUDES(mutex_);

@@ -106,9 +106,16 @@ bool WriteStage::ServeHere() {
   if (is_coordinated()) {
     routing().coordinator->Submit(std::move(commands), deadline(), std::move(done));
   } else {
-    route().replica.gate->Propose(std::move(commands), trace(), deadline(), std::move(done));
+    route().replica.gate->Propose(std::move(commands), trace(), deadline(), std::move(done),
+                                  MaySkipLog());
   }
   return true;
+}
+
+bool WriteStage::MaySkipLog() const {
+  // Tracking learns from the log which scripts have read.
+  return open_.front().runs_scripts && !may_be_applied_ && first().session == lane().session() &&
+         !routing().events->wants_keys() && env().IsUpgraded();
 }
 
 void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
@@ -150,7 +157,8 @@ ForwardRequest WriteStage::BeginForward(NodeId leader) {
   ForwardRequest request{.group = group(),
                          .version = setup().version,
                          .time_left = deadline() - forwarded_at_,
-                         .kind = kind_};
+                         .kind = kind_,
+                         .may_skip_log = MaySkipLog()};
   if (trace().IsSet()) request.trace = PartOf(trace(), RequestPart::kForward, ++forwards_);
   request.commands.reserve(open_.size());
   for (const Open& open : open_) request.commands.push_back(open.command);

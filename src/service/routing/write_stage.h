@@ -80,6 +80,8 @@ class WriteStage final : public Stage, private LeaderClient {
   void OnDeadline() override;
   std::size_t open_commands() const override { return open_.size(); }
 
+  // As ProposalGate::Propose means it.
+  bool MaySkipLog() const;
   void OnOutcomes(std::vector<CommandOutcome> outcomes);
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);

@@ -263,9 +263,20 @@ Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands
     std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
-    if (outcomes)
-      return RoundOutcome{.commands = *std::move(outcomes), .finished = round->Encode()};
+    if (!outcomes) continue;
+    return RoundOutcome{.commands = *std::move(outcomes),
+                        .finished = round->Encode(),
+                        .is_read = IsLinearizableRead(*round, group, replica)};
   }
+}
+
+bool ScriptRunner::IsLinearizableRead(const ScriptRound& round, GroupId group,
+                                      const ShardGroup& replica) const {
+  ReadPermit permit;
+  if (round.needs_log() || !replica.TryLeaseRead(permit)) return false;
+  // Entries of an earlier leader may have been applied meanwhile.
+  const Result<AppliedState> applied = ReadAppliedState(*env_.ports.store, group);
+  return applied && applied->revision == round.begun_at();
 }
 
 std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(

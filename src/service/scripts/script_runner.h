@@ -110,6 +110,7 @@ class ScriptRunner {
   // `stopped` then, and all has to run anew without it.
   std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<RoundCommand>& commands,
                                                     Replies& stopped);
+  bool IsLinearizableRead(const ScriptRound& round, GroupId group, const ShardGroup& replica) const;
   CommandOutcome WithCalls(Reply reply);
   Reply RunCommand(const DataCommand& command, std::string_view bytes);
   Reply RunClientCommand(const DataCommand& command, std::string_view bytes);

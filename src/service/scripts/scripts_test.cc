@@ -34,6 +34,27 @@ TEST_F(ScriptsTest, AScriptHasItsPlaceInAPipeline) {
             "+OK\r\n:6\r\n:7\r\n:8\r\n$1\r\n8\r\n");
 }
 
+TEST_F(ScriptsTest, AScriptThatOnlyReadsNeedsALeaseButNoEntry) {
+  const std::string get = "return redis.call('get', 'k')";
+  client_.Run({"SET", "k", "v", "PX", "100"});
+  node_.group->applies_at_once = false;
+  EXPECT_EQ(Eval(get), "$1\r\nv\r\n");
+
+  node_.group->has_lease = false;
+  EXPECT_EQ(Eval(get), "");
+  node_.group->ApplyAll();
+  node_.loop.Run();
+  EXPECT_EQ(client_.Received(), "$1\r\nv\r\n");
+}
+
+TEST_F(ScriptsTest, AScriptThatFindsAKeyExpiredIsLogged) {
+  client_.Run({"SET", "k", "v", "PX", "100"});
+  node_.group->refusals = SIZE_MAX;  // also of the expiration
+  node_.loop.Advance(std::chrono::milliseconds(101));
+
+  EXPECT_EQ(Eval("return redis.call('get', 'k')"), "");
+}
+
 TEST_F(ScriptsTest, ATransactionRunsThemWithTheOthersOrNotAtAll) {
   client_.Run({"WATCH", "k"});
   TestClient(node_).Run({"SET", "k", "1"});

@@ -102,6 +102,9 @@ class ScriptRound {
 
   // Of the rows that all runs have changed.
   std::size_t changed_bytes() const { return rows_.changed_bytes(); }
+  // False: no run has written, was turned away, or has taken a key as expired.
+  bool needs_log() const { return needs_log_; }
+  Revision begun_at() const { return begun_at_; }
   // For the log.
   std::string Encode() const;
 
@@ -147,6 +150,7 @@ class ScriptRound {
   std::size_t first_change_ = 0;            // likewise
   std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
+  bool needs_log_ = false;
 };
 
 // FUNCTION DUMP and RESTORE. The error is a reply.

@@ -130,6 +130,9 @@ class Keyspace {
   const Row* FindChanged(std::string_view row_key) const;
   // Whether a database was erased or swapped since the last batch.
   bool has_changed_databases() const { return has_changed_databases_; }
+  // Whether a read has taken a key as gone whose expiration is not logged yet.
+  void NoteHiddenDueKey() { has_hidden_due_key_ = true; }
+  bool has_hidden_due_key() const { return has_hidden_due_key_; }
   // Its rows are those of several shards. It cannot record moved trees then, and its key counts are
   // exact only in a run that turns out to be valid.
   void SpanShards() { spans_shards_ = true; }
@@ -266,6 +269,7 @@ class Keyspace {
   bool reports_keys_ = false;
   bool spans_shards_ = false;
   bool has_changed_databases_ = false;
+  bool has_hidden_due_key_ = false;
   bool all_erased_ = false;  // likewise, everything but the group's own rows
   std::size_t held_bytes_ = 0;
   std::size_t held_bytes_max_ = kHeldBytesMax;
