@@ -34,7 +34,8 @@ def main() -> None:
     queue = rq.Queue(connection=redis.Redis.from_url(url))
     add: Callable[[], object] = (
         task.delay if name == "celery" else lambda: queue.enqueue("queue_python.report"))
-    environment = {**os.environ, "RQ_REDIS_URL": url, "PYTHONPATH": str(pathlib.Path(__file__).parent)}
+    environment = {**os.environ, "RQ_REDIS_URL": url,
+                   "PYTHONPATH": str(pathlib.Path(__file__).parent)}
     with subprocess.Popen([sys.executable, "-B", "-m", *WORKERS[name]], env=environment, text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as worker:
         assert worker.stdout is not None

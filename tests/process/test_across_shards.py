@@ -153,9 +153,11 @@ def test_a_shard_without_a_quorum_fails_only_the_commands_that_need_it(tmp_path)
                 return False
         wait_until(is_written, 30, "new leaders")
 
-        commands = [["MGET", healthy[0], keys[down]], ["MSET", healthy[0], "never", keys[down], 1]] * 4
+        commands = [["MGET", healthy[0], keys[down]],
+                    ["MSET", healthy[0], "never", keys[down], 1]] * 4
         with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
-            failing = [pool.submit(Connection(node.client_port, 60).call, *each) for each in commands]
+            failing = [pool.submit(Connection(node.client_port, 60).call, *each)
+                       for each in commands]
             count = 0
             while not any(each.done() for each in failing):
                 count += 1

@@ -105,7 +105,7 @@ def test_a_result_that_is_too_large_across_shards_is_refused(tmp_path):
         client = connect(cluster.node(1))
         client.setbit("{a}day", 4_000_000_000, 1)
 
-        with pytest.raises(redis.ResponseError, match="budget"):
+        with pytest.raises(redis.ResponseError, match="command_bytes_max"):
             client.bitop("NOT", "{b}out", "{a}day")
         assert client.exists("{b}out") == 0
         assert peak_bytes(cluster.node(1)) < 1 << 30
