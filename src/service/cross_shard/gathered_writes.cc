@@ -1,6 +1,7 @@
 #include "cross_shard/gathered_writes.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "seshat/keyspace/command_stops.h"
@@ -59,14 +60,17 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     root.set_row(std::move(row));
     if (tree != 0) AddTree(root, tree, std::move(pages[tree]), may_stage);
   }
-  gathered_.ForEachRead([&](GroupId shard, const ReadSet& /*reads*/) {
+  // Shard 1 may have no slots, but it is the one that tells tracking clients of a flush.
+  std::set<GroupId> shards = {kFirstDataGroup};
+  gathered_.ForEachRead([&](GroupId shard, const ReadSet& /*reads*/) { shards.insert(shard); });
+  for (const GroupId shard : shards) {
     for (int database = 0; database < kDatabaseCount; ++database) {
       if (IsFlushed(erasures, database))
         writes_[shard].add_flushed(static_cast<std::uint32_t>(database));
     }
     const DatabasePlaces& places = changed.applied().places;
     if (places.AreSwapped()) writes_[shard].set_places(places.Encode());
-  });
+  }
   for (const std::string& command : commands) writes_[kFirstDataGroup].add_commands(command);
 }
 
