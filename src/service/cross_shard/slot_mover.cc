@@ -25,6 +25,9 @@ constexpr std::size_t kPassesMax = 16;
 // Enough to overlap reading, sending, syncing and applying. More would only queue ahead of the
 // target's clients.
 constexpr std::size_t kChunksInFlightMax = 6;
+// A move that is throttled to this time per chunk gains nothing from overlap, and would report
+// its progress and its errors late.
+constexpr std::chrono::milliseconds kSlowChunk{200};
 // TTLs become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
 // What a log entry and its message add to a step, at most.
@@ -114,8 +117,10 @@ class SlotMover {
       SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : kChunksInFlightMax - 1));
       in_flight_.push_back(calls_.Step(move_.to, chunk, /*needs_room=*/true));
       if (is_last) co_return co_await AwaitChunks(0);
-      if (copy_->MustPrecedeNextChunk()) SESHAT_CO_TRY(co_await AwaitChunks(0));
       const std::chrono::microseconds duration(rate == 0 ? 0 : *bytes * 1'000'000 / rate);
+      if (copy_->MustPrecedeNextChunk() || duration >= kSlowChunk) {
+        SESHAT_CO_TRY(co_await AwaitChunks(0));
+      }
       SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(begun_at + duration)));
     }
   }
