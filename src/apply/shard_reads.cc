@@ -180,7 +180,12 @@ std::span<const CommandSpec> ShardReadCommands() {
   constexpr DataPolicy kPart{.awaited_slots = SlotsOfPart};
   static constexpr CommandSpec kCommands[] = {
       {kAwaitChange, -3, CommandFlag::kBetweenNodes, {}, {}, AwaitChange},
-      {kAwaitLocks, 2, CommandFlag::kBetweenNodes, {}, {}, AwaitLocks, {}, kLocks},
+      {.full_name = kAwaitLocks,
+       .arity = 2,
+       .flags = CommandFlag::kBetweenNodes,
+       .run = AwaitLocks,
+       .data = kLocks,
+       .level = kFeatureLevelBounded},
       {kFetch, 2, CommandFlag::kBetweenNodes, {}, {}, Fetch},
       {kReadPart, -2, CommandFlag::kBetweenNodes, {}, {}, ReadPart, {}, kPart},
   };
