@@ -168,7 +168,6 @@ void EntryApplier::AcceptWaiters(bool accepts) {
 }
 
 void EntryApplier::WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) {
-  bool is_waiting = false;
   {
     // The apply executor publishes `applied` before it takes this lock to look for waiters, so
     // either it finds this waiter, or the load below sees the new value.
@@ -178,11 +177,10 @@ void EntryApplier::WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) 
       if (is_past || waiters_.size() >= group_.options.reads_max) {
         return group_.ports.apply->Post(std::move(done));
       }
-      waiters_.push_back({index, std::move(done)});
-      is_waiting = true;
+      waiters_.push_back({index, std::exchange(done, {})});
     }
   }
-  if (!is_waiting) return done();
+  if (done) return done();  // the group is stopping
   // The entry may be one that is being delayed.
   if (group_.view.commit.load(std::memory_order_acquire) > index.value()) {
     group_.inbox.Enqueue(GroupInbox::Urgency::kBatched, [](GroupEvents&) {});

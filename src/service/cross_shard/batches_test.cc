@@ -59,10 +59,10 @@ class BatchesTest : public ShardsTest {
 };
 
 TEST_F(BatchesTest, CommandsOnHotKeysShareTheirLogEntries) {
-  const Words script = {"EVAL",
-                        "local n = redis.call('incr', KEYS[1]) redis.call('set', 'job' .. n, n) "
-                        "return redis.call('rpush', KEYS[2], n)",
-                        "2", "a", "c"};
+  const std::string source =
+      "local n = redis.call('incr', KEYS[1]) redis.call('set', 'job' .. n, n) "
+      "return redis.call('rpush', KEYS[2], n)";
+  const Words script = {"EVAL", source, "2", "a", "c"};
   const std::size_t before = groups_[2]->batches;
 
   const std::vector<std::string> replies = Together(std::vector(50, std::vector<Words>(1, script)));

@@ -14,8 +14,7 @@ namespace {
 // Unless it has been.
 void Fulfill(std::optional<Future<Reply>::Promise>& promise, Reply reply) {
   if (!promise) return;
-  Future<Reply>::Promise taken = *std::move(promise);
-  promise.reset();
+  Future<Reply>::Promise taken = *std::exchange(promise, std::nullopt);
   taken(std::move(reply));
 }
 
