@@ -35,4 +35,7 @@ foreach(part sim cmd/seshat tests)
   endif()
 endforeach()
 
-include(cmake/Install.cmake)
+# scripts/find-seeded-bugs builds a copy that has only the simulator.
+if(TARGET seshat)
+  include(cmake/Install.cmake)
+endif()
