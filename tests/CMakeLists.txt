@@ -21,6 +21,8 @@ if(SESHAT_TESTS AND TARGET seshat)
       LABELS process TIMEOUT 600 COST 1000
       ENVIRONMENT "SESHAT_BINARY=$<TARGET_FILE:seshat>;SESHAT_SIMULATOR=$<TARGET_FILE:seshat-sim>")
   endforeach()
+  # Its clients must get the CPU within the timeout for eviction.
+  set_tests_properties(process.test_client_memory PROPERTIES PROCESSORS 3)
 endif()
 
 if(SESHAT_TESTS)

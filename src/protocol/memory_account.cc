@@ -37,7 +37,7 @@ void MemoryAccount::SetLimits(std::size_t node_bytes, std::size_t client_bytes) 
 }
 
 void MemoryAccount::Tick(std::size_t allocated_bytes) {
-  std::vector<std::function<void()>> closers;
+  std::vector<std::function<void()>> calls;
   {
     const MutexLock lock(mutex_);
     ++ticks_;
@@ -49,24 +49,21 @@ void MemoryAccount::Tick(std::size_t allocated_bytes) {
       ClientMemory& client = *(next++)->second;
       if (ticks_ - client.asked_at_ > kTicketTicks) StopWaiting(client);
     }
-    for (ClientMemory* client : holders_) {
-      ++client->idle_ticks_;
-      if (client->WaitsForNode()) client->NoteProgress();
-    }
+    AgeHolders(calls);
     if (waiting_.empty()) {
       is_evicting_ = false;
       if (!IsFull()) turn_ = nullptr;
       turn_since_ = ticks_;
-      return;
-    }
-    ExpireTurn();
-    for (ClientMemory* victim : ChooseVictims()) {
-      is_evicting_ = true;
-      MarkEvicted(*victim);
-      closers.push_back(victim->close_);
+    } else {
+      ExpireTurn();
+      for (ClientMemory* victim : ChooseVictims()) {
+        is_evicting_ = true;
+        MarkEvicted(*victim);
+        calls.push_back(victim->close_);
+      }
     }
   }
-  for (const auto& close : closers) close();
+  for (const auto& call : calls) call();
 }
 
 MemoryAccount::Statistics MemoryAccount::GetStatistics() const {
@@ -103,6 +100,22 @@ void MemoryAccount::AssignTurn() {
   }
   turn_ = next->second;
   turn_since_ = ticks_;
+}
+
+void MemoryAccount::AgeHolders(std::vector<std::function<void()>>& probes) {
+  for (ClientMemory* client : holders_) {
+    if (client->awaits_probe_) {
+      if (client == turn_) ++turn_since_;
+      continue;
+    }
+    ++client->idle_ticks_;
+    if (client->WaitsForNode()) {
+      client->NoteProgress();
+    } else if (client->probe_ && IsFull() && client->usage_.total() > kSmallClientBytes) {
+      client->awaits_probe_ = true;
+      probes.push_back(client->probe_);
+    }
+  }
 }
 
 void MemoryAccount::ExpireTurn() {

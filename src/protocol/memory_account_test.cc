@@ -88,6 +88,18 @@ TEST_F(MemoryAccountTest, EvictsOnlyTheLargestOfTheStalled) {
   EXPECT_EQ(account_->GetStatistics().evicted_clients, 1U);
 }
 
+TEST_F(MemoryAccountTest, AClientIsNotEvictedWhileItsThreadStalls) {
+  Client& client = Holding(0);
+  client.memory.OnProbe([] {});
+  client.charge.Set(200 * kMiB);
+  ASSERT_TRUE(client.memory.Admit(kMiB));  // the turn
+
+  TickUnderPressure(200);
+  EXPECT_FALSE(client.is_evicted);
+  TickUnderPressure(20, [&] { client.memory.NoteServed(); });
+  EXPECT_TRUE(client.is_evicted);
+}
+
 TEST_F(MemoryAccountTest, EvictsNobodyWhileNobodyWaits) {
   Client& stalled = Holding(300 * kMiB);
 

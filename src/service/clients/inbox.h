@@ -14,6 +14,7 @@ namespace seshat {
 enum class ClientOrder {
   kClose,
   kEvict,               // closes and drops its output, to free memory
+  kNoteServed,          // tells the memory account that the connection's thread runs
   kCloseAfterReply,     // its user was deleted
   kCheckSubscriptions,  // its user may have lost channels
   kStopWaiting,

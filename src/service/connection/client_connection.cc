@@ -32,6 +32,7 @@ ClientConnection::ClientConnection(std::shared_ptr<Subsystems> node, std::shared
       [this](ClientOrder order) { Obey(order); });
   session_.record->SetInbox(session_.inbox);
   session_.record->memory.OnEviction(session_.inbox->Later(ClientOrder::kEvict));
+  session_.record->memory.OnProbe(session_.inbox->Later(ClientOrder::kNoteServed));
   login_.Reset();
 }
 
@@ -241,6 +242,8 @@ void ClientConnection::Obey(ClientOrder order) {
     case ClientOrder::kEvict:
       closing_ = true;
       return sink_.Abort();
+    case ClientOrder::kNoteServed:
+      return memory()->NoteServed();
     case ClientOrder::kCheckSubscriptions:
       if (KeepsAccess()) return;
       return Obey(session_.MayListen() ? ClientOrder::kCloseAfterReply : ClientOrder::kClose);

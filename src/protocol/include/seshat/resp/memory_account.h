@@ -3,7 +3,8 @@
 // Below the bound everybody proceeds. At the bound small clients still do, and large ones wait.
 // One of them at a time has the turn and may exceed the bound, so that half-received requests
 // cannot block each other. Clients that hold memory and make no progress while others wait are
-// evicted, the largest first. Everything else that the process allocates lowers the bound (Tick).
+// evicted, the largest first; time for which the node itself did not serve them does not count.
+// Everything else that the process allocates lowers the bound (Tick).
 #pragma once
 
 #include <array>
@@ -76,6 +77,7 @@ class MemoryAccount {
   bool IsFarOverBound() const SESHAT_REQUIRES(mutex_);
   void StopWaiting(ClientMemory& client) SESHAT_REQUIRES(mutex_);
   void AssignTurn() SESHAT_REQUIRES(mutex_);
+  void AgeHolders(std::vector<std::function<void()>>& probes) SESHAT_REQUIRES(mutex_);
   void ExpireTurn() SESHAT_REQUIRES(mutex_);
   std::vector<ClientMemory*> ChooseVictims() const SESHAT_REQUIRES(mutex_);
   void MarkEvicted(ClientMemory& client) SESHAT_REQUIRES(mutex_);
@@ -111,6 +113,11 @@ class ClientMemory {
   // `close` disconnects the client, from any thread. Without one it is never evicted.
   // Pre: nothing has been charged yet.
   void OnEviction(std::function<void()> close) { close_ = std::move(close); }
+  // `probe` makes the thread that serves the client call NoteServed. Until that call, the client
+  // may have taken all its output without the node noticing, so its timeouts stand still.
+  // Pre: nothing has been charged yet.
+  void OnProbe(std::function<void()> probe) { probe_ = std::move(probe); }
+  void NoteServed() { awaits_probe_.store(false, std::memory_order_relaxed); }
 
   // Whether the client may take `bytes` more now. If not, it keeps its place in the queue as long
   // as it asks again within a few ticks.
@@ -141,6 +148,8 @@ class ClientMemory {
 
   const std::shared_ptr<MemoryAccount> account_;
   std::function<void()> close_;
+  std::function<void()> probe_;
+  std::atomic<bool> awaits_probe_{false};
   std::atomic<std::uint64_t> idle_ticks_{0};
   std::atomic<bool> awaits_reply_{false};
   std::atomic<std::uint64_t> ticket_{0};  // 0: it does not wait
