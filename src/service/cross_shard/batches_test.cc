@@ -186,6 +186,18 @@ TEST_F(BatchesTest, AShardWithoutAQuorumFailsOnlyTheCommandsThatNeedIt) {
             ":1\r\n-CLUSTERDOWN no leader for shard 3 answers; not applied\r\n:6\r\n");
 }
 
+TEST_F(BatchesTest, AShardIsUsedAgainAlthoughAProbeOfItHangs) {
+  groups_[2]->applies_at_once = groups_[2]->has_lease = groups_[2]->grants_at_once = false;
+  client_.Run({"MSET", "a", "1", "b", "1"});
+  Pass(400);
+
+  groups_[2]->has_lease = groups_[2]->grants_at_once = true;
+  Resume(3);
+  Pass(300);
+
+  EXPECT_EQ(client_.Received(), "+OK\r\n");
+}
+
 TEST_F(BatchesTest, ALockThatLastsHoldsUpOnlyItsSlots) {
   Lock(3, "a", lost_);
   groups_[1]->applies_at_once = false;  // the home cannot abort it

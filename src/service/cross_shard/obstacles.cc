@@ -4,6 +4,8 @@
 
 #include <array>
 #include <chrono>
+#include <memory>
+#include <optional>
 #include <utility>
 
 #include "seshat/replica/outcome_replies.h"
@@ -14,6 +16,20 @@ namespace {
 constexpr Duration kProbePause = std::chrono::milliseconds(5);
 // Only a write shows whether there is room again.
 constexpr Duration kFullFor = std::chrono::milliseconds(200);
+constexpr Duration kPeekAgainAfter = std::chrono::milliseconds(200);
+
+// Fulfills `promise` with the first answer. A call to a node that has gone silent may hang long
+// after the shard is back, and a shard that is only slow answers none of the later calls sooner.
+void Peek(const ShardCalls& calls, GroupId shard,
+          std::shared_ptr<std::optional<Future<Reply>::Promise>> promise) {
+  const std::array<std::string_view, 2> fetch = {kFetch, ""};
+  calls.lane().PushAt(calls.Now() + kPeekAgainAfter, [calls, shard, weak = std::weak_ptr(promise)] {
+    if (const auto open = weak.lock(); open && *open) Peek(calls, shard, open);
+  });
+  calls.Call(shard, ForwardKind::kReads, fetch).Then([promise = std::move(promise)](Reply reply) {
+    if (*promise) (*std::exchange(*promise, std::nullopt))(std::move(reply));
+  });
+}
 
 }  // namespace
 
@@ -82,8 +98,9 @@ Future<Reply> Obstacles::Watch(GroupId shard) {
 }
 
 Future<Reply> Obstacles::Probe(GroupId shard) {
-  const std::array<std::string_view, 2> peek = {kFetch, ""};
-  Reply reply = co_await calls_.Call(shard, ForwardKind::kReads, peek);
+  const Future<Reply> answer;
+  Peek(calls_, shard, std::make_shared<std::optional<Future<Reply>::Promise>>(PromiseOf(answer)));
+  Reply reply = co_await answer;
   if (WhyTurnedAway(reply)) co_return Reply::Ok();  // it has ended, or is below feature level 3
   Obstacle& obstacle = by_shard_.at(shard);
   v1::FetchReply state;
