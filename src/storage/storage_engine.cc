@@ -335,8 +335,9 @@ void StorageEngine::RefreshMetrics() {
     return value;
   };
   set("storage_db_size_bytes", "Bytes in the folder of the node's database.", SizeOf(rocksdb_dir_));
-  set("storage_compactions_running", "Compactions under way.",
-      sum(Properties::kNumRunningCompactions));
+  std::uint64_t running = 0;  // not a sum: each family reports those of the whole database
+  rocks.GetIntProperty(Properties::kNumRunningCompactions, &running);
+  set("storage_compactions_running", "Compactions under way.", running);
   set("storage_compactions_pending", "Column families that need a compaction.",
       sum(Properties::kCompactionPending));
   std::uint64_t cached = 0;  // not a sum: all families share the one cache
