@@ -33,6 +33,8 @@ void Insert(std::vector<NodeId>& nodes, NodeId node) {
 constexpr std::uint64_t kLagMax = 1000;  // entries
 // After a failure; and after a command, until this node has applied it too.
 constexpr Duration kStewardPause = std::chrono::milliseconds(200);
+// For new leaderships of shards, while the map asks for no change.
+constexpr Duration kSettledScanInterval = std::chrono::seconds(1);
 // A node that is alive notices within this time that it is departing, and empties its queues.
 constexpr Duration kDepartureGrace = std::chrono::milliseconds(1500);
 
@@ -170,15 +172,37 @@ MemberSteward::Led::Led(Term its_term, Duration round_max)
     : term(its_term), reconciler(round_max, kLagMax) {}
 
 void MemberSteward::Round(const ClusterState& state) {
-  std::map<GroupId, Led> before = std::exchange(led_, {});
-  for (const auto& [group, driver] : ports_.groups->All()) {
-    if (!driver->view().is_leader.load(std::memory_order_acquire)) continue;
-    const Term term(driver->view().term.load(std::memory_order_acquire));
-    if (auto known = before.extract(group); known && known.mapped().term == term) {
-      led_.insert(std::move(known));
+  const MonotonicTime now = ports_.clock->Now();
+  if (settled_version_ == state.shard_map_version && now < next_scan_at_) {
+    for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
+      Visit(group, ports_.groups->Find(group).get(), state);
     }
-    Lead(group, led_.try_emplace(group, term, options_.catch_up_max).first->second, *driver, state);
+    return;
   }
+  std::erase_if(led_, [&](const auto& led) { return ports_.groups->Find(led.first) == nullptr; });
+  for (const auto& [group, driver] : ports_.groups->All()) Visit(group, driver.get(), state);
+  const bool is_settled =
+      std::ranges::all_of(state.shards,
+                          [](const ShardPlacement& shard) {
+                            return shard.IsOnEveryNode() ||
+                                   (shard.replicas == shard.wanted && shard.learners.empty());
+                          }) &&
+      std::ranges::all_of(led_, [&](const auto& led) {
+        return led.first <= kFirstDataGroup ||
+               led.second.settled_version == state.shard_map_version;
+      });
+  settled_version_ = is_settled ? state.shard_map_version : 0;
+  next_scan_at_ = now + kSettledScanInterval;
+}
+
+void MemberSteward::Visit(GroupId group, GroupDriver* driver, const ClusterState& state) {
+  const bool leads = driver != nullptr && driver->view().is_leader.load(std::memory_order_acquire);
+  const Term term(leads ? driver->view().term.load(std::memory_order_acquire) : 0);
+  if (const auto known = led_.find(group); known != led_.end() && known->second.term != term) {
+    led_.erase(known);
+  }
+  if (!leads) return;
+  Lead(group, led_.try_emplace(group, term, options_.catch_up_max).first->second, *driver, state);
 }
 
 void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state) {

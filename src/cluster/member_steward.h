@@ -108,6 +108,8 @@ class MemberSteward : public std::enable_shared_from_this<MemberSteward> {
     std::map<NodeId, MonotonicTime> departing_since;
   };
 
+  // `driver` is null if the group is not open.
+  void Visit(GroupId group, GroupDriver* driver, const ClusterState& state);
   void Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state);
   // Whether a departing member still needs shard 1 to answer its blocked clients.
   static bool AwaitsDeparture(Led& led, const ClusterState& state, const CoreStatus& status,
@@ -123,6 +125,8 @@ class MemberSteward : public std::enable_shared_from_this<MemberSteward> {
   const ReplicaStewardOptions& options_;
   const ReplicaStewardPorts& ports_;
   std::map<GroupId, Led> led_;
+  std::uint64_t settled_version_ = 0;  // of a shard map that leaves nothing to do for any shard
+  MonotonicTime next_scan_at_;
 };
 
 }  // namespace seshat

@@ -15,7 +15,7 @@ namespace seshat {
 namespace {
 
 // How soon a new leader notices that it has to expire keys.
-constexpr Duration kFollowerInterval = std::chrono::milliseconds(100);
+constexpr Duration kFollowerInterval = std::chrono::milliseconds(500);
 // A timer is never further away, so that a stamp that runs fast is noticed.
 constexpr Duration kIntervalMax = std::chrono::seconds(1);
 // After a refusal: not at once again.

@@ -52,7 +52,7 @@ TEST(ExpiryTest, OnlyTheLeaderProposesAndANewOneTakesUpWhatIsDue) {
   node.loop.Advance(std::chrono::seconds(1));
   EXPECT_EQ(node.group->batches, batches);
   node.group->leader = NodeId(1);
-  node.loop.Advance(std::chrono::milliseconds(101));
+  node.loop.Advance(std::chrono::milliseconds(501));
 
   EXPECT_EQ(client.Run({"DBSIZE"}), ":0\r\n");
 }

@@ -71,7 +71,12 @@ bool NodeMemory::Tick() {
   constexpr std::uint64_t kTicksPerExport = 10;
   if (ticks_ % kTicksPerExport == 0) ExportMetrics();
   if (++ticks_ % kTicksPerLimitCheck == 0) FollowLimit();
-  account_->Tick(MeasureAndTrimMemory(limit_));
+  // Measuring is what an idle node spends most on, and far below the limit it decides nothing.
+  constexpr std::uint64_t kTicksPerRelaxedMeasurement = 5;
+  if (allocated_ >= limit_ / 8 || ticks_ % kTicksPerRelaxedMeasurement == 1) {
+    allocated_ = MeasureAndTrimMemory(limit_);
+  }
+  account_->Tick(allocated_);
   return true;
 }
 

@@ -62,6 +62,7 @@ class NodeMemory {
   std::uint64_t max_memory_ = 0;
   std::uint64_t limit_ = 0;
   std::uint64_t ticks_ = 0;
+  std::uint64_t allocated_ = 0;
   std::uint64_t evictions_exported_ = 0;
   ThreadExecutor executor_;  // last: its thread uses the members above
 };

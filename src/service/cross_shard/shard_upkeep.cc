@@ -28,8 +28,10 @@ void ShardUpkeep::Round() {
   const std::shared_ptr<const RoutingTable> table = calls_.table();
   std::set<Leftover> seen;
   for (const auto& [group, replica] : table->replicas()) {
+    const SlotMove* const move = table->state().MoveOf(group);
+    if (move == nullptr && !replica.info->needs_upkeep.load(std::memory_order_relaxed)) continue;
     if (replica.group->IsLeader()) {
-      LookAfter(group, replica, table->state().MoveOf(group), seen);
+      LookAfter(group, replica, move, seen);
     } else {
       WatchLeader(group, replica, seen);
     }

@@ -24,6 +24,9 @@ constexpr Duration kStateWaitMax = std::chrono::seconds(30);
 constexpr Duration kLogWaitMax = std::chrono::minutes(10);
 // After a compaction, a family has none for this many times its duration.
 constexpr int kPauseFactor = 4;
+// Counting takes time for each family, so a database without writes is looked at less often.
+constexpr Duration kIdleAfter = std::chrono::seconds(6);
+constexpr Duration kIdleInterval = std::chrono::seconds(15);
 constexpr auto kOldViewAge = std::chrono::seconds(5);
 
 struct FamilyCounts {
@@ -124,6 +127,14 @@ void CompactFamily(Database& database, const Family& family, const std::optional
 
 void TombstoneCompactor::Run(MonotonicTime now) {
   if (database_.stop().stopped()) return;
+  const std::uint64_t sequence = database_.rocks().GetLatestSequenceNumber();
+  if (std::exchange(sequence_, sequence) != sequence) written_at_ = now;
+  const auto is_due = [](const auto& family) { return family.second.due_since != kNever; };
+  if (now - written_at_ >= kIdleAfter && now - run_at_ < kIdleInterval &&
+      std::ranges::none_of(watched_, is_due)) {
+    return;
+  }
+  run_at_ = now;
   const bool may_compact = !HasOldView();
   const auto start = std::chrono::steady_clock::now();
   std::map<std::uint32_t, Watched> before = std::exchange(watched_, {});

@@ -53,6 +53,9 @@ class TombstoneCompactor {
   Database& database_;
   const std::function<std::uint64_t()> spare_bytes_;
   std::map<std::uint32_t, Watched> watched_;  // by RocksDB's id of the family
+  std::uint64_t sequence_ = 0;
+  MonotonicTime written_at_;  // when `sequence_` was first seen
+  MonotonicTime run_at_;
 };
 
 }  // namespace seshat
