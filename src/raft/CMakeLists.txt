@@ -2,7 +2,7 @@ seshat_layer(raft
   SOURCES
     core/configuration.cc core/core.cc core/core_step.cc core/core_values.cc core/election.cc
     core/follower.cc core/membership.cc core/progress.cc core/raft_log.cc core/read_index.cc
-    core/replication.cc core/snapshots.cc core/transfer.cc
+    core/quiet.cc core/replication.cc core/snapshots.cc core/transfer.cc
     codec/entry_codec.cc codec/message_codec.cc codec/record.cc codec/snapshot_chunk.cc
     codec/state_codec.cc
     driver/control_batcher.cc driver/driver_telemetry.cc driver/entry_applier.cc
@@ -17,7 +17,8 @@ seshat_layer(raft
   TESTS
     core/configuration_test.cc core/core_random_test.cc core/core_values_test.cc
     core/election_test.cc core/membership_test.cc core/progress_test.cc core/raft_log_test.cc
-    core/read_index_test.cc core/replication_test.cc core/snapshots_test.cc core/transfer_test.cc
+    core/quiet_test.cc core/read_index_test.cc core/replication_test.cc core/snapshots_test.cc
+    core/transfer_test.cc
     codec/codec_test.cc codec/snapshot_chunk_test.cc
     driver/group_audit_test.cc driver/group_batching_test.cc driver/group_beginning_test.cc
     driver/group_driver_parts_test.cc driver/group_time_test.cc driver/log_sizes_test.cc

@@ -301,6 +301,7 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
     ports.sharing_groups = &data_groups_;
     ports.entry_rules = [cluster = cluster_] { return cluster->Get()->Rules(); };
   }
+  ports.may_go_quiet = group > kFirstDataGroup;
   ports.may_delay_apply = std::move(may_delay_apply);
   ports.cache_bytes = &ports_.memory->log_cache_bytes();
   ports.fatal = ports_.fatal;

@@ -39,6 +39,7 @@ enum MessageField : std::uint32_t {
   kLogSync = 20,
   kByQuorum = 21,
   kTraceParent = 22,
+  kQuiet = 23,
 };
 
 enum MessagesField : std::uint32_t { kMessagesVersion = 1, kBatchMessages = 2 };
@@ -50,7 +51,7 @@ constexpr std::uint64_t kPromiseMsMax = std::uint64_t{1000} * 60 * 60 * 24;
 constexpr std::uint64_t kLogSyncUsMax = kPromiseMsMax * 1000;
 
 // The varint fields by their numbers; 0: absent, or no varint.
-using VarintFields = std::array<std::uint64_t, kTraceParent + 1>;
+using VarintFields = std::array<std::uint64_t, kQuiet + 1>;
 
 VarintFields FieldsOf(GroupId group, const Message& m) {
   const auto promise = std::chrono::floor<std::chrono::milliseconds>(m.promise).count();
@@ -75,6 +76,8 @@ VarintFields FieldsOf(GroupId group, const Message& m) {
   fields[kLeaderTime] = static_cast<std::uint64_t>(m.leader_time.value);
   fields[kLogSync] = static_cast<std::uint64_t>(log_sync);
   fields[kByQuorum] = m.by_quorum;
+  fields[kQuiet] =
+      static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(m.quiet).count());
   return fields;
 }
 
@@ -99,7 +102,7 @@ Result<GroupMessage> DecodeMessage(std::string_view bytes) {
   const auto take = [&](const WireField& field) { return ReadBytesField(field, m); };
   SESHAT_TRY_ASSIGN(
       const VarintFields fields,
-      ReadRecord<kTraceParent, kEntries, kSnapshot, kTraceParent>(kMessageRecord, bytes, take));
+      ReadRecord<kQuiet, kEntries, kSnapshot, kTraceParent>(kMessageRecord, bytes, take));
   if (fields[kType] < static_cast<std::uint64_t>(MessageType::kPreVoteRequest) ||
       fields[kType] > static_cast<std::uint64_t>(MessageType::kTimeoutNow) ||
       fields[kPromise] > kPromiseMsMax) {
@@ -123,6 +126,7 @@ Result<GroupMessage> DecodeMessage(std::string_view bytes) {
   m.leader_time.value = static_cast<std::int64_t>(fields[kLeaderTime]);
   m.log_sync = std::chrono::microseconds(std::min(fields[kLogSync], kLogSyncUsMax));
   m.by_quorum = fields[kByQuorum] != 0;
+  m.quiet = std::chrono::milliseconds(std::min(fields[kQuiet], kPromiseMsMax));
   return out;
 }
 

@@ -203,7 +203,7 @@ CoreStatus Core::GetStatus() const {
          .match = follower.match,
          .next = follower.next,
          .inflight_messages = follower.inflights.messages(),
-         .last_contact = follower.last_contact,
+         .last_contact = std::min(follower.last_contact, now_),
          .recently_active = now_ - follower.last_contact < options_.election_timeout_max,
          .is_learner = !configuration().IsVoter(follower.id)});
   }

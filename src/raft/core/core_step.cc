@@ -55,6 +55,11 @@ bool IsSnapshotPlausible(const Message& message) {
 void Core::Step(Message message, MonotonicTime now) {
   AdvanceTime(now);
   if (!IsPlausible(message)) return;
+  // A follower's own leader campaigns when it has restarted.
+  if (role_ == Role::kLeader ? message.type != MessageType::kHeartbeatResponse
+                             : message.from == leader_) {
+    Wake(now_);
+  }
   // Pre-votes carry terms that nobody is in yet, so they never change ours by themselves.
   if (message.type == MessageType::kPreVoteRequest) return OnPreVoteRequest(message);
   if (message.type == MessageType::kPreVoteResponse && !message.reject) {

@@ -32,7 +32,7 @@ MonotonicTime Core::QuorumContact() const {
 // Whether this node must not help anyone to become leader now.
 bool Core::IsSticky() const {
   if (role_ == Role::kLeader) return now_ < QuorumContact() + options_.stickiness;
-  return now_ < sticky_until_;
+  return now_ < std::max(sticky_until_, quiet_until_);
 }
 
 void Core::SetTerm(Term term, NodeId vote) {
@@ -66,6 +66,7 @@ void Core::BecomeFollower(Term term, NodeId leader) {
   if (term > term_) SetTerm(term, kNoNode);
   role_ = PassiveRole();
   leader_ = leader;
+  quiet_until_ = {};
   votes_.clear();
   ResetElectionTimer();
 }

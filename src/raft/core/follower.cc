@@ -92,6 +92,8 @@ void Core::OnHeartbeatRequest(const Message& message) {
   Message answer = NewMessage(MessageType::kHeartbeatResponse, message.from);
   answer.read_context = message.read_context;
   answer.sent_at = message.sent_at;
+  answer.quiet = message.quiet;
+  if (message.quiet > Duration::zero()) FollowQuietly(message.quiet);
   answer.promise = std::clamp(message.promise, Duration::zero(), options_.stickiness);
   const Duration promise = answer.promise;
   SendOnceDurable(std::move(answer), promise);

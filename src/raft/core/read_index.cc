@@ -35,7 +35,7 @@ MonotonicTime Core::LeaseUntil() const {
 }
 
 Status Core::RequestRead(std::uint64_t context, MonotonicTime now) {
-  AdvanceTime(now);
+  Wake(now);
   if (role_ == Role::kLeader) {
     // Until an entry of its own term is committed it does not know what its predecessors committed.
     if (!LeadsWithCommit()) {
@@ -125,15 +125,16 @@ void Core::StartReadRound() {
 
 void Core::BroadcastHeartbeats() {
   heartbeats_due_ = false;
-  heartbeat_due_ = now_ + options_.heartbeat_interval;
-  if (options_.aligns_heartbeats) {
-    heartbeat_due_ = heartbeat_due_ - now_.since_boot % options_.heartbeat_interval;
-  }
+  const bool is_quiet = MayGoQuiet();
+  heartbeat_due_ =
+      HeartbeatAfter(is_quiet ? options_.election_timeout_max : options_.heartbeat_interval);
+  quiet_until_ = is_quiet ? heartbeat_due_ : MonotonicTime{};
   for (const Progress& follower : followers_) {
     Message request = NewMessage(MessageType::kHeartbeatRequest, follower.id);
     request.commit = std::min(follower.match, log_.commit());
     request.read_context = read_round_ > confirmed_round_ ? read_round_ : 0;
     request.sent_at = now_;
+    if (is_quiet) request.quiet = quiet_until_ - now_;
     request.promise = options_.leases ? options_.stickiness : Duration::zero();
     SendNow(std::move(request));
   }
@@ -142,7 +143,8 @@ void Core::BroadcastHeartbeats() {
 void Core::OnHeartbeatResponse(const Message& message) {
   Progress* follower = FindProgress(message.from);
   if (role_ != Role::kLeader || !follower || message.sent_at > now_) return;
-  follower->last_contact = now_;
+  // A follower that has agreed to be quiet counts as in contact until the next heartbeat.
+  follower->last_contact = message.quiet > Duration::zero() ? std::max(now_, quiet_until_) : now_;
   // The lease counts from when we asked, which is before the promise began.
   const Duration promise = std::clamp(message.promise, Duration::zero(), options_.stickiness);
   if (promise > Duration::zero() && message.sent_at >= MonotonicTime{}) {

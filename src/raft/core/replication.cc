@@ -52,6 +52,7 @@ Status Core::CheckMayPropose(std::size_t bytes) const {
 void Core::AppendAsLeader(EntryType type, Payload data,
                           std::shared_ptr<const Configuration> configuration, FeatureLevel level) {
   SESHAT_CHECK(role_ == Role::kLeader);
+  Wake(now_);
   Entry entry;
   entry.term = term_;
   entry.index = log_.last_index().Next();

@@ -22,7 +22,7 @@ NodeId Core::ChooseTransferee() const {
 }
 
 Status Core::TransferLeadership(NodeId to, MonotonicTime now) {
-  AdvanceTime(now);
+  Wake(now);
   if (role_ != Role::kLeader) return MakeError(ErrorCode::kUnavailable, "not the leader");
   if (transferee_ != kNoNode) {
     return MakeError(

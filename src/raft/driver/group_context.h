@@ -80,6 +80,7 @@ struct GroupEvents {
   std::optional<Result<std::shared_ptr<IncomingState>>> fetched_state;
   bool is_reopened = false;  // the state machine uses the installed snapshot
   bool campaigns = false;
+  bool wakes = false;
   std::size_t news = 0;  // arrivals other than plain heartbeats
 };
 

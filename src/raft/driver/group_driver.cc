@@ -66,6 +66,9 @@ class GroupDriverImpl final : public GroupDriver,
   void Campaign() override {
     group_.inbox.Enqueue(Urgency::kBatched, [](GroupEvents& events) { events.campaigns = true; });
   }
+  void Wake() override {
+    group_.inbox.Enqueue(Urgency::kBatched, [](GroupEvents& events) { events.wakes = true; });
+  }
   void TransferLeadership(NodeId to, UniqueFunction<void(Status)> done,
                           TransferReason reason) override {
     GroupEvents::Transfer transfer{to, std::move(done), reason};
@@ -115,6 +118,7 @@ class GroupDriverImpl final : public GroupDriver,
   void SteerTime(const Configuration& configuration, MonotonicTime now);
   void PublishView(MonotonicTime now);
   void PublishStatus(bool has_news, MonotonicTime now);
+  MonotonicTime NextDeadline() const;
   void ArmTimer();
   void Halt();
 
@@ -368,6 +372,7 @@ void GroupDriverImpl::SteerTime(const Configuration& configuration, MonotonicTim
 }
 
 void GroupDriverImpl::HandleRequests(GroupEvents& events, MonotonicTime now) {
+  if (events.wakes) core_.Wake(now);
   if (events.campaigns && core_.role() != Role::kCandidate) core_.Campaign(now);
   // No thread may find a lease once a transfer has begun, so the view is published at once.
   for (GroupEvents::Transfer& transfer : events.transfers) {
@@ -457,6 +462,8 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   const std::size_t cache_bytes = ports.cache_bytes ? ports.cache_bytes->load() : SIZE_MAX;
   core_.LimitCache(group_.PartOf(std::min(group_.options.core.cached_bytes_max, cache_bytes)));
 
+  if (ports.may_go_quiet) core_.AllowQuiet(ports.entry_rules().level >= kFeatureLevelBounded);
+
   GroupStatus status;
   status.group = group_.id;
   status.core = core_.GetStatus();
@@ -485,11 +492,14 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   status_ = std::move(status);
 }
 
+MonotonicTime GroupDriverImpl::NextDeadline() const {
+  return std::min({core_.NextDeadline(), reads_.NextDeadline(), replication_waits_.NextDeadline(),
+                   status_due_, in_flight_.NextDeadline(), proposer_.NextDeadline(),
+                   installer_.is_installing() ? kNever : applier_.NextDeadline()});
+}
+
 void GroupDriverImpl::ArmTimer() {
-  MonotonicTime next =
-      std::min({core_.NextDeadline(), reads_.NextDeadline(), replication_waits_.NextDeadline(),
-                status_due_, in_flight_.NextDeadline(), proposer_.NextDeadline(),
-                installer_.is_installing() ? kNever : applier_.NextDeadline()});
+  MonotonicTime next = NextDeadline();
   if (next >= timer_at_) return;
   if (group_.options.core.aligns_heartbeats) {
     // A far deadline has mostly moved on by then: look at it when the thread is awake anyway.
@@ -501,7 +511,8 @@ void GroupDriverImpl::ArmTimer() {
     const auto self = weak.lock();
     if (!self || next != self->timer_at_) return;  // an earlier timer has replaced this one
     self->timer_at_ = kNever;
-    if (!self->is_halted_) self->Cycle();
+    if (self->is_halted_) return;
+    self->group_.Now() < self->NextDeadline() ? self->ArmTimer() : self->Cycle();
   });
 }
 

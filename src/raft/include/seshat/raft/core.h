@@ -34,7 +34,7 @@
 //
 // Files: core.cc (time, Ready), core_step.cc (messages in), election.cc, replication.cc
 // (leader), follower.cc, membership.cc (configurations), snapshots.cc (compaction, installation),
-// read_index.cc (rounds and leases), transfer.cc.
+// read_index.cc (rounds and leases), transfer.cc, quiet.cc (idle groups).
 #pragma once
 
 #include <cstddef>
@@ -113,6 +113,11 @@ class Core {
   Status TransferLeadership(NodeId to, MonotonicTime now);
   // To whom leadership is being handed over; kNoNode: to nobody.
   NodeId transferee() const { return transferee_; }
+
+  // Whether every member understands Message::quiet. Initially false.
+  void AllowQuiet(bool allows) { allows_quiet_ = allows; }
+  // Returns a quiet group to the usual heartbeats and timeouts. Requests do that by themselves.
+  void Wake(MonotonicTime now);
 
   // What there is to do since the last Ready. Call while HasReady().
   bool HasReady() const;
@@ -282,6 +287,11 @@ class Core {
   void ForgetTransfer();
   void OnTimeoutNow(const Message& message);
 
+  // quiet.cc
+  bool MayGoQuiet() const;
+  MonotonicTime HeartbeatAfter(Duration interval) const;
+  void FollowQuietly(Duration quiet);
+
   const CoreOptions options_;
   Random random_;
   MonotonicTime now_;
@@ -303,6 +313,10 @@ class Core {
   NodeId leader_;
   MonotonicTime election_deadline_;
   MonotonicTime sticky_until_;
+  bool allows_quiet_ = false;
+  MonotonicTime active_at_;
+  // On a leader: when the next heartbeat is due. On a follower: when it is overdue.
+  MonotonicTime quiet_until_;
 
   // (Pre-)candidate.
   std::vector<std::pair<NodeId, bool>> votes_;

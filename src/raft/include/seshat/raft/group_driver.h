@@ -181,6 +181,7 @@ struct GroupPorts {
   // Whether a follower may let committed entries wait briefly, to apply them together. It never
   // does while a read waits. Called on the raft executor; must not block. Empty: it may not.
   std::function<bool()> may_delay_apply = {};
+  bool may_go_quiet = false;  // when it is idle, and `entry_rules` has kFeatureLevelBounded
   const std::atomic<std::size_t>* cache_bytes = nullptr;  // lowers cached_bytes_max; may be null
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;  // null: none are kept
@@ -247,6 +248,8 @@ class GroupDriver {
 
   // Asks for votes without waiting for the election timeout. Promises are kept.
   virtual void Campaign() = 0;
+  // A peer may have failed: if the group is quiet, it returns to the usual timeouts.
+  virtual void Wake() = 0;
 
   // Hands leadership over to `to`; kNoNode: to whom it suits best. `done` is told when this node
   // leads no more, or why it still does: errors of Core::TransferLeadership; kUnavailable also when

@@ -38,8 +38,8 @@ std::string_view ToString(MessageType type);
 //   append response      log_index: last entry held durably, or on reject the refused log_index;
 //                        reject; hint_index, hint_term: where to probe next
 //   heartbeat request    commit (at most what the follower is known to hold); read_context (0:
-//                        none); sent_at; promise: the vote promise asked for; hint_index
-//   heartbeat response   read_context and sent_at echoed; promise: the one given; log_sync
+//                        none); sent_at; promise: the vote promise asked for; hint_index; quiet
+//   heartbeat response   read_context, sent_at and quiet echoed; promise: the one given; log_sync
 //   read index request   read_context; by_quorum
 //   read index response  read_context; log_index: the read index; leader_time; reject
 //   snapshot request     snapshot: where to come for it is `from`
@@ -72,6 +72,7 @@ struct Message {
   bool by_quorum = false;  // no lease will do: whoever asks does not trust clocks
   // Likewise filled by the drivers. Append requests: of a sampled command in `entries`.
   TraceContext trace;
+  Duration quiet{0};  // not 0: the next heartbeat comes only after this time
 };
 
 }  // namespace seshat
