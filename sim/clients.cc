@@ -162,6 +162,9 @@ std::vector<CommandText> SimClients::ChooseCommands(Client& client) {
       operation.where = where;
       request.is_transaction = !FitsOneCommand(operation.command) || random.Chance(1, 8);
       texts = TextOf(operation.command, request.is_transaction);
+      if (texts.front().front() == "GET" && random.Chance(1, 8)) {
+        texts = {{"EVAL", "return redis.call('GET', KEYS[1])", "1", texts.front().back()}};
+      }
     }
     request.replies_awaited = texts.size();
     std::ranges::move(texts, std::back_inserter(commands));

@@ -15,6 +15,9 @@ constexpr const char* kPassToken =
     "for i = 1, ARGV[1] do redis.call('RPUSH', from, ('x'):rep(200)) end end "
     "redis.call('RENAME', from, to) return #redis.call('LRANGE', to, 0, -1)";
 
+constexpr const char* kNoteIfGone =
+    "if redis.call('EXISTS', KEYS[1]) == 0 then redis.call('SET', KEYS[2], 1, 'PX', 1000) end";
+
 // In the slots of the workload's keys, which are often in different shards.
 std::string TokenKey(std::size_t token, const char* tag) {
   return fmt::format("token{}{{{}}}", token, tag);
@@ -25,7 +28,7 @@ std::string TokenKey(std::size_t token, const char* tag) {
 std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client*/) {
   constexpr std::array kSteps = {Step::kPass,      Step::kPass,       Step::kFindToken,
                                  Step::kFindToken, Step::kWriteBrief, Step::kFindBrief,
-                                 Step::kFindBrief};
+                                 Step::kFindBrief, Step::kNoteIfGone, Step::kNoteIfGone};
   step_ = kSteps.at(random.Below(kSteps.size()));
   token_ = random.Chance(1, 6) ? 1 : 0;
   const std::string one = TokenKey(token_, "ma");
@@ -45,7 +48,10 @@ std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client
   }
   was_written_ = tokens_.written.contains(brief_);
   was_gone_ = tokens_.gone.contains(brief_);
-  return {{"EXISTS", brief, "never{ma}", "never{mb}"}};
+  const std::string note = fmt::format("gone{}{{ma}}", brief_);
+  if (step_ == Step::kNoteIfGone && was_written_) return {{"EVAL", kNoteIfGone, "2", brief, note}};
+  step_ = Step::kFindBrief;
+  return {{"MGET", brief, note, "never{mb}"}};
 }
 
 std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sent,
@@ -64,10 +70,14 @@ std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sen
     case Step::kWriteBrief:
       tokens_.written.insert(brief_);
       break;
-    case Step::kFindBrief:
-      if (reply.integer == 0 && was_written_) tokens_.gone.insert(brief_);
-      if (reply.integer == 0 || !was_gone_) break;
+    case Step::kNoteIfGone:
+      break;
+    case Step::kFindBrief: {
+      const bool exists = !reply.items.at(0).text.empty();
+      if (!exists && was_written_) tokens_.gone.insert(brief_);
+      if (!exists || (!was_gone_ && reply.items.at(1).text.empty())) break;
       return "a read across shards finds a key that has expired";
+    }
   }
   return std::nullopt;
 }

@@ -2,7 +2,8 @@
 //
 // A token is a key that scripts rename back and forth between two slots, so a reader finds exactly
 // one of its two names. One token is a list that is long enough to be staged. Other keys are
-// written once, with a short TTL: who has been told that one is gone never sees it again.
+// written once, with a short TTL: who has been told that one is gone never sees it again, and
+// nobody sees it together with the note that a script has written after it was gone.
 #pragma once
 
 #include <array>
@@ -28,7 +29,7 @@ class TokenStory final : public PipelineStory {
   explicit TokenStory(SharedTokens& tokens) : tokens_(tokens) {}
 
  private:
-  enum class Step { kPass, kFindToken, kWriteBrief, kFindBrief };
+  enum class Step { kPass, kFindToken, kWriteBrief, kNoteIfGone, kFindBrief };
 
   std::vector<CommandText> Choose(Random& random, std::size_t client) override;
   std::optional<std::string> Judge(const std::vector<CommandText>& sent,
