@@ -91,17 +91,18 @@ def write_keys(port, numbers, value_bytes, seed):
 class Probe:
     """A process with one connection that writes, or reads, one request after the other, and keeps
     when each began and how long it took. With several ports it goes on at the next one when a
-    request fails."""
+    request fails. It pauses for `pause_s` between requests."""
 
-    def __init__(self, kind, ports, keys, value_bytes):
+    def __init__(self, kind, ports, keys, value_bytes, pause_s=0):
         self.receiver, sender = multiprocessing.Pipe(duplex=False)
         self.stop = multiprocessing.Event()
         self.process = multiprocessing.Process(
-            target=self.run, args=(kind, ports, keys, value_bytes, self.stop, sender), daemon=True)
+            target=self.run, args=(kind, ports, keys, value_bytes, pause_s, self.stop, sender),
+            daemon=True)
         self.process.start()
 
     @staticmethod
-    def run(kind, ports, keys, value_bytes, stop, sender):
+    def run(kind, ports, keys, value_bytes, pause_s, stop, sender):
         chance = random.Random(kind)
         times = []
         for port in itertools.cycle(ports):
@@ -115,6 +116,8 @@ class Probe:
                         else:
                             connection.get(key)
                         times.append((begun, time.monotonic() - begun))
+                        if pause_s:
+                            time.sleep(pause_s)
                 break
             except (OSError, RuntimeError):
                 if len(ports) == 1:

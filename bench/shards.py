@@ -169,10 +169,11 @@ def wait_idle(cluster: Cluster) -> None:
     wait_until(is_idle, 120, "idle nodes")
 
 
-def split_second_shard(cluster: Cluster, keys: int, seconds: float) -> dict[str, dict[str, float]]:
+def split_second_shard(cluster: Cluster, keys: int, seconds: float,
+                       pause_s: float) -> dict[str, dict[str, float]]:
     node = cluster.node(cluster.wait_shards(1)[0]["leader"])
     pids = [each.process.pid for each in cluster.nodes]
-    probes = {kind: Probe(kind, [node.client_port], keys, MOVED_VALUE_BYTES)
+    probes = {kind: Probe(kind, [node.client_port], keys, MOVED_VALUE_BYTES, pause_s)
               for kind in ("write", "read")}
     at_rest = quiet_window(2 * seconds)
     with concurrent.futures.ThreadPoolExecutor() as pool, node.client() as client:
@@ -208,7 +209,7 @@ def measure_move(arguments):
     with started(1, leader=None, nodes=6) as cluster:
         fill_second_shard(cluster, keys)
         wait_idle(cluster)
-        return split_second_shard(cluster, keys, arguments.seconds)
+        return split_second_shard(cluster, keys, arguments.seconds, arguments.pause_ms / 1000)
 
 
 def measure_idle(arguments):
@@ -293,6 +294,9 @@ def main():
     parser.add_argument("--seconds", type=float, default=2, help="of a case in a round")
     parser.add_argument("--counts", type=int, nargs="+", default=[1, 4, 16, 64], help="of shards")
     parser.add_argument("--bytes", type=int, default=2000 * MB, help="of the shard that splits")
+    parser.add_argument("--pause-ms", type=float, default=2,
+                        help="of each client between requests during the split; with 0, the two "
+                             "clients keep more than a core busy")
     parser.add_argument("--idle-shards", type=int, default=200, help="on each node")
     parser.add_argument("--json", type=pathlib.Path, default=ROOT / "build/bench-shards.json")
     arguments = parser.parse_args()

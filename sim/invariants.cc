@@ -20,6 +20,11 @@ Invariants::Invariants(GroupId group, std::map<NodeId, const SimDisk*> disks,
                        Memberships& memberships, std::function<void(std::string)> fail)
     : group_(group), disks_(std::move(disks)), memberships_(memberships), fail_(std::move(fail)) {}
 
+void Invariants::OnPreloaded(LogIndex index, Term term) {
+  if (!IsHeldByQuorum(index, term)) fail_("it starts before a quorum of disks has its first state");
+  committed_.assign(index.value(), {term, std::nullopt});
+}
+
 void Invariants::OnLeader(NodeId node, Term term, LogIndex commit) {
   const auto [it, is_new] = leaders_.emplace(term, Leadership{node, commit});
   if (!is_new && it->second.node != node) {

@@ -34,6 +34,8 @@ class Invariants {
   Invariants(GroupId group, std::map<NodeId, const SimDisk*> disks, Memberships& memberships,
              std::function<void(std::string)> fail);
 
+  // The group starts from a state that its founders were given, as if after `index` entries.
+  void OnPreloaded(LogIndex index, Term term);
   // `commit`: the leader's commit index as its term begins.
   void OnLeader(NodeId node, Term term, LogIndex commit);
   // Before it takes effect on the node's disk.

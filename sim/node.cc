@@ -15,12 +15,14 @@
 #include "seshat/cluster/replica_steward.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/raft/control_batcher.h"
+#include "seshat/raft/group_preload.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/proposal_gatherer.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/service/service.h"
+#include "seshat/v1/forward.pb.h"
 #include "silent_metrics.h"
 
 namespace seshat {
@@ -89,6 +91,12 @@ void GiveFirstSlots(const ClusterState& founded, GroupId group, SimDisk& disk) {
   disk.Write(group, std::move(batch));
 }
 
+bool IsTransactionQuestion(const std::string& call) {
+  constexpr std::uint32_t kKind = 3;  // as in peer_messages.cc
+  v1::ForwardRequest request;
+  return request.ParseFromString(call) && request.kind() == kKind;
+}
+
 }  // namespace
 
 ClusterMember SimulatedMember(NodeId id) {
@@ -152,6 +160,7 @@ class SimNode::Process {
   std::vector<SimExecutor*> Executors() {
     return {&raft_, &apply_, &log_reader_, &io_, &reads_, &background_, &snapshot_worker_};
   }
+  void OnPreloadCall(std::string request, SimNetwork::Replier reply);
   void PrepareSnapshots(SimNode& node);
   // The driver is registered, and not started yet.
   Result<std::shared_ptr<GroupDriver>> OpenDriver(SimNode& node, GroupId group,
@@ -201,6 +210,7 @@ SimNode::Process::~Process() {
 GroupPorts SimNode::Process::PortsOfDriver(SimNode& node, GroupId group) {
   GroupPorts ports;
   if (group != kSystemGroup) ports.may_delay_apply = [] { return true; };
+  ports.may_go_quiet = group != kSystemGroup;
   ports.control = &control_;
   ports.gatherer = gatherer_;
   if (group != kSystemGroup) ports.entry_rules = [this] { return cluster_.Get()->Rules(); };
@@ -228,6 +238,8 @@ ServicePorts SimNode::Process::PortsOfService(SimNode& node) {
   ports.read_pool = {&reads_};
   ports.background = &background_;
   ports.scripts = &background_;
+  ports.bulk = &reads_;
+  ports.preload_here = std::bind_front(&Process::OnPreloadCall, this);
   ports.log_of_shards = [&node](LogLevel, GroupId group, std::string_view text) {
     node.scheduler_.Note(text, node.id(), 0, 0, group);
   };
@@ -297,7 +309,9 @@ Status SimNode::Process::StartSystemGroup(SimNode& node) {
                             .log = &node.disk_,
                             .groups = &registry_,
                             .cluster = &cluster_,
-                            .service = service_.get()};
+                            .service = service_.get(),
+                            .snapshots = &node.snapshots_,
+                            .snapshot_worker = &snapshot_worker_};
   ports.open = [this, &node](GroupId group, const ReplicatedLimits&) {
     GiveFirstSlots(*node.options_.founded, group, node.disk_);
     Result<HostedDataGroup> hosted = OpenDataGroup(node, group);
@@ -338,13 +352,21 @@ void SimNode::Process::StartBalancer(SimNode& node, const BalanceOptions& option
 
 void SimNode::Process::OnCall(NodeId from, CallKind kind, std::string request,
                               SimNetwork::Replier reply) {
-  if (kind == CallKind::kSnapshot) {
+  if (kind == CallKind::kSnapshot && IsPreloadRequest(request)) {
+    OnPreloadCall(std::move(request), std::move(reply));
+  } else if (kind == CallKind::kSnapshot) {
     sender_->OnCall(from, std::move(request), std::move(reply));
   } else if (!Balancer::IsItsCall(request)) {
     service_->OnCall(from, std::move(request), std::move(reply));
   } else if (balancer_) {
     balancer_->OnCall(from, request, std::move(reply));
   }
+}
+
+void SimNode::Process::OnPreloadCall(std::string request, SimNetwork::Replier reply) {
+  background_.Post([this, request = std::move(request), reply = std::move(reply)]() mutable {
+    if (steward_) steward_->OnPreloadCall(std::move(request), std::move(reply));
+  });
 }
 
 void SimNode::Process::PrepareSnapshots(SimNode& node) {
@@ -424,19 +446,40 @@ void SimNode::Start() {
       if (!status) observer_.on_failure("a message does not decode: " + status.error().message());
     });
   };
-  receiver.on_call = [this, process](NodeId from, CallKind kind, std::string request,
-                                     SimNetwork::Replier reply) {
-    const bool is_held = options_.step_delay_max > Duration(0) && kind == CallKind::kForward &&
-                         request.find(kShardStep) != std::string::npos;
-    auto handle = [process, from, kind, request = std::move(request),
-                   reply = std::move(reply)]() mutable {
-      process->OnCall(from, kind, std::move(request), std::move(reply));
-    };
-    if (!is_held) return process->io().Post(std::move(handle));
-    process->io().PostAt(clock_.Now() + scheduler_.Between(Duration(0), options_.step_delay_max),
-                         std::move(handle));
-  };
+  receiver.on_call = std::bind_front(&SimNode::OnCall, this);
   network_.Attach(id(), std::move(receiver));
+}
+
+void SimNode::OnCall(NodeId from, CallKind kind, std::string request, SimNetwork::Replier reply) {
+  Random& random = scheduler_.random();
+  const auto has = [&](std::string_view command) {
+    return kind == CallKind::kForward && request.contains(command);
+  };
+  Duration delay{0};
+  if (options_.step_delay_max > Duration(0) && has(kShardStep)) {
+    delay = scheduler_.Between(Duration(0), options_.step_delay_max);
+  }
+  if (options_.lag_max > Duration(0) && kind == CallKind::kForward) {
+    if (IsTransactionQuestion(request) && random.Chance(1, 2)) return;
+    if (has(kFetch) ? random.Chance(1, 4) : has(kShardStep) && random.Chance(1, 64)) {
+      const Duration lag = scheduler_.Between(Duration(0), options_.lag_max);
+      if (random.Chance(1, 2)) {
+        delay += lag;
+      } else {
+        reply = [this, lag, send = std::move(reply)](std::string bytes) mutable {
+          scheduler_.After(lag, [send = std::move(send), bytes = std::move(bytes)]() mutable {
+            send(std::move(bytes));
+          });
+        };
+      }
+    }
+  }
+  auto handle = [process = process_.get(), from, kind, request = std::move(request),
+                 reply = std::move(reply)]() mutable {
+    process->OnCall(from, kind, std::move(request), std::move(reply));
+  };
+  if (delay == Duration(0)) return process_->io().Post(std::move(handle));
+  process_->io().PostAt(clock_.Now() + delay, std::move(handle));
 }
 
 void SimNode::Crash(bool loses_unsynced) {

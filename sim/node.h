@@ -54,6 +54,10 @@ struct SimNodeOptions {
   // Calls arrive in order, and a step overtakes another only when that has to be sent again. This
   // makes it common: the node holds each incoming step of a shard for up to so long.
   Duration step_delay_max{0};
+  // Transactions across shards are usually over before anything can happen between their steps.
+  // The node holds some of their calls and replies for up to so long, and drops some of the
+  // questions whether a transaction is still open.
+  Duration lag_max{0};
   std::optional<BalanceOptions> balance;  // empty: it has no balancer
 };
 
@@ -88,6 +92,7 @@ class SimNode : public FatalHandler {
   void SetPaused(bool is_paused);
   // For good, so that the shards come to rest.
   void StopBalancing();
+  void StopLagging() { options_.lag_max = {}; }
   // It was removed from the cluster: the process ends, and Start does nothing from now on.
   void Retire();
 
@@ -113,6 +118,8 @@ class SimNode : public FatalHandler {
 
  private:
   class Process;
+
+  void OnCall(NodeId from, CallKind kind, std::string request, SimNetwork::Replier reply);
 
   SimScheduler& scheduler_;
   SimNetwork& network_;

@@ -12,6 +12,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "seshat/raft/group_preload.h"
 #include "seshat/v1/command.pb.h"
 #include "seshat/v1/shard.pb.h"
 #include "shard_checks.h"
@@ -89,6 +90,7 @@ class ShardSimulation final : public SimWorld {
     const std::size_t chunk_bytes = std::size_t{64} << random.Below(8);
     const std::uint64_t bytes_per_second = random.Chance(1, 2) ? 50'000 : 0;
     const Duration step_delay_max = std::chrono::milliseconds(random.Chance(1, 2) ? 3 : 0);
+    const Duration lag_max = std::chrono::milliseconds(random.Chance(1, 4) ? 250 : 0);
     const bool balances = random.Chance(1, 4) || options.shards > 1;
     const bool changes_members =
         random.Chance(1, 2) && std::ranges::count(options.without, Fault::kChangeMembers) == 0;
@@ -102,6 +104,7 @@ class ShardSimulation final : public SimWorld {
       node.move_chunk_bytes = chunk_bytes;
       node.move_bytes_per_second_max = bytes_per_second;
       node.step_delay_max = step_delay_max;
+      node.lag_max = lag_max;
       node.snapshot_chunk_bytes *= 16;
     });
     network_.BreakLostCalls(std::chrono::milliseconds(random.Chance(1, 4) ? 3000 : 200));
@@ -177,16 +180,35 @@ class ShardSimulation final : public SimWorld {
 
   void OnMap(std::shared_ptr<const ClusterState> map) {
     for (const ShardPlacement& shard : map->shards) {
-      Watch(shard.group, shard.Founders());
+      Invariants& invariants = Watch(shard.group, shard.Founders()).invariants;
       const ShardPlacement* const before = map_->FindShard(shard.group);
+      const SlotMove* const move = map->MoveOf(shard.group);
+      if (before == nullptr && move != nullptr && move->preload != 0) {
+        invariants.OnPreloaded(LogIndex(move->preload), kPreloadTerm);
+      }
       if (before != nullptr && before->replicas != shard.replicas) ++report_.shards.placements;
     }
     for (const ShardPlacement& shard : map_->shards) {
-      if (map->HasEnded(shard.group)) checks_.at(shard.group).invariants.OnEnded();
+      if (!map->HasEnded(shard.group)) continue;
+      checks_.at(shard.group).invariants.OnEnded();
+      ++report_.shards.removals;
     }
+    for (const SlotMove& move : map->moves) AimAtPreload(move);
     WatchMembers(*map);
     map_ = std::move(map);
-    report_.shards.removals = map_->last_group.value() - map_->shards.size();
+  }
+
+  void AimAtPreload(const SlotMove& move) {
+    const SlotMove* const before = map_->MoveOf(move.to);
+    const bool has_begun = move.preload > (before == nullptr ? 0 : before->preload);
+    Random& random = scheduler_.random();
+    if (!has_begun || !move.IsPreloading() || !aims_at_moves_ || !random.Chance(1, 2)) return;
+    const NodeId founder = move.founders[random.Below(move.founders.size())];
+    scheduler_.After(scheduler_.Between(Duration(0), 20 * personality_.links.delay_high),
+                     [this, founder, source = move.from, hits_source = random.Chance(1, 2)] {
+                       if (hits_source) return nemesis_->StrikeAt(source);
+                       nemesis_->Interrupt(founder, founder);
+                     });
   }
 
   void WatchMembers(const ClusterState& map) {
@@ -208,7 +230,10 @@ class ShardSimulation final : public SimWorld {
   void Recover() override {
     operator_->Stop();
     clients_->SpareDatabases();
-    for (SimNode* node : nodes_) node->StopBalancing();
+    for (SimNode* node : nodes_) {
+      node->StopBalancing();
+      node->StopLagging();
+    }
     scheduler_.Note("healing", kNoNode);
     const SimTime healed_at = scheduler_.now();
     nemesis_->Heal(nodes_);

@@ -88,6 +88,8 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
     disks_[id] = &node.disk();
     machines_[id] = {.disk = &node.disk(), .clock = &node.clock()};
     node.disk().OnLogWrite([this, id](const LogWrite& write) {
+      // A new shard is preloaded before it is watched.
+      if (write.install && !checks_.contains(write.group)) return;
       checks_.at(write.group).invariants.OnLogWrite(id, write);
     });
   }

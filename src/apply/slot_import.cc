@@ -15,7 +15,7 @@ namespace {
 // Clients wait for a step that removes foreign keys, so its work is bounded: by the number of rows
 // below kFeatureLevelBounded, and by their weight from there on.
 constexpr std::size_t kPurgedRowsMax = 500;
-constexpr std::size_t kPurgedWeightMax = std::size_t{1} << 20;
+constexpr std::size_t kPurgedWeightMax = std::size_t{256} << 10;
 // What the deletion of a row or a page weighs, beside the bytes that are read.
 constexpr std::size_t kDeletionWeight = 256;
 

@@ -9,7 +9,9 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/apply/preload_rows.h"
 #include "seshat/apply/slot_copy.h"
+#include "seshat/base/slot.h"
 #include "slot_import.h"
 #include "test_shard.h"
 
@@ -113,13 +115,52 @@ TEST_F(SlotMoveTest, AnImportReplacesTheKeysThatTheTargetHas) {
   ExpectAsManyRowsAsTheSource();
 }
 
-TEST_F(SlotMoveTest, APurgeStepRemoves500RowsBelowLevel3AndThousandsOfSmallOnesAtIt) {
-  SetKeys(3000, 10);
+TEST_F(SlotMoveTest, APreloadIsTheSourceWithoutItsOtherSlots) {
+  const SlotSet slots{{Slot(0), Slot(kSlotCount / 2)}};
+  SetKeys(300, 100);
+  for (int i = 0; i < 6; ++i) PushElements("list" + std::to_string(i), i < 4 ? 6000 : 100);
+  for (int i = 0; i < 4; ++i) source_.Run({"MOVE", "list" + std::to_string(i), "5"});
+  for (int i = 0; i < 400; ++i) {
+    source_.Run(
+        {"ZADD", "zset" + std::to_string(i % 4), "1", std::string(99, 'm') + std::to_string(i)});
+  }
+  source_.Run({"SWAPDB", "0", "7"});
+
+  const std::unique_ptr<StateView> view = source_.store().View(kTestGroup).value();
+  PreloadRows preload(*view, source_.applied(), slots, {.importing = kMove});
+  MemoryStateStore::Rows rows;
+  while (!preload.is_done()) {
+    ASSERT_TRUE(preload.Read(1 << 10, [&](std::string_view row_key, std::string_view row) {
+      EXPECT_TRUE(rows.empty() || rows.rbegin()->first < row_key);
+      rows.emplace(row_key, row);
+    }));
+  }
+
+  for (source_.database = 0; source_.database < kDatabaseCount; ++source_.database) {
+    for (const Reply& key : source_.Run({"KEYS", "*"}).items) {
+      if (!slots.Contains(SlotOf(key.text))) source_.Run({"DEL", key.text});
+    }
+  }
+  AppliedState applied = DecodeAppliedState(rows.at(std::string(kAppliedRowKey))).value();
+  for (DatabaseState& database : applied.databases) {
+    EXPECT_EQ(std::exchange(database.foreign_count, 0), database.key_count);
+  }
+  EXPECT_EQ(applied.databases, source_.applied().databases);
+  EXPECT_EQ(applied.places, source_.applied().places);
+  EXPECT_EQ(applied.last_tree, source_.applied().last_tree);
+  EXPECT_TRUE(rows.rbegin()->first.starts_with(kMovedTreeRowPrefix));
+  MemoryStateStore::Rows expected = source_.store().Contents(kTestGroup);
+  for (auto* each : {&rows, &expected}) each->erase(std::string(kAppliedRowKey));
+  EXPECT_TRUE(rows == expected);
+}
+
+TEST_F(SlotMoveTest, APurgeStepRemoves500RowsBelowLevel3AndMoreSmallOnesAtIt) {
+  SetKeys(1300, 10);
   CopyBackwards(1 << 20);
 
   EXPECT_EQ(PurgeOnce(), 500u);
   RaiseLevel();
-  EXPECT_EQ(PurgeOnce(), 2500u);
+  EXPECT_EQ(PurgeOnce(), 800u);
 }
 
 TEST_F(SlotMoveTest, APurgeStepRemovesFewerKeysThatHaveManyPages) {

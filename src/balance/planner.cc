@@ -177,12 +177,21 @@ Plan::Plan(const ClusterState& state, const ClusterCondition& condition,
       const ShardCondition& shard = ShardOf(group).condition;
       return shard.leader == kNoNode && shard.silence >= options.dead_after;
     };
-    if (!is_lost(move.from) && !is_lost(move.to)) ++slot_moves_;
+    const auto dead =
+        std::ranges::count_if(move.founders, [&](NodeId node) { return dead_.contains(node); });
+    const bool is_target_lost =
+        move.IsPreloading() ? 2 * dead >= std::ssize(move.founders) : is_lost(move.to);
+    if (!is_lost(move.from) && !is_target_lost) ++slot_moves_;
+    const std::size_t slots = move.is_handed_over ? 0 : move.slots.Count();
     ShardOf(move.from).is_moving = true;
-    ShardOf(move.to).is_moving = true;
-    if (move.is_handed_over) continue;
-    ShardOf(move.from).slots -= move.slots.Count();
-    ShardOf(move.to).slots += move.slots.Count();
+    ShardOf(move.from).slots -= slots;
+    if (move.IsPreloading()) {
+      ++serving_;
+      CountReplicas(move.founders, true);
+    } else {
+      ShardOf(move.to).is_moving = true;
+      ShardOf(move.to).slots += slots;
+    }
   }
   for (const Shard& shard : shards_) {
     if (shard.slots == 0) continue;

@@ -437,6 +437,16 @@ TEST(PlannerTest, AMoveToALostShardDoesNotHoldUpOthers) {
   EXPECT_EQ(cluster.Step().size(), 1u);
 }
 
+TEST(PlannerTest, AShardThatIsBeingPreloadedCounts) {
+  ModelCluster cluster = Settled(3, 2);
+  cluster.state.feature_level = kFeatureLevelBounded;
+  cluster.options.count_min = 3;
+
+  EXPECT_EQ(cluster.Step().size(), 1u);
+  ASSERT_TRUE(cluster.state.moves.at(0).IsPreloading());
+  EXPECT_TRUE(cluster.Step().empty());
+}
+
 TEST(PlannerTest, LeavesAloneWhatIsHeld) {
   ModelCluster cluster = Settled(3, 9);
   cluster.Grow(6);

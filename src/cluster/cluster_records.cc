@@ -96,6 +96,8 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
     out.set_slots(move.slots.Encode());
     out.set_handed_over(move.is_handed_over);
     out.set_reason(move.reason);
+    for (NodeId founder : move.founders) out.add_founders(founder.value());
+    out.set_preload(move.preload);
   }
   return map;
 }
@@ -144,7 +146,8 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
   state.moves.clear();
   for (const v1::SlotMove& in : map.moves()) {
     const std::optional<SlotSet> slots = SlotSet::Decode(in.slots());
-    if (!slots || !state.FindShard(GroupId(in.from())) || !state.FindShard(GroupId(in.to()))) {
+    const bool has_target = state.FindShard(GroupId(in.to())) != nullptr;
+    if (!slots || !state.FindShard(GroupId(in.from())) || has_target != in.founders().empty()) {
       return MakeError(ErrorCode::kCorruption, "shard map: a move of slots is invalid");
     }
     state.moves.push_back({.id = in.id(),
@@ -152,7 +155,9 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
                            .to = GroupId(in.to()),
                            .slots = *slots,
                            .is_handed_over = in.handed_over(),
-                           .reason = in.reason()});
+                           .reason = in.reason(),
+                           .founders = NodeIds(in.founders()),
+                           .preload = in.preload()});
   }
   return {};
 }
@@ -160,7 +165,7 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
 Result<SystemCommand> ToShardChange(const v1::ChangeShards& in) {
   const std::optional<SlotSet> slots = SlotSet::Decode(in.slots());
   if (!slots || in.kind() == 0 ||
-      in.kind() > static_cast<std::uint32_t>(ShardChange::Kind::kRemove)) {
+      in.kind() > static_cast<std::uint32_t>(ShardChange::Kind::kFound)) {
     return MakeError(ErrorCode::kCorruption, "system command: a change of shards is invalid");
   }
   return ShardChange{.kind = static_cast<ShardChange::Kind>(in.kind()),
@@ -169,6 +174,7 @@ Result<SystemCommand> ToShardChange(const v1::ChangeShards& in) {
                      .slots = *slots,
                      .replicas = NodeIds(in.replicas()),
                      .move = in.move(),
+                     .preload = in.preload(),
                      .reason = in.reason()};
 }
 
@@ -336,6 +342,7 @@ std::string EncodeShardChange(const ShardChange& change) {
   out.set_slots(change.slots.Encode());
   for (const NodeId replica : change.replicas) out.add_replicas(replica.value());
   out.set_move(change.move);
+  out.set_preload(change.preload);
   out.set_reason(change.reason);
   return SerializeCommand(command);
 }

@@ -13,6 +13,10 @@ bool ShardPlacement::Names(NodeId node) const {
          std::ranges::binary_search(learners, node);
 }
 
+bool SlotMove::Preloads(NodeId node) const {
+  return std::ranges::binary_search(founders, node);
+}
+
 const ClusterMember* ClusterState::FindMember(NodeId node) const {
   const auto it = std::ranges::find(members, node, &ClusterMember::id);
   return it == members.end() ? nullptr : &*it;
@@ -31,6 +35,10 @@ const SlotMove* ClusterState::MoveOf(GroupId group) const {
   const auto it = std::ranges::find_if(
       moves, [&](const SlotMove& move) { return move.from == group || move.to == group; });
   return it == moves.end() ? nullptr : &*it;
+}
+
+bool ClusterState::HasEnded(GroupId group) const {
+  return group <= last_group && FindShard(group) == nullptr && MoveOf(group) == nullptr;
 }
 
 Status ClusterState::CheckAllKnowShards() const {
@@ -96,14 +104,17 @@ bool ClusterState::IsPlaced(NodeId node) const {
 }
 
 bool ClusterState::HasReplica(NodeId node) const {
-  return std::ranges::any_of(shards,
-                             [&](const ShardPlacement& shard) { return shard.Names(node); });
+  return HasShardsToGiveAway(node) || std::ranges::any_of(shards, [&](const ShardPlacement& shard) {
+           return shard.Names(node);
+         });
 }
 
 bool ClusterState::HasShardsToGiveAway(NodeId node) const {
-  return std::ranges::any_of(shards, [&](const ShardPlacement& shard) {
+  const auto names = [&](const ShardPlacement& shard) {
     return !shard.IsOnEveryNode() && shard.Names(node);
-  });
+  };
+  return std::ranges::any_of(shards, names) ||
+         std::ranges::any_of(moves, [&](const SlotMove& move) { return move.Preloads(node); });
 }
 
 std::vector<NodeId> ClusterState::DesiredVoters() const {

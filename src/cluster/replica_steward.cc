@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "member_steward.h"
+#include "preload_receiver.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/shard_host.h"
 
@@ -14,7 +15,8 @@ namespace seshat {
 ReplicaSteward::ReplicaSteward(const ReplicaStewardOptions& options, ReplicaStewardPorts ports)
     : options_(options),
       ports_(std::move(ports)),
-      members_(std::make_shared<MemberSteward>(options_, ports_)) {
+      members_(std::make_shared<MemberSteward>(options_, ports_)),
+      preloads_(std::make_shared<PreloadReceiver>(options_.node, ports_)) {
   for (const GroupId group : ports_.log->Groups()) {
     if (group != kSystemGroup) replicas_[group] = {};
   }
@@ -28,6 +30,7 @@ Status ReplicaSteward::Round() {
   members_->Round(*state);
   if (state == settled_) return {};
   settled_ = state;  // unless a replica has more to do
+  preloads_->DropOutdated(*state);
   const auto belongs_here = [&](const ShardPlacement* shard) {
     return shard != nullptr && (shard->IsOnEveryNode() || shard->Names(options_.node));
   };
@@ -36,23 +39,41 @@ Status ReplicaSteward::Round() {
   }
   for (auto next = replicas_.begin(); next != replicas_.end();) {
     const GroupId group = (next++)->first;
+    const SlotMove* const move = state->MoveOf(group);
+    if (move != nullptr && move->to == group && move->Preloads(options_.node)) continue;
     if (!belongs_here(state->FindShard(group))) SESHAT_TRY(Release(group));
+  }
+  return {};
+}
+
+void ReplicaSteward::OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply) {
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  if (const Status created = CreatePreloaded(*state); !created) {
+    return reply(EncodePreloadReply(created));
+  }
+  preloads_->OnCall(*state, std::move(request), std::move(reply));
+}
+
+Status ReplicaSteward::CreatePreloaded(const ClusterState& state) {
+  for (const SlotMove& move : state.moves) {
+    if (move.Preloads(options_.node)) SESHAT_TRY(Create(move.to, move.founders));
   }
   return {};
 }
 
 // Only founders know the first voters; the leader tells the others. A founder that has dropped the
 // group before cannot found it again: its tombstone keeps it from electing an empty log.
-Status ReplicaSteward::Create(const ShardPlacement& shard) {
+Status ReplicaSteward::Create(GroupId group, const std::vector<NodeId>& founders) {
+  if (!replicas_.try_emplace(group).second) return {};
   Configuration first;
-  if (std::ranges::binary_search(shard.Founders(), options_.node)) first.voters = shard.Founders();
-  return ports_.log->CreateGroup(shard.group, InitialSnapshotRow(first, ports_.clock->WallNow()));
+  if (std::ranges::binary_search(founders, options_.node)) first.voters = founders;
+  return ports_.log->CreateGroup(group, InitialSnapshotRow(first, ports_.clock->WallNow()));
 }
 
 Status ReplicaSteward::Keep(const ShardPlacement& shard, const ReplicatedLimits& limits) {
-  if (!replicas_.contains(shard.group)) SESHAT_TRY(Create(shard));
+  SESHAT_TRY(Create(shard.group, shard.Founders()));
   Replica& replica = replicas_[shard.group];
-  if (replica.phase == Phase::kWaiting) {
+  if (replica.phase == Phase::kWaiting || preloads_->IsInstalling(shard.group)) {
     settled_.reset();
     return {};
   }
@@ -73,7 +94,8 @@ Status ReplicaSteward::Keep(const ShardPlacement& shard, const ReplicatedLimits&
   }
   // One founder asks for votes until the others have opened the group too.
   const std::vector<NodeId>& founders = shard.Founders();
-  const bool campaigns = !shard.IsOnEveryNode() && view.term.load() == 0 && !founders.empty() &&
+  const bool is_new = Term(view.term.load()) <= kPreloadTerm && view.leader.load() == 0;
+  const bool campaigns = !shard.IsOnEveryNode() && is_new && !founders.empty() &&
                          founders[shard.group.value() % founders.size()] == options_.node;
   if (campaigns) replica.hosted.driver->Campaign();
   if (campaigns || replica.phase != Phase::kServing) settled_.reset();
@@ -82,6 +104,7 @@ Status ReplicaSteward::Keep(const ShardPlacement& shard, const ReplicatedLimits&
 
 Status ReplicaSteward::Release(GroupId group) {
   settled_.reset();
+  if (preloads_->IsInstalling(group)) return {};
   Replica& replica = replicas_.at(group);
   switch (replica.phase) {
     case Phase::kLearning:

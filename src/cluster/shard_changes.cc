@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <functional>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "seshat/cluster/system_state_machine.h"
 
@@ -62,17 +64,42 @@ void BeginMove(const ShardChange& change, GroupId to, ClusterState& state) {
                          .reason = change.reason});
 }
 
+void AddShard(GroupId group, const std::vector<NodeId>& replicas, ClusterState& state) {
+  state.shards.insert(std::ranges::lower_bound(state.shards, group, {}, &ShardPlacement::group),
+                      {.group = group, .slots = {}, .replicas = replicas, .wanted = replicas});
+}
+
 Reply SplitShard(const ShardChange& change, ClusterState& state) {
   if (auto refusal = RefusalOfSource(change, state)) return *refusal;
   if (auto refusal = RefusalOfReplicas(change.replicas, state)) return *refusal;
   state.feature_level = std::max(state.feature_level, kFeatureLevelShards);
   state.last_group = state.last_group.Next();
-  state.shards.push_back({.group = state.last_group,
-                          .slots = {},
-                          .replicas = change.replicas,
-                          .wanted = change.replicas});
   BeginMove(change, state.last_group, state);
+  if (state.feature_level >= kFeatureLevelBounded) {
+    state.moves.back().founders = change.replicas;
+  } else {
+    AddShard(state.last_group, change.replicas, state);
+  }
   return Reply::Integer(static_cast<std::int64_t>(state.last_group.value()));
+}
+
+Reply BeginPreload(const ShardChange& change, ClusterState& state) {
+  const auto move = std::ranges::find(state.moves, change.move, &SlotMove::id);
+  if (move == state.moves.end() || !move->IsPreloading()) {
+    return Reply::Error("ERR the new shard has started already");
+  }
+  ++state.shard_map_version;
+  return Reply::Integer(static_cast<std::int64_t>(++move->preload));
+}
+
+Reply FoundShard(const ShardChange& change, ClusterState& state) {
+  const auto move = std::ranges::find(state.moves, change.move, &SlotMove::id);
+  if (move == state.moves.end() || change.preload != move->preload) return Reply::Integer(0);
+  if (move->IsPreloading()) {
+    AddShard(move->to, std::exchange(move->founders, {}), state);
+    ++state.shard_map_version;
+  }
+  return Reply::Integer(1);
 }
 
 Reply MoveSlots(const ShardChange& change, ClusterState& state) {
@@ -87,6 +114,7 @@ Reply MoveSlots(const ShardChange& change, ClusterState& state) {
 Reply AdvanceMove(const ShardChange& change, ClusterState& state) {
   const auto move = std::ranges::find(state.moves, change.move, &SlotMove::id);
   if (move == state.moves.end()) return Reply::Ok();
+  if (move->IsPreloading()) return NoSuchShard(move->to);
   move->is_handed_over = true;
   SlotSet& left = ShardToChange(move->from, state).slots;
   left = left.Without(move->slots);
@@ -132,6 +160,10 @@ Reply ChangeShards(const ShardChange& change, ClusterState& state) {
       return AdvanceMove(change, state);
     case ShardChange::Kind::kMoveReplicas:
       return MoveReplicas(change, state);
+    case ShardChange::Kind::kBeginPreload:
+      return BeginPreload(change, state);
+    case ShardChange::Kind::kFound:
+      return FoundShard(change, state);
     case ShardChange::Kind::kRemove:
       break;
   }

@@ -61,6 +61,34 @@ TEST_F(ShardChangesTest, SlotsChangeTheirShardAtTheHandOver) {
   EXPECT_TRUE(state.moves.at(0).is_handed_over);
 }
 
+TEST_F(ShardChangesTest, AtLevel3AShardStartsWithItsLastPreload) {
+  constexpr GroupId kThird{3};
+  Finish();
+  state.feature_level = kFeatureLevelBounded;
+  ASSERT_EQ(
+      ChangeShards({.kind = kSplit, .shard = kNew, .slots = slots, .replicas = {NodeId(1)}}, state)
+          .integer,
+      3);
+  const std::uint64_t move = state.moves.at(0).id;
+  EXPECT_EQ(ChangeShards({.kind = kBeginPreload, .move = move}, state).integer, 1);
+  EXPECT_EQ(ChangeShards({.kind = kBeginPreload, .move = move}, state).integer, 2);
+
+  EXPECT_EQ(ChangeShards({.kind = kFound, .move = move, .preload = 1}, state).integer, 0);
+  EXPECT_EQ(state.FindShard(kThird), nullptr);
+  EXPECT_FALSE(state.HasEnded(kThird));
+  ExpectRefusal({.kind = kHandOver, .move = move}, "no shard 3");
+  ClusterState stored = state;
+  ASSERT_TRUE(DecodeShardMapRow(EncodeShardMapRow(state), stored));
+  EXPECT_EQ(stored, state);
+
+  for (int i = 0; i < 2; ++i) {
+    EXPECT_EQ(ChangeShards({.kind = kFound, .move = move, .preload = 2}, state).integer, 1);
+  }
+  EXPECT_EQ(state.shards.size(), 3U);
+  EXPECT_EQ(state.FindShard(kThird)->replicas, std::vector{NodeId(1)});
+  ExpectRefusal({.kind = kBeginPreload, .move = move}, "has started");
+}
+
 TEST_F(ShardChangesTest, ALateReportDoesNotAdvanceTheNextMove) {
   const std::uint64_t first = state.moves.at(0).id;
   Finish();

@@ -40,6 +40,7 @@
 #include "seshat/node/retry.h"
 #include "seshat/ports/transport.h"
 #include "seshat/protocol/tcp_server.h"
+#include "seshat/raft/group_preload.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/rpc/operator_proof.h"
@@ -75,15 +76,19 @@ class PeerDispatch final : public PeerHandler {
 
   // Called once.
   void Connect(const PeerServices& services);
+  // The steward starts last.
+  void Connect(ClusterSteward& steward) { steward_ = &steward; }
 
   void OnMessage(NodeId from, Channel channel, std::string payload) override;
   void OnCall(NodeId from, CallKind kind, std::string request, Reply reply) override;
+  void OnPeerLost() const;
   // As TransportOptions::on_join.
   void OnJoin(const PeerHello& from, const std::string& request, Reply reply) const;
 
  private:
   PeerServices services_;  // immutable once is_connected_
   std::atomic<bool> is_connected_{false};
+  std::atomic<ClusterSteward*> steward_{nullptr};
 };
 
 std::string_view TextOf(LinkEvent::Kind kind) {
@@ -123,8 +128,18 @@ void PeerDispatch::OnCall(NodeId from, CallKind kind, std::string request, Reply
       }
       return services_.service->OnCall(from, std::move(request), std::move(reply));
     case CallKind::kSnapshot:
-      return services_.snapshots->OnCall(from, std::move(request), std::move(reply));
+      if (!IsPreloadRequest(request)) {
+        return services_.snapshots->OnCall(from, std::move(request), std::move(reply));
+      }
+      if (ClusterSteward* const steward = steward_) {
+        steward->OnPreloadCall(std::move(request), std::move(reply));
+      }
   }
+}
+
+void PeerDispatch::OnPeerLost() const {
+  if (!is_connected_) return;
+  for (const auto& [group, driver] : services_.groups->All()) driver->Wake();
 }
 
 void PeerDispatch::OnJoin(const PeerHello& from, const std::string& request, Reply reply) const {
@@ -156,7 +171,10 @@ TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch
   options.forward_queue_bytes_max =
       std::max<std::size_t>(config.limits.forward_bytes_max, largest_request);
   options.handshake_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
-  options.on_link_event = LogLinkEvent;
+  options.on_link_event = [&dispatch](const LinkEvent& event) {
+    LogLinkEvent(event);
+    if (event.kind == LinkEvent::Kind::kDisconnected) dispatch.OnPeerLost();
+  };
   options.on_join = [&dispatch](const PeerHello& from, const std::string& request,
                                 PeerDispatch::Reply reply) {
     dispatch.OnJoin(from, request, std::move(reply));
@@ -281,6 +299,7 @@ class RunningNode final : public Node {
   std::unique_ptr<Service> service_;
   std::vector<std::unique_ptr<ThreadExecutor>> read_pool_;
   std::unique_ptr<ThreadExecutor> background_;
+  std::unique_ptr<ThreadExecutor> bulk_;
   std::unique_ptr<ThreadExecutor> scripts_;
   std::unique_ptr<ThreadExecutor> calls_;  // of gRPC, and reads of other nodes
   std::unique_ptr<ThreadExecutor> compactions_;
@@ -324,6 +343,7 @@ Status RunningNode::Open() {
   }
   SESHAT_TRY(StartListeners());
   steward_->Start();
+  dispatch_.Connect(*steward_);
   StartReclaimingSpace(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
                        std::chrono::seconds(config_.snapshots.interval_seconds));
   Log(LogLevel::kInfo, "node", "started",
@@ -424,6 +444,7 @@ void RunningNode::MakeService() {
     ports.read_pool.push_back(read_pool_.back().get());
   }
   background_ = std::make_unique<ThreadExecutor>("background", clock_);
+  bulk_ = std::make_unique<ThreadExecutor>("bulk", clock_, ThreadPriority::kBackground);
   SetThreadStackBytes(kScriptStackBytes);
   scripts_ = std::make_unique<ThreadExecutor>("scripts", clock_);
   SetThreadStackBytes(kThreadStackBytes);
@@ -441,6 +462,10 @@ void RunningNode::MakeService() {
   ports.background = background_.get();
   ports.scripts = scripts_.get();
   ports.peers = calls_.get();
+  ports.bulk = bulk_.get();
+  ports.preload_here = [this](std::string request, UniqueFunction<void(std::string)> reply) {
+    steward_->OnPreloadCall(std::move(request), std::move(reply));
+  };
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
   ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;
@@ -511,20 +536,21 @@ Status RunningNode::StartListeners() {
         std::move(started).error().WithContext(is_unix ? "unix_socket" : "client_addr"));
   }
   config_.client_addr = WithBoundPort(config_.client_addr, clients_->bound_address());
-  steward_ =
-      std::make_unique<ClusterSteward>(config_, identity_,
-                                       StewardPorts{.clock = &clock_,
-                                                    .rng = &rng_,
-                                                    .engine = engine_.get(),
-                                                    .transport = transport_.get(),
-                                                    .admission = admission_.get(),
-                                                    .groups = groups_.get(),
-                                                    .cluster = &cluster_,
-                                                    .service = service_.get(),
-                                                    .fatal = &fatal_,
-                                                    .metrics = &metrics_,
-                                                    .housekeeping = [this] { DoHousekeeping(); }},
-                                       on_failure_);
+  steward_ = std::make_unique<ClusterSteward>(
+      config_, identity_,
+      StewardPorts{.clock = &clock_,
+                   .rng = &rng_,
+                   .engine = engine_.get(),
+                   .transport = transport_.get(),
+                   .admission = admission_.get(),
+                   .groups = groups_.get(),
+                   .cluster = &cluster_,
+                   .service = service_.get(),
+                   .fatal = &fatal_,
+                   .metrics = &metrics_,
+                   .housekeeping = [this] { DoHousekeeping(); },
+                   .write_refusal = [this] { return disk_.Refusal(); }},
+      on_failure_);
   health_ = std::make_unique<NodeHealth>(config_, identity_.store_id,
                                          NodeHealthPorts{.clock = &clock_,
                                                          .groups = &groups_->registry(),
@@ -634,6 +660,7 @@ void RunningNode::Stop() {
   if (transport_) transport_->Stop();
   for (const auto& reader : read_pool_) reader->Stop();
   if (background_) background_->Stop();
+  if (bulk_) bulk_->Stop();
   if (scripts_) scripts_->Stop();
   if (calls_) calls_->Stop();
   if (engine_) engine_->StopCompacting();

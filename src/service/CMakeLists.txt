@@ -15,7 +15,7 @@ seshat_layer(service
     cross_shard/fan_out_stage.cc cross_shard/obstacles.cc cross_shard/routing_stage.cc
     cross_shard/scattered_reads.cc cross_shard/shard_reader.cc cross_shard/shard_transaction.cc
     cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc cross_shard/spanning_read_stage.cc
-    cross_shard/gathered_writes.cc cross_shard/waiting_task.cc
+    cross_shard/gathered_writes.cc cross_shard/shard_preload.cc cross_shard/waiting_task.cc
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc

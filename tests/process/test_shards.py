@@ -4,6 +4,7 @@ SESHAT_TEST_FULL=1 grows to nine nodes with 16 shards and does it slowly; `-s` s
 """
 
 import collections
+import concurrent.futures
 import itertools
 import json
 import math
@@ -17,7 +18,7 @@ import redis
 
 import test_linearizability as registers
 import test_transactions as appends
-from cluster import PATIENCE, Cluster, Node, wait_until
+from cluster import PATIENCE, Cluster, Node, seshat, wait_until
 from history import Load, is_not_applied
 from linearizability import find_anomaly
 from network import Network
@@ -100,6 +101,41 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
             node.log_tail(1000) for node in cluster.nodes), 10, "the reason in a log")
         for node in cluster.nodes:
             assert_has(node, values)
+
+
+def test_a_split_brings_all_kinds_of_keys_to_a_founder_that_dies_meanwhile(tmp_path):
+    environment = settings(balance="no", move_bytes_per_second_max=4 << 20)
+    with Cluster(tmp_path, environment=environment) as cluster:
+        first = cluster.leader()
+        absent = cluster.others(first)[0]
+        client = first.client()
+        values = fill(first, 2000, 1000) | {"large": os.urandom(9 << 20)}
+        client.set("large", values["large"])
+        client.set("expiring", "v", px=3_600_000)
+        members = {os.urandom(100): score for score in range(10_000)}
+        client.zadd("moved", members)
+        assert client.move("moved", 3)
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            split = pool.submit(done, first, "shard", "split", 1, "--slots", "0-16383")
+            wait_until(lambda: split.done() or any((absent.directory / "incoming").iterdir()), 30,
+                       "the copy has begun")
+            absent.kill()
+            assert "on nodes 1,2,3" in split.result().stdout
+        absent.start()
+        cluster.wait_ready()
+        wait_until(lambda: first.ask("leader", "transfer", "--group", 2, "--to", absent.id)
+                   .returncode == 0, 30, "the absent founder leads")
+
+        assert_has(absent, values)
+        assert absent.client().pttl("expiring") > 0
+        assert absent.client(db=3).zrange("moved", 0, -1) == list(members)
+        assert absent.client(db=3).flushdb()
+        assert absent.client().dbsize() == len(values) + 1
+        for node in cluster.nodes:
+            node.stop()
+            inspected = seshat("inspect", "--data-dir", node.directory)
+            assert inspected.returncode == 0, inspected.stdout + inspected.stderr
 
 
 def test_a_shard_without_a_majority_is_reported_by_a_node_without_it_and_does_not_move(tmp_path):

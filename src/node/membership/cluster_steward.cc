@@ -10,6 +10,7 @@
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/node/data_directory.h"
 #include "seshat/ports/periodic_task.h"
+#include "seshat/raft/group_preload.h"
 #include "seshat/service/memory_limit.h"
 #include "seshat/telemetry/log.h"
 
@@ -25,6 +26,14 @@ std::uint64_t CommandBytesMax(const NodeLimits& limits) {
   if (limits.command_bytes_max != 0) return limits.command_bytes_max;
   return std::max<std::uint64_t>(kCommandBytesFloor, MemoryLimit() / 3);
 }
+
+// A call from this node has no connection that would break if it is dropped.
+struct OwedReply {
+  ~OwedReply() {
+    if (reply) reply(EncodePreloadReply(MakeError(ErrorCode::kUnavailable, "it is not running")));
+  }
+  UniqueFunction<void(std::string)> reply;
+};
 
 }  // namespace
 
@@ -77,6 +86,9 @@ void ClusterSteward::Start() {
                           .groups = &ports_.groups->registry(),
                           .cluster = ports_.cluster,
                           .service = ports_.service,
+                          .snapshots = &ports_.engine->snapshots(),
+                          .snapshot_worker = &ports_.groups->snapshot_worker(),
+                          .write_refusal = ports_.write_refusal,
                           .open = std::bind_front(&GroupHost::OpenDataGroup, ports_.groups),
                           .on_closed = std::bind_front(&GroupHost::OnClosed, ports_.groups),
                           .log_of_shards = LogOfShard});
@@ -99,6 +111,16 @@ void ClusterSteward::Repeat(Duration interval, std::function<void()> task) {
 void ClusterSteward::Stop() {
   is_stopping_ = true;
   executor_.Stop();
+}
+
+void ClusterSteward::OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply) {
+  auto answer = [owed = std::make_unique<OwedReply>(std::move(reply))](std::string bytes) {
+    std::exchange(owed->reply, nullptr)(std::move(bytes));
+  };
+  executor_.Post([this, request = std::move(request), answer = std::move(answer)]() mutable {
+    if (!has_system_group_ || has_failed_) return;
+    replicas_->OnPreloadCall(std::move(request), std::move(answer));
+  });
 }
 
 std::vector<std::string> ClusterSteward::Obstacles() const {

@@ -55,6 +55,7 @@ struct StewardPorts {
   Metrics* metrics = nullptr;
   // Runs every 2 s on the steward's thread, so a disk that hangs fails the liveness check.
   std::function<void()> housekeeping = {};
+  std::function<std::optional<std::string>()> write_refusal = {};  // as in ServicePorts
 };
 
 // Threads: it works on a thread of its own, which may block on the disk; the methods that say so
@@ -77,6 +78,9 @@ class ClusterSteward {
   void Start();
   // Finishes the step at hand, then does nothing more. May be called twice.
   void Stop();
+
+  // As ReplicaSteward::OnPreloadCall, but `reply` is always called. Thread-safe.
+  void OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply);
 
   // Why the node has no part in its cluster yet; empty once it has. Thread-safe.
   std::vector<std::string> Obstacles() const SESHAT_EXCLUDES(mutex_);

@@ -70,6 +70,7 @@ class GroupHost {
 
   GroupRegistry& registry() { return registry_; }
   SnapshotKeeper& snapshot_keeper() { return *keeper_; }
+  Executor& snapshot_worker() { return *snapshot_worker_; }
   // For what other nodes ask about snapshots.
   SnapshotSender& snapshot_sender() { return *sender_; }
 

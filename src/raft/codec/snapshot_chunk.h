@@ -34,7 +34,7 @@ class ChunkWriter {
   std::size_t rows_bytes() const { return rows_.size(); }
   // The answer to a request with `after_key`.
   std::string Finish(std::string_view after_key, bool is_last) const;
-  // The same with at most `bytes_max` from `offset` on. Pre: it has one row; offset < rows_bytes().
+  // The same with at most `bytes_max` from `offset` on. Pre: offset < rows_bytes().
   std::string Piece(std::string_view after_key, std::size_t offset, std::size_t bytes_max) const;
 
  private:

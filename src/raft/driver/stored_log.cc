@@ -8,6 +8,7 @@
 
 #include "codec/state_codec.h"
 #include "seshat/base/try.h"
+#include "seshat/raft/group_preload.h"
 
 namespace seshat {
 namespace {
@@ -77,6 +78,12 @@ Status RestoreSnapshot(GroupId group, const LogContents& contents, RestoredState
   if (!snapshot) return InRow(std::move(snapshot), group, "snapshot");
   restored.snapshot = *std::move(snapshot);
   restored.last_index = std::max(contents.last_index, restored.snapshot.index);
+  // A preloaded group has no row `state` until it runs, so its first election need not wait.
+  if (!contents.state_row && restored.snapshot.term == kPreloadTerm &&
+      restored.last_index == restored.snapshot.index) {
+    restored.hard_state.term = kPreloadTerm;
+    restored.hard_state.commit = restored.snapshot.index;
+  }
   return {};
 }
 

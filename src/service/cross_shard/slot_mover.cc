@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "cross_shard/shard_preload.h"
 #include "cross_shard/shard_transaction.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/size_limits.h"
@@ -83,14 +84,20 @@ class SlotMover {
 
     Log(fmt::format("copying slots {} to shard {}: {}", move_.slots.ToString(), move_.to.value(),
                     move_.reason));
-    step.set_begin_import(move_.id);
-    SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
-    SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id())));
-
-    // Each pass copies what has changed during the one before. Only the first is throttled: the
-    // others have to overtake the clients.
-    for (std::size_t pass = 1; pass <= kPassesMax && chunks_ != 1; ++pass) {
-      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/pass == 1));
+    if (move_.IsPreloading()) {
+      if (const Status begun = copy_->BeginPass(applied->places); !begun)
+        co_return Reply::Error(begun.error().message());
+      SESHAT_CO_TRY(co_await PreloadShard(calls_, move_, source_, transaction_->id(), *copy_));
+    } else {
+      step.set_begin_import(move_.id);
+      SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
+      SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id())));
+      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/true));
+    }
+    // Each further pass copies what has changed during the one before. They are not throttled,
+    // because they have to overtake the clients.
+    for (std::size_t pass = 2; pass <= kPassesMax && chunks_ != 1; ++pass) {
+      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
     }
 
     locked_at_ = calls_.Now();

@@ -33,6 +33,8 @@ class ShardsTest : public ::testing::Test {
       groups_.push_back(std::make_shared<TestGroup>(node_.loop, node_.store, id));
       node_.service().AddDataGroup(id, groups_.back(), groups_.back()->machine->info());
       Change({.shard = kFirstDataGroup, .slots = {range}, .replicas = {NodeId(1)}});
+      // These groups have no disks to preload.
+      Change({.kind = ShardChange::Kind::kFound, .move = node_.cluster.Get()->moves.at(0).id});
       FinishMove();
     }
   }

@@ -11,6 +11,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -60,6 +61,14 @@ class SlotCopy {
   // `places` are the source's from before the target began to import.
   // Errors: kUnavailable: a new copy is needed, as after FLUSHDB; those of the store.
   Status BeginPass(const DatabasePlaces& places);
+  // What this pass reads.
+  const StateView& view() const { return *view_; }
+  const AppliedState& applied() const { return applied_; }
+  // The target has received the first pass as PreloadRows, with these trees.
+  void SkipFirstPass(std::map<std::string, std::uint64_t> trees) {
+    ranges_.clear();
+    trees_ = std::move(trees);
+  }
   bool IsPassDone() const { return roots_.empty() && ranges_.empty(); }
   // Adds roots to `chunk` until it has about `bytes_max`, twice that to finish a tree, or the pass
   // is done. Errors: the store's.

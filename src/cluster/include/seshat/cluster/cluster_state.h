@@ -68,6 +68,13 @@ struct SlotMove {
   SlotSet slots;
   bool is_handed_over = false;  // `to` serves them, and `from` removes their keys
   std::string reason = {};
+  // Of a split, from kFeatureLevelBounded on: `to` is not a shard yet. It starts on these nodes
+  // once `from` has copied the keys to their disks. Ascending.
+  std::vector<NodeId> founders = {};
+  std::uint64_t preload = 0;  // the number of the last attempt at that
+
+  bool IsPreloading() const { return !founders.empty(); }
+  bool Preloads(NodeId node) const;
 
   bool operator==(const SlotMove&) const = default;
 };
@@ -104,7 +111,7 @@ struct ClusterState {
   const ShardPlacement* FindShard(GroupId group) const;
   const SlotMove* MoveOf(GroupId group) const;  // from it, or to it
   // Whether there was such a shard, and is none any more.
-  bool HasEnded(GroupId group) const { return group <= last_group && FindShard(group) == nullptr; }
+  bool HasEnded(GroupId group) const;
   // Call it before proposing a change of shards or a lock: an older version stops at such an entry.
   // Errors: kFailedPrecondition, which names a member that runs such a version.
   Status CheckAllKnowShards() const;
@@ -117,7 +124,7 @@ struct ClusterState {
   std::size_t VotersMax() const;
   // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
   bool IsPlaced(NodeId node) const;
-  // Whether any shard names `node`; and any that is not on every node.
+  // Whether any shard or split names `node`; and any that is not on every node.
   bool HasReplica(NodeId node) const;
   bool HasShardsToGiveAway(NodeId node) const;
   // Who may be a voter of a group: the members that are not leaving.

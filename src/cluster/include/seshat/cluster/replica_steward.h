@@ -10,12 +10,16 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/log_level.h"
 #include "seshat/base/time.h"
+#include "seshat/base/unique_function.h"
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
@@ -26,6 +30,7 @@ namespace seshat {
 
 struct DataGroupInfo;
 class MemberSteward;
+class PreloadReceiver;
 class ShardHost;
 
 struct HostedDataGroup {
@@ -51,6 +56,10 @@ struct ReplicaStewardPorts {
   GroupRegistry* groups = nullptr;
   const ClusterStateSource* cluster = nullptr;
   ShardHost* service = nullptr;
+  SnapshotStore* snapshots = nullptr;
+  Executor* snapshot_worker = nullptr;  // writes the first state of new shards
+  // As ServicePorts::write_refusal. May be empty.
+  std::function<std::optional<std::string>()> write_refusal = {};
   // Opens the driver of a group that `log` has, adds it to `groups` and starts it.
   std::function<Result<HostedDataGroup>(GroupId, const ReplicatedLimits&)> open = {};
   // That driver has stopped and is out of `groups`. May be empty.
@@ -69,6 +78,8 @@ class ReplicaSteward {
   // Pre:    the system group is in `groups`.
   // Errors: those of `open` and of the log store. The node cannot go on.
   Status Round();
+  // A request of the node that splits a shard (IsPreloadRequest). `reply` runs on any thread.
+  void OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply);
 
  private:
   enum class Phase {
@@ -84,7 +95,8 @@ class ReplicaSteward {
     MonotonicTime closed_at = {};
   };
 
-  Status Create(const ShardPlacement& shard);
+  Status Create(GroupId group, const std::vector<NodeId>& founders);
+  Status CreatePreloaded(const ClusterState& state);
   Status Keep(const ShardPlacement& shard, const ReplicatedLimits& limits);
   Status Release(GroupId group);
   void Close(GroupId group, Replica& replica);
@@ -97,6 +109,7 @@ class ReplicaSteward {
   const ReplicaStewardOptions options_;
   const ReplicaStewardPorts ports_;
   const std::shared_ptr<MemberSteward> members_;
+  const std::shared_ptr<PreloadReceiver> preloads_;
   std::map<GroupId, Replica> replicas_;
   std::shared_ptr<const ClusterState> settled_;  // with this state nothing is left to do
 };

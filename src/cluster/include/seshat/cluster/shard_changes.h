@@ -21,6 +21,9 @@ struct ShardChange {
     kFinishMove = 4,    // the source of `move` has removed their keys
     kMoveReplicas = 5,  // `replicas` are to be the voters of `shard`
     kRemove = 6,        // `shard`, which has no slots, ends
+    // These need kFeatureLevelBounded.
+    kBeginPreload = 7,  // supersedes the earlier attempts of `move`. Replies with the new number
+    kFound = 8,  // a majority has the attempt `preload`: the shard starts. Replies 0 if superseded
   };
 
   Kind kind = Kind::kSplit;
@@ -29,6 +32,7 @@ struct ShardChange {
   SlotSet slots = {};
   std::vector<NodeId> replicas = {};  // ascending
   std::uint64_t move = 0;             // SlotMove::id
+  std::uint64_t preload = 0;          // SlotMove::preload
   std::string reason = {};            // for operators: "it has 1.2 GiB, more than 1 GiB"
 };
 

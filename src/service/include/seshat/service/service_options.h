@@ -86,6 +86,9 @@ struct ServicePorts {
   Executor* background = nullptr;       // may block: scans for what expires
   Executor* scripts = nullptr;          // may block for ever: a script need not end
   Executor* peers = nullptr;            // the coordinator, and forwarded reads; null: `background`
+  Executor* bulk = nullptr;             // reads the keys of a split; null: `background`
+  // Passes a call to this node's ReplicaSteward::OnPreloadCall. Never blocks.
+  std::function<void(std::string, UniqueFunction<void(std::string)>)> preload_here;
   std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>();
   // A reason to refuse writes, such as a disk that is nearly full; called for every batch of
   // writes on any thread, so it must be cheap. May be empty.
