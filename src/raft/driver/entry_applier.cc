@@ -15,7 +15,7 @@ namespace {
 
 // A batch costs a wake-up and a write to the store, which is more than a few commands cost. So a
 // follower applies once in each interval. The intervals of all groups end together.
-constexpr Duration kFollowerApplyInterval = std::chrono::milliseconds(20);
+constexpr Duration kFollowerApplyInterval = std::chrono::milliseconds(100);
 // These bound the work that an arriving read has to wait for.
 constexpr std::uint64_t kDelayedEntriesMax = 64;
 constexpr std::size_t kDelayedBytesMax = 32 << 10;

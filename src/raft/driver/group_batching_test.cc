@@ -129,7 +129,7 @@ TEST_F(GroupBatchingTest, AFollowerAppliesManyEntriesTogetherAndTheLeaderEachAtO
   EXPECT_EQ(leader.batches, 10);
   EXPECT_EQ(follower.batches, 1);
 
-  loop.Advance(milliseconds(20));
+  loop.Advance(milliseconds(100));
 
   EXPECT_EQ(follower.batches, 2);
   EXPECT_EQ(follower.unapplied(), 0U);
