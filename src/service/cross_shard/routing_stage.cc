@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <ranges>
 #include <utility>
 
 #include "cross_shard/scattered_reads.h"
@@ -18,6 +19,9 @@ namespace {
 constexpr Duration kFirstPause = std::chrono::microseconds(500);
 constexpr std::size_t kDoublingsMax = 5;
 constexpr Duration kPauseWithoutShard = std::chrono::milliseconds(100);
+// A command that takes over a line and is woken so soon has found what the one before left.
+constexpr Duration kBurstGapMax = std::chrono::milliseconds(10);
+constexpr std::size_t kBurstAttemptsMax = 256;
 
 }  // namespace
 
@@ -164,6 +168,8 @@ void RoutingStage::OnNothingYet(const NothingYet& nothing) {
   }
   if (end_of_waiting_) return OnReply(*end_of_waiting_);
   is_waiting_ = true;
+  turn_.is_in_burst = false;
+  took_over_at_.reset();
   ++waits_;
   awaited_.clear();
   for (const auto& [row_key, revision] : nothing.revisions) {
@@ -186,9 +192,30 @@ void RoutingStage::LeaveLine() {
   line->second.erase(place);
   if (line->second.empty()) {
     lane().wait_lines().erase(line);
-  } else if (was_first) {
-    static_cast<RoutingStage*>(line->second.front())->AwaitChanges();
+    return;
   }
+  std::vector<std::shared_ptr<RoutingStage>> woken;
+  for (Stage* const stage : line->second | std::views::take(kBurstAttemptsMax)) {
+    if (!turn_.is_in_burst || woken.size() == 2) break;
+    auto* const next = static_cast<RoutingStage*>(stage);
+    if (std::exchange(next->is_waiting_, false)) woken.push_back(next->Share(next));
+  }
+  auto* const first = static_cast<RoutingStage*>(line->second.front());
+  if (was_first && first->is_waiting_) {
+    first->took_over_at_ = calls_.Now();
+    first->AwaitChanges();
+  }
+  for (const auto& next : woken) {
+    if (!next->finished()) next->TryAgain(/*is_in_burst=*/true);
+  }
+}
+
+void RoutingStage::TryAgain(bool is_in_burst) {
+  is_waiting_ = false;
+  turn_ = {.until = calls_.Now() + env().options.request_timeout,
+           .has_waited = true,
+           .is_in_burst = is_in_burst};
+  Retry();
 }
 
 void RoutingStage::AwaitChanges() {
@@ -206,9 +233,7 @@ void RoutingStage::AwaitChange(GroupId group, std::vector<std::string> arguments
       const Duration pause = why ? Duration::zero() : kPauseWithoutShard;
       return lane().PushAt(calls_.Now() + pause, WhileRunning(again));
     }
-    is_waiting_ = false;
-    turn_ = {.until = calls_.Now() + env().options.request_timeout, .has_waited = true};
-    Retry();
+    TryAgain(took_over_at_ && calls_.Now() - *took_over_at_ < kBurstGapMax);
   };
   const std::vector<std::string_view> call(arguments.begin(), arguments.end());
   calls_.Call(group, ForwardKind::kReads, call).Then(WhileRunning(on_reply));

@@ -40,6 +40,7 @@ class RoutingStage final : public Stage {
     bool needs_coordinator = false;  // although its arguments name one shard
     bool has_tried_to_wait = false;  // in its one shard, after the coordinator found nothing
     bool has_waited = false;
+    bool is_in_burst = false;  // there is probably enough for the commands behind it, too
   };
 
   struct PlaceInLine {
@@ -65,9 +66,11 @@ class RoutingStage final : public Stage {
   void Conclude(Answer answer);
 
   void OnNothingYet(const NothingYet& nothing);
-  // The next command in the line takes over.
+  // The next command in the line takes over. In a burst two more are tried at once, so that their
+  // number doubles with each batch until one finds nothing.
   void LeaveLine();
   void AwaitChanges();
+  void TryAgain(bool is_in_burst);
   void AwaitChange(GroupId group, std::vector<std::string> arguments);
 
   const CommandSpec& spec() const { return *answers_[next_].spec; }
@@ -84,6 +87,7 @@ class RoutingStage final : public Stage {
   bool is_waiting_ = false;              // for a change of its keys
   std::uint64_t waits_ = 0;              // answers to earlier ones are ignored
   std::optional<PlaceInLine> in_line_;
+  std::optional<MonotonicTime> took_over_at_;            // of the line, during this wait
   std::map<GroupId, std::vector<std::string>> awaited_;  // the calls that watch its keys
 };
 

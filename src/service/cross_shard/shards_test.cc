@@ -183,6 +183,28 @@ TEST_F(ShardsTest, APushWakesOneOfTheClientsThatWaitAcrossShards) {
   }
 }
 
+TEST_F(ShardsTest, ALargePushServesClientsAcrossShardsInAFewBatches) {
+  std::vector<std::unique_ptr<TestClient>> workers;
+  for (int i = 0; i < 300; ++i) {
+    workers.push_back(std::make_unique<TestClient>(node_));
+    workers.back()->Run({"BLPOP", "a", "c", "0"});
+  }
+  Words push = {"RPUSH", "a"};
+  for (int i = 0; i < 200; ++i) push.push_back(std::to_string(100 + i));
+  const std::size_t before = groups_[2]->batches;
+
+  other_.Run(push);
+  Pass(10);
+
+  EXPECT_LE(groups_[2]->batches - before, 50U);
+  for (std::size_t i = 0; i < 200; ++i) {
+    EXPECT_EQ(workers[i]->Received(), "*2\r\n$1\r\na\r\n$3\r\n" + push[2 + i] + "\r\n");
+  }
+  other_.Run({"RPUSH", "c", "x"});
+  Pass(10);
+  EXPECT_EQ(workers[200]->Received(), "*2\r\n$1\r\nc\r\n$1\r\nx\r\n");
+}
+
 TEST_F(ShardsTest, AWaitingClientFollowsItsKey) {
   client_.Run({"BLPOP", "a", "0"});
   MoveKey("a", 3, 2);
