@@ -167,7 +167,8 @@ std::string ToTable(const v1::StatusReport& report) {
                     group.has_quorum() ? "yes" : "no", SnapshotText(group)});
   }
   out += AlignedRows(rows);
-  if (report.shards_size() > 1) out += SharesSection(report) + MovesSection(report.shards());
+  if (report.shards_size() > 1) out += SharesSection(report);
+  out += MovesSection(report.shards());
   out += Section("the balancer's latest steps",
                  {report.balancer_steps().begin(), report.balancer_steps().end()});
   // A node of an older release does not report it.

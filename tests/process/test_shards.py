@@ -120,6 +120,8 @@ def test_a_split_brings_all_kinds_of_keys_to_a_founder_that_dies_meanwhile(tmp_p
             split = pool.submit(done, first, "shard", "split", 1, "--slots", "0-16383")
             wait_until(lambda: split.done() or any((absent.directory / "incoming").iterdir()), 30,
                        "the copy has begun")
+            status = done(first, "status").stdout
+            assert "moving" in status or len(first.shards()) > 1
             absent.kill()
             assert "on nodes 1,2,3" in split.result().stdout
         absent.start()
