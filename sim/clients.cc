@@ -122,6 +122,7 @@ Story* SimClients::ChooseStoryOfSlots(Client& client) {
 
 Story* SimClients::ChooseStory(Client& client) {
   Random& random = scheduler_.random();
+  if (favors_tokens_ && random.Chance(7, 8)) return &client.token;
   if (options_.spreads_keys && random.Chance(1, 2) && MayWrite(client)) {
     return ChooseStoryOfSlots(client);
   }
@@ -162,7 +163,7 @@ std::vector<CommandText> SimClients::ChooseCommands(Client& client) {
       operation.where = where;
       request.is_transaction = !FitsOneCommand(operation.command) || random.Chance(1, 8);
       texts = TextOf(operation.command, request.is_transaction);
-      if (texts.front().front() == "GET" && random.Chance(1, 8)) {
+      if (texts.front().front() == "GET" && random.Chance(1, 3)) {
         texts = {{"EVAL", "return redis.call('GET', KEYS[1])", "1", texts.front().back()}};
       }
     }

@@ -52,6 +52,8 @@ class SimClients {
   void UseOnly(const std::vector<SimNode*>& nodes);
   // No more FLUSHDB and SWAPDB: each makes the moves of slots begin again.
   void SpareDatabases() { spares_databases_ = true; }
+  // Most commands are those of TokenStory, so that several fall within one slow read.
+  void FavorTokens() { favors_tokens_ = true; }
   // Goes on after Stop. Every command must now be answered in time, and none be refused.
   // Pre: !IsAwaitingReplies().
   void DemandReplies();
@@ -122,6 +124,7 @@ class SimClients {
   bool is_stopped_ = false;
   bool is_lull_ = false;
   bool spares_databases_ = false;
+  bool favors_tokens_ = false;
   bool demands_replies_ = false;
   Workload workload_;
   AppendWorkload append_workload_;

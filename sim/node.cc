@@ -461,9 +461,12 @@ void SimNode::OnCall(NodeId from, CallKind kind, std::string request, SimNetwork
   }
   if (options_.lag_max > Duration(0) && kind == CallKind::kForward) {
     if (IsTransactionQuestion(request) && random.Chance(1, 2)) return;
-    if (has(kFetch) ? random.Chance(1, 4) : has(kShardStep) && random.Chance(1, 64)) {
+    // Only every other node's fetches, so that reads can be slow while the coordinator is not.
+    const bool is_slow_reader = from.value() % 2 == 0;
+    if (has(kFetch) ? is_slow_reader && random.Chance(3, 4)
+                    : has(kShardStep) && random.Chance(1, 64)) {
       const Duration lag = scheduler_.Between(Duration(0), options_.lag_max);
-      if (random.Chance(1, 2)) {
+      if (random.Chance(1, 4)) {
         delay += lag;
       } else {
         reply = [this, lag, send = std::move(reply)](std::string bytes) mutable {

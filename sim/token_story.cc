@@ -16,7 +16,8 @@ constexpr const char* kPassToken =
     "redis.call('RENAME', from, to) return #redis.call('LRANGE', to, 0, -1)";
 
 constexpr const char* kNoteIfGone =
-    "if redis.call('EXISTS', KEYS[1]) == 0 then redis.call('SET', KEYS[2], 1, 'PX', 1000) end";
+    "if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end "
+    "redis.call('SET', KEYS[2], 1, 'PX', 1000) return 1";
 
 // In the slots of the workload's keys, which are often in different shards.
 std::string TokenKey(std::size_t token, const char* tag) {
@@ -39,12 +40,15 @@ std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client
   was_written_ = tokens_.exists.at(token_);
   if (step_ == Step::kFindToken) return {{"EXISTS", one, other}};
 
-  brief_ = step_ == Step::kWriteBrief
-               ? ++tokens_.last_brief
-               : tokens_.last_brief - static_cast<std::int64_t>(random.Below(2));
+  // All clients watch the same key until it is gone.
+  if (step_ == Step::kWriteBrief && tokens_.written.contains(tokens_.last_brief) &&
+      !tokens_.noted.contains(tokens_.last_brief)) {
+    step_ = Step::kNoteIfGone;
+  }
+  brief_ = step_ == Step::kWriteBrief ? ++tokens_.last_brief : tokens_.last_brief;
   const std::string brief = fmt::format("brief{}{{u}}", brief_);
   if (step_ == Step::kWriteBrief) {
-    return {{"SET", brief, "1", "PX", fmt::to_string(1 + random.Below(300))}};
+    return {{"SET", brief, "1", "PX", fmt::to_string(1 + random.Below(150))}};
   }
   was_written_ = tokens_.written.contains(brief_);
   was_gone_ = tokens_.gone.contains(brief_);
@@ -71,6 +75,7 @@ std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sen
       tokens_.written.insert(brief_);
       break;
     case Step::kNoteIfGone:
+      if (reply.integer == 1) tokens_.noted.insert(brief_);
       break;
     case Step::kFindBrief: {
       const bool exists = !reply.items.at(0).text.empty();

@@ -21,6 +21,7 @@ struct SharedTokens {
   std::int64_t last_brief = 0;
   std::set<std::int64_t> written = {};
   std::set<std::int64_t> gone = {};
+  std::set<std::int64_t> noted = {};
 };
 
 // Threads: owned by the simulation's thread. Lifetime: must not outlive `tokens`.
