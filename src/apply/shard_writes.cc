@@ -118,6 +118,23 @@ void ApplyWrite(Transaction& txn, const v1::ShardWrite& write) {
   rows.applied().revision = std::max(rows.applied().revision, Revision(write.revision()));
   // What was imported so far is gone, or in another database.
   if (!write.flushed().empty() || !write.places().empty()) rows.applied().shard.importing = {};
+  const std::set<std::uint64_t> taken = TreesTakenBy(write);
+  const auto put = [&](const v1::Root& root) {
+    Row& row = FindRoot(txn, root.row_key());
+    PutRoot(rows, row, root, taken);
+    if (KindOf(row.key) != RowKind::kValue) return;
+    txn.SelectPlace(DatabaseOf(row.key));
+    txn.ForgetAbsence(UserKeyOf(row.key));
+    rows.NoteChange(row);
+  };
+  // A flush that leaves no key erases all rows, so staged pages must get their roots before it.
+  const auto precedes_flush = [&](const v1::Root& root) {
+    const auto database = static_cast<std::uint32_t>(DatabaseOf(root.row_key()));
+    return !taken.empty() && std::ranges::count(write.flushed(), database) == 0;
+  };
+  for (const v1::Root& root : write.roots()) {
+    if (precedes_flush(root)) put(root);
+  }
   if (write.flushed_size() == kDatabaseCount) {
     rows.EraseAll();
   } else {
@@ -125,14 +142,8 @@ void ApplyWrite(Transaction& txn, const v1::ShardWrite& write) {
       rows.EraseDatabase(txn.PlaceOf(static_cast<int>(database)));
     }
   }
-  const std::set<std::uint64_t> taken = TreesTakenBy(write);
   for (const v1::Root& root : write.roots()) {
-    Row& row = FindRoot(txn, root.row_key());
-    PutRoot(rows, row, root, taken);
-    if (KindOf(row.key) != RowKind::kValue) continue;
-    txn.SelectPlace(DatabaseOf(row.key));
-    txn.ForgetAbsence(UserKeyOf(row.key));
-    rows.NoteChange(row);
+    if (!precedes_flush(root)) put(root);
   }
   if (!write.places().empty()) Rearrange(txn, *DatabasePlaces::Decode(write.places()));
   DataCommand command;

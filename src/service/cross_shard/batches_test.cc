@@ -268,6 +268,21 @@ TEST_F(BatchesTest, ALargeValueIsRenamedWithinItsShardWithoutACopy) {
   EXPECT_EQ(Inconsistencies(), "");
 }
 
+TEST_F(BatchesTest, StagedPagesSurviveAFlushOfAnotherDatabaseInAShardWithoutKeys) {
+  Words push = {"RPUSH", "c"};
+  push.resize(2 + 500, std::string(100, 'e'));
+  client_.Run(push);
+  const std::string elements = client_.Run({"LRANGE", "c", "0", "-1"});
+
+  // Into another shard, and then into the home.
+  for (const Words& rename : {Words{"RENAME", "c", "a"}, Words{"RENAME", "a", "b"}}) {
+    client_.Pipeline({{"MULTI"}, rename, {"SELECT", "3"}, {"FLUSHDB"}, {"SELECT", "0"}, {"EXEC"}});
+    Pass(10);
+
+    EXPECT_EQ(other_.Run({"LRANGE", rename[2], "0", "-1"}), elements);
+  }
+}
+
 TEST_F(BatchesTest, StagedPagesGoWithAnAbortedTransaction) {
   Lock(3, "a", lost_);
   v1::ShardStep step = StepOf(lost_);
