@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "key_model.h"
+
 namespace seshat {
 namespace {
 
