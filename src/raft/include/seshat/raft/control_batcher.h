@@ -1,6 +1,6 @@
 // ControlBatcher: sends the control messages of many groups, such as heartbeats and read index
 // requests, as one payload for each peer when the Turn ends. Each is still its group's own message,
-// so no rule of Raft or of leases changes. Source: docs/design.md#placement.
+// so no rule of Raft or of leases changes. Source: docs/design.md#consensus-core.
 #pragma once
 
 #include <map>
