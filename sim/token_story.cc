@@ -21,6 +21,10 @@ constexpr const char* kNoteIfGone =
     "if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end "
     "redis.call('SET', KEYS[2], 1, 'PX', 1000) return 1";
 
+// Its second key is only there to make it span shards.
+constexpr const char* kKeepIfThere =
+    "redis.call('SET', KEYS[2], 1, 'PX', 1000) return redis.call('PERSIST', KEYS[1])";
+
 // In the slots of the workload's keys, which are often in different shards.
 std::string TokenKey(std::size_t token, const char* tag) {
   return fmt::format("token{}{{{}}}", token, tag);
@@ -29,9 +33,10 @@ std::string TokenKey(std::size_t token, const char* tag) {
 }  // namespace
 
 std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client*/) {
-  constexpr std::array kSteps = {Step::kPass,      Step::kPass,       Step::kFindToken,
-                                 Step::kFindToken, Step::kWriteBrief, Step::kFindBrief,
-                                 Step::kFindBrief, Step::kNoteIfGone, Step::kNoteIfGone};
+  constexpr std::array kSteps = {
+      Step::kPass,       Step::kPass,      Step::kFindToken, Step::kFindToken,  Step::kWriteBrief,
+      Step::kWriteBrief, Step::kFindBrief, Step::kFindBrief, Step::kNoteIfGone, Step::kNoteIfGone,
+      Step::kKeep,       Step::kGetInLog,  Step::kGetInLog};
   step_ = kSteps.at(random.Below(kSteps.size()));
   token_ = random.Chance(1, 6) ? 1 : 0;
   const std::string one = TokenKey(token_, "ma");
@@ -41,23 +46,28 @@ std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client
   }
   was_written_ = tokens_.exists.at(token_);
   if (step_ == Step::kFindToken) return {{"EXISTS", one, other}};
+  return {ChooseForBrief(random)};
+}
 
-  // All clients watch the same key until it is gone.
+CommandText TokenStory::ChooseForBrief(Random& random) {
+  // All clients watch the same key until it is gone or kept.
   if (step_ == Step::kWriteBrief && tokens_.written.contains(tokens_.last_brief) &&
-      !tokens_.noted.contains(tokens_.last_brief)) {
+      !tokens_.settled.contains(tokens_.last_brief)) {
     step_ = Step::kNoteIfGone;
   }
   brief_ = step_ == Step::kWriteBrief ? ++tokens_.last_brief : tokens_.last_brief;
   const std::string brief = fmt::format("brief{}{{u}}", brief_);
   if (step_ == Step::kWriteBrief) {
-    return {{"SET", brief, "1", "PX", fmt::to_string(1 + random.Below(150))}};
+    return {"SET", brief, "1", "PX", fmt::to_string(1 + random.Below(8U << random.Below(5)))};
   }
   was_written_ = tokens_.written.contains(brief_);
   was_gone_ = tokens_.gone.contains(brief_);
   const std::string note = fmt::format("gone{}{{ma}}", brief_);
-  if (step_ == Step::kNoteIfGone && was_written_) return {{"EVAL", kNoteIfGone, "2", brief, note}};
+  if (step_ == Step::kNoteIfGone && was_written_) return {"EVAL", kNoteIfGone, "2", brief, note};
+  if (step_ == Step::kKeep && was_written_) return {"EVAL", kKeepIfThere, "2", brief, "kept{ma}"};
+  if (step_ == Step::kGetInLog && was_written_) return {"GETEX", brief};
   step_ = Step::kFindBrief;
-  return {{"MGET", brief, note, "never{mb}"}};
+  return {"MGET", brief, note, "never{mb}"};
 }
 
 std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sent,
@@ -77,7 +87,15 @@ std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sen
       tokens_.written.insert(brief_);
       break;
     case Step::kNoteIfGone:
-      if (reply.integer == 1) tokens_.noted.insert(brief_);
+      if (reply.integer == 1) tokens_.settled.insert(brief_);
+      if (reply.integer == 1) tokens_.gone.insert(brief_);
+      break;
+    case Step::kKeep:
+      tokens_.settled.insert(brief_);
+      if (reply.integer == 1) tokens_.kept.insert(brief_);
+      break;
+    case Step::kGetInLog:
+      if (reply.text.empty()) tokens_.gone.insert(brief_);
       break;
     case Step::kFindBrief: {
       const bool exists = !reply.items.at(0).text.empty();
@@ -86,7 +104,8 @@ std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sen
       return "a read across shards finds a key that has expired";
     }
   }
-  return std::nullopt;
+  if (!tokens_.kept.contains(brief_) || !tokens_.gone.contains(brief_)) return std::nullopt;
+  return "a script across shards removes the TTL of a key that has expired";
 }
 
 }  // namespace seshat

@@ -3,7 +3,8 @@
 // A token is a key that scripts rename back and forth between two slots, so a reader finds exactly
 // one of its two names. One token is a list that is long enough to be staged. Other keys are
 // written once, with a short TTL: who has been told that one is gone never sees it again, and
-// nobody sees it together with the note that a script has written after it was gone.
+// nobody sees it together with the note that a script has written after it was gone. A key
+// whose TTL a script has removed is never seen to be gone.
 #pragma once
 
 #include <array>
@@ -21,7 +22,8 @@ struct SharedTokens {
   std::int64_t last_brief = 0;
   std::set<std::int64_t> written = {};
   std::set<std::int64_t> gone = {};
-  std::set<std::int64_t> noted = {};
+  std::set<std::int64_t> kept = {};
+  std::set<std::int64_t> settled = {};  // a script has found it gone, or kept it
 };
 
 // Threads: owned by the simulation's thread. Lifetime: must not outlive `tokens`.
@@ -30,9 +32,10 @@ class TokenStory final : public PipelineStory {
   explicit TokenStory(SharedTokens& tokens) : tokens_(tokens) {}
 
  private:
-  enum class Step { kPass, kFindToken, kWriteBrief, kNoteIfGone, kFindBrief };
+  enum class Step { kPass, kFindToken, kWriteBrief, kNoteIfGone, kKeep, kGetInLog, kFindBrief };
 
   std::vector<CommandText> Choose(Random& random, std::size_t client) override;
+  CommandText ChooseForBrief(Random& random);
   std::optional<std::string> Judge(const std::vector<CommandText>& sent,
                                    const std::vector<Reply>& replies) override;
 
