@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -240,6 +241,8 @@ class ShardSimulation final : public SimWorld {
     nemesis_->Heal(nodes_);
     Await([this] { return FindMove(); });
     clients_->Stop();
+    for (const auto& [group, checks] : checks_)
+      committed_with_clients_[group] = checks.invariants.highest_committed();
     Await([this] { return FindUnrest(); });
     report_.recovery = scheduler_.now() - healed_at;
     clients_->DemandReplies();
@@ -322,12 +325,15 @@ class ShardSimulation final : public SimWorld {
   }
 
   std::optional<std::string> FindLag(GroupId group, const std::vector<NodeId>& replicas) const {
-    const LogIndex committed = checks_.at(group).invariants.highest_committed();
-    // A move that waits for the clocks is tried again and again, and followers apply late.
-    const std::uint64_t lag_max = map_->MoveOf(group) != nullptr ? 200 : 0;
+    // A move that waits for the clocks is tried again and again, so its shards never come to rest.
+    const auto earlier = committed_with_clients_.find(group);
+    const LogIndex committed =
+        map_->MoveOf(group) != nullptr && earlier != committed_with_clients_.end()
+            ? earlier->second
+            : checks_.at(group).invariants.highest_committed();
     for (const NodeId id : replicas) {
       const GroupDriver* const driver = nodes_[id.value() - 1]->FindDriver(group);
-      if (driver == nullptr || LogIndex(driver->view().applied.load() + lag_max) < committed) {
+      if (driver == nullptr || LogIndex(driver->view().applied.load()) < committed) {
         return fmt::format("lags on node {}", id.value());
       }
       const std::uint64_t leader = driver->view().leader.load();
@@ -340,7 +346,8 @@ class ShardSimulation final : public SimWorld {
     return std::nullopt;
   }
 
-  std::shared_ptr<const ClusterState> map_;  // the newest that any node has
+  std::shared_ptr<const ClusterState> map_;             // the newest that any node has
+  std::map<GroupId, LogIndex> committed_with_clients_;  // when they stopped, after healing
   ShardChecks shard_checks_;
   const bool aims_at_moves_;
   bool has_batch_ended_ = true;  // with the entry that was committed last
