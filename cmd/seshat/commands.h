@@ -22,6 +22,7 @@ void AddInspectCommand(CLI::App& app);
 void AddSnapshotCommands(CLI::App& app);
 void AddSnapshotFetchCommand(CLI::App& snapshot);
 void AddBackupCommand(CLI::App& app);
+void AddExportCommand(CLI::App& app);
 void AddRecoverCommand(CLI::App& app);
 void AddMigrateCommand(CLI::App& app);
 void AddStatusCommand(CLI::App& app);

@@ -49,10 +49,10 @@ int Main(std::vector<std::string> arguments) {
   CLI::App app{"Seshat: a distributed key-value store that speaks the Redis protocol", "seshat"};
   app.set_version_flag("--version", VersionText());
   app.require_subcommand(1);
-  for (const auto add :
-       {AddServeCommand, AddClusterCommand, AddLeaderCommands, AddNodeCommands, AddShardCommands,
-        AddInspectCommand, AddSnapshotCommands, AddBackupCommand, AddRecoverCommand,
-        AddMigrateCommand, AddStatusCommand, AddConfigCommands, AddCertCommand}) {
+  for (const auto add : {AddServeCommand, AddClusterCommand, AddLeaderCommands, AddNodeCommands,
+                         AddShardCommands, AddInspectCommand, AddSnapshotCommands, AddBackupCommand,
+                         AddExportCommand, AddRecoverCommand, AddMigrateCommand, AddStatusCommand,
+                         AddConfigCommands, AddCertCommand}) {
     add(app);
   }
   if (!arguments.empty() && arguments.front() == "help") {

@@ -3,7 +3,7 @@ seshat_layer(apply
     cluster_password.cc command_scope.cc data_command.cc executor.cc
     gathered_rows.cc read_hints.cc script_round.cc sessions.cc shard_commands.cc
     shard_messages.cc shard_reads.cc shard_writes.cc staged_trees.cc
-    preload_rows.cc slot_copy.cc slot_import.cc
+    preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
     wait_conditions.cc wait_queues.cc waiting_clients.cc
   PUBLIC seshat::commands
   PRIVATE seshat::proto fmt::fmt PkgConfig::xxhash

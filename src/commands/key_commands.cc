@@ -20,6 +20,7 @@
 #include "seshat/commands/command_inspection.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
+#include "seshat/types/value_dump.h"
 #include "value_types.h"
 
 namespace seshat {
@@ -357,9 +358,10 @@ Reply GetKeysInSlot(Transaction& txn, Arguments args) {
 Reply Dump(Transaction& txn, Arguments args) {
   Row* const row = txn.Find(args[1]);
   if (row == nullptr) return Reply::Null();
-  std::string dump = TraitsOf(ReadHead(row->bytes).type).dump(txn, args[1], row);
-  SealDump(dump);
-  return Reply::Bulk(std::move(dump));
+  DumpOutput dump;
+  DumpValue(txn, args[1], *row, dump);
+  SealDump(dump.bytes);
+  return Reply::Bulk(std::move(dump.bytes));
 }
 
 void CheckItemSizes(const Transaction& txn, const DumpedValue& value) {

@@ -16,13 +16,6 @@
 namespace seshat {
 namespace {
 
-// Returns true, so that a visit continues.
-bool DumpItem(Transaction& txn, std::string_view text, std::string& dump) {
-  txn.CountReply(text.size(), 0);
-  AppendDumpedText(text, dump);
-  return true;
-}
-
 std::string_view StringEncoding(Transaction& txn, std::string_view key) {
   constexpr std::size_t kIntegerBytesMax = 20;
   constexpr std::size_t kEmbeddedBytesMax = 44;
@@ -31,21 +24,8 @@ std::string_view StringEncoding(Transaction& txn, std::string_view key) {
   return value.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
 }
 
-std::string DumpString(Transaction& txn, std::string_view key, Row* row) {
-  std::string dump = BeginDump(ValueType::kString, 0);
-  AppendDumpedText(StringValue(txn, key, row).ReadAll(), dump);
-  return dump;
-}
-
 void RestoreString(Transaction& txn, std::string_view key, const DumpedValue& value) {
   SetString(txn, key, value.items[0]);
-}
-
-std::string DumpList(Transaction& txn, std::string_view key, Row* /*row*/) {
-  const List list(txn, key);
-  std::string dump = BeginDump(ValueType::kList, list.Count());
-  list.Visit({}, [&](std::string_view element) { return DumpItem(txn, element, dump); });
-  return dump;
 }
 
 void RestoreList(Transaction& txn, std::string_view key, const DumpedValue& value) {
@@ -56,13 +36,6 @@ void RestoreList(Transaction& txn, std::string_view key, const DumpedValue& valu
 std::string_view SetEncoding(Transaction& txn, std::string_view key) {
   const Set set(txn, key);
   return set.is_large() || set.Count() > txn.encodings().set_entries ? "hashtable" : "intset";
-}
-
-std::string DumpSet(Transaction& txn, std::string_view key, Row* /*row*/) {
-  const Set set(txn, key);
-  std::string dump = BeginDump(ValueType::kSet, set.Count());
-  set.VisitWhile([&](std::string_view member) { return DumpItem(txn, member, dump); });
-  return dump;
 }
 
 void RestoreSet(Transaction& txn, std::string_view key, const DumpedValue& value) {
@@ -77,17 +50,6 @@ std::string_view SortedSetEncoding(Transaction& txn, std::string_view key) {
     return is_small = member.size() <= txn.encodings().sorted_set_value_bytes;
   });
   return is_small ? "listpack" : "skiplist";
-}
-
-std::string DumpSortedSet(Transaction& txn, std::string_view key, Row* /*row*/) {
-  SortedSet set(txn, key);
-  std::string dump = BeginDump(ValueType::kSortedSet, set.Count());
-  set.Visit({0, set.Count()}, Direction::kAscending, [&](std::string_view member, double score) {
-    DumpItem(txn, member, dump);
-    AppendDumpedScore(score, dump);
-    return true;
-  });
-  return dump;
 }
 
 void RestoreSortedSet(Transaction& txn, std::string_view key, const DumpedValue& value) {
@@ -108,69 +70,10 @@ std::string_view HashEncoding(Transaction& txn, std::string_view key) {
   return longest > txn.encodings().hash_value_bytes ? "hashtable" : "listpack";
 }
 
-std::string DumpHash(Transaction& txn, std::string_view key, Row* /*row*/) {
-  const Hash hash(txn, key);
-  std::string dump = BeginDump(ValueType::kHash, hash.Count());
-  hash.Visit(0, hash.Count(), [&](std::string_view field, std::string_view value) {
-    DumpItem(txn, field, dump);
-    DumpItem(txn, value, dump);
-  });
-  return dump;
-}
-
 void RestoreHash(Transaction& txn, std::string_view key, const DumpedValue& value) {
   Hash hash(txn, key);
   for (std::size_t i = 0; i < value.items.size(); i += 2)
     hash.Set(value.items[i], value.items[i + 1]);
-}
-
-// Of a whole group: also when and how often each entry was delivered.
-void DumpPending(Transaction& txn, const ConsumerGroup& group, std::uint64_t of,
-                 std::string& dump) {
-  AppendDumpedNumber(group.PendingCount(of), dump);
-  group.VisitPending(of, {}, Direction::kAscending, [&](StreamId id, const PendingEntry& entry) {
-    const std::string bytes = BytesOf(id);
-    txn.CountReply(bytes.size(), 0);
-    dump += bytes;
-    if (of != group.number()) return true;
-    AppendDumpedTime(entry.delivered_at, dump);
-    AppendDumpedNumber(static_cast<std::uint64_t>(entry.deliveries), dump);
-    return true;
-  });
-}
-
-std::string DumpStream(Transaction& txn, std::string_view key, Row* /*row*/) {
-  Stream stream(txn, key);
-  const StreamSummary summary = stream.Summary();
-  DumpedBlocks blocks;
-  stream.VisitEntries([&](StreamId id, Arguments fields) {
-    for (std::string_view text : fields) txn.CountReply(text.size(), 0);
-    blocks.Add(id, fields);
-  });
-  std::string dump = blocks.BeginDump();
-  AppendDumpedNumber(summary.length, dump);
-  AppendDumpedId(summary.state.last_id, dump);
-  AppendDumpedId(summary.first_id, dump);
-  AppendDumpedId(summary.state.highest_deleted, dump);
-  AppendDumpedNumber(summary.state.added_count, dump);
-  const std::vector<std::string> names = GroupNames(stream);
-  AppendDumpedNumber(names.size(), dump);
-  for (const std::string& name : names) {
-    const ConsumerGroup group(stream, name);
-    txn.CountReply(name.size());
-    AppendDumpedText(name, dump);
-    AppendDumpedId(group.position().last_id, dump);
-    AppendDumpedNumber(static_cast<std::uint64_t>(group.position().entries_read), dump);
-    DumpPending(txn, group, group.number(), dump);
-    AppendDumpedNumber(group.ConsumerCount(), dump);
-    group.VisitConsumers([&](std::string_view consumer_name, const Consumer& consumer) {
-      txn.CountReply(consumer_name.size());
-      AppendDumpedText(consumer_name, dump);
-      AppendDumpedTime(consumer.seen_at, dump);
-      DumpPending(txn, group, consumer.number, dump);
-    });
-  }
-  return dump;
 }
 
 void RestoreStream(Transaction& txn, std::string_view key, const DumpedValue& value) {
@@ -203,13 +106,12 @@ constexpr auto kStreamEncoding = [](Transaction&, std::string_view) -> std::stri
 // In the order of ValueType.
 constexpr TypeTraits kTypeTraits[] = {
     {AclCategory::kString | AclCategory::kBitmap | AclCategory::kHyperLogLog, '$', false,
-     StringEncoding, DumpString, RestoreString},
-    {AclCategory::kList, 'l', true, kListEncoding, DumpList, RestoreList},
-    {AclCategory::kSet, 's', true, SetEncoding, DumpSet, RestoreSet},
-    {AclCategory::kSortedSet | AclCategory::kGeo, 'z', true, SortedSetEncoding, DumpSortedSet,
-     RestoreSortedSet},
-    {AclCategory::kHash, 'h', true, HashEncoding, DumpHash, RestoreHash},
-    {AclCategory::kStream, 't', false, kStreamEncoding, DumpStream, RestoreStream},
+     StringEncoding, RestoreString},
+    {AclCategory::kList, 'l', true, kListEncoding, RestoreList},
+    {AclCategory::kSet, 's', true, SetEncoding, RestoreSet},
+    {AclCategory::kSortedSet | AclCategory::kGeo, 'z', true, SortedSetEncoding, RestoreSortedSet},
+    {AclCategory::kHash, 'h', true, HashEncoding, RestoreHash},
+    {AclCategory::kStream, 't', false, kStreamEncoding, RestoreStream},
 };
 static_assert(std::size(kTypeTraits) == std::size(kTypeNames));
 

@@ -14,9 +14,8 @@ struct TypeTraits {
   AclCategory categories = AclCategory::kNone;  // of the commands on this type
   char event_class = 'g';                       // a letter of notify-keyspace-events
   bool ends_when_empty = false;                 // the key is removed with its last element
-  // OBJECT ENCODING and DUMP, which adds the seal. Pre: the key has this type.
+  // OBJECT ENCODING. Pre: the key has this type.
   std::string_view (*encoding)(Transaction&, std::string_view key) = nullptr;
-  std::string (*dump)(Transaction&, std::string_view key, Row* row) = nullptr;
   // Pre: the key does not exist.
   void (*restore)(Transaction&, std::string_view key, const DumpedValue&) = nullptr;
 };

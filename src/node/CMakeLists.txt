@@ -6,11 +6,11 @@ seshat_layer(node
     config/redis_import.cc config/redis_parameters.cc config/secret_files.cc config/text_files.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
     runtime/certificate_monitor.cc runtime/real_ports.cc
-    runtime/throttled_executor.cc
+    runtime/server_calls.cc runtime/throttled_executor.cc
     membership/cluster_steward.cc membership/data_directory.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
-    operator/fault_tolerance.cc
+    operator/export_requests.cc operator/fault_tolerance.cc
     node.cc
     operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry

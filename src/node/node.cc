@@ -20,6 +20,7 @@
 #include "membership/joining.h"
 #include "membership/peer_admission.h"
 #include "operator/backup_requests.h"
+#include "operator/export_requests.h"
 #include "operator/node_console.h"
 #include "operator/node_health.h"
 #include "operator/operator_requests.h"
@@ -28,6 +29,7 @@
 #include "runtime/group_host.h"
 #include "runtime/node_memory.h"
 #include "runtime/open_files.h"
+#include "runtime/server_calls.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/check.h"
@@ -259,6 +261,7 @@ class RunningNode final : public Node {
   Status OpenIdentity();
   Status OpenTransport();
   void MakeService();
+  void MakeBackups();
   void StartBalancer();
   Status StartListeners();
   Status StartOperatorListeners();
@@ -300,6 +303,8 @@ class RunningNode final : public Node {
   std::vector<std::unique_ptr<ThreadExecutor>> read_pool_;
   std::unique_ptr<ThreadExecutor> background_;
   std::unique_ptr<ThreadExecutor> bulk_;
+  std::unique_ptr<ThreadExecutor> exporting_;
+  std::unique_ptr<ServerCalls> server_calls_;
   std::unique_ptr<ThreadExecutor> scripts_;
   std::unique_ptr<ThreadExecutor> calls_;  // of gRPC, and reads of other nodes
   std::unique_ptr<ThreadExecutor> compactions_;
@@ -310,6 +315,7 @@ class RunningNode final : public Node {
   std::unique_ptr<NodeHealth> health_;
   std::unique_ptr<OperatorRequests> requests_;
   std::unique_ptr<BackupRequests> backups_;
+  std::unique_ptr<ExportRequests> exports_;
   std::unique_ptr<RpcServer> rpc_;
   std::unique_ptr<NodeConsole> console_;
   std::unique_ptr<AdminServer> admin_;
@@ -332,6 +338,7 @@ Status RunningNode::Open() {
   SESHAT_TRY(OpenIdentity());
   SESHAT_TRY(OpenTransport());
   MakeService();
+  MakeBackups();
   StartBalancer();
   dispatch_.Connect({.groups = &groups_->registry(),
                      .service = service_.get(),
@@ -445,6 +452,8 @@ void RunningNode::MakeService() {
   }
   background_ = std::make_unique<ThreadExecutor>("background", clock_);
   bulk_ = std::make_unique<ThreadExecutor>("bulk", clock_, ThreadPriority::kBackground);
+  exporting_ = std::make_unique<ThreadExecutor>("export", clock_, ThreadPriority::kBackground);
+  server_calls_ = std::make_unique<ServerCalls>(clock_);
   SetThreadStackBytes(kScriptStackBytes);
   scripts_ = std::make_unique<ThreadExecutor>("scripts", clock_);
   SetThreadStackBytes(kThreadStackBytes);
@@ -466,6 +475,12 @@ void RunningNode::MakeService() {
   ports.preload_here = [this](std::string request, UniqueFunction<void(std::string)> reply) {
     steward_->OnPreloadCall(std::move(request), std::move(reply));
   };
+  ports.export_to_client = [this](ClientExport client, UniqueFunction<void(Status)> done) {
+    exporting_->Post([this, client = std::move(client), done = std::move(done)]() mutable {
+      done(exports_->ExportToClient(client));
+    });
+  };
+  ports.call_server = std::bind_front(&ServerCalls::Call, server_calls_.get());
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
   ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;
@@ -527,6 +542,19 @@ Status RunningNode::CheckRoomForSnapshot() const {
                                space.free_bytes >> 20, needed >> 20));
 }
 
+void RunningNode::MakeBackups() {
+  backups_ = std::make_unique<BackupRequests>(
+      config_.node_id, BackupRequestPorts{.clock = &clock_,
+                                          .state = &engine_->state(),
+                                          .cluster = &cluster_,
+                                          .service = service_.get(),
+                                          .transport = transport_.get(),
+                                          .cluster_secret = config_.cluster_secret,
+                                          .tls = Tls()});
+  exports_ = std::make_unique<ExportRequests>(config_.node_id, *backups_, cluster_,
+                                              OperatorClient({}, config_.cluster_secret, Tls()));
+}
+
 Status RunningNode::StartListeners() {
   clients_ =
       std::make_unique<TcpServer>(TcpServerOptionsOf(config_, Tls()), *service_, clock_, metrics_);
@@ -574,14 +602,6 @@ Status RunningNode::StartListeners() {
 }
 
 Status RunningNode::StartOperatorListeners() {
-  backups_ = std::make_unique<BackupRequests>(
-      config_.node_id, BackupRequestPorts{.clock = &clock_,
-                                          .state = &engine_->state(),
-                                          .cluster = &cluster_,
-                                          .service = service_.get(),
-                                          .transport = transport_.get(),
-                                          .cluster_secret = config_.cluster_secret,
-                                          .tls = Tls()});
   SetRpcLog([](std::string_view text) { Log(LogLevel::kWarn, "rpc", text); });
   Result<std::unique_ptr<RpcServer>> rpc =
       RpcServer::Start({.address = config_.internal_addr.ToString(),
@@ -595,7 +615,8 @@ Status RunningNode::StartOperatorListeners() {
                         .health = *health_,
                         .control = *requests_,
                         .snapshots = engine_->snapshots(),
-                        .backups = backups_.get()});
+                        .backups = backups_.get(),
+                        .exports = exports_.get()});
   if (!rpc) return std::unexpected(std::move(rpc).error().WithContext("internal_addr"));
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();
@@ -640,6 +661,8 @@ void RunningNode::Stop() {
   if (console_) console_->Stop();
   if (admin_) admin_->StopConsoleLists();
   if (backups_) backups_->Stop();
+  if (exports_) exports_->Stop();
+  if (server_calls_) server_calls_->Cancel();
   if (requests_) requests_->Stop();
   if (memory_) memory_->Stop();
   if (balancing_) balancing_->Stop();
@@ -661,6 +684,8 @@ void RunningNode::Stop() {
   for (const auto& reader : read_pool_) reader->Stop();
   if (background_) background_->Stop();
   if (bulk_) bulk_->Stop();
+  if (exporting_) exporting_->Stop();
+  if (server_calls_) server_calls_->Stop();
   if (scripts_) scripts_->Stop();
   if (calls_) calls_->Stop();
   if (engine_) engine_->StopCompacting();

@@ -164,6 +164,12 @@ void TcpSession::Send(std::string bytes) {
   Touch();
 }
 
+void TcpSession::SendRaw(std::string bytes, UniqueFunction<void()> sent) {
+  if (closed_ || aborted_ || close_after_flush_) return;
+  on_sent_ = std::move(sent);
+  Send(std::move(bytes));
+}
+
 void TcpSession::CloseAfterFlush() {
   close_after_flush_ = true;
   NoteOutputSize();
@@ -195,6 +201,7 @@ void TcpSession::EndTurn() {
   if (has_unparsed_ && MayTakeRequests()) HandleInput();
   if (!aborted_ && !waits_writable_ && !output_.empty()) Write();
   if (aborted_ || IsDone()) return Close();
+  if (on_sent_ && output_.empty()) std::exchange(on_sent_, nullptr)();
   // Parsing may have stopped for output that has now been written.
   if (has_unparsed_ && MayTakeRequests()) return Touch();
   input_.Trim();
@@ -398,6 +405,7 @@ bool TcpSession::IsDone() const {
 void TcpSession::Close() {
   const std::shared_ptr<TcpSession> self = shared_from_this();
   closed_ = true;
+  on_sent_ = nullptr;
   if (output_.empty()) {
     socket_.CloseGracefully();
   } else {

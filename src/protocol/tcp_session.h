@@ -120,6 +120,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void Start();
 
   void Send(std::string bytes) override;
+  void SendRaw(std::string bytes, UniqueFunction<void()> sent) override;
   void CloseAfterFlush() override;
   void ResumeReading() override;
   void OnNothingOwed() override { Touch(); }
@@ -173,6 +174,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   RequestParser parser_;
   std::size_t missing_ = 0;  // see ParseProgress::missing
   OutputQueue output_;
+  UniqueFunction<void()> on_sent_;  // of SendRaw
   std::optional<MonotonicTime> over_soft_since_;
   MonotonicTime last_read_;
 

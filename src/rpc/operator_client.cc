@@ -77,6 +77,18 @@ std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address, const TlsCo
   return grpc::CreateCustomChannel(address, CredentialsOf(tls), arguments);
 }
 
+Result<OperatorAnswer> AnswerOf(const grpc::Status& status, const grpc::ClientContext& context,
+                                const std::string& address) {
+  const Result<ControlOutcome> outcome = OutcomeOf(status, context);
+  if (!outcome) return std::unexpected(Error(outcome.error()).WithContext(address));
+  OperatorAnswer answer{.outcome = *outcome, .problem = status.error_message()};
+  const auto leader = context.GetServerTrailingMetadata().find(kLeaderKey);
+  if (leader != context.GetServerTrailingMetadata().end()) {
+    answer.leader_address.assign(leader->second.data(), leader->second.size());
+  }
+  return answer;
+}
+
 Status StatusOfStep(const Result<OperatorAnswer>& answer) {
   if (!answer) return std::unexpected(answer.error());
   if (answer->outcome == ControlOutcome::kDone) return {};
@@ -104,15 +116,7 @@ Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& r
   const auto word = std::make_shared<std::promise<grpc::Status>>();
   stub.UnaryCall(&context, method, {}, &request, &response,
                  [word](grpc::Status status) { word->set_value(std::move(status)); });
-  const grpc::Status status = word->get_future().get();
-  const Result<ControlOutcome> outcome = OutcomeOf(status, context);
-  if (!outcome) return std::unexpected(Error(outcome.error()).WithContext(address_));
-  OperatorAnswer answer{.outcome = *outcome, .problem = status.error_message()};
-  const auto leader = context.GetServerTrailingMetadata().find(kLeaderKey);
-  if (leader != context.GetServerTrailingMetadata().end()) {
-    answer.leader_address.assign(leader->second.data(), leader->second.size());
-  }
-  return answer;
+  return AnswerOf(word->get_future().get(), context, address_);
 }
 
 template <typename Response, typename Request>
@@ -193,6 +197,42 @@ Status OperatorClient::ReadSnapshot(
     default:
       return MakeError(ErrorCode::kUnavailable, status.error_message());
   }
+}
+
+template <typename Open>
+Status OperatorClient::ReadExport(const char* method, const Open& open,
+                                  const ExportSink& sink) const {
+  const std::unique_ptr<v1::Snapshots::Stub> stub =
+      v1::Snapshots::NewStub(ChannelTo(address_, tls()));
+  grpc::ClientContext context;
+  Prove(method, context);
+  const auto reader = open(*stub, context);
+  v1::ExportChunk chunk;
+  while (reader->Read(&chunk)) {
+    Status taken = ChunkChecksum(chunk.data()) == chunk.crc32()
+                       ? sink(chunk.data(), chunk.keys())
+                       : MakeError(ErrorCode::kUnavailable, "a chunk was damaged on its way");
+    if (taken) continue;
+    context.TryCancel();
+    reader->Finish();
+    return taken;
+  }
+  return StatusOfStep(AnswerOf(reader->Finish(), context, address_));
+}
+
+Status OperatorClient::Export(const v1::ExportRequest& request, const ExportSink& sink) const {
+  const auto open = [&](v1::Snapshots::Stub& stub, grpc::ClientContext& context) {
+    return stub.Export(&context, request);
+  };
+  return ReadExport("/seshat.v1.Snapshots/Export", open, sink);
+}
+
+Status OperatorClient::ReadExportPart(const v1::ExportPartRequest& request,
+                                      const ExportSink& sink) const {
+  const auto open = [&](v1::Snapshots::Stub& stub, grpc::ClientContext& context) {
+    return stub.ReadExportPart(&context, request);
+  };
+  return ReadExport("/seshat.v1.Snapshots/ReadExportPart", open, sink);
 }
 
 Result<OperatorAnswer> OperatorClient::Change(const v1::AddMemberRequest& request) const {

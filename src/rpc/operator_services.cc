@@ -318,6 +318,45 @@ grpc::Status SnapshotsService::ReadRows(grpc::ServerContext* context,
   });
 }
 
+template <typename Write>
+grpc::Status SnapshotsService::ServeExport(grpc::ServerContext& context, std::string_view method,
+                                           grpc::ServerWriter<v1::ExportChunk>& writer,
+                                           Write write) {
+  grpc::Status admitted = Admit(context, method, ports_);
+  if (!admitted.ok()) return admitted;
+  if (ports_.exports == nullptr) return {grpc::StatusCode::UNIMPLEMENTED, "no exports here"};
+  const Turn turn(export_readers_);
+  if (turn.number > kReadersMax) {
+    return Refuse(context, grpc::StatusCode::UNAVAILABLE,
+                  fmt::format("{} exports are running already", kReadersMax));
+  }
+  v1::ExportChunk chunk;
+  const Status done = write([&](std::string_view bytes, std::uint64_t keys) -> Status {
+    chunk.set_data(bytes.data(), bytes.size());
+    chunk.set_crc32(ChunkChecksum(bytes));
+    chunk.set_keys(keys);
+    if (writer.Write(chunk)) return {};
+    return MakeError(ErrorCode::kCancelled, "the caller has gone");
+  });
+  return done ? admitted : Refuse(context, grpc::StatusCode::ABORTED, done.error().message());
+}
+
+grpc::Status SnapshotsService::Export(grpc::ServerContext* context,
+                                      const v1::ExportRequest* request,
+                                      grpc::ServerWriter<v1::ExportChunk>* writer) {
+  return ServeExport(*context, "/seshat.v1.Snapshots/Export", *writer, [&](const ExportSink& sink) {
+    return ports_.exports->Export(*request, sink);
+  });
+}
+
+grpc::Status SnapshotsService::ReadExportPart(grpc::ServerContext* context,
+                                              const v1::ExportPartRequest* request,
+                                              grpc::ServerWriter<v1::ExportChunk>* writer) {
+  return ServeExport(
+      *context, "/seshat.v1.Snapshots/ReadExportPart", *writer,
+      [&](const ExportSink& sink) { return ports_.exports->ReadPart(*request, sink); });
+}
+
 std::shared_ptr<const Snapshot> SnapshotsService::Find(const std::string& name) {
   const std::vector<std::shared_ptr<const Snapshot>> kept = ports_.snapshots.Kept();
   MutexLock lock(mutex_);

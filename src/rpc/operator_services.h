@@ -18,6 +18,7 @@
 #include "seshat/ports/clock.h"
 #include "seshat/ports/snapshot_store.h"
 #include "seshat/rpc/backup_source.h"
+#include "seshat/rpc/export_source.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
 
@@ -32,6 +33,7 @@ struct OperatorPorts {
   const SnapshotStore& snapshots;
   std::filesystem::path snapshots_dir;  // has a folder for each that is kept, by its name
   BackupSource* backups = nullptr;      // null: the node has no part in backups
+  ExportSource* exports = nullptr;      // likewise
 };
 
 // Threads: thread-safe.
@@ -52,12 +54,19 @@ class SnapshotsService final : public v1::Snapshots::Service {
                          v1::PinGroupsResponse* response) override;
   grpc::Status ReadRows(grpc::ServerContext* context, const v1::ReadRowsRequest* request,
                         v1::ReadRowsResponse* response) override;
+  grpc::Status Export(grpc::ServerContext* context, const v1::ExportRequest* request,
+                      grpc::ServerWriter<v1::ExportChunk>* writer) override;
+  grpc::Status ReadExportPart(grpc::ServerContext* context, const v1::ExportPartRequest* request,
+                              grpc::ServerWriter<v1::ExportChunk>* writer) override;
   // Call it now and then: lets go of a snapshot whose reader has not come back.
   void ForgetReaders() SESHAT_EXCLUDES(mutex_);
 
  private:
   template <typename Step>
   grpc::Status ServeBackup(grpc::ServerContext& context, std::string_view method, Step step);
+  template <typename Write>
+  grpc::Status ServeExport(grpc::ServerContext& context, std::string_view method,
+                           grpc::ServerWriter<v1::ExportChunk>& writer, Write write);
   std::shared_ptr<const Snapshot> Find(const std::string& name) SESHAT_EXCLUDES(mutex_);
 
   const OperatorPorts ports_;
@@ -66,6 +75,7 @@ class SnapshotsService final : public v1::Snapshots::Service {
   std::shared_ptr<const Snapshot> last_read_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime last_read_at_ SESHAT_GUARDED_BY(mutex_);
   std::atomic<int> readers_{0};
+  std::atomic<int> export_readers_{0};  // apart, so that exports cannot starve a backup
 };
 
 }  // namespace seshat

@@ -1,7 +1,7 @@
 seshat_layer(types
   SOURCES
     consumer_group.cc geohash.cc hash.cc hyperloglog.cc list.cc redis_dump.cc sorted_set.cc
-    stream.cc stream_id.cc string_value.cc
+    stream.cc stream_id.cc string_value.cc value_dump.cc
   PUBLIC seshat::keyspace
   PRIVATE fmt::fmt PkgConfig::xxhash
   TESTS

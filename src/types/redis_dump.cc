@@ -123,7 +123,7 @@ std::optional<std::string> DumpBytes::ListpackItem() {
 }
 
 // CRC-64 as Redis has it: polynomial 0xad93d23594c935a9, bits reflected.
-std::uint64_t ChecksumOf(std::string_view bytes) {
+std::uint64_t ChecksumOf(std::string_view bytes, std::uint64_t crc = 0) {
   static constexpr auto kTable = [] {
     std::array<std::uint64_t, 256> table{};
     for (std::uint64_t i = 0; i < table.size(); ++i) {
@@ -135,7 +135,6 @@ std::uint64_t ChecksumOf(std::string_view bytes) {
     }
     return table;
   }();
-  std::uint64_t crc = 0;
   for (char c : bytes) crc = kTable[(crc ^ static_cast<unsigned char>(c)) & 0xff] ^ (crc >> 8);
   return crc;
 }
@@ -627,9 +626,12 @@ void DumpedBlocks::EndBlock() {
   entry_count_ = 0;
 }
 
-std::string DumpedBlocks::BeginDump() {
-  EndBlock();
-  return seshat::BeginDump(ValueType::kStream, block_count_) + blocks_;
+std::string DumpedBlocks::TakeBlocks() {
+  return std::exchange(blocks_, {});
+}
+
+std::uint64_t Crc64(std::uint64_t crc, std::string_view bytes) {
+  return ChecksumOf(bytes, crc);
 }
 
 void SealDump(std::string& dump) {

@@ -96,7 +96,8 @@ std::string Written(const Dump& stream) {
   for (const DumpedEntry& entry : stream.entries) {
     blocks.Add(entry.id, std::vector<std::string_view>(entry.fields.begin(), entry.fields.end()));
   }
-  std::string dump = blocks.BeginDump();
+  blocks.EndBlock();
+  std::string dump = BeginDump(ValueType::kStream, blocks.block_count()) + blocks.TakeBlocks();
   const auto add = [&](auto number) {
     AppendDumpedNumber(static_cast<std::uint64_t>(number), dump);
   };

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 
 #include "seshat/base/try.h"
 #include "seshat/keyspace/applied_state.h"
@@ -23,6 +24,7 @@ constexpr Duration kHoldWaitMax = std::chrono::seconds(30);
 // All clients wait meanwhile, so a replica that lags is given up soon.
 constexpr Duration kPinWaitMax = std::chrono::seconds(1);
 constexpr Duration kPinLifetime = std::chrono::minutes(10);
+constexpr Duration kExportPinLifetime = std::chrono::minutes(1);
 constexpr std::size_t kRowChunkBytes = std::size_t{4} << 20;
 
 // All shards, locked. They are released on every path, also when nobody waits for them any more.
@@ -92,16 +94,35 @@ Status BackupRequests::Begin(v1::BeginBackupResponse& response) {
   if (is_beginning_.exchange(true)) {
     return MakeError(ErrorCode::kUnavailable, "another backup is beginning on this node");
   }
+  Status pinned = PinWithRetries(Purpose::kBackup, response);
+  is_beginning_ = false;
+  return pinned;
+}
+
+Status BackupRequests::BeginExport(v1::BeginBackupResponse& response) {
+  return PinWithRetries(Purpose::kExport, response);
+}
+
+Result<BackupRequests::Views> BackupRequests::TakeExportViews(std::uint64_t id) {
+  const MutexLock lock(mutex_);
+  auto pinned = exports_.extract(id);
+  if (pinned) return std::move(pinned.mapped().views);
+  return MakeError(ErrorCode::kNotFound,
+                   fmt::format("node {} no longer has its part of this export", self_.value()));
+}
+
+Status BackupRequests::PinWithRetries(Purpose purpose, v1::BeginBackupResponse& response) {
   std::set<NodeId> failed;
   Status pinned;
   Retry retry(kBackupRetries);
   do {
-    pinned = PinAtOneMoment(failed, response);
-    Log(LogLevel::kInfo, "node", "asked to hold all shards for a backup",
+    pinned = PinAtOneMoment(purpose, failed, response);
+    Log(LogLevel::kInfo, "node",
+        purpose == Purpose::kBackup ? "asked to hold all shards for a backup"
+                                    : "asked to hold all shards for an export",
         {{"held_ms", response.held_ms()},
          {"problem", pinned ? std::string() : pinned.error().message()}});
   } while (!pinned && !is_stopping_ && retry.Wait());
-  is_beginning_ = false;
   if (pinned || !WhyTurnedAway(pinned.error().message())) return pinned;
   return MakeError(ErrorCode::kUnavailable,
                    "the shards could not be held: slots were moving or locked; try again");
@@ -120,7 +141,8 @@ Status BackupRequests::CheckMajorities() const {
   return {};
 }
 
-Status BackupRequests::PinAtOneMoment(std::set<NodeId>& failed, v1::BeginBackupResponse& response) {
+Status BackupRequests::PinAtOneMoment(Purpose purpose, std::set<NodeId>& failed,
+                                      v1::BeginBackupResponse& response) {
   response.Clear();
   SESHAT_TRY(ports_.cluster->Get()->CheckAllKnowShards());
   SESHAT_TRY(CheckMajorities());
@@ -129,7 +151,7 @@ Status BackupRequests::PinAtOneMoment(std::set<NodeId>& failed, v1::BeginBackupR
   SESHAT_TRY_ASSIGN(const std::unique_ptr<ShardHold> hold, Await(ShardHold::Take(*ports_.service)));
   response.set_moment_ms(ports_.clock->WallNow().value);
   Status pinned = ChooseReplicas(hold->shards(), failed, response);
-  if (pinned) pinned = PinEverywhere(response, failed);
+  if (pinned) pinned = PinEverywhere(purpose, response, failed);
   SESHAT_TRY(Await(hold->Release()));
   response.set_held_ms(static_cast<std::uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(ports_.clock->Now() - start).count()));
@@ -170,13 +192,14 @@ Status BackupRequests::ChooseReplicas(const std::vector<HeldShard>& shards,
   return {};
 }
 
-Status BackupRequests::PinEverywhere(const v1::BeginBackupResponse& backup,
+Status BackupRequests::PinEverywhere(Purpose purpose, const v1::BeginBackupResponse& backup,
                                      std::set<NodeId>& failed) {
   std::map<NodeId, std::future<Status>> answers;
   for (const v1::BackupPart& part : backup.parts()) {
-    answers[NodeId(part.node_id())] = std::async(std::launch::async, [this, &backup, &part] {
+    answers[NodeId(part.node_id())] = std::async(std::launch::async, [&, this] {
       v1::PinGroupsRequest request;
       request.set_backup(backup.backup());
+      request.set_is_for_export(purpose == Purpose::kExport);
       *request.mutable_groups() = part.groups();
       if (NodeId(part.node_id()) == self_) return Pin(request);
       return OperatorClient(part.internal_address(), ports_.cluster_secret, ports_.tls)
@@ -212,6 +235,10 @@ Status BackupRequests::Pin(const v1::PinGroupsRequest& request) {
     SESHAT_TRY_ASSIGN(views[group], AwaitView(group, LogIndex(wanted.index()), poll));
   }
   const MutexLock lock(mutex_);
+  if (request.is_for_export()) {
+    exports_.try_emplace(request.backup(), ExportViews{std::move(views), ports_.clock->Now()});
+    return {};
+  }
   if (views.empty() && backup_ != request.backup()) return {};
   backup_ = request.backup();
   views_.swap(views);
@@ -277,9 +304,16 @@ std::optional<BackupTransfer> BackupRequests::LatestTransfer() const {
 }
 
 void BackupRequests::ForgetReaders() {
-  Views views;
+  std::vector<Views> dropped;  // outside of the lock
   const MutexLock lock(mutex_);
-  if (ports_.clock->Now() - used_at_ > kPinLifetime) views_.swap(views);
+  const MonotonicTime now = ports_.clock->Now();
+  if (now - used_at_ > kPinLifetime) dropped.push_back(std::exchange(views_, {}));
+  for (auto pinned = exports_.begin(); pinned != exports_.end();) {
+    const auto next = std::next(pinned);
+    if (now - pinned->second.pinned_at > kExportPinLifetime)
+      dropped.push_back(std::move(exports_.extract(pinned).mapped().views));
+    pinned = next;
+  }
 }
 
 }  // namespace seshat

@@ -58,7 +58,14 @@ class BackupRequests final : public BackupSource {
  public:
   BackupRequests(NodeId self, BackupRequestPorts ports) : self_(self), ports_(std::move(ports)) {}
 
+  using Views = std::map<GroupId, std::shared_ptr<const StateView>>;
+
   Status Begin(v1::BeginBackupResponse& response) override;
+  // Likewise, but a backup that is in progress keeps its views. Each node's views are dropped
+  // unless TakeExportViews gets them within a minute.
+  Status BeginExport(v1::BeginBackupResponse& response);
+  // Errors: kNotFound.
+  Result<Views> TakeExportViews(std::uint64_t id) SESHAT_EXCLUDES(mutex_);
   // Views keep disk space, so a node has those of one backup: the last one.
   Status Pin(const v1::PinGroupsRequest& request) override SESHAT_EXCLUDES(mutex_);
   Status Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) override
@@ -72,15 +79,23 @@ class BackupRequests final : public BackupSource {
   void Stop() { is_stopping_ = true; }
 
  private:
-  using Views = std::map<GroupId, std::shared_ptr<const StateView>>;
+  enum class Purpose { kBackup, kExport };
+
+  struct ExportViews {
+    Views views = {};
+    MonotonicTime pinned_at = {};
+  };
 
   bool Reaches(NodeId node) const { return node == self_ || ports_.transport->Connected(node); }
   Status CheckMajorities() const;
+  Status PinWithRetries(Purpose purpose, v1::BeginBackupResponse& response);
   // One attempt. Nodes in `failed` are avoided, and those that fail are added.
-  Status PinAtOneMoment(std::set<NodeId>& failed, v1::BeginBackupResponse& response);
+  Status PinAtOneMoment(Purpose purpose, std::set<NodeId>& failed,
+                        v1::BeginBackupResponse& response);
   Status ChooseReplicas(const std::vector<HeldShard>& shards, const std::set<NodeId>& failed,
                         v1::BeginBackupResponse& response) const;
-  Status PinEverywhere(const v1::BeginBackupResponse& backup, std::set<NodeId>& failed);
+  Status PinEverywhere(Purpose purpose, const v1::BeginBackupResponse& backup,
+                       std::set<NodeId>& failed);
   Result<std::unique_ptr<StateView>> AwaitView(GroupId group, LogIndex index, Retry& poll) const;
   void CountSent(const v1::ReadRowsRequest& request, const v1::ReadRowsResponse& response,
                  std::size_t bytes) SESHAT_EXCLUDES(mutex_);
@@ -97,6 +112,7 @@ class BackupRequests final : public BackupSource {
   Views views_ SESHAT_GUARDED_BY(mutex_);
   BackupTransfer transfer_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime used_at_ SESHAT_GUARDED_BY(mutex_);
+  std::map<std::uint64_t, ExportViews> exports_ SESHAT_GUARDED_BY(mutex_);  // by id
 };
 
 }  // namespace seshat

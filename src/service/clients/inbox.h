@@ -3,9 +3,11 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 #include <utility>
 
 #include "seshat/base/unique_function.h"
+#include "seshat/resp/connection.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -31,9 +33,9 @@ class Inbox : public std::enable_shared_from_this<Inbox> {
   using Deliver = std::function<void(const Reply&)>;
   using Obey = std::function<void(ClientOrder)>;
 
-  // `deliver` and `obey` are called through `post`, on the connection's executor.
-  Inbox(Post post, Deliver deliver, Obey obey)
-      : post_(std::move(post)), deliver_(std::move(deliver)), obey_(std::move(obey)) {}
+  // `deliver`, `obey` and `sink` are called through `post`, on the connection's executor.
+  Inbox(Post post, Deliver deliver, Obey obey, ReplySink* sink = nullptr)
+      : post_(std::move(post)), deliver_(std::move(deliver)), obey_(std::move(obey)), sink_(sink) {}
 
   void Put(std::shared_ptr<const Reply> message) {
     post_([self = shared_from_this(), message = std::move(message)] {
@@ -43,6 +45,12 @@ class Inbox : public std::enable_shared_from_this<Inbox> {
   void Put(ClientOrder order) {
     post_([self = shared_from_this(), order] {
       if (self->deliver_) self->obey_(order);
+    });
+  }
+  // See ReplySink::SendRaw. Pre: there is a sink.
+  void PutRaw(std::string bytes, UniqueFunction<void()> sent) {
+    post_([self = shared_from_this(), bytes = std::move(bytes), sent = std::move(sent)]() mutable {
+      if (self->deliver_) self->sink_->SendRaw(std::move(bytes), std::move(sent));
     });
   }
   // A task that puts `order` here if the inbox still exists.
@@ -58,6 +66,7 @@ class Inbox : public std::enable_shared_from_this<Inbox> {
   const Post post_;
   Deliver deliver_;
   const Obey obey_;
+  ReplySink* const sink_;
 };
 
 }  // namespace seshat

@@ -29,7 +29,7 @@ ClientConnection::ClientConnection(std::shared_ptr<Subsystems> node, std::shared
   session_.inbox = std::make_shared<Inbox>(
       std::bind_front(&IoLane::Push, lane_),
       [this](const Reply& message) { replies_.Deliver(message, AwaitsReply()); },
-      [this](ClientOrder order) { Obey(order); });
+      [this](ClientOrder order) { Obey(order); }, &sink_);
   session_.record->SetInbox(session_.inbox);
   session_.record->memory.OnEviction(session_.inbox->Later(ClientOrder::kEvict));
   session_.record->memory.OnProbe(session_.inbox->Later(ClientOrder::kNoteServed));

@@ -24,9 +24,15 @@ constexpr std::size_t kInlineReadArgumentsMax = 128;
 // One command that runs as a coroutine. Threads: as Stage.
 class AsyncStage final : public Stage {
  public:
-  AsyncStage(StageSetup its_setup, std::shared_ptr<Subsystems> node, QueuedCommand command)
+  AsyncStage(StageSetup its_setup, const Session& session, QueuedCommand command)
       : Stage(std::move(its_setup)),
-        call_{std::move(node), ShardCalls(setup()), std::move(command)} {
+        call_{.node = session.node,
+              .calls = ShardCalls(setup()),
+              .command = std::move(command),
+              .client = session.record,
+              .inbox = session.inbox,
+              .database = session.database,
+              .replica = session.replica} {
     AddOpen(*call_.command.spec);
   }
 
@@ -143,8 +149,12 @@ bool Dispatcher::TakeAsync(const CommandSpec& spec, Arguments arguments) {
   if (spec.node.check != nullptr) {
     if (auto error = spec.node.check(arguments)) return Answer(&spec, *std::move(error));
   }
+  if (spec.node.answer_locally != nullptr) {
+    if (auto reply = spec.node.answer_locally(session_, arguments))
+      return Answer(&spec, *std::move(reply));
+  }
   if (table_->shards().empty()) return Answer(&spec, NotFoundedYet());
-  BeginStage<AsyncStage>(session_.node, QueuedCommand{&spec, OwnedArguments(arguments)});
+  BeginStage<AsyncStage>(session_, QueuedCommand{&spec, OwnedArguments(arguments)});
   return true;
 }
 

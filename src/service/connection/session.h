@@ -30,11 +30,23 @@ struct Subsystems {
   const std::shared_ptr<ScriptRunner> scripts;
 };
 
+// What a client has said with REPLCONF.
+struct ReplicaOptions {
+  bool takes_end_mark = false;  // in place of a length before the file
+  bool only_file = false;       // it does not expect the writes that follow
+  bool only_functions = false;
+};
+
 // A command that takes its time (NodePolicy::serve_async). Lifetime: until it has its reply.
 struct AsyncCall {
   std::shared_ptr<Subsystems> node;
   ShardCalls calls;
   QueuedCommand command;
+  // Of its session, when it began.
+  std::shared_ptr<const ClientRecord> client;
+  std::shared_ptr<Inbox> inbox;
+  int database = 0;
+  ReplicaOptions replica;
 };
 
 // Threads: owned by the connection's I/O executor.
@@ -84,6 +96,8 @@ struct Session {
     return orders_by_key.value_or(
         node->env.settings.orders_by_key.load(std::memory_order_relaxed) != 0);
   }
+
+  ReplicaOptions replica = {};
 
   // CLIENT IDEMPOTENCY: the number of the next write.
   CommandNumber retry = {};

@@ -25,10 +25,12 @@ std::span<const CommandSpec> DebugCommands();
 std::span<const CommandSpec> InfoCommands();
 std::span<const CommandSpec> LeaderCommands();
 std::span<const CommandSpec> MemoryCommands();
+std::span<const CommandSpec> MigrateCommands();
 std::span<const CommandSpec> ObservationCommands();
 std::span<const CommandSpec> PubSubCommands();
 std::span<const CommandSpec> ScriptCommands();
 std::span<const CommandSpec> ServerCommands();
+std::span<const CommandSpec> SyncCommands();
 
 extern const CommandSpec kClusterFailover;
 

@@ -173,10 +173,11 @@ std::span<const CommandSpec> ServerCommands() {
 const CommandTable& AllCommands() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(), {AclCommands(), ClientCommands(), ClusterCommands(), ConfigCommands(),
-                             ConnectionCommands(), DebugCommands(), InfoCommands(),
-                             LeaderCommands(), MemoryCommands(), ObservationCommands(),
-                             PubSubCommands(), ScriptCommands(), ServerCommands()});
+    rows.insert(
+        rows.end(),
+        {AclCommands(), ClientCommands(), ClusterCommands(), ConfigCommands(), ConnectionCommands(),
+         DebugCommands(), InfoCommands(), LeaderCommands(), MemoryCommands(), ObservationCommands(),
+         PubSubCommands(), ScriptCommands(), ServerCommands(), SyncCommands(), MigrateCommands()});
     return rows;
   }());
   return table;

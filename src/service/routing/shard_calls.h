@@ -48,6 +48,7 @@ class ShardCalls {
   Future<Reply> CatchUp(GroupId group) const;
   Future<Reply> SleepUntil(MonotonicTime when) const;
 
+  const StageSetup& setup() const { return setup_; }
   Routing& routing() const { return *setup_.routing; }
   Environment& env() const { return routing().env; }
   IoLane& lane() const { return *setup_.lane; }

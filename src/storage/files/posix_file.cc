@@ -109,6 +109,20 @@ Status ReplaceFile(const std::filesystem::path& path, std::string_view content) 
   return SyncFolder(path.parent_path());
 }
 
+Status ReplaceFile(const std::filesystem::path& path,
+                   const std::function<Status(const AppendToFile&)>& write) {
+  std::filesystem::path temporary = path;
+  temporary += fmt::format(".{}.partial", ::getpid());
+  SESHAT_TRY_ASSIGN(const FileDescriptor file, CreateNew(temporary));
+  Status done = write([&](std::string_view bytes) { return WriteAll(file, temporary, bytes); });
+  if (done) done = Sync(file, temporary);
+  if (done && ::rename(temporary.c_str(), path.c_str()) != 0)
+    done = SystemError("cannot replace", path);
+  if (done) return SyncFolder(path.has_parent_path() ? path.parent_path() : ".");
+  ::unlink(temporary.c_str());
+  return done;
+}
+
 Result<std::uint64_t> BytesBeforeZeros(const std::filesystem::path& path) {
   SESHAT_TRY_ASSIGN(FileDescriptor file, OpenForReading(path));
   struct stat facts{};

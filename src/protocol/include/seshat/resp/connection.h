@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "seshat/base/time.h"
+#include "seshat/base/unique_function.h"
 #include "seshat/ports/executor.h"
 #include "seshat/resp/request.h"
 
@@ -24,6 +25,9 @@ class ReplySink {
 
   // Queues encoded replies. What is queued in one turn of the I/O thread leaves in one write.
   virtual void Send(std::string bytes) = 0;
+  // Queues bytes that are no reply, and calls `sent` when everything queued has left. `sent` is
+  // destroyed without a call if the connection closes first, or cannot carry such bytes.
+  virtual void SendRaw(std::string /*bytes*/, UniqueFunction<void()> /*sent*/) {}
   // Closes once everything queued has left.
   virtual void CloseAfterFlush() = 0;
   // Closes without waiting for what is queued.

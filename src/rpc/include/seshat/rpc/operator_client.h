@@ -9,6 +9,7 @@
 #include "seshat/admin/node_control.h"
 #include "seshat/base/error.h"
 #include "seshat/base/time.h"
+#include "seshat/rpc/export_source.h"
 
 namespace grpc {
 class ClientContext;
@@ -84,6 +85,9 @@ class OperatorClient {
   Result<v1::BeginBackupResponse> BeginBackup() const;
   Status PinGroups(const v1::PinGroupsRequest& request) const;
   Result<v1::ReadRowsResponse> ReadRows(const v1::ReadRowsRequest& request) const;
+  // Errors: those of `sink` and of a backup's steps. Neither has a timeout.
+  Status Export(const v1::ExportRequest& request, const ExportSink& sink) const;
+  Status ReadExportPart(const v1::ExportPartRequest& request, const ExportSink& sink) const;
   Result<OperatorAnswer> Change(const v1::AddMemberRequest& request) const;
   Result<OperatorAnswer> Change(const v1::ReplaceMemberRequest& request) const;
   Result<OperatorAnswer> Change(const v1::RemoveMemberRequest& request) const;
@@ -101,6 +105,9 @@ class OperatorClient {
   template <typename Request, typename Response>
   Result<OperatorAnswer> Call(const char* method, const Request& request, Response& response,
                               Duration timeout) const;
+
+  template <typename Open>
+  Status ReadExport(const char* method, const Open& open, const ExportSink& sink) const;
 
   std::string address_;
   std::string cluster_secret_;

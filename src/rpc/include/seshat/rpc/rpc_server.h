@@ -1,5 +1,5 @@
 // RpcServer: the gRPC services of a node, for programs and operators. Nodes use them among
-// themselves for backups only (docs/design.md#peer-connections).
+// themselves for backups and exports only (docs/design.md#peer-connections).
 //
 //   seshat.v1.KeyValue        proto/seshat/v1/key_value.proto
 //   seshat.v1.Cluster         proto/seshat/v1/cluster.proto
@@ -24,6 +24,7 @@
 #include "seshat/ports/snapshot_store.h"
 #include "seshat/resp/connection.h"
 #include "seshat/rpc/backup_source.h"
+#include "seshat/rpc/export_source.h"
 
 namespace seshat {
 
@@ -47,6 +48,7 @@ struct RpcServerPorts {
   NodeControl& control;        // what operators ask for; called on threads that may block
   const SnapshotStore& snapshots;
   BackupSource* backups = nullptr;  // null: the node has no part in backups
+  ExportSource* exports = nullptr;  // likewise
 };
 
 // Threads: thread-safe. gRPC brings its own threads.

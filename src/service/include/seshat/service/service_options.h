@@ -28,6 +28,7 @@
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/resp/memory_account.h"
+#include "seshat/resp/reply.h"
 
 namespace seshat {
 
@@ -70,6 +71,24 @@ struct ServiceOptions {
   std::vector<std::pair<std::string, std::string>> config_parameters;
 };
 
+// A client that has asked for an RDB file of the cluster.
+struct ClientExport {
+  bool only_functions = false;
+  // Queues the next bytes, as ReplySink::SendRaw does. Call it on any thread.
+  std::function<void(std::string_view bytes, UniqueFunction<void()> sent)> send = {};
+};
+
+// Commands for another Redis server, over a connection of their own.
+struct ServerCall {
+  using Command = std::vector<std::string>;
+
+  std::string host = {};
+  std::uint16_t port = 0;
+  Duration timeout = {};            // of each wait for the server
+  std::vector<Command> setup = {};  // AUTH and SELECT: nothing is sent after one that fails
+  std::vector<Command> commands = {};
+};
+
 // Lifetime: everything outlives the service, which outlives the executors' last task for it: stop
 // the executors before destroying it.
 struct ServicePorts {
@@ -89,6 +108,12 @@ struct ServicePorts {
   Executor* bulk = nullptr;             // reads the keys of a split; null: `background`
   // Passes a call to this node's ReplicaSteward::OnPreloadCall. Never blocks.
   std::function<void(std::string, UniqueFunction<void(std::string)>)> preload_here;
+  // SYNC. Never blocks. Empty: it is refused.
+  std::function<void(ClientExport, UniqueFunction<void(Status)> done)> export_to_client;
+  // MIGRATE. Never blocks. `done` gets a reply for each command; that of a failed setup stands for
+  // all of them. Errors: kUnavailable: nothing was sent; kIo. Empty: it is refused.
+  std::function<void(ServerCall, UniqueFunction<void(Result<std::vector<Reply>>)> done)>
+      call_server;
   std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>();
   // A reason to refuse writes, such as a disk that is nearly full; called for every batch of
   // writes on any thread, so it must be cheap. May be empty.

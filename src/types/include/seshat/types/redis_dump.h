@@ -58,6 +58,7 @@ void AppendDumpedScore(double score, std::string& dump);
 void AppendDumpedNumber(std::uint64_t number, std::string& dump);
 void AppendDumpedId(StreamId id, std::string& dump);  // as two numbers
 void AppendDumpedTime(UnixMillis time, std::string& dump);
+std::uint64_t Crc64(std::uint64_t crc, std::string_view bytes);
 // Version and checksum.
 void SealDump(std::string& dump);
 
@@ -83,12 +84,13 @@ class DumpedBlocks {
  public:
   // `fields`: each with its value.
   void Add(StreamId id, Arguments fields);
-  // The beginning of a stream's dump, with all that was added.
-  std::string BeginDump();
+  // Completes the last block.
+  void EndBlock();
+  // The blocks that were completed since the last call.
+  std::string TakeBlocks();
+  std::uint64_t block_count() const { return block_count_; }
 
  private:
-  void EndBlock();
-
   std::string blocks_;
   std::uint64_t block_count_ = 0;
   // The last one, which is not among the blocks yet.

@@ -1,0 +1,85 @@
+// `seshat export`: exits with 0 when the RDB file is complete and synced.
+#include <fmt/format.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "operator_commands.h"
+#include "seshat/storage/replace_file.h"
+#include "seshat/v1/snapshots.pb.h"
+#include "status_output.h"
+
+namespace seshat {
+namespace {
+
+// Progress that goes to a file or a pipe is one line for each step.
+constexpr std::uint64_t kExportProgressStepBytes = 32 << 20;
+
+struct ExportFlags {
+  std::filesystem::path to;
+  bool replaces = false;
+  v1::ExportRequest request;
+};
+
+struct ExportTotals {
+  std::uint64_t keys = 0;
+  std::uint64_t bytes = 0;
+};
+
+Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, ExportTotals& totals) {
+  ProgressLine line;
+  return seshat::ReplaceFile(flags.to, [&](const AppendToFile& append) {
+    return node.Export(flags.request, [&](std::string_view bytes, std::uint64_t keys) {
+      const std::uint64_t step = totals.bytes / kExportProgressStepBytes;
+      totals.keys += keys;
+      totals.bytes += bytes.size();
+      if (totals.bytes / kExportProgressStepBytes > step)
+        line.Show({fmt::format("exported {} keys, {}", totals.keys, SizeText(totals.bytes))});
+      return append(bytes);
+    });
+  });
+}
+
+CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bool as_json) {
+  std::error_code unreadable;  // writing the file reports it
+  const std::filesystem::file_status there = std::filesystem::status(flags.to, unreadable);
+  if (exists(there) && !is_regular_file(there))
+    return Fail(kExitUsage, fmt::format("{} is not a regular file", flags.to.string()));
+  if (exists(there) && !flags.replaces) {
+    return Fail(kExitFailure, fmt::format("{} exists. Run again with --replace to overwrite it.",
+                                          flags.to.string()));
+  }
+  ExportTotals totals;
+  if (const Status exported = ExportToFile(node, flags, totals); !exported) {
+    const ErrorCode code = exported.error().code();
+    const bool is_unanswered = totals.bytes == 0 && (code == ErrorCode::kUnavailable ||
+                                                     code == ErrorCode::kPermissionDenied);
+    return Fail(is_unanswered ? kExitUsage : kExitFailure, exported.error().message());
+  }
+  if (as_json) {
+    const nlohmann::ordered_json json{
+        {"file", flags.to.string()}, {"keys", totals.keys}, {"size_bytes", totals.bytes}};
+    fmt::print("{}\n", json.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
+  } else {
+    fmt::print("{}  {}  {} key{}\n", flags.to.string(), SizeText(totals.bytes), totals.keys,
+               totals.keys == 1 ? "" : "s");
+  }
+  return 0;
+}
+
+}  // namespace
+
+void AddExportCommand(CLI::App& app) {
+  CLI::App& command =
+      *app.add_subcommand("export", "Write the data of a running cluster as a Redis RDB file");
+  const auto flags = std::make_shared<ExportFlags>();
+  AddOption(command, "--to", flags->to, "FILE", "the file to write")->required();
+  command.add_flag("--replace", flags->replaces, "overwrite the file if it exists");
+  SetOperatorAction(command, [flags](const OperatorClient& node, bool as_json) {
+    return RunExport(node, *flags, as_json);
+  });
+}
+
+}  // namespace seshat
