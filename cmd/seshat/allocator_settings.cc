@@ -34,7 +34,10 @@ void ChooseAllocatorOptions(int /*argc*/, char** /*argv*/, char** /*environment*
     mapped_bytes_max = std::min(mapped_bytes_max, limit.rlim_cur);
   }
   if (mapped_bytes_max == RLIM_INFINITY) return;
-  malloc_conf = "oversize_threshold:0,narenas:1,retain:false,dss:disabled";
+  // A free extent serves only requests of at least a quarter of its size. Otherwise the blocks of a
+  // cache are cut from every large buffer that is freed, and leave more holes than can be unmapped.
+  malloc_conf =
+      "oversize_threshold:0,narenas:1,retain:false,dss:disabled,lg_extent_max_active_fit:2";
 }
 
 // Constructors of shared libraries allocate, and only this section runs before them.
@@ -77,8 +80,8 @@ bool MergeExtents(extent_hooks_t* /*hooks*/, void* /*first*/, std::size_t /*firs
 // many, small extents stay mapped for reuse. Returns true for those.
 bool UnmapExtent(extent_hooks_t* /*hooks*/, void* address, std::size_t bytes, bool committed,
                  unsigned arena) {
-  constexpr std::size_t kManyMappings = 32768;
   constexpr std::size_t kCallsPerCount = 16384;
+  constexpr std::size_t kManyMappings = 61440 - kCallsPerCount;
   constexpr rlim_t kLargeHolesMax = 8192;
   static std::atomic<std::size_t> calls{0};
   static std::atomic<bool> has_many{false};
