@@ -4,4 +4,4 @@ seshat_layer(balance
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::cluster seshat::proto fmt::fmt
   TESTS
-    planner_test.cc survey_test.cc)
+    leader_move_test.cc planner_test.cc survey_test.cc)

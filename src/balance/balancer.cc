@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "leader_move.h"
 #include "planner.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/shard_host.h"
@@ -25,7 +26,6 @@ constexpr Duration kSlowInterval = std::chrono::seconds(1);
 // A follower removes the keys of a move somewhat later than its leader.
 constexpr Duration kCompactionDelay = std::chrono::seconds(2);
 constexpr double kLoadSmoothingSeconds = 10;
-constexpr std::uint64_t kSuccessorLagMax = 100;  // entries
 constexpr std::size_t kReportsWaitingMax = 4096;
 
 // Threads: owned by its executor, but for the methods of Balancer.
@@ -260,14 +260,7 @@ void NodeBalancer::Follow(const Briefing& briefing) {
 
 void NodeBalancer::HandOver(GroupId group, NodeId to) const {
   const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
-  if (driver == nullptr) return;
-  // Writes would wait while the successor catches up.
-  const CoreStatus status = driver->GetStatus().core;
-  const auto successor = std::ranges::find(status.followers, to, &FollowerStatus::id);
-  if (successor == status.followers.end() || !successor->recently_active ||
-      successor->match + kSuccessorLagMax < status.commit_index) {
-    return;
-  }
+  if (driver == nullptr || !MayMoveLeader(driver->GetStatus().core, to)) return;
   driver->TransferLeadership(to, [](const Status&) {});  // the next reports tell how it went
 }
 
