@@ -261,6 +261,7 @@ class RunningNode final : public Node {
   Status OpenIdentity();
   Status OpenTransport();
   void MakeService();
+  void StartExportThreads(ServicePorts& ports);
   void MakeBackups();
   void StartBalancer();
   Status StartListeners();
@@ -452,8 +453,6 @@ void RunningNode::MakeService() {
   }
   background_ = std::make_unique<ThreadExecutor>("background", clock_);
   bulk_ = std::make_unique<ThreadExecutor>("bulk", clock_, ThreadPriority::kBackground);
-  exporting_ = std::make_unique<ThreadExecutor>("export", clock_, ThreadPriority::kBackground);
-  server_calls_ = std::make_unique<ServerCalls>(clock_);
   SetThreadStackBytes(kScriptStackBytes);
   scripts_ = std::make_unique<ThreadExecutor>("scripts", clock_);
   SetThreadStackBytes(kThreadStackBytes);
@@ -475,12 +474,7 @@ void RunningNode::MakeService() {
   ports.preload_here = [this](std::string request, UniqueFunction<void(std::string)> reply) {
     steward_->OnPreloadCall(std::move(request), std::move(reply));
   };
-  ports.export_to_client = [this](ClientExport client, UniqueFunction<void(Status)> done) {
-    exporting_->Post([this, client = std::move(client), done = std::move(done)]() mutable {
-      done(exports_->ExportToClient(client));
-    });
-  };
-  ports.call_server = std::bind_front(&ServerCalls::Call, server_calls_.get());
+  StartExportThreads(ports);
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
   ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;
@@ -540,6 +534,17 @@ Status RunningNode::CheckRoomForSnapshot() const {
                    fmt::format("{} MiB of disk are free, a snapshot needs {} MiB "
                                "(twice storage.write_buffer_bytes)",
                                space.free_bytes >> 20, needed >> 20));
+}
+
+void RunningNode::StartExportThreads(ServicePorts& ports) {
+  exporting_ = std::make_unique<ThreadExecutor>("export", clock_, ThreadPriority::kBackground);
+  server_calls_ = std::make_unique<ServerCalls>(clock_);
+  ports.export_to_client = [this](ClientExport client, UniqueFunction<void(Status)> done) {
+    exporting_->Post([this, client = std::move(client), done = std::move(done)]() mutable {
+      done(exports_->ExportToClient(client));
+    });
+  };
+  ports.call_server = std::bind_front(&ServerCalls::Call, server_calls_.get());
 }
 
 void RunningNode::MakeBackups() {

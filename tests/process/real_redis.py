@@ -14,7 +14,7 @@ REDIS_7_4, REDIS_8, VALKEY_9 = "redis-7.4", "redis-8", "valkey-9"
 
 
 def program(release, name):
-    """The path of `redis-server`, `redis-cli`, ... of a release. Skips the test if it is missing."""
+    """The path of one of a release's programs. Skips the test if it is missing."""
     path = CACHE / "seshat" / release / "bin" / name
     if not path.exists():
         pytest.skip(f"{release} is not installed; scripts/setup needs micromamba for it")

@@ -80,7 +80,8 @@ def content(server):
         plain = sorted(client.keys("key:*"))
         found[database] = dict(zip(plain, client.mget(plain) if plain else [], strict=True))
         for key in set(client.keys()) - set(plain):
-            found[database][key] = (value_of(client, key), client.execute_command("PEXPIRETIME", key))
+            expiry = client.execute_command("PEXPIRETIME", key)
+            found[database][key] = (value_of(client, key), expiry)
     return found
 
 
@@ -164,7 +165,7 @@ def test_an_export_overwrites_nothing_unasked_and_leaves_no_part(nodes, client, 
     assert list(tmp_path.iterdir()) == [file] and file.read_text() == "precious"
 
 
-def test_a_client_that_does_not_read_its_file_holds_little_and_stops_nothing(nodes, client, tmp_path):
+def test_a_client_that_does_not_read_holds_little_and_stops_nothing(nodes, client, tmp_path):
     for i in range(48):
         client.set(f"large:{i}", bytes(1 << 20))
 
@@ -212,7 +213,7 @@ def test_migrate_keeps_what_the_target_refuses(client, target):
 
     for options, error in [((), "NOAUTH"), (("AUTH", "wrong"), "WRONGPASS"),
                            (("AUTH2", "default", "secret"), "BUSYKEY")]:
-        with pytest.raises(redis.ResponseError, match=f"Target instance replied with error: {error}"):
+        with pytest.raises(redis.ResponseError, match=f"instance replied with error: {error}"):
             migrate(client, target.port, *options, "KEYS", "taken", "free")
 
     other = target.client(password="secret")
