@@ -1,4 +1,4 @@
-"""The data and the cases of bench/growth.py. Complexities are those of Redis 7.0's documentation.
+"""The data and the cases of bench/growth.py. Complexities are those of Redis's documentation.
 
 A template is a list of commands, separated by semicolons:
 
@@ -92,6 +92,7 @@ def n_log_n(template: str, setup: str = "") -> Case:
 TEXT, HASH, LIST, SET, ZSET, LEX, GEO, HLL, STREAM, PENDING, CROWD = (
     f"COPY {key} tmp" for key in
     ("text", "hash", "list", "set", "zset", "lex", "geo", "hll", "stream", "pending", "crowd"))
+VOLATILE = "HSETEX tmp EX 200000 FIELDS {n} [{m} {v}]"
 FUTURE_S = 4_000_000_000
 
 KEYS = (
@@ -146,6 +147,10 @@ STRINGS = (
     constant("INCRBY key:{j} 2", returns_nothing=True),
     constant("INCRBYFLOAT key:{j} 1"),
     constant("GET key:{j}"),
+    linear("DIGEST text"),
+    linear("DELEX tmp IFDNE 0123456789abcdef", TEXT),
+    constant("SET tmp {v}; DELIFEQ tmp {v}"),
+    linear("MSETEX {n} [key:{j} {j}] KEEPTTL"),
     # Redis documents O(1) for these, but transfers every byte of the value.
     linear("GET text"),
     linear("SET tmp @text"),
@@ -206,6 +211,18 @@ HASHES = (
     constant("HSETNX tmp new{j} {v}", HASH),
     constant("HSTRLEN hash {m}"),
     linear("HVALS hash"),
+    log("HEXPIRE tmp 100000 FIELDS 1 {m}", VOLATILE),
+    log("HPEXPIRE tmp 100000000 FIELDS 1 {m}", VOLATILE),
+    log(f"HEXPIREAT tmp {FUTURE_S} FIELDS 1 {{m}}", VOLATILE),
+    log(f"HPEXPIREAT tmp {FUTURE_S}000 FIELDS 1 {{m}}", VOLATILE),
+    log("HPERSIST tmp FIELDS 1 {m}", VOLATILE),
+    log("HTTL tmp FIELDS 1 {m}", VOLATILE),
+    log("HPTTL tmp FIELDS 1 {m}", VOLATILE),
+    log("HEXPIRETIME tmp FIELDS 1 {m}", VOLATILE),
+    log("HPEXPIRETIME tmp FIELDS 1 {m}", VOLATILE),
+    log("HGETDEL tmp FIELDS 1 {m}", VOLATILE),
+    log("HGETEX tmp EX 100000 FIELDS 1 {m}", VOLATILE),
+    log("HSETEX tmp EX 100000 FIELDS 1 new{j} {v}", VOLATILE),
 )
 
 LISTS = (

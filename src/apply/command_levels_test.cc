@@ -5,9 +5,11 @@
 #include <fstream>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/apply/data_command_table.h"
+#include "test_shard.h"
 
 namespace seshat {
 namespace {
@@ -44,6 +46,21 @@ TEST(CommandLevelsTest, NewCommandsAndOnlyThoseNeedANewLevel) {
         << spec->full_name << (is_new ? " is new: set .level in its row" : " is released");
     EXPECT_LE(spec->level, kFeatureLevelMax) << spec->full_name;
   }
+}
+
+TEST(CommandLevelsTest, AnEntryBelowTheLevelOfItsCommandChangesNothing) {
+  TestShard shard;
+  shard.level = kLatestReleaseLevel;
+  const auto apply = [&](const std::vector<std::string_view>& call) {
+    return shard.Apply(EncodeClientCommand(0, call)).text;
+  };
+
+  EXPECT_EQ(apply({"MSETEX", "1", "k", "v"}),
+            "TRYAGAIN 'msetex' needs feature level 3, and the shard is below it; not applied");
+  EXPECT_EQ(apply({"SET", "k", "v", "IFNE", "x"}), "ERR syntax error");
+  EXPECT_EQ(apply({"ZRANK", "z", "m", "WITHSCORE"}),
+            "ERR wrong number of arguments for 'zrank' command");
+  EXPECT_EQ(shard.applied().KeyCount(), 0U);
 }
 
 }  // namespace

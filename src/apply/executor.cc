@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -31,6 +32,10 @@ namespace {
 
 // Of the values in one reply of a log entry: it is kept until the entry's batch is written.
 constexpr std::size_t kAppliedReplyBytesMax = std::size_t{512} << 20;
+// What one expiry command removes of expired hash fields: in all, and of each hash at least. Part
+// of the format.
+constexpr std::size_t kExpiredFieldBytes = 128 << 10;
+constexpr std::size_t kExpiredFieldBytesMin = 1 << 10;
 
 void Check(const Status& scanned) {
   if (!scanned) throw StoreFailure{scanned.error()};
@@ -204,10 +209,20 @@ Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& row
   return reply;
 }
 
+// The client's node has learned of the cluster's level before the shard's leader.
+Reply BelowLevel(const CommandSpec& spec) {
+  return Reply::Error(
+      fmt::format("TRYAGAIN '{}' needs feature level {}, and the shard is below it; not applied",
+                  spec.full_name, spec.level.value()));
+}
+
 Reply RunClientCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
-  const std::expected<const CommandSpec*, Reply> found =
-      DataCommandTable().Resolve(command.arguments);
-  if (!found && DataCommandTable().Find(command.arguments[0]) != nullptr) return found.error();
+  const CommandTable& table = DataCommandTable();
+  const FeatureLevel level = rows.applied().feature_level;
+  std::expected<const CommandSpec*, Reply> found = table.Resolve(command.arguments);
+  if (found && (*found)->level > level) return BelowLevel(**found);
+  if (found && (*found)->DependsOnLevel()) found = table.Resolve(command.arguments, level);
+  if (!found && table.Find(command.arguments[0]) != nullptr) return found.error();
   if (!found) {
     throw StoreFailure{
         Error(ErrorCode::kFailedPrecondition,
@@ -294,12 +309,15 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
   return Reply::Array(std::move(replies));
 }
 
-// Removes each key that still has this expiry and this revision. Replies with their number.
+// Removes each key that still has this expiry and this revision. Expires the due fields of a hash
+// whatever its revision, so that writes cannot hold them up. Replies with the number of such keys.
 Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOptions& options) {
   rows.BeginCommand();
   // Looked up as of the beginning of time: only what the event names may go, and by this event.
   Transaction txn(rows, {.now = UnixMillis{0}, .limits = options.limits, .may_write = true});
-  std::int64_t removed = 0;
+  const std::size_t field_bytes_max =
+      std::max(kExpiredFieldBytesMin, kExpiredFieldBytes / std::max<std::size_t>(keys.size(), 1));
+  std::int64_t done = 0;
   for (const ExpiringKey& key : keys) {
     const Slot slot = SlotOf(key.key);
     if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) continue;
@@ -309,11 +327,17 @@ Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOp
     const ValueHead head = ReadHead(row->bytes);
     const bool is_meant = head.expires_at == key.expires_at && head.revision == key.revision &&
                           key.expires_at <= options.entry_time;
-    if (!is_meant) continue;
-    txn.Expire(*row);
-    ++removed;
+    const bool has_due_fields = head.HasFieldTtls() && (head.HasDueFields(options.entry_time) ||
+                                                        head.fields_expired_at.value != 0);
+    if (!is_meant && !has_due_fields) continue;
+    if (head.IsDue(options.entry_time)) {
+      txn.Expire(*row);
+    } else {
+      txn.ExpireFields(*row, options.entry_time, field_bytes_max);
+    }
+    ++done;
   }
-  return Reply::Integer(removed);
+  return Reply::Integer(done);
 }
 
 // What a client sent, which may have come before.
@@ -492,6 +516,7 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
                             const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
   ReadMemory memory;
   Keyspace keyspace(source, memory);
+  keyspace.applied().feature_level = options.level;
   if (options.hints != nullptr) {
     keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
   }

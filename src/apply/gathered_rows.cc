@@ -188,8 +188,7 @@ std::string GatheredRows::ReadRoot(std::string_view row_key) {
   if (row.empty()) return row;
   const ValueHead head = ReadHead(row);
   if (head.tree != 0) shard.reads.buckets.push_back(BucketOfTree(TreeOf(head.tree).number));
-  UnixMillis& earliest = shard.reads.expires_at;
-  if (earliest == UnixMillis() || head.IsDue(earliest)) earliest = head.expires_at;
+  shard.reads.expires_at = EarlierExpiry(shard.reads.expires_at, head.NextChange());
   return row;
 }
 

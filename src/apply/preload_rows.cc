@@ -88,9 +88,7 @@ Result<bool> PreloadRows::Count(std::string_view row_key, std::string_view row) 
   DatabaseState& database = applied_.databases.at(static_cast<std::size_t>(DatabaseOf(row_key)));
   if (stage_ == Stage::kExpiries) {
     SESHAT_TRY_ASSIGN(const RowKeyParts parts, ParseRowKey(row_key));
-    if (!slots_.Contains(SlotOf(parts.user_key))) return false;
-    ++database.volatile_count;
-    return true;
+    return slots_.Contains(SlotOf(parts.user_key));
   }
   // Page 0 is the digest of its tree.
   if (stage_ == Stage::kRoots || PageOfRow(row_key) != 0) database.digest += HashRow(row_key, row);
@@ -98,8 +96,12 @@ Result<bool> PreloadRows::Count(std::string_view row_key, std::string_view row) 
   if (!HasSoundHead(row)) {
     return MakeError(ErrorCode::kCorruption, "the row " + PrintableKey(row_key) + " is malformed");
   }
-  if (const std::uint64_t tree = ReadHead(row).tree; tree != 0) trees_.emplace(row_key, tree);
-  if (KindOf(row_key) == RowKind::kValue) database.foreign_count = ++database.key_count;
+  const ValueHead head = ReadHead(row);
+  if (head.tree != 0) trees_.emplace(row_key, head.tree);
+  if (KindOf(row_key) != RowKind::kValue) return true;
+  database.foreign_count = ++database.key_count;
+  if (head.expires_at.value != 0) ++database.volatile_count;
+  if (head.HasFieldTtls()) ++database.volatile_hash_count;
   return true;
 }
 

@@ -234,7 +234,7 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
   DataCommand command;
   SESHAT_TRY(DecodeDataCommand(encoded, command));
   if (command.kind == DataCommand::Kind::kClient) {
-    const auto spec = DataCommandTable().Resolve(command.arguments);
+    const auto spec = DataCommandTable().Resolve(command.arguments, level());
     if (!spec) return spec.error();
     if (!(*spec)->IsWrite()) return Call(**spec, command.database, command.arguments);
   }

@@ -3,7 +3,9 @@
 #include <array>
 #include <cctype>
 #include <cerrno>
+#include <charconv>
 #include <cmath>
+#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 
@@ -26,6 +28,32 @@ std::optional<long double> ParseLongDouble(std::string_view text) {
   // Numbers too small to be exact are taken, and only zero is not.
   if (errno == ERANGE && (std::isinf(value) || value == 0)) return std::nullopt;
   return value;
+}
+
+std::string FormatDouble(double value) {
+  if (std::isnan(value)) return "nan";
+  if (std::signbit(value)) return "-" + FormatDouble(-value);
+  if (std::isinf(value)) return "inf";
+  if (value <= 0x1p62 && std::trunc(value) == value) {
+    return std::to_string(static_cast<std::int64_t>(value));
+  }
+  std::array<char, 32> text;
+  char* const end =
+      std::to_chars(text.data(), text.data() + text.size(), value, std::chars_format::scientific)
+          .ptr;
+  const std::string_view scientific(text.data(), end);
+  const std::string mantissa(scientific.substr(0, scientific.find('e')));
+  const int exponent = std::stoi(std::string(scientific.substr(mantissa.size() + 1)));
+  std::string digits = mantissa;
+  std::erase(digits, '.');
+  const int decimals = static_cast<int>(digits.size()) - 1 - exponent;
+  if (decimals <= 0 && decimals > -8)
+    return digits.append(static_cast<std::size_t>(-decimals), '0');
+  if (decimals <= 0 || (decimals >= 7 && std::abs(exponent) >= 4)) {
+    return mantissa + (exponent < 0 ? "e" : "e+") + std::to_string(exponent);
+  }
+  if (exponent >= 0) return digits.insert(static_cast<std::size_t>(exponent) + 1, ".");
+  return "0." + std::string(static_cast<std::size_t>(-exponent - 1), '0') + digits;
 }
 
 std::string FormatLongDouble(long double value) {

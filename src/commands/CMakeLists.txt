@@ -8,10 +8,10 @@ set_source_files_properties(command_docs.cc PROPERTIES INCLUDE_DIRECTORIES ${CMA
 seshat_layer(commands
   SOURCES
     argument_reading.cc bitmap_commands.cc collections.cc command_docs.cc command_inspection.cc
-    command_table.cc geo_commands.cc hash_commands.cc hyperloglog_commands.cc key_commands.cc
-    key_events.cc list_commands.cc revision_commands.cc set_commands.cc sort_commands.cc
-    sorted_set_algebra.cc sorted_set_commands.cc stream_commands.cc stream_group_commands.cc
-    string_commands.cc value_types.cc
+    command_table.cc geo_commands.cc hash_commands.cc hash_field_ttl_commands.cc
+    hyperloglog_commands.cc key_commands.cc key_events.cc list_commands.cc revision_commands.cc
+    set_commands.cc sort_commands.cc sorted_set_algebra.cc sorted_set_commands.cc stream_commands.cc
+    stream_group_commands.cc string_commands.cc string_condition.cc value_types.cc
   PUBLIC seshat::types
   PRIVATE fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

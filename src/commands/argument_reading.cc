@@ -10,12 +10,22 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/base/number_text.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/transaction.h"
 
 namespace seshat {
 namespace {
 
 constexpr std::int64_t kInt64Max = std::numeric_limits<std::int64_t>::max();
 constexpr std::int64_t kInt64Min = std::numeric_limits<std::int64_t>::min();
+
+constexpr std::string_view kLongTimeoutText = "ERR timeout is out of range";
+
+std::int64_t CheckedTimeout(const Transaction& txn, std::int64_t ms) {
+  if (txn.IsRedis74() && !txn.has_waited() && ms > kInt64Max - txn.now().value) {
+    ThrowError(kLongTimeoutText);
+  }
+  return AtLeast(0, ms, "ERR timeout is negative");
+}
 
 }  // namespace
 
@@ -86,12 +96,17 @@ long double ToLongDouble(std::string_view text, std::string_view error) {
   return *number;
 }
 
-std::int64_t ToTimeout(std::string_view seconds) {
+std::int64_t ToTimeout(const Transaction& txn, std::string_view seconds) {
   const long double ms =
       std::ceil(ToLongDouble(seconds, "ERR timeout is not a float or out of range") * 1000);
-  // Redis calls also those negative that are too long for it.
-  if (ms < 0 || ms >= 9223372036854775807.0L) ThrowError("ERR timeout is negative");
-  return static_cast<std::int64_t>(ms);
+  // Redis 7.0 calls also those negative that are too long for it.
+  const bool is_too_long = ms >= 9223372036854775807.0L;
+  if (is_too_long && txn.IsRedis74()) ThrowError(kLongTimeoutText);
+  return CheckedTimeout(txn, ms < 0 || is_too_long ? -1 : static_cast<std::int64_t>(ms));
+}
+
+std::int64_t ToTimeoutInMillis(const Transaction& txn, std::string_view ms) {
+  return CheckedTimeout(txn, ToInteger(ms, "ERR timeout is not an integer or out of range"));
 }
 
 ManyKeysPop ToManyKeysPop(Arguments from_numkeys, std::string_view first, std::string_view last) {
@@ -113,6 +128,14 @@ UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMil
     ThrowError("ERR invalid expire time in '" + std::string(command) + "' command");
   }
   return UnixMillis{start + number * option.unit_ms};
+}
+
+bool ExpireConditions::Allow(UnixMillis current, UnixMillis expiry) const {
+  const bool is_volatile = current.value != 0;
+  if (if_persistent && is_volatile) return false;
+  if (if_volatile && !is_volatile) return false;
+  if (if_later && (!is_volatile || expiry <= current)) return false;
+  return !if_earlier || !is_volatile || expiry < current;
 }
 
 void ReadTtl(OptionCursor& cursor, std::string_view keyword, TtlOptions& ttl) {

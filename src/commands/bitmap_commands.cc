@@ -93,18 +93,23 @@ std::int64_t CountBits(std::string_view bytes) {
   return count;
 }
 
+// Redis 7.0 answers for a missing key, or fails on its type, before it reads the range.
+bool IsMissingIn70(Transaction& txn, std::string_view key, std::optional<StringValue>& text) {
+  return !txn.IsRedis74() && !text.emplace(txn, key).exists();
+}
+
 Reply BitCount(Transaction& txn, Arguments args) {
-  StringValue text(txn, args[1]);
-  if (!text.exists()) return Reply::Integer(0);
-  IndexRange range{.begin = 0, .end = text.size() * 8};
-  if (args.size() == 4 || args.size() == 5) {
-    const std::int64_t first = ToInteger(args[2]);
-    const std::int64_t last = ToInteger(args[3]);
-    if (first < 0 && last < 0 && first > last) return Reply::Integer(0);
-    range = ToBitRange(first, last, args.size() == 5 && IsInBits(args[4]), text.size());
-  } else if (args.size() != 2) {
-    ThrowSyntaxError();
-  }
+  std::optional<StringValue> found;
+  if (IsMissingIn70(txn, args[1], found)) return Reply::Integer(0);
+  if (args.size() == 3 || args.size() > 5) ThrowSyntaxError();
+  const std::int64_t first = args.size() > 2 ? ToInteger(args[2]) : 0;
+  const std::int64_t last = args.size() > 2 ? ToInteger(args[3]) : -1;
+  const bool is_reversed = first < 0 && last < 0 && first > last;
+  if (is_reversed && !txn.IsRedis74()) return Reply::Integer(0);
+  const bool in_bits = args.size() == 5 && IsInBits(args[4]);
+  StringValue& text = found ? *found : found.emplace(txn, args[1]);
+  if (is_reversed) return Reply::Integer(0);
+  const IndexRange range = ToBitRange(first, last, in_bits, text.size());
   if (range.empty()) return Reply::Integer(0);
 
   const std::uint64_t end = (range.end + 7) / 8;
@@ -148,12 +153,14 @@ std::optional<std::uint64_t> FindBit(StringValue& text, IndexRange range, bool b
 Reply BitPos(Transaction& txn, Arguments args) {
   const std::int64_t bit = ToInteger(args[2]);
   if (bit != 0 && bit != 1) ThrowError("ERR The bit argument must be 1 or 0.");
-  StringValue text(txn, args[1]);
-  if (!text.exists()) return Reply::Integer(bit == 1 ? -1 : 0);
+  std::optional<StringValue> value;
+  if (IsMissingIn70(txn, args[1], value)) return Reply::Integer(bit == 1 ? -1 : 0);
   if (args.size() > 6) ThrowSyntaxError();
   const std::int64_t first = args.size() > 3 ? ToInteger(args[3]) : 0;
   const bool in_bits = args.size() == 6 && IsInBits(args[5]);
   const std::int64_t last = args.size() > 4 ? ToInteger(args[4]) : -1;
+  StringValue& text = value ? *value : value.emplace(txn, args[1]);
+  if (!text.exists()) return Reply::Integer(bit == 1 ? -1 : 0);
   const IndexRange range = ToBitRange(first, last, in_bits, text.size());
   if (range.empty()) return Reply::Integer(-1);
   const std::optional<std::uint64_t> found = FindBit(text, range, bit == 1);

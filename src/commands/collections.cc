@@ -23,13 +23,18 @@ std::uint64_t ToScanCursor(std::string_view text) {
   return cursor;
 }
 
-ScanOptions ToScanOptions(Arguments options, bool may_have_type) {
+ScanOptions ToScanOptions(const Transaction& txn, Arguments options, ScanOf of) {
   ScanOptions scan;
   for (OptionCursor cursor(options, 0); !cursor.empty();) {
     if (cursor.Take("count", 1)) {
       scan.count = static_cast<std::uint64_t>(AtLeast(1, cursor.NextInteger(), kSyntaxErrorText));
-    } else if (may_have_type && cursor.Take("type", 1)) {
+    } else if (of == ScanOf::kKeys && cursor.Take("type", 1)) {
       scan.type = cursor.Next();
+    } else if (txn.IsRedis74() && cursor.Take("novalues")) {
+      if (of != ScanOf::kHash) ThrowError("ERR NOVALUES option can only be used in HSCAN");
+      scan.with_values = false;
+    } else if (txn.IsRedis74() && of == ScanOf::kSortedSet && cursor.Take("noscores")) {
+      scan.with_values = false;
     } else {
       cursor.Expect("match", 1);
       scan.pattern = cursor.Next();
@@ -49,17 +54,20 @@ IndexRange ToElementRange(std::int64_t start, std::int64_t stop, std::uint64_t c
   return {static_cast<std::uint64_t>(begin), static_cast<std::uint64_t>(std::max(begin, end))};
 }
 
+void CheckCanBeNegated(std::int64_t number) {
+  if (number != std::numeric_limits<std::int64_t>::min()) return;
+  ThrowError(
+      "ERR value is out of range, value must between -9223372036854775807 and "
+      "9223372036854775807");
+}
+
 PickOptions ToPickOptions(Arguments options, std::string_view with_values) {
   constexpr std::int64_t kMax = std::numeric_limits<std::int64_t>::max();
   if (options.empty()) return {};
   if (with_values.empty() && options.size() > 1) ThrowSyntaxError();
   const PickOptions picks{
       .has_count = true, .count = ToInteger(options[0]), .with_values = options.size() > 1};
-  if (picks.count < -kMax) {
-    ThrowError(
-        "ERR value is out of range, value must between -9223372036854775807 and "
-        "9223372036854775807");
-  }
+  CheckCanBeNegated(picks.count);
   if (options.size() > 2 || (picks.with_values && !EqualsIgnoringCase(options[1], with_values))) {
     ThrowSyntaxError();
   }

@@ -24,17 +24,23 @@ struct ScanOptions {
   std::uint64_t count = 10;
   std::string_view pattern = "*";
   std::optional<std::string_view> type = {};  // SCAN: of the keys that are wanted
+  bool with_values = true;                    // HSCAN without NOVALUES, ZSCAN without NOSCORES
 };
+
+enum class ScanOf { kKeys, kHash, kSet, kSortedSet };
 
 // Throws "invalid cursor".
 std::uint64_t ToScanCursor(std::string_view text);
-// Of the arguments behind the cursor: MATCH, COUNT, and TYPE where that may be.
-ScanOptions ToScanOptions(Arguments options, bool may_have_type = false);
+// Of the arguments behind the cursor.
+ScanOptions ToScanOptions(const Transaction& txn, Arguments options, ScanOf of);
 Reply ScanReply(std::uint64_t cursor, std::vector<Reply> items);
 
 // The elements from `start` to `stop`, both included; negative numbers count from the end. Unlike
 // in ToIndexRange, a `stop` before the first element selects nothing. Always begin <= end.
 IndexRange ToElementRange(std::int64_t start, std::int64_t stop, std::uint64_t count);
+
+// Throws Redis's error for the lowest integer.
+void CheckCanBeNegated(std::int64_t number);
 
 // HRANDFIELD, SRANDMEMBER and ZRANDMEMBER.
 struct PickOptions {

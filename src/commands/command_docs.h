@@ -1,6 +1,6 @@
 // What people and clients read of a command: summary, history, syntax, what it does with its keys.
 //
-// All of it is in command_docs.json, for every command of Redis 7.0.15, so that a new command needs
+// All of it is in command_docs.json, for every command of Redis 7.4, so that a new command needs
 // a row and a function only. What a command is allowed to do is in its row (command_spec.h).
 #pragma once
 

@@ -4,6 +4,7 @@
 #include <span>
 
 #include "seshat/commands/command_spec.h"
+#include "seshat/keyspace/redis_level.h"
 
 namespace seshat {
 
@@ -17,9 +18,16 @@ inline constexpr CommandFlag kGrowsFast = kGrows | CommandFlag::kFast;
 
 inline constexpr DataPolicy kNoEvent{.event = ""};
 
+// The row of a command that Redis 7.0 lacks.
+constexpr CommandSpec After70(CommandSpec row) {
+  row.level = kFeatureLevelRedis74;
+  return row;
+}
+
 std::span<const CommandSpec> BitmapCommands();
 std::span<const CommandSpec> GeoCommands();
 std::span<const CommandSpec> HashCommands();
+std::span<const CommandSpec> HashFieldTtlCommands();
 std::span<const CommandSpec> HyperLogLogCommands();
 std::span<const CommandSpec> KeyCommands();
 std::span<const CommandSpec> ListCommands();

@@ -31,6 +31,11 @@ const CommandSpec* FindSubcommand(const CommandSpec& container, std::string_view
   return nullptr;
 }
 
+bool Fits(int arity, std::size_t count) {
+  const auto least = static_cast<std::size_t>(arity < 0 ? -arity : arity);
+  return arity < 0 ? count >= least : count == least;
+}
+
 std::string_view Quotable(std::string_view text, std::size_t bytes_max) {
   return QuotableText(text).substr(0, bytes_max);
 }
@@ -88,29 +93,43 @@ const CommandSpec* CommandTable::FindByFullName(std::string_view full_name) cons
   return FindSubcommand(*spec, full_name.substr(bar + 1));
 }
 
-std::expected<const CommandSpec*, Reply> CommandTable::Resolve(Arguments arguments) const {
+std::expected<const CommandSpec*, Reply> CommandTable::Resolve(Arguments arguments,
+                                                               FeatureLevel level) const {
   const CommandSpec* spec = Find(arguments[0]);
-  if (spec == nullptr) return std::unexpected(UnknownCommand(arguments));
+  if (spec == nullptr || spec->level > level) return std::unexpected(UnknownCommand(arguments));
   if (!spec->subcommands.empty() && arguments.size() > 1) {
     const CommandSpec* subcommand = FindSubcommand(*spec, arguments[1]);
-    if (subcommand == nullptr) return std::unexpected(UnknownSubcommand(*spec, arguments));
+    if (subcommand == nullptr || subcommand->level > level) {
+      return std::unexpected(UnknownSubcommand(*spec, arguments));
+    }
     spec = subcommand;
   }
-  if (!FitsArity(*spec, arguments.size())) return std::unexpected(WrongArity(spec->full_name));
+  const bool is_old = spec->data.arity_before_level3 != 0 && level < kFeatureLevelBounded;
+  const int arity = is_old ? spec->data.arity_before_level3 : spec->arity;
+  if (!Fits(arity, arguments.size())) return std::unexpected(WrongArity(spec->full_name));
   return spec;
 }
 
 std::vector<std::span<const CommandSpec>> DataCommands() {
-  return {BitmapCommands(),           GeoCommands(),       HashCommands(),
-          HyperLogLogCommands(),      KeyCommands(),       ListCommands(),
-          RevisionCommands(),         SetCommands(),       SortCommands(),
-          SortedSetAlgebraCommands(), SortedSetCommands(), StreamCommands(),
-          StreamGroupCommands(),      StringCommands()};
+  return {BitmapCommands(),
+          GeoCommands(),
+          HashCommands(),
+          HashFieldTtlCommands(),
+          HyperLogLogCommands(),
+          KeyCommands(),
+          ListCommands(),
+          RevisionCommands(),
+          SetCommands(),
+          SortCommands(),
+          SortedSetAlgebraCommands(),
+          SortedSetCommands(),
+          StreamCommands(),
+          StreamGroupCommands(),
+          StringCommands()};
 }
 
 bool FitsArity(const CommandSpec& spec, std::size_t count) {
-  const auto least = static_cast<std::size_t>(spec.arity < 0 ? -spec.arity : spec.arity);
-  return spec.arity < 0 ? count >= least : count == least;
+  return Fits(spec.arity, count);
 }
 
 std::vector<std::string_view> KeysOf(const CommandSpec& spec, Arguments arguments) {

@@ -1,4 +1,4 @@
-// Commands on hashes. Source: Redis 7.0, t_hash.c.
+// Commands on hashes. Those on the TTLs of fields are in hash_field_ttl_commands.cc.
 #include <cmath>
 #include <cstdint>
 #include <optional>
@@ -49,7 +49,7 @@ Reply HIncrBy(Transaction& txn, Arguments args) {
   if (__builtin_add_overflow(ToInteger(old, "ERR hash value is not an integer"), increment, &sum)) {
     ThrowError("ERR increment or decrement would overflow");
   }
-  hash.Set(args[2], std::to_string(sum));
+  hash.Set(args[2], std::to_string(sum), hash.ExpiryOf(args[2]));
   return Reply::Integer(sum);
 }
 
@@ -61,7 +61,7 @@ Reply HIncrByFloat(Transaction& txn, Arguments args) {
   const long double sum = ToLongDouble(old, "ERR hash value is not a float") + increment;
   if (!std::isfinite(sum)) ThrowError("ERR increment would produce NaN or Infinity");
   std::string text = FormatLongDouble(sum);
-  hash.Set(args[2], text);
+  hash.Set(args[2], text, hash.ExpiryOf(args[2]));
   return Reply::Bulk(std::move(text));
 }
 
@@ -141,10 +141,12 @@ Reply HRandField(Transaction& txn, Arguments args) {
 Reply HScan(Transaction& txn, Arguments args) {
   const std::uint64_t cursor = ToScanCursor(args[2]);
   const Hash hash(txn, args[1]);
-  if (hash.Count() == 0) return ScanReply(0, {});
-  const ScanOptions options = ToScanOptions(args.subspan(3));
+  // A large hash is not counted, so that the call waits only for fields that it visits.
+  if (!hash.is_large() && hash.Count() == 0) return ScanReply(0, {});
+  const ScanOptions options = ToScanOptions(txn, args.subspan(3), ScanOf::kHash);
   std::vector<Reply> items;
-  const Hash::Visitor append = AppendTo(items, txn, {.fields = true, .values = true});
+  const Hash::Visitor append =
+      AppendTo(items, txn, {.fields = true, .values = options.with_values});
   const std::uint64_t next =
       hash.Scan(cursor, options.count, [&](std::string_view field, std::string_view value) {
         if (txn.Matches(options.pattern, field)) append(field, value);

@@ -1,5 +1,5 @@
 // Commands on keys, whatever their type, and on whole databases.
-// Source: Redis 7.0, db.c, expire.c and cluster.c.
+// Source: the behavior of Redis 7.4.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -45,13 +45,6 @@ Reply Type(Transaction& txn, Arguments args) {
 
 // --- Lifetimes.
 
-struct ExpireConditions {
-  bool if_persistent = false;  // NX
-  bool if_volatile = false;    // XX
-  bool if_later = false;       // GT
-  bool if_earlier = false;     // LT
-};
-
 ExpireConditions ToExpireConditions(Arguments options) {
   ExpireConditions conditions;
   OptionCursor cursor(options, 0);
@@ -70,15 +63,6 @@ ExpireConditions ToExpireConditions(Arguments options) {
   return conditions;
 }
 
-// A key without an expiry counts as one that lives for ever.
-bool MayReplace(const ExpireConditions& conditions, UnixMillis current, UnixMillis expiry) {
-  const bool is_volatile = current.value != 0;
-  if (conditions.if_persistent && is_volatile) return false;
-  if (conditions.if_volatile && !is_volatile) return false;
-  if (conditions.if_later && (!is_volatile || expiry <= current)) return false;
-  return !conditions.if_earlier || !is_volatile || expiry < current;
-}
-
 template <const ExpiryOption& kUnit>
 Reply Expire(Transaction& txn, Arguments args) {
   const ExpireConditions conditions = ToExpireConditions(args.subspan(3));
@@ -86,7 +70,7 @@ Reply Expire(Transaction& txn, Arguments args) {
                                                   : (kUnit.unit_ms == 1 ? "pexpireat" : "expireat");
   const UnixMillis expires_at = ToExpiry(args[2], kUnit, txn.now(), name, false);
   Row* const row = txn.Find(args[1]);
-  if (row == nullptr || !MayReplace(conditions, ReadHead(row->bytes).expires_at, expires_at)) {
+  if (row == nullptr || !conditions.Allow(ReadHead(row->bytes).expires_at, expires_at)) {
     return Reply::Integer(0);
   }
   if (expires_at <= txn.now()) {
@@ -234,7 +218,7 @@ Reply Keys(Transaction& txn, Arguments args) {
 Reply Scan(Transaction& txn, Arguments args) {
   constexpr std::uint64_t kPlaces = std::uint64_t{1} << 48;
   const std::uint64_t cursor = ToScanCursor(args[1]);
-  const ScanOptions options = ToScanOptions(args.subspan(2), true);
+  const ScanOptions options = ToScanOptions(txn, args.subspan(2), ScanOf::kKeys);
   if (cursor >> 32 >= kSlotCount) return ScanReply(0, {});
   const std::string first = RowPrefix(RowKind::kValue, txn.place());
   std::string place;
@@ -360,7 +344,7 @@ Reply Dump(Transaction& txn, Arguments args) {
   if (row == nullptr) return Reply::Null();
   DumpOutput dump;
   DumpValue(txn, args[1], *row, dump);
-  SealDump(dump.bytes);
+  SealDumpedValue(dump.bytes);
   return Reply::Bulk(std::move(dump.bytes));
 }
 

@@ -110,6 +110,7 @@ Reply LPos(Transaction& txn, Arguments args) {
     } else {
       cursor.Expect("rank", 1);
       rank = cursor.NextInteger();
+      if (txn.IsRedis74()) CheckCanBeNegated(rank);
       if (rank != 0) continue;
       ThrowError(
           "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
@@ -209,13 +210,13 @@ Reply LMPop(Transaction& txn, Arguments args) {
 
 Reply BLMPop(Transaction& txn, Arguments args) {
   const ManyKeysPop pop = ToManyKeysPop(args.subspan(2), "left", "right");
-  const std::int64_t timeout_ms = ToTimeout(args[1]);
+  const std::int64_t timeout_ms = ToTimeout(txn, args[1]);
   return OrWait(PopFromFirst(txn, pop), timeout_ms);
 }
 
 template <ListEnd kEnd>
 Reply BPop(Transaction& txn, Arguments args) {
-  const std::int64_t timeout_ms = ToTimeout(args.back());
+  const std::int64_t timeout_ms = ToTimeout(txn, args.back());
   const ManyKeysPop pop{.keys = args.subspan(1, args.size() - 2),
                         .from_last = kEnd == ListEnd::kRight};
   Reply popped = OrWait(PopFromFirst(txn, pop), timeout_ms);
@@ -275,12 +276,12 @@ Reply RPopLPush(Transaction& txn, Arguments args) {
 Reply BLMove(Transaction& txn, Arguments args) {
   const ListEnd from = ToEnd(args[3]);
   const ListEnd to = ToEnd(args[4]);
-  const std::int64_t timeout_ms = ToTimeout(args[5]);
+  const std::int64_t timeout_ms = ToTimeout(txn, args[5]);
   return OrWait(MoveElement(txn, args.subspan(1, 2), from, to), timeout_ms);
 }
 
 Reply BRPopLPush(Transaction& txn, Arguments args) {
-  const std::int64_t timeout_ms = ToTimeout(args[3]);
+  const std::int64_t timeout_ms = ToTimeout(txn, args[3]);
   return OrWait(RPopLPush(txn, args), timeout_ms);
 }
 
@@ -294,18 +295,19 @@ std::span<const CommandSpec> ListCommands() {
   constexpr auto kList = AclCategory::kList;
 
   constexpr auto kBlock = kWrites | CommandFlag::kBlocking;
-  constexpr auto kBlockNoScript = kBlock | CommandFlag::kNoScript;
-  constexpr auto kBlockAdd = kBlockNoScript | CommandFlag::kDenyOom;
+  constexpr auto kBlockAdd = kBlock | CommandFlag::kDenyOom;
+  constexpr DataPolicy kPop{.no_script_before_level3 = true};
+  constexpr DataPolicy kMove{.no_script_before_level3 = true, .awaited_keys = AwaitSource};
 
   constexpr auto kAlways = Condition::kNone;
   constexpr auto kIfExists = Condition::kIfExists;
 
   static constexpr CommandSpec kCommands[] = {
-      {"blmove", 6, kBlockAdd, kList, {1, 2, 1}, BLMove, {}, {.awaited_keys = AwaitSource}},
+      {"blmove", 6, kBlockAdd, kList, {1, 2, 1}, BLMove, {}, kMove},
       {"blmpop", -5, kBlock, kList, {.count_at = 2}, BLMPop},
-      {"blpop", -3, kBlockNoScript, kList, {1, -2, 1}, BPop<ListEnd::kLeft>},
-      {"brpop", -3, kBlockNoScript, kList, {1, -2, 1}, BPop<ListEnd::kRight>},
-      {"brpoplpush", 4, kBlockAdd, kList, {1, 2, 1}, BRPopLPush, {}, {.awaited_keys = AwaitSource}},
+      {"blpop", -3, kBlock, kList, {1, -2, 1}, BPop<ListEnd::kLeft>, {}, kPop},
+      {"brpop", -3, kBlock, kList, {1, -2, 1}, BPop<ListEnd::kRight>, {}, kPop},
+      {"brpoplpush", 4, kBlockAdd, kList, {1, 2, 1}, BRPopLPush, {}, kMove},
       {"lindex", 3, kReads, kList, {1, 1, 1}, LIndex},
       {"linsert", 5, kGrows, kList, {1, 1, 1}, LInsert},
       {"llen", 2, kReadsFast, kList, {1, 1, 1}, LLen},

@@ -85,7 +85,7 @@ Reply SScan(Transaction& txn, Arguments args) {
   const std::uint64_t cursor = ToScanCursor(args[2]);
   const Set set(txn, args[1]);
   if (set.Count() == 0) return ScanReply(0, {});
-  const ScanOptions options = ToScanOptions(args.subspan(3));
+  const ScanOptions options = ToScanOptions(txn, args.subspan(3), ScanOf::kSet);
   std::vector<Reply> members;
   const std::uint64_t next =
       set.Scan(cursor, options.count, [&](std::string_view member, std::string_view) {

@@ -14,6 +14,7 @@
 
 #include "collections.h"
 #include "command_groups.h"
+#include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/sorted_set.h"
 
@@ -118,11 +119,16 @@ Reply ZMScore(Transaction& txn, Arguments args) {
 
 template <Direction kDirection>
 Reply ZRank(Transaction& txn, Arguments args) {
+  constexpr bool kIsAscending = kDirection == Direction::kAscending;
+  if (args.size() > 4) throw CommandError{WrongArity(kIsAscending ? "zrank" : "zrevrank")};
+  const bool with_score = args.size() == 4;
+  if (with_score) OptionCursor(args, 3).Expect("withscore");
   SortedSet set(txn, args[1]);
   const std::optional<std::uint64_t> rank = set.Rank(args[2]);
-  if (!rank) return Reply::Null();
-  return Reply::Integer(static_cast<std::int64_t>(
-      kDirection == Direction::kAscending ? *rank : set.Count() - 1 - *rank));
+  if (!rank) return with_score ? Reply::NullArray() : Reply::Null();
+  Reply reply =
+      Reply::Integer(static_cast<std::int64_t>(kIsAscending ? *rank : set.Count() - 1 - *rank));
+  return with_score ? Reply::Array({std::move(reply), ToReply(set.Score(args[2]))}) : reply;
 }
 
 // --- Popping.
@@ -174,13 +180,13 @@ Reply ZMPop(Transaction& txn, Arguments args) {
 
 Reply BZMPop(Transaction& txn, Arguments args) {
   const ManyKeysPop pop = ToManyKeysPop(args.subspan(2), "min", "max");
-  const std::int64_t timeout_ms = ToTimeout(args[1]);
+  const std::int64_t timeout_ms = ToTimeout(txn, args[1]);
   return OrWait(PopFromFirstSet(txn, pop), timeout_ms);
 }
 
 template <Direction kDirection>
 Reply BZPop(Transaction& txn, Arguments args) {
-  const std::int64_t timeout_ms = ToTimeout(args.back());
+  const std::int64_t timeout_ms = ToTimeout(txn, args.back());
   const ManyKeysPop pop{.keys = args.subspan(1, args.size() - 2),
                         .from_last = kDirection == Direction::kDescending};
   Reply popped = OrWait(PopFromFirstSet(txn, pop), timeout_ms);
@@ -190,9 +196,9 @@ Reply BZPop(Transaction& txn, Arguments args) {
 
 // --- Picking and iterating.
 
-// As ZSCAN shows it: small sets print whole numbers in full, as far as half of a 64-bit integer
-// goes.
-std::string ScoreText(double score, bool is_large) {
+// As ZSCAN shows it. In Redis 7.0 only small sets print large whole numbers in full.
+std::string ScoreText(const Transaction& txn, double score, bool is_large) {
+  if (txn.IsRedis74()) return FormatDouble(score);
   const bool is_integer = !is_large && std::abs(score) <= 0x1p62 && std::trunc(score) == score;
   return is_integer ? fmt::format("{}", static_cast<std::int64_t>(score))
                     : fmt::format("{:.17g}", score);
@@ -212,14 +218,15 @@ Reply ZScan(Transaction& txn, Arguments args) {
   const std::uint64_t cursor = ToScanCursor(args[2]);
   SortedSet set(txn, args[1]);
   if (set.Count() == 0) return ScanReply(0, {});
-  const ScanOptions options = ToScanOptions(args.subspan(3));
+  const ScanOptions options = ToScanOptions(txn, args.subspan(3), ScanOf::kSortedSet);
   std::vector<Reply> items;
   const std::uint64_t next =
       set.Scan(cursor, options.count, [&](std::string_view member, double score) {
         if (!txn.Matches(options.pattern, member)) return;
         txn.CountReply(member.size(), 2);
         items.push_back(Reply::Bulk(std::string(member)));
-        items.push_back(Reply::Bulk(ScoreText(score, set.is_large())));
+        if (options.with_values)
+          items.push_back(Reply::Bulk(ScoreText(txn, score, set.is_large())));
       });
   return ScanReply(next, std::move(items));
 }
@@ -402,12 +409,14 @@ std::span<const CommandSpec> SortedSetCommands() {
   constexpr auto kSortedSet = AclCategory::kSortedSet;
 
   constexpr auto kBlock = kWrites | CommandFlag::kBlocking;
-  constexpr auto kBlockFast = kBlock | CommandFlag::kNoScript | CommandFlag::kFast;
+  constexpr auto kBlockFast = kBlock | CommandFlag::kFast;
+  constexpr DataPolicy kPop{.no_script_before_level3 = true};
+  constexpr DataPolicy kRank{.arity_before_level3 = 3};
 
   static constexpr CommandSpec kCommands[] = {
       {"bzmpop", -5, kBlock, kSortedSet, {.count_at = 2}, BZMPop},
-      {"bzpopmax", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kDescending>},
-      {"bzpopmin", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kAscending>},
+      {"bzpopmax", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kDescending>, {}, kPop},
+      {"bzpopmin", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kAscending>, {}, kPop},
       {"zadd", -4, kGrowsFast, kSortedSet, {1, 1, 1}, ZAdd<false>},
       {"zcard", 2, kReadsFast, kSortedSet, {1, 1, 1}, ZCard},
       {"zcount", 4, kReadsFast, kSortedSet, {1, 1, 1}, ZCount<By::kScore>},
@@ -422,7 +431,7 @@ std::span<const CommandSpec> SortedSetCommands() {
       {"zrangebylex", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByMember>},
       {"zrangebyscore", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByScore>},
       {"zrangestore", -5, kGrows, kSortedSet, {1, 2, 1}, ZRangeStore},
-      {"zrank", 3, kReadsFast, kSortedSet, {1, 1, 1}, ZRank<Direction::kAscending>},
+      {"zrank", -3, kReadsFast, kSortedSet, {1, 1, 1}, ZRank<Direction::kAscending>, {}, kRank},
       {"zrem", -3, kWritesFast, kSortedSet, {1, 1, 1}, ZRem},
       {"zremrangebylex", 4, kWrites, kSortedSet, {1, 1, 1}, ZRemRange<By::kMember>},
       {"zremrangebyrank", 4, kWrites, kSortedSet, {1, 1, 1}, ZRemRange<By::kRank>},
@@ -430,7 +439,7 @@ std::span<const CommandSpec> SortedSetCommands() {
       {"zrevrange", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kReversed>},
       {"zrevrangebylex", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByMemberReversed>},
       {"zrevrangebyscore", -4, kReads, kSortedSet, {1, 1, 1}, ZRange<kByScoreReversed>},
-      {"zrevrank", 3, kReadsFast, kSortedSet, {1, 1, 1}, ZRank<Direction::kDescending>},
+      {"zrevrank", -3, kReadsFast, kSortedSet, {1, 1, 1}, ZRank<Direction::kDescending>, {}, kRank},
       {"zscan", -3, kReads, kSortedSet, {1, 1, 1}, ZScan},
       {"zscore", 3, kReadsFast, kSortedSet, {1, 1, 1}, ZScore},
   };

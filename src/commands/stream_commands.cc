@@ -173,6 +173,9 @@ Reply XSetId(Transaction& txn, Arguments args) {
   }
   Stream stream(txn, args[1]);
   if (!stream.exists()) ThrowError("ERR no such key");
+  if (txn.IsRedis74() && id < stream.state().highest_deleted) {
+    ThrowError("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+  }
   if (id < stream.FindEnd(Direction::kDescending).value_or(StreamId())) {
     ThrowError("ERR The ID specified in XSETID is smaller than the target stream top item");
   }
@@ -236,14 +239,21 @@ struct ReadingOptions {
              "instead.");
 }
 
-ReadingOptions ToReadingOptions(Arguments args, bool for_group) {
+[[noreturn]] void ThrowUnbalanced(const Transaction& txn, bool for_group) {
+  const std::string_view command = for_group ? "'xreadgroup'" : "'xread'";
+  ThrowQuoting(
+      "ERR Unbalanced {} list of streams: for each stream key an ID or '{}' must be specified.",
+      txn.IsRedis74() ? command : "XREAD", txn.IsRedis74() && for_group ? ">" : "$");
+}
+
+// `txn` null: the call is known to be valid, and its timeout is not wanted.
+ReadingOptions ToReadingOptions(const Transaction* txn, Arguments args, bool for_group) {
   ReadingOptions options;
   OptionCursor cursor(args, 1);
   while (!cursor.Take("streams", 1)) {
     if (cursor.Take("block", 1)) {
-      const std::int64_t ms =
-          ToInteger(cursor.Next(), "ERR timeout is not an integer or out of range");
-      options.timeout_ms = AtLeast(0, ms, "ERR timeout is negative");
+      const std::string_view ms = cursor.Next();
+      if (txn != nullptr) options.timeout_ms = ToTimeoutInMillis(*txn, ms);
     } else if (cursor.Take("count", 1)) {
       options.count = static_cast<std::uint64_t>(std::max<std::int64_t>(cursor.NextInteger(), 0));
     } else if (cursor.Take("group", 2)) {
@@ -256,11 +266,7 @@ ReadingOptions ToReadingOptions(Arguments args, bool for_group) {
       options.has_no_ack = true;
     }
   }
-  if (cursor.rest().size() % 2 != 0) {
-    ThrowError(
-        "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
-        "specified.");
-  }
+  if (txn != nullptr && cursor.rest().size() % 2 != 0) ThrowUnbalanced(*txn, for_group);
   options.keys = cursor.Next(cursor.rest().size() / 2);
   options.ids = cursor.rest();
   if (for_group && !options.group) ThrowError("ERR Missing GROUP option for XREADGROUP");
@@ -268,14 +274,14 @@ ReadingOptions ToReadingOptions(Arguments args, bool for_group) {
 }
 
 // Throws MustWait, unless the call does not wait: then its answer is that there is nothing. The
-// next runs must not take "$" anew, or they would miss what came in between.
+// next runs must not take "$" or "+" anew, or they would miss what came in between.
 Reply WaitForEntries(Arguments args, const ReadingOptions& options,
                      const std::vector<StreamId>& after) {
   if (!options.timeout_ms) return Reply::NullArray();
   std::vector<std::string> next(args.begin(), args.end());
   for (std::size_t i = 0; i < after.size(); ++i) {
     std::string& id = next[next.size() - after.size() + i];
-    if (id == "$") id = TextOf(after[i]);
+    if (id == "$" || id == "+") id = TextOf(after[i]);
   }
   if (options.count == 0) {
     const auto streams = next.end() - 2 * std::ssize(options.keys) - 1;
@@ -286,8 +292,23 @@ Reply WaitForEntries(Arguments args, const ReadingOptions& options,
                  .arguments = std::move(next)};
 }
 
+// The id after which XREAD begins.
+StreamId ToReadingStart(const Stream& stream, std::string_view id) {
+  if (id == ">") {
+    ThrowError(
+        "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
+        "<consumer> option.");
+  }
+  if (id == "$") return stream.state().last_id;
+  if (id != "+" || !stream.IsRedis74()) return ToStreamId(id);
+  const std::optional<StreamId> last = stream.FindEnd(Direction::kDescending);
+  if (!last) return {};
+  if (last->sequence > 0) return {.ms = last->ms, .sequence = last->sequence - 1};
+  return {.ms = last->ms - 1, .sequence = kHighestStreamId.sequence};
+}
+
 Reply XRead(Transaction& txn, Arguments args) {
-  const ReadingOptions options = ToReadingOptions(args, false);
+  const ReadingOptions options = ToReadingOptions(&txn, args, false);
   for (std::string_view key : options.keys) {
     if (txn.IsPassedOver(key, ValueType::kStream) && !txn.rows().AtLevel(kFeatureLevelBounded)) {
       return WaitForEntries(args, options, {});
@@ -301,12 +322,7 @@ Reply XRead(Transaction& txn, Arguments args) {
       continue;
     }
     const Stream& stream = streams[i].emplace(txn, options.keys[i]);
-    if (options.ids[i] == ">") {
-      ThrowError(
-          "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
-          "<consumer> option.");
-    }
-    after.push_back(options.ids[i] == "$" ? stream.state().last_id : ToStreamId(options.ids[i]));
+    after.push_back(ToReadingStart(stream, options.ids[i]));
   }
   std::vector<Reply> found;
   for (std::size_t i = 0; i < streams.size(); ++i) {
@@ -331,13 +347,14 @@ struct Delivery {
   std::vector<StreamId> ids = {};
 };
 
-StreamId ToGroupStart(std::string_view id) {
+StreamId ToGroupStart(const Transaction& txn, std::string_view id) {
   if (id == ">") return kHighestStreamId;
-  if (id != "$") return ToStreamId(id);
-  ThrowError(
-      "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
+  if (id != "$" && (id != "+" || !txn.IsRedis74())) return ToStreamId(id);
+  ThrowQuoting(
+      "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the history of "
       "this consumer by specifying a proper ID, or use the > ID to get new "
-      "messages. The $ ID would just return an empty result set.");
+      "messages. The {0} ID would just return an empty result set.",
+      id);
 }
 
 // An entry that is gone is an id without fields, and does not count as delivered again.
@@ -360,8 +377,12 @@ std::vector<Reply> FindHistory(const ConsumerGroup& group, const ReadingOptions&
 }
 
 GroupPosition PositionAfter(const StreamSummary& stream, GroupPosition position, StreamId id) {
+  // Redis 7.0 misses entries that were trimmed or deleted before the group came to them.
+  const bool skips_none = stream.is_redis74 ? position.last_id >= stream.first_id &&
+                                                  !stream.HasGapFrom(position.last_id)
+                                            : !stream.HasGapFrom(id);
   position.last_id = id;
-  if (position.entries_read != -1 && !stream.HasGapFrom(id)) {
+  if (position.entries_read != -1 && skips_none) {
     ++position.entries_read;
   } else {
     position.entries_read = stream.AddedUpTo(id);
@@ -371,7 +392,9 @@ GroupPosition PositionAfter(const StreamSummary& stream, GroupPosition position,
 
 void Deliver(const Delivery& delivery, const ReadingOptions& options, UnixMillis now) {
   ConsumerGroup group(*delivery.stream, *options.group);
-  const std::uint64_t consumer = group.See(options.consumer, now);
+  const bool is_active = delivery.is_new && !delivery.ids.empty() && !options.has_no_ack;
+  const std::uint64_t consumer = group.See(options.consumer, now, is_active);
+  if (delivery.ids.empty()) return;
   if (delivery.is_new) {
     const StreamSummary summary = delivery.stream->Summary();
     GroupPosition position = group.position();
@@ -385,7 +408,7 @@ void Deliver(const Delivery& delivery, const ReadingOptions& options, UnixMillis
   }
 }
 
-// Who waits for a group must hear that it is gone.
+// Redis 7.0 has errors of its own for a blocked client whose group is gone.
 void CheckIsThere(Transaction& txn, std::string_view key, std::string_view group) {
   if (txn.IsPassedOver(key, ValueType::kStream) || txn.Find(key) == nullptr) {
     ThrowError("UNBLOCKED the stream key no longer exists");
@@ -396,18 +419,18 @@ void CheckIsThere(Transaction& txn, std::string_view key, std::string_view group
 }
 
 Reply XReadGroup(Transaction& txn, Arguments args) {
-  const ReadingOptions options = ToReadingOptions(args, true);
+  const ReadingOptions options = ToReadingOptions(&txn, args, true);
   std::vector<Stream> streams;
   std::vector<StreamId> after;
   for (std::size_t i = 0; i < options.keys.size(); ++i) {
-    if (txn.has_waited()) CheckIsThere(txn, options.keys[i], *options.group);
+    if (txn.has_waited() && !txn.IsRedis74()) CheckIsThere(txn, options.keys[i], *options.group);
     Stream& stream = streams.emplace_back(txn, options.keys[i]);
     if (!ConsumerGroup(stream, *options.group).exists()) {
       ThrowQuoting(
           "NOGROUP No such key '{}' or consumer group '{}' in XREADGROUP with GROUP option",
           options.keys[i], *options.group);
     }
-    after.push_back(ToGroupStart(options.ids[i]));
+    after.push_back(ToGroupStart(txn, options.ids[i]));
   }
 
   std::vector<Reply> found;
@@ -424,13 +447,18 @@ Reply XReadGroup(Transaction& txn, Arguments args) {
       entries = streams[i].FindEntries({.first = NextAfter(group.position().last_id)},
                                        Direction::kAscending, options.count, &delivery.ids);
     }
-    if (delivery.is_new && entries.empty()) continue;
+    if (delivery.is_new && entries.empty()) {
+      // The consumer is seen all the same. Not after waiting, or blocked clients would wake each
+      // other.
+      if (txn.IsRedis74() && !txn.has_waited()) deliveries.push_back(std::move(delivery));
+      continue;
+    }
     found.push_back(Reply::Bulk(std::string(options.keys[i])));
     found.push_back(Reply::Array(std::move(entries)));
     deliveries.push_back(std::move(delivery));
   }
-  if (found.empty()) return WaitForEntries(args, options, after);
   for (const Delivery& delivery : deliveries) Deliver(delivery, options, txn.now());
+  if (found.empty()) return WaitForEntries(args, options, after);
   return Reply::PairsOrMap(std::move(found));
 }
 
@@ -457,7 +485,7 @@ Blocks BlocksOnStreams(Arguments args) {
 
 template <bool kForGroup>
 std::vector<AwaitedKey> AwaitStreams(Arguments args) {
-  const ReadingOptions options = ToReadingOptions(args, kForGroup);
+  const ReadingOptions options = ToReadingOptions(nullptr, args, kForGroup);
   std::vector<AwaitedKey> awaited;
   for (std::size_t i = 0; i < options.keys.size(); ++i) {
     awaited.push_back({.key = options.keys[i], .group = options.group, .after_id = options.ids[i]});

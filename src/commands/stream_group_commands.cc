@@ -59,6 +59,14 @@ GroupOptions ToGroupOptions(Arguments args, bool for_new_group) {
   return options;
 }
 
+// A group cannot have read more entries than were added.
+GroupPosition PositionIn(const Stream& stream, StreamId last_id, const GroupOptions& options) {
+  const auto added = static_cast<std::int64_t>(stream.state().added_count);
+  return {.last_id = last_id,
+          .entries_read =
+              stream.IsRedis74() ? std::min(options.entries_read, added) : options.entries_read};
+}
+
 Reply XGroupCreate(Transaction& txn, Arguments args) {
   txn.event_names().name = "xgroup-create";
   constexpr std::size_t kArgumentsMax = 8;
@@ -69,7 +77,7 @@ Reply XGroupCreate(Transaction& txn, Arguments args) {
   ConsumerGroup group(stream, args[3]);
   if (group.exists()) ThrowError("BUSYGROUP Consumer Group name already exists");
   if (!stream.exists()) stream.Create();
-  group.Create({.last_id = last_id, .entries_read = options.entries_read});
+  group.Create(PositionIn(stream, last_id, options));
   return Reply::Ok();
 }
 
@@ -80,7 +88,7 @@ Reply XGroupSetId(Transaction& txn, Arguments args) {
   ConsumerGroup group = OpenGroup(stream, args);
   if (args.size() > 7) ThrowBadSubcommand(args, "XGROUP");
   const StreamId last_id = args[4] == "$" ? stream.state().last_id : ToStreamIdOrEnd(args[4]);
-  group.MoveTo({.last_id = last_id, .entries_read = options.entries_read});
+  group.MoveTo(PositionIn(stream, last_id, options));
   return Reply::Ok();
 }
 
@@ -97,7 +105,7 @@ Reply XGroupCreateConsumer(Transaction& txn, Arguments args) {
   Stream stream = OpenStream(txn, args[2]);
   ConsumerGroup group = OpenGroup(stream, args);
   if (group.FindConsumer(args[4])) return Reply::Integer(0);
-  group.See(args[4], txn.now());
+  group.See(args[4], txn.now(), /*is_active=*/false);
   return Reply::Integer(1);
 }
 
@@ -149,10 +157,17 @@ Reply EntriesReadOf(const GroupPosition& position) {
 // How many entries the group has yet to read. Null: nobody knows.
 Reply LagOf(const StreamSummary& stream, const GroupPosition& position) {
   if (stream.state.added_count == 0) return Reply::Integer(0);
+  const bool is_before_all =
+      position.last_id < stream.first_id && stream.state.highest_deleted < stream.first_id;
+  if (stream.is_redis74 && (stream.length == 0 || is_before_all)) {
+    return Reply::Integer(static_cast<std::int64_t>(stream.length));
+  }
   const bool is_counted = position.entries_read != -1 && !stream.HasGapFrom(position.last_id);
   const std::int64_t read = is_counted ? position.entries_read : stream.AddedUpTo(position.last_id);
   if (!is_counted && read == -1) return Reply::Null();
-  return Reply::Integer(static_cast<std::int64_t>(stream.state.added_count) - read);
+  // XSETID can lower the number of entries added below what a group has read.
+  const std::int64_t lag = static_cast<std::int64_t>(stream.state.added_count) - read;
+  return Reply::Integer(stream.is_redis74 ? std::max<std::int64_t>(lag, 0) : lag);
 }
 
 // Up to `count` entries, 0 for all. Of a consumer it is clear whose they are.
@@ -178,10 +193,10 @@ Reply AllOf(Transaction& txn, const ConsumerGroup& group, std::string_view name,
             const StreamSummary& summary, std::uint64_t count) {
   std::vector<Reply> consumers;
   group.VisitConsumers([&](std::string_view consumer_name, const Consumer& consumer) {
-    consumers.push_back(Fields(txn)
-                            .AddName(consumer_name)
-                            .Add("seen-time", Reply::Integer(consumer.seen_at.value))
-                            .Add("pel-count", group.PendingCount(consumer.number))
+    Fields fields(txn);
+    fields.AddName(consumer_name).Add("seen-time", Reply::Integer(consumer.seen_at.value));
+    if (txn.IsRedis74()) fields.Add("active-time", Reply::Integer(consumer.active_at.value));
+    consumers.push_back(fields.Add("pel-count", group.PendingCount(consumer.number))
                             .Add("pending", PendingOf(txn, group, consumer.number, count))
                             .AsMap());
   });
@@ -264,12 +279,18 @@ Reply XInfoConsumers(Transaction& txn, Arguments args) {
   const ConsumerGroup group = OpenGroup(stream, args);
   std::vector<Reply> consumers;
   group.VisitConsumers([&](std::string_view name, const Consumer& consumer) {
-    const std::int64_t idle_ms = txn.now().value - consumer.seen_at.value;
-    consumers.push_back(Fields(txn)
-                            .AddName(name)
-                            .Add("pending", group.PendingCount(consumer.number))
-                            .Add("idle", Reply::Integer(std::max<std::int64_t>(idle_ms, 0)))
-                            .AsMap());
+    const auto since = [&](UnixMillis time) {
+      return Reply::Integer(std::max<std::int64_t>(txn.now().value - time.value, 0));
+    };
+    Fields fields(txn);
+    fields.AddName(name)
+        .Add("pending", group.PendingCount(consumer.number))
+        .Add("idle", since(consumer.seen_at));
+    if (txn.IsRedis74()) {
+      fields.Add("inactive", consumer.active_at == kNeverActive ? Reply::Integer(-1)
+                                                                : since(consumer.active_at));
+    }
+    consumers.push_back(fields.AsMap());
   });
   return Reply::Array(std::move(consumers));
 }
@@ -432,7 +453,7 @@ Reply XClaim(Transaction& txn, Arguments args) {
     const std::optional<PendingEntry> old = group.FindPending(id);
     if (!old && !options.may_create) continue;
     if (old && options.idle_min > 0 && IdleMs(*old, txn.now()) < options.idle_min) continue;
-    if (!consumer) consumer = group.See(args[3], txn.now());
+    if (!consumer) consumer = group.See(args[3], txn.now(), /*is_active=*/true);
     const std::int64_t before = old ? old->deliveries : 1;
     group.SetPending(
         id, {.consumer = *consumer,
@@ -440,6 +461,7 @@ Reply XClaim(Transaction& txn, Arguments args) {
              .deliveries = options.deliveries.value_or(before + (options.only_ids ? 0 : 1))});
     claimed.push_back(*std::move(answers[i]));
   }
+  if (!consumer && txn.IsRedis74()) group.See(args[3], txn.now(), /*is_active=*/false);
   return Reply::Array(std::move(claimed));
 }
 
@@ -495,7 +517,8 @@ Reply XAutoClaim(Transaction& txn, Arguments args) {
     group.ErasePending(id);
     gone_ids.push_back(Reply::Bulk(TextOf(id)));
   }
-  const std::uint64_t consumer = claimed.empty() ? 0 : group.See(args[3], txn.now());
+  const std::uint64_t consumer =
+      claimed.empty() && !txn.IsRedis74() ? 0 : group.See(args[3], txn.now(), !claimed.empty());
   for (const auto& [id, entry] : claimed) {
     group.SetPending(id, {.consumer = consumer,
                           .delivered_at = txn.now(),

@@ -10,9 +10,11 @@
 #include <vector>
 
 #include "command_groups.h"
+#include "seshat/base/integer_text.h"
 #include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/string_value.h"
+#include "string_condition.h"
 
 namespace seshat {
 namespace {
@@ -44,24 +46,37 @@ struct SetOptions {
   bool if_absent = false;   // NX
   bool if_present = false;  // XX
   bool get = false;
+  std::optional<StringCondition> condition = {};
   TtlOptions ttl = {};
 };
 
-SetOptions ToSetOptions(Arguments args) {
+SetOptions ToSetOptions(const Transaction& txn, Arguments args) {
   SetOptions options;
   for (OptionCursor cursor(args, 3); !cursor.empty();) {
     if (cursor.TakeFlags(
             {{"nx", &options.if_absent}, {"xx", &options.if_present}, {"get", &options.get}}))
       continue;
+    if (const auto condition = StringCondition::Take(cursor)) {
+      const StringCondition earlier = options.condition.value_or(*condition);
+      if (!txn.IsRedis74() || earlier.wants_equal != condition->wants_equal ||
+          earlier.is_digest != condition->is_digest) {
+        ThrowSyntaxError();
+      }
+      options.condition = condition;
+      continue;
+    }
     ReadTtl(cursor, "keepttl", options.ttl);
   }
-  if (options.if_absent && options.if_present) ThrowSyntaxError();
+  if (options.if_absent + options.if_present + options.condition.has_value() > 1) {
+    ThrowSyntaxError();
+  }
   return options;
 }
 
+// A condition reveals the value, too.
 std::optional<KeyUse> UseOfSet(Arguments args) {
   OptionCursor cursor(args, 3);
-  while (!cursor.Take("get")) {
+  while (!cursor.Take("get") && !StringCondition::Take(cursor)) {
     if (cursor.empty()) return KeyUse{.changes = true};
     cursor.Skip({{"ex", 1}, {"px", 1}, {"exat", 1}, {"pxat", 1}});
   }
@@ -73,11 +88,13 @@ Reply SetKey(Transaction& txn, Arguments args) {
     SetString(txn, args[1], args[2]);
     return Reply::Ok();
   }
-  const SetOptions options = ToSetOptions(args);
+  const SetOptions options = ToSetOptions(txn, args);
   UnixMillis expires_at = ToExpiry(options.ttl, txn.now(), "set");
-  Row* const old = options.get ? txn.Find(args[1], ValueType::kString) : txn.Find(args[1]);
+  const bool reads = options.get || options.condition;
+  Row* const old = reads ? txn.Find(args[1], ValueType::kString) : txn.Find(args[1]);
   Reply reply = options.get ? ToReply(StringValue(txn, args[1], old)) : Reply::Ok();
-  if ((options.if_absent && old != nullptr) || (options.if_present && old == nullptr)) {
+  if ((options.if_absent && old != nullptr) || (options.if_present && old == nullptr) ||
+      (options.condition && !options.condition->IsMetBy(txn, StringValue(txn, args[1], old)))) {
     return options.get ? reply : Reply::Null();
   }
   if (options.ttl.has_keyword && old != nullptr) expires_at = ReadHead(old->bytes).expires_at;
@@ -135,6 +152,75 @@ Reply MSet(Transaction& txn, Arguments args) {
   for (std::size_t i = 1; i < args.size(); i += 2) txn.CheckKeySize(args[i]);
   for (std::size_t i = 1; i < args.size(); i += 2) SetString(txn, args[i], args[i + 1]);
   return kIfAllAbsent ? Reply::Integer(1) : Reply::Ok();
+}
+
+// MSETEX numkeys key value [key value ...] [options]. Empty: the count does not fit.
+Arguments PairsOfMSetEx(Arguments args) {
+  const std::int64_t count = args.size() < 2 ? 0 : ParseInteger(args[1]).value_or(0);
+  if (count <= 0 || count > (std::ssize(args) - 2) / 2) return {};
+  return args.subspan(2, 2 * static_cast<std::size_t>(count));
+}
+
+std::vector<std::string_view> KeysOfMSetEx(Arguments args) {
+  const Arguments pairs = PairsOfMSetEx(args);
+  std::vector<std::string_view> keys;
+  for (std::size_t i = 0; i < pairs.size(); i += 2) keys.push_back(pairs[i]);
+  return keys;
+}
+
+Reply MSetEx(Transaction& txn, Arguments args) {
+  constexpr std::string_view kBadCount = "ERR invalid numkeys value";
+  if (ToIntegerFrom(1, args[1], kBadCount) > std::numeric_limits<std::int32_t>::max()) {
+    ThrowError(kBadCount);
+  }
+  const Arguments pairs = PairsOfMSetEx(args);
+  if (pairs.empty()) ThrowError("ERR wrong number of key-value pairs");
+  SetOptions options;
+  for (OptionCursor cursor(args, 2 + pairs.size()); !cursor.empty();) {
+    if (cursor.TakeFlags({{"nx", &options.if_absent}, {"xx", &options.if_present}})) continue;
+    ReadTtl(cursor, "keepttl", options.ttl);
+  }
+  if (options.if_absent && options.if_present) ThrowSyntaxError();
+  const UnixMillis expires_at = ToExpiry(options.ttl, txn.now(), "msetex");
+  for (std::size_t i = 0; i < pairs.size(); i += 2) {
+    txn.CheckKeySize(pairs[i]);
+    const bool exists = txn.Find(pairs[i]) != nullptr;
+    if (exists ? options.if_absent : options.if_present) return Reply::Integer(0);
+  }
+  for (std::size_t i = 0; i < pairs.size(); i += 2) {
+    const Row* const kept = options.ttl.has_keyword ? txn.Find(pairs[i]) : nullptr;
+    SetString(txn, pairs[i], pairs[i + 1],
+              kept != nullptr ? ReadHead(kept->bytes).expires_at : expires_at);
+  }
+  return Reply::Integer(1);
+}
+
+// --- Comparing.
+
+Reply Digest(Transaction& txn, Arguments args) {
+  StringValue value(txn, args[1]);
+  return value.exists() ? Reply::Bulk(DigestOf(txn, value)) : Reply::Null();
+}
+
+Reply DelEx(Transaction& txn, Arguments args) {
+  if (args.size() == 2) return Reply::Integer(txn.Delete(args[1]) ? 1 : 0);
+  if (args.size() != 4) throw CommandError{WrongArity("delex")};
+  Row* const row = txn.Find(args[1]);
+  if (row == nullptr) return Reply::Integer(0);
+  if (ReadHead(row->bytes).type != ValueType::kString) {
+    ThrowError("ERR Key should be of string type if conditions are specified");
+  }
+  OptionCursor cursor(args, 2);
+  const std::optional<StringCondition> condition = StringCondition::Take(cursor);
+  if (!condition) ThrowError("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+  if (!condition->IsMetBy(txn, StringValue(txn, args[1], row))) return Reply::Integer(0);
+  txn.Delete(*row);
+  return Reply::Integer(1);
+}
+
+Reply DelIfEq(Transaction& txn, Arguments args) {
+  const bool is_equal = StringCondition{.operand = args[2]}.IsMetBy(txn, StringValue(txn, args[1]));
+  return Reply::Integer(is_equal && txn.Delete(args[1]) ? 1 : 0);
 }
 
 // --- Ranges.
@@ -342,6 +428,9 @@ std::span<const CommandSpec> StringCommands() {
       {"append", 3, kGrowsFast, kString, {1, 1, 1}, Append},
       {"decr", 2, kGrowsFast, kString, {1, 1, 1}, Incr<-1>},
       {"decrby", 3, kGrowsFast, kString, {1, 1, 1}, DecrBy},
+      After70({"delex", -2, kWritesFast, kString, {1, 1, 1}, DelEx}),
+      After70({"delifeq", 3, kWritesFast, kString, {1, 1, 1}, DelIfEq}),
+      After70({"digest", 2, kReadsFast, kString, {1, 1, 1}, Digest}),
       {"get", 2, kReadsFast, kString, {1, 1, 1}, Get},
       {"getdel", 2, kWritesFast, kString, {1, 1, 1}, GetDel},
       {"getex", -2, kWritesFast, kString, {1, 1, 1}, GetEx},
@@ -353,6 +442,7 @@ std::span<const CommandSpec> StringCommands() {
       {"lcs", -3, kReads, kString, {1, 2, 1}, Lcs},
       {"mget", -2, kReadsFast, kString, {1, -1, 1}, MGet},
       {"mset", -3, kGrows, kString, {1, -1, 2}, MSet<false>, {}, {.event = "set"}},
+      After70({"msetex", -4, kGrows, kString, {}, MSetEx, {}, {.event = "set"}, KeysOfMSetEx}),
       {"msetnx", -3, kGrows, kString, {1, -1, 2}, MSet<true>, {}, {.event = "set"}},
       {"psetex", 4, kGrows, kString, {1, 1, 1}, SetEx<kInMillis>, {}, {.event = "set"}},
       {"set", -3, kGrows, kString, {1, 1, 1}, SetKey, {}, {.lesser_use = UseOfSet}},

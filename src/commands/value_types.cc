@@ -28,6 +28,26 @@ void RestoreString(Transaction& txn, std::string_view key, const DumpedValue& va
   SetString(txn, key, value.items[0]);
 }
 
+std::string_view ListEncoding(Transaction& txn, std::string_view key) {
+  if (!txn.IsRedis74()) return "quicklist";
+  // About what a listpack needs beside the texts.
+  constexpr std::size_t kListpackBytes = 7;
+  constexpr std::size_t kItemBytes = 2;
+  const std::int64_t size = txn.encodings().list_listpack_size;
+  const std::size_t bytes_max = std::size_t{2048}
+                                << (size < 0 ? -std::max<std::int64_t>(size, -5) : 2);
+  const List list(txn, key);
+  if (size >= 0 && list.Count() > std::max<std::uint64_t>(static_cast<std::uint64_t>(size), 1)) {
+    return "quicklist";
+  }
+  std::size_t bytes = kListpackBytes;
+  list.Visit({}, [&](std::string_view element) {
+    bytes += kItemBytes + element.size();
+    return bytes <= bytes_max;
+  });
+  return bytes <= bytes_max ? "listpack" : "quicklist";
+}
+
 void RestoreList(Transaction& txn, std::string_view key, const DumpedValue& value) {
   List list(txn, key);
   for (const std::string& item : value.items) list.Insert({ListEnd::kRight, 0}, item);
@@ -35,7 +55,14 @@ void RestoreList(Transaction& txn, std::string_view key, const DumpedValue& valu
 
 std::string_view SetEncoding(Transaction& txn, std::string_view key) {
   const Set set(txn, key);
-  return set.is_large() || set.Count() > txn.encodings().set_entries ? "hashtable" : "intset";
+  const EncodingLimits& limits = txn.encodings();
+  if (!set.is_large()) return set.Count() > limits.set_entries ? "hashtable" : "intset";
+  if (!txn.IsRedis74() || set.Count() > limits.set_listpack_entries) return "hashtable";
+  bool is_small = true;
+  set.VisitWhile([&](std::string_view member) {
+    return is_small = member.size() <= limits.set_listpack_value_bytes;
+  });
+  return is_small ? "listpack" : "hashtable";
 }
 
 void RestoreSet(Transaction& txn, std::string_view key, const DumpedValue& value) {
@@ -67,7 +94,8 @@ std::string_view HashEncoding(Transaction& txn, std::string_view key) {
   hash.Visit(0, hash.Count(), [&](std::string_view field, std::string_view value) {
     longest = std::max({longest, field.size(), value.size()});
   });
-  return longest > txn.encodings().hash_value_bytes ? "hashtable" : "listpack";
+  if (longest > txn.encodings().hash_value_bytes) return "hashtable";
+  return hash.NextExpiry().value != 0 ? "listpackex" : "listpack";
 }
 
 void RestoreHash(Transaction& txn, std::string_view key, const DumpedValue& value) {
@@ -96,9 +124,6 @@ void RestoreStream(Transaction& txn, std::string_view key, const DumpedValue& va
   }
 }
 
-constexpr auto kListEncoding = [](Transaction&, std::string_view) -> std::string_view {
-  return "quicklist";
-};
 constexpr auto kStreamEncoding = [](Transaction&, std::string_view) -> std::string_view {
   return "stream";
 };
@@ -107,7 +132,7 @@ constexpr auto kStreamEncoding = [](Transaction&, std::string_view) -> std::stri
 constexpr TypeTraits kTypeTraits[] = {
     {AclCategory::kString | AclCategory::kBitmap | AclCategory::kHyperLogLog, '$', false,
      StringEncoding, RestoreString},
-    {AclCategory::kList, 'l', true, kListEncoding, RestoreList},
+    {AclCategory::kList, 'l', true, ListEncoding, RestoreList},
     {AclCategory::kSet, 's', true, SetEncoding, RestoreSet},
     {AclCategory::kSortedSet | AclCategory::kGeo, 'z', true, SortedSetEncoding, RestoreSortedSet},
     {AclCategory::kHash, 'h', true, HashEncoding, RestoreHash},

@@ -104,6 +104,7 @@ std::string EncodeAppliedState(const AppliedState& state) {
     written.set_volatile_count(database.volatile_count);
     written.set_digest(database.digest);
     written.set_foreign_count(database.foreign_count);
+    written.set_volatile_hash_count(database.volatile_hash_count);
   }
   EncodeShard(state.shard, message);
   return message.SerializeAsString();
@@ -149,7 +150,8 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
     state.databases[database.number()] = {.key_count = database.key_count(),
                                           .volatile_count = database.volatile_count(),
                                           .digest = database.digest(),
-                                          .foreign_count = database.foreign_count()};
+                                          .foreign_count = database.foreign_count(),
+                                          .volatile_hash_count = database.volatile_hash_count()};
   }
   SESHAT_TRY_ASSIGN(state.shard, DecodeShard(message));
   return state;

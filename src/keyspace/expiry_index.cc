@@ -40,7 +40,7 @@ Status Complete(const StateView& view, DueKey& due) {
   const Result<Lookup> row = view.Get(row_key, ReadTier::kAnywhere);
   if (!row) return std::unexpected(row.error());
   if (row->outcome != Lookup::Outcome::kFound || !HasSoundHead(row->value) ||
-      ReadHead(row->value).expires_at != due.expires_at) {
+      ReadHead(row->value).IndexedTime() != due.expires_at) {
     return MakeError(ErrorCode::kCorruption,
                      fmt::format("the expiry index names \"{}\", which has no such expiry",
                                  PrintableKey(due.key)));
@@ -53,7 +53,7 @@ Status Complete(const StateView& view, DueKey& due) {
 
 std::optional<UnixMillis> ExpiryOf(std::string_view value_row) {
   if (!HasSoundHead(value_row)) return std::nullopt;
-  return ReadHead(value_row).expires_at;
+  return ReadHead(value_row).IndexedTime();
 }
 
 Result<std::vector<RowRange>> ExpiryRanges(const StateView& view, UnixMillis from,
@@ -61,7 +61,8 @@ Result<std::vector<RowRange>> ExpiryRanges(const StateView& view, UnixMillis fro
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(view));
   std::vector<RowRange> ranges;
   for (int place = 0; place < kDatabaseCount; ++place) {
-    if (applied.databases[static_cast<std::size_t>(place)].volatile_count == 0) continue;
+    const DatabaseState& database = applied.databases[static_cast<std::size_t>(place)];
+    if (database.volatile_count == 0 && database.volatile_hash_count == 0) continue;
     ranges.push_back({ExpiryBound(place, static_cast<std::uint64_t>(from.value)),
                       ExpiryBound(place, static_cast<std::uint64_t>(until.value) + 1)});
   }

@@ -159,10 +159,11 @@ void Keyspace::MarkChanged(Row& row) {
   row.changed_ = true;
   row.stored_ = row.exists();
   row.stored_hash_ = row.stored_ ? HashRow(row.key, row.bytes) : 0;
-  row.stored_expiry_ = {};
-  if (row.stored_ && KindOf(row.key) == RowKind::kValue) {
-    row.stored_expiry_ = ReadHead(row.bytes).expires_at;
-  }
+  const bool is_value = row.stored_ && KindOf(row.key) == RowKind::kValue;
+  const ValueHead head = is_value ? ReadHead(row.bytes) : ValueHead();
+  row.stored_ttl_ = head.expires_at.value != 0;
+  row.stored_field_ttls_ = head.HasFieldTtls();
+  row.stored_expiry_ = head.IndexedTime();
   changed_bytes_ += row.counted_bytes_;
   changed_.push_back(&row);
 }
@@ -493,23 +494,28 @@ void Keyspace::SumPages() {
 
 void Keyspace::IndexExpiry(const Row& row, KeyspaceBatch& batch) {
   const int database = DatabaseOf(row.key);
-  const UnixMillis expires_at = row.exists() ? ReadHead(row.bytes).expires_at : UnixMillis();
-  if (expires_at == row.stored_expiry_) return;
-  std::uint64_t& volatile_count =
-      applied_.databases[static_cast<std::size_t>(database)].volatile_count;
+  const ValueHead head = row.exists() ? ReadHead(row.bytes) : ValueHead();
+  DatabaseState& counts = applied_.databases[static_cast<std::size_t>(database)];
+  const auto recount = [](std::uint64_t& count, bool was, bool is) {
+    count = count - (was ? 1 : 0) + (is ? 1 : 0);
+  };
+  recount(counts.volatile_count, row.stored_ttl_, head.expires_at.value != 0);
+  recount(counts.volatile_hash_count, row.stored_field_ttls_, head.HasFieldTtls());
+  const UnixMillis time = head.IndexedTime();
+  const bool has_moved = time != row.stored_expiry_;
+  // Expired fields are removed in steps, and each step must lead to the next.
+  if (time.value != 0 && (has_moved || head.fields_expired_at.value != 0)) {
+    batch.earliest_expiry = std::min(time, batch.earliest_expiry.value_or(time));
+  }
+  if (!has_moved) return;
   const std::string_view user_key = UserKeyOf(row.key);
   if (row.stored_expiry_.value != 0) {
-    --volatile_count;
     batch.writes.ops.push_back(
         {.key = ExpiryRowKey(database, row.stored_expiry_, user_key), .value = std::nullopt});
   }
-  if (expires_at.value != 0) {
-    ++volatile_count;
+  if (time.value != 0) {
     batch.writes.ops.push_back(
-        {.key = ExpiryRowKey(database, expires_at, user_key), .value = std::string()});
-    if (!batch.earliest_expiry || expires_at < *batch.earliest_expiry) {
-      batch.earliest_expiry = expires_at;
-    }
+        {.key = ExpiryRowKey(database, time, user_key), .value = std::string()});
   }
 }
 

@@ -30,10 +30,11 @@ struct Entry {
 // Threads: owned by its test.
 class Replica {
  public:
-  Replica() { store_.AddGroup(kTestGroup); }
+  explicit Replica(FeatureLevel level) : level_(level) { store_.AddGroup(kTestGroup); }
 
   std::vector<Reply> Apply(const Entry& entry, bool ends_batch) {
     std::vector<Reply> replies;
+    keyspace_->AdoptRules({.level = level_});
     const ApplyOptions options{.entry_time = keyspace_->BeginEntry(entry.stamp, Term(1))};
     for (const std::string& command : entry.commands) {
       replies.push_back(ApplyDataCommand(command, *keyspace_, options, scratch_).value());
@@ -64,6 +65,7 @@ class Replica {
   void Restart() { keyspace_.emplace(*source_, ReadAppliedState(store_, kTestGroup).value()); }
 
  private:
+  const FeatureLevel level_;
   MemoryStateStore store_;
   const std::unique_ptr<RowSource> source_ = MakeStoreRows(store_, kTestGroup);
   std::optional<Keyspace> keyspace_{*source_};
@@ -97,8 +99,9 @@ TEST(KeyspacePropertyTest, BatchesAndRestartsChangeNeitherRepliesNorBytes) {
     SCOPED_TRACE(testing::Message() << "seed " << seed);
     RandomCommands commands(seed, RandomExpiries::kSoon);
     Random& random = commands.random();
-    Replica replica;  // a batch for each entry
-    Replica other;
+    const FeatureLevel level = seed % 3 == 0 ? kFeatureLevelMin : kFeatureLevelMax;
+    Replica replica(level);  // a batch for each entry
+    Replica other(level);
     UnixMillis now{1'000'000};
     std::string late_event;
     std::uint64_t number = 0;

@@ -11,47 +11,65 @@
 #include "seshat/base/glob_pattern.h"
 #include "seshat/keyspace/absent_keys.h"
 #include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/field_expiry.h"
 #include "seshat/keyspace/key_layout.h"
 
 namespace seshat {
+namespace {
+
+// What a write removes of the expired fields of a hash that it finds. Part of the format.
+constexpr std::size_t kFieldBytesRemovedByWrite = 8 << 10;
+
+Row* OfType(Row* row, ValueType type) {
+  if (row != nullptr && ReadHead(row->bytes).type != type) {
+    ThrowError("WRONGTYPE Operation against a key holding the wrong kind of value");
+  }
+  return row;
+}
+
+}  // namespace
 
 Row& Transaction::FindStored(std::string_view key) {
   return rows_.Find(ValueRowKey(RowKind::kValue, place_, key));
 }
 
-Row* Transaction::Find(std::string_view key) {
+Row* Transaction::FindLive(std::string_view key, bool leaves_due_fields) {
   Row& row = FindStored(key);
-  if (!row.exists()) {
-    ++misses_;
-    return nullptr;
+  bool is_live = row.exists();
+  const ValueHead head = is_live ? ReadHead(row.bytes) : ValueHead();
+  if (head.IsDue(options_.now)) {
+    options_.may_write ? Expire(row) : NoteDue(row);
+    is_live = false;
+  } else if (head.HasDueFields(options_.now) && options_.may_write) {
+    ExpireFields(row, options_.now, kFieldBytesRemovedByWrite);
+    is_live = row.exists();
+  } else if (head.HasDueFields(options_.now) && !leaves_due_fields) {
+    NoteDue(row);
+    is_live = !FieldExpiry(rows_, row).AreAllDue(options_.now);
   }
+  ++(is_live ? hits_ : misses_);
+  return is_live ? &row : nullptr;
+}
+
+void Transaction::NoteDue(const Row& row) {
+  if (options_.due_is_gone) return rows_.NoteHiddenDueKey();
   const ValueHead head = ReadHead(row.bytes);
-  if (!head.IsDue(options_.now)) {
-    ++hits_;
-    return &row;
-  }
-  if (options_.due_is_gone) {
-    rows_.NoteHiddenDueKey();
-    ++misses_;
-    return nullptr;
-  }
-  if (!options_.may_write) {
-    throw KeyDue{.place = place_,
-                 .key = std::string(key),
-                 .expires_at = head.expires_at,
-                 .revision = head.revision};
-  }
-  Expire(row);
-  ++misses_;
-  return nullptr;
+  throw KeyDue{.place = DatabaseOf(row.key),
+               .key = std::string(UserKeyOf(row.key)),
+               .expires_at = head.IsDue(options_.now) ? head.expires_at : head.fields_expire_at,
+               .revision = head.revision};
+}
+
+Row* Transaction::Find(std::string_view key) {
+  return FindLive(key, /*leaves_due_fields=*/false);
 }
 
 Row* Transaction::Find(std::string_view key, ValueType type) {
-  Row* const row = Find(key);
-  if (row != nullptr && ReadHead(row->bytes).type != type) {
-    ThrowError("WRONGTYPE Operation against a key holding the wrong kind of value");
-  }
-  return row;
+  return OfType(Find(key), type);
+}
+
+Row* Transaction::FindHash(std::string_view key) {
+  return OfType(FindLive(key, /*leaves_due_fields=*/true), ValueType::kHash);
 }
 
 bool Transaction::IsPassedOver(std::string_view key, ValueType type) {
@@ -156,6 +174,22 @@ void Transaction::Delete(Row& row) {
 
 void Transaction::Expire(Row& row) {
   Remove(row, KeyFate::kExpired);
+}
+
+void Transaction::ExpireFields(Row& row, UnixMillis now, std::size_t bytes_max) {
+  const KeyEvent expired{'h', "hexpired"};
+  FieldExpiry fields(rows_, row);
+  if (fields.AreAllDue(now)) {
+    Expire(row);
+    if (rows_.reports_keys()) rows_.events().changes.back().events = {expired, {'g', "del"}};
+    return;
+  }
+  ValueHead head = ReadHead(row.bytes);
+  if (head.HasDueFields(now)) Report(row, expired);
+  // Also if clients see no change: a read tells by the revision whether its root is outdated.
+  head.revision = rows_.applied().revision;
+  WriteHead(rows_.Edit(row), head);
+  fields.Expire(now, bytes_max);
 }
 
 void Transaction::Remove(Row& row, KeyFate fate) {
@@ -274,7 +308,12 @@ AppliedState Transaction::ReadApplied() {
 }
 
 void Transaction::LoadApplied() {
-  if (!options_.may_write && rows_.applied().index == LogIndex()) rows_.applied() = ReadApplied();
+  if (!options_.may_write && rows_.applied().index == LogIndex()) {
+    const FeatureLevel level = rows_.applied().feature_level;
+    rows_.applied() = ReadApplied();
+    // An idle shard has no entry of the cluster's level yet.
+    rows_.applied().feature_level = std::max(level, rows_.applied().feature_level);
+  }
   SelectDatabase(options_.database);
 }
 
@@ -314,6 +353,12 @@ Revision Transaction::Watch(std::string_view key) {
 }
 
 bool Transaction::IsUnchanged(std::string_view key, Revision watched) {
+  // Find would expire the fields, but outside of a command it has no new revision to give.
+  if (const Row& stored = FindStored(key);
+      stored.exists() && ReadHead(stored.bytes).HasDueFields(options_.now)) {
+    if (!options_.may_write) NoteDue(stored);
+    return false;
+  }
   if (const Row* const row = Find(key); row != nullptr) {
     return ReadHead(row->bytes).revision == watched;
   }

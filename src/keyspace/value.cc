@@ -25,9 +25,15 @@ T ReadNumber(std::string_view bytes, std::size_t& at) {
   return number;
 }
 
+bool HasFieldTimes(std::uint8_t flags) {
+  return (flags & (kTypeBits | kHasMembers)) ==
+         (static_cast<std::uint8_t>(ValueType::kHash) | kHasMembers);
+}
+
 // Without what a stream remembers.
 std::size_t SizeFor(std::uint8_t flags) {
-  return 9 + ((flags & kHasExpiry) != 0 ? 8U : 0U) + ((flags & kHasTree) != 0 ? 16U : 0U);
+  return 9 + ((flags & kHasExpiry) != 0 ? 8U : 0U) + ((flags & kHasTree) != 0 ? 16U : 0U) +
+         (HasFieldTimes(flags) ? 16U : 0U);
 }
 
 }  // namespace
@@ -49,11 +55,15 @@ ValueHead ReadHead(std::string_view bytes) {
     head.tree = ReadNumber<std::uint64_t>(bytes, at);
     head.last_page = ReadNumber<std::uint64_t>(bytes, at);
   }
+  if (HasFieldTimes(flags)) {
+    head.fields_expire_at.value = ReadNumber<std::int64_t>(bytes, at);
+    head.fields_expired_at.value = ReadNumber<std::int64_t>(bytes, at);
+  }
   return head;
 }
 
 void WriteHead(std::string& bytes, const ValueHead& head) {
-  std::array<char, 33> written;
+  std::array<char, 49> written;
   const auto flags = static_cast<std::uint8_t>(
       static_cast<std::uint8_t>(head.type) | (head.expires_at.value != 0 ? kHasExpiry : 0) |
       (head.tree != 0 ? kHasTree : 0) | (head.has_members ? kHasMembers : 0));
@@ -68,6 +78,10 @@ void WriteHead(std::string& bytes, const ValueHead& head) {
   if (head.tree != 0) {
     append(head.tree);
     append(head.last_page);
+  }
+  if (head.HasFieldTtls()) {
+    append(head.fields_expire_at.value);
+    append(head.fields_expired_at.value);
   }
   const std::size_t old_size = bytes.empty() ? 0 : SizeFor(static_cast<std::uint8_t>(bytes[0]));
   if (old_size == size) {
@@ -86,7 +100,8 @@ bool HasSoundHead(std::string_view bytes) {
     return false;
   }
   const ValueHead head = ReadHead(bytes);
-  return head.expires_at.value >= 0 && head.tree >> kTreeNumberBits <= kDatabaseCount;
+  return head.expires_at.value >= 0 && head.fields_expire_at.value >= 0 &&
+         head.fields_expired_at.value >= 0 && head.tree >> kTreeNumberBits <= kDatabaseCount;
 }
 
 }  // namespace seshat

@@ -6,6 +6,7 @@
 #include <cstdio>
 
 #include "seshat/base/check.h"
+#include "seshat/base/number_text.h"
 
 namespace seshat {
 namespace {
@@ -40,16 +41,6 @@ void AppendVerbatim(std::string_view text, std::string& out) {
   out.append(kFormat);
   out.append(text);
   out.append(kLineEnd);
-}
-
-// Redis 7.0 prints 17 significant digits: 3.1 is "3.1000000000000001".
-std::string FormatDouble(double value) {
-  if (std::isnan(value)) return "nan";
-  if (std::isinf(value)) return value > 0 ? "inf" : "-inf";
-  std::array<char, 32> text;
-  const int length = std::snprintf(text.data(), text.size(), "%.17g", value);
-  SESHAT_CHECK(length > 0 && static_cast<std::size_t>(length) < text.size());
-  return {text.data(), static_cast<std::size_t>(length)};
 }
 
 void AppendItems(const Reply& reply, RespVersion version, std::string& out) {

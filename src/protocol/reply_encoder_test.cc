@@ -61,7 +61,7 @@ TEST(ReplyEncoderTest, SomeMapsArePairsInResp2) {
 }
 
 TEST(ReplyEncoderTest, Resp2SpellsRichTypesAsBulksAndIntegers) {
-  EXPECT_EQ(Encode(Reply::Double(3.1), RespVersion::kResp2), "$18\r\n3.1000000000000001\r\n");
+  EXPECT_EQ(Encode(Reply::Double(3.1), RespVersion::kResp2), "$3\r\n3.1\r\n");
   EXPECT_EQ(Encode(Reply::Boolean(false), RespVersion::kResp2), ":0\r\n");
   EXPECT_EQ(Encode(Reply::Verbatim("hi"), RespVersion::kResp2), "$2\r\nhi\r\n");
   EXPECT_EQ(Encode(Reply::Decimal("0.1"), RespVersion::kResp2), "$3\r\n0.1\r\n");

@@ -129,11 +129,11 @@ Status DataStateMachine::ApplyCommand(CommittedEntry& entry, std::size_t i, Unix
                              .limits = options_.limits,
                              .lookups = has_waiter ? &info_->lookups : nullptr,
                              .on_large_command = &on_large_command_};
+  const std::uint64_t keys_before = applied().KeyCount();
   SESHAT_TRY_ASSIGN(Reply reply,
                     ApplyDataCommand(entry.commands[i], *keyspace_, options, scratch_));
   if (scratch_.kind == DataCommand::Kind::kExpire) {
-    info_->keys_expired.fetch_add(static_cast<std::uint64_t>(reply.integer),
-                                  std::memory_order_relaxed);
+    info_->keys_expired.fetch_add(keys_before - applied().KeyCount(), std::memory_order_relaxed);
   }
   if (scratch_.kind == DataCommand::Kind::kMark) {
     is_marked_ = true;
@@ -239,6 +239,8 @@ void DataStateMachine::PublishCounts() {
     const DatabaseState& database = applied().databases[static_cast<std::size_t>(place)];
     info_->databases[i].key_count.store(database.ServedCount(), std::memory_order_relaxed);
     info_->databases[i].volatile_count.store(database.volatile_count, std::memory_order_relaxed);
+    info_->databases[i].volatile_hash_count.store(database.volatile_hash_count,
+                                                  std::memory_order_relaxed);
   }
   const ShardState& shard = applied().shard;
   info_->needs_upkeep.store(

@@ -196,6 +196,27 @@ TEST(ExpiryTest, ARestartedNodeKnowsWhatWillExpire) {
   EXPECT_EQ(earliest->value, loop.WallNow().value + 100);
 }
 
+TEST(ExpiryTest, ExpiredFieldsAreRemovedInTheBackgroundInSteps) {
+  TestNode node;
+  TestClient client(node);
+  TestClient::Command set = {"HSETEX", "h", "PX", "100", "FIELDS", "5000"};
+  for (int i = 0; i < 5000; ++i) set.insert(set.end(), {"f" + std::to_string(i), "v"});
+  client.Run(set);
+  client.Run({"HSET", "h", "stays", "v"});
+  client.Run({"HSETEX", "gone", "PX", "100", "FIELDS", "1", "f", "v"});
+  const DataGroupInfo& info = *node.group->machine->info();
+  ASSERT_EQ(info.databases[0].volatile_hash_count.load(), 2u);
+  node.group->applies_at_once = false;
+
+  const std::size_t steps = ApplyExpiries(node);
+
+  EXPECT_GE(steps, 10u);
+  EXPECT_LE(steps, 20u);
+  EXPECT_EQ(info.databases[0].volatile_hash_count.load(), 0u);
+  EXPECT_EQ(info.databases[0].key_count.load(), 1u);
+  EXPECT_EQ(info.keys_expired.load(), 1u);
+}
+
 TEST(ExpiryTest, AfterFlushallNothingIsDue) {
   TestNode node;
   TestClient client(node);

@@ -15,13 +15,11 @@
 #include "lua_state.h"
 #include "reply_conversion.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/number_text.h"
 #include "seshat/scripting/script_text.h"
 
 namespace seshat {
 namespace {
-
-constexpr const char* kRedisVersion = "7.0.15";
-constexpr int kRedisVersionNumber = 0x0007000F;
 
 // The run that `name` acts on. While a library is loaded there is none.
 ScriptRun& RunOf(lua_State* lua, std::string_view name) {
@@ -32,21 +30,38 @@ ScriptRun& RunOf(lua_State* lua, std::string_view name) {
   return *run;
 }
 
+std::string With17Digits(double number) {
+  std::array<char, 32> text;
+  const int size = std::snprintf(text.data(), text.size(), "%.17g", number);
+  return {text.data(), static_cast<std::size_t>(size)};
+}
+
+// Gives the doubles of a reply the text that they have in Redis 7.0.
+void PrintWith17Digits(Reply& reply) {
+  if (reply.type == Reply::Type::kDouble) reply = Reply::Decimal(With17Digits(reply.number));
+  for (Reply& item : reply.items) PrintWith17Digits(item);
+}
+
+bool HasWordingOf74(lua_State* lua) {
+  const ScriptRun* const run = LuaState::Of(lua).run();
+  return run == nullptr || run->host.IsRedis74();
+}
+
 // The arguments of redis.call as a command's. Their bytes are on the stack or in here.
 class CommandArguments {
  public:
   // Raises nothing; `error` is set when they cannot be sent.
-  explicit CommandArguments(lua_State* lua) {
+  CommandArguments(lua_State* lua, const ScriptHost& host) {
     const int count = lua_gettop(lua);
     if (count == 0) error = "Please specify at least one argument for this redis lib call";
     views_.reserve(static_cast<std::size_t>(count));
     numbers_.reserve(static_cast<std::size_t>(count));
     for (int i = 1; i <= count && error.empty(); ++i) {
       if (lua_type(lua, i) == LUA_TNUMBER) {
-        // Lua would write 14 digits.
-        std::array<char, 32>& text = numbers_.emplace_back();
-        const int size = std::snprintf(text.data(), text.size(), "%.17g", lua_tonumber(lua, i));
-        views_.emplace_back(text.data(), static_cast<std::size_t>(size));
+        // Lua would write 14 digits. Redis 7.4 drops the sign of zero.
+        const double number = lua_tonumber(lua, i);
+        views_.emplace_back(numbers_.emplace_back(host.IsRedis74() ? FormatDouble(number + 0.0)
+                                                                   : With17Digits(number)));
       } else if (lua_type(lua, i) == LUA_TSTRING) {
         views_.push_back(TextAt(lua, i));
       } else {
@@ -60,18 +75,19 @@ class CommandArguments {
 
  private:
   std::vector<std::string_view> views_;
-  std::vector<std::array<char, 32>> numbers_;
+  std::vector<std::string> numbers_;
 };
 
 // False when the reply, which is on top of the stack then, is an error.
 bool CallCommand(lua_State* lua) {
   ScriptRun& run = RunOf(lua, "redis.call/pcall");
-  const CommandArguments arguments(lua);
+  const CommandArguments arguments(lua, run.host);
   if (!arguments.error.empty()) {
     PushErrorReply(lua, "ERR " + std::string(arguments.error));
     return false;
   }
-  const Reply reply = run.host.Call(arguments.views());
+  Reply reply = run.host.Call(arguments.views());
+  if (!run.host.IsRedis74()) PrintWith17Digits(reply);
   lua_settop(lua, 0);
   PushReply(lua, reply, run.resp);
   return !reply.IsError();
@@ -89,7 +105,7 @@ int PCall(lua_State* lua) {
 
 int AclCheckCommand(lua_State* lua) {
   ScriptRun& run = RunOf(lua, "redis.acl_check_cmd");
-  const CommandArguments arguments(lua);
+  const CommandArguments arguments(lua, run.host);
   if (!arguments.error.empty()) RaiseError(lua, arguments.error);
   const std::optional<bool> allowed = run.host.MayCall(arguments.views());
   if (!allowed) RaiseError(lua, "Invalid command passed to redis.acl_check_cmd()");
@@ -102,7 +118,9 @@ int Log(lua_State* lua) {
   if (count < 2) RaiseError(lua, "redis.log() requires two arguments or more.");
   if (!lua_isnumber(lua, 1)) RaiseError(lua, "First argument must be a number (log level).");
   const double level = lua_tonumber(lua, 1);
-  if (!(level > -1 && level < 4)) RaiseError(lua, "Invalid debug level.");
+  if (!(level > -1 && level < 4)) {
+    RaiseError(lua, HasWordingOf74(lua) ? "Invalid log level." : "Invalid debug level.");
+  }
   LuaText text(lua);
   for (int i = 2; i <= count; ++i) {
     if (!lua_isstring(lua, i)) continue;
@@ -157,7 +175,10 @@ int StatusReply(lua_State* lua) {
 // Checks its argument and changes nothing: all nodes get every write.
 int SetRepl(lua_State* lua) {
   RunOf(lua, "redis.set_repl");
-  if (lua_gettop(lua) != 1) RaiseError(lua, "redis.set_repl() requires two arguments.");
+  if (lua_gettop(lua) != 1) {
+    RaiseError(lua, HasWordingOf74(lua) ? "redis.set_repl() requires one argument."
+                                        : "redis.set_repl() requires two arguments.");
+  }
   const double flags = lua_tonumber(lua, 1);
   if (!(flags > -1 && flags < 4)) {
     RaiseError(lua,
@@ -342,22 +363,25 @@ constexpr luaL_Reg kRunFunctions[] = {{"call", Call},
                                       {}};
 constexpr luaL_Reg kEvalFunctions[] = {
     {"breakpoint", Breakpoint}, {"debug", Debug}, {"replicate_commands", ReplicateCommands}, {}};
-constexpr NamedNumber kNumbers[] = {{"LOG_DEBUG", 0},
-                                    {"LOG_VERBOSE", 1},
-                                    {"LOG_NOTICE", 2},
-                                    {"LOG_WARNING", 3},
-                                    {"REDIS_VERSION_NUM", kRedisVersionNumber}};
+constexpr NamedNumber kNumbers[] = {
+    {"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}};
 constexpr NamedNumber kReplicationFlags[] = {
     {"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}};
 
 }  // namespace
 
+void SetRedisVersion(lua_State* lua, bool is_redis74) {
+  lua_pushstring(lua, is_redis74 ? "7.4.0" : "7.0.15");
+  lua_setfield(lua, -2, "REDIS_VERSION");
+  lua_pushnumber(lua, is_redis74 ? 0x070400 : 0x07000F);
+  lua_setfield(lua, -2, "REDIS_VERSION_NUM");
+}
+
 void PushRedisTable(lua_State* lua, RedisTable kind) {
   lua_newtable(lua);
   lua_pushcfunction(lua, Log);
   lua_setfield(lua, -2, "log");
-  lua_pushstring(lua, kRedisVersion);
-  lua_setfield(lua, -2, "REDIS_VERSION");
+  SetRedisVersion(lua, /*is_redis74=*/true);
   SetNumbers(lua, kNumbers);
   if (kind == RedisTable::kLoad) return luaL_register(lua, nullptr, kLoadFunctions);
   luaL_register(lua, nullptr, kRunFunctions);

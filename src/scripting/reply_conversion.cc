@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "lua_state.h"
-#include "seshat/resp/reply_encoder.h"
+#include "seshat/base/number_text.h"
 
 namespace seshat {
 namespace {
@@ -24,12 +24,6 @@ void PutIntoTable(lua_State* lua, const char* name) {
   lua_createtable(lua, 0, 1);
   lua_insert(lua, -2);
   lua_setfield(lua, -2, name);
-}
-
-std::string DoubleText(double value) {
-  std::string line;
-  EncodeReply(Reply::Double(value), RespVersion::kResp3, line);
-  return line.substr(1, line.size() - 3);  // without ',' and the line's end
 }
 
 void PushArray(lua_State* lua, const std::vector<Reply>& items, RespVersion version) {
@@ -98,7 +92,7 @@ void PushResp2(lua_State* lua, const Reply& reply) {
     case Type::kBoolean:
       return lua_pushnumber(lua, static_cast<lua_Number>(reply.integer));
     case Type::kDouble:
-      return PushText(lua, DoubleText(reply.number));
+      return PushText(lua, FormatDouble(reply.number));
     case Type::kBulkString:
     case Type::kVerbatim:
     case Type::kBigNumber:

@@ -43,8 +43,8 @@ class ScriptEngineTest : public testing::Test {
 
 TEST_F(ScriptEngineTest, CallGivesEveryArgumentAsItsBytes) {
   Run(R"(redis.call('echo', 'a\0b', 12, 0.1, 3.0e20, -0.5))");
-  EXPECT_THAT(host_.calls, ElementsAre(ElementsAre("echo", std::string("a\0b", 3), "12",
-                                                   "0.10000000000000001", "3e+20", "-0.5")));
+  EXPECT_THAT(host_.calls, ElementsAre(ElementsAre("echo", std::string("a\0b", 3), "12", "0.1",
+                                                   "3e+20", "-0.5")));
 }
 
 TEST_F(ScriptEngineTest, CallTakesThousandsOfArguments) {

@@ -1,4 +1,4 @@
-// Runs testdata/scripts.txt. Its replies are those of Redis 7.0.15: a difference is a mistake here.
+// Runs testdata/scripts.txt. Its replies are those of Redis 7.4: a difference is a mistake here.
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -26,6 +26,13 @@ UnixMillis TimeAt(std::string_view value, std::size_t n) {
   return UnixMillis{static_cast<std::int64_t>(NumberAt(value, n))};
 }
 
+// Below kFeatureLevelRedis74 only one time is stored.
+Consumer ReadConsumer(std::string_view value) {
+  return {.number = NumberAt(value, 0),
+          .seen_at = TimeAt(value, 1),
+          .active_at = TimeAt(value, value.size() > 2 * sizeof(std::uint64_t) ? 2 : 1)};
+}
+
 PendingEntry ReadPending(std::string_view value) {
   return {.consumer = NumberAt(value, 0),
           .delivered_at = TimeAt(value, 1),
@@ -101,7 +108,7 @@ void ConsumerGroup::Destroy() {
 std::optional<Consumer> ConsumerGroup::FindConsumer(std::string_view name) const {
   const auto value = Consumers().Get(name);
   if (!value) return std::nullopt;
-  return Consumer{.number = NumberAt(*value, 0), .seen_at = TimeAt(*value, 1)};
+  return ReadConsumer(*value);
 }
 
 std::string_view ConsumerGroup::NameOf(std::uint64_t consumer) const {
@@ -113,24 +120,31 @@ std::string_view ConsumerGroup::NameOf(std::uint64_t consumer) const {
 void ConsumerGroup::VisitConsumers(
     const std::function<void(std::string_view name, Consumer)>& visit) const {
   Consumers().Visit({}, Direction::kAscending, [&](std::string_view name, std::string_view value) {
-    visit(name, {.number = NumberAt(value, 0), .seen_at = TimeAt(value, 1)});
+    visit(name, ReadConsumer(value));
     return true;
   });
 }
 
-std::uint64_t ConsumerGroup::See(std::string_view name, UnixMillis now) {
+void ConsumerGroup::Store(std::string_view name, const Consumer& consumer) {
+  std::string value = Packed({consumer.number, NumberOf(consumer.seen_at)});
+  if (stream_.IsRedis74()) value += Packed({NumberOf(consumer.active_at)});
+  Consumers().Set(name, value);
+}
+
+std::uint64_t ConsumerGroup::See(std::string_view name, UnixMillis now, bool is_active) {
   if (const std::optional<Consumer> known = FindConsumer(name)) {
-    Consumers().Set(name, Packed({known->number, NumberOf(now)}));
+    Store(name, {known->number, now, is_active ? now : known->active_at});
     return known->number;
   }
-  const std::uint64_t number = AddConsumer(name, now);
+  const std::uint64_t number = AddConsumer(name, now, is_active ? now : kNeverActive);
   stream_.Report("xgroup-createconsumer");
   return number;
 }
 
-std::uint64_t ConsumerGroup::AddConsumer(std::string_view name, UnixMillis seen_at) {
+std::uint64_t ConsumerGroup::AddConsumer(std::string_view name, UnixMillis seen_at,
+                                         std::optional<UnixMillis> active_at) {
   const std::uint64_t number = NextNumber();
-  Consumers().Set(name, Packed({number, NumberOf(seen_at)}));
+  Store(name, {number, seen_at, active_at.value_or(seen_at)});
   stream_.Elements(StreamPart::kConsumerNames).Set(Packed({number}), name);
   return number;
 }

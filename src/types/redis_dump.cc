@@ -545,6 +545,29 @@ void AppendDumpedTime(UnixMillis time, std::string& dump) {
   AppendLittleEndian(static_cast<std::uint64_t>(time.value), 8, dump);
 }
 
+// --- Hashes with field TTLs.
+
+constexpr char kDumpedHashWithTtls = 24;
+constexpr std::uint64_t kVersionOfFieldTtls = 12;
+
+std::string BeginDumpWithFieldTtls(UnixMillis earliest, std::uint64_t count) {
+  std::string dump(1, kDumpedHashWithTtls);
+  AppendDumpedTime(earliest, dump);
+  AppendDumpedNumber(count, dump);
+  return dump;
+}
+
+void AppendDumpedFieldExpiry(UnixMillis expires_at, UnixMillis earliest, std::string& dump) {
+  const std::int64_t offset = expires_at.value == 0 ? 0 : expires_at.value - earliest.value + 1;
+  AppendDumpedNumber(static_cast<std::uint64_t>(offset), dump);
+}
+
+void SealDumpedValue(std::string& dump) {
+  if (!dump.starts_with(kDumpedHashWithTtls)) return SealDump(dump);
+  AppendLittleEndian(kVersionOfFieldTtls, 2, dump);
+  AppendLittleEndian(ChecksumOf(dump), 8, dump);
+}
+
 // --- Blocks of a stream.
 
 void Listpack::Add(std::string_view text) {

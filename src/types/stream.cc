@@ -109,13 +109,15 @@ void StreamElements::EraseFirst(std::uint64_t count) {
 // --- What the stream remembers.
 
 bool StreamSummary::HasGapFrom(StreamId id) const {
-  return length > 0 && state.highest_deleted != StreamId() && first_id <= state.highest_deleted &&
-         id <= state.highest_deleted;
+  return length > 0 && state.highest_deleted != StreamId() &&
+         (is_redis74 || first_id <= state.highest_deleted) && id <= state.highest_deleted;
 }
 
 std::int64_t StreamSummary::AddedUpTo(StreamId id) const {
   const auto added = static_cast<std::int64_t>(state.added_count);
-  if (added == 0 || id == state.last_id || (length == 0 && id < state.last_id)) return added;
+  if (added == 0 || (length == 0 && id <= state.last_id)) return added;
+  if (is_redis74 && id != StreamId() && id < state.highest_deleted) return -1;
+  if (id == state.last_id) return added;
   const bool has_gap = state.highest_deleted != StreamId() && state.highest_deleted >= first_id;
   if (id > state.last_id || id > first_id || has_gap) return -1;
   return added - static_cast<std::int64_t>(length) + (id == first_id ? 1 : 0);
@@ -152,7 +154,8 @@ void Stream::SetState(const StreamState& state) {
 StreamSummary Stream::Summary() const {
   return {.state = state(),
           .length = Count(),
-          .first_id = FindEnd(Direction::kAscending).value_or(StreamId())};
+          .first_id = FindEnd(Direction::kAscending).value_or(StreamId()),
+          .is_redis74 = IsRedis74()};
 }
 
 // --- Entries.

@@ -42,8 +42,8 @@ class ValueDump {
   }
 
  private:
-  void Begin(ValueType type, std::uint64_t count) {
-    const std::string beginning = BeginDump(type, count);
+  void Begin(ValueType type, std::uint64_t count) { Begin(BeginDump(type, count)); }
+  void Begin(const std::string& beginning) {
     out_ += beginning.front();
     if (output_.has_keys) AppendDumpedText(key_, out_);
     out_.append(beginning, 1);
@@ -95,8 +95,11 @@ class ValueDump {
 
   void WriteHash() {
     const Hash hash(txn_, key_);
-    Begin(ValueType::kHash, hash.Count());
-    hash.Visit(0, hash.Count(), [&](std::string_view field, std::string_view value) {
+    const UnixMillis earliest = hash.NextExpiry();
+    Begin(earliest == UnixMillis() ? BeginDump(ValueType::kHash, hash.Count())
+                                   : BeginDumpWithFieldTtls(earliest, hash.Count()));
+    hash.VisitWithExpiries([&](std::string_view field, std::string_view value, UnixMillis expiry) {
+      if (earliest != UnixMillis()) AppendDumpedFieldExpiry(expiry, earliest, out_);
       WriteItem(field);
       WriteItem(value);
     });

@@ -70,6 +70,15 @@ def summary(value):
     return text if len(text) < 80 else hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
+def without_active_times(reply):
+    """XINFO STREAM FULL as release e162202 shows it."""
+    if not isinstance(reply, list):
+        return reply
+    if reply[4:5] == [b"active-time"]:
+        reply = reply[:4] + reply[6:]
+    return [without_active_times(item) for item in reply]
+
+
 def read_value(client, key, kind):
     call = client.execute_command
     if kind == b"set":
@@ -77,10 +86,11 @@ def read_value(client, key, kind):
     if kind == b"hash":
         fields = call("HGETALL", key)
         return sorted(zip(fields[::2], fields[1::2], strict=True))
+    if kind == b"stream":
+        return without_active_times(call("XINFO", "STREAM", key, "FULL", "COUNT", 0))
     return call(*{b"string": ("GET", key),
                   b"list": ("LRANGE", key, 0, -1),
-                  b"zset": ("ZRANGE", key, 0, -1, "WITHSCORES"),
-                  b"stream": ("XINFO", "STREAM", key, "FULL", "COUNT", 0)}[kind])
+                  b"zset": ("ZRANGE", key, 0, -1, "WITHSCORES")}[kind])
 
 
 def dump(node, databases=(0, 3), **options):

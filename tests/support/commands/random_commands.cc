@@ -44,6 +44,8 @@ constexpr std::string_view kIntegers = "set2";
 
 constexpr std::string_view kNames = "- + - + [m1 (m3 [m5 (m7 [m77 [ m1";
 constexpr std::string_view kScores = "-inf +inf (1 2 0 -1 1.5 (5 7 (-2.5 nan (";
+// Of "1" and "2", and one that is too short.
+constexpr std::string_view kDigests = "65cd25028f98f158 FB95A7322F5DA314 65cd";
 constexpr std::string_view kPlacesOrEnds = "0 -1 1 5 -3 -inf +inf (2 - + [m2 (m6";
 
 constexpr Choices kChoices[] = {
@@ -55,7 +57,6 @@ constexpr Choices kChoices[] = {
     {"height", "0 10 3000 150000 9e6 -1"},
     {"latitude", "0 85.05112878 -85.05112878 38.1 38.2 89 -33.9 71.5 x"},
     {"longitude", "0 180 -180 179.99 -179.99 13.4 13.5 151.2 200"},
-    {"operation", "AND or XOR NOT nor"},
     {"pattern", "* *1 m? [^m]* h* \\m1 m[1-3] m1"},
     {"radius", "0 10 3000 150000 9e6 5e7 -1"},
     {"type", "string hash list set zset stream ZSET nosuch"},
@@ -178,8 +179,9 @@ void RandomCommands::AddValue(const Reply& argument, std::string_view type, Word
     AddArgument(parts[is_id ? 1 : random_.Below(parts.size())], call);
   } else if (type == "key") {
     call.push_back(Key());
-  } else if (name == "numkeys") {
-    key_count_ = 1 + random_.Below(3);
+  } else if (name == "numkeys" || name == "numfields") {
+    key_count_ =
+        name == "numfields" && has_many_members_ ? Repetitions(name) : 1 + random_.Below(3);
     call.push_back(std::to_string(key_count_));
   } else if ((name == "score" || name == "increment") && group_ == "sorted-set" &&
              call[1] == kSameScores && !random_.Chance(1, 40)) {
@@ -213,7 +215,8 @@ void RandomCommands::Spoil(Words& call) {
 }
 
 std::size_t RandomCommands::Repetitions(std::string_view name) {
-  if (key_count_ > 0 && (name == "key" || name == "weight" || name == "id")) return key_count_;
+  constexpr std::string_view kCounted[] = {"key", "weight", "id", "field", "data"};
+  if (key_count_ > 0 && IsAny(name, kCounted)) return key_count_;
   if (has_many_members_ && name != "key") return 50 + random_.Below(300);
   return 1 + random_.Below(random_.Chance(1, 4) ? 6 : 2);
 }
@@ -239,6 +242,7 @@ std::string RandomCommands::ValueFor(std::string_view name, std::string_view typ
     const std::int64_t unit_ms = name.ends_with("milliseconds") ? 1 : 1000;
     return name.starts_with("unix") ? Instant(unit_ms) : Duration(unit_ms);
   }
+  if (name.ends_with("-digest")) return one_of(kDigests);
   if (type == "integer" && name == "value") return one_of("0 1 0 1 0 1 77 -1 x");
   if (name == "min" || name == "max") {
     const bool are_either = call_name_ == "zrangestore";
@@ -273,7 +277,7 @@ std::string RandomCommands::StreamValue(std::string_view name) {
     return std::to_string(newest_entry_) + (random_.Chance(1, 2) ? "-*" : "-1");
   }
   std::string value = "newest";
-  if (call_name_ == "xread" && random_.Chance(1, 2)) value = random_.Chance(1, 2) ? "0" : "$";
+  if (call_name_ == "xread" && random_.Chance(1, 2)) value = "00$$+"[random_.Below(5)];
   if (call_name_ == "xreadgroup" && !random_.Chance(1, 4)) value = random_.Chance(1, 4) ? "0" : ">";
   for (const Choices& choices : kStreamChoices) {
     if (choices.name != name) continue;

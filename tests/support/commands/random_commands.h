@@ -53,7 +53,7 @@ class RandomCommands {
   // Of the call that is being made:
   std::string_view call_name_;
   std::string_view group_;     // "hash": prefers keys that hold hashes
-  std::size_t key_count_ = 0;  // as "numkeys" said, or XREAD needs it; 0: any
+  std::size_t key_count_ = 0;  // as "numkeys" or "numfields" said, or XREAD needs; 0: any
   bool has_many_members_ = false;
 };
 

@@ -38,7 +38,7 @@ TestShard::TestShard() : source_(MakeStoreRows(store_, kTestGroup)), keyspace_(*
 
 Reply TestShard::Run(const std::vector<std::string>& words) {
   const std::vector<std::string_view> arguments(words.begin(), words.end());
-  const auto spec = DataCommandTable().Resolve(arguments);
+  const auto spec = DataCommandTable().Resolve(arguments, level);
   if (!spec.has_value()) return spec.error();
   while (!(*spec)->IsWrite()) {
     ReplyBudget budget{.bytes_max = kReplyBytesMax};
@@ -46,6 +46,7 @@ Reply TestShard::Run(const std::vector<std::string>& words) {
                               .read_time = now,
                               .limits = limits,
                               .random_seed = ++reads_,
+                              .level = level,
                               .hints = &hints_};
     ReadOutcome outcome = Must(ExecuteRead(
         **spec, arguments, {.store = &store_, .group = kTestGroup, .tier = ReadTier::kAnywhere},
@@ -107,6 +108,8 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
   std::map<std::uint64_t, std::uint64_t> page_sums;     // by tree: of its pages
   std::map<std::uint64_t, std::uint64_t> page_digests;  // and as its page 0 says
   std::set<std::uint64_t> trees;
+  std::set<std::pair<int, std::string>> second_roots;
+  std::set<std::pair<int, std::string>> wanted_second_roots;
   std::map<std::string, std::string> moved_trees;  // by prefix: the place of the root
   std::map<std::string, std::string> moved_tree_rows;
   for (const auto& [row_key, bytes] : rows) {
@@ -134,16 +137,20 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
       if (head.tree != 0) trees.insert(TreeOfRow(pages));
       if (IsMovedTree(head.tree)) moved_trees[pages] = row_key.substr(1, 1);
       counted.revision = std::max(counted.revision, head.revision);
-      if (row.kind == RowKind::kMembers) continue;
-      ++database.key_count;
-      if (head.expires_at.value != 0) {
-        ++database.volatile_count;
-        volatile_keys.emplace(key, head.expires_at);
+      if (row.kind == RowKind::kMembers) {
+        second_roots.insert(key);
+        continue;
       }
+      ++database.key_count;
+      if (head.expires_at.value != 0) ++database.volatile_count;
+      if (head.HasFieldTtls()) ++database.volatile_hash_count;
+      if (head.IndexedTime().value != 0) volatile_keys.emplace(key, head.IndexedTime());
+      if (head.has_members) wanted_second_roots.insert(key);
     }
   }
   if (counted.databases != applied.databases) return "counts or digests are not those of the rows";
   if (volatile_keys != indexed_keys) return "the expiry index is not the set of volatile keys";
+  if (second_roots != wanted_second_roots) return "the second roots do not match the values";
   if (moved_trees != moved_tree_rows) return "the rows of moved trees do not match the roots";
   if (page_sums != page_digests) return "a tree's digest is not that of its pages";
   for (const auto& [tree, sum] : page_sums) {

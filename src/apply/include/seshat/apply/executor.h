@@ -100,11 +100,12 @@ struct ReadOptions {
   int database = 0;
   UnixMillis read_time = {};  // the leader's time that came with the read index or the lease
   ReplicatedLimits limits = {};
-  std::uint64_t random_seed = 0;     // another for each read: HRANDFIELD and the like pick by it
-  KeyLookups* lookups = nullptr;     // null: not counted
-  EncodingLimits encodings = {};     // this node's; in the log the defaults hold
-  const ReadHints* hints = nullptr;  // null: it looks at the row `applied`
-  const ChangeTable* changes = nullptr;  // of the replica; null: it cannot validate
+  std::uint64_t random_seed = 0;  // another for each read: HRANDFIELD and the like pick by it
+  KeyLookups* lookups = nullptr;  // null: not counted
+  EncodingLimits encodings = {};  // this node's; in the log the defaults hold
+  FeatureLevel level = kFeatureLevelMax;  // the cluster's
+  const ReadHints* hints = nullptr;       // null: it looks at the row `applied`
+  const ChangeTable* changes = nullptr;   // of the replica; null: it cannot validate
   // Empty at first. The caller keeps it from one run of a read to the next. Null: it runs only
   // once.
   std::vector<TransactionId>* awaited_locks = nullptr;

@@ -64,6 +64,7 @@ class ScriptRound {
   static std::unique_ptr<ScriptRound> Begin(const StateStore& store, GatheredRows& gathered,
                                             const ReplicatedLimits& limits);
 
+  FeatureLevel level() const { return rows_.applied().feature_level; }
   UnixMillis now() const { return options_.entry_time; }
   // Another one each time, for a script's own random numbers.
   std::uint64_t NextSeed() { return Random(++random_seed_ + begun_at_.value()).Next(); }

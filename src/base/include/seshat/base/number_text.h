@@ -21,6 +21,9 @@ std::optional<long double> ParseLongDouble(std::string_view text);
 // A double as C writes it, infinities included, but no NaN.
 std::optional<double> ParseDouble(std::string_view text);
 
+// The fewest digits that ParseDouble reads as `value`, laid out as Redis 7.4 does: 0.1, 1e-7, inf.
+std::string FormatDouble(double value);
+
 // Without an exponent, at most 17 digits behind the point, without trailing zeros.
 // Pre: it is finite. Source: Redis 7.0, ld2string for people.
 std::string FormatLongDouble(long double value);

@@ -18,6 +18,8 @@
 
 namespace seshat {
 
+class Transaction;
+
 [[noreturn]] void ThrowSyntaxError();
 // Throws `error` with each {} replaced by a client's bytes, quoted as Redis does.
 [[noreturn]] void ThrowQuoting(std::string_view error, std::string_view first,
@@ -79,7 +81,9 @@ long double ToLongDouble(std::string_view text,
                          std::string_view error = "ERR value is not a valid float");
 
 // Of a command that waits: seconds, as Redis writes them. In ms; 0: for ever.
-std::int64_t ToTimeout(std::string_view seconds);
+std::int64_t ToTimeout(const Transaction& txn, std::string_view seconds);
+// The same of a BLOCK option.
+std::int64_t ToTimeoutInMillis(const Transaction& txn, std::string_view ms);
 
 // LMPOP and its like: numkeys key [key ...] side [COUNT count]. The side is `first` or `last`, in
 // any letter case.
@@ -105,6 +109,17 @@ inline constexpr ExpiryOption kAtMillis{"pxat", false, 1};
 // fit into a time, or is not positive although `must_be_positive`.
 UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMillis now,
                     std::string_view command, bool must_be_positive);
+
+// When EXPIRE and HEXPIRE replace a TTL.
+struct ExpireConditions {
+  bool if_persistent = false;  // NX
+  bool if_volatile = false;    // XX
+  bool if_later = false;       // GT
+  bool if_earlier = false;     // LT
+
+  // `current` 0: there is no TTL, which counts as the latest time.
+  bool Allow(UnixMillis current, UnixMillis expiry) const;
+};
 
 // What SET and GETEX say about the key's TTL.
 struct TtlOptions {

@@ -141,6 +141,9 @@ struct DataPolicy {
   Merge merge = Merge::kNone;
   // The keys that log entries below kFeatureLevelBounded are checked by, if they differ.
   KeyFinder keys_before_level3 = nullptr;
+  // What else differs below that level: the arity (0: the same), and whether scripts may call it.
+  int arity_before_level3 = 0;
+  bool no_script_before_level3 = false;
   // What it waits for while it blocks; default: all its keys. The arguments are valid.
   std::vector<AwaitedKey> (*awaited_keys)(Arguments) = nullptr;
   // Only for a command that has a BLOCK option.
@@ -152,7 +155,7 @@ struct DataPolicy {
   std::string_view (*other_keys_error)(Arguments) = nullptr;
 };
 
-// Threads: immutable. Source: Redis 7.0's command table, for everything but the functions.
+// Threads: immutable. Source: Redis 7.4's command table, for everything but the functions.
 struct CommandSpec {
   std::string_view full_name = {};  // lower case: "get", "client|setname"
   int arity = 0;                    // with the name; negative: at least that many
@@ -177,6 +180,7 @@ struct CommandSpec {
 
   // "setname" of "client|setname".
   std::string_view Name() const { return full_name.substr(full_name.find('|') + 1); }
+  bool DependsOnLevel() const { return level > kFeatureLevelMin || data.arity_before_level3 != 0; }
   bool IsWrite() const { return Has(flags, CommandFlag::kWrite); }
 };
 

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/base/ids.h"
 #include "seshat/commands/command_spec.h"
 
 namespace seshat {
@@ -25,7 +26,9 @@ class CommandTable {
   const CommandSpec* FindByFullName(std::string_view full_name) const;
   // The command that `arguments` call, its subcommand if it has some, when the number of arguments
   // fits; else Redis's error reply: unknown command, unknown subcommand, or wrong arity.
-  std::expected<const CommandSpec*, Reply> Resolve(Arguments arguments) const;
+  // Commands above `level` are unknown.
+  std::expected<const CommandSpec*, Reply> Resolve(Arguments arguments,
+                                                   FeatureLevel level = kFeatureLevelMax) const;
 
  private:
   std::vector<const CommandSpec*> sorted_;

@@ -24,9 +24,10 @@ inline constexpr std::uint32_t kDataFormatMax = 3;
 
 struct DatabaseState {
   std::uint64_t key_count = 0;
-  std::uint64_t volatile_count = 0;  // keys that have an expiry
-  std::uint64_t digest = 0;          // of its values and pages (row_digest.h)
-  std::uint64_t foreign_count = 0;   // those of key_count that lie in foreign slots
+  std::uint64_t volatile_count = 0;       // keys that have an expiry
+  std::uint64_t digest = 0;               // of its values and pages (row_digest.h)
+  std::uint64_t foreign_count = 0;        // those of key_count that lie in foreign slots
+  std::uint64_t volatile_hash_count = 0;  // hashes that have fields with a TTL
 
   std::uint64_t ServedCount() const { return key_count - foreign_count; }
   bool operator==(const DatabaseState&) const = default;

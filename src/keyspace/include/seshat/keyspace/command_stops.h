@@ -50,8 +50,8 @@ struct Interrupted {
 // A read that has to change something after all: it goes through the log.
 struct NeedsLog {};
 
-// A blocking command found nothing: its client waits, or gets this reply where it cannot. Nothing
-// has been changed.
+// A blocking command found nothing: its client waits, or gets this reply where it cannot. What
+// it has changed, such as a consumer's idle time, stays.
 struct MustWait {
   Reply if_it_cannot;           // where no client may wait, as in a transaction
   std::int64_t timeout_ms = 0;  // 0: for ever

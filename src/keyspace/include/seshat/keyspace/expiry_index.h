@@ -26,19 +26,19 @@ struct DueKey {
   bool operator==(const DueKey&) const = default;
 };
 
-// What a value's row says of its key's expiry; 0: never. Empty: the row does not decode.
+// The time under which a value's row must be in the index; 0: none. Empty: it does not decode.
 std::optional<UnixMillis> ExpiryOf(std::string_view value_row);
 
 // The functions below may block. Their errors are those of the view, and kCorruption for a
 // malformed row. An iterator steps over every deleted row in its range, so each takes tight bounds.
 
 // The index rows of the expiries from `from` to `until`, both included: a range for each database
-// that has keys with a TTL.
+// that has keys or fields with a TTL.
 Result<std::vector<RowRange>> ExpiryRanges(const StateView& view, UnixMillis from,
                                            UnixMillis until);
 
-// The earliest expiry from `from` on, or `horizon` if there is none before it. Empty: no key has a
-// TTL.
+// The earliest expiry from `from` on, or `horizon` if there is none before it. Empty: nothing has
+// a TTL.
 Result<std::optional<UnixMillis>> NextExpiry(const StateView& view, UnixMillis from,
                                              UnixMillis horizon = {INT64_MAX});
 

@@ -1,7 +1,7 @@
 // Where things lie in a data group's kv family. The first byte of a row's key is its kind.
 //
 //   0x01  database, slot (2 bytes), hash (4), the user's key  -> a value or a collection's root
-//   0x02  database, slot (2 bytes), hash (4), the user's key  -> a sorted set's members, by name
+//   0x02  database, slot (2 bytes), hash (4), the user's key  -> a collection's second root
 //   0x03  database, tree (8 bytes), page (8 bytes)            -> a page of a large value
 //   0x04  database, expiry (8 bytes, ms), slot, user's key    -> empty
 //   0xFF  0xFF, a name                                        -> the group's own rows

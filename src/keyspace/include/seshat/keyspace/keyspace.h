@@ -68,7 +68,9 @@ struct Row {
   bool transient_ = false;  // it leaves the cache with the batch that changes it
   // As the store has it; known once the row is changed.
   bool stored_ = false;
-  UnixMillis stored_expiry_ = {};
+  bool stored_ttl_ = false;
+  bool stored_field_ttls_ = false;
+  UnixMillis stored_expiry_ = {};  // in the expiry index
   std::uint64_t stored_hash_ = 0;
 };
 
@@ -188,7 +190,7 @@ class Keyspace {
   // Call it before BeginEntry. Rules of a lower level than an earlier entry's are ignored: a new
   // leader may not have learned yet that the cluster's level has risen.
   void AdoptRules(const EntryRules& rules);
-  // In a read, valid only after Transaction::LoadApplied.
+  // A read has the cluster's level (ReadOptions).
   bool AtLevel(FeatureLevel level) const { return applied_.feature_level >= level; }
   // Starts an entry that the leader of `term` stamped with `stamp`. Returns the entry's time: the
   // stamp, or the group clock when that is ahead, for it never goes back.

@@ -17,6 +17,7 @@
 #include "seshat/base/time.h"
 #include "seshat/keyspace/encoding_limits.h"
 #include "seshat/keyspace/keyspace.h"
+#include "seshat/keyspace/redis_level.h"
 #include "seshat/keyspace/replicated_limits.h"
 #include "seshat/keyspace/value.h"
 
@@ -66,13 +67,21 @@ class Transaction {
   void LoadApplied();
   void SwapDatabases(int one, int other);
   Keyspace& rows() { return rows_; }
+  // False: every command has the options, replies and effects of Redis 7.0.
+  bool IsRedis74() const { return rows_.AtLevel(kFeatureLevelRedis74); }
   // In writes the same numbers on every replica.
   Random& random() { return random_; }
 
-  // The key's row, or null when there is none. One that is due counts as gone.
+  // The key's row, or null when there is none. One that is due counts as gone, and so does a hash
+  // whose fields are all due.
   // The second one throws WRONGTYPE when the key has another type.
   Row* Find(std::string_view key);
   Row* Find(std::string_view key, ValueType type);
+  // Find for a hash, except that a read leaves due fields to the caller. So only those reads wait
+  // whose result depends on such a field.
+  Row* FindHash(std::string_view key);
+  // A read is about to take the key, or fields of it, as expired. Throws KeyDue, unless it may.
+  void NoteDue(const Row& row);
   // Whether a key that a client waits for has come to be of another type. It then waits on.
   bool IsPassedOver(std::string_view key, ValueType type);
   bool has_waited() const { return options_.has_waited; }
@@ -95,13 +104,16 @@ class Transaction {
   void Delete(Row& row);
   bool Delete(std::string_view key);  // false: there was none
   void Expire(Row& row);              // the same, because it is due
+  // Expires all fields of a hash that are due at `now`, and the key if none is left. Removes about
+  // `bytes_max` of expired fields from its rows. Pre: it has field TTLs.
+  void ExpireFields(Row& row, UnixMillis now, std::size_t bytes_max);
   // A command whose keyspace events depend on its options sets these before its first change.
   EventNames& event_names() { return event_names_; }
   // Tells who listens to keyspace events of something beside the command's own event.
   void Report(const Row& row, KeyEvent event);
   // 0: never. A time that has passed removes the key.
   void SetExpiry(Row& row, UnixMillis expires_at);
-  // The root of the second tree that a large sorted set has. Empty if it has none.
+  // The root of the second tree of a sorted set or a hash. Empty if it has none.
   Row& MembersOf(const Row& row);
   // Gives `from`'s value and lifetime to `key`, in the place of what is there. `from` is gone.
   // Costs the same for every size, within one shard. Pre: they are not the same key.
@@ -137,7 +149,8 @@ class Transaction {
 
  private:
   Row& FindStored(std::string_view key);  // due or not
-  AppliedState ReadApplied();             // in a read
+  Row* FindLive(std::string_view key, bool leaves_due_fields);
+  AppliedState ReadApplied();  // in a read
   // Removes what a value has in other rows than its own.
   void ErasePages(const Row& row);
   Row& CreateLike(const Row& from, int place, std::string_view key);

@@ -2,7 +2,7 @@
 //
 //   type and flags (1 byte) | revision (8) | expiry in ms (8, if it has one)
 //   | tree (8) and last page (8, if it has pages of its own)
-//
+//   | two times of its fields (16, if it is a hash with a second row)
 //   | what a stream remembers (48, stream.h)
 //
 // Numbers are little-endian. Type: the low 4 bits. Source: docs/formats.md.
@@ -36,15 +36,32 @@ constexpr std::string_view NameOf(ValueType type) {
   return kTypeNames[static_cast<std::size_t>(type) - 1];
 }
 
+// 0 means never.
+constexpr UnixMillis EarlierExpiry(UnixMillis one, UnixMillis other) {
+  return one.value == 0 || (other.value != 0 && other.value < one.value) ? other : one;
+}
+
 struct ValueHead {
   ValueType type = ValueType::kString;
   Revision revision = {};      // of the command that last changed the key, its expiry included
   UnixMillis expires_at = {};  // 0: never. At this instant the key is gone
   std::uint64_t tree = 0;      // begins the keys of its pages; 0: it has none
   std::uint64_t last_page = 0;
-  bool has_members = false;  // a large sorted set: it has a second row (Transaction::MembersOf)
+  // It has a second row (Transaction::MembersOf): a large sorted set, or a hash with field TTLs.
+  bool has_members = false;
+  // Of a hash with a second row (field_expiry.h); 0: there is no such field.
+  UnixMillis fields_expire_at = {};   // the earliest expiry of the fields that have not expired
+  UnixMillis fields_expired_at = {};  // fields up to this time have expired, but are still stored
 
   bool IsDue(UnixMillis now) const { return expires_at.value != 0 && expires_at <= now; }
+  bool HasFieldTtls() const { return type == ValueType::kHash && has_members; }
+  bool HasDueFields(UnixMillis now) const {
+    return fields_expire_at.value != 0 && fields_expire_at <= now;
+  }
+  // When time alone changes what a read sees; 0: never.
+  UnixMillis NextChange() const { return EarlierExpiry(expires_at, fields_expire_at); }
+  // The time of the key's row in the expiry index; 0: it has none.
+  UnixMillis IndexedTime() const { return EarlierExpiry(NextChange(), fields_expired_at); }
 };
 
 inline constexpr std::size_t kStreamStateBytes = 48;

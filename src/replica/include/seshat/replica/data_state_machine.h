@@ -40,7 +40,8 @@ struct DataGroupInfo {
   const ReplicatedLimits limits;
   struct Database {
     std::atomic<std::uint64_t> key_count{0};
-    std::atomic<std::uint64_t> volatile_count{0};  // keys that have an expiry
+    std::atomic<std::uint64_t> volatile_count{0};       // keys that have an expiry
+    std::atomic<std::uint64_t> volatile_hash_count{0};  // hashes that have fields with a TTL
   };
   std::array<Database, kDatabaseCount> databases;  // as SELECT knows them
   std::atomic<std::uint64_t> commands_applied{0};  // since start; marks do not count

@@ -1,4 +1,4 @@
-// Runs scripts and functions in Lua 5.1 as Redis 7.0 does. It knows no keys: what scripts ask for
+// Runs scripts and functions in Lua 5.1 as Redis 7.4 does. It knows no keys: what scripts ask for
 // goes through a ScriptHost. It reads no clock and makes no random numbers of its own.
 #pragma once
 
@@ -34,6 +34,8 @@ class ScriptHost {
   virtual void Log(ScriptLogLevel level, std::string_view text) = 0;
   // Called at regular numbers of instructions. It may set ScriptCall::stop.
   virtual void OnProgress() {}
+  // False: numbers are printed with 17 digits and errors are worded as in Redis 7.0.
+  virtual bool IsRedis74() const { return true; }
 };
 
 struct ScriptLimits {

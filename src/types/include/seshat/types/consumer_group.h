@@ -25,8 +25,11 @@ struct GroupPosition {
 
 struct Consumer {
   std::uint64_t number = 0;
-  UnixMillis seen_at = {};
+  UnixMillis seen_at = {};    // when it last asked for entries
+  UnixMillis active_at = {};  // when it last got one, or kNeverActive
 };
+
+inline constexpr UnixMillis kNeverActive{-1};
 
 struct PendingEntry {
   std::uint64_t consumer = 0;
@@ -56,9 +59,11 @@ class ConsumerGroup {
   // In the order of their names. `visit` changes nothing.
   void VisitConsumers(const std::function<void(std::string_view name, Consumer)>& visit) const;
   // Notes that the consumer is there now, and creates it if it is new. Returns its number.
-  std::uint64_t See(std::string_view name, UnixMillis now);
-  // The same for one that is new, without an event.
-  std::uint64_t AddConsumer(std::string_view name, UnixMillis seen_at);
+  // `is_active`: it has got entries.
+  std::uint64_t See(std::string_view name, UnixMillis now, bool is_active);
+  // The same for one that is new, without an event. By default it was active when it was seen.
+  std::uint64_t AddConsumer(std::string_view name, UnixMillis seen_at,
+                            std::optional<UnixMillis> active_at = {});
   // With all that is pending for it. Returns how much that was.
   std::uint64_t DeleteConsumer(std::string_view name);
 
@@ -77,6 +82,7 @@ class ConsumerGroup {
   StreamElements Consumers() const;
   StreamElements Pending(std::uint64_t of) const;
   std::uint64_t NextNumber();
+  void Store(std::string_view name, const Consumer& consumer);
 
   Stream& stream_;
   const std::string_view name_;

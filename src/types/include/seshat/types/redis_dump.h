@@ -59,8 +59,14 @@ void AppendDumpedNumber(std::uint64_t number, std::string& dump);
 void AppendDumpedId(StreamId id, std::string& dump);  // as two numbers
 void AppendDumpedTime(UnixMillis time, std::string& dump);
 std::uint64_t Crc64(std::uint64_t crc, std::string_view bytes);
+// A hash with field TTLs, which needs version 12. `earliest` is the first expiry of a field. Each
+// field follows its expiry, which is 0 for none.
+std::string BeginDumpWithFieldTtls(UnixMillis earliest, std::uint64_t count);
+void AppendDumpedFieldExpiry(UnixMillis expires_at, UnixMillis earliest, std::string& dump);
 // Version and checksum.
 void SealDump(std::string& dump);
+// The same with the lowest version that has the form of the value.
+void SealDumpedValue(std::string& dump);
 
 // Redis's compact sequence of texts and integers, being written.
 // Threads: a value type.

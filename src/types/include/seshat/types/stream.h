@@ -74,6 +74,7 @@ struct StreamSummary {
   StreamState state = {};
   std::uint64_t length = 0;
   StreamId first_id = {};  // 0-0: it is empty
+  bool is_redis74 = true;  // false: it counts as Redis 7.0 does, which overlooks some gaps
 
   // Whether an entry from `id` on may have been deleted.
   bool HasGapFrom(StreamId id) const;
@@ -89,6 +90,7 @@ class Stream {
   Stream(Transaction& txn, std::string_view key);
 
   bool exists() const { return row_ != nullptr; }
+  bool IsRedis74() const { return txn_.IsRedis74(); }
   void Create();  // Pre: !exists(). It exists without entries, too
 
   // See Transaction::Report.
