@@ -54,6 +54,12 @@ bool MayWrite(const CommandSpec& spec, Arguments arguments) {
 
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments) {
   MultiState& multi = session.multi;
+  if (const Environment& env = session.node->env; spec.DependsOnLevel()) {
+    if (auto known = env.commands.Resolve(arguments, env.Cluster()->feature_level); !known) {
+      multi.Break();
+      return std::move(known).error();
+    }
+  }
   if (!Has(spec.flags, CommandFlag::kAllowBusy)) {
     if (std::optional<Reply> busy = session.node->routing->BusyReply()) {
       multi.Break();

@@ -324,7 +324,8 @@ bool Dispatcher::AddSpanningRead(const CommandSpec& spec, Arguments arguments, b
 ReadOptions Dispatcher::OptionsOfNextRead() {
   return {.database = session_.database,
           .random_seed = random_.Next(),
-          .encodings = env_.settings.Encodings()};
+          .encodings = env_.settings.Encodings(),
+          .level = table().state().feature_level};
 }
 
 bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,

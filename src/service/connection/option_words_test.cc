@@ -50,9 +50,6 @@ TEST_F(OptionWordsTest, StreamsGroupsAndConsumersMayBeNamedBlock) {
   EXPECT_EQ(client_.Run({"EVAL", call, "0", "XREADGROUP", "GROUP", "block", "block", "STREAMS",
                          "block", ">"}),
             ":1\r\n");
-  EXPECT_THAT(client_.Run({"EVAL", call, "0", "XREADGROUP", "GROUP", "streams", "c", "BLOCK", "1",
-                           "STREAMS", "block", ">"}),
-              HasSubstr("not allowed with BLOCK"));
 }
 
 TEST_F(OptionWordsTest, TheValueOfAnOptionHidesNoKeyFromPermissions) {

@@ -194,7 +194,9 @@ class SlotMover {
     if (reply.items.size() != 1 + kDatabaseCount)
       return Reply::Error("the target's answer is malformed");
     const std::int64_t ahead_ms = reply.items[0].integer - source_.group->CurrentStamp().value;
-    const auto has_ttls = [](const auto& database) { return database.volatile_count > 0; };
+    const auto has_ttls = [](const auto& database) {
+      return database.volatile_count > 0 || database.volatile_hash_count > 0;
+    };
     if (ahead_ms > kClockAheadMsMax && std::ranges::any_of(source_.info->databases, has_ttls)) {
       return Reply::Error(
           fmt::format("the target's clock is {} ms ahead, so keys would expire early; the "

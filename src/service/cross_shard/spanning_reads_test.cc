@@ -101,6 +101,20 @@ TEST_F(SpanningReadsTest, AKeyThatIsDueAtTheValidationIsNotReturned) {
   EXPECT_EQ(client_.Received(), ":0\r\n");
 }
 
+TEST_F(SpanningReadsTest, AFieldThatIsDueAtTheValidationIsNotReturned) {
+  client_.Run({"HSETEX", "a", "PX", "10", "FIELDS", "1", "f", "v"});
+  groups_[2]->applies_at_once = false;  // so that its expiration is not logged
+  BeginRead({{"EXISTS", "a", "b"}});
+  Pass(20);
+
+  EXPECT_EQ(EndRead(), "");
+  groups_[2]->applies_at_once = true;
+  groups_[2]->ApplyAll();
+  Pass(1);
+
+  EXPECT_EQ(client_.Received(), ":0\r\n");
+}
+
 TEST_F(SpanningReadsTest, TheyWaitForADecidedTransaction) {
   client_.Run({"SET", "a", "1"});
   Lock(2, "c", lost_);

@@ -45,7 +45,8 @@ void ReadStage::AddEncoded(std::string_view command) {
   SESHAT_CHECK(DecodeDataCommand(command, decoded).has_value());
   const ReadOptions options{.database = decoded.database,
                             .random_seed = env().NextSeed(),
-                            .encodings = env().settings.Encodings()};
+                            .encodings = env().settings.Encodings(),
+                            .level = table().state().feature_level};
   const bool is_long = command.size() > kShortBytesMax;
   if (decoded.kind == DataCommand::Kind::kTransaction) {
     const CommandSpec& exec = *env().commands.Find("exec");

@@ -13,6 +13,7 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/argument_reading.h"
+#include "seshat/keyspace/redis_level.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/service/memory_limit.h"
 
@@ -123,11 +124,11 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
         may_use_memory_(flags.allow_oom) {}
 
   Reply Call(Arguments arguments) override {
-    const auto found = runner_.env_.commands.Resolve(arguments);
+    const auto found = runner_.env_.commands.Resolve(arguments, level());
     if (!found) {
       const CommandSpec* const known = runner_.env_.commands.Find(arguments[0]);
       if (known != nullptr && !known->subcommands.empty()) return NotFromScripts();
-      return Reply::Error(known != nullptr
+      return Reply::Error(known != nullptr && known->level <= level()
                               ? "ERR Wrong number of args calling Redis command from script"
                               : "ERR Unknown Redis command called from script");
     }
@@ -161,10 +162,11 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     }
     if (spec.node.in_script != nullptr) return spec.node.in_script(*this, arguments);
     if (spec.run == nullptr || Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
+    if (spec.data.no_script_before_level3 && !IsRedis74()) return NotFromScripts();
     if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ && runner_.is_out_of_memory_) {
       return Reply::Error("OOM command not allowed when used memory > 'maxmemory'.");
     }
-    if (AsksToBlock(spec, arguments)) {
+    if (AsksToBlock(spec, arguments) && !IsRedis74()) {
       return Reply::Error(fmt::format(
           "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
     }
@@ -176,7 +178,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
   }
 
   std::optional<bool> MayCall(Arguments arguments) override {
-    const auto found = runner_.env_.commands.Resolve(arguments);
+    const auto found = runner_.env_.commands.Resolve(arguments, level());
     if (!found) return std::nullopt;
     return runner_.user_ == nullptr || !runner_.user_->rules()->Check(**found, arguments);
   }
@@ -194,7 +196,11 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     if (runner_.round_->interruption()) runner_.stop().store(true, std::memory_order_relaxed);
   }
 
+  bool IsRedis74() const override { return level() >= kFeatureLevelRedis74; }
+
  private:
+  FeatureLevel level() const { return runner_.round_->level(); }
+
   static Reply NotFromScripts() {
     return Reply::Error("ERR This Redis command is not allowed from script");
   }
@@ -272,6 +278,8 @@ Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands
 
 bool ScriptRunner::IsLinearizableRead(const ScriptRound& round, GroupId group,
                                       const ShardGroup& replica) const {
+  // An entry raises the shard to the cluster's level, and then the round runs again.
+  if (env_.IsUpgraded() && round.level() < env_.Cluster()->feature_level) return false;
   ReadPermit permit;
   if (round.needs_log() || !replica.TryLeaseRead(permit)) return false;
   // Entries of an earlier leader may have been applied meanwhile.

@@ -136,11 +136,13 @@ TEST_F(ScriptsTest, FunctionsOfALibrary) {
   EXPECT_THAT(client_.Run({"FUNCTION", "RESTORE", payload}), HasSubstr("already exists"));
 }
 
+TEST_F(ScriptsTest, BlockingCommandsReturnAtOnce) {
+  EXPECT_EQ(Eval("return redis.call('blpop', 'k', 0)"), "$-1\r\n");
+  EXPECT_EQ(Eval("return redis.call('xread', 'block', 0, 'streams', 's', '$')"), "$-1\r\n");
+}
+
 TEST_F(ScriptsTest, CommandsThatAScriptMayNotCall) {
-  EXPECT_THAT(Eval("return redis.call('blpop', 'k', 0)"), HasSubstr("not allowed from script"));
   EXPECT_THAT(Eval("return redis.call('info')"), HasSubstr("not allowed from script"));
-  EXPECT_THAT(Eval("return redis.call('xread', 'block', 0, 'streams', 's', '$')"),
-              HasSubstr("xread command is not allowed with BLOCK option from scripts"));
   EXPECT_THAT(client_.Run({"EVAL_RO", "return redis.call('set', 'k', 1)", "0"}),
               HasSubstr("Write commands are not allowed from read-only scripts"));
 }
