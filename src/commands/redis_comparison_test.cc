@@ -1,6 +1,7 @@
-// The same commands, given to a real Redis 7.0 and to us: the same answers.
+// The same commands, given to a real Redis and to us: the same answers.
 //
-// Needs Debian 12's redis-server as $SESHAT_REDIS_SERVER or in PATH; skipped without one.
+// The reference is Redis 7.4. Later commands are compared with Redis 8 or Valkey, and feature level
+// 2 with Redis 7.0. scripts/ctest names the servers; a test is skipped if its server is missing.
 // $SESHAT_RANDOM_COMMANDS says how many random commands are compared, $SESHAT_RANDOM_SEED with what
 // seed they begin.
 #include <fmt/format.h>
@@ -19,6 +20,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -33,8 +35,10 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/base/number_text.h"
 #include "seshat/base/random.h"
 #include "seshat/commands/command_inspection.h"
+#include "seshat/keyspace/redis_level.h"
 #include "seshat/resp/reply_decoder.h"
 #include "seshat/resp/reply_encoder.h"
 #include "support/golden_file.h"
@@ -50,17 +54,17 @@ using Words = std::vector<std::string>;
 // How the commands begin that Redis does not have.
 constexpr std::string_view kOurOwn = "seshat.";
 
-fs::path FindRedisServer() {
-  if (const char* named = std::getenv("SESHAT_REDIS_SERVER")) return named;
-  const std::string path = std::getenv("PATH") == nullptr ? "" : std::getenv("PATH");
-  for (std::size_t at = 0; at < path.size();) {
-    const std::size_t end = std::min(path.find(':', at), path.size());
-    const fs::path candidate = fs::path(path.substr(at, end - at)) / "redis-server";
-    if (access(candidate.c_str(), X_OK) == 0) return candidate;
-    at = end + 1;
-  }
-  return {};
-}
+// A real server, and the feature level at which we answer like it.
+struct Reference {
+  const char* variable = "";      // has the path of the program
+  std::string_view version = {};  // a part of INFO
+  FeatureLevel level = kFeatureLevelMax;
+};
+
+constexpr Reference kRedis70{"SESHAT_REDIS_7_0_SERVER", "redis_version:7.0.", kFeatureLevelShards};
+constexpr Reference kRedis74{"SESHAT_REDIS_SERVER", "redis_version:7.4."};
+constexpr Reference kRedis8{"SESHAT_REDIS_8_SERVER", "redis_version:8."};
+constexpr Reference kValkey{"SESHAT_VALKEY_SERVER", "valkey_version:9."};
 
 // A Redis of our own on a socket in the test's folder.
 // Threads: owned by its test.
@@ -164,7 +168,37 @@ bool IsAny(const std::string& name, std::initializer_list<std::string_view> of) 
   return std::ranges::any_of(of, [&](auto other) { return EqualsIgnoringCase(name, other); });
 }
 
+bool HasAny(const Words& call, std::initializer_list<std::string_view> of) {
+  return std::ranges::any_of(call, [&](const std::string& word) { return IsAny(word, of); });
+}
+
+bool IsOnlyInValkey(const Words& call) {
+  return HasAny(call, {"delifeq", "noscores"});
+}
+
+bool IsAfterRedis74(const Words& call) {
+  return IsOnlyInValkey(call) || HasAny(call, {"delex", "digest", "hgetdel", "hgetex", "hsetex",
+                                               "msetex", "ifeq", "ifne", "ifdeq", "ifdne"});
+}
+
+// HEXPIRE and its variants take their arguments as in Redis 8. Redis 7.4 wants one order, and has
+// other errors.
+bool IsLooseFieldExpiry(const Words& call) {
+  if (!IsAny(call[0], {"hexpire", "hexpireat", "hpexpire", "hpexpireat"})) return false;
+  const std::size_t at = call.size() > 3 && IsAny(call[3], {"nx", "xx", "gt", "lt"}) ? 4 : 3;
+  return call.size() < at + 3 || call[at] != "FIELDS" ||
+         call[at + 1] != std::to_string(call.size() - at - 2);
+}
+
 // --- What may differ.
+
+// Redis's digits are not always the fewest: it prints 1e23 as 99999999999999990000000.
+void ShortenScores(Reply& reply) {
+  constexpr std::size_t kDigitsThatAgree = 15;
+  for (Reply& item : reply.items) ShortenScores(item);
+  if (reply.type != Reply::Type::kBulkString || reply.text.size() <= kDigitsThatAgree) return;
+  if (const auto score = ParseDouble(reply.text)) reply.text = FormatDouble(*score);
+}
 
 void SortItems(Reply& reply, std::size_t group_size) {
   std::vector<std::vector<Reply>> groups;
@@ -195,14 +229,19 @@ void HideTexts(Reply& reply) {
 template <typename Run>
 Reply ScanAll(Words call, Run&& run) {
   const std::size_t cursor = EqualsIgnoringCase(call[0], "scan") ? 1 : 2;
-  const std::size_t group_size = IsAny(call[0], {"scan", "sscan"}) ? 1 : 2;
+  const std::size_t group_size =
+      IsAny(call[0], {"scan", "sscan"}) ||
+              HasAny({call.begin() + 3, call.end()}, {"novalues", "noscores"})
+          ? 1
+          : 2;
   std::set<std::string> found;
   while (true) {
     const Reply reply = run(call);
     if (reply.items.size() != 2) return reply;
     const std::vector<Reply>& items = reply.items[1].items;
     for (std::size_t i = 0; i < items.size(); i += group_size) {
-      found.insert(ToText(Reply::Array({items[i], items.at(i + group_size - 1)})));
+      const std::size_t last = std::min(i + group_size, items.size()) - 1;
+      found.insert(ToText(Reply::Array({items[i], items[last]})));
     }
     call[cursor] = reply.items[0].text;
     if (call[cursor] == "0") break;
@@ -216,7 +255,9 @@ Reply ScanAll(Words call, Run&& run) {
 // Threads: owned by its test.
 class Comparison {
  public:
-  Comparison(RedisClient& redis, RespVersion version) : redis_(redis), version_(version) {
+  Comparison(RedisClient& redis, RespVersion version, FeatureLevel level = kFeatureLevelMax)
+      : redis_(redis), version_(version) {
+    shard_.level = level;
     redis_.Run({"FLUSHALL"});
   }
 
@@ -230,7 +271,14 @@ class Comparison {
     const auto run_ours = [&](const Words& words) {
       return AsReceived(shard_.Run(words), version_);
     };
-    const auto run_theirs = [&](const Words& words) { return RunTheirs(words); };
+    const auto run_theirs = [&](const Words& words) {
+      Reply reply = RunTheirs(words);
+      // Only ZSCAN makes the text itself, and so depends on the level.
+      if (IsAny(words[0], {"zscan"}) ? is_redis74()
+                                     : MatchesGlob("*z*", words[0], LetterCase::kIgnored))
+        ShortenScores(reply);
+      return reply;
+    };
     const bool is_scan = (EqualsIgnoringCase(call[0], "scan") && call.size() > 1) ||
                          (IsAny(call[0], {"hscan", "zscan", "sscan"}) && call.size() > 2);
     Reply ours = is_scan ? ScanAll(call, run_ours) : run_ours(call);
@@ -260,11 +308,19 @@ class Comparison {
   }
 
  private:
+  bool is_redis74() const { return shard_.level >= kFeatureLevelRedis74; }
+
+  std::string CompareFieldExpiries(const std::string& key) {
+    Words call = {"HPEXPIRETIME", key, "FIELDS", std::to_string(redis_.Run({"HLEN", key}).integer)};
+    for (const Reply& field : redis_.Run({"HKEYS", key}).items) call.push_back(field.text);
+    return Run(call);
+  }
+
   std::string CompareValue(const std::string& key) {
     const std::string type = redis_.Run({"TYPE", key}).text;
     std::string difference = Run({"TYPE", key}) + Run({"PEXPIRETIME", key});
     if (type == "string") difference += Run({"GET", key});
-    if (type == "hash") difference += Run({"HGETALL", key});
+    if (type == "hash") difference += Run({"HGETALL", key}) + CompareFieldExpiries(key);
     if (type == "list") difference += Run({"LRANGE", key, "0", "-1"});
     if (type == "set") difference += Run({"SMEMBERS", key});
     if (type == "stream") difference += Run({"XINFO", "STREAM", key, "FULL", "COUNT", "0"});
@@ -282,9 +338,16 @@ class Comparison {
                      "",        "ABSTTL", "REPLACE"};
     restore[3] = theirs.text;
     const std::string here = ToText(shard_.Run(restore));
+    if (here != "+OK\n") return "ours: " + here;
+    is_exchanging_ = true;
+    std::string difference = CompareValue(call[1]);
+    is_exchanging_ = false;
+    if (!difference.empty()) return difference;
     restore[3] = ours.text;
     const std::string there = ToText(redis_.Run(restore));
-    return here == "+OK\n" && there == here ? "" : "ours: " + here + "Redis's: " + there;
+    // Our payload lacks the time at which a consumer was last active, so both have to lose it.
+    if (redis_.Run({"TYPE", call[1]}).text == "stream") shard_.Run(restore);
+    return there == "+OK\n" ? "" : "Redis's: " + there;
   }
 
   // Each picked its own members. Ours get back what we popped, and lose what Redis popped.
@@ -351,7 +414,8 @@ class Comparison {
   }
 
   // Ranges of names are defined only where all members have one score, and cursors only when a scan
-  // has returned them. Redis negates the rank of LPOS, which the least integer does not survive.
+  // has returned them. Redis 7.0 negates the rank of LPOS, which the least integer does not
+  // survive.
   bool IsUndefined(const Words& call) {
     if (call[0].starts_with(kOurOwn)) return true;
     const std::size_t cursor = EqualsIgnoringCase(call[0], "scan") ? 1 : 2;
@@ -366,10 +430,11 @@ class Comparison {
       };
       return has("by") && (has("alpha") || redis_.Run({"TYPE", call[1]}).text == "set");
     }
-    if (EqualsIgnoringCase(call[0], "lpos") &&
+    if (!is_redis74() && EqualsIgnoringCase(call[0], "lpos") &&
         std::ranges::find(call, "-9223372036854775808") != call.end()) {
       return true;
     }
+    if (is_redis74() && call[0] == "xgroup") return ReadsMoreThanWasAdded(call);
     if (MatchesGlob("xread*", call[0], LetterCase::kIgnored)) return IsUndefinedRead(call);
     if (!std::ranges::any_of(call, [](const auto& word) {
           return MatchesGlob("*bylex", word, LetterCase::kIgnored) ||
@@ -382,6 +447,16 @@ class Comparison {
       const Reply highest = redis_.Run({"ZRANGE", key, "-1", "-1", "WITHSCORES"});
       return !lowest.IsError() && !lowest.items.empty() && ScoreOf(lowest) != ScoreOf(highest);
     });
+  }
+  // We lower ENTRIESREAD then, as Redis 8 does. Redis 7.4 shows a negative lag.
+  bool ReadsMoreThanWasAdded(const Words& call) {
+    if (call.size() < 3) return false;
+    const std::vector<Reply> facts = redis_.Run({"XINFO", "STREAM", call[2]}).items;
+    const auto name = std::ranges::find(facts, "entries-added", &Reply::text);
+    const std::int64_t added = name == facts.end() ? 0 : std::next(name)->integer;
+    return std::ranges::adjacent_find(call, [&](const auto& option, const auto& number) {
+             return IsAny(option, {"entriesread"}) && ParseInteger(number).value_or(0) > added;
+           }) != call.end();
   }
   // It must not wait for long. A group that reads a stream twice in one call gets less from us.
   static bool IsUndefinedRead(const Words& call) {
@@ -402,15 +477,18 @@ class Comparison {
   }
 
   // In what XINFO and XPENDING say, times are about the same, and Redis counts nodes, we pages.
-  static void EqualizeStreams(Reply& ours, const Reply& theirs) {
+  void EqualizeStreams(Reply& ours, const Reply& theirs) {
     constexpr std::int64_t kRecentMillis = 1'000'000'000'000;
     for (std::size_t i = 0; i < std::min(ours.items.size(), theirs.items.size()); ++i) {
       const std::string name = i == 0 ? "" : ours.items[i - 1].text;
       std::int64_t& number = ours.items[i].integer;
       const std::int64_t other = theirs.items[i].integer;
-      const bool is_time = name == "idle" || number > kRecentMillis ||
+      const bool is_time = name == "idle" || (name == "inactive" && std::min(number, other) >= 0) ||
+                           number > kRecentMillis ||
                            (i == 2 && ours.items.size() == 4);  // a row of XPENDING
-      if (name.starts_with("radix-tree") ||
+      const bool is_negative_lag = is_redis74() && name == "lag" && other < 0 && number == 0;
+      if (name.starts_with("radix-tree") || is_negative_lag ||
+          (is_exchanging_ && name == "active-time") ||
           (is_time && std::abs(number - other) < kClocksApartMax)) {
         number = other;
       }
@@ -418,11 +496,21 @@ class Comparison {
     }
   }
 
-  static void Equalize(const std::string& name, Reply& ours, Reply& theirs) {
-    if (IsAny(name, {"xinfo", "xpending"})) EqualizeStreams(ours, theirs);
-    if (IsAny(name, {"ttl", "pttl", "expiretime", "pexpiretime"}) && ours.integer > 0 &&
+  static void EqualizeTimes(Reply& ours, const Reply& theirs) {
+    if (std::min(ours.integer, theirs.integer) > 0 &&
         std::abs(ours.integer - theirs.integer) < kClocksApartMax) {
       ours.integer = theirs.integer;
+    }
+    for (std::size_t i = 0; i < std::min(ours.items.size(), theirs.items.size()); ++i) {
+      EqualizeTimes(ours.items[i], theirs.items[i]);
+    }
+  }
+
+  void Equalize(const std::string& name, Reply& ours, Reply& theirs) {
+    if (IsAny(name, {"xinfo", "xpending"})) EqualizeStreams(ours, theirs);
+    if (MatchesGlob("*ttl", name, LetterCase::kIgnored) ||
+        MatchesGlob("*expiretime", name, LetterCase::kIgnored)) {
+      EqualizeTimes(ours, theirs);
     }
     for (Reply* reply : {&ours, &theirs}) {
       if (IsAny(name, {"hrandfield", "randomkey", "spop", "srandmember", "zrandmember"})) {
@@ -440,6 +528,7 @@ class Comparison {
   RedisClient& redis_;
   const RespVersion version_;
   TestShard shard_;
+  bool is_exchanging_ = false;  // a payload need not keep when a consumer was last active
 };
 
 struct Difference {
@@ -448,8 +537,8 @@ struct Difference {
 };
 
 std::optional<Difference> FindDifference(std::span<const Words> calls, RedisClient& redis,
-                                         RespVersion version) {
-  Comparison comparison(redis, version);
+                                         RespVersion version, FeatureLevel level) {
+  Comparison comparison(redis, version, level);
   for (std::size_t i = 0; i < calls.size(); ++i) {
     std::string text = comparison.Run(calls[i]);
     if (text.empty() && i + 1 == calls.size()) text = comparison.CompareContents();
@@ -459,13 +548,14 @@ std::optional<Difference> FindDifference(std::span<const Words> calls, RedisClie
 }
 
 // Leaves out what the difference at the end of `calls` does not need.
-std::string Explain(std::vector<Words> calls, RedisClient& redis, RespVersion version) {
+std::string Explain(std::vector<Words> calls, RedisClient& redis, RespVersion version,
+                    FeatureLevel level) {
   for (std::size_t size = calls.size() / 2; size > 0; size /= 2) {
     for (std::size_t at = 0; at + size < calls.size();) {
       std::vector<Words> fewer = calls;
       const auto first = fewer.begin() + static_cast<std::ptrdiff_t>(at);
       fewer.erase(first, first + static_cast<std::ptrdiff_t>(size));
-      const std::optional<Difference> difference = FindDifference(fewer, redis, version);
+      const std::optional<Difference> difference = FindDifference(fewer, redis, version, level);
       if (difference.has_value() && difference->at + 1 == fewer.size()) {
         calls = std::move(fewer);
       } else {
@@ -478,62 +568,112 @@ std::string Explain(std::vector<Words> calls, RedisClient& redis, RespVersion ve
     for (const std::string& word : call) text += "\"" + EscapeGolden(word) + "\" ";
     text += "\n";
   }
-  return text + FindDifference(calls, redis, version).value().text;
+  return text + FindDifference(calls, redis, version, level).value().text;
 }
 
-class RedisComparisonTest : public testing::Test {
+template <const Reference& kReference>
+class ComparisonTest : public testing::Test {
  protected:
-  static void SetUpTestSuite() {
-    const fs::path binary = FindRedisServer();
-    if (!binary.empty()) redis_ = std::make_unique<RedisServer>(binary);
-  }
-  static void TearDownTestSuite() { redis_.reset(); }
-
   void SetUp() override {
-    if (redis_ == nullptr) {
-      GTEST_SKIP() << "no redis-server: set SESHAT_REDIS_SERVER or put one into PATH";
+    const char* const binary = std::getenv(kReference.variable);
+    if (binary == nullptr || !fs::exists(binary)) {
+      GTEST_SKIP() << "set " << kReference.variable << " to a server with " << kReference.version;
     }
+    redis_ = std::make_unique<RedisServer>(binary);
     const Reply info = RedisClient(*redis_, RespVersion::kResp2).Run({"INFO", "server"});
-    ASSERT_FALSE(info.IsError()) << info.text;
-    if (!info.text.contains("redis_version:7.0.")) {
-      GTEST_SKIP() << "this redis-server is not 7.0: set SESHAT_REDIS_SERVER to one that is";
+    ASSERT_TRUE(info.text.contains(kReference.version)) << info.text;
+  }
+
+  // Random histories of the calls that `is_wanted`, which also gets the history's seed.
+  void CompareHistories(const std::function<bool(const Words&, std::uint64_t)>& is_wanted) {
+    constexpr std::uint64_t kCallsPerHistory = 250;
+    constexpr std::uint64_t kShownMax = 20;
+    constexpr FeatureLevel kLevel = kReference.level;
+    const std::uint64_t count = FromEnvironment("SESHAT_RANDOM_COMMANDS", 10'000);
+    const std::uint64_t first_seed = FromEnvironment("SESHAT_RANDOM_SEED", 1);
+    RedisClient resp2(*redis_, RespVersion::kResp2);
+    RedisClient resp3(*redis_, RespVersion::kResp3);
+    std::set<std::string> shown;
+    for (std::uint64_t seed = first_seed;
+         (seed - first_seed) * kCallsPerHistory < count && shown.size() < kShownMax; ++seed) {
+      const RespVersion version = seed % 2 == 0 ? RespVersion::kResp2 : RespVersion::kResp3;
+      RedisClient& redis = seed % 2 == 0 ? resp2 : resp3;
+      RandomCommands commands(seed, RandomExpiries::kFarOrPast);
+      std::vector<Words> calls;
+      while (calls.size() < kCallsPerHistory) {
+        Words call = calls.size() % 3 == 2 ? commands.NextRead() : commands.NextWrite();
+        if (is_wanted(call, seed)) calls.push_back(std::move(call));
+      }
+      const std::optional<Difference> difference = FindDifference(calls, redis, version, kLevel);
+      if (!difference.has_value()) continue;
+      calls.resize(difference->at + 1);
+      if (!FindDifference(calls, redis, version, kLevel).has_value()) {
+        ADD_FAILURE() << "seed " << seed << ", not seen again:\n" << difference->text;
+        continue;
+      }
+      if (!shown.insert(calls.back()[0]).second) continue;
+      ADD_FAILURE() << "seed " << seed << ":\n" << Explain(calls, redis, version, kLevel);
     }
   }
 
-  static std::unique_ptr<RedisServer> redis_;
+  std::unique_ptr<RedisServer> redis_;
 };
 
-std::unique_ptr<RedisServer> RedisComparisonTest::redis_;
+using RedisComparisonTest = ComparisonTest<kRedis74>;
+using Redis70ComparisonTest = ComparisonTest<kRedis70>;
+using Redis8ComparisonTest = ComparisonTest<kRedis8>;
+using ValkeyComparisonTest = ComparisonTest<kValkey>;
+
+// Entries get pending, and fields get TTLs, only where much is done with few keys.
+bool FitsTheme(const Words& call, std::uint64_t seed) {
+  if (seed % 5 == 0) return call[0].starts_with('x');
+  return seed % 7 != 0 || call[0].starts_with('h');
+}
 
 TEST_F(RedisComparisonTest, RandomCommandsGetTheSameAnswers) {
-  constexpr std::uint64_t kCallsPerHistory = 250;
-  constexpr std::uint64_t kShownMax = 20;
-  const std::uint64_t count = FromEnvironment("SESHAT_RANDOM_COMMANDS", 10'000);
-  const std::uint64_t first_seed = FromEnvironment("SESHAT_RANDOM_SEED", 1);
-  RedisClient resp2(*redis_, RespVersion::kResp2);
-  RedisClient resp3(*redis_, RespVersion::kResp3);
-  std::set<std::string> shown;
-  for (std::uint64_t seed = first_seed;
-       (seed - first_seed) * kCallsPerHistory < count && shown.size() < kShownMax; ++seed) {
-    const RespVersion version = seed % 2 == 0 ? RespVersion::kResp2 : RespVersion::kResp3;
-    RedisClient& redis = seed % 2 == 0 ? resp2 : resp3;
-    RandomCommands commands(seed, RandomExpiries::kFarOrPast);
-    // Entries get pending only where much is done with few streams.
-    const bool only_streams = seed % 5 == 0;
-    std::vector<Words> calls;
-    while (calls.size() < kCallsPerHistory) {
-      Words call = calls.size() % 3 == 2 ? commands.NextRead() : commands.NextWrite();
-      if (!only_streams || call[0].starts_with('x')) calls.push_back(std::move(call));
+  CompareHistories([](const Words& call, std::uint64_t seed) {
+    return !IsAfterRedis74(call) && !IsLooseFieldExpiry(call) && FitsTheme(call, seed);
+  });
+}
+
+// Later commands and options are among the calls: both have to refuse them.
+TEST_F(Redis70ComparisonTest, RandomCommandsGetTheSameAnswersAtLevel2) {
+  CompareHistories(FitsTheme);
+}
+
+TEST_F(Redis8ComparisonTest, RandomCallsOfLaterCommandsGetTheSameAnswers) {
+  CompareHistories([](const Words& call, std::uint64_t /*seed*/) {
+    // We refuse a comparison together with NX or XX. Redis 8 does so only in one order.
+    if (HasAny(call, {"nx", "xx"}) && HasAny(call, {"ifeq", "ifne", "ifdeq", "ifdne"}))
+      return false;
+    // It sends two replies if a malformed digest comes with GET.
+    if (HasAny(call, {"get"}) && HasAny(call, {"ifdeq", "ifdne"})) return false;
+    return !IsOnlyInValkey(call) &&
+           (IsAfterRedis74(call) || IsLooseFieldExpiry(call) ||
+            IsAny(call[0], {"get", "hget", "hincrby", "hlen", "hset", "set"}));
+  });
+}
+
+TEST_F(ValkeyComparisonTest, ItsOwnCommandsGetTheSameAnswers) {
+  RedisClient valkey(*redis_, RespVersion::kResp3);
+  Comparison comparison(valkey, RespVersion::kResp3);
+  for (const char* line :
+       {"DELIFEQ s a", "SET s a", "DELIFEQ s b", "DELIFEQ s", "SET s b IFEQ b",
+        "SET s b IFEQ a GET", "SET s c IFEQ b NX", "DELIFEQ s b", "EXISTS s", "ZADD z 1 a 2 b",
+        "DELIFEQ z a", "ZSCAN z 0 NOSCORES", "ZSCAN z 0 NOSCORES MATCH b"}) {
+    EXPECT_EQ(comparison.Run(SplitLine(line)), "") << line;
+  }
+}
+
+TEST_F(RedisComparisonTest, ScoresAreLaidOutTheSame) {
+  RedisClient redis(*redis_, RespVersion::kResp2);
+  for (const char* digits : {"1", "-1.5", "1.25", "3.1", "1.234567", "7.65432101"}) {
+    for (int exponent = -25; exponent <= 18; ++exponent) {
+      const std::string score = fmt::format("{}e{}", digits, exponent);
+      redis.Run({"ZADD", "z", score, "m"});
+
+      EXPECT_EQ(FormatDouble(ParseDouble(score).value()), redis.Run({"ZSCORE", "z", "m"}).text);
     }
-    const std::optional<Difference> difference = FindDifference(calls, redis, version);
-    if (!difference.has_value()) continue;
-    calls.resize(difference->at + 1);
-    if (!FindDifference(calls, redis, version).has_value()) {
-      ADD_FAILURE() << "seed " << seed << ", not seen again:\n" << difference->text;
-      continue;
-    }
-    if (!shown.insert(calls.back()[0]).second) continue;
-    ADD_FAILURE() << "seed " << seed << ":\n" << Explain(calls, redis, version);
   }
 }
 
@@ -610,7 +750,7 @@ TEST_F(RedisComparisonTest, KeysAreWhereRedisFindsThem) {
   RandomCommands commands(1, RandomExpiries::kFarOrPast);
   for (int i = 0; i < 3000; ++i) {
     Words words = i % 2 == 0 ? commands.NextRead() : commands.NextWrite();
-    if (words.size() == 1 || words[0].starts_with(kOurOwn)) continue;
+    if (words.size() == 1 || words[0].starts_with(kOurOwn) || IsAfterRedis74(words)) continue;
     // Redis runs PFMERGE without a source, but cannot tell its key.
     if (words.size() == 2 && words[0] == "pfmerge") continue;
     // In a count such as "1.7" Redis's GETKEYS reads the leading digits; the command refuses it.
@@ -641,6 +781,10 @@ TEST_F(RedisComparisonTest, OddQuestionsGetTheSameAnswers) {
   compare(DocumentCommands, "COMMAND DOCS nonsense");
 }
 
+bool IsInRedis74(const CommandSpec& spec) {
+  return !spec.full_name.starts_with(kOurOwn) && !IsAfterRedis74({std::string(spec.full_name)});
+}
+
 // Everything that COMMAND INFO tells. Remarks on keys are in words of our own, and subcommands, of
 // which we do not have all, are looked at by themselves.
 TEST_F(RedisComparisonTest, TheTableAgrees) {
@@ -664,43 +808,42 @@ TEST_F(RedisComparisonTest, TheTableAgrees) {
     for (const CommandSpec& subcommand : spec.subcommands) self(subcommand, self);
   };
   for (const CommandSpec* spec : DataCommandTable().commands()) {
-    if (!spec->full_name.starts_with(kOurOwn)) compare(*spec, compare);
+    if (IsInRedis74(*spec)) compare(*spec, compare);
   }
 }
 
-// Blanks what is prose, and the subcommands, which are looked at by themselves.
+// Blanks what is prose, and drops the names of arguments, which are our own too. Subcommands are
+// looked at by themselves.
 void KeepFacts(Reply& docs) {
+  std::vector<Reply> facts;
   for (std::size_t i = 0; i + 1 < docs.items.size(); i += 2) {
     const std::string& field = docs.items[i].text;
     Reply& value = docs.items[i + 1];
-    if (IsAny(field, {"summary", "complexity", "replaced_by"})) value.text.clear();
+    if (IsAny(field, {"name", "display_text", "complexity", "subcommands"})) continue;
+    if (IsAny(field, {"summary", "replaced_by"})) value.text.clear();
     if (field == "history") {
       for (Reply& change : value.items) change.items[1].text.clear();
     }
-    if (field == "subcommands") value.items.clear();
+    if (field == "arguments") std::ranges::for_each(value.items, KeepFacts);
+    facts.insert(facts.end(), {docs.items[i], std::move(value)});
   }
+  docs.items = std::move(facts);
 }
 
-// The file has all commands of Redis, whether we have them or not.
 TEST_F(RedisComparisonTest, TheDocumentedFactsAgree) {
   RedisClient redis(*redis_, RespVersion::kResp3);
-  const auto compare = [](std::string_view name, Reply theirs, const auto& self) -> void {
-    if (theirs.items[theirs.items.size() - 2].text == "subcommands") {
-      const Reply subcommands = theirs.items.back();
-      for (std::size_t i = 0; i < subcommands.items.size(); i += 2) {
-        self(subcommands.items[i].text, subcommands.items[i + 1], self);
-      }
-      theirs.items.resize(theirs.items.size() - 2);
-    }
-    Reply ours = AsReceived(DocsOf(name).description, RespVersion::kResp3);
+  const auto compare = [&](const CommandSpec& spec) {
+    Reply ours = AsReceived(DocsOf(spec.full_name).description, RespVersion::kResp3);
+    Reply theirs = redis.Run({"COMMAND", "DOCS", std::string(spec.full_name)}).items.at(1);
     KeepFacts(ours);
     KeepFacts(theirs);
-    EXPECT_EQ(ToText(ours), ToText(theirs)) << name;
+    EXPECT_EQ(ToText(ours), ToText(theirs)) << spec.full_name;
   };
-  const Reply all = redis.Run({"COMMAND", "DOCS"});
-  ASSERT_GT(all.items.size(), 400);
-  for (std::size_t i = 0; i < all.items.size(); i += 2) {
-    compare(all.items[i].text, all.items[i + 1], compare);
+  for (const CommandSpec* spec : DataCommandTable().commands()) {
+    const bool has_later_options = spec->full_name == "set" || spec->full_name == "zscan";
+    if (!IsInRedis74(*spec) || has_later_options) continue;
+    compare(*spec);
+    std::ranges::for_each(spec->subcommands, compare);
   }
 }
 
