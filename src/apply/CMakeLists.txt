@@ -6,7 +6,7 @@ seshat_layer(apply
     preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
     wait_conditions.cc wait_queues.cc waiting_clients.cc
   PUBLIC seshat::commands
-  PRIVATE seshat::proto fmt::fmt PkgConfig::xxhash
+  PRIVATE seshat::proto seshat::rdb fmt::fmt PkgConfig::xxhash
   TESTS
     command_levels_test.cc command_rows_test.cc data_command_test.cc executor_test.cc
     script_round_test.cc sessions_test.cc store_scope_test.cc waiting_clients_test.cc

@@ -11,6 +11,7 @@
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
+#include "seshat/rdb/crc64.h"
 #include "seshat/types/redis_dump.h"
 #include "seshat/types/value_dump.h"
 

@@ -394,7 +394,9 @@ Reply Restore(Transaction& txn, Arguments args) {
   constexpr std::string_view kBadTtl = "ERR Invalid TTL value, must be >= 0";
   const std::int64_t ttl = AtLeast(0, ToInteger(args[2]), kBadTtl);
   const std::int64_t start = options.is_absolute ? 0 : txn.now().value;
-  const DumpedValue value = ReadDump(args[3], txn.budget());
+  const DumpedValue value =
+      ReadDump(key, args[3], txn.rows().AtLevel(kFeatureLevelLaterDumps), txn.budget());
+  if (!value.expires_at.empty()) ThrowError("ERR the payload has hash fields with a TTL");
   if (ttl > std::numeric_limits<std::int64_t>::max() - start) ThrowError(kBadTtl);
   CheckItemSizes(txn, value);
   txn.CheckKeySize(key);

@@ -1,9 +1,9 @@
 seshat_layer(types
   SOURCES
     consumer_group.cc geohash.cc hash.cc hyperloglog.cc list.cc redis_dump.cc sorted_set.cc
-    stream.cc stream_id.cc string_value.cc value_dump.cc
+    redis_dump_reading.cc stream.cc stream_id.cc string_value.cc value_dump.cc
   PUBLIC seshat::keyspace
-  PRIVATE fmt::fmt PkgConfig::xxhash
+  PRIVATE seshat::rdb fmt::fmt PkgConfig::xxhash
   TESTS
     hash_field_ttl_test.cc hash_test.cc hyperloglog_test.cc redis_dump_test.cc
     sorted_set_test.cc stream_test.cc string_value_test.cc

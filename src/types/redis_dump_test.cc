@@ -4,12 +4,14 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "seshat/base/random.h"
+#include "seshat/rdb/crc64.h"
 #include "support/golden_file.h"
 #include "test_shard.h"
 
@@ -45,14 +47,15 @@ TEST(RedisDumpTest, DamagedBytesAreAnErrorOrAValue) {
   for (int i = 0; i < kAttempts; ++i) {
     std::string dump = dumps[random.Below(dumps.size())];
     dump.resize(dump.size() - 10);
-    if (random.Chance(1, 2)) dump[0] = static_cast<char>(random.Below(20));
+    if (random.Chance(1, 2)) dump[0] = static_cast<char>(random.Below(30));
     for (std::uint64_t changes = random.Below(4); changes > 0; --changes) {
       dump[random.Below(dump.size())] = static_cast<char>(random.Below(256));
     }
     if (random.Chance(1, 4)) dump.resize(random.Below(dump.size() + 1));
     SealDump(dump);
     const Reply reply = shard.Run({"RESTORE", "k", "0", dump, "REPLACE"});
-    ASSERT_TRUE(reply == Reply::Ok() || reply == Reply::Error("ERR Bad data format"))
+    ASSERT_TRUE(reply == Reply::Ok() || reply == Reply::Error("ERR Bad data format") ||
+                reply.text.starts_with("ERR the payload "))
         << EscapeGolden(dump) << ToText(reply);
     // What it gave can be dumped, and that is sound.
     if (reply.IsError()) continue;
@@ -70,6 +73,49 @@ TEST(RedisDumpTest, ABombIsBadFormat) {
   SealDump(dump);
 
   EXPECT_EQ(TestShard().Run({"RESTORE", "k", "0", dump}), Reply::Error("ERR Bad data format"));
+}
+
+std::string WithVersion(std::string dump, char version) {
+  dump += {version, '\0'};
+  const std::uint64_t checksum = Crc64(0, dump);
+  for (int shift = 0; shift < 64; shift += 8) dump.push_back(static_cast<char>(checksum >> shift));
+  return dump;
+}
+
+TEST(RedisDumpTest, LaterPayloadsNeedTheirFeatureLevel) {
+  using namespace std::string_literals;
+  const std::string wrong = "-ERR DUMP payload version or checksum are wrong\n";
+  const std::string bad = "-ERR Bad data format\n";
+  const std::string listpack_set = "\024\012......\201a\002\377";
+  const std::string module = "\007\201\105\342\122\070\337\221\054\003\0"s;
+  const std::vector<std::array<std::string, 3>> cases = {
+      {WithVersion("\0\1v"s, 14), wrong, "+OK\n"},
+      {WithVersion("\0\1v"s, 80), wrong, "+OK\n"},
+      {WithVersion("\0\1v"s, 15), wrong, wrong},
+      {WithVersion(listpack_set, 10), bad, "+OK\n"},
+      {WithVersion("\011\007\001\001f\001\0v\377"s, 6), bad, "+OK\n"},  // a zipmap
+      {WithVersion(module, 10), bad,
+       "-ERR the payload for key \"k\" has the module type ReJSON-RL, which is not supported\n"}};
+  for (const auto& [dump, before, after] : cases) {
+    TestShard shard;
+    shard.level = FeatureLevel(2);
+    EXPECT_EQ(ToText(shard.Run({"RESTORE", "k", "0", dump})), before) << EscapeGolden(dump);
+    shard.level = kFeatureLevelLaterDumps;
+    EXPECT_EQ(ToText(shard.Run({"RESTORE", "k", "0", dump})), after) << EscapeGolden(dump);
+  }
+}
+
+TEST(RedisDumpTest, EachFieldHasATimeIfOneHasATtl) {
+  using namespace std::string_literals;
+  const auto times = [](const std::string& second) {
+    const std::string none(8, '\377');
+    const std::string hash =
+        "\026\003\001a\001v" + none + "\001b\001v" + second + "\001c\001v" + none;
+    return ReadDump("k", WithVersion(hash, 80), true, {}).expires_at;
+  };
+
+  EXPECT_EQ(times("\011\0\0\0\0\0\0\0"s), (std::vector<UnixMillis>{{0}, {9}, {0}}));
+  EXPECT_TRUE(times(std::string(8, '\377')).empty());
 }
 
 // --- Streams that cannot be.

@@ -1,17 +1,18 @@
-// What DUMP gives and RESTORE takes: a value as in Redis's RDB files, version 10.
+// What DUMP gives and RESTORE takes: a value as in Redis's RDB files.
 //
-// We write the plainest forms that Redis reads, and read all forms that it has ever dumped: compact
-// ones, and compressed ones. What keys and commands are is not known here.
-// Source: Redis 7.0.15, rdb.c, listpack.c, ziplist.c, intset.c; LZF.
+// We write the plainest forms of version 10, and read all that the `rdb` layer does. What keys and
+// commands are is not known here. Source: Redis 7.0.15, rdb.c, listpack.c.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/keyspace/command_budget.h"
 #include "seshat/keyspace/value.h"
@@ -21,6 +22,9 @@
 
 namespace seshat {
 
+// The first feature level at which RESTORE takes the payloads of Redis after 7.0 and of Valkey.
+inline constexpr FeatureLevel kFeatureLevelLaterDumps = kFeatureLevelBounded;
+
 struct DumpedEntry {
   StreamId id = {};
   std::vector<std::string> fields = {};  // each with its value
@@ -28,6 +32,7 @@ struct DumpedEntry {
 
 struct DumpedConsumer {
   UnixMillis seen_at = {};
+  std::optional<UnixMillis> active_at = {};  // when it last got an entry; -1: never; none: unknown
   std::map<StreamId, PendingEntry> pending = {};  // without the consumer's number
 };
 
@@ -47,7 +52,9 @@ struct DumpedValue {
   ValueType type = ValueType::kString;
   std::vector<std::string> items = {};  // of a hash: field, value, field, ...
   std::vector<double> scores = {};      // of a sorted set: one for each item
-  DumpedStream stream = {};             // it has no items
+  // Of a hash: empty if no field has a TTL, else one for each field, zero for none.
+  std::vector<UnixMillis> expires_at = {};
+  DumpedStream stream = {};  // it has no items
 };
 
 // A dump is made of a beginning, its items and the seal. `count`: of elements; of a stream: of
@@ -58,7 +65,6 @@ void AppendDumpedScore(double score, std::string& dump);
 void AppendDumpedNumber(std::uint64_t number, std::string& dump);
 void AppendDumpedId(StreamId id, std::string& dump);  // as two numbers
 void AppendDumpedTime(UnixMillis time, std::string& dump);
-std::uint64_t Crc64(std::uint64_t crc, std::string_view bytes);
 // A hash with field TTLs, which needs version 12. `earliest` is the first expiry of a field. Each
 // field follows its expiry, which is 0 for none.
 std::string BeginDumpWithFieldTtls(UnixMillis earliest, std::uint64_t count);
@@ -109,8 +115,10 @@ class DumpedBlocks {
 // Any bytes from outside. Throws Redis's error replies. No collection but a stream is empty, none
 // has anything twice, and no score is NaN. The ids of a stream's entries ascend, up to its last id;
 // no time or count is negative. What is read needs at most 512 MiB.
-// It throws OverBudget if that exceeds what `budget` has left.
-DumpedValue ReadDump(std::string_view dump, const CommandBudget& budget = {});
+// It throws OverBudget if that exceeds what `budget` has left. `key` is for errors.
+// `takes_later_dumps`: the entry has kFeatureLevelLaterDumps.
+DumpedValue ReadDump(std::string_view key, std::string_view dump, bool takes_later_dumps,
+                     const CommandBudget& budget);
 
 // Libraries of functions: this byte before the text of each. Errors likewise.
 inline constexpr char kDumpedLibrary = '\xf5';
