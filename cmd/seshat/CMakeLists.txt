@@ -4,7 +4,7 @@ add_executable(seshat
   member_progress.cc migrate_command.cc node_command.cc operator_commands.cc recover_command.cc
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
   cert_command.cc certificate_directory.cc
-  config_command.cc export_command.cc
+  config_command.cc export_command.cc import_command.cc
   inspection_output.cc port_owner.cc status_output.cc)
 target_sources(seshat PRIVATE config_reloader.cc service_notifier.cc)
 target_link_libraries(seshat PRIVATE tomlplusplus::tomlplusplus)
@@ -19,7 +19,7 @@ add_dependencies(seshat seshat_build_commit)
 target_sources(seshat PRIVATE ${build_commit})
 set_source_files_properties(${build_commit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(seshat PRIVATE seshat::admin seshat::net seshat::node seshat::offline seshat::rpc
-                                     seshat::service
+                                     seshat::import seshat::service
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")
 # RocksDB's own advice: less fragmentation under its allocation pattern. Sanitizers bring their own.

@@ -25,6 +25,7 @@ void AddBackupCommand(CLI::App& app);
 void AddExportCommand(CLI::App& app);
 void AddRecoverCommand(CLI::App& app);
 void AddMigrateCommand(CLI::App& app);
+void AddImportCommand(CLI::App& app);
 void AddStatusCommand(CLI::App& app);
 
 inline constexpr int kExitFailure = 1;  // the command failed, or found a problem

@@ -51,8 +51,8 @@ int Main(std::vector<std::string> arguments) {
   app.require_subcommand(1);
   for (const auto add : {AddServeCommand, AddClusterCommand, AddLeaderCommands, AddNodeCommands,
                          AddShardCommands, AddInspectCommand, AddSnapshotCommands, AddBackupCommand,
-                         AddExportCommand, AddRecoverCommand, AddMigrateCommand, AddStatusCommand,
-                         AddConfigCommands, AddCertCommand}) {
+                         AddRecoverCommand, AddMigrateCommand, AddImportCommand, AddExportCommand,
+                         AddStatusCommand, AddConfigCommands, AddCertCommand}) {
     add(app);
   }
   if (!arguments.empty() && arguments.front() == "help") {

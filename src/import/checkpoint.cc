@@ -1,0 +1,59 @@
+// The text is words, a version first, with a line for each primary:
+//
+//   1 OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS
+//   SLOTS REPLICATION-ID OFFSET DATABASE
+#include "checkpoint.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <iterator>
+#include <sstream>
+
+namespace seshat {
+namespace {
+
+constexpr std::string_view kPhaseNames[] = {"copy", "replay", "cutover", "failed"};
+
+}  // namespace
+
+bool ImportCheckpoint::CanResume() const {
+  return phase == ImportPhase::kReplay && !primaries.empty() &&
+         std::ranges::all_of(primaries, [](const auto& each) { return each.position.has_value(); });
+}
+
+std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
+  std::string text =
+      fmt::format("1 {} {} {} {} {:d} {:d}", checkpoint.owner, checkpoint.sequence,
+                  kPhaseNames[static_cast<std::size_t>(checkpoint.phase)], checkpoint.key_count,
+                  checkpoint.holds_keys, checkpoint.holds_fields);
+  for (const FollowedPrimary& primary : checkpoint.primaries) {
+    const StreamPosition position = primary.position.value_or(StreamPosition{"?", 0, 0});
+    text += fmt::format("\n{} {} {} {}", primary.slots, position.replication_id, position.offset,
+                        position.database);
+  }
+  return text;
+}
+
+std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
+  std::istringstream in(text);
+  ImportCheckpoint checkpoint;
+  std::string version;
+  std::string phase;
+  in >> version >> checkpoint.owner >> checkpoint.sequence >> phase >> checkpoint.key_count >>
+      checkpoint.holds_keys >> checkpoint.holds_fields;
+  const auto* const found = std::ranges::find(kPhaseNames, phase);
+  if (found == std::end(kPhaseNames)) return std::nullopt;
+  checkpoint.phase = static_cast<ImportPhase>(found - std::begin(kPhaseNames));
+  std::string slots;
+  StreamPosition position;
+  while (in >> slots >> position.replication_id >> position.offset >> position.database) {
+    checkpoint.primaries.push_back({slots, position});
+    if (position.replication_id == "?") checkpoint.primaries.back().position.reset();
+  }
+  if (EncodeCheckpoint(checkpoint) != text) return std::nullopt;
+  return checkpoint;
+}
+
+}  // namespace seshat

@@ -1,0 +1,103 @@
+#include "held_expiry.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "key_reader.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::int64_t kHoldMs = 15'000'000'000'000;  // 475 years
+
+bool IsHeld(UnixMillis time) {
+  return time.value >= kHoldMs && time.value < 2 * kHoldMs;
+}
+
+// Threads: owned by its user.
+class FieldReleaser final : public RdbVisitor {
+ public:
+  FieldReleaser(ServerClient& target, std::uint64_t database)
+      : target_(target), database_(database) {}
+
+  void OnKey(const RdbKey& key) override { key_ = key.name; }
+  void OnField(std::string_view field, std::string_view /*value*/, UnixMillis time) override {
+    if (!IsHeld(time)) return;
+    const std::string released = std::to_string(ReleasedTime(time).value);
+    commands_.Add({"HPEXPIREAT", key_, released, "FIELDS", "1", field});
+    if (commands_.size() == 1000) Flush();
+  }
+  void Flush() {
+    if (!commands_.empty()) target_.Call(database_, commands_);
+    commands_ = {};
+  }
+
+ private:
+  ServerClient& target_;
+  const std::uint64_t database_;
+  std::string key_;
+  CommandList commands_;
+};
+
+std::vector<Reply> CallForEach(ServerClient& target, std::uint64_t database,
+                               std::string_view command, const CommandWords& names) {
+  CommandList commands;
+  for (const std::string& name : names) commands.Add({command, name});
+  return target.Call(database, commands);
+}
+
+void ReleaseKeys(ServerClient& target, std::uint64_t database, const CommandWords& names) {
+  const std::vector<Reply> times = CallForEach(target, database, "PEXPIRETIME", names);
+  CommandList commands;
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    const UnixMillis time{times[i].integer};
+    if (!IsHeld(time)) continue;
+    commands.Add({"PEXPIREAT", names[i], std::to_string(ReleasedTime(time).value)});
+  }
+  if (!commands.empty()) target.Call(database, commands);
+}
+
+void ReleaseFields(ServerClient& target, std::uint64_t database, const CommandWords& names) {
+  const std::vector<Reply> types = CallForEach(target, database, "TYPE", names);
+  CommandWords hashes;
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (types[i].text == "hash") hashes.push_back(names[i]);
+  }
+  FieldReleaser releaser(target, database);
+  ReadKeys(target, database, hashes, releaser);
+  releaser.Flush();
+}
+
+}  // namespace
+
+std::optional<UnixMillis> HeldTime(UnixMillis time) {
+  if (IsHeld(time)) return std::nullopt;
+  return time.value < kHoldMs ? UnixMillis{std::max<std::int64_t>(time.value, 1) + kHoldMs} : time;
+}
+
+UnixMillis ReleasedTime(UnixMillis time) {
+  return IsHeld(time) ? UnixMillis{time.value - kHoldMs} : time;
+}
+
+void ReleaseHeldTimes(ServerClient& target, const ImportCheckpoint& checkpoint,
+                      ImportReport& report) {
+  if (!checkpoint.holds_keys && !checkpoint.holds_fields) return;
+  std::uint64_t count = 0;
+  target.ScanKeys([&](std::uint64_t database, const CommandWords& names) {
+    if (checkpoint.holds_fields) ReleaseFields(target, database, names);
+    if (checkpoint.holds_keys) ReleaseKeys(target, database, names);
+    count += names.size();
+    report.Progress("restoring TTLs: " + Counted(count, "key"));
+  });
+}
+
+UnixMillis WallClockNow() {
+  const auto since_epoch = std::chrono::system_clock::now().time_since_epoch();
+  return UnixMillis{std::chrono::duration_cast<std::chrono::milliseconds>(since_epoch).count()};
+}
+
+}  // namespace seshat

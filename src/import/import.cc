@@ -1,0 +1,201 @@
+// A single copy of files or of a running server, and its dry run.
+#include "seshat/import/import.h"
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "batch_queue.h"
+#include "command_replay.h"
+#include "import_failure.h"
+#include "import_run.h"
+#include "key_reader.h"
+#include "replica_link.h"
+#include "seshat/base/ascii_case.h"
+#include "source_files.h"
+#include "source_primaries.h"
+
+namespace seshat {
+namespace {
+
+struct PassTotals {
+  std::uint64_t keys = 0;
+  std::uint64_t expired = 0;
+  std::uint64_t bytes = 0;     // of the commands for the target
+  std::uint64_t commands = 0;  // of an AOF
+};
+
+// Reads the whole source once for each Run. Threads: owned by its user.
+class SourcePass {
+ public:
+  explicit SourcePass(ImportRun& run) : run_(run) {
+    if (!run.options.server) files_.emplace(run.options.path);
+  }
+
+  // `verb` is for the progress.
+  PassTotals Run(const WriteRules& rules, std::string_view verb,
+                 const std::function<void(const ImportBatch&)>& take);
+
+ private:
+  std::uint64_t ReadFiles(const WriteRules& rules, BatchQueue& queue);
+  void ReadPrimary(const RedisEndpoint& endpoint, const WriteRules& rules, BatchQueue& queue);
+  // False: the source forbids it.
+  bool ReadByPsync(const RedisEndpoint& endpoint, KeyWriter& writer, BatchQueue& queue);
+
+  ImportRun& run_;
+  std::optional<SourceFiles> files_;
+};
+
+PassTotals SourcePass::Run(const WriteRules& rules, std::string_view verb,
+                           const std::function<void(const ImportBatch&)>& take) {
+  PassTotals totals;
+  std::vector<SourcePrimary> primaries;
+  BatchQueue queue;
+  if (files_) {
+    queue.Start([&] { totals.commands = ReadFiles(rules, queue); });
+  } else {
+    primaries = FindPrimaries({*run_.options.server});
+    RequireSlotsAtRest(primaries);
+    for (const SourcePrimary& primary : primaries) {
+      queue.Start([&] { ReadPrimary(primary.endpoint, rules, queue); });
+    }
+  }
+  while (!queue.IsDone()) {
+    if (const std::optional<ImportBatch> batch = queue.Pop()) {
+      take(*batch);
+      totals.keys += batch->key_count;
+      totals.bytes += batch->commands.bytes().size();
+      totals.expired += batch->expired_count;
+    }
+    run_.report.Progress(fmt::format("{}: {}, {} MiB{}", verb, Counted(totals.keys, "key"),
+                                     totals.bytes >> 20,
+                                     files_ ? fmt::format(", {}%", files_->percent_read()) : ""));
+  }
+  if (!files_) RequireSlotsAtRest(primaries);
+  return totals;
+}
+
+// Returns the number of commands.
+std::uint64_t SourcePass::ReadFiles(const WriteRules& rules, BatchQueue& queue) {
+  BatchBuilder out([&](ImportBatch batch) { queue.Push(std::move(batch)); });
+  KeyWriter writer(rules, out, run_.report);
+  CommandReplay replay(rules, StreamRole::kWhole, out, run_.report);
+  std::uint64_t count = 0;
+  files_->Read(rules.target.BlockBytesMax(), writer, [&](CommandWords words) {
+    if (!EqualsIgnoringCase(words[0], "select")) ++count;
+    replay.Replay(std::move(words));
+    out.AllowCut();
+  });
+  out.Flush();
+  return count;
+}
+
+void SourcePass::ReadPrimary(const RedisEndpoint& endpoint, const WriteRules& rules,
+                             BatchQueue& queue) {
+  BatchBuilder out([&](ImportBatch batch) { queue.Push(std::move(batch)); });
+  KeyWriter writer(rules, out, run_.report);
+  if (run_.options.scans || !ReadByPsync(endpoint, writer, queue)) {
+    // Without retries: a server that has restarted would misread the cursor.
+    ServerClient source({endpoint}, run_.report);
+    ReadServer(source, writer);
+  }
+  out.Flush();
+}
+
+bool SourcePass::ReadByPsync(const RedisEndpoint& endpoint, KeyWriter& writer, BatchQueue& queue) {
+  ReplicaLink link(endpoint, [&](bool /*is_idle*/) { queue.Pause(Duration(0)); });
+  if (const std::optional<std::string> refusal = link.AskForSnapshot(false)) {
+    run_.report.Notice(
+        fmt::format("{} refused PSYNC, so it is read with SCAN: {}", endpoint.Name(), *refusal));
+    return false;
+  }
+  link.ReadSnapshot(run_.rules.target.BlockBytesMax(), writer);
+  return true;
+}
+
+bool HasEarlierReplay(const ImportRun& run) {
+  return run.target.checkpoint() && run.target.checkpoint()->phase != ImportPhase::kCopy;
+}
+
+// Lists what the target cannot take, and fails if there is any. Writes nothing.
+PassTotals CheckSource(ImportRun& run, SourcePass& source) {
+  WriteRules rules = run.rules;
+  rules.refuse = [&](const std::string& what) { run.report.Finding(what); };
+  // The keys of an earlier replay will be erased, or else will stop this run.
+  const bool can_collide = !HasEarlierReplay(run) && !run.target.client().KeyCounts().empty();
+  rules.replaces_libraries |= HasEarlierReplay(run);
+  const PassTotals totals = source.Run(rules, "checking", [&](const ImportBatch& batch) {
+    if (!can_collide) return;
+    for (const auto& [database, names] : batch.new_keys) {
+      for (const std::string& name : run.target.Existing(database, names)) {
+        run.report.Finding(DescribeKey(database, name) +
+                           " exists in the target; --replace overwrites it");
+      }
+    }
+  });
+  if (const std::uint64_t count = run.report.finding_count(); count > 0) {
+    FailImport(ErrorCode::kIo, "found {}; nothing was written", Counted(count, "problem"));
+  }
+  return totals;
+}
+
+std::string DescribeTotals(const PassTotals& totals) {
+  std::string text = Counted(totals.keys, "key");
+  if (totals.commands > 0) text += " and " + Counted(totals.commands, "command");
+  if (totals.expired > 0) text += fmt::format(" (and not {} that had expired)", totals.expired);
+  return text;
+}
+
+void RequireNoEarlierReplay(const ImportRun& run) {
+  if (!HasEarlierReplay(run)) return;
+  FailImport(ErrorCode::kFailedPrecondition,
+             "the target holds an unfinished import with --follow or of an AOF; finish that first");
+}
+
+PassTotals CopySource(ImportRun& run, SourcePass& source) {
+  try {
+    return source.Run(run.rules, "copying",
+                      [&](const ImportBatch& batch) { run.target.Commit(batch); });
+  } catch (const ImportFailure&) {
+    if (const std::uint64_t count = run.target.checkpoint()->key_count; count > 0) {
+      run.report.Notice("the target keeps the part that was copied: " + Counted(count, "key"));
+    }
+    run.Withdraw();
+    throw;
+  }
+}
+
+}  // namespace
+
+Result<std::string> Import(const ImportOptions& options) {
+  return RunImport(options, kTargetPatience, [&](ImportRun& run) {
+    const auto began_at = std::chrono::steady_clock::now();
+    SourcePass source(run);
+    // A file's checksum is at its end, so it is read once before anything is written.
+    const bool replays = !options.server && CheckSource(run, source).commands > 0;
+    if (replays) {
+      run.BeginReplay({});
+    } else {
+      RequireNoEarlierReplay(run);
+      run.target.Store({});
+    }
+    const PassTotals totals = CopySource(run, source);
+    replays ? run.EndReplay() : run.target.RemoveCheckpoint();
+    const std::chrono::duration<double> time = std::chrono::steady_clock::now() - began_at;
+    return fmt::format("Imported {} in {:.1f} s.", DescribeTotals(totals), time.count());
+  });
+}
+
+Result<std::string> DryRunImport(const ImportOptions& options) {
+  return RunImport(options, kTargetPatience, [&](ImportRun& run) {
+    RequireNoEarlierReplay(run);
+    SourcePass source(run);
+    const PassTotals totals = CheckSource(run, source);
+    if (totals.commands > 0) run.RequireEmptyTarget();
+    return fmt::format("The target can take {}. Nothing was written.", DescribeTotals(totals));
+  });
+}
+
+}  // namespace seshat

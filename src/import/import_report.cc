@@ -1,0 +1,49 @@
+#include "import_report.h"
+
+#include <fmt/format.h>
+
+#include "seshat/rdb/quoted_text.h"
+
+namespace seshat {
+
+void ImportReport::Progress(const std::string& text) {
+  const MutexLock lock(mutex_);
+  const auto now = std::chrono::steady_clock::now();
+  if (text == shown_ || now - shown_at_ < std::chrono::seconds(1)) return;
+  shown_at_ = now;
+  shown_ = text;
+  output_.progress(text);
+}
+
+void ImportReport::Notice(const std::string& text) {
+  const MutexLock lock(mutex_);
+  shown_.clear();
+  output_.notice(text);
+}
+
+void ImportReport::NoticeOnce(const std::string& text) {
+  const MutexLock lock(mutex_);
+  if (noticed_.insert(text).second) output_.notice(text);
+}
+
+void ImportReport::Finding(const std::string& text) {
+  const MutexLock lock(mutex_);
+  ++finding_count_;
+  output_.finding(text);
+}
+
+std::uint64_t ImportReport::finding_count() const {
+  const MutexLock lock(mutex_);
+  return finding_count_;
+}
+
+std::string Counted(std::uint64_t count, const std::string& noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
+std::string DescribeKey(std::uint64_t database, const std::string& name) {
+  const std::string key = "key " + QuotedText(name);
+  return database == 0 ? key : fmt::format("{} in database {}", key, database);
+}
+
+}  // namespace seshat

@@ -1,0 +1,104 @@
+#include "import_run.h"
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "held_expiry.h"
+#include "import_failure.h"
+#include "seshat/rdb/quoted_text.h"
+
+namespace seshat {
+namespace {
+
+// Besides its keys, an import may leave the checkpoint and one guard.
+bool HasOnlyKeysOf(const ImportCheckpoint& checkpoint, ServerClient& target) {
+  std::uint64_t total = 0;
+  for (const auto& [database, count] : target.KeyCounts()) total += count;
+  return total <= checkpoint.key_count + 2;
+}
+
+}  // namespace
+
+ImportRun::ImportRun(const ImportOptions& given, Duration patience)
+    : options(given), report(given.output), target(given.target, patience, report) {
+  rules.target = target.ReadFacts();
+  rules.target.key_bytes_max = options.key_bytes_max;
+  rules.existing_keys = options.replaces ? ExistingKeys::kReplace : ExistingKeys::kRefuse;
+  rules.replaces_libraries = options.replaces;
+  rules.refuse = [](const std::string& what) { FailImport(ErrorCode::kIo, "{}", what); };
+  target.Load();
+}
+
+void ImportRun::RequireEmptyTarget() {
+  const auto fail = [](const std::string& what) {
+    FailImport(ErrorCode::kFailedPrecondition,
+               "{} exists in the target, which must be empty for --follow or an AOF", what);
+  };
+  target.client().ScanKeys([&](std::uint64_t database, const CommandWords& names) {
+    for (const std::string& name : names) {
+      if (database != 0 || name != kCheckpointKey) fail(DescribeKey(database, name));
+    }
+  });
+  for (const auto& [name, code] : target.client().Libraries()) fail("library " + QuotedText(name));
+}
+
+void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
+  const std::optional<ImportCheckpoint> earlier = target.checkpoint();
+  CommandList erase;
+  if (!earlier || earlier->phase == ImportPhase::kCopy) {
+    RequireEmptyTarget();
+  } else if (options.resyncs || (earlier->phase == ImportPhase::kReplay && !earlier->CanResume() &&
+                                 HasOnlyKeysOf(*earlier, target.client()))) {
+    report.Notice("erasing the earlier copy in the target, and starting again");
+    erase.Add({"FLUSHALL"});
+    erase.Add({"FUNCTION", "FLUSH"});
+  } else {
+    FailImport(ErrorCode::kFailedPrecondition,
+               "the target holds an earlier import that cannot be continued; --resync erases all "
+               "its keys and starts again");
+  }
+  target.Store({.phase = ImportPhase::kReplay, .primaries = std::move(primaries)}, erase);
+  rules.target.libraries.clear();
+  rules.holds_times = true;
+}
+
+void ImportRun::EndReplay() {
+  ImportCheckpoint checkpoint = target.checkpoint().value();
+  checkpoint.phase = ImportPhase::kCutover;
+  target.Store(checkpoint);
+  ReleaseHeldTimes(target.client(), checkpoint, report);
+  target.RemoveCheckpoint();
+}
+
+void ImportRun::Withdraw() {
+  const std::optional<ImportCheckpoint>& checkpoint = target.checkpoint();
+  const bool is_unused = checkpoint && checkpoint->sequence == 1;
+  if (!is_unused && !(checkpoint && checkpoint->phase == ImportPhase::kCopy)) return;
+  try {
+    target.client().GiveUpAtOnce();
+    target.RemoveCheckpoint();
+  } catch (const ImportFailure& failure) {
+    report.Notice(fmt::format("the key {} remains in the target: {}", QuotedText(kCheckpointKey),
+                              failure.error.message()));
+  } catch (const TakenOver&) {
+    return;  // it is another run's now
+  }
+}
+
+Result<std::string> RunImport(const ImportOptions& options, Duration patience,
+                              const std::function<std::string(ImportRun&)>& body) {
+  try {
+    ImportRun run(options, patience);
+    return body(run);
+  } catch (ImportFailure& failure) {
+    return std::unexpected(std::move(failure.error));
+  } catch (const TakenOver&) {
+    return MakeError(ErrorCode::kIo,
+                     fmt::format("the key {} in the target was changed, probably by another import",
+                                 QuotedText(kCheckpointKey)));
+  }
+}
+
+}  // namespace seshat

@@ -1,0 +1,82 @@
+// ImportTarget: applies each batch to the target exactly once.
+//
+// A batch is one transaction that watches the checkpoint and changes it. So the checkpoint tells
+// whether a transaction without a reply was applied, and of two attempts, or of two importers, only
+// one can succeed. Unlike CLIENT IDEMPOTENCY, this also holds for an importer that was restarted.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "checkpoint.h"
+#include "import_batch.h"
+#include "import_report.h"
+#include "server_client.h"
+#include "seshat/base/size_limits.h"
+
+namespace seshat {
+
+// What the target could take when the import began. Threads: immutable.
+struct TargetFacts {
+  std::uint64_t database_count = 16;
+  std::size_t key_bytes_max = kDefaultKeyBytesMax;
+  std::size_t value_bytes_max = kDefaultValueBytesMax;
+  std::set<std::string> commands = {};  // in lower case; empty if the target does not tell
+  std::map<std::string, std::string> libraries = {};
+
+  // What the RDB reader may hold. A compact block has many elements.
+  std::size_t BlockBytesMax() const { return value_bytes_max + (std::size_t{64} << 20); }
+  bool Has(const std::string& command) const {
+    return commands.empty() || commands.contains(command);
+  }
+};
+
+// Thrown when another importer has changed the checkpoint. Nothing of the batch was applied.
+struct TakenOver {};
+
+// Every call throws ImportFailure. Threads: owned by its user.
+class ImportTarget {
+ public:
+  ImportTarget(std::vector<RedisEndpoint> nodes, Duration patience, ImportReport& report);
+
+  ServerClient& client() { return client_; }
+  TargetFacts ReadFacts();
+  // Those of `names` that exist.
+  CommandWords Existing(std::uint64_t database, const CommandWords& names);
+
+  // Reads the checkpoint. The next transaction needs it to be unchanged.
+  const std::optional<ImportCheckpoint>& Load();
+  // As it was loaded or last committed.
+  const std::optional<ImportCheckpoint>& checkpoint() const { return checkpoint_; }
+
+  // These throw TakenOver. Store makes this run the checkpoint's owner; the others need that.
+  void Store(ImportCheckpoint checkpoint, const CommandList& commands = {});
+  void Commit(const ImportBatch& batch);
+  void CheckOwnership();
+  void RemoveCheckpoint();
+
+ private:
+  // Without `next`, it removes the checkpoint.
+  void Transact(const ImportBatch& batch, std::optional<ImportCheckpoint> next);
+  // The replies of EXEC; none if an earlier attempt was applied.
+  std::optional<Reply> Attempt(ServerLink& link, const ImportBatch& batch, const std::string& guard,
+                               const std::string& next);
+  void FailIfAnyExists(ServerLink& link, const ImportBatch& batch);
+  void CheckReplies(const ImportBatch& batch, const Reply& replies);
+  const std::string& GuardIn(Slot slot);
+
+  ImportReport& report_;
+  ServerClient client_;
+  const std::uint64_t owner_;
+  std::uint64_t sequence_ = 0;
+  std::optional<ImportCheckpoint> checkpoint_;
+  std::string stored_;      // the checkpoint's text in the target; empty: none
+  std::string slot_guard_;  // the last result of GuardIn
+  std::string left_guard_;  // one of those that is still in the target
+};
+
+}  // namespace seshat

@@ -1,0 +1,33 @@
+// RedisEndpoint: where a server of the Redis protocol is, and how to log in.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "seshat/base/error.h"
+#include "seshat/base/host_port.h"
+
+namespace seshat {
+
+class TlsContext;
+
+struct RedisEndpoint {
+  HostPort address = {};
+  std::string user = {};  // empty: the default user
+  std::string password = {};
+  bool uses_tls = false;
+  std::shared_ptr<const TlsContext> tls = {};  // must be set if uses_tls
+
+  // "host:port", for messages.
+  std::string Name() const;
+};
+
+// Whether `text` is meant as a URL, and not as a path.
+bool IsUrl(std::string_view text);
+
+// redis[s]://[[USER]:PASSWORD@]HOST[:PORT], with %HH for special characters; USER@ alone is a user.
+// Errors: kInvalidArgument. The message does not repeat the URL, which may hold a password.
+Result<RedisEndpoint> ParseRedisUrl(std::string_view url);
+
+}  // namespace seshat

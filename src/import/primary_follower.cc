@@ -1,0 +1,104 @@
+#include "primary_follower.h"
+
+#include <string>
+#include <utility>
+
+#include "import_failure.h"
+
+namespace seshat {
+namespace {
+
+StreamRole RoleOfPrimary(std::size_t index, std::size_t count) {
+  if (count == 1) return StreamRole::kWhole;
+  return index == 0 ? StreamRole::kFirstPrimary : StreamRole::kOtherPrimary;
+}
+
+}  // namespace
+
+PrimaryFollower::PrimaryFollower(const std::vector<SourcePrimary>& primaries, std::size_t index,
+                                 std::optional<StreamPosition> position,
+                                 const std::atomic<std::uint64_t>& committed,
+                                 const WriteRules& rules, BatchQueue& queue, ImportReport& report)
+    : primaries_(primaries),
+      index_(index),
+      committed_(committed),
+      rules_(rules),
+      queue_(queue),
+      report_(report),
+      position_(std::move(position)),
+      out_([this](ImportBatch batch) {
+        batch.primary = index_;
+        queue_.Push(std::move(batch), [this] { Acknowledge(); });
+      }),
+      replay_(rules, RoleOfPrimary(index, primaries.size()), out_, report) {}
+
+void PrimaryFollower::Run() {
+  bool is_broken = false;
+  while (true) {
+    try {
+      // In a cluster, a replica may have taken over.
+      const std::vector<SourcePrimary> now =
+          is_broken ? FindPrimaries(EndpointsOf(primaries_)) : primaries_;
+      RequireSameSlots(primaries_, now);
+      Connect(now[index_].endpoint);
+      if (std::exchange(is_broken, false)) {
+        report_.Notice("resumed following " + now[index_].endpoint.Name());
+      }
+      Stream();
+    } catch (const ImportFailure& failure) {
+      link_.reset();
+      if (!failure.IsTemporary() || !position_) throw;
+      if (!std::exchange(is_broken, true)) report_.Notice(failure.error.message() + "; retrying");
+    }
+    queue_.Pause(std::chrono::milliseconds(250));
+  }
+}
+
+void PrimaryFollower::Connect(const RedisEndpoint& endpoint) {
+  link_.emplace(endpoint, [this](bool is_idle) {
+    queue_.Pause(Duration(0));
+    if (is_idle && out_.batch().position) out_.Flush();
+    Acknowledge();
+  });
+  if (!position_) {
+    CopySnapshot(endpoint);
+  } else if (!link_->Resume(*position_)) {
+    FailImport(ErrorCode::kIo,
+               "{} no longer has the writes after offset {} in its backlog (repl-backlog-size); "
+               "--follow --resync erases the target and copies again",
+               endpoint.Name(), position_->offset);
+  }
+  position_->replication_id = link_->replication_id();
+  out_.Select(position_->database);
+}
+
+void PrimaryFollower::CopySnapshot(const RedisEndpoint& endpoint) {
+  if (const std::optional<std::string> refusal = link_->AskForSnapshot(true)) {
+    FailImport(ErrorCode::kFailedPrecondition, "{} refused PSYNC, which --follow needs: {}",
+               endpoint.Name(), *refusal);
+  }
+  KeyWriter writer(rules_, out_, report_);
+  link_->ReadSnapshot(rules_.target.BlockBytesMax(), writer);
+  position_ = {.offset = link_->offset(), .database = writer.stream_database()};
+}
+
+void PrimaryFollower::Stream() {
+  while (true) {
+    replay_.is_in_transaction() ? out_.AllowCut() : out_.Reach(*position_);
+    replay_.Replay(link_->NextCommand());
+    position_->offset = link_->offset();
+    position_->database = out_.database();
+  }
+}
+
+// The source drops a replica that is silent, and WAIT there counts what it acknowledges.
+void PrimaryFollower::Acknowledge() {
+  const auto now = std::chrono::steady_clock::now();
+  const std::uint64_t offset = committed_;
+  if (offset == acknowledged_ && now - acknowledged_at_ < std::chrono::milliseconds(500)) return;
+  acknowledged_ = offset;
+  acknowledged_at_ = now;
+  link_->Acknowledge(offset);
+}
+
+}  // namespace seshat

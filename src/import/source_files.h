@@ -1,0 +1,34 @@
+// SourceFiles: an RDB file, an AOF file, or the files that an AOF manifest lists.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <filesystem>
+#include <functional>
+#include <vector>
+
+#include "command_list.h"
+#include "seshat/rdb/rdb_visitor.h"
+
+namespace seshat {
+
+// Every call throws ImportFailure. Threads: owned by its user; percent_read is thread-safe.
+class SourceFiles {
+ public:
+  // `path`: a file, a manifest, or a directory with one manifest.
+  explicit SourceFiles(const std::filesystem::path& path);
+
+  // A snapshot may come first, then commands.
+  void Read(std::uint64_t block_bytes_max, RdbVisitor& visitor,
+            const std::function<void(CommandWords)>& on_command);
+
+  // Of the Read in progress.
+  std::uint64_t percent_read() const { return 100 * bytes_read_ / (bytes_ + 1); }
+
+ private:
+  std::vector<std::filesystem::path> files_;
+  std::uint64_t bytes_ = 0;
+  std::atomic<std::uint64_t> bytes_read_ = 0;
+};
+
+}  // namespace seshat

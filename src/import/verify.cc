@@ -1,0 +1,247 @@
+// --verify: compares each key of the source with the target, then looks for keys that only the
+// target has. A running source may have changed meanwhile, so its differences are read again.
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "held_expiry.h"
+#include "import_failure.h"
+#include "import_run.h"
+#include "key_digest.h"
+#include "key_reader.h"
+#include "seshat/import/import.h"
+#include "seshat/rdb/quoted_text.h"
+#include "source_files.h"
+#include "source_primaries.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::size_t kComparedAtOnce = 1000;
+constexpr std::size_t kSuspectsMax = 10'000;
+constexpr int kRereadsMax = 8;
+
+using DigestsByName = std::map<std::string, KeyDigest>;
+
+std::size_t HashOfName(std::uint64_t database, const std::string& name) {
+  return std::hash<std::string>()(name) + database;
+}
+
+std::optional<KeyDigest> FindDigest(const DigestsByName& digests, const std::string& name) {
+  const auto found = digests.find(name);
+  return found == digests.end() ? std::nullopt : std::optional(found->second);
+}
+
+// Threads: owned by its user.
+class Verification {
+ public:
+  explicit Verification(ImportRun& run)
+      : run_(run),
+        times_are_held_(run.target.checkpoint() &&
+                        run.target.checkpoint()->phase != ImportPhase::kCopy) {}
+
+  // Returns the number of the source's keys.
+  std::uint64_t Run();
+
+ private:
+  struct Suspect {
+    std::optional<KeyDigest> in_source = {};
+    std::string difference = {};
+    bool has_changed = false;  // in the source, between the last two reads
+  };
+
+  void ReadSource(KeyDigester& digester);
+  void Add(KeyDigest digest);
+  void ComparePage();
+  void FindExtraKeys();
+  void CompareLibraries(const std::map<std::string, std::string>& source);
+  void AddSuspect(std::uint64_t database, const std::string& name, Suspect suspect);
+  void SettleSuspects();
+  void Reread(std::uint64_t database, std::map<std::string, Suspect>& suspects, Duration pause);
+  void ReadDigests(ServerClient& client, std::uint64_t database, const CommandWords& names,
+                   UnixMillis now, DigestsByName& digests);
+
+  ImportRun& run_;
+  const bool times_are_held_;
+  const UnixMillis began_at_ = WallClockNow();
+  std::vector<SourcePrimary> primaries_;                              // none for a file
+  std::deque<ServerClient> sources_;                                  // one for each
+  std::vector<KeyDigest> page_;                                       // of one database
+  std::deque<std::size_t> seen_;                                      // by HashOfName
+  std::map<std::uint64_t, std::map<std::string, Suspect>> suspects_;  // by database and name
+  std::size_t suspect_count_ = 0;
+  std::int64_t tolerance_ms_ = 0;
+};
+
+std::uint64_t Verification::Run() {
+  KeyDigester digester(began_at_, false, [&](KeyDigest digest) { Add(std::move(digest)); });
+  ReadSource(digester);
+  ComparePage();
+  FindExtraKeys();
+  SettleSuspects();
+  CompareLibraries(digester.libraries());
+  return seen_.size();
+}
+
+void Verification::ReadSource(KeyDigester& digester) {
+  if (run_.options.server) {
+    primaries_ = FindPrimaries({*run_.options.server});
+    for (const SourcePrimary& primary : primaries_) {
+      sources_.emplace_back(std::vector{primary.endpoint}, run_.report);
+    }
+    // Before Redis 7.0, a server tells and replicates only relative times.
+    if (sources_[0].Try(0, {"PEXPIRETIME", ""}).text.starts_with("ERR")) tolerance_ms_ = 2000;
+    for (ServerClient& source : sources_) ReadServer(source, digester);
+    return;
+  }
+  const auto refuse = [](const CommandWords&) {
+    FailImport(ErrorCode::kInvalidArgument,
+               "--verify cannot compare with the commands of an AOF; name a server that has loaded "
+               "it, or an RDB file");
+  };
+  SourceFiles files(run_.options.path);
+  RdbVisitor nobody;  // so that a damaged file gives its error, and no differences
+  files.Read(run_.rules.target.BlockBytesMax(), nobody, refuse);
+  files.Read(run_.rules.target.BlockBytesMax(), digester, refuse);
+}
+
+void Verification::Add(KeyDigest digest) {
+  if (!page_.empty() && page_[0].key.database != digest.key.database) ComparePage();
+  seen_.push_back(HashOfName(digest.key.database, digest.key.name));
+  page_.push_back(std::move(digest));
+  if (page_.size() == kComparedAtOnce) ComparePage();
+}
+
+void Verification::ReadDigests(ServerClient& client, std::uint64_t database,
+                               const CommandWords& names, UnixMillis now, DigestsByName& digests) {
+  const bool is_target = &client == &run_.target.client();
+  if (is_target && database >= run_.rules.target.database_count) return;
+  KeyDigester digester(now, is_target && times_are_held_, [&](KeyDigest digest) {
+    const std::string name = digest.key.name;
+    digests[name] = std::move(digest);
+  });
+  ReadKeys(client, database, names, digester);
+}
+
+void Verification::ComparePage() {
+  if (page_.empty()) return;
+  const std::uint64_t database = page_[0].key.database;
+  CommandWords names;
+  for (const KeyDigest& digest : page_) names.push_back(digest.key.name);
+  DigestsByName in_target;
+  ReadDigests(run_.target.client(), database, names, began_at_, in_target);
+  for (const KeyDigest& digest : page_) {
+    const std::optional<KeyDigest> found = FindDigest(in_target, digest.key.name);
+    if (!found && digest.key.expires_at && *digest.key.expires_at <= WallClockNow()) continue;
+    std::string difference = DescribeDifference(digest, found, tolerance_ms_);
+    if (!difference.empty()) AddSuspect(database, digest.key.name, {digest, std::move(difference)});
+  }
+  page_.clear();
+  run_.report.Progress("comparing: " + Counted(seen_.size(), "key"));
+}
+
+void Verification::FindExtraKeys() {
+  std::ranges::sort(seen_);
+  ServerClient& target = run_.target.client();
+  target.ScanKeys([&](std::uint64_t database, CommandWords names) {
+    std::erase_if(names, [&](const std::string& name) {
+      return std::ranges::binary_search(seen_, HashOfName(database, name)) ||
+             (database == 0 && name.starts_with(kCheckpointKey) && run_.target.checkpoint());
+    });
+    DigestsByName extra;  // without those that have expired
+    ReadDigests(target, database, names, WallClockNow(), extra);
+    for (const auto& [name, digest] : extra) {
+      AddSuspect(database, name, {.difference = DescribeDifference(std::nullopt, digest, 0)});
+    }
+    run_.report.Progress("looking for keys that only the target has");
+  });
+}
+
+void Verification::CompareLibraries(const std::map<std::string, std::string>& source) {
+  const std::map<std::string, std::string> target = run_.target.client().Libraries();
+  const auto report = [&](const std::string& name, std::string_view difference) {
+    run_.report.Finding(fmt::format("library {} {}", QuotedText(name), difference));
+  };
+  for (const auto& [name, code] : source) {
+    if (!target.contains(name)) {
+      report(name, "is missing from the target");
+    } else if (target.at(name) != code) {
+      report(name, "has other code in the target");
+    }
+  }
+  for (const auto& [name, code] : target) {
+    if (!source.contains(name)) report(name, "is only in the target");
+  }
+}
+
+void Verification::AddSuspect(std::uint64_t database, const std::string& name, Suspect suspect) {
+  suspects_[database][name] = std::move(suspect);
+  if (++suspect_count_ == kSuspectsMax) SettleSuspects();
+}
+
+void Verification::SettleSuspects() {
+  for (auto& [database, suspects] : suspects_) {
+    // Only a follower can bring the target closer to a source that has not changed.
+    const int rereads = sources_.empty() ? 0 : times_are_held_ ? kRereadsMax : 1;
+    for (int round = 0; round < rereads && !suspects.empty(); ++round) {
+      Reread(database, suspects, round * std::chrono::milliseconds(100));
+    }
+    for (const auto& [name, suspect] : suspects) {
+      run_.report.Finding(
+          fmt::format("{} {}{}", DescribeKey(database, name), suspect.difference,
+                      suspect.has_changed ? ", but is changing in the source" : ""));
+    }
+  }
+  suspects_.clear();
+  suspect_count_ = 0;
+}
+
+// `pause` lets the source's state reach the target.
+void Verification::Reread(std::uint64_t database, std::map<std::string, Suspect>& suspects,
+                          Duration pause) {
+  const UnixMillis now = WallClockNow();
+  CommandWords all;
+  DigestsByName in_source;
+  for (std::size_t i = 0; i < primaries_.size(); ++i) {
+    CommandWords names;
+    for (const auto& [name, suspect] : suspects) {
+      if (primaries_[i].has_slot[SlotOf(name).value()]) names.push_back(name);
+    }
+    ReadDigests(sources_[i], database, names, now, in_source);
+    all.insert(all.end(), names.begin(), names.end());
+  }
+  std::this_thread::sleep_for(pause);
+  DigestsByName in_target;
+  ReadDigests(run_.target.client(), database, all, now, in_target);
+  for (const std::string& name : all) {
+    Suspect& suspect = suspects[name];
+    const std::optional<KeyDigest> source = FindDigest(in_source, name);
+    suspect.has_changed = !DescribeDifference(source, suspect.in_source, tolerance_ms_).empty();
+    suspect.in_source = source;
+    suspect.difference = DescribeDifference(source, FindDigest(in_target, name), tolerance_ms_);
+    if (suspect.difference.empty()) suspects.erase(name);
+  }
+}
+
+}  // namespace
+
+Result<std::string> VerifyImport(const ImportOptions& options) {
+  return RunImport(options, kTargetPatience, [](ImportRun& run) {
+    const std::string keys = Counted(Verification(run).Run(), "key");
+    if (const std::uint64_t count = run.report.finding_count(); count > 0) {
+      FailImport(ErrorCode::kIo, "compared {}, and found {}", keys, Counted(count, "difference"));
+    }
+    return fmt::format("Compared {}, and found no difference.", keys);
+  });
+}
+
+}  // namespace seshat
