@@ -1,5 +1,5 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
-.PHONY: run test check check-full lint bench bench-growth soak upgrade format docs
+.PHONY: run test check check-full lint bench bench-growth bench-import soak upgrade format docs
 .PHONY: package check-packages check-containers
 
 run:
@@ -31,6 +31,10 @@ bench:
 
 bench-growth:
 	./scripts/bench-growth $(ARGS)
+
+bench-import:
+	./scripts/build release seshat
+	/usr/bin/python3 -B bench/importing.py $(ARGS)
 
 soak:
 	./scripts/soak $(ARGS)

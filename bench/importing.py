@@ -1,0 +1,169 @@
+"""What `seshat import` costs, and whether it follows a large source through failures.
+
+    scripts/build release && /usr/bin/python3 bench/importing.py [speed] [follow]
+
+speed:  an RDB file of strings into one shard on three nodes, relative to the same keys as pipelined
+        SETs from `redis-cli --pipe`. Each run has a new cluster, and the two take turns.
+follow: a Redis 8 with keys of all types and a large hash, under writes, into four shards. The
+        importer and a leader are each killed once. Exits with 1 if --verify is wrong.
+"""
+
+import argparse
+import contextlib
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests/process"))
+
+from cluster import BINARY, Cluster, Node, wait_until  # noqa: E402
+from real_redis import REDIS_8, RealRedis, program  # noqa: E402
+
+VALUE = b"v" * 64
+FILL = """
+for i = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
+  local key, kind = 'key:' .. i, i % 10
+  if kind == 0 then redis.call('RPUSH', key, i, 'a', 'b')
+  elseif kind == 1 then redis.call('SADD', key, i, 'a', 'b')
+  elseif kind == 2 then redis.call('ZADD', key, i / 7, 'a', 1, 'b')
+  elseif kind == 3 then redis.call('HSET', key, 'f', i, 'g', ARGV[3])
+  elseif i % 100 == 4 then
+    redis.call('XADD', key, '*', 'f', i)
+    redis.call('XGROUP', 'CREATE', key, 'g', 0)
+    redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', key, '>')
+  elseif kind == 5 then redis.call('SET', key, ARGV[3], 'EX', 86400)
+  else redis.call('SET', key, ARGV[3]) end
+end
+"""
+FILL_HASH = """
+for i = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
+  redis.call('HSET', 'large', i, string.rep(redis.sha1hex(i), 25))
+end
+"""
+# Each write gives another result if it is lost or applied twice.
+WRITE = """
+local n = redis.call('INCR', 'writes')
+redis.call('RPUSH', 'key:' .. n % 1000 * 10, n)
+redis.call('HINCRBY', 'large', 'counter:' .. n % 1000, 1)
+redis.call('SET', 'brief:' .. n, n, 'PX', 1000)
+"""
+
+
+def import_command(source: str, node: Node, *flags: str) -> list[str]:
+    return [BINARY, "import", source, "--to", f"redis://127.0.0.1:{node.client_port}", *flags]
+
+
+def peak_mib(process: "subprocess.Popen[bytes]") -> float:
+    """0 once it has ended."""
+    lines = pathlib.Path(f"/proc/{process.pid}/status").read_text().splitlines()
+    return next((int(line.split()[1]) / 1024 for line in lines if line.startswith("VmHWM")), 0)
+
+
+def timed(command: list[str], source: pathlib.Path) -> tuple[float, float]:
+    """Seconds and peak memory."""
+    start, peak = time.monotonic(), 0.0
+    with source.open() as stdin, subprocess.Popen(command, stdin=stdin, stderr=subprocess.DEVNULL,
+                                                  stdout=subprocess.DEVNULL) as process:
+        while process.poll() is None:
+            peak = max(peak, peak_mib(process))
+            time.sleep(0.02)
+    assert process.returncode == 0, command
+    return time.monotonic() - start, peak
+
+
+def measure_speed(folder: pathlib.Path, keys: int, pairs: int) -> None:
+    sets = folder / "sets"
+    with sets.open("wb") as file:
+        for i in range(keys):
+            file.write(b"*3\r\n$3\r\nSET\r\n$14\r\nkey:%010d\r\n$64\r\n%s\r\n" % (i, VALUE))
+    pipe = [program(REDIS_8, "redis-cli"), "--pipe", "-p"]
+    with RealRedis(REDIS_8, folder) as source:
+        timed([*pipe, str(source.port)], sets)
+        source.client().save()
+    runs: tuple[list[tuple[float, float]], list[tuple[float, float]]] = ([], [])
+    for turn in range(2 * pairs):
+        imports = turn % 4 in (1, 2)  # each comes first as often as the other
+        with tempfile.TemporaryDirectory() as data, Cluster(data) as cluster:
+            leader = cluster.leader()
+            runs[imports].append(timed(import_command(str(folder / "dump.rdb"), leader) if imports
+                                       else [*pipe, str(leader.client_port)], sets))
+            assert leader.client().dbsize() == keys
+    ratios = [piped[0] / imported[0] for piped, imported in zip(*runs, strict=True)]
+    rate = keys / statistics.median(seconds for seconds, _ in runs[1])
+    print(f"import: {rate:,.0f} keys per second, {statistics.median(ratios):.2f} times the rate of "
+          f"pipelined SETs ({min(ratios):.2f} to {max(ratios):.2f}), "
+          f"in {max(peak for _, peak in runs[1]):.0f} MiB", flush=True)
+
+
+@contextlib.contextmanager
+def running(command: list[str], quiet: bool = False) -> Iterator["subprocess.Popen[bytes]"]:
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL if quiet else None) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def await_follower(source: RealRedis, follower: "subprocess.Popen[bytes]") -> None:
+    client = source.client()
+    client.publish("mark", "")
+
+    def has_caught_up() -> bool:
+        assert follower.poll() is None, "the importer has stopped"
+        return bool(client.wait(1, 1000))
+    wait_until(has_caught_up, 3600, "the importer catches up")
+
+
+def follow_at_size(folder: pathlib.Path, keys: int, hash_mb: int) -> None:
+    with RealRedis(REDIS_8, folder / "source", "--repl-backlog-size", "256mb",
+                   "--repl-diskless-sync-delay", 0) as source, Cluster(folder, shards=4) as cluster:
+        for script, count in [(FILL, keys), (FILL_HASH, hash_mb * 1000)]:
+            for first in range(0, count, 50_000):
+                source.client().eval(script, 0, first, min(first + 50_000, count), VALUE)
+        leader = cluster.leader()
+        other = cluster.others(leader)[0]
+        start = time.monotonic()
+        with running([program(REDIS_8, "redis-cli"), "-p", str(source.port), "-r", "-1", "-i",
+                      "0.002", "EVAL", WRITE, "0"], quiet=True):
+            with running(import_command(source.url, leader, "--follow")) as follower:
+                wait_until(lambda: other.client().dbsize() > keys // 3, 3600, "a third is copied")
+                leader.kill()
+                leader.start()
+                await_follower(source, follower)
+                print(f"caught up after {time.monotonic() - start:.0f} s, "
+                      f"in {peak_mib(follower):.0f} MiB", flush=True)
+            with running(import_command(source.url, other, "--follow")) as follower:
+                await_follower(source, follower)
+        for mode in ["--cutover", "--verify"]:
+            start = time.monotonic()
+            subprocess.run(import_command(source.url, other, mode), check=True)
+            print(f"{mode} took {time.monotonic() - start:.0f} s", flush=True)
+        other.client().hset("large", "7", "planted")
+        planted = subprocess.run(import_command(source.url, other, "--verify"), check=False,
+                                 stdout=subprocess.PIPE, text=True)
+        assert planted.stdout == 'key "large" has another value in the target\n', planted.stdout
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("parts", nargs="*", default=["speed", "follow"])
+    parser.add_argument("--keys", type=int, default=1_000_000)
+    parser.add_argument("--pairs", type=int, default=3)
+    parser.add_argument("--hash-mb", type=int, default=100)
+    options = parser.parse_args()
+    if unknown := set(options.parts) - {"speed", "follow"}:
+        parser.error(f"unknown part: {unknown.pop()}")
+    with tempfile.TemporaryDirectory() as folder:
+        if "speed" in options.parts:
+            measure_speed(pathlib.Path(folder), options.keys, options.pairs)
+        if "follow" in options.parts:
+            follow_at_size(pathlib.Path(folder), options.keys, options.hash_mb)
+
+
+if __name__ == "__main__":
+    main()
