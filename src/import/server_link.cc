@@ -1,15 +1,7 @@
 #include "server_link.h"
 
-#include <netdb.h>
-#include <poll.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
-#include <memory>
 #include <optional>
-#include <system_error>
 #include <utility>
 
 #include "import_failure.h"
@@ -20,44 +12,14 @@ namespace {
 
 constexpr std::chrono::seconds kConnectTimeout{5};
 
-// False: `wait` has passed.
-bool AwaitSocket(int descriptor, Connection::Wait what, Duration wait) {
-  pollfd request{};
-  request.fd = descriptor;
-  request.events = what == Connection::Wait::kReadable ? POLLIN : POLLOUT;
-  const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(wait).count();
-  return ::poll(&request, 1, static_cast<int>(wait_ms)) != 0;
-}
-
-// 0, or an errno.
-int ConnectSocket(int descriptor, const addrinfo& address) {
-  if (::connect(descriptor, address.ai_addr, address.ai_addrlen) == 0) return 0;
-  if (errno != EINPROGRESS) return errno;
-  if (!AwaitSocket(descriptor, Connection::Wait::kWritable, kConnectTimeout)) return ETIMEDOUT;
-  int error = 0;
-  socklen_t size = sizeof error;
-  return ::getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &error, &size) == 0 ? error : errno;
-}
-
-int DialEndpoint(const RedisEndpoint& endpoint) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* first = nullptr;
-  const std::string port = std::to_string(endpoint.address.port);
-  if (const int code = ::getaddrinfo(endpoint.address.host.c_str(), port.c_str(), &hints, &first)) {
-    FailImport(ErrorCode::kUnavailable, "{}: {}", EscapedText(endpoint.Name()),
-               ::gai_strerror(code));
-  }
-  const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owned(first, ::freeaddrinfo);
-  int error = 0;
-  for (const addrinfo* address = first; address != nullptr; address = address->ai_next) {
-    const int descriptor = ::socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK, 0);
-    error = descriptor < 0 ? errno : ConnectSocket(descriptor, *address);
-    if (error == 0) return descriptor;
-    if (descriptor >= 0) ::close(descriptor);
-  }
-  FailImport(ErrorCode::kUnavailable, "{}: {}", endpoint.Name(),
-             std::system_category().message(error));
+BlockingConnection DialEndpoint(const RedisEndpoint& endpoint) {
+  Result<BlockingConnection> connection =
+      BlockingConnection::Dial(endpoint.address.host, std::to_string(endpoint.address.port),
+                               endpoint.uses_tls ? endpoint.tls.get() : nullptr, kConnectTimeout);
+  if (connection) return *std::move(connection);
+  FailImport(ErrorCode::kUnavailable, "{}: {}{}", EscapedText(endpoint.Name()),
+             connection.error().code() == ErrorCode::kPermissionDenied ? "TLS handshake: " : "",
+             EscapedText(connection.error().message()));
 }
 
 const Reply& NullReply() {
@@ -71,7 +33,6 @@ ServerLink::ServerLink(const RedisEndpoint& endpoint)
     : name_(endpoint.Name()),
       connection_(DialEndpoint(endpoint)),
       buffer_(std::size_t{64} << 10, '\0') {
-  if (endpoint.uses_tls) Secure(endpoint);
   if (!endpoint.user.empty()) {
     Call({"AUTH", endpoint.user, endpoint.password});
   } else if (!endpoint.password.empty()) {
@@ -83,42 +44,22 @@ ServerLink::ServerLink(const RedisEndpoint& endpoint)
   }
 }
 
-void ServerLink::Secure(const RedisEndpoint& endpoint) {
-  connection_.ConnectTls(*endpoint.tls, endpoint.address.host);
-  while (true) {
-    const Result<bool> is_done = connection_.Handshake();
-    if (!is_done) FailAsBroken("TLS handshake: " + is_done.error().message());
-    if (*is_done) return;
-    if (!AwaitSocket(connection_.descriptor(), connection_.read_wait(), kConnectTimeout)) {
-      FailAsBroken("TLS handshake: timeout; does the server use TLS?");
-    }
-  }
-}
-
 void ServerLink::FailAsBroken(std::string_view reason) const {
   FailImport(ErrorCode::kUnavailable, "{}: {}", name_, reason);
 }
 
 // No server stops reading for the replies that our requests leave unread meanwhile.
 void ServerLink::Send(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const IoResult result = connection_.Write(bytes);
-    if (result.error) FailAsBroken(result.error.message());
-    bytes.remove_prefix(result.bytes);
-    if (result.WouldBlock() &&
-        !AwaitSocket(connection_.descriptor(), connection_.write_wait(), kServerSilenceMax)) {
-      FailAsBroken("timeout");
-    }
-  }
+  if (const Status sent = connection_.Send(bytes, kServerSilenceMax); !sent)
+    FailAsBroken(sent.error().message());
 }
 
 std::size_t ServerLink::Read(std::span<char> buffer, Duration wait) {
-  while (true) {
-    const IoResult result = connection_.Read(buffer);
-    if (result.error) FailAsBroken(result.error.message());
-    if (result.bytes > 0) return result.bytes;
-    if (!AwaitSocket(connection_.descriptor(), connection_.read_wait(), wait)) return 0;
-  }
+  const Result<std::size_t> bytes = connection_.Receive(buffer, wait);
+  if (!bytes && bytes.error().code() == ErrorCode::kDeadlineExceeded) return 0;
+  if (!bytes) FailAsBroken(bytes.error().message());
+  if (*bytes == 0) FailAsBroken("the server closed the connection");
+  return *bytes;
 }
 
 Reply ServerLink::Receive() {

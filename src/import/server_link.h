@@ -12,7 +12,7 @@
 #include "command_list.h"
 #include "seshat/base/time.h"
 #include "seshat/import/redis_endpoint.h"
-#include "seshat/net/connection.h"
+#include "seshat/net/blocking_connection.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/reply_decoder.h"
 
@@ -46,11 +46,10 @@ class ServerLink {
 
  private:
   Reply Receive();
-  void Secure(const RedisEndpoint& endpoint);
   [[noreturn]] void FailAsBroken(std::string_view reason) const;
 
   const std::string name_;
-  Connection connection_;
+  BlockingConnection connection_;
   RespDecoder decoder_;
   std::string buffer_;
 };
