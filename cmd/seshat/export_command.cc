@@ -5,6 +5,8 @@
 #include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <string>
+#include <string_view>
 
 #include "operator_commands.h"
 #include "seshat/storage/replace_file.h"
@@ -20,7 +22,7 @@ constexpr std::uint64_t kExportProgressStepBytes = 32 << 20;
 struct ExportFlags {
   std::filesystem::path to;
   bool replaces = false;
-  v1::ExportRequest request;
+  std::string format = "redis";
 };
 
 struct ExportTotals {
@@ -29,9 +31,11 @@ struct ExportTotals {
 };
 
 Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, ExportTotals& totals) {
+  v1::ExportRequest request;
+  request.set_is_for_valkey(flags.format == "valkey");
   ProgressLine line;
   return seshat::ReplaceFile(flags.to, [&](const AppendToFile& append) {
-    return node.Export(flags.request, [&](std::string_view bytes, std::uint64_t keys) {
+    return node.Export(request, [&](std::string_view bytes, std::uint64_t keys) {
       const std::uint64_t step = totals.bytes / kExportProgressStepBytes;
       totals.keys += keys;
       totals.bytes += bytes.size();
@@ -76,6 +80,10 @@ void AddExportCommand(CLI::App& app) {
       *app.add_subcommand("export", "Write the data of a running cluster as a Redis RDB file");
   const auto flags = std::make_shared<ExportFlags>();
   AddOption(command, "--to", flags->to, "FILE", "the file to write")->required();
+  AddOption(command, "--format", flags->format, "SERVER",
+            "redis (default) or valkey; they differ only in the TTLs of hash fields")
+      ->check(Allow("redis, valkey",
+                    [](const std::string& name) { return name == "redis" || name == "valkey"; }));
   command.add_flag("--replace", flags->replaces, "overwrite the file if it exists");
   SetOperatorAction(command, [flags](const OperatorClient& node, bool as_json) {
     return RunExport(node, *flags, as_json);

@@ -48,8 +48,10 @@ class ScannedKeyRows final : public RowSource {
 // Threads: owned by its user.
 class RdbRecords {
  public:
-  RdbRecords(const StateView& view, const RdbSink& sink) : view_(view), sink_(sink) {
+  RdbRecords(const StateView& view, const RdbOptions& options, const RdbSink& sink)
+      : view_(view), sink_(sink) {
     output_.has_keys = true;
+    output_.is_for_valkey = options.is_for_valkey;
     output_.drain = [this](const std::string& /*bytes*/) { SendIfFull(); };
   }
 
@@ -131,20 +133,22 @@ class RdbRecords {
 
 Status WriteRdbRecords(GroupId shard, const StateView& view, const RdbOptions& options,
                        const RdbSink& sink) {
-  RdbRecords records(view, sink);
+  RdbRecords records(view, options, sink);
   if (shard == kFirstDataGroup) SESHAT_TRY(records.WriteLibraries());
   if (!options.only_functions) SESHAT_TRY(records.WriteKeys());
   return records.Finish();
 }
 
-Status WriteRdbFile(const std::function<Status(const RdbSink&)>& write_records,
+Status WriteRdbFile(const RdbOptions& options, bool has_field_ttls,
+                    const std::function<Status(const RdbSink&)>& write_records,
                     const RdbSink& sink) {
   std::uint64_t checksum = 0;
   const RdbSink summed = [&](std::string_view bytes, std::uint64_t keys) {
     checksum = Crc64(checksum, bytes);
     return sink(bytes, keys);
   };
-  SESHAT_TRY(summed("REDIS0010", 0));
+  const char* const with_field_ttls = options.is_for_valkey ? "VALKEY080" : "REDIS0012";
+  SESHAT_TRY(summed(has_field_ttls && !options.only_functions ? with_field_ttls : "REDIS0010", 0));
   SESHAT_TRY(write_records(summed));
   SESHAT_TRY(summed({&kEndRecord, 1}, 0));
   std::string end;

@@ -396,7 +396,6 @@ Reply Restore(Transaction& txn, Arguments args) {
   const std::int64_t start = options.is_absolute ? 0 : txn.now().value;
   const DumpedValue value =
       ReadDump(key, args[3], txn.rows().AtLevel(kFeatureLevelLaterDumps), txn.budget());
-  if (!value.expires_at.empty()) ThrowError("ERR the payload has hash fields with a TTL");
   if (ttl > std::numeric_limits<std::int64_t>::max() - start) ThrowError(kBadTtl);
   CheckItemSizes(txn, value);
   txn.CheckKeySize(key);
@@ -404,7 +403,9 @@ Reply Restore(Transaction& txn, Arguments args) {
   const UnixMillis expires_at{ttl == 0 ? 0 : start + ttl};
   if (ttl != 0 && expires_at <= txn.now()) return Reply::Ok();
   TraitsOf(value.type).restore(txn, key, value);
-  if (ttl != 0) txn.SetExpiry(*txn.Find(key), expires_at);
+  if (ttl == 0) return Reply::Ok();
+  // A hash is not created if all its fields have expired.
+  if (Row* const row = txn.Find(key)) txn.SetExpiry(*row, expires_at);
   return Reply::Ok();
 }
 
@@ -518,6 +519,8 @@ std::span<const CommandSpec> KeyCommands() {
       {"rename", 3, kWrites, kKeyspace, {1, 2, 1}, Rename<false>},
       {"renamenx", 3, kWritesFast, kKeyspace, {1, 2, 1}, Rename<true>},
       {"restore", -4, kGrows, kDangerous, {1, 1, 1}, Restore},
+      After70(
+          {"restore-asking", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, {.event = "restore"}}),
       {"scan", -2, kReads, kKeyspace, {}, Scan, {}, kScanPolicy},
       {"swapdb", 3, kWritesFast, kDangerous, {}, SwapDb, {}, {.slots = AllSlots}},
       {"touch", -2, kReadsFast, kKeyspace, {1, -1, 1}, Exists},

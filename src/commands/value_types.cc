@@ -100,8 +100,10 @@ std::string_view HashEncoding(Transaction& txn, std::string_view key) {
 
 void RestoreHash(Transaction& txn, std::string_view key, const DumpedValue& value) {
   Hash hash(txn, key);
-  for (std::size_t i = 0; i < value.items.size(); i += 2)
-    hash.Set(value.items[i], value.items[i + 1]);
+  for (std::size_t i = 0; i < value.items.size(); i += 2) {
+    hash.Set(value.items[i], value.items[i + 1],
+             value.expires_at.empty() ? UnixMillis() : value.expires_at[i / 2]);
+  }
 }
 
 void RestoreStream(Transaction& txn, std::string_view key, const DumpedValue& value) {

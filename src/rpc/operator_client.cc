@@ -153,9 +153,10 @@ Result<v1::BeginBackupResponse> OperatorClient::BeginBackup() const {
   return response;
 }
 
-Status OperatorClient::PinGroups(const v1::PinGroupsRequest& request) const {
+Result<v1::PinGroupsResponse> OperatorClient::PinGroups(const v1::PinGroupsRequest& request) const {
   v1::PinGroupsResponse response;
-  return StatusOfStep(Call("/seshat.v1.Snapshots/PinGroups", request, response, kPinTimeout));
+  SESHAT_TRY(StatusOfStep(Call("/seshat.v1.Snapshots/PinGroups", request, response, kPinTimeout)));
+  return response;
 }
 
 Result<v1::ReadRowsResponse> OperatorClient::ReadRows(const v1::ReadRowsRequest& request) const {

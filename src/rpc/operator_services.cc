@@ -303,9 +303,13 @@ grpc::Status SnapshotsService::BeginBackup(grpc::ServerContext* context,
 
 grpc::Status SnapshotsService::PinGroups(grpc::ServerContext* context,
                                          const v1::PinGroupsRequest* request,
-                                         v1::PinGroupsResponse* /*response*/) {
-  return ServeBackup(*context, "/seshat.v1.Snapshots/PinGroups",
-                     [&] { return ports_.backups->Pin(*request); });
+                                         v1::PinGroupsResponse* response) {
+  return ServeBackup(*context, "/seshat.v1.Snapshots/PinGroups", [&]() -> Status {
+    Result<v1::PinGroupsResponse> pinned = ports_.backups->Pin(*request);
+    if (!pinned) return std::unexpected(std::move(pinned).error());
+    *response = *std::move(pinned);
+    return {};
+  });
 }
 
 grpc::Status SnapshotsService::ReadRows(grpc::ServerContext* context,

@@ -17,6 +17,7 @@ namespace seshat {
 namespace {
 
 constexpr std::uint64_t kStringPieceBytes = 1 << 20;
+constexpr char kValkeyHashWithTtls = 22;
 
 // Threads: owned by its user.
 class ValueDump {
@@ -96,12 +97,24 @@ class ValueDump {
   void WriteHash() {
     const Hash hash(txn_, key_);
     const UnixMillis earliest = hash.NextExpiry();
+    if (earliest != UnixMillis() && output_.is_for_valkey) return WriteValkeyHash(hash);
     Begin(earliest == UnixMillis() ? BeginDump(ValueType::kHash, hash.Count())
                                    : BeginDumpWithFieldTtls(earliest, hash.Count()));
     hash.VisitWithExpiries([&](std::string_view field, std::string_view value, UnixMillis expiry) {
       if (earliest != UnixMillis()) AppendDumpedFieldExpiry(expiry, earliest, out_);
       WriteItem(field);
       WriteItem(value);
+    });
+  }
+
+  void WriteValkeyHash(const Hash& hash) {
+    std::string beginning(1, kValkeyHashWithTtls);
+    AppendDumpedNumber(hash.Count(), beginning);
+    Begin(beginning);
+    hash.VisitWithExpiries([&](std::string_view field, std::string_view value, UnixMillis expiry) {
+      WriteItem(field);
+      WriteItem(value);
+      AppendDumpedTime(expiry == UnixMillis() ? UnixMillis{-1} : expiry, out_);
     });
   }
 

@@ -117,6 +117,39 @@ def test_redis_and_valkey_load_an_export_with_equal_content(nodes, client, tmp_p
             assert server.client().fcall("answer", 0) == 42
 
 
+def test_field_ttls_go_to_redis_and_valkey_and_come_back(nodes, client, tmp_path):
+    client.hset("hash", mapping={"first": 1, "second": 2, "lasting": 3})
+    client.execute_command("HPEXPIREAT", "hash", FAR, "FIELDS", 1, "first")
+    client.execute_command("HPEXPIREAT", "hash", FAR + 5, "FIELDS", 1, "second")
+
+    def fields(server, key):
+        return server.hgetall(key), server.execute_command(
+            "HPEXPIRETIME", key, "FIELDS", 3, "first", "second", "lasting")
+    expected = {b"first": b"1", b"second": b"2", b"lasting": b"3"}, [FAR, FAR + 5, -1]
+
+    for release, form in (REDIS_7_4, "redis"), (REDIS_8, "redis"), (VALKEY_9, "valkey"):
+        export(nodes[1], tmp_path / release / "dump.rdb", "--format", form)
+        with RealRedis(release, tmp_path / release) as server:
+            assert fields(server.client(), "hash") == expected
+            client.execute_command("RESTORE-ASKING", release, 0, server.client().dump("hash"))
+        assert fields(client, release) == expected
+    client.restore("own", 0, client.dump("hash"))
+    assert fields(client, "own") == expected
+
+
+def test_a_payload_whose_fields_have_all_expired_restores_no_key(client, target):
+    other = target.client()
+    payload = other.eval("redis.call('HSET', KEYS[1], 'field', 1) "
+                         "redis.call('HPEXPIRE', KEYS[1], 1, 'FIELDS', 1, 'field') "
+                         "return redis.call('DUMP', KEYS[1])", 1, "hash")
+
+    def is_absent():
+        client.restore("hash", 600_000, payload, replace=True)
+        return not client.exists("hash")
+    wait_until(is_absent, 10, "the field's time has passed on this shard's clock")
+    assert client.dbsize() == 0
+
+
 def test_functions_can_be_fetched_without_keys(nodes, client, tmp_path):
     client.set("key", 1)
     client.function_load(LIBRARY)

@@ -157,8 +157,8 @@ def test_scan_needs_neither_dump_nor_memory(source, target):
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_field_ttls_arrive(release, tmp_path):
-    with start_source(release, tmp_path / "a") as source, RealRedis(REDIS_7_4, tmp_path) as target:
+def test_field_ttls_arrive(release, target, tmp_path):
+    with start_source(release, tmp_path) as source:
         run_all(source.client(), FIELD_TTLS)
         for origin, flags in [(saved(source), []), (source, []), (source, ["--scan"])]:
             target.client().flushall()
@@ -355,8 +355,8 @@ def test_a_follower_applies_every_write_until_the_cutover(release, target, tmp_p
 
 
 @pytest.mark.parametrize("release", [REDIS_8, VALKEY_9])
-def test_field_ttls_are_followed(release, tmp_path):
-    with start_source(release, tmp_path / "a") as source, RealRedis(REDIS_8, tmp_path) as target:
+def test_field_ttls_are_followed(release, target, tmp_path):
+    with start_source(release, tmp_path) as source:
         run_all(source.client(), FIELD_TTLS)
         with Follower(source, target) as follower:
             follower.catch_up()

@@ -192,9 +192,9 @@ Status BackupRequests::ChooseReplicas(const std::vector<HeldShard>& shards,
   return {};
 }
 
-Status BackupRequests::PinEverywhere(Purpose purpose, const v1::BeginBackupResponse& backup,
+Status BackupRequests::PinEverywhere(Purpose purpose, v1::BeginBackupResponse& backup,
                                      std::set<NodeId>& failed) {
-  std::map<NodeId, std::future<Status>> answers;
+  std::map<NodeId, std::future<Result<v1::PinGroupsResponse>>> answers;
   for (const v1::BackupPart& part : backup.parts()) {
     answers[NodeId(part.node_id())] = std::async(std::launch::async, [&, this] {
       v1::PinGroupsRequest request;
@@ -207,12 +207,15 @@ Status BackupRequests::PinEverywhere(Purpose purpose, const v1::BeginBackupRespo
     });
   }
   Status all;
+  bool has_field_ttls = false;
   for (auto& [node, answer] : answers) {
-    Status pinned = answer.get();
+    const Result<v1::PinGroupsResponse> pinned = answer.get();
+    has_field_ttls = has_field_ttls || (pinned && pinned->has_field_ttls());
     if (pinned) continue;
     failed.insert(node);
-    all = std::move(pinned);
+    all = std::unexpected(pinned.error());
   }
+  backup.set_has_field_ttls(has_field_ttls);
   return all;
 }
 
@@ -227,26 +230,31 @@ Result<std::unique_ptr<StateView>> BackupRequests::AwaitView(GroupId group, LogI
                    fmt::format("node {} lags behind in shard {}", self_.value(), group.value()));
 }
 
-Status BackupRequests::Pin(const v1::PinGroupsRequest& request) {
+Result<v1::PinGroupsResponse> BackupRequests::Pin(const v1::PinGroupsRequest& request) {
   Retry poll({.delay = std::chrono::milliseconds(1), .timeout = kPinWaitMax});
   Views views;  // the former ones go with it, outside of the lock
+  v1::PinGroupsResponse response;
   for (const v1::PinnedGroup& wanted : request.groups()) {
     const GroupId group(wanted.group_id());
     SESHAT_TRY_ASSIGN(views[group], AwaitView(group, LogIndex(wanted.index()), poll));
+    SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*views[group]));
+    for (const DatabaseState& database : applied.databases) {
+      if (database.volatile_hash_count > 0) response.set_has_field_ttls(true);
+    }
   }
   const MutexLock lock(mutex_);
   if (request.is_for_export()) {
     exports_.try_emplace(request.backup(), ExportViews{std::move(views), ports_.clock->Now()});
-    return {};
+    return response;
   }
-  if (views.empty() && backup_ != request.backup()) return {};
+  if (views.empty() && backup_ != request.backup()) return response;
   backup_ = request.backup();
   views_.swap(views);
   used_at_ = ports_.clock->Now();
-  if (views_.empty()) return {};
+  if (views_.empty()) return response;
   transfer_ = {.started_at = used_at_, .read_at = used_at_};
   for (const auto& [group, view] : views_) transfer_.groups[group] = {};
-  return {};
+  return response;
 }
 
 Status BackupRequests::Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) {

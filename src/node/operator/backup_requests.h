@@ -67,7 +67,8 @@ class BackupRequests final : public BackupSource {
   // Errors: kNotFound.
   Result<Views> TakeExportViews(std::uint64_t id) SESHAT_EXCLUDES(mutex_);
   // Views keep disk space, so a node has those of one backup: the last one.
-  Status Pin(const v1::PinGroupsRequest& request) override SESHAT_EXCLUDES(mutex_);
+  Result<v1::PinGroupsResponse> Pin(const v1::PinGroupsRequest& request) override
+      SESHAT_EXCLUDES(mutex_);
   Status Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) override
       SESHAT_EXCLUDES(mutex_);
   void ForgetReaders() override SESHAT_EXCLUDES(mutex_);
@@ -94,8 +95,7 @@ class BackupRequests final : public BackupSource {
                         v1::BeginBackupResponse& response);
   Status ChooseReplicas(const std::vector<HeldShard>& shards, const std::set<NodeId>& failed,
                         v1::BeginBackupResponse& response) const;
-  Status PinEverywhere(Purpose purpose, const v1::BeginBackupResponse& backup,
-                       std::set<NodeId>& failed);
+  Status PinEverywhere(Purpose purpose, v1::BeginBackupResponse& backup, std::set<NodeId>& failed);
   Result<std::unique_ptr<StateView>> AwaitView(GroupId group, LogIndex index, Retry& poll) const;
   void CountSent(const v1::ReadRowsRequest& request, const v1::ReadRowsResponse& response,
                  std::size_t bytes) SESHAT_EXCLUDES(mutex_);

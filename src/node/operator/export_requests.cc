@@ -21,6 +21,10 @@ constexpr FeatureLevel kFeatureLevelExport = kFeatureLevelBounded;
 constexpr std::chrono::seconds kClientStallMax{60};
 constexpr std::chrono::milliseconds kStopCheckInterval{100};
 
+RdbOptions RdbOptionsOf(const v1::ExportRequest& request) {
+  return {.only_functions = request.only_functions(), .is_for_valkey = request.is_for_valkey()};
+}
+
 }  // namespace
 
 Status ExportRequests::CheckNotStopping() const {
@@ -38,6 +42,7 @@ Status ExportRequests::Export(const v1::ExportRequest& request, const ExportSink
   v1::BeginBackupResponse pinned;
   SESHAT_TRY(backups_.BeginExport(pinned));
   Status written = WriteRdbFile(
+      RdbOptionsOf(request), pinned.has_field_ttls(),
       [&](const RdbSink& records) { return JoinParts(pinned, request, records); }, sink);
   if (!written) {
     Log(LogLevel::kWarn, "node", "an export has failed", {{"problem", written.error().message()}});
@@ -75,7 +80,7 @@ Status ExportRequests::JoinParts(const v1::BeginBackupResponse& pinned,
 Status ExportRequests::ReadPart(const v1::ExportPartRequest& request, const ExportSink& sink) {
   SESHAT_TRY_ASSIGN(BackupRequests::Views views, backups_.TakeExportViews(request.backup()));
   views.erase(kSystemGroup);
-  const RdbOptions options{.only_functions = request.options().only_functions()};
+  const RdbOptions options = RdbOptionsOf(request.options());
   for (auto& [shard, view] : views) {
     SESHAT_TRY(WriteRdbRecords(shard, *view, options, sink));
     view.reset();

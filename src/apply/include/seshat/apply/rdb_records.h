@@ -14,6 +14,7 @@ namespace seshat {
 
 struct RdbOptions {
   bool only_functions = false;
+  bool is_for_valkey = false;  // version 9 or later
 };
 
 // Takes the next bytes, about 256 KiB, in which `keys` keys begin.
@@ -26,8 +27,10 @@ Status WriteRdbRecords(GroupId shard, const StateView& view, const RdbOptions& o
                        const RdbSink& sink);
 
 // Gives `sink` a whole file: the header, what `write_records` gives its own sink, and the checksum.
-// Errors: those of both. The file then lacks its end, so that no server loads it.
-Status WriteRdbFile(const std::function<Status(const RdbSink&)>& write_records,
+// The header has the oldest version that can hold the data. Errors: those of both. The file then
+// lacks its end, so that no server loads it.
+Status WriteRdbFile(const RdbOptions& options, bool has_field_ttls,
+                    const std::function<Status(const RdbSink&)>& write_records,
                     const RdbSink& sink);
 
 }  // namespace seshat

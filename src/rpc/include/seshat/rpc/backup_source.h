@@ -9,6 +9,7 @@ namespace seshat {
 namespace v1 {
 class BeginBackupResponse;
 class PinGroupsRequest;
+class PinGroupsResponse;
 class ReadRowsRequest;
 class ReadRowsResponse;
 }  // namespace v1
@@ -20,7 +21,7 @@ class BackupSource {
   virtual ~BackupSource() = default;
 
   virtual Status Begin(v1::BeginBackupResponse& response) = 0;
-  virtual Status Pin(const v1::PinGroupsRequest& request) = 0;
+  virtual Result<v1::PinGroupsResponse> Pin(const v1::PinGroupsRequest& request) = 0;
   // Leaves the checksum to the caller.
   virtual Status Read(const v1::ReadRowsRequest& request, v1::ReadRowsResponse& response) = 0;
   // Call it now and then: lets go of what was pinned for a reader who has not come back.

@@ -36,6 +36,7 @@ class ReadSnapshotRequest;
 class BackupChunk;
 class BeginBackupResponse;
 class PinGroupsRequest;
+class PinGroupsResponse;
 class ReadRowsRequest;
 class ReadRowsResponse;
 class TakeSnapshotResponse;
@@ -83,7 +84,7 @@ class OperatorClient {
                       const std::function<Status(const v1::BackupChunk&)>& take) const;
   // The steps of a backup. Errors: kFailedPrecondition: the node says why not; those of all calls.
   Result<v1::BeginBackupResponse> BeginBackup() const;
-  Status PinGroups(const v1::PinGroupsRequest& request) const;
+  Result<v1::PinGroupsResponse> PinGroups(const v1::PinGroupsRequest& request) const;
   Result<v1::ReadRowsResponse> ReadRows(const v1::ReadRowsRequest& request) const;
   // Errors: those of `sink` and of a backup's steps. Neither has a timeout.
   Status Export(const v1::ExportRequest& request, const ExportSink& sink) const;

@@ -15,6 +15,8 @@ struct DumpOutput {
   std::function<void(std::string& bytes)> drain = {};
   // In a file, the key stands between the value's type and its content.
   bool has_keys = false;
+  // Valkey 9 and Redis 7.4 differ in how they store a hash with field TTLs.
+  bool is_for_valkey = false;
 };
 
 // Appends the value, without the version and checksum of a payload. It counts as a reply of `txn`.
