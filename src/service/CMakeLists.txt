@@ -5,12 +5,14 @@ seshat_layer(service
     clients/local_clients.cc clients/process_usage.cc clients/request_metrics.cc
     clients/running_script.cc clients/subscriptions.cc
     routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
-    routing/leader_directory.cc routing/node_calls.cc routing/peer_messages.cc
+    routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
+    routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
     routing/stage.cc routing/write_stage.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
+    events/sentinel_watch.cc
     cross_shard/batch.cc cross_shard/batch_run.cc cross_shard/coordinator.cc
     cross_shard/fan_out_stage.cc cross_shard/obstacles.cc cross_shard/routing_stage.cc
     cross_shard/scattered_reads.cc cross_shard/shard_reader.cc cross_shard/shard_transaction.cc
@@ -24,14 +26,16 @@ seshat_layer(service
     handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
     handlers/info_report.cc handlers/leader_commands.cc handlers/memory_commands.cc
     handlers/observation_commands.cc handlers/pubsub_commands.cc handlers/script_commands.cc
-    handlers/migrate_command.cc handlers/server_commands.cc handlers/sync_commands.cc
+    handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
+    handlers/migrate_command.cc handlers/sync_commands.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS
     acl/access_test.cc acl/users_test.cc
     clients/memory_limit_test.cc
-    routing/forward_receiver_test.cc routing/future_test.cc routing/peer_messages_test.cc
+    routing/forward_receiver_test.cc routing/future_test.cc routing/master_map_test.cc
+    routing/peer_messages_test.cc
     routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc
     scripts/scripts_test.cc
     events/blocked_clients_test.cc events/event_feeds_test.cc
@@ -39,6 +43,7 @@ seshat_layer(service
     connection/transactions_test.cc
     handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/leader_commands_test.cc
     handlers/node_commands_test.cc handlers/observation_test.cc handlers/session_commands_test.cc
+    handlers/sentinel_commands_test.cc
     driver_integration_test.cc service_threads_test.cc
   TEST_LIBRARIES seshat_test_node)
 

@@ -43,6 +43,11 @@ void DoHousekeeping(Subsystems& node) {
     replica.gate->LookAfterScripts();
   node.feeds.Tick();
   node.routing->leaders.ForgetEndedShards();
+  // In these modes clients are told which nodes have failed.
+  if (node.sentinel != nullptr || node.env.options.redis_mode == RedisMode::kCluster) {
+    node.routing->leaders.IsSurveyedSince(node.env.Now());
+  }
+  if (node.sentinel != nullptr) node.sentinel->Tick();
   if (node.env.settings.memory_bytes_max.load() != 0) node.env.settings.MeasureMemory();
 }
 
@@ -84,8 +89,10 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   const std::shared_ptr<IoLane> background = LaneOf(*ports.background, *env);
   const auto feeds = std::make_shared<EventFeeds>(*routing, background);
   routing->events = feeds;
-  node_ = std::make_shared<Subsystems>(
-      Subsystems{*env, *clients, routing, *feeds, std::make_shared<ScriptRunner>(*env, *clients)});
+  node_ = std::make_shared<Subsystems>(Subsystems{
+      *env, *clients, routing, *feeds, std::make_shared<ScriptRunner>(*env, *clients),
+      options.redis_mode == RedisMode::kSentinel ? std::make_shared<SentinelWatch>(*routing)
+                                                 : nullptr});
   const std::shared_ptr<IoLane> peers =
       ports.peers != nullptr ? LaneOf(*ports.peers, *env) : background;
   forwards_ = std::make_shared<ForwardReceiver>(*routing, peers);

@@ -165,7 +165,7 @@ def test_many_clients_on_every_node(shared_cluster):
 def test_server_commands(clients):
     client = next(clients)
     info = client.info()
-    assert info["redis_version"] == "7.0.15"
+    assert info["redis_version"] == "7.4.0"
     assert info["role"] == "master"
     assert info["mem_allocator"] == "jemalloc" and info["used_memory"] > 0
     assert info["total_net_input_bytes"] > 0 and info["total_net_output_bytes"] > 0

@@ -65,6 +65,11 @@ Status StoreChoice(std::string_view text,
 constexpr std::array kReadModes = {std::pair{std::string_view("lease"), ReadMode::kLease},
                                    std::pair{std::string_view("quorum"), ReadMode::kQuorum},
                                    std::pair{std::string_view("stale"), ReadMode::kStale}};
+constexpr std::array kRedisModes = {
+    std::pair{std::string_view("hybrid"), RedisMode::kHybrid},
+    std::pair{std::string_view("standalone"), RedisMode::kStandalone},
+    std::pair{std::string_view("sentinel"), RedisMode::kSentinel},
+    std::pair{std::string_view("cluster"), RedisMode::kCluster}};
 constexpr std::array kDebugAccesses = {std::pair{std::string_view("no"), DebugAccess::kNo},
                                        std::pair{std::string_view("yes"), DebugAccess::kYes},
                                        std::pair{std::string_view("local"), DebugAccess::kLocal}};
@@ -97,7 +102,7 @@ Result<std::uint64_t> ParseFileMode(std::string_view text) {
 }
 
 // The characters and the length of a Kubernetes label value.
-Status StoreZone(std::string_view text, std::string& target) {
+Status StoreLabel(std::string_view text, std::string& target) {
   const auto is_allowed = [](unsigned char c) {
     return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
   };

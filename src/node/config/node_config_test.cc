@@ -319,6 +319,17 @@ NodeConfig LoadText(const std::string& text) {
   return Load({.file = WriteFile(".toml", text), .flags = {}, .variables = {}});
 }
 
+TEST(NodeConfigTest, ASentinelNameMustFitIntoAnEvent) {
+  const NodeConfig config = LoadText("redis_mode = 'sentinel'\nsentinel_name = 'orders.eu-1'\n");
+  EXPECT_EQ(config.redis_mode, RedisMode::kSentinel);
+  EXPECT_EQ(config.sentinel_name, "orders.eu-1");
+
+  for (const char* name : {"", "two words"}) {
+    EXPECT_FALSE(
+        LoadNodeConfig({.file = "", .flags = {{"--sentinel-name", name}}, .variables = {}}));
+  }
+}
+
 TEST(NodeConfigTest, ValuesAreTakenAsPeopleTypeThem) {
   const NodeConfig config = LoadText(
       "protected_mode = 'OFF'\nenable_debug_command = 'On'\nread_mode = 'Quorum'\n"

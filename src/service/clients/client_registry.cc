@@ -10,11 +10,15 @@
 namespace seshat {
 namespace {
 
-std::string_view FlagsOf(const ClientRecord& record) {
-  if (record.is_subscribed.load(std::memory_order_relaxed)) return "P";
-  if (record.commands_queued.load(std::memory_order_relaxed) >= 0) return "x";
-  if (record.is_waiting.load(std::memory_order_relaxed)) return "b";
-  return record.read_only.load(std::memory_order_relaxed) ? "r" : "N";
+std::string FlagsOf(const ClientRecord& record) {
+  std::string flags;
+  if (record.IsSubscribed()) flags += 'P';
+  if (record.commands_queued.load(std::memory_order_relaxed) >= 0) flags += 'x';
+  if (record.is_waiting.load(std::memory_order_relaxed)) flags += 'b';
+  if (record.read_only.load(std::memory_order_relaxed)) flags += 'r';
+  if (record.no_evict.load(std::memory_order_relaxed)) flags += 'e';
+  if (record.no_touch.load(std::memory_order_relaxed)) flags += 'T';
+  return flags.empty() ? "N" : flags;
 }
 
 }  // namespace
@@ -111,14 +115,16 @@ std::string ClientInfoLine(const ClientRecord& record, std::size_t request_bytes
   const ClientRecord::Names names = record.GetNames();
   const std::shared_ptr<const User> user = record.GetUser();
   return fmt::format(
-      "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={} sub=0 psub=0 ssub=0 "
-      "multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={} "
-      "tot-mem={} events=r cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
+      "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} "
+      "multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 "
+      "omem={} tot-mem={} events=r cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
       record.id, record.address.remote, record.address.local, names.name,
       seconds_since(record.connected_at), seconds_since(active), FlagsOf(record),
-      record.database.load(std::memory_order_relaxed), commands_queued, queued, queued,
-      memory[MemoryUse::kOutput], memory.total() + request_bytes,
-      command == nullptr ? "NULL" : command->full_name, user == nullptr ? kDefaultUser : user->name,
+      record.database.load(std::memory_order_relaxed), record.subscriptions[0].load(),
+      record.subscriptions[1].load(), record.subscriptions[2].load(), commands_queued,
+      record.watched_keys.load(), queued, queued, memory[MemoryUse::kOutput],
+      memory.total() + request_bytes, command == nullptr ? "NULL" : command->full_name,
+      user == nullptr ? kDefaultUser : user->name,
       record.resp_version.load(std::memory_order_relaxed), names.library_name,
       names.library_version);
 }

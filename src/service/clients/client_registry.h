@@ -2,7 +2,9 @@
 // their number.
 #pragma once
 
+#include <array>
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -48,6 +50,7 @@ class ClientRecord {
   void SetInbox(const std::shared_ptr<Inbox>& inbox) SESHAT_EXCLUDES(mutex_);
   std::shared_ptr<Inbox> GetInbox() const SESHAT_EXCLUDES(mutex_);  // null: it has gone
   void Give(ClientOrder order) const SESHAT_EXCLUDES(mutex_);
+  bool IsSubscribed() const { return subscriptions[0] + subscriptions[1] + subscriptions[2] > 0; }
 
   // Threads: immutable.
   const std::uint64_t id;
@@ -61,7 +64,10 @@ class ClientRecord {
   std::atomic<int> resp_version{2};
   std::atomic<bool> read_only{false};
   std::atomic<bool> is_waiting{false};  // in a blocking command
-  std::atomic<bool> is_subscribed{false};
+  std::atomic<bool> no_evict{false};
+  std::atomic<bool> no_touch{false};
+  std::array<std::atomic<std::size_t>, 3> subscriptions{};  // by ChannelKind
+  std::atomic<std::size_t> watched_keys{0};
   std::atomic<int> database{0};
   std::atomic<int> commands_queued{-1};  // after MULTI; -1: outside of it
 

@@ -28,12 +28,14 @@ struct Environment {
     // Redis has no level for errors alone.
     const LogLevel level = std::min(options.log_level, LogLevel::kWarn);
     settings.log_level = std::ranges::find(kLogLevelsOfRedis, level) - kLogLevelsOfRedis.begin();
+    settings.redirects = options.redis_mode == RedisMode::kCluster ? 1 : 0;
   }
 
   MonotonicTime Now() const { return ports.clock->Now(); }
   std::shared_ptr<const ClusterState> Cluster() const { return ports.cluster->Get(); }
   // Whether all nodes know kFeatureLevelBounded.
   bool IsUpgraded() const { return Cluster()->feature_level >= kFeatureLevelBounded; }
+  std::string_view RedisVersion() const { return IsUpgraded() ? "7.4.0" : "7.0.15"; }
   Executor& NextReader() { return *ports.read_pool[next_reader_++ % ports.read_pool.size()]; }
   std::uint64_t NextSeed() { return Random(options.first_session + ++last_seed_).Next(); }
   // Looks the counter up each time, so it is not for hot paths.

@@ -1,5 +1,6 @@
 #include "clients/local_clients.h"
 
+#include <cstddef>
 #include <functional>
 #include <utility>
 
@@ -58,6 +59,9 @@ void LocalClients::NoteIfSlow(const ClientRecord& client, std::string_view data_
 }
 
 void LocalClients::NoteRefusal(RefusedAccess refused) {
+  for (std::size_t i = 0; i < refusals.size(); ++i) {
+    if (kRefusalReasons[i].first == refused.reason) ++refusals[i];
+  }
   refused.at = env_.ports.clock->WallNow();
   access_log.Add(std::move(refused), env_.settings.access_log_entries.load());
 }

@@ -2,11 +2,13 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "acl/users.h"
 #include "clients/client_registry.h"
@@ -18,6 +20,10 @@
 #include "clients/subscriptions.h"
 
 namespace seshat {
+
+// As in RefusedAccess, and as INFO names them.
+inline constexpr std::array<std::pair<std::string_view, std::string_view>, 4> kRefusalReasons = {
+    {{"auth", "auth"}, {"command", "cmd"}, {"key", "key"}, {"channel", "channel"}}};
 
 // CLIENT PAUSE: until when this node's clients wait.
 // Threads: thread-safe.
@@ -72,6 +78,7 @@ struct LocalClients {
   Monitors monitors;
   SlowLog slow_log;
   AccessLog access_log;
+  std::array<std::atomic<std::uint64_t>, kRefusalReasons.size()> refusals{};  // by reason
   LatencyMonitor latency;
   TrafficPause pause;
   RunningScript running_script;

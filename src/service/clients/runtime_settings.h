@@ -103,6 +103,8 @@ class RuntimeSettings {
   Value hash_entries{EncodingLimits{}.hash_entries};
   Value hash_value_bytes{EncodingLimits{}.hash_value_bytes};
   Value set_entries{EncodingLimits{}.set_entries};
+  Value set_listpack_entries{128};
+  Value set_listpack_value_bytes{64};
   Value sorted_set_entries{EncodingLimits{}.sorted_set_entries};
   Value sorted_set_value_bytes{EncodingLimits{}.sorted_set_value_bytes};
 

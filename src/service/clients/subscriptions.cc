@@ -31,6 +31,11 @@ std::size_t SendToAll(const std::vector<std::shared_ptr<Inbox>>& inboxes,
 
 }  // namespace
 
+std::optional<Reply> RefusalToPublish(RedisMode mode, std::string_view channel) {
+  if (mode != RedisMode::kSentinel || channel != kSwitchMasterChannel) return std::nullopt;
+  return Reply::Error("ERR this channel is reserved for the events of Sentinel");
+}
+
 void Subscriptions::Add(ChannelKind kind, std::string_view name, std::shared_ptr<Inbox> inbox) {
   MutexLock lock(mutex_);
   by_name_[static_cast<std::size_t>(kind)][std::string(name)].push_back(std::move(inbox));

@@ -8,6 +8,7 @@
 #include <expected>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -15,6 +16,7 @@
 
 #include "clients/inbox.h"
 #include "seshat/base/mutex.h"
+#include "seshat/base/redis_mode.h"
 #include "seshat/keyspace/client_events.h"
 #include "seshat/resp/reply.h"
 
@@ -22,6 +24,11 @@ namespace seshat {
 
 enum class ChannelKind { kChannel, kPattern, kShardChannel };
 inline constexpr std::size_t kChannelKinds = 3;
+
+// Sentinel clients connect to whatever address a message on this channel names.
+inline constexpr std::string_view kSwitchMasterChannel = "+switch-master";
+// The error for PUBLISH on a channel that is reserved for the node, or nothing.
+std::optional<Reply> RefusalToPublish(RedisMode mode, std::string_view channel);
 
 // Threads: thread-safe.
 class Subscriptions {

@@ -145,6 +145,7 @@ bool ClientConnection::Take(Arguments arguments, std::size_t requests_left) {
   if (Has(spec.flags, CommandFlag::kBlocking) && !session_.multi.is_open())
     last_blocking_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   if (spec.node.logs_out) login_.Reset();
+  session_.has_sent_commands |= !Has(spec.flags, CommandFlag::kNoAuth);
   closing_ = closing_ || session_.close_after_reply;
   Observe(spec, arguments);
   return true;

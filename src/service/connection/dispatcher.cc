@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "connection/admission.h"
+#include "connection/redirection.h"
 #include "routing/node_calls.h"
 #include "routing/request_traces.h"
 #include "seshat/apply/command_scope.h"
@@ -274,6 +275,13 @@ std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const
 }
 
 bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
+  if (ReadsOwnSlots(session_, *table_, spec)) {
+    if (stage_ != nullptr) return false;
+    Route(spec, {.encoded = EncodeRead(session_.database, spec, arguments),
+                 .kind = ForwardKind::kReads,
+                 .reads_own_slots = true});
+    return true;
+  }
   // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that
   // mixes both costs one round of consensus, not one for each change.
   const bool is_long = arguments.size() > kInlineReadArgumentsMax;

@@ -22,16 +22,21 @@ class WatchedKeys {
   // A shard remembers so many absent keys (absent_keys.cc).
   static constexpr std::size_t kKeysMax = 250'000;
 
+  // `shown_count`: for CLIENT LIST. Lifetime: it outlives this.
+  explicit WatchedKeys(std::atomic<std::size_t>& shown_count) : shown_count_(shown_count) {}
+
   // A key that is watched already keeps its first revision.
   void Add(int database, std::string_view key, Revision revision) {
     if (has_overflowed()) return;
     if (revisions_.try_emplace({database, std::string(key)}, revision).second) {
       bytes_ += kEntryBytes + key.size();
+      shown_count_.store(size(), std::memory_order_relaxed);
     }
   }
   void clear() {
     revisions_.clear();
     bytes_ = 0;
+    shown_count_.store(0, std::memory_order_relaxed);
   }
 
   // Lifetime: the keys are views into this.
@@ -52,6 +57,7 @@ class WatchedKeys {
  private:
   static constexpr std::size_t kEntryBytes = 80;
 
+  std::atomic<std::size_t>& shown_count_;
   std::map<std::pair<int, std::string>, Revision> revisions_;
   std::size_t bytes_ = 0;
 };
@@ -65,8 +71,9 @@ struct QueuedCommand {
 // Threads: owned by the connection's I/O executor.
 class MultiState {
  public:
-  // `shown_count`: for CLIENT LIST. Lifetime: it outlives this.
-  explicit MultiState(std::atomic<int>& shown_count) : shown_count_(shown_count) {}
+  // The counts are for CLIENT LIST. Lifetime: they outlive this.
+  MultiState(std::atomic<int>& shown_count, std::atomic<std::size_t>& watched_count)
+      : watched(watched_count), shown_count_(shown_count) {}
 
   void Begin() {
     is_open_ = true;

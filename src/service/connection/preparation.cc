@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "connection/redirection.h"
+#include "cross_shard/scattered_reads.h"
 #include "seshat/base/ascii_case.h"
 
 namespace seshat {
@@ -51,7 +52,10 @@ bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const
                 Arguments arguments, bool is_next) {
   const std::optional<MonotonicTime> held_since = std::exchange(session.held_since, std::nullopt);
   if (table.shards().size() <= 1) return true;
-  if (spec.serve == nullptr && !spec.node.runs_queue && !session.WantsRedirection()) return true;
+  if (spec.serve == nullptr && !spec.node.runs_queue && !session.WantsRedirection() &&
+      !session.SeesOwnSlots()) {
+    return true;
+  }
 
   Subsystems& node = *session.node;
   const MonotonicTime now = node.env.Now();
@@ -65,6 +69,10 @@ bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const
     }
   } else if (spec.node.needs_survey != nullptr && spec.node.needs_survey(arguments)) {
     is_prepared = is_next && node.routing->leaders.IsSurveyedSince(since);
+  } else if (ReadsOwnSlots(session, table, spec)) {
+    // The client may just have learned from another node that a master has failed.
+    is_prepared =
+        ContinuesScan(spec, arguments) || (is_next && node.routing->leaders.IsSurveyedSince(since));
   } else if (RedirectsBySurvey(session, table, spec, arguments)) {
     is_prepared = node.routing->leaders.IsRecentlySurveyed();
   }

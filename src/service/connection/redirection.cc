@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cross_shard/scattered_reads.h"
 #include "seshat/base/host_port.h"
 #include "seshat/commands/command_table.h"
 
@@ -33,6 +34,11 @@ RedirectedSlot SlotToRedirect(const Session& session, const RoutingTable& table,
 
 }  // namespace
 
+bool ReadsOwnSlots(const Session& session, const RoutingTable& table, const CommandSpec& spec) {
+  return session.SeesOwnSlots() && table.shards().size() > 1 && !session.multi.is_open() &&
+         ListsAllKeys(spec);
+}
+
 bool RedirectsBySurvey(const Session& session, const RoutingTable& table, const CommandSpec& spec,
                        Arguments arguments) {
   const ShardRoute* const route = SlotToRedirect(session, table, spec, arguments).route;
@@ -48,12 +54,15 @@ std::optional<Reply> RedirectionOf(const Session& session, const RoutingTable& t
       Has(spec.flags, CommandFlag::kReadOnly) && HasCurrentReplica(*route, self)) {
     return std::nullopt;
   }
-  const ClusterMember* const leader =
-      table.state().FindMember(session.node->routing->leaders.LeaderForClients(*route));
-  if (leader == nullptr || leader->id == self || leader->client_address.empty()) {
+  LeaderDirectory& leaders = session.node->routing->leaders;
+  const ClusterMember* const master =
+      table.state().FindMember(session.node->env.options.redis_mode == RedisMode::kCluster
+                                   ? leaders.Masters()->OfShard(route->id)
+                                   : leaders.LeaderForClients(*route));
+  if (master == nullptr || master->id == self || master->client_address.empty()) {
     return std::nullopt;
   }
-  const HostPort address = SplitHostPort(leader->client_address);
+  const HostPort address = SplitHostPort(master->client_address);
   return Reply::Error(fmt::format("MOVED {} {}:{}", slot.value(), address.host, address.port));
 }
 

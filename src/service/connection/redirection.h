@@ -11,6 +11,9 @@
 
 namespace seshat {
 
+// Whether the command reads all keys, of which this client sees only the slots of its node.
+bool ReadsOwnSlots(const Session& session, const RoutingTable& table, const CommandSpec& spec);
+
 // Whether RedirectionOf goes by a survey of the leaders for this command.
 bool RedirectsBySurvey(const Session& session, const RoutingTable& table, const CommandSpec& spec,
                        Arguments arguments);

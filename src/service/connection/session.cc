@@ -7,10 +7,15 @@
 
 namespace seshat {
 
+std::string_view Session::ModeName() const {
+  if (talks_to_sentinel) return "sentinel";
+  return IsCluster(node->env.options.redis_mode) ? "cluster" : "standalone";
+}
+
 void Session::EndSubscriptions() {
   subscription_bytes = 0;
-  record->is_subscribed.store(false, std::memory_order_relaxed);
   for (std::size_t kind = 0; kind < kChannelKinds; ++kind) {
+    record->subscriptions[kind] = 0;
     for (const std::string& name : std::exchange(subscriptions[kind], {})) {
       node->clients.subscriptions.Remove(static_cast<ChannelKind>(kind), name, inbox);
     }

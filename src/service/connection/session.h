@@ -10,11 +10,13 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "connection/multi_state.h"
 #include "events/event_feeds.h"
+#include "events/sentinel_watch.h"
 #include "routing/shard_calls.h"
 #include "scripts/script_runner.h"
 
@@ -28,6 +30,7 @@ struct Subsystems {
   const std::shared_ptr<Routing> routing;  // keeps the two above, and `feeds`
   EventFeeds& feeds;
   const std::shared_ptr<ScriptRunner> scripts;
+  const std::shared_ptr<SentinelWatch> sentinel;  // null unless the mode is RedisMode::kSentinel
 };
 
 // What a client has said with REPLCONF.
@@ -58,6 +61,8 @@ struct Session {
   bool authenticated = false;  // IsAuthenticated tells whether it counts as such
   bool close_after_reply = false;
   int database = 0;
+  bool has_sent_commands = false;  // other than those that log in
+  bool talks_to_sentinel = false;  // INFO, HELLO and ROLE answer as a Sentinel does
 
   // SUBSCRIBE.
   std::shared_ptr<Inbox> inbox = {};
@@ -90,6 +95,15 @@ struct Session {
                               record->address.can_be_redirected);
   }
 
+  // Whether commands on all keys cover only the slots of this node's master (MasterMap). A client
+  // that refuses redirection does not visit the other masters, so it sees everything.
+  bool SeesOwnSlots() const {
+    return node->env.options.redis_mode == RedisMode::kCluster && redirects.value_or(true) &&
+           record->address.can_be_redirected;
+  }
+  // As INFO and HELLO say it.
+  std::string_view ModeName() const;
+
   // CLIENT PIPELINE-ORDER. Nothing: as the node is configured.
   std::optional<bool> orders_by_key = {};
   bool OrdersByKey() const {
@@ -102,7 +116,7 @@ struct Session {
   // CLIENT IDEMPOTENCY: the number of the next write.
   CommandNumber retry = {};
 
-  MultiState multi{record->commands_queued};
+  MultiState multi{record->commands_queued, record->watched_keys};
 
   bool IsAuthenticated() const { return authenticated || node->clients.users.IsOpen(); }
   void BecomeUser(std::shared_ptr<User> other, bool has_password) {

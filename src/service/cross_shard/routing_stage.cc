@@ -86,10 +86,12 @@ void RoutingStage::Retry() {
   const std::shared_ptr<const RoutingTable> table = calls_.table();
   const auto route = table->Find(ScopeOf(decoded, env().commands));
   if (!route) return OnReply(route.error());
-  if (*route == nullptr && IsScattered(spec())) {
-    return Scatter(calls_, spec(), decoded).Then(WhileRunning([this](Reply reply) {
-      OnReply(std::move(reply));
-    }));
+  if (command().reads_own_slots || (*route == nullptr && IsScattered(spec()))) {
+    SlotSet slots = command().reads_own_slots
+                        ? calls_.routing().leaders.Masters()->SlotsOf(env().options.node)
+                        : SlotSet::All();
+    return Scatter(calls_, spec(), decoded, std::move(slots))
+        .Then(WhileRunning([this](Reply reply) { OnReply(std::move(reply)); }));
   }
   turn_.has_tried_to_wait |= *route == nullptr;
   if (!turn_.needs_coordinator && !turn_.has_waited &&

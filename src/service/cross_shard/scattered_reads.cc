@@ -3,8 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <iterator>
 #include <map>
+#include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -56,17 +60,18 @@ Future<Reply> WatchInEachShard(const ShardCalls& calls, int database, Arguments 
 // Threads: owned by the lane's executor.
 class ReadParts {
  public:
-  ReadParts(const ShardCalls& calls, const CommandSpec& spec, Arguments arguments)
+  ReadParts(const ShardCalls& calls, const CommandSpec& spec, Arguments arguments, SlotSet wanted)
       : calls_(calls),
         merge_(spec.data.merge),
         arguments_(arguments),
+        wanted_(std::move(wanted)),
         random_(calls.env().NextSeed()) {}
 
   Future<Reply> Read(int database) {
     std::vector<std::string_view> call(1, kReadPart);
     std::ranges::copy(arguments_, std::back_inserter(call));
     std::vector<Future<Reply>> parts;
-    for (const auto& [group, scope] : calls_.table()->Split({.slots = SlotSet::All()})) {
+    for (const auto& [group, scope] : calls_.table()->Split({.slots = wanted_})) {
       parts.push_back(calls_.Call(group, ForwardKind::kReads, call, database));
     }
     for (const Future<Reply>& part : parts) SESHAT_CO_TRY(Add(co_await part));
@@ -112,7 +117,7 @@ class ReadParts {
   }
 
   Reply Whole() {
-    if (!slots_.IsAll()) return ReplyOf(TurnedAway::kElsewhere);
+    if (slots_ != wanted_) return ReplyOf(TurnedAway::kElsewhere);
     if (merge_ == Merge::kKeyCount) return Reply::Integer(static_cast<std::int64_t>(keys_));
     return std::move(merge_ == Merge::kPickOne ? picked_ : listed_);
   }
@@ -120,6 +125,7 @@ class ReadParts {
   const ShardCalls& calls_;
   const Merge merge_;
   const Arguments arguments_;
+  const SlotSet wanted_;
   Random random_;
   SlotSet slots_;
   std::uint64_t keys_ = 0;
@@ -127,14 +133,62 @@ class ReadParts {
   Reply listed_ = Reply::Array({});
 };
 
+bool IsScan(const CommandSpec& spec) {
+  static const CommandSpec* const scan = DataCommandTable().Find("scan");
+  return spec.run == scan->run;
+}
+
+// A cursor of SCAN has its slot above these bits, and a place within the slot in them.
+constexpr int kCursorSlotShift = 32;
+
+// The first cursor in a slot of `slots` behind `slot`.
+std::optional<std::uint64_t> CursorBehind(Slot slot, const SlotSet& slots) {
+  const SlotSet later = slots.Without({SlotRange{Slot(0), slot}});
+  if (later.empty()) return std::nullopt;
+  return std::uint64_t{later.begin()->first.value()} << kCursorSlotShift;
+}
+
+// A page never leaves its shard, so it is enough to move the cursors past the other slots.
+Future<Reply> ScanSlots(const ShardCalls& calls, const CommandSpec& spec, int database,
+                        Arguments arguments, const SlotSet& slots) {
+  constexpr std::uint64_t kBehindAllSlots = std::uint64_t{kSlotCount} << kCursorSlotShift;
+  std::vector<std::string_view> call(arguments.begin(), arguments.end());
+  std::string cursor;
+  if (const SlotSet at = spec.data.slots(call); !slots.Contains(at)) {
+    cursor = std::to_string(CursorBehind(at.begin()->first, slots).value_or(kBehindAllSlots));
+    call[1] = cursor;
+  }
+  const SlotSet at = spec.data.slots(call);  // empty: any shard gives the error, or the end
+  const GroupId group = at.empty() ? kFirstDataGroup : calls.table()->ShardOf(at.begin()->first);
+  Reply page = co_await calls.Call(group, ForwardKind::kReads, call, database);
+  if (page.items.size() != 2 || page.items[0].text == "0") co_return page;
+  call[1] = page.items[0].text;
+  if (const SlotSet next = spec.data.slots(call); !slots.Contains(next)) {
+    page.items[0].text = std::to_string(CursorBehind(next.begin()->first, slots).value_or(0));
+  }
+  co_return page;
+}
+
 }  // namespace
 
-Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command) {
+bool ListsAllKeys(const CommandSpec& spec) {
+  const Merge merge = spec.data.merge;
+  return merge == Merge::kKeyCount || merge == Merge::kConcatenate || merge == Merge::kPickOne ||
+         IsScan(spec);
+}
+
+bool ContinuesScan(const CommandSpec& spec, Arguments arguments) {
+  return IsScan(spec) && arguments[1] != "0";
+}
+
+Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command,
+                      SlotSet slots) {
   const OwnedArguments arguments(command.arguments);
   const int database = command.database;
   if (spec.data.merge == Merge::kPerKey)
     co_return co_await WatchInEachShard(calls, database, arguments.view());
-  ReadParts parts(calls, spec, arguments.view());
+  if (IsScan(spec)) co_return co_await ScanSlots(calls, spec, database, arguments.view(), slots);
+  ReadParts parts(calls, spec, arguments.view(), std::move(slots));
   if (spec.data.merge != Merge::kSortByKey) co_return co_await parts.Read(database);
 
   ShardTransaction locks(calls, kFirstDataGroup, /*needs_room=*/false);

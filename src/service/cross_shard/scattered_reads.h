@@ -3,6 +3,7 @@
 
 #include "routing/shard_calls.h"
 #include "seshat/apply/data_command.h"
+#include "seshat/base/slot_set.h"
 
 namespace seshat {
 
@@ -10,9 +11,16 @@ inline bool IsScattered(const CommandSpec& spec) {
   return spec.data.merge != Merge::kNone;
 }
 
-// Each slot is read exactly once, also while slots move. Only SESHAT.RANGE locks, and so shows one
-// moment. After a reply that WhyTurnedAway knows, another attempt may succeed.
-// Pre: IsScattered(spec). Threads: on the lane.
-Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command);
+// KEYS, SCAN, DBSIZE and RANDOMKEY: what a node of Redis Cluster answers for its own slots.
+bool ListsAllKeys(const CommandSpec& spec);
+// SCAN with a cursor other than 0.
+bool ContinuesScan(const CommandSpec& spec, Arguments arguments);
+
+// Each of `slots` is read exactly once, also while slots move. Only SESHAT.RANGE locks, and so
+// shows one moment. After a reply that WhyTurnedAway knows, another attempt may succeed. Pre:
+// ListsAllKeys(spec), and `slots` are those of whole shards; or IsScattered(spec), and they are
+// all. Threads: on the lane.
+Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command,
+                      SlotSet slots);
 
 }  // namespace seshat

@@ -113,7 +113,16 @@ void ShardFeed::ChooseNextSource() {
   source_ = next == others_.end() ? others_.front() : *next;
 }
 
+std::uint64_t ShardFeed::PublishedEventKinds() const {
+  const Environment& env = routing_.env;
+  const std::uint64_t kinds = env.settings.keyspace_events.load();
+  if (kinds == 0 || env.options.redis_mode != RedisMode::kCluster) return kinds;
+  const std::shared_ptr<const MasterMap> masters = routing_.leaders.Masters();
+  return masters->OfShard(group_) == masters->OfNode(env.options.node) ? kinds : 0;
+}
+
 void ShardFeed::Deliver(const EventPage& page) {
+  const std::uint64_t event_kinds = PublishedEventKinds();
   for (const auto& events : page.entries) {
     if (!events->users.empty()) routing_.clients.users.Change(events->users);
     for (const PublishedMessage& message : events->messages) {
@@ -128,8 +137,7 @@ void ShardFeed::Deliver(const EventPage& page) {
         std::ranges::any_of(events->changes, &KeyChange::is_repeated)) {
       InvalidateAllKeys();
     }
-    routing_.clients.subscriptions.PublishKeyEvents(events->changes,
-                                                    routing_.env.settings.keyspace_events.load());
+    routing_.clients.subscriptions.PublishKeyEvents(events->changes, event_kinds);
   }
   if (page.lost_through) blocked_->OnRepliesLost(*page.lost_through);
   if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys();

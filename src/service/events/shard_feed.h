@@ -70,6 +70,8 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   }
   void InvalidateAllKeys();
   void ReleaseWriters() SESHAT_REQUIRES(mutex_);
+  // The kinds of keyspace events that this node publishes for the shard.
+  std::uint64_t PublishedEventKinds() const;
   bool IsWanted() const SESHAT_REQUIRES(mutex_);
   void OnPage(std::uint64_t number, const std::optional<PolledPage>& polled)
       SESHAT_EXCLUDES(mutex_);

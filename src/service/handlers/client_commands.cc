@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -71,7 +72,7 @@ std::string_view ToClientType(std::string_view type) {
 
 // No other nodes are clients here.
 bool IsOfType(const ClientRecord& record, std::string_view type) {
-  return type == (record.is_subscribed.load(std::memory_order_relaxed) ? "pubsub" : "normal");
+  return type == (record.IsSubscribed() ? "pubsub" : "normal");
 }
 
 bool IsOn(std::string_view word, std::string_view error = kSyntaxErrorText) {
@@ -138,6 +139,12 @@ Reply ClientKill(Session& session, Arguments arguments) {
       filters.emplace_back([=](const auto& record) { return record.address.remote == value; });
     } else if (cursor.Take("laddr")) {
       filters.emplace_back([=](const auto& record) { return record.address.local == value; });
+    } else if (cursor.Take("maxage")) {
+      const std::int64_t age = ToInteger(value, "ERR maxage is not an integer or out of range");
+      if (age < 1) ThrowError("ERR maxage should be greater than 0");
+      filters.emplace_back([age, now = session.node->env.Now()](const auto& record) {
+        return (now - record.connected_at) / std::chrono::seconds(1) >= age;
+      });
     } else if (cursor.Take("user")) {
       if (!session.node->clients.users.Find(value)) ThrowQuoting("ERR No such user '{}'", value);
       filters.emplace_back([=](const ClientRecord& record) {
@@ -165,9 +172,16 @@ Reply ClientUnblock(Session& session, Arguments arguments) {
   return Reply::Integer(1);
 }
 
-// No effect: a client that cannot be evicted could make others wait for memory for ever.
-Reply ClientNoEvict(Session& /*session*/, Arguments arguments) {
-  IsOn(arguments[2]);  // checks the syntax
+// NO-EVICT and NO-TOUCH change only what CLIENT LIST shows. A client that cannot be evicted could
+// make others wait for memory for ever, and no key has an access time.
+template <std::atomic<bool> ClientRecord::* kFlag>
+Reply SetClientFlag(Session& session, Arguments arguments) {
+  ((*session.record).*kFlag).store(IsOn(arguments[2]), std::memory_order_relaxed);
+  return Reply::Ok();
+}
+
+// Valkey's. Its one capability lets a replica redirect writes, which every node here accepts.
+Reply ClientCapabilities(Session& /*session*/, Arguments /*arguments*/) {
   return Reply::Ok();
 }
 
@@ -476,6 +490,7 @@ std::span<const CommandSpec> ClientCommands() {
 
   static constexpr CommandSpec kClientCommands[] = {
       ClientCommand<ClientCaching>("client|caching", 3, kOrdered),
+      ClientCommand<ClientCapabilities>("client|capa", -3, kClient),
       ClientCommand<ClientGetName>("client|getname", 2, kClient),
       ClientCommand<ClientGetRedirection>("client|getredir", 2, kClient),
       ClientCommand<TellHelp>("client|help", 2, kAnyTime),
@@ -489,7 +504,8 @@ std::span<const CommandSpec> ClientCommands() {
       ClientCommand<ClientInfo>("client|info", 2, kClient),
       ClientCommand<ClientKill>("client|kill", -3, kAdmin),
       ClientCommand<ClientList>("client|list", -2, kAdmin),
-      ClientCommand<ClientNoEvict>("client|no-evict", 3, kAdmin),
+      ClientCommand<SetClientFlag<&ClientRecord::no_evict>>("client|no-evict", 3, kAdmin),
+      ClientCommand<SetClientFlag<&ClientRecord::no_touch>>("client|no-touch", 3, kClient),
       ClientCommand<ClientPause>("client|pause", -3, kAdmin | CommandFlag::kAlone),
       ClientCommand<ClientPipelineOrder>("client|pipeline-order", 3, kOrdered),
       ClientCommand<ClientRedirect>("client|redirect", 3, kClient),

@@ -1,13 +1,16 @@
 // CLUSTER: this cluster as a Redis Cluster client understands it.
 //
-// A shard's leader is its master, the other replicas are its replicas, and the leader has the
-// shard's slots. So a node can be the master of some slots and a replica of others.
+// In RedisMode::kHybrid a shard's leader is the master of its slots, so a node can be the master of
+// some slots and a replica of others. In RedisMode::kCluster the roles come from the MasterMap.
 // Source: Redis 7.0.15, cluster.c, for the shapes of the replies.
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <set>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -19,13 +22,13 @@
 namespace seshat {
 namespace {
 
-// A shard with its leader as this node sees it.
+// What clients take for a shard.
 struct ShardPicture {
-  const ShardPlacement* placement = nullptr;
+  std::uint64_t id = 0;
+  SlotSet slots = {};
   std::uint64_t term = 0;
-  NodeId leader;  // kNoNode: unknown
   const ClusterMember* master = nullptr;
-  std::vector<const ClusterMember*> replicas;
+  std::vector<const ClusterMember*> replicas = {};
 };
 
 // Threads: owned by its user, for one command.
@@ -34,35 +37,65 @@ struct ClusterPicture {
   std::vector<ShardPicture> shards;
   std::set<NodeId> silent = {};  // nodes that do not answer
   NodeId self = {};
+  std::size_t slots_with_leader = 0;
 };
 
-ClusterPicture TakePicture(Subsystems& node) {
-  ClusterPicture picture{
-      .table = node.routing->router.Table(), .shards = {}, .self = node.env.options.node};
+void AddShardsByLeader(const LeaderDirectory& leaders, ClusterPicture& picture) {
   const ClusterState& state = picture.table->state();
-  const LeaderDirectory& leaders = node.routing->leaders;
-  for (const ClusterMember& member : state.members) {
-    if (state.shards.size() > 1 && leaders.IsSilent(member.id)) picture.silent.insert(member.id);
-  }
   for (const ShardPlacement& placement : state.shards) {
     if (placement.slots.empty()) continue;
-    ShardPicture shard;
-    shard.placement = &placement;
     const ShardRoute& route = *picture.table->FindGroup(placement.group);
-    shard.leader = leaders.LeaderForClients(route);
-    shard.term = leaders.TermOf(route).value();
     // Clients want a master for every slot. While there is no leader, any node takes their
     // commands and keeps them until there is one.
-    NodeId master = shard.leader;
+    NodeId master = leaders.LeaderForClients(route);
     if (state.FindMember(master) == nullptr || picture.silent.contains(master)) {
-      master = node.env.options.node;
+      master = picture.self;
     }
-    shard.master = state.FindMember(master);
+    ShardPicture shard{.id = placement.group.value(),
+                       .slots = placement.slots,
+                       .term = leaders.TermOf(route).value(),
+                       .master = state.FindMember(master)};
     for (NodeId replica : placement.replicas) {
       const ClusterMember* member = state.FindMember(replica);
       if (member != nullptr && member != shard.master) shard.replicas.push_back(member);
     }
     picture.shards.push_back(std::move(shard));
+  }
+}
+
+void AddShardsByMaster(const MasterMap& masters, ClusterPicture& picture) {
+  const ClusterState& state = picture.table->state();
+  for (const auto& [master, slots] : masters.slots_by_master()) {
+    ShardPicture shard{.id = state.shards.size() == 1 ? kFirstDataGroup.value() : master.value(),
+                       .slots = slots,
+                       .term = masters.epoch(),
+                       .master = state.FindMember(master)};
+    for (const ClusterMember& member : state.members) {
+      const bool follows = member.id != master && masters.OfNode(member.id) == master;
+      if (follows && !member.client_address.empty()) shard.replicas.push_back(&member);
+    }
+    picture.shards.push_back(std::move(shard));
+  }
+}
+
+ClusterPicture TakeClusterPicture(Subsystems& node) {
+  ClusterPicture picture{
+      .table = node.routing->router.Table(), .shards = {}, .self = node.env.options.node};
+  const ClusterState& state = picture.table->state();
+  LeaderDirectory& leaders = node.routing->leaders;
+  const bool is_cluster_mode = node.env.options.redis_mode == RedisMode::kCluster;
+  const bool is_surveyed = is_cluster_mode || state.shards.size() > 1;
+  for (const ClusterMember& member : state.members) {
+    if (is_surveyed && leaders.IsSilent(member.id)) picture.silent.insert(member.id);
+  }
+  for (const ShardPlacement& shard : state.shards) {
+    if (leaders.LeaderForClients(*picture.table->FindGroup(shard.group)) == kNoNode) continue;
+    picture.slots_with_leader += shard.slots.Count();
+  }
+  if (is_cluster_mode) {
+    AddShardsByMaster(*leaders.Masters(), picture);
+  } else {
+    AddShardsByLeader(leaders, picture);
   }
   return picture;
 }
@@ -79,7 +112,7 @@ Reply Slots(const ClusterPicture& picture) {
   std::vector<Reply> ranges;
   for (const ShardPicture& shard : picture.shards) {
     if (shard.master == nullptr) continue;
-    for (const SlotRange& range : shard.placement->slots) {
+    for (const SlotRange& range : shard.slots) {
       std::vector<Reply> entry{Reply::Integer(range.first.value()),
                                Reply::Integer(range.last.value()), SlotsNode(state, *shard.master)};
       for (const ClusterMember* replica : shard.replicas) {
@@ -108,7 +141,7 @@ Reply Shards(const ClusterPicture& picture) {
   std::vector<Reply> shards;
   for (const ShardPicture& shard : picture.shards) {
     std::vector<Reply> slots;
-    for (const SlotRange& range : shard.placement->slots) {
+    for (const SlotRange& range : shard.slots) {
       slots.push_back(Reply::Integer(range.first.value()));
       slots.push_back(Reply::Integer(range.last.value()));
     }
@@ -158,7 +191,7 @@ std::string NodeLine(const ClusterPicture& picture, const ClusterMember& member)
       shard != nullptr ? shard->term : 0, is_silent ? "disconnected" : "connected");
   SlotSet slots;
   for (const ShardPicture& led : picture.shards) {
-    if (led.master == &member) slots.Add(led.placement->slots);
+    if (led.master == &member) slots.Add(led.slots);
   }
   for (const SlotRange& range : slots) {
     line += range.first == range.last
@@ -179,7 +212,7 @@ Reply Nodes(const ClusterPicture& picture) {
 
 // The lines that CLUSTER NODES has of those that follow the node named.
 Reply ReplicasCommand(Session& session, Arguments arguments) {
-  const ClusterPicture picture = TakePicture(*session.node);
+  const ClusterPicture picture = TakeClusterPicture(*session.node);
   const ClusterState& state = picture.table->state();
   const auto master = std::ranges::find_if(state.members, [&](const ClusterMember& member) {
     return ClusterNodeName(state.cluster_id, member.id) == arguments[2];
@@ -201,18 +234,14 @@ Reply ReplicasCommand(Session& session, Arguments arguments) {
 
 Reply Info(const ClusterPicture& picture) {
   const ClusterState& state = picture.table->state();
-  std::uint32_t assigned = 0;
-  std::uint32_t served = 0;
+  const std::size_t served = picture.slots_with_leader;
+  std::size_t assigned = 0;
   std::uint64_t epoch = 0;
   std::set<const ClusterMember*> masters;
   for (const ShardPicture& shard : picture.shards) {
     masters.insert(shard.master);
     epoch = std::max(epoch, shard.term);
-    for (const SlotRange& range : shard.placement->slots) {
-      const std::uint32_t count = 1u + range.last.value() - range.first.value();
-      assigned += count;
-      if (shard.leader != kNoNode) served += count;
-    }
+    assigned += shard.slots.Count();
   }
   return Reply::Verbatim(
       fmt::format("cluster_state:{}\r\ncluster_slots_assigned:{}\r\ncluster_slots_ok:{}\r\n"
@@ -234,9 +263,28 @@ Reply MyId(Session& session, Arguments /*arguments*/) {
                                      node.env.options.node));
 }
 
+// Of a shard that the node leads, or else follows.
+Reply MyShardId(const ClusterPicture& picture) {
+  constexpr std::uint64_t kNoNodeHasIt = std::uint64_t{1} << 63;
+  const ClusterState& state = picture.table->state();
+  const ClusterMember* const self = state.FindMember(picture.self);
+  const NodePlace place = self == nullptr ? NodePlace() : PlaceOf(picture, *self);
+  const ShardPicture* const shard = place.leads != nullptr ? place.leads : place.follows;
+  return Reply::Bulk(
+      ClusterNodeName(state.cluster_id, NodeId(kNoNodeHasIt | (shard == nullptr ? 0 : shard->id))));
+}
+
 template <Reply (*kReport)(const ClusterPicture&)>
 Reply Report(Session& session, Arguments /*arguments*/) {
-  return kReport(TakePicture(*session.node));
+  if (std::optional<Reply> refusal = RefusalOutsideCluster(session.node->env)) return *refusal;
+  return kReport(TakeClusterPicture(*session.node));
+}
+
+CommandSpec KeysInSlotRow(std::string_view name) {
+  return DataCommandTable().FindByFullName(name)->With(
+      {.answer_locally = [](Session& session, Arguments /*arguments*/) {
+        return RefusalOutsideCluster(session.node->env);
+      }});
 }
 
 }  // namespace
@@ -248,17 +296,18 @@ std::span<const CommandSpec> ClusterCommands() {
   constexpr NodePolicy kSurveys{.needs_survey = [](Arguments /*arguments*/) { return true; }};
 
   static const CommandSpec kClusterCommands[] = {
-      *DataCommandTable().FindByFullName("cluster|countkeysinslot"),
+      KeysInSlotRow("cluster|countkeysinslot"),
       kClusterFailover,
-      *DataCommandTable().FindByFullName("cluster|getkeysinslot"),
-      NodeCommand("cluster|help", 2, kAnyTime, {}, TellHelp),
+      KeysInSlotRow("cluster|getkeysinslot"),
+      NodeCommand("cluster|help", 2, kAnyTime, {}, OnlyInCluster<TellHelp>),
       NodeCommand("cluster|info", 2, kStale, {}, Report<Info>, kSurveys),
-      NodeCommand("cluster|keyslot", 3, kStale, {}, KeySlot),
-      NodeCommand("cluster|myid", 2, kStale, {}, MyId),
+      NodeCommand("cluster|keyslot", 3, kStale, {}, OnlyInCluster<KeySlot>),
+      NodeCommand("cluster|myid", 2, kStale, {}, OnlyInCluster<MyId>),
+      NodeCommand("cluster|myshardid", 2, kStale, {}, Report<MyShardId>, kSurveys),
       NodeCommand("cluster|nodes", 2, kStale, {}, Report<Nodes>, kSurveys),
-      NodeCommand("cluster|replicas", 3, kAdmin, {}, ReplicasCommand, kSurveys),
+      NodeCommand("cluster|replicas", 3, kAdmin, {}, OnlyInCluster<ReplicasCommand>, kSurveys),
       NodeCommand("cluster|shards", 2, kStale, {}, Report<Shards>, kSurveys),
-      NodeCommand("cluster|slaves", 3, kAdmin, {}, ReplicasCommand, kSurveys),
+      NodeCommand("cluster|slaves", 3, kAdmin, {}, OnlyInCluster<ReplicasCommand>, kSurveys),
       NodeCommand("cluster|slots", 2, kStale, {}, Report<Slots>, kSurveys),
   };
 
@@ -266,6 +315,11 @@ std::span<const CommandSpec> ClusterCommands() {
       {.full_name = "cluster", .arity = -2, .subcommands = kClusterCommands},
   };
   return kCommands;
+}
+
+std::optional<Reply> RefusalOutsideCluster(const Environment& env) {
+  if (IsCluster(env.options.redis_mode)) return std::nullopt;
+  return Reply::Error("ERR This instance has cluster support disabled");
 }
 
 std::string ClusterNodeName(const std::string& cluster_id, NodeId node) {

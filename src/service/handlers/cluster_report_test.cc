@@ -46,6 +46,17 @@ TEST(ClusterReportTest, NodesHasALineForEachAndTheSlotsAtTheLeader) {
               HasSubstr(Name(3) + " 10.0.0.3:6379@7379 slave " + Name(2) + " 0 0 7 connected\n"));
 }
 
+TEST(ClusterReportTest, TheIdOfAShardOutlastsItsLeader) {
+  TestNode node;
+  TestClient client(node);
+  const std::string id = client.Run({"CLUSTER", "MYSHARDID"});
+  node.group->leader = NodeId(2);
+
+  EXPECT_THAT(id, testing::MatchesRegex("\\$40\r\n[0-9a-f]{40}\r\n"));
+  EXPECT_NE(id, client.Run({"CLUSTER", "MYID"}));
+  EXPECT_EQ(client.Run({"CLUSTER", "MYSHARDID"}), id);
+}
+
 TEST(ClusterReportTest, ReplicasHasTheLinesOfThoseThatFollowTheLeader) {
   TestNode node;
   TestClient client(node);

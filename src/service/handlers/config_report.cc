@@ -64,6 +64,8 @@ constexpr Setting kSettings[] = {
     {kEvents, &RuntimeSettings::keyspace_events},
     {kPipelineOrder, &RuntimeSettings::orders_by_key},
     {"set-max-intset-entries", &RuntimeSettings::set_entries},
+    {"set-max-listpack-entries", &RuntimeSettings::set_listpack_entries},
+    {"set-max-listpack-value", &RuntimeSettings::set_listpack_value_bytes},
     {"slowlog-log-slower-than", &RuntimeSettings::slow_above_us, false, true},
     {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
     {"tracking-table-max-keys", &RuntimeSettings::tracked_keys_max},
@@ -99,6 +101,8 @@ constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
     {"lazyfree-lazy-user-flush", "no"},
     {"lfu-decay-time", "1"},
     {"lfu-log-factor", "10"},
+    {"max-new-connections-per-cycle", "10"},
+    {"max-new-tls-connections-per-cycle", "1"},
     {"maxmemory-clients", "0"},
     {"maxmemory-eviction-tenacity", "10"},
     {"maxmemory-samples", "5"},
@@ -130,14 +134,20 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
   std::map<std::string, std::string> parameters{
       {"acl-pubsub-default", "resetchannels"},
       {"aclfile", ""},
+      {"aof-rewrite-cpulist", ""},
       {"appendfsync", "always"},
       {"appendonly", "yes"},
-      {"cluster-enabled", "yes"},
+      {"bgsave-cpulist", ""},
+      {"bio-cpulist", ""},
+      {"cluster-announce-human-nodename", ""},
+      {"cluster-enabled", IsCluster(options.redis_mode) ? "yes" : "no"},
       {"daemonize", "no"},
       {"databases", std::to_string(kDatabaseCount)},
       {"enable-debug-command", !options.debug_is_on     ? "no"
                                : options.debug_is_local ? "local"
                                                         : "yes"},
+      {"hide-user-data-from-log", "no"},
+      {"locale-collate", ""},
       {"maxclients", std::to_string(options.clients_max)},
       {"maxmemory-policy", "noeviction"},
       {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
@@ -146,6 +156,7 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
       {"slave-read-only", "no"},
       {"replica-read-only", "no"},
       {"replicaof", ""},
+      {"server-cpulist", ""},
       {"slaveof", ""},
       {"stream-node-max-entries",
        "100"},  // the blocks in which streams are trimmed to about a size
@@ -314,6 +325,7 @@ Future<Reply> RewriteConfig(const AsyncCall& call) {
 
 Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
   session.node->clients.metrics.Reset();
+  for (auto& count : session.node->clients.refusals) count = 0;
   for (const auto& [group, replica] : session.node->routing->router.Replicas()) {
     replica.info->keys_expired.store(0, std::memory_order_relaxed);
     replica.info->lookups.hits.store(0, std::memory_order_relaxed);

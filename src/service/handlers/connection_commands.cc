@@ -10,6 +10,7 @@
 
 #include "connection/admission.h"
 #include "handlers/node_commands.h"
+#include "handlers/replication_report.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/argument_reading.h"
@@ -21,7 +22,6 @@ namespace {
 
 constexpr std::string_view kWrongPassword =
     "WRONGPASS invalid username-password pair or user is disabled.";
-constexpr std::string_view kRedisVersion = "7.0.15";
 
 Reply Auth(Session& session, Arguments arguments) {
   if (arguments.size() > 3) return SyntaxError();
@@ -40,11 +40,11 @@ Reply Auth(Session& session, Arguments arguments) {
 
 Reply HelloReply(const Session& session) {
   return MapReply({{"server", "redis"},
-                   {"version", kRedisVersion},
+                   {"version", session.node->env.RedisVersion()},
                    {"proto", Reply::Integer(static_cast<int>(session.version))},
                    {"id", IntegerReply(session.record->id)},
-                   {"mode", "cluster"},
-                   {"role", "master"},
+                   {"mode", session.ModeName()},
+                   {"role", TakeReplicationPicture(*session.node).master ? "replica" : "master"},
                    {"modules", Reply::Array({})}});
 }
 
@@ -90,6 +90,8 @@ Reply Reset(Session& session, Arguments /*arguments*/) {
   session.version = RespVersion::kResp2;
   session.record->resp_version.store(2, std::memory_order_relaxed);
   session.record->read_only.store(false, std::memory_order_relaxed);
+  session.record->no_evict.store(false, std::memory_order_relaxed);
+  session.record->no_touch.store(false, std::memory_order_relaxed);
   session.record->SetName("");
   session.SelectDatabase(0);
   session.EndTransaction();
@@ -193,7 +195,7 @@ std::span<const CommandSpec> ConnectionCommands() {
   constexpr auto kTransaction = AclCategory::kTransaction;
 
   static constexpr CommandSpec kCommands[] = {
-      NodeCommand("asking", 1, CommandFlag::kFast, kConnection, Asking),
+      NodeCommand("asking", 1, CommandFlag::kFast, kConnection, OnlyInCluster<Asking>),
       NodeCommand("auth", -2, kGreeting, kConnection, Auth,
                   {.is_secret = SecretFrom<1>, .logs_in_as = UserOfAuth}),
       NodeCommand("discard", 1, kTransactionFlags, kTransaction, Discard,
@@ -216,8 +218,8 @@ std::span<const CommandSpec> ConnectionCommands() {
                    .ends_multi = true,
                    .runs_while_subscribed = true,
                    .runs_without_users = true}),
-      NodeCommand("readonly", 1, kFast, kConnection, SetReadOnly<true>),
-      NodeCommand("readwrite", 1, kFast, kConnection, SetReadOnly<false>),
+      NodeCommand("readonly", 1, kFast, kConnection, OnlyInCluster<SetReadOnly<true>>),
+      NodeCommand("readwrite", 1, kFast, kConnection, OnlyInCluster<SetReadOnly<false>>),
       NodeCommand("reset", 1, kGreeting, kConnection, Reset,
                   {.runs_in_multi = true,
                    .ends_multi = true,

@@ -1,11 +1,12 @@
 // INFO: Redis's sections and fields, as far as they mean something here, and our own `# Raft`. A
-// field whose value would be invented is left out. ROLE and LASTSAVE show parts of the same.
+// field whose value would be invented is left out. LASTSAVE shows a part of the same.
 // Source: Redis 7.0.15, genRedisInfoString.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cmath>
+#include <cstddef>
 #include <cstdint>
 #include <iterator>
 #include <string>
@@ -15,6 +16,7 @@
 
 #include "clients/process_usage.h"
 #include "handlers/node_commands.h"
+#include "handlers/replication_report.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/host_port.h"
 
@@ -38,45 +40,10 @@ std::int64_t LastSaveTime(const Environment& env, const SnapshotKeeperStatus& sa
   return (saves.last_kept_at.value != 0 ? saves.last_kept_at : env.started_at_wall).value / 1000;
 }
 
-// Replication in Redis's words. Every node takes writes, so each says that it is a master. Only a
-// leader knows how far others are: it has them as replicas; the other nodes have none.
-struct ReplicaPicture {
-  HostPort address = {};
-  bool is_online = false;        // else it is receiving a snapshot
-  std::uint64_t offset = 0;      // of what it holds on disk; no more than the picture's
-  std::int64_t lag_seconds = 0;  // since it was heard of last
-};
-
-// Of the first data group.
-struct ReplicationPicture {
-  std::uint64_t offset = 0;              // the log index that is applied here
-  std::vector<ReplicaPicture> replicas;  // those that answer; ascending by node
-};
-
-ReplicationPicture TakeReplicationPicture(Subsystems& node) {
-  ReplicationPicture picture;
-  const std::shared_ptr<const RoutingTable> table = node.routing->router.Table();
-  const ShardRoute* const route = table->FindGroup(kFirstDataGroup);
-  if (route == nullptr || route->replica.group == nullptr) return picture;
-  const GroupStatus status = route->replica.group->GetStatus();
-  picture.offset = status.applied_index.value();
-  const MonotonicTime now = node.env.Now();
-  for (const FollowerStatus& follower : status.core.followers) {
-    const ClusterMember* const member = table->state().FindMember(follower.id);
-    if (member == nullptr || !follower.recently_active) continue;
-    picture.replicas.push_back({.address = SplitHostPort(member->client_address),
-                                .is_online = follower.state != FollowerStatus::State::kSnapshot,
-                                // What is not committed yet counts for nobody.
-                                .offset = std::min(picture.offset, follower.match.value()),
-                                .lag_seconds = WholeSeconds(now - follower.last_contact)});
-  }
-  return picture;
-}
-
 // Threads: owned by its user, for one command.
 class InfoReport {
  public:
-  explicit InfoReport(Subsystems& node) : node_(node), usage_(ReadProcessUsage()) {}
+  explicit InfoReport(const Session& session) : session_(session), usage_(ReadProcessUsage()) {}
 
   void Heading(std::string_view title) {
     fmt::format_to(std::back_inserter(text_), "{}# {}\r\n", text_.empty() ? "" : "\r\n", title);
@@ -85,10 +52,10 @@ class InfoReport {
   void Server() {
     const std::int64_t uptime = WholeSeconds(node_.env.Now() - node_.env.started_at);
     const ClusterMember* self = node_.env.Cluster()->FindMember(node_.env.options.node);
-    Field("redis_version", "7.0.15");
+    Field("redis_version", node_.env.RedisVersion());
     Field("redis_git_sha1", "00000000");
     Field("redis_git_dirty", 0);
-    Field("redis_mode", "cluster");
+    Field("redis_mode", session_.ModeName());
     Field("seshat_version", node_.env.options.seshat_version);
     Field("os", usage_.os);
     Field("arch_bits", 64);
@@ -104,12 +71,19 @@ class InfoReport {
   void Clients() {
     Field("connected_clients", node_.clients.registry.size());
     Field("maxclients", node_.env.options.clients_max);
-    const auto blocked = std::ranges::count_if(
-        node_.clients.registry.All(),
-        [](const auto& client) { return client->is_waiting.load(std::memory_order_relaxed); });
+    std::size_t blocked = 0;
+    std::size_t subscribed = 0;
+    std::size_t watching = 0;
+    for (const auto& client : node_.clients.registry.All()) {
+      if (client->is_waiting.load(std::memory_order_relaxed)) ++blocked;
+      if (client->IsSubscribed()) ++subscribed;
+      if (client->watched_keys.load(std::memory_order_relaxed) > 0) ++watching;
+    }
     Field("blocked_clients", blocked);
     Field("throttled_clients", node_.env.ports.memory->GetStatistics().waiting_clients);
     Field("tracking_clients", node_.clients.tracking.GetCounts().clients);
+    Field("pubsub_clients", subscribed);
+    Field("watching_clients", watching);
   }
 
   void Memory() {
@@ -200,11 +174,24 @@ class InfoReport {
     Field("tracking_total_keys", tracking.keys);
     Field("tracking_total_items", tracking.items);
     Field("tracking_total_prefixes", tracking.prefixes);
+    for (std::size_t i = 0; i < kRefusalReasons.size(); ++i) {
+      Field(fmt::format("acl_access_denied_{}", kRefusalReasons[i].second),
+            node_.clients.refusals[i].load());
+    }
   }
 
   void Replication() {
-    Field("role", "master");
+    if (session_.talks_to_sentinel) return;
     const ReplicationPicture picture = TakeReplicationPicture(node_);
+    Field("role", picture.master ? "slave" : "master");
+    if (picture.master) {
+      Field("master_host", picture.master->host);
+      Field("master_port", picture.master->port);
+      Field("master_link_status", picture.is_linked ? "up" : "down");
+      Field("master_sync_in_progress", 0);
+      Field("slave_repl_offset", picture.offset);
+      Field("slave_read_only", 0);
+    }
     Field("connected_slaves", picture.replicas.size());
     for (std::size_t i = 0; i < picture.replicas.size(); ++i) {
       const ReplicaPicture& replica = picture.replicas[i];
@@ -249,10 +236,14 @@ class InfoReport {
     }
   }
 
-  void Cluster() { Field("cluster_enabled", 1); }
+  void Cluster() { Field("cluster_enabled", IsCluster(node_.env.options.redis_mode) ? 1 : 0); }
 
   void Keyspace() {
-    for (const auto& [database, keys] : node_.routing->leaders.CountKeys()) {
+    LeaderDirectory& leaders = node_.routing->leaders;
+    const SlotSet slots = session_.SeesOwnSlots()
+                              ? leaders.Masters()->SlotsOf(node_.env.options.node)
+                              : SlotSet::All();
+    for (const auto& [database, keys] : leaders.CountKeys(slots)) {
       Field(fmt::format("db{}", database),
             fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry));
     }
@@ -293,7 +284,8 @@ class InfoReport {
     fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
   }
 
-  Subsystems& node_;
+  const Session& session_;
+  const Subsystems& node_ = *session_.node;
   const ProcessUsage usage_;
   std::string text_;
 };
@@ -338,7 +330,7 @@ bool ShowsKeyspace(Arguments arguments) {
 }
 
 Reply ServeInfo(Session& session, Arguments arguments) {
-  InfoReport report(*session.node);
+  InfoReport report(session);
   for (const Section& section : kSections) {
     if (!IsWanted(section, arguments.subspan(1))) continue;
     report.Heading(section.name);
@@ -351,19 +343,6 @@ Reply LastSave(Session& session, Arguments /*arguments*/) {
   const Environment& env = session.node->env;
   if (env.ports.snapshots == nullptr) return Reply::Error("ERR this node takes no snapshots");
   return Reply::Integer(LastSaveTime(env, env.ports.snapshots->status()));
-}
-
-Reply TellRole(Session& session, Arguments /*arguments*/) {
-  const ReplicationPicture picture = TakeReplicationPicture(*session.node);
-  std::vector<Reply> replicas;
-  for (const ReplicaPicture& replica : picture.replicas) {
-    if (!replica.is_online) continue;  // as Redis has it
-    replicas.push_back(Reply::Array({Reply::Bulk(replica.address.host),
-                                     Reply::Bulk(std::to_string(replica.address.port)),
-                                     Reply::Bulk(std::to_string(replica.offset))}));
-  }
-  return Reply::Array(
-      {Reply::Bulk("master"), IntegerReply(picture.offset), Reply::Array(std::move(replicas))});
 }
 
 }  // namespace

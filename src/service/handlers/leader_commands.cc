@@ -1,10 +1,12 @@
-// WAIT and CLUSTER FAILOVER, which the leaders of shards answer without their logs.
+// WAIT, WAITAOF and CLUSTER FAILOVER, which the leaders of shards answer without their logs.
 // Source: Redis 7.0.
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -58,9 +60,9 @@ void WaitOnLeader(LeaderCall call) {
 }
 
 // Asks every shard that has slots. A timeout of 0, or a longer one, is the request timeout.
-Future<Reply> ServeWait(const AsyncCall& call) {
+Future<Reply> WaitInAllShards(const AsyncCall& call, Arguments arguments) {
   if (call.calls.is_stopping()) co_return Unreadable("this node is stopping");
-  const Arguments arguments = call.command.arguments.view();
+  const CommandSpec& spec = *call.node->env.commands.Find(arguments[0]);
   const std::chrono::milliseconds asked(*ParseInteger(arguments[2]));
   Duration timeout = call.node->env.options.request_timeout;
   if (asked.count() > 0 && asked.count() < timeout / std::chrono::milliseconds(1)) timeout = asked;
@@ -68,10 +70,39 @@ Future<Reply> ServeWait(const AsyncCall& call) {
   std::vector<Future<Reply>> counts;
   for (const ShardPlacement& shard : table->state().shards) {
     if (shard.slots.empty()) continue;
-    counts.push_back(AskLeader(call.calls, shard.group, *call.command.spec, arguments,
-                               call.calls.Now() + timeout));
+    counts.push_back(
+        AskLeader(call.calls, shard.group, spec, arguments, call.calls.Now() + timeout));
   }
   co_return co_await WorstOf(std::move(counts));
+}
+
+Future<Reply> ServeWait(const AsyncCall& call) {
+  return WaitInAllShards(call, call.command.arguments.view());
+}
+
+// WAITAOF numlocal numreplicas timeout
+std::optional<Reply> CheckWaitAof(Arguments arguments) {
+  const std::optional<std::int64_t> local = ParseInteger(arguments[1]);
+  if (!local) return NotAnInteger();
+  if (*local != 0 && *local != 1) {
+    return Reply::Error("ERR value is out of range, value must between 0 and 1");
+  }
+  if (ParseInteger(arguments[2]).value_or(-1) < 0) {
+    return Reply::Error("ERR value is out of range, must be positive");
+  }
+  return CheckWait(arguments.subspan(1));
+}
+
+// A leader syncs a write before it replies, and WAIT counts only replicas that have synced it.
+Future<Reply> ServeWaitAof(const AsyncCall& call) {
+  const Arguments arguments = call.command.arguments.view();
+  const std::array<std::string_view, 3> wait{"wait", arguments[2], arguments[3]};
+  Reply replicas = co_await WaitInAllShards(call, wait);
+  if (replicas.IsError()) co_return replicas;
+  Reply counts = Reply::Array({});
+  counts.items.push_back(Reply::Integer(1));
+  counts.items.push_back(std::move(replicas));
+  co_return counts;
 }
 
 std::optional<Reply> CheckFailover(Arguments arguments) {
@@ -137,6 +168,7 @@ Future<Reply> TakeOver(const AsyncCall& call, GroupId group) {
 
 // Takes over every shard in which this node votes and follows.
 Future<Reply> ServeFailover(const AsyncCall& call) {
+  if (std::optional<Reply> refusal = RefusalOutsideCluster(call.node->env)) co_return *refusal;
   if (call.calls.is_stopping()) co_return Unreadable("this node is stopping");
   const std::shared_ptr<const RoutingTable> table = call.calls.table();
   std::vector<Future<Reply>> parts;
@@ -152,7 +184,7 @@ Future<Reply> ServeFailover(const AsyncCall& call) {
 
 }  // namespace
 
-// Both are about what came before them on their connection, so that must have ended.
+// All are about what came before them on their connection, so that must have ended.
 constexpr CommandSpec kClusterFailover = NodeCommand(
     "cluster|failover", -2,
     CommandFlag::kAdmin | CommandFlag::kStale | CommandFlag::kNoAsyncLoading | CommandFlag::kAlone,
@@ -160,10 +192,14 @@ constexpr CommandSpec kClusterFailover = NodeCommand(
     {.check = CheckFailover, .serve_async = ServeFailover, .on_leader = FailoverOnLeader});
 
 std::span<const CommandSpec> LeaderCommands() {
-  static constexpr CommandSpec kWait = NodeCommand(
-      "wait", 3, CommandFlag::kNoScript | CommandFlag::kAlone, AclCategory::kConnection, nullptr,
-      {.check = CheckWait, .serve_async = ServeWait, .on_leader = WaitOnLeader});
-  return {&kWait, 1};
+  constexpr auto kWaits = CommandFlag::kNoScript | CommandFlag::kAlone;
+  static constexpr CommandSpec kCommands[] = {
+      NodeCommand("wait", 3, kWaits, AclCategory::kConnection, nullptr,
+                  {.check = CheckWait, .serve_async = ServeWait, .on_leader = WaitOnLeader}),
+      NodeCommand("waitaof", 4, kWaits | CommandFlag::kNoMulti, AclCategory::kConnection, nullptr,
+                  {.check = CheckWaitAof, .serve_async = ServeWaitAof}),
+  };
+  return kCommands;
 }
 
 }  // namespace seshat

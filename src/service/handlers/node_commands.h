@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -29,6 +30,7 @@ std::span<const CommandSpec> MigrateCommands();
 std::span<const CommandSpec> ObservationCommands();
 std::span<const CommandSpec> PubSubCommands();
 std::span<const CommandSpec> ScriptCommands();
+std::span<const CommandSpec> SentinelCommands();
 std::span<const CommandSpec> ServerCommands();
 std::span<const CommandSpec> SyncCommands();
 
@@ -52,6 +54,14 @@ constexpr CommandSpec NodeCommand(std::string_view full_name, int arity, Command
 template <std::size_t kFirst>
 bool SecretFrom(Arguments /*arguments*/, std::size_t position) {
   return position >= kFirst;
+}
+
+// The error for a command of Redis Cluster on a node that does not call itself a cluster.
+std::optional<Reply> RefusalOutsideCluster(const Environment& env);
+template <SessionFunction kServe>
+Reply OnlyInCluster(Session& session, Arguments arguments) {
+  if (std::optional<Reply> refusal = RefusalOutsideCluster(session.node->env)) return *refusal;
+  return kServe(session, arguments);
 }
 
 // CLIENT HELP and its like.

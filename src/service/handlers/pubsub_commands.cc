@@ -33,7 +33,9 @@ Reply CountedReply(const Session& session, ChannelKind kind, const char* verb, R
 
 // The last of several replies is the command's own.
 Reply LastOf(Session& session, std::vector<Reply> replies) {
-  session.record->is_subscribed.store(session.IsSubscribed(), std::memory_order_relaxed);
+  for (std::size_t kind = 0; kind < kChannelKinds; ++kind) {
+    session.record->subscriptions[kind] = session.subscriptions[kind].size();
+  }
   Reply last = std::move(replies.back());
   replies.pop_back();
   session.first_replies = std::move(replies);
@@ -100,6 +102,8 @@ Reply CountPatterns(Routing& routing, Arguments /*arguments*/) {
 
 template <ChannelKind kKind>
 Reply Publish(Routing& routing, Arguments arguments) {
+  if (auto refusal = RefusalToPublish(routing.env.options.redis_mode, arguments[1]))
+    return *refusal;
   return IntegerReply(routing.clients.subscriptions.Publish(kKind, arguments[1], arguments[2]));
 }
 

@@ -94,7 +94,7 @@ TEST(HelloTest, SwitchesTheProtocolAndDescribesTheServer) {
   TestClient client(node);
 
   EXPECT_EQ(client.Run({"HELLO", "3", "SETNAME", "me"}),
-            "%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$6\r\n7.0.15\r\n"
+            "%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n"
             "$5\r\nproto\r\n:3\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$7\r\ncluster\r\n"
             "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n");
   EXPECT_EQ(client.Run({"CLIENT", "GETNAME"}), "$2\r\nme\r\n");
@@ -149,16 +149,62 @@ TEST(ClientCommandsTest, ListAndInfoHaveRedisesFormat) {
                    {"CLIENT", "SETINFO", "LIB-NAME", "lib"},
                    {"CLIENT", "SETINFO", "lib-ver", "1.2"}});
 
-  EXPECT_THAT(
-      client.Run({"CLIENT", "INFO"}),
-      HasSubstr("id=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=0 idle=0 "
-                "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=26 "
-                "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=26 events=r cmd=client|info "
-                "user=default redir=-1 resp=2 lib-name=lib lib-ver=1.2\n"));
+  EXPECT_THAT(client.Run({"CLIENT", "INFO"}),
+              HasSubstr("id=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=0 idle=0 "
+                        "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=26 qbuf-free=0 "
+                        "argv-mem=26 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=26 "
+                        "events=r cmd=client|info "
+                        "user=default redir=-1 resp=2 lib-name=lib lib-ver=1.2\n"));
   EXPECT_THAT(client.Run({"CLIENT", "LIST"}), HasSubstr("cmd=client|list"));
   EXPECT_EQ(client.Run({"CLIENT", "LIST", "TYPE", "pubsub"}), "$0\r\n\r\n");
   EXPECT_EQ(client.Run({"CLIENT", "LIST", "ID", "7"}), "$0\r\n\r\n");
   EXPECT_EQ(client.Run({"CLIENT", "ID"}), ":1\r\n");
+}
+
+TEST(ClientCommandsTest, ListAndInfoCountSubscriptionsAndWatchedKeys) {
+  TestNode node;
+  TestClient client(node);
+  TestClient other(node);
+  other.Pipeline({{"WATCH", "a", "b"}, {"SUBSCRIBE", "x", "y"}, {"PSUBSCRIBE", "z*"}});
+
+  EXPECT_THAT(client.Run({"CLIENT", "LIST"}), HasSubstr("sub=2 psub=1 ssub=0 multi=-1 watch=2"));
+  EXPECT_THAT(client.Run({"INFO"}), HasSubstr("pubsub_clients:1\r\nwatching_clients:1\r\n"));
+  other.Run({"RESET"});
+  EXPECT_THAT(client.Run({"INFO"}), HasSubstr("pubsub_clients:0\r\nwatching_clients:0\r\n"));
+}
+
+TEST(ClientCommandsTest, KillWithMaxAgeSparesYoungerConnections) {
+  TestNode node;
+  TestClient older(node);
+  node.loop.Advance(std::chrono::seconds(10));
+  TestClient younger(node);
+  node.loop.Advance(std::chrono::seconds(1));
+  TestClient client(node);
+
+  EXPECT_EQ(client.Run({"CLIENT", "KILL", "MAXAGE", "11"}), ":1\r\n");
+  EXPECT_TRUE(older.closed);
+  EXPECT_FALSE(younger.closed);
+}
+
+TEST(ClientCommandsTest, InfoCountsRefusalsByTheirReason) {
+  TestNode node(WithPassword());
+  TestClient client(node);
+  client.Run({"AUTH", "wrong"});
+  client.Run({"AUTH", "secret"});
+
+  EXPECT_THAT(client.Run({"INFO", "stats"}),
+              HasSubstr("acl_access_denied_auth:1\r\nacl_access_denied_cmd:0\r\n"));
+}
+
+TEST(HelloTest, TheVersionIsThatOfRedis70UntilAllNodesAreUpgraded) {
+  TestNode node;
+  TestClient client(node);
+  ClusterState state = *node.cluster.Get();
+  state.feature_level = kFeatureLevelShards;
+  node.cluster.Publish(state);
+
+  EXPECT_THAT(client.Run({"HELLO"}), HasSubstr("7.0.15"));
+  EXPECT_THAT(client.Run({"INFO", "server"}), HasSubstr("redis_version:7.0.15"));
 }
 
 TEST(IdempotencyTest, ARetryOfTheSamePairGetsTheFirstReply) {
@@ -217,9 +263,9 @@ TEST(InfoTest, HasRedisesFieldsAndOurs) {
   const std::string info = client.Run({"INFO", "everything"});
 
   for (const char* field :
-       {"# Server\r\nredis_version:7.0.15\r\n", "redis_mode:cluster\r\n",
-        "seshat_version:0.1.0\r\n", "tcp_port:6379\r\n", "connected_clients:1\r\n",
-        "role:master\r\n", "loading:0\r\n", "cluster_enabled:1\r\n", "db0:keys=1,",
+       {"# Server\r\nredis_version:7.4.0\r\n", "redis_mode:cluster\r\n", "seshat_version:0.1.0\r\n",
+        "tcp_port:6379\r\n", "connected_clients:1\r\n", "role:master\r\n", "loading:0\r\n",
+        "cluster_enabled:1\r\n", "db0:keys=1,",
         "used_memory:", "mem_fragmentation_ratio:", "# Raft\r\nnode_id:1\r\n",
         "group_1_role:leader\r\n", "cmdstat_incr:calls=1,", "errorstat_ERR:count=1\r\n"}) {
     EXPECT_THAT(info, HasSubstr(field));

@@ -46,13 +46,33 @@ Term LeaderDirectory::TermOf(const ShardRoute& route) const {
   return shards_.contains(route.id) ? shards_.at(route.id).surveyed.term : Term();
 }
 
-std::map<int, KeyCounts> LeaderDirectory::CountKeys() const {
+std::shared_ptr<const MasterMap> LeaderDirectory::Masters() {
+  const Environment& env = routing_.env;
+  const std::uint64_t version = env.ports.cluster->version();
+  const std::shared_ptr<const RoutingTable> table = routing_.router.Table();
+  const ClusterState& state = table->state();
+  NodeId only_master = table->shards().size() == 1 ? LeaderForClients(table->shards()[0]) : kNoNode;
+  const MutexLock lock(mutex_);
+  // While there is no leader, any node keeps the commands until there is one.
+  if (state.FindMember(only_master) == nullptr || silent_.contains(only_master)) {
+    only_master = env.options.node;
+  }
+  const std::tuple source(version, silence_changes_, only_master);
+  if (masters_ == nullptr || masters_source_ != source) {
+    masters_ = std::make_shared<const MasterMap>(state, silent_, only_master, masters_.get());
+    masters_source_ = source;
+  }
+  return masters_;
+}
+
+std::map<int, KeyCounts> LeaderDirectory::CountKeys(const SlotSet& slots) const {
   const std::shared_ptr<const RoutingTable> table = routing_.router.Table();
   std::map<int, KeyCounts> sums;
   const MutexLock lock(mutex_);
   for (const ShardRoute& route : table->shards()) {
+    if (!slots.Contains(table->state().FindShard(route.id)->slots)) continue;
     Entry known;
-    // With one shard there are no surveys, and the last one is old.
+    // With one shard, INFO does not wait for a survey.
     if (table->shards().size() > 1 && shards_.contains(route.id)) known = shards_.at(route.id);
     if (!known.is_surveyed && route.replica.info != nullptr) {
       known.surveyed.databases = KeyCountsOf(*route.replica.info);
@@ -142,8 +162,7 @@ void LeaderDirectory::BeginSurvey() {
 void LeaderDirectory::OnAnswer(std::uint64_t round, NodeId node,
                                const std::optional<NodeAnswer>& answer) {
   const MutexLock lock(mutex_);
-  silent_.erase(node);
-  if (!answer) silent_.insert(node);
+  if (answer ? silent_.erase(node) > 0 : silent_.insert(node).second) ++silence_changes_;
   if (round != round_) return;
   if (answer) {
     for (const auto& [group, shard] : answer->led) {

@@ -2,14 +2,17 @@
 // because both change too often.
 //
 // This node's replica knows best. For other shards there is what replies and the balancer have
-// said, and a survey of all nodes, which runs only when a client wants to know.
+// said, and a survey of all nodes, which runs only when clients need it.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
+#include <tuple>
 
+#include "routing/master_map.h"
 #include "routing/peer_messages.h"
 #include "routing/router.h"
 #include "seshat/base/mutex.h"
@@ -28,8 +31,11 @@ class LeaderDirectory {
   // What to tell a client; never a node that missed the last survey. kNoNode, 0: unknown.
   NodeId LeaderForClients(const ShardRoute& route) const SESHAT_EXCLUDES(mutex_);
   Term TermOf(const ShardRoute& route) const SESHAT_EXCLUDES(mutex_);
-  // Of the whole cluster, by database. A shard without a leader counts as this node last knew it.
-  std::map<int, KeyCounts> CountKeys() const SESHAT_EXCLUDES(mutex_);
+  // For RedisMode::kCluster, in which surveys run all the time.
+  std::shared_ptr<const MasterMap> Masters() SESHAT_EXCLUDES(mutex_);
+  // Of the shards that have `slots`, by database. A shard without a leader counts as this node last
+  // knew it.
+  std::map<int, KeyCounts> CountKeys(const SlotSet& slots) const SESHAT_EXCLUDES(mutex_);
   // Whether it missed the last survey.
   bool IsSilent(NodeId node) const SESHAT_EXCLUDES(mutex_);
 
@@ -61,6 +67,10 @@ class LeaderDirectory {
   mutable Mutex mutex_;
   std::map<GroupId, Entry> shards_ SESHAT_GUARDED_BY(mutex_);
   std::set<NodeId> silent_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t silence_changes_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::shared_ptr<const MasterMap> masters_ SESHAT_GUARDED_BY(mutex_);
+  // What it was made from: the version of the cluster's state, silence_changes_, the only master.
+  std::tuple<std::uint64_t, std::uint64_t, NodeId> masters_source_ SESHAT_GUARDED_BY(mutex_);
   std::map<NodeId, MonotonicTime> next_question_ SESHAT_GUARDED_BY(mutex_);  // of FindLeadersOn
   // Of the last survey that has ended.
   std::optional<MonotonicTime> as_of_ SESHAT_GUARDED_BY(mutex_);

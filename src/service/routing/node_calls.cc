@@ -124,7 +124,12 @@ Future<Reply> AskAllNodes(const ShardCalls& calls, const CommandSpec& spec, Argu
                           bool awaits_others) {
   std::vector<Reply> replies;
   replies.push_back(spec.node.on_each_node(calls.routing(), arguments));
-  std::vector<Future<ForwardReply>> others = Broadcast(calls, arguments);
+  // Clients of Redis Cluster ask every node about its subscribers, and add up the replies.
+  const bool is_local = calls.env().options.redis_mode == RedisMode::kCluster &&
+                        Has(spec.flags, CommandFlag::kPubSub) &&
+                        spec.node.channels == ChannelArguments::kNone;
+  std::vector<Future<ForwardReply>> others;
+  if (!is_local) others = Broadcast(calls, arguments);
   if (!awaits_others) others.clear();
   for (const Future<ForwardReply>& other : others) {
     const ForwardReply answer = co_await other;

@@ -41,6 +41,7 @@ struct UnsentCommand {
   bool runs_scripts = false;
   CommandNumber retry = {};     // the client's own session and number (CLIENT IDEMPOTENCY), or none
   bool may_be_applied = false;  // by an earlier attempt with `retry`
+  bool reads_own_slots = false;  // of all keys, only those of this node's master (MasterMap)
 };
 
 // Of a blocking command that began at `start`. A timeout of 0 gives kNever.

@@ -213,6 +213,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
   UnixMillis now() const override { return runner_.round_->now(); }
   void SelectDatabase(int database) override { database_ = database; }
   Reply Publish(ChannelKind kind, std::string_view channel, std::string_view text) override {
+    if (auto refusal = RefusalToPublish(runner_.env_.options.redis_mode, channel)) return *refusal;
     runner_.Take(runner_.round_->Publish(kind == ChannelKind::kShardChannel, channel, text));
     return IntegerReply(runner_.clients_.subscriptions.SubscriberCount(kind, channel));
   }
@@ -532,12 +533,18 @@ Reply ScriptRunner::LoadLibrary(Arguments arguments) {
   return AddLibrary(arguments.back(), !options.empty());
 }
 
+bool ScriptRunner::IsRepeatedByClients() const {
+  return env_.options.redis_mode == RedisMode::kCluster && env_.Cluster()->shards.size() > 1;
+}
+
 Reply ScriptRunner::AddLibrary(std::string_view code, bool replaces) {
   ReadLibraries();
   Result<LuaLibrary> text = ReadLibrary(code);
   if (!text) return Reply::Error(text.error().message());
   const auto old = libraries_.find(text->name);
   if (old != libraries_.end() && !replaces) {
+    if (IsRepeatedByClients() && old->second.text.sha1 == text->sha1)
+      return Reply::Bulk(text->name);
     return Reply::Error("ERR Library '" + text->name + "' already exists");
   }
   std::expected<Library, Reply> library = Compile(*std::move(text));
@@ -557,7 +564,9 @@ Reply ScriptRunner::AddLibrary(std::string_view code, bool replaces) {
 Reply ScriptRunner::DeleteLibrary(Arguments arguments) {
   ReadLibraries();
   const auto library = libraries_.find(arguments[2]);
-  if (library == libraries_.end()) return Reply::Error("ERR Library not found");
+  if (library == libraries_.end()) {
+    return IsRepeatedByClients() ? Reply::Ok() : Reply::Error("ERR Library not found");
+  }
   libraries_.erase(library);
   Take(round_->SetText(TextKind::kLibrary, arguments[2], ""));
   return Reply::Ok();

@@ -131,6 +131,8 @@ class ScriptRunner {
   void ReadLibraries();
   std::expected<Library, Reply> Compile(LuaLibrary text);
   Found FindFunction(std::string_view name) const;
+  // Whether clients send FUNCTION LOAD and DELETE to several masters, and need each to succeed.
+  bool IsRepeatedByClients() const;
   Reply AddLibrary(std::string_view code, bool replaces);
   LibraryCounts CountLibraries() const;
 

@@ -17,6 +17,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/redis_mode.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/tls_settings.h"
 #include "seshat/telemetry/log.h"
@@ -142,6 +143,8 @@ struct NodeConfig {
   bool default_user_recovery = false;
   bool protected_mode = true;
   DebugAccess enable_debug_command = DebugAccess::kNo;
+  RedisMode redis_mode = RedisMode::kHybrid;
+  std::string sentinel_name = "mymaster";
   ReadMode read_mode = ReadMode::kLease;
   std::uint64_t state_comparison_seconds = 60;
   std::uint64_t feature_level_max = kFeatureLevelMax.value();

@@ -15,6 +15,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/log_level.h"
+#include "seshat/base/redis_mode.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/time.h"
 #include "seshat/cluster/cluster_state.h"
@@ -47,6 +48,11 @@ struct ServiceOptions {
   bool debug_is_on = false;      // DEBUG
   bool debug_is_local = false;   // only from this machine
   bool reads_are_stale = false;  // they show what this node has applied, and ask nobody
+
+  RedisMode redis_mode = RedisMode::kHybrid;
+  std::string sentinel_name = "mymaster";
+  // A Sentinel that knows no leader for so long gives up its master. Longer than an election.
+  Duration sentinel_down_after = std::chrono::seconds(2);
 
   LogLevel log_level = LogLevel::kInfo;  // until CONFIG SET changes it
 
