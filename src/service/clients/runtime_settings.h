@@ -56,7 +56,11 @@ class RuntimeSettings {
             .hash_value_bytes = hash_value_bytes.load(std::memory_order_relaxed),
             .set_entries = set_entries.load(std::memory_order_relaxed),
             .sorted_set_entries = sorted_set_entries.load(std::memory_order_relaxed),
-            .sorted_set_value_bytes = sorted_set_value_bytes.load(std::memory_order_relaxed)};
+            .sorted_set_value_bytes = sorted_set_value_bytes.load(std::memory_order_relaxed),
+            .set_listpack_entries = set_listpack_entries.load(std::memory_order_relaxed),
+            .set_listpack_value_bytes = set_listpack_value_bytes.load(std::memory_order_relaxed),
+            .list_listpack_size =
+                static_cast<std::int64_t>(list_block_size.load(std::memory_order_relaxed))};
   }
 
   Value memory_bytes_max{0};  // 0: no limit
@@ -97,14 +101,13 @@ class RuntimeSettings {
     changes_.clear();
   }
 
-  // Redis has lists in blocks of this size, and compresses some. Here they change nothing.
-  Value list_block_size{static_cast<std::uint64_t>(-2)};
-  Value list_blocks_not_compressed{0};
+  Value list_blocks_not_compressed{0};  // changes nothing here
+  Value list_block_size{static_cast<std::uint64_t>(EncodingLimits{}.list_listpack_size)};
   Value hash_entries{EncodingLimits{}.hash_entries};
   Value hash_value_bytes{EncodingLimits{}.hash_value_bytes};
   Value set_entries{EncodingLimits{}.set_entries};
-  Value set_listpack_entries{128};
-  Value set_listpack_value_bytes{64};
+  Value set_listpack_entries{EncodingLimits{}.set_listpack_entries};
+  Value set_listpack_value_bytes{EncodingLimits{}.set_listpack_value_bytes};
   Value sorted_set_entries{EncodingLimits{}.sorted_set_entries};
   Value sorted_set_value_bytes{EncodingLimits{}.sorted_set_value_bytes};
 
