@@ -44,6 +44,23 @@ void Probe::TellOfExpiry(Random& random) {
   steps_.push_back({{"DEL"}, Reply::Integer(1)});
 }
 
+// Below feature level 3 HPEXPIRE fails, so nothing here depends on whether a field has expired.
+void Probe::TellOfFieldExpiry(Random& random) {
+  const std::string padding(random.Below(800), 'p');
+  steps_.push_back({{"HSET", "lasting", "value"}, Reply::Integer(1)});
+  for (std::uint64_t i = 2 + random.Below(8); i > 0; --i) {
+    const std::string field = fmt::to_string(random.Below(6));
+    const std::string ttl = fmt::to_string(1 + random.Below(10U << random.Below(8)));
+    steps_.push_back({{"HSET", field, padding}});
+    steps_.push_back({{"HPEXPIRE", ttl, "FIELDS", "1", field}});
+  }
+  steps_.push_back({{"HSET", "0", "new"}});  // removes its TTL
+  for (int i = 0; i < 2; ++i) {
+    steps_.push_back({{"HMGET", "0", "lasting"}, Texts({"new", "value"})});
+  }
+  steps_.push_back({{"DEL"}, Reply::Integer(1)});
+}
+
 // A page has 2 KiB.
 void Probe::TellOfHash(Random& random) {
   std::map<std::string, std::string> fields;
@@ -195,6 +212,8 @@ void Probe::Tell(Random& random) {
       return TellOfStream(random);
     case 6:
       return TellOfScript(random);
+    case 7:
+      return TellOfFieldExpiry(random);
     default:
       return TellOfExpiry(random);
   }

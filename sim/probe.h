@@ -33,6 +33,7 @@ class Probe final : public Story {
   };
 
   void TellOfExpiry(Random& random);
+  void TellOfFieldExpiry(Random& random);
   void TellOfHash(Random& random);
   void TellOfSortedSet(Random& random);
   void TellOfString(Random& random);
