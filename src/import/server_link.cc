@@ -42,6 +42,8 @@ ServerLink::ServerLink(const RedisEndpoint& endpoint)
   if (named.text.starts_with("NOAUTH")) {
     FailImport(ErrorCode::kPermissionDenied, "{} needs a password", name_);
   }
+  // Otherwise a node in cluster mode shows only the keys of its own slots. Redis refuses it.
+  Try({"CLIENT", "REDIRECT", "OFF"});
 }
 
 void ServerLink::FailAsBroken(std::string_view reason) const {

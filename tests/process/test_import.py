@@ -370,6 +370,19 @@ def test_field_ttls_are_followed(release, target, tmp_path):
         assert_same(source, target)
 
 
+def test_a_target_in_cluster_mode_gets_all_keys_and_ttls(source, tmp_path):
+    run_all(source.client(), [f"SET key:{i} {i} PXAT {FAR_MS}" for i in range(60)])
+    with Cluster(tmp_path, shards=3, environment={"SESHAT_REDIS_MODE": "cluster"}) as cluster:
+        target = cluster.nodes[0]
+        with Follower(source, target) as follower:
+            follower.catch_up()
+            run_import(source, target, "--cutover")
+        run_import(source, target, "--verify")
+        times = run_all(target.client(), ["CLIENT REDIRECT OFF",
+                                          *(f"PEXPIRETIME key:{i}" for i in range(60))])
+    assert times[1:] == [FAR_MS] * 60
+
+
 def test_only_the_source_expires_keys_until_the_cutover(source, target):
     client = source.client()
     with Follower(source, target) as follower:
