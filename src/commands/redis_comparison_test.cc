@@ -190,12 +190,22 @@ bool IsLooseFieldExpiry(const Words& call) {
          call[at + 1] != std::to_string(call.size() - at - 2);
 }
 
+// Redis 7.4 refuses an empty or negative cursor. Programs may rely on it here, as with Redis 7.0.
+bool HasLooseCursor(const Words& call) {
+  const std::size_t at = IsAny(call[0], {"scan"}) ? 1 : 2;
+  return IsAny(call[0], {"scan", "hscan", "sscan", "zscan"}) && call.size() > at &&
+         (call[at].empty() || call[at][0] == '\0' || call[at][0] == '-');
+}
+
 // --- What may differ.
 
-// Redis's digits are not always the fewest: it prints 1e23 as 99999999999999990000000.
+// Redis's digits are not always the fewest: it prints 1e23 as 99999999999999990000000. Its large
+// sets keep the sign of zero.
 void ShortenScores(Reply& reply) {
   constexpr std::size_t kDigitsThatAgree = 15;
   for (Reply& item : reply.items) ShortenScores(item);
+  reply.number += 0.0;
+  if (reply.text == "-0") reply.text = "0";
   if (reply.type != Reply::Type::kBulkString || reply.text.size() <= kDigitsThatAgree) return;
   if (const auto score = ParseDouble(reply.text)) reply.text = FormatDouble(*score);
 }
@@ -268,17 +278,18 @@ class Comparison {
       return AddWithRedisId(call);
     }
     shard_.now = Now();
-    const auto run_ours = [&](const Words& words) {
-      return AsReceived(shard_.Run(words), version_);
-    };
-    const auto run_theirs = [&](const Words& words) {
-      Reply reply = RunTheirs(words);
-      // Only ZSCAN makes the text itself, and so depends on the level.
-      if (IsAny(words[0], {"zscan"}) ? is_redis74()
-                                     : MatchesGlob("*z*", words[0], LetterCase::kIgnored))
-        ShortenScores(reply);
+    // Only ZSCAN makes the text of a score itself, so below level 3 its digits must agree.
+    const bool shortens = IsAny(call[0], {"zscan"})
+                              ? is_redis74()
+                              : MatchesGlob("*z*", call[0], LetterCase::kIgnored);
+    const auto shortened = [&](Reply reply) {
+      if (shortens) ShortenScores(reply);
       return reply;
     };
+    const auto run_ours = [&](const Words& words) {
+      return shortened(AsReceived(shard_.Run(words), version_));
+    };
+    const auto run_theirs = [&](const Words& words) { return shortened(RunTheirs(words)); };
     const bool is_scan = (EqualsIgnoringCase(call[0], "scan") && call.size() > 1) ||
                          (IsAny(call[0], {"hscan", "zscan", "sscan"}) && call.size() > 2);
     Reply ours = is_scan ? ScanAll(call, run_ours) : run_ours(call);
@@ -632,7 +643,8 @@ bool FitsTheme(const Words& call, std::uint64_t seed) {
 
 TEST_F(RedisComparisonTest, RandomCommandsGetTheSameAnswers) {
   CompareHistories([](const Words& call, std::uint64_t seed) {
-    return !IsAfterRedis74(call) && !IsLooseFieldExpiry(call) && FitsTheme(call, seed);
+    return !IsAfterRedis74(call) && !IsLooseFieldExpiry(call) && !HasLooseCursor(call) &&
+           FitsTheme(call, seed);
   });
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "seshat/base/big_endian.h"
 #include "seshat/keyspace/command_stops.h"
@@ -12,17 +13,25 @@
 namespace seshat {
 namespace {
 
-// The first byte of a key in the second tree. The numbers are on disk.
-constexpr char kByTime = 1;   // time, field
-constexpr char kByField = 2;  // hash, field: in the order of a large hash, so visits read few pages
+// The first byte of a key in the second tree. The numbers are on disk. With the hash, fields are in
+// the order of a large hash, so neighbors here are neighbors there.
+constexpr char kByTime = 1;   // time, hash, field
+constexpr char kByField = 2;  // hash, field
 
 constexpr std::size_t kTimeBytes = 8;
+constexpr std::size_t kHashBytes = 4;
 // What the removal of a field weighs beside its bytes. Part of the format.
 constexpr std::size_t kRemovalBytes = 256;
 
+std::string PrefixOfTime(UnixMillis time) {
+  std::string prefix(1, kByTime);
+  AppendBigEndian64(prefix, static_cast<std::uint64_t>(time.value));
+  return prefix;
+}
+
 std::string KeyByTime(UnixMillis time, std::string_view field) {
-  std::string key(1, kByTime);
-  AppendBigEndian64(key, static_cast<std::uint64_t>(time.value));
+  std::string key = PrefixOfTime(time);
+  AppendBigEndian32(key, Tree::HashOf(field));
   return key.append(field);
 }
 
@@ -51,7 +60,34 @@ bool IsUpTo(const Place& place, UnixMillis time) {
 }
 
 Place SeekAfter(Tree& times, UnixMillis time) {
-  return times.Seek(PrefixEnd(KeyByTime(time, {})));
+  return times.Seek(PrefixEnd(PrefixOfTime(time)));
+}
+
+// Pre: the place is among the elements that are ordered by time.
+std::string_view FieldAt(const Place& place) {
+  constexpr std::size_t kPrefixBytes = 1 + kTimeBytes + kHashBytes;
+  if (place.key().size() < kPrefixBytes) ThrowCorruption("the TTL of a hash field does not decode");
+  return place.key().substr(kPrefixBytes);
+}
+
+// A rank in a large hash, and how many fields before it have no TTL.
+struct LastingBound {
+  std::uint64_t rank = 0;
+  std::uint64_t lasting = 0;
+};
+
+// Adds the ranks of the fields without a TTL between two bounds. Both trees count their elements
+// and have the fields in the same order, so bisection passes over the ranges that have none.
+void AddLastingRanks(Tree& fields, Tree& times, LastingBound begin, LastingBound end,
+                     std::vector<std::uint64_t>& ranks) {
+  if (end.lasting == begin.lasting) return;
+  if (end.rank - begin.rank <= 1) return ranks.push_back(begin.rank);
+  const std::uint64_t rank = begin.rank + (end.rank - begin.rank) / 2;
+  const std::string key = KeyByField(fields.At(rank).key());
+  const std::uint64_t with_ttl = times.Rank(times.Seek(key)) - times.Count() / 2;
+  const LastingBound middle{.rank = rank, .lasting = rank - with_ttl};
+  AddLastingRanks(fields, times, begin, middle, ranks);
+  AddLastingRanks(fields, times, middle, end, ranks);
 }
 
 }  // namespace
@@ -87,6 +123,30 @@ UnixMillis FieldExpiry::FirstAfter(UnixMillis time) const {
   return TimeAt(SeekAfter(times, time));
 }
 
+std::vector<std::uint64_t> FieldExpiry::RanksOfLiveFields(UnixMillis expired_up_to) const {
+  constexpr std::uint64_t kLookupsPerBisection = 32;
+  Tree fields = Fields();
+  Tree times = Times();
+  const std::uint64_t stored = fields.Count();
+  const std::uint64_t live = stored - CountUpTo(expired_up_to);
+  std::vector<std::uint64_t> ranks;
+  if (fields.order() != Order::kHashed || live > stored / kLookupsPerBisection) {
+    std::uint64_t rank = 0;
+    for (Place place = fields.At(0); place.found(); fields.Next(place), ++rank) {
+      const UnixMillis expires_at = Of(place.key());
+      if (expires_at.value == 0 || expires_at > expired_up_to) ranks.push_back(rank);
+    }
+    return ranks;
+  }
+  AddLastingRanks(fields, times, {}, {.rank = stored, .lasting = stored - times.Count() / 2},
+                  ranks);
+  for (Place place = SeekAfter(times, expired_up_to); TimeAt(place).value != 0; times.Next(place)) {
+    ranks.push_back(fields.Rank(fields.Find(FieldAt(place))));
+  }
+  std::ranges::sort(ranks);
+  return ranks;
+}
+
 bool FieldExpiry::AreAllDue(UnixMillis now) const {
   return CountUpTo(std::max(now, ReadHead(hash_.bytes).fields_expired_at)) >= Fields().Count();
 }
@@ -120,7 +180,7 @@ void FieldExpiry::Expire(UnixMillis now, std::size_t bytes_max) {
   for (std::size_t bytes = 0; bytes < bytes_max;) {
     Place first = times.At(0);
     if (!IsUpTo(first, expired_at)) break;
-    const std::string field(first.key().substr(1 + kTimeBytes));
+    const std::string field(FieldAt(first));
     times.Erase(std::move(first));
     times.Erase(KeyByField(field));
     Place stored = fields.Find(field);

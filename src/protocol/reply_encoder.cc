@@ -2,8 +2,6 @@
 
 #include <array>
 #include <charconv>
-#include <cmath>
-#include <cstdio>
 
 #include "seshat/base/check.h"
 #include "seshat/base/number_text.h"

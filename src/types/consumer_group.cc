@@ -1,6 +1,7 @@
 #include "seshat/types/consumer_group.h"
 
 #include <initializer_list>
+#include <optional>
 #include <string>
 #include <vector>
 

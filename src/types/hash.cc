@@ -94,15 +94,12 @@ void Hash::Visit(std::uint64_t begin, std::uint64_t end, const Visitor& visit) c
   }
 }
 
-// The tree's ranks count expired fields too, so this reads the whole hash once.
+// The tree's ranks count expired fields too.
 void Hash::VisitAmongExpired(std::uint64_t begin, std::uint64_t end, const Visitor& visit) const {
   Tree fields = tree();
   if (live_ranks_.empty()) {
     txn_.Hold(Count() * sizeof(std::uint64_t));
-    std::uint64_t rank = 0;
-    for (Place place = fields.At(0); place.found(); fields.Next(place), ++rank) {
-      if (!IsExpired(place.key())) live_ranks_.push_back(rank);
-    }
+    live_ranks_ = FieldExpiry(txn_.rows(), *row_).RanksOfLiveFields(ExpiredUpTo());
   }
   if (end > live_ranks_.size()) ThrowCorruption("a hash has fewer fields than it counts");
   for (; begin < end; ++begin) {

@@ -177,6 +177,19 @@ TEST_F(ManyFieldTtlsTest, OneEntryExpiresAllAndLaterOnesRemoveThem) {
   EXPECT_EQ(shard_.Inconsistency(), "");
 }
 
+TEST_F(ManyFieldTtlsTest, AFewLiveFieldsAreFoundAmongTheExpired) {
+  shard_.Run(WithFields({"HPERSIST", "h"}, 0, 40));
+  shard_.Run(WithFields({"HEXPIRE", "h", "1000"}, 40, 80));
+  shard_.now.value += 100;
+
+  const Reply listed = shard_.RunLine("HKEYS h");
+
+  EXPECT_EQ(listed.items.size(), 81U);
+  while (shard_.ExpireDue() > 0) {
+  }
+  EXPECT_EQ(listed, shard_.RunLine("HKEYS h"));
+}
+
 TEST_F(ManyFieldTtlsTest, AWriteFitsASmallBudget) {
   shard_.now.value += 100;
   shard_.command_bytes_max = 1 << 20;

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
+#include <vector>
 
 #include "seshat/base/time.h"
 #include "seshat/keyspace/keyspace.h"
@@ -25,6 +26,9 @@ class FieldExpiry {
   UnixMillis Of(std::string_view field) const;  // 0: it has no TTL
   std::uint64_t CountUpTo(UnixMillis time) const;
   UnixMillis FirstAfter(UnixMillis time) const;  // 0: none. Pre: the hash has field TTLs.
+  // Ascending, of the fields without a TTL or with a later one. Its time grows with their number,
+  // not with that of the others. Pre: the hash has field TTLs.
+  std::vector<std::uint64_t> RanksOfLiveFields(UnixMillis expired_up_to) const;
   // Whether all stored fields have expired or are due.
   bool AreAllDue(UnixMillis now) const;
 
