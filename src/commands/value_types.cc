@@ -117,7 +117,8 @@ void RestoreStream(Transaction& txn, std::string_view key, const DumpedValue& va
     ConsumerGroup group(stream, name);
     group.Create(dumped_group.position);
     for (const auto& [consumer_name, dumped_consumer] : dumped_group.consumers) {
-      const std::uint64_t consumer = group.AddConsumer(consumer_name, dumped_consumer.seen_at);
+      const std::uint64_t consumer =
+          group.AddConsumer(consumer_name, dumped_consumer.seen_at, dumped_consumer.active_at);
       for (auto [id, entry] : dumped_consumer.pending) {
         entry.consumer = consumer;
         group.SetPending(id, entry);

@@ -58,7 +58,7 @@ TEST(RedisDumpTest, DamagedBytesAreAnErrorOrAValue) {
                 reply.text.starts_with("ERR the payload "))
         << EscapeGolden(dump) << ToText(reply);
     // What it gave can be dumped, and that is sound.
-    if (reply.IsError()) continue;
+    if (reply.IsError() || shard.Run({"EXISTS", "k"}).integer == 0) continue;  // expired fields
     const std::string again = shard.Run({"DUMP", "k"}).text;
     ASSERT_EQ(shard.Run({"RESTORE", "k", "0", again, "REPLACE"}), Reply::Ok())
         << EscapeGolden(dump);
