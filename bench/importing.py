@@ -134,7 +134,7 @@ def follow_at_size(folder: pathlib.Path, keys: int, hash_mb: int) -> None:
                 leader.kill()
                 leader.start()
                 await_follower(source, follower)
-                print(f"caught up after {time.monotonic() - start:.0f} s, "
+                print(f"the copy took {time.monotonic() - start:.0f} s, "
                       f"in {peak_mib(follower):.0f} MiB", flush=True)
             with running(import_command(source.url, other, "--follow")) as follower:
                 await_follower(source, follower)

@@ -90,6 +90,7 @@ void ImportTarget::Commit(const ImportBatch& batch) {
   next.holds_fields |= batch.holds_fields;
   if (!next.primaries.empty()) next.primaries[batch.primary].position = batch.position;
   Transact(batch, std::move(next));
+  for (const auto& [database, names] : batch.new_keys) copied_[database] += std::ssize(names);
 }
 
 void ImportTarget::CheckOwnership() {
@@ -171,8 +172,21 @@ std::optional<Reply> ImportTarget::Attempt(ServerLink& link, const ImportBatch& 
   return std::move(replies.back());
 }
 
+// Then no new key can exist, and looking each one up would only slow the import. A count that has
+// differed once is not trusted again, because keys that expire could make up for those of others.
+bool ImportTarget::HasOnlyCopiedKeys(ServerLink& link, std::uint64_t database) {
+  if (has_other_keys_) return false;
+  CommandList count;
+  count.Add({"SELECT", std::to_string(database)});
+  count.Add({"DBSIZE"});
+  const std::int64_t own_keys = database != 0 ? 0 : left_guard_.empty() ? 1 : 2;
+  has_other_keys_ = link.Call(count)[1].integer != copied_[database] + own_keys;
+  return !has_other_keys_;
+}
+
 void ImportTarget::FailIfAnyExists(ServerLink& link, const ImportBatch& batch) {
   for (const auto& [database, names] : batch.new_keys) {
+    if (HasOnlyCopiedKeys(link, database)) continue;
     const CommandWords existing = ExistingOn(link, database, names);
     if (existing.empty()) continue;
     // An earlier attempt may have been applied just now. If so, the next one finds that out.

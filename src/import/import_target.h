@@ -65,6 +65,7 @@ class ImportTarget {
   // The replies of EXEC; none if an earlier attempt was applied.
   std::optional<Reply> Attempt(ServerLink& link, const ImportBatch& batch, const std::string& guard,
                                const std::string& next);
+  bool HasOnlyCopiedKeys(ServerLink& link, std::uint64_t database);
   void FailIfAnyExists(ServerLink& link, const ImportBatch& batch);
   void CheckReplies(const ImportBatch& batch, const Reply& replies);
   const std::string& GuardIn(Slot slot);
@@ -74,6 +75,8 @@ class ImportTarget {
   const std::uint64_t owner_;
   std::uint64_t sequence_ = 0;
   std::optional<ImportCheckpoint> checkpoint_;
+  std::map<std::uint64_t, std::int64_t> copied_;  // new keys, by database
+  bool has_other_keys_ = false;
   std::string stored_;      // the checkpoint's text in the target; empty: none
   std::string slot_guard_;  // the last result of GuardIn
   std::string left_guard_;  // one of those that is still in the target

@@ -214,6 +214,18 @@ def test_an_existing_key_is_named_and_kept_unless_replaced(source, target):
     assert differences(content(source.client()), content(target.client())) == [(0, b"unrelated")]
 
 
+def test_a_key_that_appears_during_the_copy_is_not_overwritten(source, target):
+    names = [str(i) for i in range(18)]
+    run_all(source.client(), [*(("SET", name, os.urandom(450_000)) for name in names),
+                              "CONFIG SET rdb-key-save-delay 200000"])
+    with subprocess.Popen(command(source, target), stderr=subprocess.PIPE, text=True) as importer:
+        wait_until(lambda: target.client().exists(*names), 10, "the first batch is applied")
+        run_all(target.client(), [f"SETNX {name} mine" for name in names])
+        output = importer.communicate(timeout=30 * PATIENCE)[1]
+    assert importer.returncode == 1
+    assert target.client().get(re.search(r'key "(\d+)" exists', output)[1]) == b"mine"
+
+
 def test_a_dry_run_lists_all_that_cannot_be_taken(target, tmp_path):
     with start_source(REDIS_8, tmp_path, "--databases", 20) as source:
         run_all(source.client(), [
@@ -420,6 +432,20 @@ def test_a_forced_cutover_needs_no_source(source, target):
         run_import(source, target, "--cutover", "--force")
         assert follower.result()[0] == 0
     assert content(target.client()) == {(0, b"k"): (b"v", FAR_MS)}
+
+
+def test_an_interrupted_cutover_is_finished_by_the_next(source, target):
+    """The first one fails when it has restored the TTLs of database 0."""
+    run_all(source.client(), [f"SET a v PXAT {FAR_MS}", "SELECT 1", f"SET b v PXAT {FAR_MS}"])
+    run_all(target.client(), [f"ACL SETUSER limited on nopass ~a ~{CHECKPOINT} +@all"])
+    with Follower(source, target) as follower:
+        follower.catch_up()
+    limited = url_of(target).replace("//", "//limited@")
+    assert "NOPERM" in run_import(source, limited, "--cutover", status=1)
+    assert run_all(target.client(), ["PEXPIRETIME a"]) == [FAR_MS]
+    assert "a cutover has begun" in run_import(source, target, "--follow", status=2)
+    run_import(source, target, "--cutover")
+    assert_same(source, target)
 
 
 def test_a_lost_backlog_asks_for_a_resync(source, target):
