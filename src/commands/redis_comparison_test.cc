@@ -650,7 +650,10 @@ TEST_F(RedisComparisonTest, RandomCommandsGetTheSameAnswers) {
 
 // Later commands and options are among the calls: both have to refuse them.
 TEST_F(Redis70ComparisonTest, RandomCommandsGetTheSameAnswersAtLevel2) {
-  CompareHistories(FitsTheme);
+  CompareHistories([](const Words& call, std::uint64_t seed) {
+    // Redis 7.0 has it, but a replica below level 3 does not.
+    return !IsAny(call[0], {"restore-asking"}) && FitsTheme(call, seed);
+  });
 }
 
 TEST_F(Redis8ComparisonTest, RandomCallsOfLaterCommandsGetTheSameAnswers) {
