@@ -1,6 +1,8 @@
 // `seshat export`: exits with 0 when the RDB file is complete and synced.
 #include <fmt/format.h>
 
+#include <atomic>
+#include <csignal>
 #include <cstdint>
 #include <filesystem>
 #include <memory>
@@ -30,12 +32,24 @@ struct ExportTotals {
   std::uint64_t bytes = 0;
 };
 
+std::atomic<bool> is_export_interrupted{false};
+
+// The export ends at its next chunk and removes its file. A second signal ends the process.
+void CatchInterrupts() {
+  struct sigaction action{};
+  action.sa_handler = [](int /*signal*/) { is_export_interrupted = true; };
+  action.sa_flags = static_cast<int>(SA_RESETHAND);
+  for (const int number : {SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
+}
+
 Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, ExportTotals& totals) {
   v1::ExportRequest request;
   request.set_is_for_valkey(flags.format == "valkey");
+  CatchInterrupts();
   ProgressLine line;
   return seshat::ReplaceFile(flags.to, [&](const AppendToFile& append) {
-    return node.Export(request, [&](std::string_view bytes, std::uint64_t keys) {
+    return node.Export(request, [&](std::string_view bytes, std::uint64_t keys) -> Status {
+      if (is_export_interrupted) return MakeError(ErrorCode::kCancelled, "interrupted");
       const std::uint64_t step = totals.bytes / kExportProgressStepBytes;
       totals.keys += keys;
       totals.bytes += bytes.size();
@@ -49,7 +63,7 @@ Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, Export
 CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bool as_json) {
   std::error_code unreadable;  // writing the file reports it
   const std::filesystem::file_status there = std::filesystem::status(flags.to, unreadable);
-  if (exists(there) && !is_regular_file(there))
+  if (flags.to == "-" || (exists(there) && !is_regular_file(there)))
     return Fail(kExitUsage, fmt::format("{} is not a regular file", flags.to.string()));
   if (exists(there) && !flags.replaces) {
     return Fail(kExitFailure, fmt::format("{} exists. Run again with --replace to overwrite it.",
@@ -60,7 +74,10 @@ CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bo
     const ErrorCode code = exported.error().code();
     const bool is_unanswered = totals.bytes == 0 && (code == ErrorCode::kUnavailable ||
                                                      code == ErrorCode::kPermissionDenied);
-    return Fail(is_unanswered ? kExitUsage : kExitFailure, exported.error().message());
+    return Fail(is_unanswered ? kExitUsage : kExitFailure,
+                exported.error().message() +
+                    (is_unanswered ? "\nIs a node running there? --addr is its internal address."
+                                   : "\nNo file was written."));
   }
   if (as_json) {
     const nlohmann::ordered_json json{

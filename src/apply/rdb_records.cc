@@ -22,6 +22,8 @@ constexpr std::size_t kRdbChunkBytes = 256 << 10;
 constexpr char kExpiryRecord = '\xfc';
 constexpr char kDatabaseRecord = '\xfe';
 constexpr char kEndRecord = '\xff';
+// While it exists, the data is incomplete and its expiry times are shifted (docs/moving.md).
+constexpr std::string_view kKeyOfUnfinishedImport = "seshat:import";
 
 // The rows of one key, whose root a scan has just shown.
 class ScannedKeyRows final : public RowSource {
@@ -106,6 +108,10 @@ class RdbRecords {
     Transaction txn(
         rows, {.database = database, .reply_bytes_max = std::numeric_limits<std::size_t>::max()});
     const std::string_view key = UserKeyOf(row_key);
+    if (database == 0 && key == kKeyOfUnfinishedImport) {
+      throw StoreFailure{Error(ErrorCode::kFailedPrecondition,
+                               "an import is unfinished; repeat it, or end it with --cutover")};
+    }
     Row* const row = txn.Find(key);
     if (row == nullptr) ThrowMalformedRow(row_key);
     if (const UnixMillis expires_at = ReadHead(row->bytes).expires_at; expires_at != UnixMillis()) {

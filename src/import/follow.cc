@@ -233,7 +233,9 @@ Result<std::string> CutOver(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [&](ImportRun& run) -> std::string {
     const std::optional<ImportCheckpoint> checkpoint = run.target.checkpoint();
     if (!checkpoint || checkpoint->phase == ImportPhase::kCopy) {
-      FailImport(ErrorCode::kFailedPrecondition, "the target is not following a source");
+      FailImport(ErrorCode::kFailedPrecondition,
+                 "the target is not following a source; if an earlier cutover has finished, "
+                 "nothing is left to do");
     }
     if (checkpoint->phase == ImportPhase::kFailed) {
       FailImport(ErrorCode::kFailedPrecondition,

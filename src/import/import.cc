@@ -151,7 +151,8 @@ std::string DescribeTotals(const PassTotals& totals) {
 void RequireNoEarlierReplay(const ImportRun& run) {
   if (!HasEarlierReplay(run)) return;
   FailImport(ErrorCode::kFailedPrecondition,
-             "the target holds an unfinished import with --follow or of an AOF; finish that first");
+             "the target holds an unfinished import with --follow or of an AOF; run that command "
+             "again, or end it with --cutover");
 }
 
 PassTotals CopySource(ImportRun& run, SourcePass& source) {

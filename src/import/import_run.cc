@@ -34,7 +34,9 @@ ImportRun::ImportRun(const ImportOptions& given, Duration patience)
 void ImportRun::RequireEmptyTarget() {
   const auto fail = [](const std::string& what) {
     FailImport(ErrorCode::kFailedPrecondition,
-               "{} exists in the target, which must be empty for --follow or an AOF", what);
+               "{} exists in the target, which must be empty for --follow or an AOF; FLUSHALL and "
+               "FUNCTION FLUSH empty it",
+               what);
   };
   target.client().ScanKeys([&](std::uint64_t database, const CommandWords& names) {
     for (const std::string& name : names) {

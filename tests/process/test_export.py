@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import random
 import socket
+import subprocess
 import threading
 
 import pytest
@@ -196,6 +197,35 @@ def test_an_export_overwrites_nothing_unasked_and_leaves_no_part(nodes, client, 
     assert (exists.returncode, unanswered.returncode, no_folder.returncode) == (1, 2, 1)
     assert "--replace" in exists.stderr and "missing/dump.rdb" in no_folder.stderr
     assert list(tmp_path.iterdir()) == [file] and file.read_text() == "precious"
+
+
+def test_an_unfinished_import_is_not_exported_with_its_held_ttls(nodes, client, target, tmp_path):
+    target.client().set("key", "value", pxat=FAR)
+    command = [nodes[0].binary, "import", target.url, "--to",
+               f"redis://127.0.0.1:{nodes[0].client_port}"]
+    target.client().config_set("repl-diskless-sync-delay", 0)
+
+    with subprocess.Popen([*command, "--follow"]) as follower:
+        try:
+            wait_until(lambda: client.exists("key"), 30, "the copy")
+            refused = nodes[1].ask("export", "--to", tmp_path / "dump.rdb")
+        finally:
+            follower.kill()
+
+    assert refused.returncode == 1 and "--cutover" in refused.stderr
+    assert not list(tmp_path.glob("dump.rdb*"))
+
+
+def test_an_interrupted_export_leaves_no_file(nodes, client, tmp_path):
+    nodes[0].pause()
+    try:
+        export = subprocess.Popen(nodes[0].command_to_ask("export", "--to", tmp_path / "dump.rdb"))
+        wait_until(lambda: list(tmp_path.iterdir()), 10, "the partial file")
+        export.terminate()
+    finally:
+        nodes[0].resume()
+
+    assert (export.wait(), list(tmp_path.iterdir())) == (1, [])
 
 
 def test_a_client_that_does_not_read_holds_little_and_stops_nothing(nodes, client, tmp_path):
