@@ -66,14 +66,18 @@ class StoreRows final : public RowSource {
 // Threads: owned by its user.
 class ReadRows final : public RowSource {
  public:
-  // Thrown when the first row has changed before the view was taken: the read begins anew.
+  // The read begins anew: the first row has changed before the view was taken, or the rows may be
+  // later than the read's time.
   struct Outdated {};
 
-  explicit ReadRows(const ReadableRows& rows) : rows_(rows) {}
+  // With `hints`, the rows are not later than `now`.
+  explicit ReadRows(const ReadableRows& rows, const ReadHints* hints = nullptr, UnixMillis now = {})
+      : rows_(rows), hints_(hints), now_(now) {}
 
   std::string Read(std::string_view row_key) override {
     if (rows_.view == nullptr && !first_) {
       std::string bytes = RowOrThrow(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
+      CheckClock();
       first_ = {row_key, bytes.substr(0, kVersionBytes)};
       return bytes;
     }
@@ -88,12 +92,17 @@ class ReadRows final : public RowSource {
   }
 
  private:
+  void CheckClock() const {
+    if (hints_ != nullptr && hints_->clock() > now_) throw Outdated{};
+  }
+
   void Pin() {
     if (rows_.view != nullptr) return;
     Result<std::unique_ptr<StateView>> view = rows_.store->View(rows_.group);
     if (!view) throw StoreFailure{std::move(view).error()};
     owned_view_ = *std::move(view);
     rows_.view = owned_view_.get();
+    CheckClock();
     if (!first_) return;
     const std::string now = RowOrThrow(first_->first, rows_.view->Get(first_->first, rows_.tier));
     if (std::string_view(now).substr(0, kVersionBytes) != first_->second) {
@@ -105,6 +114,8 @@ class ReadRows final : public RowSource {
   static constexpr std::size_t kVersionBytes = 9;
 
   ReadableRows rows_;
+  const ReadHints* const hints_;
+  const UnixMillis now_;
   std::unique_ptr<StateView> owned_view_;
   std::optional<std::pair<std::string_view, std::string>> first_;  // key and version
 };
@@ -568,14 +579,15 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
 
 // Nothing: it has to run on a view, and look at the row `applied`.
 std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Arguments arguments,
-                                               const ReadableRows& rows, const ReadOptions& options,
+                                               const ReadableRows& rows, ReadOptions options,
                                                ReplyBudget& budget) {
   if (options.hints == nullptr) return std::nullopt;
   const std::uint64_t version = options.hints->version();
   if (!options.hints->MaySkipApplied(spec, arguments)) return std::nullopt;
   const ReplyBudget before = budget;
+  options.read_time = std::max(options.read_time, options.hints->clock());
   try {
-    ReadRows source(rows);
+    ReadRows source(rows, options.hints, options.read_time);
     Result<ReadOutcome> outcome = RunRead(spec, arguments, source, options, true, budget);
     if (options.hints->version() == version) return outcome;
     budget = before;

@@ -150,6 +150,29 @@ TEST_F(ReadTest, ManyKeysAreOfOneMoment) {
             Reply::Array({Reply::Bulk("1"), Reply::Bulk("1")}));
 }
 
+TEST_F(ReadTest, ItsTimeIsNotEarlierThanItsRows) {
+  shard_.RunLine("SET brief v PX 10");
+  const UnixMillis granted_at = shard_.now;
+  ReadHints hints;
+  hints.Reopen(shard_.applied());
+  const BusyStore store(shard_.store(), [&] {
+    shard_.now.value = granted_at.value + 10;
+    shard_.RunLine("SET later v PX 100");
+    hints.BeforeWrite(shard_.applied());
+  });
+  const auto read = [&](const Call& call, const ReadHints* its_hints) {
+    return ExecuteRead(*DataCommandTable().Find(call[0]), call,
+                       {.store = &store, .group = kTestGroup},
+                       {.read_time = granted_at, .hints = its_hints}, budget_)
+        .value();
+  };
+
+  for (const ReadHints* const given : {&hints, &hints, static_cast<ReadHints*>(nullptr)}) {
+    EXPECT_EQ(read({"MGET", "brief", "later"}, given).kind, ReadOutcome::Kind::kKeyDue);
+    EXPECT_EQ(read({"PTTL", "later"}, given).reply, Reply::Integer(100));
+  }
+}
+
 TEST_F(ReadTest, RepliesShareABudget) {
   shard_.RunLine("MSET a 12345 b 12345");
   budget_ = {.bytes_max = 15};

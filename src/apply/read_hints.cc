@@ -20,6 +20,7 @@ bool ReadHints::MaySkipApplied(const CommandSpec& spec, Arguments arguments) con
 }
 
 void ReadHints::BeforeWrite(const AppliedState& applied) {
+  clock_ms_.store(applied.clock.value);
   SlotSet slots = SlotsToLookUp(applied);
   if (slots.empty()) return;
   const MutexLock lock(mutex_);
@@ -40,6 +41,7 @@ void ReadHints::ExpectSnapshot() {
 }
 
 void ReadHints::Reopen(const AppliedState& applied) {
+  clock_ms_.store(applied.clock.value);
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   expects_snapshot_ = false;

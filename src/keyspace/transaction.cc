@@ -311,6 +311,7 @@ void Transaction::LoadApplied() {
   if (!options_.may_write && rows_.applied().index == LogIndex()) {
     const FeatureLevel level = rows_.applied().feature_level;
     rows_.applied() = ReadApplied();
+    options_.now = std::max(options_.now, rows_.applied().clock);
     // An idle shard has no entry of the cluster's level yet.
     rows_.applied().feature_level = std::max(level, rows_.applied().feature_level);
   }

@@ -98,7 +98,9 @@ struct ReplyBudget {
 // Threads: a value type.
 struct ReadOptions {
   int database = 0;
-  UnixMillis read_time = {};  // the leader's time that came with the read index or the lease
+  // The leader's time that came with the read index or the lease. Entries may have been applied
+  // since; the read then has the time of the last one.
+  UnixMillis read_time = {};
   ReplicatedLimits limits = {};
   std::uint64_t random_seed = 0;  // another for each read: HRANDFIELD and the like pick by it
   KeyLookups* lookups = nullptr;  // null: not counted

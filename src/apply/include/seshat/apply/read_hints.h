@@ -19,6 +19,8 @@ class ReadHints {
 
   std::uint64_t version() const { return version_.load(); }
   bool MaySkipApplied(const CommandSpec& spec, Arguments arguments) const;
+  // At least AppliedState::clock of all rows that were read before this call.
+  UnixMillis clock() const { return UnixMillis{clock_ms_.load()}; }
   // The budget of the shard's commands, which reads have too. 0: none.
   std::uint64_t command_bytes_max() const {
     return command_bytes_max_.load(std::memory_order_relaxed);
@@ -39,6 +41,7 @@ class ReadHints {
   void Set(SlotSet slots) SESHAT_REQUIRES(mutex_);
 
   std::atomic<std::uint64_t> version_{0};
+  std::atomic<std::int64_t> clock_ms_{0};
   std::atomic<std::uint64_t> command_bytes_max_{0};
   std::atomic<bool> is_closed_{false};
   std::atomic<bool> has_slots_{false};
