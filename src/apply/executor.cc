@@ -187,6 +187,14 @@ void CountLookups(const CommandSpec& spec, const Transaction& txn, KeyLookups* l
   if (txn.misses() > 0) lookups->misses.fetch_add(txn.misses(), std::memory_order_relaxed);
 }
 
+// This also bounds what one entry can add to a value.
+void CheckArgumentSizes(Transaction& txn, const CommandSpec& spec, Arguments arguments) {
+  const bool has_payload = spec.data.payload_at != 0 && txn.rows().AtLevel(kFeatureLevelBounded);
+  for (std::size_t i = 0; i < arguments.size(); ++i) {
+    if (!has_payload || i != spec.data.payload_at) txn.CheckValueSize(arguments[i]);
+  }
+}
+
 // Runs a command of the table with a revision and random numbers of its own. Throws MustWait.
 Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& rows,
               const ApplyOptions& options, bool has_waited = false) {
@@ -202,10 +210,7 @@ Reply RunSpec(const CommandSpec& spec, const DataCommand& command, Keyspace& row
   const bool is_of_client = !Has(spec.flags, CommandFlag::kBetweenNodes);
   Reply reply;
   try {
-    // This also bounds what one entry can add to a value.
-    for (std::string_view argument : command.arguments) {
-      if (is_of_client) txn.CheckValueSize(argument);
-    }
+    if (is_of_client) CheckArgumentSizes(txn, spec, command.arguments);
     reply = spec.run(txn, command.arguments);
   } catch (CommandError& error) {
     reply = std::move(error.reply);

@@ -496,6 +496,7 @@ std::span<const CommandSpec> KeyCommands() {
       {"object|refcount", 3, kReads, kKeyspace, {2, 2, 1}, ObjectRefCount},
   };
 
+  constexpr DataPolicy kRestorePolicy{.event = "restore", .payload_at = 3};
   static constexpr CommandSpec kCommands[] = {
       {"copy", -3, kGrows, kKeyspace, {1, 2, 1}, Copy, {}, {.event = "copy_to"}},
       {"dbsize", 1, kReadsFast, kKeyspace, {}, DbSize, {}, kAllKeys(Merge::kKeyCount)},
@@ -518,9 +519,8 @@ std::span<const CommandSpec> KeyCommands() {
       {"randomkey", 1, kReads, kKeyspace, {}, RandomKey, {}, kAllKeys(Merge::kPickOne)},
       {"rename", 3, kWrites, kKeyspace, {1, 2, 1}, Rename<false>},
       {"renamenx", 3, kWritesFast, kKeyspace, {1, 2, 1}, Rename<true>},
-      {"restore", -4, kGrows, kDangerous, {1, 1, 1}, Restore},
-      After70(
-          {"restore-asking", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, {.event = "restore"}}),
+      {"restore", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy},
+      After70({"restore-asking", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy}),
       {"scan", -2, kReads, kKeyspace, {}, Scan, {}, kScanPolicy},
       {"swapdb", 3, kWritesFast, kDangerous, {}, SwapDb, {}, {.slots = AllSlots}},
       {"touch", -2, kReadsFast, kKeyspace, {1, -1, 1}, Exists},

@@ -151,6 +151,22 @@ def test_a_payload_whose_fields_have_all_expired_restores_no_key(client, target)
     assert client.dbsize() == 0
 
 
+def test_restore_takes_a_dump_that_exceeds_the_limit_of_an_argument(client, target):
+    part = random.Random(1).randbytes(6 << 20)
+    for i in range(3):
+        client.append("string", part[i:])
+        client.hset("hash", i, part[i:])
+    for key in "string", "hash":
+        client.restore(f"copy of {key}", 0, client.dump(key))
+    assert client.get("copy of string") == part + part[1:] + part[2:]
+    assert client.hgetall("copy of hash") == {b"%d" % i: part[i:] for i in range(3)}
+
+    target.client().rpush("list", 3 * part)
+    with pytest.raises(redis.ResponseError, match="exceeds the limit of 16777216 bytes"):
+        client.restore("list", 0, target.client().dump("list"))
+    assert not client.exists("list")
+
+
 def test_functions_can_be_fetched_without_keys(nodes, client, tmp_path):
     client.set("key", 1)
     client.function_load(LIBRARY)

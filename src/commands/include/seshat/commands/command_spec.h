@@ -144,6 +144,9 @@ struct DataPolicy {
   // What else differs below that level: the arity (0: the same), and whether scripts may call it.
   int arity_before_level3 = 0;
   bool no_script_before_level3 = false;
+  // From that level, this argument is exempt from limits.value_bytes_max: it is a whole value, and
+  // the command checks each element. 0: none is.
+  std::size_t payload_at = 0;
   // What it waits for while it blocks; default: all its keys. The arguments are valid.
   std::vector<AwaitedKey> (*awaited_keys)(Arguments) = nullptr;
   // Only for a command that has a BLOCK option.
