@@ -1,6 +1,7 @@
 #include "sandbox.h"
 
 #include <array>
+#include <ctime>
 
 #include "lua_libraries.h"
 #include "lua_state.h"
@@ -250,6 +251,12 @@ void ChangeBaseFunctions(lua_State* lua) {
   }
 }
 
+// `os.clock`. It need not be deterministic, because the log has a script's writes, not its text.
+int CpuSeconds(lua_State* lua) {
+  lua_pushnumber(lua, static_cast<lua_Number>(std::clock()) / CLOCKS_PER_SEC);
+  return 1;
+}
+
 void OpenLibraries(lua_State* lua) {
   struct Library {
     const char* name;
@@ -272,6 +279,9 @@ void OpenLibraries(lua_State* lua) {
   lua_setglobal(lua, "struct");
   PushBitLibrary(lua);
   lua_setglobal(lua, "bit");
+  lua_newtable(lua);
+  SetFunction(lua, "clock", CpuSeconds);
+  lua_setglobal(lua, "os");
 }
 
 // Each table that the one on top has becomes a guard.

@@ -85,7 +85,7 @@ TEST_F(SandboxTest, LibrariesCheckSizes) {
 }
 
 TEST_F(SandboxTest, NothingSharedCanBeChanged) {
-  for (const std::string name : {"package", "debug", "os", "getfenv", "setfenv", "newproxy"}) {
+  for (const std::string name : {"package", "debug", "getfenv", "setfenv", "newproxy"}) {
     ExpectError("return " + name, "nonexistent global variable");
   }
   for (const char* text : {"redis.call = 1", "rawset(_G, 'x', 1)", "setmetatable(_G, {})",
@@ -93,6 +93,14 @@ TEST_F(SandboxTest, NothingSharedCanBeChanged) {
     ExpectError(text, "readonly table");
   }
   ExpectError("setmetatable(cjson.null, {__gc = error})", "table expected");
+}
+
+TEST_F(SandboxTest, OsHasOnlyAClock) {
+  EXPECT_EQ(Run("local names = '' for name in pairs(os) do names = names .. name end "
+                "local start = os.clock() while os.clock() == start do end return names")
+                .text,
+            "clock");
+  ExpectError("os.clock = nil", "readonly table");
 }
 
 TEST_F(SandboxTest, TheParserRefusesBytecodeAndHugeBrackets) {
