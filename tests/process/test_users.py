@@ -25,7 +25,7 @@ def test_users_are_the_same_on_all_nodes_whoever_leads(cluster):
             node.client(username="shop", password="secret").eval("return redis.call('get', 'price')", 0)
             raise AssertionError("a script may not read what its user may not")
         except redis.ResponseError as error:
-            assert "can't access at least one of the keys" in str(error)
+            assert "No permissions to access a key" in str(error)
 
     leader.start()
     cluster.wait_ready()

@@ -84,6 +84,16 @@ std::string Sha256Hex(std::string_view text) {
 
 }  // namespace
 
+std::string Denial::Message(std::string_view user) const {
+  if (reason == Reason::kCommand) return DetailedMessage(user);
+  return fmt::format("No permissions to access a {}", ReasonName());
+}
+
+std::string Denial::DetailedMessage(std::string_view user) const {
+  return fmt::format("User {} has no permissions to {} the '{}' {}", user,
+                     reason == Reason::kCommand ? "run" : "access", object, ReasonName());
+}
+
 // --- Selector
 
 Selector::Selector(const CommandNames& names) : names_(&names) {

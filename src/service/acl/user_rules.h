@@ -28,6 +28,10 @@ struct Denial {
     if (reason == Reason::kCommand) return "command";
     return reason == Reason::kKey ? "key" : "channel";
   }
+  // For an error reply, which does not repeat a key or a channel.
+  std::string Message(std::string_view user) const;
+  // For ACL DRYRUN.
+  std::string DetailedMessage(std::string_view user) const;
 };
 
 // What is wrong with a rule, in Redis's words. Lifetime: for ever.

@@ -147,12 +147,11 @@ TEST_F(UsersTest, MayDoWhatTheirRulesSay) {
 
   EXPECT_EQ(bob->Run({"SET", "a1", "v"}), "+OK\r\n");
   EXPECT_EQ(bob->Run({"GET", "a1"}),
-            "-NOPERM this user has no permissions to run the 'get' command\r\n");
-  EXPECT_EQ(bob->Run({"SET", "b", "v"}),
-            "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n");
-  EXPECT_EQ(
-      bob->Run({"PUBLISH", "y", "text"}),
-      "-NOPERM this user has no permissions to access one of the channels used as arguments\r\n");
+            "-NOPERM User bob has no permissions to run the 'get' command\r\n");
+  EXPECT_EQ(bob->Run({"SET", "b", "v"}), "-NOPERM No permissions to access a key\r\n");
+  EXPECT_EQ(bob->Run({"PUBLISH", "y", "text"}), "-NOPERM No permissions to access a channel\r\n");
+  EXPECT_THAT(admin_.Run({"ACL", "DRYRUN", "bob", "SET", "b", "v"}),
+              EndsWith("\nUser bob has no permissions to access the 'b' key\r\n"));
   EXPECT_THAT(bob->Run({"ACL", "WHOAMI"}), HasSubstr("the 'acl|whoami' command"));
   EXPECT_THAT(admin_.Run({"CLIENT", "LIST"}), HasSubstr("user=bob"));
   EXPECT_EQ(bob->Run({"RESET"}), "+RESET\r\n");
@@ -174,13 +173,14 @@ TEST_F(UsersTest, ScriptsHaveTheRightsOfWhoRunsThem) {
 
   EXPECT_EQ(eval("return redis.call('get', 'a')"), "$-1\r\n");
   EXPECT_THAT(eval("return redis.call('get', 'b')"),
-              StartsWith("-ERR The user executing the script can't access at least one of the"));
-  EXPECT_THAT(eval("return redis.call('del', 'a')"),
-              StartsWith("-ERR The user executing the script can't run this command or subcomm"));
+              StartsWith("-ERR ACL failure in script: No permissions to access a key"));
+  EXPECT_THAT(
+      eval("return redis.call('del', 'a')"),
+      StartsWith("-ERR ACL failure in script: User bob has no permissions to run the 'del'"));
   EXPECT_EQ(eval("return {redis.acl_check_cmd('get', 'a'), redis.acl_check_cmd('get', 'b')}"),
             "*2\r\n:1\r\n$-1\r\n");
   EXPECT_THAT(bob->Pipeline({{"MULTI"}, {"EVAL", "return redis.call('del', 'a')", "0"}, {"EXEC"}}),
-              HasSubstr("-ERR The user executing the script can't run"));
+              HasSubstr("-ERR ACL failure in script: User bob has no permissions to run"));
   EXPECT_THAT(admin_.Run({"ACL", "LOG", "1"}), AllOf(HasSubstr("lua"), HasSubstr("del")));
 }
 
@@ -196,7 +196,7 @@ TEST_F(UsersTest, ExecLeavesOutWhatIsNotAllowedAnyMore) {
   bob->Pipeline({{"MULTI"}, {"GET", "k"}});
   admin_.Run({"ACL", "SETUSER", "bob", "-exec"});
   EXPECT_EQ(bob->Run({"EXEC"}),
-            "-EXECABORT Transaction discarded because of: NOPERM this user has no permissions to "
+            "-EXECABORT Transaction discarded because of: NOPERM User bob has no permissions to "
             "run the 'exec' command\r\n");
   EXPECT_THAT(bob->Pipeline({{"MULTI"}, {"DEL", "k"}, {"EXEC"}}), HasSubstr("'del' command"));
 }

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "seshat/keyspace/error_replies.h"
 #include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
@@ -33,12 +34,7 @@ std::optional<Reply> DenialOf(const Session& session, const CommandSpec& spec,
     return session.multi.is_open() ? std::nullopt : rules->DenialOfOtherKeys(spec, arguments);
   }
   NoteRefusal(session, denial->ReasonName(), session.user->name, denial->object);
-  constexpr std::string_view kNoPermission = "NOPERM this user has no permissions to ";
-  if (denial->reason == Denial::Reason::kCommand) {
-    return Reply::Error(fmt::format("{}run the '{}' command", kNoPermission, spec.full_name));
-  }
-  return Reply::Error(fmt::format("{}access one of the {}s used as arguments", kNoPermission,
-                                  denial->ReasonName()));
+  return ErrorQuoting("NOPERM " + denial->Message(session.user->name));
 }
 
 bool MayWrite(const CommandSpec& spec, Arguments arguments) {

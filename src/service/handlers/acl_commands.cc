@@ -125,12 +125,7 @@ Reply DryRun(Session& session, Arguments arguments) {
   }
   if (!FitsArity(*spec, call.size())) return WrongArity(spec->full_name);
   const std::optional<Denial> denial = user->rules()->Check(*spec, call);
-  if (!denial) return Reply::Ok();
-  constexpr std::string_view kWanted[] = {"run the '{}' command", "access the '{}' key",
-                                          "access the '{}' channel"};
-  return Reply::Bulk(
-      "This user has no permissions to " +
-      fmt::format(fmt::runtime(kWanted[static_cast<std::size_t>(denial->reason)]), denial->object));
+  return denial ? Reply::Bulk(denial->DetailedMessage(user->name)) : Reply::Ok();
 }
 
 // ACL LOAD and SAVE: as a Redis that has no file.

@@ -13,6 +13,7 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/argument_reading.h"
+#include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/redis_level.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/service/memory_limit.h"
@@ -79,12 +80,7 @@ std::optional<Reply> DenialInScript(LocalClients& clients, const User* user,
                        .context = "lua",
                        .object = std::string(denial->object),
                        .user = user->name});
-  constexpr std::string_view kReasons[] = {
-      "can't run this command or subcommand",
-      "can't access at least one of the keys mentioned in the command arguments",
-      "can't publish to the channel mentioned in the command"};
-  return Reply::Error(fmt::format("ERR The user executing the script {}",
-                                  kReasons[static_cast<std::size_t>(denial->reason)]));
+  return ErrorQuoting("ERR ACL failure in script: " + denial->Message(user->name));
 }
 
 Reply FlagNames(const ScriptFlags& flags) {
