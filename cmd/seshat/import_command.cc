@@ -4,6 +4,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <memory>
 #include <string>
@@ -67,6 +68,12 @@ Result<RedisEndpoint> EndpointOf(const std::string& url, const LoginFlags& login
   return endpoint;
 }
 
+bool IsAddressWithoutScheme(const std::string& source) {
+  std::error_code unreadable;
+  return source.contains(':') && ParseRedisUrl("redis://" + source) &&
+         !std::filesystem::exists(source, unreadable);
+}
+
 // On a terminal, each line of progress overwrites the one before.
 ImportOutput OutputToTerminal() {
   const bool is_terminal = ::isatty(STDERR_FILENO) == 1;
@@ -86,6 +93,8 @@ CommandResult RunImportCommand(const DataImportFlags& flags) {
   options.output = OutputToTerminal();
   if (IsUrl(flags.source)) {
     SESHAT_TRY_ASSIGN(options.server, EndpointOf(flags.source, flags.source_login));
+  } else if (IsAddressWithoutScheme(flags.source)) {
+    return Fail(kExitUsage, "the source is no file; name a server as redis://HOST:PORT");
   } else if (flags.follows || flags.cuts_over || options.scans) {
     return Fail(kExitUsage, "--follow, --cutover and --scan need a redis:// or rediss:// source");
   } else {

@@ -34,11 +34,22 @@ CommandWords ExistingOn(ServerLink& link, std::uint64_t database, const CommandW
   return existing;
 }
 
+ServerClient ConnectToTarget(std::vector<RedisEndpoint> nodes, ImportReport& report) {
+  try {
+    return {std::move(nodes), report};
+  } catch (const ImportFailure& failure) {
+    const bool has_answered = failure.error.code() == ErrorCode::kPermissionDenied ||
+                              failure.error.code() == ErrorCode::kIo;
+    FailImport(ErrorCode::kFailedPrecondition, "{}{}", failure.error.message(),
+               has_answered ? "" : "\nIs a node running there? --to is its client address.");
+  }
+}
+
 }  // namespace
 
 ImportTarget::ImportTarget(std::vector<RedisEndpoint> nodes, Duration patience,
                            ImportReport& report)
-    : report_(report), client_(std::move(nodes), report), owner_(RandomOwner()) {
+    : report_(report), client_(ConnectToTarget(std::move(nodes), report)), owner_(RandomOwner()) {
   client_.FailOver(patience);
 }
 

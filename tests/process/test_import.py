@@ -276,7 +276,7 @@ def test_tls_users_and_passwords_work_on_both_sides(tmp_path):
         login = [*flags, "--target-password-file", tmp_path / "password"]
 
         assert "needs a password" in run_import(origin, to, *login, status=1)
-        output = run_import(origin, to, *flags, status=1,
+        output = run_import(origin, to, *flags, status=2,
                             environment={"SESHAT_TARGET_PASSWORD": "mistyped"})
         assert "WRONGPASS" in output and "mistyped" not in output
         run_import(origin, to, *login, environment={"SESHAT_SOURCE_PASSWORD": "p@ss/1"})
@@ -290,6 +290,14 @@ def test_bad_usage_is_refused_without_showing_a_password(source, target):
                           (source, ["--force"]), (source, ["--verify", "--replace"]),
                           (source, ["--resync"]), (source, ["--cutover"])]:
         assert "hidden" not in run_import(origin, target, *flags, status=2)
+
+
+def test_a_wrong_address_gets_a_hint(source, target):
+    output = run_import(":hidden@127.0.0.1:6379", target, status=2)
+    assert "redis://HOST:PORT" in output and "hidden" not in output
+    for port in reserve_port(), target.admin_port, target.internal_port:
+        assert "--to is its client address" in run_import(source, f"redis://127.0.0.1:{port}",
+                                                          status=2)
 
 
 # --- Commands.
