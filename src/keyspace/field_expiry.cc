@@ -147,6 +147,11 @@ std::vector<std::uint64_t> FieldExpiry::RanksOfLiveFields(UnixMillis expired_up_
   return ranks;
 }
 
+std::uint64_t FieldExpiry::CountDue(UnixMillis now) const {
+  const UnixMillis expired_at = ReadHead(hash_.bytes).fields_expired_at;
+  return now > expired_at ? CountUpTo(now) - CountUpTo(expired_at) : 0;
+}
+
 bool FieldExpiry::AreAllDue(UnixMillis now) const {
   return CountUpTo(std::max(now, ReadHead(hash_.bytes).fields_expired_at)) >= Fields().Count();
 }

@@ -61,6 +61,7 @@ struct Keyspace::Savepoint {
   AppliedState applied;
   bool all_erased = false;
   PrefixSet kept_prefixes;
+  std::uint64_t fields_expired = 0;
   // The sizes of lists that only grow.
   std::size_t erased_prefixes = 0;
   std::size_t erased_pages = 0;
@@ -204,6 +205,7 @@ void Keyspace::SetSavepoint() {
   savepoint.applied = applied_;
   savepoint.all_erased = all_erased_;
   savepoint.kept_prefixes = kept_prefixes_;
+  savepoint.fields_expired = fields_expired_;
   savepoint.erased_prefixes = erased_prefixes_.size();
   savepoint.erased_pages = erased_pages_.size();
   savepoint.noted_changes = noted_changes_.size();
@@ -251,6 +253,7 @@ void Keyspace::RollBack() {
   }
   applied_ = savepoint.applied;
   all_erased_ = savepoint.all_erased;
+  fields_expired_ = savepoint.fields_expired;
   kept_prefixes_ = savepoint.kept_prefixes;
   erased_prefixes_.resize(savepoint.erased_prefixes);
   erased_pages_.resize(savepoint.erased_pages);
@@ -543,7 +546,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   SetBudget({});
   applied_.index = index;
   applied_.term = term;
-  KeyspaceBatch batch;
+  KeyspaceBatch batch{.fields_expired = std::exchange(fields_expired_, 0)};
   if (std::exchange(all_erased_, false)) {
     batch.writes.clear_all_but_prefix = std::string(kGroupRowPrefix);
     erased_prefixes_.clear();

@@ -179,6 +179,7 @@ void Transaction::Expire(Row& row) {
 void Transaction::ExpireFields(Row& row, UnixMillis now, std::size_t bytes_max) {
   const KeyEvent expired{'h', "hexpired"};
   FieldExpiry fields(rows_, row);
+  rows_.CountExpiredFields(fields.CountDue(now));
   if (fields.AreAllDue(now)) {
     Expire(row);
     if (rows_.reports_keys()) rows_.events().changes.back().events = {expired, {'g', "del"}};

@@ -201,6 +201,7 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   // Only now: whoever scans after it was lowered must see what lowered it.
   info_->expiries.Lower(batch.earliest_expiry);
   PublishCounts();
+  info_->fields_expired.fetch_add(batch.fields_expired, std::memory_order_relaxed);
   TellClients();
   info_->commands_applied.fetch_add(commands_in_batch_, std::memory_order_relaxed);
   commands_in_batch_ = 0;

@@ -127,6 +127,46 @@ def test_expiring_fields_notify_subscribers_trackers_and_watchers(shared_cluster
     assert seen == [b"hset", b"hset", b"hexpire", b"hexpired", b"hexpire", b"hexpired", b"del"]
 
 
+def test_info_counts_field_ttls_and_expired_fields(tmp_path):
+    with Cluster(tmp_path, count=1, shards=2) as cluster:
+        client = cluster.node(1).client()
+        fill(client, "a")
+        fill(client, "b")
+        client.execute_command("HSETEX", "c", "PX", 1, "FIELDS", 2, "f", "v", "g", "v")
+        client.execute_command("HPEXPIRE", "a", 1, "FIELDS", 2000, *FIELDS[:2000])
+
+        wait_until(lambda: client.info()["db0"]["keys"] == 2 and client.hlen("a") == 1000, 10,
+                   "the fields have expired")
+
+        assert client.info()["db0"]["subexpiry"] == 2
+        wait_until(lambda: client.info()["expired_subkeys"] == 2002, 10, "all are counted")
+        client.config_resetstat()
+        client.hset("a", "f", "v")
+        assert client.info()["expired_subkeys"] == 0
+
+
+def test_a_script_tracks_the_keys_that_it_reads(shared_cluster):
+    many = "for i = 1, 2000 do redis.call('GET', string.rep('k', 1000) .. i) end"
+    for node in shared_cluster.nodes:
+        for script, tracked in [("redis.call('GET', 'read')", b"read"), (many, b"declared")]:
+            reader = node.client().connection_pool.get_connection("EVAL")
+            listener = node.client().pubsub()
+            listener.execute_command("CLIENT", "ID")
+            reader.send_command("CLIENT", "TRACKING", "ON", "REDIRECT", listener.parse_response())
+            assert reader.read_response() == b"OK"
+            listener.subscribe("__redis__:invalidate")
+            assert listener.get_message(timeout=10)["type"] == "subscribe"
+            reader.send_command("EVAL", script, 1, "declared")
+            assert reader.read_response() is None
+
+            for key in sorted([b"read", b"declared"], key=tracked.__eq__):
+                node.client().set(key, 1)
+
+            assert listener.get_message(timeout=10)["data"] == [tracked]
+            reader.disconnect()
+            listener.close()
+
+
 def test_redis_restores_a_hash_with_field_ttls(shared_cluster, tmp_path):
     client = shared_cluster.node(1).client()
     wanted = fill(client, "dumped")

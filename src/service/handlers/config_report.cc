@@ -111,6 +111,7 @@ constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
     {"repl-backlog-size", "1048576"},
     {"repl-backlog-ttl", "3600"},
     {"repl-timeout", "60"},
+    {"sanitize-dump-payload", "yes"},
     {"save", ""},
     {"stop-writes-on-bgsave-error", "yes"},
     {"stream-node-max-bytes", "4096"},
@@ -328,6 +329,7 @@ Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
   for (auto& count : session.node->clients.refusals) count = 0;
   for (const auto& [group, replica] : session.node->routing->router.Replicas()) {
     replica.info->keys_expired.store(0, std::memory_order_relaxed);
+    replica.info->fields_expired.store(0, std::memory_order_relaxed);
     replica.info->lookups.hits.store(0, std::memory_order_relaxed);
     replica.info->lookups.misses.store(0, std::memory_order_relaxed);
   }

@@ -102,6 +102,7 @@ class InfoReport {
     const MemoryAccount::Statistics account = node_.env.ports.memory->GetStatistics();
     Field("mem_clients_normal", account.usage.total());
     Field("mem_clients_limit", account.bound_bytes);
+    Field("allocator_allocated", usage_.allocated_bytes);
     // More than 1: the allocator holds memory that the program has given back.
     const auto allocated = static_cast<double>(std::max<std::uint64_t>(usage_.allocated_bytes, 1));
     Field("mem_fragmentation_ratio",
@@ -144,10 +145,12 @@ class InfoReport {
 
   void Stats() {
     std::uint64_t expired = 0;
+    std::uint64_t expired_fields = 0;
     std::uint64_t hits = 0;
     std::uint64_t misses = 0;
     for (const auto& [group, replica] : node_.routing->router.Replicas()) {
       expired += replica.info->keys_expired.load(std::memory_order_relaxed);
+      expired_fields += replica.info->fields_expired.load(std::memory_order_relaxed);
       hits += replica.info->lookups.hits.load(std::memory_order_relaxed);
       misses += replica.info->lookups.misses.load(std::memory_order_relaxed);
     }
@@ -161,6 +164,7 @@ class InfoReport {
     Field("instantaneous_input_kbps", fmt::format("{:.2f}", rates.bytes_in / 1024));
     Field("instantaneous_output_kbps", fmt::format("{:.2f}", rates.bytes_out / 1024));
     Field("rejected_connections", node_.clients.registry.refused());
+    Field("expired_subkeys", expired_fields);
     Field("expired_keys", expired);
     Field("evicted_keys", 0);
     Field("evicted_clients", node_.env.ports.memory->GetStatistics().evicted_clients);
@@ -244,8 +248,9 @@ class InfoReport {
                               ? leaders.Masters()->SlotsOf(node_.env.options.node)
                               : SlotSet::All();
     for (const auto& [database, keys] : leaders.CountKeys(slots)) {
-      Field(fmt::format("db{}", database),
-            fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry));
+      std::string counts = fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry);
+      if (node_.env.IsUpgraded()) counts += fmt::format(",subexpiry={}", keys.with_field_ttls);
+      Field(fmt::format("db{}", database), counts);
     }
   }
 

@@ -16,8 +16,10 @@ constexpr Duration kQuestionPause = std::chrono::milliseconds(40);
 std::map<int, KeyCounts> KeyCountsOf(const DataGroupInfo& info) {
   std::map<int, KeyCounts> databases;
   for (std::size_t i = 0; i < info.databases.size(); ++i) {
-    const KeyCounts counts{info.databases[i].key_count.load(std::memory_order_relaxed),
-                           info.databases[i].volatile_count.load(std::memory_order_relaxed)};
+    const DataGroupInfo::Database& database = info.databases[i];
+    const KeyCounts counts{database.key_count.load(std::memory_order_relaxed),
+                           database.volatile_count.load(std::memory_order_relaxed),
+                           database.volatile_hash_count.load(std::memory_order_relaxed)};
     if (counts.all > 0) databases.emplace(static_cast<int>(i), counts);
   }
   return databases;
@@ -80,6 +82,7 @@ std::map<int, KeyCounts> LeaderDirectory::CountKeys(const SlotSet& slots) const 
     for (const auto& [database, counts] : known.surveyed.databases) {
       sums[database].all += counts.all;
       sums[database].with_expiry += counts.with_expiry;
+      sums[database].with_field_ttls += counts.with_field_ttls;
     }
   }
   return sums;

@@ -186,6 +186,7 @@ std::string EncodeNodeAnswer(const NodeAnswer& answer) {
       database.set_number(static_cast<std::uint32_t>(number));
       database.set_key_count(counts.all);
       database.set_volatile_count(counts.with_expiry);
+      database.set_volatile_hash_count(counts.with_field_ttls);
     }
   }
   return message.SerializeAsString();
@@ -200,8 +201,8 @@ std::optional<NodeAnswer> DecodeNodeAnswer(const std::string& bytes) {
     LedShard& shard = answer.led[GroupId(in.group_id())];
     shard.term = Term(in.term());
     for (const auto& database : in.databases()) {
-      shard.databases[static_cast<int>(database.number())] = {database.key_count(),
-                                                              database.volatile_count()};
+      shard.databases[static_cast<int>(database.number())] = {
+          database.key_count(), database.volatile_count(), database.volatile_hash_count()};
     }
   }
   return answer;

@@ -81,6 +81,7 @@ struct NodeQuestion {
 struct KeyCounts {
   std::uint64_t all = 0;
   std::uint64_t with_expiry = 0;
+  std::uint64_t with_field_ttls = 0;
 };
 
 // A shard as its leader sees it.

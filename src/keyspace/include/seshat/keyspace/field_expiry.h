@@ -29,6 +29,8 @@ class FieldExpiry {
   // Ascending, of the fields without a TTL or with a later one. Its time grows with their number,
   // not with that of the others. Pre: the hash has field TTLs.
   std::vector<std::uint64_t> RanksOfLiveFields(UnixMillis expired_up_to) const;
+  // The fields that are due and have not expired yet.
+  std::uint64_t CountDue(UnixMillis now) const;
   // Whether all stored fields have expired or are due.
   bool AreAllDue(UnixMillis now) const;
 

@@ -97,6 +97,7 @@ struct KeyspaceBatch {
   StateBatch writes = {};  // ops in ascending key order; `applied` is the last
   std::optional<UnixMillis> earliest_expiry = {};  // of those that the batch added
   ClientEvents events = {};
+  std::uint64_t fields_expired = 0;  // of hashes
 };
 
 // Threads: owned by its user. Lifetime: must not outlive its source.
@@ -184,6 +185,7 @@ class Keyspace {
   void NoteChange(const Row& row);
   // The row keys of what was noted since the last call, in the order of the changes.
   std::vector<std::string> TakeChanges();
+  void CountExpiredFields(std::uint64_t count) { fields_expired_ += count; }
 
   // --- Entries; for the applier.
 
@@ -268,6 +270,7 @@ class Keyspace {
   std::vector<std::string> erased_pages_;     // likewise, their keys
   std::vector<std::string> noted_changes_;
   ClientEvents events_;
+  std::uint64_t fields_expired_ = 0;  // in this batch
   bool reports_keys_ = false;
   bool spans_shards_ = false;
   bool has_changed_databases_ = false;

@@ -46,6 +46,7 @@ struct DataGroupInfo {
   std::array<Database, kDatabaseCount> databases;  // as SELECT knows them
   std::atomic<std::uint64_t> commands_applied{0};  // since start; marks do not count
   std::atomic<std::uint64_t> keys_expired{0};      // since start
+  std::atomic<std::uint64_t> fields_expired{0};    // of hashes, since start
   KeyLookups lookups;                              // by this node, since start
   ReadHints hints;
   ChangeTable changes;
