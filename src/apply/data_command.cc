@@ -33,7 +33,8 @@ enum DataCommandField : std::uint32_t {
   kIsMonitoredField = 14,
   kIsOutOfMemoryField = 15,
   kHasWaitedField = 16,
-  kAwaitsDeliveryField = 17
+  kAwaitsDeliveryField = 17,
+  kListsReadsField = 18
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -49,7 +50,8 @@ enum FinishedRunField : std::uint32_t {
   kRunSessionField = 3,
   kRunNumberField = 4,
   kRunAnsweredBelowField = 5,
-  kReadsKeysField = 6
+  kReadsKeysField = 6,
+  kReadKeyField = 7
 };
 enum ExpireKeysField : std::uint32_t { kKeysField = 1 };
 enum ExpiringKeyField : std::uint32_t {
@@ -132,7 +134,7 @@ Result<FinishedRun> DecodeFinishedRun(std::string_view body) {
   FinishedRun run;
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if ((field.number <= kReplyField) != field.is_bytes()) {
+    if ((field.number <= kReplyField || field.number == kReadKeyField) != field.is_bytes()) {
       return Malformed("has a malformed run");
     }
     if (field.number == kWritesField) run.writes.push_back(field.bytes);
@@ -141,6 +143,7 @@ Result<FinishedRun> DecodeFinishedRun(std::string_view body) {
     if (field.number == kRunNumberField) run.origin.number = field.varint;
     if (field.number == kRunAnsweredBelowField) run.origin.answered_below = field.varint;
     if (field.number == kReadsKeysField) run.reads_keys = field.varint != 0;
+    if (field.number == kReadKeyField) run.read_keys.push_back(field.bytes);
   }
   if (!reader.ok()) return Malformed("has a malformed run");
   return run;
@@ -231,6 +234,7 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendVarintField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
   AppendVarintField(command, kHasWaitedField, origin.has_waited ? 1 : 0);
   AppendVarintField(command, kAwaitsDeliveryField, origin.awaits_delivery ? 1 : 0);
+  AppendVarintField(command, kListsReadsField, origin.lists_reads ? 1 : 0);
   AppendVarintField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
@@ -247,6 +251,7 @@ std::string EncodeFinishedRun(const FinishedRun& run) {
   AppendVarintField(out, kRunNumberField, run.origin.number);
   AppendVarintField(out, kRunAnsweredBelowField, run.origin.answered_below);
   AppendVarintField(out, kReadsKeysField, run.reads_keys ? 1 : 0);
+  for (std::string_view key : run.read_keys) AppendBytesElement(out, kReadKeyField, key);
   return out;
 }
 
@@ -303,6 +308,7 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
     if (field.number == kIsOutOfMemoryField) command.origin.is_out_of_memory = field.varint != 0;
     if (field.number == kHasWaitedField) command.origin.has_waited = field.varint != 0;
     if (field.number == kAwaitsDeliveryField) command.origin.awaits_delivery = field.varint != 0;
+    if (field.number == kListsReadsField) command.origin.lists_reads = field.varint != 0;
     if (field.number == kUserField) command.origin.user = field.bytes;
     if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
   }

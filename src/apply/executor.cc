@@ -283,7 +283,8 @@ Reply RunFinished(const DataCommand& finished, Keyspace& rows, ApplyOptions opti
     }
     SignChanges(rows, first_change, run.origin);
     if (run.reads_keys && rows.reports_keys()) {
-      rows.events().reading_scripts.push_back({run.origin.session, run.origin.number});
+      rows.events().reading_scripts.push_back(
+          {{run.origin.session, run.origin.number}, {run.read_keys.begin(), run.read_keys.end()}});
     }
     ServeWaitingClients(rows, options);
     if (run.origin.session != 0) {

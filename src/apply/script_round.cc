@@ -19,6 +19,9 @@ namespace {
 
 constexpr std::string_view kScript = "SCRIPT";
 constexpr std::string_view kLibrary = "LIBRARY";
+// A run that reads more lists none of its keys.
+constexpr std::size_t kReadKeyBytesMax = 1 << 20;
+constexpr std::size_t kReadKeyOverheadBytes = 16;
 
 std::string_view PrefixOf(TextKind kind) {
   if (kind == TextKind::kUser) return kUserRowPrefix;
@@ -187,6 +190,7 @@ Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) 
 }
 
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
+  lists_reads_ = command.origin.lists_reads && gathered_ == nullptr;
   return Uncharged(rows_, [&] {
     const ShardState& shard = rows_.applied().shard;
     if (KeptReplies(rows_, command.origin.session).IsBehindTurnedAway(command.origin)) {
@@ -246,9 +250,20 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
                    });
 }
 
+void ScriptRound::ListReads(const CommandSpec& spec, Arguments arguments) {
+  for (const std::string_view key : KeysOf(spec, arguments)) {
+    if (read_keys_.emplace(key).second) read_key_bytes_ += key.size() + kReadKeyOverheadBytes;
+  }
+  if (read_key_bytes_ <= kReadKeyBytesMax) return;
+  lists_reads_ = false;
+  read_keys_.clear();
+  read_key_bytes_ = 0;
+}
+
 Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
   if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
   reads_keys_ = true;
+  if (lists_reads_) ListReads(spec, arguments);
   // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.
   const TransactionOptions options{.database = database,
                                    .now = now(),
@@ -342,7 +357,10 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
   const std::string kept = EncodeKept(reply);
   FinishedRun run{.origin = origin, .reply = kept, .reads_keys = std::exchange(reads_keys_, false)};
   run.writes.assign(writes_.begin(), writes_.end());
+  run.read_keys.assign(read_keys_.begin(), read_keys_.end());
   runs_.push_back(EncodeFinishedRun(run));
+  read_keys_.clear();
+  read_key_bytes_ = 0;
   needs_log_ = needs_log_ || !writes_.empty() || interruption_ || rows_.has_hidden_due_key();
   interruption_.reset();
   writes_.clear();

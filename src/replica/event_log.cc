@@ -9,7 +9,11 @@ namespace seshat {
 namespace {
 
 std::size_t MemoryOf(const ClientEvents& events) {
-  std::size_t bytes = sizeof(events) + events.reading_scripts.size() * sizeof(CommandNumber);
+  std::size_t bytes = sizeof(events);
+  for (const ReadingScript& script : events.reading_scripts) {
+    bytes += sizeof(script);
+    for (const std::string& key : script.keys) bytes += sizeof(std::string) + key.size();
+  }
   for (const ServedClient& served : events.served) bytes += MemoryOf(served.reply);
   for (const PublishedMessage& message : events.messages) {
     bytes += sizeof(message) + message.channel.size() + message.text.size();

@@ -70,15 +70,18 @@ void KeyTracking::RememberIfRead(std::uint64_t client, CommandNumber script,
   if (scripts.size() > kOwnCommandsMax) scripts.pop_front();
 }
 
-void KeyTracking::OnScriptsThatRead(std::span<const CommandNumber> scripts) {
+void KeyTracking::OnScriptsThatRead(std::span<const ReadingScript> scripts) {
   MutexLock lock(mutex_);
   for (auto& [id, client] : clients_) {
-    for (const CommandNumber& read : scripts) {
+    for (const ReadingScript& read : scripts) {
+      const CommandNumber& number = read.number;
       const auto script = std::ranges::find_if(client.scripts, [&](const Script& candidate) {
-        return candidate.number.session == read.session && candidate.number.number == read.number;
+        return candidate.number.session == number.session &&
+               candidate.number.number == number.number;
       });
       if (script == client.scripts.end()) continue;
-      for (std::string& key : script->keys) AddReader(std::move(key), id);
+      for (const std::string& key : read.keys.empty() ? script->keys : read.keys)
+        AddReader(key, id);
       client.scripts.erase(script);
     }
   }

@@ -57,14 +57,14 @@ class KeyTracking {
   void Remember(std::uint64_t client, std::span<const std::string_view> keys, std::size_t keys_max)
       SESHAT_EXCLUDES(mutex_);
   void LimitKeys(std::size_t keys_max) SESHAT_EXCLUDES(mutex_);
-  // The same for a script, before it is sent: only when it is applied it is known whether it reads.
+  // The same for a script, before it is sent: what it reads is known only when it is applied.
   void RememberIfRead(std::uint64_t client, CommandNumber script,
                       std::span<const std::string_view> keys) SESHAT_EXCLUDES(mutex_);
   // The client's next writes, before they are sent: for NOLOOP.
   void NoteWrites(std::uint64_t client, const CommandNumber& first, const CommandNumber& last)
       SESHAT_EXCLUDES(mutex_);
 
-  void OnScriptsThatRead(std::span<const CommandNumber> scripts) SESHAT_EXCLUDES(mutex_);
+  void OnScriptsThatRead(std::span<const ReadingScript> scripts) SESHAT_EXCLUDES(mutex_);
   void OnChanges(std::span<const KeyChange> changes) SESHAT_EXCLUDES(mutex_);
 
   bool HasClients() const SESHAT_EXCLUDES(mutex_);

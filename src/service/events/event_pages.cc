@@ -75,10 +75,11 @@ void WriteEvents(const ClientEvents& events, const EventPoll& poll, v1::EventPag
       out.add_events(std::string(1, event.kind).append(event.name));
     }
   }
-  for (const CommandNumber& script : events.reading_scripts) {
+  for (const ReadingScript& script : events.reading_scripts) {
     auto& out = *entry.add_reading_scripts();
-    out.set_session(script.session);
-    out.set_number(script.number);
+    out.set_session(script.number.session);
+    out.set_number(script.number.number);
+    for (const std::string& key : script.keys) out.add_read_keys(key);
   }
 }
 
@@ -103,7 +104,8 @@ bool ReadEvents(const v1::EventPage::Entry& entry, ClientEvents& events) {
     }
   }
   for (const auto& in : entry.reading_scripts()) {
-    events.reading_scripts.push_back({in.session(), in.number()});
+    events.reading_scripts.push_back(
+        {{in.session(), in.number()}, {in.read_keys().begin(), in.read_keys().end()}});
   }
   return true;
 }

@@ -321,7 +321,7 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
     if (was_stopped || must_undo) stopped.emplace(i, reply);
     if (failure_ || must_undo) return std::nullopt;
-    round_bytes += round_->written_bytes() + MemoryOf(reply);
+    round_bytes += round_->written_bytes() + round_->read_key_bytes() + MemoryOf(reply);
     Take(round_->EndRun(origin, reply));
   }
   return outcomes;

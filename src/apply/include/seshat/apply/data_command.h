@@ -58,6 +58,7 @@ struct CommandOrigin {
   bool follows = false;           // it is turned away if the command with the number before it was
   bool is_monitored = false;      // with runs_scripts: a client of its node has sent MONITOR
   bool is_out_of_memory = false;  // with runs_scripts: its node is over maxmemory
+  bool lists_reads = false;       // with runs_scripts: its node wants FinishedRun::read_keys
   // For the coordinator of commands across shards.
   bool has_waited = false;       // a blocking command: one of its keys has changed
   bool awaits_delivery = false;  // it is answered when all shards have its writes
@@ -81,9 +82,10 @@ std::string EncodeMarkState();
 // What ran at the leader before it was in the log (script_round.h): its writes, and its reply.
 struct FinishedRun {
   CommandOrigin origin = {};
-  std::vector<std::string_view> writes = {};  // each decodes as kClient or kTransaction
-  std::string_view reply = {};                // as it is kept (sessions.h)
-  bool reads_keys = false;                    // it called a command that only reads
+  std::vector<std::string_view> writes = {};     // each decodes as kClient or kTransaction
+  std::string_view reply = {};                   // as it is kept (sessions.h)
+  bool reads_keys = false;                       // it called a command that only reads
+  std::vector<std::string_view> read_keys = {};  // none: they were not asked for, or are too many
 
   bool operator==(const FinishedRun&) const = default;
 };

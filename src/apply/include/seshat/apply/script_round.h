@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -86,7 +87,8 @@ class ScriptRound {
   // A command that a script calls. Pre: spec.run is set.
   Result<Reply> Call(const CommandSpec& spec, int database, Arguments arguments);
   Result<bool> IsUnchanged(const WatchedKey& watched);
-  std::size_t written_bytes() const { return written_bytes_; }  // of this run
+  std::size_t written_bytes() const { return written_bytes_; }    // of this run
+  std::size_t read_key_bytes() const { return read_key_bytes_; }  // of those that this run lists
   Result<bool> EndRun(const CommandOrigin& origin, const Reply& reply);
 
   // --- Texts. What is set is part of the run.
@@ -134,6 +136,7 @@ class ScriptRound {
   template <typename Scope, typename Function>
   Result<Reply> RunWithin(const Scope& scope, const Function& run);
   void BeginRun();
+  void ListReads(const CommandSpec& spec, Arguments arguments);
   const Reply& Refuse(OverBudget& over);
   // One of RoundCommands.
   Result<Reply> RunOwn(const std::vector<std::string_view>& arguments);
@@ -146,9 +149,12 @@ class ScriptRound {
   std::uint64_t random_seed_;
   std::vector<std::string> writes_;  // of this run
   std::size_t written_bytes_ = 0;
-  bool reads_keys_ = false;                 // likewise
-  std::optional<TurnedAway> interruption_;  // likewise
-  std::size_t first_change_ = 0;            // likewise
+  bool reads_keys_ = false;                       // likewise
+  bool lists_reads_ = false;                      // likewise
+  std::set<std::string, std::less<>> read_keys_;  // likewise
+  std::size_t read_key_bytes_ = 0;                // likewise
+  std::optional<TurnedAway> interruption_;        // likewise
+  std::size_t first_change_ = 0;                  // likewise
   std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
   bool needs_log_ = false;

@@ -61,6 +61,12 @@ struct CommandNumber {
   std::uint64_t number = 0;
 };
 
+// A script that has read keys, for CLIENT TRACKING.
+struct ReadingScript {
+  CommandNumber number = {};
+  std::vector<std::string> keys = {};  // none: those that it declared stand for them
+};
+
 // ACL SETUSER and DELUSER.
 struct UserChange {
   std::string name = {};
@@ -74,7 +80,7 @@ struct ClientEvents {
   std::vector<KeyChange> changes = {};
   // Those that have read keys. Look at them before `changes`: what changed later must not be
   // missed.
-  std::vector<CommandNumber> reading_scripts = {};
+  std::vector<ReadingScript> reading_scripts = {};
   std::vector<UserChange> users = {};
 
   bool empty() const {
