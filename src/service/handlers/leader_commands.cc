@@ -105,6 +105,15 @@ Future<Reply> ServeWaitAof(const AsyncCall& call) {
   co_return counts;
 }
 
+// A script cannot wait, and its writes reach no disk before it has ended.
+Reply WaitInScript(ScriptCaller& /*script*/, Arguments arguments) {
+  return CheckWait(arguments).value_or(Reply::Integer(0));
+}
+
+Reply WaitAofInScript(ScriptCaller& /*script*/, Arguments arguments) {
+  return CheckWaitAof(arguments).value_or(Reply::Array({Reply::Integer(0), Reply::Integer(0)}));
+}
+
 std::optional<Reply> CheckFailover(Arguments arguments) {
   if (arguments.size() > 3) return WrongSubcommand("CLUSTER", arguments[1]);
   if (arguments.size() == 2 || EqualsIgnoringCase(arguments[2], "force") ||
@@ -192,12 +201,16 @@ constexpr CommandSpec kClusterFailover = NodeCommand(
     {.check = CheckFailover, .serve_async = ServeFailover, .on_leader = FailoverOnLeader});
 
 std::span<const CommandSpec> LeaderCommands() {
-  constexpr auto kWaits = CommandFlag::kNoScript | CommandFlag::kAlone;
+  constexpr auto kWaits = CommandFlag::kAlone;
   static constexpr CommandSpec kCommands[] = {
       NodeCommand("wait", 3, kWaits, AclCategory::kConnection, nullptr,
-                  {.check = CheckWait, .serve_async = ServeWait, .on_leader = WaitOnLeader}),
-      NodeCommand("waitaof", 4, kWaits | CommandFlag::kNoMulti, AclCategory::kConnection, nullptr,
-                  {.check = CheckWaitAof, .serve_async = ServeWaitAof}),
+                  {.check = CheckWait,
+                   .serve_async = ServeWait,
+                   .on_leader = WaitOnLeader,
+                   .in_script = WaitInScript}),
+      NodeCommand(
+          "waitaof", 4, kWaits | CommandFlag::kNoMulti, AclCategory::kConnection, nullptr,
+          {.check = CheckWaitAof, .serve_async = ServeWaitAof, .in_script = WaitAofInScript}),
   };
   return kCommands;
 }

@@ -196,6 +196,15 @@ TEST(WaitTest, WhatRedisRefusesIsRefusedAtOnce) {
   EXPECT_EQ(client.Run({"WAIT", "1", "-1"}), "-ERR timeout is negative\r\n");
 }
 
+TEST(WaitTest, InAScriptItCountsNobodyAtOnce) {
+  TestNode node;
+  TestClient client(node);
+
+  EXPECT_EQ(client.Run({"EVAL", "return redis.call('WAIT', 1, 0)", "0"}), ":0\r\n");
+  EXPECT_EQ(client.Run({"EVAL", "return redis.pcall('WAIT', 1, -1)", "0"}),
+            "-ERR timeout is negative\r\n");
+}
+
 TEST(WaitTest, ForAnotherNodesClientTheLeaderWaitsAsLongAsThatNodeSays) {
   TestNode node;
 
