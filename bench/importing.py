@@ -5,7 +5,8 @@
 speed:  an RDB file of strings into one shard on three nodes, relative to the same keys as pipelined
         SETs from `redis-cli --pipe`. Each run has a new cluster, and the two take turns.
 follow: a Redis 8 with keys of all types and a large hash, under writes, into four shards. The
-        importer and a leader are each killed once. Exits with 1 if --verify is wrong.
+        importer and a leader are each killed once. Then Redis 8 and Valkey 9 load an export.
+        Exits with 1 if --verify is wrong, or if either has other content than the source.
 """
 
 import argparse
@@ -21,9 +22,10 @@ from collections.abc import Iterator
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests/process"))
 
 from cluster import BINARY, Cluster, Node, wait_until  # noqa: E402
-from real_redis import REDIS_8, RealRedis, program  # noqa: E402
+from real_redis import REDIS_8, VALKEY_9, RealRedis, program  # noqa: E402
 
 VALUE = b"v" * 64
+WITH_DEBUG = ("--enable-debug-command", "local")
 FILL = """
 for i = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
   local key, kind = 'key:' .. i, i % 10
@@ -118,8 +120,27 @@ def await_follower(source: RealRedis, follower: "subprocess.Popen[bytes]") -> No
     wait_until(has_caught_up, 3600, "the importer catches up")
 
 
+def digest_of(server: RealRedis) -> bytes:
+    client = server.client()
+    for _ in client.scan_iter("brief:*", count=10_000):  # SCAN deletes those that have expired
+        pass
+    return bytes(client.execute_command("DEBUG", "DIGEST"))
+
+
+def check_export(node: Node, source: RealRedis, folder: pathlib.Path) -> None:
+    folder.mkdir()
+    start = time.monotonic()
+    subprocess.run(node.command_to_ask("export", "--to", folder / "dump.rdb"), check=True)
+    print(f"the export took {time.monotonic() - start:.0f} s", flush=True)
+    expected = digest_of(source)
+    for release in REDIS_8, VALKEY_9:
+        with RealRedis(release, folder, *WITH_DEBUG, start_timeout_s=3600) as loaded:
+            assert digest_of(loaded) == expected, f"{release} has other content than the source"
+        print(f"{release} loads it with the content of the source", flush=True)
+
+
 def follow_at_size(folder: pathlib.Path, keys: int, hash_mb: int) -> None:
-    with RealRedis(REDIS_8, folder / "source", "--repl-backlog-size", "256mb",
+    with RealRedis(REDIS_8, folder / "source", *WITH_DEBUG, "--repl-backlog-size", "256mb",
                    "--repl-diskless-sync-delay", 0) as source, Cluster(folder, shards=4) as cluster:
         for script, count in [(FILL, keys), (FILL_HASH, hash_mb * 1000)]:
             for first in range(0, count, 50_000):
@@ -142,6 +163,7 @@ def follow_at_size(folder: pathlib.Path, keys: int, hash_mb: int) -> None:
             start = time.monotonic()
             subprocess.run(import_command(source.url, other, mode), check=True)
             print(f"{mode} took {time.monotonic() - start:.0f} s", flush=True)
+        check_export(other, source, folder / "export")
         other.client().hset("large", "7", "planted")
         planted = subprocess.run(import_command(source.url, other, "--verify"), check=False,
                                  stdout=subprocess.PIPE, text=True)

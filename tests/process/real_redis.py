@@ -24,7 +24,8 @@ def program(release, name):
 class RealRedis:
     """One server on loopback with its files in `directory`. It runs inside a `with` block."""
 
-    def __init__(self, release, directory, *options):
+    def __init__(self, release, directory, *options, start_timeout_s=START_DEADLINE_S):
+        self.start_timeout_s = start_timeout_s
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.port = reserve_port()
@@ -49,7 +50,7 @@ class RealRedis:
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(self.arguments, stdout=log, stderr=log,
                                             stdin=subprocess.DEVNULL)
-        wait_until(self._answers, START_DEADLINE_S, "the server answers")
+        wait_until(self._answers, self.start_timeout_s, "the server answers")
 
     def kill(self):
         self.process.kill()
