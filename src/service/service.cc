@@ -312,7 +312,7 @@ void Service::RefreshMetrics() const {
 
   std::uint64_t blocked = 0;
   for (const auto& client : node_->clients.registry.All()) {
-    if (client->is_waiting.load(std::memory_order_relaxed)) ++blocked;
+    if (client->IsBlocked()) ++blocked;
   }
   std::size_t proposals = 0;
   std::uint64_t queued = 0;

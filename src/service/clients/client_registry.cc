@@ -14,7 +14,7 @@ std::string FlagsOf(const ClientRecord& record) {
   std::string flags;
   if (record.IsSubscribed()) flags += 'P';
   if (record.commands_queued.load(std::memory_order_relaxed) >= 0) flags += 'x';
-  if (record.is_waiting.load(std::memory_order_relaxed)) flags += 'b';
+  if (record.IsBlocked()) flags += 'b';
   if (record.read_only.load(std::memory_order_relaxed)) flags += 'r';
   if (record.no_evict.load(std::memory_order_relaxed)) flags += 'e';
   if (record.no_touch.load(std::memory_order_relaxed)) flags += 'T';

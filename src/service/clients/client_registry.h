@@ -50,6 +50,7 @@ class ClientRecord {
   void SetInbox(const std::shared_ptr<Inbox>& inbox) SESHAT_EXCLUDES(mutex_);
   std::shared_ptr<Inbox> GetInbox() const SESHAT_EXCLUDES(mutex_);  // null: it has gone
   void Give(ClientOrder order) const SESHAT_EXCLUDES(mutex_);
+  bool IsBlocked() const { return is_waiting || is_paused; }
   bool IsSubscribed() const { return subscriptions[0] + subscriptions[1] + subscriptions[2] > 0; }
 
   // Threads: immutable.
@@ -64,6 +65,7 @@ class ClientRecord {
   std::atomic<int> resp_version{2};
   std::atomic<bool> read_only{false};
   std::atomic<bool> is_waiting{false};  // in a blocking command
+  std::atomic<bool> is_paused{false};   // its next command waits for the end of CLIENT PAUSE
   std::atomic<bool> no_evict{false};
   std::atomic<bool> no_touch{false};
   std::array<std::atomic<std::size_t>, 3> subscriptions{};  // by ChannelKind

@@ -46,6 +46,7 @@ void ClientConnection::OnClosed() {
   closing_ = true;
   session_.inbox->Close();
   session_.record->is_waiting.store(false, std::memory_order_relaxed);
+  session_.record->is_paused.store(false, std::memory_order_relaxed);
   session_.EndSubscriptions();
   session_.EndTracking();
   session_.EndMonitoring();
@@ -135,9 +136,9 @@ bool ClientConnection::Take(Arguments arguments, std::size_t requests_left) {
   if (auto refusal = RefusalOf(session_, spec, arguments))
     return dispatcher_.Refuse(&spec, *std::move(refusal));
   const RoutingTable& table = dispatcher_.table();
-  if (WaitsForPause(spec, arguments) ||
-      !IsPrepared(session_, *lane_, table, spec, arguments, is_next))
-    return false;
+  const bool is_paused = WaitsForPause(spec, arguments);
+  session_.record->is_paused.store(is_paused, std::memory_order_relaxed);
+  if (is_paused || !IsPrepared(session_, *lane_, table, spec, arguments, is_next)) return false;
   if (auto moved = RedirectionOf(session_, table, spec, arguments))
     return dispatcher_.Refuse(&spec, *moved);
 
@@ -162,7 +163,6 @@ bool ClientConnection::WaitsForPause(const CommandSpec& spec, Arguments argument
     session_.has_slept = true;
     pause.Begin(dispatcher_.now(), time, /*only_writes=*/false);
   }
-  session_.record->is_waiting.store(true, std::memory_order_relaxed);
   lane_->PushAt(pause.until(), session_.inbox->Later(ClientOrder::kGoOn));
   return true;
 }
@@ -262,7 +262,6 @@ void ClientConnection::Obey(ClientOrder order) {
       return LeaveQueueIfLeaving();
     case ClientOrder::kGoOn:
       if (!IsIdle()) return;
-      session_.record->is_waiting.store(false, std::memory_order_relaxed);
       return Resume([] { return true; });
   }
 }

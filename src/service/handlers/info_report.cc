@@ -75,7 +75,7 @@ class InfoReport {
     std::size_t subscribed = 0;
     std::size_t watching = 0;
     for (const auto& client : node_.clients.registry.All()) {
-      if (client->is_waiting.load(std::memory_order_relaxed)) ++blocked;
+      if (client->IsBlocked()) ++blocked;
       if (client->IsSubscribed()) ++subscribed;
       if (client->watched_keys.load(std::memory_order_relaxed) > 0) ++watching;
     }
