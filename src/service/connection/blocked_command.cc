@@ -5,9 +5,9 @@
 namespace seshat {
 
 void BlockedCommand::WaitInShard(const Stage& stage, const WaitingReply& reply, MonotonicTime now) {
-  const auto wait =
-      std::make_shared<InShard>(InShard{feeds_.BlockedIn(stage.group()), reply.number,
-                                        stage.answers().back().spec, stage.started_at()});
+  const auto wait = std::make_shared<InShard>(
+      InShard{feeds_.BlockedIn(stage.group()), reply.number, stage.answers().back().spec,
+              stage.started_at(), now - stage.started_at()});
   wait_ = wait;
   wait->queue->Wait(reply.number,
                     lane_.Bind([this, weak = std::weak_ptr(wait)](const Reply& result) {

@@ -23,6 +23,7 @@ class BlockedCommand {
     std::uint64_t number = 0;
     const CommandSpec* spec = nullptr;
     MonotonicTime started_at = {};
+    Duration took = {};  // until the wait began
   };
   using OnReply = std::function<void(const InShard& wait, const Reply& reply)>;
 

@@ -232,6 +232,10 @@ void ClientConnection::OnUnblocked(const BlockedCommand::InShard& wait, const Re
       dispatcher_.Route(*wait.spec, {.encoded = reply.items[1].text}, blocked_.until);
     } else {
       blocked_.until.reset();
+      if (last_blocking_) {
+        node_.clients.NoteIfSlow(*session_.record, *wait.spec, last_blocking_->arguments.view(),
+                                 wait.took);
+      }
       replies_.Write(wait.spec, reply, wait.started_at);
     }
     return true;

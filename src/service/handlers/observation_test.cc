@@ -270,6 +270,18 @@ TEST(SlowLogTest, NotesWhatTookTooLong) {
   EXPECT_EQ(client.Run({"SLOWLOG", "LEN"}), ":0\r\n");
 }
 
+TEST(SlowLogTest, NotesABlockedCommandWhenItEnds) {
+  TestNode node;
+  TestClient admin(node);
+  TestClient client(node);
+  admin.Run({"CONFIG", "SET", "slowlog-log-slower-than", "0"});
+
+  client.Run({"BLPOP", "list", "0"});
+  EXPECT_THAT(admin.Run({"SLOWLOG", "GET"}), testing::Not(HasSubstr("BLPOP")));
+  admin.Run({"LPUSH", "list", "x"});
+  EXPECT_THAT(admin.Run({"SLOWLOG", "GET"}), HasSubstr("BLPOP"));
+}
+
 TEST(LatencyTest, KnowsHowLongEachCommandTook) {
   TestNode node;
   TestClient client(node);

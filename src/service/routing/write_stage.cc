@@ -292,7 +292,9 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
     if (is_of_lane) turned_away_.push_back(open.number.number);
   } else {
     if (is_of_lane && !keeps_number) lane().Release(open.number.number);
-    if (client() != nullptr) clients().NoteIfSlow(*client(), open.command, age());
+    // A command that waits is noted when it ends.
+    const bool waits = open.may_wait && answers_[open.index].Waiting();
+    if (client() != nullptr && !waits) clients().NoteIfSlow(*client(), open.command, age());
   }
   // The shard needs these replies as long as a command behind them may come again.
   if (--unanswered_ > 0) return;
