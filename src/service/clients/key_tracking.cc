@@ -70,7 +70,7 @@ void KeyTracking::RememberIfRead(std::uint64_t client, CommandNumber script,
   if (scripts.size() > kOwnCommandsMax) scripts.pop_front();
 }
 
-void KeyTracking::OnScriptsThatRead(std::span<const ReadingScript> scripts) {
+void KeyTracking::OnScriptsThatRead(std::span<const ReadingScript> scripts, std::size_t keys_max) {
   MutexLock lock(mutex_);
   for (auto& [id, client] : clients_) {
     for (const ReadingScript& read : scripts) {
@@ -85,6 +85,7 @@ void KeyTracking::OnScriptsThatRead(std::span<const ReadingScript> scripts) {
       client.scripts.erase(script);
     }
   }
+  ForgetKeysBeyond(keys_max);
 }
 
 void KeyTracking::LimitKeys(std::size_t keys_max) {

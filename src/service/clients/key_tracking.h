@@ -64,7 +64,8 @@ class KeyTracking {
   void NoteWrites(std::uint64_t client, const CommandNumber& first, const CommandNumber& last)
       SESHAT_EXCLUDES(mutex_);
 
-  void OnScriptsThatRead(std::span<const ReadingScript> scripts) SESHAT_EXCLUDES(mutex_);
+  void OnScriptsThatRead(std::span<const ReadingScript> scripts, std::size_t keys_max)
+      SESHAT_EXCLUDES(mutex_);
   void OnChanges(std::span<const KeyChange> changes) SESHAT_EXCLUDES(mutex_);
 
   bool HasClients() const SESHAT_EXCLUDES(mutex_);

@@ -130,7 +130,8 @@ void ShardFeed::Deliver(const EventPage& page) {
       routing_.clients.subscriptions.Publish(kind, message.channel, message.text);
     }
     blocked_->OnServed(events->served);
-    routing_.clients.tracking.OnScriptsThatRead(events->reading_scripts);
+    routing_.clients.tracking.OnScriptsThatRead(events->reading_scripts,
+                                                routing_.env.settings.tracked_keys_max.load());
     routing_.clients.tracking.OnChanges(events->changes);
     // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
     if (routing_.env.options.reads_are_stale &&

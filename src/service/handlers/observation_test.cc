@@ -170,7 +170,7 @@ TEST(TrackingTest, AReadBehindAnOwnWriteStaysTrackedWithNoloop) {
   EXPECT_EQ(reader.Received(), kInvalidK);
 }
 
-TEST(TrackingTest, AScriptCountsIfItReads) {
+TEST(TrackingTest, AScriptTracksTheKeysThatItReads) {
   TestNode node;
   TestClient writer(node);
   TestClient reader(node);
@@ -179,8 +179,8 @@ TEST(TrackingTest, AScriptCountsIfItReads) {
   reader.Run({"EVAL", "return redis.call('SET', 'x', 1)", "1", "k"});
   writer.Run({"SET", "k", "1"});
   EXPECT_THAT(reader.Received(), IsEmpty());
-  reader.Run({"EVAL", "return redis.call('GET', 'x')", "1", "k"});
-  writer.Run({"SET", "k", "2"});
+  reader.Run({"EVAL", "return redis.call('GET', 'k')", "1", "x"});
+  writer.Run({"MSET", "x", "2", "k", "2"});
   EXPECT_EQ(reader.Received(), kInvalidK);
 }
 
@@ -193,6 +193,8 @@ TEST(TrackingTest, WhatIsTrackedHasABound) {
   reader.Run({"CONFIG", "SET", "tracking-table-max-keys", "1"});
   EXPECT_THAT(reader.Received(), IsEmpty());
   EXPECT_THAT(reader.Run({"GET", "l"}) + reader.Received(), HasSubstr("invalidate"));
+  EXPECT_THAT(reader.Run({"INFO", "stats"}), HasSubstr("tracking_total_keys:1\r\n"));
+  reader.Run({"EVAL", "return redis.call('MGET', unpack(KEYS))", "2", "m", "n"});
   EXPECT_THAT(reader.Run({"INFO", "stats"}), HasSubstr("tracking_total_keys:1\r\n"));
 }
 
