@@ -39,10 +39,7 @@ std::optional<Reply> DenialOf(const Session& session, const CommandSpec& spec,
 
 bool MayWrite(const CommandSpec& spec, Arguments arguments) {
   if (Has(spec.flags, CommandFlag::kAdmin)) return false;  // ACL SETUSER: no key
-  if (!Has(spec.flags, CommandFlag::kRunsScripts)) {
-    return Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
-  }
-  if (Has(spec.flags, CommandFlag::kReadOnly)) return false;
+  if (!Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate)) return false;
   return spec.node.declares_no_writes == nullptr || !spec.node.declares_no_writes(arguments);
 }
 

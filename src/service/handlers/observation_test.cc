@@ -209,6 +209,7 @@ TEST(PauseTest, HoldsWritesBackUntilItEnds) {
   EXPECT_EQ(client.Pipeline({{"GET", "k"}, {"SET", "k", "v"}, {"GET", "k"}}), "$-1\r\n");
   EXPECT_THAT(admin.Run({"INFO", "clients"}), HasSubstr("blocked_clients:1\r\n"));
   EXPECT_EQ(client.Run({"PING"}), "") << "it keeps its place";
+  EXPECT_EQ(admin.Run({"FUNCTION", "LIST"}), "*0\r\n");
   EXPECT_EQ(admin.Run({"CLIENT", "UNBLOCK", "2"}), ":0\r\n");
   EXPECT_EQ(admin.Run({"CLIENT", "UNPAUSE"}), "+OK\r\n");
   node.loop.Run();
