@@ -43,6 +43,16 @@ std::shared_ptr<const User> ClientRecord::GetUser() const {
   return user_;
 }
 
+void ClientRecord::SetBlockedCommand(std::shared_ptr<const QueuedCommand> command) {
+  MutexLock lock(mutex_);
+  blocked_command_ = std::move(command);
+}
+
+std::shared_ptr<const QueuedCommand> ClientRecord::GetBlockedCommand() const {
+  MutexLock lock(mutex_);
+  return blocked_command_;
+}
+
 void ClientRecord::SetInbox(const std::shared_ptr<Inbox>& inbox) {
   MutexLock lock(mutex_);
   inbox_ = inbox;

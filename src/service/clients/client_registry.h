@@ -22,6 +22,7 @@
 
 namespace seshat {
 
+struct QueuedCommand;
 class User;
 
 // What others may see of a connection.
@@ -46,11 +47,14 @@ class ClientRecord {
       SESHAT_EXCLUDES(mutex_);
   void SetUser(std::shared_ptr<const User> user) SESHAT_EXCLUDES(mutex_);
   std::shared_ptr<const User> GetUser() const SESHAT_EXCLUDES(mutex_);
+  // The blocking command in which it waits, or null.
+  void SetBlockedCommand(std::shared_ptr<const QueuedCommand> command) SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<const QueuedCommand> GetBlockedCommand() const SESHAT_EXCLUDES(mutex_);
   // Of its connection, once that is there.
   void SetInbox(const std::shared_ptr<Inbox>& inbox) SESHAT_EXCLUDES(mutex_);
   std::shared_ptr<Inbox> GetInbox() const SESHAT_EXCLUDES(mutex_);  // null: it has gone
   void Give(ClientOrder order) const SESHAT_EXCLUDES(mutex_);
-  bool IsBlocked() const { return is_waiting || is_paused; }
+  bool IsBlocked() const { return is_paused || GetBlockedCommand() != nullptr; }
   bool IsSubscribed() const { return subscriptions[0] + subscriptions[1] + subscriptions[2] > 0; }
 
   // Threads: immutable.
@@ -64,8 +68,7 @@ class ClientRecord {
   std::atomic<const CommandSpec*> last_command{nullptr};
   std::atomic<int> resp_version{2};
   std::atomic<bool> read_only{false};
-  std::atomic<bool> is_waiting{false};  // in a blocking command
-  std::atomic<bool> is_paused{false};   // its next command waits for the end of CLIENT PAUSE
+  std::atomic<bool> is_paused{false};  // its next command waits for the end of CLIENT PAUSE
   std::atomic<bool> no_evict{false};
   std::atomic<bool> no_touch{false};
   std::array<std::atomic<std::size_t>, 3> subscriptions{};  // by ChannelKind
@@ -77,6 +80,7 @@ class ClientRecord {
   mutable Mutex mutex_;
   Names names_ SESHAT_GUARDED_BY(mutex_);
   std::shared_ptr<const User> user_ SESHAT_GUARDED_BY(mutex_);
+  std::shared_ptr<const QueuedCommand> blocked_command_ SESHAT_GUARDED_BY(mutex_);
   std::weak_ptr<Inbox> inbox_ SESHAT_GUARDED_BY(mutex_);
 };
 

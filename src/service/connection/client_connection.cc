@@ -45,7 +45,7 @@ void ClientConnection::OnClosed() {
   if (std::exchange(closed_, true)) return;
   closing_ = true;
   session_.inbox->Close();
-  session_.record->is_waiting.store(false, std::memory_order_relaxed);
+  session_.record->SetBlockedCommand(nullptr);
   session_.record->is_paused.store(false, std::memory_order_relaxed);
   session_.EndSubscriptions();
   session_.EndTracking();
@@ -144,7 +144,7 @@ bool ClientConnection::Take(Arguments arguments, std::size_t requests_left) {
 
   if (!dispatcher_.Take(spec, arguments, requests_left)) return false;
   if (Has(spec.flags, CommandFlag::kBlocking) && !session_.multi.is_open())
-    last_blocking_ = QueuedCommand{&spec, OwnedArguments(arguments)};
+    last_blocking_ = std::make_shared<QueuedCommand>(&spec, OwnedArguments(arguments));
   if (spec.node.logs_out) login_.Reset();
   session_.has_sent_commands |= !Has(spec.flags, CommandFlag::kNoAuth);
   closing_ = closing_ || session_.close_after_reply;
@@ -271,7 +271,7 @@ void ClientConnection::Obey(ClientOrder order) {
 }
 
 void ClientConnection::SetBlocked(bool is_blocked) {
-  session_.record->is_waiting.store(is_blocked, std::memory_order_relaxed);
+  session_.record->SetBlockedCommand(is_blocked ? last_blocking_ : nullptr);
   is_blocked ? replies_.RemoveInFlight(1) : replies_.AddInFlight(1);
   memory()->SetAwaitsReply(!is_blocked);
   if (is_blocked) sink_.OnNothingOwed();

@@ -84,8 +84,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
 
   std::deque<OwnedArguments> backlog_;
   std::size_t backlog_bytes_ = 0;
-  std::string protocol_error_;                  // the last thing to answer
-  std::optional<QueuedCommand> last_blocking_;  // checked again when its user changes
+  std::string protocol_error_;                          // the last thing to answer
+  std::shared_ptr<const QueuedCommand> last_blocking_;  // checked again when its user changes
   MonotonicTime taken_at_;  // when the last command that was answered on the spot ended
   bool closing_ = false;    // nothing is taken any more
   bool closed_ = false;

@@ -167,7 +167,7 @@ Reply ClientUnblock(Session& session, Arguments arguments) {
                                      "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   const auto id = static_cast<std::uint64_t>(ToInteger(arguments[2]));
   const std::shared_ptr<const ClientRecord> record = session.node->clients.registry.Find(id);
-  if (!record || !record->is_waiting.load(std::memory_order_relaxed)) return Reply::Integer(0);
+  if (!record || record->GetBlockedCommand() == nullptr) return Reply::Integer(0);
   record->Give(with_error ? ClientOrder::kStopWaitingWithError : ClientOrder::kStopWaiting);
   return Reply::Integer(1);
 }

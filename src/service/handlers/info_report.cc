@@ -9,6 +9,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
+#include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -39,6 +41,28 @@ std::int64_t WholeSeconds(Duration span) {
 std::int64_t LastSaveTime(const Environment& env, const SnapshotKeeperStatus& saves) {
   return (saves.last_kept_at.value != 0 ? saves.last_kept_at : env.started_at_wall).value / 1000;
 }
+
+// The keys that blocked clients wait for. Threads: owned by its user.
+struct BlockingKeys {
+  void Add(const ClientRecord& client) {
+    const std::shared_ptr<const QueuedCommand> command = client.GetBlockedCommand();
+    if (command == nullptr) return;
+    const int database = client.database.load(std::memory_order_relaxed);
+    const CommandSpec& spec = *command->spec;
+    const Arguments arguments = command->arguments.view();
+    if (spec.data.awaited_keys == nullptr) {
+      for (const std::string_view key : KeysOf(spec, arguments)) all.emplace(database, key);
+      return;
+    }
+    for (const AwaitedKey& awaited : spec.data.awaited_keys(arguments)) {
+      all.emplace(database, awaited.key);
+      if (awaited.group) of_groups.emplace(database, awaited.key);
+    }
+  }
+
+  std::set<std::pair<int, std::string>> all;
+  std::set<std::pair<int, std::string>> of_groups;  // their removal ends a wait, too
+};
 
 // Threads: owned by its user, for one command.
 class InfoReport {
@@ -74,8 +98,10 @@ class InfoReport {
     std::size_t blocked = 0;
     std::size_t subscribed = 0;
     std::size_t watching = 0;
+    BlockingKeys blocking_keys;
     for (const auto& client : node_.clients.registry.All()) {
       if (client->IsBlocked()) ++blocked;
+      blocking_keys.Add(*client);
       if (client->IsSubscribed()) ++subscribed;
       if (client->watched_keys.load(std::memory_order_relaxed) > 0) ++watching;
     }
@@ -84,6 +110,8 @@ class InfoReport {
     Field("tracking_clients", node_.clients.tracking.GetCounts().clients);
     Field("pubsub_clients", subscribed);
     Field("watching_clients", watching);
+    Field("total_blocking_keys", blocking_keys.all.size());
+    Field("total_blocking_keys_on_nokey", blocking_keys.of_groups.size());
   }
 
   void Memory() {
@@ -166,6 +194,7 @@ class InfoReport {
     Field("rejected_connections", node_.clients.registry.refused());
     Field("expired_subkeys", expired_fields);
     Field("expired_keys", expired);
+    Field("expired_keys_active", expired);  // a key that a write finds expired is not counted
     Field("evicted_keys", 0);
     Field("evicted_clients", node_.env.ports.memory->GetStatistics().evicted_clients);
     Field("keyspace_hits", hits);
@@ -173,6 +202,7 @@ class InfoReport {
     Field("pubsub_channels", node_.clients.subscriptions.size(ChannelKind::kChannel));
     Field("pubsub_patterns", node_.clients.subscriptions.size(ChannelKind::kPattern));
     Field("pubsubshard_channels", node_.clients.subscriptions.size(ChannelKind::kShardChannel));
+    Field("migrate_cached_sockets", 0);  // each MIGRATE has a connection of its own
     Field("total_error_replies", requests.errors());
     const KeyTracking::Counts tracking = node_.clients.tracking.GetCounts();
     Field("tracking_total_keys", tracking.keys);

@@ -325,6 +325,24 @@ TEST(InfoTest, CountsTheKeysThatReadsFindAndMiss) {
   expect("keyspace_hits:8\r\nkeyspace_misses:3\r\n");
 }
 
+TEST(InfoTest, CountsTheKeysThatBlockedClientsWaitFor) {
+  TestNode node;
+  TestClient client(node);
+  TestClient popper(node);
+  TestClient mover(node);
+  TestClient consumer(node);
+  client.Run({"XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM"});
+  popper.Run({"BLPOP", "a", "b", "0"});
+  mover.Run({"BLMOVE", "a", "c", "LEFT", "LEFT", "0"});
+  consumer.Run({"XREADGROUP", "GROUP", "group", "me", "BLOCK", "0", "STREAMS", "stream", ">"});
+
+  EXPECT_THAT(client.Run({"INFO", "clients"}),
+              HasSubstr("total_blocking_keys:3\r\ntotal_blocking_keys_on_nokey:1\r\n"));
+  client.Pipeline({{"LPUSH", "b", "x"}, {"DEL", "stream"}});
+  EXPECT_THAT(client.Run({"INFO", "clients"}),
+              HasSubstr("total_blocking_keys:1\r\ntotal_blocking_keys_on_nokey:0\r\n"));
+}
+
 TEST(InfoTest, GivesOnlyTheSectionsAskedFor) {
   TestNode node;
   TestClient client(node);
