@@ -197,6 +197,11 @@ bool HasLooseCursor(const Words& call) {
          (call[at].empty() || call[at][0] == '\0' || call[at][0] == '-');
 }
 
+// Likewise for the least integer as the count of LREM.
+bool HasLooseCount(const Words& call) {
+  return IsAny(call[0], {"lrem"}) && call.size() == 4 && call[2] == "-9223372036854775808";
+}
+
 // --- What may differ.
 
 // Redis's digits are not always the fewest: it prints 1e23 as 99999999999999990000000. Its large
@@ -644,7 +649,7 @@ bool FitsTheme(const Words& call, std::uint64_t seed) {
 TEST_F(RedisComparisonTest, RandomCommandsGetTheSameAnswers) {
   CompareHistories([](const Words& call, std::uint64_t seed) {
     return !IsAfterRedis74(call) && !IsLooseFieldExpiry(call) && !HasLooseCursor(call) &&
-           FitsTheme(call, seed);
+           !HasLooseCount(call) && FitsTheme(call, seed);
   });
 }
 
