@@ -11,6 +11,7 @@ from failover_clients import (CLIENTS, NODE_ENVIRONMENT, check_nothing_is_lost, 
                               writing)
 from test_cluster_clients import KEYS, heard_until_now
 from test_messages import subscribe
+from tls_cluster import Certificates, TlsCluster
 
 LIBRARY = "#!lua name=py\nredis.register_function('seven', function() return 7 end)"
 # Nodes, shards, and the masters that follow from them.
@@ -153,3 +154,15 @@ def test_clients_go_on_when_a_master_is_killed(cluster, tmp_path):
     check_each_key_is_listed_once(masters, whole(survivor).keys())
     victim.start()
     cluster.wait_ready()
+
+
+def test_a_client_reaches_all_masters_over_tls(tmp_path):
+    certificates = Certificates(tmp_path)
+    with TlsCluster(tmp_path, certificates, shards=3, extra=["--redis-mode", "cluster"]) as secured:
+        first = secured.nodes[0]
+        client = RedisCluster(first.host, first.client_port, **certificates.client_options())
+
+        for key in KEYS:
+            client.set(key, 1)
+
+        assert len(client.keys(target_nodes=RedisCluster.PRIMARIES)) == len(KEYS)

@@ -1,5 +1,7 @@
 """--redis-mode sentinel: clients that are set up for Sentinel find a live node by themselves."""
 
+import contextlib
+
 import pytest
 import redis
 from redis.sentinel import Sentinel
@@ -7,6 +9,7 @@ from redis.sentinel import Sentinel
 from cluster import Cluster, wait_until
 from failover_clients import check_nothing_is_lost, wait_for_writes, writing
 from network import Network
+from tls_cluster import Certificates, TlsCluster
 
 CLIENTS = ["ioredis", "node-redis", "redis-py"]
 PASSWORD = "open-sesame"
@@ -100,3 +103,20 @@ def test_clients_leave_a_master_that_is_removed(tmp_path):
             wait_for_writes(writers)
             check_nothing_is_lost(writers, other.client())
         assert len(other.client().sentinel_sentinels("mymaster")) == 1
+
+
+def test_a_client_finds_the_next_master_over_tls(tmp_path):
+    certificates = Certificates(tmp_path)
+    with TlsCluster(tmp_path, certificates, extra=["--redis-mode", "sentinel"]) as secured:
+        options = certificates.client_options()
+        sentinel = Sentinel([(node.host, node.client_port) for node in secured.nodes],
+                            sentinel_kwargs=options, socket_timeout=10, **options)
+        master = sentinel.master_for("mymaster")
+        assert master.set("key", "value")
+
+        secured.leader().kill()
+
+        def reads():
+            with contextlib.suppress(redis.RedisError):
+                return master.get("key") == b"value"
+        wait_until(reads, 30, "the client has found the next master")

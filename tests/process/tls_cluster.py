@@ -33,6 +33,12 @@ class Certificates:
         cert, key = self.pair("app")
         return ["--tls", "--cacert", self.ca, "--cert", cert, "--key", key]
 
+    def client_options(self):
+        """For redis-py."""
+        cert, key = self.pair("app")
+        return {"ssl": True, "ssl_ca_certs": self.ca, "ssl_certfile": cert, "ssl_keyfile": key,
+                "ssl_check_hostname": True}
+
     def context(self, pair=None):
         context = ssl.create_default_context(cafile=self.ca)
         context.verify_flags |= ssl.VERIFY_X509_STRICT
@@ -59,9 +65,7 @@ class TlsNode(Node):
 
     def client(self, **options):
         if self.certificates:
-            cert, key = self.certificates.pair("app")
-            options.update(ssl=True, ssl_ca_certs=self.certificates.ca, ssl_certfile=cert,
-                           ssl_keyfile=key, ssl_check_hostname=True)
+            options.update(self.certificates.client_options())
         return super().client(**options)
 
     def channel(self):
