@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -17,6 +18,7 @@
 #include "seshat/base/try.h"
 #include "seshat/cluster/shard_changes.h"
 #include "seshat/keyspace/applied_state.h"
+#include "seshat/keyspace/expiry_index.h"
 
 namespace seshat {
 namespace {
@@ -31,6 +33,8 @@ constexpr std::size_t kChunksInFlightMax = 6;
 constexpr std::chrono::milliseconds kSlowChunk{200};
 // TTLs become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
+// For a clock that is further behind, the slots would stay locked too long.
+constexpr std::int64_t kClockWaitMsMax = 500;
 // What a log entry and its message add to a step, at most.
 constexpr std::size_t kStepEnvelopeBytes = std::size_t{64} << 10;
 
@@ -106,8 +110,43 @@ class SlotMover {
     SESHAT_CO_TRY(Checked(co_await transaction_->Lock(scopes, /*waits=*/true)));
     SESHAT_CO_TRY(co_await transaction_->Fetch());
     SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
+    const UnixMillis locked_time = source_.group->CurrentStamp();
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
+    SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time, applied->places));
     co_return Checked(co_await transaction_->Commit(HandOver()));
+  }
+
+  // Scripts and scans pass over a key that is due but not yet deleted. It must be due in the target
+  // too, or it would reappear.
+  Future<Reply> AwaitTargetTime(UnixMillis time, const DatabasePlaces& places) {
+    while (target_time_ < time && HasTtls()) {
+      const std::int64_t behind_ms = time.value - target_time_.value;
+      if (behind_ms > kClockWaitMsMax) {
+        const Result<bool> has_due_keys = HasKeysDueAt(time);
+        if (!has_due_keys) co_return Reply::Error(has_due_keys.error().message());
+        if (!*has_due_keys) break;
+        co_return Reply::Error(fmt::format(
+            "the target's clock is {} ms behind, so expired keys would reappear", behind_ms));
+      }
+      const MonotonicTime until = calls_.Now() + std::chrono::milliseconds(behind_ms);
+      SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(until)));
+      SESHAT_CO_TRY(co_await CopyPass(places, /*is_throttled=*/false));  // empty, for its reply
+    }
+    co_return Reply::Ok();
+  }
+
+  bool HasTtls() const {
+    return std::ranges::any_of(source_.info->databases, [](const auto& database) {
+      return database.volatile_count > 0 || database.volatile_hash_count > 0;
+    });
+  }
+
+  Result<bool> HasKeysDueAt(UnixMillis time) const {
+    SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view,
+                      calls_.env().ports.store->View(move_.from));
+    SESHAT_TRY_ASSIGN(const std::optional<UnixMillis> next,
+                      NextExpiry(*view, {}, UnixMillis{time.value + 1}));
+    return next && *next <= time;
   }
 
   Future<Reply> CopyPass(const DatabasePlaces& places, bool is_throttled) {
@@ -193,11 +232,9 @@ class SlotMover {
   Reply OnImported(const Reply& reply) {
     if (reply.items.size() != 1 + kDatabaseCount)
       return Reply::Error("the target's answer is malformed");
-    const std::int64_t ahead_ms = reply.items[0].integer - source_.group->CurrentStamp().value;
-    const auto has_ttls = [](const auto& database) {
-      return database.volatile_count > 0 || database.volatile_hash_count > 0;
-    };
-    if (ahead_ms > kClockAheadMsMax && std::ranges::any_of(source_.info->databases, has_ttls)) {
+    target_time_ = UnixMillis{reply.items[0].integer};
+    const std::int64_t ahead_ms = target_time_.value - source_.group->CurrentStamp().value;
+    if (ahead_ms > kClockAheadMsMax && HasTtls()) {
       return Reply::Error(
           fmt::format("the target's clock is {} ms ahead, so keys would expire early; the "
                       "clocks of shards come closer by 1% of the time that passes",
@@ -244,6 +281,7 @@ class SlotMover {
   std::deque<Future<Reply>> in_flight_;  // chunks, oldest first
   v1::HandOver hand_over_;
   std::size_t chunks_ = 0;  // of the last pass
+  UnixMillis target_time_;  // when it applied the last chunk
   MonotonicTime locked_at_ = kNever;
 };
 
