@@ -67,7 +67,8 @@ def test_every_node_counts_the_keys_of_all_shards(cluster):
     slot = first.execute_command("CLUSTER", "KEYSLOT", tagged[0])
     for node in cluster.nodes:
         client = node.client()
-        assert client.info("keyspace")["db0"]["keys"] == 102
+        wait_until(lambda each=client: each.info("keyspace")["db0"]["keys"] == 102, 10,
+                   "all shards have applied the MSET")
         assert client.execute_command("CLUSTER", "COUNTKEYSINSLOT", slot) == 3
         assert sorted(client.execute_command("CLUSTER", "GETKEYSINSLOT", slot, 9)) == tagged
         assert len(client.execute_command("CLUSTER", "GETKEYSINSLOT", slot, 2)) == 2
