@@ -80,28 +80,33 @@ class WatchedManifest : public rocksdb::FSWritableFileOwnerWrapper {
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& options,
                   IODebugContext* context) override {
     bytes_ += data.size();
-    return FSWritableFileOwnerWrapper::Append(data, options, context);
+    return Watch(FSWritableFileOwnerWrapper::Append(data, options, context));
   }
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& options,
                   const rocksdb::DataVerificationInfo& verification,
                   IODebugContext* context) override {
     bytes_ += data.size();
-    return FSWritableFileOwnerWrapper::Append(data, options, verification, context);
+    return Watch(FSWritableFileOwnerWrapper::Append(data, options, verification, context));
   }
   IOStatus Sync(const IOOptions& options, IODebugContext* context) override {
     const ManifestPosition covered{.number = number_, .bytes = bytes_};
-    IOStatus status = FSWritableFileOwnerWrapper::Sync(options, context);
+    IOStatus status = Watch(FSWritableFileOwnerWrapper::Sync(options, context));
     if (status.ok()) synced_->Advance(covered);
     return status;
   }
   IOStatus Fsync(const IOOptions& options, IODebugContext* context) override {
     const ManifestPosition covered{.number = number_, .bytes = bytes_};
-    IOStatus status = FSWritableFileOwnerWrapper::Fsync(options, context);
+    IOStatus status = Watch(FSWritableFileOwnerWrapper::Fsync(options, context));
     if (status.ok()) synced_->Advance(covered);
     return status;
   }
 
  private:
+  IOStatus Watch(IOStatus status) {
+    if (!status.ok()) synced_->NoteFailure();
+    return status;
+  }
+
   const std::uint64_t number_;
   const std::shared_ptr<SyncedManifest> synced_;
   std::atomic<std::uint64_t> bytes_ = 0;
@@ -179,6 +184,13 @@ class WalFileSystem : public rocksdb::FileSystemWrapper {
       *file = std::make_unique<LogFile>(std::move(*file), std::move(same_file));
     }
     return status;
+  }
+
+  IOStatus DeleteFile(const std::string& path, const IOOptions& options,
+                      IODebugContext* context) override {
+    if (synced_->has_failed())
+      return IOStatus::IOError("kept, because the manifest has failed", path);
+    return FileSystemWrapper::DeleteFile(path, options, context);
   }
 
   IOStatus NewLogger(const std::string& path, const IOOptions& /*options*/,

@@ -8,12 +8,16 @@
 // The first sync of a block that was only set aside also has to note that it is in use now. So
 // zeros are written some way ahead of the log, and most syncs find blocks that are in use.
 //
+// It deletes no file after a write or sync of the manifest has failed. That record may reach the
+// disk all the same, and RocksDB could delete the tables that it names before the node has stopped.
+//
 // It refuses OPTIONS files, which nothing reads. For each family that is made or dropped, RocksDB
 // would write and parse the options of all families while every write waits.
 #pragma once
 
 #include <rocksdb/env.h>
 
+#include <atomic>
 #include <compare>
 #include <cstdint>
 #include <memory>
@@ -39,8 +43,12 @@ class SyncedManifest {
  public:
   ManifestPosition position() const;
   void Advance(ManifestPosition to);
+  // Of a write or a sync.
+  void NoteFailure() { has_failed_ = true; }
+  bool has_failed() const { return has_failed_; }
 
  private:
+  std::atomic<bool> has_failed_{false};
   mutable Mutex mutex_;
   ManifestPosition position_ SESHAT_GUARDED_BY(mutex_);
 };

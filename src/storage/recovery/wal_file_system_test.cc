@@ -9,6 +9,7 @@
 
 #include <gtest/gtest.h>
 
+#include "faulty_disk.h"
 #include "storage_fixture.h"
 
 namespace seshat {
@@ -45,6 +46,25 @@ TEST_F(WalFileSystemTest, ALogFileHasWhatWasAppendedAndZerosBehindIt) {
   EXPECT_EQ(content.substr(0, all.size()), all);
   EXPECT_GT(content.size(), all.size());
   EXPECT_EQ(content.find_first_not_of('\0', all.size()), std::string::npos);
+}
+
+TEST_F(WalFileSystemTest, NoFileIsDeletedAfterTheManifestHasFailed) {
+  for (const DiskOperation operation : {DiskOperation::kAppend, DiskOperation::kSync}) {
+    const std::filesystem::path root = folder_ / std::to_string(static_cast<int>(operation));
+    FaultyDisk disk(root);
+    const auto env = MakeWalEnv(disk.env(), std::make_shared<SyncedManifest>());
+    const auto write = [&](const char* name) {
+      return rocksdb::WriteStringToFile(env.get(), "bytes", root / name, /*should_sync=*/true).ok();
+    };
+    ASSERT_TRUE(write("000001.sst") && write("000002.sst") && write("MANIFEST-000003"));
+    EXPECT_TRUE(env->DeleteFile(root / "000001.sst").ok());
+
+    disk.Fail(FileKind::kManifest, operation, 1);
+    ASSERT_FALSE(write("MANIFEST-000004"));
+
+    EXPECT_FALSE(env->DeleteFile(root / "000002.sst").ok());
+    EXPECT_TRUE(std::filesystem::exists(root / "000002.sst"));
+  }
 }
 
 TEST_F(WalFileSystemTest, OtherFilesHaveOnlyWhatWasAppended) {
