@@ -47,7 +47,8 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
   }
   origin.runs_scripts = runs_scripts;
   origin.is_monitored = runs_scripts && clients().monitors.any();
-  origin.lists_reads = runs_scripts && routing().events->wants_keys() && env().IsUpgraded();
+  origin.lists_reads = runs_scripts && routing().events->wants_keys() &&
+                       clients().tracking.HasClients() && env().IsUpgraded();
   origin.is_out_of_memory = runs_scripts && env().settings.IsOutOfMemory();
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
