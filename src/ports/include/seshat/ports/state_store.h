@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -75,6 +76,10 @@ class StateStore {
 
   // The newest value. Errors: kNotFound for an unknown group; kCorruption.
   virtual Result<Lookup> Get(GroupId group, std::string_view key, ReadTier tier) const = 0;
+
+  // A hint that these rows are about to be read, so that the CPU's cache misses overlap. It never
+  // blocks on the disk.
+  virtual void Prefetch(GroupId /*group*/, std::span<const std::string> /*keys*/) const {}
 
   // Errors: kNotFound for an unknown group.
   virtual Result<std::unique_ptr<StateView>> View(GroupId group) const = 0;
