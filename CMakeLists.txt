@@ -29,7 +29,7 @@ foreach(layer telemetry net protocol scripting transport storage raft rdb keyspa
     add_subdirectory(src/${layer})
   endif()
 endforeach()
-foreach(part sim cmd/seshat tests)
+foreach(part sim cmd/seshat tests bench/native)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
   endif()
