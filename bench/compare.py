@@ -1,5 +1,5 @@
-"""Seshat (three nodes) beside what people have: redis-server and valkey-server that sync each
-write, and three nodes of etcd. Throughput, latency, and the ratio to redis-server.
+"""Seshat (three nodes) beside Redis, Valkey, Kvrocks, etcd and a bare replicated log: throughput,
+latency, and the acknowledged writes that a failover loses.
 
 The rounds of a case alternate between the servers, so that drift of the machine hits all alike.
 """
@@ -8,6 +8,7 @@ import argparse
 import concurrent.futures
 import contextlib
 import csv
+import functools
 import io
 import json
 import os
@@ -20,23 +21,24 @@ import shutil
 import socket
 import statistics
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 
 import redis as redis_client
 
-from servers import (KEYS, PACE, PEERS, ROOT, VALUE, Etcd, RedisLike, RespServer, resp, version)
+import peers
+from servers import KEYS, PACE, ROOT, VALUE, Etcd, RespServer, resp, version
 
 from cluster import BINARY, Cluster  # noqa: E402 (servers.py has set the path)
 
 SIZES = (1000, 1_000_000)
 COLLECTION_CALLS = ("HSET hash:{size} {member} value", "HGET hash:{size} {member}",
                     "ZADD set:{size} {member} {member}", "ZRANK set:{size} {member}")
-# Clients that wait for each reply, more and more of them; and two cases with pipelines.
-LOADS = (1, 2, 5, 10, 20, 50, 100, 200)
-CASES = [(command, clients, pipeline) for command in ("set", "get")
-         for clients, pipeline in [*((clients, 1) for clients in LOADS), (1, 16), (50, 16)]]
+PARTS = ("load", "failover", "pipelines", "snapshot", "shapes")
+# The other servers store no keys, or read as their single server does.
+READERS = ("seshat", "seshat follower", "redis", "valkey", "kvrocks", "etcd")
 
 
 def pipelines(port, seconds, with_reads):
@@ -114,29 +116,20 @@ def drivers_us():
     return (usage.ru_utime + usage.ru_stime) * 1e6
 
 
-def measure(servers, rounds, seconds, progress):
-    """{case: {server: {figure: its median, min and max}}}; a run takes about `seconds`."""
-    results = {}
-    for case in CASES:
-        _, clients, pipeline = case
-        sizes, runs = {}, {name: [] for name in servers}
-        for name, server in servers.items():
-            fewest = max(400, 10 * clients)
-            trial = server.load(*case, requests=fewest * pipeline)
-            # Whole pipelines: redis-benchmark may take the rest of one for lost clients, and abort.
-            sizes[name] = max(fewest, int(trial["rps"] * seconds) // pipeline) * pipeline
-        for _ in range(rounds):
-            # In another order each time: what one server leaves to do must not always hit the same.
-            for name, server in random.sample(list(servers.items()), len(servers)):
-                before = drivers_us()
-                run = server.load(*case, requests=sizes[name])
-                runs[name].append({**run, "driver_us": (drivers_us() - before) / sizes[name]})
+def measure(servers, case, rounds, seconds):
+    """{server: {figure: its median, min and max}}; a run takes about `seconds`."""
+    runs = {name: [] for name in servers if case[0] == "set" or name in READERS}
+    for _ in range(rounds):
+        # In another order each time: what one server leaves to do must not always hit the same.
+        for name in random.sample(list(runs), len(runs)):
+            before = drivers_us()
+            run = servers[name].load(*case, seconds)
+            runs[name].append({**run, "driver_us": (drivers_us() - before) / run["requests"]})
+        if "redis" in runs:
             for each in runs.values():
                 each[-1]["ratio"] = each[-1]["rps"] / runs["redis"][-1]["rps"]
-        results[case] = {name: {figure: spread([run[figure] for run in each]) for figure in each[0]}
-                         for name, each in runs.items()}
-        progress(case, results[case])
-    return results
+    return {name: {figure: spread([run[figure] for run in each]) for figure in each[0]}
+            for name, each in runs.items()}
 
 
 def measure_snapshot(server, seconds, keys):
@@ -198,11 +191,13 @@ def resident_mib(pid):
 def print_case(case, servers):
     command, clients, pipeline = case
     for server, figures in servers.items():
-        rps, ratio = figures["rps"], figures["ratio"]
+        rps, ratio = figures["rps"], figures.get("ratio")
+        ratios = "{median:.2f} ({min:.2f} to {max:.2f})".format(**ratio) if ratio else ""
         print(f"| {command.upper()} | {clients} | {pipeline} | {server} | {rps['median']:,.0f} "
               f"({rps['min']:,.0f} to {rps['max']:,.0f}) | {figures['p50_ms']['median']:.2f} | "
-              f"{figures['p99_ms']['median']:.2f} | {ratio['median']:.2f} "
-              f"({ratio['min']:.2f} to {ratio['max']:.2f}) |", flush=True)
+              f"{figures['p99_ms']['median']:.2f} | {ratios} |", flush=True)
+        if failed := figures["failed"]["max"]:
+            print(f"note: up to {failed:,} requests to {server} failed in a run", file=sys.stderr)
 
 
 def machine():
@@ -211,75 +206,127 @@ def machine():
     return f"{model}, {os.cpu_count()} cores, Linux {platform.release()}"
 
 
-def measure_all(directory, rounds, seconds):
-    """Starts the servers, measures, and prints tables as it goes; gives what is kept as JSON."""
-    versions = {"seshat": version(BINARY), **{
-        program: version(PEERS / program) for program in ("redis-server", "valkey-server", "etcd")}}
-    disk = {writers: sync_ms(directory, writers) for writers in (1, 3)}
+def set_all_keys(port):
+    """Every GET must find its key, and every SET overwrite one."""
+    client = redis_client.Redis(port=port)
+    for first in range(0, KEYS, 1000):
+        client.mset({b"key:%012d" % key: VALUE for key in range(first, first + 1000)})
+
+
+def start_servers(stack, directory, cluster, installed):
+    """{name: server} of Seshat, the bare log and the installed peers, which `stack` stops."""
+    leader = cluster.leader()
+    set_all_keys(leader.client_port)
+    servers = {
+        "bare log": RespServer(stack.enter_context(peers.bare_log(directory / "bare-log"))),
+        "seshat": RespServer(leader.client_port, leader.command_to_ask("snapshot", "create")),
+        "seshat follower": RespServer(cluster.others(leader)[0].client_port)}
+    for name in installed:
+        places = peers.loopback_places(3)
+        if name == "etcd":
+            servers[name] = stack.enter_context(Etcd(directory / name, places))
+            continue
+        single, = peers.loopback_places(1)
+        stack.enter_context(peers.server(name, directory / name, single))
+        stack.enter_context(peers.replica_set(name, directory / f"{name}-replicas", places))
+        catch_up = functools.partial(peers.wait_for_replicas, places)
+        for place in single, places[0]:
+            set_all_keys(place.client_port)
+        catch_up()
+        # Kvrocks has no snapshot that is comparable: its BGSAVE only links files.
+        bgsave = ["redis-cli", "-e", "-p", str(single.client_port), "bgsave", "schedule"]
+        servers[name] = RespServer(single.client_port, None if name == "kvrocks" else bgsave)
+        servers[f"{name} replicas"] = RespServer(places[0].client_port, after_load=catch_up)
+        if name == "redis":
+            servers["redis waitaof"] = RespServer(places[0].client_port, waits_for_aof=True,
+                                                  after_load=catch_up)
+    return servers
+
+
+def measure_running(directory, installed, arguments):
+    """The parts for which all servers run side by side. Prints tables as it goes."""
+    parts, rounds, seconds = arguments.parts, arguments.rounds, arguments.seconds
+    loads = [(clients, 1) for clients in sorted(arguments.clients) if "load" in parts]
+    loads += [(clients, 16) for clients in (1, 50) if "pipelines" in parts]
+    found = {"sync_alone_ms": sync_ms(directory, 1), "sync_of_three_ms": sync_ms(directory, 3),
+             "cases": []}
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(Cluster(directory))
-        redis = stack.enter_context(RedisLike("redis-server", directory / "redis"))
-        valkey = stack.enter_context(RedisLike("valkey-server", directory / "valkey"))
-        etcd = stack.enter_context(Etcd(directory / "etcd"))
-        leader = cluster.leader()
-        follower = cluster.others(leader)[0]
-        servers = {"redis": redis, "valkey": valkey, "etcd": etcd, **{
-            name: RespServer(node.client_port, node.command_to_ask("snapshot", "create"))
-            for name, node in (("seshat leader", leader), ("seshat follower", follower))}}
-
         idle = [resident_mib(node.process.pid) for node in cluster.nodes]
-        print(f"{machine()}\n{', '.join(' '.join(each) for each in versions.items())}\n"
-              f"a sync of the disk, ms: {disk[1]:.2f} alone, {disk[3]:.2f} with two others at a "
-              "time\n"
-              f"idle resident, MiB: {', '.join(f'{x:.0f}' for x in idle)}\n\n"
-              "| command | clients | pipeline | server | requests/s | p50 ms | p99 ms | ratio |\n"
-              "|---|---|---|---|---|---|---|---|")
-        cases = measure(servers, rounds, seconds, print_case)
-        # By default a minute and a million keys; less in a short run.
-        snapshots = {name: measure_snapshot(server, max(2, 6 * rounds * seconds),
-                                            int(KEYS * rounds * seconds))
-                     for name, server in servers.items() if name != "seshat follower"}
-        shapes = measure_shapes(leader.client_port, rounds, seconds)
-        if cluster.leader() is not leader or etcd.leader_port() != etcd.port:
+        servers = start_servers(stack, directory, cluster, installed)
+        print(f"a sync of the disk, ms: {found['sync_alone_ms']:.2f} alone, "
+              f"{found['sync_of_three_ms']:.2f} with two others at a time\n"
+              f"idle resident, MiB: {', '.join(f'{x:.0f}' for x in idle)}")
+        if loads:
+            print("\n| command | clients | pipeline | server | requests/s | p50 ms | p99 ms | "
+                  "ratio |\n|---|---|---|---|---|---|---|---|")
+        for case in ((command, *load) for command in ("set", "get") for load in loads):
+            figures = measure(servers, case, rounds, seconds)
+            print_case(case, figures)
+            found["cases"].append(dict(zip(("command", "clients", "pipeline"), case),
+                                       servers=figures))
+        if "snapshot" in parts:
+            # By default a minute and a million keys; less in a short run.
+            found["sets_a_second_during_snapshots"] = PACE
+            found["snapshots"] = {
+                name: measure_snapshot(server, max(2, 6 * rounds * seconds),
+                                       int(KEYS * rounds * seconds))
+                for name, server in servers.items() if server.snapshot_command}
+        if "shapes" in parts:
+            found["shapes"] = measure_shapes(servers["seshat"].port, rounds, seconds)
+            print("\n| requests a second, through the leader | ratio |\n|---|---|")
+            for name, ratio in found["shapes"].items():
+                print(f"| {name} | {ratio:.2f} |")
+        etcd = servers.get("etcd")
+        if cluster.leader().client_port != servers["seshat"].port or (
+                etcd and etcd.leader_among(etcd.places) is not etcd.leader):
             print("note: leadership moved during the run")
-        if etcd.failed:
-            print(f"note: {etcd.failed} requests to etcd failed; its figures count them, too")
         busy = [resident_mib(node.process.pid) for node in cluster.nodes]
-    print("\n| requests a second, through the leader | ratio |\n|---|---|")
-    for name, ratio in shapes.items():
-        print(f"| {name} | {ratio:.2f} |")
     print(f"\nresident after the run, MiB: {', '.join(f'{x:.0f}' for x in busy)}")
-    return {
-        "machine": machine(), "versions": versions, "rounds": rounds, "seconds": seconds,
-        "sync_alone_ms": disk[1], "sync_of_three_ms": disk[3],
-        "shapes": shapes, "idle_resident_mib": idle, "resident_after_mib": busy,
-        "etcd_requests_failed": etcd.failed,
-        "cases": [{"command": command, "clients": clients, "pipeline": pipeline, "servers": of_case}
-                  for (command, clients, pipeline), of_case in cases.items()],
-        "sets_a_second_during_snapshots": PACE, "snapshots": snapshots}
+    return {**found, "idle_resident_mib": idle, "resident_after_mib": busy,
+            "etcd_requests_failed": etcd.failed if etcd else 0}
 
 
 def main():
-    import plots  # here, since others import this file and need no matplotlib
+    # Here, since others import this file and need neither matplotlib nor pytest.
+    import failover
+    import plots
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
+    parser.add_argument("--clients", nargs="+", type=int, default=[1, 50, 500],
+                        help="the numbers of clients in the part `load`")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=2.0, help="of each run, about")
     parser.add_argument("--json", type=pathlib.Path, default=ROOT / "build/bench.json")
     parser.add_argument("--plots", type=pathlib.Path, default=ROOT / "build",
-                        help="the directory for benchmark-load.svg and benchmark-snapshot.svg")
+                        help="the directory for the plots")
     parser.add_argument("--directory", type=pathlib.Path, default=ROOT / "build",
                         help="where the data goes while it runs")
     arguments = parser.parse_args()
+    if min(arguments.rounds, arguments.seconds, *arguments.clients) <= 0:
+        parser.error("--rounds, --seconds and --clients must be positive")
 
     started = time.monotonic()
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="bench-", dir=arguments.directory))
+    installed = peers.installed_versions()
+    found = {"machine": machine(), "versions": {"seshat": version(BINARY), **installed},
+             "rounds": arguments.rounds, "seconds": arguments.seconds}
+    print(f"{machine()}\n{', '.join(' '.join(each) for each in found['versions'].items())}")
+
+    def save(figures):
+        found.update(figures)
+        arguments.json.write_text(json.dumps(found, indent=1) + "\n")
+
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="bench-", dir=arguments.directory)).resolve()
     try:
-        found = measure_all(directory, arguments.rounds, arguments.seconds)
+        if set(arguments.parts) != {"failover"}:
+            save(measure_running(directory, installed, arguments))
+        if "failover" in arguments.parts:
+            save({"failover": failover.measure(
+                ["--rounds", str(arguments.rounds), "--directory", str(directory)])})
     finally:
         shutil.rmtree(directory)
-    arguments.json.write_text(json.dumps(found, indent=1) + "\n")
     plots.draw(found, arguments.plots)
-    print(f"figures: {arguments.json}; plots: {arguments.plots}; "
+    print(f"\nfigures: {arguments.json}; plots: {arguments.plots}; "
           f"took {time.monotonic() - started:.0f} s")
 
 

@@ -7,8 +7,8 @@ nodes together, and of one redis-server.
 """
 
 import argparse
-import contextlib
 import csv
+import functools
 import io
 import json
 import pathlib
@@ -17,8 +17,11 @@ import statistics
 import subprocess
 import tempfile
 
+import beyond_memory
 import compare
-from servers import ROOT, RedisLike, processor_us
+import peers
+from probes import write_keys
+from servers import ROOT, processor_us, wait_for_idle
 
 from cluster import Cluster  # noqa: E402 (servers.py has set the path)
 
@@ -27,7 +30,6 @@ LIST = ("ping_inline", "ping_mbulk", "set", "get", "incr", "lpush", "rpush", "lp
         "mset")
 KEY_COUNTS = (10_000, 100_000, 1_000_000, 10_000_000)
 VALUE_BYTES = (16, 256, 4_096, 65_536, 1_048_576)
-SMALL_CACHE = 48 << 20  # of rows, where ten times as much data is read
 COLLECTION_CALLS = [call for call in compare.COLLECTION_CALLS if "set:" in call]
 
 
@@ -91,15 +93,14 @@ def measure_collections(servers, rounds):
     return found
 
 
-def measure_scale(servers, rounds, sizes, count_of, words_of):
+def measure_scale(servers, rounds, sizes, run):
     """[{size, set: {server: figures}, get: ...}] as one of the two sizes grows."""
     found = []
     for size in sizes:
         row = {"size": size}
         for command in ("set", "get"):
-            row[command] = in_turn(servers, rounds, lambda server, size=size, command=command:
-                                   server.run(count_of(size), ["-t", command, *words_of(size)],
-                                              pipeline=16))
+            row[command] = in_turn(servers, rounds,
+                                   functools.partial(run, command=command, size=size))
         found.append(row)
         print(f"| {size:,} | " + " | ".join(
             f"{row[command][server]['us']:,.1f}" for command in ("set", "get") for server in servers),
@@ -107,54 +108,38 @@ def measure_scale(servers, rounds, sizes, count_of, words_of):
     return found
 
 
-def measure_keys(servers, rounds):
+def measure_keys(servers, rounds, counts, sets):
+    """The CPU time includes the flushes and compactions that a run leaves behind."""
     print("\n| keys | SET us, Seshat | Redis | GET us, Seshat | Redis |\n|---|---|---|---|---|")
 
-    def words_of(keys):
-        return ["-r", str(keys), "-d", "64"]
+    def run(server, command, size):
+        count = sets if command == "set" else sets // 5
+        before = processor_us(server.processes)
+        figures = server.run(count, ["-t", command, "-r", str(size), "-d", "64"], pipeline=16)
+        if command == "set":
+            wait_for_idle(server.processes)
+        return {**figures, "us": (processor_us(server.processes) - before) / count}
 
-    def count_of(keys):
-        for server in servers.values():  # random keys: most of them are there afterwards
-            if server.filled < keys:
-                server.run(keys, ["-t", "set", *words_of(keys)], pipeline=64)
-                server.filled = keys
-        return 100_000
-    for server in servers.values():
-        server.filled = 0
-    return measure_scale(servers, rounds, KEY_COUNTS, count_of, words_of)
+    found, filled = [], 0
+    for keys in sorted(counts):
+        for server in servers.values():
+            write_keys(server.port, range(filled, keys), 64, seed=keys)
+            wait_for_idle(server.processes)
+        filled = keys
+        found += measure_scale(servers, rounds, [keys], run)
+    for smaller in found[:-1]:
+        ratios = (f"{name} {found[-1]['set'][name]['us'] / smaller['set'][name]['us']:.2f}"
+                  for name in servers)
+        print(f"\nCPU time of a SET among {filled:,} keys, relative to {smaller['size']:,}: "
+              f"{', '.join(ratios)}")
+    return found
 
 
 def measure_values(servers, rounds):
     print("\n| bytes | SET us, Seshat | Redis | GET us, Seshat | Redis |\n|---|---|---|---|---|")
-    return measure_scale(servers, rounds, VALUE_BYTES,
-                         lambda size: max(160, min(50_000, (128 << 20) // size) // 16 * 16),
-                         lambda size: ["-r", "100", "-d", str(size)])
-
-
-def measure_beyond_memory(directory, redis, rounds):
-    """Random GETs among ten times as much data as the caches of rows and blocks hold."""
-    value_bytes, overhead = 1000, 100
-    keys = 10 * SMALL_CACHE // (value_bytes + overhead)
-    words = ["-r", str(keys), "-d", str(value_bytes)]
-    with Cluster(directory) as cluster:
-        for node in cluster.nodes:
-            node.stop()
-            node.environment = {"SESHAT_STORAGE_ROW_CACHE_BYTES": str(SMALL_CACHE),
-                                "SESHAT_STORAGE_BLOCK_CACHE_BYTES": str(SMALL_CACHE // 4),
-                                "SESHAT_STORAGE_WRITE_BUFFER_BYTES": str(32 << 20)}
-            node.start()
-        cluster.wait_ready()
-        leader = cluster.leader()
-        servers = {"seshat": Server(leader.client_port, [n.process.pid for n in cluster.nodes]),
-                   "redis": redis}
-        for server in servers.values():
-            server.run(2 * keys, ["-t", "set", *words], pipeline=64)
-        found = in_turn(servers, rounds, lambda server: server.run(100_000, ["-t", "get", *words]))
-        found["seshat"]["resident_mib"] = compare.resident_mib(leader.process.pid)
-    print(f"\nrandom GETs of 50 clients among {keys:,} values of {value_bytes} bytes, ten times the "
-          f"cache of rows: {found['seshat']['rps']:,.0f} a second, ratio "
-          f"{found['seshat']['ratio']:.2f}, resident {found['seshat']['resident_mib']:.0f} MiB")
-    return found
+    return measure_scale(servers, rounds, VALUE_BYTES, lambda server, command, size: server.run(
+        max(160, min(50_000, (128 << 20) // size) // 16 * 16),
+        ["-t", command, "-r", "100", "-d", str(size)], pipeline=16))
 
 
 BEYOND_MEMORY = "beyond-memory"
@@ -162,24 +147,25 @@ PARTS = {"list": measure_list, "collections": measure_collections, "values": mea
          "keys": measure_keys}
 
 
-def measure(directory, rounds, parts):
-    found = {}
-    with contextlib.ExitStack() as stack:
-        redis = stack.enter_context(RedisLike("redis-server", directory / "redis"))
-        cluster = stack.enter_context(Cluster(directory))
+def measure_beside_redis(directory, arguments, parts):
+    place, = peers.loopback_places(1)
+    options = {"keys": (arguments.keys, arguments.sets)}
+    with peers.server("redis", directory / "redis", place) as redis, Cluster(directory) as cluster:
         servers = {"seshat": Server(cluster.leader().client_port,
                                     [node.process.pid for node in cluster.nodes]),
-                   "redis": Server(redis.port, [redis.process.pid])}
-        print(compare.machine())
-        for part, function in PARTS.items():
-            if part in parts:
-                found[part] = function(servers, rounds)
-    if BEYOND_MEMORY not in parts:
-        return found
-    with RedisLike("redis-server", directory / "another") as redis:
-        (directory / "small").mkdir()
-        found[BEYOND_MEMORY] = measure_beyond_memory(
-            directory / "small", Server(redis.port, [redis.process.pid]), rounds)
+                   "redis": Server(place.client_port, [redis.pid])}
+        return {part: PARTS[part](servers, arguments.rounds, *options.get(part, ()))
+                for part in parts}
+
+
+def measure(directory, arguments):
+    print(compare.machine())
+    parts = [part for part in PARTS if part in arguments.parts]
+    found = measure_beside_redis(directory, arguments, parts) if parts else {}
+    if BEYOND_MEMORY in arguments.parts:
+        found[BEYOND_MEMORY] = beyond_memory.measure(
+            directory, arguments.memory_mib, arguments.rounds,
+            lambda port, processes, count, words: Server(port, processes).run(count, words))
     return found
 
 
@@ -190,13 +176,19 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--parts", nargs="+", choices=[*PARTS, BEYOND_MEMORY],
                         default=[*PARTS, BEYOND_MEMORY], help="others stay as they were found last")
+    parser.add_argument("--keys", nargs="+", type=int, default=KEY_COUNTS,
+                        help="the numbers of keys in the part `keys`")
+    parser.add_argument("--sets", type=int, default=1_000_000,
+                        help="SETs in each run of the part `keys`")
+    parser.add_argument("--memory-mib", type=int, default=256,
+                        help="the cap of each process in the part `beyond-memory`")
     parser.add_argument("--json", type=pathlib.Path, default=ROOT / "build/bench-costs.json")
     parser.add_argument("--plots", type=pathlib.Path, default=ROOT / "build",
                         help="the directory for benchmark-size.svg")
     arguments = parser.parse_args()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="bench-", dir=ROOT / "build"))
     try:
-        found = measure(directory, arguments.rounds, arguments.parts)
+        found = measure(directory, arguments)
     finally:
         shutil.rmtree(directory)
     if arguments.json.exists():

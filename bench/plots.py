@@ -4,23 +4,39 @@
 """
 
 import json
+import math
 import pathlib
 import sys
 from typing import Any
 
 import matplotlib
 from matplotlib import pyplot
-from matplotlib.ticker import LogLocator, NullFormatter, StrMethodFormatter
+from matplotlib.ticker import EngFormatter, LogLocator, NullFormatter, StrMethodFormatter
 
 STYLES = {
-    "seshat leader": {"color": "#c2410c", "linewidth": 2.5},
+    "seshat": {"color": "#c2410c", "linewidth": 2.5},
     "seshat follower": {"color": "#c2410c", "linestyle": "--"},
     "redis": {"color": "#1d4ed8"},
     "valkey": {"color": "#0891b2", "linestyle": "--"},
+    "redis waitaof": {"color": "#1d4ed8", "linestyle": ":"},
+    "kvrocks": {"color": "#7e22ce"},
     "etcd": {"color": "#4d7c0f"},
+    "bare log": {"color": "#6b7280", "linestyle": ":"},
 }
-LABELS = {"redis": "redis-server", "valkey": "valkey-server", "etcd": "etcd, 3 nodes",
-          "seshat leader": "Seshat, 3 nodes, leader", "seshat follower": "Seshat, follower"}
+LABELS = {"redis": "Redis", "valkey": "Valkey", "redis waitaof": "Redis, WAITAOF",
+          "kvrocks": "Kvrocks", "etcd": "etcd", "bare log": "bare log", "seshat": "Seshat",
+          "seshat follower": "Seshat, follower"}
+# The rows of benchmark-peers.svg, under their headings.
+PEER_GROUPS = {
+    "Three copies, two synced before the reply": {
+        "seshat": "Seshat", "redis waitaof": "Redis {redis} with WAITAOF", "etcd": "etcd {etcd}",
+        "bare log": "Bare log (the limit)"},
+    "Three copies, one synced before the reply": {
+        "redis replicas": "Redis {redis}", "valkey replicas": "Valkey {valkey}",
+        "kvrocks replicas": "Kvrocks {kvrocks}"},
+    "One synced copy": {
+        "redis": "Redis {redis}", "valkey": "Valkey {valkey}", "kvrocks": "Kvrocks {kvrocks}"},
+}
 
 
 def logarithmic(axis):
@@ -36,7 +52,8 @@ def finish(figure, axes, path):
         each.spines[["top", "right"]].set_visible(False)
     handles, labels = axes[0].get_legend_handles_labels()
     figure.suptitle(" ", fontsize=20)  # the legend's room
-    figure.legend(handles, labels, loc="upper center", ncols=len(labels), frameon=False)
+    figure.legend(handles, labels, loc="upper center", ncols=len(labels), frameon=False,
+                  columnspacing=1, handletextpad=0.4)
     figure.savefig(path, metadata={"Date": None})
     pyplot.close(figure)
 
@@ -51,6 +68,8 @@ def draw_load(found, path):
         for row, percentile in enumerate(("p50", "p99")):
             plot = axes[row][column]
             for server, style in STYLES.items():
+                if server not in cases[0]["servers"]:
+                    continue
                 figures = [case["servers"][server] for case in cases]
                 plot.plot([each["rps"]["median"] for each in figures],
                           [each[f"{percentile}_ms"]["median"] for each in figures],
@@ -58,6 +77,7 @@ def draw_load(found, path):
             plot.set(xscale="log", yscale="log")
             logarithmic(plot.yaxis)
             logarithmic(plot.xaxis)
+            plot.xaxis.set_major_formatter(EngFormatter(sep=""))
             plot.set_title(f"{command.upper()}, {percentile}")
         axes[1][column].set_xlabel("requests a second")
     for row in axes:
@@ -66,6 +86,72 @@ def draw_load(found, path):
     figure.supxlabel(f"points of a line, from its lower end: {clients} clients, "
                      "each with one request at a time", fontsize="medium")
     finish(figure, axes.flat, path)
+
+
+def peer_rows(found: dict[str, Any], plot: pyplot.Axes) -> dict[str, float]:
+    """Labels the rows of `plot`, and returns the position of each server that was measured."""
+    versions = {name: full.rpartition(".")[0] for name, full in found["versions"].items()}
+    rows: dict[str, float] = {}
+    labels: dict[float, str] = {}
+    position = 0.0
+    for heading, group in PEER_GROUPS.items():
+        names = [name for name in group if name in found["cases"][0]["servers"]]
+        if not names:
+            continue
+        labels[position] = heading
+        for name in names:
+            position += 1
+            rows[name], labels[position] = position, group[name].format(**versions)
+        position += 1.3
+    plot.set_yticks(list(labels), list(labels.values()))
+    plot.set_ylim(position - 0.6, -0.5)
+    for label in plot.get_yticklabels():
+        if label.get_text() in PEER_GROUPS:
+            label.set(color="#6b7280", style="italic", size="small")
+        elif label.get_text() == "Seshat":
+            label.set(weight="bold")
+    return rows
+
+
+def draw_bars(plot: pyplot.Axes, title: str, rows: dict[str, float], values: dict[str, float],
+              color: str) -> None:
+    """A labeled bar for each row that has a value, and a dash for the others."""
+    special = {"seshat": STYLES["seshat"]["color"], "bare log": "#d1d5db"}
+    longest = max([1, *values.values()])
+    for name, position in rows.items():
+        value = values.get(name, 0)
+        plot.barh(position, value, height=0.7, color=special.get(name, color))
+        plot.text(value + longest * 0.03, position, f"{value:,.0f}" if name in values else "–",
+                  va="center", weight="bold" if name == "seshat" else "normal")
+    plot.set_title(title, loc="left", size="medium")
+    plot.set(xlim=(0, longest * 1.65), xticks=[])
+    plot.tick_params(left=False)
+    plot.spines[["top", "right", "bottom"]].set_visible(False)
+    plot.spines["left"].set_color("#9ca3af")
+
+
+def draw_peers(found: dict[str, Any], path: pathlib.Path) -> None:
+    """SETs per second of every server, beside the acknowledged writes that a failover loses."""
+    cases = [case for case in found["cases"] if case["command"] == "set" and case["pipeline"] == 1]
+    failover = found["failover"]
+    figure, axes = pyplot.subplots(1, len(cases) + 1, figsize=(10, 4.8), layout="constrained",
+                                   sharey=True)
+    rows = peer_rows(found, axes[0])
+    for plot, case in zip(axes, cases):
+        clients = f"{case['clients']} client{'s' if case['clients'] > 1 else ''}"
+        rates = {name: each["rps"]["median"] for name, each in case["servers"].items()}
+        draw_bars(plot, f"SET per second,\n{clients}", rows, rates, "#64748b")
+    # Rounded up, so that 0 means that no failover lost a write.
+    lost = {name: math.ceil(sum(run["lost"] for run in runs) / len(runs))
+            for name, runs in failover["stores"].items()}
+    draw_bars(axes[-1], "Acknowledged writes\nlost in a failover", rows, lost, "#1f2937")
+    figure.supxlabel(
+        f"Failover: the leader is cut off under up to {failover['rate']:,} writes per second. "
+        f"Stores without elections get a new one after {failover['timeout_s']:g} s.\n"
+        f"All servers and clients share one disk and one machine: {found['machine']}.",
+        size="small", color="#6b7280")
+    figure.savefig(path, metadata={"Date": None})
+    pyplot.close(figure)
 
 
 def draw_snapshot(found, path):
@@ -111,7 +197,7 @@ def draw_scaling(found: dict[str, Any], path: pathlib.Path) -> None:
     rates = [max(row["SETs a second"] for row in found["layouts"] if row["nodes"] == count)
              for count in counts]
     is_measured = all(row["has quota"] for row in found["layouts"])
-    plot.plot(counts, rates, marker="o", **STYLES["seshat leader"],
+    plot.plot(counts, rates, marker="o", **STYLES["seshat"],
               label="measured" if is_measured else "estimated from CPU time")
     plot.plot(counts, [rates[0] * count / counts[0] for count in counts], ":", color="#6b7280",
               label="linear")
@@ -130,8 +216,12 @@ def use_svg() -> None:
 
 def draw(found, directory):
     use_svg()
-    draw_load(found, directory / "benchmark-load.svg")
-    draw_snapshot(found, directory / "benchmark-snapshot.svg")
+    if any(case["pipeline"] == 1 for case in found.get("cases", [])):
+        draw_load(found, directory / "benchmark-load.svg")
+        if found.get("failover"):
+            draw_peers(found, directory / "benchmark-peers.svg")
+    if "snapshots" in found:
+        draw_snapshot(found, directory / "benchmark-snapshot.svg")
 
 
 if __name__ == "__main__":

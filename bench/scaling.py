@@ -15,6 +15,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
+from cgroups import own_cgroup
 from compare import machine
 from plots import draw_scaling
 from servers import KEYS, ROOT, VALUE, processor_us
@@ -28,22 +29,13 @@ PERIOD_US = 20_000
 LAYOUTS = [(3, 1), (3, 3), (6, 6), (9, 9)]
 
 
-def own_cgroup(quota_us: int) -> tuple[pathlib.Path, dict[str, str]]:
-    """This process's cgroup of the CPU controller, and the files that set a child's quota."""
-    paths: dict[str, str] = {}
-    for line in pathlib.Path("/proc/self/cgroup").read_text().splitlines():
-        _, controllers, path = line.split(":", 2)
-        paths |= dict.fromkeys(controllers.split(","), path.lstrip("/"))
-    if "cpu" in paths:
-        return (pathlib.Path("/sys/fs/cgroup/cpu", paths["cpu"]),
-                {"cpu.cfs_period_us": str(PERIOD_US), "cpu.cfs_quota_us": str(quota_us)})
-    return pathlib.Path("/sys/fs/cgroup", paths[""]), {"cpu.max": f"{quota_us} {PERIOD_US}"}
-
-
 @contextlib.contextmanager
 def quotas(pids: list[int], cores: float) -> Iterator[bool]:
     """Holds each process to `cores`. Gives whether that was possible."""
-    parent, limits = own_cgroup(int(cores * PERIOD_US))
+    parent, is_version_1 = own_cgroup("cpu")
+    quota_us = int(cores * PERIOD_US)
+    limits = ({"cpu.cfs_period_us": str(PERIOD_US), "cpu.cfs_quota_us": str(quota_us)}
+              if is_version_1 else {"cpu.max": f"{quota_us} {PERIOD_US}"})
     with contextlib.ExitStack() as undo:
         is_limited = True
         try:

@@ -1,12 +1,11 @@
-"""The servers of the comparison, each with what drives it: `redis-benchmark`, or `h2load` for etcd.
+"""The servers of the comparison, each with what drives it: `resp_load`, or `h2load` for etcd.
 
 All answer the same calls: `load` for one run at full speed, `fill` for more data, `paced_sets` for
-SETs at a fixed rate; `snapshot_command` takes a snapshot meanwhile. What is started here listens on
-loopback and keeps its data in the directory that is given.
+SETs at a fixed rate; `snapshot_command` takes a snapshot meanwhile. What is started here keeps its
+data in the directory that is given.
 """
 
-import csv
-import io
+import json
 import os
 import pathlib
 import random
@@ -22,10 +21,11 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests/process"))
 
-from cluster import free_ports, run, wait_until  # noqa: E402
+from cluster import run, wait_until  # noqa: E402
 
 PEERS = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"),
                      "seshat/peers/usr/bin")
+PROGRAMS = ROOT / "build/release/bin"
 KEYS = 100_000
 VALUE = b"x" * 64
 # A fixed load: SETs a second, of all clients together.
@@ -52,24 +52,45 @@ def processor_us(processes):
     return ticks / os.sysconf("SC_CLK_TCK") * 1e6
 
 
+def wait_for_idle(processes):
+    """Returns when flushes, compactions and followers have finished what earlier writes left."""
+    def is_idle():
+        before = processor_us(processes)
+        time.sleep(0.5)
+        return processor_us(processes) - before <= 50_000  # a tenth of a core
+    wait_until(is_idle, 150, "the server is idle")
+
+
 class RespServer:
-    """A server that speaks Redis's protocol and runs already: a node of Seshat, or one below."""
+    """A server that speaks Redis's protocol and runs already.
 
-    def __init__(self, port, snapshot_command):
+    `after_load` waits for work that a run leaves behind, so that it does not slow the next server.
+    """
+
+    def __init__(self, port, snapshot_command=None, waits_for_aof=False, after_load=None):
         self.port, self.snapshot_command = port, snapshot_command
+        self.waits_for_aof, self.after_load = waits_for_aof, after_load
 
-    def load(self, command, clients, pipeline, requests):
-        """One redis-benchmark run: requests per second, p50 and p99 in milliseconds."""
-        result = run(
-            ["redis-benchmark", "-p", str(self.port), "-t", command, "-c", str(clients), "-P",
-             str(pipeline), "-n", str(requests), "-d", str(len(VALUE)), "-r", str(KEYS), "--csv"],
-            deadline_s=300)
+    def load(self, command, clients, pipeline, seconds):
+        """One run: requests per second, p50 and p99 in milliseconds, requests sent and failed."""
+        if command != "set" or not self.waits_for_aof:
+            return self.drive(command, clients, pipeline, seconds)
+        # A replica may report its offsets just before it syncs, and then not for a second. A WAIT
+        # first avoids that stall, but costs time where other clients keep the replica reporting.
+        runs = [self.drive(mode, clients, pipeline, seconds)
+                for mode in ("set-waitaof", "set-wait-waitaof")]
+        return {**max(runs, key=lambda each: each["rps"]),
+                **{count: sum(each[count] for each in runs) for count in ("requests", "failed")}}
+
+    def drive(self, mode, clients, pipeline, seconds):
+        result = run([PROGRAMS / "resp_load",
+                      *map(str, (self.port, mode, clients, pipeline, seconds, KEYS, len(VALUE)))],
+                     deadline_s=seconds + 300)
         if result.returncode != 0:
-            sys.exit(f"redis-benchmark of {command} on port {self.port} failed: "
-                     f"{result.stdout}{result.stderr}")
-        row = list(csv.DictReader(io.StringIO(result.stdout)))[0]
-        return {"rps": float(row["rps"]), "p50_ms": float(row["p50_latency_ms"]),
-                "p99_ms": float(row["p99_latency_ms"])}
+            sys.exit(f"{mode} on port {self.port} failed: {result.stderr}")
+        if self.after_load:
+            self.after_load()
+        return json.loads(result.stdout)
 
     def fill(self, keys):
         subprocess.run(["redis-benchmark", "-p", str(self.port), "-t", "set", "-P", "16", "-q",
@@ -107,28 +128,6 @@ class RespServer:
         return times
 
 
-class RedisLike(RespServer):
-    """A redis-server or valkey-server that syncs each write. A context manager."""
-
-    def __init__(self, program, directory):
-        directory.mkdir()
-        port = free_ports(1)[0]
-        super().__init__(port, ["redis-cli", "-e", "-p", str(port), "bgsave", "schedule"])
-        self.process = subprocess.Popen(
-            [PEERS / program, "--port", str(port), "--dir", directory, "--appendonly", "yes",
-             "--appendfsync", "always", "--save", "", "--daemonize", "no"],
-            stdout=subprocess.DEVNULL)
-
-    def __enter__(self):
-        wait_until(lambda: run(["redis-cli", "-p", str(self.port), "ping"]).stdout == "PONG\n", 10,
-                   "a redis-server or valkey-server up")
-        return self
-
-    def __exit__(self, *_):
-        self.process.terminate()
-        self.process.wait()
-
-
 def field(number, content):
     """A field of a protobuf message: bytes, a string or a message."""
     length = len(content)
@@ -149,50 +148,57 @@ class Etcd:
     FILL_KEYS = 100
     FILL = ("Txn", b"".join(field(2, field(2, put(key))) for key in range(FILL_KEYS)))
 
-    def __init__(self, directory):
+    def __init__(self, directory, places):
         directory.mkdir()
-        self.directory = directory
+        self.directory, self.places = directory, places
         self.failed = 0  # requests, as when leadership moves
-        self.ports = free_ports(3)
-        peers = [f"http://127.0.0.1:{port}" for port in free_ports(3)]
+        self.rates = {}  # requests a second of each case's last run
+        peers = [f"http://{place.internal_host}:{place.internal_port}" for place in places]
         members = ",".join(f"node-{i}={peer}" for i, peer in enumerate(peers))
         self.processes = []
-        for i, (port, peer) in enumerate(zip(self.ports, peers)):
-            client = f"http://127.0.0.1:{port}"
+        for i, (place, peer) in enumerate(zip(places, peers)):
+            client = self.url(place)
             with open(directory / f"node-{i}.log", "wb") as log:
                 self.processes.append(subprocess.Popen(
-                    [PEERS / "etcd", "--name", f"node-{i}", "--data-dir", directory / f"node-{i}",
+                    [*place.command, PEERS / "etcd", "--name", f"node-{i}",
+                     "--data-dir", directory / f"node-{i}",
                      "--listen-client-urls", client, "--advertise-client-urls", client,
                      "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
                      "--initial-cluster", members], stdout=log, stderr=log))
 
     def __enter__(self):
-        self.port = wait_until(self.leader_port, 30, "a leader of etcd")
-        self.snapshot_command = [PEERS / "etcdctl", "--endpoints", f"127.0.0.1:{self.port}",
+        try:
+            self.leader = wait_until(lambda: self.leader_among(self.places), 30, "a leader of etcd")
+        except BaseException:
+            self.__exit__()
+            raise
+        self.snapshot_command = [PEERS / "etcdctl", "--endpoints", self.url(self.leader),
                                  "snapshot", "save", self.directory / "snapshot"]
         return self
 
     def __exit__(self, *_):
         for process in self.processes:
-            process.terminate()
-        for process in self.processes:
+            process.kill()
             process.wait()
 
     @staticmethod
-    def metrics(port):
+    def url(place):
+        return f"http://{place.host}:{place.client_port}"
+
+    def metrics(self, place):
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as page:
+            with urllib.request.urlopen(f"{self.url(place)}/metrics", timeout=10) as page:
                 return page.read().decode()
         except OSError:
             return ""
 
-    def leader_port(self):
-        return next((port for port in self.ports
-                     if "\netcd_server_is_leader 1\n" in self.metrics(port)), None)
+    def leader_among(self, places):
+        return next((place for place in places
+                     if "\netcd_server_is_leader 1\n" in self.metrics(place)), None)
 
     def done(self, method):
         """How many calls of a method succeeded: the HTTP status of those that fail is 200, too."""
-        page = self.metrics(self.port)
+        page = self.metrics(self.leader)
         return float(re.search(rf'grpc_code="OK",grpc_method="{method}",.* (\S+)', page)[1])
 
     def call(self, method, request, requests, *arguments):
@@ -204,7 +210,7 @@ class Etcd:
         before = self.done(method)
         result = run(["h2load", "-n", str(requests), "-d", body, "--log-file", log, *arguments,
                       "-H", "content-type: application/grpc", "-H", "te: trailers",
-                      f"http://127.0.0.1:{self.port}/etcdserverpb.KV/{method}"], deadline_s=300)
+                      f"{self.url(self.leader)}/etcdserverpb.KV/{method}"], deadline_s=300)
         succeeded = self.done(method) - before
         if not succeeded:
             sys.exit(f"h2load of {method} failed: {result.stdout}{result.stderr}")
@@ -212,12 +218,25 @@ class Etcd:
         rows = (line.split("\t") for line in log.read_text().splitlines())
         return [(int(begun), int(took)) for begun, _, took in rows]
 
-    def load(self, command, clients, pipeline, requests):
-        """Like RespServer.load; `pipeline` requests of a client are in flight at a time."""
-        times = self.call(*self.CALLS[command], requests, "-c", str(clients), "-m", str(pipeline))
+    def load(self, command, clients, pipeline, seconds):
+        """Like RespServer.load; `pipeline` requests of a client are in flight at a time.
+
+        A fixed number of requests lets failures be counted. The last run's rate gives the number.
+        """
+        case, failed_before = (command, clients, pipeline), self.failed
+
+        def send(requests):
+            times = self.call(*self.CALLS[command], requests, "-c", str(clients),
+                              "-m", str(pipeline))
+            self.rates[case] = requests / ((max(map(sum, times)) - min(times)[0]) / 1e6)
+            return times
+
+        fewest = max(200, 4 * clients * pipeline)
+        trial = [] if case in self.rates else send(fewest)
+        times = send(max(fewest, int(self.rates[case] * seconds)))
         percentiles = statistics.quantiles((took / 1000 for _, took in times), n=100)
-        seconds = (max(map(sum, times)) - min(times)[0]) / 1e6
-        return {"rps": requests / seconds, "p50_ms": percentiles[49], "p99_ms": percentiles[98]}
+        return {"rps": self.rates[case], "p50_ms": percentiles[49], "p99_ms": percentiles[98],
+                "requests": len(trial) + len(times), "failed": self.failed - failed_before}
 
     def fill(self, keys):
         """As many versions of a few keys: etcd keeps them all, and its snapshots have them."""
