@@ -5,6 +5,7 @@ prints a table; bench/README.md says more. Nothing is asserted.
 """
 
 import argparse
+import concurrent.futures
 import contextlib
 import datetime
 import itertools
@@ -13,6 +14,7 @@ import os
 import pathlib
 import random
 import shutil
+import subprocess
 import tempfile
 import threading
 import time
@@ -246,6 +248,56 @@ def measure_restart(arguments, directory):
                              for (w, h), took in figures.items()]}
 
 
+def seconds_to_serve(node, begun, key, value):
+    """How long after `begun` the node has read `key` correctly and acknowledged a write."""
+    def serves():
+        assert node.is_running(), f"node {node.id} exited:\n{node.log_tail()}"
+        with contextlib.suppress(OSError, RuntimeError):
+            with contextlib.closing(Connection(node.client_port)) as connection:
+                assert connection.get(key) == value, f"node {node.id} lost an acknowledged write"
+                connection.set_all([(b"served:%d" % node.id, value)])
+                return time.monotonic() - begun
+        return None
+    return wait_until(serves, 600, f"node {node.id} serves")
+
+
+def measure_crash(arguments, directory):
+    """All nodes killed at once under pipelined SETs: from exec until each reads and writes."""
+    rows = []
+    with Cluster(directory) as cluster:
+        write_keys(cluster.leader().client_port, range(arguments.keys), arguments.value_bytes,
+                   seed=1)
+        for turn in range(arguments.rounds):
+            leader, value = cluster.leader(), b"%d" % turn
+            with subprocess.Popen(
+                    ["redis-benchmark", "-p", str(leader.client_port), "-t", "set", "-c", "50",
+                     "-P", "16", "-n", "2000000000", "-r", str(arguments.keys),
+                     "-d", str(arguments.value_bytes), "--csv"],
+                    stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as load:
+                try:
+                    # Of varying length, to meet different points between two flushes.
+                    loaded_s = arguments.seconds * (0.5 + (turn + 0.5) / arguments.rounds)
+                    pass_time(loaded_s)
+                    leader.client().set("last", value)
+                    assert load.poll() is None, f"the load ended early: {load.stderr.read()}"
+                    for node in cluster.nodes:
+                        node.process.kill()
+                finally:
+                    load.kill()
+            for node in cluster.nodes:
+                node.process.wait()
+            begun = time.monotonic()
+            for node in cluster.nodes:
+                node.start()
+            with concurrent.futures.ThreadPoolExecutor(len(cluster.nodes)) as pool:
+                took = list(pool.map(lambda node: seconds_to_serve(node, begun, b"last", value),
+                                     cluster.nodes))
+            rows.append({"load_s": loaded_s, "first_node_s": min(took), "all_nodes_s": max(took)})
+    print_table(["load before the kill, s", "first node serves after, s", "all serve after, s"],
+                [row.values() for row in rows])
+    return {"keys": arguments.keys, "value_bytes": arguments.value_bytes, "crashes": rows}
+
+
 def measure_rolling(arguments, directory):
     """Each node stopped and started in turn: how long writing clients, one at each node, wait."""
     stops = []
@@ -316,6 +368,7 @@ SETTINGS = {
     "create": {"SESHAT_SNAPSHOTS_ENTRIES": "1000000000",
                "SESHAT_SNAPSHOTS_LOG_BYTES": str(1 << 40)},
     "restart": {},
+    "crash": {},
     "rolling": {},
     "space": {},
 }
@@ -343,6 +396,8 @@ def parse(arguments):
         seconds=(30.0, "before the snapshots, all rounds together"))
     add("restart", measure_restart, bytes=(1_000_000_000, "of data, keys and values"),
         value_bytes=value, rounds=(3, "restarts of each sort"))
+    add("crash", measure_crash, keys=(1_000_000, "in the database"), value_bytes=(100, value[1]),
+        rounds=(5, "kills"), seconds=(10.0, "of load before each, on average"))
     add("rolling", measure_rolling, keys=(100_000, "in the database"), value_bytes=(100, value[1]),
         rounds=(3, "restarts of each node"), seconds=(2.0, "of writes before each"))
     add("space", measure_space, writes=(10_000_000, "in all"), keys=(100_000, "they go to"),
