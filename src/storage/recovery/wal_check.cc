@@ -67,6 +67,14 @@ Status WalkFile(const NumberedFile& wal, std::size_t file, std::uint64_t mark_ke
     WalItem& found = *item;
     if (found.damage.empty()) {
       Result<WalRecord> record = ParseWalRecord(std::move(found.payload), mark_key);
+      // Only behind damage can the reader take bytes of a value for a record.
+      if (record && record->has_foreign_mark && !findings.damage) {
+        return MakeError(
+            ErrorCode::kCorruption,
+            fmt::format("{} is damaged, or {} is from another database: the "
+                        "write-ahead log cannot be checked; replace the node",
+                        (wal.path.parent_path() / "IDENTITY").string(), wal.path.string()));
+      }
       if (record) {
         NoteRecord(*record, file, found.offset, findings);
         continue;

@@ -34,7 +34,10 @@ class MarkFinder : public rocksdb::WriteBatch::Handler {
   void LogData(const rocksdb::Slice& blob) override {
     v1::DurableMark mark;
     if (!mark.ParseFromArray(blob.data(), static_cast<int>(blob.size()))) return;
-    if (mark.database() != mark_key_) return;
+    if (mark.database() != mark_key_) {
+      has_foreign_mark_ = true;
+      return;
+    }
     highest_ = std::max(highest_.value_or(0), mark.durable_sequence());
     manifest_ = std::max(manifest_, {mark.manifest_number(), mark.manifest_bytes()});
     if (mark.has_follows()) follows_ = mark.follows();
@@ -43,12 +46,14 @@ class MarkFinder : public rocksdb::WriteBatch::Handler {
   std::optional<std::uint64_t> highest() const { return highest_; }
   ManifestPosition manifest() const { return manifest_; }
   std::optional<std::uint64_t> follows() const { return follows_; }
+  bool has_foreign_mark() const { return has_foreign_mark_; }
 
  private:
   const std::uint64_t mark_key_;
   std::optional<std::uint64_t> highest_;
   ManifestPosition manifest_;
   std::optional<std::uint64_t> follows_;
+  bool has_foreign_mark_ = false;
 };
 
 std::uint64_t LittleEndian(std::string_view bytes) {
@@ -101,6 +106,7 @@ Result<WalRecord> ParseWalRecord(std::string payload, std::uint64_t mark_key) {
     return MakeError(ErrorCode::kCorruption, "not a write batch: " + status.ToString());
   }
   record.follows = finder.follows().value_or(record.first_sequence);
+  record.has_foreign_mark = finder.has_foreign_mark();
   // A mark speaks of what came before it; anything else is not ours.
   if (finder.highest() && *finder.highest() < record.first_sequence) {
     record.durable_sequence = finder.highest();

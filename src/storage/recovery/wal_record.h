@@ -22,6 +22,7 @@ struct WalRecord {
   std::uint32_t count = 0;    // sequence numbers that it uses up; 0 for a mark alone
   std::optional<std::uint64_t> durable_sequence;  // the highest mark in it
   ManifestPosition synced_manifest;               // by the same mark
+  bool has_foreign_mark = false;                  // one of another database
 };
 
 // Ties marks to one database, so that bytes inside a client's value never pass for a mark.
