@@ -114,6 +114,7 @@ class WatchedManifest : public rocksdb::FSWritableFileOwnerWrapper {
 
 constexpr std::size_t kAheadBytes = std::size_t{256} << 10;
 constexpr std::size_t kLargeWrite = std::size_t{32} << 10;  // the zeros would cost more
+constexpr std::uint64_t kUncachedStepBytes = std::uint64_t{1} << 20;
 
 // A log file that is written to where zeros have been written before. Threads: as the file itself.
 class LogFile : public rocksdb::FSWritableFileOwnerWrapper {
@@ -125,12 +126,14 @@ class LogFile : public rocksdb::FSWritableFileOwnerWrapper {
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& options,
                   IODebugContext* context) override {
     WriteZeros(data.size(), options, context);
+    LeavePageCache();
     return FSWritableFileOwnerWrapper::Append(data, options, context);
   }
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& options,
                   const rocksdb::DataVerificationInfo& verification,
                   IODebugContext* context) override {
     WriteZeros(data.size(), options, context);
+    LeavePageCache();
     return FSWritableFileOwnerWrapper::Append(data, options, verification, context);
   }
 
@@ -147,9 +150,18 @@ class LogFile : public rocksdb::FSWritableFileOwnerWrapper {
     if (same_file_->Write(zeros_end_, zeros, options, context).ok()) zeros_end_ += kAheadBytes;
   }
 
+  // Only a start reads the log. The kernel keeps pages that are not written back yet.
+  void LeavePageCache() {
+    if (end_ < uncached_end_ + (2 * kUncachedStepBytes)) return;
+    const std::uint64_t end = (end_ / kUncachedStepBytes - 1) * kUncachedStepBytes;
+    InvalidateCache(uncached_end_, end - uncached_end_).PermitUncheckedError();
+    uncached_end_ = end;
+  }
+
   const std::unique_ptr<rocksdb::FSRandomRWFile> same_file_;
   std::uint64_t end_ = 0;  // of what was appended
   std::uint64_t zeros_end_ = 0;
+  std::uint64_t uncached_end_ = 0;
 };
 
 class WalFileSystem : public rocksdb::FileSystemWrapper {
