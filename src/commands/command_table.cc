@@ -79,8 +79,9 @@ CommandTable::CommandTable(const std::vector<std::span<const CommandSpec>>& rows
 }
 
 const CommandSpec* CommandTable::Find(std::string_view name) const {
-  for (std::size_t bucket = HashName(name) % buckets_.size(); buckets_[bucket] != nullptr;
-       bucket = (bucket + 1) % buckets_.size()) {
+  const std::size_t mask = buckets_.size() - 1;
+  for (std::size_t bucket = HashName(name) & mask; buckets_[bucket] != nullptr;
+       bucket = (bucket + 1) & mask) {
     if (EqualsIgnoringCase(name, buckets_[bucket]->full_name)) return buckets_[bucket];
   }
   return nullptr;
