@@ -1,7 +1,7 @@
 seshat_layer(apply
   SOURCES
     cluster_password.cc command_scope.cc data_command.cc executor.cc
-    gathered_rows.cc read_hints.cc script_round.cc sessions.cc shard_commands.cc
+    gathered_rows.cc read_hints.cc row_prefetch.cc script_round.cc sessions.cc shard_commands.cc
     shard_messages.cc shard_reads.cc shard_writes.cc staged_trees.cc
     preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
     wait_conditions.cc wait_queues.cc waiting_clients.cc

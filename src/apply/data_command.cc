@@ -84,6 +84,49 @@ bool ReadDatabase(const WireField& field, int& database) {
   return true;
 }
 
+void ReadOriginField(const WireField& field, CommandOrigin& origin) {
+  switch (field.number) {
+    case kSessionField:
+      origin.session = field.varint;
+      break;
+    case kNumberField:
+      origin.number = field.varint;
+      break;
+    case kAnsweredBelowField:
+      origin.answered_below = field.varint;
+      break;
+    case kNodeField:
+      origin.node = field.varint;
+      break;
+    case kUserField:
+      origin.user = field.bytes;
+      break;
+    case kRunsScriptsField:
+      origin.runs_scripts = field.varint != 0;
+      break;
+    case kFollowsField:
+      origin.follows = field.varint != 0;
+      break;
+    case kIsMonitoredField:
+      origin.is_monitored = field.varint != 0;
+      break;
+    case kIsOutOfMemoryField:
+      origin.is_out_of_memory = field.varint != 0;
+      break;
+    case kHasWaitedField:
+      origin.has_waited = field.varint != 0;
+      break;
+    case kAwaitsDeliveryField:
+      origin.awaits_delivery = field.varint != 0;
+      break;
+    case kListsReadsField:
+      origin.lists_reads = field.varint != 0;
+      break;
+    default:
+      break;
+  }
+}
+
 Status DecodeClient(std::string_view body, DataCommand& command) {
   command.database = 0;
   WireReader reader(body);
@@ -294,23 +337,20 @@ Status DecodeDataCommand(std::string_view bytes, DataCommand& command) {
   WireField kind;
   WireReader reader(bytes);
   for (WireField field; reader.Next(field);) {
-    if (field.number == kVersionField && field.is_varint()) version = field.varint;
-    if ((field.number >= kClientField && field.number <= kTransactionField) ||
-        field.number == kFinishedRunsField) {
-      kind = field;
+    switch (field.number) {
+      case kVersionField:
+        if (field.is_varint()) version = field.varint;
+        break;
+      case kClientField:
+      case kExpireField:
+      case kMarkField:
+      case kTransactionField:
+      case kFinishedRunsField:
+        kind = field;
+        break;
+      default:
+        ReadOriginField(field, command.origin);
     }
-    if (field.number == kSessionField) command.origin.session = field.varint;
-    if (field.number == kNumberField) command.origin.number = field.varint;
-    if (field.number == kAnsweredBelowField) command.origin.answered_below = field.varint;
-    if (field.number == kNodeField) command.origin.node = field.varint;
-    if (field.number == kFollowsField) command.origin.follows = field.varint != 0;
-    if (field.number == kIsMonitoredField) command.origin.is_monitored = field.varint != 0;
-    if (field.number == kIsOutOfMemoryField) command.origin.is_out_of_memory = field.varint != 0;
-    if (field.number == kHasWaitedField) command.origin.has_waited = field.varint != 0;
-    if (field.number == kAwaitsDeliveryField) command.origin.awaits_delivery = field.varint != 0;
-    if (field.number == kListsReadsField) command.origin.lists_reads = field.varint != 0;
-    if (field.number == kUserField) command.origin.user = field.bytes;
-    if (field.number == kRunsScriptsField) command.origin.runs_scripts = field.varint != 0;
   }
   if (!reader.ok() || version == 0) return Malformed("does not decode");
   if (version > kCommandVersion) {

@@ -24,6 +24,7 @@
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
+#include "seshat/keyspace/value.h"
 #include "sessions.h"
 #include "waiting_clients.h"
 
@@ -458,14 +459,19 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
   if (Status decoded = DecodeDataCommand(bytes, scratch); !decoded) {
     return std::unexpected(std::move(decoded).error());
   }
+  return ApplyDataCommand(scratch, rows, options);
+}
+
+Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
+                               const ApplyOptions& options) {
   const std::size_t first_change = rows.events().changes.size();
   try {
-    Reply reply = RunOnce(scratch.origin, rows, [&] {
-      if (const std::optional<TurnedAway> why = WhyNotRun(scratch, rows)) return ReplyOf(*why);
-      return RunWithinBudget(rows, HasBudget(scratch) ? rows.applied().command_bytes_max : 0,
-                             options, [&] { return RunDataCommand(scratch, rows, options); });
+    Reply reply = RunOnce(command.origin, rows, [&] {
+      if (const std::optional<TurnedAway> why = WhyNotRun(command, rows)) return ReplyOf(*why);
+      return RunWithinBudget(rows, HasBudget(command) ? rows.applied().command_bytes_max : 0,
+                             options, [&] { return RunDataCommand(command, rows, options); });
     });
-    if (scratch.origin.session != 0) SignChanges(rows, first_change, scratch.origin);
+    if (command.origin.session != 0) SignChanges(rows, first_change, command.origin);
     ServeWaitingClients(rows, options);
     rows.ChargeLastEdit();
     return reply;
@@ -583,6 +589,34 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
   }
 }
 
+// GET of a key that is absent, or a live string in one row. Setting up a Keyspace would take longer
+// than the lookup. Nothing: it is another case.
+std::optional<Reply> GetPlainString(const CommandSpec& spec, Arguments arguments,
+                                    const ReadableRows& rows, const ReadOptions& options,
+                                    ReplyBudget& budget) {
+  if (spec.full_name != "get" || rows.view != nullptr) return std::nullopt;
+  const std::string row_key = ValueRowKey(RowKind::kValue, options.database, arguments[1]);
+  Result<Lookup> row = rows.store->Get(rows.group, row_key, ReadTier::kMemory);
+  if (!row || row->outcome == Lookup::Outcome::kWouldBlock) return std::nullopt;
+  const bool is_found = row->outcome == Lookup::Outcome::kFound;
+  std::string& bytes = row->value;
+  if (is_found) {
+    if (!HasSoundHead(bytes)) return std::nullopt;
+    const ValueHead head = ReadHead(bytes);
+    // The row may be from an entry that is later than the read's time.
+    const UnixMillis now = std::max(options.read_time, options.hints->clock());
+    if (head.type != ValueType::kString || head.tree != 0 || head.IsDue(now)) return std::nullopt;
+    bytes.erase(0, HeadSize(bytes));
+    if (budget.bytes + bytes.size() > budget.bytes_max) return std::nullopt;
+    budget.bytes += bytes.size();
+  }
+  if (options.lookups != nullptr) {
+    (is_found ? options.lookups->hits : options.lookups->misses)
+        .fetch_add(1, std::memory_order_relaxed);
+  }
+  return is_found ? Reply::Bulk(std::move(bytes)) : Reply::Null();
+}
+
 // Nothing: it has to run on a view, and look at the row `applied`.
 std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Arguments arguments,
                                                const ReadableRows& rows, ReadOptions options,
@@ -594,7 +628,9 @@ std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Argument
   options.read_time = std::max(options.read_time, options.hints->clock());
   try {
     ReadRows source(rows, options.hints, options.read_time);
-    Result<ReadOutcome> outcome = RunRead(spec, arguments, source, options, true, budget);
+    std::optional<Reply> plain = GetPlainString(spec, arguments, rows, options, budget);
+    Result<ReadOutcome> outcome = plain ? ReadOutcome{.reply = *std::move(plain)}
+                                        : RunRead(spec, arguments, source, options, true, budget);
     if (options.hints->version() == version) return outcome;
     budget = before;
     return std::nullopt;

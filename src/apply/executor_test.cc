@@ -173,6 +173,35 @@ TEST_F(ReadTest, ItsTimeIsNotEarlierThanItsRows) {
   }
 }
 
+TEST_F(ReadTest, GetGivesTheSameWithAndWithoutHints) {
+  shard_.RunLine("SET plain value");
+  shard_.RunLine("SET lasting value PX 1000");
+  shard_.RunLine("SET due value PX 10");
+  shard_.RunLine("SETRANGE paged 70000 x");
+  shard_.RunLine("SETRANGE large 60000 x");
+  shard_.RunLine("RPUSH list value");
+  ReadHints hints;
+  hints.Reopen(shard_.applied());
+  const auto read = [&](const char* key, const ReadHints* its_hints, std::size_t bytes_max) {
+    KeyLookups lookups;
+    ReplyBudget budget{.bytes_max = bytes_max};
+    const ReadOptions options{
+        .read_time = {shard_.now.value + 10}, .lookups = &lookups, .hints = its_hints};
+    const ReadOutcome outcome =
+        ExecuteRead(*DataCommandTable().Find("get"), Call{"GET", key},
+                    {.store = &shard_.store(), .group = kTestGroup}, options, budget)
+            .value();
+    return std::tuple(outcome.kind, outcome.reply, budget.bytes, lookups.hits.load(),
+                      lookups.misses.load());
+  };
+
+  for (const char* const key : {"plain", "lasting", "due", "paged", "large", "list", "absent"}) {
+    for (const std::size_t bytes_max : {4, 5, 1 << 20}) {
+      EXPECT_TRUE(read(key, &hints, bytes_max) == read(key, nullptr, bytes_max)) << key;
+    }
+  }
+}
+
 TEST_F(ReadTest, RepliesShareABudget) {
   shard_.RunLine("MSET a 12345 b 12345");
   budget_ = {.bytes_max = 15};

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <chrono>
 #include <cstddef>
@@ -65,8 +66,7 @@ void WriteSession(const SessionHead& head, std::string& row) {
   char* at = row.data();
   for (std::uint64_t field :
        {head.done_below, head.highest, head.used_at, head.trim_at, head.last_run}) {
-    WriteBigEndian32(static_cast<std::uint32_t>(field >> 32), at);
-    WriteBigEndian32(static_cast<std::uint32_t>(field), at + 4);
+    WriteBigEndian64(field, at);
     at += 8;
   }
 }
@@ -150,10 +150,11 @@ Run ReadRun(std::string_view& rest) {
   return run;
 }
 
-std::string SessionRowKey(std::uint64_t session) {
-  std::string row_key(kSessionRowPrefix);
-  AppendBigEndian64(row_key, session);
-  return row_key;
+// Every command looks its session up, and the key is too long for a string's own buffer.
+Row& SessionRow(Keyspace& rows, std::uint64_t session) {
+  std::array<char, kSessionRowPrefix.size() + sizeof session> key{};
+  WriteBigEndian64(session, key.data() + kSessionRowPrefix.copy(key.data(), key.size()));
+  return rows.Find({key.data(), key.size()});
 }
 
 bool IsKeptAsTurnedAway(std::string_view reply) {
@@ -223,7 +224,7 @@ Reply BeginSession(Transaction& txn, Arguments /*args*/) {
 Reply BeginOwnedSession(Transaction& txn, Arguments args) {
   const std::uint64_t session = kClientSession | static_cast<std::uint64_t>(ToInteger(args[1]));
   const std::int64_t id = ToInteger(args[2]);
-  if (txn.rows().Find(SessionRowKey(session)).exists()) {
+  if (SessionRow(txn.rows(), session).exists()) {
     return Reply::Error("TRYAGAIN the new idempotency id is in use; not applied");
   }
   KeptReplies(txn.rows(), session).Begin(kClientSessionsMax);
@@ -240,9 +241,7 @@ std::string EncodeKept(const Reply& reply) {
 }
 
 KeptReplies::KeptReplies(Keyspace& rows, std::uint64_t session)
-    : rows_(rows),
-      row_(rows.Find(SessionRowKey(session))),
-      is_client_((session & kClientSession) != 0) {}
+    : rows_(rows), row_(SessionRow(rows, session)), is_client_((session & kClientSession) != 0) {}
 
 std::optional<Reply> KeptReplies::Find(std::uint64_t number) const {
   if (!row_.exists()) {

@@ -103,7 +103,7 @@ std::string RandomCommandOrExec(RandomCommands& commands) {
 class BudgetPropertyTest : public testing::TestWithParam<std::uint64_t> {
  protected:
   BudgetPropertyTest() {
-    uncached_.rows.LimitCache(0);
+    uncached_.rows.LimitLoadedPages(0);
     uncached_.rows.ReportKeys(true);
   }
 

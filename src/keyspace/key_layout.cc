@@ -74,13 +74,19 @@ std::string PrefixEnd(std::string_view prefix) {
 
 std::string ValueRowKey(RowKind kind, int database, std::string_view user_key) {
   std::string row_key;
-  row_key.reserve(kPrefixBytes + 6 + user_key.size());
-  row_key.push_back(static_cast<char>(kind));
-  row_key.push_back(static_cast<char>(database));
-  AppendBigEndian16(row_key, SlotOf(user_key).value());
-  AppendBigEndian32(row_key, HashOf(user_key));
-  row_key.append(user_key);
+  AssignValueRowKey(row_key, kind, database, user_key);
   return row_key;
+}
+
+void AssignValueRowKey(std::string& row_key, RowKind kind, int database,
+                       std::string_view user_key) {
+  constexpr std::size_t kHeadBytes = kPrefixBytes + 6;
+  const std::uint64_t head = std::uint64_t{static_cast<std::uint8_t>(kind)} << 56 |
+                             std::uint64_t{static_cast<std::uint8_t>(database)} << 48 |
+                             std::uint64_t{SlotOf(user_key).value()} << 32 | HashOf(user_key);
+  row_key.resize(kHeadBytes + user_key.size());
+  WriteBigEndian64(head, row_key.data());
+  user_key.copy(row_key.data() + kHeadBytes, user_key.size());
 }
 
 std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to) {
@@ -96,8 +102,10 @@ std::string TreePrefix(int database, std::uint64_t tree) {
 }
 
 std::string PageRowKey(int database, std::uint64_t tree, std::uint64_t page) {
-  std::string row_key = TreePrefix(database, tree);
-  AppendBigEndian64(row_key, page);
+  std::string row_key(kPrefixBytes + 16, static_cast<char>(RowKind::kPage));
+  row_key[1] = static_cast<char>(PlaceOfPages(database, tree));
+  WriteBigEndian64(tree & kTreeNumberMask, row_key.data() + kPrefixBytes);
+  WriteBigEndian64(page, row_key.data() + kPrefixBytes + 8);
   return row_key;
 }
 

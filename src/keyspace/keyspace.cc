@@ -71,18 +71,18 @@ struct Keyspace::Savepoint {
 };
 
 Keyspace::Keyspace(RowSource& source, const AppliedState& applied)
-    : source_(source), applied_(applied) {}
+    : source_(source), applied_(applied), rows_(*std::pmr::new_delete_resource()) {}
 
 Keyspace::Keyspace(RowSource& source, std::pmr::memory_resource& memory)
-    : source_(source), rows_(&memory) {}
+    : source_(source), rows_(memory) {}
 
 Keyspace::~Keyspace() = default;
 
 Row& Keyspace::Find(std::string_view row_key) {
   budget_.Step();
-  const auto found = rows_.find(row_key);
-  if (found != rows_.end()) found->second.used_ = true;
-  Row& row = found != rows_.end() ? found->second : Load(row_key);
+  const auto [found, is_new] = rows_.FindOrAdd(row_key);
+  Row& row = *found;
+  if (is_new) Load(row);
   if (KindOf(row_key) != RowKind::kPage && row.charged_to_ != budget_number_) {
     Charge(row, ChargeFor(row_key, row.bytes.size()));
   }
@@ -90,26 +90,21 @@ Row& Keyspace::Find(std::string_view row_key) {
 }
 
 const Row* Keyspace::FindChanged(std::string_view row_key) const {
-  const auto found = rows_.find(row_key);
-  return found != rows_.end() && found->second.changed_ ? &found->second : nullptr;
+  const Row* const row = rows_.Find(row_key);
+  return row != nullptr && row->changed_ ? row : nullptr;
 }
 
 Row& Keyspace::FindScanned(std::string_view row_key, std::string bytes) {
   budget_.Step();
-  const auto [entry, is_new] = rows_.emplace(row_key, Row());
-  Row& row = entry->second;
-  if (!is_new) return row;
-  row.key = entry->first;
-  row.bytes = std::move(bytes);
-  row.transient_ = true;
-  Count(row);
-  return row;
+  const auto [row, is_new] = rows_.FindOrAdd(row_key);
+  if (!is_new) return *row;
+  row->bytes = std::move(bytes);
+  Count(*row);
+  return *row;
 }
 
-Row& Keyspace::Load(std::string_view row_key) {
-  const auto added = rows_.emplace(row_key, Row()).first;
-  Row& row = added->second;
-  row.key = added->first;
+void Keyspace::Load(Row& row) {
+  const std::string_view row_key = row.key;
   // A source that throws ends the read, or the node: nobody takes this for a row that is absent.
   if (!IsErased(row_key)) row.bytes = source_.Read(row.key);
   const bool is_root = KindOf(row_key) <= RowKind::kMembers;
@@ -119,7 +114,6 @@ Row& Keyspace::Load(std::string_view row_key) {
     loaded_pages_.push_back(&row);
     loaded_bytes_ += row.counted_bytes_;
   }
-  return row;
 }
 
 void Keyspace::EvictLoadedPages() {
@@ -128,7 +122,7 @@ void Keyspace::EvictLoadedPages() {
     if (page->changed_) return true;
     if (page->pins_ > 0) return false;
     held_bytes_ -= page->counted_bytes_;
-    rows_.erase(rows_.find(page->key));
+    rows_.Erase(*page);
     return true;
   });
 }
@@ -242,7 +236,8 @@ void Keyspace::RollBack() {
     DropChangedRows([&](const Row& row) { return row.saved_at_ == savepoint.number; });
   }
   for (std::size_t i = 0; i < savepoint.row_count; ++i) {
-    auto& [row_key, row] = *rows_.emplace(std::string_view(savepoint.rows[i].key), Row()).first;
+    Row& row = *rows_.FindOrAdd(savepoint.rows[i].key).first;
+    const std::string_view row_key = row.key;
     held_bytes_ -= row.counted_bytes_;
     row = std::move(savepoint.rows[i].row);
     row.key = row_key;
@@ -310,9 +305,9 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
   for (std::uint64_t page = 0; page <= last_page; ++page) {
     std::string row_key = PageRowKey(database, tree, page);
     budget_.Hold(ChargeFor(row_key, 0));
-    if (const auto found = rows_.find(std::string_view(row_key)); found != rows_.end()) {
+    if (Row* const found = rows_.Find(row_key)) {
       // Not Edit: which pages are cached must not show in the budget.
-      Row& row = found->second;
+      Row& row = *found;
       MarkChanged(row);
       row.bytes.clear();
       // Its part of the digest went with the tree's.
@@ -323,7 +318,7 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
   }
 }
 
-// Its unchanged pages may stay in the cache until they age out: nothing leads to them.
+// Its unchanged pages may stay until the batch ends: nothing leads to them.
 void Keyspace::EraseLargeTree(std::string prefix) {
   applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest -=
       ReadDigest(Find(DigestRowKey(prefix)));
@@ -370,7 +365,7 @@ void Keyspace::DropChangedRows(const IsMeant& is_meant) {
     Save(*row);
     changed_bytes_ -= row->counted_bytes_;
     held_bytes_ -= row->counted_bytes_;
-    rows_.erase(rows_.find(row->key));
+    rows_.Erase(*row);
     return true;
   });
   if (dropped > 0) sorted_changes_.clear();
@@ -380,9 +375,9 @@ template <typename IsMeant>
 void Keyspace::DropRows(const IsMeant& is_meant) {
   DropChangedRows(is_meant);
   std::erase_if(loaded_pages_, [&](const Row* page) { return is_meant(*page); });
-  std::erase_if(rows_, [&](const auto& entry) {
-    if (!is_meant(entry.second)) return false;
-    held_bytes_ -= entry.second.counted_bytes_;
+  rows_.EraseIf([&](const Row& row) {
+    if (!is_meant(row)) return false;
+    held_bytes_ -= row.counted_bytes_;
     return true;
   });
 }
@@ -522,21 +517,6 @@ void Keyspace::IndexExpiry(const Row& row, KeyspaceBatch& batch) {
   }
 }
 
-// Those that were needed only once since the last time; all, if that is not enough.
-void Keyspace::LetRowsGo() {
-  for (auto entry = rows_.begin(); entry != rows_.end();) {
-    if (std::exchange(entry->second.used_, false)) {
-      ++entry;
-      continue;
-    }
-    held_bytes_ -= entry->second.counted_bytes_;
-    entry = rows_.erase(entry);
-  }
-  if (held_bytes_ <= held_bytes_max_ / 2) return;
-  rows_.clear();
-  held_bytes_ = 0;
-}
-
 void Keyspace::DropReadRows() {
   if (held_bytes_ - changed_bytes_ <= kHeldBytesMax) return;
   DropRows([](const Row& row) { return !row.changed_; });
@@ -556,35 +536,24 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   batch.writes.kept_prefixes = std::exchange(kept_prefixes_, {});
   SumPages();
   ChargeLastEdit();
-  // Rows that could not stay in the cache are moved into the batch instead of being copied.
-  const bool moves_rows = changed_bytes_ > held_bytes_max_;
 
   std::vector<StateOp>& ops = batch.writes.ops;
+  ops.reserve(erased_pages_.size() + changed_.size() + 1);
   for (std::string& row_key : std::exchange(erased_pages_, {})) {
     ops.push_back({.key = std::move(row_key), .value = std::nullopt});
   }
   for (Row* row : std::exchange(changed_, {})) {
-    row->changed_ = false;
-    Count(*row);
     if (KindOf(row->key) != RowKind::kPage && !row->key.starts_with(kGroupRowPrefix)) {
       applied_.databases[static_cast<std::size_t>(DatabaseOf(row->key))].digest +=
           (row->exists() ? HashRow(row->key, row->bytes) : 0) - row->stored_hash_;
       if (KindOf(row->key) == RowKind::kValue) IndexExpiry(*row, batch);
     }
     if (row->exists()) {
-      const bool moves = moves_rows || row->transient_;
-      ops.push_back({.key = std::string(row->key),
-                     .value = moves ? std::exchange(row->bytes, {}) : std::string(row->bytes)});
+      ops.push_back({.key = std::string(row->key), .value = std::move(row->bytes)});
     } else if (row->stored_) {
       ops.push_back({.key = std::string(row->key), .value = std::nullopt});
     }
-    if (row->transient_) {
-      held_bytes_ -= row->counted_bytes_;
-      rows_.erase(rows_.find(row->key));
-    }
   }
-  // Sorted, so that equal changes give equal bytes on every replica.
-  std::ranges::sort(ops, {}, &StateOp::key);
   ops.push_back({.key = std::string(kAppliedRowKey), .value = EncodeAppliedState(applied_)});
 
   batch.events = std::exchange(events_, {});
@@ -593,12 +562,8 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   sorted_changes_.clear();
   loaded_pages_.clear();
   loaded_bytes_ = 0;
-  if (moves_rows) {
-    rows_.clear();
-    rows_.rehash(0);
-    held_bytes_ = 0;
-  }
-  if (held_bytes_ > held_bytes_max_) LetRowsGo();
+  rows_.Clear();
+  held_bytes_ = 0;
   return batch;
 }
 

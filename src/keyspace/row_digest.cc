@@ -1,6 +1,10 @@
 #include "seshat/keyspace/row_digest.h"
 
 #include <xxhash.h>
+// The same hashes with the widest vector instructions that the CPU has.
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h>
+#endif
 
 #include "seshat/keyspace/key_layout.h"
 

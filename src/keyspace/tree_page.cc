@@ -49,7 +49,7 @@ char* WriteKey(char* to, std::string_view key) {
     WriteNumber(to, static_cast<std::uint32_t>(key.size()));
     to += sizeof(std::uint32_t);
   }
-  return std::ranges::copy(key, to).out;
+  return to + key.copy(to, key.size());
 }
 
 }  // namespace
@@ -216,7 +216,7 @@ void TreePageEditor::Insert(std::size_t i, const TreeKey& key, std::string_view 
   row_.insert(page_begin_ + begin, size, '\0');
   char* const element = row_.data() + page_begin_ + begin;
   if (key_bytes != 0) WriteKey(element, key.bytes);
-  std::ranges::copy(value, element + key_bytes);
+  value.copy(element + key_bytes, value.size());
   char* const slot = row_.data() + page_begin_ + slot_at + size;
   WriteNumber(slot, static_cast<std::uint32_t>(begin));
   if (slot_size > 4) WriteNumber(slot + 4, key.hint);

@@ -70,9 +70,7 @@ class Format1DataWriter {
       : target_(target),
         limits_(limits),
         source_(MakeStoreRows(target, kFirstDataGroup)),
-        keyspace_(*source_) {
-    keyspace_.LimitCache(kBatchBytes);
-  }
+        keyspace_(*source_) {}
 
   Status CopyValues(const StateView& rows, const v1::Format1AppliedState& applied);
   Status ApplyEntry(const AuditedEntry& entry);

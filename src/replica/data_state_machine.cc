@@ -6,6 +6,7 @@
 #include <new>
 #include <utility>
 
+#include "seshat/apply/data_command_table.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/expiry_index.h"
 #include "seshat/replica/entry_checks.h"
@@ -16,6 +17,7 @@ namespace {
 
 // A batch is closed at the first entry's end past this many commands.
 constexpr std::size_t kBatchCommandsMax = 4096;
+constexpr std::size_t kDecodedAheadMax = 32;
 
 // Shard 1 is on every node, so no other node polls its events.
 std::size_t EventBytesMax(GroupId group) {
@@ -115,34 +117,56 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry) {
   if (entry.type != EntryType::kNormal) return {};
   keyspace_->AdoptRules({entry.feature_level, entry.command_bytes_max});
   const UnixMillis time = keyspace_->BeginEntry(entry.stamp, entry.term);
-  for (std::size_t i = first; i < entry.commands.size(); ++i) {
-    if (i > first && IsBatchFull() && keyspace_->AtLevel(kFeatureLevelBounded)) WritePart(entry, i);
-    SESHAT_TRY(ApplyCommand(entry, i, time));
+  for (std::size_t i = first; i < entry.commands.size();) {
+    SESHAT_TRY_ASSIGN(const std::size_t count, DecodeAhead(std::span(entry.commands).subspan(i)));
+    for (const DataCommand& command : std::span(decoded_).first(count)) {
+      if (i > first && IsBatchFull() && keyspace_->AtLevel(kFeatureLevelBounded))
+        WritePart(entry, i);
+      SESHAT_TRY(ApplyCommand(command,
+                              entry.waiters.empty() ? nullptr : std::move(entry.waiters[i]), time));
+      ++i;
+    }
   }
   return {};
 }
 
-Status DataStateMachine::ApplyCommand(CommittedEntry& entry, std::size_t i, UnixMillis time) {
-  const bool has_waiter = !entry.waiters.empty() && entry.waiters[i] != nullptr;
+Result<std::size_t> DataStateMachine::DecodeAhead(std::span<const std::string_view> commands) {
+  std::size_t count = 0;
+  for (; count < std::min(commands.size(), kDecodedAheadMax) && !prefetch_.IsFull(); ++count) {
+    if (count == decoded_.size()) decoded_.emplace_back();
+    DataCommand& command = decoded_[count];
+    SESHAT_TRY(DecodeDataCommand(commands[count], command));
+    if (command.kind != DataCommand::Kind::kClient) continue;
+    if (const CommandSpec* const spec = DataCommandTable().Find(command.arguments[0])) {
+      prefetch_.Add(*spec, command.arguments, applied().places.PlaceOf(command.database));
+    }
+  }
+  prefetch_.Announce(store_, options_.group);
+  return count;
+}
+
+Status DataStateMachine::ApplyCommand(const DataCommand& command,
+                                      std::unique_ptr<ProposalWaiter> waiter, UnixMillis time) {
+  const bool has_waiter = waiter != nullptr;
   // A read counts where its client waits, not on every replica.
   const ApplyOptions options{.entry_time = time,
                              .limits = options_.limits,
                              .lookups = has_waiter ? &info_->lookups : nullptr,
                              .on_large_command = &on_large_command_};
-  const std::uint64_t keys_before = applied().KeyCount();
-  SESHAT_TRY_ASSIGN(Reply reply,
-                    ApplyDataCommand(entry.commands[i], *keyspace_, options, scratch_));
-  if (scratch_.kind == DataCommand::Kind::kExpire) {
+  const bool expires_keys = command.kind == DataCommand::Kind::kExpire;
+  const std::uint64_t keys_before = expires_keys ? applied().KeyCount() : 0;
+  SESHAT_TRY_ASSIGN(Reply reply, ApplyDataCommand(command, *keyspace_, options));
+  if (expires_keys) {
     info_->keys_expired.fetch_add(keys_before - applied().KeyCount(), std::memory_order_relaxed);
   }
-  if (scratch_.kind == DataCommand::Kind::kMark) {
+  if (command.kind == DataCommand::Kind::kMark) {
     is_marked_ = true;
   } else {
     ++commands_in_batch_;
   }
   if (has_waiter) {
     answer_bytes_ += MemoryOf(reply);
-    answers_.push_back({std::move(entry.waiters[i]), std::move(reply)});
+    answers_.push_back({std::move(waiter), std::move(reply)});
   }
   return {};
 }
@@ -174,9 +198,6 @@ void DataStateMachine::WritePart(const CommittedEntry& entry, std::size_t comman
 }
 
 void DataStateMachine::WriteBatch(LogIndex index, Term term) {
-  if (options_.sharing_groups != nullptr) {
-    keyspace_->LimitCache(options_.cache_bytes->load() / options_.sharing_groups->load());
-  }
   info_->changes.BeforeWrite(*keyspace_, applied().next_entry_commands > 0 ? index.Next() : index);
   KeyspaceBatch batch = keyspace_->TakeBatch(index, term);
   keyspace_->events() = std::move(batch.events);  // of an unfinished entry: they wait for its end

@@ -6,10 +6,11 @@ seshat_layer(storage
     recovery/manifest_check.cc recovery/rocksdb_files.cc
     recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
     recovery/wal_record.cc
-    db/database.cc db/family_layout.cc db/hash_memtable.cc db/read_only_database.cc
-    db/rocks_options.cc db/row_cache.cc db/table_files.cc db/tombstone_compactor.cc
+    rows/changed_keys.cc rows/row_index.cc rows/row_table.cc rows/table_row.cc rows/table_view.cc
+    db/database.cc db/family_layout.cc db/family_view.cc db/read_only_database.cc
+    db/rocks_options.cc db/table_files.cc db/tombstone_compactor.cc db/write_out.cc
     db/write_throttle.cc
-    stores/family_view.cc stores/log_writer.cc
+    stores/log_writer.cc
     stores/rocks_incoming_state.cc stores/rocks_log_store.cc stores/rocks_snapshot.cc
     stores/rocks_snapshot_store.cc stores/rocks_state_store.cc
     offline/directory_reader.cc offline/scratch_directory.cc
@@ -21,8 +22,8 @@ seshat_layer(storage
     files/disk_reserve_test.cc files/info_log_test.cc
     recovery/manifest_check_test.cc recovery/manifest_growth_test.cc recovery/wal_check_test.cc
     recovery/wal_file_system_test.cc
-    db/cold_read_test.cc db/deleted_rows_test.cc db/hash_memtable_test.cc db/row_cache_test.cc
-    db/write_throttle_test.cc
+    rows/row_table_test.cc
+    db/cold_read_test.cc db/deleted_rows_test.cc db/write_out_test.cc db/write_throttle_test.cc
     stores/log_compaction_test.cc stores/snapshot_crash_test.cc stores/snapshot_test.cc
     stores/state_installation_test.cc
     offline/directory_reader_test.cc offline/new_beginning_test.cc
@@ -54,6 +55,6 @@ if(TARGET storage_test)
 endif()
 set_source_files_properties(
   files/bounded_file.cc files/rocks_status.cc recovery/manifest_check.cc
-  recovery/wal_file_system.cc recovery/wal_record.cc db/hash_memtable.cc
+  recovery/wal_file_system.cc recovery/wal_record.cc
   ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
   PROPERTIES COMPILE_OPTIONS -fno-rtti)

@@ -38,6 +38,7 @@ class FailingOperationTest : public testing::TestWithParam<FaultCase> {
     options.env = disk.env();
     options.wal_bytes_max = std::uint64_t{32} << 10;
     options.idle_mark_delay = std::chrono::hours(1);
+    options.redo_time_max = std::chrono::milliseconds(2);
     options.memory.write_buffer_bytes = std::size_t{4} << 20;
     RandomWorkload workload(disk, options.data_dir, random.Next());
     const auto open = [&] {

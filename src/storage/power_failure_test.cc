@@ -76,6 +76,8 @@ class Life {
     // From a new manifest at every step to one for the whole run.
     options_.manifest_bytes_max = std::uint64_t{1} << (8 + 2 * random_.Below(6));
     options_.erasure_bytes_max = random_.Chance(1, 2) ? 0 : StorageOptions().erasure_bytes_max;
+    // Write-outs in the background at most moments, or none.
+    options_.redo_time_max = std::chrono::milliseconds(random_.Chance(1, 2) ? 0 : 60'000);
     options_.idle_mark_delay =
         random_.Chance(1, 2) ? std::chrono::milliseconds(0) : std::chrono::hours(1);
     disk_->CutPowerAt(static_cast<int>(random_.Below(random_.Chance(1, 4) ? 60 : 600)) + 1);

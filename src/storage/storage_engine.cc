@@ -17,7 +17,9 @@
 
 #include "db/database.h"
 #include "db/family_layout.h"
+#include "db/table_files.h"
 #include "db/tombstone_compactor.h"
+#include "db/write_out.h"
 #include "files/directory_lock.h"
 #include "files/disk_reserve.h"
 #include "files/posix_file.h"
@@ -132,6 +134,7 @@ StorageEngine::StorageEngine(const StorageOptions& options, FatalHandler& fatal,
 StorageEngine::~StorageEngine() {
   if (!is_open_) return;
   Stop();
+  write_out_.reset();
   writer_->RecordLastSteps();
 }
 
@@ -149,6 +152,7 @@ Status StorageEngine::Start() {
   SESHAT_TRY(MakeFolder(rocksdb_dir_));
   SESHAT_TRY_ASSIGN(DirectoryLock lock, DirectoryLock::Take(options_.data_dir));
   lock_ = std::make_unique<DirectoryLock>(std::move(lock));
+  SESHAT_TRY(TableFiles::RemoveLeftovers(rocksdb_dir_));
   SESHAT_TRY(MakeRoom());
   const std::filesystem::path torn_dir = options_.data_dir / "rocksdb-torn-tail";
   SESHAT_TRY_ASSIGN(report_.torn_manifest, CheckManifest(rocksdb_dir_, torn_dir));
@@ -159,8 +163,9 @@ Status StorageEngine::Start() {
       "storage_wal_sync_seconds", "How long a sync of the write-ahead log took.", labels_,
       {0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5});
   writer_ = std::make_unique<LogWriter>(options_, *database_, sync_seconds);
+  write_out_ = std::make_unique<WriteOutThread>(*database_);
   log_ = std::make_unique<RocksLogStore>(*database_, *writer_);
-  state_ = std::make_unique<RocksStateStore>(*database_, *writer_, options_);
+  state_ = std::make_unique<RocksStateStore>(*database_, *writer_, *write_out_, options_);
   compactor_ = std::make_unique<TombstoneCompactor>(*database_, [this] { return SpareBytes(); });
   SESHAT_TRY(log_->AddGroupsToWriter());
   SESHAT_TRY_ASSIGN(snapshots_,
@@ -234,6 +239,10 @@ Status StorageEngine::BeginAnew(const std::vector<NewBeginning>& groups) {
   std::vector<Change> changes;
   for (const NewBeginning& group : groups) {
     changes.push_back(AddBeginning(*database_, group, batch));
+    // The rows go past the table, so it must have neither later nor earlier versions of them.
+    const Family& kv = *changes.back().after->family(FamilyKind::kKv);
+    if (!WriteOut(*database_, kv)) return MakeError(ErrorCode::kIo, "the node is stopping");
+    for (const StateOp& op : group.rows) kv.rows().Forget(op.key);
   }
   for (const std::string_view prefix : {kPeerRowPrefix, kTombstoneRowPrefix}) {
     SESHAT_TRY(ForgetRows(*database_, prefix, batch));
@@ -256,6 +265,7 @@ Status StorageEngine::BeginAnew(const std::vector<NewBeginning>& groups) {
 
 void StorageEngine::SetMemory(const StorageMemory& memory) {
   database_->SetMemory(memory);
+  write_out_->KeepLimit();
 }
 
 void StorageEngine::AgeRowCaches() {
@@ -287,7 +297,8 @@ std::uint64_t StorageEngine::StateBytes(GroupId group) const {
     return value;
   };
   return read(rocksdb::DB::Properties::kLiveSstFilesSize) +
-         read(rocksdb::DB::Properties::kCurSizeAllMemTables);
+         read(rocksdb::DB::Properties::kCurSizeAllMemTables) +
+         families->family(FamilyKind::kKv)->rows().dirty().bytes;
 }
 
 void StorageEngine::CompactState(GroupId group) {
@@ -343,8 +354,10 @@ void StorageEngine::RefreshMetrics() {
   std::uint64_t cached = 0;  // not a sum: all families share the one cache
   rocks.GetIntProperty(Properties::kBlockCacheUsage, &cached);
   set_memory("block_cache", cached);
-  set_memory("memtables", database_->options().db().write_buffer_manager->memory_usage());
-  set_memory("row_cache", database_->row_memory().bytes());
+  const RowBytes rows = database_->row_memory().used();
+  set_memory("memtables",
+             database_->options().db().write_buffer_manager->memory_usage() + rows.dirty);
+  set_memory("row_cache", rows.clean);
   set_memory("log_writes", writer_->BytesInFlight());
   std::map<std::string, std::string> figures;
   rocks.GetMapProperty(Properties::kDBStats, &figures);

@@ -203,9 +203,7 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
   DataStateMachineOptions options;
   options.group = group;
   options.limits = limits;
-  options.sharing_groups = &data_groups_;
   options.large_commands = &large_commands_;
-  options.cache_bytes = &ports_.memory->apply_cache_bytes();
   options.key_count = &ports_.metrics->GetGauge(
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},

@@ -20,15 +20,13 @@ MemoryPlan PlanMemory(const NodeConfig& config, std::uint64_t memory_bytes) {
     return configured == 0 ? otherwise : configured;
   };
   const std::uint64_t buffer = part(16, 8, 256);
-  const std::uint64_t apply_cache = part(32, 4, 128);
-  const std::uint64_t log_cache = part(64, 4, 64);
+  const std::uint64_t log_cache = part(64, 4, 16);
   const std::uint64_t caches = memory_bytes / 16 * 5;
-  const std::uint64_t left = caches - std::min(caches, 2 * buffer + apply_cache + log_cache);
+  const std::uint64_t left = caches - std::min(caches, 2 * buffer + log_cache);
   const std::uint64_t rows = std::min(left, memory_bytes / 4);
   return {.storage = {.block_cache_bytes = chosen(config.block_cache_bytes, buffer),
                       .row_cache_bytes = chosen(config.row_cache_bytes, rows),
                       .write_buffer_bytes = chosen(config.write_buffer_bytes, buffer)},
-          .apply_cache_bytes = apply_cache,
           .log_cache_bytes = log_cache,
           .client_bytes = std::max<std::uint64_t>(memory_bytes / 8, 32 << 20)};
 }
@@ -61,7 +59,6 @@ void NodeMemory::FollowLimit() {
   if (std::exchange(limit_, limit) == limit) return;
   const MemoryPlan plan = PlanMemory(config_, limit);
   account_->SetLimits(limit, plan.client_bytes);
-  apply_cache_bytes_ = plan.apply_cache_bytes;
   log_cache_bytes_ = plan.log_cache_bytes;
   engine_.SetMemory(plan.storage);
 }

@@ -17,8 +17,7 @@ namespace seshat {
 
 struct MemoryPlan {
   StorageMemory storage = {};
-  std::size_t apply_cache_bytes = 0;  // rows that the appliers keep, of all shards together
-  std::size_t log_cache_bytes = 0;    // applied entries kept for followers, likewise
+  std::size_t log_cache_bytes = 0;  // applied entries kept for followers, of all shards together
   std::size_t client_bytes = 0;
 };
 
@@ -43,7 +42,6 @@ class NodeMemory {
   void Stop() { executor_.Stop(); }
 
   const std::shared_ptr<MemoryAccount>& account() const { return account_; }
-  const std::atomic<std::size_t>& apply_cache_bytes() const { return apply_cache_bytes_; }
   const std::atomic<std::size_t>& log_cache_bytes() const { return log_cache_bytes_; }
 
  private:
@@ -55,7 +53,6 @@ class NodeMemory {
   StorageEngine& engine_;
   Metrics& metrics_;
   const std::shared_ptr<MemoryAccount> account_ = std::make_shared<MemoryAccount>();
-  std::atomic<std::size_t> apply_cache_bytes_{0};
   std::atomic<std::size_t> log_cache_bytes_{0};
 
   // Owned by the executor.

@@ -12,8 +12,7 @@ TEST(MemoryPlanTest, CachesAndClientsTakeLessThanHalf) {
     const MemoryPlan plan = PlanMemory(NodeConfig(), limit);
 
     EXPECT_LE(plan.storage.block_cache_bytes + plan.storage.row_cache_bytes +
-                  plan.storage.write_buffer_bytes + plan.apply_cache_bytes + plan.log_cache_bytes +
-                  plan.client_bytes,
+                  plan.storage.write_buffer_bytes + plan.log_cache_bytes + plan.client_bytes,
               limit * 7 / 16);
     EXPECT_GE(plan.storage.row_cache_bytes, limit / 8);
   }

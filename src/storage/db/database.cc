@@ -42,6 +42,11 @@ Result<std::uint64_t> DecodeMapRow(std::string_view path, std::string_view name,
   return row.generation();
 }
 
+RowBytes RowLimitsOf(const StorageMemory& memory) {
+  return {.clean = memory.row_cache_bytes,
+          .dirty = memory.write_buffer_bytes - MemtableBytesOf(memory)};
+}
+
 }  // namespace
 
 std::unexpected<Error> UnknownGroup(GroupId group) {
@@ -70,7 +75,7 @@ Database::Database(const StorageOptions& options, std::filesystem::path rocksdb_
     : path_(std::move(rocksdb_dir)),
       stop_(stop),
       options_(options),
-      row_memory_(std::make_shared<RowMemory>(options.memory.row_cache_bytes)) {
+      row_memory_(std::make_shared<RowMemory>(RowLimitsOf(options.memory))) {
   options_.db().listeners.push_back(MakeBackgroundErrorListener(stop));
 }
 
@@ -208,7 +213,7 @@ Result<std::shared_ptr<const Family>> Database::MakeFamily(FamilyRole role,
 
 std::shared_ptr<const Family> Database::Wrap(FamilyKind kind, rocksdb::ColumnFamilyHandle* handle,
                                              std::uint64_t generation) const {
-  return std::make_shared<Family>(db_, handle, generation,
+  return std::make_shared<Family>(db_, handle, generation, stop_,
                                   kind == FamilyKind::kKv ? row_memory_ : nullptr);
 }
 
@@ -286,7 +291,7 @@ bool Database::DropGroup(const GroupFamilies& families, rocksdb::WriteBatch& bat
 
 void Database::SetMemory(const StorageMemory& memory) {
   options_.SetMemory(memory);
-  row_memory_->SetMax(memory.row_cache_bytes);
+  row_memory_->SetLimits(RowLimitsOf(memory));
   const rocksdb::WriteBufferManager& buffers = *options_.db().write_buffer_manager;
   for (const GroupId id : Groups()) {
     const std::shared_ptr<const GroupFamilies> group = Find(id);
@@ -309,6 +314,7 @@ void Database::AgeRowCaches() {
 }
 
 void Database::Drop(const Family& family) {
+  if (family.has_rows()) family.rows().Abandon();
   const rocksdb::Status status = db_->DropColumnFamily(family.handle());
   if (!status.ok()) stop_.Stop(ErrorFrom(status, "cannot drop a column family"));
 }
@@ -321,17 +327,16 @@ bool Database::Write(rocksdb::WriteBatch& batch, std::string_view what,
   marked_manifest_ = options_.synced_manifest();
   SESHAT_CHECK(
       batch.PutLogData(EncodeMark(marked_end_ - 1, marked_manifest_, logged_end_, mark_key_)).ok());
-  if (!WriteAny(batch, what, options)) return false;
+  if (stop_.stopped()) return false;
+  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
+  if (const rocksdb::Status status = db_->Write(options, &batch); !status.ok()) {
+    stop_.Stop(ErrorFrom(status, what));
+    return false;
+  }
   const std::uint64_t end = EndOf(batch);
   SESHAT_CHECK_MSG(end >= logged_end_, "RocksDB did not number the batch");
   logged_end_ = end;
   return true;
-}
-
-bool Database::WriteApplied(rocksdb::WriteBatch& batch) {
-  rocksdb::WriteOptions options;
-  options.disableWAL = true;
-  return WriteAny(batch, "cannot write applied state", options);
 }
 
 void Database::Flush(const Family& family, bool waits) {
@@ -341,16 +346,6 @@ void Database::Flush(const Family& family, bool waits) {
   const rocksdb::Status begun = db_->Flush(options, family.handle());
   if (begun.ok() || begun.IsColumnFamilyDropped()) return;
   stop_.Stop(ErrorFrom(begun, "cannot flush " + family.handle()->GetName()));
-}
-
-bool Database::WriteAny(rocksdb::WriteBatch& batch, std::string_view what,
-                        const rocksdb::WriteOptions& options) {
-  if (stop_.stopped()) return false;
-  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
-  const rocksdb::Status status = db_->Write(options, &batch);
-  if (status.ok()) return true;
-  stop_.Stop(ErrorFrom(status, what));
-  return false;
 }
 
 bool Database::Sync() {

@@ -19,10 +19,11 @@
 
 #include "db/deleted_keys.h"
 #include "db/family_layout.h"
+#include "db/family_view.h"
 #include "db/rocks_options.h"
-#include "db/row_cache.h"
 #include "db/write_throttle.h"
 #include "files/rocks_status.h"
+#include "rows/row_table.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
@@ -39,24 +40,26 @@ inline constexpr std::string_view kTombstoneRowPrefix = "dropped:";
 // Threads: immutable, but for the parts that it gives out, which say.
 class Family {
  public:
-  // `row_memory`: for its row cache; null: it has none.
+  // `row_memory`: for its row table; null: it has none.
   Family(std::shared_ptr<rocksdb::DB> db, rocksdb::ColumnFamilyHandle* handle,
-         std::uint64_t generation, std::shared_ptr<RowMemory> row_memory)
+         std::uint64_t generation, StopSwitch& stop, std::shared_ptr<RowMemory> row_memory)
       : db_(std::move(db)),
         handle_(handle),
         generation_(generation),
-        rows_(row_memory == nullptr ? nullptr : std::make_unique<RowCache>(std::move(row_memory))) {
-  }
+        stored_(stop, *db_, handle),
+        rows_(row_memory == nullptr ? nullptr
+                                    : std::make_unique<RowTable>(stored_, std::move(row_memory))) {}
   ~Family() { db_->DestroyColumnFamilyHandle(handle_).PermitUncheckedError(); }
   Family(const Family&) = delete;
   Family& operator=(const Family&) = delete;
 
   rocksdb::ColumnFamilyHandle* handle() const { return handle_; }
   std::uint64_t generation() const { return generation_; }
-  // Of kv families.
-  RowCache& rows() const { return *rows_; }
+  // Only kv families have them. All reads and writes of such a family go through its table.
+  bool has_rows() const { return rows_ != nullptr; }
+  RowTable& rows() const { return *rows_; }
   // Of kv families, for the thread that writes them: the processor time that it took to apply what
-  // is not being flushed yet, or a little more.
+  // is not being written out yet, or a little more.
   std::chrono::nanoseconds& redo_time() const { return redo_time_; }
   // Of kv families.
   WriteThrottle& throttle() const { return throttle_; }
@@ -67,7 +70,8 @@ class Family {
   const std::shared_ptr<rocksdb::DB> db_;
   rocksdb::ColumnFamilyHandle* const handle_;
   const std::uint64_t generation_;
-  const std::unique_ptr<RowCache> rows_;
+  const FamilyRows stored_;
+  const std::unique_ptr<RowTable> rows_;
   mutable std::chrono::nanoseconds redo_time_{0};
   mutable WriteThrottle throttle_;
   mutable DeletedKeys deleted_keys_;
@@ -140,10 +144,7 @@ class Database {
   bool Write(rocksdb::WriteBatch& batch, std::string_view what,
              const rocksdb::WriteOptions& options = rocksdb::WriteOptions())
       SESHAT_EXCLUDES(log_mutex_);
-  // Writes applied state, which the Raft log can redo: it is not in the write-ahead log.
-  // Durability: once the family has been flushed.
-  bool WriteApplied(rocksdb::WriteBatch& batch);
-  // Flushes a family. `waits`: it is durable at return, or the node is stopping.
+  // Flushes a family's memtables. `waits`: they are durable at return, or the node is stopping.
   void Flush(const Family& family, bool waits);
   // Makes everything in the write-ahead log durable; false when that failed and the node is
   // stopping.
@@ -165,8 +166,6 @@ class Database {
  private:
   Database(const StorageOptions& options, std::filesystem::path rocksdb_dir, StopSwitch& stop);
 
-  bool WriteAny(rocksdb::WriteBatch& batch, std::string_view what,
-                const rocksdb::WriteOptions& options);
   Status OpenFamilies();
   Status ReadMap(OpenReport& report);
   Result<std::shared_ptr<const Family>> MakeFamily(FamilyRole role, std::uint64_t generation);

@@ -80,14 +80,15 @@ class DeletedRowsTest : public SnapshotFixture {
   MonotonicTime now_{std::chrono::hours(1)};
 };
 
-TEST_F(DeletedRowsTest, TombstonesInTheMemtableGo) {
+TEST_F(DeletedRowsTest, DeletionsInMemoryGo) {
   OpenWithGroup();
   Fill("a", 20'000);
   Delete("a", 10, 20'000);
-  ASSERT_EQ(TombstonesInAScan(), 19'990U);
+  ASSERT_GT(engine_->StateBytes(kFirstDataGroup), kOneMebibyte);
 
   Idle(60);
 
+  EXPECT_LT(engine_->StateBytes(kFirstDataGroup), 20'000U);
   EXPECT_EQ(TombstonesInAScan(), 0U);
   EXPECT_EQ(RowsOf(*engine_).size(), 10U);
 }
@@ -114,6 +115,7 @@ TEST_F(DeletedRowsTest, AFewDeletionsStartNoCompaction) {
 
   Idle(60);
 
+  Reopen();  // writes the deletions out
   EXPECT_EQ(TombstonesInAScan(), 2000U);
 }
 

@@ -10,7 +10,6 @@
 #include <rocksdb/advanced_cache.h>
 #endif
 
-#include "db/hash_memtable.h"
 #include "recovery/wal_file_system.h"
 
 namespace seshat {
@@ -42,7 +41,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
   // Bounds.
   db_.max_total_wal_size = options.wal_bytes_max;
   db_.write_buffer_manager =
-      std::make_shared<rocksdb::WriteBufferManager>(options.memory.write_buffer_bytes);
+      std::make_shared<rocksdb::WriteBufferManager>(MemtableBytesOf(options.memory));
   db_.max_manifest_file_size = options.manifest_bytes_max;
   db_.max_open_files = options.open_tables_max;
   db_.fail_if_options_file_error = false;  // wal_file_system.h refuses them
@@ -57,7 +56,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
 
 void RocksOptions::SetMemory(const StorageMemory& memory) {
   cache_->SetCapacity(memory.block_cache_bytes);
-  db_.write_buffer_manager->SetBufferSize(memory.write_buffer_bytes);
+  db_.write_buffer_manager->SetBufferSize(MemtableBytesOf(memory));
 }
 
 rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
@@ -93,7 +92,6 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
     // Logs are read in order and never asked for a key that is absent.
     table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(kBloomBitsPerKey));
     table.whole_key_filtering = true;
-    family.memtable_factory = MakeHashMemtableFactory(family.write_buffer_size);
   }
   family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return family;

@@ -3,6 +3,7 @@
 
 #include <rocksdb/options.h>
 
+#include <cstddef>
 #include <memory>
 
 #include "db/family_layout.h"
@@ -15,6 +16,11 @@ class Env;
 }  // namespace rocksdb
 
 namespace seshat {
+
+// The part of the write buffers that memtables get, which hold the logs. Dirty rows get the rest.
+inline std::size_t MemtableBytesOf(const StorageMemory& memory) {
+  return memory.write_buffer_bytes / 3;
+}
 
 // Threads: immutable, but for SetMemory, which is thread-safe.
 class RocksOptions {

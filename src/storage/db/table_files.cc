@@ -2,16 +2,26 @@
 
 #include <fmt/core.h>
 
+#include <atomic>
 #include <cstdint>
 #include <utility>
 
+#include "files/posix_file.h"
 #include "files/rocks_status.h"
+#include "seshat/base/try.h"
 
 namespace seshat {
 namespace {
 
 constexpr std::uint64_t kFileBytes = std::uint64_t{64} << 20;
 constexpr std::uint64_t kWrittenAtATime = std::uint64_t{256} << 10;
+constexpr std::string_view kPendingPrefix = "pending-";
+
+// No name is used twice: an old one may still be a link to a live table file.
+std::string NewPendingPrefix() {
+  static std::atomic<std::uint64_t> count{0};
+  return fmt::format("{}{}-", kPendingPrefix, ++count);
+}
 
 rocksdb::Options WriterOptions(const Database& database) {
   rocksdb::Options options(database.options().db(), database.options().ForKind(FamilyKind::kKv));
@@ -25,14 +35,29 @@ rocksdb::Options WriterOptions(const Database& database) {
 
 }  // namespace
 
-TableFiles::TableFiles(Database& database, std::filesystem::path folder)
+TableFiles::TableFiles(Database& database, const std::filesystem::path& folder,
+                       const std::string& prefix)
     : database_(database),
-      folder_(std::move(folder)),
+      path_prefix_(folder / prefix),
       writer_(rocksdb::EnvOptions(WriterOptions(database)), WriterOptions(database)) {}
+
+TableFiles::TableFiles(Database& database, const std::filesystem::path& folder)
+    : TableFiles(database, folder, "") {}
+
+TableFiles::TableFiles(Database& database)
+    : TableFiles(database, database.path(), NewPendingPrefix()) {}
+
+Status TableFiles::RemoveLeftovers(const std::filesystem::path& rocksdb_dir) {
+  SESHAT_TRY_ASSIGN(const std::vector<std::string> names, ListFolder(rocksdb_dir));
+  for (const std::string& name : names) {
+    if (name.starts_with(kPendingPrefix)) SESHAT_TRY(RemoveFile(rocksdb_dir / name));
+  }
+  return {};
+}
 
 Status TableFiles::Add(std::string_view key, std::optional<std::string_view> value) {
   if (!file_is_open_) {
-    files_.push_back(folder_ / fmt::format("{:06}.sst", files_.size() + 1));
+    files_.push_back(fmt::format("{}{:06}.sst", path_prefix_, files_.size() + 1));
     const rocksdb::Status opened = writer_.Open(files_.back());
     if (!opened.ok()) return std::unexpected(ErrorFrom(opened, "cannot create " + files_.back()));
     file_is_open_ = true;
@@ -59,7 +84,7 @@ Status TableFiles::IngestInto(const Family& family, bool is_in_use) {
   const rocksdb::Status ingested =
       database_.rocks().IngestExternalFile(family.handle(), files_, options);
   if (ingested.ok()) return {};
-  return std::unexpected(ErrorFrom(ingested, "cannot take in " + folder_.string()));
+  return std::unexpected(ErrorFrom(ingested, "cannot take in " + files_.front()));
 }
 
 }  // namespace seshat

@@ -19,7 +19,12 @@ namespace seshat {
 class TableFiles {
  public:
   // `folder`: made by the caller, who also removes it.
-  TableFiles(Database& database, std::filesystem::path folder);
+  TableFiles(Database& database, const std::filesystem::path& folder);
+  // The files are made in the database's folder. What a failure leaves there is removed at the next
+  // start, by RemoveLeftovers.
+  explicit TableFiles(Database& database);
+
+  static Status RemoveLeftovers(const std::filesystem::path& rocksdb_dir);
 
   // Without `value` it is a deletion. Pre: keys strictly ascending; not finished.
   Status Add(std::string_view key, std::optional<std::string_view> value);
@@ -32,8 +37,10 @@ class TableFiles {
   Status IngestInto(const Family& family, bool is_in_use);
 
  private:
+  TableFiles(Database& database, const std::filesystem::path& folder, const std::string& prefix);
+
   Database& database_;
-  const std::filesystem::path folder_;
+  const std::string path_prefix_;
   rocksdb::SstFileWriter writer_;
   std::vector<std::string> files_;
   bool file_is_open_ = false;

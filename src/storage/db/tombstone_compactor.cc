@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "db/write_out.h"
+
 namespace seshat {
 namespace {
 
@@ -41,11 +43,11 @@ std::uint64_t RowsIn(const rocksdb::SstFileMetaData& file) {
                                : file.num_entries - file.num_deletions;
 }
 
-FamilyCounts CountFamily(rocksdb::DB& rocks, rocksdb::ColumnFamilyHandle* family) {
+FamilyCounts CountFamily(rocksdb::DB& rocks, const Family& family) {
   using Properties = rocksdb::DB::Properties;
   const auto read = [&](const std::string& property) {
     std::uint64_t value = 0;
-    rocks.GetIntProperty(family, property, &value);
+    rocks.GetIntProperty(family.handle(), property, &value);
     return value;
   };
   FamilyCounts counts;
@@ -55,8 +57,14 @@ FamilyCounts CountFamily(rocksdb::DB& rocks, rocksdb::ColumnFamilyHandle* family
       read(Properties::kNumEntriesActiveMemTable) + read(Properties::kNumEntriesImmMemTables);
   counts.rows = entries - std::min(entries, counts.tombstones);
   counts.bytes = read(Properties::kCurSizeAllMemTables);
+  if (family.has_rows()) {
+    const DirtyRows dirty = family.rows().dirty();
+    counts.rows += dirty.rows;
+    counts.tombstones += dirty.deletions;
+    counts.bytes += dirty.bytes;
+  }
   rocksdb::ColumnFamilyMetaData tables;
-  rocks.GetColumnFamilyMetaData(family, &tables);
+  rocks.GetColumnFamilyMetaData(family.handle(), &tables);
   counts.bytes += tables.size;
   for (const rocksdb::LevelMetaData& level : tables.levels) {
     for (const rocksdb::SstFileMetaData& file : level.files) {
@@ -107,6 +115,7 @@ std::uint64_t BytesToRewrite(const FamilyCounts& counts, const std::optional<Key
 }  // namespace
 
 void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range) {
+  if (family.has_rows() && !WriteOut(database, family)) return;
   rocksdb::CompactRangeOptions options;
   options.exclusive_manual_compaction = false;
   // Otherwise a file may only be moved to the last level, with all its tombstones.
@@ -154,7 +163,7 @@ void TombstoneCompactor::Run(MonotonicTime now) {
 
 void TombstoneCompactor::Visit(const Family& family, FamilyKind kind, Watched& watched,
                                MonotonicTime now) {
-  const FamilyCounts counts = CountFamily(database_.rocks(), family.handle());
+  const FamilyCounts counts = CountFamily(database_.rocks(), family);
   const bool is_log = kind == FamilyKind::kLog;
   DeletedKeys::Sample deleted = family.deleted_keys().sample();
   // The sample grows while a large erasure is prepared, before its tombstones are there.

@@ -65,7 +65,7 @@ class WriteThrottleTest : public StorageFixture {
 TEST_F(WriteThrottleTest, OnlyTheGroupWithTheBacklogIsSlowedAndThenStopped) {
   {
     const CompactionPause pause;
-    AddLevel0Files(19);
+    AddLevel0Files(1 + 19);  // the first one goes to the last level
     EXPECT_EQ(BatchesAdmitted(kFirstDataGroup), 100);
     AddLevel0Files(1);
     EXPECT_EQ(BatchesAdmitted(kFirstDataGroup), 20);

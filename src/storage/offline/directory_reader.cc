@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "db/family_layout.h"
+#include "db/family_view.h"
 #include "db/read_only_database.h"
 #include "db/rocks_options.h"
 #include "files/bounded_file.h"
@@ -18,7 +19,6 @@
 #include "recovery/manifest_check.h"
 #include "recovery/wal_check.h"
 #include "seshat/base/try.h"
-#include "stores/family_view.h"
 #include "stores/rocks_snapshot.h"
 
 namespace seshat {

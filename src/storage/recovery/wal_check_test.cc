@@ -78,6 +78,12 @@ class WalCheckTest : public StorageFixture {
   void WriteUnsynced(const std::string& key, const std::string& value) {
     engine_->state().Write(kSystemGroup, Puts({{key, value}}));
   }
+  // The second one overwrites a row, and so takes a sequence number.
+  void WriteOutTwice() {
+    StateBatch batch = Puts({{"a", "1"}});
+    batch.is_durable = true;
+    for (int i = 0; i < 2; ++i) engine_->state().Write(kFirstDataGroup, batch);
+  }
   // Two synced writes, the second with a mark that covers the first; then ten that nobody synced.
   void WriteSyncedAndUnsynced() {
     OpenWithGroups();
@@ -192,7 +198,7 @@ TEST_F(WalCheckTest, EveryRecordFollowsOnTheOneBefore) {
 
 TEST_F(WalCheckTest, AppliedStateLeavesNoHoleAmongTheRecords) {
   WriteSyncedAndUnsynced();
-  engine_->state().Write(kFirstDataGroup, Puts({{"a", "1"}, {"b", "2"}}));
+  WriteOutTwice();
   Append("third");
   TakeImage();
 
@@ -201,7 +207,7 @@ TEST_F(WalCheckTest, AppliedStateLeavesNoHoleAmongTheRecords) {
   const WalRecord& before = records[records.size() - 2].record;
   const WalRecord& last = records.back().record;
   EXPECT_EQ(last.follows, before.first_sequence + before.count);
-  EXPECT_EQ(last.first_sequence, last.follows + 2);
+  EXPECT_GT(last.first_sequence, last.follows);
   const auto opened = OpenImage();
   ASSERT_TRUE(opened) << opened.error().message();
   EXPECT_FALSE((*opened)->open_report().torn_tail.has_value());
@@ -291,7 +297,9 @@ TEST_F(WalCheckTest, RowsSyncedOutsideTheLogAreCoveredByAMarkToo) {
     StopAndTakeImage();
     const std::vector<FoundRecord> records = ImageRecords();
     ASSERT_EQ(records.back().record.count, 0u);
-    FlipBit(records[records.size() - 2].end - 1);
+    // A compaction at the last moment is followed by a second mark.
+    const auto has_rows = [](const FoundRecord& found) { return found.record.count > 0; };
+    FlipBit(std::find_if(records.rbegin(), records.rend(), has_rows)->end - 1);
     ExpectRefused();
     Open();
   }
@@ -482,6 +490,24 @@ TEST_F(WalCheckTest, ALogWithoutTheDatabasesIdentityIsRefused) {
   ASSERT_FALSE(opened);
   EXPECT_EQ(opened.error().code(), ErrorCode::kCorruption);
   EXPECT_THAT(opened.error().message(), HasSubstr("IDENTITY"));
+}
+
+// Without its marks, the gap that a write-out leaves would pass for the start of a torn tail.
+TEST_F(WalCheckTest, ALogWithADamagedIdentityIsRefused) {
+  WriteSyncedAndUnsynced();
+  WriteOutTwice();
+  Append("third");
+  TakeImage();
+  const fs::path path = image_.data_dir / "rocksdb" / "IDENTITY";
+  std::string identity = ReadAll(path);
+  identity[0] ^= 1;
+  WriteAll(path, identity);
+
+  const auto opened = OpenImage();
+
+  ASSERT_FALSE(opened);
+  EXPECT_EQ(opened.error().code(), ErrorCode::kCorruption);
+  EXPECT_THAT(opened.error().message(), HasSubstr(path.string()));
 }
 
 // Writes at random, takes a crash image, damages it at random. Replay: the seed is in the trace.

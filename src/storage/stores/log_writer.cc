@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "db/family_layout.h"
+#include "db/write_out.h"
 #include "seshat/base/check.h"
 #include "seshat/ports/turn.h"
 #include "stores/rocks_incoming_state.h"
@@ -60,11 +61,10 @@ void LogWriter::Stop() {
 }
 
 void LogWriter::RecordLastSteps() {
-  // RocksDB's own flush at shutdown skips a family whose rows are all in immutable memtables.
   for (const GroupId group : database_.Groups()) {
     if (database_.stop().stopped()) break;
     if (group == kSystemGroup) continue;  // its state is in the write-ahead log
-    database_.Flush(*database_.Find(group)->family(FamilyKind::kKv), /*waits=*/true);
+    WriteOut(database_, *database_.Find(group)->family(FamilyKind::kKv));
   }
   rocksdb::CancelAllBackgroundWork(&database_.rocks(), true);
   if (!database_.stop().stopped() && database_.IsMarkDue() && WriteMark()) database_.Sync();

@@ -37,8 +37,8 @@ class LogWriter {
   // Finishes what is queued, writes and syncs a last mark, and ends the thread.
   void Stop();
 
-  // After Stop, last of all: flushes applied state, ends RocksDB's background work and records how
-  // far that synced the manifest, so that a later start takes damage to its end for what it is.
+  // After Stop, last of all: writes out applied state, ends RocksDB's background work and records
+  // how far that synced the manifest, so that a later start takes damage to its end for what it is.
   void RecordLastSteps();
 
   // Of log writes that are not durable yet.

@@ -9,6 +9,7 @@
 #include <tuple>
 #include <utility>
 
+#include "db/family_view.h"
 #include "db/read_only_database.h"
 #include "files/crc32c.h"
 #include "files/framed_file.h"
@@ -16,7 +17,6 @@
 #include "recovery/rocksdb_files.h"
 #include "seshat/base/try.h"
 #include "seshat/v1/storage.pb.h"
-#include "stores/family_view.h"
 
 namespace seshat {
 namespace {

@@ -22,6 +22,7 @@
 
 #include "db/database.h"
 #include "db/family_layout.h"
+#include "db/write_out.h"
 #include "files/posix_file.h"
 #include "files/rocks_status.h"
 #include "recovery/rocksdb_files.h"
@@ -122,7 +123,7 @@ Status FlushState(Database& database, const std::vector<GroupId>& groups, Famili
     if (families == nullptr) continue;  // dropped meanwhile
     const std::shared_ptr<const Family> family = families->family(FamilyKind::kKv);
     if (std::ranges::find(done, family) != done.end()) continue;
-    SESHAT_TRY(Flush(database, family->handle()));
+    if (!WriteOut(database, *family)) return MakeError(ErrorCode::kIo, "the node is stopping");
     done.push_back(family);
   }
   return {};

@@ -1,6 +1,8 @@
 // The power or any single operation of the disk fails while a snapshot is taken and kept, or a
 // state comes in and is installed, or groups begin anew: after a restart the old is there or the
 // new, never a mix, and the node starts.
+#include <algorithm>
+#include <climits>
 #include <functional>
 
 #include "faulty_disk.h"
@@ -74,8 +76,9 @@ class SnapshotCrashTest : public testing::Test {
     engine.reset();
     return before_the_end;
   }
-  void FailEverywhere(const Story& story, const Check& check) {
-    const int stride = static_cast<int>(NumberFromEnvironment("SESHAT_CRASH_STRIDE", 8));
+  void FailEverywhere(const Story& story, const Check& check, int stride_max = INT_MAX) {
+    const int stride =
+        std::min(stride_max, static_cast<int>(NumberFromEnvironment("SESHAT_CRASH_STRIDE", 8)));
     Random random(NumberFromEnvironment("SESHAT_FIRST_SEED", 1));
     int power_failures = 0;
     for (int nth = 1;; nth += 1 + stride / 4) {  // a story has only some 30 operations
@@ -143,6 +146,24 @@ TEST_F(SnapshotCrashTest, ASnapshotIsKeptWholeOrNotAtAll) {
   };
 
   FailEverywhere(story, check);
+}
+
+TEST_F(SnapshotCrashTest, DirtyRowsAreWrittenOutTogetherOrNotAtAll) {
+  const auto story = [this](StorageEngine& engine) {
+    StateBatch batch = Puts({{"new", "1"}, {"~own", "new"}});
+    batch.ops.push_back({.key = "old", .value = std::nullopt});
+    batch.is_durable = true;
+    engine.state().Write(kFirstDataGroup, std::move(batch));
+    return fatal_->reasons().empty();
+  };
+  const auto check = [](StorageEngine& engine, bool promised) {
+    const StateRows rows = RowsOf(engine);
+    EXPECT_EQ(rows, promised || rows.contains("new")
+                        ? (StateRows{{"later", "1"}, {"new", "1"}, {"~own", "new"}})
+                        : (StateRows{{"old", "1"}, {"~own", "old"}}));
+  };
+
+  FailEverywhere(story, check, /*stride_max=*/1);
 }
 
 TEST_F(SnapshotCrashTest, AStateIsInstalledWholeOrNotAtAll) {

@@ -252,7 +252,8 @@ TEST_F(SnapshotTest, ItHoldsOnToNoTablesOfLogs) {
   const std::shared_ptr<const Snapshot> kept = TakeAndKeep(1);
 
   EXPECT_THAT(FamiliesIn(options_.data_dir / "rocksdb"), testing::Contains("data_raft_log"));
-  EXPECT_THAT(FamiliesIn(snapshots_dir() / kept->name()), ElementsAre("data_kv", "default"));
+  // The files of a write-out name no family.
+  EXPECT_THAT(FamiliesIn(snapshots_dir() / kept->name()), ElementsAre("", "default"));
   EXPECT_EQ(RowsOf(*kept), (StateRows{{"key", "value"}}));
 }
 

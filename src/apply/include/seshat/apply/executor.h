@@ -56,6 +56,9 @@ struct ApplyOptions {
 //         version does not know, which only a newer leader can have proposed: the node must stop.
 Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const ApplyOptions& options,
                                DataCommand& scratch);
+// The same for a command that is decoded.
+Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
+                               const ApplyOptions& options);
 
 struct WaitingClient {
   std::uint64_t number = 0;  // ServedClient

@@ -136,6 +136,8 @@ std::string PrefixEnd(std::string_view prefix);
 
 // The row of a user's key. Pre: kind is kValue or kMembers.
 std::string ValueRowKey(RowKind kind, int database, std::string_view user_key);
+// The same, in a buffer that is used again.
+void AssignValueRowKey(std::string& row_key, RowKind kind, int database, std::string_view user_key);
 
 // A root names its tree by a number. MOVE leaves the pages of a large tree in their place; the
 // highest byte of the number is then that place plus one, and the tree is called moved.

@@ -7,7 +7,6 @@
 // changes. What the rows mean is not known here (transaction.h).
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -17,7 +16,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -28,6 +26,7 @@
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/client_events.h"
 #include "seshat/keyspace/command_budget.h"
+#include "seshat/keyspace/row_set.h"
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
@@ -45,33 +44,6 @@ class RowSource {
   virtual void Scan(
       std::string_view first, std::string_view end,
       const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
-};
-
-// One row in memory, or the knowledge that there is none. It stays where it is until the batch that
-// it belongs to has been taken; a page that is neither changed nor pinned, until EvictPages.
-struct Row {
-  bool exists() const { return !bytes.empty(); }
-
-  std::string_view key = {};
-  std::string bytes = {};
-
- private:
-  friend class Keyspace;
-  friend class PinnedRow;
-  std::size_t counted_bytes_ = 0;  // in Keyspace::held_bytes_
-  std::size_t charged_bytes_ = 0;  // to the budget with the number `charged_to_`
-  std::uint64_t charged_to_ = 0;
-  std::uint64_t saved_at_ = 0;  // the number of the last savepoint that can undo its changes
-  std::uint32_t pins_ = 0;
-  bool changed_ = false;
-  bool used_ = false;       // since rows were last let go
-  bool transient_ = false;  // it leaves the cache with the batch that changes it
-  // As the store has it; known once the row is changed.
-  bool stored_ = false;
-  bool stored_ttl_ = false;
-  bool stored_field_ttls_ = false;
-  UnixMillis stored_expiry_ = {};  // in the expiry index
-  std::uint64_t stored_hash_ = 0;
 };
 
 // A pointer to a row that Keyspace::EvictPages must keep.
@@ -94,7 +66,7 @@ class PinnedRow {
 };
 
 struct KeyspaceBatch {
-  StateBatch writes = {};  // ops in ascending key order; `applied` is the last
+  StateBatch writes = {};                          // `applied` is the last op
   std::optional<UnixMillis> earliest_expiry = {};  // of those that the batch added
   ClientEvents events = {};
   std::uint64_t fields_expired = 0;  // of hashes
@@ -113,7 +85,7 @@ class Keyspace {
 
   Row& Find(std::string_view row_key);
   // Find for bulk changes: `bytes` are the row as Scan has just shown it. The source is not asked
-  // again, and the row displaces nothing from a cache.
+  // again.
   Row& FindScanned(std::string_view row_key, std::string bytes);
   // The row's bytes, to be changed at once. Empty bytes: there is no such row any more.
   std::string& Edit(Row& row);
@@ -124,7 +96,7 @@ class Keyspace {
   // Frees the pages that were only read, once they are many, so that a command can go through a
   // value that is larger than memory. Views of pages that are not pinned become invalid.
   void EvictPages() {
-    if (loaded_bytes_ > std::min(kLoadedBytesMax, held_bytes_max_)) EvictLoadedPages();
+    if (loaded_bytes_ > loaded_bytes_max_) EvictLoadedPages();
   }
 
   // Since the last batch.
@@ -200,10 +172,10 @@ class Keyspace {
   // Starts a command, and counts it: the revision that its writes carry.
   Revision BeginCommand();
   // Everything since the last call, with the row `applied` saying that entries up to `index` are
-  // in. The caller writes it to the store before the next Find.
+  // in. No Row is valid afterwards. The caller writes it to the store before the next Find.
   KeyspaceBatch TakeBatch(LogIndex index, Term term);
-  // Bounds the rows that stay in memory after a batch. It changes no result.
-  void LimitCache(std::size_t bytes) { held_bytes_max_ = bytes; }
+  // Lowers the bound of EvictPages. It changes no result.
+  void LimitLoadedPages(std::size_t bytes) { loaded_bytes_max_ = bytes; }
 
   const AppliedState& applied() const { return applied_; }
   AppliedState& applied() { return applied_; }
@@ -215,15 +187,9 @@ class Keyspace {
  private:
   // Notes the keys with this prefix of their rows that clients wait for.
   void NoteWaitedFor(std::string_view prefix);
-  struct RowKeyHash {
-    using is_transparent = void;
-    std::size_t operator()(std::string_view key) const {
-      return std::hash<std::string_view>{}(key);
-    }
-  };
 
   static constexpr std::uint64_t kPagesErasedSingly = 256;
-  // Of the rows that stay in memory for the commands to come.
+  // Of the rows that were only read, for DropReadRows.
   static constexpr std::size_t kHeldBytesMax = std::size_t{128} << 20;
 
   // Of the pages that were read since the last batch.
@@ -231,7 +197,7 @@ class Keyspace {
 
   struct Savepoint;
 
-  Row& Load(std::string_view row_key);
+  void Load(Row& row);
   void Charge(Row& row, std::size_t bytes);
   void MarkChanged(Row& row);
   void Save(Row& row);
@@ -247,20 +213,18 @@ class Keyspace {
   template <typename IsMeant>
   void DropChangedRows(const IsMeant& is_meant);
   void Count(Row& row);
-  void LetRowsGo();
   void SumPages();
   void IndexExpiry(const Row& row, KeyspaceBatch& batch);
 
   RowSource& source_;
   AppliedState applied_;
-  // Rows stay after their batch, as long as there is room: the applier alone changes what is
-  // stored.
-  std::pmr::unordered_map<std::pmr::string, Row, RowKeyHash, std::equal_to<>> rows_;
+  RowSet rows_;  // since the last batch
   std::vector<Row*> changed_;
   // The first rows of `changed_` by key. Only Scan adds to it, so other commands do not pay for it.
   std::map<std::string_view, const Row*> sorted_changes_;
   std::vector<Row*> loaded_pages_;  // candidates for EvictPages
   std::size_t loaded_bytes_ = 0;
+  std::size_t loaded_bytes_max_ = kLoadedBytesMax;
   Row* last_edit_ = nullptr;  // its size may have changed since it was counted
   CommandBudget budget_;
   std::uint64_t budget_number_ = 1;
@@ -277,7 +241,6 @@ class Keyspace {
   bool has_hidden_due_key_ = false;
   bool all_erased_ = false;  // likewise, everything but the group's own rows
   std::size_t held_bytes_ = 0;
-  std::size_t held_bytes_max_ = kHeldBytesMax;
   std::size_t changed_bytes_ = 0;
 };
 

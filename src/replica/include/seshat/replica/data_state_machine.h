@@ -11,10 +11,13 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
+#include <string_view>
 #include <vector>
 
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
+#include "seshat/apply/row_prefetch.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
@@ -68,9 +71,6 @@ struct DataStateMachineOptions {
   // From the replicated settings, fixed when the cluster was founded: replicas must agree.
   ReplicatedLimits limits;
   Gauge* key_count = nullptr;  // storage_num_keys; null: not reported
-  // How many data groups share the node's memory, this one included. Null: it is alone.
-  const std::atomic<std::size_t>* sharing_groups = nullptr;
-  const std::atomic<std::size_t>* cache_bytes = nullptr;  // what they share; set both or neither
   // Held from when a command turns out to be large until its batch is written, so that the shards
   // of a node need the memory of one budget together. Null: the group is alone.
   Mutex* large_commands = nullptr;
@@ -109,7 +109,11 @@ class DataStateMachine final : public StateMachine {
   DataStateMachine(StateStore& store, const DataStateMachineOptions& options);
 
   Status ApplyEntry(CommittedEntry& entry);
-  Status ApplyCommand(CommittedEntry& entry, std::size_t i, UnixMillis time);
+  // Decodes the first of these commands into `decoded_`, and prefetches their rows. Returns how
+  // many.
+  Result<std::size_t> DecodeAhead(std::span<const std::string_view> commands);
+  Status ApplyCommand(const DataCommand& command, std::unique_ptr<ProposalWaiter> waiter,
+                      UnixMillis time);
   void EndEntry(const CommittedEntry& entry, bool must_write);
   bool IsBatchFull() const;
   void WritePart(const CommittedEntry& entry, std::size_t commands);
@@ -125,7 +129,8 @@ class DataStateMachine final : public StateMachine {
   const DataStateMachineOptions options_;
   std::optional<Keyspace> keyspace_;  // empty only while it is opened
   const std::shared_ptr<DataGroupInfo> info_;
-  DataCommand scratch_;
+  std::vector<DataCommand> decoded_;  // kept for their buffers
+  RowPrefetch prefetch_;
   std::uint64_t last_move_ = 0;      // as of the last batch
   std::vector<EntryEvents> events_;  // of the batch
   Term told_term_;                   // the last one that clients know of

@@ -34,6 +34,7 @@ class RocksSnapshotStore;
 class RocksStateStore;
 class StopSwitch;
 class TombstoneCompactor;
+class WriteOutThread;
 
 struct DiskSpace {
   std::uint64_t free_bytes = 0;  // for an unprivileged process
@@ -132,6 +133,7 @@ class StorageEngine {
   std::unique_ptr<DirectoryLock> lock_;
   std::unique_ptr<Database> database_;
   std::unique_ptr<LogWriter> writer_;
+  std::unique_ptr<WriteOutThread> write_out_;
   std::unique_ptr<RocksLogStore> log_;
   std::unique_ptr<RocksStateStore> state_;
   std::unique_ptr<RocksSnapshotStore> snapshots_;

@@ -23,8 +23,8 @@ namespace seshat {
 // What may be kept in memory, in bytes.
 struct StorageMemory {
   std::size_t block_cache_bytes = std::size_t{256} << 20;
-  std::size_t row_cache_bytes = std::size_t{256} << 20;
-  std::size_t write_buffer_bytes = std::size_t{256} << 20;  // memtables of all families together
+  std::size_t row_cache_bytes = std::size_t{256} << 20;     // clean rows
+  std::size_t write_buffer_bytes = std::size_t{256} << 20;  // dirty rows and memtables
 };
 
 struct StorageOptions {
@@ -36,8 +36,8 @@ struct StorageOptions {
   std::size_t log_batch_bytes_max = std::size_t{16} << 20;  // what one sync covers at most, about
   // How long after the last sync the log writer records how far that sync reached.
   std::chrono::milliseconds idle_mark_delay{100};
-  // A start applies again what had not been flushed. Commands whose applying took longer than this,
-  // in processor time, are flushed. Per group.
+  // A start applies again what had not been written out. Commands whose applying took longer than
+  // this, in processor time, are written out. Per group.
   std::chrono::milliseconds redo_time_max{2000};
   // RocksDB begins a new manifest beyond it. Each snapshot copies the manifest. Keep it well above
   // what describes the live files, about 300 bytes for each.

@@ -3,19 +3,20 @@
 
 #include <rocksdb/db.h>
 
-#include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <utility>
 
 #include "files/rocks_status.h"
+#include "rows/stored_rows.h"
 #include "seshat/base/error.h"
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
 
 // Threads: immutable. Lifetime: `stop`, `rocks` and `family` outlive it, or `owner` keeps them.
-class FamilyView final : public StateView {
+class FamilyView final : public OpenEndedView {
  public:
   // A failed read calls `stop`, unless that is null. The view releases `snapshot`; without one it
   // reads the latest state.
@@ -34,8 +35,8 @@ class FamilyView final : public StateView {
   FamilyView& operator=(const FamilyView&) = delete;
 
   Result<Lookup> Get(std::string_view key, ReadTier tier) const override;
-  Status Scan(std::string_view first, std::string_view end,
-              const std::function<bool(std::string_view, std::string_view)>& visit) const override;
+  Status ScanFrom(std::string_view first, std::optional<std::string_view> end,
+                  const RowVisitor& visit) const override;
 
  private:
   std::unexpected<Error> ReadFailed(const rocksdb::Status& status, std::string_view what) const;
@@ -45,6 +46,25 @@ class FamilyView final : public StateView {
   rocksdb::ColumnFamilyHandle* const family_;
   const std::shared_ptr<const void> owner_;
   const rocksdb::Snapshot* const snapshot_;
+};
+
+// Threads: immutable. Lifetime: `stop`, `rocks` and `family` outlive it and its views.
+class FamilyRows final : public StoredRows {
+ public:
+  FamilyRows(StopSwitch& stop, rocksdb::DB& rocks, rocksdb::ColumnFamilyHandle* family)
+      : stop_(stop), rocks_(rocks), family_(family) {}
+
+  Result<Lookup> Get(std::string_view key, ReadTier tier) const override {
+    return FamilyView(&stop_, rocks_, family_).Get(key, tier);
+  }
+  std::unique_ptr<OpenEndedView> View() const override {
+    return std::make_unique<FamilyView>(&stop_, rocks_, family_, nullptr, rocks_.GetSnapshot());
+  }
+
+ private:
+  StopSwitch& stop_;
+  rocksdb::DB& rocks_;
+  rocksdb::ColumnFamilyHandle* const family_;
 };
 
 }  // namespace seshat

@@ -1,4 +1,4 @@
-#include "stores/family_view.h"
+#include "db/family_view.h"
 
 #include <fmt/core.h>
 #include <rocksdb/perf_level.h>
@@ -40,13 +40,12 @@ Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   return ReadFailed(status, "cannot read a key");
 }
 
-Status FamilyView::Scan(
-    std::string_view first, std::string_view end,
-    const std::function<bool(std::string_view, std::string_view)>& visit) const {
-  const rocksdb::Slice upper_bound(end);
+Status FamilyView::ScanFrom(std::string_view first, std::optional<std::string_view> end,
+                            const RowVisitor& visit) const {
+  const rocksdb::Slice upper_bound(end.value_or(""));
   rocksdb::ReadOptions options = IterationOptions();
   options.snapshot = snapshot_;
-  options.iterate_upper_bound = &upper_bound;
+  if (end) options.iterate_upper_bound = &upper_bound;
   std::unique_ptr<rocksdb::Iterator> it(rocks_.NewIterator(options, family_));
   std::size_t bytes = 0;
   for (it->Seek(first); it->Valid(); it->Next()) {
