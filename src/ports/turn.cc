@@ -39,7 +39,7 @@ bool Turn::HasActions() const {
 }
 
 void Turn::End() {
-  while (ActionsOf(Step::kWork).RunNext() || ActionsOf(Step::kOutput).RunNext()) continue;
+  while (std::ranges::any_of(steps_, [](Actions& actions) { return actions.RunNext(); })) continue;
 }
 
 bool Turn::Actions::RunNext() {

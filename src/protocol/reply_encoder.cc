@@ -13,12 +13,11 @@ constexpr std::string_view kLineEnd = "\r\n";
 
 template <typename Integer>
 void AppendHeader(char type, Integer value, std::string& out) {
-  std::array<char, 24> text;
-  const auto [end, code] = std::to_chars(text.data(), text.data() + text.size(), value);
+  std::array<char, 24> text{type};
+  const auto [end, code] = std::to_chars(&text[1], &text[text.size() - kLineEnd.size()], value);
   SESHAT_CHECK(code == std::errc());
-  out.push_back(type);
-  out.append(text.data(), end);
-  out.append(kLineEnd);
+  out.append(text.data(),
+             static_cast<std::size_t>(end - text.data()) + kLineEnd.copy(end, kLineEnd.size()));
 }
 
 // A line of text; line ends inside it would be taken for the end of the reply.

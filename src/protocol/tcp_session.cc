@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "seshat/ports/turn.h"
 #include "seshat/resp/reply_encoder.h"
 
 namespace seshat {
@@ -73,6 +74,10 @@ void TcpWorker::EndTurn() {
     session->EndTurn();
   }
   touched_.clear();
+}
+
+void TcpWorker::EndTurnLater() {
+  Turn::Defer(Turn::Step::kLast, this, [this] { EndTurn(); });
 }
 
 void TcpWorker::Throttle(std::weak_ptr<TcpSession> session) {
@@ -244,8 +249,7 @@ void TcpSession::OnReadable(const IoResult& read) {
     return worker_.EndTurn();
   }
   if (got > 0) {
-    std::ranges::copy(std::string_view(first_bytes_.data(), got),
-                      input_.Space(std::max(missing_, got)).begin());
+    std::copy_n(first_bytes_.data(), got, input_.Space(std::max(missing_, got)).data());
     has_unparsed_ = true;
   }
   Received(read);
@@ -257,7 +261,7 @@ void TcpSession::OnReadable(const IoResult& read) {
     if (got == first_bytes_.size() && !parses_first) Read();
     if (!aborted_) HandleInput();
   }
-  worker_.EndTurn();
+  output_.bytes() > kTurnBytesMax ? worker_.EndTurn() : worker_.EndTurnLater();
 }
 
 void TcpSession::AdmitInput() {

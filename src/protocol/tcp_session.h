@@ -85,6 +85,9 @@ class TcpWorker {
   void Touch(std::shared_ptr<TcpSession> session) { touched_.push_back(std::move(session)); }
   // Lets every touched session write, read on or close. Each entry from the event loop ends so.
   void EndTurn();
+  // The same, once all sockets that are ready have been read. A client with many connections is
+  // then woken once for their replies.
+  void EndTurnLater();
   // Has TcpSession::RetryAdmission() called in a moment.
   void Throttle(std::weak_ptr<TcpSession> session);
   // Called by a session that has closed.

@@ -23,7 +23,8 @@ class Turn {
   // No action runs while one of an earlier step waits.
   enum class Step {
     kWork,    // may fill further queues
-    kOutput,  // writes to a socket, or wakes a thread
+    kOutput,  // writes to a peer, or wakes a thread
+    kLast,    // serves the sockets of clients, for which nothing else on this node waits
   };
 
   Turn();
@@ -58,7 +59,7 @@ class Turn {
   Actions& ActionsOf(Step step) { return steps_[static_cast<std::size_t>(step)]; }
 
   Turn* const outer_;
-  std::array<Actions, 2> steps_;
+  std::array<Actions, 3> steps_;
 };
 
 // Runs an event loop, such as Asio's, until it stops. A turn lasts until no handler is ready. It is
