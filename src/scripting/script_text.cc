@@ -47,8 +47,9 @@ Status ReadFlags(std::string_view names, ScriptFlags& flags) {
 std::string Sha1Hex(std::string_view bytes) {
   std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
   unsigned int size = 0;
-  SESHAT_CHECK(EVP_Digest(bytes.data(), bytes.size(), digest.data(), &size, EVP_sha1(), nullptr) ==
-               1);
+  // EVP_sha1() would look the algorithm up in each call, which takes longer than a short script.
+  static const EVP_MD* const sha1 = EVP_MD_fetch(nullptr, "SHA1", nullptr);
+  SESHAT_CHECK(EVP_Digest(bytes.data(), bytes.size(), digest.data(), &size, sha1, nullptr) == 1);
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string text;
   text.reserve(2 * std::size_t{size});
