@@ -4,7 +4,7 @@ seshat_layer(service
     clients/client_registry.cc clients/command_watch.cc clients/key_tracking.cc
     clients/local_clients.cc clients/process_usage.cc clients/request_metrics.cc
     clients/running_script.cc clients/subscriptions.cc
-    routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
+    routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
     routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
@@ -35,7 +35,7 @@ seshat_layer(service
     acl/access_test.cc acl/users_test.cc
     clients/memory_limit_test.cc
     routing/forward_receiver_test.cc routing/future_test.cc routing/master_map_test.cc
-    routing/peer_messages_test.cc
+    routing/broadcast_test.cc routing/peer_messages_test.cc
     routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc
     scripts/scripts_test.cc
     events/blocked_clients_test.cc events/event_feeds_test.cc

@@ -74,11 +74,12 @@ class ShardedHistogram final : public Histogram, public Series {
     }
   }
 
-  void Observe(double value) override {
+  void Observe(double value) override { ObserveRepeated(value, 1); }
+  void ObserveRepeated(double value, std::uint32_t times) override {
     Shard& shard = shards_[ThisThreadsShard()];
     const auto bucket = std::lower_bound(bounds_.begin(), bounds_.end(), value) - bounds_.begin();
-    shard.counts[static_cast<std::size_t>(bucket)].fetch_add(1, std::memory_order_relaxed);
-    shard.sum.fetch_add(value, std::memory_order_relaxed);
+    shard.counts[static_cast<std::size_t>(bucket)].fetch_add(times, std::memory_order_relaxed);
+    shard.sum.fetch_add(value * times, std::memory_order_relaxed);
   }
 
   void Collect(prometheus::ClientMetric& metric) const override {

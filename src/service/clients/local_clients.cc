@@ -73,7 +73,7 @@ void LocalClients::ReportScriptCalls(const std::string& encoded) {
   for (const v1::ScriptCalls::Total& total : calls.totals()) {
     if (total.calls() == 0 || total.nanoseconds() < 0) continue;
     metrics.Record(env_.commands.FindByFullName(total.command()), total.is_error(),
-                   Duration(total.nanoseconds()), total.calls());
+                   Duration(total.nanoseconds()) / total.calls(), total.calls());
   }
   for (const std::string& line : calls.lines()) monitors.Tell(line);
 }

@@ -75,12 +75,11 @@ void RequestMetrics::Resolve(Metrics& metrics, const std::string& node, std::str
 void RequestMetrics::Record(const CommandSpec* spec, bool is_error, Duration took,
                             std::uint32_t calls) {
   PerCommand& command = spec == nullptr ? unknown_ : by_command_.find(spec)->second;
-  const Duration mean = took / calls;
   (is_error ? command.error : command.ok)->Increment(calls);
-  command.seconds->Observe(std::chrono::duration<double>(mean).count());
+  command.seconds->ObserveRepeated(std::chrono::duration<double>(took).count(), calls);
   command.calls.fetch_add(calls, std::memory_order_relaxed);
-  command.nanoseconds.fetch_add(took.count(), std::memory_order_relaxed);
-  command.by_duration[BucketOf(mean)].fetch_add(calls, std::memory_order_relaxed);
+  command.nanoseconds.fetch_add(took.count() * calls, std::memory_order_relaxed);
+  command.by_duration[BucketOf(took)].fetch_add(calls, std::memory_order_relaxed);
   total_.fetch_add(calls, std::memory_order_relaxed);
   if (!is_error) return;
   command.failed.fetch_add(calls, std::memory_order_relaxed);

@@ -56,8 +56,7 @@ class RequestMetrics {
 
   RequestMetrics(Metrics& metrics, NodeId node, const CommandTable& commands);
 
-  // A request was answered. Null: it named no command. Several `calls` of a script `took` so long
-  // together; Prometheus's histogram gets their mean, once.
+  // `calls` of one command were answered, and each `took` so long. Null: they named no command.
   void Record(const CommandSpec* spec, bool is_error, Duration took, std::uint32_t calls = 1);
   // Writes were forwarded to the leader, which has answered, or the call failed.
   void RecordForward(Duration took);

@@ -97,6 +97,7 @@ std::size_t ClientConnection::InFlight() const {
 
 std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   taken_at_ = dispatcher_.now();
+  dispatcher_.Prefetch(requests);
   std::size_t taken = 0;
   while (taken < requests.size() && !closing_ && Take(requests[taken], requests.size() - taken))
     ++taken;

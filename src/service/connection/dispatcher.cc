@@ -71,8 +71,21 @@ Dispatcher::Dispatcher(Session& session, std::shared_ptr<IoLane> lane, ReplyWrit
 
 void Dispatcher::BeginTurn() {
   now_ = env_.Now();
+  leased_group_.reset();
   const std::shared_ptr<const RoutingTable>& newest = lane_->Table(session_.node->routing->router);
   if (table_ != newest) table_ = newest;
+}
+
+void Dispatcher::Prefetch(std::span<const Arguments> requests) {
+  const bool has_one_key = requests.size() == 1 && requests.front().size() <= 2;
+  if (has_one_key || table_->shards().size() != 1) return;
+  RowPrefetch& prefetch = lane_->prefetch();
+  for (const Arguments arguments : requests) {
+    const CommandSpec* const spec = env_.commands.Find(arguments[0]);
+    if (spec == nullptr || !Has(spec->flags, CommandFlag::kReadOnly) || prefetch.IsFull()) break;
+    prefetch.Add(*spec, arguments, session_.database);
+  }
+  prefetch.Announce(*env_.ports.store, table_->shards().front().id);
 }
 
 template <typename Kind, typename... Rest>
@@ -336,19 +349,28 @@ ReadOptions Dispatcher::OptionsOfNextRead() {
           .level = table().state().feature_level};
 }
 
+// All requests of a turn arrived before it began, so one look at the lease serves them all.
+bool Dispatcher::HasLease(const ShardRoute& route) {
+  if (leased_group_ == route.id) return true;
+  const ShardGroup* const replica = route.replica.group.get();
+  leased_group_.reset();
+  if (replica == nullptr || env_.options.reads_are_stale || !replica->TryLeaseRead(permit_)) {
+    return false;
+  }
+  leased_group_ = route.id;
+  return true;
+}
+
 bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
                                const ShardRoute& route, bool is_long) {
-  const ShardGroup* replica = route.replica.group.get();
-  ReadPermit permit;
-  const bool leased =
-      replica != nullptr && !env_.options.reads_are_stale && replica->TryLeaseRead(permit);
+  const bool leased = HasLease(route);
   ReadOptions options = OptionsOfNextRead();
   std::size_t refused_bytes = 0;
   if (leased && !is_long) {
     const ReadableRows rows{
         .store = env_.ports.store, .group = route.id, .tier = ReadTier::kMemory};
     ReplyBudget budget{.bytes_max = env_.options.reply_bytes_max};
-    options.read_time = permit.leader_time;
+    options.read_time = permit_.leader_time;
     options.lookups = &route.replica.info->lookups;
     options.hints = &route.replica.info->hints;
     Result<ReadOutcome> outcome = ExecuteRead(spec, arguments, rows, options, budget);
@@ -367,7 +389,7 @@ bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
   reads_ = BeginStage<ReadStage>(table_, route);
   reads_->Add(spec, arguments, options, is_long);
   reads_->ExpectReply(refused_bytes);
-  if (leased) reads_->UsePermit(permit);
+  if (leased) reads_->UsePermit(permit_);
   return true;
 }
 

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <span>
 #include <variant>
 #include <vector>
 
@@ -39,6 +40,8 @@ class Dispatcher {
   bool is_sealed() const { return !std::holds_alternative<std::monostate>(last_); }
   bool may_block() const { return std::holds_alternative<MayBlock>(last_); }
 
+  // Announces the rows of the reads that `requests` begin with.
+  void Prefetch(std::span<const Arguments> requests);
   // `requests_left`: in this batch, this one included.
   bool Take(const CommandSpec& spec, Arguments arguments, std::size_t requests_left);
   // Takes a command whose reply is known. The reply keeps its place behind the stage.
@@ -82,6 +85,8 @@ class Dispatcher {
   // Serves a read from memory under a lease if possible, and else begins a stage with it.
   bool ReadOnTheSpot(const CommandSpec& spec, Arguments arguments, const ShardRoute& route,
                      bool is_long);
+  // Sets `permit_`.
+  bool HasLease(const ShardRoute& route);
   ReadOptions OptionsOfNextRead();
 
   // Pre: there is no stage.
@@ -102,6 +107,8 @@ class Dispatcher {
   MonotonicTime received_at_;
   std::shared_ptr<const RoutingTable> table_;
   std::size_t requests_left_ = 0;
+  std::optional<GroupId> leased_group_;  // `permit_` is for this one, and from this turn
+  ReadPermit permit_;
 
   std::shared_ptr<Stage> stage_;
   // The stage while it is being built, by its kind.

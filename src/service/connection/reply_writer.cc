@@ -1,5 +1,7 @@
 #include "connection/reply_writer.h"
 
+#include <algorithm>
+#include <cstdint>
 #include <utility>
 
 namespace seshat {
@@ -56,7 +58,14 @@ void ReplyWriter::SendIfAbove(std::size_t bytes) {
 void ReplyWriter::Flush() {
   if (!done_.empty()) {
     const MonotonicTime now = session_.node->env.Now();
-    for (const Done& done : done_) metrics_.Record(done.spec, done.is_error, now - done.started_at);
+    // A pipeline mostly repeats one command, and each record is several atomic operations.
+    for (auto first = done_.begin(); first != done_.end();) {
+      const auto end =
+          std::find_if(first, done_.end(), [&](const Done& done) { return done != *first; });
+      metrics_.Record(first->spec, first->is_error, now - first->started_at,
+                      static_cast<std::uint32_t>(end - first));
+      first = end;
+    }
     RemoveInFlight(done_.size());
     done_.clear();
   }

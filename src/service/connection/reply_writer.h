@@ -37,6 +37,8 @@ class ReplyWriter {
  private:
   // A reply that is yet to be counted.
   struct Done {
+    bool operator==(const Done&) const = default;
+
     const CommandSpec* spec = nullptr;
     bool is_error = false;
     MonotonicTime started_at;

@@ -90,10 +90,10 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   }
   const RespVersion version = request.version;
   DataCommand command;
-  const CommandSpec* const spec = FindOnlyCommand(request, command);
-  if (spec != nullptr && spec->node.on_each_node != nullptr) {
-    return done(OnlyReply(spec->node.on_each_node(routing_, command.arguments), version));
-  }
+  const CommandSpec* const spec = request.group == kSystemGroup || request.commands.empty()
+                                      ? nullptr
+                                      : Resolve(request.commands.front(), command);
+  if (spec != nullptr && spec->node.on_each_node != nullptr) return done(AnswerBroadcast(request));
   const GroupReplica replica = request.group == kSystemGroup
                                    ? GroupReplica{.group = routing_.SystemGroup()}
                                    : routing_.router.FindReplica(request.group);
@@ -103,7 +103,7 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   // Below that level it would not keep the replies, so a command might run twice.
   if (request.kind == ForwardKind::kCoordinated && !routing_.env.IsUpgraded())
     return done(NotLeader(kNoNode));
-  if (spec == nullptr || spec->node.on_leader == nullptr)
+  if (spec == nullptr || spec->node.on_leader == nullptr || request.commands.size() > 1)
     return Propose(std::move(request), replica, std::move(done));
 
   if (std::optional<Reply> error = spec->node.check(command.arguments))
@@ -118,13 +118,23 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
        }});
 }
 
-const CommandSpec* ForwardReceiver::FindOnlyCommand(const ForwardRequest& request,
-                                                    DataCommand& command) const {
-  if (request.group == kSystemGroup || request.commands.size() != 1 ||
-      !DecodeDataCommand(request.commands.front(), command) || command.arguments.empty()) {
-    return nullptr;
-  }
+const CommandSpec* ForwardReceiver::Resolve(std::string_view bytes, DataCommand& command) const {
+  if (!DecodeDataCommand(bytes, command) || command.arguments.empty()) return nullptr;
   return routing_.env.commands.Resolve(command.arguments).value_or(nullptr);
+}
+
+ForwardReply ForwardReceiver::AnswerBroadcast(const ForwardRequest& request) {
+  ForwardReply answer{.status = ForwardReply::Status::kDone};
+  DataCommand command;
+  for (const std::string& bytes : request.commands) {
+    const CommandSpec* const spec = Resolve(bytes, command);
+    const bool is_for_each_node = spec != nullptr && spec->node.on_each_node != nullptr;
+    answer.replies.push_back(Encoded(is_for_each_node
+                                         ? spec->node.on_each_node(routing_, command.arguments)
+                                         : NotApplied("the command was sent to all nodes"),
+                                     request.version));
+  }
+  return answer;
 }
 
 void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replica, Done done) {

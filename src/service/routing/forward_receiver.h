@@ -48,8 +48,9 @@ class ForwardReceiver : public std::enable_shared_from_this<ForwardReceiver> {
   void Receive(NodeId from, ForwardRequest request, Done done);
   void Read(const ForwardRequest& request, Done done);
   void Propose(ForwardRequest request, const GroupReplica& replica, Done done);
-  // The row of its command, if it has just one, which is decoded into `command`; else null.
-  const CommandSpec* FindOnlyCommand(const ForwardRequest& request, DataCommand& command) const;
+  // Null unless `bytes` are one command of a client that this node knows.
+  const CommandSpec* Resolve(std::string_view bytes, DataCommand& command) const;
+  ForwardReply AnswerBroadcast(const ForwardRequest& request);
   Work Prepare(ForwardRequest request);
   Status Check(GroupId group, std::string_view bytes);
   Status CheckClientCommand(const DataCommand& command);

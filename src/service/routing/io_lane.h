@@ -13,6 +13,7 @@
 
 #include "routing/router.h"
 #include "seshat/apply/data_command.h"
+#include "seshat/apply/row_prefetch.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
@@ -23,6 +24,7 @@ namespace seshat {
 
 class LeaderClient;
 class Stage;
+struct BroadcastBatch;
 
 // Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
 // arrival. Only the first of each line watches the keys.
@@ -61,6 +63,9 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   void Park(std::shared_ptr<LeaderClient> request);
 
   WaitLines& wait_lines() { return wait_lines_; }
+  // What is to be sent to all nodes when the turn ends.
+  std::weak_ptr<BroadcastBatch>& broadcast_batch() { return broadcast_batch_; }
+  RowPrefetch& prefetch() { return prefetch_; }
 
   std::uint64_t session() const { return session_; }
   // For a command that may have to be sent again. `Release` it when its reply is here, or nobody
@@ -91,6 +96,8 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   std::vector<std::shared_ptr<LeaderClient>> watched_;
   std::vector<std::shared_ptr<LeaderClient>> parked_;
   WaitLines wait_lines_;
+  std::weak_ptr<BroadcastBatch> broadcast_batch_;
+  RowPrefetch prefetch_;
   std::vector<UniqueFunction<void()>> draining_;
   bool deadlines_armed_ = false;
   bool retries_armed_ = false;

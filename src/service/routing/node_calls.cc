@@ -2,13 +2,16 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <functional>
+#include <iterator>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "clients/owned_arguments.h"
+#include "routing/broadcast.h"
 #include "routing/leader_client.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -17,7 +20,6 @@ namespace {
 
 // What an answer that the leader gives at the last moment takes to come here.
 constexpr Duration kAnswerDelay = std::chrono::milliseconds(500);
-constexpr Duration kNodeTimeout = std::chrono::seconds(1);
 
 // Threads: as LeaderClient.
 class LeaderCommand final : public LeaderClient,
@@ -88,23 +90,6 @@ class LeaderCommand final : public LeaderClient,
   NodeId* answered_by_ = nullptr;
 };
 
-// Sends the command to all other nodes.
-std::vector<Future<ForwardReply>> Broadcast(const ShardCalls& calls, Arguments arguments) {
-  const std::string request =
-      EncodePeerRequest(ForwardRequest{.group = kFirstDataGroup,
-                                       .commands = {EncodeClientCommand(0, arguments)},
-                                       .version = RespVersion::kResp3,
-                                       .time_left = kNodeTimeout});
-  const std::shared_ptr<const RoutingTable> table = calls.table();
-  std::vector<Future<ForwardReply>> answers;
-  for (const ClusterMember& member : table->state().members) {
-    if (member.id == calls.env().options.node) continue;
-    calls.routing().Forward(member.id, request, calls.Now() + kNodeTimeout,
-                            calls.lane().Bind(PromiseOf(answers.emplace_back())));
-  }
-  return answers;
-}
-
 }  // namespace
 
 Future<Reply> AskLeader(const ShardCalls& calls, GroupId group, const CommandSpec& spec,
@@ -128,12 +113,11 @@ Future<Reply> AskAllNodes(const ShardCalls& calls, const CommandSpec& spec, Argu
   const bool is_local = calls.env().options.redis_mode == RedisMode::kCluster &&
                         Has(spec.flags, CommandFlag::kPubSub) &&
                         spec.node.channels == ChannelArguments::kNone;
-  std::vector<Future<ForwardReply>> others;
-  if (!is_local) others = Broadcast(calls, arguments);
-  if (!awaits_others) others.clear();
-  for (const Future<ForwardReply>& other : others) {
-    const ForwardReply answer = co_await other;
-    if (answer.replies.size() == 1) replies.push_back(DecodeForwardedReply(answer.replies.front()));
+  if (is_local) co_return spec.node.combine(replies);
+  const Future<std::vector<Reply>> others = Broadcast(calls, spec, arguments);
+  if (awaits_others) {
+    std::vector<Reply> answers = co_await others;
+    std::ranges::move(answers, std::back_inserter(replies));
   }
   co_return spec.node.combine(replies);
 }

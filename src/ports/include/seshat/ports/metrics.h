@@ -1,6 +1,7 @@
 // Counters, gauges and histograms, named by the specification; exported by admin.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
@@ -29,6 +30,9 @@ class Histogram {
  public:
   virtual ~Histogram() = default;
   virtual void Observe(double value) = 0;
+  virtual void ObserveRepeated(double value, std::uint32_t times) {
+    for (; times > 0; --times) Observe(value);
+  }
 };
 
 // Asking twice for the same name and labels gives the same object, which lives as long as this.

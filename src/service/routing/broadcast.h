@@ -1,0 +1,17 @@
+// Commands that every node runs for itself, such as PUBLISH.
+#pragma once
+
+#include <vector>
+
+#include "routing/future.h"
+#include "routing/shard_calls.h"
+
+namespace seshat {
+
+// Sends the command to all other nodes, and gives the replies of those that answer within a second.
+// The messages that a lane publishes in one turn share one request to each node, and keep their
+// order.
+Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
+                                     Arguments arguments);
+
+}  // namespace seshat
