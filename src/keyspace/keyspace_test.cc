@@ -77,7 +77,7 @@ TEST_F(KeyspaceTest, AScanSeesWhatIsStoredAndWhatIsNotYet) {
   EXPECT_EQ(Keys(1), "e");
 }
 
-TEST_F(KeyspaceTest, ABatchHasItsRowsInByteOrderAndTheGroupsStateLast) {
+TEST_F(KeyspaceTest, ABatchHasItsRowsTheirExpiryIndexAndTheGroupsStateLast) {
   rows_.BeginEntry(UnixMillis{7}, Term(1));
   Put(0, "k", UnixMillis{5000});
   Put(0, "a");
@@ -86,7 +86,11 @@ TEST_F(KeyspaceTest, ABatchHasItsRowsInByteOrderAndTheGroupsStateLast) {
   store_.Write(kTestGroup, batch.writes);
 
   ASSERT_EQ(batch.writes.ops.size(), 4U);
-  EXPECT_TRUE(std::ranges::is_sorted(batch.writes.ops, {}, &StateOp::key));
+  for (const std::string& key :
+       {ValueRowKey(RowKind::kValue, 0, "a"), ValueRowKey(RowKind::kValue, 0, "k"),
+        ExpiryRowKey(0, UnixMillis{5000}, "k")}) {
+    EXPECT_EQ(std::ranges::count(batch.writes.ops, key, &StateOp::key), 1) << PrintableKey(key);
+  }
   EXPECT_EQ(batch.writes.ops.back().key, kAppliedRowKey);
   EXPECT_EQ(batch.earliest_expiry, UnixMillis{5000});
   const AppliedState applied = ReadAppliedState(store_, kTestGroup).value();
