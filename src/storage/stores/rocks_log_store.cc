@@ -1,6 +1,7 @@
 #include "stores/rocks_log_store.h"
 
 #include <fmt/core.h>
+#include <rocksdb/convenience.h>
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
@@ -30,6 +31,16 @@ rocksdb::ReadOptions LogReadOptions() {
   rocksdb::ReadOptions options = IterationOptions();
   options.fill_cache = false;  // a follower that catches up must not push out clients' data
   return options;
+}
+
+// In table files.
+std::uint64_t RecordBytes(rocksdb::DB& rocks, const Family& log, LogIndex first, LogIndex end) {
+  const LogKey first_key(first);
+  const LogKey end_key(end);
+  const rocksdb::Range range(first_key.view(), end_key.view());
+  std::uint64_t bytes = 0;
+  rocks.GetApproximateSizes(log.handle(), &range, 1, &bytes).PermitUncheckedError();
+  return bytes;
 }
 
 }  // namespace
@@ -145,14 +156,15 @@ Result<std::vector<LogRecord>> RocksLogStore::Read(GroupId group, LogIndex first
                                                    std::size_t bytes_max) {
   const std::shared_ptr<const GroupFamilies> families = database_.Find(group);
   if (families == nullptr) return UnknownGroup(group);
-  // Those before the start may still be there, and are no part of the log any more.
-  if (first < writer_.DurableStartOf(group).first_index) return NotInLog(group, first);
   const LogKey end_key(end);
   const rocksdb::Slice upper_bound(end_key.view());
   rocksdb::ReadOptions options = LogReadOptions();
   options.iterate_upper_bound = &upper_bound;
   const std::unique_ptr<rocksdb::Iterator> it(
       database_.rocks().NewIterator(options, families->handle(FamilyKind::kLog)));
+  // Some records before the start may still be there, with gaps. The start is read after the
+  // iterator is made, so that it covers all removals that the iterator sees.
+  if (first < writer_.DurableStartOf(group).first_index) return NotInLog(group, first);
 
   std::vector<LogRecord> records;
   std::size_t bytes = 0;
@@ -180,23 +192,40 @@ void RocksLogStore::RemoveCompacted(GroupId group) {
   // An installation is replacing the log: the new one has nothing to remove.
   if (start.generation != log.generation()) return;
 
-  Cleared& cleared = cleared_[group];
-  if (cleared.end == LogIndex(0) || cleared.generation != log.generation()) {
-    const std::unique_ptr<rocksdb::Iterator> it(
-        database_.rocks().NewIterator(LogReadOptions(), log.handle()));
-    it->SeekToFirst();
-    if (!it->status().ok()) {
-      static_cast<void>(database_.ReadFailed(it->status(), "cannot read a log's beginning"));
-      return;
-    }
-    const std::optional<LogIndex> oldest =
-        it->Valid() ? LogKey::Parse(it->key().ToStringView()) : start.first_index;
-    if (!oldest)
-      return database_.stop().Stop(Corrupt(*families, "a key that is no log index").error());
-    cleared = {.generation = log.generation(), .end = *oldest};
+  if (!RemoveFiles(log, start.first_index)) return;
+  // Tombstones share a file with the newest records, so compacting them rewrites the whole log.
+  // Unless that frees more than it copies, the remaining records go later, with their file.
+  rocksdb::DB& rocks = database_.rocks();
+  if (RecordBytes(rocks, log, LogIndex(0), start.first_index) <
+      RecordBytes(rocks, log, start.first_index, LogIndex(UINT64_MAX))) {
+    return;
   }
-  if (cleared.end >= start.first_index) return;
-  if (RemoveRecords(log, cleared.end, start.first_index)) cleared.end = start.first_index;
+
+  Cleared& cleared = cleared_[group];
+  if (cleared.generation != log.generation()) cleared = {.generation = log.generation(), .end = {}};
+  const std::unique_ptr<rocksdb::Iterator> it(rocks.NewIterator(LogReadOptions(), log.handle()));
+  it->Seek(LogKey(cleared.end).view());
+  if (!it->status().ok()) {
+    static_cast<void>(database_.ReadFailed(it->status(), "cannot read a log's beginning"));
+    return;
+  }
+  const std::optional<LogIndex> oldest =
+      it->Valid() ? LogKey::Parse(it->key().ToStringView()) : start.first_index;
+  if (!oldest) {
+    return database_.stop().Stop(Corrupt(*families, "a key that is no log index").error());
+  }
+  if (RemoveRecords(log, *oldest, start.first_index)) cleared.end = start.first_index;
+}
+
+bool RocksLogStore::RemoveFiles(const Family& log, LogIndex end) {
+  if (database_.stop().stopped()) return false;
+  const LogKey end_key(end);
+  const rocksdb::Slice upper_bound(end_key.view());
+  const rocksdb::Status removed = rocksdb::DeleteFilesInRange(
+      &database_.rocks(), log.handle(), nullptr, &upper_bound, /*include_end=*/false);
+  if (removed.ok() || removed.IsColumnFamilyDropped()) return true;
+  database_.stop().Stop(ErrorFrom(removed, "cannot remove a log's files"));
+  return false;
 }
 
 bool RocksLogStore::RemoveRecords(const Family& log, LogIndex first, LogIndex end) {
