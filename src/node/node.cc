@@ -40,6 +40,7 @@
 #include "seshat/node/data_directory.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/node/retry.h"
+#include "seshat/ports/periodic_task.h"
 #include "seshat/ports/transport.h"
 #include "seshat/protocol/tcp_server.h"
 #include "seshat/raft/group_preload.h"
@@ -354,6 +355,10 @@ Status RunningNode::Open() {
   dispatch_.Connect(*steward_);
   StartReclaimingSpace(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
                        std::chrono::seconds(config_.snapshots.interval_seconds));
+  RunPeriodically(*compactions_, clock_, std::chrono::seconds(2), [this] {
+    engine_->MaintainKeyFilters();
+    return true;
+  });
   Log(LogLevel::kInfo, "node", "started",
       {{"node_id", config_.node_id.value()},
        {"version", SESHAT_VERSION},

@@ -6,7 +6,8 @@ seshat_layer(storage
     recovery/manifest_check.cc recovery/rocksdb_files.cc
     recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
     recovery/wal_record.cc
-    rows/changed_keys.cc rows/row_index.cc rows/row_table.cc rows/table_row.cc rows/table_view.cc
+    rows/changed_keys.cc rows/key_filter.cc rows/new_range.cc rows/row_index.cc rows/row_table.cc
+    rows/row_table_filter.cc rows/table_row.cc rows/table_view.cc
     db/database.cc db/family_layout.cc db/family_view.cc db/read_only_database.cc
     db/rocks_options.cc db/table_files.cc db/tombstone_compactor.cc db/write_out.cc
     db/write_throttle.cc

@@ -46,6 +46,7 @@ constexpr std::string_view kPeerRowPrefix = "peer:";
 constexpr std::uint32_t kKnownPeerVersion = 1;
 // What a start writes besides the tables: a manifest, the options, the first block of a log.
 constexpr std::uint64_t kStartBytes = std::uint64_t{16} << 20;
+constexpr std::size_t kFilterScanRowsMax = 500'000;
 
 Result<struct statvfs> FileSystemOf(const std::filesystem::path& path) {
   struct statvfs facts{};
@@ -270,6 +271,18 @@ void StorageEngine::SetMemory(const StorageMemory& memory) {
 
 void StorageEngine::AgeRowCaches() {
   database_->AgeRowCaches();
+}
+
+void StorageEngine::MaintainKeyFilters() {
+  std::size_t rows_left = kFilterScanRowsMax;
+  for (const GroupId id : database_->Groups()) {
+    const std::shared_ptr<const GroupFamilies> group = database_->Find(id);
+    if (group == nullptr) continue;  // dropped meanwhile
+    const Result<std::size_t> rows =
+        group->family(FamilyKind::kKv)->rows().MaintainFilter(rows_left);
+    if (!rows) return;  // the node is stopping
+    rows_left -= std::min(rows_left, *rows);
+  }
 }
 
 Result<DiskSpace> StorageEngine::MeasureDisk() const {

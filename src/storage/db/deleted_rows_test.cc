@@ -161,6 +161,25 @@ TEST_F(DeletedRowsTest, ACutLogGivesItsSpaceBack) {
   EXPECT_EQ(ReadLog().size(), 1U);
 }
 
+TEST_F(DeletedRowsTest, ALongLogIsCutByWholeFiles) {
+  OpenWithGroup();
+  for (std::uint64_t index = 1; index <= 12; ++index) {
+    ASSERT_TRUE(WriteAndWait(Records(kFirstDataGroup, index, {Incompressible(kOneMebibyte)})));
+    if (index % 2 == 0) Reopen();
+  }
+  ASSERT_TRUE(WriteAndWait(Compaction(6, "snapshot")));
+
+  EXPECT_TRUE(Eventually([&] {
+    engine_->log().RemoveCompacted(kFirstDataGroup);
+    return engine_->MeasureTables().live < 9 * kOneMebibyte;
+  }));
+
+  Reopen();
+  Idle(60);
+  EXPECT_GT(engine_->MeasureTables().live, 8 * kOneMebibyte);  // record 5 shares a file with 6
+  EXPECT_EQ(ReadLog().size(), 7U);
+}
+
 TEST_F(DeletedRowsTest, WhatOnlySnapshotsHoldIsMeasured) {
   OpenWithGroup();
   Fill("a", 2000, 1000);

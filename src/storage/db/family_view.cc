@@ -73,4 +73,11 @@ std::unexpected<Error> FamilyView::ReadFailed(const rocksdb::Status& status,
   return std::unexpected(std::move(error));
 }
 
+StoredSize FamilyRows::EstimateSize() const {
+  StoredSize size;
+  rocks_.GetIntProperty(family_, rocksdb::DB::Properties::kEstimateNumKeys, &size.rows);
+  rocks_.GetIntProperty(family_, rocksdb::DB::Properties::kLiveSstFilesSize, &size.bytes);
+  return size;
+}
+
 }  // namespace seshat

@@ -60,6 +60,7 @@ class FamilyRows final : public StoredRows {
   std::unique_ptr<OpenEndedView> View() const override {
     return std::make_unique<FamilyView>(&stop_, rocks_, family_, nullptr, rocks_.GetSnapshot());
   }
+  StoredSize EstimateSize() const override;
 
  private:
   StopSwitch& stop_;

@@ -26,9 +26,9 @@ class TableFiles {
 
   static Status RemoveLeftovers(const std::filesystem::path& rocksdb_dir);
 
-  // Without `value` it is a deletion. Pre: keys strictly ascending; not finished.
+  // Without `value` it is a deletion. Pre: keys strictly ascending.
   Status Add(std::string_view key, std::optional<std::string_view> value);
-  // Durability: the files are synced at return.
+  // Ends the current file; a later Add begins another. Durability: all are synced at return.
   Status Finish();
   // Moves the files into `family`, all or none. `is_in_use`: views of it may be open, and must not
   // see them.

@@ -22,6 +22,7 @@ class IngestingSink final : public RowSink {
     if (!files_) files_.emplace(database_);
     return files_->Add(key, value);
   }
+  Status EndFile() override { return files_ ? files_->Finish() : Status(); }
   Status Commit() override {
     if (!files_) return {};
     SESHAT_TRY(files_->Finish());

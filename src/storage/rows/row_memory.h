@@ -28,6 +28,19 @@ class RowMemory {
     if (after.dirty != before.dirty) dirty_ += after.dirty - before.dirty;
   }
 
+  // Key filters count as clean rows, and may take an eighth of their limit.
+  bool HasRoomForFilter(std::size_t bytes) const { return filters_ + bytes <= clean_max_ / 8; }
+  bool TryTakeFilterBytes(std::size_t bytes) {
+    if (!HasRoomForFilter(bytes)) return false;
+    filters_ += bytes;
+    clean_ += bytes;
+    return true;
+  }
+  void ReleaseFilterBytes(std::size_t bytes) {
+    filters_ -= bytes;
+    clean_ -= bytes;
+  }
+
   RowBytes used() const { return {.clean = clean_, .dirty = dirty_}; }
   bool IsFull() const { return clean_ > clean_max_; }
   bool IsNearlyFull() const { return clean_ > clean_max_ / 16 * 15; }
@@ -45,6 +58,7 @@ class RowMemory {
   std::atomic<std::size_t> dirty_max_{0};
   std::atomic<std::size_t> clean_{0};
   std::atomic<std::size_t> dirty_{0};
+  std::atomic<std::size_t> filters_{0};
 };
 
 }  // namespace seshat

@@ -8,6 +8,7 @@
 #include <ranges>
 #include <utility>
 
+#include "rows/new_range.h"
 #include "rows/table_view.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
@@ -26,13 +27,18 @@ constexpr std::size_t kCopiedUnderLockBytesMax = std::size_t{16} << 10;
 constexpr std::size_t kPrefetchedRows = 32;
 constexpr std::size_t kCachedValueBytesMax = std::size_t{1} << 20;
 // A larger value leaves memory when it is written out, until somebody reads it.
-constexpr std::size_t kKeptValueBytesMax = std::size_t{32} << 10;
+constexpr std::size_t kKeptValueBytesMax = std::size_t{14} << 10;
 constexpr std::size_t kAgingCallsPerRound = 32;
 
-Lookup LookupOf(const TableRow& row) {
-  const RowValue value = row.value();
-  if (!value) return {};
-  return {.outcome = Lookup::Outcome::kFound, .value = std::string(*value)};
+Result<Lookup> LookupOf(const TableRow& row) {
+  Result<Lookup> lookup;
+  if (const RowValue value = row.value()) {
+    lookup->outcome = Lookup::Outcome::kFound;
+    // A page can then take one more element without being copied again.
+    lookup->value.reserve(value->size() + std::min<std::size_t>(value->size() / 8, 128));
+    lookup->value.append(*value);
+  }
+  return lookup;
 }
 
 bool IsShort(const TableRow& row) {
@@ -94,6 +100,8 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
         slot->is_used = true;
         if (IsShort(*slot->row)) return LookupOf(*slot->row);
         long_row = slot->row;
+      } else if (IsKnownAbsent(hash)) {
+        return Lookup();
       }
       written = written_version_;
       long_writes = long_writes_;
@@ -117,6 +125,9 @@ Result<Lookup> RowTable::GetFor(const TableView& view, std::string_view key, Rea
     if (const RowRef* const row = FindFor(view, hash, key, /*counts_as_use=*/true)) {
       if (IsShort(**row)) return LookupOf(**row);
       long_row = *row;
+    } else if (view.position_.written_version == written_version_ && IsKnownAbsent(hash) &&
+               rows_.Find(hash, key) == nullptr) {
+      return Lookup();
     }
   }
   if (long_row) return LookupOf(*long_row);
@@ -129,6 +140,7 @@ Result<Lookup> RowTable::GetFor(const TableView& view, std::string_view key, Rea
 
 // A row that is not in the table has not changed since the last write-out.
 void RowTable::Cache(std::uint32_t hash, RowRef row, std::uint64_t written) {
+  if (row && !row->value()) ++absent_reads_;
   if (!row || written != written_version_ || before_long_write_ != nullptr) return;
   if (rows_.Find(hash, row->key()) != nullptr) return;
   const std::size_t bytes = row->memory();
@@ -299,6 +311,7 @@ Status RowTable::WriteAround(const std::function<Status()>& write) {
 void RowTable::Forget(std::string_view key) {
   const std::uint32_t hash = HashOf(key);
   const MutexLock lock(mutex_);
+  AddToFilter(hash);
   if (Slot* const slot = rows_.Find(hash, key)) Evict(*slot);
 }
 
@@ -328,6 +341,7 @@ void RowTable::Put(std::uint32_t hash, std::string_view key, RowValue value, Row
   TableRow* row = nullptr;
   bool is_new = false;
   if (slot == nullptr) {
+    is_new = IsKnownAbsent(hash);
     if (!prepared) prepared = TableRow::New(key, value);
     row = prepared.get();
     rows_.Insert({.row = std::move(prepared), .hash = hash});
@@ -375,11 +389,14 @@ Status RowTable::WriteOut(RowSink& sink) {
   const MutexLock one_at_a_time(write_out_mutex_);
   SESHAT_TRY_ASSIGN(std::shared_ptr<TableView> view, Freeze());
   if (view == nullptr) return {};
+  SESHAT_TRY_ASSIGN(const std::optional<NewRange> range, FindNewRange(*view, dirty(), stored_));
   std::vector<std::string> unwanted;
   for (TableView::ChangeCursor rows(*view, "", std::nullopt); rows.Current() != nullptr;
        rows.Next()) {
     const TableRow& row = *rows.Current();
+    if (range && row.key() == range->first) SESHAT_TRY(sink.EndFile());
     if (row.value() || !row.is_new) SESHAT_TRY(sink.Add(row.key(), row.value()));
+    if (range && row.key() == range->last) SESHAT_TRY(sink.EndFile());
     if (!IsWorthKeeping(row)) unwanted.emplace_back(row.key());
   }
   view.reset();
@@ -421,6 +438,7 @@ bool RowTable::is_abandoned() const {
 // --- Eviction
 
 void RowTable::Evict(Slot& slot) {
+  if (slot.row->value()) AddToFilter(slot.hash);
   RetireIfNeeded(slot);
   row_bytes_ -= rows_.Erase(slot)->memory();
 }

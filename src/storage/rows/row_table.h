@@ -15,12 +15,14 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "rows/changed_keys.h"
+#include "rows/key_filter.h"
 #include "rows/row_index.h"
 #include "rows/row_memory.h"
 #include "rows/stored_rows.h"
@@ -74,6 +76,12 @@ class RowTable {
   // without this an idle one would keep the memory that busy ones need.
   void Age() SESHAT_EXCLUDES(mutex_);
 
+  // Builds a filter that answers lookups of absent rows, once they have cost as much as the scan
+  // that it needs; drops one that holds mostly deleted keys. Returns how many rows it has scanned,
+  // about `rows_max` at most; a large row counts as several. The next call continues the scan.
+  // Errors: those of a scan. Threads: one call at a time.
+  Result<std::size_t> MaintainFilter(std::size_t rows_max) SESHAT_EXCLUDES(mutex_);
+
  private:
   friend class TableView;
   using Slot = RowIndex::Slot;
@@ -86,6 +94,15 @@ class RowTable {
   };
 
   std::uint32_t HashOf(std::string_view key) const;
+
+  // Pre: the table has no such row.
+  bool IsKnownAbsent(std::uint32_t hash) const SESHAT_REQUIRES(mutex_) {
+    return filter_ != nullptr && !filter_scan_at_ && !filter_->MayContain(hash);
+  }
+  void AddToFilter(std::uint32_t hash) SESHAT_REQUIRES(mutex_);
+  void DropFilter() SESHAT_REQUIRES(mutex_);
+  // Begins or drops the filter. Returns where its scan has to continue, if anywhere.
+  std::optional<std::string> PlanFilter() SESHAT_EXCLUDES(mutex_);
 
   std::shared_ptr<TableView> OpenView() SESHAT_REQUIRES(mutex_);
   void CloseView(TableView& view) SESHAT_EXCLUDES(mutex_);
@@ -144,6 +161,12 @@ class RowTable {
   std::uint64_t long_writes_ SESHAT_GUARDED_BY(mutex_) = 0;  // begun so far
   std::size_t row_bytes_ SESHAT_GUARDED_BY(mutex_) = 0;      // in both indexes
   RowBytes reported_ SESHAT_GUARDED_BY(mutex_);
+  // When its scan has ended, it has the key of every stored row that is not in `rows_`. May be
+  // null.
+  std::unique_ptr<KeyFilter> filter_ SESHAT_GUARDED_BY(mutex_);
+  std::optional<std::string> filter_scan_at_ SESHAT_GUARDED_BY(mutex_);
+  // Lookups that the stored rows answered with "absent", since the last filter was dropped.
+  std::uint64_t absent_reads_ SESHAT_GUARDED_BY(mutex_) = 0;
   bool is_abandoned_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 

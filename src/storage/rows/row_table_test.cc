@@ -73,6 +73,11 @@ class MapFiles final : public StoredRows, public RowSink {
     ++snapshots;
     return std::make_unique<MapView>(rows());
   }
+  StoredSize EstimateSize() const override { return {.rows = rows()->size()}; }
+  Status EndFile() override {
+    if (!added_.empty()) file_ends.push_back(added_.back().key);
+    return {};
+  }
   Status Add(std::string_view key, RowValue value) override {
     EXPECT_TRUE(added_.empty() || added_.back().key < key);
     added_.push_back({.key = std::string(key), .value = std::optional<std::string>(value)});
@@ -103,6 +108,7 @@ class MapFiles final : public StoredRows, public RowSink {
   std::function<void()> during_read = [] {};
   bool fails = false;
   std::vector<StateOp> last_written;
+  std::vector<std::string> file_ends;
   mutable std::atomic<int> reads = 0;
   mutable std::atomic<int> snapshots = 0;
 
@@ -118,7 +124,32 @@ class RowTableTest : public testing::Test {
   std::string Get(std::string_view key) { return Text(table_.Get(key, ReadTier::kAnywhere)); }
   void WriteOut() { ASSERT_TRUE(table_.WriteOut(files_)); }
   void LimitCleanBytes(std::size_t bytes) { memory_->SetLimits({.clean = bytes}); }
+  // Looks up keys that were never used. Returns how many of the lookups reach the files.
+  int ReadAbsentRows(int count) {
+    const int before = files_.reads;
+    for (int i = 0; i < count; ++i) {
+      EXPECT_EQ(Get("absent" + std::to_string(++absent_keys_)), "absent");
+    }
+    return files_.reads - before;
+  }
+  void StoreRows(int count) {
+    std::vector<StateOp> ops;
+    for (int i = 0; i < count; ++i) ops.push_back({std::to_string(i), "stored"});
+    files_.Store(ops);
+  }
+  void EvictAll() {
+    for (int i = 0; i < 400; ++i) table_.Age();
+  }
+  // As an applier does it.
+  void CreateRows(const std::string& prefix, int count, std::size_t bytes) {
+    for (int i = 0; i < count; ++i) {
+      const std::string key = fmt::format("{}{:04}", prefix, i);
+      ASSERT_EQ(Get(key), "absent");
+      Put(key, std::string(bytes, 'v'));
+    }
+  }
 
+  int absent_keys_ = 0;
   MapFiles files_;
   const std::shared_ptr<RowMemory> memory_ = std::make_shared<RowMemory>(RowBytes{1 << 30});
   RowTable table_{files_, memory_};
@@ -253,6 +284,88 @@ TEST_F(RowTableTest, AReadThatAWriteOutOvertakesIsNotCached) {
   EXPECT_EQ(Get("a"), "=new");
 }
 
+TEST_F(RowTableTest, AFilterIsBuiltOnceAbsentRowsHaveCostAsMuchAsItsScan) {
+  StoreRows(20'000);
+  ReadAbsentRows(1000);
+  EXPECT_EQ(table_.MaintainFilter(SIZE_MAX).value(), 0U);
+
+  ReadAbsentRows(2000);
+  EXPECT_EQ(table_.MaintainFilter(15'000).value(), 15'000U);
+  EXPECT_EQ(ReadAbsentRows(100), 100);
+  EXPECT_EQ(table_.MaintainFilter(15'000).value(), 5'000U);
+
+  EXPECT_LT(ReadAbsentRows(10'000), 300);
+  for (int i = 0; i < 20'000; ++i) ASSERT_EQ(Get(std::to_string(i)), "=stored");
+}
+
+TEST_F(RowTableTest, RowsThatAreStoredBehindTheFiltersScanAreFound) {
+  StoreRows(100);
+  ReadAbsentRows(300);
+  ASSERT_EQ(table_.MaintainFilter(50).value(), 50U);
+
+  Put("!evicted", "1");
+  WriteOut();
+  EvictAll();
+  ASSERT_TRUE(table_.WriteAround([&] {
+    table_.Forget("!direct");
+    files_.Store({{"!direct", "2"}});
+    return Status();
+  }));
+  ASSERT_EQ(table_.MaintainFilter(SIZE_MAX).value(), 50U);
+
+  const int reads = files_.reads;
+  EXPECT_EQ(Get("!evicted"), "=1");
+  EXPECT_EQ(Get("!direct"), "=2");
+  EXPECT_EQ(files_.reads, reads + 2);
+}
+
+TEST_F(RowTableTest, AnOldViewFindsARowThatWasDeletedBeforeTheFiltersScan) {
+  files_.Store({{"a", "1"}});
+  const auto view = table_.View();
+  table_.Write({{"a", std::nullopt}});
+  WriteOut();
+  ReadAbsentRows(300);
+  ASSERT_TRUE(table_.MaintainFilter(SIZE_MAX));
+
+  EXPECT_EQ(ReadAbsentRows(100), 0);
+  EXPECT_EQ(Text(view->Get("a", ReadTier::kAnywhere)), "=1");
+}
+
+TEST_F(RowTableTest, AFilterThatOutgrowsItsMemoryIsDropped) {
+  LimitCleanBytes(256 << 10);
+  ReadAbsentRows(300);
+  ASSERT_TRUE(table_.MaintainFilter(SIZE_MAX));
+  ASSERT_EQ(ReadAbsentRows(100), 0);
+
+  for (int i = 0; i < 20'000; ++i) Put(std::to_string(i), "value");
+  WriteOut();
+
+  EXPECT_EQ(ReadAbsentRows(5000), 5000);
+  EXPECT_EQ(table_.MaintainFilter(SIZE_MAX).value(), 0U);
+  for (int i = 0; i < 20'000; ++i) ASSERT_EQ(Get(std::to_string(i)), "=value");
+}
+
+TEST_F(RowTableTest, NewRowsBehindTheStoredOnesGetFilesOfTheirOwn) {
+  files_.Store({{"page-1", "old"}, {"page-2", "old"}});
+  CreateRows("key-", 10, 10);
+  table_.Write({{"page-1", std::nullopt}});
+  CreateRows("page-3-", 200, 16 << 10);
+  CreateRows("ttl-", 10, 10);
+
+  WriteOut();
+
+  EXPECT_EQ(files_.file_ends, (std::vector<std::string>{"page-1", "page-3-0199"}));
+}
+
+TEST_F(RowTableTest, NewRowsAmongStoredOnesShareTheirFile) {
+  files_.Store({{"key-0100-old", "old"}});
+  CreateRows("key-", 200, 16 << 10);
+
+  WriteOut();
+
+  EXPECT_TRUE(files_.file_ends.empty());
+}
+
 // Each batch sets all rows to its number. Some are long enough to be written in steps.
 TEST_F(RowTableTest, ThreadsSeeWholeBatches) {
   constexpr int kRows = 600;
@@ -337,7 +450,11 @@ class RowTablePropertyTest : public RowTableTest,
   void Read() {
     const std::string key = NextKey();
     const std::uint64_t choice = random_.Below(100);
-    if (choice < 25) {
+    if (choice < 5) {
+      ASSERT_TRUE(table_.MaintainFilter(random_.Below(4 * key_count_)));
+      ReadAbsentRows(60);
+      for (int i = 0; i < 40; ++i) table_.Age();
+    } else if (choice < 25) {
       EXPECT_EQ(Get(key), Text(LookUpIn(model_, key)));
     } else if (choice < 33 && views_.size() < 6) {
       views_.push_back({table_.View(), model_});
@@ -399,6 +516,7 @@ TEST_P(RowTablePropertyTest, ReadsAndWriteOutsAgreeWithAMap) {
   LimitCleanBytes(0);
   WriteOut();
   for (int i = 0; i < 5; ++i) table_.MakeRoom();
+  ASSERT_TRUE(table_.MaintainFilter(0));
   EXPECT_EQ(memory_->used().clean + memory_->used().dirty, 0U);
 }
 

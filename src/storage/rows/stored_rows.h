@@ -1,6 +1,8 @@
 // What a RowTable needs of the files behind it.
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -11,6 +13,9 @@
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
+
+// Keys that differ in so many first bytes are unrelated. Compactions keep them in separate files.
+inline constexpr std::size_t kKeyRangePrefixBytes = 2;
 
 using RowVisitor = std::function<bool(std::string_view key, std::string_view value)>;
 
@@ -26,6 +31,11 @@ class OpenEndedView : public StateView {
   }
 };
 
+struct StoredSize {
+  std::uint64_t rows = 0;
+  std::uint64_t bytes = 0;
+};
+
 // The rows that were written out.
 // Threads: thread-safe.
 class StoredRows {
@@ -34,6 +44,7 @@ class StoredRows {
 
   virtual Result<Lookup> Get(std::string_view key, ReadTier tier) const = 0;
   virtual std::unique_ptr<OpenEndedView> View() const = 0;
+  virtual StoredSize EstimateSize() const = 0;
 };
 
 // Takes the rows of one write-out.
@@ -44,6 +55,8 @@ class RowSink {
 
   // Keys are strictly ascending.
   virtual Status Add(std::string_view key, RowValue value) = 0;
+  // The rows before and after this call are to be in different files.
+  virtual Status EndFile() = 0;
   // Makes all of them appear in the StoredRows at once. Durability: synced at return.
   virtual Status Commit() = 0;
 };

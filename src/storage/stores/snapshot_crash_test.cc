@@ -166,6 +166,25 @@ TEST_F(SnapshotCrashTest, DirtyRowsAreWrittenOutTogetherOrNotAtAll) {
   FailEverywhere(story, check, /*stride_max=*/1);
 }
 
+TEST_F(SnapshotCrashTest, AWriteOutOfSeveralFilesIsWholeOrAbsent) {
+  const std::string page(3 << 20, 'p');
+  const auto story = [&](StorageEngine& engine) {
+    EXPECT_TRUE(engine.state().Get(kFirstDataGroup, "page", ReadTier::kAnywhere));
+    StateBatch batch = Puts({{"page", page}, {"~own", "new"}});
+    batch.is_durable = true;
+    engine.state().Write(kFirstDataGroup, std::move(batch));
+    return fatal_->reasons().empty();
+  };
+  const auto check = [&](StorageEngine& engine, bool promised) {
+    const StateRows rows = RowsOf(engine);
+    const StateRows before{{"old", "1"}, {"~own", "old"}};
+    const StateRows after{{"later", "1"}, {"old", "1"}, {"page", page}, {"~own", "new"}};
+    EXPECT_TRUE(rows == after || (rows == before && !promised));
+  };
+
+  FailEverywhere(story, check);
+}
+
 TEST_F(SnapshotCrashTest, AStateIsInstalledWholeOrNotAtAll) {
   const auto story = [this](StorageEngine& engine) {
     Result<std::shared_ptr<IncomingState>> state = Receive(engine, {{"new", "1"}, {"~own", "new"}});

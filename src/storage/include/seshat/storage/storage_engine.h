@@ -76,6 +76,9 @@ class StorageEngine {
   void SetMemory(const StorageMemory& memory);
   // Has idle shards give memory of the row cache back to busy ones. Call it every few seconds.
   void AgeRowCaches();
+  // Builds the filters that answer lookups of absent keys from memory. Call it every few seconds,
+  // from one thread. It reads a few hundred megabytes at most.
+  void MaintainKeyFilters();
 
   // Asks the file system of `data_dir` and sets `storage_disk_free_bytes`. Errors: kIo.
   Result<DiskSpace> MeasureDisk() const;
