@@ -10,6 +10,7 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kPrefixBytes = 2;  // kind and database
+constexpr std::size_t kRootPrefixBytes = kPrefixBytes + 6;
 constexpr std::uint64_t kTreeNumberMask = (std::uint64_t{1} << kTreeNumberBits) - 1;
 
 int PlaceOfPages(int place_of_root, std::uint64_t tree) {
@@ -18,6 +19,14 @@ int PlaceOfPages(int place_of_root, std::uint64_t tree) {
 
 std::uint32_t HashOf(std::string_view user_key) {
   return static_cast<std::uint32_t>(XXH3_64bits(user_key.data(), user_key.size()));
+}
+
+void WriteRootKey(char* to, RowKind kind, int database, std::string_view user_key) {
+  const std::uint64_t prefix = std::uint64_t{static_cast<std::uint8_t>(kind)} << 56 |
+                               std::uint64_t{static_cast<std::uint8_t>(database)} << 48 |
+                               std::uint64_t{SlotOf(user_key).value()} << 32 | HashOf(user_key);
+  WriteBigEndian64(prefix, to);
+  user_key.copy(to + kRootPrefixBytes, user_key.size());
 }
 
 std::unexpected<Error> BadRow(std::string_view row_key, std::string_view what) {
@@ -80,13 +89,23 @@ std::string ValueRowKey(RowKind kind, int database, std::string_view user_key) {
 
 void AssignValueRowKey(std::string& row_key, RowKind kind, int database,
                        std::string_view user_key) {
-  constexpr std::size_t kHeadBytes = kPrefixBytes + 6;
-  const std::uint64_t head = std::uint64_t{static_cast<std::uint8_t>(kind)} << 56 |
-                             std::uint64_t{static_cast<std::uint8_t>(database)} << 48 |
-                             std::uint64_t{SlotOf(user_key).value()} << 32 | HashOf(user_key);
-  row_key.resize(kHeadBytes + user_key.size());
-  WriteBigEndian64(head, row_key.data());
-  user_key.copy(row_key.data() + kHeadBytes, user_key.size());
+  row_key.resize(kRootPrefixBytes + user_key.size());
+  WriteRootKey(row_key.data(), kind, database, user_key);
+}
+
+std::string_view RowKeyBuffer::OfRoot(RowKind kind, int database, std::string_view user_key) {
+  const std::size_t size = kRootPrefixBytes + user_key.size();
+  if (size > short_key_.size()) return long_key_ = ValueRowKey(kind, database, user_key);
+  WriteRootKey(short_key_.data(), kind, database, user_key);
+  return {short_key_.data(), size};
+}
+
+std::string_view RowKeyBuffer::OfPage(int database, std::uint64_t tree, std::uint64_t page) {
+  short_key_[0] = static_cast<char>(RowKind::kPage);
+  short_key_[1] = static_cast<char>(PlaceOfPages(database, tree));
+  WriteBigEndian64(tree & kTreeNumberMask, &short_key_[kPrefixBytes]);
+  WriteBigEndian64(page, &short_key_[kPrefixBytes + 8]);
+  return {short_key_.data(), kPrefixBytes + 16};
 }
 
 std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to) {
@@ -102,11 +121,7 @@ std::string TreePrefix(int database, std::uint64_t tree) {
 }
 
 std::string PageRowKey(int database, std::uint64_t tree, std::uint64_t page) {
-  std::string row_key(kPrefixBytes + 16, static_cast<char>(RowKind::kPage));
-  row_key[1] = static_cast<char>(PlaceOfPages(database, tree));
-  WriteBigEndian64(tree & kTreeNumberMask, row_key.data() + kPrefixBytes);
-  WriteBigEndian64(page, row_key.data() + kPrefixBytes + 8);
-  return row_key;
+  return std::string(RowKeyBuffer().OfPage(database, tree, page));
 }
 
 std::string ExpiryRowKey(int database, UnixMillis expires_at, std::string_view user_key) {

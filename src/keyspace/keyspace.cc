@@ -1,8 +1,10 @@
 #include "seshat/keyspace/keyspace.h"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <map>
+#include <ranges>
 #include <utility>
 
 #include "seshat/base/check.h"
@@ -16,6 +18,7 @@ namespace {
 
 // What a row costs beside its bytes: node, key and bucket.
 constexpr std::size_t kRowOverheadBytes = 192;
+constexpr std::size_t kReusedChangesMax = 4096;
 
 // What a budget counts for each copy of a row. Part of feature level 3, unlike the estimate above.
 std::size_t ChargeFor(std::string_view row_key, std::size_t bytes) {
@@ -49,6 +52,16 @@ struct Keyspace::Savepoint {
     std::string key;
     Row row;
   };
+  // What Overwrite has replaced in a changed row that is not among `rows`.
+  struct Patch {
+    void Undo(std::string& bytes) const { std::memcpy(bytes.data() + offset, old.data(), size); }
+
+    Row* row = nullptr;
+    std::size_t offset = 0;
+    std::size_t size = 0;
+    std::array<char, kStreamStateBytes> old = {};
+  };
+  static constexpr std::size_t kPatchesMax = 16;
   // Buffers within these bounds serve the next savepoint too.
   static constexpr std::size_t kReusedRowsMax = 16;
   static constexpr std::size_t kReusedBytesMax = 16 << 10;
@@ -58,6 +71,7 @@ struct Keyspace::Savepoint {
   bool has_changes = false;
   std::vector<SavedRow> rows;  // the first `row_count`
   std::size_t row_count = 0;
+  std::vector<Patch> patches;  // the oldest first
   AppliedState applied;
   bool all_erased = false;
   PrefixSet kept_prefixes;
@@ -141,11 +155,25 @@ void Keyspace::Count(Row& row) {
 }
 
 std::string& Keyspace::Edit(Row& row) {
-  if (last_edit_ == &row) return row.bytes;
-  ChargeLastEdit();
-  MarkChanged(row);
+  if (last_edit_ != &row) ChargeLastEdit();
+  if (!row.changed_ || MustSave(row)) MarkChanged(row);
   last_edit_ = &row;
   return row.bytes;
+}
+
+void Keyspace::Overwrite(Row& row, std::size_t offset, std::string_view bytes) {
+  SESHAT_CHECK(offset + bytes.size() <= row.bytes.size());
+  if (last_edit_ != &row) ChargeLastEdit();
+  Savepoint::Patch patch{.row = &row, .offset = offset, .size = bytes.size()};
+  if (row.changed_ && MustSave(row) && patch.size <= patch.old.size() &&
+      savepoint_->patches.size() < Savepoint::kPatchesMax) {
+    row.bytes.copy(patch.old.data(), patch.size, offset);
+    savepoint_->patches.push_back(patch);
+  } else {
+    MarkChanged(row);
+  }
+  last_edit_ = &row;
+  bytes.copy(row.bytes.data() + offset, bytes.size());
 }
 
 void Keyspace::MarkChanged(Row& row) {
@@ -196,6 +224,7 @@ void Keyspace::SetSavepoint() {
   ++savepoint.number;
   savepoint.is_set = true;
   savepoint.has_changes = false;
+  savepoint.patches.clear();
   savepoint.applied = applied_;
   savepoint.all_erased = all_erased_;
   savepoint.kept_prefixes = kept_prefixes_;
@@ -207,9 +236,13 @@ void Keyspace::SetSavepoint() {
   savepoint.messages = events_.messages.size();
 }
 
+bool Keyspace::MustSave(const Row& row) const {
+  return savepoint_ != nullptr && savepoint_->is_set && row.saved_at_ != savepoint_->number;
+}
+
 // Before the row is changed or dropped.
 void Keyspace::Save(Row& row) {
-  if (savepoint_ == nullptr || !savepoint_->is_set || row.saved_at_ == savepoint_->number) return;
+  if (!MustSave(row)) return;
   Savepoint& savepoint = *savepoint_;
   savepoint.has_changes = true;
   if (row.changed_) {
@@ -217,6 +250,10 @@ void Keyspace::Save(Row& row) {
     Savepoint::SavedRow& saved = savepoint.rows[savepoint.row_count++];
     saved.key = row.key;
     saved.row = row;
+    for (const Savepoint::Patch& patch : std::views::reverse(savepoint.patches)) {
+      if (patch.row == &row) patch.Undo(saved.row.bytes);
+    }
+    std::erase_if(savepoint.patches, [&](const auto& patch) { return patch.row == &row; });
   }
   row.saved_at_ = savepoint.number;
 }
@@ -226,6 +263,9 @@ void Keyspace::RollBack() {
   SESHAT_CHECK(savepoint.is_set);
   savepoint.is_set = false;
   last_edit_ = nullptr;
+  for (const Savepoint::Patch& patch : std::views::reverse(savepoint.patches)) {
+    patch.Undo(patch.row->bytes);
+  }
   // Rows that were looked up after an erasure are cached as absent.
   const bool has_erased =
       all_erased_ != savepoint.all_erased || erased_prefixes_.size() != savepoint.erased_prefixes;
@@ -542,7 +582,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   for (std::string& row_key : std::exchange(erased_pages_, {})) {
     ops.push_back({.key = std::move(row_key), .value = std::nullopt});
   }
-  for (Row* row : std::exchange(changed_, {})) {
+  for (Row* row : changed_) {
     if (KindOf(row->key) != RowKind::kPage && !row->key.starts_with(kGroupRowPrefix)) {
       applied_.databases[static_cast<std::size_t>(DatabaseOf(row->key))].digest +=
           (row->exists() ? HashRow(row->key, row->bytes) : 0) - row->stored_hash_;
@@ -558,6 +598,8 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
 
   batch.events = std::exchange(events_, {});
   has_changed_databases_ = false;
+  changed_.clear();
+  if (changed_.capacity() > kReusedChangesMax) changed_.shrink_to_fit();
   changed_bytes_ = 0;
   sorted_changes_.clear();
   loaded_pages_.clear();

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "seshat/apply/executor.h"
+#include "seshat/base/random.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "test_shard.h"
@@ -47,6 +48,68 @@ class KeyspaceTest : public testing::Test {
   const std::unique_ptr<RowSource> source_ = MakeStoreRows(store_, kTestGroup);
   Keyspace rows_{*source_};
 };
+
+TEST_F(KeyspaceTest, ARollbackUndoesAnyMixOfOverwritesAndEdits) {
+  Random random(1);
+  const auto row = [&](std::size_t number) -> Row& {
+    return rows_.Find(std::string(kScriptRowPrefix) + std::to_string(number));
+  };
+  std::vector<std::string> kept(3, std::string(100, '-'));
+  for (std::size_t i = 0; i < kept.size(); ++i) rows_.Edit(row(i)) = kept[i];
+
+  for (int command = 0; command < 500; ++command) {
+    std::vector<std::string> changed = kept;
+    rows_.SetSavepoint();
+    for (std::uint64_t left = random.Below(25); left > 0; --left) {
+      const std::size_t i = random.Below(kept.size());
+      const std::size_t offset = random.Below(50);
+      const std::string bytes(random.Below(50), static_cast<char>('a' + random.Below(26)));
+      if (random.Chance(1, 15)) {
+        rows_.Edit(row(i)) = changed[i] = (bytes + changed[i]).substr(0, 100);
+      } else {
+        rows_.Overwrite(row(i), offset, bytes);
+        changed[i].replace(offset, bytes.size(), bytes);
+      }
+    }
+    if (random.Chance(1, 2)) {
+      rows_.RollBack();
+    } else {
+      kept = changed;
+    }
+    rows_.ReleaseSavepoint();
+
+    for (std::size_t i = 0; i < kept.size(); ++i) ASSERT_EQ(row(i).bytes, kept[i]) << command;
+    if (random.Chance(1, 10)) Flush();
+  }
+}
+
+TEST(StringLayoutTest, TheLongestStringInOneRowDependsOnTheFeatureLevel) {
+  const auto has_pages = [](FeatureLevel level, std::size_t bytes) {
+    TestShard shard;
+    shard.level = level;
+    shard.Run({"SET", "k", std::string(bytes, 'v')});
+    return shard.applied().last_tree > 0;
+  };
+
+  EXPECT_FALSE(has_pages(FeatureLevel(2), 64 << 10));
+  EXPECT_TRUE(has_pages(FeatureLevel(2), (64 << 10) + 1));
+  EXPECT_FALSE(has_pages(kFeatureLevelBounded, 32 << 10));
+  EXPECT_TRUE(has_pages(kFeatureLevelBounded, (32 << 10) + 1));
+}
+
+TEST(StringLayoutTest, ALongRowOfAnEarlierLevelCanBeChangedAndGrow) {
+  TestShard shard;
+  const std::string text(50'000, 'v');
+  shard.level = FeatureLevel(2);
+  shard.Run({"SET", "k", text});
+  shard.level = kFeatureLevelBounded;
+
+  shard.RunLine("SETRANGE k 0 a");
+  shard.RunLine("APPEND k z");
+
+  EXPECT_EQ(shard.RunLine("GET k").text, "a" + text.substr(1) + "z");
+  EXPECT_EQ(shard.Inconsistency(), "");
+}
 
 TEST_F(KeyspaceTest, AScannedRowIsNeitherReadNorKept) {
   const std::string row_key = std::string(kScriptRowPrefix) + "s";

@@ -30,7 +30,7 @@ Row* OfType(Row* row, ValueType type) {
 }  // namespace
 
 Row& Transaction::FindStored(std::string_view key) {
-  return rows_.Find(ValueRowKey(RowKind::kValue, place_, key));
+  return rows_.Find(RowKeyBuffer().OfRoot(RowKind::kValue, place_, key));
 }
 
 Row* Transaction::FindLive(std::string_view key, bool leaves_due_fields) {
@@ -118,9 +118,9 @@ Row& Transaction::Create(std::string_view key, ValueType type, UnixMillis expire
 
 void Transaction::Touch(Row& row) {
   RequireWrites();
-  ValueHead head = ReadHead(row.bytes);
-  head.revision = rows_.applied().revision;
-  WriteHead(rows_.Edit(row), head);
+  const std::uint64_t revision = rows_.applied().revision.value();
+  rows_.Overwrite(row, kRevisionOffset,
+                  {reinterpret_cast<const char*>(&revision), sizeof revision});
   rows_.NoteChange(row);
   Report(row, KeyFate::kWritten);
 }
@@ -223,7 +223,8 @@ void Transaction::SetExpiry(Row& row, UnixMillis expires_at) {
 }
 
 Row& Transaction::MembersOf(const Row& row) {
-  return rows_.Find(ValueRowKey(RowKind::kMembers, DatabaseOf(row.key), UserKeyOf(row.key)));
+  return rows_.Find(
+      RowKeyBuffer().OfRoot(RowKind::kMembers, DatabaseOf(row.key), UserKeyOf(row.key)));
 }
 
 void Transaction::Rename(Row& from, std::string_view key) {

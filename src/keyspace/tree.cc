@@ -90,7 +90,8 @@ std::uint64_t Tree::Count() const {
 // --- Finding.
 
 Row& Tree::ChildRow(const TreePage& page, std::size_t child) {
-  return rows_.Find(PageRowKey(database_, ReadHead(root_.bytes).tree, page.PageNumber(child)));
+  return rows_.Find(
+      RowKeyBuffer().OfPage(database_, ReadHead(root_.bytes).tree, page.PageNumber(child)));
 }
 
 void Tree::EnterChild(Place& place) {
@@ -196,7 +197,12 @@ TreePageEditor Tree::EditorOf(const Place& place, std::size_t depth) {
 
 void Tree::AddToCounts(const Place& place, std::uint64_t change) {
   for (std::size_t depth = 0; depth + 1 < place.path_.size(); ++depth) {
-    EditorOf(place, depth).AddBelow(place.path_[depth].index, change);
+    const auto& [row, child] = place.path_[depth];
+    const TreePage page = place.page(depth);
+    const std::uint64_t count = page.CountBelow(child) + change;
+    const std::size_t page_begin = row->bytes.size() - page.bytes().size();
+    rows_.Overwrite(*row, page_begin + page.OffsetOfCount(child),
+                    {reinterpret_cast<const char*>(&count), sizeof count});
   }
 }
 

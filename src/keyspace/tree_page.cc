@@ -212,9 +212,12 @@ void TreePageEditor::Insert(std::size_t i, const TreeKey& key, std::string_view 
   const std::size_t key_bytes = KeyBytes(old.order(), key.bytes.size());
   const std::size_t size = key_bytes + value.size();
 
-  row_.insert(page_begin_ + slot_at, slot_size, '\0');  // first what lies behind
-  row_.insert(page_begin_ + begin, size, '\0');
+  const std::size_t later_slot_bytes = old.bytes().size() - slot_at;
+  row_.resize(row_.size() + size + slot_size);
+  char* const later_slots = row_.data() + page_begin_ + slot_at;
+  std::memmove(later_slots + size + slot_size, later_slots, later_slot_bytes);
   char* const element = row_.data() + page_begin_ + begin;
+  std::memmove(element + size, element, slot_at - begin);
   if (key_bytes != 0) WriteKey(element, key.bytes);
   value.copy(element + key_bytes, value.size());
   char* const slot = row_.data() + page_begin_ + slot_at + size;
@@ -259,7 +262,7 @@ void TreePageEditor::Erase(std::size_t i) {
 void TreePageEditor::AddBelow(std::size_t i, std::uint64_t change) {
   const TreePage old = page();
   const std::uint64_t below = old.CountBelow(i) + change;
-  WriteNumber(row_.data() + page_begin_ + old.Begin(i + 1) - 8, below);
+  WriteNumber(row_.data() + page_begin_ + old.OffsetOfCount(i), below);
 }
 
 void TreePageEditor::SetCount(std::size_t count) {

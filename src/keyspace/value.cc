@@ -46,7 +46,7 @@ std::size_t HeadSize(std::string_view bytes) {
 
 ValueHead ReadHead(std::string_view bytes) {
   const auto flags = static_cast<std::uint8_t>(bytes[0]);
-  std::size_t at = 1;
+  std::size_t at = kRevisionOffset;
   ValueHead head{.type = static_cast<ValueType>(flags & kTypeBits),
                  .revision = Revision(ReadNumber<std::uint64_t>(bytes, at)),
                  .has_members = (flags & kHasMembers) != 0};
@@ -86,6 +86,8 @@ void WriteHead(std::string& bytes, const ValueHead& head) {
   const std::size_t old_size = bytes.empty() ? 0 : SizeFor(static_cast<std::uint8_t>(bytes[0]));
   if (old_size == size) {
     std::memcpy(bytes.data(), written.data(), size);
+  } else if (old_size == 0) {
+    bytes.append(written.data(), size);
   } else {
     bytes.replace(0, old_size, written.data(), size);
   }

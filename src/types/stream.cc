@@ -147,8 +147,7 @@ void Stream::SetState(const StreamState& state) {
   std::string bytes = BytesOf(state.last_id) + BytesOf(state.highest_deleted);
   AppendBigEndian64(bytes, state.added_count);
   AppendBigEndian64(bytes, state.last_number);
-  std::string& row = txn_.rows().Edit(*row_);
-  row.replace(HeadSize(row) - kStreamStateBytes, kStreamStateBytes, bytes);
+  txn_.rows().Overwrite(*row_, HeadSize(row_->bytes) - kStreamStateBytes, bytes);
 }
 
 StreamSummary Stream::Summary() const {

@@ -14,6 +14,12 @@ namespace {
 constexpr std::array<char, kStringPageBytes> kZeroPage{};
 constexpr std::string_view kZeros(kZeroPage.data(), kZeroPage.size());
 
+// A row takes one lookup to read. But a change of a few bytes writes all of it, and compactions
+// copy it, which they rarely do with pages. Part of the format.
+bool FitsInRow(Transaction& txn, std::uint64_t size) {
+  return size <= (txn.rows().AtLevel(kFeatureLevelBounded) ? 32U << 10 : 64U << 10);
+}
+
 bool IsZero(std::string_view bytes) {
   return bytes == kZeros.substr(0, bytes.size());
 }
@@ -32,7 +38,7 @@ void SetString(Transaction& txn, std::string_view key, std::string_view text,
     return;
   }
   Row& row = txn.Create(key, ValueType::kString, expires_at);
-  if (text.size() <= kStringInRowBytesMax) {
+  if (FitsInRow(txn, text.size())) {
     txn.rows().Edit(row).append(text);
   } else {
     StringValue(txn, key, &row).Write(0, text);
@@ -41,7 +47,7 @@ void SetString(Transaction& txn, std::string_view key, std::string_view text,
 
 void SetString(Transaction& txn, std::string_view key, std::uint64_t size,
                const std::function<std::string(std::uint64_t offset, std::size_t count)>& read) {
-  if (size <= kStringInRowBytesMax) return SetString(txn, key, read(0, size));
+  if (FitsInRow(txn, size)) return SetString(txn, key, read(0, size));
   Keyspace& rows = txn.rows();
   const std::uint64_t tree = rows.NewTree();
   for (std::uint64_t offset = 0; offset < size; offset += kStringPageBytes) {
@@ -117,7 +123,7 @@ void StringValue::Write(std::uint64_t offset, std::string_view text) {
 void StringValue::GrowTo(std::uint64_t size) {
   if (row_ == nullptr) row_ = &txn_.Create(key_, ValueType::kString);
   if (size <= size_) return;
-  if (!has_pages() && size > kStringInRowBytesMax) MoveToPages();
+  if (!has_pages() && !FitsInRow(txn_, size)) MoveToPages();
   std::string& bytes = txn_.rows().Edit(*row_);
   if (has_pages()) {
     ValueHead head = ReadHead(bytes);
@@ -149,7 +155,7 @@ void StringValue::WritePages(std::uint64_t offset, std::string_view text) {
     Row& page = PageOf(offset);
     if (page.exists() || !IsZero(part)) {
       std::string& bytes = txn_.rows().Edit(page);
-      bytes.resize(std::max(bytes.size(), at + part.size()));
+      bytes.resize(std::max(bytes.size(), at));
       bytes.replace(at, part.size(), part);
     }
     offset += part.size();

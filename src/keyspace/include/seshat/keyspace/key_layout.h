@@ -13,6 +13,7 @@
 // Source: docs/design.md#rows.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -153,6 +154,20 @@ std::string PageRowKey(int database, std::uint64_t tree, std::uint64_t page);
 std::string TreePrefix(int database, std::uint64_t tree);
 // The row that says when a key is due. Pre: expires_at.value >= 0.
 std::string ExpiryRowKey(int database, UnixMillis expires_at, std::string_view user_key);
+
+// ValueRowKey and PageRowKey for a lookup. Only a long key takes an allocation.
+// Threads: owned by its user. Lifetime: a key is valid until the buffer's next call or its end.
+class RowKeyBuffer {
+ public:
+  RowKeyBuffer() {}  // a defaulted one would have a temporary filled with zeros
+
+  std::string_view OfRoot(RowKind kind, int database, std::string_view user_key);
+  std::string_view OfPage(int database, std::uint64_t tree, std::uint64_t page);
+
+ private:
+  std::array<char, 128> short_key_;
+  std::string long_key_;
+};
 
 // The parts of a row key. Which ones there are depends on the kind.
 // Lifetime: `user_key` lies in the parsed row key.

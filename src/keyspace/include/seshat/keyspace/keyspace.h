@@ -89,6 +89,9 @@ class Keyspace {
   Row& FindScanned(std::string_view row_key, std::string bytes);
   // The row's bytes, to be changed at once. Empty bytes: there is no such row any more.
   std::string& Edit(Row& row);
+  // Edit for a few bytes, such as a count in an inner page. A savepoint keeps only those instead of
+  // the whole row. Pre: they lie within the row.
+  void Overwrite(Row& row, std::size_t offset, std::string_view bytes);
   // All rows of [first, end) in byte order, until `visit` returns false. `visit` changes nothing.
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view key, std::string_view value)>& visit);
@@ -200,6 +203,7 @@ class Keyspace {
   void Load(Row& row);
   void Charge(Row& row, std::size_t bytes);
   void MarkChanged(Row& row);
+  bool MustSave(const Row& row) const;
   void Save(Row& row);
   void EvictLoadedPages();
   bool IsErased(std::string_view row_key) const;

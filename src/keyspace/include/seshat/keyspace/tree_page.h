@@ -60,6 +60,8 @@ class TreePage {
   // Of a child.
   std::uint64_t PageNumber(std::size_t i) const;
   std::uint64_t CountBelow(std::size_t i) const;
+  // Where that count is in the page.
+  std::size_t OffsetOfCount(std::size_t i) const { return End(i) - 8; }
 
   // How many elements of the tree there are in, or below, the first `i` of this page.
   std::uint64_t CountBefore(std::size_t i) const;

@@ -65,6 +65,8 @@ struct ValueHead {
 };
 
 inline constexpr std::size_t kStreamStateBytes = 48;
+// Where a head has its revision: 8 bytes, little-endian.
+inline constexpr std::size_t kRevisionOffset = 1;
 
 // How many bytes the head of `bytes` has. Pre: CheckValue accepted them, or they are ours.
 std::size_t HeadSize(std::string_view bytes);

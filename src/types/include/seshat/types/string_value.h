@@ -18,9 +18,6 @@
 
 namespace seshat {
 
-// As large as an object that is read and written whole usually is. More would make a change of a
-// few bytes dear, because it writes the row anew.
-inline constexpr std::size_t kStringInRowBytesMax = std::size_t{64} << 10;
 inline constexpr std::size_t kStringPageBytes = std::size_t{16} << 10;
 // Redis's proto-max-bulk-len.
 inline constexpr std::uint64_t kStringBytesMax = std::uint64_t{512} << 20;
