@@ -3,11 +3,8 @@
 namespace seshat {
 namespace {
 
-Reply OfText(Reply::Type type, std::string text) {
-  Reply reply;
-  reply.type = type;
-  reply.text = std::move(text);
-  return reply;
+Reply OfText(Reply::Type type, std::string&& text) {
+  return {.type = type, .text = std::move(text), .items = {}};
 }
 
 Reply OfItems(Reply::Type type, std::vector<Reply> items) {
@@ -27,7 +24,7 @@ Reply OfInteger(Reply::Type type, std::int64_t value) {
 }  // namespace
 
 Reply Reply::Simple(std::string_view text) {
-  return OfText(Type::kSimpleString, std::string(text));
+  return {.type = Type::kSimpleString, .text = std::string(text), .items = {}};
 }
 Reply Reply::Error(std::string text) {
   return OfText(Type::kError, std::move(text));

@@ -14,6 +14,7 @@ constexpr std::size_t kUnauthenticatedBulkBytesMax = 16 * 1024;
 // Memory kept between requests; what a rare wide request needed beyond it is given back.
 constexpr std::size_t kPiecesKept = 256;
 constexpr std::size_t kBatchArgumentsKept = 64 * 1024;
+constexpr std::size_t kCommonLineBytesMax = 8;
 
 // An integer as Redis's string2ll takes it: no leading zeros, no plus, no "-0", nothing after.
 std::optional<std::int64_t> ParseStrictInteger(std::string_view text) {
@@ -25,6 +26,44 @@ std::optional<std::int64_t> ParseStrictInteger(std::string_view text) {
   const auto [rest, code] = std::from_chars(text.data(), end, value);
   if (code != std::errc() || rest != end) return std::nullopt;
   return value;
+}
+
+// Reads a complete line of `type` and a positive number of a few digits, and moves `at` behind it.
+// 0: there is something else.
+std::size_t TakeCommonLength(std::string_view request, char type, std::size_t& at) {
+  if (at + 1 >= request.size() || request[at] != type || request[at + 1] == '0') return 0;
+  const std::size_t end = std::min(request.size() - 1, at + kCommonLineBytesMax);
+  std::size_t length = 0;
+  for (std::size_t i = at + 1; i < end; ++i) {
+    if (request[i] == '\r') {
+      at = i + 2;
+      return length;
+    }
+    if (request[i] < '0' || request[i] > '9') break;
+    length = 10 * length + static_cast<std::size_t>(request[i] - '0');
+  }
+  return 0;
+}
+
+// Nearly every request is short, well-formed and complete, and needs no state. Appends the
+// arguments of such a one and returns its size. 0: it is another case, and nothing was appended.
+std::size_t TakeCommonRequest(std::string_view request, const RequestLimits& limits,
+                              std::vector<std::string_view>& arguments) {
+  if (limits.unauthenticated || limits.inline_bytes_max < kCommonLineBytesMax) return 0;
+  request = request.substr(0, std::min(limits.request_bytes_max, limits.bulk_bytes_max));
+  std::size_t at = 0;
+  const std::size_t count = TakeCommonLength(request, '*', at);
+  if (count == 0 || count > std::min(limits.arguments_max, kPiecesKept)) return 0;
+  for (std::size_t i = 0; i < count; ++i) {
+    const std::size_t bytes = TakeCommonLength(request, '$', at);
+    if (bytes == 0 || at + bytes + 2 > request.size()) {
+      arguments.resize(arguments.size() - i);
+      return 0;
+    }
+    arguments.emplace_back(request.data() + at, bytes);
+    at += bytes + 2;
+  }
+  return at;
 }
 
 bool IsNamed(Arguments request, std::string_view lower_case) {
@@ -190,6 +229,11 @@ RequestParser::Step RequestParser::ParseMultibulk(std::string_view request,
                                                   const RequestLimits& limits,
                                                   RequestBatch& batch) {
   if (arguments_left_ == 0) {
+    position_ = TakeCommonRequest(request, limits, batch.arguments_);
+    if (position_ > 0) {
+      batch.ends_.push_back(batch.arguments_.size());
+      return Step::kDone;
+    }
     const Step step = ParseCount(request, limits);
     // A count of zero or less is a request of nothing: skipped.
     if (step != Step::kDone || arguments_left_ == 0) return step;

@@ -5,9 +5,10 @@
 // No function here throws or asserts on malformed input. Source: protobuf encoding guide.
 #pragma once
 
-#include <protozero/pbf_writer.hpp>
+#include <protozero/types.hpp>
 #include <protozero/varint.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -18,23 +19,34 @@ namespace seshat {
 using WireType = protozero::pbf_wire_type;
 
 inline void AppendVarint(std::string& out, std::uint64_t value) {
-  protozero::add_varint_to_buffer(&out, value);
+  if (value < 0x80) return out.push_back(static_cast<char>(value));
+  std::array<char, protozero::max_varint_length> bytes;
+  out.append(bytes.data(), protozero::add_varint_to_buffer(bytes.data(), value));
+}
+
+// Appends a tag and the varint behind it in one step.
+inline void AppendTagged(std::string& out, std::uint32_t field, WireType type,
+                         std::uint64_t value) {
+  std::array<char, std::size_t{2} * protozero::max_varint_length> bytes;
+  int size = protozero::add_varint_to_buffer(bytes.data(), protozero::tag_and_type(field, type));
+  size += protozero::add_varint_to_buffer(bytes.data() + size, value);
+  out.append(bytes.data(), size);
 }
 
 // Absent when zero, as in proto3. Cast signed values, as int64 does.
 inline void AppendVarintField(std::string& out, std::uint32_t field, std::uint64_t value) {
-  if (value != 0) protozero::pbf_writer(out).add_uint64(field, value);
+  if (value != 0) AppendTagged(out, field, WireType::varint, value);
 }
 
 // The tag and length of a bytes or message field; `size` bytes must follow.
 inline void AppendBytesHeader(std::string& out, std::uint32_t field, std::size_t size) {
-  AppendVarint(out, protozero::tag_and_type(field, WireType::length_delimited));
-  AppendVarint(out, size);
+  AppendTagged(out, field, WireType::length_delimited, size);
 }
 
 // Present even when empty, as an element of a repeated field is.
 inline void AppendBytesElement(std::string& out, std::uint32_t field, std::string_view bytes) {
-  protozero::pbf_writer(out).add_bytes(field, bytes.data(), bytes.size());
+  AppendBytesHeader(out, field, bytes.size());
+  out.append(bytes);
 }
 
 inline void AppendBytesField(std::string& out, std::uint32_t field, std::string_view bytes) {
@@ -60,8 +72,14 @@ inline std::size_t BytesElementSize(std::uint32_t field, std::size_t size) {
 enum class VarintOverflow { kRefuse, kTruncate };
 
 // Removes a varint from the front of `rest`. False if there is none.
-inline bool TakeVarint(std::string_view& rest, std::uint64_t& value,
-                       VarintOverflow overflow = VarintOverflow::kRefuse) {
+// The readers are always inlined, so that a decoder keeps its position in registers.
+[[gnu::always_inline]] inline bool TakeVarint(std::string_view& rest, std::uint64_t& value,
+                                              VarintOverflow overflow = VarintOverflow::kRefuse) {
+  if (!rest.empty() && static_cast<unsigned char>(rest.front()) < 0x80) {
+    value = static_cast<unsigned char>(rest.front());
+    rest.remove_prefix(1);
+    return true;
+  }
   const char* next = rest.data();
   try {
     value = protozero::decode_varint(&next, rest.data() + rest.size());
@@ -74,8 +92,9 @@ inline bool TakeVarint(std::string_view& rest, std::uint64_t& value,
 }
 
 // Removes what AppendWithLength wrote from the front of `rest`. False if that is malformed.
-inline bool TakeWithLength(std::string_view& rest, std::string_view& bytes,
-                           VarintOverflow overflow = VarintOverflow::kRefuse) {
+[[gnu::always_inline]] inline bool TakeWithLength(
+    std::string_view& rest, std::string_view& bytes,
+    VarintOverflow overflow = VarintOverflow::kRefuse) {
   std::uint64_t size = 0;
   if (!TakeVarint(rest, size, overflow) || size > rest.size()) return false;
   bytes = rest.substr(0, size);
@@ -102,7 +121,7 @@ class WireReader {
       : rest_(message), overflow_(overflow) {}
 
   // False at the end and on malformed bytes; ok() tells which.
-  bool Next(WireField& field) {
+  [[gnu::always_inline]] bool Next(WireField& field) {
     if (!ok_ || rest_.empty()) return false;
     ok_ = Read(field);
     return ok_;
@@ -110,7 +129,7 @@ class WireReader {
   bool ok() const { return ok_; }
 
  private:
-  bool Read(WireField& field) {
+  [[gnu::always_inline]] bool Read(WireField& field) {
     std::uint64_t tag = 0;
     if (!TakeVarint(rest_, tag, overflow_) || tag > UINT32_MAX || tag >> 3 == 0) return false;
     field = {static_cast<std::uint32_t>(tag >> 3), static_cast<WireType>(tag & 7)};
