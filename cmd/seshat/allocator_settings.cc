@@ -18,7 +18,10 @@
 
 // By default every block of 8 MiB or more is given back at once, and each copy of a large value
 // then pays for fresh pages: enough, on a busy machine, to hold up heartbeats.
-const char* malloc_conf = "oversize_threshold:0";
+// A batch allocates hundreds of blocks and frees them together. The threads' caches are larger and
+// trimmed less often than by default, so that the next batch finds them there.
+const char* malloc_conf =
+    "oversize_threshold:0,lg_tcache_nslots_mul:3,tcache_gc_incr_bytes:4194304";
 
 namespace seshat {
 namespace {

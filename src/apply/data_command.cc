@@ -287,7 +287,10 @@ bool MayRunScripts(std::string_view command) {
 }
 
 std::string EncodeFinishedRun(const FinishedRun& run) {
+  std::size_t bytes = 48 + run.reply.size();
+  for (std::string_view write : run.writes) bytes += BytesElementSize(kWritesField, write.size());
   std::string out;
+  out.reserve(bytes);
   for (std::string_view write : run.writes) AppendBytesElement(out, kWritesField, write);
   AppendBytesField(out, kReplyField, run.reply);
   AppendVarintField(out, kRunSessionField, run.origin.session);

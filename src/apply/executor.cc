@@ -590,31 +590,40 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
 }
 
 // GET of a key that is absent, or a live string in one row. Setting up a Keyspace would take longer
-// than the lookup. Nothing: it is another case.
-std::optional<Reply> GetPlainString(const CommandSpec& spec, Arguments arguments,
-                                    const ReadableRows& rows, const ReadOptions& options,
-                                    ReplyBudget& budget) {
-  if (spec.full_name != "get" || rows.view != nullptr) return std::nullopt;
-  const std::string row_key = ValueRowKey(RowKind::kValue, options.database, arguments[1]);
-  Result<Lookup> row = rows.store->Get(rows.group, row_key, ReadTier::kMemory);
-  if (!row || row->outcome == Lookup::Outcome::kWouldBlock) return std::nullopt;
+// than the lookup. False: it is another case. Pre: `outcome` is new.
+bool GetPlainString(const CommandSpec& spec, Arguments arguments, const ReadableRows& rows,
+                    const ReadOptions& options, ReplyBudget& budget, ReadOutcome& outcome) {
+  if (spec.full_name != "get" || rows.view != nullptr || options.hints == nullptr) return false;
+  const ReadHints& hints = *options.hints;
+  const std::uint64_t version = hints.version();
+  if (!hints.MaySkipApplied(spec, arguments)) return false;
+  Result<Lookup> row = rows.store->Get(
+      rows.group, RowKeyBuffer().OfRoot(RowKind::kValue, options.database, arguments[1]),
+      rows.tier);
+  if (!row || hints.version() != version) return false;
+  if (row->outcome == Lookup::Outcome::kWouldBlock) {
+    outcome.kind = ReadOutcome::Kind::kWouldBlock;
+    return true;
+  }
   const bool is_found = row->outcome == Lookup::Outcome::kFound;
-  std::string& bytes = row->value;
   if (is_found) {
-    if (!HasSoundHead(bytes)) return std::nullopt;
+    std::string& bytes = row->value;
+    if (!HasSoundHead(bytes)) return false;
     const ValueHead head = ReadHead(bytes);
     // The row may be from an entry that is later than the read's time.
-    const UnixMillis now = std::max(options.read_time, options.hints->clock());
-    if (head.type != ValueType::kString || head.tree != 0 || head.IsDue(now)) return std::nullopt;
+    const UnixMillis now = std::max(options.read_time, hints.clock());
+    if (head.type != ValueType::kString || head.tree != 0 || head.IsDue(now)) return false;
     bytes.erase(0, HeadSize(bytes));
-    if (budget.bytes + bytes.size() > budget.bytes_max) return std::nullopt;
+    if (budget.bytes + bytes.size() > budget.bytes_max) return false;
     budget.bytes += bytes.size();
+    outcome.reply.type = Reply::Type::kBulkString;
+    outcome.reply.text = std::move(bytes);
   }
   if (options.lookups != nullptr) {
     (is_found ? options.lookups->hits : options.lookups->misses)
         .fetch_add(1, std::memory_order_relaxed);
   }
-  return is_found ? Reply::Bulk(std::move(bytes)) : Reply::Null();
+  return true;
 }
 
 // Nothing: it has to run on a view, and look at the row `applied`.
@@ -628,9 +637,7 @@ std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Argument
   options.read_time = std::max(options.read_time, options.hints->clock());
   try {
     ReadRows source(rows, options.hints, options.read_time);
-    std::optional<Reply> plain = GetPlainString(spec, arguments, rows, options, budget);
-    Result<ReadOutcome> outcome = plain ? ReadOutcome{.reply = *std::move(plain)}
-                                        : RunRead(spec, arguments, source, options, true, budget);
+    Result<ReadOutcome> outcome = RunRead(spec, arguments, source, options, true, budget);
     if (options.hints->version() == version) return outcome;
     budget = before;
     return std::nullopt;
@@ -655,12 +662,15 @@ Result<ReadOutcome> ReadFromView(const CommandSpec& spec, Arguments arguments, R
 Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments,
                                 const ReadableRows& rows, const ReadOptions& options,
                                 ReplyBudget& budget) {
-  std::optional<Result<ReadOutcome>> outcome = ReadByHints(spec, arguments, rows, options, budget);
-  if (!outcome) outcome = ReadFromView(spec, arguments, rows, options, budget);
-  if (options.hints != nullptr && options.hints->is_closed()) {
-    return ReadOutcome{.reply = ReplyOf(TurnedAway::kElsewhere)};
+  Result<ReadOutcome> outcome;
+  if (!GetPlainString(spec, arguments, rows, options, budget, *outcome)) {
+    std::optional<Result<ReadOutcome>> hinted = ReadByHints(spec, arguments, rows, options, budget);
+    outcome = hinted ? *std::move(hinted) : ReadFromView(spec, arguments, rows, options, budget);
   }
-  return *std::move(outcome);
+  if (options.hints != nullptr && options.hints->is_closed()) {
+    outcome = ReadOutcome{.reply = ReplyOf(TurnedAway::kElsewhere)};
+  }
+  return outcome;
 }
 
 Result<ReadOutcome> ExecuteRead(const CommandSpec& spec, Arguments arguments, RowSource& gathered,

@@ -84,7 +84,8 @@ void* LuaState::Allocate(void* self, void* block, std::size_t old_bytes, std::si
   if (new_bytes >= old_bytes + kLargeBlockBytes && state.MustStop() && !state.run_->stopped) {
     return nullptr;
   }
-  void* const moved = std::realloc(block, new_bytes);
+  // jemalloc has no fast path for realloc.
+  void* const moved = block == nullptr ? std::malloc(new_bytes) : std::realloc(block, new_bytes);
   if (moved == nullptr) return nullptr;
   state.memory_bytes_ += new_bytes - old_bytes;
   return moved;

@@ -210,8 +210,7 @@ class ScriptEngine::Core {
       const int arguments = push();
       reply = lua_pcall(lua_, arguments, 1, 1) == 0 ? ReadReply(lua_, run.resp, limits_.reply_depth)
                                                     : ErrorReplyOf(lua_, name);
-      SetVariable("KEYS", {});  // they may be large
-      SetVariable("ARGV", {});
+      ClearVariables();  // they may be large
     });
     if (!ended) {
       reply = state_.MustStop() ? Reply::Error(std::string("ERR ") + kScriptKilled)
@@ -262,6 +261,15 @@ class ScriptEngine::Core {
     lua_rawgeti(lua_, LUA_REGISTRYINDEX, globals_.eval_variables);
     PushTexts(lua_, texts);
     lua_setfield(lua_, -2, name);
+    lua_pop(lua_, 1);
+  }
+
+  void ClearVariables() {
+    lua_rawgeti(lua_, LUA_REGISTRYINDEX, globals_.eval_variables);
+    for (const char* const name : {"KEYS", "ARGV"}) {
+      lua_pushboolean(lua_, 0);
+      lua_setfield(lua_, -2, name);
+    }
     lua_pop(lua_, 1);
   }
 

@@ -119,7 +119,8 @@ bool Dispatcher::Answer(const CommandSpec* spec, Reply reply) {
   if (stage_ != nullptr) {
     stage_->AddSettled(spec, std::move(reply));
   } else {
-    replies_.Write(spec, is_sealed() ? Complete(std::move(reply)) : std::move(reply), now_);
+    if (is_sealed()) reply = Complete(std::move(reply));
+    replies_.Write(spec, reply, now_);
   }
   return true;
 }
@@ -277,6 +278,7 @@ std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const
     fan_out_ = BeginStage<FanOutStage>(table_);
   } else if (stage_ == nullptr) {
     writes_ = BeginStage<WriteStage>(table_, *route);
+    writes_->Reserve(requests_left_);
   }
   if (fan_out_ != nullptr) {
     fan_out_->Add(spec, *route, std::move(command.encoded));

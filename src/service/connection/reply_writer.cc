@@ -10,6 +10,8 @@ namespace {
 // Replies are handed on once they are this long: the sink drops what is over the client's limit, so
 // that a turn full of reads of large values does not gather them all here first.
 constexpr std::size_t kSendBytes = 1 << 20;
+constexpr std::size_t kFramingBytes = 8;
+constexpr std::size_t kReservedBytesMax = 4 << 10;
 
 }  // namespace
 
@@ -24,14 +26,19 @@ void ReplyWriter::RemoveInFlight(std::size_t requests) {
 }
 
 void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTime started_at) {
-  for (const Reply& first : std::exchange(session_.first_replies, {}))
-    EncodeReply(first, session_.version, out_);
+  const auto write_all = [&](std::vector<Reply>& replies) {
+    if (replies.empty()) return;
+    for (const Reply& each : std::exchange(replies, {})) EncodeReply(each, session_.version, out_);
+  };
+  write_all(session_.first_replies);
   if (reply.IsError()) metrics_.RecordError(reply.text);
   done_.push_back({.spec = spec, .is_error = reply.IsError(), .started_at = started_at});
-  const std::vector<Reply> following = std::exchange(session_.replies_after_exec, {});
-  if (DropsReply(spec)) return;
+  if (DropsReply(spec)) return session_.replies_after_exec.clear();
+  // The replies of a pipeline are mostly alike.
+  const std::size_t expected = in_flight_ * (kFramingBytes + reply.text.size());
+  if (out_.empty()) out_.reserve(std::min(expected, kReservedBytesMax));
   EncodeReply(reply, session_.version, out_);
-  for (const Reply& next : following) EncodeReply(next, session_.version, out_);
+  write_all(session_.replies_after_exec);
   SendIfAbove(kSendBytes);
 }
 

@@ -22,7 +22,7 @@ RecentScripts* RecentScriptsOf(const Session& session) {
 
 std::string EncodeEval(const Session& session, int database, Arguments arguments) {
   if (RecentScripts* const recent = RecentScriptsOf(session)) {
-    if (const Result<LuaScript> script = ReadScript(arguments[1])) recent->Add(*script);
+    static_cast<void>(recent->Add(arguments[1]));  // the leader reports what is wrong with it
   }
   return EncodeClientCommand(database, arguments);
 }

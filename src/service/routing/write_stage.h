@@ -7,6 +7,7 @@
 // bring back the reply of the first time. Source: docs/design.md#retries.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -34,6 +35,12 @@ class WriteStage final : public Stage, private LeaderClient {
   // of a blocking command whose outcome is unknown (CancelWait).
   void Add(const CommandSpec& spec, std::string command, bool runs_scripts = false,
            const CommandNumber& retry = {});
+  // So many commands may be added.
+  void Reserve(std::size_t commands) {
+    constexpr std::size_t kReservedMax = 32;
+    open_.reserve(std::min(commands, kReservedMax));
+    answers_.reserve(open_.capacity());
+  }
   // One connection does not fill a group's queue at the others' expense: what is left goes next.
   // Only a command that is alone may be larger than the bound: together with others the largest
   // would no longer fit into what a transport takes at once.

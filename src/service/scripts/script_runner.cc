@@ -287,6 +287,7 @@ bool ScriptRunner::IsLinearizableRead(const ScriptRound& round, GroupId group,
 std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     const std::vector<RoundCommand>& commands, Replies& stopped) {
   std::vector<CommandOutcome> outcomes;
+  outcomes.reserve(commands.size());
   DataCommand command;
   std::size_t round_bytes = 0;
   for (std::size_t i = 0; i < commands.size(); ++i) {
@@ -378,24 +379,24 @@ void ScriptRunner::NoteStop(Reply& reply) {
 // --- Scripts.
 
 Reply ScriptRunner::Eval(Arguments arguments) {
-  const Result<LuaScript> script = ReadScript(arguments[1]);
+  const Result<RecentScripts::Script> script =
+      env_.Cluster()->shards.size() == 1 ? recent_.Add(arguments[1]) : recent_.Read(arguments[1]);
   if (!script) return Reply::Error(script.error().message());
-  if (env_.Cluster()->shards.size() == 1) recent_.Add(*script);
-  return RunScript(*script, arguments);
+  return RunScript(**script, arguments);
 }
 
 Reply ScriptRunner::EvalSha(Arguments arguments) {
-  const std::optional<LuaScript> script = FindScript(arguments[1]);
+  const RecentScripts::Script script = FindScript(arguments[1]);
   if (script) return RunScript(*script, arguments);
   return Reply::Error("NOSCRIPT No matching script. Please use EVAL.");
 }
 
-std::optional<LuaScript> ScriptRunner::FindScript(std::string_view sha1) {
+RecentScripts::Script ScriptRunner::FindScript(std::string_view sha1) {
   const std::string name = InLowerCase(sha1);
-  if (const auto recent = recent_.Find(name)) return *recent;
+  if (auto recent = recent_.Find(name)) return recent;
   const std::optional<std::string> text = Take(round_->FindText(TextKind::kScript, name));
-  if (!text) return std::nullopt;
-  const Result<LuaScript> script = ReadScript(*text);
+  if (!text) return nullptr;
+  const Result<RecentScripts::Script> script = recent_.Read(*text);
   SESHAT_CHECK_MSG(script, "it was read when it was loaded");
   return *script;
 }
@@ -451,7 +452,7 @@ Reply ScriptRunner::FindScripts(Arguments arguments) {
     // With several shards, what counts is the recent scripts of the client's node.
     const bool is_known =
         env_.Cluster()->shards.size() == 1
-            ? FindScript(sha1).has_value()
+            ? FindScript(sha1) != nullptr
             : Take(round_->FindText(TextKind::kScript, InLowerCase(sha1))).has_value();
     found.push_back(Reply::Integer(is_known ? 1 : 0));
   }

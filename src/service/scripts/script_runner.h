@@ -124,7 +124,8 @@ class ScriptRunner {
   // Adds the random seed and the stop flag.
   ScriptCall Seeded(ScriptCall call);
   bool IsOutOfMemory(const ScriptFlags& flags) const;
-  std::optional<LuaScript> FindScript(std::string_view sha1);
+  // Null: there is none.
+  RecentScripts::Script FindScript(std::string_view sha1);
   // When there is no room for one more.
   std::optional<Reply> RefusalOf(TextKind kind, std::string_view text);
 
