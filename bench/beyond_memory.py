@@ -8,7 +8,6 @@ import contextlib
 import os
 import pathlib
 import random
-import re
 import statistics
 from collections.abc import Callable
 from typing import Any
@@ -17,7 +16,7 @@ import peers
 from cgroups import memory_cap
 from compare import resident_mib
 from probes import Connection, key_name, write_keys
-from servers import wait_for_idle
+from servers import disk_bytes, wait_for_idle
 
 from cluster import Cluster  # servers.py has set the path
 
@@ -36,11 +35,6 @@ def drop_from_page_cache(directory: pathlib.Path) -> None:
             with path.open("rb") as file:
                 os.fsync(file)
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-
-
-def disk_read_bytes(pid: int) -> int:
-    counters = pathlib.Path(f"/proc/{pid}/io").read_text()
-    return int(re.findall(r"^read_bytes: (\d+)", counters, re.MULTILINE)[0])
 
 
 def start_seshat(stack: contextlib.ExitStack, directory: pathlib.Path, keys: int,
@@ -109,10 +103,11 @@ def measure(directory: pathlib.Path, memory_mib: int, rounds: int,
             drive(port, pids, int(memory_bytes * CACHE_SHARE / VALUE_BYTES), words)
         for _ in range(rounds):
             for name, (port, pids) in servers.items():
-                before = disk_read_bytes(pids[0])
+                before = disk_bytes(pids[0], "read")
                 run = drive(port, pids, GETS, words)
+                read = disk_bytes(pids[0], "read") - before
                 runs[name].append({**run, "resident_mib": resident_mib(pids[0]),
-                                   "disk_kib": (disk_read_bytes(pids[0]) - before) / GETS / 1024})
+                                   "disk_kib": read / GETS / 1024})
             for each in runs.values():
                 each[-1]["ratio"] = each[-1]["rps"] / runs["kvrocks"][-1]["rps"]
     found = {"memory_mib": memory_mib, "keys": keys, "page_cache_is_capped": all(caps), "servers": {

@@ -52,6 +52,12 @@ def processor_us(processes):
     return ticks / os.sysconf("SC_CLK_TCK") * 1e6
 
 
+def disk_bytes(pid: int, direction: str) -> int:
+    """What the process has caused the disk to "read" or "write"."""
+    lines = pathlib.Path(f"/proc/{pid}/io").read_text().splitlines()
+    return int(dict(line.split(": ") for line in lines)[f"{direction}_bytes"])
+
+
 def wait_for_idle(processes):
     """Returns when flushes, compactions and followers have finished what earlier writes left."""
     def is_idle():
