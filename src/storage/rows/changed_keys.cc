@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
+#include <span>
 #include <utility>
 
 #include "seshat/base/big_endian.h"
@@ -11,6 +13,15 @@ namespace {
 
 std::uint8_t FirstByteOf(std::string_view key) {
   return key.empty() ? 0 : static_cast<std::uint8_t>(key.front());
+}
+
+// Not std::inplace_merge, which does not compile with clang 19 and libstdc++ 12 under -Werror.
+template <typename Run, typename Range>
+Run Merged(const Run& one, const Range& other) {
+  Run both;
+  both.reserve(one.size() + other.size());
+  std::merge(one.begin(), one.end(), other.begin(), other.end(), std::back_inserter(both));
+  return both;
 }
 
 }  // namespace
@@ -42,8 +53,7 @@ void ChangedKeys::Sort(std::uint8_t first_kind, std::uint8_t last_kind) {
     std::sort(run.begin(), run.end());
     std::vector<Run>& runs = sorted_[kind];
     for (; !runs.empty() && runs.back().size() <= 2 * run.size(); runs.pop_back()) {
-      const auto middle = run.insert(run.end(), runs.back().begin(), runs.back().end());
-      std::inplace_merge(run.begin(), middle, run.end());
+      run = Merged(run, runs.back());
     }
     runs.push_back(std::move(run));
   }
@@ -62,8 +72,7 @@ std::vector<std::string_view> ChangedKeys::List(std::string_view first,
       const auto from = std::lower_bound(run.begin(), run.end(), Key(first));
       auto to = from + std::min(run.end() - from, static_cast<std::ptrdiff_t>(count_max));
       if (end) to = std::lower_bound(from, to, Key(*end));
-      const auto middle = found.insert(found.end(), from, to);
-      std::inplace_merge(found.begin(), middle, found.end());
+      found = Merged(found, std::span(from, to));
     }
   }
   std::vector<std::string_view> keys(std::min(found.size(), count_max));

@@ -90,8 +90,8 @@ class LogStore {
   // Threads: thread-safe. The caller bounds what is in flight.
   virtual void Write(LogWrite write, UniqueFunction<void()> on_durable) = 0;
 
-  // Frees the room of records that a compaction has cut off. Call it when that is durable; until
-  // then, and after a crash, they only take room.
+  // Frees the space of records that a compaction has cut off. Call it when that is durable. It may
+  // leave some for a later call, if they take less space than the rest of the log.
   // Threads: thread-safe; blocks, off the hot paths.
   virtual void RemoveCompacted(GroupId group) = 0;
 };
