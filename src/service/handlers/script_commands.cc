@@ -22,7 +22,8 @@ RecentScripts* RecentScriptsOf(const Session& session) {
 
 std::string EncodeEval(const Session& session, int database, Arguments arguments) {
   if (RecentScripts* const recent = RecentScriptsOf(session)) {
-    static_cast<void>(recent->Add(arguments[1]));  // the leader reports what is wrong with it
+    // The leader reports what is wrong with it.
+    [[maybe_unused]] const auto added = recent->Add(arguments[1]);
   }
   return EncodeClientCommand(database, arguments);
 }
