@@ -7,6 +7,7 @@
 
 #include <iterator>
 
+#include "crash_image.h"
 #include "seshat/storage/identity_file.h"
 #include "snapshot_fixture.h"
 
@@ -83,10 +84,9 @@ class DirectoryReaderTest : public SnapshotFixture {
     engine_.reset();
     TakeImage();
   }
-  void TakeImage() { fs::copy(options_.data_dir, image_, fs::copy_options::recursive); }
+  void TakeImage() { CopyCrashImage(options_.data_dir, image_); }
 
-  // Everything that a reader offers, once.
-  void ReadAll() {
+  void CheckAll() {
     Result<std::unique_ptr<DirectoryReader>> opened = DirectoryReader::Open(image_);
     ASSERT_TRUE(opened) << opened.error().message();
     reader_ = *std::move(opened);
@@ -97,6 +97,10 @@ class DirectoryReaderTest : public SnapshotFixture {
       reader_->CheckTablesOf(*snapshot, findings_);
       snapshots_.push_back(snapshot);
     }
+  }
+  // Everything that a reader offers, once.
+  void ReadAll() {
+    ASSERT_NO_FATAL_FAILURE(CheckAll());
     for (const GroupGenerations& group : reader_->Groups()) {
       EXPECT_TRUE(reader_->Load(group.group));
       scanned_ = reader_->ScanLog(
@@ -226,13 +230,13 @@ TEST_F(DirectoryReaderTest, NamesALogFileWhoseSyncedPartIsDamaged) {
 
 TEST_F(DirectoryReaderTest, NamesEachTableFileWithABadChecksum) {
   MakeDirectory();
-  TakeImage();
+  StopAndTakeImage();  // so that no table file is the unfinished output of a compaction
   const fs::path table = NewestIn(image_ / "rocksdb", ".sst");
   FlipBit(table, 10);
   const fs::path linked = NewestIn(NewestIn(image_ / "snapshots", ""), ".sst");
   FlipBit(linked, 10);  // a copy made it a file of its own
 
-  ReadAll();
+  CheckAll();
 
   EXPECT_THAT(findings_.damage,
               testing::IsSupersetOf({StartsWith(table.string()), StartsWith(linked.string())}));

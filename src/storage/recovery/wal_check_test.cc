@@ -8,6 +8,7 @@
 #include <rocksdb/write_batch.h>
 #include <unistd.h>
 
+#include "crash_image.h"
 #include "files/crc32c.h"
 #include "recovery/wal_reader.h"
 #include "recovery/wal_record.h"
@@ -93,10 +94,7 @@ class WalCheckTest : public StorageFixture {
   }
 
   // Takes the picture that a crash at this moment would leave.
-  void TakeWholeImage() {
-    fs::remove_all(image_.data_dir);
-    fs::copy(options_.data_dir, image_.data_dir, fs::copy_options::recursive);
-  }
+  void TakeWholeImage() { CopyCrashImage(options_.data_dir, image_.data_dir); }
   // The same, but the newest log file ends with its last record.
   void TakeImage() {
     TakeWholeImage();
