@@ -219,21 +219,27 @@ TEST_F(StorageEngineTest, ARecordOutsideTheLogIsNotFound) {
 TEST_F(StorageEngineTest, AHoleInTheLogIsCorruptionThatNamesTheRecord) {
   OpenWithGroup();
   ASSERT_TRUE(WriteAndWait(Records(kFirstDataGroup, 1, {"a", "b", "c"})));
-  engine_.reset();
-  {
-    RawDatabase raw(rocksdb_dir());
-    ASSERT_TRUE(raw.db()
-                    .Delete(rocksdb::WriteOptions(), raw.family("data_raft_log"),
-                            "log:00000000000000000002")
-                    .ok());
-  }
-  Open();
+  const auto lose = [&](const char* key) {
+    engine_.reset();
+    {
+      RawDatabase raw(rocksdb_dir());
+      ASSERT_TRUE(raw.db().Delete(rocksdb::WriteOptions(), raw.family("data_raft_log"), key).ok());
+    }
+    Open();
+  };
 
+  lose("log:00000000000000000002");
+  // Also when the hole is just behind the last record that fits.
+  const auto records = engine_->log().Read(kFirstDataGroup, LogIndex(1), LogIndex(4), 1);
+  lose("log:00000000000000000001");
   const Result<LogContents> contents = engine_->log().Load(kFirstDataGroup);
 
+  ASSERT_FALSE(records);
+  EXPECT_EQ(records.error().code(), ErrorCode::kCorruption);
+  EXPECT_THAT(records.error().message(), HasSubstr("record 2 is missing"));
   ASSERT_FALSE(contents);
   EXPECT_EQ(contents.error().code(), ErrorCode::kCorruption);
-  EXPECT_THAT(contents.error().message(), HasSubstr("record 2 is missing"));
+  EXPECT_THAT(contents.error().message(), HasSubstr("record 1 is missing"));
 }
 
 TEST_F(StorageEngineTest, AMissingLogStartRefusesToOpen) {

@@ -112,8 +112,13 @@ Result<LogContents> RocksLogStore::Load(GroupId group) {
   SESHAT_TRY_ASSIGN(contents.snapshot_row, database_.ReadRow(state, kSnapshotRow));
   SESHAT_TRY_ASSIGN(contents.first_index, ReadFirstIndex(*families));
   SESHAT_TRY_ASSIGN(contents.last_index, ReadLastIndex(*families, contents.first_index));
-  SESHAT_TRY(CheckContiguous(*families, contents.first_index, contents.last_index));
-  return contents;
+  if (contents.last_index < contents.first_index) return contents;
+  // Read reports any later gap, but takes a missing first record for one that was compacted.
+  SESHAT_TRY_ASSIGN(
+      const std::optional<std::string> first,
+      database_.ReadRow(families->handle(FamilyKind::kLog), LogKey(contents.first_index).view()));
+  if (first) return contents;
+  return Corrupt(*families, fmt::format("record {} is missing", contents.first_index.value()));
 }
 
 Result<LogIndex> RocksLogStore::ReadFirstIndex(const GroupFamilies& families) {
@@ -134,22 +139,6 @@ Result<LogIndex> RocksLogStore::ReadLastIndex(const GroupFamilies& families, Log
   const std::optional<LogIndex> last = LogKey::Parse(it->key().ToStringView());
   if (!last) return Corrupt(families, "a key that is no log index");
   return std::max(*last, first.Previous());
-}
-
-Status RocksLogStore::CheckContiguous(const GroupFamilies& families, LogIndex first,
-                                      LogIndex last) {
-  const std::unique_ptr<rocksdb::Iterator> it(
-      database_.rocks().NewIterator(LogReadOptions(), families.handle(FamilyKind::kLog)));
-  LogIndex expected = first;
-  for (it->Seek(LogKey(first).view()); it->Valid(); it->Next(), expected = expected.Next()) {
-    if (LogKey::Parse(it->key().ToStringView()) == expected) continue;
-    return Corrupt(families, fmt::format("record {} is missing", expected.value()));
-  }
-  if (!it->status().ok()) return database_.ReadFailed(it->status(), "cannot read a log");
-  if (expected != last.Next()) {
-    return Corrupt(families, fmt::format("record {} is missing", expected.value()));
-  }
-  return {};
 }
 
 Result<std::vector<LogRecord>> RocksLogStore::Read(GroupId group, LogIndex first, LogIndex end,

@@ -37,7 +37,6 @@ class RocksLogStore : public LogStore {
  private:
   Result<LogIndex> ReadFirstIndex(const GroupFamilies& families);
   Result<LogIndex> ReadLastIndex(const GroupFamilies& families, LogIndex first);
-  Status CheckContiguous(const GroupFamilies& families, LogIndex first, LogIndex last);
   // Deletes the table files that hold only records below `end`; false when the node is stopping.
   bool RemoveFiles(const Family& log, LogIndex end);
   // Removes the records [first, end); false when the node is stopping.
