@@ -58,6 +58,17 @@ TEST_F(WriteOutTest, RowsThatTookLongToApplyAreWrittenOut) {
   }));
 }
 
+TEST_F(WriteOutTest, RowsThatAReplayWouldTakeLongToReadAreWrittenOut) {
+  options_.redo_time_max = StorageOptions().redo_time_max;
+  OpenWithGroup();
+  StateBatch batch;
+  for (int i = 0; i < 110'000; ++i) batch.ops.push_back({.key = std::to_string(i), .value = "v"});
+
+  engine_->state().Write(kFirstDataGroup, std::move(batch));
+
+  EXPECT_TRUE(Eventually([&] { return HasTableFile(); }));
+}
+
 TEST_F(WriteOutTest, LaterRowsWinOverThoseThatAFlushOfTheKeyspaceKept) {
   OpenWithGroup();
   Put("~kept", "dirty");

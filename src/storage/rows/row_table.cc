@@ -337,6 +337,8 @@ void RowTable::Put(std::uint32_t hash, std::string_view key, RowValue value, Row
   if (!is_listed) {
     if (changes_.keys == nullptr) changes_.keys = std::make_shared<ChangedKeys>();
     changes_.key_bytes += changes_.keys->Add(key);
+    // The rows of indexes have no value, and are written without being read.
+    if (slot != nullptr || !value.value_or("").empty()) ++changes_.replay_reads;
   }
   TableRow* row = nullptr;
   bool is_new = false;
@@ -402,10 +404,12 @@ Status RowTable::WriteOut(RowSink& sink) {
   view.reset();
   PinViews();
   SESHAT_TRY(sink.Commit());
+  const StoredSize size = stored_.EstimateSize();
   Changes written;  // freed outside the lock
   {
     const MutexLock lock(mutex_);
     written_version_ = frozen_version_;
+    stored_rows_ = size.rows;
     written = std::exchange(frozen_, {});
   }
   EvictIfClean(unwanted);
@@ -422,6 +426,12 @@ DirtyRows RowTable::dirty() const {
   return {.bytes = reported_.dirty,
           .rows = changes_.dirty.rows + frozen_.dirty.rows,
           .deletions = changes_.dirty.deletions + frozen_.dirty.deletions};
+}
+
+bool RowTable::IsReplayTooLong(std::uint64_t reads_max) const {
+  constexpr std::uint64_t kStoredRowsPerChangeMax = 20;
+  const MutexLock lock(mutex_);
+  return changes_.replay_reads > std::max(reads_max, stored_rows_ / kStoredRowsPerChangeMax);
 }
 
 void RowTable::Abandon() {

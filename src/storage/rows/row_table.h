@@ -66,6 +66,10 @@ class RowTable {
   // Returns when the write-out that is running, if any, has ended.
   void AwaitWriteOut() SESHAT_EXCLUDES(write_out_mutex_);
   DirtyRows dirty() const SESHAT_EXCLUDES(mutex_);
+  // Whether a replay of the batches that no write-out has taken would read more than `reads_max`
+  // rows from the files; only changed rows count. A large group is allowed more, because each
+  // compaction may rewrite all of its rows.
+  bool IsReplayTooLong(std::uint64_t reads_max) const SESHAT_EXCLUDES(mutex_);
   // The group has no more use for these rows, so nothing has to be written out. Views stay valid.
   void Abandon() SESHAT_EXCLUDES(mutex_);
   bool is_abandoned() const SESHAT_EXCLUDES(mutex_);
@@ -91,6 +95,7 @@ class RowTable {
     std::shared_ptr<ChangedKeys> keys;  // null: there are none
     std::size_t key_bytes = 0;
     DirtyRows dirty;
+    std::uint64_t replay_reads = 0;
   };
 
   std::uint32_t HashOf(std::string_view key) const;
@@ -167,6 +172,7 @@ class RowTable {
   std::optional<std::string> filter_scan_at_ SESHAT_GUARDED_BY(mutex_);
   // Lookups that the stored rows answered with "absent", since the last filter was dropped.
   std::uint64_t absent_reads_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::uint64_t stored_rows_ SESHAT_GUARDED_BY(mutex_) = 0;  // estimated at the last write-out
   bool is_abandoned_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 

@@ -166,6 +166,22 @@ TEST_F(RowTableTest, ARowIsReadFromTheFilesOnce) {
   EXPECT_EQ(files_.reads, 2);
 }
 
+TEST_F(RowTableTest, AReplayReadsEachRowOnceAndMayBeLongerForALargeGroup) {
+  Put("a", "1");
+  Put("a", "2");
+  Put("index", "");
+  EXPECT_FALSE(table_.IsReplayTooLong(1));
+  Put("b", "1");
+  EXPECT_TRUE(table_.IsReplayTooLong(1));
+
+  StoreRows(200);
+  WriteOut();
+  CreateRows("new", 10, 1);
+  EXPECT_FALSE(table_.IsReplayTooLong(1));
+  Put("a", "3");
+  EXPECT_TRUE(table_.IsReplayTooLong(1));
+}
+
 TEST_F(RowTableTest, AViewOfRowsInMemoryTakesNoSnapshot) {
   Put("a", "1");
   const auto view = table_.View();

@@ -23,6 +23,8 @@ namespace {
 constexpr std::size_t kOpOverheadBytes = 24;
 // Reading a thread's CPU time is a system call, which would be a large part of a small batch.
 constexpr std::chrono::milliseconds kRedoSampleInterval{1};
+// The CPU time of a lookup in RocksDB with an empty block cache.
+constexpr std::chrono::microseconds kColdReadTime{20};
 
 // A view that keeps its family.
 // Threads: thread-safe.
@@ -237,7 +239,9 @@ void RocksStateStore::BoundRedo(const std::shared_ptr<const Family>& family) {
   thread_local std::chrono::nanoseconds before = ThreadTime();
   const std::chrono::nanoseconds now = ThreadTime();
   family->redo_time() += now - std::exchange(before, now);
-  if (family->redo_time() <= redo_time_max_) return;
+  // A replay begins with an empty table, so it also reads the rows that were found there.
+  const auto reads_max = static_cast<std::uint64_t>(redo_time_max_ / kColdReadTime);
+  if (family->redo_time() <= redo_time_max_ && !family->rows().IsReplayTooLong(reads_max)) return;
   family->redo_time() = {};
   write_out_.Request(family);
 }

@@ -30,14 +30,16 @@ struct StorageMemory {
 struct StorageOptions {
   std::filesystem::path data_dir;  // made when missing
   StorageMemory memory = {};
-  std::uint64_t wal_bytes_max = std::uint64_t{256} << 20;  // then the oldest families are flushed
+  // Beyond it the oldest families are flushed. A start reads the write-ahead log twice.
+  std::uint64_t wal_bytes_max = std::uint64_t{96} << 20;
   // Queued log writes. Callers stay below it; one who does not waits in LogStore::Write.
   std::size_t log_write_bytes_max = std::size_t{512} << 20;
   std::size_t log_batch_bytes_max = std::size_t{16} << 20;  // what one sync covers at most, about
   // How long after the last sync the log writer records how far that sync reached.
   std::chrono::milliseconds idle_mark_delay{100};
   // A start applies again what had not been written out. Commands whose applying took longer than
-  // this, in processor time, are written out. Per group.
+  // this, in processor time, are written out; so are those whose rows would take as long to read
+  // back. Per group.
   std::chrono::milliseconds redo_time_max{2000};
   // RocksDB begins a new manifest beyond it. Each snapshot copies the manifest. Keep it well above
   // what describes the live files, about 300 bytes for each.
