@@ -6,7 +6,7 @@ seshat_layer(service
     clients/running_script.cc clients/subscriptions.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
-    routing/peer_messages.cc routing/publish_leases.cc
+    routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
     routing/stage.cc routing/write_stage.cc

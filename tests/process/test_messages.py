@@ -41,19 +41,6 @@ def test_subscribers_of_all_nodes_get_each_message_once(cluster):
     assert client.pubsub_numpat() == 1
 
 
-def test_the_first_subscriber_of_a_node_gets_the_next_message(cluster):
-    publisher = cluster.nodes[0].client()
-    for node in cluster.nodes[1:]:
-        channel = f"port-{node.client_port}"
-        for _ in range(50):  # these make the publisher skip the node
-            assert publisher.publish(channel, "unheard") == 0
-
-        listener = subscribe(node, channel)
-
-        assert publisher.publish(channel, "heard") == 1
-        assert receive(listener, 1) == [b"heard"]
-
-
 def test_who_gets_a_message_sees_what_its_publisher_wrote_before(cluster):
     writer, reader, *_ = cluster.others(cluster.leader())
     listener = subscribe(reader, "written")

@@ -46,23 +46,11 @@ bool HaveReplicasCaughtUp(Session& session, const RoutingTable& table, bool is_f
   return *behind == 0;
 }
 
-bool WaitsForPublishLeases(Session& session, IoLane& lane, const CommandSpec& spec, bool is_next) {
-  const ChannelArguments channels = spec.node.channels;
-  if (channels != ChannelArguments::kAll && channels != ChannelArguments::kPatterns) return false;
-  const MonotonicTime now = session.node->env.Now();
-  const MonotonicTime until =
-      session.node->routing->publish_leases.Register(session.subscriber, now);
-  if (now >= until) return false;
-  if (is_next) lane.PushAt(until, session.inbox->Later(ClientOrder::kGoOn));
-  return true;
-}
-
 }  // namespace
 
 bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const CommandSpec& spec,
                 Arguments arguments, bool is_next) {
   const std::optional<MonotonicTime> held_since = std::exchange(session.held_since, std::nullopt);
-  if (WaitsForPublishLeases(session, lane, spec, is_next)) return false;
   if (table.shards().size() <= 1) return true;
   if (spec.serve == nullptr && !spec.node.runs_queue && !session.WantsRedirection() &&
       !session.SeesOwnSlots()) {

@@ -1,6 +1,6 @@
 // Preparation: with several shards, some commands that a node answers itself need other nodes
 // first. SUBSCRIBE and CLIENT TRACKING need the events of all shards; CLUSTER and INFO need a
-// survey. With any number of shards, SUBSCRIBE waits for the leases of PublishLeases to expire.
+// survey.
 #pragma once
 
 #include "connection/session.h"

@@ -87,7 +87,6 @@ struct Session {
 
   std::optional<MonotonicTime> held_since = {};  // the next command waits (preparation.h)
   std::shared_ptr<std::atomic<std::size_t>> replicas_behind = {};  // for which it waits
-  PublishLeases::Subscriber subscriber = nullptr;                  // from its first SUBSCRIBE on
 
   // CLIENT REDIRECT. Nothing: as the node is configured.
   std::optional<bool> redirects = {};

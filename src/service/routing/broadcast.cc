@@ -15,7 +15,6 @@ struct BroadcastBatch {
   std::vector<std::string> commands;
   std::vector<Future<std::vector<Reply>>::Promise> promises;  // one for each command
   std::size_t bytes = 0;
-  bool has_only_messages = true;
 };
 
 namespace {
@@ -25,18 +24,6 @@ constexpr std::size_t kBroadcastBytesMax = 64 << 10;
 // Below it a node takes a request of several commands for writes.
 constexpr FeatureLevel kFeatureLevelBroadcastBatches = kFeatureLevelBounded;
 
-std::vector<NodeId> BroadcastTargets(const ShardCalls& calls, bool needs_subscribers) {
-  const std::shared_ptr<const RoutingTable> table = calls.table();
-  const MonotonicTime now = calls.Now();
-  std::vector<NodeId> nodes;
-  for (const ClusterMember& member : table->state().members) {
-    if (member.id == calls.env().options.node) continue;
-    if (needs_subscribers && calls.routing().publish_leases.MaySkip(member.id, now)) continue;
-    nodes.push_back(member.id);
-  }
-  return nodes;
-}
-
 Future<bool> SendToOtherNodes(ShardCalls calls, BroadcastBatch batch) {
   if (batch.commands.empty()) co_return true;
   const std::string request =
@@ -44,18 +31,12 @@ Future<bool> SendToOtherNodes(ShardCalls calls, BroadcastBatch batch) {
                                        .commands = std::move(batch.commands),
                                        .version = RespVersion::kResp3,
                                        .time_left = kNodeTimeout});
-  const MonotonicTime sent_at = calls.Now();
+  const std::shared_ptr<const RoutingTable> table = calls.table();
   std::vector<Future<ForwardReply>> answers;
-  for (const NodeId node : BroadcastTargets(calls, batch.has_only_messages)) {
-    auto on_answer = [calls, node, sent_at,
-                      done = PromiseOf(answers.emplace_back())](ForwardReply answer) mutable {
-      if (answer.publish_lease > Duration(0)) {
-        calls.routing().publish_leases.OnGranted(node, sent_at, answer.publish_lease);
-      }
-      done(std::move(answer));
-    };
-    calls.routing().Forward(node, request, sent_at + kNodeTimeout,
-                            calls.lane().Bind(std::move(on_answer)));
+  for (const ClusterMember& member : table->state().members) {
+    if (member.id == calls.env().options.node) continue;
+    calls.routing().Forward(member.id, request, calls.Now() + kNodeTimeout,
+                            calls.lane().Bind(PromiseOf(answers.emplace_back())));
   }
   std::vector<std::vector<Reply>> replies(batch.promises.size());
   for (const Future<ForwardReply>& pending : answers) {
@@ -73,20 +54,15 @@ Future<bool> SendToOtherNodes(ShardCalls calls, BroadcastBatch batch) {
 
 Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
                                      Arguments arguments) {
-  Future<std::vector<Reply>> replies;
-  if (BroadcastTargets(calls, IsPublish(spec)).empty()) {
-    PromiseOf(replies)({});
-    return replies;
-  }
   std::shared_ptr<BroadcastBatch> batch = calls.lane().broadcast_batch().lock();
   if (batch == nullptr) calls.lane().broadcast_batch() = batch = std::make_shared<BroadcastBatch>();
   const auto send = [calls, batch] { SendToOtherNodes(calls, std::exchange(*batch, {})); };
   std::string command = EncodeClientCommand(0, arguments);
   // The replies of other commands may be large.
-  const bool may_share =
-      IsPublish(spec) && calls.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
+  const bool may_share = spec.node.channels == ChannelArguments::kFirst &&
+                         calls.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
   if (!may_share || batch->bytes + command.size() > kBroadcastBytesMax) send();
-  batch->has_only_messages = batch->has_only_messages && IsPublish(spec);
+  Future<std::vector<Reply>> replies;
   batch->bytes += command.size();
   batch->commands.push_back(std::move(command));
   batch->promises.push_back(PromiseOf(replies));

@@ -8,14 +8,9 @@
 
 namespace seshat {
 
-// PUBLISH or SPUBLISH.
-inline bool IsPublish(const CommandSpec& spec) {
-  return spec.node.channels == ChannelArguments::kFirst;
-}
-
 // Sends the command to all other nodes, and gives the replies of those that answer within a second.
 // The messages that a lane publishes in one turn share one request to each node, and keep their
-// order. They skip the nodes that are known to have no subscribers.
+// order.
 Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
                                      Arguments arguments);
 

@@ -1,7 +1,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "routing/publish_leases.h"
 #include "seshat/ports/turn.h"
 #include "test_node.h"
 
@@ -21,28 +20,14 @@ class BroadcastTest : public testing::Test {
     second_.Run({"PUBLISH", "channel", second_message});
   }
   // Answers the oldest call, and returns its commands.
-  std::vector<std::string> Answer(std::vector<std::string> replies, Duration lease = {}) {
+  std::vector<std::string> Answer(std::vector<std::string> replies) {
     TestTransport::PendingCall call = node_.transport.TakeCall();
-    call.done(EncodeForwardReply({.status = ForwardReply::Status::kDone,
-                                  .replies = std::move(replies),
-                                  .publish_lease = lease}));
+    call.done(
+        EncodeForwardReply({.status = ForwardReply::Status::kDone, .replies = std::move(replies)}));
     node_.loop.Run();
     return DecodeForwardRequest(call.request).value().commands;
   }
-  // Receives a command from another node, and returns the lease that it gets.
-  Duration LeaseFor(const std::vector<std::string>& command = {"PUBLISH", "a", "1"}) {
-    ForwardReply answer;
-    node_.service().OnCall(
-        NodeId(2),
-        EncodePeerRequest(
-            ForwardRequest{.group = kFirstDataGroup, .commands = {EncodedCommand(command)}}),
-        [&](const std::string& bytes) { answer = DecodeForwardReply(bytes).value(); });
-    node_.loop.Run();
-    EXPECT_EQ(answer.status, ForwardReply::Status::kDone);
-    return answer.publish_lease;
-  }
 
-  static constexpr Duration kLease = PublishLeases::kLease;
   TestNode node_;
   TestClient first_{node_};
   TestClient second_{node_};
@@ -113,77 +98,17 @@ TEST_F(BroadcastTest, ANodeDeliversTheMessagesOfARequestInOrder) {
   EXPECT_EQ(node_.group->batches, 0U);
 }
 
-TEST_F(BroadcastTest, OnlyMessagesSkipANodeThatHasGrantedALease) {
+// Clients such as redis-py go on without waiting for the reply to SUBSCRIBE.
+TEST_F(BroadcastTest, MessagesFromOtherNodesDoNotDelayAFirstSubscription) {
   SetLevel(kFeatureLevelBounded);
-  first_.Run({"PUBLISH", "a", "1"});
-  Answer({":0\r\n"}, kLease);
-  const NodeId with_subscriber = node_.transport.calls.front().to;
-  Answer({":1\r\n"});
+  const ForwardRequest request{.group = kFirstDataGroup,
+                               .commands = {EncodedCommand({"PUBLISH", "other", "1"})}};
+  node_.service().OnCall(NodeId(2), EncodePeerRequest(request), [](const std::string&) {});
 
-  first_.Run({"PUBLISH", "a", "2"});
-  ASSERT_EQ(node_.transport.calls.size(), 1U);
-  EXPECT_EQ(node_.transport.calls.front().to, with_subscriber);
-  Answer({":1\r\n"});
-  EXPECT_EQ(first_.Received(), ":1\r\n");
+  first_.Run({"SUBSCRIBE", "a"});
+  second_.Run({"PUBLISH", "a", "heard"});
 
-  first_.Run({"PUBSUB", "NUMPAT"});
-  EXPECT_EQ(node_.transport.calls.size(), 2U);
-}
-
-TEST_F(BroadcastTest, ALeaseCountsFromTheRequestAndAllowsForClockDrift) {
-  SetLevel(kFeatureLevelBounded);
-  second_.Run({"PUBLISH", "a", "1"});
-  node_.loop.Advance(kLease * 3 / 5);
-  Answer({":0\r\n"}, kLease);
-  Answer({":0\r\n"}, kLease);
-  EXPECT_EQ(first_.Run({"PUBLISH", "a", "2"}), ":0\r\n");
-
-  node_.loop.Advance(kLease / 5);
-
-  EXPECT_EQ(first_.Run({"PUBLISH", "a", "3"}), "");
-  EXPECT_EQ(node_.transport.calls.size(), 2U);
-}
-
-TEST_F(BroadcastTest, EachKindOfSubscriptionWaitsForTheLastLease) {
-  SetLevel(kFeatureLevelBounded);
-  const std::vector<std::vector<TestClient::Command>> pipelines = {
-      {{"SUBSCRIBE", "b"}},
-      {{"PSUBSCRIBE", "b*"}},
-      {{"SSUBSCRIBE", "b"}},
-      {{"SET", "k", "v"}, {"SUBSCRIBE", "b"}},
-      {{"MULTI"}, {"SUBSCRIBE", "b"}, {"EXEC"}}};
-  for (const auto& pipeline : pipelines) {
-    SCOPED_TRACE(pipeline.front().front());
-    TestClient client(node_);
-    ASSERT_EQ(LeaseFor(), kLease);
-
-    EXPECT_THAT(client.Pipeline(pipeline), testing::Not(testing::HasSubstr("subscribe")));
-    node_.loop.Advance(kLease - Duration(1));
-    EXPECT_EQ(client.Received(), "");
-    EXPECT_EQ(LeaseFor(), Duration(0));
-    node_.loop.Advance(Duration(1));
-    EXPECT_THAT(client.Received(), testing::HasSubstr("subscribe"));
-
-    node_.loop.Advance(PublishLeases::kPauseAfterSubscription);
-    EXPECT_EQ(LeaseFor(), Duration(0));
-  }
-}
-
-TEST_F(BroadcastTest, ShortLivedSubscribersDoNotWait) {
-  SetLevel(kFeatureLevelBounded);
-  first_.Run({"SUBSCRIBE", "b"});
-  first_.Disconnect();
-
-  EXPECT_EQ(LeaseFor(), Duration(0));
-  EXPECT_THAT(second_.Run({"SUBSCRIBE", "b"}), testing::HasSubstr("subscribe"));
-}
-
-TEST_F(BroadcastTest, NoLeaseIsGrantedForOtherCommandsOrToAnEarlierRelease) {
-  SetLevel(FeatureLevel(2));
-  EXPECT_EQ(LeaseFor(), Duration(0));
-
-  SetLevel(kFeatureLevelBounded);
-  EXPECT_EQ(LeaseFor({"PUBSUB", "NUMPAT"}), Duration(0));
+  EXPECT_THAT(first_.Received(), testing::HasSubstr("heard"));
 }
 
 }  // namespace

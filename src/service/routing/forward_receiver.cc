@@ -7,7 +7,6 @@
 #include <optional>
 #include <utility>
 
-#include "routing/broadcast.h"
 #include "routing/node_calls.h"
 #include "routing/proposal_gate.h"
 #include "routing/read_stage.h"
@@ -127,18 +126,13 @@ const CommandSpec* ForwardReceiver::Resolve(std::string_view bytes, DataCommand&
 ForwardReply ForwardReceiver::AnswerBroadcast(const ForwardRequest& request) {
   ForwardReply answer{.status = ForwardReply::Status::kDone};
   DataCommand command;
-  bool has_message = false;
   for (const std::string& bytes : request.commands) {
     const CommandSpec* const spec = Resolve(bytes, command);
     const bool is_for_each_node = spec != nullptr && spec->node.on_each_node != nullptr;
-    has_message = has_message || (is_for_each_node && IsPublish(*spec));
     answer.replies.push_back(Encoded(is_for_each_node
                                          ? spec->node.on_each_node(routing_, command.arguments)
                                          : NotApplied("the command was sent to all nodes"),
                                      request.version));
-  }
-  if (has_message && routing_.env.IsUpgraded()) {
-    answer.publish_lease = routing_.publish_leases.Grant(routing_.env.Now());
   }
   return answer;
 }

@@ -124,8 +124,6 @@ std::string EncodeForwardReply(const ForwardReply& reply) {
   for (const std::string& bytes : reply.replies) message.add_replies(bytes);
   message.set_message(reply.message);
   message.set_last_change(reply.last_change.value());
-  message.set_publish_lease_ms(
-      static_cast<std::uint32_t>(reply.publish_lease / std::chrono::milliseconds(1)));
   if (!reply.script_calls.empty()) message.set_script_calls(reply.script_calls);
   return message.SerializeAsString();
 }
@@ -172,8 +170,7 @@ Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
                                   std::make_move_iterator(message.mutable_replies()->end())},
                       .message = message.message(),
                       .script_calls = message.script_calls(),
-                      .last_change = LogIndex(message.last_change()),
-                      .publish_lease = std::chrono::milliseconds(message.publish_lease_ms())};
+                      .last_change = LogIndex(message.last_change())};
 }
 
 std::string EncodeNodeAnswer(const NodeAnswer& answer) {

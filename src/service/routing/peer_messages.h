@@ -53,7 +53,6 @@ struct ForwardReply {
   std::string message = {};
   std::string script_calls = {};  // as in CommandOutcome, of all commands
   LogIndex last_change = {};      // of the leader's EventLog
-  Duration publish_lease{0};      // see PublishLeases
 };
 
 // To a coordinator: is this transaction still open? A ForwardReply with kDone says yes.

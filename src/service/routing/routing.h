@@ -14,7 +14,6 @@
 #include "routing/leader_directory.h"
 #include "routing/open_transactions.h"
 #include "routing/peer_messages.h"
-#include "routing/publish_leases.h"
 #include "routing/remote_scripts.h"
 #include "routing/router.h"
 #include "seshat/replica/command_waiter.h"
@@ -93,7 +92,6 @@ struct Routing : std::enable_shared_from_this<Routing> {
   Router router{*env.ports.cluster, env.options.node};
   LeaderDirectory leaders{*this};
   RemoteScripts remote_scripts{*this};
-  PublishLeases publish_leases;
   OpenTransactions transactions{env.options.node, env.options.first_session};
   std::atomic<std::size_t> parked_commands{0};
   std::shared_ptr<ShardEvents> events;        // set before the first request
