@@ -12,8 +12,10 @@ namespace {
 // coordinator of transactions. Waiting would bring nothing more.
 constexpr std::size_t kCrowdBursts = 3;
 constexpr Duration kCrowdLifetime = std::chrono::milliseconds(10);
+// A node with idle CPUs applies an entry sooner than this after its commit.
+constexpr Duration kCongestedApplyDelay = std::chrono::microseconds(160);
 // A congested node waits this many times as long as applying takes.
-constexpr int kWaitPerApplyDelay = 6;
+constexpr int kWaitPerApplyDelay = 10;
 
 }  // namespace
 
@@ -40,7 +42,7 @@ void ProposalGatherer::Add(std::size_t proposals, UniqueFunction<void()> release
 
 ProposalGatherer::Batch ProposalGatherer::NewBatch(MonotonicTime now) const {
   const Duration wait = std::min(kWaitPerApplyDelay * apply_delay_, kCongestedWaitMax);
-  const bool is_congested = wait > kWait && now < crowded_until_;
+  const bool is_congested = apply_delay_ > kCongestedApplyDelay && now < crowded_until_;
   return {.is_congested = is_congested, .due_at = now + (is_congested ? wait : kWait)};
 }
 

@@ -89,8 +89,18 @@ TEST_F(ProposalGathererTest, ACongestedNodeWaitsForFullerEntriesButNotForEver) {
   EXPECT_EQ(in_flight, 1U);
 }
 
+TEST_F(ProposalGathererTest, TheWaitOfACongestedNodeIsTenTimesItsApplyDelay) {
+  RunManyClients(std::chrono::microseconds(200));
+
+  Burst({1});
+  loop.Advance(std::chrono::microseconds(1900));
+  EXPECT_EQ(in_flight, 0U);
+  loop.Advance(std::chrono::microseconds(100));
+  EXPECT_EQ(in_flight, 1U);
+}
+
 TEST_F(ProposalGathererTest, ANodeWithIdleProcessorsDoesNotWaitForFullerEntries) {
-  RunManyClients(std::chrono::microseconds(100));
+  RunManyClients(std::chrono::microseconds(150));
 
   Burst({1, 2});
 
