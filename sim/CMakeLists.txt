@@ -28,6 +28,7 @@ add_library(seshat_sim_lib STATIC
   retry_story.cc
   scheduler.cc
   script.cc
+  script_lease_check.cc
   script_steps.cc
   script_text.cc
   script_words.cc

@@ -338,6 +338,40 @@ TEST_F(PromiseChecksTest, APromiseEnds) {
   EXPECT_TRUE(failures.empty());
 }
 
+TEST_F(PromiseChecksTest, FindAPromiseThatIsShortenedWhileItBinds) {
+  PromiseTenSeconds();
+  Persist(3, 2, 500);
+  v1::RaftMessage answer = MessageTo(2, v1::HEARTBEAT_RESPONSE, 3);
+  answer.set_promise_ms(500);
+
+  Send(answer);
+
+  EXPECT_EQ(failures.size(), 1u);
+}
+
+TEST_F(PromiseChecksTest, FindALeaseThatOutlastsThePromises) {
+  PromiseTenSeconds();
+  checks.OnLease(NodeId(2), Term(3));
+  EXPECT_TRUE(failures.empty());
+
+  scheduler.RunUntil(scheduler.now() + std::chrono::seconds(8));
+  checks.OnLease(NodeId(2), Term(3));
+
+  EXPECT_EQ(failures.size(), 1u);
+}
+
+TEST_F(PromiseChecksTest, FindALeaseInTheTermOfATransfer) {
+  PromiseTenSeconds();
+  checks.OnMessage(NodeId(2), MessageTo(3, v1::TIMEOUT_NOW, 2));
+  checks.OnLease(NodeId(2), Term(3));
+  EXPECT_TRUE(failures.empty());
+
+  checks.OnMessage(NodeId(2), MessageTo(3, v1::TIMEOUT_NOW, 3));
+  checks.OnLease(NodeId(2), Term(3));
+
+  EXPECT_EQ(failures.size(), 1u);
+}
+
 TEST(WriteCensusTest, FindsAWriteThatIsAppliedTwice) {
   std::vector<std::string> failures;
   WriteCensus census([&](std::string what) { failures.push_back(std::move(what)); });

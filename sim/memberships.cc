@@ -66,6 +66,12 @@ bool Memberships::MayBeQuorum(const Predicate& has) const {
          });
 }
 
+bool Memberships::MayGrantLease(const Predicate& has) const {
+  return IsMajority(present().voters, has) || std::ranges::any_of(written_, [&](const auto& each) {
+           return IsMajority(each.second.voters, has);
+         });
+}
+
 bool Memberships::MayCommit(LogIndex index, const Predicate& has) const {
   const auto& [since, lists] = *committed_.rbegin();
   const bool may_be_left = !lists.outgoing.empty() && index > since;

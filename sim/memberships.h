@@ -42,6 +42,9 @@ class Memberships {
   // Whether it takes no more than the nodes of which `has` holds, by what is committed or by what
   // may follow it in a log.
   bool MayBeQuorum(const Predicate& has) const;
+  // The same for a lease. A leader leaves a joint configuration as soon as it has committed it,
+  // before any node has applied it or any disk has the next one.
+  bool MayGrantLease(const Predicate& has) const;
   // The same for committing the entry at `index`, which is committed: a leader goes by a change of
   // members before any disk has it, and leaves a joint configuration once that is committed.
   bool MayCommit(LogIndex index, const Predicate& has) const;

@@ -38,6 +38,9 @@ void PromiseChecks::OnMessage(NodeId from, const v1::RaftMessage& message) {
     case v1::HEARTBEAT_RESPONSE:
       if (message.promise_ms() > 0) OnPromise(from, message);
       return;
+    case v1::TIMEOUT_NOW:
+      waived_terms_.emplace(message.term());
+      return;
     default:
       return;
   }
@@ -89,6 +92,19 @@ void PromiseChecks::OnLeader(NodeId node, Term term) {
                     term.value(), voters));
 }
 
+void PromiseChecks::OnLease(NodeId leader, Term term) {
+  if (waived_terms_.contains(term)) {
+    fail_(fmt::format("node {} has a lease after it began a transfer", leader.value()));
+  }
+  const MonotonicTime now = machines_.at(leader).clock->Now();
+  const auto is_bound = [&](NodeId voter) {
+    const auto loyalty = loyalties_.find({voter, leader});
+    return voter == leader || (loyalty != loyalties_.end() && now < loyalty->second.until);
+  };
+  if (memberships_.MayGrantLease(is_bound)) return;
+  fail_(fmt::format("node {} has a lease without the promises of a quorum", leader.value()));
+}
+
 void PromiseChecks::OnAcknowledged(NodeId from, const v1::RaftMessage& message) {
   const v1::RaftHardState state = DurableState(from);
   if (state.term() > message.term()) return;  // a later leader may have replaced it
@@ -113,6 +129,11 @@ void PromiseChecks::OnPromise(NodeId from, const v1::RaftMessage& message) {
   Loyalty& loyalty = loyalties_[{from, NodeId(message.to())}];
   loyalty = {.term = std::max(loyalty.term, Term(message.term())),
              .until = std::max(loyalty.until, until)};
+  // A restart with a shorter setting must not overwrite a longer promise that still binds.
+  const Duration remaining = loyalty.until - machines_.at(NodeId(message.to())).clock->Now();
+  if (remaining > std::chrono::milliseconds(state.promise_ms())) {
+    fail_(fmt::format("node {} has shortened an unexpired promise on its disk", from.value()));
+  }
 }
 
 }  // namespace seshat

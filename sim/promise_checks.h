@@ -5,7 +5,9 @@
 //   - what a follower acknowledges is on its disk;
 //   - who promised a leader to vote for nobody else has that on its disk too, and takes part in an
 //     election only when the lease that the leader may count from it has passed on the leader's own
-//     clock (read rule 6), or when a leader has asked for that election.
+//     clock (read rule 6), or when a leader has asked for that election;
+//   - a lease rests on unexpired promises of a quorum, and ends for the rest of the term when the
+//     leader asks another node to run.
 // It reads what is on the wires and on the disks, and shares no code with what it checks.
 #pragma once
 
@@ -40,6 +42,8 @@ class PromiseChecks {
   // What a node sends, whether it arrives or not.
   void OnMessage(NodeId from, const v1::RaftMessage& message);
   void OnLeader(NodeId node, Term term);
+  // `leader` would serve a read now without asking another node.
+  void OnLease(NodeId leader, Term term);
 
  private:
   // Of a voter to a leader: it helps nobody to a later term.
@@ -61,6 +65,7 @@ class PromiseChecks {
   std::map<std::pair<Term, NodeId>, NodeId> votes_;         // by term and voter: for whom
   std::map<std::pair<NodeId, NodeId>, Loyalty> loyalties_;  // by voter and leader
   std::set<std::pair<Term, NodeId>> transfers_;             // candidates that a leader asked to run
+  std::set<Term> waived_terms_;                             // whose leader has sent TIMEOUT_NOW
 };
 
 }  // namespace seshat

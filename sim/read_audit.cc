@@ -14,11 +14,12 @@ constexpr Duration kPauseMax = std::chrono::milliseconds(100);  // between quest
 }  // namespace
 
 ReadAudit::ReadAudit(SimScheduler& scheduler, GroupId group, std::vector<SimNode*> nodes,
-                     std::function<LogIndex()> highest_committed,
+                     PromiseChecks& promises, std::function<LogIndex()> highest_committed,
                      std::function<void(std::string)> fail)
     : scheduler_(scheduler),
       group_(group),
       nodes_(std::move(nodes)),
+      promises_(promises),
       highest_committed_(std::move(highest_committed)),
       fail_(std::move(fail)) {}
 
@@ -60,6 +61,7 @@ void ReadAudit::CheckLeases() {
                         node->id().value(), permit.applied.value(), highest_committed_().value()));
     }
     const Term term(driver->view().term.load());
+    promises_.OnLease(node->id(), term);
     if (term >= newest_term_) continue;
     fail_(fmt::format("node {} has a lease of term {} though there is a leader of term {}",
                       node->id().value(), term.value(), newest_term_.value()));

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "node.h"
+#include "promise_checks.h"
 #include "scheduler.h"
 
 namespace seshat {
@@ -19,8 +20,10 @@ namespace seshat {
 class ReadAudit {
  public:
   // `highest_committed`: what is known to be; `fail` is told of each violation.
+  // `promises` checks each lease, and must outlive the audit.
   ReadAudit(SimScheduler& scheduler, GroupId group, std::vector<SimNode*> nodes,
-            std::function<LogIndex()> highest_committed, std::function<void(std::string)> fail);
+            PromiseChecks& promises, std::function<LogIndex()> highest_committed,
+            std::function<void(std::string)> fail);
 
   // From now on every node is asked every now and then.
   void Start();
@@ -35,6 +38,7 @@ class ReadAudit {
   SimScheduler& scheduler_;
   const GroupId group_;
   const std::vector<SimNode*> nodes_;
+  PromiseChecks& promises_;
   const std::function<LogIndex()> highest_committed_;
   const std::function<void(std::string)> fail_;
   Term newest_term_;  // of those that had a leader

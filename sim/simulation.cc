@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "group_time_check.h"
+#include "script_lease_check.h"
 #include "shard_simulation.h"
 #include "world.h"
 #include "write_census.h"
@@ -38,7 +39,12 @@ class Simulation final : public SimWorld {
     WatchTime();
   }
 
-  void OnLeader() override { CheckWhoKnowsTime(); }
+  void OnLeader() override {
+    CheckWhoKnowsTime();
+    if (personality_.leases) return;
+    // After the leader's first commit, which would hide a missing entry.
+    scheduler_.After(std::chrono::milliseconds(300), [this] { script_leases_.Probe(nodes_); });
+  }
 
   // How old a leader's word may be when a node that has restarted hears its first; and how far a
   // learner's reckoning may be ahead of what the only voter knows after an outage.
@@ -158,6 +164,8 @@ class Simulation final : public SimWorld {
 
   GroupChecks* group_ = nullptr;
   WriteCensus write_census_{failure_handler()};
+  ScriptLeaseCheck script_leases_{[this] { return group_->invariants.highest_committed(); },
+                                  failure_handler()};
   GroupTimeCheck time_check_{LatenessMax(), failure_handler()};
 };
 

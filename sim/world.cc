@@ -32,8 +32,8 @@ SimWorld::GroupChecks::GroupChecks(SimWorld& world, GroupId group,
       invariants(group, world.disks_, memberships, world.FailureHandlerOf(group)),
       promises(group, world.machines_, memberships, world.FailureHandlerOf(group)),
       reads(
-          world.scheduler_, group, world.nodes_, [this] { return invariants.highest_committed(); },
-          world.FailureHandlerOf(group)) {}
+          world.scheduler_, group, world.nodes_, promises,
+          [this] { return invariants.highest_committed(); }, world.FailureHandlerOf(group)) {}
 
 SimWorld::SimWorld(const SimOptions& options)
     : options_(options),
