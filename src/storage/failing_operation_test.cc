@@ -5,6 +5,8 @@
 // Appending to the log and syncing it are not among them: RocksDB may end the process when another
 // thread syncs the log right after (docs/design.md#rocksdb), which a node survives and a test does
 // not. disk_failure_test.cc has both, with one thread at the log.
+#include <algorithm>
+
 #include "faulty_disk.h"
 #include "random_workload.h"
 #include "storage_fixture.h"
@@ -98,7 +100,7 @@ TEST_P(FailingOperationTest, StopsTheNodeAndLosesNothingAcknowledged) {
   const int factor = static_cast<int>(NumberFromEnvironment("SESHAT_FAILING_FACTOR", 2));
   int failures = 0;
 
-  for (int nth = 1; nth < 200; nth *= factor) {
+  for (int nth = 1; nth < 200; nth = std::max(nth + 1, nth * factor)) {
     SCOPED_TRACE(nth);
     if (!Live(nth)) break;
     ++failures;
