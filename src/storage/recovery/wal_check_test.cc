@@ -167,6 +167,18 @@ class WalCheckTest : public StorageFixture {
   std::vector<std::string> synced_;
 };
 
+TEST_F(WalCheckTest, AShutdownCoversStateThatWasWrittenAfterTheLastSync) {
+  WriteSyncedAndUnsynced();
+  WriteUnsynced("key", "the last value");
+  StopAndTakeImage();
+  const std::size_t offset = ReadAll(ImageWal()).find("the last value");
+  ASSERT_NE(offset, std::string::npos);
+
+  FlipBit(offset);
+
+  ExpectRefused();
+}
+
 TEST_F(WalCheckTest, AnUndamagedCrashImageOpensWithEverything) {
   WriteSyncedAndUnsynced();
   TakeImage();

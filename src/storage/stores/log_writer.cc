@@ -67,7 +67,8 @@ void LogWriter::RecordLastSteps() {
     WriteOut(database_, *database_.Find(group)->family(FamilyKind::kKv));
   }
   rocksdb::CancelAllBackgroundWork(&database_.rocks(), true);
-  if (!database_.stop().stopped() && database_.IsMarkDue() && WriteMark()) database_.Sync();
+  // A mark covers only what is synced, and the state of the system group may not be.
+  if (database_.Sync() && database_.IsMarkDue() && WriteMark()) database_.Sync();
 }
 
 void LogWriter::RecordSync() {
