@@ -99,6 +99,13 @@ class NodeTest : public ::testing::Test {
   std::promise<std::string> failure_;  // of the one node that may fail
 };
 
+TEST(ReservePortTest, APortIsReservedOnlyOnce) {
+  const std::uint16_t port = ReservePort();
+  ASSERT_NE(port, 0);
+
+  EXPECT_EQ(ReservePort(port), 0);
+}
+
 TEST_F(NodeTest, AClusterOfOneServesAndKeepsItsDataOverARestart) {
   std::unique_ptr<Node> node = Start(ConfigOfOne());
   ASSERT_TRUE(Eventually([&] { return IsReady(*node); }));

@@ -32,7 +32,11 @@ def reserve_port(port=0):
 
     A connection that was closed from this side keeps its port that long.
     """
-    with socket.create_server(("127.0.0.1", port)) as server:
+    with socket.socket() as server:
+        # SO_REUSEADDR is set after bind(), so that a port that is already reserved is refused.
+        server.bind(("127.0.0.1", port))
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.listen()
         with socket.create_connection(server.getsockname()) as client:
             server.accept()[0].close()
             client.recv(1)
@@ -45,8 +49,6 @@ def free_ports(count):
     while len(ports) < count:
         port = reserve_port()
         with contextlib.suppress(OSError, OverflowError):
-            with socket.socket() as probe:  # without SO_REUSEADDR, it fails if that is reserved
-                probe.bind(("127.0.0.1", port + PEER_PORT_OFFSET))
             reserve_port(port + PEER_PORT_OFFSET)
             ports.append(port)
     return ports

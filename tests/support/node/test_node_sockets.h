@@ -54,9 +54,10 @@ inline std::uint16_t ReservePort(std::uint16_t port = 0) {
   const int reuse = 1;
   sockaddr_in address = LoopbackAddress(port);
   socklen_t size = sizeof address;
+  // SO_REUSEADDR is set after bind(), so that a port that is already reserved is refused.
   const bool is_listening =
-      ::setsockopt(server, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse) == 0 &&
       ::bind(server, reinterpret_cast<sockaddr*>(&address), size) == 0 &&
+      ::setsockopt(server, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof reuse) == 0 &&
       ::listen(server, 1) == 0 &&
       ::getsockname(server, reinterpret_cast<sockaddr*>(&address), &size) == 0;
   if (is_listening) {
