@@ -1,4 +1,6 @@
 // Point reads of rows whose table files are not open. RocksDB opens 16 files at a start.
+#include <rocksdb/iostats_context.h>
+
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -49,6 +51,21 @@ TEST_F(ColdReadTest, TheStoreFindsEveryRowAfterARestart) {
       return engine_->state().Get(GroupId(id), key, tier);
     });
   }
+}
+
+TEST_F(ColdReadTest, AReadFromMemoryLoadsNoIndexPartition) {
+  const GroupId group(1);
+  engine_->SetMemory({.block_cache_bytes = 1});
+  ASSERT_TRUE(engine_->state().Get(group, "empty", ReadTier::kAnywhere));  // opens the file
+  const std::uint64_t& bytes_read = rocksdb::get_iostats_context()->bytes_read;
+  const std::uint64_t before = bytes_read;
+
+  EXPECT_EQ(engine_->state().Get(group, "key", ReadTier::kMemory).value().outcome,
+            Lookup::Outcome::kWouldBlock);
+  EXPECT_EQ(bytes_read, before);
+
+  EXPECT_EQ(engine_->state().Get(group, "key", ReadTier::kAnywhere).value().value, "100");
+  EXPECT_GT(bytes_read, before);
 }
 
 TEST_F(ColdReadTest, ViewsSnapshotsAndOfflineReadersFindEveryRow) {

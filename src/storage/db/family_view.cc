@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 #include <rocksdb/perf_level.h>
 
+#include <chrono>
 #include <cstddef>
 #include <memory>
 #include <string>
@@ -22,14 +23,20 @@ constexpr std::size_t kCachedScanBytesMax = std::size_t{64} << 10;
 Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
   rocksdb::ReadOptions options;
-  options.read_tier = tier == ReadTier::kMemory ? rocksdb::kBlockCacheTier : rocksdb::kReadAllTier;
+  if (tier == ReadTier::kMemory) {
+    options.read_tier = rocksdb::kBlockCacheTier;
+    // RocksDB 7.8 ignores the tier for index partitions (facebook/rocksdb#12757). It checks the
+    // deadline only before it reads a file, so one in the past stops just those reads.
+    options.deadline = std::chrono::microseconds(1);
+  }
   options.snapshot = snapshot_;
   Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
   rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
   const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
   // RocksDB before 9.1 answers OK with an empty value if the table file is not open. A row that
   // really is empty looks the same, so both are left to a read that may block.
-  if (tier == ReadTier::kMemory && (status.IsIncomplete() || (status.ok() && value.empty()))) {
+  if (tier == ReadTier::kMemory &&
+      (status.IsIncomplete() || status.IsTimedOut() || (status.ok() && value.empty()))) {
     return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
   }
   if (status.ok()) {
