@@ -54,6 +54,11 @@ void MemoryStateStore::SetCold(bool cold) {
   cold_ = cold;
 }
 
+int MemoryStateStore::ColdReads() const {
+  const MutexLock lock(mutex_);
+  return cold_reads_;
+}
+
 void MemoryStateStore::FailReads(std::optional<Error> error) {
   const MutexLock lock(mutex_);
   failure_ = std::move(error);
@@ -100,6 +105,7 @@ Result<Lookup> MemoryStateStore::GetFrom(const Rows& rows, std::string_view key,
                                          ReadTier tier) const {
   if (failure_.has_value()) return std::unexpected(*failure_);
   if (cold_ && tier == ReadTier::kMemory) {
+    ++cold_reads_;
     return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
   }
   const auto row = rows.find(key);

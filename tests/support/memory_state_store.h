@@ -24,6 +24,8 @@ class MemoryStateStore final : public StateStore {
   Rows Contents(GroupId group) const;
   // While cold, ReadTier::kMemory answers kWouldBlock, in views already open too.
   void SetCold(bool cold);
+  // The number of reads that were answered kWouldBlock.
+  int ColdReads() const;
   // While set, reads fail with this error, in views already open too.
   void FailReads(std::optional<Error> error);
 
@@ -41,6 +43,7 @@ class MemoryStateStore final : public StateStore {
   // Views share a group's rows; a write to rows that a view holds copies them first.
   std::map<GroupId, std::shared_ptr<Rows>> groups_ SESHAT_GUARDED_BY(mutex_);
   bool cold_ SESHAT_GUARDED_BY(mutex_) = false;
+  mutable int cold_reads_ SESHAT_GUARDED_BY(mutex_) = 0;
   std::optional<Error> failure_ SESHAT_GUARDED_BY(mutex_);
 };
 

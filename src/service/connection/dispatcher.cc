@@ -368,6 +368,7 @@ bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
   const bool leased = HasLease(route);
   ReadOptions options = OptionsOfNextRead();
   std::size_t refused_bytes = 0;
+  bool needs_disk = false;
   if (leased && !is_long) {
     const ReadableRows rows{
         .store = env_.ports.store, .group = route.id, .tier = ReadTier::kMemory};
@@ -387,9 +388,10 @@ bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
       refused_bytes = bytes;
     }
     if (outcome->kind == ReadOutcome::Kind::kNeedsLog) return TakeWrite(spec, arguments);
+    needs_disk = outcome->kind == ReadOutcome::Kind::kWouldBlock;
   }
   reads_ = BeginStage<ReadStage>(table_, route);
-  reads_->Add(spec, arguments, options, is_long);
+  reads_->Add(spec, arguments, options, is_long || needs_disk);
   reads_->ExpectReply(refused_bytes);
   if (leased) reads_->UsePermit(permit_);
   return true;

@@ -116,6 +116,17 @@ TEST(ReadsTest, WhatIsNotInMemoryIsReadOnThePool) {
             "$1\r\n1\r\n*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n+PONG\r\n");
 }
 
+TEST(ReadsTest, AReadThatNeedsTheDiskTriesMemoryOnce) {
+  TestNode node;
+  TestClient client(node);
+  client.Run({"SET", "a", "1"});
+  node.store.SetCold(true);
+
+  EXPECT_EQ(client.Run({"GET", "a"}), "$1\r\n1\r\n");
+
+  EXPECT_EQ(node.store.ColdReads(), 1);
+}
+
 TEST(ReadsTest, LongReadsRunOnThePoolAndNeverInTheLog) {
   TestNode node;
   TestClient client(node);
