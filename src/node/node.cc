@@ -449,8 +449,10 @@ void RunningNode::MakeService() {
                    .may_take_snapshot = [this] { return CheckRoomForSnapshot(); },
                    .write_delay =
                        [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); }});
-  const std::size_t readers =
-      config_.read_threads > 0 ? config_.read_threads : std::clamp<std::size_t>(CpuLimit(), 2, 16);
+  // Two per core, so that a core has work while a reader waits for the disk.
+  const std::size_t readers = config_.read_threads > 0
+                                  ? config_.read_threads
+                                  : 2 * std::clamp<std::size_t>(CpuLimit(), 1, 8);
   ServicePorts ports;
   for (std::size_t i = 0; i < readers; ++i) {
     read_pool_.push_back(std::make_unique<ThreadExecutor>(fmt::format("read-{}", i), clock_));
