@@ -31,12 +31,12 @@ class DiskFailureTest : public StorageFixture {
 
 TEST_F(DiskFailureTest, AWriteIsCalledBackOnlyAfterItsSync) {
   OpenWithGroup();
-  disk_.HoldLogSyncs();
+  disk_.HoldSyncs(FileKind::kLog);
 
   Write(Records(kFirstDataGroup, 1, {"a"}));
-  ASSERT_TRUE(Eventually([this] { return disk_.log_syncs_waiting() == 1; }));
+  ASSERT_TRUE(Eventually([this] { return disk_.syncs_waiting() == 1; }));
   const int during_sync = called_back_;
-  disk_.ReleaseLogSyncs();
+  disk_.ReleaseSyncs();
 
   EXPECT_EQ(during_sync, 0);
   EXPECT_TRUE(Eventually([this] { return called_back_ == 1; }));
@@ -44,13 +44,13 @@ TEST_F(DiskFailureTest, AWriteIsCalledBackOnlyAfterItsSync) {
 
 TEST_F(DiskFailureTest, WritesThatWaitForASyncShareTheNext) {
   OpenWithGroup();
-  disk_.HoldLogSyncs();
+  disk_.HoldSyncs(FileKind::kLog);
   Write(Records(kFirstDataGroup, 1, {"a"}));
-  ASSERT_TRUE(Eventually([this] { return disk_.log_syncs_waiting() == 1; }));
+  ASSERT_TRUE(Eventually([this] { return disk_.syncs_waiting() == 1; }));
   const int syncs_before = disk_.count(FileKind::kLog, DiskOperation::kSync);
 
   for (std::uint64_t i = 2; i <= 50; ++i) Write(Records(kFirstDataGroup, i, {"b"}));
-  disk_.ReleaseLogSyncs();
+  disk_.ReleaseSyncs();
   ASSERT_TRUE(Eventually([this] { return called_back_ == 50; }));
 
   EXPECT_EQ(disk_.count(FileKind::kLog, DiskOperation::kSync), syncs_before + 2);
@@ -58,15 +58,15 @@ TEST_F(DiskFailureTest, WritesThatWaitForASyncShareTheNext) {
 
 TEST_F(DiskFailureTest, AppliedStateIsNotSyncedAndDoesNotWaitForSyncs) {
   OpenWithGroup();
-  disk_.HoldLogSyncs();
+  disk_.HoldSyncs(FileKind::kLog);
   Write(Records(kFirstDataGroup, 1, {"a"}));
-  ASSERT_TRUE(Eventually([this] { return disk_.log_syncs_waiting() == 1; }));
+  ASSERT_TRUE(Eventually([this] { return disk_.syncs_waiting() == 1; }));
   const int syncs_before = disk_.count(FileKind::kLog, DiskOperation::kSync);
 
   engine_->state().Write(kFirstDataGroup, Puts({{"key", "value"}}));
   const std::optional<std::string> value = Get("key");
   const int syncs_after = disk_.count(FileKind::kLog, DiskOperation::kSync);
-  disk_.ReleaseLogSyncs();
+  disk_.ReleaseSyncs();
 
   EXPECT_EQ(value, "value");
   EXPECT_EQ(syncs_after, syncs_before);

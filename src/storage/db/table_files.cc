@@ -84,6 +84,12 @@ Status TableFiles::IngestInto(const Family& family, bool is_in_use) {
   const rocksdb::Status ingested =
       database_.rocks().IngestExternalFile(family.handle(), files_, options);
   if (ingested.ok()) return {};
+  // RocksDB reports a dropped family in either way, depending on when it notices.
+  const bool is_refused = ingested.IsColumnFamilyDropped() || ingested.IsInvalidArgument();
+  if (is_refused && family.rows().is_abandoned()) {
+    for (const std::string& file : files_) SESHAT_TRY(RemoveFile(file));
+    return MakeError(ErrorCode::kCancelled, "the column family was dropped");
+  }
   return std::unexpected(ErrorFrom(ingested, "cannot take in " + files_.front()));
 }
 

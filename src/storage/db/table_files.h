@@ -34,6 +34,7 @@ class TableFiles {
   // see them.
   // Pre:        finished; nothing of `family` is in a memtable, and nobody writes it meanwhile.
   // Durability: synced at return.
+  // Errors:     also kCancelled if `family` was dropped meanwhile. The files are removed then.
   Status IngestInto(const Family& family, bool is_in_use);
 
  private:

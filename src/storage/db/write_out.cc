@@ -53,7 +53,7 @@ bool WriteOut(Database& database, const Family& family) {
   if (stop.stopped()) return false;
   IngestingSink sink(database, family);
   const Status written = family.rows().WriteOut(sink);
-  if (!written && !family.rows().is_abandoned()) stop.Stop(written.error());
+  if (!written && written.error().code() != ErrorCode::kCancelled) stop.Stop(written.error());
   return !stop.stopped();
 }
 

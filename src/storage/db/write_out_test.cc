@@ -106,5 +106,61 @@ TEST_F(WriteOutTest, AStartRemovesTheFilesOfAnUnfinishedOne) {
   EXPECT_FALSE(std::filesystem::exists(left));
 }
 
+// All keys are erased while a write-out of them waits for its sync.
+class OvertakenWriteOutTest : public WriteOutTest {
+ protected:
+  void SetUp() override {
+    options_.env = disk_.env();
+    options_.redo_time_max = std::chrono::milliseconds(0);
+    OpenWithGroup();
+    disk_.HoldSyncs(FileKind::kTable);
+    ASSERT_TRUE(Eventually([this] {
+      Put("key", "value");
+      return disk_.syncs_waiting() == 1;
+    }));
+    earlier_view_ = engine_->state().View(kFirstDataGroup).value();
+    StateBatch clear;
+    clear.clear_all_but_prefix = "~";
+    engine_->state().Write(kFirstDataGroup, std::move(clear));
+  }
+  void TearDown() override {
+    disk_.ReleaseSyncs();
+    earlier_view_.reset();
+    engine_.reset();
+  }
+
+  bool HasPendingFile() const {
+    return std::ranges::any_of(
+        std::filesystem::directory_iterator(rocksdb_dir()),
+        [](const auto& file) { return file.path().filename().string().starts_with("pending-"); });
+  }
+
+  FaultyDisk disk_{options_.data_dir};
+  std::unique_ptr<StateView> earlier_view_;
+};
+
+TEST_F(OvertakenWriteOutTest, RemovesItsFilesAndTheNodeGoesOn) {
+  ASSERT_TRUE(HasPendingFile());
+
+  disk_.ReleaseSyncs();
+
+  EXPECT_TRUE(Eventually([this] { return !HasPendingFile(); }));
+  EXPECT_TRUE(Eventually([this] {
+    Put("later", "value");
+    return HasTableFile();
+  }));
+  EXPECT_THAT(fatal_.reasons(), testing::IsEmpty());
+  EXPECT_EQ(Get("key"), std::nullopt);
+  EXPECT_EQ(earlier_view_->Get("key", ReadTier::kAnywhere).value().value, "value");
+}
+
+TEST_F(OvertakenWriteOutTest, StopsTheNodeOnAnIoError) {
+  disk_.Fail(FileKind::kTable, DiskOperation::kSync);
+
+  disk_.ReleaseSyncs();
+
+  EXPECT_TRUE(Eventually([this] { return !fatal_.reasons().empty(); }));
+}
+
 }  // namespace
 }  // namespace seshat

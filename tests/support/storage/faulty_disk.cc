@@ -80,14 +80,14 @@ int FaultyDisk::syncs_after_failed_sync() const {
   return syncs_after_failed_sync_;
 }
 
-void FaultyDisk::HoldLogSyncs() {
+void FaultyDisk::HoldSyncs(FileKind kind) {
   const MutexLock lock(mutex_);
-  log_syncs_held_ = true;
+  held_syncs_ = kind;
 }
 
-void FaultyDisk::ReleaseLogSyncs() {
+void FaultyDisk::ReleaseSyncs() {
   const MutexLock lock(mutex_);
-  log_syncs_held_ = false;
+  held_syncs_.reset();
   released_.NotifyAll();
 }
 
@@ -135,9 +135,9 @@ int FaultyDisk::operations() const {
   return operations_;
 }
 
-int FaultyDisk::log_syncs_waiting() const {
+int FaultyDisk::syncs_waiting() const {
   const MutexLock lock(mutex_);
-  return log_syncs_waiting_;
+  return syncs_waiting_;
 }
 
 FaultyDisk::Fate FaultyDisk::NextFate(FileKind kind, DiskOperation operation) {
@@ -195,11 +195,9 @@ std::error_code FaultyDisk::Append(FileKind kind, ino_t file, std::string_view d
 std::error_code FaultyDisk::Sync(FileKind kind, ino_t file,
                                  const std::function<std::uint64_t()>& length) {
   const MutexLock lock(mutex_);
-  if (kind == FileKind::kLog) {
-    ++log_syncs_waiting_;
-    while (log_syncs_held_) released_.Wait(mutex_);
-    --log_syncs_waiting_;
-  }
+  ++syncs_waiting_;
+  while (held_syncs_ == kind) released_.Wait(mutex_);
+  --syncs_waiting_;
   const Fate fate = NextFate(kind, DiskOperation::kSync);
   // A sync during which the power fails may have written any part: unsynced_ chooses one.
   if (fate == Fate::kPowerFails) unsynced_.Freeze();

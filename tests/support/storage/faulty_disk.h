@@ -2,9 +2,9 @@
 //
 // RocksDB reaches it through env(), our own files through the system calls that the linker sends
 // here in the storage tests (faulty_system_calls.cc). It can fail any operation but reads, hold
-// syncs of the write-ahead log, and lose at a power failure whatever was not synced
-// (unsynced_changes.h). A sync makes nothing reach a real disk. It cannot damage what is durable,
-// and never touches reads, locks and RocksDB's info logs.
+// syncs, and lose at a power failure whatever was not synced (unsynced_changes.h). A sync makes
+// nothing reach a real disk. It cannot damage what is durable, and never touches reads, locks and
+// RocksDB's info logs.
 #pragma once
 
 #include <sys/types.h>
@@ -58,9 +58,9 @@ class FaultyDisk {
   bool has_failed() const;
   // How often a file whose sync had failed was synced again.
   int syncs_after_failed_sync() const;
-  // Syncs of the write-ahead log wait before they begin, until ReleaseLogSyncs.
-  void HoldLogSyncs();
-  void ReleaseLogSyncs();
+  // Syncs of such files wait before they begin, until ReleaseSyncs.
+  void HoldSyncs(FileKind kind);
+  void ReleaseSyncs();
 
   // The power fails in the middle of the `nth` (1 and up) operation from now on. The process does
   // not notice: what it does from then on seems to work and is taken back by Restart.
@@ -77,7 +77,7 @@ class FaultyDisk {
 
   int count(FileKind kind, DiskOperation operation) const;
   int operations() const;
-  int log_syncs_waiting() const;
+  int syncs_waiting() const;
 
   // What the two doors to the disk call. `change` makes the change on the real file system, and is
   // not called when the operation fails. Errors: io_error or no_space_on_device when it fails by
@@ -126,8 +126,8 @@ class FaultyDisk {
   int syncs_after_failed_sync_ SESHAT_GUARDED_BY(mutex_) = 0;
   std::optional<Fault> last_with_power_ SESHAT_GUARDED_BY(mutex_);
   int until_power_off_ SESHAT_GUARDED_BY(mutex_) = 0;  // 0: it stays as it is
-  bool log_syncs_held_ SESHAT_GUARDED_BY(mutex_) = false;
-  int log_syncs_waiting_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::optional<FileKind> held_syncs_ SESHAT_GUARDED_BY(mutex_);
+  int syncs_waiting_ SESHAT_GUARDED_BY(mutex_) = 0;
 
   std::unique_ptr<rocksdb::Env> env_;
 };
