@@ -5,6 +5,7 @@
 #include <rocksdb/file_system.h>
 #include <sys/stat.h>
 
+#include <atomic>
 #include <cerrno>
 #include <string>
 #include <system_error>
@@ -88,6 +89,7 @@ class FaultyFile : public rocksdb::FSWritableFileOwnerWrapper {
     return passage.Result(disk_.Truncate(path_, bytes, change), path_);
   }
   IOStatus Sync(const IOOptions& /*options*/, IODebugContext* /*context*/) override {
+    was_synced_ = true;
     const auto length = [this] { return static_cast<std::uint64_t>(FactsOf(path_).st_size); };
     return Passage().Result(disk_.Sync(kind_, inode_, length), path_);
   }
@@ -99,6 +101,10 @@ class FaultyFile : public rocksdb::FSWritableFileOwnerWrapper {
     return IOStatus::OK();
   }
   IOStatus Close(const IOOptions& options, IODebugContext* context) override {
+    // RocksDB discards such a file, as after a canceled compaction, and ignores the result.
+    if (kind_ == FileKind::kTable && !was_synced_) {
+      return FSWritableFileOwnerWrapper::Close(options, context);
+    }
     Passage passage;
     const auto change = [&] {
       return passage.Keep(FSWritableFileOwnerWrapper::Close(options, context));
@@ -111,6 +117,7 @@ class FaultyFile : public rocksdb::FSWritableFileOwnerWrapper {
   const std::string path_;
   const FileKind kind_;
   const ino_t inode_;
+  std::atomic<bool> was_synced_ = false;
 };
 
 class FaultyFolder : public rocksdb::FSDirectoryWrapper {
