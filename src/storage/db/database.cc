@@ -77,6 +77,7 @@ Database::Database(const StorageOptions& options, std::filesystem::path rocksdb_
       options_(options),
       row_memory_(std::make_shared<RowMemory>(RowLimitsOf(options.memory))) {
   options_.db().listeners.push_back(MakeBackgroundErrorListener(stop));
+  options_.db().listeners.push_back(IngestionGate::MakeListener(ingestion_gate_));
 }
 
 Database::~Database() {

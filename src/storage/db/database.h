@@ -20,6 +20,7 @@
 #include "db/deleted_keys.h"
 #include "db/family_layout.h"
 #include "db/family_view.h"
+#include "db/ingestion_gate.h"
 #include "db/rocks_options.h"
 #include "db/write_throttle.h"
 #include "files/rocks_status.h"
@@ -109,6 +110,7 @@ class Database {
   rocksdb::DB& rocks() { return *db_; }
   rocksdb::ColumnFamilyHandle* default_family() const { return default_->handle(); }
   StopSwitch& stop() { return stop_; }
+  IngestionGate& ingestion_gate() { return *ingestion_gate_; }
 
   std::vector<GroupId> Groups() const;
   // The group's families of this moment; null for an unknown group. Cheap: for every read.
@@ -176,6 +178,7 @@ class Database {
   StopSwitch& stop_;
   RocksOptions options_;
   const std::shared_ptr<RowMemory> row_memory_;
+  const std::shared_ptr<IngestionGate> ingestion_gate_ = std::make_shared<IngestionGate>();
   std::shared_ptr<rocksdb::DB> db_;
   std::uint64_t mark_key_ = 0;
 

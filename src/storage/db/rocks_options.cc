@@ -38,6 +38,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
   db_.wal_compression = rocksdb::kNoCompression;
   db_.max_bgerror_resume_count = 0;
   db_.paranoid_checks = true;
+  db_.max_subcompactions = 1;          // for ingestion_gate.h
   db_.write_dbid_to_manifest = false;  // as before RocksDB 9: every build writes the same records
 
   // Bounds.

@@ -81,8 +81,9 @@ Status TableFiles::IngestInto(const Family& family, bool is_in_use) {
   options.snapshot_consistency = is_in_use;
   options.allow_blocking_flush = false;  // it would hold up the writes of all families
   options.write_global_seqno = false;    // the manifest has it, and the files stay as synced
-  const rocksdb::Status ingested =
-      database_.rocks().IngestExternalFile(family.handle(), files_, options);
+  const rocksdb::Status ingested = database_.ingestion_gate().Ingest(family.handle()->GetID(), [&] {
+    return database_.rocks().IngestExternalFile(family.handle(), files_, options);
+  });
   if (ingested.ok()) return {};
   // RocksDB reports a dropped family in either way, depending on when it notices.
   const bool is_refused = ingested.IsColumnFamilyDropped() || ingested.IsInvalidArgument();
