@@ -180,6 +180,41 @@ TEST(PowerFailureTest, StateThatWasStoredAfterTheLastMarkLeavesNoGapBeforeTheNex
   fs::remove_all(TestFolder());
 }
 
+// Kills a node during the `nth` operation of keeping a snapshot. False: there are fewer.
+bool KillWhileKeepingASnapshot(StorageEngine& engine, FaultyDisk& disk, int nth) {
+  EXPECT_TRUE(engine.log().CreateGroup(kFirstDataGroup, ""));
+  const std::shared_ptr<Snapshot> taken = engine.snapshots().Take({.value = 0}).value();
+  disk.CutPowerAt(nth);
+  std::ignore = engine.snapshots().Keep(taken, LogIndex(1), {});
+  return disk.power_is_off();
+}
+
+TEST(PowerFailureTest, ASnapshotThatIsFoundAfterAKillIsDurable) {
+  Random random(1);
+  for (int run = 0;; ++run) {
+    const int nth = 1 + (run / 3);  // a power failure loses a random part of what is unsynced
+    SCOPED_TRACE(nth);
+    FaultyDisk disk(EmptyTestFolder());
+    StorageOptions options{.data_dir = TestFolder() / "data"};
+    options.env = disk.env();
+    options.idle_mark_delay = std::chrono::hours(1);
+    options.wal_bytes_max = std::uint64_t{32} << 10;
+    RecordingMetrics metrics;
+    RecordingFatal fatal;
+    const auto open = [&] {
+      return StorageEngine::Open(options, fatal, metrics, NodeId(1)).value();
+    };
+    if (!KillWhileKeepingASnapshot(*open(), disk, nth)) break;
+    disk.Restart();
+    const std::size_t found = open()->snapshots().Kept().size();
+
+    disk.LoseUnsynced(random);
+
+    EXPECT_EQ(open()->snapshots().Kept().size(), found);
+  }
+  fs::remove_all(TestFolder());
+}
+
 TEST(PowerFailureTest, NoAcknowledgedWriteIsLostAndEveryDirectoryOpensAgain) {
   const std::uint64_t failures = NumberFromEnvironment("SESHAT_POWER_FAILURES", 100);
   RecordingMetrics metrics;

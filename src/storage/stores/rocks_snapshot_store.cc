@@ -239,6 +239,8 @@ Result<std::unique_ptr<RocksSnapshotStore>> RocksSnapshotStore::Open(const Stora
   std::unique_ptr<RocksSnapshotStore> store(new RocksSnapshotStore(options, database, gauges));
   SESHAT_TRY(MakeFolder(store->snapshots_dir_));
   SESHAT_TRY(MakeFolder(store->incoming_dir_));
+  // The last process may have been killed between a rename and its sync.
+  SESHAT_TRY(SyncFolder(store->snapshots_dir_));
   SESHAT_TRY(store->RemoveLeftovers());
   SESHAT_TRY(store->FindKept(report));
   return store;
