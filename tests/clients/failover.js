@@ -49,8 +49,9 @@ function glide() {
 
 async function main() {
   const client = await {ioredis, 'node-redis': nodeRedis, glide}[name]();
-  process.stdin.on('end', () => process.exit(0)).resume();
-  for (let number = 0; ; ++number) {
+  // The timeout ends a client that would retry forever after its test was killed.
+  process.stdin.on('end', () => setTimeout(() => process.exit(1), 60000)).resume();
+  for (let number = 0; !process.stdin.readableEnded; ++number) {
     try {
       await client.set(`${name}:${number}`, 'v');
       console.log(`ok ${number}`);
@@ -59,6 +60,7 @@ async function main() {
     }
     await pause(10);
   }
+  process.exit(0);
 }
 
 main().catch((error) => {

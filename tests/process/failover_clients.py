@@ -5,16 +5,16 @@ import itertools
 import logging
 import os
 import pathlib
+import select
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 import redis
 import redis.sentinel
 
-from cluster import Node, wait_until
+from cluster import PATIENCE, Node, wait_until
 from real_redis import CACHE
 
 CLIENTS = pathlib.Path(__file__).parent.parent / "clients"
@@ -70,15 +70,18 @@ def check_nothing_is_lost(writers: Sequence[Writer], client: Any) -> None:
 @contextlib.contextmanager
 def writing(names: Sequence[str], mode: str, nodes: Sequence[Node], directory: pathlib.Path,
             password: str = "") -> Iterator[list[Writer]]:
+    """Runs writers during the block. Each ends after a reply, so no write lands later."""
     arguments = [mode, password, *(f"{node.host}:{node.client_port}" for node in nodes)]
     writers = [Writer(name, arguments, directory) for name in names]
     try:
         wait_for_writes(writers)
         yield writers
+        for writer in writers:
+            writer.process.communicate(timeout=15 * PATIENCE)  # closes its input
     finally:
         for writer in writers:
             writer.process.kill()
-            writer.process.communicate()
+            writer.process.wait()
 
 
 def connect_redis_py(mode: str, password: str | None, nodes: list[tuple[str, int]]) -> Any:
@@ -96,8 +99,7 @@ def write_with_redis_py(mode: str, password: str, *addresses: str) -> None:
     nodes = [(host, int(port)) for host, port in (address.split(":") for address in addresses)]
     client = connect_redis_py(mode, password or None, nodes)
     logging.disable()
-    parent = os.getppid()
-    for number in itertools.takewhile(lambda _: os.getppid() == parent, itertools.count()):
+    for number in itertools.count():
         try:
             client.set(f"redis-py:{number}", "v")
             print("ok", number, flush=True)
@@ -107,7 +109,9 @@ def write_with_redis_py(mode: str, password: str, *addresses: str) -> None:
             print("error", repr(error), flush=True)
             # Version 4.3 cannot refresh its slots once the first node of its list has died.
             client = connect_redis_py(mode, password or None, nodes)
-        time.sleep(0.01)
+        closed, _, _ = select.select([sys.stdin], [], [], 0.01)
+        if closed:
+            return
 
 
 if __name__ == "__main__":
