@@ -158,6 +158,7 @@ void LogLinkEvent(const LinkEvent& event) {
 
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
+constexpr std::chrono::seconds kCompactionDelayMax{15};
 
 TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch,
                                     std::shared_ptr<const TlsContext> tls) {
@@ -265,6 +266,7 @@ class RunningNode final : public Node {
   void StartExportThreads(ServicePorts& ports);
   void MakeBackups();
   void StartBalancer();
+  void StartStorageMaintenance();
   Status StartListeners();
   Status StartOperatorListeners();
   void ServeAdminPort();
@@ -353,12 +355,7 @@ Status RunningNode::Open() {
   SESHAT_TRY(StartListeners());
   steward_->Start();
   dispatch_.Connect(*steward_);
-  StartReclaimingSpace(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
-                       std::chrono::seconds(config_.snapshots.interval_seconds));
-  RunPeriodically(*compactions_, clock_, std::chrono::seconds(2), [this] {
-    engine_->MaintainKeyFilters();
-    return true;
-  });
+  StartStorageMaintenance();
   Log(LogLevel::kInfo, "node", "started",
       {{"node_id", config_.node_id.value()},
        {"version", SESHAT_VERSION},
@@ -401,6 +398,7 @@ Status RunningNode::OpenStorage() {
   options.memory = PlanMemory(config_, MemoryLimit()).storage;
   options.open_tables_max = static_cast<int>(open_files_.tables_max);
   options.log_write_bytes_max = config_.limits.log_memory_bytes_max;
+  options.compaction_delay_max = kCompactionDelayMax;
   SESHAT_TRY_ASSIGN(engine_, StorageEngine::Open(options, fatal_, metrics_, config_.node_id));
   memory_ = std::make_unique<NodeMemory>(config_, *engine_, clock_, metrics_);
   LogOpenReport(engine_->open_report());
@@ -523,6 +521,20 @@ void RunningNode::StartBalancer() {
     Log(LogLevel::kInfo, "balancer", step, {}, {.group = shard});
   };
   balancer_ = Balancer::Start(config_.node_id, BalanceOptionsOf(config_), std::move(ports));
+}
+
+void RunningNode::StartStorageMaintenance() {
+  RunPeriodically(*compactions_, clock_, std::chrono::milliseconds(500), [this] {
+    const bool is_ready = health_->GetReadiness().IsGood();
+    if (is_ready) engine_->StartCompacting();
+    return !is_ready;
+  });
+  StartReclaimingSpace(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
+                       std::chrono::seconds(config_.snapshots.interval_seconds));
+  RunPeriodically(*compactions_, clock_, std::chrono::seconds(2), [this] {
+    engine_->MaintainKeyFilters();
+    return true;
+  });
 }
 
 void RunningNode::DoHousekeeping() {

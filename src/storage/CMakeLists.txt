@@ -8,7 +8,7 @@ seshat_layer(storage
     recovery/wal_record.cc
     rows/changed_keys.cc rows/key_filter.cc rows/new_range.cc rows/row_index.cc rows/row_table.cc
     rows/row_table_filter.cc rows/table_row.cc rows/table_view.cc
-    db/database.cc db/family_layout.cc db/family_view.cc db/ingestion_gate.cc
+    db/compaction_delay.cc db/database.cc db/family_layout.cc db/family_view.cc db/ingestion_gate.cc
     db/read_only_database.cc db/rocks_options.cc db/table_files.cc db/tombstone_compactor.cc
     db/write_out.cc db/write_throttle.cc
     stores/log_writer.cc
@@ -24,8 +24,8 @@ seshat_layer(storage
     recovery/manifest_check_test.cc recovery/manifest_growth_test.cc recovery/wal_check_test.cc
     recovery/wal_file_system_test.cc
     rows/row_table_test.cc
-    db/cold_read_test.cc db/deleted_rows_test.cc db/ingestion_gate_test.cc db/write_out_test.cc
-    db/write_throttle_test.cc
+    db/cold_read_test.cc db/compaction_delay_test.cc db/deleted_rows_test.cc
+    db/ingestion_gate_test.cc db/write_out_test.cc db/write_throttle_test.cc
     stores/log_compaction_test.cc stores/snapshot_crash_test.cc stores/snapshot_test.cc
     stores/state_installation_test.cc
     offline/directory_reader_test.cc offline/new_beginning_test.cc
@@ -56,7 +56,7 @@ if(TARGET storage_test)
   endforeach()
 endif()
 set_source_files_properties(
-  db/ingestion_gate.cc files/bounded_file.cc files/rocks_status.cc recovery/manifest_check.cc
-  recovery/wal_file_system.cc recovery/wal_record.cc
+  db/compaction_delay.cc db/ingestion_gate.cc files/bounded_file.cc files/rocks_status.cc
+  recovery/manifest_check.cc recovery/wal_file_system.cc recovery/wal_record.cc
   ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
   PROPERTIES COMPILE_OPTIONS -fno-rtti)

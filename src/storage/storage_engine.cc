@@ -336,8 +336,15 @@ Duration StorageEngine::WriteDelay(GroupId group, MonotonicTime now) {
     return std::max(MeasureBacklog(rocks, families->handle(FamilyKind::kKv)),
                     MeasureBacklog(rocks, families->handle(FamilyKind::kLog)));
   });
-  if (delay > Duration(0)) stall_seconds_.Increment(std::chrono::duration<double>(delay).count());
+  if (delay > Duration(0)) {
+    StartCompacting();
+    stall_seconds_.Increment(std::chrono::duration<double>(delay).count());
+  }
   return delay;
+}
+
+void StorageEngine::StartCompacting() {
+  database_->compaction_delay().End();
 }
 
 void StorageEngine::StopCompacting() {

@@ -75,12 +75,15 @@ Database::Database(const StorageOptions& options, std::filesystem::path rocksdb_
     : path_(std::move(rocksdb_dir)),
       stop_(stop),
       options_(options),
-      row_memory_(std::make_shared<RowMemory>(RowLimitsOf(options.memory))) {
+      row_memory_(std::make_shared<RowMemory>(RowLimitsOf(options.memory))),
+      compaction_delay_(std::make_shared<CompactionDelay>(options.compaction_delay_max)) {
   options_.db().listeners.push_back(MakeBackgroundErrorListener(stop));
   options_.db().listeners.push_back(IngestionGate::MakeListener(ingestion_gate_));
+  options_.db().listeners.push_back(CompactionDelay::MakeListener(compaction_delay_));
 }
 
 Database::~Database() {
+  compaction_delay_->End();
   for (rocksdb::ColumnFamilyHandle* handle : opened_) {
     db_->DestroyColumnFamilyHandle(handle).PermitUncheckedError();
   }

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "db/compaction_delay.h"
 #include "db/deleted_keys.h"
 #include "db/family_layout.h"
 #include "db/family_view.h"
@@ -111,6 +112,7 @@ class Database {
   rocksdb::ColumnFamilyHandle* default_family() const { return default_->handle(); }
   StopSwitch& stop() { return stop_; }
   IngestionGate& ingestion_gate() { return *ingestion_gate_; }
+  CompactionDelay& compaction_delay() { return *compaction_delay_; }
 
   std::vector<GroupId> Groups() const;
   // The group's families of this moment; null for an unknown group. Cheap: for every read.
@@ -179,6 +181,7 @@ class Database {
   RocksOptions options_;
   const std::shared_ptr<RowMemory> row_memory_;
   const std::shared_ptr<IngestionGate> ingestion_gate_ = std::make_shared<IngestionGate>();
+  const std::shared_ptr<CompactionDelay> compaction_delay_;
   std::shared_ptr<rocksdb::DB> db_;
   std::uint64_t mark_key_ = 0;
 

@@ -116,6 +116,7 @@ std::uint64_t BytesToRewrite(const FamilyCounts& counts, const std::optional<Key
 
 void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range) {
   if (family.has_rows() && !WriteOut(database, family)) return;
+  database.compaction_delay().End();  // a shutdown waits for this thread
   rocksdb::CompactRangeOptions options;
   options.exclusive_manual_compaction = false;
   // Otherwise a file may only be moved to the last level, with all its tombstones.

@@ -66,6 +66,7 @@ void LogWriter::RecordLastSteps() {
     if (group == kSystemGroup) continue;  // its state is in the write-ahead log
     WriteOut(database_, *database_.Find(group)->family(FamilyKind::kKv));
   }
+  database_.compaction_delay().End();
   rocksdb::CancelAllBackgroundWork(&database_.rocks(), true);
   // A mark covers only what is synced, and the state of the system group may not be.
   if (database_.Sync() && database_.IsMarkDue() && WriteMark()) database_.Sync();

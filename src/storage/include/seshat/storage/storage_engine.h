@@ -87,6 +87,8 @@ class StorageEngine {
   std::uint64_t StateBytes(GroupId group) const;
   // Frees the room of such rows. Blocks until that is done, or until StopCompacting.
   void CompactState(GroupId group);
+  // Ends StorageOptions::compaction_delay_max early. So do a manual compaction and a write delay.
+  void StartCompacting();
   // Compacts the logs and states in which many rows were deleted, if the disk has room for that.
   // Call it every few seconds, from one thread. Blocks like CompactState.
   void ReclaimSpace(MonotonicTime now);

@@ -41,6 +41,8 @@ struct StorageOptions {
   // this, in processor time, are written out; so are those whose rows would take as long to read
   // back. Per group.
   std::chrono::milliseconds redo_time_max{2000};
+  // After opening, compactions wait for StorageEngine::StartCompacting, but at most this long.
+  std::chrono::milliseconds compaction_delay_max{0};
   // RocksDB begins a new manifest beyond it. Each snapshot copies the manifest. Keep it well above
   // what describes the live files, about 300 bytes for each.
   std::uint64_t manifest_bytes_max = std::uint64_t{16} << 20;
