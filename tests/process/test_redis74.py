@@ -206,7 +206,7 @@ def test_new_behavior_waits_for_the_feature_level(tmp_path):
         del node.environment["SESHAT_FEATURE_LEVEL_MAX"]
         node.start()
         cluster.wait_ready()
-        wait_until(lambda: client.info("all")["feature_level"] == 3, 20, "level 3")
+        wait_until(lambda: client.info("all")["feature_level"] >= 3, 20, "level 3")
 
         # No write has told the shard of the new level yet.
         assert client.execute_command("HTTL", "h", "FIELDS", 1, "f") == [-1]

@@ -65,4 +65,4 @@ def test_version_gives_commit_formats_and_levels():
 
     assert first == "seshat 0.1.0"
     assert re.fullmatch(r"[0-9a-f]{7,}(-dirty)?|unknown", fields.pop("commit"))
-    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 3"}
+    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 4"}

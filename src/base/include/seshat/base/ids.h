@@ -31,6 +31,7 @@ using FeatureLevel = StrongId<struct FeatureLevelTag, std::uint32_t>;
 inline constexpr FeatureLevel kFeatureLevelMin{1};
 inline constexpr FeatureLevel kFeatureLevelShards{2};
 inline constexpr FeatureLevel kFeatureLevelBounded{3};
-inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelBounded;
+inline constexpr FeatureLevel kFeatureLevelResilient{4};
+inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelResilient;
 
 }  // namespace seshat
