@@ -40,6 +40,7 @@ class Network:
         self.bridge = f"{self.tag}-bridge"
         self.namespaces = []
         self.links = []  # of this machine
+        self.drops = {}  # nftables matches on the bridge, by the set of node ids that they concern
         self.number, self.reservation = reserve_number()
 
     def __enter__(self):
@@ -91,5 +92,32 @@ class Network:
         """Nothing passes between `node` and the others; clients reach it as before."""
         ip("-n", self.bridge, "link", "set", f"node-{node.id}", "down")
 
+    def cut_link(self, one, other):
+        """Nothing passes between these two nodes; both reach the others as before."""
+        self.drops[frozenset([one.id, other.id])] = [
+            f"iifname node-{one.id} oifname node-{other.id}",
+            f"iifname node-{other.id} oifname node-{one.id}"]
+        self._install_drops()
+
+    def lose_packets(self, node, percent):
+        """Drops 1 to 100 percent of the packets between `node` and the others, each way."""
+        self.drops[frozenset([node.id])] = [
+            f"{side} node-{node.id} numgen random mod 100 <= {percent - 1}"
+            for side in ("iifname", "oifname")]
+        self._install_drops()
+
     def heal(self, node):
+        """Ends all faults of `node` and its links."""
         ip("-n", self.bridge, "link", "set", f"node-{node.id}", "up")
+        if self.drops:
+            self.drops = {ids: each for ids, each in self.drops.items() if node.id not in ids}
+            self._install_drops()
+
+    def _install_drops(self):
+        """ARP passes, so that a sender gets no error, as with a fault beyond its router."""
+        ip("netns", "exec", self.bridge, "nft", "; ".join([
+            "add table bridge faults",
+            "add chain bridge faults links { type filter hook forward priority 0; }",
+            "flush chain bridge faults links",
+            *[f"add rule bridge faults links ether type ip {match} drop"
+              for matches in self.drops.values() for match in matches]]))

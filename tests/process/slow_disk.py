@@ -1,84 +1,87 @@
-"""Disks that become slow while their nodes run: a library put before libc delays syncs on command."""
+"""Disks that become slow, hang or report little free space while their nodes run.
+
+No data is changed and no operation fails. For a disk that is really full, see small_disk.py.
+"""
 
 import os
 import pathlib
-import shutil
 import signal
 import subprocess
+from collections.abc import Callable, Iterable
 
-from cluster import BINARY, wait_until
+from cluster import BINARY, Node, wait_until
+from preload import Preload
 
-# Delays every sync while the file named by SLOW_DISK_FILE exists, by the milliseconds in it. It
-# looks again and again, so that a file that goes away lets go of who waits. Nothing else is
-# touched: what is synced reaches the disk as before.
+HANG_MS = 1 << 40  # a delay that lasts until heal()
+SYNC_MS, READ_MS, FREE_BYTES = CONTROLS = range(3)
+
 SOURCE = r"""
-#define _GNU_SOURCE
-#include <dlfcn.h>
-#include <fcntl.h>
-#include <stdlib.h>
-#include <time.h>
-#include <unistd.h>
+#include <sys/statvfs.h>
 
-static long wanted_ms(void) {
-  const char* const path = getenv("SLOW_DISK_FILE");
-  const int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-  if (file < 0) return 0;
-  char text[16] = {0};
-  const ssize_t count = read(file, text, sizeof text - 1);
-  close(file);
-  return count > 0 ? atol(text) : 0;
-}
+enum { SYNC_MS, READ_MS, FREE_BYTES };
 
-static void delay(void) {
-  for (long slept_ms = 0; slept_ms < wanted_ms(); slept_ms += 10) {
-    const struct timespec step = {0, 10 * 1000 * 1000};
-    nanosleep(&step, NULL);
+// Rereads the control, so that healing also releases the operations that wait.
+static void delay(int index) {
+  for (long slept_ms = 0, left_ms; (left_ms = control(index) - slept_ms) > 0; slept_ms += 10) {
+    usleep(1000 * (left_ms < 10 ? left_ms : 10));
   }
 }
 
 int fsync(int file) {
-  delay();
-  return ((int (*)(int))dlsym(RTLD_NEXT, "fsync"))(file);
+  delay(SYNC_MS);
+  return REAL(fsync)(file);
 }
 
 int fdatasync(int file) {
-  delay();
-  return ((int (*)(int))dlsym(RTLD_NEXT, "fdatasync"))(file);
+  delay(SYNC_MS);
+  return REAL(fdatasync)(file);
+}
+
+ssize_t pread(int file, void* buffer, size_t size, off_t offset) {
+  delay(READ_MS);
+  return REAL(pread)(file, buffer, size, offset);
+}
+
+ssize_t pread64(int file, void* buffer, size_t size, off64_t offset) {
+  delay(READ_MS);
+  return REAL(pread64)(file, buffer, size, offset);
+}
+
+int statvfs(const char* path, struct statvfs* facts) {
+  const int result = REAL(statvfs)(path, facts);
+  const long bytes = control(FREE_BYTES);
+  if (result == 0 && bytes > 0) facts->f_bfree = facts->f_bavail = bytes / facts->f_frsize;
+  return result;
 }
 """
 
 
-class SlowDisks:
+class SlowDisks(Preload):
     """The disks of a cluster's nodes; make it before the cluster starts."""
 
-    def __init__(self, directory):
-        self.directory = pathlib.Path(directory)
-        self.library = self.directory / "slow_disk.so"
-        source = self.directory / "slow_disk.c"
-        source.write_text(SOURCE)
-        compiler = shutil.which("cc") or shutil.which("gcc")
-        assert compiler, "no C compiler"
-        subprocess.run([compiler, "-shared", "-fPIC", "-O1", "-Wall", "-o", self.library, source,
-                        "-ldl"], check=True)
+    def __init__(self, directory: pathlib.Path) -> None:
+        super().__init__(directory, "slow_disk", SOURCE)
 
-    def environment(self, node):
-        return {"LD_PRELOAD": str(self.library), "SLOW_DISK_FILE": str(self._file(node))}
+    def slow(self, node: Node, milliseconds: int) -> None:
+        """From now on each sync of `node` takes that much longer. HANG_MS blocks it."""
+        self._set(node, SYNC_MS, milliseconds)
 
-    def slow(self, node, milliseconds):
-        """From now on each sync of `node` takes that much longer."""
-        # Whole at once: a node may read it at any moment.
-        fresh = self._file(node).with_suffix(".new")
-        fresh.write_text(str(milliseconds))
-        os.replace(fresh, self._file(node))
+    def slow_reads(self, node: Node, milliseconds: int) -> None:
+        """The same for each pread(), which a node calls only for data outside its own caches."""
+        self._set(node, READ_MS, milliseconds)
 
-    def heal(self, node):
-        self._file(node).unlink(missing_ok=True)
+    def report_free(self, node: Node, free_bytes: int) -> None:
+        """From now on `node` sees so much free space, whatever it writes or deletes."""
+        self._set(node, FREE_BYTES, max(1, free_bytes))
 
-    def _file(self, node):
-        return self.directory / f"slow-disk-{node.id}"
+    def heal(self, node: Node) -> None:
+        """Ends all faults of the disk. A node whose disk hangs cannot stop cleanly before this."""
+        for index in CONTROLS:
+            self._set(node, index, 0)
 
 
-def kill_in_the_middle(node, arguments, has_begun):
+def kill_in_the_middle(node: Node, arguments: Iterable[object],
+                       has_begun: Callable[[], object]) -> None:
     """kill -9 to a command on the directory of `node` once `has_begun`. The disk is so slow
     meanwhile that the command cannot have ended."""
     disks = SlowDisks(node.directory.parent)
