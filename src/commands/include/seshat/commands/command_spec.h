@@ -42,10 +42,11 @@ enum class CommandFlag : std::uint32_t {
   kNoAsyncLoading = 1 << 15,
 
   // Seshat's own; COMMAND does not show them.
-  kAlone = 1 << 24,        // begins when all earlier commands of its connection are answered, and
-                           // later ones wait for it
-  kRunsScripts = 1 << 25,  // the leader runs it, and the log has what it wrote
-  kBetweenNodes = 1 << 26  // a part of a command on several shards, or of a move of slots
+  kAlone = 1 << 24,         // begins when all earlier commands of its connection are answered, and
+                            // later ones wait for it
+  kRunsScripts = 1 << 25,   // the leader runs it, and the log has what it wrote
+  kBetweenNodes = 1 << 26,  // a part of a command on several shards, or of a move of slots
+  kFreesSpace = 1 << 27     // accepted on a nearly full disk, although it has kDenyOom
 };
 
 // The categories that a row has to name. Those that follow from the flags (@read, @write, @fast,
