@@ -14,8 +14,8 @@
 namespace seshat {
 namespace {
 
-constexpr char kLatestReleaseNames[] = "tests/releases/e162202/names.txt";
-constexpr FeatureLevel kLatestReleaseLevel = kFeatureLevelShards;
+constexpr char kLatestReleaseNames[] = "tests/releases/66f91f9/names.txt";
+constexpr FeatureLevel kLatestReleaseLevel = kFeatureLevelBounded;
 
 std::set<std::string> CommandsOfLatestRelease() {
   std::set<std::string> commands;
@@ -50,7 +50,7 @@ TEST(CommandLevelsTest, NewCommandsAndOnlyThoseNeedANewLevel) {
 
 TEST(CommandLevelsTest, AnEntryBelowTheLevelOfItsCommandChangesNothing) {
   TestShard shard;
-  shard.level = kLatestReleaseLevel;
+  shard.level = kFeatureLevelShards;
   const auto apply = [&](const std::vector<std::string_view>& call) {
     return shard.Apply(EncodeClientCommand(0, call)).text;
   };

@@ -186,6 +186,21 @@ def writes_of_all_types(tag):
     ]
 
 
+def writes_of_level_3(tag):
+    fields = [f"field {i}" for i in range(700)]
+    large, small = f"{releases.FIELD_TTL_PREFIX}{tag}", f"{releases.FIELD_TTL_PREFIX}small"
+    return [
+        ("HSET", large, *(each for field in fields for each in (field, tag))),
+        ("HPEXPIREAT", large, YEAR_2100_MS, "FIELDS", 300, *fields[:300]),
+        ("HPEXPIRE", large, 1, "FIELDS", 100, *fields[-100:]),
+        ("HSETEX", small, "PXAT", YEAR_2100_MS + DAY_MS, "FIELDS", 1, tag, 1),
+        ("SET", f"{tag}:paged", "x" * 40_000),
+        # So many pages stay under the prefix of their former database.
+        ("RPUSH", f"{tag}:moved", *(f"{i:01000}" for i in range(700))), ("MOVE", f"{tag}:moved", 3),
+        ("RPUSH", f"{tag}:trimmed", *range(5000)), ("LTRIM", f"{tag}:trimmed", 4900, -1),
+    ]
+
+
 def record_all_types(cluster):
     """The nodes are killed before they flush what they have applied since the snapshot."""
     releases.start(cluster)
@@ -194,6 +209,8 @@ def record_all_types(cluster):
 
     def write_and_read(tag):
         replies = write(node, writes_of_all_types(tag))
+        if node.client().info("everything").get("feature_level", 1) >= 3:
+            replies += write(node, writes_of_level_3(tag))
         errors = [str(reply) for reply in replies if isinstance(reply, Exception)]
         assert errors == ["value is not an integer or out of range"], errors
         write(node, [("SET", tag, "in another database")], db=3)

@@ -15,6 +15,7 @@ from cluster import Cluster, wait_until
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASES = ROOT / "tests/releases"
 # Release 9e89103 has no PEXPIRETIME, so its expiry times were computed from PTTL.
+FIELD_TTL_PREFIX = "field-ttls:"  # of the hashes that have them
 FORMAT_1_TTL_TOLERANCE_MS = 1000
 
 
@@ -85,7 +86,10 @@ def read_value(client, key, kind):
         return sorted(call("SMEMBERS", key))
     if kind == b"hash":
         fields = call("HGETALL", key)
-        return sorted(zip(fields[::2], fields[1::2], strict=True))
+        columns = [fields[::2], fields[1::2]]
+        if key.startswith(FIELD_TTL_PREFIX.encode()):
+            columns.append(call("HPEXPIRETIME", key, "FIELDS", len(columns[0]), *columns[0]))
+        return sorted(zip(*columns, strict=True))
     if kind == b"stream":
         return without_active_times(call("XINFO", "STREAM", key, "FULL", "COUNT", 0))
     return call(*{b"string": ("GET", key),

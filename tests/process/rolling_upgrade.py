@@ -16,7 +16,7 @@ from history import is_not_applied
 
 OLD_BINARY = os.environ["SESHAT_OLD_BINARY"]
 PASSWORD = "the password of the cluster"
-NEW_LEVEL = 3
+NEW_LEVEL = 4
 YEAR_2100_MS = 4_102_444_800_000
 SCRIPT = "redis.call('HSET', KEYS[2], ARGV[1], 1) return redis.call('RPUSH', KEYS[1], ARGV[1])"
 
@@ -215,7 +215,7 @@ def test_the_level_rises_after_the_last_node_and_nothing_is_lost(tmp_path, shard
             node.binary = OLD_BINARY
             refused = run(node.arguments())
             assert refused.returncode > 0
-            assert "newer Seshat" in refused.stderr or "feature level 3" in refused.stderr
+            assert "newer Seshat" in refused.stderr or f"level {NEW_LEVEL}" in refused.stderr
             node.binary = BINARY
             releases.start(cluster, [node])
             workload.check(node)
@@ -228,7 +228,7 @@ def test_a_cluster_that_is_held_back_can_be_downgraded(tmp_path, shards):
         old_level = level_of(cluster.node(1))
         with Workload(cluster.nodes) as workload:
             for node in cluster.nodes:
-                restart(cluster, node, BINARY, workload, level_max=2)
+                restart(cluster, node, BINARY, workload, level_max=max(old_level, 2))
             for node in cluster.nodes:
                 assert node.ask("snapshot", "create").returncode == 0
                 assert level_of(node) == old_level

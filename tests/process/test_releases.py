@@ -1,4 +1,4 @@
-"""What release e162202 stored opens whole, and no public name of any release is lost."""
+"""What the releases stored opens whole, and no public name of any release is lost."""
 
 import re
 
@@ -8,14 +8,17 @@ import releases
 from cluster import Cluster, Node, free_ports, seshat, wait_until
 
 COMPARE_OFTEN = {"SESHAT_STATE_COMPARISON_SECONDS": "1"}
+# Release 9e89103 needs a migration: see test_migrate.py.
+EACH_RELEASE = pytest.mark.parametrize("release", ["e162202", "66f91f9"])
 
 
-def test_the_directories_of_killed_nodes_open_whole(tmp_path):
-    expected = releases.unpack("e162202", tmp_path)["nodes"]
+@EACH_RELEASE
+def test_the_directories_of_killed_nodes_open_whole(tmp_path, release):
+    expected = releases.unpack(release, tmp_path)["nodes"]
     inspected = seshat("inspect", "--data-dir", tmp_path / "node-1")
     assert inspected.returncode == 0, inspected.stdout
 
-    with releases.recorded_cluster("e162202", tmp_path) as cluster:
+    with releases.recorded_cluster(release, tmp_path) as cluster:
         for node in cluster.nodes:
             node.environment.update(COMPARE_OFTEN)
         releases.start(cluster)
@@ -26,13 +29,14 @@ def test_the_directories_of_killed_nodes_open_whole(tmp_path):
         assert client.evalsha(client.register_script("return 'unapplied'").sha, 0) == b"unapplied"
         reader = cluster.node(3).client(username="unapplied", password="unapplied-password")
         assert reader.get("unapplied:b") == b"2"
-        wait_until(lambda: client.info("everything")["feature_level"] > 2, 10, "a higher level")
+        wait_until(lambda: client.info("everything")["feature_level"] > 3, 10, "a higher level")
         releases.assert_replicas_agree(cluster.nodes, shards=3)
 
 
+@EACH_RELEASE
 @pytest.mark.parametrize("kind", ["snapshot", "backup"])
-def test_snapshots_and_backups_restore_whole(tmp_path, kind):
-    expected = releases.unpack("e162202", tmp_path)[kind]
+def test_snapshots_and_backups_restore_whole(tmp_path, release, kind):
+    expected = releases.unpack(release, tmp_path)[kind]
     node = Node(1, tmp_path / "restored", free_ports(3), None)
 
     restored = seshat("snapshot", "restore", "--from", tmp_path / kind, "--data-dir",
