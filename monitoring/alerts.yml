@@ -103,6 +103,16 @@ groups:
             within 2 s.
           runbook: docs/monitoring.md#disk-full
 
+      - alert: SeshatNodeUnfit
+        expr: max by (job, member, reason) (cluster_node_unfit{job="seshat"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.member }} is unfit to lead: {{ $labels.reason }}"
+          description: >-
+            Other nodes lead its shards if they can. Check the node's disk and network.
+          runbook: docs/monitoring.md#unfit-node
+
       - alert: SeshatSlowDisk
         expr: max by (job, node_id) (raft_log_sync_seconds{job="seshat"}) > 0.1
         for: 5m

@@ -220,6 +220,7 @@ void SimDisk::Append(Operation operation) {
 void SimDisk::StartSync() {
   if (is_syncing_ || is_paused_ || queue_.empty()) return;
   is_syncing_ = true;
+  if (meter_) sync_timer_.emplace(*meter_, DiskOperation::kLogSync);
   if (next_sync_observer_) std::exchange(next_sync_observer_, nullptr)();
   std::vector<UniqueFunction<void()>> callbacks;
   for (QueuedWrite& queued : std::exchange(queue_, {})) {
@@ -245,6 +246,7 @@ void SimDisk::FinishSync(std::size_t operations, std::vector<UniqueFunction<void
     unsynced_.pop_front();
   }
   is_syncing_ = false;
+  sync_timer_.reset();
   scheduler_.Note("synced", node_, callbacks.size());
   for (auto& callback : callbacks) callback();
   StartSync();
@@ -252,6 +254,7 @@ void SimDisk::FinishSync(std::size_t operations, std::vector<UniqueFunction<void
 
 void SimDisk::Crash(bool loses_unsynced) {
   ++incarnation_;
+  sync_timer_.reset();
   is_syncing_ = false;
   is_paused_ = false;
   queue_.clear();

@@ -19,6 +19,7 @@
 
 #include "rows.h"
 #include "scheduler.h"
+#include "seshat/ports/disk_meter.h"
 #include "seshat/ports/log_store.h"
 #include "seshat/ports/state_store.h"
 
@@ -50,6 +51,8 @@ class SimDisk : public LogStore, public StateStore {
   void SetPaused(bool is_paused);
   // How long a sync takes.
   void SetSyncLatency(Duration low, Duration high);
+  // Times the syncs from now on. The meter lasts until the next call.
+  DiskMeter& StartMeter(const Clock& clock) { return meter_.emplace(clock); }
 
   // Called for each log write when it takes effect, before it does.
   void OnLogWrite(std::function<void(const LogWrite&)> observer) {
@@ -114,6 +117,8 @@ class SimDisk : public LogStore, public StateStore {
   std::map<GroupId, std::string> tombstones_;  // durable
   std::deque<Operation> unsynced_;             // what current_ has on top of durable_, oldest first
   std::vector<QueuedWrite> queue_;
+  std::optional<DiskMeter> meter_;
+  std::optional<DiskMeter::Timer> sync_timer_;
   bool is_syncing_ = false;
   bool is_paused_ = false;
   std::uint64_t incarnation_ = 0;  // of the process that uses the disk

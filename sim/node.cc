@@ -15,6 +15,7 @@
 #include "seshat/cluster/replica_steward.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/raft/control_batcher.h"
+#include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_preload.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/proposal_gatherer.h"
@@ -58,7 +59,6 @@ GroupDriverOptions DriverOptions(const SimNodeOptions& node, std::uint64_t start
   options.apply_bytes_max = 1024;
   options.log_tail_bytes = node.log_tail_bytes;
   options.log_bytes_max = 64 << 10;
-  options.slow_disk = node.slow_disk;
   options.snapshot_fetch.call_timeout = std::chrono::milliseconds(500);
   options.snapshot_fetch.give_up_after = std::chrono::seconds(2);
   options.snapshot_fetch.pause_after_failure = std::chrono::milliseconds(200);
@@ -153,6 +153,7 @@ class SimNode::Process {
   void StopBalancing() { balancer_.reset(); }
   void StopPlacing() { steward_.reset(); }
   GroupRegistry& registry() { return registry_; }
+  FitnessMonitor& fitness() { return *fitness_; }
   Service& service() { return *service_; }
   SnapshotKeeper& keeper() { return *keeper_; }
 
@@ -162,6 +163,7 @@ class SimNode::Process {
   }
   void OnPreloadCall(std::string request, SimNetwork::Replier reply);
   void PrepareSnapshots(SimNode& node);
+  void StartFitnessMonitor(SimNode& node);
   // The driver is registered, and not started yet.
   Result<std::shared_ptr<GroupDriver>> OpenDriver(SimNode& node, GroupId group,
                                                   std::unique_ptr<StateMachine> machine);
@@ -186,6 +188,7 @@ class SimNode::Process {
   ControlBatcher control_;
   std::shared_ptr<ProposalGatherer> gatherer_;
   ClusterStateSource cluster_;
+  std::shared_ptr<FitnessMonitor> fitness_;
   // Behind the driver, which hands it what was in flight when it dies.
   std::unique_ptr<Service> service_;
   GroupRegistry registry_;
@@ -212,6 +215,7 @@ GroupPorts SimNode::Process::PortsOfDriver(SimNode& node, GroupId group) {
   if (group != kSystemGroup) ports.may_delay_apply = [] { return true; };
   ports.may_go_quiet = group != kSystemGroup;
   ports.control = &control_;
+  ports.fitness = fitness_.get();
   ports.gatherer = gatherer_;
   if (group != kSystemGroup) ports.entry_rules = [this] { return cluster_.Get()->Rules(); };
   ports.raft = &raft_;
@@ -251,6 +255,7 @@ Status SimNode::Process::Start(SimNode& node) {
   service_ = std::make_unique<Service>(OptionsOfService(node.options_, node.starts_),
                                        PortsOfService(node));
   PrepareSnapshots(node);
+  StartFitnessMonitor(node);
   SESHAT_TRY(node.options_.founded ? StartSystemGroup(node) : StartOnlyGroup(node));
   keeper_->Start();
   if (node.options_.balance) StartBalancer(node, *node.options_.balance);
@@ -343,11 +348,33 @@ void SimNode::Process::StartBalancer(SimNode& node, const BalanceOptions& option
                       .groups = &registry_,
                       .cluster = &cluster_,
                       .service = service_.get(),
-                      .metrics = &metrics_};
+                      .metrics = &metrics_,
+                      .fitness = fitness_.get()};
   ports.log = [&node](GroupId group, std::string_view step) {
     node.scheduler_.Note(step, node.id(), 0, 0, group);
   };
   balancer_ = Balancer::Start(node.id(), options, std::move(ports));
+}
+
+void SimNode::Process::StartFitnessMonitor(SimNode& node) {
+  FitnessOptions options = node.options_.fitness;
+  options.node = node.id();
+  const auto links = [this, &node] {
+    std::map<NodeId, PeerLink> peers;
+    const std::shared_ptr<const ClusterState> state = cluster_.Get();
+    for (const ClusterMember& member : state->members) peers[member.id] = {};
+    peers.erase(node.id());
+    return peers;
+  };
+  fitness_ = FitnessMonitor::Start(options, {.clock = &node.clock_,
+                                             .executor = &raft_,
+                                             .transport = &transport_,
+                                             .groups = &registry_,
+                                             .disk = &node.disk_.StartMeter(node.clock_),
+                                             .links = links,
+                                             .log = [&node](LogLevel, std::string_view text) {
+                                               node.scheduler_.Note(text, node.id());
+                                             }});
 }
 
 void SimNode::Process::OnCall(NodeId from, CallKind kind, std::string request,
@@ -394,9 +421,9 @@ SimNode::SimNode(SimScheduler& scheduler, SimNetwork& network, SimNodeOptions op
       network_(network),
       options_(std::move(options)),
       observer_(std::move(observer)),
+      clock_(scheduler, options_.clock_at_start, options_.clock_drift_ppm),
       disk_(scheduler, options_.id),
-      snapshots_(scheduler, disk_),
-      clock_(scheduler, options_.clock_at_start, options_.clock_drift_ppm) {
+      snapshots_(scheduler, disk_) {
   const Status created =
       disk_.CreateGroup(options_.founded ? kSystemGroup : kSimGroup,
                         InitialSnapshotRow(options_.configuration, clock_.WallNow()));
@@ -442,7 +469,9 @@ void SimNode::Start() {
   SimNetwork::Receiver receiver;
   receiver.on_message = [this, process](NodeId from, const std::string& payload) {
     process->io().Post([this, process, from, payload] {
-      const Status status = process->registry().Dispatch(from, payload);
+      const Status status = FitnessMonitor::IsReport(payload)
+                                ? process->fitness().OnReport(from, payload)
+                                : process->registry().Dispatch(from, payload);
       if (!status) observer_.on_failure("a message does not decode: " + status.error().message());
     });
   };

@@ -16,6 +16,7 @@
 #include "seshat/balance/balance_options.h"
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/ports/fatal.h"
+#include "seshat/raft/fitness.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/service/service.h"
@@ -45,7 +46,7 @@ struct SimNodeOptions {
   // A node may come back with another configuration than it had: each start draws its own.
   Duration stickiness_min = CoreOptions().stickiness;
   Duration stickiness_max = CoreOptions().stickiness;
-  SlowDiskOptions slow_disk;
+  FitnessOptions fitness;
   // What the system group begins with; `configuration` is then that group's. Null: there is no
   // system group, and kSimGroup is the only one.
   std::shared_ptr<const ClusterState> founded;
@@ -126,9 +127,9 @@ class SimNode : public FatalHandler {
   SimNodeOptions options_;
   bool is_retired_ = false;
   const SimNodeObserver observer_;
+  SimClock clock_;
   SimDisk disk_;
   SimSnapshots snapshots_;
-  SimClock clock_;
   bool is_paused_ = false;
   std::uint64_t starts_ = 0;
   std::unique_ptr<Process> process_;

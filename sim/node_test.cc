@@ -39,8 +39,8 @@ class NodesTest : public testing::Test {
     options.nodes = 4;
     options.seed = id.value();
     options.clock_at_start = MonotonicTime{std::chrono::hours(1)};
-    options.slow_disk.sustained = std::chrono::seconds(1);
-    options.slow_disk.pause = kPause;
+    options.fitness.sustained = std::chrono::seconds(1);
+    options.fitness.probation = kPause;
     nodes.push_back(std::make_unique<SimNode>(scheduler, network, options, Observer()));
     nodes.back()->Start();
     return *nodes.back();

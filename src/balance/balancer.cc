@@ -12,6 +12,7 @@
 #include "planner.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/shard_host.h"
+#include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/data_state_machine.h"
 #include "survey.h"
@@ -92,7 +93,6 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
 
   std::map<GroupId, Meter> meters_;
   MonotonicTime measured_at_ = started_at_;
-  Duration log_sync_{0};
   NodeId reporting_to_;                   // whose answer is awaited
   std::pair<Term, std::uint64_t> known_;  // of the last briefing
   std::optional<Survey> survey_;          // while this node leads the system group
@@ -139,8 +139,6 @@ void NodeBalancer::Measure(const ClusterState& state, MonotonicTime now) {
   const auto advance = [](std::uint64_t& last, std::uint64_t count) {
     return count - std::min(count, std::exchange(last, count));
   };
-  std::shared_ptr<GroupDriver> busiest;
-  std::uint64_t writes_max = 0;
   for (const auto& [group, driver] : ports_.groups->All()) {
     const ShardPlacement* const shard = state.FindShard(group);
     const std::shared_ptr<const DataGroupInfo> info = ports_.service->InfoOf(group);
@@ -152,12 +150,7 @@ void NodeBalancer::Measure(const ClusterState& state, MonotonicTime now) {
                   std::min(1.0, seconds / kLoadSmoothingSeconds);
     meter.bytes.reset();
     CompactIfShrunk(*shard, state, meter);
-    if (writes <= writes_max) continue;
-    writes_max = writes;
-    busiest = driver;
   }
-  // All groups share the disk, but only one that writes knows how it is now.
-  if (busiest != nullptr) log_sync_ = busiest->GetStatus().log_sync;
   std::erase_if(meters_, [&](const auto& meter) { return !ports_.groups->Find(meter.first); });
   MutexLock lock(mutex_);
   std::erase_if(overview_.shards, [&](const auto& shard) { return state.HasEnded(shard.first); });
@@ -195,7 +188,7 @@ void NodeBalancer::ExportMetrics(const ClusterState& state) const {
 
 NodeReport NodeBalancer::MakeReport() {
   NodeReport report{.uptime = ports_.clock->Now() - started_at_,
-                    .log_sync = log_sync_,
+                    .log_sync = ports_.fitness->sync_latency(),
                     .is_full = ports_.is_full && ports_.is_full(),
                     .known_term = known_.first,
                     .known_version = known_.second,
@@ -266,7 +259,12 @@ void NodeBalancer::HandOver(GroupId group, NodeId to) const {
 
 void NodeBalancer::TakeSteps(const ClusterState& state) {
   planned_version_ = state.shard_map_version;
-  const std::vector<BalanceStep> steps = PlanSteps(state, survey_->Condition(), options_);
+  ClusterCondition condition = survey_->Condition();
+  FitnessReports fitness = ports_.fitness->Reports();
+  for (std::size_t i = 0; i < state.members.size(); ++i) {
+    condition.nodes[i].is_unfit = fitness[state.members[i].id].recent != Impairment::kNone;
+  }
+  const std::vector<BalanceStep> steps = PlanSteps(state, condition, options_);
   plan_at_ = ports_.clock->Now() + (steps.empty() ? kSlowInterval : Duration::zero());
   for (const BalanceStep& step : steps) {
     if (!step.change) {

@@ -435,11 +435,8 @@ void Plan::EvenLeaders() {
   const auto is_allowed = [this](const Distribution::Shift& shift) {
     const Shard& shard = shards_[shift.shard];
     const Host& to = hosts_[shift.to];
-    // It would hand back what it got. 2 is the least that slow_disk.factor can be.
-    const bool is_slow = to.condition.log_sync >= options_.slow_sync &&
-                         to.condition.log_sync >= 2 * hosts_[shift.from].condition.log_sync;
-    return shard.IsFree() && !shard.condition.is_leader_held && !is_slow && !to.condition.is_full &&
-           Includes(shard.nodes, to.id);
+    return shard.IsFree() && !shard.condition.is_leader_held && !to.condition.is_unfit &&
+           !to.condition.is_full && Includes(shard.nodes, to.id);
   };
   const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
                            const std::string& reason) {

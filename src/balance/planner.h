@@ -28,7 +28,7 @@ inline std::uint64_t ColdLoadMax(const BalanceOptions& options) {
 
 struct NodeCondition {
   Duration silence{0};
-  Duration log_sync{0};
+  bool is_unfit = false;  // to lead, now or lately
   bool is_full = false;
   std::uint64_t replicas = 0;   // NodeReport::replicas
   std::uint64_t count_min = 0;  // NodeReport::count_min

@@ -456,9 +456,9 @@ TEST(PlannerTest, LeavesAloneWhatIsHeld) {
   EXPECT_TRUE(cluster.Step().empty());
 }
 
-TEST(PlannerTest, GivesNoLeadershipToASlowDisk) {
+TEST(PlannerTest, GivesNoLeadershipToAnUnfitNode) {
   ModelCluster cluster(3, 8);
-  cluster.nodes[3].log_sync = seconds(1);
+  cluster.nodes[3].is_unfit = true;
   cluster.Settle();
 
   EXPECT_EQ(cluster.Shares()["leaders"], (std::vector<double>{4, 4, 0}));

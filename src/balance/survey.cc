@@ -157,10 +157,8 @@ Briefing Survey::OnReport(NodeId from, const NodeReport& report) {
   node.present_since = std::max(node.present_since, now_ - report.uptime);
   node.has_reported = true;
   node.heard_at = now_;
-  node.condition = {.log_sync = report.log_sync,
-                    .is_full = report.is_full,
-                    .replicas = report.replicas,
-                    .count_min = report.count_min};
+  node.condition = {
+      .is_full = report.is_full, .replicas = report.replicas, .count_min = report.count_min};
 
   Briefing briefing{.term = term_};
   for (const ShardFigures& figures : report.led) {

@@ -27,7 +27,7 @@ inline constexpr char kReportMark = 7;
 struct NodeReport {
   std::vector<ShardFigures> led = {};
   Duration uptime{0};
-  Duration log_sync{0};  // GroupStatus::log_sync
+  Duration log_sync{0};  // for planners of releases without fitness reports
   bool is_full = false;
   // Of the last briefing that it got.
   Term known_term = {};

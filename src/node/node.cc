@@ -9,6 +9,7 @@
 #include <chrono>
 #include <filesystem>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -66,6 +67,7 @@ struct PeerServices {
   SnapshotSender* snapshots = nullptr;
   const JoinRequests* joins = nullptr;
   Balancer* balancer = nullptr;
+  FitnessMonitor* fitness = nullptr;
 };
 
 // Passes on what arrives from peers: Raft messages to the groups, commands to the service, requests
@@ -116,7 +118,10 @@ void PeerDispatch::Connect(const PeerServices& services) {
 
 void PeerDispatch::OnMessage(NodeId from, Channel /*channel*/, std::string payload) {
   if (!is_connected_) return;
-  if (Status dispatched = services_.groups->Dispatch(from, payload); !dispatched) {
+  const Status dispatched = FitnessMonitor::IsReport(payload)
+                                ? services_.fitness->OnReport(from, payload)
+                                : services_.groups->Dispatch(from, payload);
+  if (!dispatched) {
     Log(LogLevel::kWarn, "raft", "dropped a message: " + dispatched.error().message(),
         {{"peer", from.value()}});
   }
@@ -262,6 +267,8 @@ class RunningNode final : public Node {
   Status OpenStorage();
   Status OpenIdentity();
   Status OpenTransport();
+  void MakeGroups();
+  std::map<NodeId, PeerLink> PeerLinks() const;
   void MakeService();
   void StartExportThreads(ServicePorts& ports);
   void MakeBackups();
@@ -294,6 +301,7 @@ class RunningNode final : public Node {
   std::shared_ptr<OtlpExporter> exporter_;            // null: none is configured
   std::unique_ptr<CertificateMonitor> certificates_;  // null without TLS
   DiskGuard disk_{config_.limits.free_disk_bytes_min, config_.limits.free_disk_percent_min};
+  DiskMeter disk_meter_{clock_};
   ClusterStateSource cluster_;
   PeerDispatch dispatch_;
   NodeIdentity identity_;
@@ -341,6 +349,7 @@ Status RunningNode::Open() {
   SESHAT_TRY(OpenStorage());
   SESHAT_TRY(OpenIdentity());
   SESHAT_TRY(OpenTransport());
+  MakeGroups();
   MakeService();
   MakeBackups();
   StartBalancer();
@@ -348,7 +357,8 @@ Status RunningNode::Open() {
                      .service = service_.get(),
                      .snapshots = &groups_->snapshot_sender(),
                      .joins = joins_.get(),
-                     .balancer = balancer_.get()});
+                     .balancer = balancer_.get(),
+                     .fitness = &groups_->fitness()});
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
@@ -398,6 +408,7 @@ Status RunningNode::OpenStorage() {
   options.memory = PlanMemory(config_, MemoryLimit()).storage;
   options.open_tables_max = static_cast<int>(open_files_.tables_max);
   options.log_write_bytes_max = config_.limits.log_memory_bytes_max;
+  options.meter = &disk_meter_;
   options.compaction_delay_max = kCompactionDelayMax;
   SESHAT_TRY_ASSIGN(engine_, StorageEngine::Open(options, fatal_, metrics_, config_.node_id));
   memory_ = std::make_unique<NodeMemory>(config_, *engine_, clock_, metrics_);
@@ -431,22 +442,37 @@ Status RunningNode::OpenTransport() {
   return {};
 }
 
-void RunningNode::MakeService() {
+void RunningNode::MakeGroups() {
   groups_ = std::make_unique<GroupHost>(
-      config_, GroupHostPorts{
-                   .clock = &clock_,
-                   .rng = &rng_,
-                   .log = &engine_->log(),
-                   .snapshots = &engine_->snapshots(),
-                   .state = &engine_->state(),
-                   .transport = transport_.get(),
-                   .fatal = &fatal_,
-                   .metrics = &metrics_,
-                   .memory = memory_.get(),
-                   .tracer = Tracing(),
-                   .may_take_snapshot = [this] { return CheckRoomForSnapshot(); },
-                   .write_delay =
-                       [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); }});
+      config_,
+      GroupHostPorts{
+          .clock = &clock_,
+          .rng = &rng_,
+          .log = &engine_->log(),
+          .snapshots = &engine_->snapshots(),
+          .state = &engine_->state(),
+          .transport = transport_.get(),
+          .fatal = &fatal_,
+          .metrics = &metrics_,
+          .memory = memory_.get(),
+          .tracer = Tracing(),
+          .may_take_snapshot = [this] { return CheckRoomForSnapshot(); },
+          .write_delay = [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); },
+          .disk = &disk_meter_,
+          .links = [this] { return PeerLinks(); },
+          .is_low_on_space = [this] { return disk_.Refusal().has_value(); }});
+}
+
+std::map<NodeId, PeerLink> RunningNode::PeerLinks() const {
+  std::map<NodeId, PeerLink> links;
+  const std::shared_ptr<const ClusterState> state = cluster_.Get();
+  for (const ClusterMember& member : state->members) {
+    if (transport_->Connected(member.id)) links[member.id] = {};
+  }
+  return links;
+}
+
+void RunningNode::MakeService() {
   // Two per core, so that a core has work while a reader waits for the disk.
   const std::size_t readers = config_.read_threads > 0
                                   ? config_.read_threads
@@ -508,7 +534,8 @@ void RunningNode::StartBalancer() {
                       .groups = &groups_->registry(),
                       .cluster = &cluster_,
                       .service = service_.get(),
-                      .metrics = &metrics_};
+                      .metrics = &metrics_,
+                      .fitness = &groups_->fitness()};
   ports.bytes_of = [this](GroupId shard) { return engine_->StateBytes(shard); };
   ports.compact = [this](GroupId shard, UniqueFunction<void()> done) {
     compactions_->Post([this, shard, done = std::move(done)]() mutable {
@@ -610,7 +637,8 @@ Status RunningNode::StartListeners() {
                                                          .transport = transport_.get(),
                                                          .steward = steward_.get(),
                                                          .disk = &disk_,
-                                                         .balancer = balancer_.get()});
+                                                         .balancer = balancer_.get(),
+                                                         .fitness = &groups_->fitness()});
   metrics_.SetRefresh([this] { health_->ExportMetrics(metrics_); });
   requests_ = std::make_unique<OperatorRequests>(
       config_.node_id,

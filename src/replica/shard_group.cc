@@ -22,6 +22,9 @@ class DriverShardGroup final : public ShardGroup {
   }
   UnixMillis CurrentStamp() const override { return driver_->CurrentStamp(); }
   GroupStatus GetStatus() const override { return driver_->GetStatus(); }
+  Impairment impairment() const override {
+    return driver_->view().impairment.load(std::memory_order_relaxed);
+  }
 
   void Propose(std::vector<Proposal> proposals) override { driver_->Propose(std::move(proposals)); }
   void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) override {

@@ -278,7 +278,10 @@ void Service::OnCall(NodeId from, std::string request, UniqueFunction<void(std::
     if (question->wants_keys) node_->feeds.RecordKeysForOthers();
     reply(EncodeNodeAnswer(node_->routing->Answer(*question)));
   } else if (const auto* const transaction = std::get_if<TransactionQuestion>(&*decoded)) {
-    const bool is_open = node_->routing->transactions.Has(transaction->name);
+    // Aborting is always safe, and better than holding locks while this node waits for its disk.
+    const auto first = node_->routing->router.FindReplica(kFirstDataGroup).group;
+    const bool is_stuck = first != nullptr && first->ShouldBeBypassed();
+    const bool is_open = !is_stuck && node_->routing->transactions.Has(transaction->name);
     reply(EncodeForwardReply({.status = is_open ? kDone : kRefused}));
   } else {
     reply("");

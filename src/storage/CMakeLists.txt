@@ -2,7 +2,7 @@ seshat_layer(storage
   SOURCES
     files/bounded_file.cc files/crc32c.cc files/directory_lock.cc files/disk_reserve.cc
     files/framed_file.cc files/identity_file.cc files/posix_file.cc
-    files/rocks_status.cc
+    files/disk_probe.cc files/metered_file_system.cc files/rocks_status.cc
     recovery/manifest_check.cc recovery/rocksdb_files.cc
     recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
     recovery/wal_record.cc
@@ -57,6 +57,7 @@ if(TARGET storage_test)
 endif()
 set_source_files_properties(
   db/compaction_delay.cc db/ingestion_gate.cc files/bounded_file.cc files/rocks_status.cc
+  files/metered_file_system.cc
   recovery/manifest_check.cc recovery/wal_file_system.cc recovery/wal_record.cc
   ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
   PROPERTIES COMPILE_OPTIONS -fno-rtti)

@@ -36,6 +36,7 @@ def expiry_in(days):
 # The fault begins after 10 minutes.
 SIMULATED = {
     "SeshatReplicaBehind": {'raft_lag_entries{node_id="3",raft_group="data"}': "0x40 5000x160"},
+    "SeshatNodeUnfit": {'cluster_node_unfit{member="2",reason="packet_loss"}': "0x40 1x160"},
     "SeshatWritesStall": {'storage_write_stall_seconds_total{node_id="1"}': "0x40 0+3x160"},
     # Nobody has the series before replicas differ.
     "SeshatReplicasDiffer": {

@@ -98,8 +98,7 @@ def test_leadership_leaves_a_slow_disk_and_stays_away(tmp_path):
         writer.write_for(5 * PAUSE_S, stays)
         assert [hand_overs(node) for node in cluster.nodes] == [
             float(node is slow) for node in cluster.nodes]
-        assert "this node's disk is slow, another's is not: handing leadership over" in \
-            slow.log_path.read_text()
+        assert "this node is unfit to lead: its disk" in slow.log_path.read_text()
         assert others[0].client().mget(writer.acknowledged) == [
             key.encode() for key in writer.acknowledged]
 

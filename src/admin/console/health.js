@@ -37,6 +37,8 @@ function judge(status) {
   }
   const available = `${shards.length === 1 ? "the shard is" : `all ${shards.length} shards are`} available`;
   if (down.length > 0) return ["warning", `${unreachable}, but ${available}`];
+  const unfit = status.nodes.filter((node) => node.problem).map((node) => node.node_id);
+  if (unfit.length > 0) return ["warning", `${format.nodes(unfit)} ${unfit.length === 1 ? "is" : "are"} unfit to lead`];
   if (!status.healthy) return ["warning", `node ${status.node_id} reports a problem`];
   const up = status.nodes.length === 1 ? "the node is" : `all ${status.nodes.length} nodes are`;
   return ["good", `${up} up, and ${available}`];

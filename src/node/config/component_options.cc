@@ -96,8 +96,23 @@ BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
           .dead_after = std::chrono::seconds(shards.dead_node_seconds),
           .rest = std::chrono::seconds(shards.rest_seconds),
           .merge_after = std::chrono::seconds(shards.merge_seconds),
-          .remove_after = std::chrono::milliseconds(2 * config.limits.request_ms_max),
-          .slow_sync = std::chrono::milliseconds(config.slow_disk.sync_ms_min)};
+          .remove_after = std::chrono::milliseconds(2 * config.limits.request_ms_max)};
+}
+
+FitnessOptions FitnessOptionsOf(const NodeConfig& config) {
+  using std::chrono::milliseconds;
+  // The peers' figures must arrive before this node judges itself.
+  constexpr std::uint64_t kSustainedHeartbeatsMin = 10;
+  const SlowDiskSettings& disk = config.slow_disk;
+  return {.node = config.node_id,
+          .hands_over = disk.hand_over,
+          .interval = milliseconds(config.heartbeat_ms),
+          .stall_min = milliseconds(config.election_timeout_max_ms),
+          .latency_min = milliseconds(disk.sync_ms_min),
+          .factor = static_cast<std::int64_t>(disk.factor),
+          .sustained = milliseconds(
+              std::max(disk.sustained_ms, kSustainedHeartbeatsMin * config.heartbeat_ms)),
+          .probation = std::chrono::seconds(disk.pause_seconds)};
 }
 
 OtlpOptions OtlpOptionsOf(const NodeConfig& config) {

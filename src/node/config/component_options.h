@@ -6,6 +6,7 @@
 #include "seshat/balance/balance_options.h"
 #include "seshat/node/node_config.h"
 #include "seshat/ports/rng.h"
+#include "seshat/raft/fitness.h"
 #include "seshat/service/service.h"
 #include "seshat/telemetry/otlp_exporter.h"
 
@@ -14,6 +15,7 @@ namespace seshat {
 std::size_t RequestBytesMax(const NodeConfig& config);
 ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng);
 BalanceOptions BalanceOptionsOf(const NodeConfig& config);
+FitnessOptions FitnessOptionsOf(const NodeConfig& config);
 OtlpOptions OtlpOptionsOf(const NodeConfig& config);
 
 }  // namespace seshat

@@ -69,6 +69,20 @@ bool ServesClients(const v1::GroupReport& group, const ClusterState& state, Node
          std::ranges::binary_search(shard->replicas, node);
 }
 
+std::vector<std::string> CutLinks(const FitnessReports& reports) {
+  std::set<std::pair<NodeId, NodeId>> links;
+  std::vector<std::string> problems;
+  for (const auto& [node, report] : reports) {
+    for (const auto& [peer, relay] : report.relays) {
+      const auto [link, is_new] = links.emplace(std::min(node, peer), std::max(node, peer));
+      if (!is_new) continue;
+      problems.push_back(fmt::format("the link between nodes {} and {} is down; node {} relays",
+                                     link->first.value(), link->second.value(), relay.value()));
+    }
+  }
+  return problems;
+}
+
 }  // namespace
 
 v1::GroupReport ReportOf(const GroupStatus& status) {
@@ -130,6 +144,25 @@ void NodeHealth::ExportMetrics(MetricRegistry& metrics) {
   metrics.GetGauge("cluster_shards_healthy", "Shards with a quorum, as this node sees it.", {})
       .Set(static_cast<double>(shards));
   ExportVoters(metrics);
+  ExportFitness(metrics);
+}
+
+void NodeHealth::ExportFitness(MetricRegistry& metrics) {
+  using enum Impairment;
+  const FitnessReports reports = ports_.fitness->Reports();
+  for (const NodeId node : std::exchange(exported_nodes_, {})) {
+    if (reports.contains(node)) continue;
+    metrics.Remove("cluster_node_unfit", {"member", std::to_string(node.value())});
+  }
+  for (const auto& [node, report] : reports) {
+    exported_nodes_.insert(node);
+    for (const Impairment reason : {kPacketLoss, kLowSpace, kSlowReads, kSlowSyncs, kDiskStall}) {
+      const MetricLabels labels{{"member", std::to_string(node.value())},
+                                {"reason", std::string(ToString(reason))}};
+      metrics.GetGauge("cluster_node_unfit", "1 while a member is unfit to lead.", labels)
+          .Set(report.impairment == reason ? 1 : 0);
+    }
+  }
 }
 
 void NodeHealth::ExportVoters(MetricRegistry& metrics) {
@@ -187,7 +220,8 @@ std::vector<VoterSet> NodeHealth::VoterSets(const ClusterState& state) const {
 }
 
 HealthAnswer NodeHealth::GetLiveness() const {
-  const Duration silence = ports_.clock->Now() - ports_.steward->LastRound();
+  const Duration silence = std::max(ports_.clock->Now() - ports_.steward->LastRound(),
+                                    ports_.fitness->Reports().at(config_.node_id).oldest_open);
   if (is_stopping_ || silence < kLivenessMax) return {};
   return {{fmt::format("no progress for {} s",
                        std::chrono::duration_cast<std::chrono::seconds>(silence).count())}};
@@ -196,6 +230,10 @@ HealthAnswer NodeHealth::GetLiveness() const {
 HealthAnswer NodeHealth::GetReadiness() const {
   HealthAnswer answer;
   if (is_stopping_) answer.reasons.push_back("shutting down");
+  // Logins, blocked clients and notifications need this node's own replicas.
+  if (ports_.fitness->impairment() == Impairment::kDiskStall) {
+    answer.reasons.emplace_back("the disk does not respond");
+  }
   std::ranges::move(ports_.steward->Obstacles(), std::back_inserter(answer.reasons));
   for (const v1::GroupReport& group : Groups()) {
     if (group.problem().empty() || !ServesClients(group, *ports_.cluster->Get(), config_.node_id))
@@ -250,6 +288,7 @@ v1::StatusReport NodeHealth::GetStatus() const {
   *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state));
   for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
   for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
+  for (const std::string& link : CutLinks(ports_.fitness->Reports())) report.add_problems(link);
   if (is_stopping_) report.add_problems("shutting down");
   if (const auto refusal = ports_.disk->Refusal()) report.add_problems(*refusal);
   report.set_healthy(is_healthy && report.problems().empty());
@@ -313,6 +352,7 @@ std::vector<v1::GroupReport> NodeHealth::Groups() const {
 std::vector<v1::MemberReport> NodeHealth::Members() const {
   std::vector<v1::MemberReport> reports;
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  FitnessReports fitness = ports_.fitness->Reports();
   for (const ClusterMember& member : state->members) {
     v1::MemberReport& row = reports.emplace_back();
     row.set_node_id(member.id.value());
@@ -326,6 +366,8 @@ std::vector<v1::MemberReport> NodeHealth::Members() const {
     if (!row.is_connected()) {
       const std::string why = ports_.transport->LastError(member.id);
       row.set_problem(why.empty() ? "not connected" : "not connected: " + why);
+    } else {
+      row.set_problem(DescribeImpairment(fitness[member.id]));
     }
   }
   return reports;

@@ -14,6 +14,7 @@
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/node/node_config.h"
 #include "seshat/ports/clock.h"
+#include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/telemetry/metric_registry.h"
 #include "seshat/transport/tcp_transport.h"
@@ -30,6 +31,7 @@ struct NodeHealthPorts {
   const ClusterSteward* steward = nullptr;
   const DiskGuard* disk = nullptr;
   const Balancer* balancer = nullptr;
+  const FitnessMonitor* fitness = nullptr;
 };
 
 // One group's picture from what its driver says; the problem, if any, in words.
@@ -58,6 +60,7 @@ class NodeHealth final : public HealthSource {
   // Of the shards that clients depend on, in order, and then of the system group.
   std::vector<VoterSet> VoterSets(const ClusterState& state) const;
   void ExportVoters(MetricRegistry& metrics);
+  void ExportFitness(MetricRegistry& metrics);
   // Of those in which this node does not vote.
   std::vector<std::string> ProblemsOfOtherShards() const;
   void AddShards(const ClusterState& state, v1::StatusReport& report) const;
@@ -69,6 +72,7 @@ class NodeHealth final : public HealthSource {
   const MonotonicTime started_at_;
   std::atomic<bool> is_stopping_{false};
   std::set<GroupId> exported_groups_;  // owned by the caller of ExportMetrics
+  std::set<NodeId> exported_nodes_;    // likewise
 };
 
 }  // namespace seshat

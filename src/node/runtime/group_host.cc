@@ -6,11 +6,13 @@
 #include <chrono>
 #include <future>
 
+#include "config/component_options.h"
 #include "runtime/node_memory.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/service/memory_limit.h"
+#include "seshat/storage/disk_probe.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -18,24 +20,11 @@ namespace {
 
 // A transfer ends by itself before that; but not in a node that has failed.
 constexpr Duration kHandOverMax = std::chrono::seconds(5);
-// What peers say of their disks comes with heartbeats, and must not lag behind.
-constexpr std::uint64_t kHeartbeatsSustained = 10;
 
 // Each lane wakes and sends on its own, so more lanes than there are free cores only cost. The I/O,
 // transport and log threads need the other cores.
 std::size_t DataLaneCount() {
   return std::clamp<std::size_t>(CpuLimit() / 2, 1, 4);
-}
-
-SlowDiskOptions SlowDiskOptionsOf(const NodeConfig& config) {
-  SlowDiskOptions options;
-  options.hands_over = config.slow_disk.hand_over;
-  options.sync_min = std::chrono::milliseconds(config.slow_disk.sync_ms_min);
-  options.factor = config.slow_disk.factor;
-  options.sustained = std::chrono::milliseconds(
-      std::max(config.slow_disk.sustained_ms, kHeartbeatsSustained * config.heartbeat_ms));
-  options.pause = std::chrono::seconds(config.slow_disk.pause_seconds);
-  return options;
 }
 
 GroupDriverOptions DriverOptions(const NodeConfig& config, std::uint64_t seed) {
@@ -56,7 +45,6 @@ GroupDriverOptions DriverOptions(const NodeConfig& config, std::uint64_t seed) {
   options.read_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
   options.log_tail_bytes = config.snapshots.log_tail_bytes;
   options.log_bytes_max = config.limits.log_bytes_max;
-  options.slow_disk = SlowDiskOptionsOf(config);
   return options;
 }
 
@@ -91,29 +79,6 @@ void LogSnapshotEvent(const SnapshotEvent& event) {
     case SnapshotEvent::Kind::kFailed:
       return Log(LogLevel::kWarn, "node", "could not fetch a snapshot",
                  {from, index, {"why", event.why}}, scope);
-  }
-}
-
-void LogSlowDisk(const SlowDiskEvent& event) {
-  const auto milliseconds = [](Duration span) {
-    return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(span).count());
-  };
-  const LogScope scope{.group = event.group};
-  const LogField to("to", event.to.value());
-  const LogField own("sync_ms", milliseconds(event.own));
-  const LogField theirs("sync_ms_there", milliseconds(event.theirs));
-  switch (event.kind) {
-    case SlowDiskEvent::Kind::kHandingOver:
-      return Log(LogLevel::kWarn, "node",
-                 "this node's disk is slow, another's is not: handing leadership over",
-                 {to, own, theirs}, scope);
-    case SlowDiskEvent::Kind::kHandedOver:
-      return Log(LogLevel::kInfo, "node", "handed leadership over: this node's disk is slow", {to},
-                 scope);
-    case SlowDiskEvent::Kind::kFailed:
-      return Log(LogLevel::kWarn, "node",
-                 "this node's disk is slow, but it could not hand leadership over",
-                 {to, own, theirs, {"why", event.why}}, scope);
   }
 }
 
@@ -181,6 +146,29 @@ GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
                                                                  .metrics = ports_.metrics,
                                                                  .on_unreadable = LogUnreadable});
   keeper_->Start();
+  StartFitnessMonitor();
+}
+
+void GroupHost::StartFitnessMonitor() {
+  disk_prober_ = std::make_unique<ThreadExecutor>("disk-probe", *ports_.clock);
+  const auto probe_disk = [this] {
+    if (is_probing_.exchange(true)) return;
+    disk_prober_->Post([this] {
+      ProbeDisk(config_.data_dir, *ports_.disk);
+      is_probing_ = false;
+    });
+  };
+  fitness_ = FitnessMonitor::Start(
+      FitnessOptionsOf(config_),
+      {.clock = ports_.clock,
+       .executor = raft_lanes_.front().get(),
+       .transport = ports_.transport,
+       .groups = &registry_,
+       .disk = ports_.disk,
+       .links = ports_.links,
+       .is_low_on_space = ports_.is_low_on_space,
+       .probe_disk = probe_disk,
+       .log = [](LogLevel level, std::string_view text) { Log(level, "node", text); }});
 }
 
 GroupHost::~GroupHost() {
@@ -264,6 +252,7 @@ void GroupHost::Stop() {
   registry_.StopAll();
   for (const auto& lane : raft_lanes_) lane->Stop();
   for (const auto& lane : apply_lanes_) lane->Stop();
+  disk_prober_->Stop();
   log_reader_->Stop();
   snapshot_worker_->Stop();
   snapshot_reader_->Stop();
@@ -291,7 +280,7 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   ports.snapshots = ports_.snapshots;
   ports.snapshot_worker = snapshot_worker_.get();
   ports.on_snapshot = LogSnapshotEvent;
-  ports.on_slow_disk = LogSlowDisk;
+  ports.fitness = fitness_.get();
   ports.transport = ports_.transport;
   ports.control = &control_;
   ports.gatherer = gatherer_;

@@ -19,6 +19,7 @@
 #include "seshat/node/real_ports.h"
 #include "seshat/ports/rng.h"
 #include "seshat/raft/control_batcher.h"
+#include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/proposal_gatherer.h"
@@ -46,6 +47,10 @@ struct GroupHostPorts {
   Tracer* tracer = nullptr;                      // null: nothing is traced
   std::function<Status()> may_take_snapshot;     // as SnapshotKeeperPorts::may_take
   std::function<Duration(GroupId)> write_delay;  // as StorageEngine::WriteDelay
+  // As in FitnessPorts.
+  DiskMeter* disk = nullptr;
+  std::function<std::map<NodeId, PeerLink>()> links;
+  std::function<bool()> is_low_on_space;
 };
 
 // For ServicePorts::log_of_shards.
@@ -69,6 +74,7 @@ class GroupHost {
   void OnClosed(GroupId group);
 
   GroupRegistry& registry() { return registry_; }
+  FitnessMonitor& fitness() { return *fitness_; }
   SnapshotKeeper& snapshot_keeper() { return *keeper_; }
   Executor& snapshot_worker() { return *snapshot_worker_; }
   // For what other nodes ask about snapshots.
@@ -81,6 +87,7 @@ class GroupHost {
   void Stop();
 
  private:
+  void StartFitnessMonitor();
   void Start(GroupId group, const std::shared_ptr<GroupDriver>& driver);
   Status CreateIfMissing(GroupId group, const std::vector<NodeId>& voters);
   Result<std::shared_ptr<GroupDriver>> OpenDriver(GroupId group,
@@ -103,6 +110,9 @@ class GroupHost {
   // Takes snapshots and writes those that come in; and reads those that others ask for.
   std::unique_ptr<ThreadExecutor> snapshot_worker_;
   std::unique_ptr<ThreadExecutor> snapshot_reader_;
+  std::unique_ptr<ThreadExecutor> disk_prober_;
+  std::atomic<bool> is_probing_{false};
+  std::shared_ptr<FitnessMonitor> fitness_;
   ControlBatcher control_{*ports_.transport};
   std::shared_ptr<ProposalGatherer> gatherer_;
   GroupRegistry registry_;

@@ -47,7 +47,7 @@ void Core::AdvanceTime(MonotonicTime now) {
 void Core::Tick(MonotonicTime now) {
   AdvanceTime(now);
   if (role_ != Role::kLeader) {
-    if (now_ >= election_deadline_ && MayCampaign()) StartPreVote();
+    if (now_ >= NextDeadline()) StartPreVote();
     return;
   }
   if (QuorumContact() + options_.election_timeout_max <= now_) {
@@ -60,7 +60,7 @@ void Core::Tick(MonotonicTime now) {
 }
 
 MonotonicTime Core::NextDeadline() const {
-  if (role_ != Role::kLeader) return MayCampaign() ? election_deadline_ : kNever;
+  if (role_ != Role::kLeader) return MayCampaign() ? election_deadline_ + campaign_delay_ : kNever;
   if (followers_.empty()) return kNever;
   const MonotonicTime transfer = transferee_ == kNoNode ? kNever : transfer_deadline_;
   return std::min({heartbeat_due_, QuorumContact() + options_.election_timeout_max, transfer});

@@ -16,7 +16,8 @@ enum Stage : std::uint64_t { kPropose = 1, kQueue, kReplicate, kApply };
 
 constexpr Duration kDriftMax = std::chrono::milliseconds(500);
 // In the order of TransferReason.
-constexpr std::array<const char*, 4> kReasons{"request", "stopping", "leaving", "slow_disk"};
+constexpr std::array<const char*, 6> kReasons{"request",   "stopping",  "leaving",
+                                              "slow_disk", "low_space", "packet_loss"};
 
 MetricLabels LabelsOf(NodeId node, GroupId group) {
   std::string name = "shard_" + std::to_string(group.value());
@@ -103,8 +104,7 @@ DriverGauges::DriverGauges(Metrics& metrics, NodeId node, GroupId group) {
                           "Times the wall and monotonic clocks were found to have drifted apart by "
                           "more than 500 ms.");
   log_sync_seconds_ = gauge("raft_log_sync_seconds",
-                            "How long the slowest log write of a typical moment takes to reach "
-                            "this node's disk; 0: not known yet.");
+                            "The typical latency of a sync of this node's log; 0: not known yet.");
   const auto stage = [&](const char* name) {
     MetricLabels with_stage = labels;
     with_stage.emplace_back("stage", name);
@@ -125,7 +125,7 @@ DriverGauges::DriverGauges(Metrics& metrics, NodeId node, GroupId group) {
     handed_over_[i] = &metrics.GetCounter(
         "raft_leader_handovers_total",
         "Times this node handed the group's leadership over, by reason: request, stopping, "
-        "leaving, slow_disk.",
+        "leaving, slow_disk, low_space, packet_loss.",
         with_reason);
   }
 }

@@ -77,7 +77,7 @@ class DriverGauges {
   Histogram* log_seconds_;
   Histogram* quorum_seconds_;
   Histogram* apply_seconds_;
-  std::array<Counter*, 4> handed_over_;  // by TransferReason
+  std::array<Counter*, 6> handed_over_;  // by TransferReason
 };
 
 }  // namespace seshat

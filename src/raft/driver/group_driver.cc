@@ -18,6 +18,7 @@
 #include "seshat/base/try.h"
 #include "seshat/ports/completion_batch.h"
 #include "seshat/ports/turn.h"
+#include "seshat/raft/fitness_monitor.h"
 
 namespace seshat {
 namespace {
@@ -109,6 +110,7 @@ class GroupDriverImpl final : public GroupDriver,
 
   void ScheduleCycle(Urgency urgency);  // any thread
   void Cycle();
+  void FollowFitness();
   void HandleCompletions(GroupEvents& events, MonotonicTime now);
   void Step(Message& message, MonotonicTime now);
   void HandleRequests(GroupEvents& events, MonotonicTime now);
@@ -132,8 +134,7 @@ class GroupDriverImpl final : public GroupDriver,
   ProposalsInFlight in_flight_{budget_, group_.options.outcome_wait};
   ReadQueue reads_{group_};
   ReplicationWaits replication_waits_;
-  SyncLatency disk_{group_.options.slow_disk.sustained / 5, group_.Now()};
-  PeerOutbox outbox_{group_, in_flight_, disk_};
+  PeerOutbox outbox_{group_, in_flight_};
   Proposer proposer_{group_, budget_, in_flight_, outbox_};
   EntryApplier applier_;
   ReadyWriter writer_;
@@ -180,7 +181,7 @@ GroupDriverImpl::GroupDriverImpl(GroupId group, const GroupDriverOptions& option
              .core = Core(options.core, loaded.restored, ports.clock->Now()),
              .inbox = GroupInbox([this](Urgency urgency) { ScheduleCycle(urgency); })},
       applier_(group_, in_flight_, std::move(state_machine), applied_at_open_),
-      writer_(group_, loaded, outbox_, in_flight_, applier_, disk_) {
+      writer_(group_, loaded, outbox_, in_flight_, applier_) {
   if (ports.metrics != nullptr) {
     group_.gauges = std::make_unique<DriverGauges>(*ports.metrics, options.core.id, group);
   }
@@ -292,6 +293,7 @@ void GroupDriverImpl::Cycle() {
 
   // Messages come before deadlines: after a pause the leader's heartbeat may already be here.
   const MonotonicTime now = group_.Now();
+  FollowFitness();
   HandleCompletions(events, now);
   for (Message& message : events.messages) Step(message, now);
   if (now >= core_.NextDeadline()) core_.Tick(now);
@@ -314,6 +316,14 @@ void GroupDriverImpl::Cycle() {
   replication_waits_.Poll(core_, now);
   PublishStatus(events.news > 0, now);
   ArmTimer();
+}
+
+void GroupDriverImpl::FollowFitness() {
+  const FitnessMonitor* const fitness = group_.ports.fitness;
+  if (fitness == nullptr) return;
+  group_.view.impairment.store(fitness->impairment(), std::memory_order_relaxed);
+  core_.DelayCampaigns(fitness->ShouldYield() ? group_.options.core.election_timeout_max
+                                              : Duration(0));
 }
 
 void GroupDriverImpl::HandleCompletions(GroupEvents& events, MonotonicTime now) {
@@ -340,7 +350,6 @@ void GroupDriverImpl::Step(Message& message, MonotonicTime now) {
   const Term term = message.term;
   const LogIndex commit = std::max(message.commit, message.hint_index);
   const UnixMillis time = message.leader_time;
-  const Duration log_sync = message.log_sync;
   if (message.trace.IsSet() && group_.ports.tracer != nullptr) {
     writer_.TraceNextAppend(FollowerTiming{.trace = message.trace, .received = now});
   }
@@ -358,9 +367,7 @@ void GroupDriverImpl::Step(Message& message, MonotonicTime now) {
     if (commit_at_start_ == LogIndex{}) commit_at_start_ = commit;
   } else if (type == MessageType::kVoteResponse && has_time && !is_late_vote) {
     group_.time.OnVoterTime(time, now);
-  } else if (type == MessageType::kHeartbeatResponse && group_.IsLeader()) {
-    transfer_.slow_disk().OnReport(from, log_sync);
-    if (!has_time) return;
+  } else if (type == MessageType::kHeartbeatResponse && has_time && group_.IsLeader()) {
     group_.time.OnWallClock(from, time, now);
     if (group_.time.Current(now).value == 0) SteerTime(core_.GetStatus().configuration, now);
   }
@@ -380,8 +387,6 @@ void GroupDriverImpl::HandleRequests(GroupEvents& events, MonotonicTime now) {
   }
   for (GroupEvents::MemberChange& change : events.member_changes) members_.Begin(change, now);
   members_.LeaveJointIfDue(now);
-  const bool has_period_ended = disk_.Advance(now, writer_.OldestWait(now));
-  if (has_period_ended && transfer_.BeginIfDiskIsSlow(disk_, leader_since_, now)) PublishView(now);
   for (auto& request : events.describes) request.done(core_.DescribeAt(request.index));
   if (events.kept) writer_.OnSnapshotKept(*std::move(events.kept));
 }
@@ -395,7 +400,7 @@ void GroupDriverImpl::HandleReadys(MonotonicTime now) {
   while (core_.HasReady()) {
     Ready ready = core_.TakeReady();
     outbox_.Send(ready.messages);
-    writer_.Write(ready, ready.install ? installer_.TakeState(*ready.install) : nullptr, now);
+    writer_.Write(ready, ready.install ? installer_.TakeState(*ready.install) : nullptr);
     reads_.OnReady(ready, now);
     for (const FetchRequest& fetch : ready.fetches) FetchForFollower(fetch);
     if (ready.offer) installer_.OnOffer(*ready.offer, now);
@@ -439,7 +444,6 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
   in_flight_.OnQuorum(core_.commit_index(), now);
 
   if (has_leader_changed || has_term_changed) {
-    transfer_.slow_disk().Forget();
     leader_since_ = leader == kNoNode ? kNever : now;
     status_at_ = kLongAgo;
     if (leader != kNoNode) reads_.OnLeaderKnown();
@@ -479,7 +483,7 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   }
   status.log_bytes_since_snapshot = writer_.bytes_since_snapshot();
   installer_.AddTo(status);
-  status.log_sync = disk_.typical();
+  if (ports.fitness != nullptr) status.log_sync = ports.fitness->sync_latency();
   status.leader_since = leader_since_;
   status.known_commit = known_commit_;
   status.commit_at_start = commit_at_start_;

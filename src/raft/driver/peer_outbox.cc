@@ -4,6 +4,7 @@
 
 #include "seshat/ports/turn.h"
 #include "seshat/raft/control_batcher.h"
+#include "seshat/raft/fitness_monitor.h"
 
 namespace seshat {
 namespace {
@@ -42,7 +43,7 @@ void PeerOutbox::AddDriverFields(Message& message) {
     message.leader_time = group_.time.Current(group_.Now());
   } else if (message.type == MessageType::kHeartbeatResponse) {
     message.leader_time = group_.ports.clock->WallNow();
-    message.log_sync = disk_.reported();
+    if (group_.ports.fitness != nullptr) message.log_sync = group_.ports.fitness->sync_latency();
   }
   if (group_.ports.tracer == nullptr || message.entries.empty()) return;
   const TraceContext command =

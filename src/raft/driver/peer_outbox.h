@@ -10,7 +10,6 @@
 #include "codec/message_codec.h"
 #include "driver/group_context.h"
 #include "driver/proposals.h"
-#include "driver/slow_disk.h"
 
 namespace seshat {
 
@@ -21,8 +20,8 @@ std::size_t SizeOfEntries(std::span<const Entry> entries);
 // Threads: owned by the group's raft executor.
 class PeerOutbox {
  public:
-  PeerOutbox(GroupContext& group, const ProposalsInFlight& in_flight, const SyncLatency& disk)
-      : group_(group), in_flight_(in_flight), disk_(disk) {}
+  PeerOutbox(GroupContext& group, const ProposalsInFlight& in_flight)
+      : group_(group), in_flight_(in_flight) {}
 
   // The messages leave at the next Flush, or earlier if a payload is full.
   void Send(std::vector<Message>& messages);
@@ -45,7 +44,6 @@ class PeerOutbox {
 
   GroupContext& group_;
   const ProposalsInFlight& in_flight_;
-  const SyncLatency& disk_;
   std::vector<Outgoing> outgoing_;
   std::map<NodeId, Message> last_heartbeats_;  // by follower
   MonotonicTime repeat_heartbeats_at_;         // at the earliest

@@ -9,21 +9,19 @@
 namespace seshat {
 
 ReadyWriter::ReadyWriter(GroupContext& group, LoadedGroup& loaded, PeerOutbox& outbox,
-                         ProposalsInFlight& in_flight, EntryApplier& applier, SyncLatency& disk)
+                         ProposalsInFlight& in_flight, EntryApplier& applier)
     : group_(group),
       outbox_(outbox),
       in_flight_(in_flight),
       applier_(applier),
-      disk_(disk),
       log_sizes_(std::move(loaded.log_sizes)),
       snapshot_index_(loaded.restored.snapshot.index),
       bytes_since_snapshot_(log_sizes_.total()) {}
 
-void ReadyWriter::Write(Ready& ready, std::shared_ptr<IncomingState> state, MonotonicTime now) {
+void ReadyWriter::Write(Ready& ready, std::shared_ptr<IncomingState> state) {
   PendingReady pending{.number = ready.number,
                        .is_durable = !ready.NeedsWrite(),
-                       .messages = std::move(ready.messages_after_persist),
-                       .queued_at = now};
+                       .messages = std::move(ready.messages_after_persist)};
   if (!ready.entries.empty()) {
     pending.last_index = ready.entries.back().index;
     pending.traced = std::exchange(traced_append_, std::nullopt);
@@ -101,7 +99,6 @@ void ReadyWriter::OnPersisted(const GroupEvents::Persisted& persisted) {
     RecordDisk(*group_.ports.tracer, group_.options.core.id, ready->traced->trace,
                ready->traced->received, sync_began, at);
   }
-  disk_.OnDurable(at - ready->queued_at);
 }
 
 void ReadyWriter::ReleaseDurable(MonotonicTime now) {

@@ -19,12 +19,12 @@ namespace seshat {
 class ReadyWriter {
  public:
   ReadyWriter(GroupContext& group, LoadedGroup& loaded, PeerOutbox& outbox,
-              ProposalsInFlight& in_flight, EntryApplier& applier, SyncLatency& disk);
+              ProposalsInFlight& in_flight, EntryApplier& applier);
 
   // The next entries to be written belong to this traced append request.
   void TraceNextAppend(std::optional<FollowerTiming> timing) { traced_append_ = timing; }
   // Starts the write, and takes `messages_after_persist`. `state` is that of `ready.install`.
-  void Write(Ready& ready, std::shared_ptr<IncomingState> state, MonotonicTime now);
+  void Write(Ready& ready, std::shared_ptr<IncomingState> state);
   void OnPersisted(const GroupEvents::Persisted& persisted);
   // Reports durable Readys to the core, in order, and sends the messages that waited for them.
   void ReleaseDurable(MonotonicTime now);
@@ -32,10 +32,6 @@ class ReadyWriter {
   // Compacts the log up to `snapshot`, except for a tail.
   void OnSnapshotKept(SnapshotDescriptor snapshot);
 
-  // How long the oldest write in progress has waited; zero if there is none.
-  Duration OldestWait(MonotonicTime now) const {
-    return pending_.empty() ? Duration::zero() : now - pending_.front().queued_at;
-  }
   std::uint64_t log_bytes() const { return log_sizes_.total(); }
   LogIndex snapshot_index() const { return snapshot_index_; }
   std::uint64_t bytes_since_snapshot() const { return bytes_since_snapshot_; }
@@ -46,7 +42,6 @@ class ReadyWriter {
     std::uint64_t number = 0;
     bool is_durable = false;
     std::vector<Message> messages;
-    MonotonicTime queued_at;
     LogIndex last_index = {};                  // of its entries; 0: it has none
     std::optional<LogIndex> installed = {};    // of the snapshot that it installs
     std::shared_ptr<Duration> sync_took = {};  // null without a tracer
@@ -62,7 +57,6 @@ class ReadyWriter {
   PeerOutbox& outbox_;
   ProposalsInFlight& in_flight_;
   EntryApplier& applier_;
-  SyncLatency& disk_;
   std::deque<PendingReady> pending_;
   std::optional<FollowerTiming> traced_append_;
   LogSizes log_sizes_;

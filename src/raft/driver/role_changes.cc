@@ -8,6 +8,7 @@
 
 #include "codec/state_codec.h"
 #include "seshat/base/try.h"
+#include "seshat/raft/fitness_monitor.h"
 
 namespace seshat {
 
@@ -55,7 +56,7 @@ void MemberChanger::Finish(Status outcome) {
 
 bool LeaderTransfer::Begin(GroupEvents::Transfer transfer, MonotonicTime now) {
   Poll();  // the previous transfer may have ended in this cycle
-  if (Status begun = group_.core.TransferLeadership(transfer.to, now); !begun) {
+  if (Status begun = BeginInCore(transfer, now); !begun) {
     transfer.done(std::move(begun));
     return false;
   }
@@ -64,21 +65,12 @@ bool LeaderTransfer::Begin(GroupEvents::Transfer transfer, MonotonicTime now) {
   return true;
 }
 
-bool LeaderTransfer::BeginIfDiskIsSlow(const SyncLatency& disk, MonotonicTime leader_since,
-                                       MonotonicTime now) {
-  if (!group_.IsLeader() || group_.core.transferee() != kNoNode) return false;
-  const auto found = slow_disk_.Judge(disk, group_.core.GetStatus(), leader_since, now);
-  if (!found) return false;
-  const auto report = [this, slow = *found](SlowDiskEvent::Kind kind, std::string why) {
-    if (!group_.ports.on_slow_disk) return;
-    group_.ports.on_slow_disk({kind, group_.id, slow.to, slow.own, slow.theirs, std::move(why)});
-  };
-  report(SlowDiskEvent::Kind::kHandingOver, "");
-  const auto done = [report](const Status& status) {
-    if (status) return report(SlowDiskEvent::Kind::kHandedOver, "");
-    report(SlowDiskEvent::Kind::kFailed, status.error().message());
-  };
-  return Begin({found->to, done, TransferReason::kSlowDisk}, now);
+Status LeaderTransfer::BeginInCore(const GroupEvents::Transfer& transfer, MonotonicTime now) {
+  NodeId to = transfer.to;
+  if (const FitnessMonitor* const fitness = group_.ports.fitness) {
+    SESHAT_TRY_ASSIGN(to, fitness->ResolveTransferee(group_.id, group_.core.GetStatus(), to));
+  }
+  return group_.core.TransferLeadership(to, now);
 }
 
 void LeaderTransfer::Poll() {

@@ -5,7 +5,6 @@
 #include <optional>
 
 #include "driver/group_context.h"
-#include "driver/slow_disk.h"
 
 namespace seshat {
 
@@ -28,26 +27,22 @@ class MemberChanger {
   std::optional<GroupEvents::MemberChange> change_;
 };
 
-// Transfers leadership on request, or because this node's disk is slow.
+// Transfers leadership on request.
 class LeaderTransfer {
  public:
-  explicit LeaderTransfer(GroupContext& group)
-      : group_(group), slow_disk_(group.options.slow_disk) {}
+  explicit LeaderTransfer(GroupContext& group) : group_(group) {}
 
   // True if a transfer has begun. The caller must then withdraw the published lease before any
   // message is sent.
   bool Begin(GroupEvents::Transfer transfer, MonotonicTime now);
-  // As Begin. Call it at the end of each period of `disk`.
-  bool BeginIfDiskIsSlow(const SyncLatency& disk, MonotonicTime leader_since, MonotonicTime now);
   // Reports the outcome of the transfer in progress, if it is known.
   void Poll();
   void Finish(Status outcome);
 
-  SlowDiskRule& slow_disk() { return slow_disk_; }
-
  private:
+  Status BeginInCore(const GroupEvents::Transfer& transfer, MonotonicTime now);
+
   GroupContext& group_;
-  SlowDiskRule slow_disk_;
   std::optional<GroupEvents::Transfer> transfer_;
 };
 

@@ -82,6 +82,8 @@ Future<Reply> SpanningReadStage::Serve() {
     if (std::exchange(must_pause_, false)) co_await calls_.SleepUntil(calls_.Now() + kRetryPause);
     if (abandoned() || env().stopping) co_return Unreadable("this node is stopping");
     Round round(calls_);
+    const GroupReplica* const first_shard = round.reader.ReplicaOf(kFirstDataGroup);
+    if (first_shard != nullptr && first_shard->group->ShouldBeBypassed()) break;
     SESHAT_CO_TRY(co_await Read(round));
     if (round.end > next_) SESHAT_CO_TRY(co_await Validate(round));
     if (!SettleValid(round)) {

@@ -174,6 +174,7 @@ void ForwardReceiver::Read(const ForwardRequest& request, Done done) {
                             ? kNoNode
                             : route->replica.group->Leader();
   if (leader == kNoNode || routing_.env.stopping) return done(NotLeader(kNoNode));
+  if (route->replica.group->ShouldBeBypassed()) return done(NotLeader(leader));
   const StageSetup setup{.routing = routing_.shared_from_this(),
                          .lane = lane_,
                          .version = request.version,

@@ -61,10 +61,7 @@ NodeId LeaderClient::ChooseNode() {
 
 void LeaderClient::Call(NodeId to) {
   called_ = to;
-  // With several shards every node leads some, so any silent node would hold up all clients.
-  if (table_->shards().size() > 1) {
-    call_overdue_at_ = routing_.env.Now() + call_timeout_factor_ * kSilentLeaderTimeout;
-  }
+  call_overdue_at_ = routing_.env.Now() + call_timeout_factor_ * kSilentLeaderTimeout;
   routing_.Forward(to, EncodePeerRequest(BeginForward(to)), deadline(),
                    lane_.Bind([self = self_.lock(), number = call_number_](ForwardReply reply) {
                      if (self->call_number_ == number) self->EndCall(std::move(reply));
@@ -96,7 +93,11 @@ void LeaderClient::EndCall(ForwardReply reply) {
 
 void LeaderClient::OnLate(MonotonicTime now) {
   if (has_ended_ || !IsLate(now)) return;
-  deadline() <= now ? OnDeadline() : OnCallOverdue();
+  if (deadline() <= now) return OnDeadline();
+  if (!std::exchange(awaits_replica_, false)) return OnCallOverdue();
+  ++call_number_;
+  may_be_applied_ = true;
+  Attempt();
 }
 
 void LeaderClient::OnCallOverdue() {

@@ -7,6 +7,7 @@
 //     (leaderless_wait) and the number of parked commands on the node are bounded.
 //   - After a full queue it is tried in the same way, and does not count as parked.
 //   - A call to a silent node is given up as soon as another node is known to lead.
+//   - So is a wait for this node's replica, if its disk is slow or stalled.
 // A request may be sent again when its outcome is unknown, so it must be safe to repeat.
 #pragma once
 
@@ -15,6 +16,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "routing/io_lane.h"
 #include "routing/routing.h"
@@ -54,6 +56,19 @@ class LeaderClient {
   virtual std::string WhyNoLeader() const;
   virtual void OnReplicaChanged() {}
 
+  // In ServeHere, for a callback that this node's replica will call. If the request has been sent
+  // elsewhere by then, the callback does nothing. It must run on the lane, and keep `this` alive.
+  template <typename Callback>
+  auto AwaitReplica(Callback callback) {
+    awaits_replica_ = true;
+    return [this, number = call_number_, callback = std::move(callback)](auto result) mutable {
+      if (number != call_number_) return;
+      awaits_replica_ = false;
+      callback(std::move(result));
+    };
+  }
+  bool ShouldBypassReplica() const { return replica() != nullptr && replica()->ShouldBeBypassed(); }
+
   // `self` is this object, which the lane keeps until EndRequest.
   void BeginRequest(std::shared_ptr<LeaderClient> self);
   void EndRequest();
@@ -78,7 +93,10 @@ class LeaderClient {
  private:
   friend class IoLane;
 
-  bool IsLate(MonotonicTime now) const { return deadline() <= now || call_overdue_at_ <= now; }
+  bool IsLate(MonotonicTime now) const {
+    return deadline() <= now || call_overdue_at_ <= now ||
+           (awaits_replica_ && ShouldBypassReplica());
+  }
   void OnLate(MonotonicTime now);
   void Retry();
 
@@ -103,6 +121,7 @@ class LeaderClient {
   std::optional<MonotonicTime> leaderless_since_;
   std::optional<MonotonicTime> full_since_;
 
+  bool awaits_replica_ = false;
   NodeId called_;
   std::uint64_t call_number_ = 0;  // the replies to earlier calls are ignored
   MonotonicTime call_overdue_at_ = kNever;

@@ -85,6 +85,9 @@ bool ReadStage::ServeHere() {
     SettleAll(Unreadable("the client has gone"));
   } else if (!ReserveExpected()) {
     RetrySoon();
+  } else if (MayBeForwarded() && ShouldBypassReplica()) {
+    permit_.reset();
+    return false;
   } else if (permit_.has_value()) {
     Continue();
   } else if (replica() != nullptr && (setup().is_for_peer || LeadsHere() ||
@@ -111,7 +114,9 @@ void ReadStage::AskPermit() {
     return OnPermit(permit);
   }
   asked_at_ = env().Now();
-  replica()->RequestRead(lane().Bind(std::bind_front(&ReadStage::OnPermit, Share(this))));
+  auto on_permit = std::bind_front(&ReadStage::OnPermit, Share(this));
+  if (!MayBeForwarded()) return replica()->RequestRead(lane().Bind(std::move(on_permit)));
+  replica()->RequestRead(lane().Bind(AwaitReplica(std::move(on_permit))));
 }
 
 void ReadStage::OnPermit(Result<ReadPermit> permit) {

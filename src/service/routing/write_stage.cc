@@ -104,7 +104,11 @@ bool WriteStage::ServeHere() {
   std::vector<std::string> commands;
   commands.reserve(open_.size());
   for (const Open& open : open_) commands.push_back(open.command);
-  auto done = lane().Bind(std::bind_front(&WriteStage::OnOutcomes, Share(this)));
+  UniqueFunction<void(std::vector<CommandOutcome>)> on_outcomes =
+      std::bind_front(&WriteStage::OnOutcomes, Share(this));
+  // A coordinator below feature level 3 keeps no replies, so its commands cannot be sent again.
+  if (!is_coordinated() || env().IsUpgraded()) on_outcomes = AwaitReplica(std::move(on_outcomes));
+  auto done = lane().Bind(std::move(on_outcomes));
   if (is_coordinated()) {
     routing().coordinator->Submit(std::move(commands), deadline(), std::move(done));
   } else {

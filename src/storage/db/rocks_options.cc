@@ -27,7 +27,7 @@ constexpr std::uint64_t kUnreachableBytes = std::uint64_t{1} << 50;
 
 RocksOptions::RocksOptions(const StorageOptions& options)
     : synced_manifest_(std::make_shared<SyncedManifest>()),
-      env_(MakeWalEnv(options.env, synced_manifest_)),
+      env_(MakeWalEnv(options.env, synced_manifest_, options.meter)),
       cache_(rocksdb::NewLRUCache(options.memory.block_cache_bytes)) {
   db_.env = env_.get();
   db_.create_if_missing = true;

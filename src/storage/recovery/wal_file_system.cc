@@ -18,6 +18,7 @@
 #include <string>
 #include <utility>
 
+#include "files/metered_file_system.h"
 #include "recovery/rocksdb_files.h"
 #include "seshat/base/mutex.h"
 
@@ -232,10 +233,12 @@ void SyncedManifest::Advance(ManifestPosition to) {
 }
 
 std::unique_ptr<rocksdb::Env> MakeWalEnv(rocksdb::Env* base,
-                                         std::shared_ptr<SyncedManifest> manifest) {
+                                         std::shared_ptr<SyncedManifest> manifest,
+                                         DiskMeter* meter) {
   if (base == nullptr) base = rocksdb::Env::Default();
-  return rocksdb::NewCompositeEnv(
-      std::make_shared<WalFileSystem>(base->GetFileSystem(), std::move(manifest)));
+  std::shared_ptr<rocksdb::FileSystem> files = base->GetFileSystem();
+  if (meter != nullptr) files = MakeMeteredFileSystem(files, *meter);
+  return rocksdb::NewCompositeEnv(std::make_shared<WalFileSystem>(files, std::move(manifest)));
 }
 
 }  // namespace seshat

@@ -23,6 +23,7 @@
 #include <memory>
 
 #include "seshat/base/mutex.h"
+#include "seshat/ports/disk_meter.h"
 
 namespace seshat {
 
@@ -54,8 +55,9 @@ class SyncedManifest {
 };
 
 // `base`: the default one when null; not owned, outlives the result. `manifest`: to be told of each
-// sync of the manifest.
+// sync of the manifest. `meter`: as StorageOptions::meter.
 std::unique_ptr<rocksdb::Env> MakeWalEnv(rocksdb::Env* base,
-                                         std::shared_ptr<SyncedManifest> manifest);
+                                         std::shared_ptr<SyncedManifest> manifest,
+                                         DiskMeter* meter = nullptr);
 
 }  // namespace seshat

@@ -32,7 +32,6 @@ struct BalanceOptions {
   // How long a shard stays without slots. Nodes may ask it for kept replies: at least twice
   // ServiceOptions::request_timeout.
   Duration remove_after = std::chrono::minutes(1);
-  Duration slow_sync = std::chrono::milliseconds(50);  // SlowDiskOptions::sync_min
 };
 
 }  // namespace seshat

@@ -25,6 +25,7 @@
 namespace seshat {
 
 class ClusterStateSource;
+class FitnessMonitor;
 class GroupRegistry;
 class ShardHost;
 
@@ -38,6 +39,7 @@ struct BalancerPorts {
   const ClusterStateSource* cluster = nullptr;
   ShardHost* service = nullptr;
   Metrics* metrics = nullptr;
+  const FitnessMonitor* fitness = nullptr;
   std::function<std::uint64_t(GroupId shard)> bytes_of = {};  // of this node's replica
   // Frees the room of keys that were removed. Never blocks; `done` may run on any thread.
   std::function<void(GroupId shard, UniqueFunction<void()> done)> compact = {};

@@ -83,12 +83,12 @@ struct SnapshotSettings {
   std::uint64_t send_bytes_per_second_max = 0;  // 0: no bound
 };
 
-// When a leader hands over because of its disk. Source: docs/design.md#slow-disks.
+// When a leader hands over because of its disk. Source: docs/design.md#fitness.
 struct SlowDiskSettings {
   bool hand_over = true;
   std::uint64_t sync_ms_min = 50;
   std::uint64_t factor = 5;
-  std::uint64_t sustained_ms = 5'000;
+  std::uint64_t sustained_ms = 1'500;
   std::uint64_t pause_seconds = 30;
 };
 

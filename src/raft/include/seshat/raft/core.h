@@ -114,6 +114,9 @@ class Core {
   // To whom leadership is being handed over; kNoNode: to nobody.
   NodeId transferee() const { return transferee_; }
 
+  // Campaigns only this long after the election timeout, so that other voters win if they can.
+  void DelayCampaigns(Duration delay) { campaign_delay_ = delay; }
+
   // Whether every member understands Message::quiet. Initially false.
   void AllowQuiet(bool allows) { allows_quiet_ = allows; }
   // Returns a quiet group to the usual heartbeats and timeouts. Requests do that by themselves.
@@ -312,6 +315,7 @@ class Core {
   Role role_ = Role::kFollower;
   NodeId leader_;
   MonotonicTime election_deadline_;
+  Duration campaign_delay_{0};
   MonotonicTime sticky_until_;
   bool allows_quiet_ = false;
   MonotonicTime active_at_;

@@ -27,11 +27,13 @@
 #include "seshat/ports/tracer.h"
 #include "seshat/ports/transport.h"
 #include "seshat/raft/core_values.h"
+#include "seshat/raft/impairment.h"
 #include "seshat/raft/state_machine.h"
 
 namespace seshat {
 
 class ControlBatcher;
+class FitnessMonitor;
 class ProposalGatherer;
 
 struct SnapshotFetchOptions {
@@ -42,20 +44,8 @@ struct SnapshotFetchOptions {
   Duration pause_after_failure = std::chrono::seconds(5);
 };
 
-// When a leader hands over because its own disk is slow (docs/design.md#slow-disks).
-struct SlowDiskOptions {
-  bool hands_over = true;
-  // What is measured: the slowest log write in each fifth of `sustained`, from queued to durable.
-  Duration sync_min = std::chrono::milliseconds(50);  // quicker is never slow
-  std::uint64_t factor = 5;                           // times slower than the successor's; 1 and up
-  // At least ten heartbeats: what peers say of their disks must not lag behind.
-  Duration sustained = std::chrono::seconds(5);
-  // How long a node leads before it hands over because of its disk, and between two attempts.
-  Duration pause = std::chrono::seconds(30);
-};
-
 // Why a leader hands over.
-enum class TransferReason { kRequest, kStopping, kLeaving, kSlowDisk };
+enum class TransferReason { kRequest, kStopping, kLeaving, kSlowDisk, kLowSpace, kPacketLoss };
 
 struct Proposal {
   std::string command;
@@ -81,7 +71,6 @@ struct GroupDriverOptions {
   std::uint64_t log_tail_bytes = std::uint64_t{256} << 20;
   std::uint64_t log_bytes_max = std::uint64_t{1} << 30;
   SnapshotFetchOptions snapshot_fetch;
-  SlowDiskOptions slow_disk;
   // How long a leader that was deposed waits to learn what became of its proposals before it calls
   // their outcome unknown.
   Duration outcome_wait = std::chrono::seconds(1);
@@ -98,6 +87,7 @@ struct GroupView {
   std::atomic<std::uint64_t> applied{0};
   std::atomic<std::int64_t> lease_until_ns{0};  // MonotonicTime; 0: none
   std::atomic<bool> is_leader{false};
+  std::atomic<Impairment> impairment{Impairment::kNone};  // of this node
 };
 
 // A snapshot that is being fetched from a leader.
@@ -122,10 +112,9 @@ struct GroupStatus {
   std::uint64_t log_bytes_since_snapshot = 0;
   std::optional<FetchStatus> fetching;
   std::uint64_t snapshots_installed = 0;  // since start
-  // How long log writes take to reach this node's disk (SlowDiskOptions); 0: not known yet.
-  Duration log_sync{0};
-  UnixMillis time;             // the group's; 0 while this node does not know it
-  bool has_quorum = false;     // leader: a quorum answers; others: a leader is known
+  Duration log_sync{0};                   // FitnessMonitor::sync_latency
+  UnixMillis time;                        // the group's; 0 while this node does not know it
+  bool has_quorum = false;                // leader: a quorum answers; others: a leader is known
   MonotonicTime leader_since;  // when the present leader became known here; kNever: none is
   LogIndex known_commit;  // the highest commit index heard of from the leader: lag = this - applied
   // The first one heard of since the start. Before it is applied here, few entries may be missing
@@ -143,17 +132,6 @@ struct SnapshotEvent {
   std::string why;  // kFailed
 };
 
-// A leader whose disk is slow, for the log.
-struct SlowDiskEvent {
-  enum class Kind { kHandingOver, kHandedOver, kFailed };
-  Kind kind = Kind::kHandingOver;
-  GroupId group;
-  NodeId to;
-  Duration own{0};     // this node's GroupStatus::log_sync
-  Duration theirs{0};  // what `to` says of its own
-  std::string why;     // kFailed
-};
-
 struct GroupPorts {
   Executor* raft = nullptr;   // runs the core
   Executor* apply = nullptr;  // runs the state machine; may block on the disk
@@ -168,7 +146,7 @@ struct GroupPorts {
   Executor* snapshot_worker = nullptr;
   // Called on the raft executor; must not block. May be empty.
   std::function<void(const SnapshotEvent&)> on_snapshot = {};
-  std::function<void(const SlowDiskEvent&)> on_slow_disk = {};  // likewise
+  const FitnessMonitor* fitness = nullptr;  // null: every node counts as fit
   Transport* transport = nullptr;
   // Takes the messages of Channel::kControl. Null: `transport` does.
   ControlBatcher* control = nullptr;

@@ -66,7 +66,7 @@ struct Message {
   // (GroupTime). Heartbeat requests also have the leader's commit index as their `hint_index`, by
   // which a follower knows its lag.
   UnixMillis leader_time;
-  // Likewise: how long the sender's disk takes (SlowDiskOptions); zero: it does not know.
+  // Likewise: the sender's sync latency, for leaders of releases without fitness reports.
   Duration log_sync{0};
   std::optional<SnapshotDescriptor> snapshot;
   bool by_quorum = false;  // no lease will do: whoever asks does not trust clocks

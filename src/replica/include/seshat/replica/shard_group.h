@@ -26,6 +26,9 @@ class ShardGroup {
   virtual LogIndex AppliedIndex() const = 0;
   virtual UnixMillis CurrentStamp() const = 0;
   virtual GroupStatus GetStatus() const = 0;
+  virtual Impairment impairment() const { return Impairment::kNone; }
+  // Whether requests should go to the leader instead of waiting for this replica.
+  bool ShouldBeBypassed() const { return DelaysReplicas(impairment()) && !IsLeader(); }
 
   virtual void Propose(std::vector<Proposal> proposals) = 0;
   virtual void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) = 0;

@@ -20,6 +20,8 @@ class Env;
 
 namespace seshat {
 
+class DiskMeter;
+
 // What may be kept in memory, in bytes.
 struct StorageMemory {
   std::size_t block_cache_bytes = std::size_t{256} << 20;
@@ -50,6 +52,7 @@ struct StorageOptions {
   std::size_t erasure_bytes_max = std::size_t{4} << 20;
   int open_tables_max = 4096;   // files; beyond it those used least are closed
   rocksdb::Env* env = nullptr;  // not owned, outlives the engine; tests put a faulty disk here
+  DiskMeter* meter = nullptr;   // not owned, outlives the engine; may be null
 };
 
 // A tail of the write-ahead log or the manifest that had never been synced and was found torn at

@@ -1,0 +1,102 @@
+// The rules of fitness, without clock or I/O: whether this node is impaired, and which peer would
+// lead better. Source: docs/design.md#fitness.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <map>
+
+#include "seshat/ports/disk_meter.h"
+#include "seshat/raft/core_values.h"
+#include "seshat/raft/fitness.h"
+
+namespace seshat {
+
+// The latency of one kind of operation in the last nine periods that had any. A single stall does
+// not show, a stall in every other period does, and an idle disk keeps its figures.
+class LatencyHistory {
+ public:
+  void Add(const LatencyMean& operations) { current_.Add(operations); }
+  void EndPeriod();
+
+  // The fifth highest; zero before five periods.
+  Duration typical() const;
+  // As typical(), but it falls with the first good period.
+  Duration sustained() const;
+  // The third highest, or the latest if that is higher.
+  Duration pessimistic() const;
+
+ private:
+  Duration Highest(std::size_t rank) const;
+  Duration latest() const { return periods_.empty() ? Duration(0) : periods_.back(); }
+
+  LatencyMean current_;
+  std::deque<Duration> periods_;
+};
+
+// What a node has measured during one FitnessOptions::interval.
+struct FitnessSample {
+  DiskSample disk = {};
+  bool is_low_on_space = false;
+  bool was_paused = false;
+  std::map<NodeId, PeerLink> links = {};
+};
+
+// Threads: owned by its user.
+class FitnessJudge {
+ public:
+  FitnessJudge(const FitnessOptions& options, MonotonicTime now);
+
+  void OnReport(NodeId peer, FitnessReport report, MonotonicTime now);
+  // Call it in each interval.
+  void Update(const FitnessSample& sample, MonotonicTime now);
+
+  const FitnessReport& own() const { return own_; }
+  FitnessReport ReportFor(NodeId peer) const;
+  const FitnessReports& peers() const { return peers_; }
+  Duration sync_latency() const { return syncs_.typical(); }
+  // Whether some node's disk may be slow, so that the figures of all must be current.
+  bool WantsProbe() const;
+  // Whether some link loses packets, so that idle links need traffic for a comparison.
+  bool WantsTraffic() const;
+  bool ShouldYield() const;
+
+  // The voter to which this leader should hand over because of its impairment, or kNoNode.
+  NodeId ChooseSuccessor(GroupId group, const CoreStatus& status) const;
+  // As FitnessMonitor::ResolveTransferee.
+  Result<NodeId> ResolveTransferee(GroupId group, const CoreStatus& status, NodeId to) const;
+
+ private:
+  struct LinkHistory {
+    SegmentCounts total = {};
+    std::deque<SegmentCounts> intervals = {};
+    SegmentCounts recent = {};  // their sum
+  };
+
+  void UpdateLinks(const std::map<NodeId, PeerLink>& links);
+  Impairment Observe(const FitnessSample& sample) const;
+  bool IsSlow(Impairment kind, const LatencyHistory& history) const;
+  bool LosesPackets() const;
+  // Whether the peer's figures are clearly better than those that show `kind` here.
+  bool IsFreeOf(Impairment kind, const FitnessReport& peer) const;
+  bool WouldLeadBetter(NodeId peer) const;
+  // A node that sends no reports counts as fit.
+  const FitnessReport& ReportOf(NodeId peer) const;
+  template <typename Predicate>
+  NodeId ChooseFittest(GroupId group, const CoreStatus& status, Predicate is_eligible) const;
+
+  const FitnessOptions options_;
+  MonotonicTime period_end_;
+  LatencyHistory syncs_;
+  LatencyHistory reads_;
+  std::map<NodeId, LinkHistory> links_;
+  FitnessReports peers_;
+  std::map<NodeId, MonotonicTime> heard_at_;
+
+  FitnessReport own_;
+  Impairment observed_ = Impairment::kNone;  // in the last interval
+  MonotonicTime impaired_until_;
+  MonotonicTime probation_until_;
+};
+
+}  // namespace seshat

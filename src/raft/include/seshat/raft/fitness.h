@@ -1,0 +1,72 @@
+// The values by which nodes judge their fitness to lead. Source: docs/design.md#fitness.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "seshat/base/ids.h"
+#include "seshat/base/time.h"
+#include "seshat/raft/impairment.h"
+
+namespace seshat {
+
+struct FitnessOptions {
+  NodeId node = {};
+  bool hands_over = true;                              // false: an impairment is only reported
+  Duration interval = std::chrono::milliseconds(100);  // between two reports
+  Duration stall_min = std::chrono::seconds(1);        // age of an open disk operation
+  // A disk is slow if its latency has been `latency_min`, and `factor` times that of most peers,
+  // for `sustained`. An impairment ends when it has not been seen for as long.
+  Duration latency_min = std::chrono::milliseconds(50);
+  std::int64_t factor = 5;
+  Duration sustained = std::chrono::milliseconds(1500);
+  // How long an impairment is remembered after its end.
+  Duration probation = std::chrono::seconds(30);
+};
+
+// TCP segments with data.
+struct SegmentCounts {
+  std::uint64_t sent = 0;
+  std::uint64_t resent = 0;
+
+  SegmentCounts& operator+=(const SegmentCounts& other) {
+    sent += other.sent;
+    resent += other.resent;
+    return *this;
+  }
+  double LossRate() const {
+    return sent == 0 ? 0 : static_cast<double>(resent) / static_cast<double>(sent);
+  }
+  bool operator==(const SegmentCounts&) const = default;
+};
+
+// This node's connections to one peer.
+struct PeerLink {
+  NodeId relay = {};            // kNoNode: they are direct
+  SegmentCounts segments = {};  // since they were opened
+};
+
+// What a node tells a peer about itself.
+struct FitnessReport {
+  Impairment impairment = Impairment::kNone;
+  Impairment recent = Impairment::kNone;  // the last one within FitnessOptions::probation
+  Duration oldest_open{0};                // disk operation
+  // Pessimistic: when all disks slow down, these rise before any node finds itself slow.
+  Duration sync_latency{0};
+  Duration read_latency{0};
+  // In the last 15 intervals.
+  SegmentCounts to_recipient = {};
+  SegmentCounts to_others = {};
+  std::map<NodeId, NodeId> relays = {};  // by the peer that it cannot reach directly
+
+  bool operator==(const FitnessReport&) const = default;
+};
+
+using FitnessReports = std::map<NodeId, FitnessReport>;
+
+// For operators: "its disk is slow: a sync takes 300 ms". Empty if the node is fit.
+std::string DescribeImpairment(const FitnessReport& report);
+
+}  // namespace seshat
