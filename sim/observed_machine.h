@@ -33,6 +33,7 @@ class ObservedMachine final : public StateMachine {
 
   LogIndex AppliedIndex() const override { return machine_->AppliedIndex(); }
   UnixMillis GroupClock() const override { return machine_->GroupClock(); }
+  std::int64_t ClockOffsetMs() const override { return machine_->ClockOffsetMs(); }
   Status Apply(std::vector<CommittedEntry> entries) override;
   Status Reopen() override;
   Result<StateFacts> Describe(const StateView& view) const override {

@@ -1,6 +1,6 @@
 seshat_layer(apply
   SOURCES
-    cluster_password.cc command_scope.cc data_command.cc executor.cc
+    clock_steps.cc cluster_password.cc command_scope.cc data_command.cc executor.cc
     gathered_rows.cc read_hints.cc row_prefetch.cc script_round.cc sessions.cc shard_commands.cc
     shard_messages.cc shard_reads.cc shard_writes.cc staged_trees.cc
     preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
@@ -10,7 +10,7 @@ seshat_layer(apply
   TESTS
     command_levels_test.cc command_rows_test.cc data_command_test.cc executor_test.cc
     script_round_test.cc sessions_test.cc store_scope_test.cc waiting_clients_test.cc
-    slot_move_test.cc
+    clock_steps_test.cc slot_move_test.cc
   TEST_LIBRARIES seshat::proto seshat_test_shard rapidcheck_gtest)
 
 seshat_fuzzer(commands_decoders_fuzz

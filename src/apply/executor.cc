@@ -472,7 +472,10 @@ Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
                              options, [&] { return RunDataCommand(command, rows, options); });
     });
     if (command.origin.session != 0) SignChanges(rows, first_change, command.origin);
-    ServeWaitingClients(rows, options);
+    ApplyOptions after = options;  // a ClockShift may just have raised the clock
+    if (rows.AtLevel(kFeatureLevelResilient))
+      after.entry_time = std::max(options.entry_time, rows.applied().clock);
+    ServeWaitingClients(rows, after);
     rows.ChargeLastEdit();
     return reply;
   } catch (StoreFailure& failure) {
@@ -508,6 +511,7 @@ namespace {
 // acknowledged already. Later ones are concurrent with the read, and may never leave a gap.
 void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
                        std::vector<TransactionId>* awaited) {
+  if (shard.Holds(kClockShiftId)) throw NotYet{};  // rows change under this lock
   const bool is_first = awaited == nullptr || awaited->empty();
   std::vector<TransactionId> holders;
   for (const SlotLock& lock : shard.locks) {
@@ -542,6 +546,7 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
   keyspace.applied().feature_level = options.level;
   if (options.hints != nullptr) {
     keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
+    keyspace.applied().clock_offset_ms = options.hints->clock_offset_ms();
   }
   Transaction txn(keyspace, {.database = options.database,
                              .now = options.read_time,

@@ -27,7 +27,11 @@ PreloadRows::PreloadRows(const StateView& view, const AppliedState& source, cons
                .places = source.places,
                .shard = {.foreign = SlotSet::All(), .importing = target.importing},
                .feature_level = source.feature_level,
-               .command_bytes_max = source.command_bytes_max} {
+               .command_bytes_max = source.command_bytes_max,
+               .clock_offset_ms = source.clock_offset_ms} {
+  // The source may be ahead of the wall clocks, where the new shard would otherwise start.
+  if (source.feature_level >= kFeatureLevelResilient) applied_.clock = source.clock;
+  if (!source.clock_shift) applied_.clock_correction = source.clock_correction;
   for (RowRange& range : RootRanges(slots)) ranges_.push_back(std::move(range));
 }
 

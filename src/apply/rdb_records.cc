@@ -116,7 +116,7 @@ class RdbRecords {
     if (row == nullptr) ThrowMalformedRow(row_key);
     if (const UnixMillis expires_at = ReadHead(row->bytes).expires_at; expires_at != UnixMillis()) {
       output_.bytes += kExpiryRecord;
-      AppendDumpedTime(expires_at, output_.bytes);
+      AppendDumpedTime(txn.ToWall(expires_at), output_.bytes);
     }
     ++keys_;
     DumpValue(txn, key, *row, output_);

@@ -20,15 +20,19 @@ bool ReadHints::MaySkipApplied(const CommandSpec& spec, Arguments arguments) con
 }
 
 void ReadHints::BeforeWrite(const AppliedState& applied) {
+  // A whole ClockShift may be in one batch, and its clock must not meet the rows from before it.
+  const bool is_corrected =
+      std::exchange(clock_correction_, applied.clock_correction) != applied.clock_correction;
+  if (SlotSet slots = is_corrected ? SlotSet::All() : SlotsToLookUp(applied); !slots.empty()) {
+    const MutexLock lock(mutex_);
+    slots.Add(*slots_.load());
+    Set(std::move(slots));
+  }
   clock_ms_.store(applied.clock.value);
-  SlotSet slots = SlotsToLookUp(applied);
-  if (slots.empty()) return;
-  const MutexLock lock(mutex_);
-  slots.Add(*slots_.load());
-  Set(std::move(slots));
 }
 
 void ReadHints::AfterWrite(const AppliedState& applied) {
+  clock_offset_ms_.store(applied.clock_offset_ms);
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   if (!expects_snapshot_) Set(SlotsToLookUp(applied));
@@ -42,6 +46,7 @@ void ReadHints::ExpectSnapshot() {
 
 void ReadHints::Reopen(const AppliedState& applied) {
   clock_ms_.store(applied.clock.value);
+  clock_offset_ms_.store(applied.clock_offset_ms);
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   expects_snapshot_ = false;

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "clock_steps.h"
 #include "command_runs.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/shard_state.h"
@@ -130,11 +131,21 @@ Reply AbortTransaction(Keyspace& rows, const TransactionId& id) {
   return Accepted(true);
 }
 
+Reply FenceMove(Keyspace& rows, std::uint64_t move) {
+  if (!rows.AtLevel(kFeatureLevelResilient)) return Accepted(false);
+  ShardState& shard = rows.applied().shard;
+  shard.canceled_move = std::max(shard.canceled_move, move);
+  return Accepted(true);
+}
+
 Reply RunShardStep(Transaction& txn, Arguments args) {
   auto step = Parsed<v1::ShardStep>(args[1]);
   const TransactionId id = FromProto(step.id());
-  RequireSound(id != TransactionId() || step.has_purge());
   Keyspace& rows = txn.rows();
+  if (step.has_cancel_move()) return FenceMove(rows, step.cancel_move());
+  if (step.has_correct_clock()) return CorrectShardClock(rows, step.correct_clock());
+  if (step.has_shift_clock()) return ContinueClockShift(rows);
+  RequireSound(id != kClockShiftId && (id != TransactionId() || step.has_purge()));
   if (step.has_lock()) return AddLock(rows.applied().shard, step.lock());
   if (step.has_extend()) return ExtendLock(rows.applied().shard, step.extend());
   if (step.has_decide()) return Decide(txn, id, *step.mutable_decide());

@@ -31,6 +31,26 @@ void Rearrange(Transaction& txn, const DatabasePlaces& sources) {
   }
 }
 
+bool MayFlushRoots(Keyspace& rows, const v1::ShardWrite& write) {
+  if (write.flushed().empty()) return false;
+  if (!rows.AtLevel(kFeatureLevelResilient) || !write.roots().empty()) return true;
+  const AppliedState& applied = rows.applied();
+  bool has_roots = false;
+  for (int place = 0; place < kDatabaseCount && !has_roots; ++place) {
+    const auto database = static_cast<std::uint32_t>(applied.places.DatabaseAt(place));
+    // A flush that leaves no key erases all databases.
+    if (applied.KeyCount() > 0 && std::ranges::count(write.flushed(), database) == 0) continue;
+    if (DatabaseAt(rows, place).key_count > 0) return true;
+    // An import may bring a second root before its key.
+    const std::string members = RowPrefix(RowKind::kMembers, place);
+    rows.Scan(members, PrefixEnd(members), [&](std::string_view, std::string_view) {
+      has_roots = true;
+      return false;
+    });
+  }
+  return has_roots;
+}
+
 void ReportChanges(Keyspace& rows, const v1::ShardWrite& write) {
   for (const v1::ChangedKey& changed : write.changes()) {
     KeyChange change{.database = static_cast<int>(changed.database()),
@@ -117,7 +137,7 @@ void ApplyWrite(Transaction& txn, const v1::ShardWrite& write) {
   Keyspace& rows = txn.rows();
   rows.applied().revision = std::max(rows.applied().revision, Revision(write.revision()));
   // What was imported so far is gone, or in another database.
-  if (!write.flushed().empty() || !write.places().empty()) rows.applied().shard.importing = {};
+  if (MayFlushRoots(rows, write) || !write.places().empty()) rows.applied().shard.importing = {};
   const std::set<std::uint64_t> taken = TreesTakenBy(write);
   const auto put = [&](const v1::Root& root) {
     Row& row = FindRoot(txn, root.row_key());

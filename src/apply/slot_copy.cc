@@ -19,11 +19,12 @@ constexpr std::size_t kUsualRootBytesMax = std::size_t{64} << 10;
 
 }  // namespace
 
-std::vector<std::string> ChangedRows::Select(const StateBatch& batch) {
-  const bool flushes = std::ranges::any_of(batch.erased_prefixes, [](const std::string& prefix) {
-    return KindOf(prefix) == RowKind::kValue;
+std::vector<std::string> ChangedRows::Select(const StateBatch& batch, const AppliedState& before) {
+  const bool flushes = std::ranges::any_of(batch.erased_prefixes, [&](const std::string& prefix) {
+    return KindOf(prefix) == RowKind::kValue &&
+           before.databases.at(static_cast<std::size_t>(DatabaseOf(prefix))).key_count > 0;
   });
-  if (flushes || batch.clear_all_but_prefix) LoseTrack();
+  if (flushes || (batch.clear_all_but_prefix && before.KeyCount() > 0)) LoseTrack();
   std::vector<std::string> row_keys;
   for (const StateOp& op : batch.ops) {
     const RowKind kind = KindOf(op.key);

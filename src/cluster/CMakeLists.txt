@@ -1,6 +1,6 @@
 seshat_layer(cluster
   SOURCES
-    cluster_records.cc cluster_state.cc member_changes.cc member_steward.cc
+    clock_skew.cc cluster_records.cc cluster_state.cc member_changes.cc member_steward.cc
     preload_receiver.cc replica_steward.cc shard_changes.cc system_state_machine.cc zone_map.cc
   PUBLIC seshat::replica
   PRIVATE seshat::proto fmt::fmt

@@ -86,6 +86,7 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
     for (NodeId node : shard.wanted) out.add_wanted(node.value());
     out.set_reason(shard.reason);
     for (NodeId learner : shard.learners) out.add_learners(learner.value());
+    out.set_canceled_move(shard.canceled_move);
   }
   map.set_splits(state.last_group.value() - kFirstDataGroup.value());
   for (const SlotMove& move : state.moves) {
@@ -98,6 +99,14 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
     out.set_reason(move.reason);
     for (NodeId founder : move.founders) out.add_founders(founder.value());
     out.set_preload(move.preload);
+    out.set_canceling(move.is_canceling);
+  }
+  if (state.correction.number != 0) {
+    v1::ClockCorrection& out = *map.mutable_correction();
+    out.set_number(state.correction.number);
+    out.set_offset_ms(state.correction.offset_ms);
+    out.set_measured(state.correction.is_measured);
+    for (const GroupId shard : state.correction.waiting) out.add_waiting(shard.value());
   }
   return map;
 }
@@ -140,6 +149,7 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
     shard.wanted = NodeIds(in.wanted());
     shard.reason = in.reason();
     shard.learners = NodeIds(in.learners());
+    shard.canceled_move = in.canceled_move();
     state.shards.push_back(std::move(shard));
   }
   state.last_group = GroupId(kFirstDataGroup.value() + map.splits());
@@ -157,15 +167,19 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
                            .is_handed_over = in.handed_over(),
                            .reason = in.reason(),
                            .founders = NodeIds(in.founders()),
-                           .preload = in.preload()});
+                           .preload = in.preload(),
+                           .is_canceling = in.canceling()});
   }
+  const v1::ClockCorrection& correction = map.correction();
+  state.correction = {correction.number(), correction.offset_ms(), correction.measured()};
+  for (const std::uint64_t id : correction.waiting()) state.correction.waiting.emplace_back(id);
   return {};
 }
 
 Result<SystemCommand> ToShardChange(const v1::ChangeShards& in) {
   const std::optional<SlotSet> slots = SlotSet::Decode(in.slots());
   if (!slots || in.kind() == 0 ||
-      in.kind() > static_cast<std::uint32_t>(ShardChange::Kind::kFound)) {
+      in.kind() > static_cast<std::uint32_t>(ShardChange::Kind::kClockCorrected)) {
     return MakeError(ErrorCode::kCorruption, "system command: a change of shards is invalid");
   }
   return ShardChange{.kind = static_cast<ShardChange::Kind>(in.kind()),
@@ -175,7 +189,9 @@ Result<SystemCommand> ToShardChange(const v1::ChangeShards& in) {
                      .replicas = NodeIds(in.replicas()),
                      .move = in.move(),
                      .preload = in.preload(),
-                     .reason = in.reason()};
+                     .reason = in.reason(),
+                     .correction = in.correction(),
+                     .offset_ms = in.offset_ms()};
 }
 
 void TakeSettings(const v1::ReplicatedSettings& settings, ClusterState& state) {
@@ -344,6 +360,8 @@ std::string EncodeShardChange(const ShardChange& change) {
   out.set_move(change.move);
   out.set_preload(change.preload);
   out.set_reason(change.reason);
+  out.set_correction(change.correction);
+  out.set_offset_ms(change.offset_ms);
   return SerializeCommand(command);
 }
 

@@ -31,10 +31,19 @@ const ShardPlacement* ClusterState::FindShard(GroupId group) const {
   return it == shards.end() || it->group != group ? nullptr : &*it;
 }
 
+bool ClockCorrection::Awaits(GroupId shard) const {
+  return std::ranges::count(waiting, shard) > 0;
+}
+
 const SlotMove* ClusterState::MoveOf(GroupId group) const {
   const auto it = std::ranges::find_if(
       moves, [&](const SlotMove& move) { return move.from == group || move.to == group; });
   return it == moves.end() ? nullptr : &*it;
+}
+
+bool ClusterState::Wants(const SlotMove& move) const {
+  const SlotMove* const listed = MoveOf(move.from);
+  return listed != nullptr && listed->id == move.id && !listed->is_canceling;
 }
 
 bool ClusterState::HasEnded(GroupId group) const {
@@ -129,7 +138,7 @@ bool ClusterState::operator==(const ClusterState& other) const {
   return cluster_id == other.cluster_id && membership_version == other.membership_version &&
          members == other.members && removed == other.removed &&
          shard_map_version == other.shard_map_version && shards == other.shards &&
-         last_group == other.last_group && moves == other.moves &&
+         last_group == other.last_group && moves == other.moves && correction == other.correction &&
          feature_level == other.feature_level &&
          limits.key_bytes_max == other.limits.key_bytes_max &&
          limits.value_bytes_max == other.limits.value_bytes_max;

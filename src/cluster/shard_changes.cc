@@ -116,10 +116,59 @@ Reply AdvanceMove(const ShardChange& change, ClusterState& state) {
   if (move == state.moves.end()) return Reply::Ok();
   if (move->IsPreloading()) return NoSuchShard(move->to);
   move->is_handed_over = true;
+  move->is_canceling = false;
   SlotSet& left = ShardToChange(move->from, state).slots;
   left = left.Without(move->slots);
   ShardToChange(move->to, state).slots.Add(move->slots);
   if (change.kind == ShardChange::Kind::kFinishMove) state.moves.erase(move);
+  ++state.shard_map_version;
+  return Reply::Ok();
+}
+
+Reply DropMove(const ShardChange& change, ClusterState& state) {
+  const auto move = std::ranges::find(state.moves, change.move, &SlotMove::id);
+  if (move == state.moves.end() || !move->is_canceling) return Reply::Ok();
+  ShardToChange(move->from, state).canceled_move = move->id;
+  state.moves.erase(move);
+  ++state.shard_map_version;
+  return Reply::Ok();
+}
+
+Reply CancelMove(const ShardChange& change, ClusterState& state) {
+  const auto move = std::ranges::find(state.moves, change.move, &SlotMove::id);
+  if (move == state.moves.end() || move->is_handed_over) return Reply::Ok();
+  move->is_canceling = true;
+  ++state.shard_map_version;
+  // A shard that has not started cannot have taken the slots.
+  return move->IsPreloading() ? DropMove(change, state) : Reply::Ok();
+}
+
+void AwaitAllClocks(ClusterState& state) {
+  for (const ShardPlacement& shard : state.shards) state.correction.waiting.push_back(shard.group);
+}
+
+void StopAwaitingClock(GroupId shard, ClusterState& state) {
+  ClockCorrection& correction = state.correction;
+  if (std::erase(correction.waiting, shard) == 0 || !correction.waiting.empty()) return;
+  if (!std::exchange(correction.is_measured, true)) AwaitAllClocks(state);
+}
+
+Reply CorrectClocks(ClusterState& state) {
+  state.correction = {.number = ++state.shard_map_version, .offset_ms = INT64_MAX};
+  AwaitAllClocks(state);
+  return Reply::Ok();
+}
+
+// Reports may be late or repeated.
+Reply TakeClockReport(const ShardChange& change, ClusterState& state) {
+  ClockCorrection& correction = state.correction;
+  const bool is_measurement = change.kind == ShardChange::Kind::kClockMeasured;
+  if (change.correction != correction.number || is_measurement == correction.is_measured ||
+      !correction.Awaits(change.shard)) {
+    return Reply::Ok();
+  }
+  if (is_measurement) correction.offset_ms = std::min(correction.offset_ms, change.offset_ms);
+  StopAwaitingClock(change.shard, state);
   ++state.shard_map_version;
   return Reply::Ok();
 }
@@ -143,6 +192,7 @@ Reply RemoveShard(GroupId group, ClusterState& state) {
     return Reply::Error("ERR only a shard without slots can end, and shard 1 never does");
   }
   std::erase_if(state.shards, [&](const ShardPlacement& shard) { return shard.group == group; });
+  StopAwaitingClock(group, state);
   ++state.shard_map_version;
   return Reply::Ok();
 }
@@ -150,6 +200,10 @@ Reply RemoveShard(GroupId group, ClusterState& state) {
 }  // namespace
 
 Reply ChangeShards(const ShardChange& change, ClusterState& state) {
+  if (change.kind >= ShardChange::Kind::kCancelMove &&
+      state.feature_level < kFeatureLevelResilient) {
+    return Reply::Error("ERR this change needs feature level 4");
+  }
   switch (change.kind) {
     case ShardChange::Kind::kSplit:
       return SplitShard(change, state);
@@ -164,6 +218,15 @@ Reply ChangeShards(const ShardChange& change, ClusterState& state) {
       return BeginPreload(change, state);
     case ShardChange::Kind::kFound:
       return FoundShard(change, state);
+    case ShardChange::Kind::kCancelMove:
+      return CancelMove(change, state);
+    case ShardChange::Kind::kDropMove:
+      return DropMove(change, state);
+    case ShardChange::Kind::kCorrectClocks:
+      return CorrectClocks(state);
+    case ShardChange::Kind::kClockMeasured:
+    case ShardChange::Kind::kClockCorrected:
+      return TakeClockReport(change, state);
     case ShardChange::Kind::kRemove:
       break;
   }

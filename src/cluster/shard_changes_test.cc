@@ -51,6 +51,51 @@ TEST_F(ShardChangesTest, ShardsAndOlderVersionsExcludeEachOther) {
   EXPECT_TRUE(state.CheckAllKnowShards());
 }
 
+TEST_F(ShardChangesTest, ACanceledMoveEndsWhenItsSourceConfirms) {
+  const std::uint64_t move = state.moves.at(0).id;
+  ExpectRefusal({.kind = kCancelMove, .move = move}, "feature level 4");
+  state.feature_level = kFeatureLevelResilient;
+
+  ChangeShards({.kind = kCancelMove, .move = move}, state);
+  EXPECT_FALSE(state.Wants(state.moves.at(0)));
+  ChangeShards({.kind = kDropMove, .move = move}, state);
+
+  EXPECT_TRUE(state.moves.empty());
+  EXPECT_EQ(state.FindShard(kOld)->canceled_move, move);
+  EXPECT_EQ(state.FindShard(kOld)->slots, SlotSet::All());
+}
+
+TEST_F(ShardChangesTest, AHandOverThatCameFirstIsNotCanceled) {
+  state.feature_level = kFeatureLevelResilient;
+
+  for (const auto kind : {kCancelMove, kHandOver, kCancelMove, kDropMove}) {
+    ChangeShards({.kind = kind, .move = state.moves.at(0).id}, state);
+  }
+
+  EXPECT_TRUE(state.Wants(state.moves.at(0)));
+  EXPECT_EQ(state.FindShard(kOld)->canceled_move, 0);
+}
+
+TEST_F(ShardChangesTest, AClockCorrectionTakesTheLowestOffsetAndIgnoresLateReports) {
+  state.feature_level = kFeatureLevelResilient;
+  ChangeShards({.kind = kCorrectClocks}, state);
+  const std::uint64_t number = state.correction.number;
+  const auto measure = [&](GroupId shard, std::uint64_t correction, std::int64_t ms) {
+    ChangeShards(
+        {.kind = kClockMeasured, .shard = shard, .correction = correction, .offset_ms = ms}, state);
+  };
+
+  measure(kOld, number - 1, -9);
+  measure(kOld, number, -5);
+  measure(kNew, number, 3);
+  measure(kNew, number, -9);
+  ChangeShards({.kind = kClockCorrected, .shard = kOld, .correction = number}, state);
+
+  ClusterState stored;
+  ASSERT_TRUE(DecodeShardMapRow(EncodeShardMapRow(state), stored));
+  EXPECT_EQ(stored.correction, (ClockCorrection{number, -5, true, {kNew}}));
+}
+
 TEST_F(ShardChangesTest, SlotsChangeTheirShardAtTheHandOver) {
   EXPECT_TRUE(state.FindShard(kNew)->slots.empty());
 

@@ -119,15 +119,16 @@ ManyKeysPop ToManyKeysPop(Arguments from_numkeys, std::string_view first, std::s
   return pop;
 }
 
-UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMillis now,
+UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, const Transaction& txn,
                     std::string_view command, bool must_be_positive) {
   const std::int64_t number = ToInteger(amount);
-  const std::int64_t start = option.is_relative ? now.value : 0;
+  const std::int64_t start = option.is_relative ? txn.now().value : 0;
   if ((must_be_positive && number <= 0) || number > kInt64Max / option.unit_ms ||
       number < kInt64Min / option.unit_ms || number * option.unit_ms > kInt64Max - start) {
     ThrowError("ERR invalid expire time in '" + std::string(command) + "' command");
   }
-  return UnixMillis{start + number * option.unit_ms};
+  const UnixMillis time{start + number * option.unit_ms};
+  return option.is_relative ? time : txn.ToStamp(time);
 }
 
 bool ExpireConditions::Allow(UnixMillis current, UnixMillis expiry) const {
@@ -149,9 +150,9 @@ void ReadTtl(OptionCursor& cursor, std::string_view keyword, TtlOptions& ttl) {
   ThrowSyntaxError();
 }
 
-UnixMillis ToExpiry(const TtlOptions& ttl, UnixMillis now, std::string_view command) {
+UnixMillis ToExpiry(const TtlOptions& ttl, const Transaction& txn, std::string_view command) {
   if (ttl.option == nullptr) return {};
-  return ToExpiry(ttl.amount, *ttl.option, now, command, true);
+  return ToExpiry(ttl.amount, *ttl.option, txn, command, true);
 }
 
 SlotSet SlotsOfPrefix(std::string_view prefix) {

@@ -30,11 +30,11 @@ constexpr std::int64_t kFieldDeleted = 2;
 constexpr std::int64_t kFieldExpiryMsMax = (std::int64_t{1} << 46) - 1;
 
 // Never 0, which would mean no TTL.
-UnixMillis ToFieldExpiry(std::string_view amount, const ExpiryOption& unit, UnixMillis now,
+UnixMillis ToFieldExpiry(std::string_view amount, const ExpiryOption& unit, const Transaction& txn,
                          std::string_view command) {
   AtLeast(0, ToInteger(amount), "ERR invalid expire time, must be >= 0");
-  const UnixMillis expires_at = ToExpiry(amount, unit, now, command, false);
-  if (expires_at.value > kFieldExpiryMsMax) {
+  const UnixMillis expires_at = ToExpiry(amount, unit, txn, command, false);
+  if (txn.ToWall(expires_at).value > kFieldExpiryMsMax) {
     ThrowError(fmt::format("ERR invalid expire time in '{}' command", command));
   }
   return std::max(expires_at, UnixMillis{1});
@@ -115,7 +115,7 @@ Reply HExpire(Transaction& txn, Arguments args) {
                                     ? (kUnit.unit_ms == 1 ? "hpexpire" : "hexpire")
                                     : (kUnit.unit_ms == 1 ? "hpexpireat" : "hexpireat");
   Hash hash(txn, args[1]);
-  const UnixMillis expires_at = ToFieldExpiry(args[2], kUnit, txn.now(), name);
+  const UnixMillis expires_at = ToFieldExpiry(args[2], kUnit, txn, name);
   const ExpireOptions options = ToExpireOptions(args);
   const bool deletes = hash.HasPassed(expires_at);
   txn.event_names().name = deletes ? "hdel" : "hexpire";
@@ -134,7 +134,8 @@ Reply HTtl(Transaction& txn, Arguments args) {
     if (!hash.Get(field)) return kNoSuchField;
     const std::int64_t expires_at = hash.ExpiryOf(field).value;
     if (expires_at == 0) return kFieldHasNoTtl;
-    const std::int64_t ms = expires_at - (kUnit.is_relative ? txn.now().value : 0);
+    const std::int64_t ms =
+        kUnit.is_relative ? expires_at - txn.now().value : txn.ToWall({expires_at}).value;
     return (ms - 1) / kUnit.unit_ms + 1;  // rounded up, unlike the TTL of a key
   });
 }
@@ -188,7 +189,7 @@ const ExpiryOption* TakeExpiryUnit(OptionCursor& cursor) {
 }
 
 // The options and the fields may come in any order.
-FieldOptions ToFieldOptions(Arguments args, bool sets, UnixMillis now) {
+FieldOptions ToFieldOptions(Arguments args, bool sets, const Transaction& txn) {
   FieldOptions options;
   for (OptionCursor cursor(args, 2); !cursor.empty();) {
     if (cursor.Take("fields")) {
@@ -208,7 +209,7 @@ FieldOptions ToFieldOptions(Arguments args, bool sets, UnixMillis now) {
       options.has_keyword = unit == nullptr;
       if (options.has_keyword) continue;
       if (cursor.empty()) ThrowError("ERR missing expire time");
-      options.expires_at = ToFieldExpiry(cursor.Next(), *unit, now, sets ? "hsetex" : "hgetex");
+      options.expires_at = ToFieldExpiry(cursor.Next(), *unit, txn, sets ? "hsetex" : "hgetex");
     } else {
       ThrowQuoting("ERR unknown argument: {}", cursor.Next());
     }
@@ -219,7 +220,7 @@ FieldOptions ToFieldOptions(Arguments args, bool sets, UnixMillis now) {
 
 Reply HGetEx(Transaction& txn, Arguments args) {
   Hash hash(txn, args[1]);
-  const FieldOptions options = ToFieldOptions(args, /*sets=*/false, txn.now());
+  const FieldOptions options = ToFieldOptions(args, /*sets=*/false, txn);
   const bool has_ttl = options.expires_at.value != 0;
   const bool deletes = has_ttl && hash.HasPassed(options.expires_at);
   Reply values = ValuesOfFields(txn, hash, options.fields, deletes);
@@ -233,7 +234,7 @@ Reply HGetEx(Transaction& txn, Arguments args) {
 }
 
 Reply HSetEx(Transaction& txn, Arguments args) {
-  const FieldOptions options = ToFieldOptions(args, /*sets=*/true, txn.now());
+  const FieldOptions options = ToFieldOptions(args, /*sets=*/true, txn);
   const Arguments pairs = options.fields;
   Hash hash(txn, args[1]);
   for (std::size_t i = 0; (options.if_absent || options.if_present) && i < pairs.size(); i += 2) {

@@ -68,7 +68,7 @@ Reply Expire(Transaction& txn, Arguments args) {
   const ExpireConditions conditions = ToExpireConditions(args.subspan(3));
   const std::string_view name = kUnit.is_relative ? (kUnit.unit_ms == 1 ? "pexpire" : "expire")
                                                   : (kUnit.unit_ms == 1 ? "pexpireat" : "expireat");
-  const UnixMillis expires_at = ToExpiry(args[2], kUnit, txn.now(), name, false);
+  const UnixMillis expires_at = ToExpiry(args[2], kUnit, txn, name, false);
   Row* const row = txn.Find(args[1]);
   if (row == nullptr || !conditions.Allow(ReadHead(row->bytes).expires_at, expires_at)) {
     return Reply::Integer(0);
@@ -95,7 +95,8 @@ Reply Ttl(Transaction& txn, Arguments args) {
   if (row == nullptr) return Reply::Integer(-2);
   const std::int64_t expires_at = ReadHead(row->bytes).expires_at.value;
   if (expires_at == 0) return Reply::Integer(-1);
-  const std::int64_t ms = expires_at - (kUnit.is_relative ? txn.now().value : 0);
+  const std::int64_t ms =
+      kUnit.is_relative ? expires_at - txn.now().value : txn.ToWall({expires_at}).value;
   // Rounded to the nearest unit. Divided first, because an expiry may be near the largest integer.
   return Reply::Integer(ms / kUnit.unit_ms + (ms % kUnit.unit_ms * 2 >= kUnit.unit_ms ? 1 : 0));
 }
@@ -400,7 +401,7 @@ Reply Restore(Transaction& txn, Arguments args) {
   CheckItemSizes(txn, value);
   txn.CheckKeySize(key);
   txn.Delete(key);
-  const UnixMillis expires_at{ttl == 0 ? 0 : start + ttl};
+  const UnixMillis expires_at = options.is_absolute ? txn.ToStamp({ttl}) : UnixMillis{start + ttl};
   if (ttl != 0 && expires_at <= txn.now()) return Reply::Ok();
   TraitsOf(value.type).restore(txn, key, value);
   if (ttl == 0) return Reply::Ok();

@@ -34,7 +34,7 @@ Reply CompareAndSet(Transaction& txn, Arguments args) {
   for (OptionCursor cursor(args, 4); !cursor.empty();) ReadTtl(cursor, "keepttl", ttl);
   const std::int64_t expected =
       ToIntegerFrom(0, args[2], "ERR revision is not an integer or out of range");
-  UnixMillis expires_at = ToExpiry(ttl, txn.now(), "seshat.cas");
+  UnixMillis expires_at = ToExpiry(ttl, txn, "seshat.cas");
   const Row* const old = txn.Find(args[1], ValueType::kString);
   const ValueHead head = old == nullptr ? ValueHead() : ReadHead(old->bytes);
   if (head.revision != Revision(static_cast<std::uint64_t>(expected))) return Reply::Null();
@@ -185,7 +185,7 @@ class TransactionReader {
     put.value = cursor_.Next();
     txn_.CheckKeySize(put.key);
     if (cursor_.Take("px")) {
-      put.expires_at = ToExpiry(cursor_.Next(), kInMillis, txn_.now(), "seshat.transact", true);
+      put.expires_at = ToExpiry(cursor_.Next(), kInMillis, txn_, "seshat.transact", true);
     }
     return put;
   }

@@ -124,7 +124,7 @@ Reply XAdd(Transaction& txn, Arguments args) {
   const NewEntryOptions options = ToAddOptions(args);
   Stream stream(txn, args[1]);
   if (!stream.exists() && options.must_exist) return Reply::Null();
-  const StreamId id = IdOfNewEntry(options, stream.state().last_id, txn.now());
+  const StreamId id = IdOfNewEntry(options, stream.state().last_id, txn.ToWall(txn.now()));
   if (!stream.exists()) stream.Create();
   stream.Add(id, options.fields);
   if (options.trim.AreGiven()) Trim(stream, options.trim);

@@ -180,7 +180,7 @@ Reply PendingOf(Transaction& txn, const ConsumerGroup& group, std::uint64_t of,
       const std::string_view name = group.NameOf(entry.consumer);
       facts.push_back(txn.CountedBulk(name));
     }
-    facts.push_back(Reply::Integer(entry.delivered_at.value));
+    facts.push_back(Reply::Integer(txn.ToWall(entry.delivered_at).value));
     facts.push_back(Reply::Integer(entry.deliveries));
     txn.Hold(0, facts.size());
     pending.push_back(Reply::Array(std::move(facts)));
@@ -194,8 +194,10 @@ Reply AllOf(Transaction& txn, const ConsumerGroup& group, std::string_view name,
   std::vector<Reply> consumers;
   group.VisitConsumers([&](std::string_view consumer_name, const Consumer& consumer) {
     Fields fields(txn);
-    fields.AddName(consumer_name).Add("seen-time", Reply::Integer(consumer.seen_at.value));
-    if (txn.IsRedis74()) fields.Add("active-time", Reply::Integer(consumer.active_at.value));
+    fields.AddName(consumer_name)
+        .Add("seen-time", Reply::Integer(txn.ToWall(consumer.seen_at).value));
+    if (txn.IsRedis74())
+      fields.Add("active-time", Reply::Integer(txn.ToWall(consumer.active_at).value));
     consumers.push_back(fields.Add("pel-count", group.PendingCount(consumer.number))
                             .Add("pending", PendingOf(txn, group, consumer.number, count))
                             .AsMap());
@@ -394,12 +396,13 @@ struct ClaimOptions {
 };
 
 // IDLE and TIME. Clients reckon with their own clocks, so what cannot be means now.
-UnixMillis ToDeliveryTime(std::string_view text, bool is_idle, UnixMillis now) {
+UnixMillis ToDeliveryTime(std::string_view text, bool is_idle, const Transaction& txn) {
   const std::int64_t number =
       ToInteger(text, is_idle ? "ERR Invalid IDLE option argument for XCLAIM"
                               : "ERR Invalid TIME option argument for XCLAIM");
-  if (number < 0 || number > now.value) return now;
-  return UnixMillis{is_idle ? now.value - number : number};
+  const UnixMillis now = txn.ToWall(txn.now());
+  if (number < 0 || number > now.value) return txn.now();
+  return txn.ToStamp({is_idle ? now.value - number : number});
 }
 
 // Null: there is no such entry any more.
@@ -408,8 +411,8 @@ std::optional<Reply> FindAnswer(const Stream& stream, StreamId id, bool is_only_
   return stream.Has(id) ? std::optional(Reply::Bulk(TextOf(id))) : std::nullopt;
 }
 
-ClaimOptions ToClaimOptions(Arguments args, UnixMillis now) {
-  ClaimOptions options{.delivered_at = now};
+ClaimOptions ToClaimOptions(Arguments args, const Transaction& txn) {
+  ClaimOptions options{.delivered_at = txn.now()};
   options.idle_min = ToInteger(args[4], "ERR Invalid min-idle-time argument for XCLAIM");
   OptionCursor cursor(args, 5);
   while (!cursor.empty() && ParseStreamId(cursor.rest()[0])) {
@@ -417,7 +420,7 @@ ClaimOptions ToClaimOptions(Arguments args, UnixMillis now) {
   }
   while (!cursor.empty()) {
     if (const bool is_idle = cursor.Take("idle", 1); is_idle || cursor.Take("time", 1)) {
-      options.delivered_at = ToDeliveryTime(cursor.Next(), is_idle, now);
+      options.delivered_at = ToDeliveryTime(cursor.Next(), is_idle, txn);
     } else if (cursor.Take("retrycount", 1)) {
       const std::int64_t count =
           ToInteger(cursor.Next(), "ERR Invalid RETRYCOUNT option argument for XCLAIM");
@@ -434,7 +437,7 @@ ClaimOptions ToClaimOptions(Arguments args, UnixMillis now) {
 Reply XClaim(Transaction& txn, Arguments args) {
   Stream stream(txn, args[1]);
   ConsumerGroup group = OpenPending(stream, args);
-  const ClaimOptions options = ToClaimOptions(args, txn.now());
+  const ClaimOptions options = ToClaimOptions(args, txn);
   // First what the reply may have, because it may be too much, and then nothing is to change.
   std::vector<std::optional<Reply>> answers;
   for (StreamId id : options.ids) answers.push_back(FindAnswer(stream, id, options.only_ids));

@@ -89,7 +89,7 @@ Reply SetKey(Transaction& txn, Arguments args) {
     return Reply::Ok();
   }
   const SetOptions options = ToSetOptions(txn, args);
-  UnixMillis expires_at = ToExpiry(options.ttl, txn.now(), "set");
+  UnixMillis expires_at = ToExpiry(options.ttl, txn, "set");
   const bool reads = options.get || options.condition;
   Row* const old = reads ? txn.Find(args[1], ValueType::kString) : txn.Find(args[1]);
   Reply reply = options.get ? ToReply(StringValue(txn, args[1], old)) : Reply::Ok();
@@ -113,7 +113,7 @@ Reply SetNx(Transaction& txn, Arguments args) {
 template <const ExpiryOption& kUnit>
 Reply SetEx(Transaction& txn, Arguments args) {
   const std::string_view name = kUnit.unit_ms == 1 ? "psetex" : "setex";
-  SetString(txn, args[1], args[3], ToExpiry(args[2], kUnit, txn.now(), name, true));
+  SetString(txn, args[1], args[3], ToExpiry(args[2], kUnit, txn, name, true));
   return Reply::Ok();
 }
 
@@ -134,7 +134,7 @@ Reply GetEx(Transaction& txn, Arguments args) {
   for (OptionCursor cursor(args, 2); !cursor.empty();) ReadTtl(cursor, "persist", ttl);
   Row* const row = txn.Find(args[1], ValueType::kString);
   if (row == nullptr) return Reply::Null();
-  const UnixMillis expires_at = ToExpiry(ttl, txn.now(), "getex");
+  const UnixMillis expires_at = ToExpiry(ttl, txn, "getex");
   Reply reply = ToReply(StringValue(txn, args[1], row));
   const bool is_volatile = ReadHead(row->bytes).expires_at.value != 0;
   if (ttl.option != nullptr || (ttl.has_keyword && is_volatile)) {
@@ -181,7 +181,7 @@ Reply MSetEx(Transaction& txn, Arguments args) {
     ReadTtl(cursor, "keepttl", options.ttl);
   }
   if (options.if_absent && options.if_present) ThrowSyntaxError();
-  const UnixMillis expires_at = ToExpiry(options.ttl, txn.now(), "msetex");
+  const UnixMillis expires_at = ToExpiry(options.ttl, txn, "msetex");
   for (std::size_t i = 0; i < pairs.size(); i += 2) {
     txn.CheckKeySize(pairs[i]);
     const bool exists = txn.Find(pairs[i]) != nullptr;

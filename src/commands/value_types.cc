@@ -102,7 +102,7 @@ void RestoreHash(Transaction& txn, std::string_view key, const DumpedValue& valu
   Hash hash(txn, key);
   for (std::size_t i = 0; i < value.items.size(); i += 2) {
     hash.Set(value.items[i], value.items[i + 1],
-             value.expires_at.empty() ? UnixMillis() : value.expires_at[i / 2]);
+             value.expires_at.empty() ? UnixMillis() : txn.ToStamp(value.expires_at[i / 2]));
   }
 }
 
@@ -117,10 +117,13 @@ void RestoreStream(Transaction& txn, std::string_view key, const DumpedValue& va
     ConsumerGroup group(stream, name);
     group.Create(dumped_group.position);
     for (const auto& [consumer_name, dumped_consumer] : dumped_group.consumers) {
+      std::optional<UnixMillis> active_at = dumped_consumer.active_at;
+      if (active_at) active_at = txn.ToStamp(*active_at);
       const std::uint64_t consumer =
-          group.AddConsumer(consumer_name, dumped_consumer.seen_at, dumped_consumer.active_at);
+          group.AddConsumer(consumer_name, txn.ToStamp(dumped_consumer.seen_at), active_at);
       for (auto [id, entry] : dumped_consumer.pending) {
         entry.consumer = consumer;
+        entry.delivered_at = txn.ToStamp(entry.delivered_at);
         group.SetPending(id, entry);
       }
     }

@@ -26,6 +26,7 @@ void EncodeShard(const ShardState& shard, v1::AppliedState& message) {
   for (const TransactionId& id : shard.decisions) *message.add_decisions() = ToProto(id);
   if (shard.importing != TransactionId()) *message.mutable_importing() = ToProto(shard.importing);
   message.set_last_move(shard.last_move);
+  message.set_canceled_move(shard.canceled_move);
 }
 
 Result<ShardState> DecodeShard(const v1::AppliedState& message) {
@@ -33,7 +34,8 @@ Result<ShardState> DecodeShard(const v1::AppliedState& message) {
   if (!foreign) return MakeError(ErrorCode::kCorruption, "row \"applied\" has malformed slots");
   ShardState shard{.foreign = *std::move(foreign),
                    .importing = FromProto(message.importing()),
-                   .last_move = message.last_move()};
+                   .last_move = message.last_move(),
+                   .canceled_move = message.canceled_move()};
   for (const v1::SlotLock& encoded : message.locks()) {
     std::optional<SlotLock> lock = FromProto(encoded);
     if (!lock) return MakeError(ErrorCode::kCorruption, "row \"applied\" has a malformed lock");
@@ -44,6 +46,11 @@ Result<ShardState> DecodeShard(const v1::AppliedState& message) {
 }
 
 }  // namespace
+
+UnixMillis ShiftTime(UnixMillis time, std::int64_t ms) {
+  if (time.value <= 0 || time.value == INT64_MAX) return time;
+  return {std::max<std::int64_t>(1, time.value + std::min(ms, INT64_MAX - time.value))};
+}
 
 int DatabasePlaces::DatabaseAt(int place) const {
   return static_cast<int>(std::ranges::find(places_, place) - places_.begin());
@@ -107,6 +114,15 @@ std::string EncodeAppliedState(const AppliedState& state) {
     written.set_volatile_hash_count(database.volatile_hash_count);
   }
   EncodeShard(state.shard, message);
+  message.set_clock_offset_ms(state.clock_offset_ms);
+  message.set_clock_correction(state.clock_correction);
+  if (state.clock_shift) {
+    v1::ClockShift& shift = *message.mutable_clock_shift();
+    shift.set_by_ms(state.clock_shift->by_ms);
+    shift.set_offset_ms(state.clock_shift->offset_ms);
+    shift.set_next_row(state.clock_shift->next_row);
+    shift.set_next_element(state.clock_shift->next_element);
+  }
   return message.SerializeAsString();
 }
 
@@ -134,7 +150,13 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
       .steady_ms = message.steady_ms(),
       .feature_level = std::max(kFeatureLevelMin, FeatureLevel(message.feature_level())),
       .command_bytes_max = message.command_bytes_max(),
-      .next_entry_commands = message.next_entry_commands()};
+      .next_entry_commands = message.next_entry_commands(),
+      .clock_offset_ms = message.clock_offset_ms(),
+      .clock_correction = message.clock_correction()};
+  if (message.has_clock_shift()) {
+    const v1::ClockShift& shift = message.clock_shift();
+    state.clock_shift = {shift.by_ms(), shift.offset_ms(), shift.next_row(), shift.next_element()};
+  }
   if (state.feature_level > kFeatureLevelMax) {
     return MakeError(ErrorCode::kFailedPrecondition,
                      fmt::format("the data has feature level {}: it was written by a newer Seshat",

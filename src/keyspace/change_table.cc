@@ -49,11 +49,13 @@ void ChangeTable::BeforeWrite(const Keyspace& rows, LogIndex index) {
   }
   if (has_changes) mark(any_row_);
   const bool has_moved = rows.applied().shard.last_move != last_move_;
-  if (rows.has_changed_databases() || has_moved) mark(all_rows_);
+  const bool has_new_clock = rows.applied().clock_correction != clock_correction_;
+  if (rows.has_changed_databases() || has_moved || has_new_clock) mark(all_rows_);
 }
 
 void ChangeTable::AfterWrite(const AppliedState& applied) {
   last_move_ = applied.shard.last_move;
+  clock_correction_ = applied.clock_shift ? 0 : applied.clock_correction;
   applied_.store(std::make_shared<const AppliedState>(applied));
 }
 

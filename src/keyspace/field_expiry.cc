@@ -196,6 +196,20 @@ void FieldExpiry::Expire(UnixMillis now, std::size_t bytes_max) {
   UpdateHead(expired_at);
 }
 
+std::size_t FieldExpiry::Shift(std::uint64_t n, std::int64_t ms) {
+  Tree times = Times();
+  Place place = times.At(times.Count() / 2 + n);
+  if (!place.found()) return 0;
+  if (place.key().size() <= kHashBytes) ThrowCorruption("the TTL of a hash field does not decode");
+  const std::string field(place.key().substr(1 + kHashBytes));
+  const UnixMillis old = ReadTime(place.value());
+  const std::string key = KeyByTime(ShiftTime(old, ms), field);
+  times.Assign(std::move(place), std::string_view(key).substr(1, kTimeBytes));
+  times.Erase(KeyByTime(old, field));
+  times.Set(key, {});
+  return key.size();
+}
+
 void FieldExpiry::UpdateHead(UnixMillis expired_at) {
   ValueHead head = ReadHead(hash_.bytes);
   Tree times = Times();

@@ -29,6 +29,8 @@ NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMil
   if (group.group == kSystemGroup) written.rows = ClusterRows(cluster);
   group.applied.shard.importing = {};
   group.applied.shard.last_move = 0;
+  group.applied.shard.canceled_move = 0;
+  group.applied.clock_correction = 0;
   group.applied.index = beginning.index;
   group.applied.term = beginning.term;
   written.rows.push_back(

@@ -158,7 +158,7 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
   SESHAT_TRY(state->Finish());
   SESHAT_TRY_ASSIGN(AppliedState applied, ReadAppliedState(*view));
   // At the moment of a backup each transaction is applied in all of its shards or in none.
-  applied.shard.locks.clear();
+  std::erase_if(applied.shard.locks, [](const auto& lock) { return lock.holder != kClockShiftId; });
   applied.shard.decisions.clear();
   return MovingGroup{
       .group = wanted.group, .applied = applied, .highest = wanted.term, .state = std::move(state)};

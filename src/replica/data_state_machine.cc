@@ -116,12 +116,13 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry) {
   const std::size_t first = std::exchange(keyspace_->applied().next_entry_commands, 0);
   if (entry.type != EntryType::kNormal) return {};
   keyspace_->AdoptRules({entry.feature_level, entry.command_bytes_max});
-  const UnixMillis time = keyspace_->BeginEntry(entry.stamp, entry.term);
+  keyspace_->BeginEntry(entry.stamp, entry.term);
   for (std::size_t i = first; i < entry.commands.size();) {
     SESHAT_TRY_ASSIGN(const std::size_t count, DecodeAhead(std::span(entry.commands).subspan(i)));
     for (const DataCommand& command : std::span(decoded_).first(count)) {
       if (i > first && IsBatchFull() && keyspace_->AtLevel(kFeatureLevelBounded))
         WritePart(entry, i);
+      const UnixMillis time = applied().clock;  // a ClockShift raises it within an entry
       SESHAT_TRY(ApplyCommand(command,
                               entry.waiters.empty() ? nullptr : std::move(entry.waiters[i]), time));
       ++i;
@@ -204,7 +205,7 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   info_->hints.BeforeWrite(applied());
   const std::shared_ptr<ChangedRows> changed = info_->changed_rows.load();
   std::vector<std::string> changed_keys;
-  if (changed != nullptr) changed_keys = changed->Select(batch.writes);
+  if (changed != nullptr) changed_keys = changed->Select(batch.writes, *info_->changes.applied());
   // However soon the node starts again, nobody gets in with rights that were taken back.
   batch.writes.is_durable = !keyspace_->events().users.empty() ||
                             std::ranges::any_of(events_, [](const EntryEvents& entry) {
@@ -265,9 +266,9 @@ void DataStateMachine::PublishCounts() {
                                                   std::memory_order_relaxed);
   }
   const ShardState& shard = applied().shard;
-  info_->needs_upkeep.store(
-      !shard.locks.empty() || !shard.decisions.empty() || applied().HasForeignKeys(),
-      std::memory_order_relaxed);
+  info_->needs_upkeep.store(!shard.locks.empty() || !shard.decisions.empty() ||
+                                shard.importing != TransactionId() || applied().HasForeignKeys(),
+                            std::memory_order_relaxed);
   info_->waiting_clients.store(applied().waiting_clients, std::memory_order_relaxed);
   if (options_.key_count != nullptr) {
     options_.key_count->Set(static_cast<double>(applied().KeyCount()));

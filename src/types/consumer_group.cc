@@ -3,6 +3,7 @@
 #include <initializer_list>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "seshat/base/big_endian.h"
@@ -54,6 +55,25 @@ std::vector<std::string> GroupNames(const Stream& stream) {
         return true;
       });
   return names;
+}
+
+std::size_t ShiftGroupTimes(Keyspace& rows, Row& stream, std::uint64_t n, std::int64_t ms) {
+  Tree tree(rows, DatabaseOf(stream.key), stream);
+  Place place = tree.At(n);
+  const auto is_in = [&](StreamPart part) {
+    return place.key().starts_with(std::to_underlying(part));
+  };
+  if (!place.found() || is_in(StreamPart::kEntries)) return 0;
+  std::string value(place.value());
+  const std::size_t bytes = place.key().size() + value.size();
+  const bool is_consumer = is_in(StreamPart::kConsumers);
+  if (value.empty() || (!is_consumer && !is_in(StreamPart::kPending))) return bytes;
+  const std::size_t end = is_consumer ? value.size() / 8 : 2;
+  for (std::size_t i = 1; i < end; ++i) {
+    value.replace(8 * i, 8, Packed({NumberOf(ShiftTime(TimeAt(value, i), ms))}));
+  }
+  tree.Assign(std::move(place), value);
+  return bytes;
 }
 
 ConsumerGroup::ConsumerGroup(Stream& stream, std::string_view name) : stream_(stream), name_(name) {

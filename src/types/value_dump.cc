@@ -96,12 +96,12 @@ class ValueDump {
 
   void WriteHash() {
     const Hash hash(txn_, key_);
-    const UnixMillis earliest = hash.NextExpiry();
+    const UnixMillis earliest = txn_.ToWall(hash.NextExpiry());
     if (earliest != UnixMillis() && output_.is_for_valkey) return WriteValkeyHash(hash);
     Begin(earliest == UnixMillis() ? BeginDump(ValueType::kHash, hash.Count())
                                    : BeginDumpWithFieldTtls(earliest, hash.Count()));
     hash.VisitWithExpiries([&](std::string_view field, std::string_view value, UnixMillis expiry) {
-      if (earliest != UnixMillis()) AppendDumpedFieldExpiry(expiry, earliest, out_);
+      if (earliest != UnixMillis()) AppendDumpedFieldExpiry(txn_.ToWall(expiry), earliest, out_);
       WriteItem(field);
       WriteItem(value);
     });
@@ -114,7 +114,7 @@ class ValueDump {
     hash.VisitWithExpiries([&](std::string_view field, std::string_view value, UnixMillis expiry) {
       WriteItem(field);
       WriteItem(value);
-      AppendDumpedTime(expiry == UnixMillis() ? UnixMillis{-1} : expiry, out_);
+      AppendDumpedTime(expiry == UnixMillis() ? UnixMillis{-1} : txn_.ToWall(expiry), out_);
     });
   }
 
@@ -162,7 +162,7 @@ class ValueDump {
     group.VisitConsumers([&](std::string_view consumer_name, const Consumer& consumer) {
       txn_.CountReply(consumer_name.size());
       AppendDumpedText(consumer_name, out_);
-      AppendDumpedTime(consumer.seen_at, out_);
+      AppendDumpedTime(txn_.ToWall(consumer.seen_at), out_);
       WritePending(group, consumer.number);
     });
   }
@@ -183,7 +183,7 @@ class ValueDump {
   }
 
   void WriteDeliveries(const PendingEntry& entry) {
-    AppendDumpedTime(entry.delivered_at, out_);
+    AppendDumpedTime(txn_.ToWall(entry.delivered_at), out_);
     AppendDumpedNumber(static_cast<std::uint64_t>(entry.deliveries), out_);
   }
 

@@ -113,6 +113,7 @@ Status EntryApplier::RunApply(Batch batch) {
     if (entry.type == EntryType::kNormal) group_.time.OnApplied(entry.stamp, group_.Now());
   }
   SESHAT_TRY(state_machine_->Apply(std::move(batch.entries)));
+  group_.time.OnState(state_machine_->GroupClock(), state_machine_->ClockOffsetMs(), group_.Now());
   group_.view.applied.store(batch.applied.index.value(), std::memory_order_release);
   RecordTimings(batch.timings);
   RunWaiters(false);
@@ -149,7 +150,7 @@ Status EntryApplier::RunReopen(LogIndex index) {
         fmt::format("group {}: the installed state stands at entry {}, not at {}",
                     group_.id.value(), state_machine_->AppliedIndex().value(), index.value()));
   }
-  group_.time.OnApplied(state_machine_->GroupClock(), group_.Now());
+  group_.time.OnState(state_machine_->GroupClock(), state_machine_->ClockOffsetMs(), group_.Now());
   group_.view.applied.store(index.value(), std::memory_order_release);
   RunWaiters(false);
   group_.inbox.Enqueue(GroupInbox::Urgency::kNow,

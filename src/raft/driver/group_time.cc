@@ -18,10 +18,11 @@ constexpr Duration kLateMax = std::chrono::seconds(5);
 constexpr Duration kAgreement = std::chrono::seconds(1);
 constexpr Duration kPatience = std::chrono::seconds(1);
 
+constexpr std::int64_t kMillisMax = INT64_MAX / 4 / 1'000'000 * 3;
+
 // A broken wall clock counts as 1970, or as the year 2189: nanoseconds fit into 64 bits up to then.
 // Never 0, which stands for "not known".
 Duration SinceEpoch(UnixMillis time) {
-  constexpr std::int64_t kMillisMax = INT64_MAX / 4 / 1'000'000 * 3;
   return std::chrono::milliseconds(std::clamp<std::int64_t>(time.value, 1, kMillisMax));
 }
 
@@ -29,10 +30,23 @@ UnixMillis ToMillis(Duration since_epoch) {
   return {std::chrono::floor<std::chrono::milliseconds>(since_epoch).count()};
 }
 
+Duration ToOffset(std::int64_t ms) {
+  return std::chrono::milliseconds(std::clamp(ms, -kMillisMax, kMillisMax));
+}
+
+Duration StampAt(Duration wall, Duration offset) {
+  const Duration highest = ToOffset(kMillisMax) + std::min(offset, Duration(0));
+  return std::max(std::min(wall, highest) - offset, Duration(0));
+}
+
 }  // namespace
 
-GroupTime::GroupTime(UnixMillis last_stamp, MonotonicTime now)
-    : time_(SinceEpoch(last_stamp)), at_(now), applied_(last_stamp), led_at_(now) {}
+GroupTime::GroupTime(UnixMillis last_stamp, MonotonicTime now, std::int64_t offset_ms)
+    : time_(SinceEpoch(last_stamp)),
+      at_(now),
+      applied_(last_stamp),
+      led_at_(now),
+      offset_(ToOffset(offset_ms)) {}
 
 void GroupTime::Advance(MonotonicTime now) {
   if (now <= at_) return;
@@ -73,6 +87,20 @@ void GroupTime::OnApplied(UnixMillis stamp, MonotonicTime now) {
   RaiseTo(stamp, now);
 }
 
+void GroupTime::OnState(UnixMillis clock, std::int64_t offset_ms, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  applied_ = std::max(applied_, clock);
+  RaiseTo(clock, now);
+  offset_ = ToOffset(offset_ms);
+}
+
+std::int64_t GroupTime::SkewMs(UnixMillis wall, MonotonicTime now) {
+  MutexLock lock(mutex_);
+  Advance(now);
+  if (!is_known_) return 0;
+  return ToMillis(time_).value + ToMillis(offset_).value - ToMillis(SinceEpoch(wall)).value;
+}
+
 void GroupTime::OnLeaderTime(UnixMillis time, MonotonicTime now) {
   MutexLock lock(mutex_);
   Advance(now);
@@ -98,7 +126,8 @@ void GroupTime::OnWallClock(NodeId voter, UnixMillis wall, MonotonicTime now) {
   wall_offsets_[voter] = SinceEpoch(wall) - now.since_boot;
 }
 
-void GroupTime::Steer(const Configuration& configuration, MonotonicTime now) {
+std::optional<std::int64_t> GroupTime::Steer(const Configuration& configuration,
+                                             MonotonicTime now) {
   MutexLock lock(mutex_);
   Advance(now);
   // What is not known may be anything. So a majority's clocks show `low` or more, and a majority's
@@ -114,17 +143,19 @@ void GroupTime::Steer(const Configuration& configuration, MonotonicTime now) {
         .since_boot;
   };
   const Duration low = quorum_reading(1);
-  if (low == Duration::min()) return;  // no majority has answered
+  if (low == Duration::min()) return std::nullopt;  // no majority has answered
   const Duration high = -quorum_reading(-1);
 
   if (!is_known_) {
     if (!answered_at_) answered_at_ = now;
-    if (high - low > kAgreement && now < *answered_at_ + kPatience) return;
-    time_ = std::max(time_, low);
+    if (high - low > kAgreement && now < *answered_at_ + kPatience) return std::nullopt;
+    time_ = std::max(time_, StampAt(low, offset_));
     is_known_ = true;
   }
-  correction_ = std::clamp(Duration(0), low - time_, high - time_);
+  correction_ =
+      std::clamp(Duration(0), StampAt(low, offset_) - time_, StampAt(high, offset_) - time_);
   led_at_ = at_;
+  return ToMillis(std::clamp(offset_, low - time_, high - time_)).value;
 }
 
 }  // namespace seshat

@@ -4,9 +4,11 @@
 // wall clocks do. It is steered towards the median of the voters' wall clocks, but hardly changes
 // its pace for that. The other nodes reckon along with the leader, so that the next one goes on
 // from there. Only where nobody is left who knows the time does a majority of wall clocks set it.
+// After a clock correction, its stamps follow the wall clocks at a logged offset.
 // It reads no clock: readings are passed in.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <optional>
 
@@ -22,7 +24,7 @@ namespace seshat {
 class GroupTime {
  public:
   // `last_stamp`: the highest that has been applied here; 0: none.
-  GroupTime(UnixMillis last_stamp, MonotonicTime now);
+  GroupTime(UnixMillis last_stamp, MonotonicTime now, std::int64_t offset_ms = 0);
 
   // The group's time; 0 while this node does not know it: then nothing may be stamped.
   UnixMillis Current(MonotonicTime now);
@@ -34,6 +36,8 @@ class GroupTime {
 
   // An entry with this stamp is applied here.
   void OnApplied(UnixMillis stamp, MonotonicTime now);
+  // The state machine has this clock and offset now.
+  void OnState(UnixMillis clock, std::int64_t offset_ms, MonotonicTime now);
   // The present leader says what time it is.
   void OnLeaderTime(UnixMillis time, MonotonicTime now);
   // A voter says so to a candidate. No leader before can have counted further than the voters that
@@ -43,8 +47,11 @@ class GroupTime {
   // What a voter's wall clock shows.
   void OnWallClock(NodeId voter, UnixMillis wall, MonotonicTime now);
   // For a leader: goes by the wall clocks it has heard of. Now and then; and whenever it has heard
-  // of another while the time is not known.
-  void Steer(const Configuration& configuration, MonotonicTime now);
+  // of another while the time is not known. Returns the offset with which no steering would be
+  // needed; nothing while the time or a majority's wall clocks are unknown.
+  std::optional<std::int64_t> Steer(const Configuration& configuration, MonotonicTime now);
+  // How far the time that clients see is ahead of `wall`; 0 while the time is not known.
+  std::int64_t SkewMs(UnixMillis wall, MonotonicTime now);
 
  private:
   void Advance(MonotonicTime now) SESHAT_REQUIRES(mutex_);
@@ -58,6 +65,7 @@ class GroupTime {
   bool is_known_ SESHAT_GUARDED_BY(mutex_) = false;
   UnixMillis applied_ SESHAT_GUARDED_BY(mutex_);    // the highest stamp
   MonotonicTime led_at_ SESHAT_GUARDED_BY(mutex_);  // the leader's last word, or this node's own
+  Duration offset_ SESHAT_GUARDED_BY(mutex_);       // wall time minus stamp
   // Since when a majority's wall clocks are known.
   std::optional<MonotonicTime> answered_at_ SESHAT_GUARDED_BY(mutex_);
   std::map<NodeId, Duration> wall_offsets_ SESHAT_GUARDED_BY(mutex_);  // wall minus monotonic

@@ -84,10 +84,10 @@ Reply TimeReply(std::int64_t ms) {
 // Of the clock that lifetimes and EXPIREAT go by, where this node has a group.
 Reply Time(Session& session, Arguments /*arguments*/) {
   const std::map<GroupId, GroupReplica> replicas = session.node->routing->router.Replicas();
-  const std::int64_t now_ms = replicas.empty()
-                                  ? session.node->env.ports.clock->WallNow().value
-                                  : replicas.begin()->second.group->CurrentStamp().value;
-  return TimeReply(now_ms);
+  if (replicas.empty()) return TimeReply(session.node->env.ports.clock->WallNow().value);
+  const GroupReplica& first = replicas.begin()->second;
+  return TimeReply(
+      ShiftTime(first.group->CurrentStamp(), first.info->hints.clock_offset_ms()).value);
 }
 
 Reply TimeInScript(ScriptCaller& caller, Arguments /*arguments*/) {

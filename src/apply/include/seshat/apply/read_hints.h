@@ -21,6 +21,7 @@ class ReadHints {
   bool MaySkipApplied(const CommandSpec& spec, Arguments arguments) const;
   // At least AppliedState::clock of all rows that were read before this call.
   UnixMillis clock() const { return UnixMillis{clock_ms_.load()}; }
+  std::int64_t clock_offset_ms() const { return clock_offset_ms_.load(); }
   // The budget of the shard's commands, which reads have too. 0: none.
   std::uint64_t command_bytes_max() const {
     return command_bytes_max_.load(std::memory_order_relaxed);
@@ -42,6 +43,8 @@ class ReadHints {
 
   std::atomic<std::uint64_t> version_{0};
   std::atomic<std::int64_t> clock_ms_{0};
+  std::atomic<std::int64_t> clock_offset_ms_{0};
+  std::uint64_t clock_correction_ = 0;  // the applier's
   std::atomic<std::uint64_t> command_bytes_max_{0};
   std::atomic<bool> is_closed_{false};
   std::atomic<bool> has_slots_{false};

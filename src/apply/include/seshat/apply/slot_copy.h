@@ -32,8 +32,10 @@ class ChangedRows {
  public:
   explicit ChangedRows(SlotSet slots) : slots_(std::move(slots)) {}
 
-  // The applier gives the result to Add once the batch is written.
-  std::vector<std::string> Select(const StateBatch& batch) SESHAT_EXCLUDES(mutex_);
+  // The applier gives the result to Add once the batch is written. `before` is the state
+  // without the batch.
+  std::vector<std::string> Select(const StateBatch& batch, const AppliedState& before)
+      SESHAT_EXCLUDES(mutex_);
   void Add(std::vector<std::string> row_keys) SESHAT_EXCLUDES(mutex_);
   // Any row may have changed.
   void LoseTrack() SESHAT_EXCLUDES(mutex_);

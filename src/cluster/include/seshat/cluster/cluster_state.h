@@ -49,6 +49,7 @@ struct ShardPlacement {
   std::vector<NodeId> wanted = {};
   std::string reason = {};            // why `wanted` was changed last
   std::vector<NodeId> learners = {};  // ascending; its other members, told with `replicas`
+  std::uint64_t canceled_move = 0;    // the id of the last canceled move from it
 
   bool IsOnEveryNode() const { return wanted.empty(); }
   // Whether `node` is one of its voters or learners, or is wanted.
@@ -72,11 +73,24 @@ struct SlotMove {
   // once `from` has copied the keys to their disks. Ascending.
   std::vector<NodeId> founders = {};
   std::uint64_t preload = 0;  // the number of the last attempt at that
+  bool is_canceling = false;  // the source decides whether the hand-over came first
 
   bool IsPreloading() const { return !founders.empty(); }
   bool Preloads(NodeId node) const;
 
   bool operator==(const SlotMove&) const = default;
+};
+
+// The newest correction of the shards' clocks. First each shard measures its offset, and then each
+// adopts the lowest. Source: docs/design.md#clock-correction.
+struct ClockCorrection {
+  std::uint64_t number = 0;    // 0: there was none
+  std::int64_t offset_ms = 0;  // the lowest so far
+  bool is_measured = false;
+  std::vector<GroupId> waiting = {};  // the shards that have yet to report this phase
+
+  bool Awaits(GroupId shard) const;
+  bool operator==(const ClockCorrection&) const = default;
 };
 
 // Who a data group's members are, by its entry at `index`.
@@ -102,6 +116,7 @@ struct ClusterState {
   std::vector<SlotMove> moves = {};      // ascending by id
   FeatureLevel feature_level = kFeatureLevelMin;
   ReplicatedLimits limits;
+  ClockCorrection correction = {};
 
   bool IsBootstrapped() const { return !cluster_id.empty(); }
   // Null when `node` is not a member. Lifetime: that of this object.
@@ -110,6 +125,8 @@ struct ClusterState {
   // Null: there is none. Lifetime: that of this object.
   const ShardPlacement* FindShard(GroupId group) const;
   const SlotMove* MoveOf(GroupId group) const;  // from it, or to it
+  // Whether `move` is still listed, and is not being canceled.
+  bool Wants(const SlotMove& move) const;
   // Whether there was such a shard, and is none any more.
   bool HasEnded(GroupId group) const;
   // Call it before proposing a change of shards or a lock: an older version stops at such an entry.

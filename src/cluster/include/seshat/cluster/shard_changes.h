@@ -24,6 +24,12 @@ struct ShardChange {
     // These need kFeatureLevelBounded.
     kBeginPreload = 7,  // supersedes the earlier attempts of `move`. Replies with the new number
     kFound = 8,  // a majority has the attempt `preload`: the shard starts. Replies 0 if superseded
+    // These need kFeatureLevelResilient.
+    kCancelMove = 9,       // `move` is to end without a hand-over, if that is still possible
+    kDropMove = 10,        // the source of `move` will never hand over
+    kCorrectClocks = 11,   // begins a ClockCorrection, which supersedes an unfinished one
+    kClockMeasured = 12,   // `shard` has measured `offset_ms` for `correction`
+    kClockCorrected = 13,  // `shard` has finished `correction`
   };
 
   Kind kind = Kind::kSplit;
@@ -34,6 +40,8 @@ struct ShardChange {
   std::uint64_t move = 0;             // SlotMove::id
   std::uint64_t preload = 0;          // SlotMove::preload
   std::string reason = {};            // for operators: "it has 1.2 GiB, more than 1 GiB"
+  std::uint64_t correction = 0;       // ClockCorrection::number
+  std::int64_t offset_ms = 0;
 };
 
 std::string EncodeShardChange(const ShardChange& change);

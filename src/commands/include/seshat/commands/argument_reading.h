@@ -105,9 +105,9 @@ inline constexpr ExpiryOption kInMillis{"px", true, 1};
 inline constexpr ExpiryOption kAtSeconds{"exat", false, 1000};
 inline constexpr ExpiryOption kAtMillis{"pxat", false, 1};
 
-// The instant that `amount` means. Throws "invalid expire time in '...' command" when it does not
+// The stamp that `amount` means. Throws "invalid expire time in '...' command" when it does not
 // fit into a time, or is not positive although `must_be_positive`.
-UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, UnixMillis now,
+UnixMillis ToExpiry(std::string_view amount, const ExpiryOption& option, const Transaction& txn,
                     std::string_view command, bool must_be_positive);
 
 // When EXPIRE and HEXPIRE replace a TTL.
@@ -130,7 +130,7 @@ struct TtlOptions {
 // Reads one option into `ttl`. Throws a syntax error for any other, and for a conflicting one.
 void ReadTtl(OptionCursor& cursor, std::string_view keyword, TtlOptions& ttl);
 // 0: the key has no expiry.
-UnixMillis ToExpiry(const TtlOptions& ttl, UnixMillis now, std::string_view command);
+UnixMillis ToExpiry(const TtlOptions& ttl, const Transaction& txn, std::string_view command);
 
 // The slots of the keys that begin with `prefix`: only one if it has a whole hash tag.
 SlotSet SlotsOfPrefix(std::string_view prefix);

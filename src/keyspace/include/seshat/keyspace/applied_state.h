@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -57,6 +58,21 @@ class DatabasePlaces {
   std::array<char, kDatabaseCount> places_ = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
 };
 
+// Adds `ms` to a time, within the valid range. The largest time, and values below 1, which mean
+// "none" or "long ago", stay as they are.
+UnixMillis ShiftTime(UnixMillis time, std::int64_t ms);
+
+// A shard's stamps catch up with those of the other shards: under a lock, all stored times are
+// raised by the same amount, and then the clock. Source: docs/design.md#clock-correction.
+struct ClockShift {
+  std::int64_t by_ms = 0;
+  std::int64_t offset_ms = 0;      // the shard's clock offset afterwards
+  std::string next_row = {};       // the values before this row key are done
+  std::uint64_t next_element = 0;  // and this many elements of that value
+
+  bool operator==(const ClockShift&) const = default;
+};
+
 // Threads: a value type; owned by its user.
 struct AppliedState {
   LogIndex index = {};
@@ -75,6 +91,10 @@ struct AppliedState {
   std::uint64_t command_bytes_max = 0;            // see EntryRules
   // Not 0 while the entry after `index` is written in parts: so many of its commands are applied.
   std::uint32_t next_entry_commands = 0;
+  // Wall time minus stamp. Stored times are stamps, and clients see wall time.
+  std::int64_t clock_offset_ms = 0;
+  std::uint64_t clock_correction = 0;  // the number of the last one that began here
+  std::optional<ClockShift> clock_shift = {};
 
   // Of all databases together.
   std::uint64_t KeyCount() const;

@@ -63,7 +63,8 @@ class ChangeTable {
   std::atomic<std::uint64_t> all_rows_{0};
 
   std::atomic<std::shared_ptr<const AppliedState>> applied_{std::make_shared<const AppliedState>()};
-  std::uint64_t last_move_ = 0;  // the applier's
+  std::uint64_t last_move_ = 0;         // the applier's
+  std::uint64_t clock_correction_ = 0;  // the applier's; 0 until it is finished
 };
 
 }  // namespace seshat

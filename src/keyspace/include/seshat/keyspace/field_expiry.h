@@ -40,6 +40,9 @@ class FieldExpiry {
   // Marks the fields that are due as expired, and removes about `bytes_max` of expired fields, but
   // at least one. Pre: the hash has field TTLs, and !AreAllDue(now).
   void Expire(UnixMillis now, std::size_t bytes_max);
+  // For a ClockShift: adds `ms` to the n-th TTL, in an order that this does not change. The caller
+  // updates the head. Returns the size of the element; 0: there is none. Pre: it has field TTLs.
+  std::size_t Shift(std::uint64_t n, std::int64_t ms);
 
  private:
   Row& SecondRoot() const;

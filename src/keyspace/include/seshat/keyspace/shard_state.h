@@ -34,6 +34,9 @@ struct TransactionId {
   auto operator<=>(const TransactionId&) const = default;
 };
 
+// Holds the lock of a ClockShift. It has no coordinator, and is never aborted.
+inline constexpr TransactionId kClockShiftId{.number = 1, .home = kFirstDataGroup};
+
 // What a command needs, as far as its arguments tell.
 struct CommandScope {
   SlotSet slots = {};
@@ -86,6 +89,7 @@ struct ShardState {
   std::vector<TransactionId> decisions = {};  // that other shards may not have yet
   TransactionId importing = {};               // who may write keys into foreign slots
   std::uint64_t last_move = 0;                // the newest move that has changed `foreign`
+  std::uint64_t canceled_move = 0;  // no slots are handed over for this move or an earlier one
 
   bool TakesEverything() const { return foreign.empty() && locks.empty(); }
   SlotSet ForeignOrLocked() const;

@@ -55,6 +55,13 @@ class Transaction {
   Transaction& operator=(const Transaction&) = delete;
 
   UnixMillis now() const { return options_.now; }
+  // now() and all stored times are stamps. Convert each absolute time that a client gives or gets.
+  UnixMillis ToWall(UnixMillis stamp) const {
+    return ShiftTime(stamp, rows_.applied().clock_offset_ms);
+  }
+  UnixMillis ToStamp(UnixMillis wall) const {
+    return ShiftTime(wall, -rows_.applied().clock_offset_ms);
+  }
   const ReplicatedLimits& limits() const { return options_.limits; }
   const EncodingLimits& encodings() const { return options_.encodings; }
   const ChangeTable* changes() const { return options_.changes; }

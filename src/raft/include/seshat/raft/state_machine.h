@@ -77,6 +77,8 @@ class StateMachine {
   virtual LogIndex AppliedIndex() const = 0;
   // The highest stamp it has applied: where the group clock of a new leader begins.
   virtual UnixMillis GroupClock() const = 0;
+  // Wall time minus stamp, as the last clock correction has set it.
+  virtual std::int64_t ClockOffsetMs() const { return 0; }
 
   // Applies entries in order: every effect and the new applied index in one atomic batch (or
   // several, each complete in itself), then hands results to the waiters. Reads nothing but the

@@ -53,7 +53,7 @@ struct DataGroupInfo {
   KeyLookups lookups;                              // by this node, since start
   ReadHints hints;
   ChangeTable changes;
-  std::atomic<bool> needs_upkeep{false};  // it has locks, decisions or foreign keys
+  std::atomic<bool> needs_upkeep{false};  // it has locks, decisions, an import or foreign keys
   std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
   ExpirySchedule expiries;
   StateMarks marks;
@@ -91,6 +91,7 @@ class DataStateMachine final : public StateMachine {
 
   LogIndex AppliedIndex() const override { return applied().index; }
   UnixMillis GroupClock() const override { return applied().clock; }
+  std::int64_t ClockOffsetMs() const override { return applied().clock_offset_ms; }
   Status Apply(std::vector<CommittedEntry> entries) override;
   Status Reopen() override;
   Result<StateFacts> Describe(const StateView& view) const override;

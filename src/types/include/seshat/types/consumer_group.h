@@ -5,6 +5,7 @@
 // found by the group and by the consumer. Source: docs/formats.md.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -38,6 +39,10 @@ struct PendingEntry {
 };
 
 std::vector<std::string> GroupNames(const Stream& stream);
+
+// For a ClockShift: adds `ms` to the times in the n-th element of a stream's groups. Returns the
+// size of the element; 0: there is none.
+std::size_t ShiftGroupTimes(Keyspace& rows, Row& stream, std::uint64_t n, std::int64_t ms);
 
 // Threads: owned by its user. Lifetime: must not outlive its stream. No other ConsumerGroup changes
 // this one meanwhile.
