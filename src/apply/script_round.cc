@@ -53,15 +53,57 @@ auto Uncharged(Keyspace& rows, const Run& run) -> Result<decltype(run())> {
   return result;
 }
 
+// The rows of a group as of the first read. Entries may be applied while a round runs, such as
+// those of another leader, and a root must still find its pages. Threads: owned by its round.
+class PinnedRows final : public RowSource {
+ public:
+  PinnedRows(const StateStore& store, GroupId group) : store_(store), group_(group) {}
+
+  std::string Read(std::string_view row_key) override {
+    return RowOrThrow(row_key, View().Get(row_key, ReadTier::kAnywhere));
+  }
+  void Scan(std::string_view first, std::string_view end,
+            const std::function<bool(std::string_view, std::string_view)>& visit) override {
+    const Status scanned = View().Scan(first, end, visit);
+    if (!scanned) throw StoreFailure{scanned.error()};
+  }
+
+  AppliedState ReadApplied() {
+    Result<AppliedState> applied = ReadAppliedState(View());
+    if (!applied) throw StoreFailure{std::move(applied).error()};
+    // A new shard has no slots, but records that only with its first entry.
+    if (applied->index == LogIndex() && group_ != kFirstDataGroup &&
+        applied->shard.foreign.empty()) {
+      applied->shard.foreign = SlotSet::All();
+    }
+    return *std::move(applied);
+  }
+
+ private:
+  const StateView& View() {
+    if (view_ != nullptr) return *view_;
+    Result<std::unique_ptr<StateView>> view = store_.View(group_);
+    if (!view) throw StoreFailure{std::move(view).error()};
+    view_ = *std::move(view);
+    return *view_;
+  }
+
+  const StateStore& store_;
+  const GroupId group_;
+  std::unique_ptr<StateView> view_;
+};
+
 // Texts come from shard 1, and so do the sessions of a batch. All other rows come from the shard
 // that runs or from what is gathered. Threads: owned by its round.
 class RoundRows final : public RowSource {
  public:
   RoundRows(const StateStore& store, GroupId group, RowSource* gathered)
-      : texts_(MakeStoreRows(store, kFirstDataGroup)),
-        stored_(MakeStoreRows(store, group)),
-        others_(gathered != nullptr ? *gathered : *stored_) {}
+      : stored_(store, group),
+        first_shard_(store, kFirstDataGroup),
+        texts_(group == kFirstDataGroup ? stored_ : first_shard_),
+        others_(gathered != nullptr ? *gathered : stored_) {}
 
+  AppliedState ReadApplied() { return stored_.ReadApplied(); }
   std::string Read(std::string_view row_key) override { return SourceOf(row_key).Read(row_key); }
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override {
@@ -73,12 +115,13 @@ class RoundRows final : public RowSource {
     const bool is_text = row_key.starts_with(kScriptRowPrefix) ||
                          row_key.starts_with(kLibraryRowPrefix) ||
                          row_key.starts_with(kUserRowPrefix);
-    if (is_text) return *texts_;
-    return row_key.starts_with(kSessionRowPrefix) ? *stored_ : others_;
+    if (is_text) return texts_;
+    return row_key.starts_with(kSessionRowPrefix) ? stored_ : others_;
   }
 
-  const std::unique_ptr<RowSource> texts_;
-  const std::unique_ptr<RowSource> stored_;
+  PinnedRows stored_;
+  PinnedRows first_shard_;
+  RowSource& texts_;
   RowSource& others_;
 };
 
@@ -142,8 +185,10 @@ std::optional<NothingYet> NothingYet::Decode(const Reply& reply) {
 
 Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
                                                         const Options& options) {
-  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(store, options.group));
-  return std::unique_ptr<ScriptRound>(new ScriptRound(store, nullptr, options, applied));
+  auto source = std::make_unique<RoundRows>(store, options.group, nullptr);
+  SESHAT_TRY_ASSIGN(const AppliedState applied, Guarded([&] { return source->ReadApplied(); }));
+  return std::unique_ptr<ScriptRound>(
+      new ScriptRound(std::move(source), nullptr, options, applied));
 }
 
 std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
@@ -153,17 +198,18 @@ std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, Gathere
       .last_tree = GatheredRows::kLastTree,
       .feature_level = is_upgraded ? kFeatureLevelBounded : kFeatureLevelMin};
   std::unique_ptr<ScriptRound> round(
-      new ScriptRound(store, &gathered, {.group = kFirstDataGroup, .limits = limits}, applied));
+      new ScriptRound(std::make_unique<RoundRows>(store, kFirstDataGroup, &gathered), &gathered,
+                      {.group = kFirstDataGroup, .limits = limits}, applied));
   gathered.Attach(round->rows_.applied());
   round->rows_.SpanShards();
   round->rows_.ReportKeys(true);  // clients of any node may listen
   return round;
 }
 
-ScriptRound::ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
-                         const AppliedState& applied)
+ScriptRound::ScriptRound(std::unique_ptr<RowSource> source, GatheredRows* gathered,
+                         const Options& options, const AppliedState& applied)
     : gathered_(gathered),
-      source_(std::make_unique<RoundRows>(store, options.group, gathered)),
+      source_(std::move(source)),
       rows_(*source_, applied),
       begun_at_(applied.revision),
       options_{.entry_time = rows_.BeginEntry(options.stamp, options.term),
@@ -224,6 +270,8 @@ Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
   try {
     if (gathered_ != nullptr) gathered_->Require(scope());
     Result<Reply> reply = Guarded(run);
+    // Gathered rows that do not fit together are damaged only if none of them has changed.
+    if (!reply && gathered_ != nullptr) gathered_->CheckReads();
     rows_.ChargeLastEdit();
     return reply;
   } catch (OverBudget& over) {

@@ -62,6 +62,21 @@ TEST_F(ScriptRoundTest, NothingIsAppliedWhenSomethingHasChangedSince) {
   EXPECT_EQ(shard_.RunLine("EXISTS k"), Reply::Integer(0));
 }
 
+TEST_F(ScriptRoundTest, SeesNothingThatIsAppliedWhileItRuns) {
+  const std::string element(200, 'x');
+  for (int i = 0; i < 100; ++i) shard_.Run({"RPUSH", "list", element});
+  const std::unique_ptr<ScriptRound> round = Begin(shard_);
+  EXPECT_EQ(Call(*round, {"LLEN", "list"}), ":100\n");
+
+  shard_.RunLine("DEL list");
+  shard_.RunLine("SET later 1");
+  shard_.RunLine("SESHAT.SETTEXT LIBRARY later text");
+
+  EXPECT_EQ(Call(*round, {"LINDEX", "list", "50"}), ToText(Reply::Bulk(element)));
+  EXPECT_EQ(Call(*round, {"KEYS", "*"}), ToText(Reply::Array({Reply::Bulk("list")})));
+  EXPECT_EQ(round->FindText(TextKind::kLibrary, "later").value(), std::nullopt);
+}
+
 TEST_F(ScriptRoundTest, WhoWaitsIsServedByAScript) {
   std::string waiting = EncodeClientCommand(0, std::vector<std::string_view>{"BLPOP", "q", "0"});
   AppendOrigin(waiting, {.session = 7, .number = 1, .node = 1});

@@ -1,10 +1,12 @@
 """Scripts on three nodes: each runs once, whatever happens to the leader, and can be stopped."""
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
-from cluster import PATIENCE, wait_until
+from cluster import PATIENCE, Cluster, wait_until
+from resp_connection import Connection
 
 INCREMENT = "return redis.call('incr', KEYS[1])"
 
@@ -90,3 +92,31 @@ def test_functions_are_there_after_a_change_of_leader(cluster):
     leader.kill()
     for calls, node in enumerate(cluster.others(leader), 1):
         assert node.client().fcall("add", 1, "k", 2) == 2 * calls
+
+
+# The write keeps the list's root in the round. Its other pages are first read once the script sees
+# the key `deleted`, which it never should.
+READ_AFTER_DELETION = """
+    if redis.call('exists', KEYS[1]) == 0 then return 'gone' end
+    redis.call('lset', KEYS[1], 0, 'first')
+    while #redis.call('keys', 'deleted*') == 0 do end
+    return redis.call('lrange', KEYS[1], 0, -1)"""
+
+
+def test_a_node_survives_when_the_next_leader_deletes_what_its_script_reads(tmp_path):
+    with Cluster(tmp_path) as cluster, ThreadPoolExecutor() as pool:
+        old = cluster.leader()
+        new = cluster.others(old)[0]
+        admin = Connection(old.client_port, 60)
+        admin.call("RPUSH", "list", *["x" * 200] * 200)
+        admin.call("CONFIG", "SET", "busy-reply-threshold", 10)
+        reply = pool.submit(old.client(socket_timeout=60).eval, READ_AFTER_DELETION, 1, "list")
+        wait_until(lambda: admin.call("PING") != b"PONG", 10, "the script runs")
+
+        assert old.ask("leader", "transfer", "--group", "data", "--to", new.id).returncode == 0
+        new.client().pipeline().delete("list").set("deleted", 1).execute()
+        index = new.group()["applied"]
+        wait_until(lambda: old.group()["applied"] >= index, 10, "the old leader applies it")
+
+        assert admin.call("SCRIPT", "KILL") == b"OK"
+        assert reply.result() == b"gone", "it runs again on the new leader"

@@ -58,7 +58,8 @@ class ScriptRound {
     ReplicatedLimits limits = {};
     std::uint64_t random_seed = 0;  // of reads
   };
-  // Pre: all that was proposed before has been applied. May block, as all that follows.
+  // The round sees the shard as it is now, whatever is applied later. May block, as all that
+  // follows. Errors: also kNotFound, if the replica has been removed.
   static Result<std::unique_ptr<ScriptRound>> Begin(const StateStore& store,
                                                     const Options& options);
   // Lifetime: must not outlive `gathered`.
@@ -129,7 +130,7 @@ class ScriptRound {
   Result<Reply> TakeWrites(const TakeChanges& take);
 
  private:
-  ScriptRound(const StateStore& store, GatheredRows* gathered, const Options& options,
+  ScriptRound(std::unique_ptr<RowSource> source, GatheredRows* gathered, const Options& options,
               const AppliedState& applied);
 
   // What `run` gives, unless the run is interrupted. `scope` gives what it needs.
