@@ -220,7 +220,7 @@ void SimDisk::Append(Operation operation) {
 void SimDisk::StartSync() {
   if (is_syncing_ || is_paused_ || queue_.empty()) return;
   is_syncing_ = true;
-  if (meter_) sync_timer_.emplace(*meter_, DiskOperation::kLogSync);
+  if (meter_) sync_timer_.emplace(*meter_, TimedOperation::kLogSync);
   if (next_sync_observer_) std::exchange(next_sync_observer_, nullptr)();
   std::vector<UniqueFunction<void()>> callbacks;
   for (QueuedWrite& queued : std::exchange(queue_, {})) {

@@ -28,7 +28,7 @@ Duration LatencyMean::value() const {
   return Duration(sum_ > 0 ? std::llround(sum_of_squares_ / sum_) : 0);
 }
 
-DiskMeter::Timer::Timer(DiskMeter& meter, DiskOperation operation, std::size_t bytes)
+DiskMeter::Timer::Timer(DiskMeter& meter, TimedOperation operation, std::size_t bytes)
     : meter_(meter),
       operation_(operation),
       counts_from_(meter.clock_.Now() + kTransferTimePerByte * static_cast<std::int64_t>(bytes)) {
@@ -40,8 +40,8 @@ DiskMeter::Timer::~Timer() {
   const MonotonicTime now = meter_.clock_.Now();
   const MutexLock lock(meter_.mutex_);
   std::erase(meter_.open_, this);
-  if (operation_ == DiskOperation::kRead) meter_.ended_.reads.Add(now - counts_from_);
-  if (operation_ == DiskOperation::kLogSync) meter_.ended_.log_syncs.Add(now - counts_from_);
+  if (operation_ == TimedOperation::kRead) meter_.ended_.reads.Add(now - counts_from_);
+  if (operation_ == TimedOperation::kLogSync) meter_.ended_.log_syncs.Add(now - counts_from_);
 }
 
 DiskSample DiskMeter::TakeSample() {

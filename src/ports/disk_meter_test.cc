@@ -14,7 +14,7 @@ class DiskMeterTest : public testing::Test, Clock {
  protected:
   MonotonicTime Now() const override { return now; }
   UnixMillis WallNow() const override { return {}; }
-  void Time(DiskOperation operation, Duration took, std::size_t bytes = 0) {
+  void Time(TimedOperation operation, Duration took, std::size_t bytes = 0) {
     const DiskMeter::Timer timer(meter, operation, bytes);
     now = now + took;
   }
@@ -24,8 +24,8 @@ class DiskMeterTest : public testing::Test, Clock {
 };
 
 TEST_F(DiskMeterTest, AnOperationCountsWhileItIsOpenAndOnceAfterwards) {
-  std::optional<DiskMeter::Timer> timer(std::in_place, meter, DiskOperation::kLogSync);
-  Time(DiskOperation::kOther, milliseconds(700));
+  std::optional<DiskMeter::Timer> timer(std::in_place, meter, TimedOperation::kLogSync);
+  Time(TimedOperation::kOther, milliseconds(700));
   EXPECT_EQ(meter.TakeSample().oldest_open, milliseconds(700));
 
   timer.reset();
@@ -38,21 +38,21 @@ TEST_F(DiskMeterTest, AnOperationCountsWhileItIsOpenAndOnceAfterwards) {
 }
 
 TEST_F(DiskMeterTest, CachedReadsDoNotHideASlowOne) {
-  for (int i = 0; i < 1000; ++i) Time(DiskOperation::kRead, std::chrono::microseconds(5));
-  Time(DiskOperation::kRead, milliseconds(200));
+  for (int i = 0; i < 1000; ++i) Time(TimedOperation::kRead, std::chrono::microseconds(5));
+  Time(TimedOperation::kRead, milliseconds(200));
 
   EXPECT_GT(meter.TakeSample().reads.value(), milliseconds(190));
 }
 
 TEST_F(DiskMeterTest, ALargeSyncIsNotSlow) {
-  Time(DiskOperation::kLogSync, milliseconds(3000), 500 << 20);
+  Time(TimedOperation::kLogSync, milliseconds(3000), 500 << 20);
 
   EXPECT_EQ(meter.TakeSample().log_syncs.value(), std::chrono::microseconds(1));
 }
 
 TEST_F(DiskMeterTest, ARestartForgetsAPause) {
-  const DiskMeter::Timer timer(meter, DiskOperation::kRead);
-  Time(DiskOperation::kRead, milliseconds(5000));
+  const DiskMeter::Timer timer(meter, TimedOperation::kRead);
+  Time(TimedOperation::kRead, milliseconds(5000));
 
   meter.Restart();
   now = now + milliseconds(1);

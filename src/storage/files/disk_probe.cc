@@ -14,18 +14,18 @@ void ProbeDisk(const std::filesystem::path& data_dir, DiskMeter& meter) {
   std::array<char, 4096> block{1};  // some file systems do not store zeros
   FileDescriptor file;
   {
-    const DiskMeter::Timer timer(meter, DiskOperation::kOther);
+    const DiskMeter::Timer timer(meter, TimedOperation::kOther);
     file = FileDescriptor(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
     if (file.get() < 0) return;
     ::unlink(path.c_str());
     if (::pwrite(file.get(), block.data(), block.size(), 0) < 0) return;
   }
   {
-    const DiskMeter::Timer timer(meter, DiskOperation::kLogSync);
+    const DiskMeter::Timer timer(meter, TimedOperation::kLogSync);
     if (::fdatasync(file.get()) != 0) return;
   }
   ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_DONTNEED);
-  const DiskMeter::Timer timer(meter, DiskOperation::kRead);
+  const DiskMeter::Timer timer(meter, TimedOperation::kRead);
   [[maybe_unused]] const ssize_t bytes = ::pread(file.get(), block.data(), block.size(), 0);
 }
 

@@ -22,19 +22,19 @@ class MeteredReader : public rocksdb::FSRandomAccessFileOwnerWrapper {
 
   IOStatus Read(std::uint64_t offset, std::size_t bytes, const IOOptions& options,
                 rocksdb::Slice* result, char* scratch, IODebugContext* context) const override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kRead, bytes);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kRead, bytes);
     return FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, context);
   }
   IOStatus MultiRead(rocksdb::FSReadRequest* requests, std::size_t count, const IOOptions& options,
                      IODebugContext* context) override {
     std::size_t bytes = 0;
     for (const rocksdb::FSReadRequest& request : std::span(requests, count)) bytes += request.len;
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther, bytes);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther, bytes);
     return FSRandomAccessFileOwnerWrapper::MultiRead(requests, count, options, context);
   }
   IOStatus Prefetch(std::uint64_t offset, std::size_t bytes, const IOOptions& options,
                     IODebugContext* context) override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther, bytes);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther, bytes);
     return FSRandomAccessFileOwnerWrapper::Prefetch(offset, bytes, options, context);
   }
 
@@ -44,7 +44,8 @@ class MeteredReader : public rocksdb::FSRandomAccessFileOwnerWrapper {
 
 class MeteredWriter : public rocksdb::FSWritableFileOwnerWrapper {
  public:
-  MeteredWriter(std::unique_ptr<rocksdb::FSWritableFile> file, DiskMeter& meter, DiskOperation sync)
+  MeteredWriter(std::unique_ptr<rocksdb::FSWritableFile> file, DiskMeter& meter,
+                TimedOperation sync)
       : FSWritableFileOwnerWrapper(std::move(file)), meter_(meter), sync_(sync) {}
 
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& options,
@@ -69,11 +70,11 @@ class MeteredWriter : public rocksdb::FSWritableFileOwnerWrapper {
 
  private:
   DiskMeter::Timer TimeAppend(const rocksdb::Slice& data) {
-    return {meter_, DiskOperation::kOther, unsynced_bytes_ += data.size()};
+    return {meter_, TimedOperation::kOther, unsynced_bytes_ += data.size()};
   }
 
   DiskMeter& meter_;
-  const DiskOperation sync_;
+  const TimedOperation sync_;
   std::atomic<std::size_t> unsynced_bytes_ = 0;  // another thread may sync
 };
 
@@ -85,7 +86,7 @@ class MeteredRewriter : public rocksdb::FSRandomRWFileOwnerWrapper {
 
   IOStatus Write(std::uint64_t offset, const rocksdb::Slice& data, const IOOptions& options,
                  IODebugContext* context) override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther, data.size());
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther, data.size());
     return FSRandomRWFileOwnerWrapper::Write(offset, data, options, context);
   }
 
@@ -99,12 +100,12 @@ class MeteredDirectory : public rocksdb::FSDirectoryWrapper {
       : FSDirectoryWrapper(std::move(directory)), meter_(meter) {}
 
   IOStatus Fsync(const IOOptions& options, IODebugContext* context) override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther);
     return FSDirectoryWrapper::Fsync(options, context);
   }
   IOStatus FsyncWithDirOptions(const IOOptions& options, IODebugContext* context,
                                const rocksdb::DirFsyncOptions& reason) override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther);
     return FSDirectoryWrapper::FsyncWithDirOptions(options, context, reason);
   }
 
@@ -122,23 +123,23 @@ class MeteredFileSystem : public rocksdb::FileSystemWrapper {
   IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
                                std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
                                IODebugContext* context) override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther);
     return Wrap<MeteredReader>(target()->NewRandomAccessFile(path, options, file, context), *file);
   }
   IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                            std::unique_ptr<rocksdb::FSWritableFile>* file,
                            IODebugContext* context) override {
-    const DiskMeter::Timer timer(meter_, DiskOperation::kOther);
+    const DiskMeter::Timer timer(meter_, TimedOperation::kOther);
     return Wrap<MeteredWriter>(
         target()->NewWritableFile(path, options, file, context), *file,
-        path.ends_with(".log") ? DiskOperation::kLogSync : DiskOperation::kOther);
+        path.ends_with(".log") ? TimedOperation::kLogSync : TimedOperation::kOther);
   }
   // An ingestion syncs its files in this way.
   IOStatus ReopenWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                               std::unique_ptr<rocksdb::FSWritableFile>* file,
                               IODebugContext* context) override {
     return Wrap<MeteredWriter>(target()->ReopenWritableFile(path, options, file, context), *file,
-                               DiskOperation::kOther);
+                               TimedOperation::kOther);
   }
   IOStatus NewRandomRWFile(const std::string& path, const rocksdb::FileOptions& options,
                            std::unique_ptr<rocksdb::FSRandomRWFile>* file,

@@ -11,7 +11,7 @@
 
 namespace seshat {
 
-enum class DiskOperation : std::uint8_t {
+enum class TimedOperation : std::uint8_t {
   kRead,
   kLogSync,
   kOther,  // counts only while it is open
@@ -44,7 +44,7 @@ class DiskMeter {
   // needs to transfer `bytes` does not count.
   class Timer {
    public:
-    Timer(DiskMeter& meter, DiskOperation operation, std::size_t bytes = 0);
+    Timer(DiskMeter& meter, TimedOperation operation, std::size_t bytes = 0);
     ~Timer();
     Timer(const Timer&) = delete;
     Timer& operator=(const Timer&) = delete;
@@ -53,7 +53,7 @@ class DiskMeter {
     friend class DiskMeter;
 
     DiskMeter& meter_;
-    const DiskOperation operation_;
+    const TimedOperation operation_;
     MonotonicTime counts_from_;  // guarded by the meter's mutex
   };
 
