@@ -204,6 +204,17 @@ groups:
             affected, but log timestamps are. Fix the machine's time synchronization.
           runbook: docs/monitoring.md#clock-jumps
 
+      - alert: SeshatLinkDown
+        expr: transport_peer_relay{job="seshat"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link from node {{ $labels.node_id }} to node {{ $labels.peer }} is down"
+          description: >-
+            Node {{ $value }} relays the traffic, which adds latency and load. Check the routes and
+            firewalls between the two nodes.
+          runbook: docs/monitoring.md#link-down
+
       - alert: SeshatCertificateExpiresSoon
         expr: tls_certificate_expiry_timestamp_seconds{job="seshat"} - time() < 14 * 86400
         for: 5m

@@ -6,6 +6,7 @@ seshat_layer(transport
     peer_acceptor.cc
     peer_connection.cc
     peer_dialer.cc
+    stream_relay.cc
     tcp_transport.cc
     timer_queue.cc
     transport_context.cc
@@ -16,7 +17,7 @@ seshat_layer(transport
     framing_test.cc
     handshake_test.cc
     join_call_test.cc
-    strange_peer_test.cc
+    strange_peer_test.cc stream_relay_test.cc
     tcp_transport_test.cc transport_calls_test.cc
     timer_queue_test.cc tls_transport_test.cc
     name_resolver_test.cc

@@ -130,6 +130,9 @@ Status CheckHello(const LocalEnd& local, const v1::Hello& hello) {
                               local.node_id.value(), hello.to_node_id()));
   }
   if (hello.node_id() == 0) return Malformed("node id 0");
+  if (hello.relay_to() != 0 && (IsJoin(hello) || hello.relayed_by() != 0)) {
+    return Malformed("a request to relay a join or a relayed stream");
+  }
   if (hello.node_id() == local.node_id.value()) {
     return Refuse(fmt::format("two nodes have the id {}", local.node_id.value()));
   }

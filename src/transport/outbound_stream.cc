@@ -7,6 +7,7 @@
 
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
+#include "seshat/net/tls_context.h"
 #include "seshat/ports/turn.h"
 
 namespace seshat {
@@ -23,20 +24,31 @@ OutboundStream::OutboundStream(std::shared_ptr<TransportContext> context,
                                                    context_->clock, *this)),
       local_(context_->Local()),
       assembler_(context_->options.payload_bytes_max),
-      queue_(QueueBytesMax(context_->options, kind)) {
-  FillHello(local_, peer_, UnpredictableBytes(kNonceBytes), hello_);
-  hello_.set_channel(WireChannel(kind_));
-}
+      queue_(QueueBytesMax(context_->options, kind)) {}
 
-void OutboundStream::Start(const std::string& address) {
+void OutboundStream::Start(const std::string& address, NodeId relay) {
   {
     MutexLock lock(mutex_);
     self_ = shared_from_this();
   }
-  connection_->Dial(context_->names, address);
+  PrepareHello(relay == kNoNode ? peer_ : relay);
+  if (relay != kNoNode) hello_.set_relay_to(peer_.value());
+  const std::shared_ptr<const TlsContext>& tls = context_->options.tls;
+  connection_->Dial(context_->names, address, tls && tls->DialsWithTls());
+}
+
+void OutboundStream::PrepareHello(NodeId to) {
+  phase_ = Phase::kAwaitChallenge;
+  hello_.Clear();
+  FillHello(local_, to, UnpredictableBytes(kNonceBytes), hello_);
+  hello_.set_channel(WireChannel(kind_));
 }
 
 void OutboundStream::OnConnected() {
+  WriteHello();
+}
+
+void OutboundStream::WriteHello() {
   v1::PeerMessage message;
   *message.mutable_hello() = hello_;
   WriteHandshake(std::move(message));
@@ -49,6 +61,24 @@ void OutboundStream::Cancel(Error why) {
     if (!why_ended_) why_ended_ = why;
   }
   connection_->Cancel(std::move(why));
+}
+
+void OutboundStream::Hold() {
+  MutexLock lock(mutex_);
+  held_ = true;
+}
+
+void OutboundStream::Release() {
+  {
+    MutexLock lock(mutex_);
+    held_ = false;
+  }
+  Flush();
+}
+
+bool OutboundStream::IsDrained() {
+  MutexLock lock(mutex_);
+  return calls_.empty() && queue_.bytes() == 0 && !writing_;
 }
 
 void OutboundStream::Send(std::string bytes) {
@@ -126,7 +156,7 @@ bool OutboundStream::PrepareWrite() {
     write_message_ = *std::exchange(handshake_message_, std::nullopt);
     return true;
   }
-  if (!open_) return false;
+  if (!open_ || held_) return false;
   const std::size_t before = queue_.bytes();
   // A fresh message: a reused one would keep the largest payload that each of its frames ever held.
   write_message_ = v1::PeerMessage();
@@ -197,14 +227,9 @@ Status OutboundStream::HandleMessage(v1::PeerMessage& message) {
   if (phase_ == Phase::kAwaitChallenge && message.has_challenge()) {
     return HandleChallenge(message.challenge());
   }
-  if (phase_ == Phase::kAwaitWelcome && message.has_welcome()) {
-    phase_ = Phase::kOpen;
-    {
-      MutexLock lock(mutex_);
-      if (why_ended_) return std::unexpected(*why_ended_);
-      open_ = true;
-    }
-    owner_->OnStreamOpen(*this);
+  if (phase_ == Phase::kAwaitWelcome && message.has_welcome()) return HandleWelcome();
+  if (phase_ == Phase::kOpen && message.has_beacon() && kind_ == StreamKind::kControl) {
+    owner_->OnBeacon(*this, message.beacon());
     return {};
   }
   if (phase_ == Phase::kOpen && message.has_frames() && CarriesCalls(kind_)) {
@@ -221,6 +246,24 @@ Status OutboundStream::HandleChallenge(const v1::Challenge& challenge) {
   v1::PeerMessage message;
   FillProof(local_, hello_, challenge, *message.mutable_proof());
   WriteHandshake(std::move(message));
+  return {};
+}
+
+Status OutboundStream::HandleWelcome() {
+  if (hello_.relay_to() != 0) {  // the relay has connected us to the peer
+    const std::uint64_t relay = hello_.to_node_id();
+    PrepareHello(peer_);
+    hello_.set_relayed_by(relay);
+    WriteHello();
+    return {};
+  }
+  phase_ = Phase::kOpen;
+  {
+    MutexLock lock(mutex_);
+    if (why_ended_) return std::unexpected(*why_ended_);
+    open_ = true;
+  }
+  owner_->OnStreamOpen(*this);
   return {};
 }
 

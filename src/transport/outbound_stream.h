@@ -24,6 +24,7 @@ class OutboundStreamOwner {
   virtual ~OutboundStreamOwner() = default;
   // The peer has said Welcome: the stream takes payloads.
   virtual void OnStreamOpen(OutboundStream& stream) = 0;
+  virtual void OnBeacon(OutboundStream& /*stream*/, const v1::Beacon& /*beacon*/) {}
   // The stream has ended, open or not. Called once; nothing follows but the ends of its calls.
   virtual void OnStreamEnd(OutboundStream& stream, const Error& why) = 0;
 };
@@ -39,11 +40,19 @@ class OutboundStream final : public PeerConnectionHandler,
                  std::shared_ptr<OutboundStreamOwner> owner, NodeId peer, StreamKind kind,
                  StreamMetrics metrics);
 
-  // Dials and begins the handshake. Called once.
+  // Dials and begins the handshake. With a `relay`, `address` is that node's. Called once.
   // Pre: the stream is counted in context->dialed_streams; its end takes it off.
-  void Start(const std::string& address);
+  void Start(const std::string& address, NodeId relay = kNoNode);
   // Ends the stream soon; `why` is what its owner and its calls are told.
   void Cancel(Error why);
+  // Between these two, payloads are queued but not written.
+  void Hold();
+  void Release();
+
+  // Whether all is written and answered.
+  bool IsDrained();
+  // As PeerConnection::WasEstablished.
+  bool WasEstablished() const { return connection_->WasEstablished(); }
 
   // Drops, and counts, what cannot be queued.
   void Send(std::string bytes);
@@ -65,6 +74,9 @@ class OutboundStream final : public PeerConnectionHandler,
     std::optional<TimerQueue::Id> timer;
   };
 
+  void PrepareHello(NodeId to);
+  void WriteHello();
+  Status HandleWelcome();
   Status HandleMessage(v1::PeerMessage& message);
   Status HandleChallenge(const v1::Challenge& challenge);
   Status HandleFrames(v1::FrameBatch& batch);
@@ -104,6 +116,7 @@ class OutboundStream final : public PeerConnectionHandler,
   std::shared_ptr<OutboundStream> self_ SESHAT_GUARDED_BY(mutex_);
   std::optional<Error> why_ended_ SESHAT_GUARDED_BY(mutex_);  // set before the stream ends
   bool open_ SESHAT_GUARDED_BY(mutex_) = false;
+  bool held_ SESHAT_GUARDED_BY(mutex_) = false;
   bool writing_ SESHAT_GUARDED_BY(mutex_) = false;
   bool reading_ended_ SESHAT_GUARDED_BY(mutex_) = false;
   std::optional<v1::PeerMessage> handshake_message_ SESHAT_GUARDED_BY(mutex_);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <asio/post.hpp>
 #include <utility>
 #include <vector>
@@ -146,6 +147,11 @@ void InboundStream::OnIdle() {
     next.write = writing_ = true;
     write_message_ = v1::PeerMessage();
   }
+  if (sends_beacons_) {
+    v1::Beacon& beacon = *write_message_.mutable_beacon();
+    const std::shared_ptr<const Neighbors> neighbors = context_->neighbors();
+    for (const auto& [node, neighbor] : *neighbors) beacon.add_heard_nodes(node.value());
+  }
   Begin(next);
 }
 
@@ -155,6 +161,10 @@ bool InboundStream::OnMessage(v1::PeerMessage& message) {
     Refuse(handled.error());
     EndReading();
     return false;
+  }
+  if (phase_ == Phase::kHandedOver) {
+    OnDone();  // destroys this
+    return true;
   }
   MutexLock lock(mutex_);
   read_paused_ = !MayRead();
@@ -224,6 +234,7 @@ Status InboundStream::HandleProof(const v1::Proof& proof) {
   } else if (!context_->options.on_join) {
     return MakeError(ErrorCode::kPermissionDenied, "nobody can join at this node");
   }
+  if (hello_.relay_to() != 0) return HandOver();
   peer_ = NodeId(hello_.node_id());
   kind_ = kind;
   phase_ = Phase::kOpen;
@@ -233,10 +244,26 @@ Status InboundStream::HandleProof(const v1::Proof& proof) {
     open_ = true;
     replies_ = SendQueue(QueueBytesMax(context_->options, kind_));
   }
-  owner_.OnStreamAdmitted(shared_from_this());
+  number_ = owner_.OnStreamAdmitted(shared_from_this());
   v1::PeerMessage message;
   message.mutable_welcome();
   WriteHandshake(std::move(message));
+  const FeatureLevel level =
+      std::min(local_.identity.feature_level_max, FeatureLevel(hello_.feature_level_max()));
+  sends_beacons_ = kind_ == StreamKind::kControl && level >= kFeatureLevelResilient;
+  if (sends_beacons_) {
+    const TransportOptions& options = context_->options;
+    connection_->SetIdleInterval(std::min(options.beacon_interval, options.keepalive_interval));
+  }
+  return {};
+}
+
+Status InboundStream::HandOver() {
+  if (MutexLock lock(mutex_); closed_ || writing_) {
+    return MakeError(ErrorCode::kUnavailable, "the stream is closed or stalled");
+  }
+  SESHAT_TRY(owner_.StartRelay(hello_, connection_));
+  phase_ = Phase::kHandedOver;
   return {};
 }
 
@@ -273,6 +300,8 @@ Status InboundStream::HandleFrames(v1::FrameBatch& batch) {
 }
 
 void InboundStream::Deliver(Payload payload) {
+  if (is_superseded_) return Close();
+  if (!std::exchange(is_used_, true)) owner_.OnFirstPayload(*this);
   {
     MutexLock lock(mutex_);
     if (!open_) return;
@@ -363,23 +392,59 @@ void PeerAcceptor::EndHandshake(const InboundStream& stream) {
   handshakes_ -= in_handshake_.erase(&stream);
 }
 
-void PeerAcceptor::OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream) {
+std::uint64_t PeerAcceptor::OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream) {
   std::shared_ptr<InboundStream> replaced;
   {
     MutexLock lock(mutex_);
-    std::shared_ptr<InboundStream>& place = admitted_[{stream->peer(), stream->kind()}];
+    std::shared_ptr<InboundStream>& place =
+        admitted_[{stream->peer(), stream->kind(), stream->relay()}];
     replaced = std::exchange(place, stream);
   }
   if (replaced) replaced->Close();
   EndHandshake(*stream);
   if (stream->kind() == StreamKind::kControl) on_peer_alive_(stream->peer());
+  return ++admissions_;
+}
+
+void PeerAcceptor::OnFirstPayload(const InboundStream& stream) {
+  MutexLock lock(mutex_);
+  for (const auto& [key, other] : admitted_) {
+    if (other->peer() == stream.peer() && other->kind() == stream.kind()) other->YieldTo(stream);
+  }
+}
+
+Status PeerAcceptor::StartRelay(const v1::Hello& request,
+                                std::shared_ptr<PeerConnection> connection) {
+  const TransportOptions& options = context_->options;
+  const std::shared_ptr<const Neighbors> neighbors = context_->neighbors();
+  const auto target = neighbors->find(NodeId(request.relay_to()));
+  if (target == neighbors->end()) {
+    return MakeError(ErrorCode::kUnavailable,
+                     fmt::format("node {} cannot relay to node {}: it has no direct link",
+                                 options.node_id.value(), request.relay_to()));
+  }
+  if (relays_.size() >= options.relayed_streams_max) {
+    return MakeError(ErrorCode::kUnavailable, fmt::format("node {} relays {} streams, its limit",
+                                                          options.node_id.value(), relays_.size()));
+  }
+  const auto forget = [this](StreamRelay& ended) {
+    std::erase_if(relays_, [&](const auto& relay) { return relay.get() == &ended; });
+    context_->relayed_streams.Add(-1);
+    live_.Remove();
+  };
+  live_.Add();
+  context_->relayed_streams.Add(1);
+  relays_.push_back(
+      std::make_unique<StreamRelay>(*context_, request, std::move(connection), forget));
+  relays_.back()->Start(target->second.address);
+  return {};
 }
 
 void PeerAcceptor::OnStreamEnd(InboundStream& stream) {
   std::shared_ptr<InboundStream> forgotten;
   {
     MutexLock lock(mutex_);
-    const auto place = admitted_.find({stream.peer(), stream.kind()});
+    const auto place = admitted_.find({stream.peer(), stream.kind(), stream.relay()});
     if (place != admitted_.end() && place->second.get() == &stream) {
       forgotten = std::move(place->second);
       admitted_.erase(place);
@@ -394,10 +459,15 @@ void PeerAcceptor::ClosePeer(NodeId peer) {
   {
     MutexLock lock(mutex_);
     for (const auto& [key, stream] : admitted_) {
-      if (key.first == peer) streams.push_back(stream);
+      if (stream->peer() == peer) streams.push_back(stream);
     }
   }
   for (const auto& stream : streams) stream->Close();
+  asio::post(context_->io.context(), [this, peer] {
+    for (const auto& relay : relays_) {
+      if (relay->Involves(peer)) relay->Close();
+    }
+  });
 }
 
 void PeerAcceptor::Stop() {
@@ -414,6 +484,7 @@ void PeerAcceptor::CloseAll() {
     for (const auto& [key, stream] : admitted_) streams.push_back(stream);
   }
   for (const auto& stream : streams) stream->Close();
+  for (const auto& relay : relays_) relay->Close();
   live_.Remove();
 }
 

@@ -1,6 +1,6 @@
 // The accepting side of the transport. PeerAcceptor listens, and keeps at most one stream of a kind
-// from each peer. An InboundStream runs the acceptor's half of the handshake, hands what arrives to
-// the PeerHandler and, if it carries calls, sends the replies.
+// from each peer on each path. An InboundStream runs the acceptor's half of the handshake, hands
+// what arrives to the PeerHandler and, if it carries calls, sends the replies.
 #pragma once
 
 #include <atomic>
@@ -10,12 +10,14 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
+#include <tuple>
+#include <vector>
 
 #include "framing.h"
 #include "peer_connection.h"
 #include "seshat/net/listener.h"
 #include "seshat/v1/peer.pb.h"
+#include "stream_relay.h"
 #include "transport_context.h"
 
 namespace seshat {
@@ -38,6 +40,11 @@ class InboundStream final : public PeerConnectionHandler,
   // After OnStreamAdmitted:
   NodeId peer() const { return peer_; }
   StreamKind kind() const { return kind_; }
+  NodeId relay() const { return NodeId(hello_.relayed_by()); }
+
+  // The peer has begun to use `other`. If that was admitted later, a further payload closes this
+  // stream, so that nothing arrives out of order. Replies still leave. On the transport's thread.
+  void YieldTo(const InboundStream& other) { is_superseded_ |= number_ < other.number_; }
 
   // Answers a call; nothing in `reply` tells the peer that there will be no answer.
   void Reply(std::uint64_t call_id, std::optional<std::string> reply);
@@ -49,7 +56,7 @@ class InboundStream final : public PeerConnectionHandler,
   void OnDone() override;
 
  private:
-  enum class Phase { kAwaitHello, kAwaitProof, kOpen };
+  enum class Phase { kAwaitHello, kAwaitProof, kOpen, kHandedOver };
   // What must be started on the stream once the lock is released.
   struct Next {
     bool resume = false;
@@ -60,6 +67,8 @@ class InboundStream final : public PeerConnectionHandler,
   Status HandleMessage(v1::PeerMessage& message);
   Status HandleHello(const v1::Hello& hello);
   Status HandleProof(const v1::Proof& proof);
+  // Gives the connection to a StreamRelay.
+  Status HandOver();
   Status HandleFrames(v1::FrameBatch& batch);
   void Deliver(Payload payload);
   void DeliverCall(CallKind kind, Payload payload);
@@ -86,6 +95,10 @@ class InboundStream final : public PeerConnectionHandler,
   NodeId peer_;
   StreamKind kind_ = StreamKind::kControl;
   Phase phase_ = Phase::kAwaitHello;
+  std::uint64_t number_ = 0;  // in order of admission
+  bool sends_beacons_ = false;
+  bool is_used_ = false;
+  bool is_superseded_ = false;
   LocalEnd local_;
   v1::Hello hello_;
   v1::Challenge challenge_;
@@ -128,13 +141,18 @@ class PeerAcceptor {
   void Stop();
 
   // Streams call these on the transport's thread, under no lock.
-  // The peer has proven itself: closes whatever else it had open of this kind.
-  void OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream);
+  // The peer has proven itself: closes whatever else it had open of this kind on this path.
+  // Returns a number that rises with each call.
+  std::uint64_t OnStreamAdmitted(const std::shared_ptr<InboundStream>& stream);
+  void OnFirstPayload(const InboundStream& stream);
+  // Takes over a connection that was admitted with `request`.
+  // Errors: kUnavailable: the target is not a neighbor, or too many streams are relayed.
+  Status StartRelay(const v1::Hello& request, std::shared_ptr<PeerConnection> connection);
   // The stream has ended, admitted or not. Called once.
   void OnStreamEnd(InboundStream& stream);
 
  private:
-  using Key = std::pair<NodeId, StreamKind>;
+  using Key = std::tuple<NodeId, StreamKind, NodeId>;  // peer, kind, relay
 
   void Adopt(Connection connection);
   void EndHandshake(const InboundStream& stream);
@@ -150,6 +168,8 @@ class PeerAcceptor {
 
   // Owned by the transport's thread.
   std::map<const InboundStream*, std::shared_ptr<InboundStream>> in_handshake_;
+  std::vector<std::unique_ptr<StreamRelay>> relays_;
+  std::uint64_t admissions_ = 0;
 
   Mutex mutex_;
   std::map<Key, std::shared_ptr<InboundStream>> admitted_ SESHAT_GUARDED_BY(mutex_);

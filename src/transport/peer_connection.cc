@@ -16,7 +16,6 @@
 
 #include "seshat/base/big_endian.h"
 #include "seshat/base/host_port.h"
-#include "seshat/net/tls_context.h"
 #include "seshat/v1/peer.pb.h"
 
 namespace seshat {
@@ -53,10 +52,13 @@ void EncodePeerMessage(const v1::PeerMessage& message, std::string& output) {
 
 PeerConnection::PeerConnection(asio::io_context& io, const TransportOptions& options,
                                const Clock& clock, PeerConnectionHandler& handler)
-    : io_(io), options_(options), clock_(clock), handler_(handler), dialing_(io), tick_(io) {}
+    : io_(io), options_(options), clock_(clock), handler_(&handler), dialing_(io), tick_(io) {}
 
-void PeerConnection::Dial(NameResolver& names, const std::string& address) {
-  asio::post(io_, [self = shared_from_this(), &names, address] { self->Resolve(names, address); });
+void PeerConnection::Dial(NameResolver& names, const std::string& address, bool uses_tls) {
+  asio::post(io_, [self = shared_from_this(), &names, address, uses_tls] {
+    self->dials_with_tls_ = uses_tls;
+    self->Resolve(names, address);
+  });
 }
 
 void PeerConnection::Resolve(NameResolver& names, const std::string& address) {
@@ -95,7 +97,7 @@ void PeerConnection::OnDialed() {
   is_dialing_ = false;
   asio::error_code ignored;
   socket_.emplace(io_, Connection(dialing_.release(ignored)));
-  if (!options_.tls || !options_.tls->DialsWithTls()) return Begin();
+  if (!dials_with_tls_) return Begin();
   socket_->connection().ConnectTls(*options_.tls, host_);
   is_reading_ = true;
   socket_->Handshake([self = shared_from_this()](const Status& status) {
@@ -112,7 +114,7 @@ void PeerConnection::Begin() {
       IPPROTO_TCP, TCP_USER_TIMEOUT,
       static_cast<int>(Millis(options_.keepalive_interval + options_.keepalive_timeout).count()));
   ScheduleTick();
-  handler_.OnConnected();
+  handler_->OnConnected();
   AwaitBytes();
 }
 
@@ -170,14 +172,14 @@ void PeerConnection::ReadOn() {
     if (!message.ParseFromArray(input.data() + kLengthBytes, static_cast<int>(length))) {
       return EndReading(Error(ErrorCode::kCorruption, "bytes that are no message"));
     }
-    if (!handler_.OnMessage(message)) return;
+    if (!handler_->OnMessage(message)) return;
   }
   AwaitBytes();
 }
 
 void PeerConnection::EndReading(Error why) {
   if (std::exchange(has_read_end_, true)) return;
-  handler_.OnReadEnd(why_broken_ ? *why_broken_ : why);
+  handler_->OnReadEnd(why_broken_ ? *why_broken_ : why);
 }
 
 void PeerConnection::ResumeReading() {
@@ -196,7 +198,7 @@ bool PeerConnection::Write(const v1::PeerMessage& message) {
     return true;
   }
   asio::post(io_, [self = shared_from_this(), sent] {
-    if (sent.error) return self->handler_.OnWriteDone(false);
+    if (sent.error) return self->handler_->OnWriteDone(false);
     self->WriteRest(sent.bytes);
   });
   return false;
@@ -206,7 +208,7 @@ void PeerConnection::WriteRest(std::size_t sent) {
   socket_->Write(std::string_view(output_).substr(sent),
                  [self = shared_from_this()](const std::error_code& error) {
                    self->ReleaseLargeOutput();
-                   self->handler_.OnWriteDone(!error);
+                   self->handler_->OnWriteDone(!error);
                  });
 }
 
@@ -234,8 +236,14 @@ void PeerConnection::Break(Error why) {
   }
 }
 
+void PeerConnection::SetIdleInterval(Duration interval) {
+  idle_interval_ = interval;
+  has_written_.store(false, std::memory_order_relaxed);
+  ScheduleTick();
+}
+
 void PeerConnection::ScheduleTick() {
-  tick_.expires_after(options_.keepalive_interval);
+  tick_.expires_after(idle_interval_);
   tick_.async_wait([weak = weak_from_this()](const asio::error_code& cancelled) {
     const auto self = weak.lock();
     if (self && !cancelled && !self->is_done_) self->Tick();
@@ -249,7 +257,8 @@ void PeerConnection::Tick() {
     return Break(Error(ErrorCode::kUnavailable,
                        fmt::format("nothing was heard for {}", Millis(silence_max))));
   }
-  if (!has_written_.exchange(false, std::memory_order_relaxed)) handler_.OnIdle();
+  if (!has_written_.load(std::memory_order_relaxed)) handler_->OnIdle();
+  has_written_.store(false, std::memory_order_relaxed);
   ScheduleTick();
 }
 
@@ -263,7 +272,7 @@ void PeerConnection::Close() {
   asio::error_code ignored;
   dialing_.close(ignored);
   if (socket_) socket_->CloseGracefully();
-  handler_.OnDone();
+  handler_->OnDone();
 }
 
 }  // namespace seshat

@@ -58,8 +58,16 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
                  PeerConnectionHandler& handler);
 
   // One of the two, once. `address`: host:port, where the host may be a name.
-  void Dial(NameResolver& names, const std::string& address);
+  void Dial(NameResolver& names, const std::string& address, bool uses_tls);
   void Adopt(Connection connection);
+
+  // These four are for the transport's thread.
+  void SetHandler(PeerConnectionHandler& handler) { handler_ = &handler; }
+  // The interval of OnIdle from now on. Pre: connected.
+  void SetIdleInterval(Duration interval);
+  // Whether TCP has connected, whatever came after.
+  bool WasEstablished() const { return socket_.has_value(); }
+  bool IsTls() const { return socket_ && socket_->connection().IsTls(); }
 
   void ResumeReading();
   // Pre: connected. True: the kernel has taken the whole message. False: OnWriteDone follows.
@@ -91,10 +99,12 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   asio::io_context& io_;
   const TransportOptions& options_;
   const Clock& clock_;
-  PeerConnectionHandler& handler_;
 
   // Owned by the transport's thread. The connection is also written by whoever writes: it stays
   // open until Finish.
+  PeerConnectionHandler* handler_;
+  Duration idle_interval_ = options_.keepalive_interval;
+  bool dials_with_tls_ = false;
   std::string host_;               // that is dialled
   asio::ip::tcp::socket dialing_;  // becomes socket_
   std::optional<Socket> socket_;

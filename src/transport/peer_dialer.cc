@@ -9,100 +9,221 @@
 #include "seshat/base/host_port.h"
 
 namespace seshat {
+namespace {
 
-PeerDialer::PeerDialer(std::shared_ptr<TransportContext> context, NodeId peer, std::string address)
+MetricLabels LinkLabels(const TransportContext& context, NodeId peer) {
+  return {{"node_id", fmt::to_string(context.options.node_id.value())},
+          {"peer", fmt::to_string(peer.value())}};
+}
+
+Error PathChanged() {
+  return Error(ErrorCode::kUnavailable, "the path to the peer has changed");
+}
+
+}  // namespace
+
+PeerDialer::PeerDialer(std::shared_ptr<TransportContext> context, NodeId peer)
     : context_(std::move(context)),
       peer_(peer),
-      address_(std::move(address)),
       metrics_{StreamMetrics(*context_, peer, StreamKind::kControl),
                StreamMetrics(*context_, peer, StreamKind::kAppend),
                StreamMetrics(*context_, peer, StreamKind::kForward),
                StreamMetrics(*context_, peer, StreamKind::kSnapshot)},
-      connected_(context_->metrics.GetGauge(
-          "transport_peer_connected", "1 while this node can send to the peer",
-          {{"node_id", fmt::to_string(context_->options.node_id.value())},
-           {"peer", fmt::to_string(peer.value())}})) {
-  connected_.Set(0);
+      connected_(context_->metrics.GetGauge("transport_peer_connected",
+                                            "1 while this node can send to the peer",
+                                            LinkLabels(*context_, peer))),
+      relay_id_(context_->metrics.GetGauge(
+          "transport_peer_relay", "The id of the node that relays traffic to the peer, or 0",
+          LinkLabels(*context_, peer))),
+      last_heard_at_(context_->clock.Now()) {
+  UpdateGauges();
+}
+
+void PeerDialer::SetAddress(std::string address) {
+  MutexLock lock(mutex_);
+  if (address == address_) return;
+  address_ = std::move(address);
+  if (active_ && active_->relay == kNoNode) Drop(active_, PathChanged());
+  Drop(direct_, PathChanged());
+  last_error_ = "not dialled yet";
+  direct_failures_ = 0;
+  is_refused_ = false;
+  DialDirect();
 }
 
 void PeerDialer::DialNow() {
-  std::uint64_t attempt = 0;
-  {
-    MutexLock lock(mutex_);
-    attempt = attempt_;
-  }
-  Dial(attempt);
+  MutexLock lock(mutex_);
+  DialDirect();
 }
 
-void PeerDialer::Dial(std::uint64_t attempt) {
-  {
-    MutexLock lock(mutex_);
-    if (state_ != State::kWaiting || attempt_ != attempt) return;
-    state_ = State::kDialing;
-  }
-  Streams streams;
+PeerDialer::LinkSlot PeerDialer::Dial(NodeId through, const std::string& address) {
+  auto link = std::make_unique<Link>(Link{.relay = through, .dialed_at = context_->clock.Now()});
   for (std::size_t i = 0; i < kLinkStreams; ++i) {
-    streams[i] = std::make_shared<OutboundStream>(context_, shared_from_this(), peer_,
-                                                  static_cast<StreamKind>(i), metrics_[i]);
+    link->streams.push_back(std::make_shared<OutboundStream>(
+        context_, shared_from_this(), peer_, static_cast<StreamKind>(i), metrics_[i]));
+    context_->dialed_streams.Add();
+    link->streams.back()->Start(address, through);
   }
-  {
-    MutexLock lock(mutex_);
-    if (state_ != State::kDialing) return;
-    streams_ = streams;
-    streams_open_ = 0;
-    // Counted before anybody can wait for them to end.
-    for (std::size_t i = 0; i < kLinkStreams; ++i) context_->dialed_streams.Add();
-  }
-  for (const auto& stream : streams) stream->Start(address_);
-  context_->timers.At(context_->clock.Now() + context_->options.handshake_timeout,
-                      [weak = weak_from_this(), attempt] {
-                        if (const auto dialer = weak.lock()) dialer->GiveUp(attempt);
+  return link;
+}
+
+void PeerDialer::DialDirect() {
+  if (is_closed_ || address_.empty() || direct_ || (active_ && active_->relay == kNoNode)) return;
+  direct_ = Dial(kNoNode, address_);
+}
+
+void PeerDialer::DialDirectLater(bool permanent) {
+  context_->timers.At(context_->clock.Now() + Backoff(direct_failures_++, permanent),
+                      [weak = weak_from_this(), attempt = ++direct_attempt_] {
+                        const auto dialer = weak.lock();
+                        if (!dialer) return;
+                        MutexLock lock(dialer->mutex_);
+                        if (dialer->direct_attempt_ == attempt) dialer->DialDirect();
                       });
 }
 
-void PeerDialer::GiveUp(std::uint64_t attempt) {
-  std::shared_ptr<OutboundStream> any;
+void PeerDialer::CheckLinks(const Neighbors& neighbors) {
+  Streams held;
+  std::vector<LinkEvent> events;
   {
     MutexLock lock(mutex_);
-    if (state_ != State::kDialing || attempt_ != attempt) return;
-    any = streams_[0];
+    if (is_closed_) return;
+    const MonotonicTime now = context_->clock.Now();
+    held.swap(held_);
+    for (const auto& stream : draining_) {
+      if (stream->IsDrained()) stream->Cancel(PathChanged());
+    }
+    if (direct_) CheckCandidate(*direct_, now);
+    if (relayed_) CheckCandidate(*relayed_, now);
+    SeekRelay(neighbors, now);
+    events = ChoosePath(now);
   }
-  const auto waited =
-      std::chrono::duration_cast<std::chrono::milliseconds>(context_->options.handshake_timeout);
-  const bool is_name_slow = context_->names.IsWaitingFor(SplitHostPort(address_).host);
-  any->Cancel(
-      Error(ErrorCode::kUnavailable,
-            fmt::format("no {} within {}",
-                        is_name_slow ? "answer to the name look-up" : "handshake", waited)));
+  for (const auto& stream : held) stream->Release();
+  for (const LinkEvent& event : events) context_->Report(event.kind, peer_, event.detail);
+}
+
+void PeerDialer::CheckCandidate(Link& link, MonotonicTime now) {
+  if (IsSilent(link.heard_at, now)) link.steady_since = now;
+  const Duration timeout = context_->options.handshake_timeout;
+  if (link.IsOpen() || now - link.dialed_at < timeout) return;
+  const bool is_name_slow =
+      link.relay == kNoNode && context_->names.IsWaitingFor(SplitHostPort(address_).host);
+  link.streams.front()->Cancel(Error(
+      ErrorCode::kUnavailable,
+      fmt::format("no {} within {}", is_name_slow ? "answer to the name look-up" : "handshake",
+                  std::chrono::duration_cast<std::chrono::milliseconds>(timeout))));
+}
+
+void PeerDialer::SeekRelay(const Neighbors& neighbors, MonotonicTime now) {
+  if (is_refused_ || !IsSilent(active_ ? active_->heard_at : last_heard_at_, now)) {
+    return Drop(relayed_, PathChanged());
+  }
+  std::vector<NodeId> relays;
+  for (const auto& [node, neighbor] : neighbors) {
+    const bool is_in_use = active_ && active_->relay == node;
+    if (!is_in_use && std::ranges::count(neighbor.heard_nodes, peer_) > 0) relays.push_back(node);
+  }
+  if (relayed_ && std::ranges::count(relays, relayed_->relay) == 0) Drop(relayed_, PathChanged());
+  if (relayed_ || relays.empty() || now < next_relay_at_) return;
+  // Both ends of a link prefer the same relay, and different links different ones.
+  const std::uint64_t turn = context_->options.node_id.value() + peer_.value() + relay_failures_;
+  const NodeId chosen = relays[turn % relays.size()];
+  relayed_ = Dial(chosen, neighbors.at(chosen).address);
+}
+
+std::vector<LinkEvent> PeerDialer::ChoosePath(MonotonicTime now) {
+  const TransportOptions& options = context_->options;
+  const auto has_worked_for = [now](const LinkSlot& link, Duration span) {
+    return link && link->IsOpen() && now - link->steady_since >= span;
+  };
+  if (!active_ && direct_ && direct_->IsOpen()) return Activate(direct_);
+  if (!active_ || IsSilent(active_->heard_at, now)) {
+    // A peer that was only frozen is heard on the active link within this time.
+    if (has_worked_for(direct_, options.beacon_interval)) return Activate(direct_);
+    if (has_worked_for(relayed_, options.beacon_interval)) return Activate(relayed_);
+  } else if (has_worked_for(direct_, options.direct_path_probation)) {
+    // What is on the longer path gets time to arrive first, and its calls are answered there.
+    for (auto& stream : std::exchange(active_->streams, {})) draining_.push_back(std::move(stream));
+    held_ = direct_->streams;
+    for (const auto& stream : held_) stream->Hold();
+    return Activate(direct_);
+  }
+  return {};
+}
+
+std::vector<LinkEvent> PeerDialer::Activate(LinkSlot& candidate) {
+  using enum LinkEvent::Kind;
+  const bool was_connected = active_ != nullptr;
+  active_.swap(candidate);
+  // The other candidate goes too: the peer accepts no return to streams that it admitted earlier.
+  Drop(direct_, PathChanged());
+  Drop(relayed_, PathChanged());
+  UpdateGauges();
+  direct_failures_ = relay_failures_ = 0;
+  if (active_->relay == kNoNode) {
+    return {{kConnected, peer_, was_connected ? address_ + ", directly again" : address_}};
+  }
+  DialDirect();
+  return {{was_connected ? kDisconnected : kDialFailed, peer_,
+           fmt::format("the link from node {} to node {} at {} is down; using a relay",
+                       context_->options.node_id.value(), peer_.value(), address_)},
+          {kConnected, peer_, fmt::format("relayed through node {}", active_->relay.value())}};
+}
+
+void PeerDialer::Drop(LinkSlot& link, const Error& why) {
+  if (!link) return;
+  if (link == active_) last_heard_at_ = link->heard_at;
+  for (const auto& stream : link->streams) stream->Cancel(why);
+  link.reset();
+  UpdateGauges();
+}
+
+void PeerDialer::UpdateGauges() {
+  connected_.Set(active_ ? 1 : 0);
+  relay_id_.Set(active_ ? static_cast<double>(active_->relay.value()) : 0);
+}
+
+bool PeerDialer::IsSilent(MonotonicTime heard_at, MonotonicTime now) const {
+  return now - heard_at > context_->options.beacon_interval * 5 / 2;
 }
 
 void PeerDialer::Close() {
-  Streams streams;
-  {
-    MutexLock lock(mutex_);
-    state_ = State::kClosed;
-    last_error_ = "closed by this node";
-    streams.swap(streams_);
-  }
-  connected_.Set(0);
-  for (const auto& stream : streams) {
-    if (stream) stream->Cancel(Error(ErrorCode::kUnavailable, "closed by this node"));
-  }
+  const Error why(ErrorCode::kUnavailable, "closed by this node");
+  MutexLock lock(mutex_);
+  is_closed_ = true;
+  last_error_ = why.message();
+  for (LinkSlot* const link : {&active_, &direct_, &relayed_}) Drop(*link, why);
+  for (const auto& stream : draining_) stream->Cancel(why);
+  held_.clear();
 }
 
 bool PeerDialer::Connected() const {
   MutexLock lock(mutex_);
-  return state_ == State::kUp;
+  return active_ != nullptr;
+}
+
+NodeId PeerDialer::relay() const {
+  MutexLock lock(mutex_);
+  return active_ ? active_->relay : kNoNode;
+}
+
+std::optional<Neighbor> PeerDialer::AsNeighbor() const {
+  MutexLock lock(mutex_);
+  const Link* const link = active_ && active_->relay == kNoNode ? active_.get() : direct_.get();
+  if (link == nullptr || !link->heard_nodes || IsSilent(link->heard_at, context_->clock.Now())) {
+    return std::nullopt;
+  }
+  return Neighbor{.address = address_, .heard_nodes = *link->heard_nodes};
 }
 
 std::string PeerDialer::LastError() const {
   MutexLock lock(mutex_);
-  return state_ == State::kUp ? std::string() : last_error_;
+  return active_ ? std::string() : last_error_;
 }
 
 std::shared_ptr<OutboundStream> PeerDialer::Open(StreamKind kind) const {
   MutexLock lock(mutex_);
-  return state_ == State::kUp ? streams_[IndexOf(kind)] : nullptr;
+  return active_ ? active_->streams[IndexOf(kind)] : nullptr;
 }
 
 void PeerDialer::Send(StreamKind kind, std::string bytes) {
@@ -125,53 +246,77 @@ void PeerDialer::Call(StreamKind kind, std::string request, MonotonicTime deadli
   });
 }
 
-bool PeerDialer::OwnsStream(const OutboundStream& stream) const {
-  return std::any_of(streams_.begin(), streams_.end(),
-                     [&](const auto& own) { return own.get() == &stream; });
+PeerDialer::LinkSlot* PeerDialer::FindLink(const OutboundStream& stream) {
+  const auto is_it = [&](const auto& own) { return own.get() == &stream; };
+  for (LinkSlot* const link : {&active_, &direct_, &relayed_}) {
+    if (*link && std::ranges::any_of((*link)->streams, is_it)) return link;
+  }
+  return nullptr;
 }
 
 void PeerDialer::OnStreamOpen(OutboundStream& stream) {
+  std::vector<LinkEvent> events;
   {
     MutexLock lock(mutex_);
-    if (!OwnsStream(stream)) return;
-    if (++streams_open_ < kLinkStreams) return;
-    state_ = State::kUp;
-    failures_ = 0;
-    connected_.Set(1);
+    LinkSlot* const slot = FindLink(stream);
+    if (slot == nullptr) return;
+    Link& link = **slot;
+    if (++link.streams_open < kLinkStreams) return;
+    link.heard_at = link.steady_since = context_->clock.Now();
+    if (link.relay != kNoNode) return DialDirect();  // the peer may just have started
+    is_refused_ = false;
+    if (active_) return;
+    events = Activate(direct_);
   }
-  context_->Report(LinkEvent::Kind::kConnected, peer_, address_);
+  for (const LinkEvent& event : events) context_->Report(event.kind, peer_, event.detail);
+}
+
+void PeerDialer::OnBeacon(OutboundStream& stream, const v1::Beacon& beacon) {
+  MutexLock lock(mutex_);
+  LinkSlot* const slot = FindLink(stream);
+  if (slot == nullptr) return;
+  (*slot)->heard_at = context_->clock.Now();
+  std::vector<NodeId>& nodes = (*slot)->heard_nodes.emplace();
+  for (const std::uint64_t node : beacon.heard_nodes()) nodes.emplace_back(node);
 }
 
 void PeerDialer::OnStreamEnd(OutboundStream& stream, const Error& why) {
-  Streams ended;
-  bool was_up = false;
+  const TransportOptions& options = context_->options;
+  const MonotonicTime now = context_->clock.Now();
+  const bool is_permanent = why.code() == ErrorCode::kPermissionDenied;
+  bool was_active = false;
+  std::string detail;
   {
     MutexLock lock(mutex_);
-    if (!OwnsStream(stream)) return;  // of a link that is already given up
-    ended.swap(streams_);
-    was_up = state_ == State::kUp;
-    state_ = State::kWaiting;
-    last_error_ = fmt::format("{}: {}", address_, why.message());
-    connected_.Set(0);
-    const std::uint64_t attempt = ++attempt_;
-    const Duration backoff = NextBackoff(why.code() == ErrorCode::kPermissionDenied);
-    context_->timers.At(context_->clock.Now() + backoff, [weak = weak_from_this(), attempt] {
-      if (const auto dialer = weak.lock()) dialer->Dial(attempt);
-    });
+    std::erase_if(draining_, [&](const auto& own) { return own.get() == &stream; });
+    LinkSlot* const slot = FindLink(stream);
+    if (slot == nullptr) return;
+    const Link& link = **slot;
+    was_active = slot == &active_;
+    if (link.relay == kNoNode) {
+      detail = fmt::format("{}: {}", address_, why.message());
+      const bool has_timed_out =
+          now - link.dialed_at >= std::min(options.handshake_timeout, options.keepalive_timeout);
+      is_refused_ = link.streams_open == 0 && stream.WasEstablished() && !has_timed_out;
+      DialDirectLater(is_permanent);
+    } else {
+      detail = fmt::format("through node {}: {}", link.relay.value(), why.message());
+      next_relay_at_ = now + Backoff(relay_failures_++, is_permanent);
+    }
+    if (slot != &relayed_) last_error_ = detail;
+    Drop(*slot, why);
   }
-  for (const auto& other : ended) other->Cancel(why);
-  context_->Report(was_up ? LinkEvent::Kind::kDisconnected : LinkEvent::Kind::kDialFailed, peer_,
-                   fmt::format("{}: {}", address_, why.message()));
+  context_->Report(was_active ? LinkEvent::Kind::kDisconnected : LinkEvent::Kind::kDialFailed,
+                   peer_, std::move(detail));
 }
 
-Duration PeerDialer::NextBackoff(bool permanent) {
+Duration PeerDialer::Backoff(std::uint32_t failures, bool permanent) const {
   const TransportOptions& options = context_->options;
   Duration span = options.backoff_max;
   constexpr std::uint32_t kDoublingsMax = 20;
-  if (!permanent && failures_ < kDoublingsMax) {
-    span = std::min(span, options.backoff_min * (std::int64_t{1} << failures_));
+  if (!permanent && failures < kDoublingsMax) {
+    span = std::min(span, options.backoff_min * (std::int64_t{1} << failures));
   }
-  ++failures_;
   // Between half and all of it, so that nodes which lost the same peer do not return in step.
   const auto half = static_cast<std::uint64_t>(span.count()) / 2;
   return Duration(static_cast<std::int64_t>(half + context_->rng.Next() % (half + 1)));

@@ -7,29 +7,37 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "outbound_stream.h"
 #include "transport_context.h"
 
 namespace seshat {
 
-// Dials, keeps a link of one stream of each kind up, and dials again with back-off.
-// A link is all its streams: when one ends, all are ended and a new link is dialled.
-// Threads: thread-safe.
+// Keeps a link to the peer up, directly or through a relay. A link is one stream of each kind: when
+// one ends, all are ended.
+//
+// One link is active. Unless that is direct, a direct candidate is dialed, with back-off. While it
+// is silent or missing, so is a candidate through a neighbor that hears the peer. A candidate takes
+// over only once it works, so a peer that is silent on all paths keeps its link. Threads:
+// thread-safe.
 class PeerDialer final : public OutboundStreamOwner,
                          public std::enable_shared_from_this<PeerDialer> {
  public:
-  PeerDialer(std::shared_ptr<TransportContext> context, NodeId peer, std::string address);
+  PeerDialer(std::shared_ptr<TransportContext> context, NodeId peer);
 
-  const std::string& address() const { return address_; }
-
-  // Dials, unless a link is up or being dialled already, or this is closed. To be called once at
-  // first, then whenever there is news that the peer is alive.
+  // If the address is new, ends the direct link and dials. A relayed link stays meanwhile.
+  void SetAddress(std::string address);
+  // Skips the back-off of the direct link. For when there is news that the peer is alive.
   void DialNow();
-  // Ends the link and dials no more.
+  // Times out handshakes and chooses the path. To be called periodically.
+  void CheckLinks(const Neighbors& neighbors);
+  // Ends all links and dials no more.
   void Close();
 
   bool Connected() const;
+  NodeId relay() const;
+  std::optional<Neighbor> AsNeighbor() const;
   std::string LastError() const;
 
   void Send(StreamKind kind, std::string bytes);
@@ -37,33 +45,66 @@ class PeerDialer final : public OutboundStreamOwner,
             OutboundStream::Done done);
 
   void OnStreamOpen(OutboundStream& stream) override;
+  void OnBeacon(OutboundStream& stream, const v1::Beacon& beacon) override;
   void OnStreamEnd(OutboundStream& stream, const Error& why) override;
 
  private:
-  enum class State { kWaiting, kDialing, kUp, kClosed };
-  using Streams = std::array<std::shared_ptr<OutboundStream>, kLinkStreams>;
+  using Streams = std::vector<std::shared_ptr<OutboundStream>>;
+  struct Link {
+    bool IsOpen() const { return streams_open == kLinkStreams; }
 
-  // Does nothing unless attempt number `attempt` is still the one that is waited for.
-  void Dial(std::uint64_t attempt);
-  void GiveUp(std::uint64_t attempt);
-  bool OwnsStream(const OutboundStream& stream) const SESHAT_REQUIRES(mutex_);
-  Duration NextBackoff(bool permanent) SESHAT_REQUIRES(mutex_);
-  // Null when the link is not up.
+    NodeId relay = kNoNode;
+    Streams streams = {};  // by kind
+    std::size_t streams_open = 0;
+    MonotonicTime dialed_at = {};
+    MonotonicTime heard_at = {};
+    MonotonicTime steady_since = {};                      // open and not silent
+    std::optional<std::vector<NodeId>> heard_nodes = {};  // of the last beacon
+  };
+  using LinkSlot = std::unique_ptr<Link>;
+
+  LinkSlot Dial(NodeId through, const std::string& address) SESHAT_REQUIRES(mutex_);
+  void DialDirect() SESHAT_REQUIRES(mutex_);
+  void DialDirectLater(bool permanent) SESHAT_REQUIRES(mutex_);
+  void CheckCandidate(Link& link, MonotonicTime now) SESHAT_REQUIRES(mutex_);
+  // Dials or drops the relayed candidate.
+  void SeekRelay(const Neighbors& neighbors, MonotonicTime now) SESHAT_REQUIRES(mutex_);
+  // Lets a candidate take over if it is time to. Returns what is to be reported.
+  std::vector<LinkEvent> ChoosePath(MonotonicTime now) SESHAT_REQUIRES(mutex_);
+  std::vector<LinkEvent> Activate(LinkSlot& candidate) SESHAT_REQUIRES(mutex_);
+  void Drop(LinkSlot& link, const Error& why) SESHAT_REQUIRES(mutex_);
+  void UpdateGauges() SESHAT_REQUIRES(mutex_);
+  // Null if the stream's link is already given up.
+  LinkSlot* FindLink(const OutboundStream& stream) SESHAT_REQUIRES(mutex_);
+  bool IsSilent(MonotonicTime heard_at, MonotonicTime now) const;
+  Duration Backoff(std::uint32_t failures, bool permanent) const;
+  // Null when no link is active.
   std::shared_ptr<OutboundStream> Open(StreamKind kind) const;
 
   const std::shared_ptr<TransportContext> context_;
   const NodeId peer_;
-  const std::string address_;
   const std::array<StreamMetrics, kLinkStreams> metrics_;
   Gauge& connected_;
+  Gauge& relay_id_;
 
   mutable Mutex mutex_;
-  State state_ SESHAT_GUARDED_BY(mutex_) = State::kWaiting;
-  std::uint64_t attempt_ SESHAT_GUARDED_BY(mutex_) = 1;
-  std::uint32_t failures_ SESHAT_GUARDED_BY(mutex_) = 0;  // since the link was last up
+  std::string address_ SESHAT_GUARDED_BY(mutex_);
+  bool is_closed_ SESHAT_GUARDED_BY(mutex_) = false;
   std::string last_error_ SESHAT_GUARDED_BY(mutex_) = "not dialled yet";
-  Streams streams_ SESHAT_GUARDED_BY(mutex_);
-  std::size_t streams_open_ SESHAT_GUARDED_BY(mutex_) = 0;
+  LinkSlot active_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime last_heard_at_ SESHAT_GUARDED_BY(mutex_);  // while no link is active
+  Streams draining_ SESHAT_GUARDED_BY(mutex_);  // of a link that was replaced while it worked
+  Streams held_ SESHAT_GUARDED_BY(mutex_);      // of its successor, until the next check
+
+  LinkSlot direct_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t direct_attempt_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::uint32_t direct_failures_ SESHAT_GUARDED_BY(mutex_) = 0;
+  // The last direct handshake was answered, and failed. A relay must not get around that.
+  bool is_refused_ SESHAT_GUARDED_BY(mutex_) = false;
+
+  LinkSlot relayed_ SESHAT_GUARDED_BY(mutex_);
+  std::uint32_t relay_failures_ SESHAT_GUARDED_BY(mutex_) = 0;
+  MonotonicTime next_relay_at_ SESHAT_GUARDED_BY(mutex_) = {};
 };
 
 // One request to join a cluster.

@@ -49,6 +49,7 @@ struct RawPeer {
     v1::PeerMessage message;
     FillHello(local, NodeId(2), std::string(kNonceBytes, 'n'), *message.mutable_hello());
     message.mutable_hello()->set_channel(channel);
+    message.mutable_hello()->MergeFrom(hello_changes);
     Write(message);
   }
   // Up to Welcome, without a secret.
@@ -83,6 +84,7 @@ struct RawPeer {
     return true;
   }
 
+  v1::Hello hello_changes;
   asio::io_context io;
   asio::ip::tcp::socket socket{io};
 };
@@ -93,6 +95,78 @@ v1::PeerMessage FrameMessage(std::string payload, bool more) {
   frame->set_payload(std::move(payload));
   frame->set_more(more);
   return message;
+}
+
+TEST_F(StrangePeerTest, APeerOfAnEarlierReleaseGetsEmptyKeepalivesInsteadOfBeacons) {
+  b.options.keepalive_interval = std::chrono::milliseconds(20);
+  b.Start();
+  RawPeer raw(b);
+  raw.hello_changes.set_feature_level_max(kFeatureLevelBounded.value());
+
+  raw.Enter(v1::PEER_CHANNEL_CONTROL);
+
+  EXPECT_EQ(raw.ReadBytes(8), LengthPrefix(0) + LengthPrefix(0));
+}
+
+TEST_F(StrangePeerTest, NothingFromAnOldPathArrivesAfterWhatTookTheNewOne) {
+  b.Start();
+  RawPeer old_path(b);
+  old_path.Enter();
+  RawPeer new_path(b);
+  new_path.hello_changes.set_relayed_by(3);
+  new_path.Enter();
+  old_path.Write(FrameMessage("first", false));
+  ASSERT_TRUE(Eventually([&] { return b.handler.count() == 1; }));
+  new_path.Write(FrameMessage("third", false));
+  ASSERT_TRUE(Eventually([&] { return b.handler.count() == 2; }));
+
+  old_path.Write(FrameMessage("second", false));
+
+  EXPECT_TRUE(old_path.IsClosed());
+  EXPECT_EQ(b.handler.count(), 2U);
+}
+
+TEST_F(StrangePeerTest, ANodeRelaysOnlyForMembersToNeighborsAndForOneHop) {
+  b.Start();
+  const auto refusal_of = [&](v1::PeerChannel channel, std::uint64_t relayed_by) {
+    RawPeer raw(b);
+    raw.hello_changes.set_relay_to(3);
+    raw.hello_changes.set_relayed_by(relayed_by);
+    raw.WriteHello(kPeerProtocolMin, kPeerProtocolMax, channel);
+    v1::PeerMessage message = raw.Read();
+    if (message.has_refusal()) return message.refusal().reason();
+    message.mutable_proof();
+    raw.Write(message);
+    return raw.Read().refusal().reason();
+  };
+
+  EXPECT_THAT(refusal_of(v1::PEER_CHANNEL_APPEND, 0), HasSubstr("no direct link"));
+  EXPECT_THAT(refusal_of(v1::PEER_CHANNEL_APPEND, 4), HasSubstr("a request to relay"));
+  EXPECT_THAT(refusal_of(v1::PEER_CHANNEL_JOIN, 0), HasSubstr("a request to relay"));
+  b.policy.RefuseStore("store-1", Error(ErrorCode::kPermissionDenied, "not a member"));
+  EXPECT_EQ(refusal_of(v1::PEER_CHANNEL_APPEND, 0), "not a member");
+}
+
+TEST_F(StrangePeerTest, ARelayPassesOnNoHelloOfAnotherNode) {
+  TestNode target(3);
+  target.Start();
+  b.Start();
+  b.Dial(target);
+  RawPeer control(b);
+  control.Enter(v1::PEER_CHANNEL_CONTROL);
+  ASSERT_TRUE(Eventually([&] { return !control.Read().beacon().heard_nodes().empty(); }));
+  RawPeer raw(b);
+  raw.hello_changes.set_relay_to(3);
+  raw.Enter();
+
+  raw.hello_changes.Clear();
+  raw.hello_changes.set_node_id(4);
+  raw.hello_changes.set_to_node_id(3);
+  raw.hello_changes.set_relayed_by(2);
+  raw.WriteHello(kPeerProtocolMin, kPeerProtocolMax);
+
+  EXPECT_FALSE(raw.Read().has_challenge());
+  EXPECT_EQ(b.metrics.Sum("transport_protocol_errors_total"), 1);
 }
 
 TEST_F(StrangePeerTest, APeerOfANewerProtocolOnlyIsRefusedForGood) {

@@ -45,7 +45,7 @@ Status CheckOptions(const TransportOptions& options, const PeerIdentity& identit
     return Invalid("back-off must be over 0, and its maximum not under its minimum");
   }
   if (options.handshake_timeout <= Duration(0) || options.keepalive_interval <= Duration(0) ||
-      options.keepalive_timeout <= Duration(0)) {
+      options.keepalive_timeout <= Duration(0) || options.beacon_interval <= Duration(0)) {
     return Invalid("a timeout that is not over 0");
   }
   return {};
@@ -70,6 +70,23 @@ struct TcpTransport::State {
     if (const auto dialer = Find(peer)) dialer->DialNow();
   }
 
+  // Repeats itself on the timer thread, twice in a beacon interval.
+  void CheckLinks() const {
+    std::map<NodeId, std::shared_ptr<PeerDialer>> dialers;
+    {
+      MutexLock lock(mutex);
+      dialers = peers;
+    }
+    const auto neighbors = std::make_shared<Neighbors>();
+    for (const auto& [peer, dialer] : dialers) {
+      if (auto neighbor = dialer->AsNeighbor()) neighbors->emplace(peer, *std::move(neighbor));
+    }
+    context->SetNeighbors(neighbors);
+    for (const auto& [peer, dialer] : dialers) dialer->CheckLinks(*neighbors);
+    context->timers.At(context->clock.Now() + context->options.beacon_interval / 2,
+                       [this] { CheckLinks(); });
+  }
+
   const std::shared_ptr<TransportContext> context;
   PeerAcceptor acceptor;
 
@@ -81,17 +98,15 @@ struct TcpTransport::State {
 
 void TcpTransport::SetPeer(NodeId peer, std::string address) {
   if (peer == state_->context->options.node_id || peer == kNoNode) return;
-  const auto dialer = std::make_shared<PeerDialer>(state_->context, peer, std::move(address));
-  std::shared_ptr<PeerDialer> replaced;
+  std::shared_ptr<PeerDialer> dialer;
   {
     MutexLock lock(state_->mutex);
     if (state_->stopped) return;
     std::shared_ptr<PeerDialer>& place = state_->peers[peer];
-    if (place && place->address() == dialer->address()) return;
-    replaced = std::exchange(place, dialer);
+    if (!place) place = std::make_shared<PeerDialer>(state_->context, peer);
+    dialer = place;
   }
-  if (replaced) replaced->Close();
-  dialer->DialNow();
+  dialer->SetAddress(std::move(address));
 }
 
 void TcpTransport::RemovePeer(NodeId peer) {
@@ -156,6 +171,7 @@ Result<std::unique_ptr<TcpTransport>> TcpTransport::Start(TransportOptions optio
   auto state = std::make_unique<State>(std::make_shared<TransportContext>(
       std::move(options), std::move(identity), handler, policy, clock, rng, metrics));
   SESHAT_TRY(state->acceptor.Listen());
+  state->CheckLinks();
   return std::unique_ptr<TcpTransport>(new TcpTransport(std::move(state)));
 }
 
@@ -172,6 +188,11 @@ void TcpTransport::SetIdentity(PeerIdentity identity) {
 bool TcpTransport::Connected(NodeId peer) const {
   const auto dialer = state_->Find(peer);
   return dialer && dialer->Connected();
+}
+
+NodeId TcpTransport::RelayOf(NodeId peer) const {
+  const auto dialer = state_->Find(peer);
+  return dialer ? dialer->relay() : kNoNode;
 }
 
 std::string TcpTransport::LastError(NodeId peer) const {

@@ -64,6 +64,9 @@ TransportContext::TransportContext(TransportOptions options_in, PeerIdentity ide
       handshakes_refused(metrics.GetCounter("transport_handshakes_refused_total",
                                             "Streams from peers that were refused",
                                             NodeLabels(options))),
+      relayed_streams(metrics.GetGauge("transport_relayed_streams",
+                                       "Streams that this node relays between other nodes",
+                                       NodeLabels(options))),
       timers(clock),
       io(clock),
       names(io.context(), options.look_up),
@@ -78,6 +81,16 @@ LocalEnd TransportContext::Local() const {
 void TransportContext::SetIdentity(PeerIdentity identity) {
   MutexLock lock(mutex_);
   identity_ = std::move(identity);
+}
+
+std::shared_ptr<const Neighbors> TransportContext::neighbors() const {
+  MutexLock lock(mutex_);
+  return neighbors_;
+}
+
+void TransportContext::SetNeighbors(std::shared_ptr<const Neighbors> neighbors) {
+  MutexLock lock(mutex_);
+  neighbors_ = std::move(neighbors);
 }
 
 void TransportContext::Report(LinkEvent::Kind kind, NodeId peer, std::string detail) const {

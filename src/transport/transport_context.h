@@ -5,8 +5,11 @@
 #include <asio/executor_work_guard.hpp>
 #include <asio/io_context.hpp>
 #include <cstddef>
+#include <map>
+#include <memory>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "framing.h"
 #include "handshake.h"
@@ -21,6 +24,13 @@
 #include "timer_queue.h"
 
 namespace seshat {
+
+// A peer whose beacons arrive on a direct link. This node can relay to it, and through it.
+struct Neighbor {
+  std::string address = {};
+  std::vector<NodeId> heard_nodes = {};  // its own neighbors
+};
+using Neighbors = std::map<NodeId, Neighbor>;
 
 // Counts what still has callbacks to come, so that Stop can wait for the last.
 // Threads: thread-safe.
@@ -63,6 +73,9 @@ class TransportContext {
 
   LocalEnd Local() const;
   void SetIdentity(PeerIdentity identity);
+  // As of the last check of the links.
+  std::shared_ptr<const Neighbors> neighbors() const;
+  void SetNeighbors(std::shared_ptr<const Neighbors> neighbors);
   void Report(LinkEvent::Kind kind, NodeId peer, std::string detail) const;
 
   const TransportOptions options;
@@ -73,6 +86,7 @@ class TransportContext {
   Metrics& metrics;
   Counter& protocol_errors;
   Counter& handshakes_refused;
+  Gauge& relayed_streams;
   TimerQueue timers;
   IoThread io;
   NameResolver names;
@@ -81,6 +95,8 @@ class TransportContext {
  private:
   mutable Mutex mutex_;
   PeerIdentity identity_ SESHAT_GUARDED_BY(mutex_);
+  std::shared_ptr<const Neighbors> neighbors_ SESHAT_GUARDED_BY(mutex_) =
+      std::make_shared<Neighbors>();
 };
 
 // Threads: immutable; what it refers to is thread-safe.

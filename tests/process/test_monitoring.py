@@ -53,6 +53,7 @@ SIMULATED = {
                        **voters_seen_by(9, "shard_2", "0x200")},
     "SeshatZoneLossNotTolerated": {'cluster_zones{instance="1"}': "2x40 3x160",
                                    'cluster_fault_tolerance{kind="zones"}': "0x200"},
+    "SeshatLinkDown": {'transport_peer_relay{node_id="1",peer="2"}': "0x40 3x160"},
     "SeshatCertificateExpiresSoon": expiry_in(14),
     "SeshatCertificateExpiryImminent": expiry_in(2),
     "SeshatCertificateReloadFailed": {'tls_reload_failed{node_id="1"}': "0x40 1x160"},

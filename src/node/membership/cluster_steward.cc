@@ -51,7 +51,10 @@ ClusterSteward::ClusterSteward(const NodeConfig& config, NodeIdentity identity,
             ports_.transport->SetPeer(peer, PeerAddressOf(address));
           },
           [transport = ports.transport](NodeId peer) { transport->RemovePeer(peer); },
-          [transport = ports.transport](NodeId peer) { return transport->Connected(peer); }),
+          [transport = ports.transport](NodeId peer) {
+            // A relayed link says nothing about the address that was dialed.
+            return transport->Connected(peer) && transport->RelayOf(peer) == kNoNode;
+          }),
       progress_logged_at_(ports.clock->Now()),
       last_round_ns_(ports.clock->Now().since_boot.count()),
       executor_("steward", *ports.clock) {

@@ -42,7 +42,7 @@ class TcpTransport final : public Transport {
   void SetIdentity(PeerIdentity identity);
 
   // Keeps a link to `peer` at `address` (host:port, host may be a DNS name), for ever, with
-  // back-off. Another address than before closes the old link. This node's own id is ignored.
+  // back-off. Another address than before closes a direct link. This node's own id is ignored.
   void SetPeer(NodeId peer, std::string address);
   // Closes the link and dials no more; calls in flight end. Streams from the peer are closed, but
   // whether it may come back is the policy's to say.
@@ -50,6 +50,8 @@ class TcpTransport final : public Transport {
 
   // True while this node can send to `peer`.
   bool Connected(NodeId peer) const;
+  // The node through which this one sends to `peer`; kNoNode if it is direct or not connected.
+  NodeId RelayOf(NodeId peer) const;
   // Why `peer` is not connected, for people; empty while it is.
   std::string LastError(NodeId peer) const;
   // host:port with the port that was bound.

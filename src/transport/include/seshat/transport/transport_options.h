@@ -55,6 +55,8 @@ struct TransportOptions {
   std::size_t calls_in_flight_max = 16384;
   // Streams from anyone that have not finished their handshake.
   std::size_t inbound_handshakes_max = 256;
+  // Streams that this node relays for others. A cut link needs eight.
+  std::size_t relayed_streams_max = 64;
 
   Duration backoff_min = std::chrono::milliseconds(50);
   Duration backoff_max = std::chrono::seconds(2);
@@ -64,6 +66,10 @@ struct TransportOptions {
   // arrives for `interval` and `timeout` more is broken.
   Duration keepalive_interval = std::chrono::seconds(1);
   Duration keepalive_timeout = std::chrono::seconds(2);
+  // A link without a beacon for 2.5 intervals is replaced, if another path to the peer works.
+  Duration beacon_interval = std::chrono::milliseconds(200);
+  // How long the direct path must work before it replaces a relay that works too.
+  Duration direct_path_probation = std::chrono::seconds(5);
 
   // The numeric addresses of a host name. May block, on a thread of its own that can outlive the
   // transport. Empty: the system's resolver.
