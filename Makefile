@@ -1,6 +1,6 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
 .PHONY: run test check check-full lint bench bench-growth bench-import soak upgrade format docs
-.PHONY: package check-packages check-containers
+.PHONY: chaos package check-packages check-containers
 
 run:
 	./scripts/run
@@ -38,6 +38,9 @@ bench-import:
 
 soak:
 	./scripts/soak $(ARGS)
+
+chaos:
+	./scripts/chaos $(ARGS)
 
 upgrade:
 	./scripts/check-upgrade

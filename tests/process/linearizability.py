@@ -22,7 +22,7 @@ class Operation:
     end: float = math.inf     # of a write whose outcome is unknown: never known to have ended
     where: str = ""           # for people: the node that was asked
 
-    def __str__(self):
+    def __str__(self) -> str:
         return f"{self.kind} {self.value} [{self.start:.6f}, {self.end:.6f}] at {self.where}"
 
 
@@ -31,14 +31,14 @@ class Zone:
     value: typing.Any
     first_end: float
     last_start: float
-    operations: list
+    operations: list[Operation]
 
     @property
-    def is_forward(self):
+    def is_forward(self) -> bool:
         return self.first_end < self.last_start
 
 
-def find_anomaly(operations):
+def find_anomaly(operations: list[Operation]) -> str | None:
     """None if linearizable; else what cannot be explained. Writes not applied must be left out."""
     clusters = {None: [Operation("write", None, -math.inf, -math.inf, "the beginning")]}
     for operation in operations:
@@ -68,7 +68,7 @@ def find_anomaly(operations):
     return None
 
 
-def explain(one, other):
+def explain(one: Zone, other: Zone) -> str:
     lines = [f"{one.value} and {other.value} cannot follow one another:"]
     for zone in (one, other):
         by_end = min(zone.operations, key=lambda each: each.end)

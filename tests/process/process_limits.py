@@ -4,13 +4,13 @@ import pathlib
 
 MIB = 1 << 20
 MEMORY_CAP_BYTES = 2048 * MIB
+DIES_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 
 
 def capped(open_files: int | None = None) -> list[str]:
     """A prefix for a node's command. The node also dies with the thread that starts it."""
     files = [f"--nofile={open_files}"] if open_files else []
-    return ["setpriv", "--pdeathsig", "KILL",
-            "prlimit", f"--data={MEMORY_CAP_BYTES}", "--core=0", *files]
+    return [*DIES_WITH_PARENT, "prlimit", f"--data={MEMORY_CAP_BYTES}", "--core=0", *files]
 
 
 def memory_bytes(pid: int) -> dict[str, int]:

@@ -37,10 +37,10 @@ def first_error(reply: Reply) -> ErrorReply | None:
 
 
 class Connection:
-    """A connection to a local port. After an OSError it can only be closed."""
+    """After an OSError a connection can only be closed."""
 
-    def __init__(self, port: int, timeout_s: float) -> None:
-        self._socket = socket.create_connection(("127.0.0.1", port), timeout_s)
+    def __init__(self, port: int, timeout_s: float, host: str = "127.0.0.1") -> None:
+        self._socket = socket.create_connection((host, port), timeout_s)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input = self._socket.makefile("rb", buffering=64 << 10)
 
@@ -62,6 +62,10 @@ class Connection:
             # The server may stop reading a long pipeline until its replies are read.
             threading.Thread(target=self._send, args=(requests,), daemon=True).start()
         return [self._read() for _ in range(count)]
+
+    def receive(self) -> Reply:
+        """Waits for the next message to a subscriber."""
+        return self._read()
 
     def _send(self, requests: bytes) -> None:
         try:

@@ -5,7 +5,7 @@ import time
 
 from resp_connection import Command, Reply, Word
 from sessions import Outcome, Session, Violation, brief, outcome_of, require_answers
-from workload import Run, Workload
+from workload import REST_S_MAX, Run, Workload
 
 
 class Counters(Workload):
@@ -91,12 +91,14 @@ class Ledger(Workload):
     checks the position first, so it is safe to repeat.
     """
 
-    POSITION, LIST, STREAM = "ledger:position", "ledger:list", "ledger:stream"
-    ACCOUNTS = [f"ledger:account:{i}" for i in range(8)]
     BATCH = 2000
 
-    def __init__(self, run: Run, length: int) -> None:
-        super().__init__(run, "ledger", 0.1)
+    def __init__(self, run: Run, length: int, prefix: str = "ledger",
+                 interval_s: float = 0.1) -> None:
+        super().__init__(run, "ledger", interval_s)
+        self.counter = f"{prefix}:position"
+        self.recent, self.stream = f"{prefix}:list", f"{prefix}:stream"
+        self.accounts = [f"{prefix}:account:{i}" for i in range(8)]
         self.length = length
         self.position = 0  # confirmed
         self.target = 0  # of the latest write, which may not be confirmed yet
@@ -138,7 +140,7 @@ class Ledger(Workload):
                 self.run.retry(self._verify_range, first, min(first + self.BATCH, self.length))
 
     def key_count(self) -> tuple[int, int]:
-        return 3 + len(self.ACCOUNTS), 3 + len(self.ACCOUNTS)
+        return 3 + len(self.accounts), 3 + len(self.accounts)
 
     def begin_backup(self) -> None:
         with self.lock:
@@ -155,17 +157,17 @@ class Ledger(Workload):
 
     def _changes(self) -> list[Command]:
         numbers = range(self.position + 1, self.target + 1)
-        return [("RPUSH", self.LIST, *map(self.record, numbers)),
-                ("LTRIM", self.LIST, -self.length, -1),
-                *[("XADD", self.STREAM, f"{n}-0", "record", self.record(n)) for n in numbers],
-                ("XTRIM", self.STREAM, "MAXLEN", self.length),
-                *[("INCRBY", self.ACCOUNTS[n % 8], sum(range(n, numbers.stop, 8)))
+        return [("RPUSH", self.recent, *map(self.record, numbers)),
+                ("LTRIM", self.recent, -self.length, -1),
+                *[("XADD", self.stream, f"{n}-0", "record", self.record(n)) for n in numbers],
+                ("XTRIM", self.stream, "MAXLEN", self.length),
+                *[("INCRBY", self.accounts[n % 8], sum(range(n, numbers.stop, 8)))
                   for n in numbers[:8]],
-                ("SET", self.POSITION, self.target)]
+                ("SET", self.counter, self.target)]
 
     def _advance_in_transaction(self) -> None:
         session = self.session()
-        self._observe(session, session.run([("WATCH", self.POSITION), ("GET", self.POSITION)])[1])
+        self._observe(session, session.run([("WATCH", self.counter), ("GET", self.counter)])[1])
         if self.position == self.target:
             session.call("UNWATCH")
         elif require_answers([session.transact(self._changes())])[0] is not None:
@@ -173,7 +175,7 @@ class Ledger(Workload):
 
     def _advance_in_script(self) -> None:
         words: list[Word] = [word for each in self._changes() for word in (len(each), *each)]
-        keys = [self.POSITION, self.LIST, self.STREAM, *self.ACCOUNTS]
+        keys = [self.counter, self.recent, self.stream, *self.accounts]
         if self.session().call("FCALL", "advance", len(keys), *keys, self.position, *words):
             self.position = self.target
 
@@ -182,22 +184,22 @@ class Ledger(Workload):
         if self._is_restored and self.position <= position <= self.target:
             self.target, self._is_restored = position, False
         elif position not in (self.position, self.target):
-            raise session.wrong(("GET", self.POSITION), brief(reply),
+            raise session.wrong(("GET", self.counter), brief(reply),
                                 f"{self.position} or {self.target}")
         self.position = position
 
     def _check(self, session: Session) -> None:
         index = self.random.randrange(self.length)
-        script = ("EVAL_RO", READ_SCRIPT, 2, self.POSITION, self.LIST, index)
+        script = ("EVAL_RO", READ_SCRIPT, 2, self.counter, self.recent, index)
         position, record = session.call(*script)
         self._observe(session, position)
         session.expect(script, record, self.record(self.position - self.length + 1 + index))
 
         reads: list[Command] = [
-            ("LLEN", self.LIST), ("XLEN", self.STREAM), ("LINDEX", self.LIST, -1),
-            ("XRANGE", self.STREAM, "-", "+", "COUNT", 1), ("MGET", *self.ACCOUNTS)]
+            ("LLEN", self.recent), ("XLEN", self.stream), ("LINDEX", self.recent, -1),
+            ("XRANGE", self.stream, "-", "+", "COUNT", 1), ("MGET", *self.accounts)]
         position, *replies = require_answers(
-            [session.transact([("GET", self.POSITION), *reads])])[0]
+            [session.transact([("GET", self.counter), *reads])])[0]
         self._observe(session, position)
         last = self.position
         terms = [range(account, last + 1, 8) for account in range(8)]
@@ -209,9 +211,9 @@ class Ledger(Workload):
     def _verify_range(self, first: int, end: int) -> None:
         session, oldest = self.session(), self.position - self.length + 1
         numbers = range(oldest + first, oldest + end)
-        command: Command = ("LRANGE", self.LIST, first, end - 1)
+        command: Command = ("LRANGE", self.recent, first, end - 1)
         session.expect(command, session.call(*command), [self.record(n) for n in numbers])
-        command = ("XRANGE", self.STREAM, numbers[0], numbers[-1])
+        command = ("XRANGE", self.stream, numbers[0], numbers[-1])
         session.expect(command, session.call(*command), [self.entry(n) for n in numbers])
 
 
@@ -227,7 +229,7 @@ class LedgerFollower(Workload):
         session, ledger = self.session(), self._ledger
         confirmed = ledger.position
         self._last = self._last or confirmed
-        command = ("XREAD", "COUNT", 500, "BLOCK", 1000, "STREAMS", ledger.STREAM, self._last)
+        command = ("XREAD", "COUNT", 500, "BLOCK", 1000, "STREAMS", ledger.stream, self._last)
         reply = session.call(*command)
         if reply is None:
             if confirmed > self._last:
@@ -252,11 +254,11 @@ class Producer(Workload):
     """
 
     database = 2
-    JOBS, DONE = "{queue}:jobs", "{queue}:done"
     BACKLOG_MAX = 1000
 
-    def __init__(self, run: Run) -> None:
-        super().__init__(run, "producer", 0.1)
+    def __init__(self, run: Run, tag: str = "queue", interval_s: float = 0.1) -> None:
+        super().__init__(run, "producer", interval_s)
+        self.jobs, self.done = f"{{{tag}}}:jobs", f"{{{tag}}}:done"
         self.last_job = 0
         self.delivered: set[int] = set()
         self._required: list[int] = []
@@ -264,7 +266,7 @@ class Producer(Workload):
 
     def step(self) -> None:
         self.last_job += 1
-        reply = self.session().send([("RPUSH", self.JOBS, self.last_job)])[0]
+        reply = self.session().send([("RPUSH", self.jobs, self.last_job)])[0]
         if outcome_of(reply) is Outcome.APPLIED:
             self._required.append(self.last_job)
         elif outcome_of(reply) is Outcome.UNKNOWN:
@@ -274,7 +276,7 @@ class Producer(Workload):
         if done:
             self._required = [job for job in self._required if job not in done]
             self._optional.update(done)
-            self.session().run([("LREM", self.DONE, 1, job) for job in done])
+            self.session().run([("LREM", self.done, 1, job) for job in done])
             self._optional.difference_update(done)
 
     def probe(self, session: Session) -> None:
@@ -291,7 +293,7 @@ class Producer(Workload):
 
     def _check(self, session: Session) -> list[int]:
         """Returns the jobs that are done."""
-        reads = [("LRANGE", self.DONE, 0, -1), ("LRANGE", self.JOBS, 0, -1)]
+        reads = [("LRANGE", self.done, 0, -1), ("LRANGE", self.jobs, 0, -1)]
         done, waiting = require_answers([session.transact(reads)])[0]
         jobs = [int(job) for job in done + waiting]
         if (len(set(jobs)) < len(jobs)
@@ -310,10 +312,11 @@ class Consumer(Workload):
     def __init__(self, run: Run, producer: Producer, timeout_s: int) -> None:
         super().__init__(run, f"consumer with timeout {timeout_s}", 0.01)
         self._producer, self._timeout_s = producer, timeout_s
+        self.blocked_s_max = max(1.5 * producer.interval_s, REST_S_MAX)
 
     def step(self) -> None:
         session, producer = self.session(), self._producer
-        command = ("BLMOVE", producer.JOBS, producer.DONE, "LEFT", "RIGHT", self._timeout_s)
+        command = ("BLMOVE", producer.jobs, producer.done, "LEFT", "RIGHT", self._timeout_s)
         reply = session.call(*command)
         if reply is None and self._timeout_s:
             return

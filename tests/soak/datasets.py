@@ -1,5 +1,6 @@
 """The registers of the soak test. At scale 1 they and the ledger are 5 million keys and 3 GB."""
 
+import dataclasses
 import zlib
 from collections.abc import Callable, Iterable
 
@@ -56,6 +57,14 @@ class Datasets:
             self._lists("largest-list", count(2), 2, largest),
             self._streams("largest-stream", count(2), 3, largest),
         ]
+
+    def uncached(self, prefix: str) -> Dataset:
+        """Strings that exceed shrunk caches, so that reads and writes both read the disk."""
+        key = numbered(prefix)
+        return dataclasses.replace(
+            self._strings(prefix, self._count(1500), 4000), name="uncached strings",
+            write_many=lambda indexes, values: ("MSET", *interleave(map(key, indexes), values)),
+            interval_s=0.2, writes_per_step=1)
 
     def _count(self, at_full_scale: int) -> int:
         return max(1, round(at_full_scale * self._scale))

@@ -114,18 +114,20 @@ class Faults:
     def open(self, endpoints: list[Endpoint]) -> None:
         """Point reads come first: a scan opens table files, which hides faults of cold reads."""
         for endpoint in endpoints:
-            for workload in self.workloads:
-                with contextlib.closing(Session(endpoint, workload.database)) as session:
-                    try:
-                        self.run.retry(workload.probe, session)
-                    except Violation as violation:
-                        raise Violation(f"first reads of {workload.name} after the start: "
-                                        f"{violation}") from None
+            self.probe(endpoint)
         self.run.endpoints = [*self.run.endpoints, *endpoints]
 
-    def wait_for_progress(self) -> None:
+    def probe(self, endpoint: Endpoint) -> None:
+        for workload in self.workloads:
+            with contextlib.closing(Session(endpoint, workload.database)) as session:
+                try:
+                    self.run.retry(workload.probe, session)
+                except Violation as violation:
+                    raise Violation(f"{workload.name}, after the fault: {violation}") from None
+
+    def wait_for_progress(self, among: list[Workload] | None = None) -> None:
         """Until each frequent workload has begun and completed a step."""
-        goals = {each: each.steps + 2 for each in self.workloads if each.interval_s < 1}
+        goals = {each: each.steps + 2 for each in among or self.workloads if each.interval_s < 1}
 
         def stalled() -> dict[str, str]:
             return {each.name: each.last_error for each, goal in goals.items() if each.steps < goal}

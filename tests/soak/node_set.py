@@ -9,7 +9,7 @@ import subprocess
 import threading
 from typing import Any
 
-from sessions import Endpoint, Violation
+from sessions import TRANSIENT, Endpoint, Violation
 from workload import Run
 
 from cluster import Node, free_ports
@@ -64,6 +64,10 @@ def process_usage(pid: int) -> Usage:
 class NodeSet:
     """Only the main thread starts and stops nodes."""
 
+    count = 3
+    resident_bytes_max: float = MEMORY_CAP_BYTES
+    transient_errors: tuple[str, ...] = TRANSIENT
+
     def __init__(self, run: Run, directory: pathlib.Path, environment: dict[str, str],
                  open_files: int | None, disk_bytes_max: int) -> None:
         self.run, self.directory, self.disk_bytes_max = run, directory, disk_bytes_max
@@ -84,7 +88,7 @@ class NodeSet:
         return node
 
     def create_cluster(self) -> None:
-        nodes = [self.create() for _ in range(3)]
+        nodes = [self.create() for _ in range(self.count)]
         for node in nodes:
             node.members = ",".join(f"{each.id}={each.internal_address}" for each in nodes)
 
@@ -101,7 +105,8 @@ class NodeSet:
                 self._running.append(node)
         for node in nodes:
             self._wait_ready(node)
-        return [Endpoint(node.id, node.client_port, node.process.pid) for node in nodes]
+        return [Endpoint(node.id, node.host, node.client_port, node.process.pid,
+                         self.transient_errors) for node in nodes]
 
     def stop(self, nodes: list[Node], kill: bool = False) -> None:
         """Requests are in flight when the signal arrives."""
@@ -130,8 +135,8 @@ class NodeSet:
             if node.is_running():
                 node.kill()
 
-    def shards(self) -> list[dict[str, Any]]:
-        """The shards with slots, once each has a leader and nothing moves."""
+    def shards(self, with_empty: bool = False) -> list[dict[str, Any]]:
+        """The shards, by default those with slots, once each has a leader and nothing moves."""
         shards: list[dict[str, Any]] = []
 
         def are_settled() -> bool:
@@ -141,7 +146,7 @@ class NodeSet:
                 for each in shards)
 
         self.run.wait_until(are_settled, lambda: f"shards at rest: {shards}")
-        return [each for each in shards if each["slot_count"]]
+        return [each for each in shards if each["slot_count"] or with_empty]
 
     def check(self) -> None:
         """Raises a Violation if a node has exited or a resource exceeds its bound."""
@@ -155,7 +160,7 @@ class NodeSet:
             self.usage = usage
             self.peak.include(usage)
         for what, value, bound in (
-                ("bytes of resident memory", usage.resident_bytes, MEMORY_CAP_BYTES),
+                ("bytes of resident memory", usage.resident_bytes, self.resident_bytes_max),
                 ("descriptors", usage.descriptors, DESCRIPTORS_MAX),
                 ("descriptors besides tables", usage.other_descriptors, OTHER_DESCRIPTORS_MAX),
                 ("bytes of disk", usage.disk_bytes, self.disk_bytes_max)):

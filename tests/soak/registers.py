@@ -32,6 +32,7 @@ class Dataset:
     is_one_key: bool = False  # otherwise each register is a key
     length: Command | None = None  # counts the registers that exist
     interval_s: float = 0.3
+    writes_per_step: int = 10  # at most; a step reads these and twice as many others
 
 
 @dataclasses.dataclass
@@ -75,12 +76,12 @@ class Registers(Workload):
             self.run.retry(self._write, indexes, LOADED)
 
     def step(self) -> None:
-        indexes = self._sample(10)
+        indexes = self._sample(self.data.writes_per_step)
         self._recent = [*indexes, *self._recent][:self._sample_size(100)]
         self._last_version += 1
         erases = self.data.erase and self.random.random() < 0.1
         self._write(indexes, -self._last_version if erases else self._last_version)
-        others = self._sample(20) if self.data.batch > 1 else []
+        others = self._sample(2 * self.data.writes_per_step) if self.data.batch > 1 else []
         self._check(self.session(), [*indexes, *others])
 
     def probe(self, session: Session) -> None:

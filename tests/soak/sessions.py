@@ -56,8 +56,10 @@ class Endpoint:
     """One process of a node. A restart gives a new endpoint."""
 
     node_id: int
+    host: str
     port: int
     pid: int
+    transient_errors: tuple[str, ...]
 
 
 class Session:
@@ -88,7 +90,8 @@ class Session:
         for command, reply in zip(commands, replies, strict=True):
             if error_reply := first_error(reply):
                 self.close()
-                if error_reply is not reply or not reply.text.startswith(TRANSIENT):
+                if (error_reply is not reply
+                        or not reply.text.startswith(self.endpoint.transient_errors)):
                     raise self.wrong(command, error_reply.text, "no error")
         return replies
 
@@ -106,6 +109,15 @@ class Session:
             return ErrorReply(f"MULTI failed: {begun.text}; not applied")
         return self.send([*commands, ("EXEC",)])[-1]
 
+    def receive(self) -> Reply:
+        """The next message after SUBSCRIBE."""
+        assert self._connection
+        try:
+            return self._connection.receive()
+        except OSError as error:
+            self.close()
+            raise Unavailable(f"no message: {error}") from None
+
     def expect(self, command: Command, got: Reply, wanted: Reply) -> None:
         if got != wanted:
             raise self.wrong(command, brief(got), brief(wanted))
@@ -115,6 +127,6 @@ class Session:
                          f"  got:      {got}\n  expected: {wanted}")
 
     def _connect(self) -> Connection:
-        self._connection = Connection(self.endpoint.port, REPLY_TIMEOUT_S)
+        self._connection = Connection(self.endpoint.port, REPLY_TIMEOUT_S, self.endpoint.host)
         require_answers([self._connection.call("SELECT", self._database)])
         return self._connection

@@ -1,11 +1,12 @@
 """What all workloads share: the state of the run, generated values, and the worker thread."""
 
+import collections
 import random
 import threading
 import time
 import traceback
 from collections.abc import Callable
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from resp_connection import Reply, Word
 from sessions import Endpoint, Session, Unavailable, Violation
@@ -15,10 +16,20 @@ T = TypeVar("T")
 VALUE_BYTES_MAX = 16 << 20
 NOISE_OFFSETS = 32 << 20
 RETRY_PAUSE_S = 0.2
+REST_S_MAX = 1  # after a slow step
+ATTEMPTS_KEPT = 10_000
 
 
 class Aborted(Exception):
     """The run has failed in another thread, or has ended."""
+
+
+class Attempt(NamedTuple):
+    """One call of Workload.step(), timed by time.monotonic()."""
+
+    began_s: float
+    ended_s: float
+    error: str = ""
 
 
 class Run:
@@ -27,6 +38,7 @@ class Run:
     def __init__(self, seed: int, timeout_s: float) -> None:
         self.seed, self.timeout_s = seed, timeout_s
         self.endpoints: list[Endpoint] = []  # open to workers; replaced, never changed in place
+        self.sick_node_id: int | None = None  # has a fault, or is about to get one
         self.failure = ""
         self.last_error = ""  # a transient one, for the progress report
         self._ended = threading.Event()
@@ -96,6 +108,9 @@ class Workload:
     """
 
     database = 0
+    node_id: int | None = None  # the only node that it connects to
+    jitter = 0.5  # the share by which the interval varies
+    blocked_s_max = 0.0  # how long a step may wait for another workload on a healthy cluster
 
     def __init__(self, run: Run, name: str, interval_s: float) -> None:
         self.run, self.name, self.interval_s = run, name, interval_s
@@ -104,7 +119,14 @@ class Workload:
         self.steps = 0
         self.retries = 0
         self.last_error = ""
+        self.attempts: collections.deque[Attempt] = collections.deque(maxlen=ATTEMPTS_KEPT)
         self._sessions: dict[Endpoint, Session] = {}
+
+    def pin(self, node_id: int) -> None:
+        """Makes it a client of one node, with a rate that is steady enough to measure."""
+        self.jitter = 0.1
+        self.node_id, self.name = node_id, f"{self.name} on {node_id}"
+        self.random.seed(f"{self.run.seed} {self.name}")
 
     def load(self) -> None:
         """Writes the initial data. No worker runs yet."""
@@ -114,7 +136,7 @@ class Workload:
         raise NotImplementedError
 
     def probe(self, session: Session) -> None:
-        """Checks a sample by point reads through a node that has just started."""
+        """Checks a sample by point reads through a node that has just started or recovered."""
 
     def verify(self) -> None:
         """Checks all data. The workers are idle."""
@@ -132,9 +154,12 @@ class Workload:
     def restore(self) -> None:
         """Resets the model to the states that the backup may hold. All nodes are down."""
 
+    def close(self) -> None:
+        """Ends the processes that it started. The run has ended."""
+
     def session(self) -> Session:
-        """A session with a random node."""
-        endpoints = self.run.endpoints
+        """A session with its own node, or else with a random one."""
+        endpoints = [each for each in self.run.endpoints if self.node_id in (None, each.node_id)]
         for gone in self._sessions.keys() - endpoints:
             self._sessions.pop(gone).close()
         if not endpoints:
@@ -158,8 +183,10 @@ class Workload:
                     is_idle = not is_enabled.is_set() or not self.run.endpoints
                     if not is_idle:
                         self.step()
+                        self.attempts.append(Attempt(began, time.monotonic()))
                         self.steps += 1
             except Unavailable as error:
+                self.attempts.append(Attempt(began, time.monotonic(), str(error)))
                 self.retries += 1
                 self.last_error = str(error)
                 self.run.last_error = f"{self.name}: {error}"
@@ -168,7 +195,7 @@ class Workload:
                                     f"the last error: {error}") from None
                 self.run.pause(max(RETRY_PAUSE_S, self.interval_s / 4))
                 continue
-            busy_s = min(time.monotonic() - began, 1)
-            self.run.pause(RETRY_PAUSE_S if is_idle else
-                           max(self.interval_s * self.random.uniform(0.5, 1.5), busy_s))
+            busy_s = min(time.monotonic() - began, REST_S_MAX)
+            interval_s = self.interval_s * self.random.uniform(1 - self.jitter, 1 + self.jitter)
+            self.run.pause(RETRY_PAUSE_S if is_idle else max(interval_s, busy_s))
             last_success = time.monotonic()

@@ -1,0 +1,81 @@
+"""The chaos test (tests/soak): a short run without time limits, and its own checks."""
+
+import pathlib
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from cluster import BINARY, run
+from network import Network
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
+
+from availability import Timeline, judge, measure
+from workload import Attempt
+
+CHAOS = pathlib.Path(__file__).resolve().parents[1] / "soak/chaos.py"
+FAULTS = ["kill-leader", "freeze-leader", "loss-5", "slow-reads", "jump-clock", "move-slots"]
+TIMES = Timeline(calm_began_s=1, calm_ended_s=9, fault_began_s=10, fault_ended_s=20)
+
+
+@pytest.fixture(name="start_chaos")
+def chaos_that_ends_with_the_test(tmp_path):
+    with Network():  # skips the test without the right to create namespaces
+        started = []
+
+    def start(*arguments, **options):
+        started.append(subprocess.Popen(
+            [sys.executable, "-B", CHAOS, "--binary", BINARY, "--directory", tmp_path,
+             "--seed", "1", "--no-time-limits", "--timeout", "180", *arguments], **options))
+        return started[-1]
+
+    yield start
+    for chaos in started:
+        chaos.terminate()
+        chaos.wait()
+
+
+def test_clients_of_healthy_nodes_get_right_answers_during_each_fault(start_chaos):
+    chaos = start_chaos("--shards", "8", "--duration", "0", "--faults", *FAULTS)
+
+    assert chaos.wait(timeout=500) == 0  # its report is in the captured output
+
+
+def test_a_signal_leaves_logs_but_no_process_or_namespace(start_chaos, tmp_path):
+    chaos = start_chaos(stdout=subprocess.PIPE, text=True)
+    assert any("are ready" in line for line in chaos.stdout)
+    children = [pid for node in range(1, 6)
+                for pid in run(["ip", "netns", "pids", f"s{chaos.pid}-{node}"]).stdout.split()]
+    assert len(children) >= 5
+
+    chaos.send_signal(signal.SIGTERM)
+
+    assert "interrupted" in chaos.communicate(timeout=60)[0] and chaos.returncode == 1
+    assert not any(pathlib.Path(f"/proc/{pid}").exists() for pid in children)
+    assert f"s{chaos.pid}-" not in run(["ip", "netns"]).stdout
+    assert len(list(tmp_path.glob("*/node-*.log"))) == 5
+
+
+def steps(began_s, ended_s, per_second=10, error=""):
+    return [Attempt(i / per_second, (i + 1) / per_second, error)
+            for i in range(began_s * per_second, ended_s * per_second)]
+
+
+@pytest.mark.parametrize("during, holds, text", [
+    (steps(10, 20), True, "rate 100%"),
+    ([Attempt(10, 13), *steps(13, 20)], True, "pause 3.0 s"),
+    ([Attempt(10, 14), *steps(14, 20)], False, "pause 4.0 s"),
+    ([*steps(10, 12, error="TRYAGAIN"), *steps(12, 20)], True, "pause 2.1 s (client), errors 0"),
+    ([*steps(10, 15), Attempt(15, 16, "MISCONF"), *steps(16, 20)], False, "errors 1"),
+    (steps(10, 20, per_second=6), True, "rate 60%"),
+    (steps(10, 20, per_second=4), False, "rate 40%"),
+    ([*steps(10, 20), Attempt(20, 24)], False, "pause 4.0 s"),
+])
+def test_the_rule_judges_the_worst_client(during, holds, text):
+    attempts = [*steps(0, 10), *during, *steps(int(during[-1].ended_s), 30)]
+
+    verdict = judge([measure("other", steps(0, 30), TIMES), measure("client", attempts, TIMES)])
+
+    assert verdict[0] == holds and text in verdict[1]

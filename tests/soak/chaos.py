@@ -1,0 +1,168 @@
+"""Runs five nodes under load through random faults of nodes, disks and links, one at a time.
+
+Exits with 1 if an answer is wrong, a node exits, or a client of a healthy node pauses for more than
+3 s, or then has errors or less than half of its rate. Needs root. See docs/testing.md.
+"""
+
+import argparse
+import contextlib
+import math
+import pathlib
+import random
+import shutil
+import signal
+import sys
+import time
+
+import pytest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "process"))
+
+from applications import Consumer, Ledger, Producer
+from availability import Timeline, judge, measure
+from chaos_faults import FAULTS, ChaosFaults, FaultyNodeSet
+from contention import Grant, Locker, RegisterHistory, Rotation, SharedRegister, Turns
+from datasets import Datasets
+from harness import SHRUNK_SETTINGS, Harness, create_directory, parse_arguments
+from messaging import BullMq, Publisher
+from registers import Registers
+from workload import Run, Workload
+
+from network import Network
+
+CALM_S, FAULT_S = 4, 12
+UNTIMED_CALM_S, UNTIMED_FAULT_S = 1, 1
+
+
+def create_workloads(run: Run) -> list[Workload]:
+    """One client of each kind for each node."""
+    narrow, wide, turns = RegisterHistory(), RegisterHistory(), Turns()
+    grants: list[Grant] = []
+    workloads = []
+    for node_id in range(1, FaultyNodeSet.count + 1):
+        # A hash tag keeps a client's keys in one shard. The other clients work across shards.
+        tag = f"{{{node_id}}}" if node_id % 2 else str(node_id)
+        producer = Producer(run, f"queue-{node_id}", interval_s=0.4)
+        for workload in (Registers(run, Datasets(run, 1).uncached(f"document-{node_id}")),
+                         SharedRegister(run, narrow, width=1, interval_s=0.05),
+                         SharedRegister(run, wide, width=3, interval_s=0.1),
+                         Ledger(run, 2000, f"ledger-{tag}", interval_s=0.5), Rotation(run, turns),
+                         producer, Consumer(run, producer, 0), Locker(run, grants), Publisher(run),
+                         BullMq(run, f"jobs-{tag}")):
+            workload.pin(node_id)
+            workloads.append(workload)
+    return workloads
+
+
+def idle_cpu_s() -> float:
+    """The time that this machine's cores have been idle, on average."""
+    cores = [line.split() for line in pathlib.Path("/proc/stat").read_text().splitlines()[1:]
+             if line.startswith("cpu")]
+    return sum(int(each[4]) + int(each[5]) for each in cores) / 100 / len(cores)
+
+
+class Chaos(Harness):
+    progress_interval_s = math.inf  # each fault prints a line
+
+    def __init__(self, options: argparse.Namespace, shard_count: int, network: Network) -> None:
+        self.options = options
+        run = Run(options.seed, options.timeout)
+        nodes = FaultyNodeSet(run, create_directory(options.directory, "chaos-"),
+                              {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)},
+                              network)
+        super().__init__(nodes, create_workloads(run), shard_count)
+        self.faults = ChaosFaults(nodes, self.workloads, shard_count)
+        run.say(f"seed {options.seed}, shards {shard_count}, in {nodes.directory}")
+
+    def inject_faults(self) -> None:
+        """In rounds, each of which has every fault once. The first round is always completed."""
+        names, order = self.options.faults, random.Random(f"{self.run.seed} {self.shard_count}")
+        end_s = self.options.duration / len(self.options.shards)
+        pending: list[str] = []
+        self.faults.wait_for_progress()
+        while self.counts.total() < len(names) or self.run.elapsed_s() < end_s:
+            pending = pending or order.sample(names, len(names))
+            self._inject(pending.pop())
+
+    def _inject(self, name: str) -> None:
+        run, is_timed = self.run, not self.options.no_time_limits
+        self.phase = name
+        if is_timed and self.shard_count == 1:
+            # A move leaves an empty shard for a minute, and nodes act differently with two shards.
+            run.wait_until(lambda: len(self.nodes.shards(with_empty=True)) == 1,
+                           lambda: "the removal of the empty shard")
+        calm_began_s, idle_s = time.monotonic(), idle_cpu_s()
+        run.pause(CALM_S if is_timed else UNTIMED_CALM_S)
+        calm_ended_s = time.monotonic()
+
+        with contextlib.contextmanager(FAULTS[name])(self.faults) as fault:
+            self.phase = f"{name} at {time.strftime('%T', time.gmtime())}, {fault.target}"
+            healthy = [each for each in self.workloads if each.node_id != run.sick_node_id]
+            run.pause(FAULT_S if is_timed else UNTIMED_FAULT_S)
+            if not is_timed:
+                self.faults.wait_for_progress(healthy)
+            times = Timeline(calm_began_s, calm_ended_s, fault.began_s, time.monotonic())
+        busy = 1 - (idle_cpu_s() - idle_s) / (time.monotonic() - calm_began_s)
+        self.faults.wait_for_progress()
+
+        holds, worst = judge([measure(each.name, each.attempts.copy(), times, each.blocked_s_max)
+                              for each in healthy], fault.pause_s_max or math.inf)
+        verdict = "done" if not (is_timed and fault.pause_s_max) else "ok" if holds else "FAIL"
+        line = f"{verdict:4} {self.phase}: {worst}, CPU {busy:.0%}"
+        run.say(line)
+        if verdict == "FAIL":
+            self.problems.append(line)
+
+        self.faults.probe(self.faults.random.choice(
+            [each for each in run.endpoints if run.sick_node_id in (None, each.node_id)]))
+        run.sick_node_id = None
+        self.counts[name] += 1
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("--duration", type=float, default=3600, metavar="SECONDS",
+                        help="of all runs together; each run has every fault at least once")
+    parser.add_argument("--shards", type=int, nargs="+", default=[1, 8], metavar="COUNT",
+                        help="one run for each count")
+    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="NAME",
+                        help="the faults to inject")
+    parser.add_argument("--no-time-limits", action="store_true",
+                        help="for busy machines and sanitizers: instead of the 3 s rule, a fault "
+                             "lasts until all clients of healthy nodes have made progress")
+    parser.add_argument("--timeout", type=float, default=120, metavar="SECONDS",
+                        help="for any one operation, and for a workload without progress")
+    options = parse_arguments(parser)
+    if min(options.shards) < 1:
+        parser.error("--shards must be at least 1")
+    if not (options.duration >= 0 and options.timeout > 0):
+        parser.error("--duration must not be negative, and --timeout must be positive")
+    for tool in "ip", "nft", "node":
+        if not shutil.which(tool):
+            parser.error(f"{tool} is not installed; run 'scripts/setup test'")
+    return options
+
+
+def main() -> int:
+    options = parse_options()
+    failed = []
+    for shard_count in options.shards:
+        for number in signal.SIGINT, signal.SIGTERM:  # until execute() handles them
+            signal.signal(number, lambda *_: sys.exit("interrupted"))
+        with Network() as network:
+            chaos = Chaos(options, shard_count, network)
+            if not chaos.execute():
+                failed.append(str(shard_count))
+        if chaos.is_interrupted:
+            return 1
+    if failed:
+        print(f"FAILED: --seed {options.seed} --shards {' '.join(failed)}")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except pytest.skip.Exception as missing_right:
+        sys.exit(f"chaos: {missing_right}")
