@@ -15,6 +15,8 @@ namespace {
 constexpr std::uint64_t kBlockPages = 1024;
 constexpr std::size_t kMissesPerBlock = 16;
 constexpr std::size_t kFetchedPageBytesMax = 64 << 20;
+// Of the keys in one request for roots.
+constexpr std::size_t kAskedKeyBytesMax = 128 << 10;
 // Most scans end after a few keys, so their replies start small and double.
 constexpr std::uint32_t kScanBytesMin = 16 << 10;
 constexpr std::uint32_t kScanBytesMax = 1 << 20;
@@ -176,10 +178,9 @@ std::string GatheredRows::ReadRoot(std::string_view row_key) {
     row = Stored(shard, stored_key, /*from_view=*/false);
     if (HasOtherRows(row)) row = Keep(row_key, Stored(shard, stored_key, /*from_view=*/true), {});
   } else {
-    v1::FetchReply reply = Fetch(shard, RequestFor(row_key));
-    if (reply.roots_size() != 1) Stop({GatheringStop::Kind::kShardFailed, shard.id});
-    row = std::move(*reply.mutable_roots(0)->mutable_row());
-    if (HasOtherRows(row)) row = Keep(row_key, std::move(row), LogIndex(reply.index()));
+    Root root = FetchRoot(shard, row_key);
+    row = std::move(root.row);
+    if (HasOtherRows(row)) row = Keep(row_key, std::move(row), root.since);
   }
   if (shard.applied->shard.foreign.Contains(slot))
     Stop({GatheringStop::Kind::kShardFailed, shard.id});
@@ -203,7 +204,7 @@ std::string GatheredRows::ReadMembers(std::string_view row_key) {
   Shard& shard = ShardAt(access_.ShardOf(SlotOfRow(row_key)));
   std::string row = shard.changes != nullptr
                         ? Stored(shard, StoredKey(shard, row_key), /*from_view=*/true)
-                        : FetchPart(row_key, value_key, 0, 1, 1).row();
+                        : FetchPart(row_key, value_key, 0, 1, 1).roots(0).row();
   if (!row.empty()) shard.reads.buckets.push_back(BucketOfTree(ReadHead(row).tree));
   return Keep(row_key, std::move(row), value->second.since);
 }
@@ -227,18 +228,15 @@ std::string GatheredRows::ReadPage(std::uint64_t tree, std::uint64_t number) {
     return Stored(shard, StoredPageKey(shard, source, number), /*from_view=*/true);
   }
   if (!pages_.contains({tree, number})) {
-    const bool takes_block = ++source.misses[number / kBlockPages] % kMissesPerBlock == 0;
-    const std::uint64_t first = takes_block ? number - number % kBlockPages : number;
-    v1::Root part =
-        FetchPart(source.root_key, source.root_key, source.number,
-                  std::max<std::uint64_t>(first, 1), first + (takes_block ? kBlockPages : 1));
     if (page_bytes_ > kFetchedPageBytesMax) {
       pages_.clear();
       page_bytes_ = 0;
     }
-    for (v1::TreePage& page : *part.mutable_pages()) {
-      page_bytes_ += page.row().size();
-      pages_.insert_or_assign({tree, page.number()}, std::move(*page.mutable_row()));
+    const std::uint64_t block = number / kBlockPages;
+    if (++source.misses[block] % kMissesPerBlock != 0) {
+      FetchPages(tree, number, number + 1);
+    } else if (FetchPages(tree, number, (block + 1) * kBlockPages)) {
+      FetchPages(tree, std::max<std::uint64_t>(block * kBlockPages, 1), number);
     }
   }
   auto page = pages_.extract({tree, number});
@@ -255,12 +253,13 @@ void GatheredRows::ScanPages(std::uint64_t tree, std::uint64_t first_page, const
                         return visit(PageOfRow(row_key), page);
                       });
   }
-  for (std::uint64_t first = first_page; first <= source.last_page; first += kBlockPages) {
-    const v1::Root part =
+  for (std::uint64_t first = first_page; first <= source.last_page;) {
+    const v1::FetchReply part =
         FetchPart(source.root_key, source.root_key, source.number, first, first + kBlockPages);
-    for (const v1::TreePage& page : part.pages()) {
+    for (const v1::TreePage& page : part.roots(0).pages()) {
       if (!visit(page.number(), page.row())) return;
     }
+    first = part.next_page() != 0 ? part.next_page() : first + kBlockPages;
   }
 }
 
@@ -268,8 +267,10 @@ void GatheredRows::Scan(std::string_view first, std::string_view end, const Visi
   const int database = DatabaseOf(first);
   if (KindOf(first) == RowKind::kPage && TreeOfRow(first) <= trees_.size()) {
     const std::uint64_t tree = TreeOfRow(first);
-    return ScanPages(tree, PageOfRow(first), [&](std::uint64_t number, std::string_view page) {
-      return visit(PageRowKey(database, tree, number), page);
+    const std::uint64_t first_page = std::max<std::uint64_t>(PageOfRow(first), 1);
+    return ScanPages(tree, first_page, [&](std::uint64_t number, std::string_view page) {
+      const std::string row_key = PageRowKey(database, tree, number);
+      return row_key < end && visit(row_key, page);
     });
   }
   if (KindOf(first) != RowKind::kValue) return;
@@ -385,11 +386,40 @@ bool GatheredRows::Note(Shard& shard, const v1::FetchReply& reply) {
   return true;
 }
 
+void GatheredRows::ReadAhead::Ask(v1::FetchRequest& request) const {
+  std::size_t bytes = 0;
+  for (auto key = expected.begin(); key != expected.end() && bytes < kAskedKeyBytesMax; ++key) {
+    v1::RootRequest& root = *request.add_roots();
+    root.set_row_key(*key);
+    root.set_first_page(1);
+    bytes += key->size();
+  }
+}
+
+void GatheredRows::ReadAhead::Take(const v1::FetchReply& reply) {
+  fetched.clear();
+  for (const v1::Root& root : reply.roots()) {
+    fetched.try_emplace(root.row_key(), Root{root.row(), LogIndex(reply.index())});
+    if (!expected.empty()) expected.pop_front();
+  }
+}
+
+void GatheredRows::Expect(int database, std::span<const std::string_view> keys) {
+  for (const std::string_view key : keys) {
+    const GroupId shard = access_.ShardOf(SlotOf(key));
+    if (access_.ChangesOf(shard) != nullptr) continue;
+    ahead_[shard].expected.push_back(ValueRowKey(RowKind::kValue, database, key));
+  }
+}
+
+void GatheredRows::AskAhead(FetchRequests& requests) const {
+  for (const auto& [shard, ahead] : ahead_) ahead.Ask(requests[shard]);
+}
+
 bool GatheredRows::Add(GroupId shard, const v1::FetchReply& reply) {
   if (access_.ChangesOf(shard) != nullptr) return true;
   if (!Note(ShardAt(shard), reply)) return false;
-  for (const v1::Root& root : reply.roots())
-    Keep(root.row_key(), root.row(), LogIndex(reply.index()));
+  ahead_[shard].Take(reply);
   return true;
 }
 
@@ -401,9 +431,42 @@ v1::FetchReply GatheredRows::Fetch(Shard& shard, const v1::FetchRequest& request
   return reply;
 }
 
-v1::Root GatheredRows::FetchPart(std::string_view row_key, const std::string& root_key,
-                                 std::uint64_t number, std::uint64_t first_page,
-                                 std::uint64_t end_page) {
+GatheredRows::Root GatheredRows::FetchRoot(Shard& shard, std::string_view row_key) {
+  ReadAhead& ahead = ahead_[shard.id];
+  if (const auto root = ahead.fetched.find(row_key); root != ahead.fetched.end())
+    return root->second;
+  const auto next = std::ranges::find(ahead.expected, row_key);
+  const bool is_expected = next != ahead.expected.end();
+  v1::FetchRequest request = is_expected ? v1::FetchRequest() : RequestFor(row_key);
+  if (is_expected) {
+    ahead.expected.erase(ahead.expected.begin(), next);
+    ahead.Ask(request);
+  }
+  v1::FetchReply reply = Fetch(shard, request);
+  if (reply.roots().empty()) Stop({GatheringStop::Kind::kShardFailed, shard.id});
+  if (is_expected) {
+    // ReadRoot checks the slots of the later roots against the first reply.
+    if (SlotSet::Decode(reply.foreign_slots()) != shard.applied->shard.foreign) {
+      Stop({GatheringStop::Kind::kNeedsLocks});
+    }
+    ahead.Take(reply);
+  }
+  return {std::move(*reply.mutable_roots(0)->mutable_row()), LogIndex(reply.index())};
+}
+
+bool GatheredRows::FetchPages(std::uint64_t tree, std::uint64_t first, std::uint64_t end) {
+  const Tree& source = TreeOf(tree);
+  v1::FetchReply part = FetchPart(source.root_key, source.root_key, source.number, first, end);
+  for (v1::TreePage& page : *part.mutable_roots(0)->mutable_pages()) {
+    page_bytes_ += page.row().size();
+    pages_.insert_or_assign({tree, page.number()}, std::move(*page.mutable_row()));
+  }
+  return part.next_page() == 0;
+}
+
+v1::FetchReply GatheredRows::FetchPart(std::string_view row_key, const std::string& root_key,
+                                       std::uint64_t number, std::uint64_t first_page,
+                                       std::uint64_t end_page) {
   const Slot slot = SlotOfRow(row_key);
   Shard& shard = ShardAt(access_.ShardOf(slot));
   v1::FetchRequest request = RequestFor(row_key, first_page, end_page);
@@ -414,8 +477,9 @@ v1::Root GatheredRows::FetchPart(std::string_view row_key, const std::string& ro
   }
   v1::FetchReply reply = Fetch(shard, request);
   if (request.has_validate() && !reply.is_valid()) Stop({GatheringStop::Kind::kNeedsLocks});
-  if (reply.roots_size() != 1) Stop({GatheringStop::Kind::kShardFailed, shard.id});
-  return std::move(*reply.mutable_roots(0));
+  const bool advances = reply.next_page() == 0 || reply.next_page() > first_page;
+  if (reply.roots_size() != 1 || !advances) Stop({GatheringStop::Kind::kShardFailed, shard.id});
+  return reply;
 }
 
 }  // namespace seshat

@@ -1,4 +1,6 @@
 // What other nodes read from a shard for commands across shards (proto/seshat/v1/shard.proto).
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 
@@ -18,7 +20,11 @@ constexpr std::uint64_t kPagesFoundSingly = 8;
 // Threads: owned by its user.
 class RootReader {
  public:
-  RootReader(Transaction& txn, v1::FetchReply& reply) : txn_(txn), reply_(reply) {}
+  // `bytes_max`: as in FetchRequest.
+  RootReader(Transaction& txn, v1::FetchReply& reply, std::size_t bytes_max)
+      : txn_(txn), reply_(reply), bytes_max_(bytes_max) {}
+
+  bool IsFull() const { return bytes_max_ != 0 && bytes_ > bytes_max_; }
 
   void Read(const v1::RootRequest& request) {
     RequireSound(IsRootKey(request.row_key()) && request.first_page() > 0);
@@ -33,15 +39,16 @@ class RootReader {
     const auto add = [&](std::string_view row_key, std::string_view bytes) {
       Count(bytes.size());
       AddPage(root, row_key, bytes);
-      return true;
+      const std::uint64_t next = PageOfRow(row_key) + 1;
+      if (IsFull() && next < end) reply_.set_next_page(next);
+      return !IsFull();
     };
     if (end - request.first_page() > kPagesFoundSingly) {
       return txn_.rows().Scan(key_of(request.first_page()), key_of(end), add);
     }
     for (std::uint64_t number = request.first_page(); number < end; ++number) {
-      if (const Row& page = txn_.rows().Find(key_of(number)); page.exists()) {
-        add(page.key, page.bytes);
-      }
+      const Row& page = txn_.rows().Find(key_of(number));
+      if (page.exists() && !add(page.key, page.bytes)) return;
     }
   }
 
@@ -80,11 +87,15 @@ class RootReader {
 
   void Count(std::size_t bytes) {
     bytes_ += bytes;
-    if (bytes_ > kTransactionBytesMax) throw CommandError{TooLargeAcrossShards()};
+    if (bytes_ <= kTransactionBytesMax) return;
+    ThrowError(fmt::format(
+        "ERR a command on several shards may read {} MiB at once from another node; not applied",
+        kTransactionBytesMax >> 20));
   }
 
   Transaction& txn_;
   v1::FetchReply& reply_;
+  const std::size_t bytes_max_;
   std::size_t bytes_ = 0;
 };
 
@@ -111,8 +122,11 @@ Reply Fetch(Transaction& txn, Arguments args) {
     if (!applied.shard.Holds(id)) throw NotYet{};
   }
   v1::FetchReply reply;
-  RootReader reader(txn, reply);
-  for (const v1::RootRequest& root : request.roots()) reader.Read(root);
+  RootReader reader(txn, reply, request.bytes_max());
+  for (const v1::RootRequest& root : request.roots()) {
+    if (reader.IsFull()) break;
+    reader.Read(root);
+  }
   for (std::uint32_t database : request.databases()) reader.ReadDatabase(database);
   if (request.has_scan()) {
     reader.Scan(request.scan().first(), request.scan().end(), request.scan().bytes_max());

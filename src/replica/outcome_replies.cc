@@ -47,6 +47,10 @@ bool IsNotApplied(const Reply& reply) {
   return code != ReplyCode::kOther && code != ReplyCode::kOutcomeUnknown;
 }
 
+bool IsPermanent(const Reply& error) {
+  return error.text.starts_with("ERR ");
+}
+
 Reply AsNotApplied(Reply error) {
   if (CodeOf(error) == ReplyCode::kOutcomeUnknown)
     return NotApplied(error.text.substr(kUnknownPrefix.size()));

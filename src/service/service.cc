@@ -56,7 +56,7 @@ using OnHeld = UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards
 Future<Reply> HoldAllShards(ShardCalls calls, OnHeld held) {
   const auto locks =
       std::make_shared<ShardTransaction>(calls, kFirstDataGroup, /*needs_room=*/false);
-  const Reply reply = co_await locks->LockAll();
+  const Reply reply = ToReply(co_await locks->LockAll());
   if (reply.IsError()) {
     held(MakeError(ErrorCode::kUnavailable, reply.text), nullptr);
     co_return reply;
@@ -67,8 +67,8 @@ Future<Reply> HoldAllShards(ShardCalls calls, OnHeld held) {
         {group, SlotSet::Decode(fetched.foreign_slots())->Complement(), LogIndex(fetched.index())});
   }
   held(std::move(shards), calls.lane().Bind([locks](UniqueFunction<void(Status)> released) {
-    locks->Commit().Then([locks, released = std::move(released)](const Reply& end) mutable {
-      released(end.IsError() ? MakeError(ErrorCode::kUnavailable, end.text) : Status());
+    locks->Commit().Then([locks, released = std::move(released)](const CallStatus& end) mutable {
+      released(end ? Status() : MakeError(ErrorCode::kUnavailable, end.error().reply.text));
     });
   }));
   co_return reply;

@@ -5,12 +5,18 @@
 
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/try.h"
-#include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
 namespace {
 
 constexpr GroupId kHome = kFirstDataGroup;
+
+const CallFailure* FindPermanent(const std::map<GroupId, CallFailure>& failures) {
+  for (const auto& [shard, failure] : failures) {
+    if (failure.kind == CallFailure::Kind::kPermanent) return &failure;
+  }
+  return nullptr;
+}
 
 }  // namespace
 
@@ -28,25 +34,42 @@ Batch::Batch(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
   }
 }
 
-Future<Reply> Batch::Commit() {
+Future<CallStatus> Batch::Commit() {
   const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
   // The home has the sessions, scripts and users.
-  SESHAT_CO_TRY(co_await calls_.CatchUp(kHome));
+  SESHAT_CO_TRY_RESULT(co_await calls_.CatchUp(kHome));
   if (setup_.is_upgraded) {
     // In this order. With a term of another node, the batch would fence out that node's batches.
     const GroupReplica home = calls_.routing().router.FindReplica(kHome);
     setup_.terms.term = std::max(home.info->changes.applied()->term, Term(1));
-    if (!home.group->IsLeader()) co_return NotApplied("this node does not lead shard 1");
+    if (!home.group->IsLeader()) co_return CallUnavailable("this node does not lead shard 1");
   }
-  for (bool waits = false;; waits = true) {
-    Reply reply = co_await Attempt(waits);
-    if (!reply.IsError()) break;
+  for (bool waits = false;;) {
+    const CallStatus attempt = co_await Attempt(waits);
+    if (attempt) break;
     transaction_->Abort();
+    const CallFailure* const permanent = FindPermanent(transaction_->failures());
+    if (permanent != nullptr && Isolate(*permanent)) continue;
     failures_.insert(transaction_->failures().begin(), transaction_->failures().end());
-    if (!failures_.empty()) co_return ReplyOf(TurnedAway::kElsewhere);
-    if (WhyTurnedAway(reply) != TurnedAway::kLocked || calls_.Now() >= until) co_return reply;
+    if (!failures_.empty()) co_return std::unexpected(failures_.begin()->second);
+    waits = attempt.error().kind == CallFailure::Kind::kLockLost;
+    if (!waits || calls_.Now() >= until) co_return attempt;
   }
   co_return co_await Decide();
+}
+
+bool Batch::Isolate(const CallFailure& failure) {
+  read_ = {};
+  if (commands_.size() > 1) {
+    commands_.resize(commands_.size() / 2);
+    return true;
+  }
+  BatchCommand& command = *commands_.front();
+  if (command.verdict) return false;
+  // In its own shard, no rows need to travel.
+  command.verdict =
+      HasOwnShard(command, reader_->table()) ? ReplyOf(TurnedAway::kElsewhere) : failure.reply;
+  return true;
 }
 
 CommandScope Batch::DeclaredScope() const {
@@ -57,7 +80,7 @@ CommandScope Batch::DeclaredScope() const {
   return scope;
 }
 
-Future<Reply> Batch::Attempt(bool waits) {
+Future<CallStatus> Batch::Attempt(bool waits) {
   const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
   run_.reset();
   reader_.emplace(calls_);
@@ -67,11 +90,11 @@ Future<Reply> Batch::Attempt(bool waits) {
   CommandScope scope = DeclaredScope();
   if (waits || !has_scripts_ || has_watches_ || scope.texts || !setup_.is_upgraded) {
     scope.Add(read_);
-    SESHAT_CO_TRY(co_await Lock(scope, waits));
+    SESHAT_CO_TRY_RESULT(co_await Lock(scope, waits));
   }
   for (bool is_first = true; calls_.Now() < until; is_first = false) {
-    SESHAT_CO_TRY(co_await Prepare(is_first));
-    SESHAT_CO_TRY(co_await Run());
+    SESHAT_CO_TRY_RESULT(co_await Prepare(is_first));
+    SESHAT_CO_TRY_RESULT(co_await Run());
     if (end_ == BatchRun::End::kRepeat) continue;
     CommandScope read;
     run_->rows().ForEachRead([&](GroupId, const ReadSet& reads) { read.slots.Add(reads.slots); });
@@ -79,14 +102,15 @@ Future<Reply> Batch::Attempt(bool waits) {
     const bool is_complete = end_ == BatchRun::End::kComplete;
     bool is_valid = is_complete && IsLocked(read);
     const bool needs_no_locks = transaction_->scopes().empty() && run_->writes().writes().empty();
-    if (is_complete && !is_valid && needs_no_locks) SESHAT_CO_TRY(co_await Validate(is_valid));
+    if (is_complete && !is_valid && needs_no_locks)
+      SESHAT_CO_TRY_RESULT(co_await Validate(is_valid));
     if (!is_valid) {
-      SESHAT_CO_TRY(co_await Lock(read, /*waits=*/false));
-      if (is_complete) SESHAT_CO_TRY(co_await Validate(is_valid));
+      SESHAT_CO_TRY_RESULT(co_await Lock(read, /*waits=*/false));
+      if (is_complete) SESHAT_CO_TRY_RESULT(co_await Validate(is_valid));
     }
     if (is_valid) co_return co_await Stage();
   }
-  co_return NotApplied("the command still asked for more keys when its time was up");
+  co_return CallUnavailable("the command still asked for more keys when its time was up");
 }
 
 bool Batch::IsLocked(const CommandScope& scope) const {
@@ -95,7 +119,7 @@ bool Batch::IsLocked(const CommandScope& scope) const {
   return locked.Contains(scope.slots);
 }
 
-Future<Reply> Batch::Lock(const CommandScope& scope, bool waits) {
+Future<CallStatus> Batch::Lock(const CommandScope& scope, bool waits) {
   ShardScopes scopes = reader_->table().Split(scope);
   const bool is_first = transaction_->scopes().empty();
   if (is_first) reader_->ForgetTimes();
@@ -104,7 +128,11 @@ Future<Reply> Batch::Lock(const CommandScope& scope, bool waits) {
   return transaction_->Lock(std::move(scopes), waits);
 }
 
-Future<Reply> Batch::Prepare(bool is_first) {
+Future<CallStatus> Batch::Prepare(bool is_first) {
+  run_.emplace(calls_.env(), *scripts_, *reader_,
+               GatheredRows::Options{.is_upgraded = setup_.is_upgraded,
+                                     .holder = transaction_->id(),
+                                     .held = transaction_->scopes()});
   FetchRequests requests;
   std::map<GroupId, std::vector<BatchCommand*>> watchers;  // one for each watched key
   if (transaction_->scopes().empty()) {  // the replicas catch up, and tell the time
@@ -117,7 +145,7 @@ Future<Reply> Batch::Prepare(bool is_first) {
     if (!has_all_replicas) {
       ForEachCommand(command->decoded, calls_.env().commands,
                      [&](const CommandSpec& spec, const DataCommand& one) {
-                       reader_->AskFor(spec, one.database, one.arguments, requests);
+                       run_->rows().Expect(one.database, KeysOf(spec, one.arguments));
                      });
     }
     if (!is_first) continue;
@@ -130,14 +158,11 @@ Future<Reply> Batch::Prepare(bool is_first) {
       watched.set_database(static_cast<std::uint32_t>(key.database));
     }
   }
-  SESHAT_CO_TRY(co_await transaction_->Fetch(std::move(requests)));
-  run_.emplace(calls_.env(), *scripts_, *reader_,
-               GatheredRows::Options{.is_upgraded = setup_.is_upgraded,
-                                     .holder = transaction_->id(),
-                                     .held = transaction_->scopes()});
+  run_->rows().AskAhead(requests);
+  SESHAT_CO_TRY_RESULT(co_await transaction_->Fetch(std::move(requests)));
   for (const auto& [group, fetched] : transaction_->fetched()) {
     if (!run_->rows().Add(group, fetched))
-      co_return NotApplied("another node's rows are malformed");
+      co_return CallUnavailable("another node's rows are malformed");
     reader_->NoteTime(group, {fetched.time_ms()});
     const std::vector<BatchCommand*>& commands = watchers[group];
     for (std::uint32_t i = 0; i < commands.size(); ++i) {
@@ -147,41 +172,42 @@ Future<Reply> Batch::Prepare(bool is_first) {
                              : fetched.watched_changed();
     }
   }
-  co_return Reply::Ok();
+  co_return CallStatus();
 }
 
-Future<Reply> Batch::RunElsewhere(WaitingTask::Options options,
-                                  std::function<Result<Reply>(WaitingTask&)> work) {
-  return WaitingTask::Run(calls_, options, [this, work = std::move(work)](WaitingTask& task) {
-    reader_->FetchThrough(&*transaction_, &task);
-    Result<Reply> result = work(task);
-    reader_->FetchThrough(nullptr, nullptr);
-    if (result) return *std::move(result);
-    calls_.env().ports.fatal->StopNode(std::move(result).error().WithContext("batch"));
-    return NotApplied("this node is stopping");
-  });
+Future<CallStatus> Batch::RunElsewhere(WaitingTask::Options options,
+                                       std::function<Result<CallStatus>(WaitingTask&)> work) {
+  return WaitingTask::Run(
+      calls_, options, [this, work = std::move(work)](WaitingTask& task) -> CallStatus {
+        reader_->FetchThrough(&*transaction_, &task);
+        Result<CallStatus> result = work(task);
+        reader_->FetchThrough(nullptr, nullptr);
+        if (result) return *std::move(result);
+        calls_.env().ports.fatal->StopNode(std::move(result).error().WithContext("batch"));
+        return CallUnavailable("this node is stopping");
+      });
 }
 
-Future<Reply> Batch::Run() {
-  const Future<Reply> ran =
+Future<CallStatus> Batch::Run() {
+  const Future<CallStatus> ran =
       RunElsewhere({.runs_scripts = has_scripts_, .may_wait = !reader_->HasAllReplicas()},
-                   [this](WaitingTask& /*task*/) -> Result<Reply> {
+                   [this](WaitingTask& /*task*/) -> Result<CallStatus> {
                      SESHAT_TRY_ASSIGN(end_, run_->Run(commands_, setup_.avoided));
-                     return Reply::Ok();
+                     return {};
                    });
-  SESHAT_CO_TRY(co_await ran);
-  if (calls_.is_stopping()) co_return NotApplied("this node is stopping");  // it stops scripts
-  if (reader_->HasLostReplica(run_->rows())) co_return ReplyOf(TurnedAway::kElsewhere);
+  SESHAT_CO_TRY_RESULT(co_await ran);
+  if (calls_.is_stopping()) co_return CallUnavailable("this node is stopping");  // it stops scripts
+  if (reader_->HasLostReplica(run_->rows())) co_return CallTurnedAway(TurnedAway::kElsewhere);
   commands_.resize(run_->count());
   const std::optional<GatheringStop>& stop = run_->rows().stop();
-  if (!stop || stop->kind == GatheringStop::Kind::kNeedsLocks) co_return Reply::Ok();
+  if (!stop || stop->kind == GatheringStop::Kind::kNeedsLocks) co_return CallStatus();
   if (stop->kind == GatheringStop::Kind::kShardFailed && transaction_->failures().empty()) {
-    failures_.emplace(stop->shard, ReplyOf(TurnedAway::kElsewhere));
+    failures_.emplace(stop->shard, CallTurnedAway(TurnedAway::kElsewhere).error());
   }
-  co_return ReplyOf(TurnedAway::kElsewhere);
+  co_return CallTurnedAway(TurnedAway::kElsewhere);
 }
 
-Future<Reply> Batch::Validate(bool& is_valid) {
+Future<CallStatus> Batch::Validate(bool& is_valid) {
   const ShardScopes& held = run_->rows().options().held;
   const bool has_locks = !transaction_->scopes().empty();
   FetchRequests requests;
@@ -193,29 +219,30 @@ Future<Reply> Batch::Validate(bool& is_valid) {
     v1::ReadSet& validate = *requests[group].mutable_validate() = ToProto(reads);
     if (has_locks) validate.clear_expires_at_ms();  // a locked key does not expire
   });
-  SESHAT_CO_TRY(co_await transaction_->Fetch(std::move(requests)));
+  SESHAT_CO_TRY_RESULT(co_await transaction_->Fetch(std::move(requests)));
   for (const auto& [group, fetched] : transaction_->fetched()) {
     if (has_locks) reader_->NoteTime(group, {fetched.time_ms()});
   }
   is_valid = std::ranges::all_of(
       groups, [&](GroupId group) { return transaction_->fetched().at(group).is_valid(); });
   if (!is_valid) CountReadConflict(calls_.env());
-  co_return Reply::Ok();
+  co_return CallStatus();
 }
 
-Future<Reply> Batch::Stage() {
-  if (!run_->writes().needs_staging()) co_return Reply::Ok();
+Future<CallStatus> Batch::Stage() {
+  if (!run_->writes().needs_staging()) co_return CallStatus();
   run_->rows().Hold(transaction_->scopes());
-  const Future<Reply> staged = RunElsewhere({}, [this](WaitingTask& task) {
+  const Future<CallStatus> staged = RunElsewhere({}, [this](WaitingTask& task) {
     return run_->writes().Stage([&](GroupId group, v1::StagedPages pages) {
-      return task.Await([&] { return transaction_->Stage(group, std::move(pages)); });
+      return task.Await<std::uint64_t>(
+          [&] { return transaction_->Stage(group, std::move(pages)); });
     });
   });
   co_return co_await staged;
 }
 
 // Also without writes, if there are locks: only the home knows that they have held until now.
-Future<Reply> Batch::Decide() {
+Future<CallStatus> Batch::Decide() {
   v1::Decision decision = std::move(run_->kept_replies());
   std::map<GroupId, v1::ShardWrite>& writes = run_->writes().writes();
   if (!writes.empty()) {
@@ -228,7 +255,7 @@ Future<Reply> Batch::Decide() {
   }
   run_.reset();
   has_logged_ = !transaction_->scopes().empty() || decision.ByteSizeLong() > 0;
-  if (!has_logged_) co_return Reply::Ok();
+  if (!has_logged_) co_return CallStatus();
   for (const TransactionId& id : setup_.delivered) *decision.add_delivered() = ToProto(id);
   co_return co_await transaction_->Decide(std::move(decision));
 }

@@ -27,34 +27,37 @@ class Batch {
   Batch(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
         std::vector<BatchCommand*> commands, Setup setup);
 
-  // OK: the first size() commands have their outcomes, durably. After a reply that WhyTurnedAway
-  // knows, nothing was applied, and the commands may be in another batch at once. Other errors are
-  // the home's.
-  Future<Reply> Commit();
+  // On success the first size() commands have their outcomes, durably. If it is turned away or has
+  // failures(), nothing was applied, and the commands may be in another batch at once. Other
+  // failures are the home's.
+  Future<CallStatus> Commit();
   std::size_t size() const { return commands_.size(); }
   // After an error: the shards that have caused it.
-  const std::map<GroupId, Reply>& failures() const { return failures_; }
+  const std::map<GroupId, CallFailure>& failures() const { return failures_; }
 
   // After OK.
-  Future<Reply> Deliver() { return transaction_->Deliver(); }
+  Future<CallStatus> Deliver() { return transaction_->Deliver(); }
   // Set: the home keeps the decision until it is told to forget it.
   const std::optional<TransactionId>& kept_decision() const { return kept_decision_; }
   bool has_logged() const { return has_logged_; }
 
  private:
   // One transaction. `waits`: for the locks of others.
-  Future<Reply> Attempt(bool waits);
-  Future<Reply> Lock(const CommandScope& scope, bool waits);
+  Future<CallStatus> Attempt(bool waits);
+  // After a permanent failure: leaves the second half of the commands to later batches, until the
+  // one that causes it is alone and gets the error. False: no command can have caused it.
+  bool Isolate(const CallFailure& failure);
+  Future<CallStatus> Lock(const CommandScope& scope, bool waits);
   // Fetches what the commands name. The first time, shards also compare the watched keys.
-  Future<Reply> Prepare(bool is_first);
-  Future<Reply> Run();
+  Future<CallStatus> Prepare(bool is_first);
+  Future<CallStatus> Run();
   // Of what the run has read without a lock. It also confirms new locks.
-  Future<Reply> Validate(bool& is_valid);
-  Future<Reply> Stage();
-  Future<Reply> Decide();
+  Future<CallStatus> Validate(bool& is_valid);
+  Future<CallStatus> Stage();
+  Future<CallStatus> Decide();
   // Runs `work`, which may read gathered rows, where it may block and wait.
-  Future<Reply> RunElsewhere(WaitingTask::Options options,
-                             std::function<Result<Reply>(WaitingTask&)> work);
+  Future<CallStatus> RunElsewhere(WaitingTask::Options options,
+                                  std::function<Result<CallStatus>(WaitingTask&)> work);
   CommandScope DeclaredScope() const;
   bool IsLocked(const CommandScope& scope) const;
 
@@ -66,7 +69,7 @@ class Batch {
   bool has_watches_ = false;
   bool may_write_ = false;
   CommandScope read_;  // by all runs so far
-  std::map<GroupId, Reply> failures_;
+  std::map<GroupId, CallFailure> failures_;
   std::optional<TransactionId> kept_decision_;
   bool has_logged_ = false;
 

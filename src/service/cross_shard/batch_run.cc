@@ -52,10 +52,10 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
   return End::kRepeat;
 }
 
-bool BatchRun::HasOwnShard(const BatchCommand& command) const {
+bool HasOwnShard(const BatchCommand& command, const RoutingTable& table) {
   const CommandOrigin& origin = command.decoded.origin;
   return !origin.runs_scripts && (origin.session & kClientSession) == 0 &&
-         reader_.table().Find(command.scope).value_or(nullptr) != nullptr;
+         table.Find(command.scope).value_or(nullptr) != nullptr;
 }
 
 Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
@@ -64,7 +64,7 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
     command.outcome = CommandOutcome::Applied(*std::move(kept));
     return End::kComplete;
   }
-  const bool is_guest = HasOwnShard(command);
+  const bool is_guest = HasOwnShard(command, reader_.table());
   const std::uint64_t cluster_budget =
       reader_.ReplicaOf(kFirstDataGroup)->info->hints.command_bytes_max();
   const std::uint64_t budget = cluster_budget != 0 ? cluster_budget : kDefaultBudgetBytes;

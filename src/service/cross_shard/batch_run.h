@@ -30,6 +30,9 @@ struct BatchCommand {
   CommandOutcome outcome = {};     // of the last run
 };
 
+// Whether the command could run in one shard instead.
+bool HasOwnShard(const BatchCommand& command, const RoutingTable& table);
+
 // The slots that commands must stay away from for now (Obstacles).
 struct AvoidedSlots {
   SlotSet by_reads = {};
@@ -67,8 +70,6 @@ class BatchRun {
   // kComplete: the next command may run.
   Result<End> RunOne(BatchCommand& command);
   Result<CommandOutcome> Execute(BatchCommand& command, bool& was_stopped);
-  // Whether the command could run in one shard instead.
-  bool HasOwnShard(const BatchCommand& command) const;
   Status Keep(const BatchCommand& command);
 
   const Environment& env_;

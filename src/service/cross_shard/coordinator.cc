@@ -82,7 +82,7 @@ void Coordinator::Wake() {
   calls_.lane().Push([self = shared_from_this()] { self->Serve(); });
 }
 
-Future<Reply> Coordinator::Serve() {
+Future<CallStatus> Coordinator::Serve() {
   const std::shared_ptr<Coordinator> self = shared_from_this();
   if (obstacles_ == nullptr) {
     obstacles_ = std::make_shared<Obstacles>(calls_, [weak = weak_from_this()] {
@@ -106,7 +106,7 @@ Future<Reply> Coordinator::Serve() {
   }
   is_busy_ = false;
   ArmTimer();
-  co_return Reply::Ok();
+  co_return CallStatus();
 }
 
 std::vector<BatchCommand*> Coordinator::TakeCommands(bool is_upgraded) {
@@ -142,7 +142,7 @@ bool Coordinator::Admit(const Request& request, BatchCommand& command) const {
   return command.verdict.has_value();
 }
 
-Future<Reply> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded) {
+Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded) {
   const Environment& env = calls_.env();
   const MonotonicTime begun_at = env.Now();
   Batch::Setup setup{.is_upgraded = is_upgraded,
@@ -150,34 +150,37 @@ Future<Reply> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bool is
                      .avoided = obstacles_->Avoided(),
                      .delivered = std::exchange(delivered_, {})};
   Batch batch(calls_, scripts_, std::move(commands), setup);
-  const Reply reply = co_await batch.Commit();
-  if (reply.IsError() || !batch.has_logged()) {
+  const CallStatus committed = co_await batch.Commit();
+  if (!committed || !batch.has_logged()) {
     delivered_.insert(delivered_.end(), setup.delivered.begin(), setup.delivered.end());
   }
   // A shard that is only slow must get through in the end.
   const Duration took = env.Now() - begun_at;
-  const Duration next = reply.IsError() ? std::max(timeout_, 2 * took) : (timeout_ + 2 * took) / 2;
+  const Duration next = !committed ? std::max(timeout_, 2 * took) : (timeout_ + 2 * took) / 2;
   timeout_ =
       std::clamp(next, kStepTimeoutMin, std::max(kStepTimeoutMin, env.options.leaderless_wait));
-  if (reply.IsError()) {
+  if (!committed) {
     for (const auto& [shard, why] : batch.failures()) obstacles_->Add(shard, why);
-    FailBatch(reply, is_upgraded);
-    co_return reply;
+    if (batch.failures().empty() && !committed.error().IsTurnedAway()) {
+      FailBatch(committed.error(), is_upgraded);
+    }
+    for (Request& request : queue_) request.in_batch = 0;
+    co_return committed;
   }
   env.Count("cross_shard_batches_total", "Batches that this node has coordinated.");
 
   // The locks hide that the shards have yet to write, so most clients need not wait for that.
-  const Future<Reply> delivery;
+  const Future<CallStatus> delivery;
   batch.Deliver().Then([weak = weak_from_this(), id = batch.kept_decision(),
-                        done = PromiseOf(delivery)](const Reply& result) mutable {
-    if (const auto self = weak.lock(); self && id && !result.IsError()) self->Forget(*id);
+                        done = PromiseOf(delivery)](const CallStatus& result) mutable {
+    if (const auto self = weak.lock(); self && id && result) self->Forget(*id);
     done(result);
   });
   Requests awaiting = TakeOutcomes(batch.size());
-  const CallTimeout timeout(calls_, env.Now() + timeout_, Reply::Ok());
+  const CallTimeout timeout(calls_, env.Now() + timeout_);
   co_await timeout.Watch(delivery);
   for (Request& request : awaiting) request.done(std::move(request.outcomes));
-  co_return reply;
+  co_return committed;
 }
 
 void Coordinator::Forget(const TransactionId& decision) {
@@ -206,9 +209,10 @@ Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
   return awaiting;
 }
 
-void Coordinator::FailBatch(const Reply& error, bool is_upgraded) {
+void Coordinator::FailBatch(const CallFailure& failure, bool is_upgraded) {
+  const Reply& error = failure.reply;
   CommandOutcome outcome = Unavailable(ReasonOf(error));
-  if (CodeOf(error) == ReplyCode::kOutcomeUnknown) {
+  if (failure.kind == CallFailure::Kind::kOutcomeUnknown) {
     // Below feature level 3 no reply is kept, so the command must not be sent again.
     outcome = is_upgraded
                   ? CommandOutcome::Unknown(Error(ErrorCode::kOutcomeUnknown, ReasonOf(error)))
@@ -216,7 +220,7 @@ void Coordinator::FailBatch(const Reply& error, bool is_upgraded) {
   }
   for (auto request = queue_.begin(); request != queue_.end();) {
     const std::size_t count = std::exchange(request->in_batch, 0);
-    if (count == 0 || WhyTurnedAway(error)) {
+    if (count == 0) {
       ++request;
       continue;
     }

@@ -41,17 +41,17 @@ class Coordinator final : public CommandCoordinator,
   using Requests = std::list<Request>;
 
   void Wake();
-  Future<Reply> Serve();
+  Future<CallStatus> Serve();
   std::vector<BatchCommand*> TakeCommands(bool is_upgraded);
   // False: it has to wait.
   bool Admit(const Request& request, BatchCommand& command) const;
-  Future<Reply> RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded);
+  Future<CallStatus> RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded);
   // The first `count` commands of the batch have outcomes. Returns the requests that are complete,
   // but await the delivery.
   Requests TakeOutcomes(std::size_t count);
   // The decision is delivered.
   void Forget(const TransactionId& decision);
-  void FailBatch(const Reply& error, bool is_upgraded);
+  void FailBatch(const CallFailure& failure, bool is_upgraded);
   // Gives the remaining commands the outcome `rest`, and removes the request.
   Requests::iterator Finish(Requests::iterator request, const CommandOutcome& rest);
   void ArmTimer();

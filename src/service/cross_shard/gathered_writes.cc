@@ -13,7 +13,6 @@ namespace {
 
 // A decision has so many chunks of pages. Further trees are staged.
 constexpr std::size_t kDecidedChunksMax = 4;
-constexpr std::size_t kUsualPageBytes = 2 << 10;
 
 bool IsFlushed(const StateBatch& batch, int database) {
   return batch.clear_all_but_prefix ||
@@ -76,7 +75,7 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
 
 void GatheredWrites::AddTree(v1::Root& root, std::uint64_t tree, v1::Root changes, bool may_stage) {
   const std::uint64_t source = tree > GatheredRows::kLastTree ? 0 : tree;
-  std::size_t bytes = changes.ByteSizeLong();
+  std::size_t bytes = page_bytes_ + changes.ByteSizeLong();
   bool is_there = false;  // the shard has the unchanged pages
   if (source != 0) {
     const GatheredRows::Tree& stored = gathered_.TreeOf(source);
@@ -85,29 +84,31 @@ void GatheredWrites::AddTree(v1::Root& root, std::uint64_t tree, v1::Root change
         gathered_.options().is_upgraded && gathered_.ShardOf(SlotOfRow(stored.root_key)) ==
                                                gathered_.ShardOf(SlotOfRow(root.row_key()));
     // Staging copies the whole tree, which is worth it only if the changes cannot be decided.
-    is_there =
-        (is_own || is_near) && (!may_stage || page_bytes_ + bytes < kTransactionBytesMax / 2);
+    is_there = (is_own || is_near) && (!may_stage || bytes < kTransactionBytesMax / 2);
     if (is_there) {
       root.set_keeps_pages(is_own);
       root.set_tree(is_own ? 0 : stored.number);
-    } else {
-      bytes += stored.last_page * kUsualPageBytes;
     }
   }
-  if (!is_there && may_stage && page_bytes_ + bytes > kDecidedChunksMax * chunk_bytes_) {
+  // Beyond kTransactionBytesMax the decision is refused anyway.
+  const std::size_t bytes_max = may_stage ? kDecidedChunksMax * chunk_bytes_ : kTransactionBytesMax;
+  if (!is_there && source != 0) CopyPages(source, root, bytes, bytes_max);
+  if (!is_there && may_stage && bytes > bytes_max) {
+    root.mutable_pages()->DeleteSubrange(0, root.pages_size());  // Clear would keep the memory
     return transfers_.push_back({&root, source, std::move(changes)});
   }
-  if (!is_there && source != 0) {
-    gathered_.ScanPages(source, 1, [&](std::uint64_t number, std::string_view page) {
-      AppendPage(*root.mutable_pages(), number, page);
-      page_bytes_ += page.size();
-      return page_bytes_ <= kTransactionBytesMax;  // beyond it the decision is refused anyway
-    });
-  }
-  for (v1::TreePage& page : *changes.mutable_pages()) {
-    page_bytes_ += page.row().size();
-    *root.add_pages() = std::move(page);
-  }
+  page_bytes_ = bytes;
+  for (v1::TreePage& page : *changes.mutable_pages()) *root.add_pages() = std::move(page);
+}
+
+void GatheredWrites::CopyPages(std::uint64_t source, v1::Root& root, std::size_t& bytes,
+                               std::size_t bytes_max) {
+  if (bytes > bytes_max) return;
+  gathered_.ScanPages(source, 1, [&](std::uint64_t number, std::string_view page) {
+    AppendPage(*root.mutable_pages(), number, page);
+    bytes += page.size();
+    return bytes <= bytes_max;
+  });
 }
 
 void GatheredWrites::AddEvents(const std::vector<KeyChange>& changes) {
@@ -129,32 +130,32 @@ std::size_t GatheredWrites::size_bytes() const {
   return bytes;
 }
 
-Result<Reply> GatheredWrites::Stage(const SendPages& send) {
+Result<CallStatus> GatheredWrites::Stage(const SendPages& send) {
   try {
     for (Transfer& transfer : transfers_) {
-      if (Reply reply = Stage(transfer, send); reply.IsError()) return reply;
+      if (CallStatus staged = Stage(transfer, send); !staged)
+        return Result<CallStatus>(std::in_place, std::move(staged));
     }
-    return Reply::Ok();
+    return {};
   } catch (const Interrupted& interrupted) {
-    return ReplyOf(interrupted.why);
+    return Result<CallStatus>(std::in_place, CallTurnedAway(interrupted.why));
   } catch (StoreFailure& failure) {
     return std::unexpected(std::move(failure.error));
   }
 }
 
-Reply GatheredWrites::Stage(Transfer& transfer, const SendPages& send) {
+CallStatus GatheredWrites::Stage(Transfer& transfer, const SendPages& send) {
   v1::Root& root = *transfer.root;
   v1::StagedPages chunk;
   std::size_t bytes = 0;
-  Reply reply = Reply::Ok();
+  CallResult<std::uint64_t> tree;
   const auto flush = [&] {
     chunk.set_database(static_cast<std::uint32_t>(DatabaseOf(root.row_key())));
     chunk.set_tree(root.tree());
     bytes = 0;
-    reply = send(gathered_.ShardOf(SlotOfRow(root.row_key())), std::exchange(chunk, {}));
-    if (reply == Reply::Integer(0)) reply = ReplyOf(TurnedAway::kLocked);  // it was aborted
-    root.set_tree(static_cast<std::uint64_t>(reply.integer));
-    return !reply.IsError();
+    tree = send(gathered_.ShardOf(SlotOfRow(root.row_key())), std::exchange(chunk, {}));
+    root.set_tree(tree.value_or(0));
+    return tree.has_value();
   };
   const auto add = [&](std::uint64_t number, std::string_view page) {
     AppendPage(*chunk.mutable_pages(), number, page);
@@ -163,10 +164,11 @@ Reply GatheredWrites::Stage(Transfer& transfer, const SendPages& send) {
   };
   if (transfer.source != 0) gathered_.ScanPages(transfer.source, 1, add);
   for (const v1::TreePage& page : transfer.changes.pages()) {
-    if (reply.IsError() || !add(page.number(), page.row())) return reply;
+    if (!tree || !add(page.number(), page.row())) break;
   }
-  if (!reply.IsError()) flush();
-  return reply;
+  if (tree) flush();
+  if (!tree) return std::unexpected(std::move(tree).error());
+  return {};
 }
 
 }  // namespace seshat

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "routing/call_result.h"
 #include "seshat/apply/gathered_rows.h"
 #include "seshat/base/error.h"
 #include "seshat/v1/shard.pb.h"
@@ -18,8 +19,8 @@ namespace seshat {
 // Threads: owned by its user. Lifetime: must not outlive `gathered`.
 class GatheredWrites {
  public:
-  // Sends a step to a shard and waits for the reply.
-  using SendPages = std::function<Reply(GroupId, v1::StagedPages)>;
+  // Sends a step to a shard and waits for the number of its tree.
+  using SendPages = std::function<CallResult<std::uint64_t>(GroupId, v1::StagedPages)>;
 
   // `chunk_bytes`: of the pages in one step.
   GatheredWrites(GatheredRows& gathered, std::size_t chunk_bytes)
@@ -32,9 +33,9 @@ class GatheredWrites {
   std::map<GroupId, v1::ShardWrite>& writes() { return writes_; }
   std::size_t size_bytes() const;
   bool needs_staging() const { return !transfers_.empty(); }
-  // Sends the pages of large values ahead, in chunks. Gives OK or an error reply.
+  // Sends the pages of large values ahead, in chunks.
   // Pre: the locks hold. Errors: the store's.
-  Result<Reply> Stage(const SendPages& send);
+  Result<CallStatus> Stage(const SendPages& send);
 
  private:
   struct Transfer {
@@ -46,8 +47,11 @@ class GatheredWrites {
   v1::ShardWrite& WriteOf(Slot slot) { return writes_[gathered_.ShardOf(slot)]; }
   // `changes` has the changed pages of the root's tree.
   void AddTree(v1::Root& root, std::uint64_t tree, v1::Root changes, bool may_stage);
+  // Copies the pages of the gathered tree `source` into `root`, and adds their size to `bytes`. It
+  // stops once that exceeds `bytes_max`.
+  void CopyPages(std::uint64_t source, v1::Root& root, std::size_t& bytes, std::size_t bytes_max);
   void AddEvents(const std::vector<KeyChange>& changes);
-  Reply Stage(Transfer& transfer, const SendPages& send);
+  CallStatus Stage(Transfer& transfer, const SendPages& send);
 
   GatheredRows& gathered_;
   const std::size_t chunk_bytes_;

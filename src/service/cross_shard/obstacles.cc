@@ -18,17 +18,19 @@ constexpr Duration kProbePause = std::chrono::milliseconds(5);
 constexpr Duration kFullFor = std::chrono::milliseconds(200);
 constexpr Duration kPeekAgainAfter = std::chrono::milliseconds(200);
 
+using PeekPromise = std::optional<Future<CallResult<Reply>>::Promise>;
+
 // Fulfills `promise` with the first answer. A call to a node that has gone silent may hang long
 // after the shard is back, and a shard that is only slow answers none of the later calls sooner.
-void Peek(const ShardCalls& calls, GroupId shard,
-          std::shared_ptr<std::optional<Future<Reply>::Promise>> promise) {
+void Peek(const ShardCalls& calls, GroupId shard, std::shared_ptr<PeekPromise> promise) {
   const std::array<std::string_view, 2> fetch = {kFetch, ""};
   calls.lane().PushAt(calls.Now() + kPeekAgainAfter, [calls, shard, weak = std::weak_ptr(promise)] {
     if (const auto open = weak.lock(); open && *open) Peek(calls, shard, open);
   });
-  calls.Call(shard, ForwardKind::kReads, fetch).Then([promise = std::move(promise)](Reply reply) {
-    if (*promise) (*std::exchange(*promise, std::nullopt))(std::move(reply));
-  });
+  calls.Request(shard, ForwardKind::kReads, fetch)
+      .Then([promise = std::move(promise)](CallResult<Reply> reply) {
+        if (*promise) (*std::exchange(*promise, std::nullopt))(std::move(reply));
+      });
 }
 
 }  // namespace
@@ -39,13 +41,13 @@ SlotSet Obstacles::SlotsOf(GroupId shard) const {
   return placement != nullptr ? placement->slots : SlotSet();
 }
 
-void Obstacles::Add(GroupId shard, const Reply& why) {
-  const bool is_full = CodeOf(why) == ReplyCode::kWritesRefused;
+void Obstacles::Add(GroupId shard, const CallFailure& why) {
+  const bool is_full = why.kind == CallFailure::Kind::kDiskFull;
   const Obstacle obstacle{
       .kind = is_full ? Obstacle::Kind::kFull : Obstacle::Kind::kUnreachable,
       .slots = SlotsOf(shard),
-      .why =
-          is_full ? why : NotApplied(fmt::format("no leader for shard {} answers", shard.value())),
+      .why = is_full ? why.reply
+                     : NotApplied(fmt::format("no leader for shard {} answers", shard.value())),
       .since = calls_.Now()};
   if (by_shard_.try_emplace(shard, obstacle).second) Watch(shard);
 }
@@ -84,30 +86,31 @@ std::set<GroupId> Obstacles::FullShards() const {
   return shards;
 }
 
-Future<Reply> Obstacles::Watch(GroupId shard) {
+Future<CallStatus> Obstacles::Watch(GroupId shard) {
   const std::shared_ptr<Obstacles> self = shared_from_this();
   const bool is_full = by_shard_.at(shard).kind == Obstacle::Kind::kFull;
-  Reply reply;
+  bool is_gone = is_full;
   do {
-    reply = co_await calls_.SleepUntil(calls_.Now() + (is_full ? kFullFor : kProbePause));
-    if (!is_full) reply = co_await Probe(shard);
-  } while (reply.IsError() && !calls_.is_stopping());
+    co_await calls_.SleepUntil(calls_.Now() + (is_full ? kFullFor : kProbePause));
+    if (!is_full) is_gone = co_await Probe(shard);
+  } while (!is_gone && !calls_.is_stopping());
   by_shard_.erase(shard);
   on_change_();
-  co_return reply;
+  co_return CallStatus();
 }
 
-Future<Reply> Obstacles::Probe(GroupId shard) {
-  const Future<Reply> answer;
-  Peek(calls_, shard, std::make_shared<std::optional<Future<Reply>::Promise>>(PromiseOf(answer)));
-  Reply reply = co_await answer;
-  if (WhyTurnedAway(reply)) co_return Reply::Ok();  // it has ended, or is below feature level 3
+Future<bool> Obstacles::Probe(GroupId shard) {
+  const Future<CallResult<Reply>> answer;
+  Peek(calls_, shard, std::make_shared<PeekPromise>(PromiseOf(answer)));
+  const CallResult<Reply> reply = co_await answer;
+  // It has ended, or is below feature level 3.
+  if (!reply && reply.error().IsTurnedAway()) co_return true;
   Obstacle& obstacle = by_shard_.at(shard);
   v1::FetchReply state;
-  if (reply.IsError() || !state.ParseFromString(reply.text)) {
+  if (!reply || !state.ParseFromString(reply->text)) {
     obstacle.kind = Obstacle::Kind::kUnreachable;
     obstacle.slots = SlotsOf(shard);
-    co_return obstacle.why;
+    co_return false;
   }
   const SlotSet moved =
       SlotSet::Decode(state.foreign_slots()).value_or(SlotSet()).Intersection(SlotsOf(shard));
@@ -116,8 +119,9 @@ Future<Reply> Obstacles::Probe(GroupId shard) {
   obstacle.slots = locked.Intersection(SlotsOf(shard));
   obstacle.slots.Add(moved);
   on_change_();
-  if (!locked.empty()) SESHAT_CO_TRY(co_await AwaitLocks(calls_, shard, locked));
-  co_return moved.empty() ? Reply::Ok() : ReplyOf(TurnedAway::kElsewhere);
+  CallStatus unlocked;
+  if (!locked.empty()) unlocked = co_await AwaitLocks(calls_, shard, locked);
+  co_return unlocked&& moved.empty();
 }
 
 }  // namespace seshat

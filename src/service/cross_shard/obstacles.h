@@ -31,7 +31,7 @@ class Obstacles : public std::enable_shared_from_this<Obstacles> {
       : calls_(std::move(calls)), on_change_(std::move(on_change)) {}
 
   // A step of a batch has failed in this shard.
-  void Add(GroupId shard, const Reply& why);
+  void Add(GroupId shard, const CallFailure& why);
   // Adds the shards whose replica here knows no leader.
   void AddLeaderless();
 
@@ -41,9 +41,9 @@ class Obstacles : public std::enable_shared_from_this<Obstacles> {
   std::set<GroupId> FullShards() const;
 
  private:
-  Future<Reply> Watch(GroupId shard);
-  // OK: the obstacle is gone.
-  Future<Reply> Probe(GroupId shard);
+  Future<CallStatus> Watch(GroupId shard);
+  // True: the obstacle is gone.
+  Future<bool> Probe(GroupId shard);
   SlotSet SlotsOf(GroupId shard) const;
 
   const ShardCalls calls_;

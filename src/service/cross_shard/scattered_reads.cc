@@ -192,9 +192,9 @@ Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataComma
   if (spec.data.merge != Merge::kSortByKey) co_return co_await parts.Read(database);
 
   ShardTransaction locks(calls, kFirstDataGroup, /*needs_room=*/false);
-  SESHAT_CO_TRY(co_await locks.LockAll());
+  SESHAT_CO_TRY(ToReply(co_await locks.LockAll()));
   Reply whole = co_await parts.Read(database);
-  Reply end = co_await locks.Commit();
+  Reply end = ToReply(co_await locks.Commit());
   co_return end.IsError() ? AsNotApplied(std::move(end)) : std::move(whole);
 }
 

@@ -48,7 +48,7 @@ class Preloader {
   }
 
  private:
-  using Replies = std::map<NodeId, Future<Reply>>;
+  using Replies = std::map<NodeId, Future<Status>>;
 
   Future<Reply> Propose(ShardChange::Kind kind) const {
     return calls_.ProposeToSystem(
@@ -75,9 +75,9 @@ class Preloader {
         co_return Reply::Error("this node leads no more");
       }
       const MonotonicTime begun_at = calls_.Now();
-      const Reply request = co_await ReadRequest(rows, writer);
-      if (request.IsError()) co_return request;
-      in_flight.push_back(Send(request.text));
+      const Result<std::string> request = co_await ReadRequest(rows, writer);
+      if (!request) co_return Reply::Error(request.error().message());
+      in_flight.push_back(Send(*request));
       source_.info->keys_moved = rows.key_count();
       while (in_flight.size() >= (writer.is_done() ? 1 : kRequestsInFlightMax)) {
         SESHAT_CO_TRY(co_await Await(std::move(in_flight.front())));
@@ -91,10 +91,10 @@ class Preloader {
     co_return Reply::Ok();
   }
 
-  // As a bulk string. The promise keeps the caller, and so the arguments, alive.
-  Future<Reply> ReadRequest(PreloadRows& rows, PreloadWriter& writer) {
+  // The promise keeps the caller, and so the arguments, alive.
+  Future<Result<std::string>> ReadRequest(PreloadRows& rows, PreloadWriter& writer) {
     const Environment& env = calls_.env();
-    const Future<Reply> request;
+    const Future<Result<std::string>> request;
     Executor& executor = env.ports.bulk != nullptr ? *env.ports.bulk : calls_.lane().executor();
     executor.Post([this, &rows, &writer, done = calls_.lane().Bind(PromiseOf(request))]() mutable {
       const auto add = [&](std::string_view row_key, std::string_view row) {
@@ -102,8 +102,8 @@ class Preloader {
         bytes_read_ += row_key.size() + row.size();
       };
       const Status read = writer.HasRequest() ? Status() : rows.Read(chunk_bytes_, add);
-      done(read ? Reply::Bulk(writer.TakeRequest(rows.is_done()))
-                : Reply::Error(read.error().message()));
+      if (!read) return done(std::unexpected(read.error()));
+      done(writer.TakeRequest(rows.is_done()));
     });
     return request;
   }
@@ -112,11 +112,10 @@ class Preloader {
     const Environment& env = calls_.env();
     Replies replies;
     for (const NodeId node : founders_) {
-      auto done = calls_.lane().Bind([promise = PromiseOf(replies[node])](
-                                         const Result<std::string>& reply) mutable {
-        const Status status = reply ? DecodePreloadReply(*reply) : std::unexpected(reply.error());
-        promise(status ? Reply::Ok() : Reply::Error(status.error().message()));
-      });
+      auto done = calls_.lane().Bind(
+          [promise = PromiseOf(replies[node])](const Result<std::string>& reply) mutable {
+            promise(reply ? DecodePreloadReply(*reply) : std::unexpected(reply.error()));
+          });
       if (node == env.options.node) {
         env.ports.preload_here(request, std::move(done));
       } else {
@@ -132,11 +131,12 @@ class Preloader {
     Reply result = Reply::Ok();
     for (const auto& call : replies) {
       if (!founders_.contains(call.first)) continue;
-      const Reply reply = co_await call.second;
-      if (!reply.IsError()) continue;
+      const Status taken = co_await call.second;
+      if (taken) continue;
       founders_.erase(call.first);
       if (2 * founders_.size() > move_.founders.size()) continue;
-      result = Reply::Error(fmt::format("node {}: {}", call.first.value(), reply.text));
+      result =
+          Reply::Error(fmt::format("node {}: {}", call.first.value(), taken.error().message()));
     }
     co_return result;
   }
@@ -146,9 +146,13 @@ class Preloader {
     const Reply founded = co_await Repeat([this] { return Propose(ShardChange::Kind::kFound); });
     if (founded.IsError()) co_return founded;
     if (founded.integer == 0) co_return Reply::Error("another attempt has begun");
+    co_return co_await Repeat([&] { return PingTarget(importing); });
+  }
+
+  Future<Reply> PingTarget(const TransactionId& importing) const {
     v1::ShardStep nothing = StepOf(importing);
     nothing.set_forget(true);
-    co_return co_await Repeat([&] { return calls_.Step(move_.to, nothing); });
+    co_return ToReply(co_await calls_.Step(move_.to, nothing));
   }
 
   // Until it succeeds, or kFoundingWait has passed.

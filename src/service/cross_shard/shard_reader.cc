@@ -6,12 +6,6 @@
 #include "seshat/keyspace/command_stops.h"
 
 namespace seshat {
-namespace {
-
-// Their roots fit into one reply. Further keys are fetched when they are read.
-constexpr int kKeysFetchedAheadMax = 4096;
-
-}  // namespace
 
 void CountReadConflict(const Environment& env) {
   env.Count(
@@ -44,18 +38,6 @@ bool ShardReader::HasLostReplica(const GatheredRows& rows) const {
   return has_lost;
 }
 
-void ShardReader::AskFor(const CommandSpec& spec, int database, Arguments arguments,
-                         FetchRequests& requests) const {
-  for (const std::string_view key : KeysOf(spec, arguments)) {
-    const GroupId shard = ShardOf(SlotOf(key));
-    if (ReplicaOf(shard) != nullptr || requests[shard].roots_size() >= kKeysFetchedAheadMax)
-      continue;
-    v1::RootRequest& root = *requests[shard].add_roots();
-    root.set_row_key(ValueRowKey(RowKind::kValue, database, key));
-    root.set_first_page(1);
-  }
-}
-
 UnixMillis ShardReader::TimeOf(GroupId shard) {
   if (const auto known = times_.find(shard); known != times_.end()) return known->second;
   const GroupReplica* const replica = ReplicaOf(shard);
@@ -82,8 +64,9 @@ UnixMillis ShardReader::TimeOf(const SlotSet& slots, GatheredRows& rows) {
 
 bool ShardReader::Fetch(GroupId shard, const v1::FetchRequest& request, v1::FetchReply& reply) {
   if (task_ == nullptr) throw NotInMemory{};
-  const Reply result = task_->Await([&] { return transaction_->Fetch({{shard, request}}); });
-  if (result.IsError()) return false;
+  const CallStatus fetched =
+      task_->Await<void>([&] { return transaction_->Fetch({{shard, request}}); });
+  if (!fetched) return false;
   reply = std::move(transaction_->fetched().at(shard));
   return true;
 }

@@ -10,8 +10,6 @@
 
 namespace seshat {
 
-using FetchRequests = std::map<GroupId, v1::FetchRequest>;
-
 void CountReadConflict(const Environment& env);
 
 // Threads: owned by the lane's executor, and during a run by the thread of that.
@@ -28,9 +26,6 @@ class ShardReader final : public ShardAccess {
   // then.
   bool HasLostReplica(const GatheredRows& rows) const;
 
-  // Asks for the values of those keys that this node has no replica of.
-  void AskFor(const CommandSpec& spec, int database, Arguments arguments,
-              FetchRequests& requests) const;
   // Fetch needs both, and throws NotInMemory without them.
   void FetchThrough(ShardTransaction* transaction, WaitingTask* task) {
     transaction_ = transaction;

@@ -42,8 +42,9 @@ void ShardUpkeep::Round() {
         leftovers_.try_emplace(leftover, calls_.Now() + kLeftoverAge).first->second;
     if (calls_.Now() < next) continue;
     next = kNever;
-    Resolve(leftover).Then(
-        [self = shared_from_this(), leftover](const Reply&) { self->leftovers_.erase(leftover); });
+    Resolve(leftover).Then([self = shared_from_this(), leftover](const CallStatus&) {
+      self->leftovers_.erase(leftover);
+    });
   }
 }
 
@@ -102,30 +103,32 @@ Future<bool> ShardUpkeep::IsOpen(const TransactionId& id) const {
   co_return reply.status == ForwardReply::Status::kDone;
 }
 
-Future<Reply> ShardUpkeep::Resolve(Leftover leftover) {
+Future<CallStatus> ShardUpkeep::Resolve(Leftover leftover) {
   const GroupId group = leftover.first;
   const TransactionId id = leftover.second;
   const bool is_open = co_await IsOpen(id);
-  if (is_open) co_return Reply::Ok();
+  if (is_open) co_return CallStatus();
   calls_.env().Count("cross_shard_recoveries_total",
                      "Attempts to end a transaction across shards whose coordinator has gone.");
   const Result<Lookup> row =
       calls_.env().ports.store->Get(group, DecisionRowKey(id), ReadTier::kAnywhere);
   v1::Decision decision;
   if (row && decision.ParseFromString(row->value) && !decision.writes().empty()) {
-    SESHAT_CO_TRY(co_await DeliverDecision(calls_, id, decision));
+    SESHAT_CO_TRY_RESULT(co_await DeliverDecision(calls_, id, decision));
     ForgetDecision(calls_, id);
-    co_return Reply::Ok();
+    co_return CallStatus();
   }
   v1::ShardStep abort = StepOf(id);
   abort.set_abort(true);
-  const Reply reply = co_await calls_.Step(id.home, abort);
+  const CallResult<Reply> reply = co_await calls_.Step(id.home, abort);
   // A shard ends only when it has delivered all its decisions.
-  const bool is_aborted = IsAccepted(reply) || calls_.table()->state().HasEnded(id.home);
-  if (!is_aborted || group == id.home) co_return reply;
+  const bool is_aborted =
+      (reply && IsAccepted(*reply)) || calls_.table()->state().HasEnded(id.home);
+  if (!is_aborted || group == id.home) co_return CallStatus();
   v1::ShardStep unlock = StepOf(id);
   unlock.mutable_finish();
-  co_return co_await calls_.Step(group, unlock);
+  SESHAT_CO_TRY_RESULT(co_await calls_.Step(group, unlock));
+  co_return CallStatus();
 }
 
 }  // namespace seshat

@@ -34,7 +34,7 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   // The shard gets no other such work until `work` has ended.
   void Track(GroupId group, const Future<Reply>& work);
   // Ends the transaction unless its coordinator still has it.
-  Future<Reply> Resolve(Leftover leftover);
+  Future<CallStatus> Resolve(Leftover leftover);
   Future<bool> IsOpen(const TransactionId& id) const;
 
   const ShardCalls calls_;

@@ -80,7 +80,7 @@ class SlotMover {
     // This step changes nothing. Once it is applied here, the applier reports every change.
     v1::ShardStep step = StepOf(transaction_->id());
     step.set_forget(true);
-    SESHAT_CO_TRY(co_await calls_.Step(move_.from, step));
+    SESHAT_CO_TRY(ToReply(co_await calls_.Step(move_.from, step)));
     SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
     const Result<AppliedState> applied = ReadSource();
     if (!applied) co_return Reply::Error(applied.error().message());
@@ -108,7 +108,7 @@ class SlotMover {
     ShardScopes scopes;
     scopes[move_.from].slots = move_.slots;
     SESHAT_CO_TRY(Checked(co_await transaction_->Lock(scopes, /*waits=*/true)));
-    SESHAT_CO_TRY(co_await transaction_->Fetch());
+    SESHAT_CO_TRY(ToReply(co_await transaction_->Fetch()));
     SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
     const UnixMillis locked_time = source_.group->CurrentStamp();
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
@@ -174,7 +174,7 @@ class SlotMover {
   // Until no more than `count` are in flight.
   Future<Reply> AwaitChunks(std::size_t count) {
     while (in_flight_.size() > count) {
-      const Future<Reply> oldest = std::move(in_flight_.front());
+      const Future<CallResult<Reply>> oldest = std::move(in_flight_.front());
       in_flight_.pop_front();
       const Reply imported = Checked(co_await oldest);
       SESHAT_CO_TRY(imported.IsError() ? imported : OnImported(imported));
@@ -209,6 +209,10 @@ class SlotMover {
     if (reply.IsError()) return reply;
     if (!IsAccepted(reply)) return Reply::Error("a shard is busy, or another attempt has begun");
     return calls_.is_stopping() ? Reply::Error("this node is stopping") : std::move(reply);
+  }
+  template <typename T>
+  Reply Checked(CallResult<T> result) const {
+    return Checked(ToReply(std::move(result)));
   }
 
   // Returns its size.
@@ -278,7 +282,7 @@ class SlotMover {
   const GroupReplica source_;
   std::optional<ShardTransaction> transaction_;
   std::optional<SlotCopy> copy_;
-  std::deque<Future<Reply>> in_flight_;  // chunks, oldest first
+  std::deque<Future<CallResult<Reply>>> in_flight_;  // chunks, oldest first
   v1::HandOver hand_over_;
   std::size_t chunks_ = 0;  // of the last pass
   UnixMillis target_time_;  // when it applied the last chunk
@@ -303,7 +307,7 @@ Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id
   // Each step removes some keys, and answers where the next one goes on.
   while (reply.type == Reply::Type::kBulkString) {
     step.set_purge(reply.text);
-    reply = co_await calls.Step(group, step);
+    reply = ToReply(co_await calls.Step(group, step));
   }
   co_return reply;
 }

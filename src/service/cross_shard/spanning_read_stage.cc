@@ -84,8 +84,8 @@ Future<Reply> SpanningReadStage::Serve() {
     Round round(calls_);
     const GroupReplica* const first_shard = round.reader.ReplicaOf(kFirstDataGroup);
     if (first_shard != nullptr && first_shard->group->ShouldBeBypassed()) break;
-    SESHAT_CO_TRY(co_await Read(round));
-    if (round.end > next_) SESHAT_CO_TRY(co_await Validate(round));
+    SESHAT_CO_TRY(ToReply(co_await Read(round)));
+    if (round.end > next_) co_await Validate(round);
     if (!SettleValid(round)) {
       must_pause_ = true;
       if (age() < env().options.request_timeout) continue;
@@ -100,7 +100,7 @@ Future<Reply> SpanningReadStage::Serve() {
     }
     if (round.pause != Pause::kConflict || ++conflicts == kConflictsMax) break;
     CountReadConflict(env());
-    std::vector<Future<Reply>> locks;
+    std::vector<Future<CallStatus>> locks;
     for (const auto& [shard, slots] : round.locked)
       locks.push_back(AwaitLocks(calls_, shard, slots));
     co_await AwaitAll(locks);
@@ -109,7 +109,7 @@ Future<Reply> SpanningReadStage::Serve() {
   co_return Reply::Ok();
 }
 
-Future<Reply> SpanningReadStage::Read(Round& round) {
+Future<CallStatus> SpanningReadStage::Read(Round& round) {
   round.end = next_;
   round.budget = budget_;
   const bool has_all_replicas = round.reader.HasAllReplicas();
@@ -117,43 +117,44 @@ Future<Reply> SpanningReadStage::Read(Round& round) {
     round.remote.emplace(calls_, kFirstDataGroup, /*needs_room=*/false);
     co_await FetchAhead(round);
   }
-  if (round.pause != Pause::kNone) co_return Reply::Ok();
+  if (round.pause != Pause::kNone) co_return CallStatus();
   if (!is_long_) Walk(round);
-  if (!is_long_ && round.pause != Pause::kWouldBlock) co_return Reply::Ok();
+  if (!is_long_ && round.pause != Pause::kWouldBlock) co_return CallStatus();
   round.rows.AllowDiskReads();
-  const Future<Reply> walked =
+  const Future<CallStatus> walked =
       WaitingTask::Run(calls_, {.may_wait = !has_all_replicas}, [this, &round](WaitingTask& task) {
         round.reader.FetchThrough(round.remote ? &*round.remote : nullptr, &task);
         Walk(round);
-        return Reply::Ok();
+        return CallStatus();
       });
   co_return co_await walked;
 }
 
-Future<Reply> SpanningReadStage::FetchAhead(Round& round) {
-  if (!round.rows.options().is_upgraded) co_return Reply::Ok();
+Future<CallStatus> SpanningReadStage::FetchAhead(Round& round) {
+  if (!round.rows.options().is_upgraded) co_return CallStatus();
   FetchRequests requests;
   for (const Open& open : std::span(open_).subspan(next_)) {
     if (unreadable_.Overlaps(open.slots)) continue;
     const CommandSpec& spec = *answers_[open.index].spec;
     if (!spec.node.runs_queue) {
-      round.reader.AskFor(spec, open.options.database, open.arguments.view(), requests);
+      round.rows.Expect(open.options.database, KeysOf(spec, open.arguments.view()));
       continue;
     }
     DataCommand transaction;
     SESHAT_CHECK(DecodeDataCommand(open.arguments.view()[1], transaction).has_value());
     ForEachCommand(transaction, env().commands,
                    [&](const CommandSpec& queued, const DataCommand& one) {
-                     round.reader.AskFor(queued, one.database, one.arguments, requests);
+                     round.rows.Expect(one.database, KeysOf(queued, one.arguments));
                    });
   }
-  const Reply reply = co_await round.remote->Fetch(std::move(requests));
+  round.rows.AskAhead(requests);
+  const CallStatus status = co_await round.remote->Fetch(std::move(requests));
   for (const auto& [shard, error] : round.remote->failures()) OnShardFailed(round, shard, error);
-  if (reply.IsError()) round.pause = Pause::kConflict;
+  if (!status) round.pause = Pause::kConflict;
   for (const auto& [shard, fetched] : round.remote->fetched()) {
     if (!round.rows.Add(shard, fetched)) round.pause = Pause::kCannot;
   }
-  co_return reply;
+  co_return status;
 }
 
 void SpanningReadStage::Walk(Round& round) {
@@ -188,7 +189,7 @@ void SpanningReadStage::Walk(Round& round) {
   }
 }
 
-Future<Reply> SpanningReadStage::Validate(Round& round) {
+Future<CallStatus> SpanningReadStage::Validate(Round& round) {
   std::vector<std::pair<GroupId, const ReadSet*>> local;
   std::vector<std::pair<GroupId, const ReadSet*>> remote;
   std::vector<ShardGroup*> replicas;
@@ -221,9 +222,9 @@ Future<Reply> SpanningReadStage::Validate(Round& round) {
     if (validity == Validity::kValid) continue;
     Invalidate(round, reads->slots);
     if (validity == Validity::kLocked) round.locked[shard] = reads->slots;
-    if (!permits[i]) OnShardFailed(round, shard, UnreadableBecause(permits[i].error()));
+    if (!permits[i]) OnShardFailed(round, shard, {.reply = UnreadableBecause(permits[i].error())});
   }
-  co_return Reply::Ok();
+  co_return CallStatus();
 }
 
 Validity SpanningReadStage::ValidateHere(Round& round, GroupId shard, const ReadSet& reads,
@@ -249,13 +250,15 @@ void SpanningReadStage::Invalidate(Round& round, const SlotSet& slots) {
   round.end = end;
 }
 
-void SpanningReadStage::OnShardFailed(const Round& round, GroupId shard, Reply error) {
+void SpanningReadStage::OnShardFailed(const Round& round, GroupId shard,
+                                      const CallFailure& failure) {
   const ShardPlacement* const placement = round.reader.table().state().FindShard(shard);
-  if (placement == nullptr || WhyTurnedAway(error)) return;
+  if (placement == nullptr || failure.IsTurnedAway()) return;
+  if (failure.kind == CallFailure::Kind::kPermanent) return;  // a batch finds the read at fault
   must_pause_ = true;
   if (age() < env().options.leaderless_wait) return;
   unreadable_.Add(placement->slots);
-  why_unreadable_ = std::move(error);
+  why_unreadable_ = failure.reply;
 }
 
 bool SpanningReadStage::SettleValid(Round& round) {

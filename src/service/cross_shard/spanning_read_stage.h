@@ -60,16 +60,16 @@ class SpanningReadStage final : public Stage {
 
   void Start() override;
   Future<Reply> Serve();
-  Future<Reply> Read(Round& round);
-  Future<Reply> FetchAhead(Round& round);
+  Future<CallStatus> Read(Round& round);
+  Future<CallStatus> FetchAhead(Round& round);
   void Walk(Round& round);
   // Lowers round.end to the first read that is not valid.
-  Future<Reply> Validate(Round& round);
+  Future<CallStatus> Validate(Round& round);
   Validity ValidateHere(Round& round, GroupId shard, const ReadSet& reads,
                         const ReadPermit& permit) const;
   void Invalidate(Round& round, const SlotSet& slots);
   // The reads of this shard get an error, unless there is time to try again.
-  void OnShardFailed(const Round& round, GroupId shard, Reply error);
+  void OnShardFailed(const Round& round, GroupId shard, const CallFailure& failure);
   // False: the memory account has no room for the replies.
   bool SettleValid(Round& round);
   void TurnAwayRest();

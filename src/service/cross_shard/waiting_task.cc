@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "seshat/base/check.h"
-#include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -13,8 +12,8 @@ constexpr std::size_t kCommandStackBytes = 512 << 10;
 
 }  // namespace
 
-Future<Reply> WaitingTask::Run(const ShardCalls& calls, const Options& options, Body body) {
-  Future<Reply> result;
+Future<CallStatus> WaitingTask::Run(const ShardCalls& calls, const Options& options, Body body) {
+  Future<CallStatus> result;
   const auto task = std::make_shared<WaitingTask>(calls, options, std::move(body),
                                                   calls.lane().Bind(PromiseOf(result)));
   task->executor_.Post([task] { task->Begin(); });
@@ -22,7 +21,7 @@ Future<Reply> WaitingTask::Run(const ShardCalls& calls, const Options& options, 
 }
 
 WaitingTask::WaitingTask(ShardCalls calls, const Options& options, Body body,
-                         UniqueFunction<void(Reply)> done)
+                         UniqueFunction<void(CallStatus)> done)
     : calls_(std::move(calls)),
       options_(options),
       executor_(options.runs_scripts ? calls_.env().scripts : calls_.env().NextReader()),
@@ -37,18 +36,17 @@ WaitingTask::~WaitingTask() {
 void WaitingTask::Begin() {
   if (!options_.may_wait) return done_(body_(*this));
   fiber_ = Fiber::Create(options_.runs_scripts ? kScriptStackBytes : kCommandStackBytes,
-                         [this] { reply_ = body_(*this); });
+                         [this] { result_ = body_(*this); });
   if (fiber_ != nullptr) return Continue();
-  done_(NotAppliedBecause(Error(ErrorCode::kResourceExhausted, "no memory for a stack")));
+  done_(CallUnavailable(Error(ErrorCode::kResourceExhausted, "no memory for a stack")));
 }
 
 void WaitingTask::Continue() {
   fiber_->Resume();
-  if (!fiber_->is_suspended()) return done_(std::move(reply_));
+  if (!fiber_->is_suspended()) return done_(std::move(result_));
   if (options_.runs_scripts) calls_.env().scripts.Hold();
   calls_.lane().Push([self = shared_from_this()] {
-    self->call_().Then([self](Reply reply) {
-      self->reply_ = std::move(reply);
+    std::exchange(self->call_, nullptr)([self] {
       const auto go_on = [self] { self->Continue(); };
       self->options_.runs_scripts ? self->calls_.env().scripts.Release(go_on)
                                   : self->executor_.Post(go_on);
@@ -56,11 +54,10 @@ void WaitingTask::Continue() {
   });
 }
 
-Reply WaitingTask::Await(UniqueFunction<Future<Reply>()> call) {
+void WaitingTask::Suspend(UniqueFunction<void(Resume)> call) {
   SESHAT_CHECK(options_.may_wait);
   call_ = std::move(call);
   if (!is_cancelled_) fiber_->Suspend();
-  return is_cancelled_ ? NotApplied("this node is stopping") : std::move(reply_);
 }
 
 }  // namespace seshat

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <utility>
 
 #include "routing/shard_calls.h"
 #include "seshat/base/fiber.h"
@@ -18,19 +19,33 @@ class WaitingTask : public std::enable_shared_from_this<WaitingTask> {
     bool runs_scripts = false;  // else it runs on the read pool
     bool may_wait = true;       // else it needs no stack of its own
   };
-  using Body = std::function<Reply(WaitingTask&)>;
+  using Body = std::function<CallStatus(WaitingTask&)>;
 
   // Gives the result of `body`, which may use all that belongs to the coroutine that awaits it.
-  static Future<Reply> Run(const ShardCalls& calls, const Options& options, Body body);
+  static Future<CallStatus> Run(const ShardCalls& calls, const Options& options, Body body);
   WaitingTask(ShardCalls calls, const Options& options, Body body,
-              UniqueFunction<void(Reply)> done);
-  // A body that waits gets an error reply, and must then end.
+              UniqueFunction<void(CallStatus)> done);
+  // A body that waits gets a failure, and must then end.
   ~WaitingTask();
 
   // In the body: runs `call` on the lane, and returns its result.
-  Reply Await(UniqueFunction<Future<Reply>()> call);
+  template <typename T>
+  CallResult<T> Await(UniqueFunction<Future<CallResult<T>>()> call) {
+    CallResult<T> result;
+    Suspend([&](Resume resume) {
+      call().Then([&result, resume = std::move(resume)](CallResult<T> value) mutable {
+        result = std::move(value);
+        resume();
+      });
+    });
+    if (is_cancelled_) return CallUnavailable("this node is stopping");
+    return result;
+  }
 
  private:
+  using Resume = UniqueFunction<void()>;
+
+  void Suspend(UniqueFunction<void(Resume)> call);
   void Begin();
   void Continue();
 
@@ -38,10 +53,10 @@ class WaitingTask : public std::enable_shared_from_this<WaitingTask> {
   const Options options_;
   Executor& executor_;
   Body body_;
-  UniqueFunction<void(Reply)> done_;
+  UniqueFunction<void(CallStatus)> done_;
   std::unique_ptr<Fiber> fiber_;
-  UniqueFunction<Future<Reply>()> call_;
-  Reply reply_;  // of the call, and in the end of the body
+  UniqueFunction<void(Resume)> call_;
+  CallStatus result_;  // of the body
   bool is_cancelled_ = false;
 };
 

@@ -10,6 +10,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <expected>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -107,4 +108,11 @@ auto PromiseOf(const Future<T>& future) {
   do {                                    \
     Reply tried = (__VA_ARGS__);          \
     if (tried.IsError()) co_return tried; \
+  } while (false)
+
+// The same for a coroutine whose result is a std::expected, as SESHAT_TRY.
+#define SESHAT_CO_TRY_RESULT(...)                                    \
+  do {                                                               \
+    auto tried = (__VA_ARGS__);                                      \
+    if (!tried) co_return std::unexpected(std::move(tried).error()); \
   } while (false)

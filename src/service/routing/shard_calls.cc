@@ -5,20 +5,9 @@
 #include "routing/read_stage.h"
 #include "routing/write_stage.h"
 #include "seshat/base/check.h"
-#include "seshat/replica/outcome_replies.h"
 #include "seshat/v1/shard.pb.h"
 
 namespace seshat {
-namespace {
-
-// Unless it has been.
-void Fulfill(std::optional<Future<Reply>::Promise>& promise, Reply reply) {
-  if (!promise) return;
-  Future<Reply>::Promise taken = *std::exchange(promise, std::nullopt);
-  taken(std::move(reply));
-}
-
-}  // namespace
 
 std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
                                       const UnsentCommand& command,
@@ -62,10 +51,20 @@ Future<Reply> ShardCalls::Call(GroupId group, ForwardKind kind, Arguments argume
   return reply;
 }
 
-Future<Reply> ShardCalls::Step(GroupId group, const v1::ShardStep& step, bool needs_room) const {
+Future<CallResult<Reply>> ShardCalls::Request(GroupId group, ForwardKind kind,
+                                              Arguments arguments) const {
+  Future<CallResult<Reply>> result;
+  Call(group, kind, arguments).Then([done = PromiseOf(result)](Reply answer) mutable {
+    done(ToCallResult(std::move(answer)));
+  });
+  return result;
+}
+
+Future<CallResult<Reply>> ShardCalls::Step(GroupId group, const v1::ShardStep& step,
+                                           bool needs_room) const {
   const std::string bytes = step.SerializeAsString();
-  return Call(group, needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep,
-              std::array{kShardStep, std::string_view(bytes)});
+  return Request(group, needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep,
+                 std::array{kShardStep, std::string_view(bytes)});
 }
 
 Future<Reply> ShardCalls::ProposeToSystem(std::string command) const {
@@ -78,11 +77,11 @@ Future<Reply> ShardCalls::ProposeToSystem(std::string command) const {
   return reply;
 }
 
-Future<Reply> ShardCalls::CatchUp(GroupId group) const {
-  Future<Reply> reply;
+Future<CallStatus> ShardCalls::CatchUp(GroupId group) const {
+  Future<CallStatus> reply;
   routing().router.CatchUp(group,
                            lane().Bind([done = PromiseOf(reply)](const Status& status) mutable {
-                             done(status ? Reply::Ok() : NotAppliedBecause(status.error()));
+                             done(status ? CallStatus() : CallUnavailable(status.error()));
                            }));
   return reply;
 }
@@ -93,41 +92,29 @@ Future<Reply> ShardCalls::SleepUntil(MonotonicTime when) const {
   return reply;
 }
 
-Future<Reply> AwaitAll(std::vector<Future<Reply>> calls) {
-  Reply result = Reply::Ok();
-  for (const Future<Reply>& call : calls) {
-    Reply reply = co_await call;
-    if (reply.IsError() && !result.IsError()) result = std::move(reply);
+Future<CallStatus> AwaitAll(std::vector<Future<CallStatus>> calls) {
+  CallStatus result;
+  for (const Future<CallStatus>& call : calls) {
+    CallStatus status = co_await call;
+    if (result) result = std::move(status);
   }
   co_return result;
 }
 
-CallTimeout::CallTimeout(const ShardCalls& calls, MonotonicTime when, Reply late) {
+CallTimeout::CallTimeout(const ShardCalls& calls, MonotonicTime when) {
   if (when == kNever) return;
   watched_ = std::make_shared<Watched>();
-  watched_->late = std::move(late);
   calls.lane().PushAt(when, [weak = std::weak_ptr(watched_)] {
     const std::shared_ptr<Watched> watched = weak.lock();
     if (watched == nullptr) return;
     watched->is_due = true;
-    for (const auto& each : std::exchange(watched->promises, {})) {
-      if (const auto promise = each.lock()) Fulfill(*promise, watched->late);
-    }
+    for (auto& expire : std::exchange(watched->on_due, {})) expire();
   });
 }
 
-Future<Reply> CallTimeout::Watch(const Future<Reply>& call) const {
-  if (watched_ == nullptr) return call;
-  Future<Reply> result;
-  if (watched_->is_due) {
-    PromiseOf(result)(watched_->late);
-    return result;
-  }
-  // The call owns the promise, so that a waiter goes when the call is dropped.
-  auto promise = std::make_shared<std::optional<Future<Reply>::Promise>>(PromiseOf(result));
-  watched_->promises.push_back(promise);
-  call.Then([promise](Reply reply) { Fulfill(*promise, std::move(reply)); });
-  return result;
+void CallTimeout::WhenDue(UniqueFunction<void()> expire) const {
+  if (watched_->is_due) return expire();
+  watched_->on_due.push_back(std::move(expire));
 }
 
 }  // namespace seshat

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "routing/call_result.h"
 #include "routing/future.h"
 #include "routing/stage.h"
 #include "seshat/apply/data_command_table.h"
@@ -19,7 +20,7 @@ namespace v1 {
 class ShardStep;
 }  // namespace v1
 
-// Every call ends on the lane, and never inside the call. What has failed gives an error reply.
+// Every call ends on the lane, and never inside the call.
 // Threads: a value type; owned by the lane's executor.
 class ShardCalls {
  public:
@@ -39,13 +40,17 @@ class ShardCalls {
   std::weak_ptr<Stage> Send(GroupId group, const CommandSpec& spec, const UnsentCommand& command,
                             std::shared_ptr<const ClientRecord> client,
                             UniqueFunction<void(Stage::Answer)> done) const;
-  // A command of DataCommandTable. A read that needs the log gives null.
+  // A command of DataCommandTable, with the reply for a client. A read that needs the log gives
+  // null.
   Future<Reply> Call(GroupId group, ForwardKind kind, Arguments arguments, int database = 0) const;
+  // The same as a part of a protocol.
+  Future<CallResult<Reply>> Request(GroupId group, ForwardKind kind, Arguments arguments) const;
   // A leader whose disk is nearly full refuses it only if it `needs_room`.
-  Future<Reply> Step(GroupId group, const v1::ShardStep& step, bool needs_room = false) const;
+  Future<CallResult<Reply>> Step(GroupId group, const v1::ShardStep& step,
+                                 bool needs_room = false) const;
   Future<Reply> ProposeToSystem(std::string command) const;
   // Until this node's replica has applied all that was acknowledged before.
-  Future<Reply> CatchUp(GroupId group) const;
+  Future<CallStatus> CatchUp(GroupId group) const;
   Future<Reply> SleepUntil(MonotonicTime when) const;
 
   const StageSetup& setup() const { return setup_; }
@@ -61,23 +66,40 @@ class ShardCalls {
   StageSetup setup_;
 };
 
-// Awaits all calls, and gives the first error among their replies, or OK.
-Future<Reply> AwaitAll(std::vector<Future<Reply>> calls);
+// Awaits all calls, and gives the first failure among them.
+Future<CallStatus> AwaitAll(std::vector<Future<CallStatus>> calls);
 
-// One timer for several calls. A call that has no result by then goes on unobserved.
-// Threads: owned by the lane's executor. Lifetime: there is no limit once it is destroyed.
+// One timer for several calls. A call that has no result by then fails as unavailable, but goes on
+// unobserved and may still take effect. Threads: owned by the lane's executor. Lifetime: there is
+// no limit once it is destroyed.
 class CallTimeout {
  public:
-  // `when` may be kNever. `late` is the result of the calls that are.
-  CallTimeout(const ShardCalls& calls, MonotonicTime when, Reply late);
+  // `when` may be kNever.
+  CallTimeout(const ShardCalls& calls, MonotonicTime when);
 
   // Pre: `call` refers to nothing that may be gone when it ends.
-  Future<Reply> Watch(const Future<Reply>& call) const;
+  template <typename T>
+  Future<CallResult<T>> Watch(const Future<CallResult<T>>& call) const {
+    if (watched_ == nullptr) return call;
+    Future<CallResult<T>> result;
+    // The call owns the promise, so that a waiter goes when the call is dropped.
+    using Promise = std::optional<typename Future<CallResult<T>>::Promise>;
+    const auto promise = std::make_shared<Promise>(PromiseOf(result));
+    const auto fulfill = [](const std::shared_ptr<Promise>& open, CallResult<T> value) {
+      if (open != nullptr && *open) (*std::exchange(*open, std::nullopt))(std::move(value));
+    };
+    WhenDue([fulfill, weak = std::weak_ptr(promise)] {
+      fulfill(weak.lock(), CallUnavailable("a shard does not answer"));
+    });
+    call.Then([fulfill, promise](CallResult<T> value) { fulfill(promise, std::move(value)); });
+    return result;
+  }
 
  private:
+  void WhenDue(UniqueFunction<void()> expire) const;
+
   struct Watched {
-    std::vector<std::weak_ptr<std::optional<Future<Reply>::Promise>>> promises;
-    Reply late;
+    std::vector<UniqueFunction<void()>> on_due;
     bool is_due = false;
   };
   std::shared_ptr<Watched> watched_;  // null: there is no limit

@@ -224,11 +224,13 @@ void WriteStage::FinishCoordinated() {
   if (!awaits_delivery_) return Finish();
   replies_due_at_ = env().Now() + kWaitForChangesMax;
   const ShardCalls calls(setup());
-  std::vector<Future<Reply>> replicas;
+  std::vector<Future<CallStatus>> replicas;
   for (const ShardRoute& shard : table().shards()) {
     if (HasCurrentReplica(shard, env().options.node)) replicas.push_back(calls.CatchUp(shard.id));
   }
-  AwaitAll(std::move(replicas)).Then([finish = FinishLater()](const Reply&) mutable { finish(); });
+  AwaitAll(std::move(replicas)).Then([finish = FinishLater()](const CallStatus&) mutable {
+    finish();
+  });
 }
 
 UniqueFunction<void()> WriteStage::FinishLater() {

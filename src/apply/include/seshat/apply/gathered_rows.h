@@ -8,10 +8,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,6 +24,8 @@
 #include "seshat/keyspace/keyspace.h"
 
 namespace seshat {
+
+using FetchRequests = std::map<GroupId, v1::FetchRequest>;
 
 // How GatheredRows reaches the shards.
 // Threads: owned by its user.
@@ -67,7 +71,12 @@ class GatheredRows final : public RowSource {
 
   // --- Before commands run.
 
-  // Rows that were fetched ahead. False: the reply is malformed.
+  // These keys will probably be read, in this order. Those on other nodes are fetched ahead, one
+  // reply at a time.
+  void Expect(int database, std::span<const std::string_view> keys);
+  // Asks each shard for the first of them.
+  void AskAhead(FetchRequests& requests) const;
+  // Takes the reply to that. False: it is malformed.
   bool Add(GroupId shard, const v1::FetchReply& reply);
   // The revision and the key counts of each shard that is read are added to `applied`.
   // Lifetime: `applied` outlives the last read.
@@ -132,6 +141,15 @@ class GatheredRows final : public RowSource {
     LogIndex since = {};
   };
 
+  // The roots of one shard that are fetched ahead.
+  struct ReadAhead {
+    void Ask(v1::FetchRequest& request) const;
+    void Take(const v1::FetchReply& reply);
+
+    std::deque<std::string> expected = {};                  // row keys that no reply has had yet
+    std::map<std::string, Root, std::less<>> fetched = {};  // of the latest reply
+  };
+
   [[noreturn]] void Stop(GatheringStop stop);
   Shard& ShardAt(GroupId id);
   void Join(Shard& shard, std::shared_ptr<const AppliedState> applied);
@@ -159,10 +177,13 @@ class GatheredRows final : public RowSource {
 
   // Other nodes.
   v1::FetchReply Fetch(Shard& shard, const v1::FetchRequest& request);
+  Root FetchRoot(Shard& shard, std::string_view row_key);
+  // Adds the pages in [first, end) to pages_. False: only the first of them fit into a reply.
+  bool FetchPages(std::uint64_t tree, std::uint64_t first, std::uint64_t end);
   // Fetches `row_key` with its pages in [first_page, end_page), as they were when `root_key` and
-  // the tree `number` (0: none) were read.
-  v1::Root FetchPart(std::string_view row_key, const std::string& root_key, std::uint64_t number,
-                     std::uint64_t first_page, std::uint64_t end_page);
+  // the tree `number` (0: none) were read. The reply has one root.
+  v1::FetchReply FetchPart(std::string_view row_key, const std::string& root_key,
+                           std::uint64_t number, std::uint64_t first_page, std::uint64_t end_page);
   bool Note(Shard& shard, const v1::FetchReply& reply);
 
   const StateStore& store_;
@@ -173,7 +194,8 @@ class GatheredRows final : public RowSource {
   std::optional<GatheringStop> stop_;
 
   std::map<GroupId, Shard> shards_;
-  std::map<std::string, Root, std::less<>> roots_;  // fetched ahead, or of values of several rows
+  std::map<std::string, Root, std::less<>> roots_;  // of values of several rows
+  std::map<GroupId, ReadAhead> ahead_;
   std::vector<Tree> trees_;
   std::map<std::pair<std::uint64_t, std::uint64_t>, std::string> pages_;  // fetched ahead
   std::size_t page_bytes_ = 0;

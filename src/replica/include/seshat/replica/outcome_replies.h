@@ -37,8 +37,8 @@ enum class ReplyCode {
   kWritesRefused,  // likewise
   kOutcomeUnknown,
 };
-// Replies reach a node as RESP, from peers of any release and from stored sessions. This is the
-// only function that reads their text, and what it looks for must not change.
+// Replies reach a node as RESP, from peers of any release and from stored sessions. Only the
+// functions below read their text, and what they look for must not change.
 ReplyCode CodeOf(std::string_view error);
 inline ReplyCode CodeOf(const Reply& reply) {
   return reply.IsError() ? CodeOf(reply.text) : ReplyCode::kOther;
@@ -47,6 +47,8 @@ inline ReplyCode CodeOf(const Reply& reply) {
 // The `why` of one of the errors above.
 std::string ReasonOf(const Reply& error);
 bool IsNotApplied(const Reply& reply);
+// Whether the error is about the request, and not about the state of a node or shard.
+bool IsPermanent(const Reply& error);
 // For the error of a step after which the client's command is certainly not applied, whatever has
 // become of the step itself.
 Reply AsNotApplied(Reply error);
