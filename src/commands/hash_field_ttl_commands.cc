@@ -256,15 +256,16 @@ Reply HSetEx(Transaction& txn, Arguments args) {
 std::span<const CommandSpec> HashFieldTtlCommands() {
   constexpr auto kHash = AclCategory::kHash;
 
+  constexpr auto kExpires = kGrowsFast | CommandFlag::kFreesSpace;
   static constexpr CommandSpec kCommands[] = {
-      After70({"hexpire", -6, kGrowsFast, kHash, {1, 1, 1}, HExpire<kInSeconds>}),
-      After70({"hexpireat", -6, kGrowsFast, kHash, {1, 1, 1}, HExpire<kAtSeconds>}),
+      After70({"hexpire", -6, kExpires, kHash, {1, 1, 1}, HExpire<kInSeconds>}),
+      After70({"hexpireat", -6, kExpires, kHash, {1, 1, 1}, HExpire<kAtSeconds>}),
       After70({"hexpiretime", -5, kReadsFast, kHash, {1, 1, 1}, HTtl<kAtSeconds>}),
       After70({"hgetdel", -5, kWritesFast, kHash, {1, 1, 1}, HGetDel, {}, {.event = "hdel"}}),
       After70({"hgetex", -5, kWritesFast, kHash, {1, 1, 1}, HGetEx}),
       After70({"hpersist", -5, kWritesFast, kHash, {1, 1, 1}, HPersist}),
-      After70({"hpexpire", -6, kGrowsFast, kHash, {1, 1, 1}, HExpire<kInMillis>}),
-      After70({"hpexpireat", -6, kGrowsFast, kHash, {1, 1, 1}, HExpire<kAtMillis>}),
+      After70({"hpexpire", -6, kExpires, kHash, {1, 1, 1}, HExpire<kInMillis>}),
+      After70({"hpexpireat", -6, kExpires, kHash, {1, 1, 1}, HExpire<kAtMillis>}),
       After70({"hpexpiretime", -5, kReadsFast, kHash, {1, 1, 1}, HTtl<kAtMillis>}),
       After70({"hpttl", -5, kReadsFast, kHash, {1, 1, 1}, HTtl<kInMillis>}),
       After70({"hsetex", -6, kGrowsFast, kHash, {1, 1, 1}, HSetEx}),

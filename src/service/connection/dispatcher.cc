@@ -197,7 +197,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
     const std::array<std::string_view, 2> arguments{spec.full_name, transaction.encoded};
     if (!ReadFrom(*route, spec, arguments, is_long)) return false;
   } else {
-    if (std::optional<Reply> refusal = WriteRefusal()) return end(*std::move(refusal));
+    if (env_.stopping) return end(NotApplied("this node is stopping"));
     if (!MakeRoomFor(*route, spec, session_.retry, multi.argument_bytes())) return false;
     const std::optional<CommandNumber> number = AddWrite(*route, spec,
                                                          {.encoded = std::move(transaction.encoded),
@@ -216,7 +216,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
 bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments) {
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
   if (!route) return Refuse(&spec, route.error());
-  if (std::optional<Reply> refusal = WriteRefusal()) return Refuse(&spec, *std::move(refusal));
+  if (env_.stopping) return Refuse(&spec, NotApplied("this node is stopping"));
   const bool may_wait = Has(spec.flags, CommandFlag::kBlocking);
   if (may_wait && session_.node->feeds.is_departing()) {
     return Refuse(&spec, NotApplied("this node is leaving the cluster"));
@@ -236,15 +236,6 @@ bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments) {
     last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   if (may_wait) last_ = MayBlock();
   return true;
-}
-
-std::optional<Reply> Dispatcher::WriteRefusal() const {
-  if (env_.stopping) {
-    return NotApplied("this node is stopping");
-  }
-  if (writes_ != nullptr || fan_out_ != nullptr || !env_.ports.write_refusal) return std::nullopt;
-  const std::optional<std::string> why = env_.ports.write_refusal();
-  return why ? std::optional(WritesRefused(*why)) : std::nullopt;
 }
 
 bool Dispatcher::MakeRoomFor(const ShardRoute* route, const CommandSpec& spec,

@@ -70,8 +70,6 @@ class Dispatcher {
   bool TakeWrite(const CommandSpec& spec, Arguments arguments);
   bool TakeRead(const CommandSpec& spec, Arguments arguments);
 
-  // The error reply while no write is taken, or nothing.
-  std::optional<Reply> WriteRefusal() const;
   // A `route` that is null stands for several shards.
   // For a write to another shard it may hand the whole stage to the coordinator.
   bool MakeRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,

@@ -30,7 +30,7 @@ Batch::Batch(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
     command->seed = calls_.env().NextSeed();
     has_scripts_ = has_scripts_ || command->decoded.origin.runs_scripts;
     has_watches_ = has_watches_ || !command->decoded.watched.empty();
-    may_write_ = may_write_ || (command->may_write && !command->verdict);
+    needs_space_ = needs_space_ || (command->needs_space && !command->verdict);
   }
 }
 
@@ -84,7 +84,7 @@ Future<CallStatus> Batch::Attempt(bool waits) {
   const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
   run_.reset();
   reader_.emplace(calls_);
-  transaction_.emplace(calls_, kHome, may_write_, setup_.terms);
+  transaction_.emplace(calls_, kHome, needs_space_, setup_.terms);
   // Scripts may use other keys than they name, so they run first to show which. Other commands
   // would only risk a second run.
   CommandScope scope = DeclaredScope();

@@ -67,7 +67,7 @@ class Batch {
   Setup setup_;
   bool has_scripts_ = false;
   bool has_watches_ = false;
-  bool may_write_ = false;
+  bool needs_space_ = false;
   CommandScope read_;  // by all runs so far
   std::map<GroupId, CallFailure> failures_;
   std::optional<TransactionId> kept_decision_;

@@ -35,7 +35,7 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
                                        const AvoidedSlots& avoided) {
   count_ = commands.size();
   for (std::size_t i = 0; i < count_; ++i) {
-    rows_.Avoid(commands[i]->may_write ? avoided.by_writes : avoided.by_reads);
+    rows_.Avoid(commands[i]->needs_space ? avoided.by_growth : avoided.by_all);
     SESHAT_TRY_ASSIGN(const End end, RunOne(*commands[i]));
     if (end != End::kComplete) return end;
     const bool is_full = round_->changed_bytes() + reply_bytes_ > kBatchBytesTarget;

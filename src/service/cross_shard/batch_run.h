@@ -20,7 +20,7 @@ struct BatchCommand {
   std::string bytes = {};
   DataCommand decoded = {};
   CommandScope scope = {};  // by its arguments, and the avoided slots that it has asked for
-  bool may_write = false;
+  bool needs_space = false;
   bool may_block = false;
   bool keeps_reply = false;  // in its session
 
@@ -35,8 +35,8 @@ bool HasOwnShard(const BatchCommand& command, const RoutingTable& table);
 
 // The slots that commands must stay away from for now (Obstacles).
 struct AvoidedSlots {
-  SlotSet by_reads = {};
-  SlotSet by_writes = {};
+  SlotSet by_all = {};
+  SlotSet by_growth = {};  // by commands that need space
 };
 
 // Threads: owned by its user; Run may block. Lifetime: must not outlive what it is given.

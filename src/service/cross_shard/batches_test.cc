@@ -50,7 +50,7 @@ class BatchesTest : public ShardsTest {
     const auto lane = std::make_shared<IoLane>(node_.loop, node_.loop, ++last_session_);
     ShardCalls(node_.service().subsystems().routing, lane)
         .Step(GroupId(shard), step)
-        .Then([&](Reply result) { reply = std::move(result); });
+        .Then([&](CallResult<Reply> result) { reply = ToReply(std::move(result)); });
     node_.loop.Run();
     return reply;
   }
@@ -344,6 +344,31 @@ TEST_F(BatchesTest, ScriptExistsKnowsTheScriptsOfThisNode) {
   EXPECT_EQ(
       client_.Run({"SCRIPT", "EXISTS", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "none", loaded}),
       "*3\r\n:1\r\n:0\r\n:1\r\n");
+}
+
+TEST_F(ShardsTest, ARefusedWriteLetsNoLaterCommandOvertakeOneThatWaitsForALock) {
+  client_.Run({"RPUSH", "e", "1", "2"});  // in the shard of "a"
+  Lock(3, "a", lost_);
+  node_.write_refusal = "full";
+
+  client_.Pipeline({{"DEL", "a", "e"}, {"SET", "e", "x"}, {"LPOP", "e"}});
+  for (int i = 0; i < 200; ++i) Pass(10);
+
+  EXPECT_EQ(client_.Received(), ":1\r\n-MISCONF full; not applied\r\n$-1\r\n");
+}
+
+TEST_F(ShardsTest, OnAFullDiskOnlyTheCommandThatCopiesALargeValueFails) {
+  const std::string element(5000, 'x');
+  client_.Run({"RPUSH", "a", element, element, element, element, element, element});
+  client_.Run({"MSET", "{b}1", "1", "{c}1", "1", "{b}2", "1"});
+  node_.write_refusal = "full";
+
+  const std::string replies =
+      client_.Pipeline({{"DEL", "{b}1", "{c}1"}, {"RENAME", "a", "c"}, {"DEL", "{b}2", "{c}2"}});
+  Pass(10);
+
+  EXPECT_EQ(replies + client_.Received(), ":2\r\n-MISCONF full; not applied\r\n:1\r\n");
+  EXPECT_EQ(client_.Run({"LLEN", "a"}), ":6\r\n");
 }
 
 }  // namespace

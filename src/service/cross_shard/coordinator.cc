@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "routing/leader_client.h"
+#include "routing/space_check.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
 #include "seshat/replica/outcome_replies.h"
@@ -19,17 +20,20 @@ constexpr Duration kStepTimeoutMin = std::chrono::milliseconds(300);
 // Well below the age at which ShardUpkeep delivers a decision again.
 constexpr Duration kTimerInterval = std::chrono::milliseconds(25);
 
-void Decode(BatchCommand& command, const CommandTable& table) {
+// Returns whether the command may write.
+bool Decode(BatchCommand& command, const CommandTable& table) {
   SESHAT_CHECK_MSG(DecodeDataCommand(command.bytes, command.decoded),
                    "it was checked when it came");
   command.scope = ScopeOf(command.decoded, table);
   const CommandOrigin& origin = command.decoded.origin;
   command.may_block = origin.node != 0 && command.decoded.kind == DataCommand::Kind::kClient &&
                       DataCommandTable().Resolve(command.decoded.arguments);
-  command.may_write = origin.runs_scripts;
+  bool may_write = origin.runs_scripts;
   ForEachCommand(command.decoded, table, [&](const CommandSpec& spec, const DataCommand& /*one*/) {
-    command.may_write = command.may_write || spec.IsWrite();
+    may_write = may_write || spec.IsWrite();
+    command.needs_space = command.needs_space || NeedsSpace(spec);
   });
+  return may_write;
 }
 
 // Below feature level 3 a decision keeps one reply, and a shard reports watched keys together.
@@ -59,8 +63,7 @@ void Coordinator::Submit(std::vector<std::string> commands, MonotonicTime deadli
   for (std::size_t i = 0; i < commands.size(); ++i) {
     BatchCommand& command = request.commands[i];
     command.bytes = std::move(commands[i]);
-    Decode(command, env.commands);
-    may_write = may_write || command.may_write;
+    may_write |= Decode(command, env.commands);
     // Key counts and surveys do not wait for locks.
     request.awaits_delivery |=
         command.decoded.origin.awaits_delivery || command.scope.slots.IsAll();
@@ -129,9 +132,7 @@ std::vector<BatchCommand*> Coordinator::TakeCommands(bool is_upgraded) {
 bool Coordinator::Admit(const Request& request, BatchCommand& command) const {
   if (command.verdict) return true;
   const Environment& env = calls_.env();
-  if (command.may_write && env.ports.write_refusal) {  // the decision is logged here
-    if (const auto why = env.ports.write_refusal()) command.verdict = WritesRefused(*why);
-  }
+  if (command.needs_space) command.verdict = SpaceRefusal(env);  // the decision is logged here
   const Obstacle* const obstacle = command.verdict ? nullptr : obstacles_->Find(command);
   if (obstacle == nullptr) return true;
   const Duration waited = env.Now() - std::max(request.arrived_at, obstacle->since);
@@ -146,7 +147,7 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bo
   const Environment& env = calls_.env();
   const MonotonicTime begun_at = env.Now();
   Batch::Setup setup{.is_upgraded = is_upgraded,
-                     .terms = {.timeout = timeout_, .only_read = obstacles_->FullShards()},
+                     .terms = {.timeout = timeout_, .full_shards = obstacles_->FullShards()},
                      .avoided = obstacles_->Avoided(),
                      .delivered = std::exchange(delivered_, {})};
   Batch batch(calls_, scripts_, std::move(commands), setup);

@@ -63,7 +63,7 @@ void Obstacles::AddLeaderless() {
 
 const Obstacle* Obstacles::Find(const BatchCommand& command) const {
   for (const auto& [shard, obstacle] : by_shard_) {
-    if (obstacle.kind == Obstacle::Kind::kFull && !command.may_write) continue;
+    if (obstacle.kind == Obstacle::Kind::kFull && !command.needs_space) continue;
     if (obstacle.slots.Overlaps(command.scope.slots)) return &obstacle;
   }
   return nullptr;
@@ -72,8 +72,8 @@ const Obstacle* Obstacles::Find(const BatchCommand& command) const {
 AvoidedSlots Obstacles::Avoided() const {
   AvoidedSlots avoided;
   for (const auto& [shard, obstacle] : by_shard_) {
-    avoided.by_writes.Add(obstacle.slots);
-    if (obstacle.kind != Obstacle::Kind::kFull) avoided.by_reads.Add(obstacle.slots);
+    avoided.by_growth.Add(obstacle.slots);
+    if (obstacle.kind != Obstacle::Kind::kFull) avoided.by_all.Add(obstacle.slots);
   }
   return avoided;
 }

@@ -15,7 +15,7 @@ struct Obstacle {
   enum class Kind {
     kUnreachable,  // the shard has no quorum, or does not answer
     kInUse,        // the slots are locked by another transaction, or moving
-    kFull,         // the shard refuses writes
+    kFull,         // the shard refuses commands that need space
   };
   Kind kind = Kind::kInUse;
   SlotSet slots = {};

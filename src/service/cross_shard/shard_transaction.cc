@@ -202,7 +202,7 @@ Future<CallResult<std::uint64_t>> ShardTransaction::Stage(GroupId group, v1::Sta
   const CallTimeout timeout = NewTimeout();
   CallResult<Reply> reply = co_await timeout.Watch(calls_.Step(group, step, /*needs_room=*/true));
   if (!reply) {
-    // The shard has accepted the lock, so it takes the commands that copy no large value.
+    // The shard has accepted the lock, so only the command that copies a large value must fail.
     if (reply.error().kind == CallFailure::Kind::kDiskFull)
       reply.error().kind = CallFailure::Kind::kPermanent;
     co_return Fail(group, std::move(reply).error());

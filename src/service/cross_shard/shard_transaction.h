@@ -30,7 +30,7 @@ struct BatchTerms {
   Term term = {};  // see TransactionId
   // A shard that takes longer for a step before the decision has failed.
   std::optional<Duration> timeout = {};
-  std::set<GroupId> only_read = {};  // shards in which it needs no room
+  std::set<GroupId> full_shards = {};  // in which it needs no room
 };
 
 // One call at a time. Only Decide and Commit can fail with an unknown outcome. End it with one of
@@ -76,7 +76,7 @@ class ShardTransaction {
 
  private:
   CallTimeout NewTimeout() const;
-  bool NeedsRoom(GroupId group) const { return needs_room_ && !batch_.only_read.contains(group); }
+  bool NeedsRoom(GroupId group) const { return needs_room_ && !batch_.full_shards.contains(group); }
   std::unexpected<CallFailure> Fail(GroupId group, CallFailure failure);
   Future<CallStatus> LockIn(GroupId group, bool extends, bool may_wait, CallTimeout timeout);
   Future<CallResult<Reply>> SendFetch(GroupId group, v1::FetchRequest& request);

@@ -221,11 +221,6 @@ class SlotMover {
     if (!source_.group->IsLeader() || source_.info->hints.is_closed()) {
       return MakeError(ErrorCode::kUnavailable, "this node leads no more");
     }
-    if (env.ports.write_refusal &&
-        calls_.routing().leaders.LeaderOf(move_.to) == env.options.node) {
-      if (const auto why = env.ports.write_refusal())
-        return MakeError(ErrorCode::kResourceExhausted, *why);
-    }
     SESHAT_TRY(copy_->Fill(env.options.move_chunk_bytes, *chunk.mutable_import()));
     const std::size_t bytes = chunk.ByteSizeLong();
     SESHAT_TRY(CheckStepSize(env, bytes));

@@ -10,6 +10,7 @@
 #include "routing/node_calls.h"
 #include "routing/proposal_gate.h"
 #include "routing/read_stage.h"
+#include "routing/space_check.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/cluster/cluster_records.h"
@@ -140,9 +141,14 @@ ForwardReply ForwardReceiver::AnswerBroadcast(const ForwardRequest& request) {
 void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replica, Done done) {
   const ServicePorts& ports = routing_.env.ports;
   const bool is_system = request.group == kSystemGroup;
-  if (ports.write_refusal && !is_system && request.kind == ForwardKind::kWrites) {
-    if (const std::optional<std::string> why = ports.write_refusal())
-      return done(Refusal(WritesRefused(*why)));
+  if (!is_system && request.kind == ForwardKind::kWrites) {
+    // All or none, because only the sender knows whether an earlier copy may have been applied.
+    const auto needs_space = [&](std::string_view command) {
+      return NeedsSpace(command, routing_.env.commands);
+    };
+    const std::optional<Reply> refusal = SpaceRefusal(routing_.env);
+    if (refusal && std::ranges::any_of(request.commands, needs_space))
+      return done(Refusal(*refusal));
   }
   const TraceContext trace = ports.tracer == nullptr ? TraceContext() : request.trace;
   const MonotonicTime deadline = routing_.env.Now() + request.time_left;

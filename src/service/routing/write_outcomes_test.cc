@@ -506,6 +506,34 @@ TEST(WriteOutcomesTest, ARefusalOfWritesIsAnsweredAndReadsGoOn) {
   EXPECT_EQ(client.Run({"GET", "k"}), "$1\r\nv\r\n");
 }
 
+TEST(WriteOutcomesTest, AFullLeaderAcceptsTheRemovalsOfAPipeline) {
+  TestNode node;
+  TestClient client(node);
+  client.Run({"MSET", "a", "1", "b", "2"});
+  node.write_refusal = "full";
+
+  const std::string replies =
+      client.Pipeline({{"INCR", "a"}, {"GETDEL", "a"}, {"INCR", "b"}, {"GET", "b"}, {"INCR", "b"}});
+
+  const std::string refused = "-MISCONF full; not applied\r\n";
+  EXPECT_EQ(replies, refused + "$1\r\n1\r\n" + refused + "$1\r\n2\r\n" + refused);
+}
+
+TEST(WriteOutcomesTest, ALostWriteStaysUnknownWhenAFullNodeBecomesTheLeader) {
+  TestNode node;
+  TestClient client(node);
+  node.write_refusal = "full";
+  node.group->leader = kSecond;
+  client.Pipeline({{"INCR", "a"}, {"DEL", "b"}});
+
+  node.group->leader = NodeId(1);
+  node.transport.TakeCall().done(MakeError(ErrorCode::kOutcomeUnknown, "the stream broke"));
+  node.loop.Advance(std::chrono::milliseconds(20));
+
+  EXPECT_EQ(client.Received(),
+            "-UNKNOWN outcome: the leader was lost, and node 1 refuses writes\r\n:0\r\n");
+}
+
 TEST(WriteOutcomesTest, AStoppingNodeAppliesNothingMoreOfItsClients) {
   TestNode node;
   TestClient client(node);

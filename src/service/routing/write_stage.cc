@@ -12,14 +12,17 @@
 #include "routing/proposal_gate.h"
 #include "routing/request_traces.h"
 #include "routing/shard_calls.h"
+#include "routing/space_check.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/base/check.h"
 #include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
 namespace {
 
 constexpr Duration kPauseBeforeCancel = std::chrono::milliseconds(50);
+constexpr std::array<std::string_view, 3> kNoOp = {"seshat.endwaiting", "0", "GONE"};
 
 // Whether somebody else may still take the command.
 bool MayTryElsewhere(const Error& error) {
@@ -100,6 +103,13 @@ bool WriteStage::ServeHere() {
   }
   // Below feature level 3 each node coordinates for its own clients.
   if (!LeadsHere() && (!is_coordinated() || env().IsUpgraded())) return false;
+  if (const auto refusal = kind_ == ForwardKind::kWrites ? SpaceRefusal(env()) : std::nullopt) {
+    RefuseGrowth(RefusedBy(env().options.node, *refusal));
+    if (open_.empty()) {
+      Finish();
+      return true;
+    }
+  }
   is_in_flight_ = true;
   std::vector<std::string> commands;
   commands.reserve(open_.size());
@@ -116,6 +126,36 @@ bool WriteStage::ServeHere() {
                                   MaySkipLog());
   }
   return true;
+}
+
+Reply WriteStage::RefusedBy(NodeId leader, Reply error) const {
+  if (!may_be_applied_) return error;
+  return OutcomeUnknown(
+      fmt::format("the leader was lost, and node {} refuses writes", leader.value()));
+}
+
+bool WriteStage::RefuseGrowth(const Reply& refusal) {
+  bool has_refused = false;
+  for (; !open_.empty() && NeedsSpace(open_.back().command, env().commands); open_.pop_back()) {
+    Fail(open_.back(), refusal);
+    has_refused = true;
+  }
+  // A gap in the numbers would let a later command overtake one that a lock turns away.
+  for (Open& open : open_) {
+    if (!NeedsSpace(open.command, env().commands)) continue;
+    DataCommand refused;
+    SESHAT_CHECK(DecodeDataCommand(open.command, refused).has_value());
+    const CommandOrigin origin{.session = open.number.session,
+                               .number = open.number.number,
+                               .answered_below = refused.origin.answered_below,
+                               .follows = refused.origin.follows};
+    open.command = EncodeClientCommand(0, kNoOp);
+    AppendOrigin(open.command, origin);
+    open.runs_scripts = false;
+    refusals_.emplace(open.index, refusal);
+    has_refused = true;
+  }
+  return has_refused;
 }
 
 bool WriteStage::MaySkipLog() const {
@@ -183,9 +223,10 @@ void WriteStage::EndForward(NodeId leader) {
 
 void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
   if (reply.status == ForwardReply::Status::kRefused) {
-    if (!may_be_applied_) return End(Reply::Error(std::move(reply.message)));
-    return End(OutcomeUnknown(
-        fmt::format("the leader was lost, and node {} refuses writes", leader.value())));
+    const bool is_full = CodeOf(reply.message) == ReplyCode::kWritesRefused;
+    const Reply refusal = RefusedBy(leader, Reply::Error(std::move(reply.message)));
+    if (!is_full || !RefuseGrowth(refusal) || open_.empty()) return End(refusal);
+    return FollowHint(kNoNode, leader);
   }
   if (reply.replies.size() != open_.size()) {
     return End(OutcomeUnknown(fmt::format("node {} answered {} of {} commands", leader.value(),
@@ -269,7 +310,6 @@ void WriteStage::CancelWait(const CommandNumber& number) {
     if (calls.is_stopping() || calls.table()->FindGroup(shard) == nullptr) {
       return calls.lane().Release(number.number);
     }
-    constexpr std::array<std::string_view, 3> kNoOp = {"seshat.endwaiting", "0", "GONE"};
     const UnsentCommand no_op{
         .encoded = EncodeClientCommand(0, kNoOp), .kind = ForwardKind::kUpkeep, .retry = number};
     calls.Send(shard, *DataCommandTable().Find(kNoOp[0]), no_op, nullptr,
@@ -290,7 +330,11 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
     answer.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated");
     answer.encoded.clear();
   }
-  if (answers_[open.index].WhyTurnedAway()) {
+  if (const auto refusal = refusals_.find(open.index); refusal != refusals_.end()) {
+    answers_[open.index].reply = std::move(refusal->second);
+    answers_[open.index].encoded.clear();
+    turned_away_.push_back(open.number.number);  // the no-op may have been
+  } else if (answers_[open.index].WhyTurnedAway()) {
     answers_[open.index].unsent = std::make_unique<UnsentCommand>(
         UnsentCommand{.encoded = open.command.substr(0, open.origin_at),
                       .runs_scripts = open.runs_scripts,

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -89,6 +90,10 @@ class WriteStage final : public Stage, private LeaderClient {
 
   // As ProposalGate::Propose means it.
   bool MaySkipLog() const;
+  // The reply to a command that `leader` has refused with `error`.
+  Reply RefusedBy(NodeId leader, Reply error) const;
+  // Gives `refusal` to the commands that need disk space. False: there is none.
+  bool RefuseGrowth(const Reply& refusal);
   void OnOutcomes(std::vector<CommandOutcome> outcomes);
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);
@@ -111,6 +116,7 @@ class WriteStage final : public Stage, private LeaderClient {
 
   ForwardKind kind_;
   std::vector<Open> open_;
+  std::map<std::size_t, Reply> refusals_;  // by Open::index, of commands that a no-op has replaced
   std::size_t unanswered_ = 0;
   std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet
   std::size_t open_bytes_ = 0;
