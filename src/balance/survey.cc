@@ -133,7 +133,9 @@ void Survey::ObserveChanges() {
     if (is_new) shard.heard_at = now_;
     const SlotMove* const move = state_->MoveOf(placement.group);
     if (!is_new && move == nullptr && !shard.is_moving && placement == shard.placement) continue;
-    if (move != nullptr) {
+    if (!is_new && placement.canceled_move != shard.placement.canceled_move) {
+      shard.is_changed_by_hand = true;
+    } else if (move != nullptr) {
       shard.is_changed_by_hand = move->reason == kByOperator;
     } else if (placement.wanted != shard.placement.wanted) {
       shard.is_changed_by_hand = placement.reason == kByOperator;

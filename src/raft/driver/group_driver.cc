@@ -117,7 +117,7 @@ class GroupDriverImpl final : public GroupDriver,
   void AddWaits(GroupEvents& events);
   void HandleReadys(MonotonicTime now);
   void FetchForFollower(const FetchRequest& fetch);
-  void SteerTime(const Configuration& configuration, MonotonicTime now);
+  std::optional<std::int64_t> SteerTime(const Configuration& configuration, MonotonicTime now);
   void PublishView(MonotonicTime now);
   void PublishStatus(bool has_news, MonotonicTime now);
   MonotonicTime NextDeadline() const;
@@ -177,7 +177,8 @@ GroupDriverImpl::GroupDriverImpl(GroupId group, const GroupDriverOptions& option
       group_{.id = group,
              .options = options,
              .ports = ports,
-             .time = GroupTime(state_machine->GroupClock(), ports.clock->Now()),
+             .time = GroupTime(state_machine->GroupClock(), ports.clock->Now(),
+                               state_machine->ClockOffsetMs()),
              .core = Core(options.core, loaded.restored, ports.clock->Now()),
              .inbox = GroupInbox([this](Urgency urgency) { ScheduleCycle(urgency); })},
       applier_(group_, in_flight_, std::move(state_machine), applied_at_open_),
@@ -302,6 +303,9 @@ void GroupDriverImpl::Cycle() {
   HandleReadys(now);
   writer_.TraceNextAppend(std::nullopt);  // a traced append that was refused, or had nothing new
   PublishView(now);  // leadership may just have changed: proposals and reads meet the new state
+  if (group_.IsLeader() && group_.time.Current(now).value == 0) {
+    SteerTime(core_.GetStatus().configuration, now);
+  }
   proposer_.Propose(events, now);
   AddWaits(events);
   reads_.Ask(now);
@@ -369,13 +373,17 @@ void GroupDriverImpl::Step(Message& message, MonotonicTime now) {
     group_.time.OnVoterTime(time, now);
   } else if (type == MessageType::kHeartbeatResponse && has_time && group_.IsLeader()) {
     group_.time.OnWallClock(from, time, now);
-    if (group_.time.Current(now).value == 0) SteerTime(core_.GetStatus().configuration, now);
   }
 }
 
-void GroupDriverImpl::SteerTime(const Configuration& configuration, MonotonicTime now) {
+std::optional<std::int64_t> GroupDriverImpl::SteerTime(const Configuration& configuration,
+                                                       MonotonicTime now) {
+  // An entry that is not applied yet may change the offset, and the time would jump by that much.
+  const bool is_replayed =
+      core_.LeadsWithCommit() && LogIndex(group_.view.applied.load()) >= core_.commit_index();
+  if (!is_replayed && group_.time.Current(now).value == 0) return std::nullopt;
   group_.time.OnWallClock(group_.options.core.id, group_.ports.clock->WallNow(), now);
-  group_.time.Steer(configuration, now);
+  return group_.time.Steer(configuration, now);
 }
 
 void GroupDriverImpl::HandleRequests(GroupEvents& events, MonotonicTime now) {
@@ -450,7 +458,6 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
   }
   if (is_leader == was_leader && !has_term_changed) return;
   if (was_leader) in_flight_.OnLeadershipLost(now);
-  if (is_leader) SteerTime(core_.GetStatus().configuration, now);  // a group of one has no answers
   status_at_ = kLongAgo;
   if (leadership_listener_) leadership_listener_(is_leader, term);
 }
@@ -471,7 +478,7 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   GroupStatus status;
   status.group = group_.id;
   status.core = core_.GetStatus();
-  if (group_.IsLeader()) SteerTime(status.core.configuration, now);
+  if (group_.IsLeader()) status.measured_offset_ms = SteerTime(status.core.configuration, now);
   status.time = group_.time.Current(now);
   status.applied_index = LogIndex(group_.view.applied.load(std::memory_order_acquire));
   status.proposals_in_flight = budget_.count();
@@ -487,6 +494,10 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   status.leader_since = leader_since_;
   status.known_commit = known_commit_;
   status.commit_at_start = commit_at_start_;
+  // A replica that is catching up may not have the current offset.
+  if (group_.id != kSystemGroup && status.applied_index >= commit_at_start_ && !status.fetching) {
+    status.clock_skew_ms = group_.time.SkewMs(ports.clock->WallNow(), group_.Now());
+  }
   status.has_quorum = IsQuorumInContact(status.core);
   if (group_.gauges) {
     const std::chrono::milliseconds wall(ports.clock->WallNow().value);

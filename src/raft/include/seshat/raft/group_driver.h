@@ -120,6 +120,10 @@ struct GroupStatus {
   // The first one heard of since the start. Before it is applied here, few entries may be missing
   // and yet much data: what brings them may be a snapshot that has not been offered yet.
   LogIndex commit_at_start;
+  // The time that clients see, minus this node's wall clock. 0 while it is not known.
+  std::int64_t clock_skew_ms = 0;
+  // Leader only: the wall clocks of a majority, minus the group's stamp.
+  std::optional<std::int64_t> measured_offset_ms = {};
 };
 
 // What happens to a snapshot that a leader has offered, for the log.
