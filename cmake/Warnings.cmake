@@ -22,6 +22,8 @@ if(CMAKE_UNITY_BUILD)
   add_compile_options(-Wno-shadow)
   if(NOT CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     add_compile_options(-Wno-subobject-linkage)
+    # Below 1 GiB, g++'s garbage collection costs a tenth of the time and frees little.
+    add_compile_options(--param=ggc-min-heapsize=1048576)
   endif()
 endif()
 

@@ -19,8 +19,6 @@ add_library(seshat_proto STATIC ${sources} ${headers})
 add_library(seshat::proto ALIAS seshat_proto)
 target_include_directories(seshat_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(seshat_proto PUBLIC protobuf::libprotobuf)
-target_compile_options(seshat_proto PRIVATE -w)
-set_target_properties(seshat_proto PROPERTIES VERIFY_INTERFACE_HEADER_SETS OFF UNITY_BUILD OFF)
 
 # What is served over gRPC.
 set(service_protos key_value cluster snapshots)
@@ -42,5 +40,18 @@ add_library(seshat_service_proto STATIC ${service_sources})
 add_library(seshat::service_proto ALIAS seshat_service_proto)
 target_include_directories(seshat_service_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(seshat_service_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf)
-target_compile_options(seshat_service_proto PRIVATE -w)
-set_target_properties(seshat_service_proto PROPERTIES VERIFY_INTERFACE_HEADER_SETS OFF UNITY_BUILD OFF)
+
+# Each generated file has two static arrays with the same names, which a unity batch must tell apart.
+set(unique_names [[
+#define SESHAT_PASTE(name, id) name##id
+#define SESHAT_UNIQUE(name, id) SESHAT_PASTE(name, id)
+#include <google/protobuf/generated_message_reflection.h>
+#define schemas SESHAT_UNIQUE(schemas, SESHAT_UNITY_ID)
+#define file_default_instances SESHAT_UNIQUE(file_default_instances, SESHAT_UNITY_ID)]])
+foreach(target seshat_proto seshat_service_proto)
+  target_compile_options(${target} PRIVATE -w)
+  set_target_properties(${target} PROPERTIES
+    VERIFY_INTERFACE_HEADER_SETS OFF
+    UNITY_BUILD_UNIQUE_ID SESHAT_UNITY_ID
+    UNITY_BUILD_CODE_BEFORE_INCLUDE "${unique_names}")
+endforeach()

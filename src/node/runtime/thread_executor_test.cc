@@ -16,7 +16,7 @@ namespace {
 
 using ::testing::ElementsAre;
 
-constexpr std::chrono::seconds kDeadline{30};
+constexpr std::chrono::seconds kTaskDeadline{30};
 
 class ThreadExecutorTest : public ::testing::Test {
  protected:
@@ -24,13 +24,13 @@ class ThreadExecutorTest : public ::testing::Test {
   void Settle() {
     std::promise<void> ran;
     executor_.Post([&ran] { ran.set_value(); });
-    ASSERT_EQ(ran.get_future().wait_for(kDeadline), std::future_status::ready);
+    ASSERT_EQ(ran.get_future().wait_for(kTaskDeadline), std::future_status::ready);
   }
 
   // Dispatches until `task` runs inside the call, which needs the executor's thread to be asleep.
   template <typename Task>
   void DispatchInside(const Task& task) {
-    const auto deadline = std::chrono::steady_clock::now() + kDeadline;
+    const auto deadline = std::chrono::steady_clock::now() + kTaskDeadline;
     while (true) {
       bool was_inside = false;
       executor_.Dispatch([&, caller = std::this_thread::get_id()] {
@@ -124,7 +124,7 @@ TEST_F(ThreadExecutorTest, TimersRunByTimeNotByOrderOfPosting) {
   });
   executor_.PostAt(now + std::chrono::milliseconds(1), [this] { ran_.push_back(1); });
 
-  ASSERT_EQ(last.get_future().wait_for(kDeadline), std::future_status::ready);
+  ASSERT_EQ(last.get_future().wait_for(kTaskDeadline), std::future_status::ready);
   EXPECT_THAT(ran_, ElementsAre(1, 2));
 }
 
@@ -224,7 +224,7 @@ TEST_F(ThreadExecutorTest, ATimerThatComesDueDuringADispatchedTaskRunsAfterIt) {
     ran_.push_back(1);
   });
 
-  ASSERT_EQ(timer_ran.get_future().wait_for(kDeadline), std::future_status::ready);
+  ASSERT_EQ(timer_ran.get_future().wait_for(kTaskDeadline), std::future_status::ready);
   EXPECT_THAT(ran_, ElementsAre(1, 2));
 }
 
@@ -237,7 +237,7 @@ TEST_F(ThreadExecutorTest, ATimerDueBeforeADispatchedTaskBeginsRunsAfterIt) {
     while (clock_.Now() < due + std::chrono::milliseconds(5)) std::this_thread::yield();
   });
 
-  EXPECT_EQ(timer_ran.get_future().wait_for(kDeadline), std::future_status::ready);
+  EXPECT_EQ(timer_ran.get_future().wait_for(kTaskDeadline), std::future_status::ready);
 }
 
 TEST_F(ThreadExecutorTest, StopWaitsForADispatchedTask) {
