@@ -6,6 +6,7 @@ seshat_layer(transport
     peer_acceptor.cc
     peer_connection.cc
     peer_dialer.cc
+    segment_counts.cc
     stream_relay.cc
     tcp_transport.cc
     timer_queue.cc
@@ -22,3 +23,4 @@ seshat_layer(transport
     timer_queue_test.cc tls_transport_test.cc
     name_resolver_test.cc
   TEST_LIBRARIES rapidcheck seshat_asio)
+set_source_files_properties(segment_counts.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

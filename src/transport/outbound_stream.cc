@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "segment_counts.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
@@ -79,6 +80,11 @@ void OutboundStream::Release() {
 bool OutboundStream::IsDrained() {
   MutexLock lock(mutex_);
   return calls_.empty() && queue_.bytes() == 0 && !writing_;
+}
+
+SegmentCounts OutboundStream::CountSegments() {
+  MutexLock lock(mutex_);  // keeps the socket open
+  return open_ ? ReadSegmentCounts(connection_->descriptor()) : SegmentCounts();
 }
 
 void OutboundStream::Send(std::string bytes) {

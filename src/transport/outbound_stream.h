@@ -10,6 +10,7 @@
 
 #include "framing.h"
 #include "peer_connection.h"
+#include "seshat/ports/peer_link.h"
 #include "seshat/v1/peer.pb.h"
 #include "transport_context.h"
 
@@ -51,6 +52,8 @@ class OutboundStream final : public PeerConnectionHandler,
 
   // Whether all is written and answered.
   bool IsDrained();
+  // Zero unless it is open.
+  SegmentCounts CountSegments();
   // As PeerConnection::WasEstablished.
   bool WasEstablished() const { return connection_->WasEstablished(); }
 

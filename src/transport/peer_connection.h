@@ -69,6 +69,9 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   bool WasEstablished() const { return socket_.has_value(); }
   bool IsTls() const { return socket_ && socket_->connection().IsTls(); }
 
+  // Pre: connected.
+  int descriptor() const { return socket_->connection().descriptor(); }
+
   void ResumeReading();
   // Pre: connected. True: the kernel has taken the whole message. False: OnWriteDone follows.
   bool Write(const v1::PeerMessage& message);

@@ -202,9 +202,17 @@ bool PeerDialer::Connected() const {
   return active_ != nullptr;
 }
 
-NodeId PeerDialer::relay() const {
-  MutexLock lock(mutex_);
-  return active_ ? active_->relay : kNoNode;
+std::optional<PeerLink> PeerDialer::DescribeLink() const {
+  PeerLink link;
+  Streams streams;
+  {
+    MutexLock lock(mutex_);
+    if (!active_) return std::nullopt;
+    link.relay = active_->relay;
+    streams = active_->streams;
+  }
+  for (const auto& stream : streams) link.segments += stream->CountSegments();
+  return link;
 }
 
 std::optional<Neighbor> PeerDialer::AsNeighbor() const {

@@ -36,7 +36,8 @@ class PeerDialer final : public OutboundStreamOwner,
   void Close();
 
   bool Connected() const;
-  NodeId relay() const;
+  // Nothing while no link is active.
+  std::optional<PeerLink> DescribeLink() const;
   std::optional<Neighbor> AsNeighbor() const;
   std::string LastError() const;
 

@@ -190,9 +190,9 @@ bool TcpTransport::Connected(NodeId peer) const {
   return dialer && dialer->Connected();
 }
 
-NodeId TcpTransport::RelayOf(NodeId peer) const {
+std::optional<PeerLink> TcpTransport::LinkTo(NodeId peer) const {
   const auto dialer = state_->Find(peer);
-  return dialer ? dialer->relay() : kNoNode;
+  return dialer ? dialer->DescribeLink() : std::nullopt;
 }
 
 std::string TcpTransport::LastError(NodeId peer) const {

@@ -67,6 +67,10 @@ def test_all_nodes_serve_through_a_cut_a_restart_and_the_repair(tmp_path):
             network.cut_link(leader, cut)
             make_progress()
             wait_for_relay(third.id)
+        ends = " and ".join(map(str, sorted([leader.id, cut.id])))
+        problem = f"the link between nodes {ends} is down; node {third.id} relays"
+        wait_until(lambda: all(problem in node.ask("status").stdout for node in cluster.nodes), 10,
+                   "the link in the status of every node")
         assert f"the link from node {cut.id} to node {leader.id} " in cut.log_path.read_text()
 
         cut.kill()

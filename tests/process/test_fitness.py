@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cluster import Cluster, wait_until
+from network import Network
 from slow_disk import HANG_MS, SlowDisks
 
 COLD_KEYS = 4000
@@ -134,3 +135,19 @@ def test_slow_reads_on_all_nodes_move_nothing_although_only_the_leader_reads(tmp
             assert leader.client().strlen(f"cold:{i}") == 2000
 
         assert "a read takes" not in leader.log_path.read_text()
+
+
+def test_a_leader_that_loses_packets_hands_over(tmp_path):
+    secret = tmp_path / "secret"
+    secret.write_text("s" * 32)
+    extra = ["--cluster-secret-file", str(secret), "--protected-mode", "no"]
+    with Network() as network, Cluster(tmp_path, extra=extra, network=network) as cluster:
+        sick = cluster.leader()
+
+        with transactions_through(cluster.others(sick), itertools.count()):
+            network.lose_packets(sick, 5)
+            wait_until(lambda: leads_nothing(sick) and all(
+                "loses packets" in problem_of(sick, node) for node in cluster.nodes), 10, "a move")
+
+        network.heal(sick)
+        wait_until_healthy(cluster)

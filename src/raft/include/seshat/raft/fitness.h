@@ -8,6 +8,7 @@
 
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
+#include "seshat/ports/peer_link.h"
 #include "seshat/raft/impairment.h"
 
 namespace seshat {
@@ -24,28 +25,6 @@ struct FitnessOptions {
   Duration sustained = std::chrono::milliseconds(1500);
   // How long an impairment is remembered after its end.
   Duration probation = std::chrono::seconds(30);
-};
-
-// TCP segments with data.
-struct SegmentCounts {
-  std::uint64_t sent = 0;
-  std::uint64_t resent = 0;
-
-  SegmentCounts& operator+=(const SegmentCounts& other) {
-    sent += other.sent;
-    resent += other.resent;
-    return *this;
-  }
-  double LossRate() const {
-    return sent == 0 ? 0 : static_cast<double>(resent) / static_cast<double>(sent);
-  }
-  bool operator==(const SegmentCounts&) const = default;
-};
-
-// This node's connections to one peer.
-struct PeerLink {
-  NodeId relay = {};            // kNoNode: they are direct
-  SegmentCounts segments = {};  // since they were opened
 };
 
 // What a node tells a peer about itself.

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "seshat/base/error.h"
@@ -13,6 +14,7 @@
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
+#include "seshat/ports/peer_link.h"
 #include "seshat/ports/rng.h"
 #include "seshat/ports/transport.h"
 #include "seshat/transport/handshake_policy.h"
@@ -50,8 +52,10 @@ class TcpTransport final : public Transport {
 
   // True while this node can send to `peer`.
   bool Connected(NodeId peer) const;
+  // Nothing while `peer` is not connected.
+  std::optional<PeerLink> LinkTo(NodeId peer) const;
   // The node through which this one sends to `peer`; kNoNode if it is direct or not connected.
-  NodeId RelayOf(NodeId peer) const;
+  NodeId RelayOf(NodeId peer) const { return LinkTo(peer).value_or(PeerLink()).relay; }
   // Why `peer` is not connected, for people; empty while it is.
   std::string LastError(NodeId peer) const;
   // host:port with the port that was bound.
