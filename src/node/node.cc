@@ -278,7 +278,6 @@ class RunningNode final : public Node {
   Status StartOperatorListeners();
   void ServeAdminPort();
   void DoHousekeeping();
-  Status CheckRoomForSnapshot() const;
   // Null: plain text.
   std::shared_ptr<const TlsContext> Tls() const {
     return certificates_ ? certificates_->context() : nullptr;
@@ -300,7 +299,8 @@ class RunningNode final : public Node {
   MetricRegistry metrics_;
   std::shared_ptr<OtlpExporter> exporter_;            // null: none is configured
   std::unique_ptr<CertificateMonitor> certificates_;  // null without TLS
-  DiskGuard disk_{config_.limits.free_disk_bytes_min, config_.limits.free_disk_percent_min};
+  DiskGuard disk_{config_.node_id, config_.limits.free_disk_bytes_min,
+                  config_.limits.free_disk_percent_min};
   DiskMeter disk_meter_{clock_};
   ClusterStateSource cluster_;
   PeerDispatch dispatch_;
@@ -456,7 +456,11 @@ void RunningNode::MakeGroups() {
           .metrics = &metrics_,
           .memory = memory_.get(),
           .tracer = Tracing(),
-          .may_take_snapshot = [this] { return CheckRoomForSnapshot(); },
+          .may_take_snapshot =
+              [this] {
+                const StorageMemory memory = PlanMemory(config_, MemoryLimit()).storage;
+                return CheckRoomForSnapshot(*engine_, disk_, memory.write_buffer_bytes);
+              },
           .write_delay = [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); },
           .disk = &disk_meter_,
           .links = [this] { return PeerLinks(); },
@@ -556,7 +560,7 @@ void RunningNode::StartStorageMaintenance() {
     if (is_ready) engine_->StartCompacting();
     return !is_ready;
   });
-  StartReclaimingSpace(*engine_, groups_->snapshot_keeper(), *compactions_, clock_,
+  StartReclaimingSpace(*engine_, disk_, groups_->snapshot_keeper(), *compactions_, clock_,
                        std::chrono::seconds(config_.snapshots.interval_seconds));
   RunPeriodically(*compactions_, clock_, std::chrono::seconds(2), [this] {
     engine_->MaintainKeyFilters();
@@ -569,17 +573,6 @@ void RunningNode::DoHousekeeping() {
   engine_->AgeRowCaches();
   engine_->RefreshMetrics();
   CheckDiskSpace(*engine_, disk_, metrics_, config_.node_id);
-}
-
-// What is in memory goes to the disk for a snapshot, and a flush that fails stops the node.
-Status RunningNode::CheckRoomForSnapshot() const {
-  SESHAT_TRY_ASSIGN(const DiskSpace space, engine_->MeasureDisk());
-  const std::uint64_t needed = 2 * PlanMemory(config_, MemoryLimit()).storage.write_buffer_bytes;
-  if (space.free_bytes >= needed) return {};
-  return MakeError(ErrorCode::kResourceExhausted,
-                   fmt::format("{} MiB of disk are free, a snapshot needs {} MiB "
-                               "(twice storage.write_buffer_bytes)",
-                               space.free_bytes >> 20, needed >> 20));
 }
 
 void RunningNode::StartExportThreads(ServicePorts& ports) {

@@ -323,6 +323,27 @@ void StorageEngine::ReclaimSpace(MonotonicTime now) {
   compactor_->Run(now);
 }
 
+bool StorageEngine::ReclaimUrgently(MonotonicTime now, std::uint64_t bytes_max) {
+  return compactor_->RunUrgently(now, bytes_max);
+}
+
+void StorageEngine::ReleaseWal() {
+  for (const GroupId id : database_->Groups()) {
+    const std::shared_ptr<const GroupFamilies> group = database_->Find(id);
+    if (group == nullptr || stop_->stopped()) continue;
+    for (const FamilyKind kind : kFamilyKinds)
+      database_->Flush(*group->family(kind), /*waits=*/true);
+  }
+  if (stop_->stopped()) return;
+  // A failing disk is a background error, which stops the node.
+  database_->rocks().Flush({}, database_->default_family()).PermitUncheckedError();
+}
+
+std::uint64_t StorageEngine::UnflushedBytes() const {
+  return database_->row_memory().used().dirty +
+         database_->options().db().write_buffer_manager->memory_usage();
+}
+
 TableBytes StorageEngine::MeasureTables() const {
   return snapshots_->MeasureTables();
 }

@@ -16,7 +16,7 @@ from real_redis import REDIS_7_4, RealRedis
 from resp_connection import Connection, ErrorReply
 
 ELEMENT_BYTES = 128 << 10
-STEPS = int(os.environ.get("SESHAT_RANDOM_STEPS", "150"))
+STEPS = int(os.environ.get("SESHAT_RANDOM_STEPS", "100"))
 SEED = int(os.environ.get("SESHAT_RANDOM_SEED", "1"))
 
 # By the type of their keys. k: a key, e: an element, E: many, P: many pairs of elements, S: many

@@ -7,6 +7,12 @@
 #include "seshat/base/check.h"
 
 namespace seshat {
+namespace {
+
+// On a nearly full disk. It covers followers that keep up; the others get a snapshot.
+constexpr std::uint64_t kShortLogTailBytes = 4 << 20;
+
+}  // namespace
 
 ReadyWriter::ReadyWriter(GroupContext& group, LoadedGroup& loaded, PeerOutbox& outbox,
                          ProposalsInFlight& in_flight, EntryApplier& applier)
@@ -113,7 +119,11 @@ void ReadyWriter::ReleaseDurable(MonotonicTime now) {
 
 void ReadyWriter::OnSnapshotKept(SnapshotDescriptor snapshot) {
   if (snapshot.index < snapshot_index_) return;  // a newer one has been installed
-  const LogIndex tail = log_sizes_.TailStart(group_.PartOf(group_.options.log_tail_bytes));
+  std::uint64_t tail_bytes = group_.options.log_tail_bytes;
+  if (group_.view.impairment == Impairment::kLowSpace) {
+    tail_bytes = std::min(tail_bytes, kShortLogTailBytes);
+  }
+  const LogIndex tail = log_sizes_.TailStart(group_.PartOf(tail_bytes));
   const LogIndex to = std::min(snapshot.index, tail.Previous());
   snapshot_index_ = snapshot.index;
   bytes_since_snapshot_ = log_sizes_.BytesFrom(snapshot.index.Next());

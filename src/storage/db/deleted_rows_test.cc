@@ -119,6 +119,39 @@ TEST_F(DeletedRowsTest, AFewDeletionsStartNoCompaction) {
   EXPECT_EQ(TombstonesInAScan(), 2000U);
 }
 
+TEST_F(DeletedRowsTest, AnUrgentCompactionIsCanceledAtItsLimitAndRepeatedWithMoreSpace) {
+  OpenWithGroup();
+  Fill("a", 2000, 10'000);
+  engine_->CompactState(kFirstDataGroup);
+  Delete("a", 0, 1000);
+
+  EXPECT_FALSE(engine_->ReclaimUrgently(now_, kOneMebibyte));
+  EXPECT_GT(engine_->MeasureTables().live, 19 * kOneMebibyte);
+
+  Delete("a", 1000, 1001);
+  EXPECT_TRUE(engine_->ReclaimUrgently(now_ + std::chrono::hours(1), 12 * kOneMebibyte));
+  EXPECT_LT(engine_->MeasureTables().live, 10 * kOneMebibyte);
+  EXPECT_EQ(RowsOf(*engine_).size(), 999U);
+}
+
+TEST_F(DeletedRowsTest, AFamilyThatIsLargerThanTheFreeSpaceIsCompactedInSlices) {
+  constexpr int kFiles = 18;  // so large that RocksDB uses two levels
+  OpenWithGroup();
+  const auto prefix = [](int file) { return KeyOf("a", file); };
+  for (int file = 0; file < kFiles; ++file) {
+    StateBatch batch;
+    for (int i = 0; i < 17; ++i)
+      batch.ops.push_back({.key = KeyOf(prefix(file), i), .value = Incompressible(kOneMebibyte)});
+    batch.is_durable = true;
+    engine_->state().Write(kFirstDataGroup, std::move(batch));
+  }
+  for (int file = 0; file < kFiles; ++file) Delete(prefix(file), 5, 7);
+
+  while (engine_->ReclaimUrgently(now_, 40 * kOneMebibyte)) now_ = now_ + std::chrono::hours(1);
+
+  EXPECT_EQ(engine_->MeasureTables().live / kOneMebibyte, kFiles * 15U);
+}
+
 TEST_F(DeletedRowsTest, DeletionsThatNeverEndAreCompactedToo) {
   OpenWithGroup();
   Fill("a", 20'000);

@@ -16,7 +16,7 @@ class IngestionGateTest : public StorageFixture {
     OpenReport report;
     database_ = Database::Open(options_, rocksdb_dir(), std::nullopt, stop_, report).value();
     family_ = database_->MakeGroup(kFirstDataGroup).value()->family(FamilyKind::kKv);
-    files_ = std::make_unique<TableFiles>(*database_);
+    files_ = std::make_unique<TableFiles>(*database_, *family_);
     ASSERT_TRUE(files_->Add("key", "new"));
     ASSERT_TRUE(files_->Finish());
     AddFile();

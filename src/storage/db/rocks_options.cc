@@ -3,7 +3,6 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
-#include <rocksdb/sst_partitioner.h>
 #include <rocksdb/table.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_buffer_manager.h>
@@ -11,6 +10,7 @@
 #include <rocksdb/advanced_cache.h>
 #endif
 
+#include "db/sliced_compaction.h"
 #include "recovery/wal_file_system.h"
 #include "rows/stored_rows.h"
 
@@ -78,11 +78,9 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   family.compaction_style = rocksdb::kCompactionStyleLevel;
   family.level_compaction_dynamic_level_bytes = true;
   family.compression = rocksdb::kLZ4Compression;
-  if (kind == FamilyKind::kKv) {
-    // A file that reached across the pages would draw all of them into its compaction.
-    family.sst_partitioner_factory =
-        rocksdb::NewSstPartitionerFixedPrefixFactory(kKeyRangePrefixBytes);
-  }
+  // A file that reached across the pages would draw all of them into its compaction.
+  family.sst_partitioner_factory =
+      std::make_shared<FileCutter>(kind == FamilyKind::kKv ? kKeyRangePrefixBytes : 0);
   // A log's files do not overlap, so they leave level 0 without being rewritten. Only then can they
   // be deleted whole.
   if (kind == FamilyKind::kLog) family.level0_file_num_compaction_trigger = 1;

@@ -2,10 +2,13 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <span>
 #include <utility>
 
+#include "db/sliced_compaction.h"
 #include "files/posix_file.h"
 #include "files/rocks_status.h"
 #include "seshat/base/try.h"
@@ -33,6 +36,27 @@ rocksdb::Options WriterOptions(const Database& database) {
   return options;
 }
 
+// Where a file with deletions must end, descending. Usually nowhere: it has the family's last row,
+// so it enters above the previous version of that, and a compaction can cut it into slices.
+// Directly above a large last level, it could only be compacted with all of that level at once.
+std::vector<std::string> RequiredCuts(rocksdb::DB& rocks, const Family& family) {
+  rocksdb::ColumnFamilyMetaData tables;
+  rocks.GetColumnFamilyMetaData(family.handle(), &tables);
+  std::uint64_t base_level = 0;
+  rocks.GetIntProperty(family.handle(), rocksdb::DB::Properties::kBaseLevel, &base_level);
+  const std::size_t last = tables.levels.size() - 1;
+  const std::vector<rocksdb::SstFileMetaData>& last_level = tables.levels[last].files;
+  if (base_level >= last || last_level.empty()) return {};
+  for (const rocksdb::LevelMetaData& level : std::span(tables.levels).first(last)) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      if (file.largestkey >= last_level.back().smallestkey) return {};
+    }
+  }
+  std::vector<std::string> starts = SliceStarts(last_level);
+  std::ranges::reverse(starts);
+  return starts;
+}
+
 }  // namespace
 
 TableFiles::TableFiles(Database& database, const std::filesystem::path& folder,
@@ -44,8 +68,10 @@ TableFiles::TableFiles(Database& database, const std::filesystem::path& folder,
 TableFiles::TableFiles(Database& database, const std::filesystem::path& folder)
     : TableFiles(database, folder, "") {}
 
-TableFiles::TableFiles(Database& database)
-    : TableFiles(database, database.path(), NewPendingPrefix()) {}
+TableFiles::TableFiles(Database& database, const Family& family)
+    : TableFiles(database, database.path(), NewPendingPrefix()) {
+  unsliced_ = &family;
+}
 
 Status TableFiles::RemoveLeftovers(const std::filesystem::path& rocksdb_dir) {
   SESHAT_TRY_ASSIGN(const std::vector<std::string> names, ListFolder(rocksdb_dir));
@@ -56,6 +82,12 @@ Status TableFiles::RemoveLeftovers(const std::filesystem::path& rocksdb_dir) {
 }
 
 Status TableFiles::Add(std::string_view key, std::optional<std::string_view> value) {
+  if (!value && unsliced_ != nullptr) {
+    slice_starts_ = RequiredCuts(database_.rocks(), *std::exchange(unsliced_, nullptr));
+  }
+  for (; !slice_starts_.empty() && slice_starts_.back() <= key; slice_starts_.pop_back()) {
+    SESHAT_TRY(Finish());
+  }
   if (!file_is_open_) {
     files_.push_back(fmt::format("{}{:06}.sst", path_prefix_, files_.size() + 1));
     const rocksdb::Status opened = writer_.Open(files_.back());

@@ -20,9 +20,9 @@ class TableFiles {
  public:
   // `folder`: made by the caller, who also removes it.
   TableFiles(Database& database, const std::filesystem::path& folder);
-  // The files are made in the database's folder. What a failure leaves there is removed at the next
-  // start, by RemoveLeftovers.
-  explicit TableFiles(Database& database);
+  // The files are for `family`, and are made in the database's folder. What a failure leaves there
+  // is removed at the next start, by RemoveLeftovers.
+  TableFiles(Database& database, const Family& family);
 
   static Status RemoveLeftovers(const std::filesystem::path& rocksdb_dir);
 
@@ -45,6 +45,8 @@ class TableFiles {
   rocksdb::SstFileWriter writer_;
   std::vector<std::string> files_;
   bool file_is_open_ = false;
+  const Family* unsliced_ = nullptr;       // until the first deletion
+  std::vector<std::string> slice_starts_;  // that no key has reached, descending
 };
 
 }  // namespace seshat

@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "db/file_deletion_pause.h"
+#include "db/sliced_compaction.h"
 #include "db/write_out.h"
 
 namespace seshat {
@@ -15,6 +17,7 @@ namespace {
 
 constexpr std::uint64_t kRowsPerTombstoneInFamily = 4;
 constexpr std::uint64_t kRowsPerTombstoneInFile = 8;
+constexpr std::uint64_t kRowsPerTombstoneIfUrgent = 64;
 // Fewer tombstones than this do not slow a scan, and fewer bytes are not worth a compaction.
 constexpr std::uint64_t kTombstonesMin = 1000;
 constexpr std::uint64_t kDeadBytesMin = std::uint64_t{4} << 20;
@@ -26,6 +29,8 @@ constexpr Duration kStateWaitMax = std::chrono::seconds(30);
 constexpr Duration kLogWaitMax = std::chrono::minutes(10);
 // After a compaction, a family has none for this many times its duration.
 constexpr int kPauseFactor = 4;
+// After a compaction that had too little space.
+constexpr Duration kPauseAfterCancel = std::chrono::seconds(10);
 // Counting takes time for each family, so a database without writes is looked at less often.
 constexpr Duration kIdleAfter = std::chrono::seconds(6);
 constexpr Duration kIdleInterval = std::chrono::seconds(15);
@@ -35,6 +40,7 @@ struct FamilyCounts {
   std::uint64_t rows = 0;  // also those that are overwritten or deleted
   std::uint64_t tombstones = 0;
   std::uint64_t bytes = 0;
+  std::string last_key;                              // in table files
   std::vector<rocksdb::SstFileMetaData> last_level;  // in the order of their keys
 };
 
@@ -70,6 +76,7 @@ FamilyCounts CountFamily(rocksdb::DB& rocks, const Family& family) {
     for (const rocksdb::SstFileMetaData& file : level.files) {
       counts.rows += RowsIn(file);
       counts.tombstones += file.num_deletions;
+      counts.last_key = std::max(counts.last_key, file.largestkey);
     }
   }
   counts.last_level = tables.levels.back().files;
@@ -84,14 +91,15 @@ bool IsWorthCompacting(std::uint64_t tombstones, std::uint64_t rows, std::uint64
 }
 
 // The first run of adjacent files that have lost many rows.
-std::optional<KeyRange> FindDeadRange(const FamilyCounts& counts, DeletedKeys::Sample deleted) {
+std::optional<KeyRange> FindDeadRange(const FamilyCounts& counts, DeletedKeys::Sample deleted,
+                                      std::uint64_t rows_per_tombstone) {
   std::ranges::sort(deleted.keys);
   std::optional<KeyRange> range;
   for (const rocksdb::SstFileMetaData& file : counts.last_level) {
     const auto sampled = std::ranges::upper_bound(deleted.keys, file.largestkey) -
                          std::ranges::lower_bound(deleted.keys, file.smallestkey);
     if (IsWorthCompacting(static_cast<std::uint64_t>(sampled) * deleted.weight, RowsIn(file),
-                          file.size, kRowsPerTombstoneInFile)) {
+                          file.size, rows_per_tombstone)) {
       if (!range) range = KeyRange{.first = file.smallestkey, .last = {}};
       range->last = file.largestkey;
     } else if (range) {
@@ -112,13 +120,46 @@ std::uint64_t BytesToRewrite(const FamilyCounts& counts, const std::optional<Key
   return bytes;
 }
 
+// The slices that are worth compacting on a nearly full disk.
+std::deque<KeyRange> FindDeadSlices(Database& database, const Family& family) {
+  FamilyCounts counts = CountFamily(database.rocks(), family);
+  if (counts.tombstones == 0) return {};
+  std::optional<KeyRange> dead;
+  // Counts say little about a few large rows, and a family without a last level is small.
+  if (!IsWorthCompacting(counts.tombstones, counts.rows, counts.bytes, kRowsPerTombstoneIfUrgent) &&
+      !counts.last_level.empty()) {
+    dead = FindDeadRange(counts, family.deleted_keys().sample(), kRowsPerTombstoneIfUrgent);
+    if (!dead) return {};
+  }
+  if (!family.has_rows()) {
+    database.Flush(family, /*waits=*/true);
+  } else if (!WriteOut(database, family)) {
+    return {};
+  }
+  counts = CountFamily(database.rocks(), family);
+  const std::vector<std::string> starts = SliceStarts(counts.last_level);
+  std::deque<KeyRange> slices(1);
+  for (const rocksdb::SstFileMetaData& file : counts.last_level) {
+    if (std::ranges::binary_search(starts, file.smallestkey))
+      slices.emplace_back().first = file.smallestkey;
+    slices.back().last = file.largestkey;
+  }
+  slices.back().last = counts.last_key;
+  std::erase_if(slices, [&](const KeyRange& slice) {
+    return dead && (slice.last < dead->first || slice.first > dead->last);
+  });
+  return slices;
+}
+
 }  // namespace
 
-void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range) {
+void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range,
+                   std::atomic<bool>* canceled) {
   if (family.has_rows() && !WriteOut(database, family)) return;
   database.compaction_delay().End();  // a shutdown waits for this thread
   rocksdb::CompactRangeOptions options;
   options.exclusive_manual_compaction = false;
+  options.canceled = canceled;
   // Otherwise a file may only be moved to the last level, with all its tombstones.
   options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
   // A failing disk is a background error, as in any compaction.
@@ -145,6 +186,61 @@ void TombstoneCompactor::Run(MonotonicTime now) {
     return;
   }
   run_at_ = now;
+  VisitAll(now, std::bind_front(&TombstoneCompactor::Visit, this));
+}
+
+bool TombstoneCompactor::RunUrgently(MonotonicTime now, std::uint64_t bytes_max) {
+  if (database_.stop().stopped()) return false;
+  bool has_compacted = false;
+  std::uint64_t bytes_left = bytes_max;
+  VisitAll(now, [&](const Family& family, FamilyKind /*kind*/, Watched& watched, MonotonicTime at) {
+    if (at < watched.not_before || bytes_left <= bytes_max / 2) return;
+    has_compacted |= CompactSlices(family, watched, at, bytes_left);
+  });
+  return has_compacted;
+}
+
+bool TombstoneCompactor::CompactSlices(const Family& family, Watched& watched, MonotonicTime now,
+                                       std::uint64_t& bytes_left) {
+  if (watched.slices.empty()) watched.slices = FindDeadSlices(database_, family);
+  if (watched.slices.empty()) return false;
+  const auto start = std::chrono::steady_clock::now();
+  const auto limit = std::make_shared<CompactionLimit>();
+  limit->slice_starts = SliceStarts(CountFamily(database_.rocks(), family).last_level);
+  limit->bytes_max = bytes_left;
+  const auto cutter = std::static_pointer_cast<FileCutter>(
+      database_.rocks().GetOptions(family.handle()).sst_partitioner_factory);
+  cutter->SetLimit(limit);
+  const std::size_t before = watched.slices.size();
+  // A slice that starts with less than half of the space would often be canceled.
+  while (!watched.slices.empty() && !limit->is_exceeded && limit->bytes <= bytes_left / 2) {
+    KeyRange slice = std::move(watched.slices.front());
+    watched.slices.pop_front();
+    CompactFamily(database_, family, slice, &limit->is_exceeded);
+    if (limit->is_exceeded) watched.slices.push_back(std::move(slice));  // the others make room
+  }
+  cutter->SetLimit(nullptr);
+  if (limit->is_exceeded) {
+    // Otherwise the output of a canceled compaction stays for hours.
+    const FileDeletionPause deletes_at_its_end(database_.rocks());
+  }
+  bytes_left -= std::min<std::uint64_t>(bytes_left, limit->bytes);
+  const bool has_compacted = watched.slices.size() < before;
+  if (!has_compacted || watched.slices.empty()) {
+    watched.not_before = now + (1 + kPauseFactor) * (std::chrono::steady_clock::now() - start);
+  }
+  if (!has_compacted) {
+    watched.not_before = watched.not_before + kPauseAfterCancel;
+    // Later deletions may be in other slices, and those may need less space.
+    for (KeyRange& slice : FindDeadSlices(database_, family)) {
+      if (std::ranges::count(watched.slices, slice.first, &KeyRange::first) == 0)
+        watched.slices.push_front(std::move(slice));
+    }
+  }
+  return has_compacted;
+}
+
+void TombstoneCompactor::VisitAll(MonotonicTime now, const Visitor& visit) {
   const bool may_compact = !HasOldView();
   const auto start = std::chrono::steady_clock::now();
   std::map<std::uint32_t, Watched> before = std::exchange(watched_, {});
@@ -157,7 +253,7 @@ void TombstoneCompactor::Run(MonotonicTime now) {
       watched = before[family.handle()->GetID()];
       WakeCompactions(family);
       if (may_compact)
-        Visit(family, kind, watched, now + (std::chrono::steady_clock::now() - start));
+        visit(family, kind, watched, now + (std::chrono::steady_clock::now() - start));
     }
   }
 }
@@ -174,7 +270,7 @@ void TombstoneCompactor::Visit(const Family& family, FamilyKind kind, Watched& w
   std::optional<KeyRange> range;
   if (!IsWorthCompacting(counts.tombstones, counts.rows, counts.bytes, kRowsPerTombstoneInFamily)) {
     if (counts.tombstones > 0) {
-      range = FindDeadRange(counts, std::move(deleted));
+      range = FindDeadRange(counts, std::move(deleted), kRowsPerTombstoneInFile);
     } else if (is_quiet) {
       family.deleted_keys().Clear();  // RocksDB has compacted them
     }

@@ -6,9 +6,12 @@
 //   - a whole family, when it has a tombstone for every four rows, in memtables or in table files;
 //   - the range of the last level's files in which an eighth of the rows was deleted. This finds
 //     few large rows beside many small ones. It uses a sample that a restart forgets.
+// On a nearly full disk, far fewer deletions suffice, and it works in slices (sliced_compaction.h).
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -26,8 +29,9 @@ struct KeyRange {
 };
 
 // Flushes `family` and compacts `range` of it, or all, down to the last level. Blocks until that is
-// done, the family is dropped or manual compactions are disabled.
-void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range);
+// done, the family is dropped, manual compactions are disabled or `canceled` is set.
+void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range,
+                   std::atomic<bool>* canceled = nullptr);
 
 // Threads: owned by one thread at a time.
 class TombstoneCompactor {
@@ -38,14 +42,23 @@ class TombstoneCompactor {
 
   // As StorageEngine::ReclaimSpace.
   void Run(MonotonicTime now);
+  // As StorageEngine::ReclaimUrgently.
+  bool RunUrgently(MonotonicTime now, std::uint64_t bytes_max);
 
  private:
   struct Watched {
     std::uint64_t changes = 0;  // a number that differs after writes that postpone a compaction
     MonotonicTime due_since = kNever;
     MonotonicTime not_before;
+    std::deque<KeyRange> slices;  // that RunUrgently has yet to compact
   };
 
+  using Visitor = std::function<void(const Family&, FamilyKind, Watched&, MonotonicTime now)>;
+
+  void VisitAll(MonotonicTime now, const Visitor& visit);
+  // Subtracts what it writes from `bytes_left`. False: it has completed no slice.
+  bool CompactSlices(const Family& family, Watched& watched, MonotonicTime now,
+                     std::uint64_t& bytes_left);
   void Visit(const Family& family, FamilyKind kind, Watched& watched, MonotonicTime now);
   bool HasOldView() const;
   void WakeCompactions(const Family& family);

@@ -19,7 +19,7 @@ class IngestingSink final : public RowSink {
   IngestingSink(Database& database, const Family& family) : database_(database), family_(family) {}
 
   Status Add(std::string_view key, RowValue value) override {
-    if (!files_) files_.emplace(database_);
+    if (!files_) files_.emplace(database_, family_);
     return files_->Add(key, value);
   }
   Status EndFile() override { return files_ ? files_->Finish() : Status(); }

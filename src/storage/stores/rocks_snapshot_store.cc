@@ -3,7 +3,6 @@
 #include <fmt/chrono.h>
 #include <fmt/core.h>
 #include <rocksdb/metadata.h>
-#include <rocksdb/version.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -22,6 +21,7 @@
 
 #include "db/database.h"
 #include "db/family_layout.h"
+#include "db/file_deletion_pause.h"
 #include "db/write_out.h"
 #include "files/posix_file.h"
 #include "files/rocks_status.h"
@@ -82,32 +82,6 @@ struct Checkpoint {
 };
 
 using Families = std::vector<std::shared_ptr<const Family>>;
-
-// RocksDB removes no file while this lives.
-// Threads: owned by its user.
-class FileDeletionPause {
- public:
-  explicit FileDeletionPause(rocksdb::DB& rocks) : rocks_(rocks) {
-    status_ = rocks_.DisableFileDeletions();
-  }
-  ~FileDeletionPause() {
-    if (!status_.ok()) return;
-#if ROCKSDB_MAJOR >= 9
-    rocks_.EnableFileDeletions().PermitUncheckedError();
-#else
-    // The default, true, would also end the pauses of other callers.
-    rocks_.EnableFileDeletions(/*force=*/false).PermitUncheckedError();
-#endif
-  }
-  FileDeletionPause(const FileDeletionPause&) = delete;
-  FileDeletionPause& operator=(const FileDeletionPause&) = delete;
-
-  const rocksdb::Status& status() const { return status_; }
-
- private:
-  rocksdb::DB& rocks_;
-  rocksdb::Status status_;
-};
 
 Status Flush(Database& database, rocksdb::ColumnFamilyHandle* family) {
   if (database.stop().stopped()) return MakeError(ErrorCode::kIo, "the node is stopping");

@@ -188,7 +188,7 @@ Status RocksStateStore::WriteAsTableFiles(const Family& family, const StateBatch
   // The files are durable at once, so all earlier batches must be.
   if (!WriteOut(database_, family)) return NodeIsStopping();
   return family.rows().WriteAround([&]() -> Status {
-    TableFiles files(database_);
+    TableFiles files(database_, family);
     SESHAT_TRY(AddInKeyOrder(family, batch, files));
     SESHAT_TRY(files.Finish());
     SESHAT_TRY(files.IngestInto(family, /*is_in_use=*/true));

@@ -92,6 +92,13 @@ class StorageEngine {
   // Compacts the logs and states in which many rows were deleted, if the disk has room for that.
   // Call it every few seconds, from one thread. Blocks like CompactState.
   void ReclaimSpace(MonotonicTime now);
+  // In its place on a nearly full disk: compacts at once, after fewer deletions, and in parts. It
+  // writes UnflushedBytes and about `bytes_max` at most. False: it has compacted nothing.
+  bool ReclaimUrgently(MonotonicTime now, std::uint64_t bytes_max);
+  // Flushes all memtables, so that the write-ahead log is deleted.
+  void ReleaseWal();
+  // Of dirty rows and memtables.
+  std::uint64_t UnflushedBytes() const;
   void StopCompacting();
   // Bytes in table files of the database, and in those that only the kept snapshots still hold.
   TableBytes MeasureTables() const;
