@@ -471,7 +471,7 @@ std::map<NodeId, PeerLink> RunningNode::PeerLinks() const {
   std::map<NodeId, PeerLink> links;
   const std::shared_ptr<const ClusterState> state = cluster_.Get();
   for (const ClusterMember& member : state->members) {
-    if (transport_->Connected(member.id)) links[member.id] = {};
+    if (const auto link = transport_->LinkTo(member.id)) links[member.id] = *link;
   }
   return links;
 }
@@ -515,7 +515,9 @@ void RunningNode::MakeService() {
   ports.set_log_level = SetLogLevel;
   ports.memory = memory_->account();
   ports.set_memory_max = [this](std::uint64_t bytes) { memory_->SetMaxMemory(bytes); };
-  ports.write_refusal = [this] { return disk_.Refusal(); };
+  ports.write_refusal = [this] {
+    return groups_->fitness().DefersWriteRefusal() ? std::nullopt : disk_.Refusal();
+  };
   if (!config_.file.empty()) {
     ports.rewrite_config = [file = config_.file](const RedisParameters& changed) {
       return RewriteConfigFile(file, changed);

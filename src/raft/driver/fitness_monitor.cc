@@ -50,6 +50,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   }
   Impairment impairment() const override { return impairment_; }
   bool ShouldYield() const override { return should_yield_; }
+  bool DefersWriteRefusal() const override { return defers_write_refusal_; }
   Duration sync_latency() const override { return sync_latency_; }
   Result<NodeId> ResolveTransferee(GroupId group, const CoreStatus& status,
                                    NodeId to) const override {
@@ -74,6 +75,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   const FitnessPorts ports_;
   std::atomic<Impairment> impairment_{Impairment::kNone};
   std::atomic<bool> should_yield_{false};
+  std::atomic<bool> defers_write_refusal_{false};
   std::atomic<Duration> sync_latency_{Duration(0)};
 
   std::uint64_t rounds_ = 0;
@@ -110,6 +112,7 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
     wants_probe = judge_.WantsProbe();
     wants_traffic = judge_.WantsTraffic();
     should_yield_ = judge_.ShouldYield();
+    defers_write_refusal_ = judge_.DefersWriteRefusal(now);
     sync_latency_ = judge_.sync_latency();
   }
   const bool has_changed = impairment_.exchange(own.impairment) != own.impairment;

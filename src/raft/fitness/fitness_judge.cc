@@ -95,6 +95,7 @@ void FitnessJudge::Update(const FitnessSample& sample, MonotonicTime now) {
   own_.sync_latency = syncs_.pessimistic();
   own_.read_latency = reads_.pessimistic();
 
+  if (!sample.is_low_on_space) refusal_deferred_until_ = now + options_.stall_min;
   observed_ = Observe(sample);
   if (observed_ >= own_.impairment || now >= impaired_until_) {
     own_.impairment = observed_;
@@ -212,6 +213,12 @@ bool FitnessJudge::WantsTraffic() const {
 bool FitnessJudge::ShouldYield() const {
   const auto is_fitter = [&](const auto& peer) { return peer.second.impairment < own_.impairment; };
   return options_.hands_over && std::ranges::any_of(peers_, is_fitter);
+}
+
+bool FitnessJudge::DefersWriteRefusal(MonotonicTime now) const {
+  const auto is_fit = [](const auto& peer) { return peer.second.impairment == Impairment::kNone; };
+  return options_.hands_over && now < refusal_deferred_until_ &&
+         std::ranges::any_of(peers_, is_fit);
 }
 
 template <typename Predicate>

@@ -59,7 +59,9 @@ class FitnessJudge {
   bool WantsProbe() const;
   // Whether some link loses packets, so that idle links need traffic for a comparison.
   bool WantsTraffic() const;
+  // As in FitnessMonitor.
   bool ShouldYield() const;
+  bool DefersWriteRefusal(MonotonicTime now) const;
 
   // The voter to which this leader should hand over because of its impairment, or kNoNode.
   NodeId ChooseSuccessor(GroupId group, const CoreStatus& status) const;
@@ -95,6 +97,7 @@ class FitnessJudge {
 
   FitnessReport own_;
   Impairment observed_ = Impairment::kNone;  // in the last interval
+  MonotonicTime refusal_deferred_until_;
   MonotonicTime impaired_until_;
   MonotonicTime probation_until_;
 };

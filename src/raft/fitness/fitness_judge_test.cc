@@ -185,6 +185,18 @@ TEST_F(FitnessJudgeTest, LowSpaceMovesLeadershipOnlyToANodeWithSpace) {
   EXPECT_EQ(Successor(), kNoNode);
 }
 
+TEST_F(FitnessJudgeTest, LowSpaceRefusesWritesOnlyAfterTheTimeForATransfer) {
+  machines[1].sample.is_low_on_space = true;
+  Pass(900ms);
+  EXPECT_TRUE(judges.at(1).DefersWriteRefusal(now));
+  Pass(100ms);
+  EXPECT_FALSE(judges.at(1).DefersWriteRefusal(now));
+
+  machines[2].sample.is_low_on_space = machines[3].sample.is_low_on_space = true;
+  Pass(100ms);
+  EXPECT_FALSE(judges.at(3).DefersWriteRefusal(now));
+}
+
 TEST_F(FitnessJudgeTest, PacketLossIsBlamedOnlyOnANodeWithSeveralBadLinks) {
   LoseBetween(1, 2);
   EXPECT_FALSE(Pass(5s));

@@ -49,10 +49,13 @@ class FitnessMonitor {
   // Of this node, and of each peer that has reported lately.
   virtual FitnessReports Reports() const = 0;
 
-  // These three take no lock.
+  // These four take no lock.
   virtual Impairment impairment() const = 0;
   // Whether this node should let others win an election.
   virtual bool ShouldYield() const = 0;
+  // Whether writes should be accepted even if the disk is almost full: it has only just become so,
+  // and a peer can take over. As a follower this node would store the same writes.
+  virtual bool DefersWriteRefusal() const = 0;
   // The typical one; zero while it is unknown.
   virtual Duration sync_latency() const = 0;
 
