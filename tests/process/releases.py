@@ -106,8 +106,10 @@ def dump(node, databases=(0, 3), **options):
             kind = client.execute_command("TYPE", key)
             keys[f"{database}:{key!r}"] = [kind.decode(), summary(read_value(client, key, kind)),
                                            client.execute_command("PEXPIRETIME", key)]
-    return {"keys": keys,
-            "users": sorted(each.decode() for each in client.execute_command("ACL", "LIST")),
+    # Releases up to 66f91f9 do not show this default.
+    users = [each.decode().replace(" sanitize-payload", "")
+             for each in client.execute_command("ACL", "LIST")]
+    return {"keys": keys, "users": sorted(users),
             "functions": summary(client.execute_command("FUNCTION", "LIST", "WITHCODE"))}
 
 

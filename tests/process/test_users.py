@@ -1,8 +1,10 @@
 """Users on three nodes: the same ones everywhere, whoever leads, and after a restart."""
 
+import pytest
 import redis
 
 from cluster import wait_until
+from resp_connection import Connection
 
 
 def users_of(node, **login):
@@ -58,3 +60,22 @@ def test_a_node_that_starts_knows_its_users_before_anybody_connects(cluster):
     cluster.wait_ready([node])
     assert node.client().execute_command("ACL", "SETUSER", "default", "on") == b"OK"
     assert cluster.leader().client().ping()
+
+
+def test_no_connection_passes_to_the_next_user_of_the_same_name(cluster):
+    leader = cluster.leader()
+    admin = Connection(leader.client_port, 30)
+    admin.call("ACL", "SETUSER", "app", "on", ">old", "+ping")
+    connections = [Connection(node.client_port, 30) for node in cluster.nodes]
+    assert all(each.call("AUTH", "app", "old") == b"OK" for each in connections)
+
+    # One log entry, so that the deletion and the new user arrive together.
+    assert admin.pipeline([["MULTI"], ["ACL", "SETUSER", "app", "off", "resetpass", "-@all"],
+                           ["ACL", "DELUSER", "app"],
+                           ["ACL", "SETUSER", "app", "on", ">new", "+@all", "~*"],
+                           ["EXEC"]])[-1] == [b"OK", 1, b"OK"]
+
+    for node, connection in zip(cluster.nodes, connections, strict=True):
+        assert node.client(username="app", password="new").ping()
+        with pytest.raises(ConnectionError):
+            connection.exchange(b"", 1)

@@ -34,6 +34,7 @@ constexpr std::string_view kBadHash =
     "characters";
 
 constexpr char kEndOfRule = '\0';
+constexpr std::string_view kUserIdPrefix = "id=";
 
 // The channels that it publishes to or subscribes to.
 Arguments ChannelsOf(const CommandSpec& spec, Arguments arguments) {
@@ -58,7 +59,7 @@ std::expected<std::vector<std::string>, std::string> JoinSelectors(Arguments rul
   std::vector<std::string> joined;
   std::optional<std::string_view> opened_by;
   for (std::string_view rule : rules) {
-    if (rule.starts_with('(') && !rule.ends_with(')')) {
+    if (!opened_by && rule.starts_with('(') && !rule.ends_with(')')) {
       opened_by = rule;
       joined.emplace_back(rule);
     } else if (opened_by) {
@@ -171,42 +172,32 @@ void Selector::SetCommand(std::size_t number, bool is_allowed) {
   for (std::size_t i = first; i < last; ++i) commands_[i] = is_allowed;
 }
 
-template <typename Change>
-void Selector::ChangeCommands(const std::string& rule, const Change& change) {
-  const auto before = std::pair(commands_, first_arguments_);
-  change();
-  if (before == std::pair(commands_, first_arguments_)) return;
+void Selector::NoteCommandRule(std::string rule) {
   // The new rule stands for all earlier ones about the same, or about a part of it.
   const std::string_view name = std::string_view(rule).substr(1);
-  const std::size_t erased = std::erase_if(command_rules_, [&](std::string_view other) {
+  std::erase_if(command_rules_, [&](std::string_view other) {
     other.remove_prefix(1);
     return other == name || (other.starts_with(name) && other[name.size()] == '|');
   });
-  if (erased > 0) {
-    // Without them it may say nothing new: -get after +get.
-    Selector others(*names_);
-    for (const std::string& other : command_rules_) others.Apply(other);
-    if (others.commands_ == commands_ && others.first_arguments_ == first_arguments_) return;
-  }
-  command_rules_.push_back(rule);
+  command_rules_.push_back(std::move(rule));
 }
 
 RuleProblem Selector::SetCategory(std::string_view category, bool is_allowed) {
   const AclCategory wanted = CategoryNamed(category);
   if (wanted == AclCategory::kNone) return kUnknownCommand;
-  ChangeCommands(fmt::format("{}@{}", is_allowed ? '+' : '-', category), [&] {
-    const auto& names = names_->list();
-    for (std::size_t i = 0; i < names.size(); ++i) {
-      if (Has(names[i].categories, wanted)) SetCommand(i, is_allowed);
-    }
-  });
+  NoteCommandRule(fmt::format("{}@{}", is_allowed ? '+' : '-', category));
+  const auto& names = names_->list();
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (Has(names[i].categories, wanted)) SetCommand(i, is_allowed);
+  }
   return std::nullopt;
 }
 
 RuleProblem Selector::ForbidCommand(std::string_view name) {
   const std::optional<std::size_t> number = names_->Find(name);
   if (!number) return kUnknownCommand;
-  ChangeCommands(fmt::format("-{}", name), [&] { SetCommand(*number, false); });
+  NoteCommandRule(fmt::format("-{}", name));
+  SetCommand(*number, false);
   return std::nullopt;
 }
 
@@ -217,7 +208,8 @@ RuleProblem Selector::AllowCommand(std::string_view name) {
   const std::optional<std::size_t> command = names.Find(name.substr(0, bar));
   if (!command) return kUnknownCommand;
   if (bar == std::string_view::npos) {
-    ChangeCommands(rule, [&] { SetCommand(*command, true); });
+    NoteCommandRule(rule);
+    SetCommand(*command, true);
     return std::nullopt;
   }
   if (name.find('|') != bar) return kFirstArgumentOfSubcommand;
@@ -227,13 +219,13 @@ RuleProblem Selector::AllowCommand(std::string_view name) {
   if (first != last) {
     const std::optional<std::size_t> subcommand = names.Find(name);
     if (!subcommand) return kUnknownCommand;
-    ChangeCommands(rule, [&] { SetCommand(*subcommand, true); });
+    NoteCommandRule(rule);
+    SetCommand(*subcommand, true);
     return std::nullopt;
   }
-  ChangeCommands(rule, [&] {
-    std::vector<std::string>& allowed = first_arguments_[*command];
-    if (std::ranges::find(allowed, rest) == allowed.end()) allowed.emplace_back(rest);
-  });
+  NoteCommandRule(rule);
+  std::vector<std::string>& allowed = first_arguments_[*command];
+  if (std::ranges::find(allowed, rest) == allowed.end()) allowed.emplace_back(rest);
   return std::nullopt;
 }
 
@@ -346,7 +338,10 @@ std::string UserRules::Encode() const {
     row += text;
     row += kEndOfRule;
   };
-  for (std::string_view flag : Flags()) add(std::string(flag));
+  if (!id_.empty()) add(std::string(kUserIdPrefix) + id_);
+  std::vector<std::string_view> flags = Flags();
+  if (!checks_dumps_) flags.pop_back();  // rows omit the default, and are compared as bytes
+  for (std::string_view flag : flags) add(std::string(flag));
   for (const std::string& password : passwords_) add("#" + password);
   for (const Selector& selector : selectors_) {
     if (&selector != &selectors_.front()) add("(");
@@ -361,7 +356,9 @@ UserRules UserRules::Decode(const CommandNames& names, std::string_view row) {
        end = row.find(kEndOfRule)) {
     const std::string_view rule = row.substr(0, end);
     row.remove_prefix(end + 1);
-    if (rule == "(") {
+    if (rule.starts_with(kUserIdPrefix)) {
+      rules.id_ = rule.substr(kUserIdPrefix.size());
+    } else if (rule == "(") {
       rules.selectors_.emplace_back(names);
     } else if (rules.selectors_.size() > 1) {
       rules.selectors_.back().Apply(rule);
@@ -381,6 +378,7 @@ std::optional<std::string> UserRules::Change(Arguments rules) {
       return fmt::format("Error in ACL SETUSER modifier '{}': {}", rule, *problem);
     }
   }
+  changed.id_ = id_;  // also after `reset`
   *this = std::move(changed);
   return std::nullopt;
 }
@@ -472,8 +470,7 @@ bool UserRules::Accepts(std::string_view password) const {
 std::vector<std::string_view> UserRules::Flags() const {
   std::vector<std::string_view> flags{is_on_ ? "on" : "off"};
   if (needs_no_password_) flags.emplace_back("nopass");
-  if (checks_dumps_)
-    flags.emplace_back(*checks_dumps_ ? "sanitize-payload" : "skip-sanitize-payload");
+  flags.emplace_back(checks_dumps_.value_or(true) ? "sanitize-payload" : "skip-sanitize-payload");
   return flags;
 }
 

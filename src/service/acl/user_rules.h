@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "acl/command_names.h"
@@ -71,9 +72,7 @@ class Selector {
   RuleProblem SetCategory(std::string_view category, bool is_allowed);
   void SetAllCommands(bool are_allowed);
   void SetCommand(std::size_t number, bool is_allowed);
-  // Notes `rule` if `change` makes a difference.
-  template <typename Change>
-  void ChangeCommands(const std::string& rule, const Change& change);
+  void NoteCommandRule(std::string rule);
   bool MayRun(const CommandSpec& spec, Arguments arguments) const;
 
   const CommandNames* names_;
@@ -81,7 +80,7 @@ class Selector {
   std::vector<KeyPattern> keys_;
   bool has_all_channels_ = false;
   std::vector<std::string> channels_;
-  // Those that made the others what they are; the first is +@all or -@all.
+  // As they were given; the first is +@all or -@all.
   std::vector<std::string> command_rules_;
   std::vector<bool> commands_;  // by CommandNames' numbers
   // +select|0: of a command that is forbidden otherwise.
@@ -100,6 +99,11 @@ class UserRules {
   // From a row. What this version does not know is left out: a newer one wrote it.
   static UserRules Decode(const CommandNames& names, std::string_view row);
   std::string Encode() const;
+
+  // Tells a user from an earlier one of the same name. Empty for `default`, and for users that were
+  // created below kFeatureLevelResilient. No rule changes it.
+  const std::string& id() const { return id_; }
+  void set_id(std::string id) { id_ = std::move(id); }
 
   // ACL SETUSER's rules. Nothing is changed when there is a problem.
   // Returns: the text of the error.
@@ -129,6 +133,7 @@ class UserRules {
   RuleProblem ChangePassword(std::string_view rule);
 
   const CommandNames* names_;
+  std::string id_;
   bool is_on_ = false;
   bool needs_no_password_ = false;
   std::optional<bool> checks_dumps_;  // sanitize-payload; here they always are

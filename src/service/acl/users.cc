@@ -24,7 +24,7 @@ UserRules Users::DefaultWithoutRow(const ClusterPassword& password) const {
   return password.rules.empty() ? configured_default_ : UserRules::Decode(names_, password.rules);
 }
 
-Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments) const {
+Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments, FeatureLevel level) const {
   const std::string_view name = arguments[2];
   if (HasBlanks(name)) {
     return Reply::Error("ERR Usernames can't contain spaces or null characters");
@@ -37,6 +37,8 @@ Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments) const {
                       round.FindText(TextKind::kUser, kClusterPasswordName));
     SESHAT_TRY_ASSIGN(const ClusterPassword password, ClusterPassword::Decode(stored.value_or("")));
     rules = DefaultWithoutRow(password);
+  } else if (!known && level >= kFeatureLevelResilient) {
+    rules.set_id(fmt::format("{:016x}", round.NextSeed()));
   }
   if (const std::optional<std::string> problem = rules.Change(arguments.subspan(3))) {
     return ErrorQuoting("ERR " + *problem);
@@ -129,13 +131,22 @@ Status Users::Read(const StateStore& store, GroupId group) {
     default_has_row_ = rows.contains(kDefaultUser);
     SESHAT_TRY(SetClusterPassword(password.mapped()));
   }
-  std::vector<std::string> names;
-  for (const auto& [name, user] : users_) names.push_back(name);
-  for (const std::string& name : names) {
-    if (!rows.contains(name)) Set(name, "");
+  std::vector<std::string> deleted;
+  for (const auto& [name, user] : users_) {
+    const auto row = rows.find(name);
+    if (row == rows.end() || !IsRowOf(*user, row->second)) deleted.push_back(name);
   }
+  for (const std::string& name : deleted) Set(name, "");
   for (const auto& [name, rules] : rows) Set(name, rules);
   return {};
+}
+
+bool Users::IsRowOf(const User& user, std::string_view row) const {
+  if (user.name == kDefaultUser) return true;
+  const UserRules stored = UserRules::Decode(names_, row);
+  const std::shared_ptr<const UserRules> known = user.rules();
+  // Without an id, any change may have been a deletion.
+  return known->id().empty() ? stored.Encode() == known->Encode() : stored.id() == known->id();
 }
 
 void Users::Set(const std::string& name, std::string_view rules) {
@@ -153,7 +164,7 @@ void Users::Set(const std::string& name, std::string_view rules) {
     return;
   }
   const std::shared_ptr<User> user = known->second;
-  if (changed.Encode() == user->rules()->Encode()) return;
+  if (!is_removed && changed.Encode() == user->rules()->Encode()) return;
   user->Set(std::make_shared<const UserRules>(std::move(changed)));
   if (is_removed) users_.erase(known);
   on_change_(*user, is_removed);
@@ -174,10 +185,11 @@ std::shared_ptr<User> Users::Authenticate(std::string_view name, std::string_vie
 
 std::shared_ptr<const User> Users::CallerOf(const CommandOrigin& origin) const {
   if (origin.user.empty()) return nullptr;
-  std::shared_ptr<User> user = Find(origin.user);
+  const std::string_view name = origin.user.substr(0, origin.user.find(' '));
+  std::shared_ptr<const User> user = Find(name);
+  if (user != nullptr && user->identity == origin.user) return user;
   // One that was deleted meanwhile has no rights.
-  return user != nullptr ? user
-                         : std::make_shared<User>(std::string(origin.user), UserRules(names_));
+  return std::make_shared<User>(std::string(name), UserRules(names_));
 }
 
 std::vector<std::shared_ptr<User>> Users::All() const {

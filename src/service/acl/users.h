@@ -31,11 +31,13 @@ namespace seshat {
 // Threads: thread-safe.
 class User {
  public:
-  User(std::string its_name, UserRules rules) : name(std::move(its_name)) {
+  User(std::string its_name, UserRules rules)
+      : name(std::move(its_name)), identity(rules.id().empty() ? name : name + " " + rules.id()) {
     Set(std::make_shared<const UserRules>(std::move(rules)));
   }
 
   const std::string name;
+  const std::string identity;  // for CommandOrigin::user: the name, and the id if it has one
 
   // Asked before every command.
   bool MayDoEverything() const { return may_do_everything_.load(std::memory_order_relaxed); }
@@ -68,8 +70,9 @@ class Users {
   Users(const CommandTable& commands, std::string_view password, std::string_view raw_password,
         bool default_is_fixed, OnChange on_change);
 
-  // ACL SETUSER and DELUSER, at the leader of the group that has the users. Errors: the store's.
-  Result<Reply> SetUser(ScriptRound& round, Arguments arguments) const;
+  // ACL SETUSER and DELUSER, at the leader of the group that has the users. `level` is the
+  // cluster's. Errors: the store's.
+  Result<Reply> SetUser(ScriptRound& round, Arguments arguments, FeatureLevel level) const;
   static Result<Reply> DeleteUsers(ScriptRound& round, Arguments names);
 
   // What the log changes. Connections of a user that is removed are closed; subscribers, when they
@@ -103,6 +106,8 @@ class Users {
 
  private:
   UserRules DefaultWithoutRow(const ClusterPassword& password) const;
+  // Whether `row`, after changes that this node has not seen, is known to be that of `user`.
+  bool IsRowOf(const User& user, std::string_view row) const;
   void Set(const std::string& name, std::string_view rules) SESHAT_REQUIRES(mutex_);
   Status SetClusterPassword(std::string_view row) SESHAT_REQUIRES(mutex_);
 

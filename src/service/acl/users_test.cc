@@ -22,18 +22,20 @@ using testing::StartsWith;
 
 using Words = std::vector<std::string_view>;
 
-// What ACL LIST shows of a new user that gets these rules, or the error.
+// What ACL LIST shows of a new user that gets these rules, without the usual flag, or the error.
 std::string Rules(const Words& words) {
   UserRules rules(AllCommandNames());
   if (const std::optional<std::string> problem = rules.Change(words)) return *problem;
   EXPECT_EQ(UserRules::Decode(AllCommandNames(), rules.Encode()).ToText(), rules.ToText());
-  return rules.ToText();
+  constexpr std::string_view kUsualFlag = " sanitize-payload";
+  std::string text = rules.ToText();
+  return text.erase(text.find(kUsualFlag), kUsualFlag.size());
 }
 
 TEST(UserRulesTest, AreShownSoThatTheyCanBeSetAgain) {
   EXPECT_EQ(Rules({}), "off resetchannels -@all");
   EXPECT_EQ(Rules({"on", "nopass", "~*", "&*", "+@all"}), "on nopass ~* &* +@all");
-  EXPECT_EQ(Rules({"reset"}), "off sanitize-payload resetchannels -@all");
+  EXPECT_EQ(Rules({"reset"}), "off resetchannels -@all");
   EXPECT_EQ(Rules({"~a", "%R~b", "%rw~c", "%W~b", "%W~d", "&x", "&y*"}),
             "off ~a ~b ~c %W~d resetchannels &x &y* -@all");
   EXPECT_EQ(Rules({"%R~*", "%W~*"}), "off ~* resetchannels -@all");
@@ -49,13 +51,19 @@ TEST(UserRulesTest, ARuleForCommandsStandsForEarlierOnesAboutTheSame) {
   EXPECT_EQ(commands({"+memory|doctor", "+memory"}), "-@all +memory");
   EXPECT_EQ(commands({"+@all", "-client", "+client|id", "+client|setname"}),
             "+@all -client +client|id +client|setname");
-  EXPECT_EQ(commands({"+get", "-get", "+@read", "+get"}), "-@all +@read");
-  EXPECT_EQ(commands({"+get", "-get"}), "-@all");
+  EXPECT_EQ(commands({"+get", "-get", "+@read", "+get"}), "-@all +@read +get");
+  EXPECT_EQ(commands({"+get", "-get"}), "-@all -get");
   EXPECT_EQ(commands({"-@all", "+select|0", "+select|0", "+select|1"}),
             "-@all +select|0 +select|1");
   EXPECT_EQ(commands({"+@all", "-debug", "+debug|object", "-migrate"}),
             "+@all -debug +debug|object -migrate")
       << "Redis's commands are known, whether they exist here or not";
+}
+
+// Nodes compare it with the stored one to notice that a password file was edited.
+TEST(UserRulesTest, TheRowOfDefaultIsThatOfEarlierReleases) {
+  using namespace std::string_view_literals;
+  EXPECT_EQ(UserRules::OfDefault(AllCommandNames(), "").Encode(), "on\0nopass\0~*\0&*\0+@all\0"sv);
 }
 
 TEST(UserRulesTest, ErrorsAreThoseOfRedis) {
@@ -136,6 +144,18 @@ class UsersTest : public testing::Test {
     auto client = std::make_unique<TestClient>(node_);
     EXPECT_EQ(client->Run({"AUTH", name, "any"}), "+OK\r\n");
     return client;
+  }
+
+  // As a snapshot does: without the changes that have led to the row.
+  void InstallUser(const std::string& name, const std::string& row) {
+    StateBatch batch;
+    batch.ops = {{std::string(kUserRowPrefix) + name, row}};
+    node_.store.Write(kFirstDataGroup, std::move(batch));
+    ASSERT_TRUE(node_.group->machine->Reopen().has_value());
+    node_.loop.Run();
+  }
+  std::string RowOf(const std::string& name) const {
+    return node_.store.Contents(kFirstDataGroup).at(std::string(kUserRowPrefix) + name);
   }
 
   TestNode node_;
@@ -256,10 +276,12 @@ TEST_F(UsersTest, SubscribersAreClosedWhenTheyMayNotListenAnyMore) {
 TEST_F(UsersTest, AreThoseOfAStateThatTakesThePlaceOfAnother) {
   const auto bob = Enter("bob", {"+@all"});
   const auto carol = Enter("carol", {"+@all", "~*"});
+  UserRules reset = UserRules::Decode(AllCommandNames(), RowOf("carol"));
+  reset.Change(Words{"reset"});
   const std::string row(kUserRowPrefix);
   StateBatch batch;
   batch.ops = {{row + "bob", std::nullopt},
-               {row + "carol", UserRules(AllCommandNames()).Encode()},
+               {row + "carol", reset.Encode()},
                {row + "dave", UserRules(AllCommandNames()).Encode()}};
   node_.store.Write(kFirstDataGroup, std::move(batch));
   ASSERT_TRUE(node_.group->machine->Reopen().has_value());
@@ -268,6 +290,60 @@ TEST_F(UsersTest, AreThoseOfAStateThatTakesThePlaceOfAnother) {
   EXPECT_THAT(admin_.Run({"ACL", "USERS"}), HasSubstr("dave"));
   EXPECT_TRUE(bob->closed);
   EXPECT_THAT(carol->Run({"GET", "k"}), StartsWith("-NOPERM"));
+}
+
+TEST_F(UsersTest, AUserWithoutRightsIsDeletedToo) {
+  const auto bob = Enter("bob", {"+ping"});
+  node_.group->ApplyFromElsewhere(
+      EncodedCommand({"seshat.setuser", "bob", UserRules(AllCommandNames()).Encode()}));
+
+  admin_.Run({"ACL", "DELUSER", "bob"});
+
+  EXPECT_TRUE(bob->closed);
+  EXPECT_THAT(admin_.Run({"ACL", "USERS"}), Not(HasSubstr("bob")));
+}
+
+TEST_F(UsersTest, ASnapshotWithAnotherUserOfTheSameNameAndRulesClosesConnections) {
+  Enter("bob", {"+ping"});
+  const std::string other = RowOf("bob");
+  admin_.Run({"ACL", "DELUSER", "bob"});
+  const auto bob = Enter("bob", {"+ping"});
+
+  InstallUser("bob", other);
+
+  EXPECT_TRUE(bob->closed);
+  EXPECT_EQ(TestClient(node_).Run({"AUTH", "bob", "any"}), "+OK\r\n");
+}
+
+TEST_F(UsersTest, BelowLevel4ASnapshotClosesTheConnectionsOfEveryChangedUser) {
+  ClusterState state = *node_.cluster.Get();
+  state.feature_level = kFeatureLevelBounded;
+  node_.cluster.Publish(std::move(state));
+  const auto bob = Enter("bob", {"+ping"});
+  const auto carol = Enter("carol", {"+@all"});
+  ASSERT_THAT(RowOf("bob"), StartsWith("on"));
+
+  InstallUser("bob", RowOf("carol"));
+
+  EXPECT_TRUE(bob->closed);
+  EXPECT_FALSE(carol->closed);
+}
+
+TEST_F(UsersTest, AScriptInFlightDoesNotGetTheRightsOfTheNextUserOfItsName) {
+  const auto bob = Enter("bob", {"+eval"});
+  const NodeId self = std::exchange(node_.group->leader, NodeId(2));
+  bob->Run({"EVAL", "return redis.call('set', 'k', 'v')", "0"});
+  const TestTransport::PendingCall call = node_.transport.TakeCall();
+  node_.group->leader = self;
+  admin_.Run({"ACL", "DELUSER", "bob"});
+  admin_.Run({"ACL", "SETUSER", "bob", "+@all", "~*"});
+
+  std::string reply;
+  node_.service().OnCall(NodeId(2), call.request,
+                         [&](std::string bytes) { reply = std::move(bytes); });
+  node_.loop.Run();
+
+  EXPECT_THAT(reply, HasSubstr("User bob has no permissions to run the 'set' command"));
 }
 
 TEST_F(UsersTest, ANodeThatFollowsAnswersWhenItKnowsThemItself) {

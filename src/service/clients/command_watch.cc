@@ -108,6 +108,8 @@ void AccessLog::Add(RefusedAccess refused, std::size_t entries_max) {
            refused.object == other.object && refused.user == other.user &&
            std::abs(refused.at.value - other.at.value) <= kTogetherMs;
   });
+  refused.id = known != end ? known->id : next_id_++;
+  refused.first_at = known != end ? known->first_at : refused.at;
   if (known != end) {
     refused.count += known->count;
     newest_first_.erase(known);

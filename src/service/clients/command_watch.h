@@ -97,12 +97,18 @@ struct RefusedAccess {
   UnixMillis at = {};       // the last time
   std::string client = {};  // as in CLIENT LIST; empty: of another node
   std::uint64_t count = 1;
+  std::uint64_t id = 0;
+  UnixMillis first_at = {};
 };
 
 // Threads: thread-safe.
 class AccessLog : public BoundedLog<RefusedAccess> {
  public:
+  // Assigns `id` and `first_at`.
   void Add(RefusedAccess refused, std::size_t entries_max) SESHAT_EXCLUDES(mutex_);
+
+ private:
+  std::uint64_t next_id_ SESHAT_GUARDED_BY(mutex_) = 0;
 };
 
 // How long events took that were over latency-monitor-threshold.

@@ -27,6 +27,9 @@ void NoteRefusal(const Session& session, std::string_view reason, std::string_vi
 
 std::optional<Reply> DenialOf(const Session& session, const CommandSpec& spec,
                               Arguments arguments) {
+  if (!session.IsAuthenticated() && !Has(spec.flags, CommandFlag::kNoAuth)) {
+    return Reply::Error("NOAUTH Authentication required.");
+  }
   if (session.user->MayDoEverything()) return std::nullopt;
   const std::shared_ptr<const UserRules> rules = session.user->rules();
   const std::optional<Denial> denial = rules->Check(spec, arguments);
@@ -58,9 +61,6 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
       multi.Break();
       return busy;
     }
-  }
-  if (!session.IsAuthenticated() && !Has(spec.flags, CommandFlag::kNoAuth)) {
-    return Reply::Error("NOAUTH Authentication required.");
   }
   if (std::optional<Reply> denial = DenialOf(session, spec, arguments)) {
     multi.Break();

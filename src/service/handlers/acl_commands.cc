@@ -104,7 +104,10 @@ Reply Log(Session& session, Arguments arguments) {
                                 {"object", refused.object},
                                 {"username", refused.user},
                                 {"age-seconds", Reply::Double(age_seconds)},
-                                {"client-info", refused.client}}));
+                                {"client-info", refused.client},
+                                {"entry-id", IntegerReply(refused.id)},
+                                {"timestamp-created", Reply::Integer(refused.first_at.value)},
+                                {"timestamp-last-updated", Reply::Integer(refused.at.value)}}));
   }
   return Reply::Array(std::move(entries));
 }

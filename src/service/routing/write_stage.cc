@@ -55,7 +55,7 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
   origin.is_out_of_memory = runs_scripts && env().settings.IsOutOfMemory();
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
-  if (user != nullptr && !user->MayDoEverything()) origin.user = user->name;
+  if (user != nullptr && !user->MayDoEverything()) origin.user = user->identity;
   if (Has(spec.flags, CommandFlag::kBlocking) && retry.session == 0)
     origin.node = env().options.node.value();
   origin.follows = !open_.empty();

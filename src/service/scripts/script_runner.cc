@@ -662,7 +662,7 @@ Reply ScriptRunner::RestoreLibraries(Arguments arguments) {
 // --- Users.
 
 Reply ScriptRunner::SetUser(Arguments arguments) {
-  return Take(clients_.users.SetUser(*round_, arguments));
+  return Take(clients_.users.SetUser(*round_, arguments, env_.Cluster()->feature_level));
 }
 
 Reply ScriptRunner::DeleteUsers(Arguments arguments) {
