@@ -19,6 +19,7 @@ add_library(seshat_sim_lib STATIC
   network.cc
   node.cc
   observed_machine.cc
+  page_story.cc
   personality.cc
   precedence_graph.cc
   probe.cc
@@ -34,6 +35,7 @@ add_library(seshat_sim_lib STATIC
   script_words.cc
   script_world.cc
   simulation.cc
+  slow_apply.cc
   snapshots.cc
   token_story.cc
   totals.cc

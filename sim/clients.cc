@@ -123,6 +123,7 @@ Story* SimClients::ChooseStoryOfSlots(Client& client) {
 Story* SimClients::ChooseStory(Client& client) {
   Random& random = scheduler_.random();
   if (favors_tokens_ && random.Chance(7, 8)) return &client.token;
+  if (options_.replaces_pages && client.number > 5 && !is_lull_) return &client.pages;
   if (options_.spreads_keys && random.Chance(1, 2) && MayWrite(client)) {
     return ChooseStoryOfSlots(client);
   }

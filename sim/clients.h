@@ -17,6 +17,7 @@
 #include "linearizability.h"
 #include "node.h"
 #include "order_story.h"
+#include "page_story.h"
 #include "probe.h"
 #include "queue_story.h"
 #include "relay_story.h"
@@ -32,7 +33,8 @@ struct SimClientOptions {
   bool lulls = false;                                  // now and then nobody writes for a while
   Duration pause_max = std::chrono::milliseconds(20);  // between pipelines of a client
   Duration patience = std::chrono::seconds(1);         // then it hangs up
-  bool spreads_keys = false;  // commands use keys of different slots together
+  bool spreads_keys = false;    // commands use keys of different slots together
+  bool replaces_pages = false;  // PageStory
 };
 
 // Each client has one connection and one pipeline of a few commands under way at a time. When its
@@ -95,6 +97,7 @@ class SimClients {
     RelayStory relay;
     TokenStory token;
     DatabaseStory database = {};
+    PageStory pages = {};
     Story* story = nullptr;     // that awaits replies
     std::string demanded = {};  // the pipeline under way, if it must be answered
   };

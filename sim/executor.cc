@@ -1,5 +1,6 @@
 #include "executor.h"
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <utility>
@@ -22,7 +23,7 @@ struct SimExecutor::State : std::enable_shared_from_this<SimExecutor::State> {
     is_scheduled = true;
     const Duration latency =
         scheduler.Between(std::chrono::microseconds(1), std::chrono::microseconds(20));
-    scheduler.After(latency, [weak = weak_from_this()] {
+    scheduler.At(std::max(scheduler.now() + latency, stalled_until), [weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->RunNext();
     });
   }
@@ -46,10 +47,14 @@ struct SimExecutor::State : std::enable_shared_from_this<SimExecutor::State> {
     const Turn turn;
     const CompletionBatch completions(clock);
     do {
-      UniqueFunction<void()> task = std::move(tasks.front());
-      tasks.pop_front();
-      Run(std::move(task));
+      RunFirst();
     } while (!is_paused && !tasks.empty() && scheduler.random().Below(2) == 0);
+  }
+
+  void RunFirst() {
+    UniqueFunction<void()> task = std::move(tasks.front());
+    tasks.pop_front();
+    Run(std::move(task));
   }
 
   void Run(UniqueFunction<void()> task) {
@@ -73,6 +78,7 @@ struct SimExecutor::State : std::enable_shared_from_this<SimExecutor::State> {
   std::deque<UniqueFunction<void()>> tasks;
   std::map<std::uint64_t, UniqueFunction<void()>> timers;  // not due yet
   std::uint64_t last_timer = 0;
+  SimTime stalled_until{0};
   bool is_scheduled = false;
   bool is_running = false;
   bool is_paused = false;
@@ -100,6 +106,16 @@ void SimExecutor::Dispatch(UniqueFunction<void()> task) {
 
 void SimExecutor::PostAt(MonotonicTime when, UniqueFunction<void()> task) {
   if (state_) state_->PostAt(when, std::move(task));
+}
+
+void SimExecutor::Stall(Duration time) {
+  if (state_)
+    state_->stalled_until = std::max(state_->stalled_until, state_->scheduler.now() + time);
+}
+
+void SimExecutor::Preempt() {
+  if (!state_ || state_->is_running || state_->is_paused || state_->tasks.empty()) return;
+  state_->RunFirst();
 }
 
 void SimExecutor::SetPaused(bool is_paused) {

@@ -29,6 +29,11 @@ class SimExecutor : public Executor {
   void Die();
   // While paused nothing runs; what is due waits.
   void SetPaused(bool is_paused);
+  // No turn starts for so long, as when the thread does not get the CPU.
+  void Stall(Duration time);
+  // Runs the next task inside this call, even during a stall, as a thread does that preempts the
+  // caller's. Does nothing if the caller is one of its tasks.
+  void Preempt();
 
  private:
   struct State;

@@ -57,10 +57,32 @@ void Nemesis::Isolate(const SimNode& chosen) {
 }
 
 void Nemesis::Start() {
+  StrikeLater();
+  if (personality_.has_slow_apply) ++struck_[Fault::kSlowApply];  // the nodes do it
+  if (personality_.has_lasting_cuts && nodes_.size() > 1) {
+    CutOneLinkAfter(scheduler_.Between(Duration(0), seconds(3)));
+  }
+}
+
+// No third node relays: the transport that does so is not simulated.
+void Nemesis::CutOneLinkAfter(Duration delay) {
+  scheduler_.After(delay, [this] {
+    if (is_stopped_) return;
+    const NodeId one = Victim().id();
+    NodeId other = one;
+    while (other == one) other = AnyNode().id();
+    ++struck_[Fault::kLastingCut];
+    scheduler_.Note("loses for long its link to", one, other.value());
+    network_.SetLastingCut(one, other);
+    CutOneLinkAfter(scheduler_.Between(seconds(5), seconds(30)));
+  });
+}
+
+void Nemesis::StrikeLater() {
   scheduler_.After(scheduler_.Between(milliseconds(10), personality_.calm_max), [this] {
     if (is_stopped_) return;
     StrikeAt(choose_group_());
-    Start();
+    StrikeLater();
   });
 }
 
@@ -106,6 +128,9 @@ void Nemesis::StrikeAt(GroupId group) {
       return TakeSnapshots();
     case Fault::kChangeMembers:
       return ChangeMembers();
+    case Fault::kLastingCut:
+    case Fault::kSlowApply:
+      return;  // see Start
     case Fault::kHealNetwork:
       return HealNetwork();
   }
@@ -475,6 +500,7 @@ void Nemesis::JumpClock() {
 
 void Nemesis::Heal(const std::vector<SimNode*>& nodes) {
   network_.Heal();
+  network_.EndLastingCut();
   network_.SetQuality({});
   for (SimNode* node : nodes) {
     node->SetPaused(false);

@@ -2,10 +2,10 @@
 //
 // Crashes of one node or all, with and without power failure, in a write, in a call of another node
 // and around elections; graceful restarts; leaders that hand over; members that change; pauses;
-// links cut whole, one way or so that one node bridges two halves; leaders that are cut off and
-// come back; loss, delay, duplication, reordering; disks that are slow or fail to sync; jumping
-// wall clocks. Which of them and how often is the run's personality. At most what the disks and the
-// network promise not to do stays out: disk.h and network.h say what that is.
+// links cut whole, one way or so that one node bridges two halves; one link cut for long; leaders
+// that are cut off and come back; loss, delay, duplication, reordering; disks that are slow or fail
+// to sync; jumping wall clocks. Which of them and how often is the run's personality. At most what
+// the disks and the network promise not to do stays out: disk.h and network.h say what that is.
 #pragma once
 
 #include <cstdint>
@@ -49,6 +49,8 @@ class Nemesis {
   std::vector<SimNode*> PickMajority();
 
  private:
+  void StrikeLater();
+  void CutOneLinkAfter(Duration delay);
   void Ambush();
   void Usurp();
   void Restore(SimNode& successor, NodeId former);

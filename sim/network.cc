@@ -5,8 +5,13 @@
 
 namespace seshat {
 
+bool SimNetwork::IsCut(const Link& link) const {
+  return cuts_.contains(link) || lasting_cut_ == link ||
+         lasting_cut_ == Link(link.second, link.first);
+}
+
 bool SimNetwork::IsLost(const Link& link) {
-  return cuts_.contains(link) || scheduler_.random().Chance(quality_.loss_percent, 100);
+  return IsCut(link) || scheduler_.random().Chance(quality_.loss_percent, 100);
 }
 
 // New connections: what is stuck in an old one still arrives, but holds nothing up.
@@ -53,7 +58,7 @@ void SimNetwork::Deliver(const Link& link, std::string payload, SimTime when) {
   scheduler_.At(when, [this, link, payload = std::move(payload)] {
     const auto receiver = receivers_.find(link.second);
     if (receiver == receivers_.end()) return;
-    if (quality_.cut_loses_payloads && cuts_.contains(link)) return;
+    if (quality_.cut_loses_payloads && IsCut(link)) return;
     receiver->second.on_message(link.first, payload);
   });
 }
@@ -120,7 +125,7 @@ void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request
   const Link link(from, to);
   const Link back(to, from);
   // Often a broken connection is known to be broken before anything is sent on it.
-  if ((cuts_.contains(link) || cuts_.contains(back) || !receivers_.contains(to)) &&
+  if ((IsCut(link) || IsCut(back) || !receivers_.contains(to)) &&
       scheduler_.random().Chance(1, 2)) {
     return done(MakeError(ErrorCode::kUnavailable, "not connected"));
   }
@@ -131,7 +136,7 @@ void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request
   scheduler_.At(NextArrival(link, kind), [this, link, back, kind, request = std::move(request),
                                           done = std::move(done)]() mutable {
     const auto receiver = receivers_.find(link.second);
-    if (cuts_.contains(link)) return Lose(std::move(done));
+    if (IsCut(link)) return Lose(std::move(done));
     if (receiver == receivers_.end()) {
       return done(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
     }

@@ -74,12 +74,16 @@ class SimNetwork {
   // Nothing from `from` reaches `to`; the other direction is another link.
   void Cut(NodeId from, NodeId to) { cuts_[{from, to}] = true; }
   void Heal();
+  // A cut in both directions that Heal leaves. It replaces the one before.
+  void SetLastingCut(NodeId one, NodeId other) { lasting_cut_ = {one, other}; }
+  void EndLastingCut() { lasting_cut_.reset(); }
 
  private:
   using Link = std::pair<NodeId, NodeId>;
   class CallInFlight;
 
   void Deliver(const Link& link, std::string payload, SimTime when);
+  bool IsCut(const Link& link) const;
   bool IsLost(const Link& link);
   void Lose(CallDone done);
   SimTime NextArrival(const Link& link, CallKind kind);
@@ -92,6 +96,7 @@ class SimNetwork {
   std::map<NodeId, Receiver> receivers_;
   std::map<NodeId, std::uint64_t> lives_;  // of the node's processes; odd while one is attached
   std::map<Link, bool> cuts_;
+  std::optional<Link> lasting_cut_;
   std::map<std::pair<Link, Channel>, SimTime> last_delivery_;
   // Of requests, and of replies, to the second from the first: each kind has a connection.
   std::map<std::pair<Link, CallKind>, SimTime> last_call_;

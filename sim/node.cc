@@ -25,6 +25,7 @@
 #include "seshat/service/service.h"
 #include "seshat/v1/forward.pb.h"
 #include "silent_metrics.h"
+#include "slow_apply.h"
 
 namespace seshat {
 namespace {
@@ -126,6 +127,7 @@ class SimNode::Process {
         reads_(node.scheduler_, node.clock_),
         background_(node.scheduler_, node.clock_),
         snapshot_worker_(node.scheduler_, node.clock_),
+        slow_apply_(node.scheduler_, node.disk_, apply_),
         transport_(node.network_, node.id(), io_),
         control_(transport_),
         gatherer_(std::make_shared<ProposalGatherer>(raft_, node.clock_)) {}
@@ -183,6 +185,7 @@ class SimNode::Process {
   SimExecutor reads_;
   SimExecutor background_;
   SimExecutor snapshot_worker_;
+  SlowApply slow_apply_;
   SilentMetrics metrics_;
   SimTransport transport_;
   ControlBatcher control_;
@@ -234,6 +237,7 @@ ServicePorts SimNode::Process::PortsOfService(SimNode& node) {
   ServicePorts ports;
   ports.clock = &node.clock_;
   ports.store = &node.disk_;
+  if (node.options_.has_slow_apply) ports.store = &slow_apply_;
   ports.transport = &transport_;
   ports.metrics = &metrics_;
   ports.groups = &registry_;
@@ -270,11 +274,14 @@ Result<std::shared_ptr<GroupDriver>> SimNode::Process::OpenDriver(
   SESHAT_TRY_ASSIGN(std::shared_ptr<GroupDriver> driver,
                     GroupDriver::Open(group, DriverOptions(node.options_, node.starts_, opened_++),
                                       PortsOfDriver(node, group), std::move(observed)));
-  driver->OnLeadershipChange([&node, group, view = &driver->view()](bool is_leader, Term term) {
-    node.scheduler_.Note(is_leader ? "leads in term" : "follows in term", node.id(), term.value(),
-                         0, group);
-    if (is_leader) node.observer_.on_leader(node.id(), group, term, LogIndex(view->commit.load()));
-  });
+  driver->OnLeadershipChange(
+      [this, &node, group, view = &driver->view()](bool is_leader, Term term) {
+        node.scheduler_.Note(is_leader ? "leads in term" : "follows in term", node.id(),
+                             term.value(), 0, group);
+        if (node.options_.has_slow_apply) slow_apply_.OnLeadershipChange();
+        if (is_leader)
+          node.observer_.on_leader(node.id(), group, term, LogIndex(view->commit.load()));
+      });
   drivers_[group] = driver;
   // Others do not own it: calls that are in flight at death would keep it alive.
   std::shared_ptr<GroupDriver> lent(driver.get(), [](GroupDriver*) {});

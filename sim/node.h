@@ -39,6 +39,7 @@ struct SimNodeOptions {
   Duration election_spread =
       CoreOptions().election_timeout_max - CoreOptions().election_timeout_min;
   bool leases = true;
+  bool has_slow_apply = false;  // see SlowApply
   SnapshotPolicy snapshots;
   std::uint64_t log_tail_bytes = 0;
   std::size_t snapshot_chunk_bytes = 256;

@@ -15,12 +15,13 @@ constexpr Fault kFaults[] = {
     Fault::kUsurp,    Fault::kBlink,         Fault::kGracefulStop,   Fault::kTransfer,
     Fault::kPause,    Fault::kCutLinks,      Fault::kDegradeNetwork, Fault::kSlowDisk,
     Fault::kFailSync, Fault::kJumpClock,     Fault::kTempt,          Fault::kCreepingCut,
-    Fault::kSnapshot, Fault::kChangeMembers,
+    Fault::kSnapshot, Fault::kChangeMembers, Fault::kLastingCut,     Fault::kSlowApply,
 };
 
 std::vector<Fault> DrawFaults(Random& random, std::span<const Fault> without) {
   std::vector<Fault> faults;
   for (const Fault fault : kFaults) {
+    if (fault == Fault::kLastingCut || fault == Fault::kSlowApply) continue;
     const std::uint64_t weight = random.Chance(1, 3) ? 0 : 1 + random.Below(4);
     if (std::ranges::find(without, fault) != without.end()) continue;
     faults.insert(faults.end(), weight, fault);
@@ -54,6 +55,17 @@ void DrawSnapshots(SimScheduler& scheduler, Personality& drawn) {
   drawn.log_tail_bytes = random.Chance(1, 2) ? 0 : 1 + random.Below(4096);
   drawn.snapshot_chunk_bytes = random.Chance(1, 2) ? 64 : 4096;
   drawn.disk_full_one_in = random.Chance(1, 4) ? 2 + random.Below(8) : 0;
+}
+
+// From a stream of their own, so that a seed without them gives the run that it was kept for.
+void DrawLastingFaults(std::uint64_t seed, std::span<const Fault> without, Personality& drawn) {
+  constexpr std::uint64_t kStream = std::uint64_t{203'582} << 32;
+  Random random(seed ^ kStream);
+  const auto draw = [&](Fault fault) {
+    return random.Chance(1, 4) && std::ranges::count(without, fault) == 0;
+  };
+  drawn.has_lasting_cuts = draw(Fault::kLastingCut);
+  drawn.has_slow_apply = draw(Fault::kSlowApply);
 }
 
 }  // namespace
@@ -96,6 +108,10 @@ std::string_view ToString(Fault fault) {
       return "snapshot";
     case Fault::kChangeMembers:
       return "change-members";
+    case Fault::kLastingCut:
+      return "lasting-cut";
+    case Fault::kSlowApply:
+      return "slow-apply";
     case Fault::kHealNetwork:
       return "heal-network";
   }
@@ -112,7 +128,8 @@ std::span<const Fault> Faults() {
   return kFaults;
 }
 
-Personality DrawPersonality(SimScheduler& scheduler, std::span<const Fault> without) {
+Personality DrawPersonality(SimScheduler& scheduler, std::uint64_t seed,
+                            std::span<const Fault> without) {
   Random& random = scheduler.random();
   Personality drawn;
   drawn.calm_max = random.Chance(1, 3) ? scheduler.Between(milliseconds(400), seconds(1))
@@ -143,6 +160,7 @@ Personality DrawPersonality(SimScheduler& scheduler, std::span<const Fault> with
   if (std::ranges::count(drawn.faults, Fault::kChangeMembers) > 0) {
     drawn.spare_nodes = random.Below(3);
   }
+  DrawLastingFaults(seed, without, drawn);
   return drawn;
 }
 

@@ -36,6 +36,8 @@ enum class Fault : std::uint8_t {
   kJumpClock,
   kSnapshot,       // one or all take a snapshot
   kChangeMembers,  // nodes join the group, leave it, gain a vote or lose it
+  kLastingCut,     // one link stays cut for many seconds, whatever else happens
+  kSlowApply,      // entries are applied late, and between two reads of a command
   kHealNetwork,    // not quite a fault, but something that happens
 };
 
@@ -72,9 +74,13 @@ struct Personality {
   std::uint64_t disk_full_one_in = 0;  // 0: never
   std::size_t spare_nodes = 0;         // that are no members at first
   bool drifts_at_bound = false;        // every clock runs as fast or as slow as is allowed
+  // Faults that last for the whole run, and are not among `faults`:
+  bool has_lasting_cuts = false;
+  bool has_slow_apply = false;
 };
 
 // `without`: these faults do not happen.
-Personality DrawPersonality(SimScheduler& scheduler, std::span<const Fault> without);
+Personality DrawPersonality(SimScheduler& scheduler, std::uint64_t seed,
+                            std::span<const Fault> without);
 
 }  // namespace seshat

@@ -207,6 +207,25 @@ TEST(SimNetworkTest, ACutLinkLosesOneDirectionOnly) {
   EXPECT_EQ(heard, "b");
 }
 
+TEST(SimNetworkTest, ALastingCutLosesBothDirectionsAndOutlastsHealing) {
+  SimScheduler scheduler(1, false);
+  SimNetwork network(scheduler);
+  std::string heard;
+  const SimNetwork::Receiver receiver{
+      .on_message = [&](NodeId, const std::string& payload) { heard += payload; }, .on_call = {}};
+  network.Attach(NodeId(1), receiver);
+  network.Attach(NodeId(2), receiver);
+  network.SetLastingCut(NodeId(1), NodeId(2));
+  network.Heal();
+
+  network.Send(NodeId(1), NodeId(2), Channel::kControl, "a");
+  network.Send(NodeId(2), NodeId(1), Channel::kControl, "b");
+  network.Send(NodeId(3), NodeId(1), Channel::kControl, "c");
+  scheduler.RunUntil(std::chrono::seconds(1));
+
+  EXPECT_EQ(heard, "c");
+}
+
 // Node 1 calls node 2, which does with the call as the test says.
 struct SimCallTest : testing::Test {
   void Serve(std::function<void(SimNetwork::Replier)> serve) {

@@ -39,7 +39,7 @@ SimWorld::SimWorld(const SimOptions& options)
     : options_(options),
       scheduler_(options.seed, options.prints_trace),
       network_(scheduler_),
-      personality_(DrawPersonality(scheduler_, FaultsToSpare(options))) {
+      personality_(DrawPersonality(scheduler_, options.seed, FaultsToSpare(options))) {
   network_.OnSend([this](NodeId from, const std::string& payload) { OnSend(from, payload); });
 }
 
@@ -95,6 +95,7 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
   }
   SimClientOptions clients;
   clients.patience = personality_.patience;
+  clients.replaces_pages = personality_.has_slow_apply;
   clients.spreads_keys = options_.mode == SimMode::kShards;
   if (!clients.spreads_keys) {
     clients.writes_permille = personality_.writes_permille;
@@ -115,6 +116,7 @@ SimNodeOptions SimWorld::DrawNode(NodeId id) {
   node.inflight_messages_max = personality_.inflight_messages_max;
   node.election_spread = personality_.election_spread;
   node.cached_bytes_max = personality_.cached_bytes_max;
+  node.has_slow_apply = personality_.has_slow_apply;
   node.leases = personality_.leases;
   // One may still have in its log what others have cut off.
   const bool keeps_log = scheduler_.random().Chance(1, 3);
