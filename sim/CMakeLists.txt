@@ -7,6 +7,7 @@ add_library(seshat_sim_lib STATIC
   connection.cc
   disk.cc
   executor.cc
+  function_story.cc
   group_time_check.cc
   invariants.cc
   key_group.cc

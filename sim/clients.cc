@@ -40,7 +40,8 @@ SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes,
                         .queue = QueueStory(queue_),
                         .order = OrderStory(order_),
                         .relay = RelayStory(relays_),
-                        .token = TokenStory(tokens_)});
+                        .token = TokenStory(tokens_),
+                        .functions = FunctionStory(functions_)});
   }
 }
 
@@ -122,6 +123,8 @@ Story* SimClients::ChooseStoryOfSlots(Client& client) {
 
 Story* SimClients::ChooseStory(Client& client) {
   Random& random = scheduler_.random();
+  // Some do nothing else, and so are not held up when shard 1 is out of reach.
+  if (options_.calls_functions && client.number % 2 == 0) return &client.functions;
   if (favors_tokens_ && random.Chance(7, 8)) return &client.token;
   if (options_.replaces_pages && client.number > 5 && !is_lull_) return &client.pages;
   if (options_.spreads_keys && random.Chance(1, 2) && MayWrite(client)) {

@@ -14,6 +14,7 @@
 #include "append_history.h"
 #include "append_workload.h"
 #include "database_story.h"
+#include "function_story.h"
 #include "linearizability.h"
 #include "node.h"
 #include "order_story.h"
@@ -33,8 +34,9 @@ struct SimClientOptions {
   bool lulls = false;                                  // now and then nobody writes for a while
   Duration pause_max = std::chrono::milliseconds(20);  // between pipelines of a client
   Duration patience = std::chrono::seconds(1);         // then it hangs up
-  bool spreads_keys = false;    // commands use keys of different slots together
-  bool replaces_pages = false;  // PageStory
+  bool spreads_keys = false;     // commands use keys of different slots together
+  bool replaces_pages = false;   // PageStory
+  bool calls_functions = false;  // FunctionStory
 };
 
 // Each client has one connection and one pipeline of a few commands under way at a time. When its
@@ -96,6 +98,7 @@ class SimClients {
     OrderStory order;
     RelayStory relay;
     TokenStory token;
+    FunctionStory functions;
     DatabaseStory database = {};
     PageStory pages = {};
     Story* story = nullptr;     // that awaits replies
@@ -135,6 +138,7 @@ class SimClients {
   SharedOrder order_;
   Relays relays_;
   SharedTokens tokens_;
+  SharedFunctions functions_;
   std::vector<Client> clients_;
   std::vector<ClientOperation> history_;
   std::vector<AppendTransaction> append_history_;

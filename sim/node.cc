@@ -76,6 +76,7 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   // some while there is no other leader yet, some from the next.
   const bool is_hasty = Random(node.seed - start).Chance(1, 2);
   options.leaderless_wait = std::chrono::milliseconds(is_hasty ? 300 : 2000);
+  options.leases = node.leases;
   options.move_chunk_bytes = node.move_chunk_bytes;
   options.move_bytes_per_second_max = node.move_bytes_per_second_max;
   return options;

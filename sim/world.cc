@@ -97,6 +97,7 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
   clients.patience = personality_.patience;
   clients.replaces_pages = personality_.has_slow_apply;
   clients.spreads_keys = options_.mode == SimMode::kShards;
+  clients.calls_functions = clients.spreads_keys && options_.seed % 4 == 0;
   if (!clients.spreads_keys) {
     clients.writes_permille = personality_.writes_permille;
     clients.lulls = personality_.lulls;

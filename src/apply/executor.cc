@@ -16,6 +16,7 @@
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/script_leases.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
@@ -381,9 +382,9 @@ std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& 
 const CommandTable& DataCommandTable() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(),
-                {ClusterPasswordCommands(), KeySubcommands(), RoundCommands(), SessionCommands(),
-                 ShardCommands(), ShardReadCommands(), WaitingCommands()});
+    rows.insert(rows.end(), {ClusterPasswordCommands(), KeySubcommands(), RoundCommands(),
+                             ScriptLeaseCommands(), SessionCommands(), ShardCommands(),
+                             ShardReadCommands(), WaitingCommands()});
     return rows;
   }());
   return table;

@@ -5,6 +5,7 @@
 #include "command_runs.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/script_leases.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
@@ -51,6 +52,15 @@ auto Uncharged(Keyspace& rows, const Run& run) -> Result<decltype(run())> {
   auto result = Guarded(run);
   rows.budget() = budget;
   return result;
+}
+
+// Before a change of texts. No lease can come between this check and the change: it would change
+// the revision that a round expects, and a batch has locked the texts.
+Status InterruptIfLeased(Keyspace& rows, std::optional<TurnedAway>& interruption) {
+  SESHAT_TRY_ASSIGN(const ScriptLeases leases,
+                    Uncharged(rows, [&] { return ScriptLeases::Read(rows); }));
+  if (!interruption && !leases.ids.empty()) interruption = kTextsAreLeased;
+  return {};
 }
 
 // The rows of a group as of the first read. Entries may be applied while a round runs, such as
@@ -114,7 +124,7 @@ class RoundRows final : public RowSource {
   RowSource& SourceOf(std::string_view row_key) {
     const bool is_text = row_key.starts_with(kScriptRowPrefix) ||
                          row_key.starts_with(kLibraryRowPrefix) ||
-                         row_key.starts_with(kUserRowPrefix);
+                         row_key.starts_with(kUserRowPrefix) || row_key == kScriptLeasesRowKey;
     if (is_text) return texts_;
     return row_key.starts_with(kSessionRowPrefix) ? stored_ : others_;
   }
@@ -237,6 +247,10 @@ Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) 
 
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
   lists_reads_ = command.origin.lists_reads && gathered_ == nullptr;
+  // A batch cannot undo the first part of a transaction, so it asks before it begins.
+  if (gathered_ != nullptr && command.origin.runs_scripts && ScopeOf(command, table).texts) {
+    SESHAT_TRY(InterruptIfLeased(rows_, interruption_));
+  }
   return Uncharged(rows_, [&] {
     const ShardState& shard = rows_.applied().shard;
     if (KeptReplies(rows_, command.origin.session).IsBehindTurnedAway(command.origin)) {
@@ -448,11 +462,13 @@ Result<Reply> ScriptRound::RunOwn(const std::vector<std::string_view>& arguments
 }
 
 Result<Reply> ScriptRound::SetText(TextKind kind, std::string_view name, std::string_view text) {
+  SESHAT_TRY(InterruptIfLeased(rows_, interruption_));
   if (kind == TextKind::kUser) return RunOwn({"seshat.setuser", name, text});
   return RunOwn({"seshat.settext", WordOf(kind), name, text});
 }
 
 Result<Reply> ScriptRound::ClearTexts(TextKind kind) {
+  SESHAT_TRY(InterruptIfLeased(rows_, interruption_));
   return RunOwn({"seshat.cleartexts", WordOf(kind)});
 }
 

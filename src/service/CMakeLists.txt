@@ -9,7 +9,7 @@ seshat_layer(service
     routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
-    routing/call_result.cc routing/space_check.cc routing/stage.cc routing/write_stage.cc
+    routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc routing/write_stage.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
     events/sentinel_watch.cc
@@ -50,6 +50,7 @@ seshat_layer(service
 if(SESHAT_TESTS)
   seshat_test(shards_test
     SOURCES cross_shard/batches_test.cc cross_shard/shards_test.cc cross_shard/spanning_reads_test.cc
+      cross_shard/script_leases_test.cc
     LIBRARIES seshat_test_node seshat_test_shard)
 endif()
 

@@ -18,6 +18,7 @@
 #include "handlers/node_commands.h"
 #include "routing/forward_receiver.h"
 #include "routing/io_lane.h"
+#include "routing/script_lease.h"
 #include "seshat/base/check.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/ports/periodic_task.h"
@@ -89,8 +90,9 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   const std::shared_ptr<IoLane> background = LaneOf(*ports.background, *env);
   const auto feeds = std::make_shared<EventFeeds>(*routing, background);
   routing->events = feeds;
+  const auto lease = std::make_shared<ScriptLease>(*routing, background);
   node_ = std::make_shared<Subsystems>(Subsystems{
-      *env, *clients, routing, *feeds, std::make_shared<ScriptRunner>(*env, *clients),
+      *env, *clients, routing, *feeds, std::make_shared<ScriptRunner>(*env, *clients, lease),
       options.redis_mode == RedisMode::kSentinel ? std::make_shared<SentinelWatch>(*routing)
                                                  : nullptr});
   const std::shared_ptr<IoLane> peers =
@@ -125,7 +127,8 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
       *node_->routing, id, group,
       [scripts = node_->scripts, id, group, limits = info->limits](const auto& commands) {
         return scripts->Run(commands, id, *group, limits);
-      });
+      },
+      node_->scripts->lease());
   const auto propose = std::bind_front(&ProposalGate::ProposeInternal, gate);
   auto expiry = std::make_shared<ExpiryDriver>(id, group, info,
                                                ExpiryPorts{.clock = ports.clock,

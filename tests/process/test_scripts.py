@@ -120,3 +120,28 @@ def test_a_node_survives_when_the_next_leader_deletes_what_its_script_reads(tmp_
 
         assert admin.call("SCRIPT", "KILL") == b"OK"
         assert reply.result() == b"gone", "it runs again on the new leader"
+
+
+def test_a_replaced_function_runs_on_no_shard_even_if_a_lease_holder_was_frozen(tmp_path):
+    def load(version):
+        leader.client().function_load(
+            f"#!lua name=lib\nredis.register_function('f', function() return {version} end)",
+            replace=True)
+
+    def versions(node):
+        client = node.client()
+        return {client.fcall("f", 1, f"key{i}") for i in range(40)}
+
+    with Cluster(tmp_path, shards=4) as cluster:
+        leader = cluster.leader()
+        holder = wait_until(
+            lambda: {cluster.leader_of(key) for key in "abcdefgh"} - {leader}, 30,
+            "another node leads a shard").pop()
+        load(1)
+        assert versions(holder) == {1}
+
+        holder.pause()
+        load(2)
+        holder.resume()
+
+        assert versions(holder) == versions(leader) == {2}

@@ -53,6 +53,7 @@ static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   options.debug_is_on = config.enable_debug_command != DebugAccess::kNo;
   options.debug_is_local = config.enable_debug_command == DebugAccess::kLocal;
   options.reads_are_stale = config.read_mode == ReadMode::kStale;
+  options.leases = config.read_mode != ReadMode::kQuorum;
   options.redis_mode = config.redis_mode;
   options.sentinel_name = config.sentinel_name;
   options.sentinel_down_after = 2 * std::chrono::milliseconds(config.election_timeout_max_ms);

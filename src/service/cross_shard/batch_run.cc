@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/apply/script_leases.h"
 #include "seshat/base/try.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -92,6 +93,7 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
 Result<CommandOutcome> BatchRun::Execute(BatchCommand& command, bool& was_stopped) {
   const DataCommand& decoded = command.decoded;
   SESHAT_TRY_ASSIGN(const bool is_admitted, round_->Admit(decoded, env_.commands));
+  if (round_->interruption() == kTextsAreLeased) scripts_.lease()->RevokeAll();
   if (!is_admitted) return CommandOutcome::Applied(ReplyOf(*round_->interruption()));
   if (command.verdict) return CommandOutcome::Applied(*command.verdict);
   bool has_changed = command.has_changed_watch;

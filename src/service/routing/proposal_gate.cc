@@ -59,7 +59,7 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
               .held_until = HoldDeadline(routing_.env.options, deadline),
               .may_skip_log = may_skip_log};
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
-  if (!batch.has_scripts || id_ == kFirstDataGroup) {
+  if (!batch.has_scripts || id_ == kFirstDataGroup || lease_->Covers(batch.commands)) {
     if (PassOrHold(batch)) Send(std::move(batch));
     return;
   }

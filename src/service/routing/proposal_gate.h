@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "routing/routing.h"
+#include "routing/script_lease.h"
 #include "seshat/base/mutex.h"
 #include "seshat/ports/executor.h"
 #include "seshat/replica/command_waiter.h"
@@ -44,13 +45,15 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
  public:
   using Done = UniqueFunction<void(std::vector<CommandOutcome>)>;
 
-  // `run_scripts` is called on ServicePorts::scripts. Lifetime: `routing` outlives every call.
+  // `run_scripts` is called on ServicePorts::scripts. Shard 1 needs no `lease`.
+  // Lifetime: `routing` outlives every call.
   ProposalGate(Routing& routing, GroupId id, std::shared_ptr<ShardGroup> group,
-               RunScripts run_scripts)
+               RunScripts run_scripts, std::shared_ptr<ScriptLease> lease = nullptr)
       : routing_(routing),
         group_(std::move(group)),
         id_(id),
-        run_scripts_(std::move(run_scripts)) {}
+        run_scripts_(std::move(run_scripts)),
+        lease_(std::move(lease)) {}
 
   // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
   // if they still wait at its HoldDeadline, or a script on this node is busy (the message is BUSY).
@@ -114,6 +117,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   const std::shared_ptr<ShardGroup> group_;
   const GroupId id_;
   const RunScripts run_scripts_;
+  const std::shared_ptr<ScriptLease> lease_;
   std::atomic<std::size_t> bytes_in_flight_{0};
 
   Mutex mutex_;

@@ -8,6 +8,7 @@
 
 #include "clients/command_text.h"
 #include "clients/owned_arguments.h"
+#include "seshat/apply/script_leases.h"
 #include "seshat/base/check.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
@@ -318,6 +319,10 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     Reply& reply = outcomes.back().reply;
     const std::optional<TurnedAway> why = round_->interruption();
     if (why) reply = ReplyOf(*why);
+    if (why == kTextsAreLeased) {
+      lease_->RevokeAll();
+      libraries_are_read_ = false;  // the command may have changed `libraries_`
+    }
     const bool was_stopped = std::exchange(was_stopped_, false);
     const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
     if (was_stopped || must_undo) stopped.emplace(i, reply);
@@ -432,7 +437,7 @@ Reply ScriptRunner::LoadScript(Arguments arguments) {
   if (!known) {
     if (std::optional<Reply> refusal = RefusalOf(TextKind::kScript, arguments[2])) return *refusal;
     Take(round_->SetText(TextKind::kScript, script->sha1, arguments[2]));
-    loaded_count_.fetch_add(1, std::memory_order_relaxed);
+    if (!round_->interruption()) loaded_count_.fetch_add(1, std::memory_order_relaxed);
   }
   return Reply::Bulk(script->sha1);
 }

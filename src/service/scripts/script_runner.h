@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "clients/local_clients.h"
@@ -39,9 +40,12 @@ class ScriptCaller {
 // Threads: one at a time, which may block.
 class ScriptRunner {
  public:
-  // Lifetime: both outlive every call.
-  ScriptRunner(const Environment& env, LocalClients& clients)
-      : env_(env), clients_(clients), random_(env.options.first_session) {}
+  // Lifetime: `env` and `clients` outlive every call.
+  ScriptRunner(const Environment& env, LocalClients& clients, std::shared_ptr<ScriptLease> lease)
+      : env_(env),
+        clients_(clients),
+        lease_(std::move(lease)),
+        random_(env.options.first_session) {}
 
   // Runs encoded commands one after the other. Ends early once the round is large: the commands
   // without an outcome are for the next round.
@@ -60,6 +64,7 @@ class ScriptRunner {
   std::size_t script_count() const { return loaded_count_.load() + recent_.size(); }
   // Thread-safe.
   RecentScripts& recent() { return recent_; }
+  const std::shared_ptr<ScriptLease>& lease() const { return lease_; }
 
   // For NodePolicy::before_log, within a round.
   Reply Eval(Arguments arguments);
@@ -139,6 +144,7 @@ class ScriptRunner {
 
   const Environment& env_;
   LocalClients& clients_;
+  const std::shared_ptr<ScriptLease> lease_;
   RecentScripts recent_;
   Random random_;
   std::unique_ptr<ScriptEngine> engine_;  // made when first needed

@@ -48,6 +48,7 @@ struct ServiceOptions {
   bool debug_is_on = false;      // DEBUG
   bool debug_is_local = false;   // only from this machine
   bool reads_are_stale = false;  // they show what this node has applied, and ask nobody
+  bool leases = true;            // false: scripts rely on no clock, and always ask shard 1
 
   RedisMode redis_mode = RedisMode::kHybrid;
   std::string sentinel_name = "mymaster";
