@@ -9,7 +9,7 @@ seshat_layer(service
     routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
-    routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc routing/write_stage.cc
+    routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc routing/subscriber_directory.cc routing/write_stage.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
     events/sentinel_watch.cc

@@ -57,3 +57,20 @@ def test_subscribers_of_nodes_that_live_are_not_cut_off(cluster):
     leader.kill()
     assert publisher.client().publish("c", "still here") == 1
     assert receive(listener, 1) == [b"still here"]
+
+
+def test_new_subscribers_miss_nothing_beside_or_on_a_node_that_freezes(cluster):
+    leader = cluster.leader()
+    frozen, healthy = cluster.others(leader)
+    publisher = leader.client()
+    assert publisher.publish("other", "to nobody") == 0
+    frozen.pause()
+    beside = subscribe(healthy, "c")
+    assert publisher.publish("c", "first") == 1
+    assert receive(beside, 1) == [b"first"]
+
+    frozen.resume()
+    thawed = subscribe(frozen, "d")
+    wait_until(lambda: publisher.pubsub_numsub("d") == [(b"d", 1)], 10, "a connection to the node")
+    assert publisher.publish("d", "second") == 1
+    assert receive(thawed, 1) == [b"second"]

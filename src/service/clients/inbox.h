@@ -21,8 +21,9 @@ enum class ClientOrder {
   kCheckSubscriptions,  // its user may have lost channels
   kStopWaiting,
   kStopWaitingWithError,
-  kLeaveQueue,  // the node stops or departs
-  kGoOn,        // CLIENT PAUSE may have ended
+  kLeaveQueue,     // the node stops or departs
+  kGoOn,           // CLIENT PAUSE may have ended
+  kReleaseOutput,  // see Session::holds_output
 };
 
 // Where a client gets what is no reply: messages of channels.

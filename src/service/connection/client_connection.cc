@@ -91,6 +91,7 @@ std::size_t ClientConnection::RequestBytesMax() const {
 }
 
 std::size_t ClientConnection::InFlight() const {
+  if (session_.holds_output) return replies_.in_flight() + 1;
   if (!blocked_.is_waiting()) return replies_.in_flight();
   return node_.feeds.is_leaving() ? 1 : 0;  // see LeaveQueueIfLeaving
 }
@@ -265,6 +266,9 @@ void ClientConnection::Obey(ClientOrder order) {
       return blocked_.Stop(WaitingEnd::kError);
     case ClientOrder::kLeaveQueue:
       return LeaveQueueIfLeaving();
+    case ClientOrder::kReleaseOutput:
+      replies_.ReleaseOutput();
+      return ChargeMemory();
     case ClientOrder::kGoOn:
       if (!IsIdle()) return;
       return Resume([] { return true; });
@@ -295,6 +299,7 @@ bool ClientConnection::KeepsAccess() const {
 
 void ClientConnection::Close() {
   closing_ = true;
+  replies_.ReleaseOutput();
   sink_.CloseAfterFlush();
 }
 
@@ -308,7 +313,7 @@ void ClientConnection::Flush() {
   ChargeMemory();
   if (closing_ && dispatcher_.stage() == nullptr && !closed_) {
     replies_.RemoveInFlight(replies_.in_flight());
-    sink_.CloseAfterFlush();
+    Close();
   }
 }
 

@@ -10,6 +10,8 @@ namespace {
 // Replies are handed on once they are this long: the sink drops what is over the client's limit, so
 // that a turn full of reads of large values does not gather them all here first.
 constexpr std::size_t kSendBytes = 1 << 20;
+// Held output is not charged to the client's memory, so more than this ends the hold.
+constexpr std::size_t kHeldOutputBytesMax = 64 << 10;
 constexpr std::size_t kFramingBytes = 8;
 constexpr std::size_t kReservedBytesMax = 4 << 10;
 
@@ -59,7 +61,13 @@ bool ReplyWriter::DropsReply(const CommandSpec* spec) {
 }
 
 void ReplyWriter::SendIfAbove(std::size_t bytes) {
-  if (out_.size() > bytes) sink_.Send(std::exchange(out_, {}));
+  if (out_.size() <= (session_.holds_output ? kHeldOutputBytesMax : bytes)) return;
+  session_.holds_output = false;
+  sink_.Send(std::exchange(out_, {}));
+}
+
+void ReplyWriter::ReleaseOutput() {
+  if (std::exchange(session_.holds_output, false)) SendIfAbove(0);
 }
 
 void ReplyWriter::Flush() {
@@ -92,6 +100,10 @@ void ReplyWriter::Deliver(const Reply& message, bool awaits_reply) {
     EncodeReply(Reply::Push({Reply::Bulk("message"), Reply::Bulk("__redis__:invalidate"),
                              message.items.back()}),
                 session_.version, bytes);
+  }
+  if (session_.holds_output) {
+    out_ += bytes;
+    return SendIfAbove(0);
   }
   if (!bytes.empty()) sink_.Send(std::move(bytes));
 }

@@ -28,6 +28,8 @@ class ReplyWriter {
   void WriteProtocolError(std::string_view error) { EncodeError(error, out_); }
   std::size_t buffered_bytes() const { return out_.size(); }
   void Flush();
+  // Ends Session::holds_output.
+  void ReleaseOutput();
 
   // A message of a channel, or an invalidation. The latter may be about a command that is running:
   // if `awaits_reply`, it is held until SendHeldMessages.

@@ -70,6 +70,9 @@ struct Session {
   std::vector<Reply> first_replies = {};       // of a command that has several: all but the last
   std::vector<Reply> replies_after_exec = {};  // those that do not fit in its array
   std::size_t subscription_bytes = 0;          // in memory, about
+  // Until the other nodes know that this one has subscribers. Commands run meanwhile, since some
+  // clients do not wait for the reply to SUBSCRIBE.
+  bool holds_output = false;
 
   bool IsSubscribed() const {
     return !subscriptions[0].empty() || !subscriptions[1].empty() || !subscriptions[2].empty();

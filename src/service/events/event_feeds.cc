@@ -121,6 +121,7 @@ void EventFeeds::Refresh() {
 
 void EventFeeds::Tick() {
   Refresh();
+  routing_.subscribers.Tick();
   const MonotonicTime now = routing_.env.Now();
   const bool drops = now >= next_drop_;
   if (drops) next_drop_ = now + kEventLifetime;

@@ -58,6 +58,10 @@ Reply Subscribe(Session& session, Arguments arguments) {
     }
     replies.push_back(CountedReply(session, kKind, "subscribe", Reply::Bulk(std::string(name))));
   }
+  if (!session.holds_output) {
+    session.holds_output = session.node->routing->subscribers.Announce(
+        session.inbox->Later(ClientOrder::kReleaseOutput));
+  }
   return LastOf(session, std::move(replies));
 }
 

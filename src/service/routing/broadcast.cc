@@ -2,6 +2,8 @@
 
 #include <chrono>
 #include <cstddef>
+#include <list>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -9,14 +11,6 @@
 #include "seshat/ports/turn.h"
 
 namespace seshat {
-
-// Threads: owned by its lane's executor.
-struct BroadcastBatch {
-  std::vector<std::string> commands;
-  std::vector<Future<std::vector<Reply>>::Promise> promises;  // one for each command
-  std::size_t bytes = 0;
-};
-
 namespace {
 
 constexpr Duration kNodeTimeout = std::chrono::seconds(1);
@@ -24,54 +18,169 @@ constexpr std::size_t kBroadcastBytesMax = 64 << 10;
 // Below it a node takes a request of several commands for writes.
 constexpr FeatureLevel kFeatureLevelBroadcastBatches = kFeatureLevelBounded;
 
-Future<bool> SendToOtherNodes(ShardCalls calls, BroadcastBatch batch) {
-  if (batch.commands.empty()) co_return true;
-  const std::string request =
-      EncodePeerRequest(ForwardRequest{.group = kFirstDataGroup,
-                                       .commands = std::move(batch.commands),
-                                       .version = RespVersion::kResp3,
-                                       .time_left = kNodeTimeout});
-  const std::shared_ptr<const RoutingTable> table = calls.table();
-  std::vector<Future<ForwardReply>> answers;
-  for (const ClusterMember& member : table->state().members) {
-    if (member.id == calls.env().options.node) continue;
-    calls.routing().Forward(member.id, request, calls.Now() + kNodeTimeout,
-                            calls.lane().Bind(PromiseOf(answers.emplace_back())));
-  }
-  std::vector<std::vector<Reply>> replies(batch.promises.size());
-  for (const Future<ForwardReply>& pending : answers) {
-    const ForwardReply answer = co_await pending;
-    if (answer.replies.size() != replies.size()) continue;
-    for (std::size_t i = 0; i < replies.size(); ++i) {
-      replies[i].push_back(DecodeForwardedReply(answer.replies[i]));
-    }
-  }
-  for (std::size_t i = 0; i < replies.size(); ++i) batch.promises[i](std::move(replies[i]));
-  co_return true;
-}
+// A node without subscribers is awaited until its oldest unanswered request has this age. So a
+// healthy node counts even a subscriber that it has not announced yet.
+constexpr Duration kNodeLateAfter = std::chrono::milliseconds(20);
+// Publishers that do not wait for a node would fill its connection. If it has no subscribers, it
+// gets no more while its backlog is this old and has one of these sizes.
+constexpr Duration kNodeStalledAfter = std::chrono::milliseconds(250);
+constexpr std::size_t kUnansweredRequestsMax = 1024;
+constexpr std::size_t kUnansweredBytesMax = 4 << 20;
 
 }  // namespace
 
-Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
-                                     Arguments arguments) {
-  std::shared_ptr<BroadcastBatch> batch = calls.lane().broadcast_batch().lock();
-  if (batch == nullptr) calls.lane().broadcast_batch() = batch = std::make_shared<BroadcastBatch>();
-  const auto send = [calls, batch] { SendToOtherNodes(calls, std::exchange(*batch, {})); };
+// The broadcasts of one lane. It lives while any is in flight.
+// Threads: owned by the lane's executor.
+class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
+ public:
+  explicit Broadcaster(ShardCalls calls) : calls_(std::move(calls)) {}
+
+  Future<std::vector<Reply>> Add(const CommandSpec& spec, Arguments arguments);
+
+ private:
+  // Commands that share one request to each node.
+  struct SharedCommands {
+    // One node has answered, or is no longer awaited.
+    void CountDown() {
+      if (--awaited > 0) return;
+      for (std::size_t i = 0; i < promises.size(); ++i) promises[i](std::move(replies[i]));
+    }
+
+    std::vector<std::string> commands;
+    std::vector<Future<std::vector<Reply>>::Promise> promises;  // one for each command
+    std::vector<std::vector<Reply>> replies;                    // likewise
+    std::size_t bytes = 0;
+    bool is_pubsub = false;
+    std::size_t awaited = 1;  // nodes, and Send itself
+  };
+  struct Unanswered {
+    MonotonicTime sent_at = {};
+    std::size_t bytes = 0;
+    std::shared_ptr<SharedCommands> waiter = {};  // null: the answer is not awaited
+  };
+  struct NodeBacklog {
+    std::list<Unanswered> requests;  // oldest first
+    std::size_t bytes = 0;
+  };
+
+  void Send();
+  void SendTo(NodeId node, const std::string& request,
+              const std::shared_ptr<SharedCommands>& batch);
+  void OnAnswer(NodeId node, std::list<Unanswered>::iterator request, const ForwardReply& answer);
+  bool LagsWithoutSubscribers(NodeId node, Duration lag);
+  // One timer serves all requests.
+  void ArmTimer();
+  void StopAwaitingLateNodes();
+
+  const ShardCalls calls_;
+  std::shared_ptr<SharedCommands> next_;  // leaves when the turn ends
+  std::map<NodeId, NodeBacklog> backlogs_;
+  bool is_timer_armed_ = false;
+};
+
+Future<std::vector<Reply>> Broadcaster::Add(const CommandSpec& spec, Arguments arguments) {
   std::string command = EncodeClientCommand(0, arguments);
   // The replies of other commands may be large.
   const bool may_share = spec.node.channels == ChannelArguments::kFirst &&
-                         calls.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
-  if (!may_share || batch->bytes + command.size() > kBroadcastBytesMax) send();
+                         calls_.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
+  while (next_ && (!may_share || next_->bytes + command.size() > kBroadcastBytesMax)) Send();
+  if (!next_) next_ = std::make_shared<SharedCommands>();
   Future<std::vector<Reply>> replies;
-  batch->bytes += command.size();
-  batch->commands.push_back(std::move(command));
-  batch->promises.push_back(PromiseOf(replies));
+  next_->is_pubsub = Has(spec.flags, CommandFlag::kPubSub);
+  next_->bytes += command.size();
+  next_->commands.push_back(std::move(command));
+  next_->promises.push_back(PromiseOf(replies));
+  next_->replies.emplace_back();
   if (may_share) {
-    Turn::Defer(Turn::Step::kWork, batch.get(), send);
+    Turn::Defer(Turn::Step::kWork, this, [self = shared_from_this()] { self->Send(); });
   } else {
-    send();
+    Send();
   }
   return replies;
+}
+
+void Broadcaster::Send() {
+  const std::shared_ptr<SharedCommands> batch = std::exchange(next_, nullptr);
+  if (!batch) return;
+  const std::string request =
+      EncodePeerRequest(ForwardRequest{.group = kFirstDataGroup,
+                                       .commands = std::move(batch->commands),
+                                       .version = RespVersion::kResp3,
+                                       .time_left = kNodeTimeout});
+  const std::shared_ptr<const RoutingTable> table = calls_.table();
+  for (const ClusterMember& member : table->state().members) {
+    if (member.id != calls_.env().options.node) SendTo(member.id, request, batch);
+  }
+  batch->CountDown();
+}
+
+void Broadcaster::SendTo(NodeId node, const std::string& request,
+                         const std::shared_ptr<SharedCommands>& batch) {
+  NodeBacklog& backlog = backlogs_[node];
+  const bool is_awaited = !batch->is_pubsub || !LagsWithoutSubscribers(node, kNodeLateAfter);
+  const bool is_full =
+      backlog.requests.size() >= kUnansweredRequestsMax || backlog.bytes >= kUnansweredBytesMax;
+  if (!is_awaited && is_full && LagsWithoutSubscribers(node, kNodeStalledAfter)) return;
+  const auto sent = backlog.requests.insert(
+      backlog.requests.end(), Unanswered{.sent_at = calls_.Now(), .bytes = request.size()});
+  backlog.bytes += sent->bytes;
+  if (is_awaited) {
+    sent->waiter = batch;
+    ++batch->awaited;
+    ArmTimer();
+  }
+  calls_.routing().Forward(
+      node, request, sent->sent_at + kNodeTimeout,
+      calls_.lane().Bind([self = shared_from_this(), node, sent](const ForwardReply& answer) {
+        self->OnAnswer(node, sent, answer);
+      }));
+}
+
+void Broadcaster::OnAnswer(NodeId node, std::list<Unanswered>::iterator request,
+                           const ForwardReply& answer) {
+  const std::shared_ptr<SharedCommands> batch = std::move(request->waiter);
+  NodeBacklog& backlog = backlogs_[node];
+  backlog.bytes -= request->bytes;
+  backlog.requests.erase(request);
+  if (!batch) return;
+  if (answer.replies.size() == batch->replies.size()) {
+    for (std::size_t i = 0; i < answer.replies.size(); ++i) {
+      batch->replies[i].push_back(DecodeForwardedReply(answer.replies[i]));
+    }
+  }
+  batch->CountDown();
+}
+
+bool Broadcaster::LagsWithoutSubscribers(NodeId node, Duration lag) {
+  const std::list<Unanswered>& requests = backlogs_[node].requests;
+  return !requests.empty() && calls_.Now() - requests.front().sent_at >= lag &&
+         !calls_.routing().subscribers.MayHaveSubscribers(node);
+}
+
+void Broadcaster::ArmTimer() {
+  if (std::exchange(is_timer_armed_, true)) return;
+  calls_.lane().PushAt(calls_.Now() + kNodeLateAfter,
+                       [self = shared_from_this()] { self->StopAwaitingLateNodes(); });
+}
+
+void Broadcaster::StopAwaitingLateNodes() {
+  is_timer_armed_ = false;
+  std::vector<std::shared_ptr<SharedCommands>> released;
+  for (auto& [node, backlog] : backlogs_) {
+    const bool is_late = LagsWithoutSubscribers(node, kNodeLateAfter);
+    for (Unanswered& request : backlog.requests) {
+      if (!request.waiter || !request.waiter->is_pubsub) continue;
+      is_late ? released.push_back(std::exchange(request.waiter, nullptr)) : ArmTimer();
+    }
+  }
+  for (const auto& batch : released) batch->CountDown();  // may start further broadcasts
+}
+
+Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
+                                     Arguments arguments) {
+  std::shared_ptr<Broadcaster> broadcaster = calls.lane().broadcaster().lock();
+  if (!broadcaster) calls.lane().broadcaster() = broadcaster = std::make_shared<Broadcaster>(calls);
+  return broadcaster->Add(spec, arguments);
 }
 
 }  // namespace seshat

@@ -10,7 +10,7 @@ namespace seshat {
 
 // Sends the command to all other nodes, and gives the replies of those that answer within a second.
 // The messages that a lane publishes in one turn share one request to each node, and keep their
-// order.
+// order. Pub/sub commands do not wait for a slow node that has no subscribers.
 Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
                                      Arguments arguments);
 

@@ -1,6 +1,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <variant>
+
 #include "seshat/ports/turn.h"
 #include "test_node.h"
 
@@ -109,6 +114,121 @@ TEST_F(BroadcastTest, MessagesFromOtherNodesDoNotDelayAFirstSubscription) {
   second_.Run({"PUBLISH", "a", "heard"});
 
   EXPECT_THAT(first_.Received(), testing::HasSubstr("heard"));
+}
+
+// Nodes 2 and 3 have said that they have no subscribers, and answer only when a test says so.
+class SlowNodesTest : public BroadcastTest {
+ protected:
+  SlowNodesTest() {
+    for (const NodeId from : {NodeId(2), NodeId(3)}) Tell({from, 7, 5, false});
+    node_.transport.answers_at_once = nullptr;
+  }
+  void Tell(const SubscriberNotice& notice) {
+    node_.service().OnCall(notice.node, EncodePeerRequest(NodeQuestion{.subscribers = notice}),
+                           [](const std::string&) {});
+  }
+  // The reply that comes long before the timeout.
+  std::string PublishAndWait(const std::string& message = "m") {
+    const std::string reply = first_.Run({"PUBLISH", "a", message});
+    node_.loop.Advance(std::chrono::milliseconds(50));
+    return reply + first_.Received();
+  }
+  // Times out all notices, and returns what the last one said.
+  std::optional<bool> FailNotices() {
+    std::optional<bool> said;
+    while (!node_.transport.calls.empty()) {
+      TestTransport::PendingCall call = node_.transport.TakeCall();
+      said = std::get<NodeQuestion>(*DecodePeerRequest(call.request)).subscribers->has_subscribers;
+      call.done(MakeError(ErrorCode::kOutcomeUnknown, "timeout"));
+    }
+    node_.loop.Run();
+    return said;
+  }
+};
+
+TEST_F(SlowNodesTest, TheyGetEachMessageButDelayOnlyTheFirst) {
+  EXPECT_EQ(PublishAndWait(), ":0\r\n");
+
+  EXPECT_EQ(first_.Run({"PUBLISH", "a", "m"}), ":0\r\n");
+  EXPECT_EQ(node_.transport.calls.size(), 4U);
+}
+
+TEST_F(SlowNodesTest, APromptAnswerCountsASubscriberThatWasNotAnnounced) {
+  first_.Run({"PUBLISH", "a", "m"});
+
+  Answer({":0\r\n"});
+  Answer({":1\r\n"});
+
+  EXPECT_EQ(first_.Received(), ":1\r\n");
+}
+
+TEST_F(SlowNodesTest, OneWithSubscribersIsAwaitedDespiteAnOvertakenNotice) {
+  Tell({NodeId(2), 7, 9, true});
+  Tell({NodeId(2), 7, 8, false});
+
+  EXPECT_EQ(PublishAndWait(), "");
+  Answer({":1\r\n"});
+  EXPECT_EQ(first_.Received(), ":1\r\n");
+}
+
+TEST_F(SlowNodesTest, TheFirstNoticeAfterARestartCounts) {
+  Tell({NodeId(2), 8, 1, true});
+
+  EXPECT_EQ(PublishAndWait(), "");
+}
+
+TEST_F(SlowNodesTest, ALargeBacklogGrowsOnlyForASubscriber) {
+  for (int i = 0; i < 8; ++i) PublishAndWait(std::string(1 << 20, 'x'));
+  const std::size_t sent = node_.transport.calls.size();
+  Tell({NodeId(2), 7, 6, true});
+
+  first_.Run({"PUBLISH", "a", "m"});
+
+  EXPECT_EQ(node_.transport.calls.size(), sent + 1);
+  EXPECT_EQ(node_.transport.calls.back().to, NodeId(2));
+}
+
+TEST_F(SlowNodesTest, FirstSubscriptionsWorkAtOnceAndAreConfirmedAfterTheAnnouncement) {
+  EXPECT_EQ(first_.Run({"SUBSCRIBE", "a"}), "");
+  EXPECT_EQ(first_.Run({"SUBSCRIBE", "b"}), "");
+  EXPECT_EQ(second_.Run({"PSUBSCRIBE", "c*"}), "");
+  const ForwardRequest request{.group = kFirstDataGroup,
+                               .commands = {EncodedCommand({"PUBLISH", "b", "heard"})}};
+  node_.service().OnCall(NodeId(2), EncodePeerRequest(request), [](const std::string&) {});
+  node_.loop.Run();
+
+  EXPECT_EQ(FailNotices(), true);
+
+  EXPECT_THAT(first_.Received(), testing::ContainsRegex("subscribe.*subscribe.*heard"));
+  EXPECT_NE(second_.Received(), "");
+  EXPECT_NE(second_.Run({"SUBSCRIBE", "d"}), "");
+}
+
+TEST_F(SlowNodesTest, QuitLosesNoHeldReply) {
+  EXPECT_THAT(first_.Pipeline({{"SUBSCRIBE", "a"}, {"QUIT"}}),
+              testing::ContainsRegex("subscribe.*OK"));
+}
+
+TEST_F(SlowNodesTest, ANodeSaysWhenItsLastSubscriberIsGoneAndAnnouncesTheNext) {
+  first_.Run({"SUBSCRIBE", "a"});
+  FailNotices();
+  node_.loop.Advance(std::chrono::seconds(5));
+  EXPECT_EQ(FailNotices(), true);
+
+  first_.Disconnect();
+  node_.loop.Advance(std::chrono::seconds(5));
+
+  EXPECT_EQ(FailNotices(), false);
+  EXPECT_EQ(second_.Run({"SUBSCRIBE", "a"}), "");
+}
+
+TEST_F(SlowNodesTest, NodesOfAnEarlierReleaseGetNoNotice) {
+  SetLevel(kFeatureLevelBounded);
+
+  EXPECT_NE(first_.Run({"SUBSCRIBE", "a"}), "");
+  node_.loop.Advance(std::chrono::seconds(5));
+
+  EXPECT_EQ(FailNotices(), std::nullopt);
 }
 
 }  // namespace

@@ -24,7 +24,7 @@ namespace seshat {
 
 class LeaderClient;
 class Stage;
-struct BroadcastBatch;
+class Broadcaster;
 
 // Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
 // arrival. Only the first of each line watches the keys.
@@ -63,8 +63,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   void Park(std::shared_ptr<LeaderClient> request);
 
   WaitLines& wait_lines() { return wait_lines_; }
-  // What is to be sent to all nodes when the turn ends.
-  std::weak_ptr<BroadcastBatch>& broadcast_batch() { return broadcast_batch_; }
+  std::weak_ptr<Broadcaster>& broadcaster() { return broadcaster_; }
   RowPrefetch& prefetch() { return prefetch_; }
 
   std::uint64_t session() const { return session_; }
@@ -96,7 +95,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   std::vector<std::shared_ptr<LeaderClient>> watched_;
   std::vector<std::shared_ptr<LeaderClient>> parked_;
   WaitLines wait_lines_;
-  std::weak_ptr<BroadcastBatch> broadcast_batch_;
+  std::weak_ptr<Broadcaster> broadcaster_;
   RowPrefetch prefetch_;
   std::vector<UniqueFunction<void()>> draining_;
   bool deadlines_armed_ = false;

@@ -62,8 +62,14 @@ PeerRequest DecodeQuestion(std::string_view request) {
   v1::PeerQuestion message;
   if (!message.ParseFromString(std::string(request.substr(1)))) return {};
   if (message.has_node()) {
-    return NodeQuestion{message.node().wants_keys(), message.node().wants_shards(),
-                        message.node().wants_script()};
+    NodeQuestion question{message.node().wants_keys(), message.node().wants_shards(),
+                          message.node().wants_script()};
+    if (message.node().has_subscribers()) {
+      const v1::SubscriberNotice& notice = message.node().subscribers();
+      question.subscribers = SubscriberNotice{NodeId(notice.node_id()), notice.first_session(),
+                                              notice.sequence(), notice.has_subscribers()};
+    }
+    return question;
   }
   if (!message.has_poll()) return {};
   const v1::EventPoll& in = message.poll();
@@ -113,6 +119,13 @@ std::string EncodePeerRequest(const NodeQuestion& question) {
   message.mutable_node()->set_wants_keys(question.wants_keys);
   message.mutable_node()->set_wants_shards(question.wants_shards);
   message.mutable_node()->set_wants_script(question.wants_script);
+  if (question.subscribers) {
+    v1::SubscriberNotice& notice = *message.mutable_node()->mutable_subscribers();
+    notice.set_node_id(question.subscribers->node.value());
+    notice.set_first_session(question.subscribers->first_session);
+    notice.set_sequence(question.subscribers->sequence);
+    notice.set_has_subscribers(question.subscribers->has_subscribers);
+  }
   return BehindZeroByte(message);
 }
 

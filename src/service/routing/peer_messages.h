@@ -72,10 +72,19 @@ struct EventPoll {
   Interest next_interest = Interest::kReplies;  // behind this page; if higher, it comes at once
 };
 
+// Whether a node has subscribers (SubscriberDirectory). Needs kFeatureLevelResilient.
+struct SubscriberNotice {
+  NodeId node = {};
+  std::uint64_t first_session = 0;
+  std::uint64_t sequence = 0;  // rises while first_session stays
+  bool has_subscribers = true;
+};
+
 struct NodeQuestion {
   bool wants_keys = false;  // all replicas there are to record changes of keys for a while
   bool wants_shards = false;
   bool wants_script = false;
+  std::optional<SubscriberNotice> subscribers = {};
 };
 
 struct KeyCounts {

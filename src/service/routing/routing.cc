@@ -66,8 +66,9 @@ void Routing::Ask(NodeId node, const NodeQuestion& question,
       });
 }
 
-NodeAnswer Routing::Answer(const NodeQuestion& question) const {
+NodeAnswer Routing::Answer(const NodeQuestion& question) {
   constexpr std::size_t kCommandBytesMax = 64 << 10;
+  if (question.subscribers) subscribers.OnNotice(*question.subscribers);
   NodeAnswer answer{.first_session = env.options.first_session};
   if (question.wants_script)
     answer.script = clients.running_script.Describe(env.Now(), kCommandBytesMax);

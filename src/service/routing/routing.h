@@ -16,6 +16,7 @@
 #include "routing/peer_messages.h"
 #include "routing/remote_scripts.h"
 #include "routing/router.h"
+#include "routing/subscriber_directory.h"
 #include "seshat/replica/command_waiter.h"
 
 namespace seshat {
@@ -68,7 +69,7 @@ struct Routing : std::enable_shared_from_this<Routing> {
   // `done` runs within a second, and only while this exists. Nothing: the node did not answer.
   void Ask(NodeId node, const NodeQuestion& question,
            UniqueFunction<void(std::optional<NodeAnswer>)> done);
-  NodeAnswer Answer(const NodeQuestion& question) const;
+  NodeAnswer Answer(const NodeQuestion& question);
 
   // Null until the system group has started.
   std::shared_ptr<ShardGroup> SystemGroup() const;
@@ -91,6 +92,7 @@ struct Routing : std::enable_shared_from_this<Routing> {
  public:
   Router router{*env.ports.cluster, env.options.node};
   LeaderDirectory leaders{*this};
+  SubscriberDirectory subscribers{*this};
   RemoteScripts remote_scripts{*this};
   OpenTransactions transactions{env.options.node, env.options.first_session};
   std::atomic<std::size_t> parked_commands{0};

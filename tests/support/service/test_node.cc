@@ -137,6 +137,11 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
                        .feature_level_max = kFeatureLevelMax});
   }
   cluster.Publish(InitialClusterState(std::string(16, '\x5e'), std::move(members), {}));
+  transport.answers_at_once = [](const std::string& request) {
+    const PeerRequest decoded = DecodePeerRequest(request).value_or(PeerRequest());
+    const auto* const question = std::get_if<NodeQuestion>(&decoded);
+    return question != nullptr && question->subscribers.has_value();
+  };
   ServicePorts ports;
   ports.clock = &loop;
   ports.store = &store;

@@ -92,11 +92,14 @@ class TestTransport final : public Transport {
   void Send(NodeId, Channel channel, std::string) override { channels_used.push_back(channel); }
   void Call(NodeId to, CallKind kind, std::string request, MonotonicTime,
             UniqueFunction<void(Result<std::string>)> done) override {
+    if (answers_at_once && answers_at_once(request)) return done(std::string());
     calls.push_back({to, kind, std::move(request), std::move(done)});
   }
   // The oldest call that nobody has answered.
   PendingCall TakeCall();
 
+  // Optional: the requests that get an empty answer instead of a place in `calls`.
+  bool (*answers_at_once)(const std::string& request) = nullptr;
   std::deque<PendingCall> calls;
   std::vector<Channel> channels_used;  // by each Send
 };
