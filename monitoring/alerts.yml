@@ -215,6 +215,17 @@ groups:
             firewalls between the two nodes.
           runbook: docs/monitoring.md#link-down
 
+      - alert: SeshatClockSkew
+        expr: abs(cluster_clock_skew_seconds{job="seshat"}) > 5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A shard's clock differs from the wall clock of node {{ $labels.node_id }}"
+          description: >-
+            The difference is {{ $value | humanizeDuration }}. Keys with an absolute expiration may
+            expire early or late. Check the nodes' wall clocks, then run `seshat clock correct`.
+          runbook: docs/monitoring.md#clock-skew
+
       - alert: SeshatCertificateExpiresSoon
         expr: tls_certificate_expiry_timestamp_seconds{job="seshat"} - time() < 14 * 86400
         for: 5m

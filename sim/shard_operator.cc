@@ -56,6 +56,11 @@ std::optional<std::string> ShardOperator::DrawMemberChange(const ClusterState& s
 ShardChange ShardOperator::DrawChange(const ClusterState& state) {
   using Kind = ShardChange::Kind;
   Random& random = scheduler_.random();
+  if (!state.moves.empty() && random.Chance(1, 8)) {
+    return {.kind = Kind::kCancelMove, .move = state.moves[random.Below(state.moves.size())].id};
+  }
+  if (state.correction.waiting.empty() && random.Chance(1, 30))
+    return {.kind = Kind::kCorrectClocks};
   const ShardPlacement& shard = state.shards[random.Below(state.shards.size())];
   if (shard.slots.empty() && may_remove_(shard.group))
     return {.kind = Kind::kRemove, .shard = shard.group};

@@ -1,5 +1,6 @@
-// ShardOperator: somebody who splits, merges and removes shards, moves slots and replicas, and adds
-// and removes nodes, at random, through any node and by that node's view of the map.
+// ShardOperator: somebody who splits, merges and removes shards, moves slots and replicas, cancels
+// moves, corrects clocks, and adds and removes nodes, at random, through any node and by that
+// node's view of the map.
 #pragma once
 
 #include <cstddef>

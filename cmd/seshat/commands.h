@@ -18,6 +18,7 @@ void AddCertCommand(CLI::App& app);
 void AddLeaderCommands(CLI::App& app);
 void AddNodeCommands(CLI::App& app);
 void AddShardCommands(CLI::App& app);
+void AddClockCommands(CLI::App& app);
 void AddInspectCommand(CLI::App& app);
 void AddSnapshotCommands(CLI::App& app);
 void AddSnapshotFetchCommand(CLI::App& snapshot);

@@ -50,9 +50,9 @@ int Main(std::vector<std::string> arguments) {
   app.set_version_flag("--version", VersionText());
   app.require_subcommand(1);
   for (const auto add : {AddServeCommand, AddClusterCommand, AddLeaderCommands, AddNodeCommands,
-                         AddShardCommands, AddInspectCommand, AddSnapshotCommands, AddBackupCommand,
-                         AddRecoverCommand, AddMigrateCommand, AddImportCommand, AddExportCommand,
-                         AddStatusCommand, AddConfigCommands, AddCertCommand}) {
+                         AddShardCommands, AddClockCommands, AddInspectCommand, AddSnapshotCommands,
+                         AddBackupCommand, AddRecoverCommand, AddMigrateCommand, AddImportCommand,
+                         AddExportCommand, AddStatusCommand, AddConfigCommands, AddCertCommand}) {
     add(app);
   }
   if (!arguments.empty() && arguments.front() == "help") {

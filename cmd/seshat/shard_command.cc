@@ -1,4 +1,4 @@
-// `seshat shard list|split|move|merge`: may be sent to any node of the cluster.
+// `seshat shard list|split|move|merge|cancel`: may be sent to any node of the cluster.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -23,7 +23,8 @@ struct ShardFlags {
 // Shows the progress of the move that was answered, and then where the shard `target` is.
 CommandResult FollowMove(const OperatorClient& asked, Result<OperatorAnswer> answer,
                          std::uint64_t source, std::uint64_t target, bool as_json,
-                         std::uint64_t to_node = 0) {
+                         std::uint64_t move, std::uint64_t to_node = 0) {
+  bool is_canceled = false;
   v1::ShardReport result;
   if (IsDone(answer)) {
     answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
@@ -31,6 +32,8 @@ CommandResult FollowMove(const OperatorClient& asked, Result<OperatorAnswer> ans
       for (const v1::ShardReport& shard : status.shards()) {
         if (shard.shard_id() == target) result = shard;
         if (shard.shard_id() != source) continue;
+        is_canceled = move != 0 && shard.canceled_move_id() == move;
+        if (is_canceled) break;
         if (source == target && AreReplicasMoving(shard)) {
           progress = ReplicaProgress(asked, status, shard);
         } else if (shard.moving_to() == target) {
@@ -40,6 +43,7 @@ CommandResult FollowMove(const OperatorClient& asked, Result<OperatorAnswer> ans
       return progress;
     });
   }
+  if (IsDone(answer) && is_canceled) *answer = {ControlOutcome::kFailed, "the move was canceled"};
   if (IsDone(answer) && to_node != 0 &&
       std::count(result.replicas().begin(), result.replicas().end(), to_node) == 0) {
     answer->outcome = ControlOutcome::kFailed;
@@ -62,8 +66,40 @@ CommandResult RunSlotMove(const OperatorClient& asked, const ShardFlags& flags, 
   request.set_shard_id(flags.shard);
   request.set_slots(flags.slots);
   request.set_to_shard(flags.to_shard);
-  return FollowMove(asked, SendInTurn(Idempotent::kNo, [&] { return asked.Change(request); }),
-                    flags.shard, flags.to_shard, as_json);
+  v1::MoveSlotsResponse response;
+  const auto answer =
+      SendInTurn(Idempotent::kNo, [&] { return asked.MoveSlots(request, response); });
+  return FollowMove(asked, answer, flags.shard, flags.to_shard, as_json, response.move_id());
+}
+
+CommandResult RunShardCancel(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
+  v1::CancelMoveRequest request;
+  request.set_shard_id(flags.shard);
+  v1::CancelMoveResponse move;
+  auto answer = SendInTurn(Idempotent::kNo, [&] { return asked.CancelMove(request, move); });
+  v1::ShardReport source;
+  if (IsDone(answer)) {
+    answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
+      source.Clear();
+      for (const v1::ShardReport& shard : status.shards()) {
+        if (shard.shard_id() == move.shard_id()) source = shard;
+      }
+      const bool is_open = source.move_id() == move.move_id() && !source.is_handed_over();
+      return is_open ? std::optional(ChangeProgress{SlotMoveText(source)}) : std::nullopt;
+    });
+  }
+  if (IsDone(answer) && (source.shard_id() == 0 || source.canceled_move_id() > move.move_id())) {
+    *answer = {ControlOutcome::kUnknown, "the shard has changed again: see `seshat shard list`"};
+  } else if (IsDone(answer) && source.canceled_move_id() != move.move_id()) {
+    *answer = {ControlOutcome::kRefused, "not canceled: the slots were already handed over"};
+  }
+  const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
+    return ToJson(given.outcome, IsDone(given) ? &source : nullptr, given.problem);
+  };
+  return PrintAnswer(
+      answer,
+      fmt::format("the move is canceled; shard {} has slots {}", source.shard_id(), source.slots()),
+      as_json ? to_json : nullptr);
 }
 
 CommandResult RunShardList(const OperatorClient& asked, bool as_json) {
@@ -80,7 +116,7 @@ CommandResult RunShardSplit(const OperatorClient& asked, const ShardFlags& flags
   v1::SplitShardResponse response;
   const auto answer =
       SendInTurn(Idempotent::kNo, [&] { return asked.SplitShard(request, response); });
-  return FollowMove(asked, answer, flags.shard, response.shard_id(), as_json);
+  return FollowMove(asked, answer, flags.shard, response.shard_id(), as_json, response.move_id());
 }
 
 CommandResult RunShardMove(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
@@ -93,7 +129,7 @@ CommandResult RunShardMove(const OperatorClient& asked, const ShardFlags& flags,
   request.set_from_node(flags.from);
   request.set_to_node(flags.to);
   return FollowMove(asked, SendInTurn(Idempotent::kNo, [&] { return asked.Change(request); }),
-                    flags.shard, flags.shard, as_json, flags.to);
+                    flags.shard, flags.shard, as_json, /*move=*/0, flags.to);
 }
 
 }  // namespace
@@ -137,6 +173,8 @@ void AddShardCommands(CLI::App& app) {
       ->required()
       ->check(IdOf("shard"));
   set_action(merge, RunSlotMove);
+
+  set_action(add_change("cancel", "Cancel a split, merge or move of slots"), RunShardCancel);
 }
 
 }  // namespace seshat

@@ -116,6 +116,7 @@ std::string SlotMoveText(const v1::ShardReport& shard) {
   return fmt::format("shard {} gives slots {} to shard {} ({})", shard.shard_id(),
                      shard.moving_slots(), shard.moving_to(),
                      shard.is_handed_over() ? "handed over, removing their keys"
+                     : shard.is_canceling() ? "canceling"
                                             : fmt::format("{} keys copied", shard.keys_moved()));
 }
 

@@ -28,6 +28,8 @@ Json ValueOf(const Message& message, const FieldDescriptor& field) {
       return values.GetString(message, &field);
     case FieldDescriptor::CPPTYPE_MESSAGE:
       return FieldsOf(values.GetMessage(message, &field));
+    case FieldDescriptor::CPPTYPE_INT64:
+      return values.GetInt64(message, &field);
     default:
       return values.GetUInt64(message, &field);
   }

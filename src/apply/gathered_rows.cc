@@ -67,6 +67,9 @@ void GatheredRows::Join(Shard& shard, std::shared_ptr<const AppliedState> applie
 
 void GatheredRows::Attach(AppliedState& applied) {
   applied_ = &applied;
+  if (const ChangeTable* const first = access_.ChangesOf(kFirstDataGroup)) {
+    applied.clock_offset_ms = first->applied()->clock_offset_ms;
+  }
   for (const auto& [id, shard] : shards_) {
     if (shard.applied != nullptr) AddCounts(*shard.applied);
   }

@@ -260,8 +260,19 @@ Result<OperatorAnswer> OperatorClient::SplitShard(const v1::SplitShardRequest& r
   return Call("/seshat.v1.Cluster/SplitShard", request, response, kChangeTimeout);
 }
 
-Result<OperatorAnswer> OperatorClient::Change(const v1::MoveSlotsRequest& request) const {
-  v1::MoveSlotsResponse response;
+Result<OperatorAnswer> OperatorClient::CancelMove(const v1::CancelMoveRequest& request,
+                                                  v1::CancelMoveResponse& response) const {
+  return Call("/seshat.v1.Cluster/CancelMove", request, response, kChangeTimeout);
+}
+
+Result<OperatorAnswer> OperatorClient::CorrectClock() const {
+  v1::CorrectClockResponse response;
+  return Call("/seshat.v1.Cluster/CorrectClock", v1::CorrectClockRequest(), response,
+              kChangeTimeout);
+}
+
+Result<OperatorAnswer> OperatorClient::MoveSlots(const v1::MoveSlotsRequest& request,
+                                                 v1::MoveSlotsResponse& response) const {
   return Call("/seshat.v1.Cluster/MoveSlots", request, response, kChangeTimeout);
 }
 

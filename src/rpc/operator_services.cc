@@ -180,18 +180,39 @@ class ClusterService final : public v1::Cluster::Service {
                                                             .shard = GroupId(request->shard_id()),
                                                             .slots = request->slots()});
     response->set_shard_id(answer.new_shard.value());
+    response->set_move_id(answer.move);
     return Conclude(*context, answer);
   }
 
   grpc::Status MoveSlots(grpc::ServerContext* context, const v1::MoveSlotsRequest* request,
-                         v1::MoveSlotsResponse* /*response*/) override {
+                         v1::MoveSlotsResponse* response) override {
     grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveSlots", ports_);
     if (!admitted.ok()) return admitted;
-    return Conclude(*context,
-                    ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveSlots,
-                                                .shard = GroupId(request->shard_id()),
-                                                .slots = request->slots(),
-                                                .to_shard = GroupId(request->to_shard())}));
+    const MemberAnswer answer =
+        ports_.control.ChangeShard({.kind = ShardRequest::Kind::kMoveSlots,
+                                    .shard = GroupId(request->shard_id()),
+                                    .slots = request->slots(),
+                                    .to_shard = GroupId(request->to_shard())});
+    response->set_move_id(answer.move);
+    return Conclude(*context, answer);
+  }
+
+  grpc::Status CancelMove(grpc::ServerContext* context, const v1::CancelMoveRequest* request,
+                          v1::CancelMoveResponse* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/CancelMove", ports_);
+    if (!admitted.ok()) return admitted;
+    const MemberAnswer answer = ports_.control.CancelMove(GroupId(request->shard_id()));
+    response->set_shard_id(answer.source.value());
+    response->set_move_id(answer.move);
+    return Conclude(*context, answer);
+  }
+
+  grpc::Status CorrectClock(grpc::ServerContext* context,
+                            const v1::CorrectClockRequest* /*request*/,
+                            v1::CorrectClockResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/CorrectClock", ports_);
+    if (!admitted.ok()) return admitted;
+    return Conclude(*context, ports_.control.CorrectClock());
   }
 
   grpc::Status MoveReplica(grpc::ServerContext* context, const v1::MoveReplicaRequest* request,

@@ -44,6 +44,8 @@ struct FakeNode final : HealthSource, NodeControl, Clock, SnapshotStore {
     asked.push_back("replace " + std::to_string(node.value()) + " " + std::to_string(by.value()));
     return {outcome, problem};
   }
+  MemberAnswer CancelMove(GroupId) override { return {}; }
+  MemberAnswer CorrectClock() override { return {}; }
   MemberAnswer ChangeShard(const ShardRequest&) override { return {outcome, problem}; }
   MemberAnswer RemoveMember(NodeId node) override {
     asked.push_back("remove " + std::to_string(node.value()));

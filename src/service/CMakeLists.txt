@@ -29,6 +29,7 @@ seshat_layer(service
     handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
     handlers/migrate_command.cc handlers/sync_commands.cc
     credential_sync.cc service.cc
+    cross_shard/clock_upkeep.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS

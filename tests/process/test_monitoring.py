@@ -54,6 +54,7 @@ SIMULATED = {
     "SeshatZoneLossNotTolerated": {'cluster_zones{instance="1"}': "2x40 3x160",
                                    'cluster_fault_tolerance{kind="zones"}': "0x200"},
     "SeshatLinkDown": {'transport_peer_relay{node_id="1",peer="2"}': "0x40 3x160"},
+    "SeshatClockSkew": {'cluster_clock_skew_seconds{node_id="1"}': "1x40 -28800x160"},
     "SeshatCertificateExpiresSoon": expiry_in(14),
     "SeshatCertificateExpiryImminent": expiry_in(2),
     "SeshatCertificateReloadFailed": {'tls_reload_failed{node_id="1"}': "0x40 1x160"},

@@ -12,6 +12,7 @@
 
 #include "operator/operator_requests.h"
 #include "seshat/admin/operator_output.h"
+#include "seshat/cluster/clock_skew.h"
 #include "seshat/node/data_directory.h"
 
 namespace seshat {
@@ -106,6 +107,7 @@ v1::GroupReport ReportOf(const GroupStatus& status) {
     report.set_keys_fetched(std::min(fetching->rows_received, fetching->keys));
     report.set_bytes_fetched(fetching->bytes_received);
   }
+  report.set_clock_skew_ms(status.clock_skew_ms);
   report.set_has_quorum(status.has_quorum);
   for (const NodeId voter : status.core.configuration.Voters()) report.add_voters(voter.value());
   for (const NodeId learner : status.core.configuration.learners) {
@@ -279,11 +281,14 @@ v1::StatusReport NodeHealth::GetStatus() const {
     *report.add_nodes() = std::move(member);
   }
   for (const NodeId removed : state->removed) report.add_removed_nodes(removed.value());
+  ClockSkew skew;
   for (v1::GroupReport& group : Groups()) {
+    skew.Add(GroupId(group.group_id()), group.clock_skew_ms());
     if (!group.problem().empty() && ServesClients(group, *state, config_.node_id))
       is_healthy = false;
     *report.add_groups() = std::move(group);
   }
+  if (skew.IsExcessive()) report.add_problems(skew.Warning(config_.node_id));
   AddShards(*state, report);
   *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state));
   for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
@@ -316,6 +321,8 @@ void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) 
     row.set_keys(figures.keys);
     row.set_bytes(figures.bytes);
     row.set_commands_per_second(figures.load);
+    row.set_canceled_move_id(shard.canceled_move);
+    row.set_is_correcting_clock(state.correction.Awaits(shard.group));
     const SlotMove* const move = state.MoveOf(shard.group);
     if (move == nullptr || move->from != shard.group) continue;
     row.set_moving_to(move->to.value());
@@ -323,6 +330,8 @@ void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) 
     row.set_moving_reason(move->reason);
     row.set_keys_moved(figures.keys_moved);
     row.set_is_handed_over(move->is_handed_over);
+    row.set_move_id(move->id);
+    row.set_is_canceling(move->is_canceling);
   }
 }
 

@@ -139,6 +139,11 @@ std::optional<Status> RunTransfer(GroupDriver& driver, NodeId to) {
 // How soon a request that waits notices that the node stops.
 constexpr std::chrono::milliseconds kLookInterval{100};
 
+// An older node would stop at the command.
+MemberAnswer NeedsUpgrade() {
+  return {ControlOutcome::kRefused, "this needs feature level 4: upgrade all nodes first"};
+}
+
 SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeperStatus& status) {
   if (!taken) return {.node = self, .problem = taken.error().message()};
   const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(*status.last_took);
@@ -166,7 +171,7 @@ Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const Clust
   if (shard == nullptr) return BadRequest("there is no shard {}", request.shard.value());
   if (request.kind != ShardRequest::Kind::kMoveReplica) {
     if (shard->slots.empty()) return BadRequest("shard {} has no slots", request.shard.value());
-    // The move would wait, and nobody could call it back.
+    // The move would only wait.
     SESHAT_TRY(CheckMajority(*shard, is_reachable));
   }
   ShardChange change{.shard = request.shard, .reason = std::string(kByOperator)};
@@ -374,13 +379,56 @@ MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
       request, *ports_.cluster->Get(), ports_.replicas,
       [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
   if (!change) return {ControlOutcome::kRefused, change.error().message()};
-  MemberAnswer answer = Decide(EncodeShardChange(*change));
-  Log(LogLevel::kInfo, "node", "asked to change a shard", {{"problem", answer.problem}},
-      {.group = request.shard});
-  // A caller who finds no move in this node's status takes it for finished.
+  const std::uint64_t version = ports_.cluster->Get()->shard_map_version;
+  MemberAnswer answer = DecideVisibly(*change, "asked to change a shard");
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  const ShardPlacement* const source = state->FindShard(request.shard);
+  if (source != nullptr && source->canceled_move > version) {
+    answer.move = source->canceled_move;
+  } else if (const SlotMove* const move = state->MoveOf(request.shard)) {
+    answer.move = move->id;
+  }
+  return answer;
+}
+
+MemberAnswer OperatorRequests::CancelMove(GroupId shard) {
+  if (!CatchUp()) return {ControlOutcome::kFailed, "the system group does not answer"};
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  if (state->feature_level < kFeatureLevelResilient) return NeedsUpgrade();
+  const SlotMove* const move = state->MoveOf(shard);
+  if (move == nullptr) {
+    return {ControlOutcome::kRefused,
+            state->FindShard(shard) == nullptr
+                ? fmt::format("there is no shard {}", shard.value())
+                : fmt::format("no slots are moving from or to shard {}", shard.value())};
+  }
+  MemberAnswer answer =
+      DecideVisibly({.kind = ShardChange::Kind::kCancelMove, .shard = move->from, .move = move->id},
+                    "asked to cancel a move of slots");
+  answer.source = move->from;
+  answer.move = move->id;
+  return answer;
+}
+
+MemberAnswer OperatorRequests::CorrectClock() {
+  if (!CatchUp()) return {ControlOutcome::kFailed, "the system group does not answer"};
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  if (state->feature_level < kFeatureLevelResilient) return NeedsUpgrade();
+  for (const ShardPlacement& shard : state->shards) {
+    const Status majority = CheckMajority(
+        shard, [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
+    if (!majority) return {ControlOutcome::kRefused, majority.error().message()};
+  }
+  return DecideVisibly({.kind = ShardChange::Kind::kCorrectClocks}, "asked to correct the clock");
+}
+
+MemberAnswer OperatorRequests::DecideVisibly(const ShardChange& change, const char* what) {
+  MemberAnswer answer = Decide(EncodeShardChange(change));
+  Log(LogLevel::kInfo, "node", what, {{"problem", answer.problem}}, {.group = change.shard});
+  // A caller who finds no change in this node's status takes it for finished.
   if (answer.outcome != ControlOutcome::kDone || CatchUp()) return answer;
   return {ControlOutcome::kUnknown,
-          "the move was decided, but this node cannot tell how far it has come"};
+          "the change was decided, but this node cannot tell how far it has come"};
 }
 
 bool OperatorRequests::CatchUp() const {

@@ -69,6 +69,8 @@ class OperatorRequests final : public NodeControl {
   MemberAnswer ReplaceMember(NodeId node, NodeId by) override;
   MemberAnswer RemoveMember(NodeId node) override;
   MemberAnswer ChangeShard(const ShardRequest& request) override;
+  MemberAnswer CancelMove(GroupId shard) override;
+  MemberAnswer CorrectClock() override;
 
   // Nobody waits for a snapshot or a decision any more, now or later. Before those stop who would
   // bring them, which tells nobody.
@@ -89,6 +91,8 @@ class OperatorRequests final : public NodeControl {
   bool CatchUp() const;
   // What the cluster makes of the command.
   MemberAnswer Decide(std::string command);
+  // The same, and this node's status shows the change when it is done. `what` is for the log.
+  MemberAnswer DecideVisibly(const ShardChange& change, const char* what);
   MemberAnswer AwaitDecision(std::string command) const;
 
   const NodeId self_;

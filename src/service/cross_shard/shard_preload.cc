@@ -74,6 +74,7 @@ class Preloader {
       if (calls_.is_stopping() || !source_.group->IsLeader() || source_.info->hints.is_closed()) {
         co_return Reply::Error("this node leads no more");
       }
+      if (!calls_.env().Cluster()->Wants(move_)) co_return Reply::Error("the move is canceled");
       const MonotonicTime begun_at = calls_.Now();
       const Result<std::string> request = co_await ReadRequest(rows, writer);
       if (!request) co_return Reply::Error(request.error().message());

@@ -1,5 +1,7 @@
 #include "cross_shard/shard_upkeep.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <vector>
@@ -26,8 +28,14 @@ void ShardUpkeep::Round() {
   if (calls_.is_stopping()) return;
   std::erase_if(work_, [&](const auto& work) { return work.second <= calls_.Now(); });
   const std::shared_ptr<const RoutingTable> table = calls_.table();
+  skew_.Poll(calls_.env(), *table);
+  const ClockCorrection& correction = table->state().correction;
   std::set<Leftover> seen;
   for (const auto& [group, replica] : table->replicas()) {
+    if (replica.group->IsLeader() && !work_.contains({group, Work::kClock}) &&
+        NeedsClockCorrection(correction, group, replica)) {
+      Track(group, Work::kClock, AdvanceClockCorrection(calls_, correction, group, replica));
+    }
     const SlotMove* const move = table->state().MoveOf(group);
     if (move == nullptr && !replica.info->needs_upkeep.load(std::memory_order_relaxed)) continue;
     if (replica.group->IsLeader()) {
@@ -50,16 +58,25 @@ void ShardUpkeep::Round() {
 
 void ShardUpkeep::LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,
                             std::set<Leftover>& seen) {
-  if (move != nullptr && move->from == group && !work_.contains(group)) {
-    Track(group, AttemptMove(calls_, *move, replica));
+  if (move != nullptr && move->from == group) {
+    if (move->is_canceling && !work_.contains({group, Work::kCancel})) {
+      Track(group, Work::kCancel, AttemptCancel(calls_, *move));
+    } else if (!move->is_canceling && !work_.contains({group, Work::kMove})) {
+      Track(group, Work::kMove, AttemptMove(calls_, *move, replica));
+    }
   }
   if (!replica.info->needs_upkeep.load(std::memory_order_relaxed)) return;
   const Result<AppliedState> applied = ReadAppliedState(*calls_.env().ports.store, group);
   if (!applied) return;  // the replica has gone, or the node is stopping
   for (const SlotLock& lock : applied->shard.locks) seen.emplace(group, lock.holder);
   for (const TransactionId& id : applied->shard.decisions) seen.emplace(group, id);
-  if (applied->HasForeignKeys() && move == nullptr && !work_.contains(group)) {
-    Track(group, PurgeForeignKeys(calls_, group, {}));
+  seen.erase({group, kClockShiftId});
+  if (applied->shard.importing != TransactionId()) {
+    // A canceled move leaves its import open.
+    if (move == nullptr || move->to != group) seen.emplace(group, applied->shard.importing);
+  } else if (applied->HasForeignKeys() && move == nullptr &&
+             !work_.contains({group, Work::kMove})) {
+    Track(group, Work::kMove, PurgeForeignKeys(calls_, group, {}));
   }
 }
 
@@ -74,18 +91,24 @@ void ShardUpkeep::WatchLeader(GroupId group, const GroupReplica& replica,
   if (!applied) return;
   const NodeId leader = replica.group->Leader();
   const auto watch = [&](const TransactionId& id) {
+    if (id == kClockShiftId) return;
     if (id.node == leader || leftovers_.contains({group, id})) seen.emplace(group, id);
   };
   for (const SlotLock& lock : applied->shard.locks) watch(lock.holder);
   for (const TransactionId& id : applied->shard.decisions) watch(id);
 }
 
-void ShardUpkeep::Track(GroupId group, const Future<Reply>& work) {
-  work_[group] = kNever;
-  work.Then([self = shared_from_this(), group](const Reply& reply) {
-    self->work_[group] = self->calls_.Now() + kUpkeepInterval;
+void ShardUpkeep::Track(GroupId group, Work kind, const Future<Reply>& work) {
+  work_[{group, kind}] = kNever;
+  work.Then([self = shared_from_this(), group, kind](const Reply& reply) {
+    self->work_[{group, kind}] = self->calls_.Now() + kUpkeepInterval;
     if (!reply.IsError()) return;
     const Environment& env = self->calls_.env();
+    if (kind != Work::kMove) {
+      const char* const what = kind == Work::kClock ? "correct the clock" : "cancel the move";
+      return env.LogOfShard(LogLevel::kWarn, group,
+                            fmt::format("could not {} yet: {}", what, reply.text));
+    }
     env.LogOfShard(LogLevel::kWarn, group, "a move of slots will be tried again: " + reply.text);
     env.Count("slot_move_retries_total", "Attempts at moves of slots that did not finish.");
   });

@@ -1,5 +1,5 @@
 // ShardUpkeep: ends transactions whose coordinator has gone. For the shards that this node leads it
-// also moves slots as the shard map says, and removes keys that were left behind.
+// also moves slots and corrects clocks as the shard map says, and removes leftover keys.
 // Source: docs/design.md#shards.
 #pragma once
 
@@ -8,6 +8,7 @@
 #include <set>
 #include <utility>
 
+#include "cross_shard/clock_upkeep.h"
 #include "cross_shard/slot_mover.h"
 #include "routing/shard_calls.h"
 
@@ -24,6 +25,8 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
  private:
   // A lock or a decision, and the shard that has it.
   using Leftover = std::pair<GroupId, TransactionId>;
+  // Each kind runs beside the others, so that a stuck move holds up neither.
+  enum class Work { kMove, kCancel, kClock };
 
   void Round();
   void LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,
@@ -32,7 +35,7 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   // recovery begins during the election.
   void WatchLeader(GroupId group, const GroupReplica& replica, std::set<Leftover>& seen);
   // The shard gets no other such work until `work` has ended.
-  void Track(GroupId group, const Future<Reply>& work);
+  void Track(GroupId group, Work kind, const Future<Reply>& work);
   // Ends the transaction unless its coordinator still has it.
   Future<CallStatus> Resolve(Leftover leftover);
   Future<bool> IsOpen(const TransactionId& id) const;
@@ -40,7 +43,8 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   const ShardCalls calls_;
   // When each is to be looked at next; kNever: that is under way.
   std::map<Leftover, MonotonicTime> leftovers_;
-  std::map<GroupId, MonotonicTime> work_;
+  std::map<std::pair<GroupId, Work>, MonotonicTime> work_;
+  ClockSkewMonitor skew_;
 };
 
 }  // namespace seshat

@@ -71,6 +71,7 @@ class SlotMover {
     transaction_.reset();
     if (!reply.IsError()) reply = co_await CleanUp();
     source_.info->keys_moved = 0;
+    if (!calls_.env().Cluster()->Wants(move_)) co_return Reply::Ok();
     co_return reply;
   }
 
@@ -110,6 +111,10 @@ class SlotMover {
     SESHAT_CO_TRY(Checked(co_await transaction_->Lock(scopes, /*waits=*/true)));
     SESHAT_CO_TRY(ToReply(co_await transaction_->Fetch()));
     SESHAT_CO_TRY(Checked(co_await calls_.CatchUp(move_.from)));
+    // A cancellation is either visible now, or waits for this lock.
+    const Result<AppliedState> locked = ReadSource();
+    if (!locked) co_return Reply::Error(locked.error().message());
+    if (locked->shard.canceled_move >= move_.id) co_return Reply::Error("the move is canceled");
     const UnixMillis locked_time = source_.group->CurrentStamp();
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
     SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time, applied->places));
@@ -221,6 +226,8 @@ class SlotMover {
     if (!source_.group->IsLeader() || source_.info->hints.is_closed()) {
       return MakeError(ErrorCode::kUnavailable, "this node leads no more");
     }
+    if (!env.Cluster()->Wants(move_))
+      return MakeError(ErrorCode::kCancelled, "the move is canceled");
     SESHAT_TRY(copy_->Fill(env.options.move_chunk_bytes, *chunk.mutable_import()));
     const std::size_t bytes = chunk.ByteSizeLong();
     SESHAT_TRY(CheckStepSize(env, bytes));
@@ -235,8 +242,8 @@ class SlotMover {
     const std::int64_t ahead_ms = target_time_.value - source_.group->CurrentStamp().value;
     if (ahead_ms > kClockAheadMsMax && HasTtls()) {
       return Reply::Error(
-          fmt::format("the target's clock is {} ms ahead, so keys would expire early; the "
-                      "clocks of shards come closer by 1% of the time that passes",
+          fmt::format("the target's clock is {} ms ahead, so keys would expire early; run "
+                      "`seshat clock correct`",
                       ahead_ms));
     }
     hand_over_.clear_key_counts();
@@ -290,6 +297,26 @@ Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
                           const GroupReplica& source) {
   SlotMover mover(calls, move, source);
   co_return co_await mover.Run();
+}
+
+Future<Reply> AttemptCancel(ShardCalls calls, SlotMove move) {
+  v1::ShardStep step;
+  step.set_cancel_move(move.id);
+  SESHAT_CO_TRY(ToReply(co_await calls.Step(move.from, step)));
+  SESHAT_CO_TRY(ToReply(co_await calls.CatchUp(move.from)));
+  const Result<AppliedState> applied = ReadAppliedState(*calls.env().ports.store, move.from);
+  if (!applied) co_return Reply::Error(applied.error().message());
+  const ShardState& shard = applied->shard;
+  const bool may_hand_over = shard.canceled_move < move.id ||
+                             std::ranges::any_of(
+                                 shard.locks,
+                                 [&](const SlotLock& lock) {
+                                   return lock.holder.home == move.to && lock.holder.term == Term();
+                                 });
+  if (may_hand_over) co_return Reply::Ok();
+  ShardChange report{.kind = ShardChange::Kind::kHandOver, .move = move.id};
+  if (shard.last_move < move.id) report.kind = ShardChange::Kind::kDropMove;
+  co_return co_await calls.ProposeToSystem(EncodeShardChange(report));
 }
 
 Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id) {

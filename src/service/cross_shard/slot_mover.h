@@ -8,10 +8,15 @@
 
 namespace seshat {
 
-// Gives OK when the system group knows that the move is finished, else what stopped it.
+// Gives OK when the system group knows that the move is finished or canceled, else what stopped it.
 // Threads: on a lane that may block.
 Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
                           const GroupReplica& source);
+
+// Keeps later attempts from handing over, and tells the system group whether an earlier one has.
+// Needs the target only if a hand-over is in progress. Repeat it while the move `is_canceling`.
+// Pre: this node has a replica of the source.
+Future<Reply> AttemptCancel(ShardCalls calls, SlotMove move);
 
 // Removes all keys in the shard's foreign slots. `id` is that of the import under way, if any.
 // Pre: without an import, this node has a replica.

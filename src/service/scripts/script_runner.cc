@@ -207,7 +207,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     return bytes <= kWrittenBytesMax && bytes + BytesOf(arguments) <= kWrittenWithLastCallBytesMax;
   }
 
-  UnixMillis now() const override { return runner_.round_->now(); }
+  UnixMillis now() const override { return runner_.round_->WallTime(); }
   void SelectDatabase(int database) override { database_ = database; }
   Reply Publish(ChannelKind kind, std::string_view channel, std::string_view text) override {
     if (auto refusal = RefusalToPublish(runner_.env_.options.redis_mode, channel)) return *refusal;

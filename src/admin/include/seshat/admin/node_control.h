@@ -43,6 +43,8 @@ struct MemberAnswer {
   ControlOutcome outcome = ControlOutcome::kFailed;
   std::string problem = {};  // in words; empty exactly when done
   GroupId new_shard = {};    // of a split
+  GroupId source = {};       // of the move that is to be canceled
+  std::uint64_t move = 0;    // the id of that move, or of a new one unless it has finished
 };
 
 // A change of a shard by hand. The requests of cluster.proto explain the fields.
@@ -78,6 +80,9 @@ class NodeControl {
   // `node` is to leave: refused where too few of those that would remain can be reached.
   virtual MemberAnswer RemoveMember(NodeId node) = 0;
   virtual MemberAnswer ChangeShard(const ShardRequest& request) = 0;
+  // `shard` is the source or the target of the move.
+  virtual MemberAnswer CancelMove(GroupId shard) = 0;
+  virtual MemberAnswer CorrectClock() = 0;
 };
 
 }  // namespace seshat

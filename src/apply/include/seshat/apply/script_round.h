@@ -68,6 +68,7 @@ class ScriptRound {
 
   FeatureLevel level() const { return rows_.applied().feature_level; }
   UnixMillis now() const { return options_.entry_time; }
+  UnixMillis WallTime() const { return ShiftTime(now(), rows_.applied().clock_offset_ms); }
   // Another one each time, for a script's own random numbers.
   std::uint64_t NextSeed() { return Random(++random_seed_ + begun_at_.value()).Next(); }
 

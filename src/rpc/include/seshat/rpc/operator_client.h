@@ -21,10 +21,13 @@ class TlsContext;
 
 namespace v1 {
 class AddMemberRequest;
+class CancelMoveRequest;
+class CancelMoveResponse;
 class ListMembersResponse;
 class ListShardsResponse;
 class MoveReplicaRequest;
 class MoveSlotsRequest;
+class MoveSlotsResponse;
 class RemoveMemberRequest;
 class ReplaceMemberRequest;
 class SplitShardRequest;
@@ -95,7 +98,11 @@ class OperatorClient {
   Result<v1::ListShardsResponse> ListShards() const;
   Result<OperatorAnswer> SplitShard(const v1::SplitShardRequest& request,
                                     v1::SplitShardResponse& response) const;
-  Result<OperatorAnswer> Change(const v1::MoveSlotsRequest& request) const;
+  Result<OperatorAnswer> MoveSlots(const v1::MoveSlotsRequest& request,
+                                   v1::MoveSlotsResponse& response) const;
+  Result<OperatorAnswer> CancelMove(const v1::CancelMoveRequest& request,
+                                    v1::CancelMoveResponse& response) const;
+  Result<OperatorAnswer> CorrectClock() const;
   Result<OperatorAnswer> Change(const v1::MoveReplicaRequest& request) const;
 
  private:

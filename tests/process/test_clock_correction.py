@@ -1,0 +1,121 @@
+"""`seshat clock correct` sets the shards' clocks to the wall clocks, and keeps remaining TTLs."""
+
+import struct
+import time
+
+import pytest
+
+from cluster import Cluster, wait_until
+from test_backup import back_up, restored
+from test_shards import done, settings
+from wall_clock import WallClocks
+
+ERROR_S = 8 * 3600
+TTL_S = 3600
+TOLERANCE_S = 120  # only tells a right time from one that is hours off
+KEYS = ["a", "b"]  # in the upper and the lower half of the slots
+
+
+def near(seconds):
+    return pytest.approx(seconds, abs=TOLERANCE_S)
+
+
+def with_clocks(directory, count, shift_s):
+    clocks = WallClocks(directory)
+    cluster = Cluster(directory, count, environment=settings(balance="no"))
+    for node in cluster.nodes:
+        node.environment.update(clocks.environment(node))
+        clocks.shift(node, shift_s)
+    return cluster, clocks
+
+
+def restart(cluster, clocks, shift_s):
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.nodes:
+        clocks.shift(node, shift_s)
+        node.start()
+    cluster.wait_ready()
+
+
+def warning_of(node):
+    return "".join(each for each in node.status()["problems"] if "seshat clock correct" in each)
+
+
+def take_locks(node):
+    for key in KEYS:
+        node.client().set(f"lock{{{key}}}", 1, ex=TTL_S)
+
+
+def check_times(cluster):
+    for node in cluster.nodes:
+        client = node.client()
+        later = int(time.time()) + TTL_S
+        for key in KEYS:
+            assert TTL_S - TOLERANCE_S < client.ttl(f"lock{{{key}}}") <= TTL_S
+            client.set(key, 1, exat=later)
+            assert (client.ttl(key), client.execute_command("EXPIRETIME", key)) == (
+                near(TTL_S), later)
+        assert client.time()[0] == near(time.time())
+        for keys in KEYS[:1], KEYS:
+            now = client.eval("for _, key in ipairs(KEYS) do redis.call('EXPIREAT', key, ARGV[1]) "
+                              "end return redis.call('TIME')[1]", len(keys), *keys, later + 1)
+            assert int(now) == near(time.time())
+        reads = client.pipeline()
+        for key in KEYS:
+            reads.execute_command("EXPIRETIME", key).get(f"lock{{{key}}}")
+        assert reads.execute() == [later + 1, b"1"] * 2
+
+
+@pytest.mark.parametrize("error_s", [ERROR_S, -ERROR_S])
+def test_a_wrong_clock_is_reported_and_stays_corrected(tmp_path, error_s):
+    cluster, clocks = with_clocks(tmp_path, 1, error_s)
+    with cluster:
+        node = cluster.nodes[0]
+        take_locks(node)
+        clocks.shift(node, 0)
+        if error_s > 0:
+            restart(cluster, clocks, 0)
+        words = "8 h 0 min " + ("ahead of" if error_s > 0 else "behind")
+        wait_until(lambda: words in node.log_tail(), 20, "a warning in the log")
+        assert words in node.ask("status").stdout
+        assert node.group()["clock_skew_ms"] / 1000 == near(error_s)
+        metric = node.metrics().partition('cluster_clock_skew_seconds{node_id="1"}')[2]
+        assert float(metric.split()[0]) == near(error_s)
+
+        done(node, "clock", "correct")
+
+        assert not warning_of(node)
+        check_times(cluster)
+        restart(cluster, clocks, 0)  # the offset is only in the log
+        check_times(cluster)
+        done(node, "shard", "split", 1)
+        check_times(cluster)
+        done(node, "export", "--to", tmp_path / "dump.rdb")
+        expiry = struct.pack("<q", node.client().execute_command("PEXPIRETIME", "a"))
+        assert expiry in (tmp_path / "dump.rdb").read_bytes()
+        folder = back_up(node, tmp_path / "backup")
+    with restored(folder, tmp_path / "restored", 1) as copy:
+        check_times(copy)
+
+
+def test_shards_whose_clocks_differ_are_aligned_by_a_majority_of_wall_clocks(tmp_path):
+    cluster, clocks = with_clocks(tmp_path, 3, 0)
+    with cluster:
+        first = cluster.nodes[0]
+        done(first, "shard", "split", 1)
+        restart(cluster, clocks, ERROR_S)
+        first.client().set("b", "only shard 1 logs the wrong time")
+        restart(cluster, clocks, 0)
+        take_locks(first)
+        ends = [first.client().execute_command("EXPIRETIME", f"lock{{{key}}}") for key in KEYS]
+        assert ends[1] - ends[0] == near(ERROR_S)
+        leader = cluster.leader()
+        clocks.shift(leader, -ERROR_S)
+
+        done(cluster.others(leader)[0], "clock", "correct")
+
+        check_times(cluster)
+        assert f"ahead of the wall clock of node {leader.id}" in warning_of(leader)
+        done(first, "shard", "merge", 2, 1)
+        check_times(cluster)
