@@ -17,6 +17,8 @@ constexpr std::size_t kMissesPerBlock = 16;
 constexpr std::size_t kFetchedPageBytesMax = 64 << 20;
 // Of the keys in one request for roots.
 constexpr std::size_t kAskedKeyBytesMax = 128 << 10;
+// Below feature level 4 a reply cannot end early, and is refused if it is too large.
+constexpr int kAskedKeysMax = 4096;
 // Most scans end after a few keys, so their replies start small and double.
 constexpr std::uint32_t kScanBytesMin = 16 << 10;
 constexpr std::uint32_t kScanBytesMax = 1 << 20;
@@ -396,6 +398,7 @@ void GatheredRows::ReadAhead::Ask(v1::FetchRequest& request) const {
     root.set_row_key(*key);
     root.set_first_page(1);
     bytes += key->size();
+    if (request.roots_size() >= kAskedKeysMax) break;
   }
 }
 
