@@ -85,7 +85,7 @@ bool ReadStage::ServeHere() {
     SettleAll(Unreadable("the client has gone"));
   } else if (!ReserveExpected()) {
     RetrySoon();
-  } else if (MayBeForwarded() && ShouldBypassReplica()) {
+  } else if (ShouldBypassReplica() && MayBeForwarded()) {
     permit_.reset();
     return false;
   } else if (permit_.has_value()) {
@@ -102,6 +102,14 @@ bool ReadStage::ServeHere() {
     return false;
   }
   return true;
+}
+
+bool ReadStage::MayBeForwarded() const {
+  // After the other reads between nodes, their caller relies on the local replica being current.
+  const CommandSpec& spec = *answers_[open_.front().index].spec;
+  const bool is_of_client =
+      !Has(spec.flags, CommandFlag::kBetweenNodes) || spec.full_name == kReadPart;
+  return is_of_client && !setup().is_for_peer && !is_turned_away_ && !env().options.reads_are_stale;
 }
 
 void ReadStage::AskPermit() {

@@ -102,9 +102,7 @@ class ReadStage final : public Stage, private LeaderClient {
   // False: there is no room yet for the reply that was dropped.
   bool ReserveExpected();
   // Although this node has a replica. Stale reads must work without a leader.
-  bool MayBeForwarded() const {
-    return client() != nullptr && !is_turned_away_ && !env().options.reads_are_stale;
-  }
+  bool MayBeForwarded() const;
   void AskPermit();
   std::string Encode(const Open& open) const;
   void OnPermit(Result<ReadPermit> permit);
