@@ -269,6 +269,7 @@ class RunningNode final : public Node {
   Status OpenTransport();
   void MakeGroups();
   std::map<NodeId, PeerLink> PeerLinks() const;
+  std::optional<std::string> WriteRefusal() const;
   void MakeService();
   void StartExportThreads(ServicePorts& ports);
   void MakeBackups();
@@ -476,6 +477,12 @@ std::map<NodeId, PeerLink> RunningNode::PeerLinks() const {
   return links;
 }
 
+std::optional<std::string> RunningNode::WriteRefusal() const {
+  const FitnessMonitor& fitness = groups_->fitness();
+  if (auto own = disk_.Refusal(); own && !fitness.DefersWriteRefusal()) return own;
+  return fitness.QuorumWriteRefusal();
+}
+
 void RunningNode::MakeService() {
   // Two per core, so that a core has work while a reader waits for the disk.
   const std::size_t readers = config_.read_threads > 0
@@ -515,9 +522,7 @@ void RunningNode::MakeService() {
   ports.set_log_level = SetLogLevel;
   ports.memory = memory_->account();
   ports.set_memory_max = [this](std::uint64_t bytes) { memory_->SetMaxMemory(bytes); };
-  ports.write_refusal = [this] {
-    return groups_->fitness().DefersWriteRefusal() ? std::nullopt : disk_.Refusal();
-  };
+  ports.write_refusal = [this] { return WriteRefusal(); };
   if (!config_.file.empty()) {
     ports.rewrite_config = [file = config_.file](const RedisParameters& changed) {
       return RewriteConfigFile(file, changed);

@@ -7,6 +7,7 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import redis
 from cluster import Cluster, wait_until
 from network import Network
 from slow_disk import HANG_MS, SlowDisks
@@ -53,6 +54,15 @@ def leads_nothing(node):
     return all(group["role"] != "leader" for group in status_of(node)["groups"])
 
 
+def refusal_by(node):
+    try:
+        node.client().set("k", "v")
+    except redis.ResponseError as error:
+        assert str(error).startswith("MISCONF")
+        return str(error)
+    return ""
+
+
 def wait_until_healthy(cluster):
     wait_until(lambda: all(status_of(node)["healthy"] for node in cluster.nodes), 20, "health")
 
@@ -96,6 +106,7 @@ def test_all_clients_are_served_while_the_leaders_disk_is_bad(tmp_path, shards):
             cluster.others(sick)[0].client().mset({"a": name, "b": name})
             assert own_client.get("a") == name.encode()
             assert own_client.mget("a", "b") == [name.encode()] * 2
+            assert own_client.keys("a") == [b"a"]
             if "hang" in name:
                 assert "the disk does not respond" in sick.admin("/ready")[1]
             disks.heal(sick)
@@ -120,8 +131,17 @@ def test_a_node_that_is_low_on_space_neither_keeps_nor_gets_a_leadership(tmp_pat
         assert refused.returncode != 0
         assert f"node {sick.id} is unfit to lead" in refused.stderr
 
+        # Further writes would fill both disks, and cost the majority.
+        disks.report_free(healthy, 500 << 20)
+        last = cluster.others(sick)[1]
+        wait_until(lambda: leads_nothing(healthy) and refusal_by(last), 10, "a refusal")
+        assert all(f"node {node.id}" in refusal_by(last) for node in (sick, healthy))
+        assert last.client().delete("k") == 1
+
         disks.heal(sick)
+        disks.heal(healthy)
         wait_until_healthy(cluster)
+        assert not refusal_by(last)
         assert healthy.ask(*transfer).returncode == 0
 
 

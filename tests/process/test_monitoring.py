@@ -207,14 +207,13 @@ def harm_what_runs(prometheus, cluster, disks, clocks):
     return fired
 
 
-def run_out_of_disk(prometheus, node):
-    """Starts it with settings that ask for as much free disk as they can."""
+def run_out_of_disk(prometheus, node, disks):
+    """Starts it below its limit, and then leaves it no room for a snapshot."""
     node.environment["SESHAT_LIMITS_FREE_DISK_BYTES_MIN"] = "1024 GiB"
-    node.environment["SESHAT_STORAGE_WRITE_BUFFER_BYTES"] = "1024 GiB"
     node.start()
     wait_until(node.is_ready, 30, f"node {node.id} ready")
-    with node.client() as client:
-        client.bgsave()
+    disks.report_free(node, 1 << 20)
+    node.ask("snapshot", "create")
     return wait_for_alerts(prometheus,
                            {"SeshatDiskFillsUp", "SeshatDiskFull", "SeshatSnapshotsFail"})
 
@@ -227,7 +226,7 @@ def test_every_panel_has_data_and_every_alert_fires(tmp_path, cluster, disks, cl
         wait_until(lambda: not prometheus.firing(), 10, "no alert while all is well")
 
         fired = harm_what_runs(prometheus, cluster, disks, clocks)
-        fired |= run_out_of_disk(prometheus, cluster.node(3))
+        fired |= run_out_of_disk(prometheus, cluster.node(3), disks)
         cluster.node(2).kill()
         cluster.node(3).kill()
         fired |= wait_for_alerts(prometheus, {"SeshatNoLeader", "SeshatNoQuorum"})

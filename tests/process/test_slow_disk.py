@@ -142,6 +142,7 @@ def test_where_every_disk_is_slow_nobody_moves(tmp_path):
             "each node knows that its disk is slow")
 
         nobody_moves(cluster, writer, leader)
+        assert not any("disk" in node.admin("/ready")[1] for node in cluster.nodes)
 
 
 def test_switched_off_nobody_moves(tmp_path, monkeypatch):

@@ -70,6 +70,15 @@ bool ServesClients(const v1::GroupReport& group, const ClusterState& state, Node
          std::ranges::binary_search(shard->replicas, node);
 }
 
+// A slowdown of all disks must not take every node out of a load balancer.
+bool IsStalledAloneOrForLong(NodeId self, const FitnessReports& reports) {
+  constexpr Duration kLongStall = std::chrono::seconds(10);
+  const FitnessReport& own = reports.at(self);
+  const auto is_faster = [&](const auto& node) { return RespondsMuchFaster(node.second, own); };
+  return own.impairment == Impairment::kDiskStall &&
+         (own.oldest_open >= kLongStall || std::ranges::any_of(reports, is_faster));
+}
+
 std::vector<std::string> CutLinks(const FitnessReports& reports) {
   std::set<std::pair<NodeId, NodeId>> links;
   std::vector<std::string> problems;
@@ -233,7 +242,7 @@ HealthAnswer NodeHealth::GetReadiness() const {
   HealthAnswer answer;
   if (is_stopping_) answer.reasons.push_back("shutting down");
   // Logins, blocked clients and notifications need this node's own replicas.
-  if (ports_.fitness->impairment() == Impairment::kDiskStall) {
+  if (IsStalledAloneOrForLong(config_.node_id, ports_.fitness->Reports())) {
     answer.reasons.emplace_back("the disk does not respond");
   }
   std::ranges::move(ports_.steward->Obstacles(), std::back_inserter(answer.reasons));

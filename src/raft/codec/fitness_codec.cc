@@ -28,6 +28,7 @@ std::string EncodeFitnessReport(const FitnessReport& report) {
   message.set_version(kRecordVersion);
   message.set_impairment(std::to_underlying(report.impairment));
   message.set_recent_impairment(std::to_underlying(report.recent));
+  message.set_is_low_on_space(report.is_low_on_space);
   message.set_oldest_open_us(ToMicroseconds(report.oldest_open));
   message.set_sync_latency_us(ToMicroseconds(report.sync_latency));
   message.set_read_latency_us(ToMicroseconds(report.read_latency));
@@ -58,6 +59,7 @@ Result<FitnessReport> DecodeFitnessReport(std::string_view payload) {
   }
   FitnessReport report{.impairment = static_cast<Impairment>(message.impairment()),
                        .recent = static_cast<Impairment>(message.recent_impairment()),
+                       .is_low_on_space = message.is_low_on_space(),
                        .oldest_open = std::chrono::microseconds(message.oldest_open_us()),
                        .sync_latency = std::chrono::microseconds(message.sync_latency_us()),
                        .read_latency = std::chrono::microseconds(message.read_latency_us()),

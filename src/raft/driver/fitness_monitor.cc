@@ -1,12 +1,14 @@
 #include "seshat/raft/fitness_monitor.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "codec/fitness_codec.h"
 #include "fitness/fitness_judge.h"
@@ -52,6 +54,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   bool ShouldYield() const override { return should_yield_; }
   bool DefersWriteRefusal() const override { return defers_write_refusal_; }
   Duration sync_latency() const override { return sync_latency_; }
+  std::optional<std::string> QuorumWriteRefusal() const override;
   Result<NodeId> ResolveTransferee(GroupId group, const CoreStatus& status,
                                    NodeId to) const override {
     const MutexLock lock(mutex_);
@@ -69,6 +72,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   void SendReports(const std::map<NodeId, PeerLink>& links, bool to_all);
   void RepeatReports(const std::map<NodeId, PeerLink>& links, MonotonicTime now);
   void HandOver(GroupId group, GroupDriver& driver, MonotonicTime now);
+  void FindGroupsWithoutSpace();
   void LogChange(const FitnessReport& own) const;
 
   const FitnessOptions options_;
@@ -76,6 +80,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   std::atomic<Impairment> impairment_{Impairment::kNone};
   std::atomic<bool> should_yield_{false};
   std::atomic<bool> defers_write_refusal_{false};
+  std::atomic<bool> has_low_peer_{false};
   std::atomic<Duration> sync_latency_{Duration(0)};
 
   std::uint64_t rounds_ = 0;
@@ -83,6 +88,8 @@ class NodeFitnessMonitor final : public FitnessMonitor,
 
   mutable Mutex mutex_;
   FitnessJudge judge_ SESHAT_GUARDED_BY(mutex_);
+  // Also the groups that this node follows, so that it refuses from its first moment as a leader.
+  std::map<GroupId, std::vector<NodeId>> low_voters_ SESHAT_GUARDED_BY(mutex_);
 };
 
 // At the same moments as the heartbeats, so that both share a wakeup and a packet.
@@ -113,9 +120,12 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
     wants_traffic = judge_.WantsTraffic();
     should_yield_ = judge_.ShouldYield();
     defers_write_refusal_ = judge_.DefersWriteRefusal(now);
+    has_low_peer_ = std::ranges::any_of(
+        judge_.peers(), [](const auto& peer) { return peer.second.is_low_on_space; });
     sync_latency_ = judge_.sync_latency();
   }
   const bool has_changed = impairment_.exchange(own.impairment) != own.impairment;
+  FindGroupsWithoutSpace();
   ++rounds_;
   if (wants_probe && rounds_ % 2 == 0) ports_.probe_disk();
   SendReports(sample.links, has_changed || wants_probe);
@@ -125,6 +135,39 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
     for (const auto& [group, driver] : ports_.groups->All()) HandOver(group, *driver, now);
   }
   if (has_changed) LogChange(own);
+}
+
+void NodeFitnessMonitor::FindGroupsWithoutSpace() {
+  std::map<GroupId, Configuration> configurations;
+  if (has_low_peer_) {
+    for (const auto& [group, driver] : ports_.groups->All()) {
+      if (group != kSystemGroup) configurations[group] = driver->GetStatus().core.configuration;
+    }
+  }
+  const MutexLock lock(mutex_);
+  low_voters_.clear();
+  for (const auto& [group, configuration] : configurations) {
+    std::vector<NodeId> low = judge_.IndispensableLowVoters(configuration);
+    if (!low.empty()) low_voters_[group] = std::move(low);
+  }
+}
+
+std::optional<std::string> NodeFitnessMonitor::QuorumWriteRefusal() const {
+  if (!has_low_peer_) return std::nullopt;
+  std::map<GroupId, std::vector<NodeId>> low_voters;
+  {
+    const MutexLock lock(mutex_);
+    low_voters = low_voters_;
+  }
+  for (const auto& [group, low] : low_voters) {
+    const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
+    if (driver == nullptr || !driver->view().is_leader) continue;
+    std::vector<std::uint64_t> ids;
+    for (const NodeId node : low) ids.push_back(node.value());
+    return fmt::format("disk almost full on node {}, which shard {} needs for a majority",
+                       fmt::join(ids, " and node "), group.value());
+  }
+  return std::nullopt;
 }
 
 void NodeFitnessMonitor::SendReports(const std::map<NodeId, PeerLink>& links, bool to_all) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <string_view>
 #include <utility>
@@ -12,6 +13,14 @@ std::string_view ToString(Impairment impairment) {
   constexpr std::array<std::string_view, 7> kNames = {
       "none", "paused", "packet_loss", "low_space", "slow_reads", "slow_syncs", "disk_stall"};
   return kNames.at(std::to_underlying(impairment));
+}
+
+Duration DiskLatencyOf(const FitnessReport& report) {
+  return std::max({report.oldest_open, report.sync_latency, report.read_latency});
+}
+
+bool RespondsMuchFaster(const FitnessReport& peer, const FitnessReport& stalled) {
+  return DiskLatencyOf(peer) < stalled.oldest_open / 4;
 }
 
 std::string DescribeImpairment(const FitnessReport& report) {

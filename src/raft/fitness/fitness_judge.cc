@@ -13,17 +13,11 @@ namespace {
 constexpr std::size_t kPeriodsMax = 9;
 constexpr std::int64_t kSustainedPeriods = 5;
 constexpr std::size_t kPessimisticRank = 3;
-// A stall is this node's own if a peer's disk answers in a quarter of the time.
-constexpr std::int64_t kStallFactor = 4;
 // Congestion loses less. A node recovers only below a quarter of this rate.
 constexpr double kLossRateMin = 0.02;
 constexpr double kLossFactor = 4;
 constexpr std::uint64_t kResentSegmentsMin = 6;
 constexpr std::int64_t kReportTimeoutIntervals = 30;
-
-Duration DiskLatencyOf(const FitnessReport& report) {
-  return std::max({report.oldest_open, report.sync_latency, report.read_latency});
-}
 
 // If not, this node slows the group whoever leads, and it may be unable to store its vote.
 bool OthersAreQuorum(const CoreStatus& status) {
@@ -91,6 +85,7 @@ void FitnessJudge::Update(const FitnessSample& sample, MonotonicTime now) {
     syncs_.EndPeriod();
     reads_.EndPeriod();
   }
+  own_.is_low_on_space = sample.is_low_on_space;
   own_.oldest_open = sample.disk.oldest_open;
   own_.sync_latency = syncs_.pessimistic();
   own_.read_latency = reads_.pessimistic();
@@ -169,7 +164,7 @@ bool FitnessJudge::IsFreeOf(Impairment kind, const FitnessReport& peer) const {
     return theirs > Duration(0) &&
            std::max(theirs, peer.oldest_open) <= history.typical() / options_.factor;
   };
-  if (kind == Impairment::kDiskStall) return DiskLatencyOf(peer) <= own_.oldest_open / kStallFactor;
+  if (kind == Impairment::kDiskStall) return RespondsMuchFaster(peer, own_);
   if (kind == Impairment::kSlowSyncs) return is_faster(peer.sync_latency, syncs_);
   if (kind == Impairment::kSlowReads) return is_faster(peer.read_latency, reads_);
   return true;
@@ -199,7 +194,7 @@ FitnessReport FitnessJudge::ReportFor(NodeId peer) const {
 }
 
 bool FitnessJudge::WantsProbe() const {
-  const Duration suspect = std::min(options_.latency_min, options_.stall_min / kStallFactor);
+  const Duration suspect = std::min(options_.latency_min, options_.stall_min / 4);
   const auto is_suspect = [&](const auto& peer) { return DiskLatencyOf(peer.second) >= suspect; };
   return DiskLatencyOf(own_) >= suspect || std::ranges::any_of(peers_, is_suspect);
 }
@@ -219,6 +214,16 @@ bool FitnessJudge::DefersWriteRefusal(MonotonicTime now) const {
   const auto is_fit = [](const auto& peer) { return peer.second.impairment == Impairment::kNone; };
   return options_.hands_over && now < refusal_deferred_until_ &&
          std::ranges::any_of(peers_, is_fit);
+}
+
+std::vector<NodeId> FitnessJudge::IndispensableLowVoters(const Configuration& configuration) const {
+  const auto has_space = [this](NodeId node) {
+    return !(node == options_.node ? own_ : ReportOf(node)).is_low_on_space;
+  };
+  if (configuration.HasQuorum(has_space)) return {};
+  std::vector<NodeId> low = configuration.Voters();
+  std::erase_if(low, has_space);
+  return low;
 }
 
 template <typename Predicate>

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <deque>
 #include <map>
+#include <vector>
 
 #include "seshat/ports/disk_meter.h"
 #include "seshat/raft/core_values.h"
@@ -62,6 +63,8 @@ class FitnessJudge {
   // As in FitnessMonitor.
   bool ShouldYield() const;
   bool DefersWriteRefusal(MonotonicTime now) const;
+  // The voters that are low on space, if the group has no quorum without them.
+  std::vector<NodeId> IndispensableLowVoters(const Configuration& configuration) const;
 
   // The voter to which this leader should hand over because of its impairment, or kNoNode.
   NodeId ChooseSuccessor(GroupId group, const CoreStatus& status) const;

@@ -277,6 +277,7 @@ TEST_F(FitnessJudgeTest, TheReportOfASilentPeerIsForgotten) {
 TEST(FitnessCodecTest, AReportRoundTripsAndIsAnEmptyBatchToEarlierReleases) {
   const FitnessReport report{.impairment = Impairment::kSlowReads,
                              .recent = Impairment::kDiskStall,
+                             .is_low_on_space = true,
                              .oldest_open = 1s,
                              .sync_latency = 2ms,
                              .read_latency = 3us,

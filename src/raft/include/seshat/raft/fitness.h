@@ -31,6 +31,7 @@ struct FitnessOptions {
 struct FitnessReport {
   Impairment impairment = Impairment::kNone;
   Impairment recent = Impairment::kNone;  // the last one within FitnessOptions::probation
+  bool is_low_on_space = false;           // also if `impairment` is a worse one
   Duration oldest_open{0};                // disk operation
   // Pessimistic: when all disks slow down, these rise before any node finds itself slow.
   Duration sync_latency{0};
@@ -44,6 +45,11 @@ struct FitnessReport {
 };
 
 using FitnessReports = std::map<NodeId, FitnessReport>;
+
+// The worst of the three figures of its disk.
+Duration DiskLatencyOf(const FitnessReport& report);
+// Whether the peer's disk answers in a quarter of the time for which `stalled` has been waiting.
+bool RespondsMuchFaster(const FitnessReport& peer, const FitnessReport& stalled);
 
 // For operators: "its disk is slow: a sync takes 300 ms". Empty if the node is fit.
 std::string DescribeImpairment(const FitnessReport& report);

@@ -6,6 +6,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <string>
 #include <string_view>
 
 #include "seshat/base/error.h"
@@ -58,6 +60,10 @@ class FitnessMonitor {
   virtual bool DefersWriteRefusal() const = 0;
   // The typical one; zero while it is unknown.
   virtual Duration sync_latency() const = 0;
+
+  // Why writes that need space must be refused although this node may have some: a shard that it
+  // leads would lose its quorum when the disks of other voters are full. Cheap while it is empty.
+  virtual std::optional<std::string> QuorumWriteRefusal() const = 0;
 
   // The target of a transfer that was requested for `to`. kNoNode stands for any voter, in both.
   // Errors: kInvalidArgument if `to` would hand the leadership back.
