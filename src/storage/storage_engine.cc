@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "db/compaction_room.h"
 #include "db/database.h"
 #include "db/family_layout.h"
 #include "db/table_files.h"
@@ -325,6 +326,13 @@ void StorageEngine::ReclaimSpace(MonotonicTime now) {
 
 bool StorageEngine::ReclaimUrgently(MonotonicTime now, std::uint64_t bytes_max) {
   return compactor_->RunUrgently(now, bytes_max);
+}
+
+void StorageEngine::LimitCompactions(std::optional<std::uint64_t> kept_bytes) {
+  database_->options().compaction_room().SetLimit(
+      {.files = database_->rocks().GetDBOptions().sst_file_manager,
+       .path = rocksdb_dir_,
+       .kept_bytes = kept_bytes});
 }
 
 void StorageEngine::ReleaseWal() {

@@ -161,6 +161,9 @@ void CheckDiskSpace(StorageEngine& engine, DiskGuard& guard, Metrics& metrics, N
   if (guard.CanSpare(engine.ReserveBytes(), *space)) {
     [[maybe_unused]] const Status kept = engine.KeepReserve();
   }
+  // They must leave room for the snapshots that release their input.
+  const std::uint64_t kept = engine.UnflushedBytes() + kSnapshotMarginBytes + space->free_bytes / 8;
+  engine.LimitCompactions(guard.CanSpare(0, *space) ? std::nullopt : std::optional(kept));
   if (!guard.Update(*space)) return;
   if (const std::optional<std::string> refusal = guard.Refusal()) {
     Log(LogLevel::kError, "storage", "writes are refused: " + *refusal);

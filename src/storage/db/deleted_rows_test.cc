@@ -134,6 +134,20 @@ TEST_F(DeletedRowsTest, AnUrgentCompactionIsCanceledAtItsLimitAndRepeatedWithMor
   EXPECT_EQ(RowsOf(*engine_).size(), 999U);
 }
 
+TEST_F(DeletedRowsTest, WithoutRoomForItsInputACompactionRunsOnlyIfItsOutputIsSmall) {
+  OpenWithGroup();
+  Fill("a", 1000, 10'000);
+  engine_->CompactState(kFirstDataGroup);
+  Delete("a", 0, 950);
+  engine_->LimitCompactions(UINT64_MAX);
+
+  engine_->CompactState(kFirstDataGroup);
+  EXPECT_GT(engine_->MeasureTables().live, 9 * kOneMebibyte);
+
+  EXPECT_TRUE(engine_->ReclaimUrgently(now_, kOneMebibyte));
+  EXPECT_LT(engine_->MeasureTables().live, kOneMebibyte);
+}
+
 TEST_F(DeletedRowsTest, AFamilyThatIsLargerThanTheFreeSpaceIsCompactedInSlices) {
   constexpr int kFiles = 18;  // so large that RocksDB uses two levels
   OpenWithGroup();

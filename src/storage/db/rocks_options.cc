@@ -10,6 +10,7 @@
 #include <rocksdb/advanced_cache.h>
 #endif
 
+#include "db/compaction_room.h"
 #include "db/sliced_compaction.h"
 #include "recovery/wal_file_system.h"
 #include "rows/stored_rows.h"
@@ -28,7 +29,8 @@ constexpr std::uint64_t kUnreachableBytes = std::uint64_t{1} << 50;
 RocksOptions::RocksOptions(const StorageOptions& options)
     : synced_manifest_(std::make_shared<SyncedManifest>()),
       env_(MakeWalEnv(options.env, synced_manifest_, options.meter)),
-      cache_(rocksdb::NewLRUCache(options.memory.block_cache_bytes)) {
+      cache_(rocksdb::NewLRUCache(options.memory.block_cache_bytes)),
+      compaction_room_(std::make_shared<CompactionRoom>()) {
   db_.env = env_.get();
   db_.create_if_missing = true;
 
@@ -42,6 +44,7 @@ RocksOptions::RocksOptions(const StorageOptions& options)
   db_.write_dbid_to_manifest = false;  // as before RocksDB 9: every build writes the same records
 
   // Bounds.
+  db_.listeners.push_back(compaction_room_);
   db_.max_total_wal_size = options.wal_bytes_max;
   db_.write_buffer_manager =
       std::make_shared<rocksdb::WriteBufferManager>(MemtableBytesOf(options.memory));
@@ -75,6 +78,7 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   family.soft_pending_compaction_bytes_limit = kUnreachableBytes;
   family.hard_pending_compaction_bytes_limit = kUnreachableBytes;
   family.target_file_size_base = 64 * kMebibyte;
+  family.max_compaction_bytes = 384 * kMebibyte;  // well below the default free-space limit
   family.compaction_style = rocksdb::kCompactionStyleLevel;
   family.level_compaction_dynamic_level_bytes = true;
   family.compression = rocksdb::kLZ4Compression;

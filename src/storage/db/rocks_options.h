@@ -17,6 +17,8 @@ class Env;
 
 namespace seshat {
 
+class CompactionRoom;
+
 // The part of the write buffers that memtables get, which hold the logs. Dirty rows get the rest.
 inline std::size_t MemtableBytesOf(const StorageMemory& memory) {
   return memory.write_buffer_bytes / 3;
@@ -35,6 +37,7 @@ class RocksOptions {
   ManifestPosition synced_manifest() const { return synced_manifest_->position(); }
   // Of the database that was opened with these.
   void SetMemory(const StorageMemory& memory);
+  CompactionRoom& compaction_room() const { return *compaction_room_; }
   rocksdb::ColumnFamilyOptions ForDefault() const { return ForKind(FamilyKind::kState); }
   rocksdb::ColumnFamilyOptions ForKind(FamilyKind kind) const;
 
@@ -42,6 +45,7 @@ class RocksOptions {
   std::shared_ptr<SyncedManifest> synced_manifest_;
   std::shared_ptr<rocksdb::Env> env_;
   std::shared_ptr<rocksdb::Cache> cache_;
+  std::shared_ptr<CompactionRoom> compaction_room_;
   rocksdb::DBOptions db_;
 };
 

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "db/compaction_room.h"
 #include "db/file_deletion_pause.h"
 #include "db/sliced_compaction.h"
 #include "db/write_out.h"
@@ -151,11 +152,27 @@ std::deque<KeyRange> FindDeadSlices(Database& database, const Family& family) {
   return slices;
 }
 
+// Sets `limit.is_exceeded` if there is too little space.
+void CompactSlice(Database& database, const Family& family, const KeyRange& slice,
+                  CompactionLimit& limit) {
+  if (CompactFamily(database, family, slice, &limit.is_exceeded)) return;
+  const FamilyCounts counts = CountFamily(database.rocks(), family);
+  const std::uint64_t live_rows = counts.rows - std::min(counts.rows, counts.tombstones);
+  const std::uint64_t live_bytes =
+      counts.bytes / std::max<std::uint64_t>(counts.rows, 1) * live_rows;
+  CompactionRoom& room = database.options().compaction_room();
+  const bool output_fits = limit.bytes + live_bytes <= limit.bytes_max;
+  room.Suspend(output_fits);
+  if (!output_fits || !CompactFamily(database, family, slice, &limit.is_exceeded))
+    limit.is_exceeded = true;
+  room.Suspend(false);
+}
+
 }  // namespace
 
-void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range,
+bool CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range,
                    std::atomic<bool>* canceled) {
-  if (family.has_rows() && !WriteOut(database, family)) return;
+  if (family.has_rows() && !WriteOut(database, family)) return true;
   database.compaction_delay().End();  // a shutdown waits for this thread
   rocksdb::CompactRangeOptions options;
   options.exclusive_manual_compaction = false;
@@ -165,15 +182,16 @@ void CompactFamily(Database& database, const Family& family, const std::optional
   // A failing disk is a background error, as in any compaction.
   if (!range) {
     family.deleted_keys().Clear();
-    database.rocks()
-        .CompactRange(options, family.handle(), nullptr, nullptr)
-        .PermitUncheckedError();
-    return;
+    return !database.rocks()
+                .CompactRange(options, family.handle(), nullptr, nullptr)
+                .IsCompactionTooLarge();
   }
   family.deleted_keys().Remove(range->first, range->last);
   const rocksdb::Slice first(range->first);
   const rocksdb::Slice last(range->last);
-  database.rocks().CompactRange(options, family.handle(), &first, &last).PermitUncheckedError();
+  return !database.rocks()
+              .CompactRange(options, family.handle(), &first, &last)
+              .IsCompactionTooLarge();
 }
 
 void TombstoneCompactor::Run(MonotonicTime now) {
@@ -216,7 +234,7 @@ bool TombstoneCompactor::CompactSlices(const Family& family, Watched& watched, M
   while (!watched.slices.empty() && !limit->is_exceeded && limit->bytes <= bytes_left / 2) {
     KeyRange slice = std::move(watched.slices.front());
     watched.slices.pop_front();
-    CompactFamily(database_, family, slice, &limit->is_exceeded);
+    CompactSlice(database_, family, slice, *limit);
     if (limit->is_exceeded) watched.slices.push_back(std::move(slice));  // the others make room
   }
   cutter->SetLimit(nullptr);

@@ -30,7 +30,8 @@ struct KeyRange {
 
 // Flushes `family` and compacts `range` of it, or all, down to the last level. Blocks until that is
 // done, the family is dropped, manual compactions are disabled or `canceled` is set.
-void CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range,
+// False: CompactionRoom has refused it.
+bool CompactFamily(Database& database, const Family& family, const std::optional<KeyRange>& range,
                    std::atomic<bool>* canceled = nullptr);
 
 // Threads: owned by one thread at a time.

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -95,6 +96,9 @@ class StorageEngine {
   // In its place on a nearly full disk: compacts at once, after fewer deletions, and in parts. It
   // writes UnflushedBytes and about `bytes_max` at most. False: it has compacted nothing.
   bool ReclaimUrgently(MonotonicTime now, std::uint64_t bytes_max);
+  // Postpones the compactions that could leave less than `kept_bytes` free; nothing: none. Call it
+  // every few seconds.
+  void LimitCompactions(std::optional<std::uint64_t> kept_bytes);
   // Flushes all memtables, so that the write-ahead log is deleted.
   void ReleaseWal();
   // Of dirty rows and memtables.
