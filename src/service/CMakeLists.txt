@@ -9,7 +9,8 @@ seshat_layer(service
     routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
-    routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc routing/subscriber_directory.cc routing/write_stage.cc
+    routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc
+    routing/subscriber_directory.cc routing/write_stage.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
     events/sentinel_watch.cc
@@ -18,6 +19,7 @@ seshat_layer(service
     cross_shard/scattered_reads.cc cross_shard/shard_reader.cc cross_shard/shard_transaction.cc
     cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc cross_shard/spanning_read_stage.cc
     cross_shard/gathered_writes.cc cross_shard/shard_preload.cc cross_shard/waiting_task.cc
+    cross_shard/clock_upkeep.cc
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
@@ -29,7 +31,6 @@ seshat_layer(service
     handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
     handlers/migrate_command.cc handlers/sync_commands.cc
     credential_sync.cc service.cc
-    cross_shard/clock_upkeep.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
   TESTS

@@ -283,7 +283,8 @@ void Service::OnCall(NodeId from, std::string request, UniqueFunction<void(std::
   } else if (const auto* const transaction = std::get_if<TransactionQuestion>(&*decoded)) {
     // Aborting is always safe, and better than holding locks while this node waits for its disk.
     const auto first = node_->routing->router.FindReplica(kFirstDataGroup).group;
-    const bool is_stuck = first != nullptr && first->ShouldBeBypassed();
+    const bool is_stuck =
+        first != nullptr && first->impairment() == Impairment::kDiskStall && !first->IsLeader();
     const bool is_open = !is_stuck && node_->routing->transactions.Has(transaction->name);
     reply(EncodeForwardReply({.status = is_open ? kDone : kRefused}));
   } else {

@@ -118,6 +118,11 @@ Future<bool> ShardUpkeep::IsOpen(const TransactionId& id) const {
   const TransactionQuestion question{id.home, OpenTransactions::NameOf(id)};
   if (id.node == calls_.env().options.node)
     co_return calls_.routing().transactions.Has(question.name);
+  // A former coordinator may be slow to notice, and its successor needs the locks.
+  const GroupReplica home = calls_.routing().router.FindReplica(id.home);
+  if (id.term != Term() && home.info != nullptr && id.term < home.info->changes.applied()->term) {
+    co_return false;
+  }
   const Future<ForwardReply> answer;
   calls_.routing().Forward(id.node, EncodePeerRequest(question),
                            calls_.Now() + kCoordinatorPatience,
