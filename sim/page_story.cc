@@ -5,9 +5,10 @@
 namespace seshat {
 namespace {
 
+// A root holds up to 4 KiB without pages.
 constexpr const char* kReplacePages =
     "if redis.call('EXISTS', KEYS[1]) == 0 then "
-    "for i = 1, 16 do redis.call('RPUSH', KEYS[1], ('x'):rep(200)) end "
+    "for i = 1, 16 do redis.call('RPUSH', KEYS[1], ('x'):rep(400)) end "
     "redis.call('RPUSH', KEYS[1], 'last') end "
     "redis.call('COPY', KEYS[1], KEYS[2]) redis.call('RENAME', KEYS[2], KEYS[1]) "
     "return redis.call('LINDEX', KEYS[1], 16)";
