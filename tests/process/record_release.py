@@ -41,7 +41,7 @@ def record_names(release, binary, directory):
         names = public_names.collect(cluster, lambda path: file_of(release, path))
     # Nodes write these into the log, and COMMAND LIST does not show them.
     sources = run(["git", "grep", "-h", '"seshat\\.', release, "--", "src/commands",
-                   "src/apply", ":!*_test.cc"]).stdout
+                   "src/apply", "src/keyspace", ":!*_test.cc"]).stdout
     internal = {f"command {name}" for name in re.findall(r'"(seshat\.[a-z]+)"', sources)} - names
     names.update(f"internal-{name}" for name in internal)
     return "".join(f"{name}\n" for name in sorted(names))
