@@ -35,7 +35,9 @@ def is_low(node):
 def run_low(nodes, missing_bytes):
     for node in nodes:
         use_up(node, leave=FREE_BYTES_MIN - missing_bytes)
-    wait_until(lambda: all(map(is_low, nodes)), 10, "the nodes are low on space")
+    wait_until(lambda: all(member["problem"] == "its disk is almost full"
+                           for node in nodes for member in node.status()["nodes"]), 10,
+               "all nodes know that all are low on space")
 
 
 def send(node, *lines):

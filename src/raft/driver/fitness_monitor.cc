@@ -40,8 +40,10 @@ class NodeFitnessMonitor final : public FitnessMonitor,
 
   Status OnReport(NodeId from, std::string_view payload) override {
     SESHAT_TRY_ASSIGN(FitnessReport report, DecodeFitnessReport(payload));
+    const MonotonicTime now = ports_.clock->Now();
     const MutexLock lock(mutex_);
-    judge_.OnReport(from, std::move(report), ports_.clock->Now());
+    judge_.OnReport(from, std::move(report), now);
+    defers_write_refusal_ = judge_.DefersWriteRefusal(now);
     return {};
   }
   FitnessReports Reports() const override {
