@@ -1,7 +1,9 @@
 // The text is words, a version first, with a line for each primary:
 //
-//   1 OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS
+//   VERSION OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS
 //   SLOTS REPLICATION-ID OFFSET DATABASE
+//
+// The version is 2 with HoldMethod::kCommand, so that an importer that shifts times refuses it.
 #include "checkpoint.h"
 
 #include <fmt/format.h>
@@ -25,9 +27,10 @@ bool ImportCheckpoint::CanResume() const {
 
 std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   std::string text =
-      fmt::format("1 {} {} {} {} {:d} {:d}", checkpoint.owner, checkpoint.sequence,
-                  kPhaseNames[static_cast<std::size_t>(checkpoint.phase)], checkpoint.key_count,
-                  checkpoint.holds_keys, checkpoint.holds_fields);
+      fmt::format("{} {} {} {} {} {:d} {:d}",
+                  checkpoint.hold_method == HoldMethod::kCommand ? 2 : 1, checkpoint.owner,
+                  checkpoint.sequence, kPhaseNames[static_cast<std::size_t>(checkpoint.phase)],
+                  checkpoint.key_count, checkpoint.holds_keys, checkpoint.holds_fields);
   for (const FollowedPrimary& primary : checkpoint.primaries) {
     const StreamPosition position = primary.position.value_or(StreamPosition{"?", 0, 0});
     text += fmt::format("\n{} {} {} {}", primary.slots, position.replication_id, position.offset,
@@ -43,6 +46,7 @@ std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
   std::string phase;
   in >> version >> checkpoint.owner >> checkpoint.sequence >> phase >> checkpoint.key_count >>
       checkpoint.holds_keys >> checkpoint.holds_fields;
+  if (version == "2") checkpoint.hold_method = HoldMethod::kCommand;
   const auto* const found = std::ranges::find(kPhaseNames, phase);
   if (found == std::end(kPhaseNames)) return std::nullopt;
   checkpoint.phase = static_cast<ImportPhase>(found - std::begin(kPhaseNames));

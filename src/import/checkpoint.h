@@ -37,10 +37,14 @@ enum class ImportPhase {
   kFailed,   // as kReplay, but a command failed, so the target differs from the source
 };
 
+// How a replay keeps the target from expiring keys (held_expiry.h).
+enum class HoldMethod { kShift, kCommand };
+
 struct ImportCheckpoint {
   std::uint64_t owner = 0;     // random for each run
   std::uint64_t sequence = 0;  // counts the run's transactions
   ImportPhase phase = ImportPhase::kCopy;
+  HoldMethod hold_method = HoldMethod::kShift;
   std::uint64_t key_count = 0;  // copied from snapshots
   bool holds_keys = false;      // a key may have a held TTL
   bool holds_fields = false;

@@ -42,6 +42,10 @@ void CommandReplay::Replay(CommandWords words) {
     is_in_transaction_ = name == "multi";
   } else if (TranslateForCluster(name) && Translate(name) && CheckSizes()) {
     out_.Add(words_);
+    // FLUSHALL releases expiry.
+    if (name == "flushall" && rules_.hold_method == HoldMethod::kCommand) {
+      out_.Add({kExpiryCommand, "HOLD"});
+    }
   }
 }
 
@@ -247,7 +251,7 @@ bool CommandReplay::Hold(std::string& time, std::string_view unit, bool is_of_fi
       (IsAnyOf(unit, {"ex", "px"}) && __builtin_add_overflow(ms, WallClockNow().value, &ms))) {
     return Refuse(kMalformed);
   }
-  const std::optional<UnixMillis> held = HeldTime(UnixMillis{ms});
+  const std::optional<UnixMillis> held = HeldTime(UnixMillis{ms}, rules_.hold_method);
   if (!held) return Refuse(fmt::format("has {}", kTimeCannotBeHeld));
   time = std::to_string(held->value);
   (is_of_fields ? out_.batch().holds_fields : out_.batch().holds_keys) = true;

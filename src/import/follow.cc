@@ -136,7 +136,7 @@ bool TakeOver(ImportRun& run) {
     if (!checkpoint || !checkpoint->CanResume()) return false;
     try {
       run.target.Store(*checkpoint);
-      run.rules.holds_times = true;
+      run.ResumeReplay();
       return true;
     } catch (const TakenOver&) {
       continue;

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "import_failure.h"
 #include "key_reader.h"
 
 namespace seshat {
@@ -72,19 +73,8 @@ void ReleaseFields(ServerClient& target, std::uint64_t database, const CommandWo
   releaser.Flush();
 }
 
-}  // namespace
-
-std::optional<UnixMillis> HeldTime(UnixMillis time) {
-  if (IsHeld(time)) return std::nullopt;
-  return time.value < kHoldMs ? UnixMillis{std::max<std::int64_t>(time.value, 1) + kHoldMs} : time;
-}
-
-UnixMillis ReleasedTime(UnixMillis time) {
-  return IsHeld(time) ? UnixMillis{time.value - kHoldMs} : time;
-}
-
-void ReleaseHeldTimes(ServerClient& target, const ImportCheckpoint& checkpoint,
-                      ImportReport& report) {
+void ReleaseShiftedTimes(ServerClient& target, const ImportCheckpoint& checkpoint,
+                         ImportReport& report) {
   if (!checkpoint.holds_keys && !checkpoint.holds_fields) return;
   std::uint64_t count = 0;
   target.ScanKeys([&](std::uint64_t database, const CommandWords& names) {
@@ -93,6 +83,50 @@ void ReleaseHeldTimes(ServerClient& target, const ImportCheckpoint& checkpoint,
     count += names.size();
     report.Progress("restoring TTLs: " + Counted(count, "key"));
   });
+}
+
+}  // namespace
+
+std::optional<UnixMillis> HeldTime(UnixMillis time, HoldMethod method) {
+  time = std::max(time, UnixMillis{1});  // 0 would mean no TTL
+  if (method == HoldMethod::kCommand) return time;
+  if (IsHeld(time)) return std::nullopt;
+  return time.value < kHoldMs ? UnixMillis{time.value + kHoldMs} : time;
+}
+
+UnixMillis ReleasedTime(UnixMillis time) {
+  return IsHeld(time) ? UnixMillis{time.value - kHoldMs} : time;
+}
+
+HoldMethod ChooseHoldMethod(ServerClient& target) {
+  CommandList probe;
+  probe.Add({"MULTI"});
+  probe.Add({kExpiryCommand, "STATUS"});
+  probe.Add({"DISCARD"});
+  return target.Ask(0, probe)[1].IsError() ? HoldMethod::kShift : HoldMethod::kCommand;
+}
+
+void RequireHeldExpiry(ImportTarget& target) {
+  const ImportCheckpoint& checkpoint = target.checkpoint().value();
+  if (checkpoint.hold_method != HoldMethod::kCommand || checkpoint.phase != ImportPhase::kReplay ||
+      target.client().Call(0, {kExpiryCommand, "STATUS"}).text == "held") {
+    return;
+  }
+  FailImport(ErrorCode::kFailedPrecondition,
+             "expiry was released in the target during the import, so keys may have expired "
+             "early; copy again with --resync");
+}
+
+void ReleaseExpiry(ImportTarget& target, ImportReport& report) {
+  ImportCheckpoint checkpoint = target.checkpoint().value();
+  checkpoint.phase = ImportPhase::kCutover;
+  if (checkpoint.hold_method == HoldMethod::kShift) {
+    target.Store(checkpoint);
+    return ReleaseShiftedTimes(target.client(), checkpoint, report);
+  }
+  CommandList release;
+  release.Add({kExpiryCommand, "RELEASE"});
+  target.Store(checkpoint, release);
 }
 
 UnixMillis WallClockNow() {

@@ -25,6 +25,7 @@ ImportRun::ImportRun(const ImportOptions& given, Duration patience)
     : options(given), report(given.output), target(given.target, patience, report) {
   rules.target = target.ReadFacts();
   rules.target.key_bytes_max = options.key_bytes_max;
+  if (rules.target.Has("seshat.expiry")) rules.hold_method = ChooseHoldMethod(target.client());
   rules.existing_keys = options.replaces ? ExistingKeys::kReplace : ExistingKeys::kRefuse;
   rules.replaces_libraries = options.replaces;
   rules.refuse = [](const std::string& what) { FailImport(ErrorCode::kIo, "{}", what); };
@@ -48,29 +49,43 @@ void ImportRun::RequireEmptyTarget() {
 
 void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
   const std::optional<ImportCheckpoint> earlier = target.checkpoint();
-  CommandList erase;
+  CommandList setup;
   if (!earlier || earlier->phase == ImportPhase::kCopy) {
     RequireEmptyTarget();
   } else if (options.resyncs || (earlier->phase == ImportPhase::kReplay && !earlier->CanResume() &&
                                  HasOnlyKeysOf(*earlier, target.client()))) {
     report.Notice("erasing the earlier copy in the target, and starting again");
-    erase.Add({"FLUSHALL"});
-    erase.Add({"FUNCTION", "FLUSH"});
+    setup.Add({"FLUSHALL"});
+    setup.Add({"FUNCTION", "FLUSH"});
   } else {
     FailImport(ErrorCode::kFailedPrecondition,
                "the target holds an earlier import that cannot be continued; --resync erases all "
                "its keys and starts again");
   }
-  target.Store({.phase = ImportPhase::kReplay, .primaries = std::move(primaries)}, erase);
+  if (rules.hold_method == HoldMethod::kCommand) {
+    setup.Add({kExpiryCommand, "HOLD"});
+  } else {
+    report.Notice(
+        "the target does not offer SESHAT.EXPIRY to this user, so restoring TTLs at the end will "
+        "scan all keys");
+  }
+  target.Store({.phase = ImportPhase::kReplay,
+                .hold_method = rules.hold_method,
+                .primaries = std::move(primaries)},
+               setup);
   rules.target.libraries.clear();
   rules.holds_times = true;
 }
 
+void ImportRun::ResumeReplay() {
+  if (!options.abandons_source) RequireHeldExpiry(target);
+  rules.holds_times = true;
+  rules.hold_method = target.checkpoint()->hold_method;
+}
+
 void ImportRun::EndReplay() {
-  ImportCheckpoint checkpoint = target.checkpoint().value();
-  checkpoint.phase = ImportPhase::kCutover;
-  target.Store(checkpoint);
-  ReleaseHeldTimes(target.client(), checkpoint, report);
+  if (!options.abandons_source) RequireHeldExpiry(target);
+  ReleaseExpiry(target, report);
   target.RemoveCheckpoint();
 }
 
@@ -80,6 +95,12 @@ void ImportRun::Withdraw() {
   if (!is_unused && !(checkpoint && checkpoint->phase == ImportPhase::kCopy)) return;
   try {
     target.client().GiveUpAtOnce();
+    if (checkpoint->hold_method == HoldMethod::kCommand) {
+      // Not ReleaseExpiry: after a crash, its phase would let an empty copy be cut over.
+      CommandList release;
+      release.Add({kExpiryCommand, "RELEASE"});
+      target.Store(*checkpoint, release);
+    }
     target.RemoveCheckpoint();
   } catch (const ImportFailure& failure) {
     report.Notice(fmt::format("the key {} remains in the target: {}", QuotedText(kCheckpointKey),

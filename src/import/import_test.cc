@@ -47,7 +47,7 @@ TEST(CheckpointTest, DecodesOnlyWhatItHasEncoded) {
 
   EXPECT_EQ(DecodeCheckpoint(text), checkpoint);
   EXPECT_FALSE(checkpoint.CanResume());
-  for (const std::string& other : {std::string(), "2" + text.substr(1), text + " x"}) {
+  for (const std::string& other : {std::string(), "9" + text.substr(1), text + " x"}) {
     EXPECT_FALSE(DecodeCheckpoint(other)) << other;
   }
 }
@@ -55,14 +55,14 @@ TEST(CheckpointTest, DecodesOnlyWhatItHasEncoded) {
 TEST(HeldExpiryTest, HoldingKeepsTheOrderAndReleasingCanBeRepeated) {
   UnixMillis before;
   for (const std::int64_t ms : {1'800'000'000'000, 14'999'999'999'999, 30'000'000'000'000}) {
-    const UnixMillis held = HeldTime({ms}).value();
+    const UnixMillis held = HeldTime({ms}, HoldMethod::kShift).value();
     EXPECT_GT(held, before);
     EXPECT_LT(held.value, std::int64_t{1} << 46);
     EXPECT_EQ(ReleasedTime(held).value, ms);
     EXPECT_EQ(ReleasedTime({ms}).value, ms);
     before = held;
   }
-  EXPECT_FALSE(HeldTime({15'000'000'000'000}));
+  EXPECT_FALSE(HeldTime({15'000'000'000'000}, HoldMethod::kShift));
 }
 
 // The commands for the target, or the refusal.

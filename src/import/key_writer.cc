@@ -93,7 +93,7 @@ bool KeyWriter::Accepts(std::string_view element) {
 
 bool KeyWriter::ConvertTime(UnixMillis& time) {
   if (!rules_.holds_times) return time > WallClockNow();
-  const std::optional<UnixMillis> held = HeldTime(time);
+  const std::optional<UnixMillis> held = HeldTime(time, rules_.hold_method);
   if (!held) Refuse(kTimeCannotBeHeld);
   time = held.value_or(time);
   return held.has_value();

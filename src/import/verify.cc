@@ -125,7 +125,9 @@ void Verification::ReadDigests(ServerClient& client, std::uint64_t database,
                                const CommandWords& names, UnixMillis now, DigestsByName& digests) {
   const bool is_target = &client == &run_.target.client();
   if (is_target && database >= run_.rules.target.database_count) return;
-  KeyDigester digester(now, is_target && times_are_held_, [&](KeyDigest digest) {
+  const bool are_shifted =
+      is_target && times_are_held_ && run_.target.checkpoint()->hold_method == HoldMethod::kShift;
+  KeyDigester digester(now, are_shifted, [&](KeyDigest digest) {
     const std::string name = digest.key.name;
     digests[name] = std::move(digest);
   });
