@@ -27,6 +27,7 @@ class Impact:
 
     client: str
     pause_s: float  # the longest time from the first attempt of a step to its success
+    paused_at_s: float  # when that began, from the beginning of the fault
     errors: list[str]  # except in the 3 s after the fault began, and after it ended
     rate_share: float  # from 3 s into the fault until its end, relative to the calm before
 
@@ -42,13 +43,14 @@ def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
                    for first, last in itertools.pairwise(successes)
                    if first < ended_s and began_s < last) / (ended_s - began_s)
 
-    pause_s, errors, waiting_since_s = 0.0, [], None
+    pause, errors, waiting_since_s = (0.0, 0.0), [], None
     for attempt in attempts:
         if attempt.ended_s < times.fault_began_s:
             continue
         if waiting_since_s is None:
             waiting_since_s = max(attempt.began_s, times.fault_began_s)
-        pause_s = max(pause_s, attempt.ended_s - waiting_since_s - blocked_s_max)
+        pause = max(pause, (attempt.ended_s - waiting_since_s - blocked_s_max,
+                            waiting_since_s - times.fault_began_s))
         if not attempt.error:
             waiting_since_s = None
         elif not any(0 <= attempt.ended_s - change_s <= PAUSE_S_MAX
@@ -59,7 +61,7 @@ def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
     settled_s = times.fault_began_s + PAUSE_S_MAX
     if times.fault_ended_s < settled_s + 1:  # too short for the rule: report the whole fault
         settled_s = times.fault_began_s
-    return Impact(client, pause_s, errors,
+    return Impact(client, *pause, errors,
                   rate(settled_s, times.fault_ended_s) / usual if usual else 0)
 
 
@@ -71,6 +73,6 @@ def judge(impacts: Sequence[Impact], pause_s_max: float = PAUSE_S_MAX) -> tuple[
     example = f" ({failed.client}: {failed.errors[0][:100]})" if failed.errors else ""
     holds = (paused.pause_s <= pause_s_max and not failed.errors
              and slowed.rate_share >= RATE_SHARE_MIN)
-    return holds, (f"pause {paused.pause_s:.1f} s ({paused.client}), "
+    return holds, (f"pause {paused.pause_s:.1f} s ({paused.client}, at {paused.paused_at_s:.1f} s), "
                    f"errors {len(failed.errors)}{example}, "
                    f"rate {slowed.rate_share:.0%} ({slowed.client})")
