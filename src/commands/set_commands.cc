@@ -16,6 +16,7 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/hash.h"
+#include "value_types.h"
 
 namespace seshat {
 namespace {
@@ -85,7 +86,12 @@ Reply SScan(Transaction& txn, Arguments args) {
   const std::uint64_t cursor = ToScanCursor(args[2]);
   const Set set(txn, args[1]);
   if (set.Count() == 0) return ScanReply(0, {});
-  const ScanOptions options = ToScanOptions(txn, args.subspan(3), ScanOf::kSet);
+  ScanOptions options = ToScanOptions(txn, args.subspan(3), ScanOf::kSet);
+  // Redis returns a listpack whole. Unlike small hashes, small sets of strings are stored by hash.
+  if (txn.rows().AtLevel(kFeatureLevelResilient) && options.count < set.Count() &&
+      TraitsOf(ValueType::kSet).encoding(txn, args[1]) == "listpack") {
+    options.count = set.Count();
+  }
   std::vector<Reply> members;
   const std::uint64_t next =
       set.Scan(cursor, options.count, [&](std::string_view member, std::string_view) {

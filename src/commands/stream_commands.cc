@@ -16,8 +16,9 @@ namespace seshat {
 namespace {
 
 // Who trims a stream to about a length or an id lets go only whole blocks of it, so that most calls
-// have nothing to do. Redis's stream-node-max-entries, and its limit for one call.
+// have nothing to do. Redis's stream-node-max-entries and -bytes, and its limit for one call.
 constexpr std::uint64_t kBlockEntries = 100;
+constexpr std::uint64_t kBlockBytes = 4096;
 constexpr std::int64_t kTrimmedMax = 100 * kBlockEntries;
 
 struct TrimOptions {
@@ -58,6 +59,16 @@ void CheckLimit(const TrimOptions& options) {
   }
 }
 
+// How many of the first `count` entries are in whole blocks. Blocks are not stored: one ends after
+// every 100th entry added, or at `count` if it has no room for the next entry. Pre: count < length.
+std::uint64_t InWholeBlocks(const Stream& stream, std::uint64_t count, std::uint64_t length) {
+  const std::uint64_t before = stream.state().added_count - length;
+  const std::uint64_t whole = count - std::min(count, (before + count) % kBlockEntries);
+  if (whole == count || !stream.AtLevel(kFeatureLevelResilient)) return whole;
+  const StreamElements entries = stream.Elements(StreamPart::kEntries);
+  return entries.HaveBytes(whole, count + 1, kBlockBytes) ? count : whole;
+}
+
 std::uint64_t Trim(Stream& stream, const TrimOptions& options) {
   StreamElements entries = stream.Elements(StreamPart::kEntries);
   const std::uint64_t length = entries.Count();
@@ -70,8 +81,7 @@ std::uint64_t Trim(Stream& stream, const TrimOptions& options) {
   if (!options.is_exact) {
     const auto limit = static_cast<std::uint64_t>(options.limit.value_or(kTrimmedMax));
     if (limit > 0) count = std::min(count, limit);
-    const std::uint64_t before = stream.state().added_count - length;
-    if (count < length) count -= std::min(count, (before + count) % kBlockEntries);
+    if (count < length) count = InWholeBlocks(stream, count, length);
   }
   entries.EraseFirst(count);
   return count;

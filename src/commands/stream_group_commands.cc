@@ -230,10 +230,13 @@ Reply XInfoStream(Transaction& txn, Arguments args) {
   const std::optional<std::uint64_t> full_count = ToFullCount(args);
   const StreamSummary summary = stream.Summary();
   const std::uint64_t pages = ReadHead(txn.Find(args[2])->bytes).last_page + 1;
+  // Redis has a key for each block of entries, and at least one more node.
+  const bool counts_blocks = stream.AtLevel(kFeatureLevelResilient);
+  const std::uint64_t blocks = std::min(pages, summary.length);
   Fields fields(txn);
   fields.Add("length", summary.length)
-      .Add("radix-tree-keys", pages)
-      .Add("radix-tree-nodes", pages)
+      .Add("radix-tree-keys", counts_blocks ? blocks : pages)
+      .Add("radix-tree-nodes", counts_blocks ? blocks + 1 : pages)
       .Add("last-generated-id", summary.state.last_id)
       .Add("max-deleted-entry-id", summary.state.highest_deleted)
       .Add("entries-added", summary.state.added_count)

@@ -69,6 +69,16 @@ std::uint64_t StreamElements::CountBelow(std::string_view key) const {
   return all.Rank(all.Seek(prefix_ + std::string(key))) - all.Rank(all.Seek(prefix_));
 }
 
+bool StreamElements::HaveBytes(std::uint64_t begin, std::uint64_t end, std::uint64_t bytes) const {
+  Tree all = tree();
+  std::uint64_t sum = 0;
+  for (Place place = all.At(all.Rank(all.Seek(prefix_)) + begin); place.found(); all.Next(place)) {
+    sum += place.value().size();
+    if (sum >= bytes || ++begin == end) break;
+  }
+  return sum >= bytes;
+}
+
 std::optional<std::string_view> StreamElements::Get(std::string_view key) const {
   if (row_ == nullptr) return std::nullopt;
   const Place place = tree().Find(prefix_ + std::string(key));

@@ -42,6 +42,9 @@ class StreamElements {
 
   std::uint64_t Count() const;
   std::uint64_t CountBelow(std::string_view key) const;
+  // Whether the values from rank `begin` to `end` - 1 have at least `bytes` together. Reads no more
+  // of them than it must. Pre: begin < end <= Count().
+  bool HaveBytes(std::uint64_t begin, std::uint64_t end, std::uint64_t bytes) const;
   // Lifetime: until the stream is changed.
   std::optional<std::string_view> Get(std::string_view key) const;
   // From `key`, or where it would be, towards one end. `visit` changes nothing.
@@ -91,6 +94,7 @@ class Stream {
 
   bool exists() const { return row_ != nullptr; }
   bool IsRedis74() const { return txn_.IsRedis74(); }
+  bool AtLevel(FeatureLevel level) const { return txn_.rows().AtLevel(level); }
   void Create();  // Pre: !exists(). It exists without entries, too
 
   // See Transaction::Report.
