@@ -159,6 +159,16 @@ void AddModeFlags(CLI::App& command, DataImportFlags& flags) {
       .add_flag("--force", options.abandons_source,
                 "cut over without catching up, because the source is lost")
       ->needs(cutover);
+  CLI::Option* const pause =
+      command
+          .add_flag("--pause-source", options.pauses_source,
+                    "stop the source's writes for the cutover, with CLIENT PAUSE")
+          ->needs(cutover)
+          ->excludes("--force");
+  AddOption(command, "--pause-seconds", options.pause_seconds, "N",
+            "how long that pause lasts; default: 300")
+      ->check(CLI::Range(1, 86'400))
+      ->needs(pause);
 }
 
 }  // namespace

@@ -1,7 +1,8 @@
 // The text is words, a version first, with a line for each primary:
 //
-//   VERSION OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS
-//   SLOTS REPLICATION-ID OFFSET DATABASE
+//   VERSION OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS [checked|unchecked]
+//   SLOTS REPLICATION-ID OFFSET DATABASE [APPLIED-COUNT]
+//   [replicas HOST:PORT...]
 //
 // The version is 2 with HoldMethod::kCommand, so that an importer that shifts times refuses it.
 #include "checkpoint.h"
@@ -25,17 +26,29 @@ bool ImportCheckpoint::CanResume() const {
          std::ranges::all_of(primaries, [](const auto& each) { return each.position.has_value(); });
 }
 
+bool ImportCheckpoint::IsWithinTransaction() const {
+  return std::ranges::any_of(primaries, [](const auto& each) {
+    return each.position && each.position->applied_count > 0;
+  });
+}
+
 std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   std::string text =
       fmt::format("{} {} {} {} {} {:d} {:d}",
                   checkpoint.hold_method == HoldMethod::kCommand ? 2 : 1, checkpoint.owner,
                   checkpoint.sequence, kPhaseNames[static_cast<std::size_t>(checkpoint.phase)],
                   checkpoint.key_count, checkpoint.holds_keys, checkpoint.holds_fields);
+  if (checkpoint.errors != ErrorRecord::kOfOldImporter) {
+    text += checkpoint.errors == ErrorRecord::kChecked ? " checked" : " unchecked";
+  }
   for (const FollowedPrimary& primary : checkpoint.primaries) {
     const StreamPosition position = primary.position.value_or(StreamPosition{"?", 0, 0});
     text += fmt::format("\n{} {} {} {}", primary.slots, position.replication_id, position.offset,
                         position.database);
+    if (position.applied_count > 0) text += fmt::format(" {}", position.applied_count);
   }
+  if (!checkpoint.replicas.empty()) text += "\nreplicas";
+  for (const std::string& replica : checkpoint.replicas) text += " " + replica;
   return text;
 }
 
@@ -46,16 +59,24 @@ std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
   std::string phase;
   in >> version >> checkpoint.owner >> checkpoint.sequence >> phase >> checkpoint.key_count >>
       checkpoint.holds_keys >> checkpoint.holds_fields;
+  checkpoint.errors = ErrorRecord::kOfOldImporter;
+  if (std::string errors; in.peek() == ' ' && in >> errors) {
+    checkpoint.errors = errors == "checked" ? ErrorRecord::kChecked : ErrorRecord::kUnchecked;
+  }
   if (version == "2") checkpoint.hold_method = HoldMethod::kCommand;
   const auto* const found = std::ranges::find(kPhaseNames, phase);
   if (found == std::end(kPhaseNames)) return std::nullopt;
   checkpoint.phase = static_cast<ImportPhase>(found - std::begin(kPhaseNames));
   std::string slots;
   StreamPosition position;
-  while (in >> slots >> position.replication_id >> position.offset >> position.database) {
+  while (in >> slots && slots != "replicas" &&
+         in >> position.replication_id >> position.offset >> position.database) {
+    position.applied_count = 0;
+    if (in.peek() == ' ') in >> position.applied_count;
     checkpoint.primaries.push_back({slots, position});
     if (position.replication_id == "?") checkpoint.primaries.back().position.reset();
   }
+  for (std::string replica; in >> replica;) checkpoint.replicas.insert(replica);
   if (EncodeCheckpoint(checkpoint) != text) return std::nullopt;
   return checkpoint;
 }

@@ -5,9 +5,11 @@
 #include <optional>
 #include <utility>
 
+#include "clock_check.h"
 #include "held_expiry.h"
 #include "import_failure.h"
 #include "seshat/rdb/quoted_text.h"
+#include "source_state.h"
 
 namespace seshat {
 namespace {
@@ -17,6 +19,22 @@ bool HasOnlyKeysOf(const ImportCheckpoint& checkpoint, ServerClient& target) {
   std::uint64_t total = 0;
   for (const auto& [database, count] : target.KeyCounts()) total += count;
   return total <= checkpoint.key_count + 2;
+}
+
+// The files of an AOF can be read again, but a complete copy of a server may be the only one.
+bool IsIncompleteCopy(const ImportCheckpoint& checkpoint) {
+  return checkpoint.phase == ImportPhase::kReplay && !checkpoint.CanResume() &&
+         (checkpoint.primaries.empty() || checkpoint.errors != ErrorRecord::kOfOldImporter);
+}
+
+// What would make the result of any mode wrong.
+void CheckServers(ImportRun& run) {
+  std::optional<ServerLink> source;
+  if (run.options.server && !run.options.abandons_source) {
+    FindOrigin(*run.options.server);
+    source.emplace(*run.options.server);
+  }
+  RequireSameClocks(run.target.client(), source ? &*source : nullptr);
 }
 
 }  // namespace
@@ -52,8 +70,8 @@ void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
   CommandList setup;
   if (!earlier || earlier->phase == ImportPhase::kCopy) {
     RequireEmptyTarget();
-  } else if (options.resyncs || (earlier->phase == ImportPhase::kReplay && !earlier->CanResume() &&
-                                 HasOnlyKeysOf(*earlier, target.client()))) {
+  } else if (options.resyncs ||
+             (IsIncompleteCopy(*earlier) && HasOnlyKeysOf(*earlier, target.client()))) {
     report.Notice("erasing the earlier copy in the target, and starting again");
     setup.Add({"FLUSHALL"});
     setup.Add({"FUNCTION", "FLUSH"});
@@ -114,6 +132,7 @@ Result<std::string> RunImport(const ImportOptions& options, Duration patience,
                               const std::function<std::string(ImportRun&)>& body) {
   try {
     ImportRun run(options, patience);
+    CheckServers(run);
     return body(run);
   } catch (ImportFailure& failure) {
     return std::unexpected(std::move(failure.error));

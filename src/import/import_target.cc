@@ -1,5 +1,6 @@
 #include "import_target.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <random>
 #include <utility>
@@ -11,9 +12,17 @@
 namespace seshat {
 namespace {
 
+// SESHAT.ATOMIC or its stand-in, and the removal of the guard.
+constexpr std::size_t kCommandsBeforeBatch = 2;
+constexpr int kQueuingBreaksMax = 4;
+
 std::uint64_t RandomOwner() {
   std::random_device device;
   return std::uniform_int_distribution<std::uint64_t>()(device);
+}
+
+bool IsSizeError(std::string_view error) {
+  return error.contains("; not applied") || error.contains(" has at most ");
 }
 
 // One EXISTS settles the usual case, in which none does.
@@ -95,12 +104,22 @@ void ImportTarget::Store(ImportCheckpoint checkpoint, const CommandList& command
 }
 
 void ImportTarget::Commit(const ImportBatch& batch) {
+  if (batch.long_transaction) {
+    return CutLongTransaction(batch, [this](const ImportBatch& part) { Commit(part); });
+  }
   ImportCheckpoint next = checkpoint_.value();
   next.key_count += batch.key_count;
   next.holds_keys |= batch.holds_keys;
   next.holds_fields |= batch.holds_fields;
   if (!next.primaries.empty()) next.primaries[batch.primary].position = batch.position;
-  Transact(batch, std::move(next));
+  try {
+    Transact(batch, std::move(next));
+  } catch (const Refusal& refusal) {
+    const std::vector<ImportBatch> halves = HalveBatch(batch, refusal.is_of_size);
+    if (halves.empty()) throw;
+    for (const ImportBatch& half : halves) Commit(half);
+    return;
+  }
   for (const auto& [database, names] : batch.new_keys) copied_[database] += std::ssize(names);
 }
 
@@ -121,14 +140,25 @@ const std::string& ImportTarget::GuardIn(Slot slot) {
   return slot_guard_;
 }
 
+bool ImportTarget::IsAtomic() {
+  if (!is_atomic_) is_atomic_ = !client_.Try(0, {"SESHAT.ATOMIC"}).IsError();
+  return *is_atomic_;
+}
+
 void ImportTarget::Transact(const ImportBatch& batch, std::optional<ImportCheckpoint> next) {
+  const bool is_atomic = IsAtomic();
   if (next) {
+    if (!is_atomic || next->errors == ErrorRecord::kOfOldImporter) {
+      next->errors = ErrorRecord::kUnchecked;
+    }
     next->owner = owner_;
     next->sequence = ++sequence_;
   }
   const std::string text = next ? EncodeCheckpoint(*next) : "";
   const std::string guard(batch.only_slot ? GuardIn(*batch.only_slot) : kCheckpointKey);
   std::optional<Reply> replies;
+  is_in_doubt_ = false;
+  queuing_breaks_ = 0;
   client_.Retry([&](ServerLink& link) {
     // EXEC gives null also when slots have moved.
     do {
@@ -139,7 +169,7 @@ void ImportTarget::Transact(const ImportBatch& batch, std::optional<ImportCheckp
   if (!batch.only_slot) stored_ = text;
   left_guard_ = batch.only_slot ? guard : "";
   if (replies) return CheckReplies(batch, *replies);
-  if (!batch.commands.empty()) {
+  if (!is_atomic && !batch.commands.empty()) {
     report_.Notice(
         "a batch was applied, but its replies were lost; check the result with --verify");
   }
@@ -159,28 +189,81 @@ std::optional<Reply> ImportTarget::Attempt(ServerLink& link, const ImportBatch& 
     if (is_applied) return std::nullopt;
     throw TakenOver();
   }
+  if (is_in_doubt_) {
+    // Touching the guard defeats the earlier EXEC, so that a refusal of the next one is final.
+    CommandList touch;
+    touch.Add({"MULTI"});
+    touch.Add({"SET", guard, found[2].text});
+    if (found[2].IsNull()) touch.Add({"DEL", guard});
+    touch.Add({"EXEC"});
+    is_in_doubt_ = link.Call(touch).back().IsNull();
+    return Reply::NullArray();
+  }
   FailIfAnyExists(link, batch);
 
   CommandList begin;
   begin.Add({"SELECT", "0"});
   begin.Add({"MULTI"});
+  *is_atomic_ ? begin.Add({"SESHAT.ATOMIC"}) : begin.Add({"SELECT", "0"});
+  begin.Add({"DEL", guard});  // or SWAPDB would move it to another database
   link.Call(begin);
-  if (!batch.commands.empty()) link.Call(batch.commands);
+  if (!batch.commands.empty()) Queue(link, batch);
   CommandList end;
   end.Add({"SELECT", "0"});
   if (!left_guard_.empty() && left_guard_ != guard) end.Add({"DEL", left_guard_});
   next.empty() ? end.Add({"DEL", guard}) : end.Add({"SET", guard, next});
   end.Add({"EXEC"});
+  is_in_doubt_ = true;
   std::vector<Reply> replies = link.Ask(end);
-  for (std::size_t i = 0; i + 1 < replies.size(); ++i) link.Check(replies[i], end, i);
-  if (replies.back().IsError()) {
-    FailImport(ErrorCode::kIo, "{} refused a transaction{}: {}", link.name(),
-               batch.commands.empty()
-                   ? ""
-                   : " that ends with " + batch.commands.Describe(batch.commands.size() - 1),
-               EscapedText(replies.back().text));
-  }
+  is_in_doubt_ = false;
+  const auto error = std::ranges::find_if(replies, &Reply::IsError);
+  if (error != replies.end()) throw RefusalOf(link, batch, error->text);
   return std::move(replies.back());
+}
+
+// A server closes the connection at a request that exceeds its limits, and its error may be lost.
+void ImportTarget::Queue(ServerLink& link, const ImportBatch& batch) {
+  std::vector<Reply> replies;
+  try {
+    replies = link.Ask(batch.commands);
+  } catch (const ImportFailure& failure) {
+    const std::string reason = failure.error.message().substr(link.name().size() + 2);
+    if (IsTemporaryError(reason) || ++queuing_breaks_ < kQueuingBreaksMax) throw;
+    throw RefusalOf(link, batch,
+                    "it closes the connection; a request has at most 1048576 arguments, and "
+                    "limits.request_bytes_max");
+  }
+  queuing_breaks_ = 0;
+  for (std::size_t i = 0; i < replies.size(); ++i) {
+    if (!replies[i].IsError()) continue;
+    if (IsSizeError(replies[i].text)) throw RefusalOf(link, batch, replies[i].text);
+    try {
+      link.Check(replies[i], batch.commands, i);
+    } catch (const ImportFailure& failure) {
+      throw Refusal{failure};
+    }
+  }
+}
+
+ImportTarget::Refusal ImportTarget::RefusalOf(const ServerLink& link, const ImportBatch& batch,
+                                              std::string_view error) {
+  constexpr std::string_view kAborted = "EXECABORT Transaction discarded because of: ";
+  constexpr std::string_view kFailed = "ERR SESHAT.ATOMIC: command ";  // "N failed: ERROR"
+  if (error.starts_with(kAborted)) error.remove_prefix(kAborted.size());
+  std::string what = link.name() + " refused a transaction";
+  const bool is_of_command = error.starts_with(kFailed);
+  if (is_of_command) {
+    error.remove_prefix(kFailed.size());
+    const auto number = ParseInteger(error.substr(0, error.find(' '))).value_or(0);
+    what = DescribeCommandOf(batch, static_cast<std::size_t>(number) - kCommandsBeforeBatch) +
+           " failed in the target";
+    error.remove_prefix(error.find(": ") + 2);
+  } else if (!batch.commands.empty()) {
+    what += " that ends with " + batch.commands.Describe(batch.commands.size() - 1);
+  }
+  what += ": " + EscapedText(error);
+  if (IsTemporaryError(error)) FailImport(ErrorCode::kUnavailable, "{}", what);
+  return {{Error(ErrorCode::kIo, what)}, !is_of_command && IsSizeError(error)};
 }
 
 // Then no new key can exist, and looking each one up would only slow the import. A count that has
@@ -210,10 +293,11 @@ void ImportTarget::FailIfAnyExists(ServerLink& link, const ImportBatch& batch) {
   }
 }
 
-// The other commands of the transaction were applied, so the stream must not resume after them.
+// Without SESHAT.ATOMIC the other commands were applied, so the stream must not resume after them.
 void ImportTarget::CheckReplies(const ImportBatch& batch, const Reply& replies) {
-  for (std::size_t i = 0; i < replies.items.size(); ++i) {
-    if (!replies.items[i].IsError()) continue;
+  for (std::size_t i = 0; kCommandsBeforeBatch + i < replies.items.size(); ++i) {
+    const Reply& reply = replies.items[kCommandsBeforeBatch + i];
+    if (!reply.IsError()) continue;
     const bool is_of_batch = i < batch.commands.size();
     if (is_of_batch && checkpoint_->phase == ImportPhase::kReplay) {
       ImportCheckpoint failed = *checkpoint_;
@@ -222,7 +306,7 @@ void ImportTarget::CheckReplies(const ImportBatch& batch, const Reply& replies) 
     }
     FailImport(ErrorCode::kIo, "{} failed in the target: {}",
                is_of_batch ? batch.commands.Describe(i) : "writing the checkpoint",
-               EscapedText(replies.items[i].text));
+               EscapedText(reply.text));
   }
 }
 

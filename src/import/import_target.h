@@ -3,6 +3,7 @@
 // A batch is one transaction that watches the checkpoint and changes it. So the checkpoint tells
 // whether a transaction without a reply was applied, and of two attempts, or of two importers, only
 // one can succeed. Unlike CLIENT IDEMPOTENCY, this also holds for an importer that was restarted.
+// With SESHAT.ATOMIC, a transaction that was applied had no error, so its replies may be lost.
 #pragma once
 
 #include <cstdint>
@@ -10,10 +11,12 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "checkpoint.h"
 #include "import_batch.h"
+#include "import_failure.h"
 #include "import_report.h"
 #include "server_client.h"
 #include "seshat/base/size_limits.h"
@@ -55,16 +58,26 @@ class ImportTarget {
 
   // These throw TakenOver. Store makes this run the checkpoint's owner; the others need that.
   void Store(ImportCheckpoint checkpoint, const CommandList& commands = {});
+  // Takes several transactions for a batch that is too large for one.
   void Commit(const ImportBatch& batch);
   void CheckOwnership();
   void RemoveCheckpoint();
 
  private:
-  // Without `next`, it removes the checkpoint.
+  // Nothing of the transaction was applied, or will be.
+  struct Refusal : ImportFailure {
+    bool is_of_size = false;
+  };
+
+  // Without `next`, it removes the checkpoint. Throws Refusal.
   void Transact(const ImportBatch& batch, std::optional<ImportCheckpoint> next);
   // The replies of EXEC; none if an earlier attempt was applied.
   std::optional<Reply> Attempt(ServerLink& link, const ImportBatch& batch, const std::string& guard,
                                const std::string& next);
+  void Queue(ServerLink& link, const ImportBatch& batch);
+  static Refusal RefusalOf(const ServerLink& link, const ImportBatch& batch,
+                           std::string_view error);
+  bool IsAtomic();
   bool HasOnlyCopiedKeys(ServerLink& link, std::uint64_t database);
   void FailIfAnyExists(ServerLink& link, const ImportBatch& batch);
   void CheckReplies(const ImportBatch& batch, const Reply& replies);
@@ -77,9 +90,12 @@ class ImportTarget {
   std::optional<ImportCheckpoint> checkpoint_;
   std::map<std::uint64_t, std::int64_t> copied_;  // new keys, by database
   bool has_other_keys_ = false;
-  std::string stored_;      // the checkpoint's text in the target; empty: none
-  std::string slot_guard_;  // the last result of GuardIn
-  std::string left_guard_;  // one of those that is still in the target
+  std::optional<bool> is_atomic_;  // the target has SESHAT.ATOMIC
+  bool is_in_doubt_ = false;       // an EXEC has had no reply, and may yet be applied
+  int queuing_breaks_ = 0;         // connections in a row that broke on the batch's commands
+  std::string stored_;             // the checkpoint's text in the target; empty: none
+  std::string slot_guard_;         // the last result of GuardIn
+  std::string left_guard_;         // one of those that is still in the target
 };
 
 }  // namespace seshat

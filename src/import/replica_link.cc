@@ -1,5 +1,6 @@
 #include "replica_link.h"
 
+#include <algorithm>
 #include <chrono>
 #include <sstream>
 #include <string_view>
@@ -63,8 +64,10 @@ std::optional<std::string> ReplicaLink::AskForSnapshot(bool wants_stream) {
   const std::string line = Psync("?", "-1");
   std::istringstream in(line);
   std::string word;
-  if (in >> word >> replication_id_ >> offset_ && word == "+FULLRESYNC") return std::nullopt;
-  return EscapedText(line.substr(1));
+  is_replica_ = in >> word >> replication_id_ >> offset_ && word == "+FULLRESYNC";
+  if (!is_replica_) return EscapedText(line.substr(1));
+  Acknowledge(0);
+  return std::nullopt;
 }
 
 void ReplicaLink::ReadSnapshot(std::uint64_t block_bytes_max, RdbVisitor& visitor) {
@@ -95,7 +98,6 @@ void ReplicaLink::ReadFramedSnapshot(std::uint64_t block_bytes_max, RdbVisitor& 
     }
   }
   if (found != header) FailImport(ErrorCode::kCorruption, "{} does not end as announced", where);
-  is_streaming_ = true;
 }
 
 bool ReplicaLink::Resume(const StreamPosition& position) {
@@ -109,7 +111,8 @@ bool ReplicaLink::Resume(const StreamPosition& position) {
   }
   if (replication_id_.empty()) replication_id_ = position.replication_id;
   offset_ = position.offset;
-  is_streaming_ = true;
+  is_replica_ = true;
+  Acknowledge(0);
   return true;
 }
 
@@ -121,14 +124,17 @@ CommandWords ReplicaLink::NextCommand() {
   return words;
 }
 
+// FAILOVER promotes the first replica whose acknowledged offset equals the primary's, so this says
+// one byte less. WAIT still succeeds, because its GETACK follows the write. A primary's offset can
+// be 0, but not 1.
 void ReplicaLink::Acknowledge(std::uint64_t offset) {
-  if (!is_streaming_) return;
+  if (!is_replica_) return;
   CommandList commands;
-  commands.Add({"REPLCONF", "ACK", std::to_string(offset)});
+  commands.Add({"REPLCONF", "ACK", std::to_string(std::max<std::uint64_t>(offset, 2) - 1)});
   try {
     link_.Send(commands.bytes());
   } catch (const ImportFailure&) {
-    is_streaming_ = false;
+    is_replica_ = false;
   }
 }
 

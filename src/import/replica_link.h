@@ -34,7 +34,8 @@ class ReplicaLink {
   const std::string& replication_id() const { return replication_id_; }
   // After the snapshot or the last command.
   std::uint64_t offset() const { return offset_; }
-  // Does nothing before the stream begins. A failure shows at the next read.
+  // Tells the source that the target has its stream up to `offset`. Does nothing before PSYNC has
+  // succeeded. A failure shows at the next read.
   void Acknowledge(std::uint64_t offset);
 
  private:
@@ -49,7 +50,7 @@ class ReplicaLink {
   ByteInput input_;
   std::string replication_id_;
   std::uint64_t offset_ = 0;
-  bool is_streaming_ = false;
+  bool is_replica_ = false;
 };
 
 }  // namespace seshat

@@ -7,7 +7,6 @@
 
 #include "import_failure.h"
 #include "server_link.h"
-#include "seshat/base/integer_text.h"
 #include "seshat/base/slot.h"
 
 namespace seshat {
@@ -83,13 +82,6 @@ std::vector<RedisEndpoint> EndpointsOf(const std::vector<SourcePrimary>& primari
   std::vector<RedisEndpoint> endpoints;
   for (const SourcePrimary& primary : primaries) endpoints.push_back(primary.endpoint);
   return endpoints;
-}
-
-StreamPosition ReadStreamEnd(ServerLink& link) {
-  const Reply info = link.Call({"INFO", "replication"});
-  const std::int64_t offset = ParseInteger(InfoField(info, "master_repl_offset")).value_or(0);
-  return {.replication_id = InfoField(info, "master_replid"),
-          .offset = static_cast<std::uint64_t>(offset)};
 }
 
 }  // namespace seshat

@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "checkpoint.h"
 #include "server_link.h"
 #include "seshat/import/redis_endpoint.h"
 
@@ -30,8 +29,5 @@ void RequireSameSlots(const std::vector<SourcePrimary>& before,
                       const std::vector<SourcePrimary>& now);
 
 std::vector<RedisEndpoint> EndpointsOf(const std::vector<SourcePrimary>& primaries);
-
-// The end of the server's replication stream.
-StreamPosition ReadStreamEnd(ServerLink& link);
 
 }  // namespace seshat

@@ -385,7 +385,7 @@ def test_field_ttls_are_followed(release, target, tmp_path):
                 "HINCRBYFLOAT h a 0.5", "HGETEX small PERSIST FIELDS 1 a", "MSETEX 1 k v EX 900",
                 "SET k w IFEQ v KEEPTTL"])
             follower.catch_up()
-            assert run_all(target.client(), ["HTTL h FIELDS 1 b"])[0][0] > 10**10
+            assert 0 < run_all(target.client(), ["HTTL h FIELDS 1 b"])[0][0] <= 900
             run_import(source, target, "--cutover")
         assert_same(source, target)
 
@@ -445,8 +445,9 @@ def test_a_forced_cutover_needs_no_source(source, target):
 def test_an_interrupted_cutover_is_finished_by_the_next(source, target):
     """The first one fails when it has restored the TTLs of database 0."""
     run_all(source.client(), [f"SET a v PXAT {FAR_MS}", "SELECT 1", f"SET b v PXAT {FAR_MS}"])
-    run_all(target.client(), [f"ACL SETUSER limited on nopass ~a ~{CHECKPOINT} +@all"])
-    with Follower(source, target) as follower:
+    run_all(target.client(), [f"ACL SETUSER limited on nopass ~a %R~b ~{CHECKPOINT} +@all",
+                              "ACL SETUSER shifting on nopass ~* +@all -seshat.expiry"])
+    with Follower(source, url_of(target).replace("//", "//shifting@")) as follower:
         follower.catch_up()
     limited = url_of(target).replace("//", "//limited@")
     assert "NOPERM" in run_import(source, limited, "--cutover", status=1)
@@ -559,7 +560,8 @@ def test_a_transaction_without_a_reply_is_applied_once(cut_at, is_late, source, 
     assert_same(source, target)
 
 
-def test_a_redis_cluster_is_copied_and_followed(target, tmp_path):
+@contextlib.contextmanager
+def redis_cluster(tmp_path):
     with contextlib.ExitStack() as stack:
         nodes = [stack.enter_context(start_source(
             REDIS_8, tmp_path / str(i), "--cluster-enabled", "yes", "--cluster-port",
@@ -571,7 +573,11 @@ def test_a_redis_cluster_is_copied_and_followed(target, tmp_path):
                                     f"CLUSTER MEET 127.0.0.1 {nodes[1].port} {bus}"])
         wait_until(lambda: all(b"state:ok" in run_all(node.client(), ["CLUSTER INFO"])[0]
                                for node in nodes), 10, "the cluster is up")
+        yield nodes
 
+
+def test_a_redis_cluster_is_copied_and_followed(target, tmp_path):
+    with redis_cluster(tmp_path) as nodes:
         def write():
             for node, tag in zip(nodes, "ba", strict=True):
                 run_all(node.client(), [f"INCR {{{tag}}}", f"EXPIRE {{{tag}}} 900",

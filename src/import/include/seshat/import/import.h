@@ -31,6 +31,8 @@ struct ImportOptions {
   bool replaces = false;                            // overwrites keys and libraries that exist
   bool resyncs = false;                             // erases what an earlier import has left
   bool abandons_source = false;                     // a cutover does not catch up first
+  bool pauses_source = false;                       // a cutover stops the writes, for:
+  int pause_seconds = 300;
   ImportOutput output = {};
 };
 

@@ -1,9 +1,10 @@
-#include "primary_follower.h"
+#include "follow/primary_follower.h"
 
 #include <string>
 #include <utility>
 
 #include "import_failure.h"
+#include "source_state.h"
 
 namespace seshat {
 namespace {
@@ -17,11 +18,11 @@ StreamRole RoleOfPrimary(std::size_t index, std::size_t count) {
 
 PrimaryFollower::PrimaryFollower(const std::vector<SourcePrimary>& primaries, std::size_t index,
                                  std::optional<StreamPosition> position,
-                                 const std::atomic<std::uint64_t>& committed,
-                                 const WriteRules& rules, BatchQueue& queue, ImportReport& report)
+                                 const StreamProgress& progress, const WriteRules& rules,
+                                 BatchQueue& queue, ImportReport& report)
     : primaries_(primaries),
       index_(index),
-      committed_(committed),
+      progress_(progress),
       rules_(rules),
       queue_(queue),
       report_(report),
@@ -47,7 +48,12 @@ void PrimaryFollower::Run() {
       Stream();
     } catch (const ImportFailure& failure) {
       link_.reset();
-      if (!failure.IsTemporary() || !position_) throw;
+      if (!position_) throw;
+      out_.Flush();
+      if (!failure.IsTemporary()) throw;
+      // The transaction is read again from its start, which a promoted replica has too.
+      replay_.Replay({"EXEC"});
+      out_.DiscardTransaction();
       if (!std::exchange(is_broken, true)) report_.Notice(failure.error.message() + "; retrying");
     }
     queue_.Pause(std::chrono::milliseconds(250));
@@ -57,19 +63,32 @@ void PrimaryFollower::Run() {
 void PrimaryFollower::Connect(const RedisEndpoint& endpoint) {
   link_.emplace(endpoint, [this](bool is_idle) {
     queue_.Pause(Duration(0));
+    if (progress_.must_disconnect)
+      FailImport(ErrorCode::kUnavailable, "the source is shutting down");
     if (is_idle && out_.batch().position) out_.Flush();
     Acknowledge();
   });
   if (!position_) {
     CopySnapshot(endpoint);
-  } else if (!link_->Resume(*position_)) {
+  } else if (!Resume(endpoint)) {
     FailImport(ErrorCode::kIo,
-               "{} no longer has the writes after offset {} in its backlog (repl-backlog-size); "
-               "--follow --resync erases the target and copies again",
+               "{} does not have the writes after offset {}: its backlog is too short "
+               "(repl-backlog-size), or it has lost data. --cutover --force keeps the copy as it "
+               "is; --follow --resync erases it and copies again",
                endpoint.Name(), position_->offset);
   }
   position_->replication_id = link_->replication_id();
   out_.Select(position_->database);
+}
+
+// If the target has a part of the next transaction, a new primary must have that same transaction.
+bool PrimaryFollower::Resume(const RedisEndpoint& endpoint) {
+  if (!link_->Resume(*position_)) return false;
+  if (position_->applied_count == 0 || link_->replication_id() == position_->replication_id) {
+    return true;
+  }
+  ServerLink link(endpoint);
+  return ReadSourceState(link).inherited_offset > position_->offset;
 }
 
 void PrimaryFollower::CopySnapshot(const RedisEndpoint& endpoint) {
@@ -84,8 +103,11 @@ void PrimaryFollower::CopySnapshot(const RedisEndpoint& endpoint) {
 
 void PrimaryFollower::Stream() {
   while (true) {
-    replay_.is_in_transaction() ? out_.AllowCut() : out_.Reach(*position_);
-    replay_.Replay(link_->NextCommand());
+    out_.Reach(*position_);
+    do {
+      replay_.Replay(link_->NextCommand());
+    } while (replay_.is_in_transaction());
+    position_->applied_count = 0;
     position_->offset = link_->offset();
     position_->database = out_.database();
   }
@@ -94,11 +116,11 @@ void PrimaryFollower::Stream() {
 // The source drops a replica that is silent, and WAIT there counts what it acknowledges.
 void PrimaryFollower::Acknowledge() {
   const auto now = std::chrono::steady_clock::now();
-  const std::uint64_t offset = committed_;
+  const std::uint64_t offset = progress_.committed;
   if (offset == acknowledged_ && now - acknowledged_at_ < std::chrono::milliseconds(500)) return;
   acknowledged_ = offset;
   acknowledged_at_ = now;
-  link_->Acknowledge(offset);
+  if (link_) link_->Acknowledge(offset);
 }
 
 }  // namespace seshat

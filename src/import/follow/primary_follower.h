@@ -17,32 +17,39 @@
 
 namespace seshat {
 
+// Threads: thread-safe.
+struct StreamProgress {
+  std::atomic<std::uint64_t> committed = 0;  // the offset that the target has
+  std::atomic<std::uint64_t> at_source = 0;
+  // The source is shutting down and has sent everything. It would wait for the importer in vain.
+  std::atomic<bool> must_disconnect = false;
+};
+
 // Threads: Run is one of the queue's threads. Lifetime: its arguments outlive it.
 class PrimaryFollower {
  public:
-  // Follows primaries[index] after `position`, or from a snapshot. `committed`: the offset that the
-  // target has, which the source is told.
+  // Follows primaries[index] after `position`, or from a snapshot.
   PrimaryFollower(const std::vector<SourcePrimary>& primaries, std::size_t index,
-                  std::optional<StreamPosition> position,
-                  const std::atomic<std::uint64_t>& committed, const WriteRules& rules,
-                  BatchQueue& queue, ImportReport& report);
+                  std::optional<StreamPosition> position, const StreamProgress& progress,
+                  const WriteRules& rules, BatchQueue& queue, ImportReport& report);
 
   // Connects again after a break, unless the snapshot is incomplete. Throws ImportFailure.
   [[noreturn]] void Run();
 
  private:
   void Connect(const RedisEndpoint& endpoint);
+  bool Resume(const RedisEndpoint& endpoint);
   void CopySnapshot(const RedisEndpoint& endpoint);
   [[noreturn]] void Stream();
   void Acknowledge();
 
   const std::vector<SourcePrimary>& primaries_;
   const std::size_t index_;
-  const std::atomic<std::uint64_t>& committed_;
+  const StreamProgress& progress_;
   const WriteRules& rules_;
   BatchQueue& queue_;
   ImportReport& report_;
-  std::optional<StreamPosition> position_;  // of what was read, which may be within MULTI
+  std::optional<StreamPosition> position_;  // after the last whole transaction that was read
   BatchBuilder out_;
   CommandReplay replay_;
   std::optional<ReplicaLink> link_;

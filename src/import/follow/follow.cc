@@ -1,4 +1,5 @@
-// Following a running source, and the cutover.
+#include "follow/follow.h"
+
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -6,16 +7,19 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "batch_queue.h"
+#include "follow/primary_follower.h"
 #include "import_failure.h"
 #include "import_run.h"
-#include "primary_follower.h"
+#include "seshat/base/mutex.h"
 #include "seshat/import/import.h"
 #include "source_primaries.h"
+#include "source_state.h"
 
 namespace seshat {
 namespace {
@@ -33,19 +37,18 @@ class Following {
   void RunUntil(const std::function<bool()>& is_done);
 
  private:
-  struct Offsets {
-    std::atomic<std::uint64_t> committed = 0;
-    std::atomic<std::uint64_t> at_source = 0;
-  };
-
   [[noreturn]] void WatchSource();
+  bool Look(ServerLink& link, const RedisEndpoint& endpoint, StreamProgress& progress);
+  void RecordReplicas();
   std::string DescribeLag() const;
 
   ImportRun& run_;
   const std::vector<SourcePrimary>& primaries_;
-  std::vector<Offsets> offsets_;
+  std::vector<StreamProgress> offsets_;
   std::uint64_t bytes_ = 0;  // of the commands that were committed
   std::atomic<bool> source_answers_ = false;
+  Mutex mutex_;
+  std::set<std::string> seen_replicas_ SESHAT_GUARDED_BY(mutex_);
   BatchQueue queue_;  // last, because its threads use the others
 };
 
@@ -54,9 +57,7 @@ void Following::RunUntil(const std::function<bool()>& is_done) {
     const std::optional<StreamPosition> position = run_.target.checkpoint()->primaries[i].position;
     if (position) offsets_[i].committed = position->offset;
     queue_.Start([this, i, position] {
-      PrimaryFollower(primaries_, i, position, offsets_[i].committed, run_.rules, queue_,
-                      run_.report)
-          .Run();
+      PrimaryFollower(primaries_, i, position, offsets_[i], run_.rules, queue_, run_.report).Run();
     });
   }
   queue_.Start([this] { WatchSource(); });
@@ -69,6 +70,7 @@ void Following::RunUntil(const std::function<bool()>& is_done) {
       run_.target.CheckOwnership();
       checked_at = SteadyClock::now();
     }
+    RecordReplicas();
     run_.report.Progress(DescribeLag());
   }
 }
@@ -83,25 +85,65 @@ void Following::WatchSource() {
       std::vector<ServerLink> links;
       for (const SourcePrimary& primary : now) links.emplace_back(primary.endpoint);
       for (int look = 0; look < kLooksPerConnection; ++look) {
+        bool is_known = true;
         for (std::size_t i = 0; i < links.size(); ++i) {
-          offsets_[i].at_source = ReadStreamEnd(links[i]).offset;
+          is_known &= Look(links[i], now[i].endpoint, offsets_[i]);
         }
-        source_answers_ = true;
-        queue_.Pause(std::chrono::milliseconds(250));
+        source_answers_ = is_known;
+        queue_.Pause(std::chrono::milliseconds(is_known ? 250 : 1000));
       }
     } catch (const ImportFailure& failure) {
       if (!failure.IsTemporary()) throw;
       source_answers_ = false;
+      for (StreamProgress& each : offsets_) each.must_disconnect = false;
       queue_.Pause(std::chrono::seconds(1));
     }
   }
+}
+
+// False: it is a replica whose primary cannot be asked, so the lag is unknown.
+bool Following::Look(ServerLink& link, const RedisEndpoint& endpoint, StreamProgress& progress) {
+  SourceState state = ReadSourceState(link);
+  progress.must_disconnect = state.is_shutting_down && progress.committed >= state.end.offset;
+  if (state.needs_replicas) {
+    run_.report.NoticeOnce(link.name() + " counts the importer for min-replicas-to-write");
+  }
+  if (state.is_failing_over && !state.is_replica && state.replicas.empty()) {
+    run_.report.NoticeOnce(link.name() + " has no replica to fail over to; run FAILOVER ABORT");
+  }
+  if (state.is_replica) {
+    const std::optional<RedisEndpoint> origin = FindOrigin(endpoint);
+    if (!origin) return false;
+    ServerLink primary(*origin);
+    state = ReadSourceState(primary);
+  }
+  progress.at_source = state.end.offset;
+  const MutexLock lock(mutex_);
+  seen_replicas_.merge(state.replicas);
+  return true;
+}
+
+// A primary forgets a replica that is promoted, and the cutover must ask that one. A Redis Cluster
+// knows its primaries itself.
+void Following::RecordReplicas() {
+  constexpr std::size_t kReplicasMax = 32;
+  ImportCheckpoint checkpoint = *run_.target.checkpoint();
+  if (primaries_.size() > 1 || !checkpoint.CanResume() ||
+      checkpoint.replicas.size() >= kReplicasMax) {
+    return;
+  }
+  {
+    const MutexLock lock(mutex_);
+    checkpoint.replicas.merge(seen_replicas_);
+  }
+  if (checkpoint != run_.target.checkpoint()) run_.target.Store(checkpoint);
 }
 
 std::string Following::DescribeLag() const {
   const ImportCheckpoint& checkpoint = *run_.target.checkpoint();
   std::uint64_t lag = 0;
   std::uint64_t offset = 0;
-  for (const Offsets& each : offsets_) {
+  for (const StreamProgress& each : offsets_) {
     if (each.committed == 0 && !checkpoint.CanResume()) {
       return fmt::format("copying: {}, {} MiB", Counted(checkpoint.key_count, "key"), bytes_ >> 20);
     }
@@ -118,29 +160,13 @@ std::vector<FollowedPrimary> UnreadPrimaries(const std::vector<SourcePrimary>& p
   return followed;
 }
 
-void RequireSlotsOf(const ImportCheckpoint& checkpoint,
-                    const std::vector<SourcePrimary>& primaries) {
-  if (!std::ranges::equal(checkpoint.primaries, primaries, {}, &FollowedPrimary::slots,
-                          &SourcePrimary::slots)) {
-    FailImport(ErrorCode::kFailedPrecondition,
-               "the source's primaries have other slots than those that were followed; --follow "
-               "--resync erases the target and copies again");
-  }
-}
-
 // Makes this run the owner of the checkpoint, which a running follower may be changing. False: the
 // streams cannot resume from it.
 bool TakeOver(ImportRun& run) {
   while (true) {
     const std::optional<ImportCheckpoint> checkpoint = run.target.Load();
     if (!checkpoint || !checkpoint->CanResume()) return false;
-    try {
-      run.target.Store(*checkpoint);
-      run.ResumeReplay();
-      return true;
-    } catch (const TakenOver&) {
-      continue;
-    }
+    if (TryTakeOver(run)) return true;
   }
 }
 
@@ -166,52 +192,37 @@ void FollowOnce(ImportRun& run) {
   }
 }
 
-bool HasReached(const ImportCheckpoint& checkpoint, const std::vector<StreamPosition>& ends) {
-  return checkpoint.CanResume() &&
-         std::ranges::equal(checkpoint.primaries, ends, [](const auto& primary, const auto& end) {
-           return primary.position->replication_id == end.replication_id &&
-                  primary.position->offset >= end.offset;
-         });
-}
-
-// A follower that is far behind keeps the source's backlog alive, so it may finish its work first.
-void AwaitFollower(ImportRun& run, const std::vector<StreamPosition>& ends) {
-  std::optional<ImportCheckpoint> last = run.target.Load();
-  for (auto changed_at = SteadyClock::now(); last && !HasReached(*last, ends);) {
-    if (SteadyClock::now() - changed_at > std::chrono::seconds(2)) return;
-    run.report.Progress("waiting for the follower");
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-    if (run.target.Load() != last) changed_at = SteadyClock::now();
-    last = run.target.checkpoint();
-  }
-}
-
-void TakeOverForCutover(ImportRun& run) {
-  if (TakeOver(run)) return;
-  FailImport(ErrorCode::kFailedPrecondition,
-             "the copy in the target is incomplete, so there can be no cutover yet");
-}
-
-void CatchUp(ImportRun& run) {
-  const std::vector<SourcePrimary> primaries = FindPrimaries({*run.options.server});
-  RequireSlotsOf(*run.target.checkpoint(), primaries);
-  RequireSlotsAtRest(primaries);
-  std::vector<StreamPosition> ends;
-  for (const SourcePrimary& primary : primaries) {
-    ServerLink link(primary.endpoint);
-    ends.push_back(ReadStreamEnd(link));
-  }
-  AwaitFollower(run, ends);
-  TakeOverForCutover(run);
-  const auto is_done = [&] { return HasReached(*run.target.checkpoint(), ends); };
-  if (!is_done()) Following(run, primaries).RunUntil(is_done);
-}
-
 }  // namespace
+
+void RequireSlotsOf(const ImportCheckpoint& checkpoint,
+                    const std::vector<SourcePrimary>& primaries) {
+  if (!std::ranges::equal(checkpoint.primaries, primaries, {}, &FollowedPrimary::slots,
+                          &SourcePrimary::slots)) {
+    FailImport(ErrorCode::kFailedPrecondition,
+               "the source's primaries have other slots than those that were followed; --follow "
+               "--resync erases the target and copies again");
+  }
+}
+
+bool TryTakeOver(ImportRun& run) {
+  try {
+    run.target.Store(run.target.checkpoint().value());
+  } catch (const TakenOver&) {
+    return false;
+  }
+  run.ResumeReplay();
+  return true;
+}
+
+void FollowUntil(ImportRun& run, const std::vector<SourcePrimary>& primaries,
+                 const std::function<bool()>& is_done) {
+  Following(run, primaries).RunUntil(is_done);
+}
 
 Result<std::string> FollowSource(const ImportOptions& options) {
   return RunImport(options, Duration::max(), [&](ImportRun& run) -> std::string {
-    if (run.target.checkpoint() && run.target.checkpoint()->phase == ImportPhase::kCutover) {
+    if (!options.resyncs && run.target.checkpoint() &&
+        run.target.checkpoint()->phase == ImportPhase::kCutover) {
       FailImport(ErrorCode::kFailedPrecondition, "a cutover has begun; finish it with --cutover");
     }
     // A source that drops its replica because the copy is too slow would do so without end.
@@ -226,26 +237,6 @@ Result<std::string> FollowSource(const ImportOptions& options) {
         std::this_thread::sleep_for(std::chrono::seconds(1));
       }
     }
-  });
-}
-
-Result<std::string> CutOver(const ImportOptions& options) {
-  return RunImport(options, kTargetPatience, [&](ImportRun& run) -> std::string {
-    const std::optional<ImportCheckpoint> checkpoint = run.target.checkpoint();
-    if (!checkpoint || checkpoint->phase == ImportPhase::kCopy) {
-      FailImport(ErrorCode::kFailedPrecondition,
-                 "the target is not following a source; if an earlier cutover has finished, "
-                 "nothing is left to do");
-    }
-    if (checkpoint->phase == ImportPhase::kFailed) {
-      FailImport(ErrorCode::kFailedPrecondition,
-                 "a command of the source has failed in the target; copy again with --resync");
-    }
-    if (checkpoint->phase == ImportPhase::kReplay) {
-      options.abandons_source ? TakeOverForCutover(run) : CatchUp(run);
-    }
-    run.EndReplay();
-    return "The cutover is complete. Clients can use the target now.";
   });
 }
 

@@ -1,0 +1,87 @@
+#include "source_state.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string_view>
+
+#include "import_failure.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/rdb/quoted_text.h"
+
+namespace seshat {
+namespace {
+
+constexpr int kChainLengthMax = 16;
+
+std::uint64_t InfoNumber(const Reply& info, std::string_view name) {
+  const std::int64_t number = ParseInteger(InfoField(info, name)).value_or(0);
+  return static_cast<std::uint64_t>(std::max<std::int64_t>(number, 0));
+}
+
+// `line`: "ip=10.0.0.1,port=6379,state=online".
+std::string ReplicaField(const std::string& line, std::string_view label) {
+  const std::size_t found = line.find(label);
+  if (found == std::string::npos) return "";
+  const std::size_t begin = found + label.size();
+  return line.substr(begin, line.find(',', begin) - begin);
+}
+
+SourceState StateOfInfo(const Reply& info) {
+  const std::string failover = InfoField(info, "master_failover_state");
+  const std::string changes = InfoField(info, "rdb_changes_since_last_save");
+  SourceState state{
+      .end = {InfoField(info, "master_replid"), InfoNumber(info, "master_repl_offset")},
+      .inherited_offset = std::max<std::uint64_t>(InfoNumber(info, "second_repl_offset"), 1) - 1,
+      .is_replica = InfoField(info, "role") == "slave",
+      .is_detached = InfoField(info, "master_link_status") == "down",
+      .is_failing_over = !failover.empty() && failover != "no-failover",
+      .is_shutting_down = !InfoField(info, "shutdown_in_milliseconds").empty(),
+      .needs_replicas = !InfoField(info, "min_slaves_good_slaves").empty(),
+      .write_count = changes.empty() ? InfoField(info, "master_repl_offset")
+                                     : changes + " " + InfoField(info, "evicted_keys"),
+      .last_save = InfoField(info, "rdb_last_save_time") + " " + InfoField(info, "rdb_saves")};
+  if (InfoNumber(info, "second_repl_offset") > 0)
+    state.inherited_id = InfoField(info, "master_replid2");
+  for (int i = 0;; ++i) {
+    const std::string line = InfoField(info, fmt::format("slave{}", i));
+    if (line.empty()) return state;
+    const std::string port = ReplicaField(line, "port=");
+    state.has_importer |= port == "0";
+    if (port != "0") state.replicas.insert(ReplicaField(line, "ip=") + ":" + port);
+  }
+}
+
+}  // namespace
+
+SourceState ReadSourceState(ServerLink& link) {
+  return StateOfInfo(link.Call({"INFO"}));
+}
+
+std::optional<RedisEndpoint> FindOrigin(const RedisEndpoint& server) {
+  RedisEndpoint endpoint = server;
+  Reply info = ServerLink(endpoint).Call({"INFO", "replication"});
+  const std::string stream = StateOfInfo(info).end.replication_id;
+  for (int length = 0; length < kChainLengthMax; ++length) {
+    const SourceState state = StateOfInfo(info);
+    // Seen from here, the address that a replica uses may be another server's.
+    if (state.end.replication_id != stream) break;
+    if (!state.is_replica) return endpoint;
+    const std::string replica = endpoint.Name();
+    endpoint.address.host = InfoField(info, "master_host");
+    endpoint.address.port = ParseInteger(InfoField(info, "master_port")).value_or(0);
+    if (state.is_detached) {
+      FailImport(ErrorCode::kUnavailable,
+                 "{} is a replica that has lost its primary {}, so it may lack writes; name the "
+                 "current primary, or promote this replica",
+                 EscapedText(replica), EscapedText(endpoint.Name()));
+    }
+    try {
+      info = ServerLink(endpoint).Call({"INFO", "replication"});
+    } catch (const ImportFailure&) {
+      break;
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace seshat
