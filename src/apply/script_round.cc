@@ -1,5 +1,6 @@
 #include "seshat/apply/script_round.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "command_runs.h"
@@ -202,11 +203,12 @@ Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
 }
 
 std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
-                                                const ReplicatedLimits& limits) {
+                                                const ReplicatedLimits& limits,
+                                                FeatureLevel level) {
   const bool is_upgraded = gathered.options().is_upgraded;
   const AppliedState applied{
       .last_tree = GatheredRows::kLastTree,
-      .feature_level = is_upgraded ? kFeatureLevelBounded : kFeatureLevelMin};
+      .feature_level = is_upgraded ? std::max(level, kFeatureLevelBounded) : kFeatureLevelMin};
   std::unique_ptr<ScriptRound> round(
       new ScriptRound(std::make_unique<RoundRows>(store, kFirstDataGroup, &gathered), &gathered,
                       {.group = kFirstDataGroup, .limits = limits}, applied));

@@ -143,7 +143,7 @@ void ReceiveAsCoordinator(std::string_view input) {
   shard.reply.set_is_valid(true);
   GatheredRows rows(LockedShard().store(), shard, {});
   if (!rows.Add(kTestGroup, shard.reply)) return;
-  const auto round = ScriptRound::Begin(LockedShard().store(), rows, {});
+  const auto round = ScriptRound::Begin(LockedShard().store(), rows, {}, kFeatureLevelMax);
   for (const std::string_view key : kKeys) {
     if (!round->Run(AsCommand("dump", key)) || !round->Run(AsCommand("persist", key))) return;
   }

@@ -25,7 +25,8 @@ Result<BatchRun::End> BatchRun::Run(std::span<BatchCommand* const> commands,
                                     const AvoidedSlots& avoided) {
   const bool has_scripts = std::ranges::any_of(
       commands, [](const BatchCommand* command) { return command->decoded.origin.runs_scripts; });
-  round_ = ScriptRound::Begin(*env_.ports.store, rows_, reader_.table().state().limits);
+  const ClusterState& cluster = reader_.table().state();
+  round_ = ScriptRound::Begin(*env_.ports.store, rows_, cluster.limits, cluster.feature_level);
   if (has_scripts) scripts_.SetRound(round_.get());
   Result<End> end = RunAll(commands, avoided);
   if (has_scripts) scripts_.SetRound(nullptr);

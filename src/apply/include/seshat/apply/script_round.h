@@ -62,9 +62,9 @@ class ScriptRound {
   // follows. Errors: also kNotFound, if the replica has been removed.
   static Result<std::unique_ptr<ScriptRound>> Begin(const StateStore& store,
                                                     const Options& options);
-  // Lifetime: must not outlive `gathered`.
+  // `level` is the cluster's. Lifetime: must not outlive `gathered`.
   static std::unique_ptr<ScriptRound> Begin(const StateStore& store, GatheredRows& gathered,
-                                            const ReplicatedLimits& limits);
+                                            const ReplicatedLimits& limits, FeatureLevel level);
 
   FeatureLevel level() const { return rows_.applied().feature_level; }
   UnixMillis now() const { return options_.entry_time; }
