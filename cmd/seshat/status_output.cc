@@ -175,6 +175,11 @@ std::string ToTable(const v1::StatusReport& report) {
   // A node of an older release does not report it.
   const std::string& tolerance = report.fault_tolerance().summary();
   if (!tolerance.empty()) out += "\n" + tolerance + "\n";
+  if (report.expiry_held()) {
+    out +=
+        "\nExpiry is held for an import: no key expires until the cutover.\nIf the import was "
+        "abandoned, send SESHAT.EXPIRY RELEASE with a Redis client.\n";
+  }
   std::vector<std::string> problems(report.problems().begin(), report.problems().end());
   for (const v1::MemberReport& member : report.nodes()) {
     if (member.problem().empty()) continue;

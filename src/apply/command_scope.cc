@@ -5,6 +5,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/executor.h"
 #include "seshat/base/check.h"
+#include "seshat/commands/expiry_hold.h"
 
 namespace seshat {
 namespace {
@@ -31,6 +32,7 @@ CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments) {
   }
   scope.texts =
       scope.slots.empty() && Has(spec.flags, CommandFlag::kRunsScripts) && spec.keys.count_at == 0;
+  if (spec.run == ControlExpiry) scope.texts = true;
   return scope;
 }
 

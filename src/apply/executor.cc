@@ -332,6 +332,7 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
 // whatever its revision, so that writes cannot hold them up. Replies with the number of such keys.
 Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOptions& options) {
   rows.BeginCommand();
+  if (rows.applied().holds_expiry) return Reply::Integer(0);  // proposed before the hold
   // Looked up as of the beginning of time: only what the event names may go, and by this event.
   Transaction txn(rows, {.now = UnixMillis{0}, .limits = options.limits, .may_write = true});
   const std::size_t field_bytes_max =

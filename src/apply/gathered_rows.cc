@@ -71,6 +71,7 @@ void GatheredRows::Attach(AppliedState& applied) {
   applied_ = &applied;
   if (const ChangeTable* const first = access_.ChangesOf(kFirstDataGroup)) {
     applied.clock_offset_ms = first->applied()->clock_offset_ms;
+    applied.holds_expiry = first->applied()->holds_expiry;
   }
   for (const auto& [id, shard] : shards_) {
     if (shard.applied != nullptr) AddCounts(*shard.applied);

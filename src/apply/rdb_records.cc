@@ -22,7 +22,7 @@ constexpr std::size_t kRdbChunkBytes = 256 << 10;
 constexpr char kExpiryRecord = '\xfc';
 constexpr char kDatabaseRecord = '\xfe';
 constexpr char kEndRecord = '\xff';
-// While it exists, the data is incomplete and its expiry times are shifted (docs/moving.md).
+// While it exists, the data is incomplete and its expiry times may be shifted (docs/moving.md).
 constexpr std::string_view kKeyOfUnfinishedImport = "seshat:import";
 
 // The rows of one key, whose root a scan has just shown.

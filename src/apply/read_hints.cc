@@ -8,6 +8,7 @@ namespace seshat {
 namespace {
 
 SlotSet SlotsToLookUp(const AppliedState& applied) {
+  if (applied.holds_expiry) return SlotSet::All();
   return applied.places.AreSwapped() ? SlotSet::All() : applied.shard.ForeignOrLocked();
 }
 

@@ -173,6 +173,7 @@ void ApplyWrite(Transaction& txn, const v1::ShardWrite& write) {
   }
   if (rows.reports_keys()) ReportChanges(rows, write);
   if (write.has_hand_over()) HandOver(txn, write.hand_over());
+  if (write.has_holds_expiry()) rows.HoldExpiry(write.holds_expiry());
 }
 
 }  // namespace seshat

@@ -9,6 +9,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/check.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/commands/expiry_hold.h"
 #include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
@@ -112,20 +113,11 @@ std::expected<const CommandSpec*, Reply> CommandTable::Resolve(Arguments argumen
 }
 
 std::vector<std::span<const CommandSpec>> DataCommands() {
-  return {BitmapCommands(),
-          GeoCommands(),
-          HashCommands(),
-          HashFieldTtlCommands(),
-          HyperLogLogCommands(),
-          KeyCommands(),
-          ListCommands(),
-          RevisionCommands(),
-          SetCommands(),
-          SortCommands(),
-          SortedSetAlgebraCommands(),
-          SortedSetCommands(),
-          StreamCommands(),
-          StreamGroupCommands(),
+  return {BitmapCommands(),    ExpiryHoldCommands(),   GeoCommands(),
+          HashCommands(),      HashFieldTtlCommands(), HyperLogLogCommands(),
+          KeyCommands(),       ListCommands(),         RevisionCommands(),
+          SetCommands(),       SortCommands(),         SortedSetAlgebraCommands(),
+          SortedSetCommands(), StreamCommands(),       StreamGroupCommands(),
           StringCommands()};
 }
 

@@ -136,6 +136,7 @@ Reply HTtl(Transaction& txn, Arguments args) {
     if (expires_at == 0) return kFieldHasNoTtl;
     const std::int64_t ms =
         kUnit.is_relative ? expires_at - txn.now().value : txn.ToWall({expires_at}).value;
+    if (ms <= 0) return std::int64_t{0};  // expiry is held
     return (ms - 1) / kUnit.unit_ms + 1;  // rounded up, unlike the TTL of a key
   });
 }

@@ -73,7 +73,7 @@ Reply Expire(Transaction& txn, Arguments args) {
   if (row == nullptr || !conditions.Allow(ReadHead(row->bytes).expires_at, expires_at)) {
     return Reply::Integer(0);
   }
-  if (expires_at <= txn.now()) {
+  if (expires_at <= txn.expiry_time()) {
     txn.Delete(*row);
   } else {
     txn.SetExpiry(*row, expires_at);
@@ -97,6 +97,7 @@ Reply Ttl(Transaction& txn, Arguments args) {
   if (expires_at == 0) return Reply::Integer(-1);
   const std::int64_t ms =
       kUnit.is_relative ? expires_at - txn.now().value : txn.ToWall({expires_at}).value;
+  if (ms <= 0) return Reply::Integer(0);  // expiry is held
   // Rounded to the nearest unit. Divided first, because an expiry may be near the largest integer.
   return Reply::Integer(ms / kUnit.unit_ms + (ms % kUnit.unit_ms * 2 >= kUnit.unit_ms ? 1 : 0));
 }
@@ -169,6 +170,7 @@ void CheckFlushOption(Arguments args) {
 Reply FlushAll(Transaction& txn, Arguments args) {
   CheckFlushOption(args);
   txn.rows().EraseAll();
+  txn.rows().HoldExpiry(false);  // an import that has held it is gone with its checkpoint
   return Reply::Ok();
 }
 
@@ -206,7 +208,7 @@ Reply Keys(Transaction& txn, Arguments args) {
   std::vector<Reply> keys;
   txn.ScanKeys(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view bytes) {
     const std::string_view key = UserKeyOf(row_key);
-    if (!ReadHead(bytes).IsDue(txn.now()) && txn.Matches(args[1], key)) {
+    if (!ReadHead(bytes).IsDue(txn.expiry_time()) && txn.Matches(args[1], key)) {
       keys.push_back(txn.CountedBulk(key));
     }
     return true;
@@ -245,7 +247,7 @@ Reply Scan(Transaction& txn, Arguments args) {
     last = here;
     const std::string_view key = UserKeyOf(row_key);
     const ValueHead head = ReadHead(bytes);
-    if (!head.IsDue(txn.now()) && txn.Matches(options.pattern, key) &&
+    if (!head.IsDue(txn.expiry_time()) && txn.Matches(options.pattern, key) &&
         (!options.type || EqualsIgnoringCase(*options.type, NameOf(head.type)))) {
       keys.push_back(txn.CountedBulk(key));
     }
@@ -267,7 +269,7 @@ Reply RandomKey(Transaction& txn, Arguments /*args*/) {
   std::string slot;
   std::string picked;
   const auto visit = [&](std::string_view row_key, std::string_view bytes) {
-    if (ReadHead(bytes).IsDue(txn.now())) return true;
+    if (ReadHead(bytes).IsDue(txn.expiry_time())) return true;
     if (seen == kSampleMax || (seen >= kSampleMin && !row_key.starts_with(slot))) return false;
     slot = row_key.substr(0, 4);
     if (txn.random().Below(++seen) == 0) picked = UserKeyOf(row_key);
@@ -309,7 +311,7 @@ void VisitKeysInSlot(Transaction& txn, std::int64_t number,
   const Slot slot(static_cast<std::uint16_t>(number));
   const RowRange rows = RowsOfSlots(RowKind::kValue, txn.place(), {slot, slot});
   txn.ScanKeys(rows.first, rows.end, [&](std::string_view row_key, std::string_view bytes) {
-    return ReadHead(bytes).IsDue(txn.now()) || visit(UserKeyOf(row_key));
+    return ReadHead(bytes).IsDue(txn.expiry_time()) || visit(UserKeyOf(row_key));
   });
 }
 
@@ -402,7 +404,7 @@ Reply Restore(Transaction& txn, Arguments args) {
   txn.CheckKeySize(key);
   txn.Delete(key);
   const UnixMillis expires_at = options.is_absolute ? txn.ToStamp({ttl}) : UnixMillis{start + ttl};
-  if (ttl != 0 && expires_at <= txn.now()) return Reply::Ok();
+  if (ttl != 0 && expires_at <= txn.expiry_time()) return Reply::Ok();
   TraitsOf(value.type).restore(txn, key, value);
   if (ttl == 0) return Reply::Ok();
   // A hash is not created if all its fields have expired.

@@ -89,7 +89,7 @@ Reply Range(Transaction& txn, Arguments args) {
     const std::string_view key = UserKeyOf(row_key);
     const ValueHead head = ReadHead(bytes);
     if (!key.starts_with(prefix) || key <= options.after || head.type != ValueType::kString ||
-        head.IsDue(txn.now())) {
+        head.IsDue(txn.expiry_time())) {
       return true;
     }
     if (options.limit == 0) txn.CountReply(key.size());

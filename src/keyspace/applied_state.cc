@@ -116,6 +116,7 @@ std::string EncodeAppliedState(const AppliedState& state) {
   EncodeShard(state.shard, message);
   message.set_clock_offset_ms(state.clock_offset_ms);
   message.set_clock_correction(state.clock_correction);
+  message.set_holds_expiry(state.holds_expiry);
   if (state.clock_shift) {
     v1::ClockShift& shift = *message.mutable_clock_shift();
     shift.set_by_ms(state.clock_shift->by_ms);
@@ -152,7 +153,8 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
       .command_bytes_max = message.command_bytes_max(),
       .next_entry_commands = message.next_entry_commands(),
       .clock_offset_ms = message.clock_offset_ms(),
-      .clock_correction = message.clock_correction()};
+      .clock_correction = message.clock_correction(),
+      .holds_expiry = message.holds_expiry()};
   if (message.has_clock_shift()) {
     const v1::ClockShift& shift = message.clock_shift();
     state.clock_shift = {shift.by_ms(), shift.offset_ms(), shift.next_row(), shift.next_element()};

@@ -466,6 +466,11 @@ void Keyspace::SwapDatabases(int one, int other) {
   for (int database : {one, other}) NoteWaitedFor(RowPrefix(RowKind::kValue, database));
 }
 
+void Keyspace::HoldExpiry(bool holds) {
+  has_changed_databases_ = true;
+  applied_.holds_expiry = holds;
+}
+
 void Keyspace::NoteChange(const Row& row) {
   if (applied_.waiting_clients == 0) return;
   std::string waited_for = InDatabase(row.key, applied_.places.DatabaseAt(DatabaseOf(row.key)));

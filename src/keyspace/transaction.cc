@@ -37,15 +37,15 @@ Row* Transaction::FindLive(std::string_view key, bool leaves_due_fields) {
   Row& row = FindStored(key);
   bool is_live = row.exists();
   const ValueHead head = is_live ? ReadHead(row.bytes) : ValueHead();
-  if (head.IsDue(options_.now)) {
+  if (head.IsDue(expiry_time())) {
     options_.may_write ? Expire(row) : NoteDue(row);
     is_live = false;
-  } else if (head.HasDueFields(options_.now) && options_.may_write) {
+  } else if (head.HasDueFields(expiry_time()) && options_.may_write) {
     ExpireFields(row, options_.now, kFieldBytesRemovedByWrite);
     is_live = row.exists();
-  } else if (head.HasDueFields(options_.now) && !leaves_due_fields) {
+  } else if (head.HasDueFields(expiry_time()) && !leaves_due_fields) {
     NoteDue(row);
-    is_live = !FieldExpiry(rows_, row).AreAllDue(options_.now);
+    is_live = !FieldExpiry(rows_, row).AreAllDue(expiry_time());
   }
   ++(is_live ? hits_ : misses_);
   return is_live ? &row : nullptr;
@@ -56,7 +56,7 @@ void Transaction::NoteDue(const Row& row) {
   const ValueHead head = ReadHead(row.bytes);
   throw KeyDue{.place = DatabaseOf(row.key),
                .key = std::string(UserKeyOf(row.key)),
-               .expires_at = head.IsDue(options_.now) ? head.expires_at : head.fields_expire_at,
+               .expires_at = head.IsDue(expiry_time()) ? head.expires_at : head.fields_expire_at,
                .revision = head.revision};
 }
 
@@ -214,7 +214,7 @@ bool Transaction::Delete(std::string_view key) {
 
 void Transaction::SetExpiry(Row& row, UnixMillis expires_at) {
   RequireWrites();
-  if (expires_at.value != 0 && expires_at <= options_.now) return Delete(row);
+  if (expires_at.value != 0 && expires_at <= expiry_time()) return Delete(row);
   ValueHead head = ReadHead(row.bytes);
   head.revision = rows_.applied().revision;
   head.expires_at = expires_at;
@@ -358,7 +358,7 @@ Revision Transaction::Watch(std::string_view key) {
 bool Transaction::IsUnchanged(std::string_view key, Revision watched) {
   // Find would expire the fields, but outside of a command it has no new revision to give.
   if (const Row& stored = FindStored(key);
-      stored.exists() && ReadHead(stored.bytes).HasDueFields(options_.now)) {
+      stored.exists() && ReadHead(stored.bytes).HasDueFields(expiry_time())) {
     if (!options_.may_write) NoteDue(stored);
     return false;
   }

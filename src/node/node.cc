@@ -630,6 +630,10 @@ Status RunningNode::StartListeners() {
                    .housekeeping = [this] { DoHousekeeping(); },
                    .write_refusal = [this] { return disk_.Refusal(); }},
       on_failure_);
+  const auto is_expiry_held = [this] {
+    const std::shared_ptr<const DataGroupInfo> first = service_->InfoOf(kFirstDataGroup);
+    return first != nullptr && first->changes.applied()->holds_expiry;
+  };
   health_ = std::make_unique<NodeHealth>(config_, identity_.store_id,
                                          NodeHealthPorts{.clock = &clock_,
                                                          .groups = &groups_->registry(),
@@ -638,7 +642,8 @@ Status RunningNode::StartListeners() {
                                                          .steward = steward_.get(),
                                                          .disk = &disk_,
                                                          .balancer = balancer_.get(),
-                                                         .fitness = &groups_->fitness()});
+                                                         .fitness = &groups_->fitness(),
+                                                         .is_expiry_held = is_expiry_held});
   metrics_.SetRefresh([this] { health_->ExportMetrics(metrics_); });
   requests_ = std::make_unique<OperatorRequests>(
       config_.node_id,

@@ -213,6 +213,9 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
                             });
   store_.Write(options_.group, std::move(batch.writes));
   if (changed != nullptr) changed->Add(std::move(changed_keys));
+  if (info_->changes.applied()->holds_expiry && !applied().holds_expiry) {
+    batch.earliest_expiry = UnixMillis{1};  // sweeps have found nothing during the hold
+  }
   info_->hints.AfterWrite(applied());
   info_->changes.AfterWrite(applied());
   // Keys that were due while they were foreign have been passed over.

@@ -36,7 +36,7 @@ Hash::Hash(Transaction& txn, std::string_view key, ValueType type)
 UnixMillis Hash::ExpiredUpTo() const {
   if (row_ == nullptr) return {};
   const ValueHead head = ReadHead(row_->bytes);
-  return head.HasDueFields(txn_.now()) ? txn_.now() : head.fields_expired_at;
+  return head.HasDueFields(txn_.expiry_time()) ? txn_.expiry_time() : head.fields_expired_at;
 }
 
 bool Hash::IsExpired(std::string_view field) const {
@@ -49,7 +49,7 @@ bool Hash::IsExpired(std::string_view field) const {
 }
 
 bool Hash::HasPassed(UnixMillis expires_at) const {
-  return expires_at <= std::max(txn_.now(), ExpiredUpTo());
+  return expires_at <= std::max(txn_.expiry_time(), ExpiredUpTo());
 }
 
 // --- Reading.
@@ -58,7 +58,7 @@ std::uint64_t Hash::Count() const {
   if (row_ == nullptr) return 0;
   const UnixMillis expired_up_to = ExpiredUpTo();
   if (expired_up_to.value == 0) return tree().Count();
-  if (ReadHead(row_->bytes).HasDueFields(txn_.now())) txn_.NoteDue(*row_);
+  if (ReadHead(row_->bytes).HasDueFields(txn_.expiry_time())) txn_.NoteDue(*row_);
   return tree().Count() - FieldExpiry(txn_.rows(), *row_).CountUpTo(expired_up_to);
 }
 
@@ -72,9 +72,9 @@ std::optional<std::string_view> Hash::Get(std::string_view field) const {
 UnixMillis Hash::NextExpiry() const {
   if (row_ == nullptr) return {};
   const ValueHead head = ReadHead(row_->bytes);
-  if (!head.HasDueFields(txn_.now())) return head.fields_expire_at;
+  if (!head.HasDueFields(txn_.expiry_time())) return head.fields_expire_at;
   txn_.NoteDue(*row_);
-  return FieldExpiry(txn_.rows(), *row_).FirstAfter(txn_.now());
+  return FieldExpiry(txn_.rows(), *row_).FirstAfter(txn_.expiry_time());
 }
 
 UnixMillis Hash::ExpiryOf(std::string_view field) const {

@@ -32,7 +32,7 @@ std::uint64_t PageNumber(std::uint64_t offset) {
 
 void SetString(Transaction& txn, std::string_view key, std::string_view text,
                UnixMillis expires_at) {
-  if (expires_at.value != 0 && expires_at <= txn.now()) {
+  if (expires_at.value != 0 && expires_at <= txn.expiry_time()) {
     txn.CheckKeySize(key);
     txn.Delete(key);
     return;

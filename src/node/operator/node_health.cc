@@ -154,6 +154,8 @@ void NodeHealth::ExportMetrics(MetricRegistry& metrics) {
       .Set(static_cast<double>(nodes));
   metrics.GetGauge("cluster_shards_healthy", "Shards with a quorum, as this node sees it.", {})
       .Set(static_cast<double>(shards));
+  metrics.GetGauge("cluster_expiry_held", "1 while no key expires, as during an import.", {})
+      .Set(ports_.is_expiry_held() ? 1 : 0);
   ExportVoters(metrics);
   ExportFitness(metrics);
 }
@@ -298,6 +300,7 @@ v1::StatusReport NodeHealth::GetStatus() const {
     *report.add_groups() = std::move(group);
   }
   if (skew.IsExcessive()) report.add_problems(skew.Warning(config_.node_id));
+  report.set_expiry_held(ports_.is_expiry_held());
   AddShards(*state, report);
   *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state));
   for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);

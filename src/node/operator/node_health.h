@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <set>
 #include <string>
 #include <vector>
@@ -32,6 +33,7 @@ struct NodeHealthPorts {
   const DiskGuard* disk = nullptr;
   const Balancer* balancer = nullptr;
   const FitnessMonitor* fitness = nullptr;
+  std::function<bool()> is_expiry_held = {};
 };
 
 // One group's picture from what its driver says; the problem, if any, in words.

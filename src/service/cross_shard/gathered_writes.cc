@@ -45,6 +45,7 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     roots.emplace_back(source.root_key, gathered_.RootOf(source));
   }
   AddEvents(changed.events().changes);
+  const bool sets_hold = changed.has_changed_databases() && changed.AtLevel(kFeatureLevelResilient);
   const StateBatch erasures =
       changed.has_changed_databases() ? changed.TakeBatch({}, {}).writes : StateBatch();
   for (auto& [row_key, row] : roots) {
@@ -69,6 +70,7 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     }
     const DatabasePlaces& places = changed.applied().places;
     if (places.AreSwapped()) writes_[shard].set_places(places.Encode());
+    if (sets_hold) writes_[shard].set_holds_expiry(changed.applied().holds_expiry);
   }
   for (const std::string& command : commands) writes_[kFirstDataGroup].add_commands(command);
 }

@@ -118,7 +118,7 @@ class SlotMover {
     const UnixMillis locked_time = source_.group->CurrentStamp();
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
     SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time, applied->places));
-    co_return Checked(co_await transaction_->Commit(HandOver()));
+    co_return Checked(co_await transaction_->Commit(HandOver(*locked)));
   }
 
   // Scripts and scans pass over a key that is due but not yet deleted. It must be due in the target
@@ -256,7 +256,8 @@ class SlotMover {
     return Reply::Ok();
   }
 
-  v1::Decision HandOver() {
+  // `source`: its state under the lock, which keeps SESHAT.EXPIRY out.
+  v1::Decision HandOver(const AppliedState& source) {
     hand_over_.set_move(move_.id);
     hand_over_.set_slots(move_.slots.Encode());
     v1::Decision decision;
@@ -265,6 +266,10 @@ class SlotMover {
       write.set_shard(group.value());
       hand_over_.set_takes(group == move_.to);
       *write.mutable_hand_over() = hand_over_;
+      if (group == move_.to &&
+          (source.holds_expiry || source.feature_level >= kFeatureLevelResilient)) {
+        write.set_holds_expiry(source.holds_expiry);
+      }
     }
     return decision;
   }

@@ -176,7 +176,9 @@ class InfoReport {
     std::uint64_t expired_fields = 0;
     std::uint64_t hits = 0;
     std::uint64_t misses = 0;
+    bool is_expiry_held = false;
     for (const auto& [group, replica] : node_.routing->router.Replicas()) {
+      if (group == kFirstDataGroup) is_expiry_held = replica.info->changes.applied()->holds_expiry;
       expired += replica.info->keys_expired.load(std::memory_order_relaxed);
       expired_fields += replica.info->fields_expired.load(std::memory_order_relaxed);
       hits += replica.info->lookups.hits.load(std::memory_order_relaxed);
@@ -195,6 +197,7 @@ class InfoReport {
     Field("expired_subkeys", expired_fields);
     Field("expired_keys", expired);
     Field("expired_keys_active", expired);  // a key that a write finds expired is not counted
+    Field("expiry_held", is_expiry_held ? 1 : 0);
     Field("evicted_keys", 0);
     Field("evicted_clients", node_.env.ports.memory->GetStatistics().evicted_clients);
     Field("keyspace_hits", hits);

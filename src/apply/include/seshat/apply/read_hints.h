@@ -1,5 +1,6 @@
 // ReadHints: whether a read may skip the row `applied`. It has to look there when SWAPDB has
-// changed the places of databases, or when one of its slots is foreign or locked.
+// changed the places of databases, while expiry is held, or when one of its slots is foreign or
+// locked.
 #pragma once
 
 #include <atomic>

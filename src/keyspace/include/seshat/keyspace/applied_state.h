@@ -95,6 +95,8 @@ struct AppliedState {
   std::int64_t clock_offset_ms = 0;
   std::uint64_t clock_correction = 0;  // the number of the last one that began here
   std::optional<ClockShift> clock_shift = {};
+  // No key or field expires. Source: docs/design.md#held-expiry.
+  bool holds_expiry = false;
 
   // Of all databases together.
   std::uint64_t KeyCount() const;

@@ -31,6 +31,7 @@ std::optional<UnixMillis> ExpiryOf(std::string_view value_row);
 
 // The functions below may block. Their errors are those of the view, and kCorruption for a
 // malformed row. An iterator steps over every deleted row in its range, so each takes tight bounds.
+// While expiry is held, they find nothing.
 
 // The index rows of the expiries from `from` to `until`, both included: a range for each database
 // that has keys or fields with a TTL.

@@ -106,7 +106,7 @@ class Keyspace {
   const std::vector<Row*>& changed() const { return changed_; }
   // One of them, or null. It reads nothing.
   const Row* FindChanged(std::string_view row_key) const;
-  // Whether a database was erased or swapped since the last batch.
+  // Whether a database was erased or swapped, or HoldExpiry was called, since the last batch.
   bool has_changed_databases() const { return has_changed_databases_; }
   // Whether a read has taken a key as gone whose expiration is not logged yet.
   void NoteHiddenDueKey() { has_hidden_due_key_ = true; }
@@ -134,6 +134,8 @@ class Keyspace {
   void EraseAll();
   // Gives each of two databases the other's keys, and changes no row of a key.
   void SwapDatabases(int one, int other);
+  // Sets AppliedState::holds_expiry, which counts as a change of all databases.
+  void HoldExpiry(bool holds);
 
   // --- Budget and rollback.
 

@@ -55,6 +55,8 @@ class Transaction {
   Transaction& operator=(const Transaction&) = delete;
 
   UnixMillis now() const { return options_.now; }
+  // Keys and fields are due up to this time: now(), or 0 while expiry is held.
+  UnixMillis expiry_time() const { return rows_.applied().holds_expiry ? UnixMillis() : now(); }
   // now() and all stored times are stamps. Convert each absolute time that a client gives or gets.
   UnixMillis ToWall(UnixMillis stamp) const {
     return ShiftTime(stamp, rows_.applied().clock_offset_ms);

@@ -1,0 +1,183 @@
+"""SESHAT.EXPIRY with several shards, and how an import holds and releases expiry."""
+
+import pytest
+
+from cluster import Cluster, wait_until
+from real_redis import REDIS_8
+from redis_content import FAR_MS, run_all
+from test_backup import back_up, restored, succeeds
+from test_cancel_move import copying
+from test_import import Follower, assert_same, run_import, start_source
+
+KEYS = [f"key:{i}" for i in range(40)]
+OVERDUE = [f"SET {key} 1 PXAT 5" for key in KEYS]
+STILL = {"SESHAT_SHARDS_BALANCE": "no"}
+
+
+def ask(server, *lines):
+    """The reply to the last one."""
+    return run_all(server.client(), lines)[-1]
+
+
+def await_key_count(node, count):
+    """DBSIZE expires nothing, so this waits for the leaders' sweeps."""
+    wait_until(lambda: node.client().dbsize() == count, 20, "the overdue keys are deleted")
+
+
+def assert_overdue_keys_live(node):
+    assert run_all(node.client(), [f"PTTL {key}" for key in KEYS]) == [0] * len(KEYS)
+    assert [node.client().incrby(key, 0) for key in KEYS] == [1] * len(KEYS)
+    assert node.client().mget(KEYS) == [b"1"] * len(KEYS)
+
+
+@pytest.fixture
+def source(tmp_path):
+    with start_source(REDIS_8, tmp_path / "source") as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def sharded_node(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("target"), count=1, shards=2) as cluster:
+        yield cluster.nodes[0]
+
+
+@pytest.fixture
+def target(sharded_node):
+    sharded_node.client().flushall()
+    return sharded_node
+
+
+def test_a_hold_covers_commands_across_shards_new_shards_and_restarts(tmp_path):
+    with Cluster(tmp_path, count=4, environment=STILL) as cluster:
+        node = cluster.nodes[-1]  # it gets no replica of shard 2
+        ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE[:20])
+        succeeds(node.ask("shard", "split", 1))
+        ask(node, "MULTI", *OVERDUE[20:], "HSETEX h PXAT 5 FIELDS 2 a 1 b 2", "EXEC")
+        succeeds(node.ask("clock", "correct"))
+        for each in cluster.nodes:
+            each.kill()
+        for each in cluster.nodes:
+            each.start()
+        cluster.wait_ready()
+
+        assert_overdue_keys_live(node)
+        assert node.client().eval("return redis.call('EXISTS', unpack(ARGV))", 0, *KEYS) == 40
+        assert node.client().info()["expiry_held"] == 1
+        assert "SESHAT.EXPIRY RELEASE" in node.ask("status").stdout
+        assert "cluster_expiry_held 1" in node.metrics()
+
+        ask(node, "MULTI", "PERSIST key:0", "HPERSIST h FIELDS 1 a",
+            "SESHAT.EXPIRY RELEASE", "EXEC")
+        await_key_count(node, 2)
+        assert node.client().hkeys("h") == [b"a"]
+        wait_until(lambda: not node.status()["expiry_held"], 10, "the status shows the release")
+
+
+def test_a_move_under_way_misses_neither_a_hold_nor_a_release(tmp_path):
+    slow = {**STILL, "SESHAT_SHARDS_MOVE_BYTES_PER_SECOND_MAX": "1000000"}
+    with Cluster(tmp_path, count=1, environment=slow) as cluster:
+        node = cluster.nodes[0]
+        node.client().mset({f"ballast:{i}": "x" * 10_000 for i in range(300)})
+        with copying(node, "split", 1) as split:
+            ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
+            assert split.wait() == 0
+        assert_overdue_keys_live(node)
+
+        with copying(node, "split", 1) as split:
+            ask(node, "SESHAT.EXPIRY RELEASE")
+            assert split.wait() == 0
+        await_key_count(node, 300)
+
+
+def test_a_hold_reaches_shard_1_without_slots_and_is_in_a_backup(tmp_path):
+    with Cluster(tmp_path, count=1, environment=STILL) as cluster:
+        node = cluster.nodes[0]
+        succeeds(node.ask("shard", "split", 1))
+        succeeds(node.ask("shard", "merge", 1, 2))
+        ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
+        backup = back_up(node, tmp_path / "backups")
+    with restored(backup, tmp_path / "new", 1) as cluster:
+        node = cluster.nodes[0]
+        assert_overdue_keys_live(node)
+        assert node.status()["expiry_held"]
+        ask(node, "SESHAT.EXPIRY RELEASE")
+        await_key_count(node, 0)
+
+
+def test_a_cutover_rewrites_no_key_and_the_hold_survives_a_flush_of_the_source(source, target):
+    with Follower(source, target) as follower:
+        follower.catch_up()
+        ask(source, "FLUSHALL", f"SET far v PXAT {5 * FAR_MS}")  # a shifted time would be here
+        follower.catch_up()
+        run_import(source, target, "--verify")
+    stored = ask(target, "SESHAT.GETV far")
+    ask(source, "MULTI", *(f"SET {key} 1 PX 1" for key in KEYS), "PERSIST key:0",
+        "HSETEX h PX 1 FIELDS 2 a 1 b 2", "HPERSIST h FIELDS 1 a", "EXEC")
+
+    run_import(source, target, "--cutover")
+
+    await_key_count(target, 3)
+    assert ask(target, "SESHAT.GETV far") == stored
+    assert_same(source, target)
+
+
+def test_an_import_does_not_continue_after_a_release_by_hand(source, target):
+    source.client().set("k", "v", pxat=FAR_MS)
+    with Follower(source, target) as follower:
+        follower.catch_up()
+    ask(target, "SESHAT.EXPIRY RELEASE")
+
+    for mode in "--follow", "--cutover":
+        assert "may have expired early" in run_import(source, target, mode, status=2)
+    with Follower(source, target, "--resync") as follower:
+        follower.wait_for_output("following")
+        assert ask(target, "SESHAT.EXPIRY STATUS") == b"held"
+        run_import(source, target, "--cutover")
+    assert_same(source, target)
+
+
+def test_a_follower_that_cannot_begin_or_is_flushed_leaves_no_hold(source, target):
+    ask(source, "ACL SETUSER default -psync")
+    assert "refused PSYNC" in run_import(source, target, "--follow", status=2)
+    assert ask(target, *OVERDUE, "DBSIZE") == 0
+
+    ask(source, "ACL SETUSER default +psync")
+    with Follower(source, target) as follower:
+        follower.catch_up()
+        target.client().flushall()
+        source.client().flushall()  # a follower would hold again after it
+        follower.result()
+    for key in KEYS:
+        target.client().set(key, 1, pxat=5)
+    assert target.client().dbsize() == 0
+
+
+def follow_with_shifted_times(source, target):
+    ask(source, f"SET k v PXAT {FAR_MS}")
+    with Follower(source, target) as follower:
+        follower.catch_up()
+        follower.wait_for_output("scan all keys")
+    assert ask(target, "PEXPIRETIME k") > FAR_MS
+    run_import(source, target, "--verify")
+    ask(source, f"HSETEX h PXAT {FAR_MS} FIELDS 1 a 1")
+
+
+def test_an_import_that_began_below_level_4_is_cut_over_after_the_upgrade(source, tmp_path):
+    with Cluster(tmp_path, count=1, environment={"SESHAT_FEATURE_LEVEL_MAX": "3"}) as cluster:
+        node = cluster.nodes[0]
+        follow_with_shifted_times(source, node)
+        node.stop()
+        del node.environment["SESHAT_FEATURE_LEVEL_MAX"]
+        node.start()
+        cluster.wait_ready()
+        wait_until(lambda: node.client().info("raft")["feature_level"] >= 4, 20, "the level rises")
+        run_import(source, node, "--cutover")
+        assert_same(source, node)
+
+
+def test_a_redis_can_be_the_target(source, tmp_path):
+    with start_source(REDIS_8, tmp_path / "target") as other:
+        follow_with_shifted_times(source, other)
+        run_import(source, other, "--cutover")
+        assert_same(source, other)
