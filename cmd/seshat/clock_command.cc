@@ -35,7 +35,7 @@ Result<OperatorAnswer> ConfirmCorrection(const OperatorClient& asked) {
     if (!skew.IsExcessive()) return OperatorAnswer{.outcome = ControlOutcome::kDone};
     if (poll.Wait()) continue;
     return OperatorAnswer{ControlOutcome::kFailed,
-                          "each shard now follows the wall clocks of most of its voters, but " +
+                          "the shards now follow the wall clocks of a majority, but " +
                               skew.Describe(NodeId(status->node_id())) +
                               "; check the nodes' wall clocks"};
   }
@@ -48,7 +48,7 @@ CommandResult RunClockCorrect(const OperatorClient& asked, bool as_json) {
   const AnswerAsJson to_json = [](const OperatorAnswer& given) {
     return ToJson(given.outcome, nullptr, given.problem);
   };
-  return PrintAnswer(answer, "the clocks of all shards match the wall clocks",
+  return PrintAnswer(answer, "the clocks of all shards match a majority of wall clocks",
                      as_json ? to_json : nullptr);
 }
 

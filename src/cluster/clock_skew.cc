@@ -24,7 +24,8 @@ std::string ClockSkew::Describe(NodeId node) const {
 }
 
 std::string ClockSkew::Warning(NodeId node) const {
-  return Describe(node) + "; check the nodes' wall clocks, then run `seshat clock correct`";
+  return Describe(node) + "; check the nodes' wall clocks, then run `seshat clock correct`" +
+         (ms < 0 ? " before any restart" : "");
 }
 
 }  // namespace seshat

@@ -154,7 +154,7 @@ void StopAwaitingClock(GroupId shard, ClusterState& state) {
 }
 
 Reply CorrectClocks(ClusterState& state) {
-  state.correction = {.number = ++state.shard_map_version, .offset_ms = INT64_MAX};
+  state.correction = {.number = ++state.shard_map_version};
   AwaitAllClocks(state);
   return Reply::Ok();
 }
@@ -167,7 +167,12 @@ Reply TakeClockReport(const ShardChange& change, ClusterState& state) {
       !correction.Awaits(change.shard)) {
     return Reply::Ok();
   }
-  if (is_measurement) correction.offset_ms = std::min(correction.offset_ms, change.offset_ms);
+  if (is_measurement && change.shard != kFirstDataGroup) {
+    correction.offset_ms = std::min(correction.offset_ms, change.offset_ms);
+  } else if (is_measurement) {
+    if (correction.waiting.size() > 1) return Reply::Ok();
+    correction.offset_ms += change.offset_ms;
+  }
   StopAwaitingClock(change.shard, state);
   ++state.shard_map_version;
   return Reply::Ok();

@@ -76,7 +76,7 @@ TEST_F(ShardChangesTest, AHandOverThatCameFirstIsNotCanceled) {
   EXPECT_EQ(state.FindShard(kOld)->canceled_move, 0);
 }
 
-TEST_F(ShardChangesTest, AClockCorrectionTakesTheLowestOffsetAndIgnoresLateReports) {
+TEST_F(ShardChangesTest, AClockCorrectionTakesTheLowestOffsetAndIgnoresUntimelyReports) {
   state.feature_level = kFeatureLevelResilient;
   ChangeShards({.kind = kCorrectClocks}, state);
   const std::uint64_t number = state.correction.number;
@@ -85,10 +85,11 @@ TEST_F(ShardChangesTest, AClockCorrectionTakesTheLowestOffsetAndIgnoresLateRepor
         {.kind = kClockMeasured, .shard = shard, .correction = correction, .offset_ms = ms}, state);
   };
 
-  measure(kOld, number - 1, -9);
-  measure(kOld, number, -5);
-  measure(kNew, number, 3);
+  measure(kNew, number - 1, -9);
+  measure(kOld, number, -9);
+  measure(kNew, number, -8);
   measure(kNew, number, -9);
+  measure(kOld, number, 3);
   ChangeShards({.kind = kClockCorrected, .shard = kOld, .correction = number}, state);
 
   ClusterState stored;

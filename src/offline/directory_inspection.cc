@@ -133,7 +133,7 @@ void DirectoryInspector::InspectRows(InspectedGroup& group,
   if (!state->applied) return;
   group.applied = state->applied->index;
   group.applied_term = state->applied->term;
-  group.clock = state->applied->clock;
+  group.clock = ShiftTime(state->applied->clock, state->applied->clock_offset_ms);
   group.revision = state->applied->revision.value();
   applied = GroupAudit::Applied{.index = group.applied, .term = group.applied_term};
   if (group.group == kSystemGroup) return;

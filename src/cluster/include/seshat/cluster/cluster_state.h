@@ -81,11 +81,12 @@ struct SlotMove {
   bool operator==(const SlotMove&) const = default;
 };
 
-// The newest correction of the shards' clocks. First each shard measures its offset, and then each
-// adopts the lowest. Source: docs/design.md#clock-correction.
+// The newest correction of the shards' clocks. First each shard measures its lag behind shard 1,
+// and last shard 1 its offset. Then shard 1 is corrected, and last the others.
+// Source: docs/design.md#clock-correction.
 struct ClockCorrection {
   std::uint64_t number = 0;    // 0: there was none
-  std::int64_t offset_ms = 0;  // the lowest so far
+  std::int64_t offset_ms = 0;  // until it is measured: the lowest lag so far
   bool is_measured = false;
   std::vector<GroupId> waiting = {};  // the shards that have yet to report this phase
 
