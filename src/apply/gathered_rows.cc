@@ -188,6 +188,7 @@ std::string GatheredRows::ReadRoot(std::string_view row_key) {
     row = std::move(root.row);
     if (HasOtherRows(row)) row = Keep(row_key, std::move(row), root.since);
   }
+  has_ttls_ = has_ttls_ || (!row.empty() && ReadHead(row).NextChange() != UnixMillis());
   if (shard.applied->shard.foreign.Contains(slot))
     Stop({GatheringStop::Kind::kShardFailed, shard.id});
   if (IsHeld(shard, {slot, slot})) return row;
@@ -344,6 +345,12 @@ const StateView& GatheredRows::ViewOf(Shard& shard) {
   if (shard.view != nullptr) return *shard.view;
   Result<std::unique_ptr<StateView>> view = store_.View(shard.id);
   if (!view) Stop({GatheringStop::Kind::kShardFailed, shard.id});  // the replica was removed
+  if (shard.changes->expects_snapshot()) {
+    const Result<AppliedState> stored = ReadAppliedState(**view);
+    if (!stored || stored->index > shard.changes->applied()->index) {
+      Stop({GatheringStop::Kind::kNeedsLocks});
+    }
+  }
   // A move may have begun to remove values, or to bring them.
   if (shard.changes->Validate({.since = shard.reads.since}, {}, {}) != Validity::kValid) {
     Stop({GatheringStop::Kind::kNeedsLocks});

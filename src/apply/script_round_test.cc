@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/gathered_rows.h"
 #include "test_shard.h"
 
 namespace seshat {
@@ -60,6 +61,26 @@ TEST_F(ScriptRoundTest, NothingIsAppliedWhenSomethingHasChangedSince) {
 
   EXPECT_EQ(shard_.Apply(round->Encode()), Reply::Null());
   EXPECT_EQ(shard_.RunLine("EXISTS k"), Reply::Integer(0));
+}
+
+TEST_F(ScriptRoundTest, GatheredRowsAreNotReadFromASnapshotThatIsBeingInstalled) {
+  struct LocalShard final : ShardAccess {
+    GroupId ShardOf(Slot) const override { return kTestGroup; }
+    const ChangeTable* ChangesOf(GroupId) const override { return &changes; }
+    bool Fetch(GroupId, const v1::FetchRequest&, v1::FetchReply&) override { return false; }
+    ChangeTable changes;
+  } access;
+  for (int i = 0; i < 100; ++i) shard_.Run({"RPUSH", "list", std::string(200, 'x')});
+  access.changes.Reopen(ReadAppliedState(shard_.store(), kTestGroup).value());
+  GatheredRows rows(shard_.store(), access, {});
+  const auto round = ScriptRound::Begin(shard_.store(), rows, shard_.limits, kFeatureLevelMax);
+  access.changes.ExpectSnapshot();
+  shard_.RunLine("LPOP list");
+
+  Call(*round, {"LRANGE", "list", "0", "-1"});
+
+  ASSERT_TRUE(rows.stop());
+  EXPECT_EQ(rows.stop()->kind, GatheringStop::Kind::kNeedsLocks);
 }
 
 TEST_F(ScriptRoundTest, SeesNothingThatIsAppliedWhileItRuns) {

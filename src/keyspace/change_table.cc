@@ -63,6 +63,7 @@ void ChangeTable::Reopen(const AppliedState& applied) {
   const LogIndex last = applied.next_entry_commands > 0 ? applied.index.Next() : applied.index;
   all_rows_.store(last.value());
   AfterWrite(applied);
+  expects_snapshot_.store(false);
 }
 
 }  // namespace seshat

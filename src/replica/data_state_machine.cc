@@ -83,6 +83,7 @@ Result<StateFacts> DataStateMachine::Describe(const StateView& view) const {
 
 std::unique_ptr<StateAudit> DataStateMachine::NewAudit() const {
   info_->hints.ExpectSnapshot();
+  info_->changes.ExpectSnapshot();
   return MakeStateAudit(AuditedRows::kData);
 }
 

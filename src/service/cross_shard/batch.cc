@@ -1,10 +1,14 @@
 #include "cross_shard/batch.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/try.h"
+#include "seshat/cluster/clock_skew.h"
 
 namespace seshat {
 namespace {
@@ -48,7 +52,9 @@ Future<CallStatus> Batch::Commit() {
     const CallStatus attempt = co_await Attempt(waits);
     if (attempt) break;
     transaction_->Abort();
-    const CallFailure* const permanent = FindPermanent(transaction_->failures());
+    const CallFailure* const permanent = attempt.error().kind == CallFailure::Kind::kPermanent
+                                             ? &attempt.error()
+                                             : FindPermanent(transaction_->failures());
     if (permanent != nullptr && Isolate(*permanent)) continue;
     failures_.insert(transaction_->failures().begin(), transaction_->failures().end());
     if (!failures_.empty()) co_return std::unexpected(failures_.begin()->second);
@@ -81,7 +87,9 @@ CommandScope Batch::DeclaredScope() const {
 }
 
 Future<CallStatus> Batch::Attempt(bool waits) {
-  const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
+  const MonotonicTime begun_at = calls_.Now();
+  const MonotonicTime until = begun_at + calls_.env().options.request_timeout;
+  times_.clear();
   run_.reset();
   reader_.emplace(calls_);
   transaction_.emplace(calls_, kHome, needs_space_, setup_.terms);
@@ -108,7 +116,9 @@ Future<CallStatus> Batch::Attempt(bool waits) {
       SESHAT_CO_TRY_RESULT(co_await Lock(read, /*waits=*/false));
       if (is_complete) SESHAT_CO_TRY_RESULT(co_await Validate(is_valid));
     }
-    if (is_valid) co_return co_await Stage();
+    if (!is_valid) continue;
+    SESHAT_CO_TRY_RESULT(CheckClocks(calls_.Now() - begun_at));
+    co_return co_await Stage();
   }
   co_return CallUnavailable("the command still asked for more keys when its time was up");
 }
@@ -159,7 +169,7 @@ Future<CallStatus> Batch::Prepare(bool is_first) {
     }
   }
   run_->rows().AskAhead(requests);
-  SESHAT_CO_TRY_RESULT(co_await transaction_->Fetch(std::move(requests)));
+  SESHAT_CO_TRY_RESULT(co_await Fetch(std::move(requests)));
   for (const auto& [group, fetched] : transaction_->fetched()) {
     if (!run_->rows().Add(group, fetched))
       co_return CallUnavailable("another node's rows are malformed");
@@ -219,7 +229,7 @@ Future<CallStatus> Batch::Validate(bool& is_valid) {
     v1::ReadSet& validate = *requests[group].mutable_validate() = ToProto(reads);
     if (has_locks) validate.clear_expires_at_ms();  // a locked key does not expire
   });
-  SESHAT_CO_TRY_RESULT(co_await transaction_->Fetch(std::move(requests)));
+  SESHAT_CO_TRY_RESULT(co_await Fetch(std::move(requests)));
   for (const auto& [group, fetched] : transaction_->fetched()) {
     if (has_locks) reader_->NoteTime(group, {fetched.time_ms()});
   }
@@ -227,6 +237,28 @@ Future<CallStatus> Batch::Validate(bool& is_valid) {
       groups, [&](GroupId group) { return transaction_->fetched().at(group).is_valid(); });
   if (!is_valid) CountReadConflict(calls_.env());
   co_return CallStatus();
+}
+
+Future<CallStatus> Batch::Fetch(FetchRequests requests) {
+  SESHAT_CO_TRY_RESULT(co_await transaction_->Fetch(std::move(requests)));
+  for (const auto& [group, fetched] : transaction_->fetched()) {
+    times_.emplace_back(UnixMillis{fetched.time_ms()}, group);
+  }
+  co_return CallStatus();
+}
+
+CallStatus Batch::CheckClocks(Duration elapsed) {
+  // At a lower level, clocks cannot be corrected.
+  if (times_.empty() || reader_->table().state().feature_level < kFeatureLevelResilient) return {};
+  if (!run_->rows().has_ttls() && !run_->writes().has_ttls()) return {};
+  const auto [behind, ahead] = std::ranges::minmax(times_);
+  const std::int64_t apart_ms = ahead.first.value - behind.first.value;
+  if (apart_ms <= kClockSkewMsMax + elapsed / std::chrono::milliseconds(1)) return {};
+  return std::unexpected(CallFailure{
+      CallFailure::Kind::kPermanent,
+      Reply::Error(fmt::format("TRYAGAIN the command uses TTLs, and the clock of shard {} is {} s "
+                               "ahead of shard {}; run `seshat clock correct`",
+                               ahead.second.value(), apart_ms / 1000, behind.second.value()))});
 }
 
 Future<CallStatus> Batch::Stage() {

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "cross_shard/batch_run.h"
@@ -53,6 +54,10 @@ class Batch {
   Future<CallStatus> Run();
   // Of what the run has read without a lock. It also confirms new locks.
   Future<CallStatus> Validate(bool& is_valid);
+  // A command has one time for all its keys, so it may use TTLs only if its shards' clocks agree.
+  // `elapsed` is the duration of the attempt, during which their times were sampled.
+  CallStatus CheckClocks(Duration elapsed);
+  Future<CallStatus> Fetch(FetchRequests requests);
   Future<CallStatus> Stage();
   Future<CallStatus> Decide();
   // Runs `work`, which may read gathered rows, where it may block and wait.
@@ -77,6 +82,7 @@ class Batch {
   std::optional<ShardReader> reader_;
   std::optional<ShardTransaction> transaction_;
   std::optional<BatchRun> run_;
+  std::vector<std::pair<UnixMillis, GroupId>> times_;  // that shards have reported
   BatchRun::End end_ = BatchRun::End::kRepeat;
 };
 

@@ -52,6 +52,7 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     v1::ShardWrite& write = WriteOf(SlotOfRow(row_key));
     write.set_revision(changed.applied().revision.value());
     const std::uint64_t tree = row.empty() ? 0 : ReadHead(row).tree;
+    has_ttls_ = has_ttls_ || (!row.empty() && ReadHead(row).NextChange() != UnixMillis());
     // The flush would remove staged pages.
     const bool may_stage =
         gathered_.options().is_upgraded && !IsFlushed(erasures, DatabaseOf(row_key));

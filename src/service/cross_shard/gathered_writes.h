@@ -32,6 +32,7 @@ class GatheredWrites {
   // Only shards that change have one.
   std::map<GroupId, v1::ShardWrite>& writes() { return writes_; }
   std::size_t size_bytes() const;
+  bool has_ttls() const { return has_ttls_; }
   bool needs_staging() const { return !transfers_.empty(); }
   // Sends the pages of large values ahead, in chunks.
   // Pre: the locks hold. Errors: the store's.
@@ -58,6 +59,7 @@ class GatheredWrites {
   std::map<GroupId, v1::ShardWrite> writes_;
   std::vector<Transfer> transfers_;
   std::size_t page_bytes_ = 0;  // in `writes_`
+  bool has_ttls_ = false;
 };
 
 }  // namespace seshat

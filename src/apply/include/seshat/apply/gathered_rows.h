@@ -102,6 +102,8 @@ class GatheredRows final : public RowSource {
   // --- After it.
 
   const std::optional<GatheringStop>& stop() const { return stop_; }
+  // Whether a key that was read has a TTL, or a field with one.
+  bool has_ttls() const { return has_ttls_; }
   const Options& options() const { return options_; }
   GroupId ShardOf(Slot slot) const { return access_.ShardOf(slot); }
   // Calls `visit` with the id and the ReadSet of each shard that was read.
@@ -192,6 +194,7 @@ class GatheredRows final : public RowSource {
   SlotSet avoided_;
   AppliedState* applied_ = nullptr;
   std::optional<GatheringStop> stop_;
+  bool has_ttls_ = false;
 
   std::map<GroupId, Shard> shards_;
   std::map<std::string, Root, std::less<>> roots_;  // of values of several rows

@@ -45,12 +45,15 @@ class ChangeTable {
   // Pre: `shard` was loaded from this replica before the call.
   Validity Validate(const ReadSet& reads, const ShardState& shard, UnixMillis now,
                     const TransactionId& holder = {}) const;
+  // Whether the store may have a snapshot whose changes Validate does not know yet.
+  bool expects_snapshot() const { return expects_snapshot_.load(); }
 
   // --- For the applier.
 
   // Before the changes of `rows` are taken and written. `index`: of the last entry among them.
   void BeforeWrite(const Keyspace& rows, LogIndex index);
   void AfterWrite(const AppliedState& applied);
+  void ExpectSnapshot() { expects_snapshot_.store(true); }
   // Nothing is known of earlier changes: the replica has started, or installed a snapshot.
   void Reopen(const AppliedState& applied);
 
@@ -62,6 +65,7 @@ class ChangeTable {
   std::atomic<std::uint64_t> any_row_{0};
   std::atomic<std::uint64_t> all_rows_{0};
 
+  std::atomic<bool> expects_snapshot_{false};
   std::atomic<std::shared_ptr<const AppliedState>> applied_{std::make_shared<const AppliedState>()};
   std::uint64_t last_move_ = 0;         // the applier's
   std::uint64_t clock_correction_ = 0;  // the applier's; 0 until it is finished
