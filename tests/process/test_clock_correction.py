@@ -4,10 +4,12 @@ import struct
 import time
 
 import pytest
+import redis
 
 from cluster import Cluster, wait_until
 from test_backup import back_up, restored
-from test_shards import done, settings
+from test_cancel_move import copying
+from test_shards import done, fill, settings
 from wall_clock import WallClocks
 
 ERROR_S = 8 * 3600
@@ -20,9 +22,9 @@ def near(seconds):
     return pytest.approx(seconds, abs=TOLERANCE_S)
 
 
-def with_clocks(directory, count, shift_s):
+def with_clocks(directory, count, shift_s, **shards):
     clocks = WallClocks(directory)
-    cluster = Cluster(directory, count, environment=settings(balance="no"))
+    cluster = Cluster(directory, count, environment=settings(balance="no", **shards))
     for node in cluster.nodes:
         node.environment.update(clocks.environment(node))
         clocks.shift(node, shift_s)
@@ -110,12 +112,46 @@ def test_shards_whose_clocks_differ_are_aligned_by_a_majority_of_wall_clocks(tmp
         take_locks(first)
         ends = [first.client().execute_command("EXPIRETIME", f"lock{{{key}}}") for key in KEYS]
         assert ends[1] - ends[0] == near(ERROR_S)
+        for command in (["MGET", "lock{a}", "lock{b}"], ["RENAME", "lock{a}", "b"],
+                        ["MSETEX", 2, "a", 1, "b", 1, "EX", TTL_S],
+                        ["EVAL", "redis.call('GET', 'b') redis.call('GET', 'lock{a}')", 1, "b"]):
+            with pytest.raises(redis.ResponseError, match="shard 1 is .* ahead of shard 2"):
+                first.client().execute_command(*command)
+        assert first.client().mset({"a": 1, "b": 1})
         leader = cluster.leader()
         clocks.shift(leader, -ERROR_S)
 
         done(cluster.others(leader)[0], "clock", "correct")
 
         check_times(cluster)
-        assert f"ahead of the wall clock of node {leader.id}" in warning_of(leader)
+        wait_until(lambda: all(f"ahead of the wall clock of node {leader.id}" in warning_of(node)
+                               for node in cluster.nodes), 10, "a warning on all nodes")
         done(first, "shard", "merge", 2, 1)
+        check_times(cluster)
+
+
+def test_a_shard_whose_voters_have_wrong_wall_clocks_stays_with_the_others(tmp_path):
+    cluster, clocks = with_clocks(tmp_path, 3, 0, replicas=1)
+    with cluster:
+        done(cluster.nodes[0], "shard", "split", 1)
+        wrong = cluster.leader_of("a")
+        take_locks(wrong)
+        clocks.shift(wrong, ERROR_S)
+
+        done(cluster.others(wrong)[0], "clock", "correct")
+
+        check_times(cluster)
+
+
+def test_a_shard_that_starts_after_the_measurement_is_corrected_too(tmp_path):
+    cluster, clocks = with_clocks(tmp_path, 1, -ERROR_S, move_bytes_per_second_max=500 << 10)
+    with cluster:
+        node = cluster.nodes[0]
+        fill(node, 500, 10_000)
+        take_locks(node)
+        clocks.shift(node, 0)
+        with copying(node, "split", 1):
+            done(node, "clock", "correct")
+            cluster.wait_shards(2, deadline_s=15)
+        wait_until(lambda: not warning_of(node), 10, "right clocks in both shards")
         check_times(cluster)

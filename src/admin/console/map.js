@@ -44,6 +44,7 @@ function replicaTile(shard, id) {
 /** @param {Member} node */
 function nodeBadge(node) {
   if (!node.is_connected) return element("span", { class: "badge critical" }, "✕ Unreachable");
+  if (node.problem) return element("span", { class: "badge warning" }, "Unfit");
   if (node.state === "joining") return element("span", { class: "badge warning" }, "Joining");
   if (node.state === "leaving") return element("span", { class: "badge warning" }, "Leaving");
   return element("span", { class: "badge good" }, "✓ Up");

@@ -211,8 +211,11 @@ void NodeHealth::ExportVoters(MetricRegistry& metrics) {
 std::vector<VoterSet> NodeHealth::VoterSets(const ClusterState& state) const {
   if (!state.IsBootstrapped()) return {};
   std::set<NodeId> live;
+  const FitnessReports fitness = ports_.fitness->Reports();
   for (const ClusterMember& member : state.members) {
-    if (IsReachable(member.id)) live.insert(member.id);
+    const bool is_stalled =
+        fitness.contains(member.id) && IsStalledAloneOrForLong(member.id, fitness);
+    if (IsReachable(member.id) && !is_stalled) live.insert(member.id);
   }
   const auto is_live = [&](NodeId node) { return live.contains(node); };
   const auto local_configuration = [&](GroupId group) {
@@ -299,7 +302,11 @@ v1::StatusReport NodeHealth::GetStatus() const {
       is_healthy = false;
     *report.add_groups() = std::move(group);
   }
-  if (skew.IsExcessive()) report.add_problems(skew.Warning(config_.node_id));
+  for (const auto& [node, fitness] : ports_.fitness->Reports()) {
+    const ClockSkew of_node =
+        node == config_.node_id ? skew : ClockSkew{fitness.skew.shard, fitness.skew.ms};
+    if (of_node.IsExcessive()) report.add_problems(of_node.Warning(node));
+  }
   report.set_expiry_held(ports_.is_expiry_held());
   AddShards(*state, report);
   *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state));

@@ -29,6 +29,8 @@ std::string EncodeFitnessReport(const FitnessReport& report) {
   message.set_impairment(std::to_underlying(report.impairment));
   message.set_recent_impairment(std::to_underlying(report.recent));
   message.set_is_low_on_space(report.is_low_on_space);
+  message.set_skewed_shard(report.skew.shard.value());
+  message.set_clock_skew_ms(report.skew.ms);
   message.set_oldest_open_us(ToMicroseconds(report.oldest_open));
   message.set_sync_latency_us(ToMicroseconds(report.sync_latency));
   message.set_read_latency_us(ToMicroseconds(report.read_latency));
@@ -65,6 +67,7 @@ Result<FitnessReport> DecodeFitnessReport(std::string_view payload) {
                        .read_latency = std::chrono::microseconds(message.read_latency_us()),
                        .to_recipient = {message.sent_to_recipient(), message.resent_to_recipient()},
                        .to_others = {message.sent_to_others(), message.resent_to_others()}};
+  report.skew = {GroupId(message.skewed_shard()), message.clock_skew_ms()};
   for (int i = 0; i < message.relays_size(); ++i) {
     report.relays[NodeId(message.relayed_peers(i))] = NodeId(message.relays(i));
   }

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <cstdlib>
 #include <string>
 #include <utility>
 #include <vector>
@@ -75,6 +76,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   void RepeatReports(const std::map<NodeId, PeerLink>& links, MonotonicTime now);
   void HandOver(GroupId group, GroupDriver& driver, MonotonicTime now);
   void FindGroupsWithoutSpace();
+  ShardSkew LargestSkew() const;
   void LogChange(const FitnessReport& own) const;
 
   const FitnessOptions options_;
@@ -86,6 +88,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   std::atomic<Duration> sync_latency_{Duration(0)};
 
   std::uint64_t rounds_ = 0;
+  ShardSkew skew_;
   std::map<GroupId, Backoff> backoffs_;
 
   mutable Mutex mutex_;
@@ -107,10 +110,13 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
   ScheduleRound(now);
   // If this thread did not run, neither did those that seem to wait for the disk.
   if (now - due >= options_.stall_min / 2) ports_.disk->Restart();
+  constexpr std::uint64_t kRoundsPerSkewSample = 10;
+  if (rounds_ % kRoundsPerSkewSample == 0) skew_ = LargestSkew();
   const FitnessSample sample{.disk = ports_.disk->TakeSample(),
                              .is_low_on_space = ports_.is_low_on_space(),
                              .was_paused = now - due >= options_.stall_min,
-                             .links = ports_.links()};
+                             .links = ports_.links(),
+                             .skew = skew_};
   FitnessReport own;
   bool wants_probe = false;
   bool wants_traffic = false;
@@ -137,6 +143,15 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
     for (const auto& [group, driver] : ports_.groups->All()) HandOver(group, *driver, now);
   }
   if (has_changed) LogChange(own);
+}
+
+ShardSkew NodeFitnessMonitor::LargestSkew() const {
+  ShardSkew largest;
+  for (const auto& [group, driver] : ports_.groups->All()) {
+    const std::int64_t ms = driver->GetStatus().clock_skew_ms;
+    if (std::abs(ms) > std::abs(largest.ms)) largest = {group, ms};
+  }
+  return largest;
 }
 
 void NodeFitnessMonitor::FindGroupsWithoutSpace() {

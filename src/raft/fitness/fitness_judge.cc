@@ -85,6 +85,7 @@ void FitnessJudge::Update(const FitnessSample& sample, MonotonicTime now) {
     syncs_.EndPeriod();
     reads_.EndPeriod();
   }
+  own_.skew = sample.skew;
   own_.is_low_on_space = sample.is_low_on_space;
   own_.oldest_open = sample.disk.oldest_open;
   own_.sync_latency = syncs_.pessimistic();

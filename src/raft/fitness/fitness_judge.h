@@ -41,6 +41,7 @@ struct FitnessSample {
   bool is_low_on_space = false;
   bool was_paused = false;
   std::map<NodeId, PeerLink> links = {};
+  ShardSkew skew = {};
 };
 
 // Threads: owned by its user.

@@ -27,6 +27,14 @@ struct FitnessOptions {
   Duration probation = std::chrono::seconds(30);
 };
 
+// How far a shard's clock is ahead of a node's wall clock.
+struct ShardSkew {
+  GroupId shard = {};
+  std::int64_t ms = 0;
+
+  bool operator==(const ShardSkew&) const = default;
+};
+
 // What a node tells a peer about itself.
 struct FitnessReport {
   Impairment impairment = Impairment::kNone;
@@ -40,6 +48,7 @@ struct FitnessReport {
   SegmentCounts to_recipient = {};
   SegmentCounts to_others = {};
   std::map<NodeId, NodeId> relays = {};  // by the peer that it cannot reach directly
+  ShardSkew skew = {};                   // the largest; it is reported, but is no impairment
 
   bool operator==(const FitnessReport&) const = default;
 };
