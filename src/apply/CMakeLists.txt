@@ -4,7 +4,7 @@ seshat_layer(apply
     gathered_rows.cc read_hints.cc row_prefetch.cc script_round.cc sessions.cc shard_commands.cc
     shard_messages.cc shard_reads.cc shard_writes.cc staged_trees.cc
     preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
-    script_leases.cc wait_conditions.cc wait_queues.cc waiting_clients.cc
+    script_leases.cc user_digests.cc wait_conditions.cc wait_queues.cc waiting_clients.cc
   PUBLIC seshat::commands
   PRIVATE seshat::proto seshat::rdb fmt::fmt PkgConfig::xxhash
   TESTS

@@ -18,6 +18,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/apply/script_round.h"
+#include "seshat/apply/user_digests.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/commands/key_events.h"
@@ -383,9 +384,9 @@ std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& 
 const CommandTable& DataCommandTable() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(), {ClusterPasswordCommands(), KeySubcommands(), RoundCommands(),
-                             ScriptLeaseCommands(), SessionCommands(), ShardCommands(),
-                             ShardReadCommands(), WaitingCommands()});
+    rows.insert(rows.end(), {ClusterPasswordCommands(), UserDigestCommands(), KeySubcommands(),
+                             RoundCommands(), ScriptLeaseCommands(), SessionCommands(),
+                             ShardCommands(), ShardReadCommands(), WaitingCommands()});
     return rows;
   }());
   return table;

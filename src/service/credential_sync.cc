@@ -8,11 +8,14 @@
 
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/user_digests.h"
+#include "seshat/ports/periodic_task.h"
 
 namespace seshat {
 namespace {
 
 constexpr Duration kCredentialRetryInterval = std::chrono::milliseconds(20);
+constexpr Duration kUserCheckInterval = std::chrono::milliseconds(250);
 
 // Whether the node has finished joining, and has applied what it had before it was restarted.
 bool HasLocalCredentials(const Routing& routing, const ShardGroup& replica) {
@@ -24,7 +27,10 @@ bool HasLocalCredentials(const Routing& routing, const ShardGroup& replica) {
 }  // namespace
 
 void CredentialSync::Start() {
-  if (!is_started_.exchange(true)) CatchUp();
+  if (is_started_.exchange(true)) return;
+  CatchUp();
+  RunPeriodically(calls_.lane().executor(), *calls_.env().ports.clock, kUserCheckInterval,
+                  weak_from_this(), &CredentialSync::CheckUsers);
 }
 
 void CredentialSync::CatchUp() {
@@ -93,6 +99,21 @@ void CredentialSync::ReportFile() {
                 answer.Decoded().IsError() ? self->RunLater(&CredentialSync::CatchUp)
                                            : self->CatchUp();
               });
+}
+
+void CredentialSync::CheckUsers() {
+  if (is_asking_ || calls_.is_stopping()) return;
+  if (calls_.env().Cluster()->feature_level < kFeatureLevelResilient) return;
+  const auto replica = calls_.routing().router.FindReplica(kFirstDataGroup).group;
+  if (replica == nullptr || !(has_outdated_users_ || replica->ShouldBeBypassed())) return;
+  is_asking_ = true;
+  calls_.Request(kFirstDataGroup, ForwardKind::kReads, std::array{kReadUserDigests})
+      .Then([self = shared_from_this()](const CallResult<Reply>& reply) {
+        self->is_asking_ = false;
+        if (!reply) return;
+        Users& users = self->calls_.routing().clients.users;
+        self->has_outdated_users_ = users.MarkOutdated(ToUserDigests(*reply));
+      });
 }
 
 void CredentialSync::RunLater(void (CredentialSync::*step)()) {

@@ -1,5 +1,7 @@
 // CredentialSync: what a node does after its start before it serves clients. It catches up with
 // shard 1, which has the users, and reports its password file (apply/cluster_password.h).
+// Afterwards, while its replica of shard 1 is bypassed, it asks the leader which users have
+// changed.
 #pragma once
 
 #include <atomic>
@@ -22,10 +24,15 @@ class CredentialSync : public std::enable_shared_from_this<CredentialSync> {
   void CatchUp();
   void OnCaughtUp();
   void ReportFile();
+  void CheckUsers();
   void RunLater(void (CredentialSync::*step)());
 
   const ShardCalls calls_;
   std::atomic<bool> is_started_{false};
+
+  // For CheckUsers, on the lane.
+  bool is_asking_ = false;
+  bool has_outdated_users_ = false;
 };
 
 }  // namespace seshat

@@ -171,3 +171,36 @@ def test_a_leader_that_loses_packets_hands_over(tmp_path):
 
         network.heal(sick)
         wait_until_healthy(cluster)
+
+
+def test_a_node_whose_disk_hangs_stops_serving_changed_users(tmp_path):
+    disks = SlowDisks(tmp_path)
+    cluster = Cluster(tmp_path)
+    for node in cluster.nodes:
+        node.environment.update(disks.environment(node))
+    with cluster, contextlib.ExitStack() as cleanup:
+        leader = cluster.leader()
+        sick, admin, clients = cluster.others(leader)[0], leader.client(), {}
+        for name in "deleted", "changed", "kept":
+            admin.execute_command("ACL", "SETUSER", name, "on", ">p", "+@all", "~*", "&*")
+            clients[name] = sick.client(username=name, password="p", single_connection_client=True)
+        subscriber = clients["deleted"].connection_pool.get_connection("SUBSCRIBE")
+        subscriber.send_command("SUBSCRIBE", "channel")
+        subscriber.read_response()
+        cleanup.callback(disks.heal, sick)
+        disks.slow(sick, HANG_MS)
+        admin.set("k", "v")
+        wait_until(lambda: "does not respond" in problem_of(sick, leader), 10, "a stall")
+
+        admin.execute_command("ACL", "SETUSER", "changed", "-set")
+        admin.execute_command("ACL", "DELUSER", "deleted")
+
+        with pytest.raises(redis.ConnectionError):
+            subscriber.read_response()
+        with pytest.raises(redis.ResponseError, match="the user has changed"):
+            clients["deleted"].flushall()
+        assert clients["kept"].get("k") == b"v"
+        assert status_of(leader)["fault_tolerance"]["nodes"] == 0
+        disks.heal(sick)
+        wait_until_healthy(cluster)
+        assert clients["changed"].get("k") == b"v"

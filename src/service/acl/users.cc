@@ -18,6 +18,12 @@ namespace {
 constexpr std::size_t kUsersMax = 10'000;
 constexpr std::size_t kUserBytesMax = 16 << 10;  // of the name and the row
 
+std::optional<std::int64_t> FindUserDigest(const UserDigests& digests, std::string_view name) {
+  auto found = digests.find(name);
+  if (found == digests.end() && name == kDefaultUser) found = digests.find(kClusterPasswordName);
+  return found == digests.end() ? std::nullopt : std::optional(found->second);
+}
+
 }  // namespace
 
 UserRules Users::DefaultWithoutRow(const ClusterPassword& password) const {
@@ -88,6 +94,8 @@ Users::Users(const CommandTable& commands, std::string_view password, std::strin
 void Users::Change(const std::vector<UserChange>& changes) {
   MutexLock lock(mutex_);
   for (const UserChange& change : changes) {
+    digests_.erase(change.name);
+    if (!change.rules.empty()) digests_[change.name] = DigestOfUserRow(change.rules);
     if (change.name == kClusterPasswordName) {
       const Status set = SetClusterPassword(change.rules);
       SESHAT_CHECK_MSG(set, "this node has just encoded it");
@@ -127,6 +135,8 @@ Status Users::Read(const StateStore& store, GroupId group) {
                                          return true;
                                        });
   if (!scanned) return scanned;
+  digests_.clear();
+  for (const auto& [name, row] : rows) digests_[name] = DigestOfUserRow(row);
   if (const auto password = rows.extract(std::string(kClusterPasswordName))) {
     default_has_row_ = rows.contains(kDefaultUser);
     SESHAT_TRY(SetClusterPassword(password.mapped()));
@@ -139,6 +149,20 @@ Status Users::Read(const StateStore& store, GroupId group) {
   for (const std::string& name : deleted) Set(name, "");
   for (const auto& [name, rules] : rows) Set(name, rules);
   return {};
+}
+
+bool Users::MarkOutdated(const UserDigests& current) {
+  MutexLock lock(mutex_);
+  bool has_outdated = false;
+  for (const auto& [name, user] : users_) {
+    if (user == default_ && default_is_fixed_) continue;
+    const bool is_outdated = FindUserDigest(digests_, name) != FindUserDigest(current, name);
+    if (!user->is_outdated_.exchange(is_outdated) && is_outdated) {
+      on_change_(*user, /*must_disconnect=*/false);
+    }
+    has_outdated = has_outdated || is_outdated;
+  }
+  return has_outdated;
 }
 
 bool Users::IsRowOf(const User& user, std::string_view row) const {

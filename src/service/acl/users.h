@@ -19,6 +19,7 @@
 #include "acl/user_rules.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/script_round.h"
+#include "seshat/apply/user_digests.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
@@ -42,6 +43,8 @@ class User {
   // Asked before every command.
   bool MayDoEverything() const { return may_do_everything_.load(std::memory_order_relaxed); }
   std::shared_ptr<const UserRules> rules() const { return rules_.load(); }
+  // Whether the cluster has changed or deleted this user, and this node has not applied that yet.
+  bool IsOutdated() const { return is_outdated_.load(std::memory_order_relaxed); }
 
  private:
   friend class Users;
@@ -52,6 +55,7 @@ class User {
   }
 
   std::atomic<bool> may_do_everything_{false};
+  std::atomic<bool> is_outdated_{false};
   std::atomic<std::shared_ptr<const UserRules>> rules_;
 };
 
@@ -81,6 +85,9 @@ class Users {
   // All of them, as the group has them: when the node starts, and when another state took the place
   // of its own. Errors: the store's.
   Status Read(const StateStore& store, GroupId group) SESHAT_EXCLUDES(mutex_);
+
+  // Sets User::IsOutdated by the cluster's `current` rows. Returns whether any user is outdated.
+  bool MarkOutdated(const UserDigests& current) SESHAT_EXCLUDES(mutex_);
 
   // Whether the node has caught up with the cluster's users since its start (credential_sync.h).
   bool IsLoaded() const { return is_loaded_.load(); }
@@ -121,6 +128,7 @@ class Users {
 
   mutable Mutex mutex_;
   std::map<std::string, std::shared_ptr<User>, std::less<>> users_ SESHAT_GUARDED_BY(mutex_);
+  UserDigests digests_ SESHAT_GUARDED_BY(mutex_);
   ClusterPassword cluster_password_ SESHAT_GUARDED_BY(mutex_);
   bool default_has_row_ SESHAT_GUARDED_BY(mutex_) = false;
 };

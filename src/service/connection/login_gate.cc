@@ -34,6 +34,12 @@ bool LogsIn(const Session& session, const CommandSpec& spec, Arguments arguments
          });
 }
 
+// A transaction is judged at its EXEC. If MULTI were refused, its commands would run one by one.
+bool TakesEffect(const Session& session, const CommandSpec& spec) {
+  if (session.multi.is_open()) return spec.node.runs_queue;
+  return !spec.node.runs_without_users && spec.full_name != "multi";
+}
+
 }  // namespace
 
 // One read of shard 1. Threads: thread-safe.
@@ -63,8 +69,10 @@ void LoginGate::Reset() {
 
 LoginGate::Verdict LoginGate::Check(const CommandSpec& spec, Arguments arguments, bool is_next) {
   const bool logs_in = LogsIn(session_, spec, arguments);
+  if (session_.user->IsOutdated() && TakesEffect(session_, spec)) return WaitOrRefuse();
   if (!logs_in &&
       (!needs_confirmation_ || session_.authenticated || spec.node.runs_without_users)) {
+    waiting_since_.reset();
     return Verdict::kPass;
   }
   if (logs_in && !is_next) return Verdict::kWait;
@@ -151,6 +159,9 @@ LoginGate::Verdict LoginGate::Wait() {
 Reply LoginGate::Refusal() const {
   const Subsystems& node = *session_.node;
   if (!node.env.Cluster()->IsBootstrapped()) return NotFoundedYet();
+  if (session_.user->IsOutdated()) {
+    return NotApplied("the user has changed, and this node's disk is too slow to follow");
+  }
   return NotApplied(node.clients.users.IsLoaded()
                         ? "cannot check the password: this node has no quorum or is catching up"
                         : kUsersNotLoaded);

@@ -4,6 +4,7 @@
 // so a password that was revoked through another node fails here too.
 //   - After its start, a node serves nobody until it has the users (credential_sync.h).
 //   - AUTH and HELLO AUTH fail if no leader confirms the users.
+//   - A user's commands wait while this node is known to lack a change of that user.
 //   - A cluster without a password stays usable without a quorum. Its new connections wait briefly,
 //     and are then served provisionally: they are closed if a password turns out to be needed.
 #pragma once
