@@ -4,6 +4,7 @@ Nothing here mocks anything. Every wait polls a condition with a deadline.
 """
 
 import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -198,16 +199,16 @@ class Node:
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
-        except OSError as error:
+        except (OSError, http.client.HTTPException) as error:
             return None, str(error)
 
     def is_ready(self):
         return self.admin("/ready")[0] == 200
 
     def status(self):
-        """None when nobody answers."""
-        output = self.ask("status", "--json").stdout
-        return json.loads(output) if output else None
+        """None when nobody answers. Tests poll this, and starting `seshat status` is costly."""
+        code, body = self.admin("/status")
+        return json.loads(body) if code == 200 else None
 
     def shards(self):
         """All shards of the cluster, as this node knows them; none when nobody answers."""
@@ -294,7 +295,7 @@ class Cluster:
 
         def settled():
             nonlocal last, since
-            time.sleep(0.2)  # each look starts a process for each node
+            time.sleep(0.2)
             views = [node.shards() for node in self.nodes if node.is_running()]
             maps = [[(each["slots"], each["replicas"], each["leader"]) for each in view]
                     for view in views]

@@ -127,11 +127,14 @@ Result<std::uint64_t> BytesBeforeZeros(const std::filesystem::path& path) {
   SESHAT_TRY_ASSIGN(FileDescriptor file, OpenForReading(path));
   struct stat facts{};
   if (::fstat(file.get(), &facts) != 0) return SystemError("cannot ask for the size of", path);
+  const std::string zeros(kChunkBytes, '\0');
   std::string chunk;
   for (auto end = static_cast<std::uint64_t>(facts.st_size); end > 0;) {
     const std::size_t bytes = std::min<std::uint64_t>(kChunkBytes, end);
     SESHAT_TRY(ReadAt(file, path, end - bytes, bytes, chunk));
     end -= bytes;
+    // A preallocated log is mostly zeros, and comparing is much faster than searching.
+    if (zeros.starts_with(chunk)) continue;
     const std::size_t last = chunk.find_last_not_of('\0');
     if (last != std::string::npos) return end + last + 1;
   }
