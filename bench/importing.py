@@ -1,12 +1,15 @@
 """What `seshat import` costs, and whether it follows a large source through failures.
 
-    scripts/build release && /usr/bin/python3 bench/importing.py [speed] [follow]
+    scripts/build release && /usr/bin/python3 bench/importing.py [speed] [follow] [cutover]
 
 speed:  an RDB file of strings into one shard on three nodes, relative to the same keys as pipelined
         SETs from `redis-cli --pipe`. Each run has a new cluster, and the two take turns.
 follow: a Redis 8 with keys of all types and a large hash, under writes, into four shards. The
         importer and a leader are each killed once. Then Redis 8 and Valkey 9 load an export.
         Exits with 1 if --verify is wrong, or if either has other content than the source.
+cutover: a Redis 8 with small strings that all have TTLs, under writes, into four shards. Measures
+        from the source's last write to the target's first. Exits with 1 if a sampled TTL differs,
+        or if expired keys stay.
 """
 
 import argparse
@@ -24,6 +27,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests/proc
 from cluster import BINARY, Cluster, Node, wait_until  # noqa: E402
 from real_redis import REDIS_8, VALKEY_9, RealRedis, program  # noqa: E402
 
+PARTS = ["speed", "follow", "cutover"]
 VALUE = b"v" * 64
 WITH_DEBUG = ("--enable-debug-command", "local")
 FILL = """
@@ -45,6 +49,9 @@ FILL_HASH = """
 for i = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do
   redis.call('HSET', 'large', i, string.rep(redis.sha1hex(i), 25))
 end
+"""
+FILL_WITH_TTLS = """
+for i = tonumber(ARGV[1]), tonumber(ARGV[2]) - 1 do redis.call('SET', i, 'v', 'EX', 86400) end
 """
 # Each write gives another result if it is lost or applied twice.
 WRITE = """
@@ -170,21 +177,46 @@ def follow_at_size(folder: pathlib.Path, keys: int, hash_mb: int) -> None:
         assert planted.stdout == 'key "large" has another value in the target\n', planted.stdout
 
 
+def measure_cutover(folder: pathlib.Path, keys: int, nodes: int) -> None:
+    with (RealRedis(REDIS_8, folder / "source", "--repl-diskless-sync-delay", 0) as source,
+          Cluster(folder, count=nodes, shards=4) as cluster):
+        old, new = source.client(), cluster.nodes[0].client()
+        for first in range(0, keys, 50_000):
+            old.eval(FILL_WITH_TTLS, 0, first, min(first + 50_000, keys))
+        with running(import_command(source.url, cluster.nodes[0], "--follow")) as follower:
+            wait_until(lambda: old.info()["connected_slaves"], 60, "the importer connects")
+            await_follower(source, follower)
+            for i in range(1000):
+                old.set(f"brief:{i}", "v", px=3000)
+            start = time.monotonic()
+            subprocess.run(import_command(source.url, cluster.nodes[0], "--cutover"), check=True)
+            new.set("first", "v")
+            print(f"writes stopped for {time.monotonic() - start:.2f} s at the cutover of "
+                  f"{keys:,} keys with TTLs", flush=True)
+        for key in range(0, keys, max(keys // 1000, 1)):
+            times = [client.execute_command("PEXPIRETIME", key) for client in (old, new)]
+            assert times[0] == times[1], f"key {key} expires at {times[1]}, not {times[0]}"
+        wait_until(lambda: new.dbsize() == keys + 1, 60, "the target deletes expired keys")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("parts", nargs="*", default=["speed", "follow"])
+    parser.add_argument("parts", nargs="*", default=PARTS)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--pairs", type=int, default=3)
     parser.add_argument("--hash-mb", type=int, default=100)
+    parser.add_argument("--nodes", type=int, default=3, help="of the target, for cutover")
     options = parser.parse_args()
-    if unknown := set(options.parts) - {"speed", "follow"}:
+    if unknown := set(options.parts) - set(PARTS):
         parser.error(f"unknown part: {unknown.pop()}")
     with tempfile.TemporaryDirectory() as folder:
         if "speed" in options.parts:
             measure_speed(pathlib.Path(folder), options.keys, options.pairs)
         if "follow" in options.parts:
             follow_at_size(pathlib.Path(folder), options.keys, options.hash_mb)
+        if "cutover" in options.parts:
+            measure_cutover(pathlib.Path(folder, "cutover"), options.keys, options.nodes)
 
 
 if __name__ == "__main__":
