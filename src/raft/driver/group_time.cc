@@ -17,6 +17,8 @@ constexpr Duration kLateMax = std::chrono::seconds(5);
 // decide between them.
 constexpr Duration kAgreement = std::chrono::seconds(1);
 constexpr Duration kPatience = std::chrono::seconds(1);
+// The leader follows its own wall clock while that is this close to the median.
+constexpr Duration kReadingErrorMax = std::chrono::milliseconds(20);
 
 constexpr std::int64_t kMillisMax = INT64_MAX / 4 / 1'000'000 * 3;
 
@@ -126,8 +128,8 @@ void GroupTime::OnWallClock(NodeId voter, UnixMillis wall, MonotonicTime now) {
   wall_offsets_[voter] = SinceEpoch(wall) - now.since_boot;
 }
 
-std::optional<std::int64_t> GroupTime::Steer(const Configuration& configuration,
-                                             MonotonicTime now) {
+std::optional<std::int64_t> GroupTime::Steer(const Configuration& configuration, MonotonicTime now,
+                                             NodeId self) {
   MutexLock lock(mutex_);
   Advance(now);
   // What is not known may be anything. So a majority's clocks show `low` or more, and a majority's
@@ -142,9 +144,16 @@ std::optional<std::int64_t> GroupTime::Steer(const Configuration& configuration,
         .QuorumTime([&](NodeId voter) SESHAT_REQUIRES(mutex_) { return reading(voter, sign); })
         .since_boot;
   };
-  const Duration low = quorum_reading(1);
+  Duration low = quorum_reading(1);
   if (low == Duration::min()) return std::nullopt;  // no majority has answered
-  const Duration high = -quorum_reading(-1);
+  Duration high = -quorum_reading(-1);
+  // The others' readings are late by their time in transit, and all are rounded down to a
+  // millisecond. Steering to the median would keep the clock that far behind.
+  if (const Duration own = reading(self, 1).since_boot;
+      own >= high - kReadingErrorMax && own <= low + kReadingErrorMax) {
+    low = own;
+    high = own + std::chrono::milliseconds(1);
+  }
 
   if (!is_known_) {
     if (!answered_at_) answered_at_ = now;

@@ -48,8 +48,10 @@ class GroupTime {
   void OnWallClock(NodeId voter, UnixMillis wall, MonotonicTime now);
   // For a leader: goes by the wall clocks it has heard of. Now and then; and whenever it has heard
   // of another while the time is not known. Returns the offset with which no steering would be
-  // needed; nothing while the time or a majority's wall clocks are unknown.
-  std::optional<std::int64_t> Steer(const Configuration& configuration, MonotonicTime now);
+  // needed; nothing while the time or a majority's wall clocks are unknown. It prefers the wall
+  // clock of `self` if that is close to the median.
+  std::optional<std::int64_t> Steer(const Configuration& configuration, MonotonicTime now,
+                                    NodeId self = kNoNode);
   // How far the time that clients see is ahead of `wall`; 0 while the time is not known.
   std::int64_t SkewMs(UnixMillis wall, MonotonicTime now);
 

@@ -33,7 +33,7 @@ class GroupTimeTest : public testing::Test {
     for (const auto& [voter, by] : ahead) {
       time.OnWallClock(NodeId(voter), UnixMillis{kEpoch + ms + by}, AtMs(ms));
     }
-    time.Steer(Voters(voters), AtMs(ms));
+    time.Steer(Voters(voters), AtMs(ms), NodeId(1));
   }
   void HearLeader(std::int64_t ms, std::int64_t says) {
     time.OnLeaderTime(UnixMillis{kEpoch + says}, AtMs(ms));
@@ -117,6 +117,18 @@ TEST_F(GroupTimeTest, IsNotSteeredWhereTwoOfThreeAreThereAndDisagree) {
   Steer(0, {{1, kHour}, {2, -5}});
 
   EXPECT_EQ(Now(60'000), 60'000);
+}
+
+TEST_F(GroupTimeTest, ReadingsThatAreLateAndRoundedDownDoNotHoldItBack) {
+  for (std::int64_t i = 1; i <= 30; ++i) {
+    const MonotonicTime now = AtMs(100 * i) + std::chrono::microseconds(i * 700 % 1000);
+    time.OnWallClock(NodeId(1), UnixMillis{kEpoch + 100 * i + 50}, now);
+    time.OnWallClock(NodeId(2), UnixMillis{kEpoch + 100 * i + 48}, now);
+    time.OnWallClock(NodeId(3), UnixMillis{kEpoch + 100 * i + 47}, now);
+    time.Steer(Voters(3), now, NodeId(1));
+  }
+
+  EXPECT_EQ(Now(4000), 4050);
 }
 
 TEST_F(GroupTimeTest, AMinorityDoesNotSteerIt) {
