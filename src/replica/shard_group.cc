@@ -27,6 +27,7 @@ class DriverShardGroup final : public ShardGroup {
   }
 
   void Propose(std::vector<Proposal> proposals) override { driver_->Propose(std::move(proposals)); }
+  void AnnounceCommit() override { driver_->AnnounceCommit(); }
   void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) override {
     driver_->RequestRead(std::move(done));
   }

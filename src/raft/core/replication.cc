@@ -129,6 +129,17 @@ void Core::NoteIfSendable(const Progress& follower) {
   if (has_more || follower.ping_due) appends_due_ = true;
 }
 
+// An empty append arrives behind the entries. A heartbeat would commit only what the follower has
+// acknowledged.
+void Core::AnnounceCommit() {
+  if (role_ != Role::kLeader) return;
+  for (Progress& follower : followers_) {
+    if (follower.state != Progress::State::kReplicate || !follower.MaySend(options_)) continue;
+    follower.ping_due = true;
+    appends_due_ = true;
+  }
+}
+
 void Core::SendAppends() {
   appends_due_ = false;
   for (Progress& follower : followers_) {

@@ -47,6 +47,21 @@ TEST(ReplicationTest, AllProposalsOfATurnTravelInOneMessage) {
   EXPECT_EQ(group.sent().front().entries.size(), 20u);
 }
 
+TEST(ReplicationTest, AnAnnouncedCommitReachesAFollowerThatHasNotAcknowledgedYet) {
+  CoreHarness group(3);
+  group.Elect(1);
+  group.HoldDisk(3);
+  const LogIndex index = group.Propose(1, "a");
+  group.Settle();
+  ASSERT_LT(group.core(2).commit_index(), index);
+
+  group.core(1).AnnounceCommit();
+  group.Settle();
+
+  EXPECT_EQ(group.core(2).commit_index(), index);
+  EXPECT_EQ(group.core(3).commit_index(), index);
+}
+
 TEST(ReplicationTest, TheLeaderSendsBeforeItsDiskAndCountsItselfOnlyAfterwards) {
   CoreHarness group(3);
   group.Elect(1);

@@ -81,6 +81,7 @@ struct GroupEvents {
   bool is_reopened = false;  // the state machine uses the installed snapshot
   bool campaigns = false;
   bool wakes = false;
+  bool announces_commit = false;
   std::size_t news = 0;  // arrivals other than plain heartbeats
 };
 

@@ -67,6 +67,10 @@ class GroupDriverImpl final : public GroupDriver,
   void Campaign() override {
     group_.inbox.Enqueue(Urgency::kBatched, [](GroupEvents& events) { events.campaigns = true; });
   }
+  void AnnounceCommit() override {
+    group_.inbox.Enqueue(Urgency::kBatched,
+                         [](GroupEvents& events) { events.announces_commit = true; });
+  }
   void Wake() override {
     group_.inbox.Enqueue(Urgency::kBatched, [](GroupEvents& events) { events.wakes = true; });
   }
@@ -389,6 +393,7 @@ std::optional<std::int64_t> GroupDriverImpl::SteerTime(const Configuration& conf
 
 void GroupDriverImpl::HandleRequests(GroupEvents& events, MonotonicTime now) {
   if (events.wakes) core_.Wake(now);
+  if (events.announces_commit) core_.AnnounceCommit();
   if (events.campaigns && core_.role() != Role::kCandidate) core_.Campaign(now);
   // No thread may find a lease once a transfer has begun, so the view is published at once.
   for (GroupEvents::Transfer& transfer : events.transfers) {

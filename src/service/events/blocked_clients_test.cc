@@ -57,6 +57,16 @@ class BlockedClientsTest : public ::testing::Test {
   TestClient client_{node_};
 };
 
+TEST_F(BlockedClientsTest, OnlyACommitThatServesAnotherNodeIsAnnounced) {
+  client_.Run({"RPUSH", "other", "job"});
+  BlockAClientOf(2, 90'000'000);
+  EXPECT_EQ(node_.group->commits_announced, 0U);
+
+  client_.Run({"RPUSH", "q", "job"});
+
+  EXPECT_EQ(node_.group->commits_announced, 1U);
+}
+
 TEST_F(BlockedClientsTest, ThoseOfANodeThatRaftDoesNotKnowAreDropped) {
   BlockAClientOf(9, 90'000);
 

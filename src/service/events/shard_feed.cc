@@ -15,6 +15,13 @@ constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
 constexpr Duration kPollHoldTime = std::chrono::milliseconds(600);
 constexpr std::size_t kEventPageBytes = 1 << 20;
 
+bool ConcernsOtherNodes(const ClientEvents& events, std::uint64_t first_session) {
+  return !events.messages.empty() ||
+         std::ranges::any_of(events.served, [&](const ServedClient& served) {
+           return served.session - first_session >= kSessionsOfANode;
+         });
+}
+
 }  // namespace
 
 ShardFeed::ShardFeed(Routing& routing, std::shared_ptr<IoLane> lane, GroupId group,
@@ -130,6 +137,7 @@ void ShardFeed::Deliver(const EventPage& page) {
       routing_.clients.subscriptions.Publish(kind, message.channel, message.text);
     }
     blocked_->OnServed(events->served);
+    concerns_others_ |= ConcernsOtherNodes(*events, routing_.env.options.first_session);
     routing_.clients.tracking.OnScriptsThatRead(events->reading_scripts,
                                                 routing_.env.settings.tracked_keys_max.load());
     routing_.clients.tracking.OnChanges(events->changes);
@@ -211,8 +219,14 @@ void ShardFeed::OnEvents() {
   const std::shared_ptr<Routing> alive = alive_.lock();
   if (alive == nullptr) return;
   AnswerPolls();
-  MutexLock lock(mutex_);
-  if (local_ != nullptr) Deliver(local_->events.Read(delivered_));
+  {
+    MutexLock lock(mutex_);
+    if (local_ != nullptr) Deliver(local_->events.Read(delivered_));
+    if (!std::exchange(concerns_others_, false)) return;
+  }
+  // Otherwise the clients of followers would wait for the next write or heartbeat.
+  const GroupReplica replica = routing_.router.FindReplica(group_);
+  if (replica.group != nullptr && replica.group->IsLeader()) replica.group->AnnounceCommit();
 }
 
 void ShardFeed::OnStateReplaced() {

@@ -87,6 +87,8 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   std::map<NodeId, HeldPoll> polls_ SESHAT_GUARDED_BY(polls_mutex_);
 
   mutable Mutex mutex_;
+  // Since the last OnEvents, an entry has had a message, or a reply for another node's client.
+  bool concerns_others_ SESHAT_GUARDED_BY(mutex_) = false;
   LogIndex delivered_ SESHAT_GUARDED_BY(mutex_);
   std::deque<Writer> writers_ SESHAT_GUARDED_BY(mutex_);  // the oldest first
   Interest interest_ SESHAT_GUARDED_BY(mutex_);

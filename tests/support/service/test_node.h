@@ -40,6 +40,7 @@ class TestGroup final : public ShardGroup {
   UnixMillis CurrentStamp() const override { return loop_.WallNow(); }
   GroupStatus GetStatus() const override;
   void Propose(std::vector<Proposal> proposals) override;
+  void AnnounceCommit() override { ++commits_announced; }
   void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) override;
   bool TryLeaseRead(ReadPermit& permit) const override;
   void WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) override;
@@ -61,6 +62,8 @@ class TestGroup final : public ShardGroup {
   void RefuseReads(const Error& why);
   // Forgets what waits, without an answer.
   void DropWaiting();
+
+  std::size_t commits_announced = 0;
 
   struct Replication {
     LogIndex index;

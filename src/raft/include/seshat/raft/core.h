@@ -121,6 +121,8 @@ class Core {
   void AllowQuiet(bool allows) { allows_quiet_ = allows; }
   // Returns a quiet group to the usual heartbeats and timeouts. Requests do that by themselves.
   void Wake(MonotonicTime now);
+  // A leader sends its commit index now, instead of with the next entry or heartbeat.
+  void AnnounceCommit();
 
   // What there is to do since the last Ready. Call while HasReady().
   bool HasReady() const;

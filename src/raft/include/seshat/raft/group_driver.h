@@ -232,6 +232,8 @@ class GroupDriver {
   virtual void Campaign() = 0;
   // A peer may have failed: if the group is quiet, it returns to the usual timeouts.
   virtual void Wake() = 0;
+  // For an entry that a follower's client waits for: see Core::AnnounceCommit.
+  virtual void AnnounceCommit() = 0;
 
   // Hands leadership over to `to`; kNoNode: to whom it suits best. `done` is told when this node
   // leads no more, or why it still does: errors of Core::TransferLeadership; kUnavailable also when

@@ -31,6 +31,7 @@ class ShardGroup {
   bool ShouldBeBypassed() const { return DelaysReplicas(impairment()) && !IsLeader(); }
 
   virtual void Propose(std::vector<Proposal> proposals) = 0;
+  virtual void AnnounceCommit() {}
   virtual void RequestRead(UniqueFunction<void(Result<ReadPermit>)> done) = 0;
   virtual bool TryLeaseRead(ReadPermit& permit) const = 0;
   virtual void WhenAppliedPast(LogIndex index, UniqueFunction<void()> done) = 0;
