@@ -253,6 +253,29 @@ Reply Info(const ClusterPicture& picture) {
                   assigned - served, state.members.size(), masters.size(), epoch, epoch));
 }
 
+// Two for each node that CLUSTER NODES shows as connected. The service sees no sockets, so their
+// age is this node's and their buffers are empty.
+Reply Links(Session& session, Arguments /*arguments*/) {
+  const ClusterPicture picture = TakeClusterPicture(*session.node);
+  const ClusterState& state = picture.table->state();
+  std::vector<Reply> links;
+  for (const ClusterMember& member : state.members) {
+    if (member.id == picture.self || member.client_address.empty() ||
+        picture.silent.contains(member.id))
+      continue;
+    for (const std::string_view direction : {"to", "from"}) {
+      links.push_back(
+          MapReply({{"direction", direction},
+                    {"node", ClusterNodeName(state.cluster_id, member.id)},
+                    {"create-time", Reply::Integer(session.node->env.started_at_wall.value)},
+                    {"events", "r"},
+                    {"send-buffer-allocated", Reply::Integer(0)},
+                    {"send-buffer-used", Reply::Integer(0)}}));
+    }
+  }
+  return Reply::Array(std::move(links));
+}
+
 Reply KeySlot(Session& /*session*/, Arguments arguments) {
   return Reply::Integer(SlotOf(arguments[2]).value());
 }
@@ -302,6 +325,7 @@ std::span<const CommandSpec> ClusterCommands() {
       NodeCommand("cluster|help", 2, kAnyTime, {}, OnlyInCluster<TellHelp>),
       NodeCommand("cluster|info", 2, kStale, {}, Report<Info>, kSurveys),
       NodeCommand("cluster|keyslot", 3, kStale, {}, OnlyInCluster<KeySlot>),
+      NodeCommand("cluster|links", 2, kStale, {}, OnlyInCluster<Links>, kSurveys),
       NodeCommand("cluster|myid", 2, kStale, {}, OnlyInCluster<MyId>),
       NodeCommand("cluster|myshardid", 2, kStale, {}, Report<MyShardId>, kSurveys),
       NodeCommand("cluster|nodes", 2, kStale, {}, Report<Nodes>, kSurveys),

@@ -27,6 +27,18 @@ CommandOutcome Busy(const Reply& busy) {
   return CommandOutcome::NotApplied(Error(ErrorCode::kResourceExhausted, busy.text), kNoNode);
 }
 
+// Adds the outcomes that are missing.
+void AnswerWhileBusy(const Routing& routing, const Reply& busy,
+                     const std::vector<std::string>& commands,
+                     std::vector<CommandOutcome>& outcomes) {
+  while (outcomes.size() < commands.size()) {
+    std::optional<ScriptStatus> script;
+    if (IsStatistics(commands[outcomes.size()]))
+      script = routing.clients.running_script.Describe(routing.env.Now());
+    outcomes.push_back(script ? CommandOutcome::Applied(ScriptStatistics(*script)) : Busy(busy));
+  }
+}
+
 }  // namespace
 
 CommandOutcome TimedOutBehindScripts() {
@@ -44,13 +56,8 @@ void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
 void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
                            MonotonicTime deadline, Done done, bool may_skip_log) {
   if (const std::optional<Reply> busy = routing_.clients.BusyReply()) {
-    const MonotonicTime now = routing_.env.Now();
     std::vector<CommandOutcome> outcomes;
-    for (const std::string& command : commands) {
-      const std::optional<ScriptStatus> script =
-          IsStatistics(command) ? routing_.clients.running_script.Describe(now) : std::nullopt;
-      outcomes.push_back(script ? CommandOutcome::Applied(ScriptStatistics(*script)) : Busy(*busy));
-    }
+    AnswerWhileBusy(routing_, *busy, commands, outcomes);
     return done(std::move(outcomes));
   }
   Batch batch{.commands = std::move(commands),
@@ -59,6 +66,8 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
               .held_until = HoldDeadline(routing_.env.options, deadline),
               .may_skip_log = may_skip_log};
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
+  batch.is_statistics =
+      batch.has_scripts && batch.commands.size() == 1 && IsStatistics(batch.commands.front());
   if (!batch.has_scripts || id_ == kFirstDataGroup || lease_->Covers(batch.commands)) {
     if (PassOrHold(batch)) Send(std::move(batch));
     return;
@@ -121,7 +130,10 @@ void ProposalGate::RefuseOverdue() {
       return true;
     });
   }
-  for (Batch& batch : refused) batch.Finish(busy ? Busy(*busy) : TimedOutBehindScripts());
+  for (Batch& batch : refused) {
+    if (busy) AnswerWhileBusy(routing_, *busy, batch.commands, batch.outcomes);
+    batch.Finish(TimedOutBehindScripts());
+  }
 }
 
 void ProposalGate::Clear() {
@@ -173,6 +185,8 @@ ProposalGate::Batches ProposalGate::TakeScripts() {
   std::size_t commands = 0;
   std::erase_if(held_, [&](Batch& batch) {
     if (!batch.has_scripts || commands >= kRoundCommandsMax) return false;
+    // In the round of an endless script, FUNCTION STATS would never be answered.
+    if (!round.empty() && batch.is_statistics != round.front().is_statistics) return false;
     commands += batch.commands.size();
     round.push_back(std::move(batch));
     return true;

@@ -83,6 +83,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     MonotonicTime held_until;
     bool may_skip_log = false;
     bool has_scripts = false;
+    bool is_statistics = false;                 // FUNCTION STATS alone
     std::vector<CommandOutcome> outcomes = {};  // of its first commands, from earlier rounds
 
     // The remaining commands get `rest`.
