@@ -314,7 +314,7 @@ TEST_F(TcpServerTest, AResetConnectionIsForgotten) {
 }
 
 TEST_F(TcpServerTest, AnIdleClientIsClosedAfterTheTimeout) {
-  options_.idle_timeout = milliseconds(50);
+  factory_.idle_timeout = milliseconds(50);
   Start();
   TestClient client = Connect();
 

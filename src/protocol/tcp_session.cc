@@ -113,7 +113,6 @@ void TcpWorker::ScheduleTick() {
   using std::chrono::milliseconds;
   const TcpServerOptions& options = context_.options;
   Duration period = std::min<Duration>(options.output_soft_duration / 4, milliseconds(1000));
-  if (options.idle_timeout > Duration(0)) period = std::min(period, options.idle_timeout / 4);
   period = std::max<Duration>(period, milliseconds(10));
   executor_.PostAt(context_.clock.Now() + period, [this] { Tick(); });
 }
@@ -152,7 +151,7 @@ void TcpSession::Start() {
 void TcpSession::Send(std::string bytes) {
   if (closed_ || aborted_ || close_after_flush_) return;
   output_.Push(std::move(bytes));
-  if (output_.bytes() > context_.options.output_hard_bytes) {
+  if (output_.bytes() > LimitsOfOutput().hard_bytes) {
     context_.metrics.output_limit_closed.Increment();
     aborted_ = true;
   }
@@ -215,16 +214,16 @@ void TcpSession::EndTurn() {
 }
 
 void TcpSession::Tick(MonotonicTime now) {
-  const TcpServerOptions& options = context_.options;
-  if (over_soft_since_ && now - *over_soft_since_ > options.output_soft_duration) {
+  NoteOutputSize();  // the limits may have changed
+  if (over_soft_since_ && now - *over_soft_since_ > LimitsOfOutput().soft_duration) {
     context_.metrics.output_limit_closed.Increment();
     return Abort();
   }
-  const bool idle =
-      handler_ && handler_->InFlight() == 0 && !handler_->IsListening() && output_.empty();
-  if (options.idle_timeout > Duration(0) && idle && now - last_read_ > options.idle_timeout) {
-    return Abort();
+  if (std::exchange(has_written_, false) || throttled_ || (handler_ && handler_->InFlight() > 0)) {
+    last_served_ = now;
   }
+  const Duration timeout = handler_ ? handler_->IdleTimeout() : Duration(0);
+  if (timeout > Duration(0) && now - std::max(last_read_, last_served_) > timeout) return Abort();
   // A request may end without a reply, so what the client is still owed is looked at anew.
   if (input_ended_ || draining_) Touch();
 }
@@ -350,8 +349,7 @@ void TcpSession::HandleInput() {
 
 bool TcpSession::MayTakeRequests() const {
   const bool open = !aborted_ && !close_after_flush_ && !malformed_ && !draining_;
-  return open && !throttled_ && handler_ && output_.bytes() <= context_.options.output_soft_bytes &&
-         handler_->WantsMore();
+  return open && !throttled_ && handler_ && !IsOverSoftLimit() && handler_->WantsMore();
 }
 
 RequestLimits TcpSession::Limits() const {
@@ -372,6 +370,7 @@ void TcpSession::Write() {
     return;
   }
   output_.Consume(written);
+  has_written_ = has_written_ || written > 0;
   if (memory_ != nullptr && written > 0) memory_->NoteProgress();
   context_.metrics.bytes_out.Increment(static_cast<double>(written));
   context_.factory.CountTraffic(0, written);
@@ -391,11 +390,26 @@ void TcpSession::OnWritable() {
 
 void TcpSession::NoteOutputSize() {
   // A client that is to be closed has as long to take the rest as one that takes too little.
-  if (output_.bytes() <= context_.options.output_soft_bytes && !close_after_flush_) {
+  if (!IsOverSoftLimit() && !close_after_flush_) {
     over_soft_since_.reset();
   } else if (!over_soft_since_) {
     over_soft_since_ = context_.clock.Now();
   }
+}
+
+OutputLimits TcpSession::LimitsOfOutput() const {
+  const TcpServerOptions& options = context_.options;
+  OutputLimits limits = handler_ ? handler_->LimitsOfOutput() : OutputLimits();
+  if (limits.hard_bytes == 0) limits.hard_bytes = options.output_hard_bytes;
+  if (limits.soft_bytes == 0) {
+    limits.soft_bytes = options.output_soft_bytes;
+    limits.soft_duration = options.output_soft_duration;
+  }
+  return limits;
+}
+
+bool TcpSession::IsOverSoftLimit() const {
+  return !output_.empty() && output_.bytes() > LimitsOfOutput().soft_bytes;
 }
 
 // Nothing is owed to the client and nothing more will be taken from it.

@@ -157,6 +157,8 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void Write();
   void OnWritable();
   void NoteOutputSize();
+  OutputLimits LimitsOfOutput() const;
+  bool IsOverSoftLimit() const;
 
   void ChargeBuffers();
 
@@ -180,8 +182,10 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   UniqueFunction<void()> on_sent_;  // of SendRaw
   std::optional<MonotonicTime> over_soft_since_;
   MonotonicTime last_read_;
+  MonotonicTime last_served_;  // the last tick that found output written, or a request waiting
 
   bool has_read_ = false;
+  bool has_written_ = false;  // since the last tick
   bool touched_ = false;
   bool throttled_ = false;  // the memory account has no room for its input
   bool waits_readable_ = false;

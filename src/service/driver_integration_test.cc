@@ -168,6 +168,17 @@ TEST_F(DriverIntegrationTest, AFoundedClusterServesWritesAndReads) {
   EXPECT_FALSE(fatal_.stopped.has_value());
 }
 
+TEST_F(DriverIntegrationTest, BgRewriteAofTakesASnapshotAfterTheOneInProgress) {
+  Found();
+  Run({"SET", "k", "v"});
+
+  EXPECT_EQ(RunAll({{"BGSAVE"}, {"BGREWRITEAOF"}}),
+            "+Background saving started\r\n+Background append only file rewriting scheduled\r\n");
+  loop_.Advance(std::chrono::seconds(2));
+
+  EXPECT_EQ(keeper_.status().taken, 2U);
+}
+
 TEST_F(DriverIntegrationTest, AFollowerTracesOnlyTheWriteOfAnAppendThatWasTraced) {
   constexpr NodeId kLeader{2};
   StartGroup(kFirstDataGroup, DataStateMachine::Open(store_, {}).value(), {kSelf, kLeader});

@@ -50,6 +50,10 @@ void DoHousekeeping(Subsystems& node) {
   }
   if (node.sentinel != nullptr) node.sentinel->Tick();
   if (node.env.settings.memory_bytes_max.load() != 0) node.env.settings.MeasureMemory();
+  if (node.env.snapshot_is_scheduled.exchange(false) &&
+      !node.env.ports.snapshots->TakeNow([](const Status&) {})) {
+    node.env.snapshot_is_scheduled = true;
+  }
 }
 
 using OnHeld = UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)>;

@@ -177,7 +177,7 @@ def test_no_secret_is_shown(shared_cluster):
     admin.config_set("slowlog-log-slower-than", 0)
     commands = [
         "CONFIG SET masterauth 7654321", "CONFIG SET hz 10 MasterUser 7654321",
-        "CONFIG SET tls-key-file-pass 7654321", "CONFIG SET requirepass 7654321",
+        "CONFIG SET tls-key-file-pass 7654321", "CONFIG SET requirepass 7654321 hz x",
         "AUTH nobody 7654321", "HELLO 2 SETNAME auth AUTH nobody 7654321",
         "ACL SETUSER shown >7654321", "ACL DRYRUN default AUTH 7654321",
         "COMMAND GETKEYS MIGRATE h 1 k 0 0 AUTH 7654321", "CLIENT IDEMPOTENCY 7654321 1",

@@ -12,6 +12,7 @@
 #include <sstream>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "config/config_values.h"
 #include "config/redis_conf.h"
@@ -22,6 +23,7 @@
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
 #include "seshat/node/node_config.h"
+#include "seshat/service/parameter_check.h"
 
 namespace seshat {
 namespace {
@@ -73,7 +75,6 @@ constexpr DirectiveAdvice kDirectiveAdvice[] = {
     {"sentinel", "",
      "the nodes elect their leaders; for Sentinel clients set redis_mode (docs/clients.md)"},
     {"databases", "16", "there are always 16 databases"},
-    {"timeout", "0", "idle clients are never disconnected"},
     {"acl-pubsub-default", "resetchannels",
      "new users have no access to channels; add allchannels to ACL SETUSER"},
     {"proto-max-bulk-len", "",
@@ -94,7 +95,7 @@ constexpr std::pair<std::string_view, std::string_view> kReasonsToLeaveOut[] = {
      "Not needed, because nodes replicate with Raft"},
     {"daemonize supervised pidfile logfile syslog-* oom-score-* *proc-title* always-show-logo",
      "Left to the service manager, because a node runs in the foreground and logs to stderr"},
-    {"client-output-buffer-limit client-query-buffer-limit io-threads*",
+    {"client-query-buffer-limit io-threads*",
      "See the tables [limits] and [threads] in docs/settings.md instead"},
     {"*", "No counterpart"}};
 
@@ -140,6 +141,7 @@ class RedisImporter {
   Status ImportPorts();
   Status ImportTls(const RedisDirective& tls_port);
   Status ImportGeneral();
+  Status ImportOutputLimits();
   Status ImportParameters();
   void ListTheRest();
 
@@ -318,6 +320,25 @@ Status RedisImporter::ImportGeneral() {
   return {};
 }
 
+// Each line sets its own class, so all lines count.
+Status RedisImporter::ImportOutputLimits() {
+  const RedisDirective* const last = Take("client-output-buffer-limit");
+  if (last == nullptr) return {};
+  std::vector<std::string> lines;
+  for (const RedisDirective& each : conf_.directives) {
+    if (each.name != last->name) continue;
+    lines.push_back(ValueOfDirective(each));
+    if (lines.back().empty() || !CheckParameters(ServiceOptions(), {{each.name, lines.back()}})) {
+      return RefuseDirective(each,
+                             "normal, replica or pubsub, then two sizes and a number of seconds");
+    }
+  }
+  RedisDirective joined = *last;
+  joined.arguments = {fmt::format("{}", fmt::join(lines, " "))};
+  Advise(joined, "a size of 0 selects limits.client_output_*, because output is never unlimited");
+  return Set("redis." + joined.name, &joined);
+}
+
 Status RedisImporter::ImportParameters() {
   for (const RedisDirective& each : conf_.directives) {
     if (taken_.contains(each.name) || !IsEffectiveRedisParameter(each.name)) continue;
@@ -357,6 +378,7 @@ Result<RedisImport> RedisImporter::Run(const std::string& password_file) && {
   SESHAT_TRY(ImportPassword(password_file));
   SESHAT_TRY(ImportPorts());
   SESHAT_TRY(ImportGeneral());
+  SESHAT_TRY(ImportOutputLimits());
   SESHAT_TRY(ImportParameters());
   ListTheRest();
   std::ostringstream text;

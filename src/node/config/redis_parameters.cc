@@ -27,6 +27,7 @@ constexpr SettingUnit kInMinutes{std::chrono::minutes(1), "minutes"};
 constexpr RedisParameterKind kEffectiveParameters[] = {
     {"acllog-max-len", RedisValueKind::kCount},
     {"busy-reply-threshold", RedisValueKind::kDuration, kSettingInMs},
+    {"client-output-buffer-limit", RedisValueKind::kText},
     {"cluster-redirect", RedisValueKind::kSwitch},
     {"hash-max-listpack-entries", RedisValueKind::kCount},
     {"hash-max-listpack-value", RedisValueKind::kSize},
@@ -43,6 +44,7 @@ constexpr RedisParameterKind kEffectiveParameters[] = {
     {"set-max-listpack-value", RedisValueKind::kSize},
     {"slowlog-log-slower-than", RedisValueKind::kDuration, kInMicroseconds},
     {"slowlog-max-len", RedisValueKind::kCount},
+    {"timeout", RedisValueKind::kDuration, kSettingInSeconds},
     {"tracking-table-max-keys", RedisValueKind::kCount},
     {"zset-max-listpack-entries", RedisValueKind::kCount},
     {"zset-max-listpack-value", RedisValueKind::kSize},
@@ -82,7 +84,6 @@ constexpr RedisParameterKind kInertParameters[] = {
     {"stop-writes-on-bgsave-error", RedisValueKind::kSwitch},
     {"stream-node-max-bytes", RedisValueKind::kSize},
     {"tcp-keepalive", RedisValueKind::kDuration, kSettingInSeconds},
-    {"timeout", RedisValueKind::kDuration, kSettingInSeconds},
 };
 
 Result<std::string> RedisLevelName(const std::string& text) {

@@ -56,6 +56,7 @@ struct Environment {
   const std::uint64_t allocated_at_start = ReadAllocatedBytes();
   RuntimeSettings settings;
   std::atomic<bool> stopping{false};
+  std::atomic<bool> snapshot_is_scheduled{false};  // BGREWRITEAOF has found one in progress
 
  private:
   static ServicePorts WithScripts(ServicePorts ports, Executor& scripts) {

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "acl/users.h"
+#include "clients/access_times.h"
 #include "clients/client_registry.h"
 #include "clients/command_watch.h"
 #include "clients/environment.h"
@@ -82,6 +83,7 @@ struct LocalClients {
   LatencyMonitor latency;
   TrafficPause pause;
   RunningScript running_script;
+  AccessTimes access_times;
 
  private:
   void OnUserChanged(const User& user, bool must_disconnect) const;

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -15,12 +17,17 @@
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/keyspace/encoding_limits.h"
+#include "seshat/resp/connection.h"
 
 namespace seshat {
 
 // Redis's levels debug, verbose, notice and warning, in this order, as levels of this node's log.
 inline constexpr std::array kLogLevelsOfRedis = {LogLevel::kDebug, LogLevel::kDebug,
                                                  LogLevel::kInfo, LogLevel::kWarn};
+
+// The classes of client-output-buffer-limit.
+enum class ClientClass { kNormal, kReplica, kPubSub };
+inline constexpr std::array<std::string_view, 3> kClientClassNames = {"normal", "slave", "pubsub"};
 
 // What CONFIG SET changes on this node, until it stops.
 // Threads: thread-safe. Each value is read and written by itself.
@@ -62,6 +69,25 @@ class RuntimeSettings {
             .list_listpack_size =
                 static_cast<std::int64_t>(list_block_size.load(std::memory_order_relaxed))};
   }
+
+  OutputLimits OutputLimitsOf(ClientClass of) const {
+    // Redis does not count a client's first buffer, so a tiny limit locks nobody out.
+    const auto bytes = [](const Value& value) {
+      const std::uint64_t limit = value.load(std::memory_order_relaxed);
+      return limit == 0 ? limit : std::max<std::uint64_t>(limit, 16 << 10);
+    };
+    const ClassLimits& limits = output_limits[static_cast<std::size_t>(of)];
+    return {bytes(limits.hard_bytes), bytes(limits.soft_bytes),
+            std::chrono::seconds(limits.soft_seconds.load(std::memory_order_relaxed))};
+  }
+
+  struct ClassLimits {
+    Value hard_bytes{0};
+    Value soft_bytes{0};
+    Value soft_seconds{0};
+  };
+  std::array<ClassLimits, kClientClassNames.size()> output_limits;
+  Value idle_timeout_seconds{0};  // 0: never
 
   Value memory_bytes_max{0};  // 0: no limit
   Value busy_after_ms{5000};  // so long a script may run before others are told

@@ -48,6 +48,15 @@ bool MayWrite(const CommandSpec& spec, Arguments arguments) {
 
 }  // namespace
 
+Reply Reject(Session& session, const CommandSpec* spec, Reply why) {
+  constexpr std::string_view kGenericCode = "ERR ";
+  session.multi.Break();
+  if (spec == nullptr || !spec->node.runs_queue) return why;
+  session.EndTransaction();
+  if (why.text.starts_with(kGenericCode)) why.text.erase(0, kGenericCode.size());
+  return ExecAborted(why);
+}
+
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments) {
   MultiState& multi = session.multi;
   if (const Environment& env = session.node->env; spec.DependsOnLevel()) {
@@ -63,10 +72,7 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
     }
   }
   if (std::optional<Reply> denial = DenialOf(session, spec, arguments)) {
-    multi.Break();
-    if (!spec.node.runs_queue) return denial;
-    session.EndTransaction();
-    return ExecAborted(*denial);
+    return Reject(session, &spec, *std::move(denial));
   }
   // After MULTI any command may be queued, and the queue takes memory too.
   if (session.node->env.settings.IsOutOfMemory() &&
@@ -77,10 +83,11 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
   // With RESP2 a client that has subscribed could not tell replies from messages.
   if (session.version == RespVersion::kResp2 && session.IsSubscribed() &&
       !spec.node.runs_while_subscribed) {
-    return Reply::Error(
+    Reply why = Reply::Error(
         fmt::format("ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT "
                     "/ RESET are allowed in this context",
                     spec.full_name));
+    return Reject(session, &spec, std::move(why));
   }
   if (multi.is_open() && spec.node.error_in_multi != nullptr)
     return Reply::Error(spec.node.error_in_multi);

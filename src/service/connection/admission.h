@@ -9,6 +9,9 @@
 
 namespace seshat {
 
+// Breaks an open transaction, or discards it if the command is EXEC. Returns the reply. `spec` is
+// null for an unknown command.
+Reply Reject(Session& session, const CommandSpec* spec, Reply why);
 // What is refused between MULTI and EXEC breaks the transaction.
 std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Arguments arguments);
 // For all that EXEC is to run.

@@ -96,6 +96,18 @@ std::size_t ClientConnection::InFlight() const {
   return node_.feeds.is_leaving() ? 1 : 0;  // see LeaveQueueIfLeaving
 }
 
+Duration ClientConnection::IdleTimeout() const {
+  if (blocked_.is_waiting() || session_.IsSubscribed() || session_.is_monitor) return Duration(0);
+  return std::chrono::seconds(node_.env.settings.idle_timeout_seconds.load());
+}
+
+OutputLimits ClientConnection::LimitsOfOutput() const {
+  const RuntimeSettings& settings = node_.env.settings;
+  if (session_.replica.only_file) return settings.OutputLimitsOf(ClientClass::kReplica);
+  return settings.OutputLimitsOf(session_.IsSubscribed() ? ClientClass::kPubSub
+                                                         : ClientClass::kNormal);
+}
+
 std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   taken_at_ = dispatcher_.now();
   dispatcher_.Prefetch(requests);
@@ -122,8 +134,8 @@ bool ClientConnection::Take(Arguments arguments, std::size_t requests_left) {
   if (dispatcher_.is_sealed()) return false;
   const std::expected<const CommandSpec*, Reply> resolved = node_.env.commands.Resolve(arguments);
   if (!resolved) {
-    session_.multi.Break();
-    return dispatcher_.Refuse(nullptr, resolved.error());
+    const CommandSpec* const named = node_.env.commands.Find(arguments[0]);
+    return dispatcher_.Refuse(nullptr, Reject(session_, named, resolved.error()));
   }
   const CommandSpec& spec = **resolved;
   session_.record->last_command.store(&spec, std::memory_order_relaxed);
@@ -171,6 +183,10 @@ bool ClientConnection::WaitsForPause(const CommandSpec& spec, Arguments argument
 
 void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments) {
   LocalClients& clients = node_.clients;
+  if (!session_.record->no_touch.load(std::memory_order_relaxed) ||
+      Has(spec.flags, CommandFlag::kWrite | CommandFlag::kTouches)) {
+    clients.access_times.Touch(spec, arguments, dispatcher_.now());
+  }
   if (clients.monitors.any() && !Has(spec.flags, CommandFlag::kAdmin)) {
     clients.monitors.Tell(Monitors::Line(node_.env.ports.clock->WallNow(), session_.database,
                                          session_.record->address.remote, spec, arguments));
@@ -294,6 +310,9 @@ bool ClientConnection::KeepsAccess() const {
   const CommandSpec& monitor = *node_.env.commands.Find("monitor");
   if (session_.is_monitor && rules->Check(monitor, std::array{monitor.full_name})) return false;
   const bool is_blocked = last_blocking_ && (dispatcher_.may_block() || blocked_.is_waiting());
+  if (session_.user->IsOutdated()) {
+    return !is_blocked && !session_.is_monitor && !session_.IsSubscribed();
+  }
   return !is_blocked || !rules->Check(*last_blocking_->spec, last_blocking_->arguments.view());
 }
 

@@ -34,7 +34,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   std::size_t RequestBytesMax() const override;
   bool NeedsAuthentication() const override { return !session_.IsAuthenticated(); }
   std::size_t InFlight() const override;
-  bool IsListening() const override { return blocked_.is_waiting() || session_.IsSubscribed(); }
+  Duration IdleTimeout() const override;
+  OutputLimits LimitsOfOutput() const override;
   ClientMemory* memory() override { return &session_.record->memory; }
 
  private:
@@ -56,7 +57,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool Take(Arguments arguments, std::size_t requests_left);
   // CLIENT PAUSE and DEBUG SLEEP.
   bool WaitsForPause(const CommandSpec& spec, Arguments arguments);
-  // For MONITOR, SLOWLOG and traces: it has been taken.
+  // For MONITOR, SLOWLOG, OBJECT IDLETIME and traces: it has been taken.
   void Observe(const CommandSpec& spec, Arguments arguments);
 
   // A blocked command does not count as in flight.

@@ -9,6 +9,7 @@
 
 #include "connection/admission.h"
 #include "connection/redirection.h"
+#include "cross_shard/scattered_reads.h"
 #include "routing/node_calls.h"
 #include "routing/request_traces.h"
 #include "seshat/apply/command_scope.h"
@@ -145,9 +146,9 @@ bool Dispatcher::Dispatch(const CommandSpec& spec, Arguments arguments) {
     return Answer(&spec, session_.multi.Queue(spec, arguments, env_.options.request_bytes_max));
   }
   if (stage_ != nullptr && Has(spec.flags, CommandFlag::kAlone)) return false;
-  if (spec.serve != nullptr) return Answer(&spec, spec.serve(session_, arguments));
   if (policy.serve_async != nullptr || policy.on_each_node != nullptr)
     return TakeAsync(spec, arguments);
+  if (spec.serve != nullptr) return Answer(&spec, spec.serve(session_, arguments));
   if (policy.runs_queue) return TakeExec(spec);
   if (policy.answer_locally != nullptr) {
     if (auto reply = policy.answer_locally(session_, arguments))
@@ -281,11 +282,12 @@ std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const
 }
 
 bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
-  if (ReadsOwnSlots(session_, *table_, spec)) {
+  const bool reads_own_slots = ReadsOwnSlots(session_, *table_, spec);
+  if (reads_own_slots || (table_->shards().size() > 1 && IsScan(spec))) {
     if (stage_ != nullptr) return false;
     Route(spec, {.encoded = EncodeRead(session_.database, spec, arguments),
                  .kind = ForwardKind::kReads,
-                 .reads_own_slots = true});
+                 .reads_own_slots = reads_own_slots});
     return true;
   }
   // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that

@@ -86,7 +86,7 @@ void RoutingStage::Retry() {
   const std::shared_ptr<const RoutingTable> table = calls_.table();
   const auto route = table->Find(ScopeOf(decoded, env().commands));
   if (!route) return OnReply(route.error());
-  if (command().reads_own_slots || (*route == nullptr && IsScattered(spec()))) {
+  if (command().reads_own_slots || IsScan(spec()) || (*route == nullptr && IsScattered(spec()))) {
     SlotSet slots = command().reads_own_slots
                         ? calls_.routing().leaders.Masters()->SlotsOf(env().options.node)
                         : SlotSet::All();
@@ -252,6 +252,27 @@ void RoutingStage::OnAbandoned() {
   LeaveLine();
   if (const std::shared_ptr<Stage> call = call_.lock()) call->Abandon();
   Finish();
+}
+
+Future<Reply> RouteCommand(const ShardCalls& calls, std::shared_ptr<const ClientRecord> client,
+                           int database, Arguments arguments) {
+  const CommandSpec& spec = **calls.env().commands.Resolve(arguments);
+  std::vector<Stage::Answer> commands(1);
+  commands[0].spec = &spec;
+  commands[0].unsent = std::make_unique<UnsentCommand>();
+  UnsentCommand& unsent = *commands[0].unsent;
+  unsent.encoded = EncodeClientCommand(database, arguments);
+  unsent.runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
+  if (!spec.IsWrite() && !unsent.runs_scripts) unsent.kind = ForwardKind::kReads;
+  StageSetup setup = calls.setup();
+  setup.client = std::move(client);
+  setup.started_at = calls.Now();
+  const auto stage =
+      std::make_shared<RoutingStage>(std::move(setup), std::move(commands), std::nullopt);
+  const Future<std::vector<Stage::Answer>> answered;
+  stage->Launch(PromiseOf(answered));
+  const std::vector<Stage::Answer> answers = co_await answered;
+  co_return answers[0].Decoded();
 }
 
 }  // namespace seshat

@@ -91,4 +91,9 @@ class RoutingStage final : public Stage {
   std::map<GroupId, std::vector<std::string>> awaited_;  // the calls that watch its keys
 };
 
+// Runs a valid command that does not block, as a part of another command of `client`.
+// Threads: on the lane. Lifetime: `calls` and `arguments` are used only inside the call.
+Future<Reply> RouteCommand(const ShardCalls& calls, std::shared_ptr<const ClientRecord> client,
+                           int database, Arguments arguments);
+
 }  // namespace seshat

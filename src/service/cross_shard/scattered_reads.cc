@@ -133,11 +133,6 @@ class ReadParts {
   Reply listed_ = Reply::Array({});
 };
 
-bool IsScan(const CommandSpec& spec) {
-  static const CommandSpec* const scan = DataCommandTable().Find("scan");
-  return spec.run == scan->run;
-}
-
 // A cursor of SCAN has its slot above these bits, and a place within the slot in them.
 constexpr int kCursorSlotShift = 32;
 
@@ -149,8 +144,8 @@ std::optional<std::uint64_t> CursorBehind(Slot slot, const SlotSet& slots) {
 }
 
 // A page never leaves its shard, so it is enough to move the cursors past the other slots.
-Future<Reply> ScanSlots(const ShardCalls& calls, const CommandSpec& spec, int database,
-                        Arguments arguments, const SlotSet& slots) {
+Future<Reply> ScanPage(const ShardCalls& calls, const CommandSpec& spec, int database,
+                       Arguments arguments, const SlotSet& slots) {
   constexpr std::uint64_t kBehindAllSlots = std::uint64_t{kSlotCount} << kCursorSlotShift;
   std::vector<std::string_view> call(arguments.begin(), arguments.end());
   std::string cursor;
@@ -169,7 +164,53 @@ Future<Reply> ScanSlots(const ShardCalls& calls, const CommandSpec& spec, int da
   co_return page;
 }
 
+// Pre: the arguments are those of a valid SCAN.
+std::int64_t CountOfScan(Arguments arguments) {
+  std::int64_t count = 10;
+  for (std::size_t i = 2; i + 1 < arguments.size(); i += 2) {
+    if (EqualsIgnoringCase(arguments[i], "count"))
+      count = ParseInteger(arguments[i + 1]).value_or(count);
+  }
+  return count;
+}
+
+// Whether a page has ended with its shard's slots, and not because it had visited COUNT keys.
+bool EndsBeforeSlot(const Reply& page) {
+  const std::int64_t cursor =
+      page.items.size() == 2 ? ParseInteger(page.items[0].text).value_or(0) : 0;
+  return cursor != 0 && cursor % (std::int64_t{1} << kCursorSlotShift) == 0;
+}
+
+// Joins pages, so that one call covers a database of fewer than COUNT keys, as in Redis.
+Future<Reply> ScanSlots(const ShardCalls& calls, const CommandSpec& spec, int database,
+                        Arguments arguments, const SlotSet& slots) {
+  Reply page = co_await ScanPage(calls, spec, database, arguments, slots);
+  while (EndsBeforeSlot(page)) {
+    std::vector<Reply>& keys = page.items[1].items;
+    const std::int64_t missing = CountOfScan(arguments) - std::ssize(keys);
+    if (missing <= 0) break;
+    const std::string count = std::to_string(missing);
+    std::vector<std::string_view> call(arguments.begin(), arguments.end());
+    call[1] = page.items[0].text;
+    call.emplace_back("count");
+    call.emplace_back(count);
+    Reply next = co_await ScanPage(calls, spec, database, call, slots);
+    // The client's next call gets that page, or its error.
+    if (next.items.size() != 2 ||
+        MemoryOf(page) + MemoryOf(next) > calls.env().options.reply_bytes_max)
+      break;
+    page.items[0] = std::move(next.items[0]);
+    std::ranges::move(next.items[1].items, std::back_inserter(keys));
+  }
+  co_return page;
+}
+
 }  // namespace
+
+bool IsScan(const CommandSpec& spec) {
+  static const CommandSpec* const scan = DataCommandTable().Find("scan");
+  return spec.run == scan->run;
+}
 
 bool ListsAllKeys(const CommandSpec& spec) {
   const Merge merge = spec.data.merge;

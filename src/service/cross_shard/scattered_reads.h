@@ -11,6 +11,7 @@ inline bool IsScattered(const CommandSpec& spec) {
   return spec.data.merge != Merge::kNone;
 }
 
+bool IsScan(const CommandSpec& spec);
 // KEYS, SCAN, DBSIZE and RANDOMKEY: what a node of Redis Cluster answers for its own slots.
 bool ListsAllKeys(const CommandSpec& spec);
 // SCAN with a cursor other than 0.

@@ -90,8 +90,7 @@ TEST_F(ShardsTest, ReadsOfAllKeysSeeEachKeyOnceBeforeItsOldCopyIsRemoved) {
   EXPECT_EQ(client_.Run({"KEYS", "a*"}), "*1\r\n$1\r\na\r\n");
   EXPECT_THAT(client_.Run({"RANDOMKEY"}), HasSubstr("$1\r\n"));
   EXPECT_THAT(client_.Run({"SESHAT.RANGE", "", "LIMIT", "1"}), HasSubstr("*1\r\n*3\r\n$1\r\na"));
-  EXPECT_THAT(client_.Run({"SCAN", "0"}),
-              HasSubstr(std::to_string(5000ULL << 32) + "\r\n*1\r\n$1\r\nb"));
+  EXPECT_EQ(client_.Run({"SCAN", "0"}), "*2\r\n$1\r\n0\r\n*2\r\n$1\r\nb\r\n$1\r\na\r\n");
   EXPECT_EQ(client_.Run({"EVAL", "return #redis.call('keys', '*')", "0"}), ":2\r\n");
 }
 
@@ -263,12 +262,16 @@ TEST_F(ShardsTest, ReadsOfAllKeysWaitForADecidedTransaction) {
   }
 }
 
-TEST_F(ShardsTest, ScanEndsItsPageBeforeALockedSlot) {
+TEST_F(ShardsTest, ScanWaitsAtALockedSlotBehindItsCursor) {
   client_.Run({"SET", "a", "1"});
+  Lock(2, "c", lost_);
   Lock(3, "a", lost_);
+  DecideToDeleteA(lost_);
 
-  EXPECT_THAT(client_.Run({"SCAN", std::to_string(10000ULL << 32)}),
-              HasSubstr(std::to_string(std::uint64_t{SlotOf("a").value()} << 32) + "\r\n*0"));
+  EXPECT_EQ(client_.Run({"SCAN", std::to_string(10000ULL << 32)}), "");
+  Pass(500);
+
+  EXPECT_EQ(client_.Received(), "*2\r\n$1\r\n0\r\n*0\r\n");
 }
 
 TEST_F(ShardsTest, DbsizeAndWatchDoNotWaitForTheLocksThatFollow) {

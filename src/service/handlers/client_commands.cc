@@ -172,8 +172,8 @@ Reply ClientUnblock(Session& session, Arguments arguments) {
   return Reply::Integer(1);
 }
 
-// NO-EVICT and NO-TOUCH change only what CLIENT LIST shows. A client that cannot be evicted could
-// make others wait for memory for ever, and no key has an access time.
+// NO-EVICT changes only what CLIENT LIST shows. A client that cannot be evicted could make others
+// wait for memory for ever.
 template <std::atomic<bool> ClientRecord::* kFlag>
 Reply SetClientFlag(Session& session, Arguments arguments) {
   ((*session.record).*kFlag).store(IsOn(arguments[2]), std::memory_order_relaxed);

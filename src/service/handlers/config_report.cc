@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "cross_shard/routing_stage.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
@@ -29,6 +30,11 @@ namespace seshat {
 namespace {
 
 constexpr std::string_view kMemoryMax = "maxmemory";
+constexpr std::string_view kIdleTimeout = "timeout";
+constexpr std::string_view kOutputLimits = "client-output-buffer-limit";
+constexpr std::string_view kPassword = "requirepass";
+constexpr std::string_view kHiddenPassword = "(hidden)";
+constexpr std::uint64_t kConfigSecondsMax = std::numeric_limits<std::int32_t>::max();
 
 // What CONFIG SET can change.
 struct Setting {
@@ -68,6 +74,7 @@ constexpr Setting kSettings[] = {
     {"set-max-listpack-value", &RuntimeSettings::set_listpack_value_bytes},
     {"slowlog-log-slower-than", &RuntimeSettings::slow_above_us, false, true},
     {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
+    {kIdleTimeout, &RuntimeSettings::idle_timeout_seconds},
     {"tracking-table-max-keys", &RuntimeSettings::tracked_keys_max},
     {"zset-max-listpack-entries", &RuntimeSettings::sorted_set_entries},
     {"zset-max-listpack-value", &RuntimeSettings::sorted_set_value_bytes, true},
@@ -127,6 +134,17 @@ std::string TextOf(const Setting& setting, std::uint64_t value) {
                            : std::to_string(value);
 }
 
+std::string OutputLimitsText(const RuntimeSettings& settings) {
+  std::string text;
+  for (std::size_t i = 0; i < kClientClassNames.size(); ++i) {
+    const RuntimeSettings::ClassLimits& limits = settings.output_limits[i];
+    text +=
+        fmt::format("{}{} {} {} {}", i == 0 ? "" : " ", kClientClassNames[i],
+                    limits.hard_bytes.load(), limits.soft_bytes.load(), limits.soft_seconds.load());
+  }
+  return text;
+}
+
 // What Redis calls them, and what is true here: nothing is evicted, and every write is on the disks
 // of a majority.
 std::map<std::string, std::string> Parameters(const ServiceOptions& options,
@@ -140,6 +158,7 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
       {"appendonly", "yes"},
       {"bgsave-cpulist", ""},
       {"bio-cpulist", ""},
+      {std::string(kOutputLimits), OutputLimitsText(settings)},
       {"cluster-announce-human-nodename", ""},
       {"cluster-enabled", IsCluster(options.redis_mode) ? "yes" : "no"},
       {"daemonize", "no"},
@@ -153,7 +172,7 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
       {"maxmemory-policy", "noeviction"},
       {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
       {"protected-mode", options.protected_mode ? "yes" : "no"},
-      {"requirepass", has_password ? "(hidden)" : ""},
+      {std::string(kPassword), std::string(has_password ? kHiddenPassword : "")},
       {"slave-read-only", "no"},
       {"replica-read-only", "no"},
       {"replicaof", ""},
@@ -161,7 +180,6 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
       {"slaveof", ""},
       {"stream-node-max-entries",
        "100"},  // the blocks in which streams are trimmed to about a size
-      {"timeout", "0"},
   };
   for (const Setting& setting : kSettings) {
     parameters.emplace(setting.name, TextOf(setting, (settings.*setting.value).load()));
@@ -199,6 +217,42 @@ std::optional<std::uint64_t> ParseBytes(std::string_view text) {
   return number * unit->second;
 }
 
+struct OutputLimitsChange {
+  std::size_t client_class = 0;
+  std::uint64_t hard_bytes = 0;
+  std::uint64_t soft_bytes = 0;
+  std::uint64_t soft_seconds = 0;
+};
+
+// "class hard soft seconds", any number of times.
+std::expected<std::vector<OutputLimitsChange>, std::string_view> ParseOutputLimits(
+    std::string_view text) {
+  std::vector<std::string_view> words;
+  for (const auto word : std::views::split(text, ' ')) words.emplace_back(word.begin(), word.end());
+  if (words.size() % 4 != 0) {
+    return std::unexpected("Wrong number of arguments in buffer limit configuration.");
+  }
+  std::vector<OutputLimitsChange> changes;
+  for (std::size_t i = 0; i < words.size(); i += 4) {
+    const std::string name =
+        EqualsIgnoringCase(words[i], "replica") ? "slave" : InLowerCase(words[i]);
+    const auto* const known = std::ranges::find(kClientClassNames, name);
+    if (known == kClientClassNames.end()) {
+      return std::unexpected("Invalid client class specified in buffer limit configuration.");
+    }
+    const std::optional<std::uint64_t> hard = ParseBytes(words[i + 1]);
+    const std::optional<std::uint64_t> soft = ParseBytes(words[i + 2]);
+    const auto seconds = static_cast<std::uint64_t>(ParseInteger(words[i + 3]).value_or(-1));
+    if (!hard || !soft || seconds > kConfigSecondsMax) {
+      return std::unexpected(
+          "Error in hard, soft or soft_seconds setting in buffer limit configuration.");
+    }
+    changes.push_back(
+        {static_cast<std::size_t>(known - kClientClassNames.begin()), *hard, *soft, seconds});
+  }
+  return changes;
+}
+
 std::expected<std::uint64_t, std::string_view> ParseLogLevel(std::string_view text) {
   const auto* const level = std::ranges::find_if(
       kLogLevelNames, [&](std::string_view name) { return EqualsIgnoringCase(name, text); });
@@ -229,6 +283,9 @@ std::expected<std::uint64_t, std::string_view> ParseValue(const Setting& setting
   } else {
     value = ParseInteger(text);  // a negative one becomes too large
     if (!value) return std::unexpected("argument couldn't be parsed into an integer");
+  }
+  if (setting.name == kIdleTimeout && *value > kConfigSecondsMax) {
+    return std::unexpected("argument must be between 0 and 2147483647 inclusive");
   }
   if (!setting.is_signed && *value > std::numeric_limits<std::int64_t>::max()) {
     return std::unexpected("argument must be between 0 and 9223372036854775807 inclusive");
@@ -267,7 +324,10 @@ bool IsCurrentPassword(const Subsystems& node, std::string_view text) {
 
 std::string_view WhyFixed(std::string_view name) {
   if (name == "maxmemory-policy") return "nothing is evicted here: it is always noeviction";
-  if (name == "requirepass") return "users are the cluster's: ACL SETUSER default resetpass >new";
+  if (name == kPassword) {
+    return "the password cannot be changed in MULTI or in the [redis] table; use ACL SETUSER "
+           "default or password_file";
+  }
   if (name == "port") return "Unable to listen on this port: it is fixed when the node starts";
   return "can't set immutable config";
 }
@@ -340,12 +400,13 @@ struct ConfigPlan {
   std::vector<std::pair<const Setting*, std::uint64_t>> changes;
   std::vector<std::pair<std::string, std::string>> without_effect;
   std::vector<std::pair<std::string, std::string_view>> noted;  // for CONFIG REWRITE
+  std::vector<OutputLimitsChange> output_limits;
 };
 
 // Validates a CONFIG SET against the current `parameters`, and changes nothing.
 std::expected<ConfigPlan, Reply> PlanConfigSet(
     Arguments arguments, const std::map<std::string, std::string>& parameters,
-    const std::function<bool(std::string_view)>& is_current_password) {
+    const std::function<bool(std::string_view)>& allows_password) {
   if (arguments.size() % 2 != 0) return std::unexpected(SyntaxError());
   std::set<std::string> names;
   std::vector<std::pair<std::string, std::string_view>> wanted;
@@ -362,7 +423,7 @@ std::expected<ConfigPlan, Reply> PlanConfigSet(
   }
 
   ConfigPlan plan;
-  auto& [changes, without_effect, noted] = plan;
+  auto& [changes, without_effect, noted, output_limits] = plan;
   for (const auto& [name, text] : wanted) {
     const auto* const setting = std::ranges::find(kSettings, name, &Setting::name);
     const auto* const ignored = std::ranges::find(
@@ -378,11 +439,90 @@ std::expected<ConfigPlan, Reply> PlanConfigSet(
       if (!value) return std::unexpected(SetFailed(name, value.error()));
       without_effect.emplace_back(name, *value);
       noted.emplace_back(name, text);
-    } else if (name == "requirepass" ? !is_current_password(text) : parameters.at(name) != text) {
+    } else if (name == kOutputLimits) {
+      const auto limits = ParseOutputLimits(text);
+      if (!limits) return std::unexpected(SetFailed(name, limits.error()));
+      output_limits = *limits;
+    } else if (name == kPassword ? !allows_password(text) : parameters.at(name) != text) {
       return std::unexpected(SetFailed(name, WhyFixed(name)));
     }
   }
   return plan;
+}
+
+void ApplyConfigPlan(Subsystems& node, const ConfigPlan& plan) {
+  const auto& [changes, without_effect, noted, output_limits] = plan;
+  node.env.settings.MeasureMemory();  // a new maxmemory holds for the next command
+  for (const auto& [setting, value] : changes) {
+    (node.env.settings.*setting->value).store(value, std::memory_order_relaxed);
+    if (setting->name == kLogLevel && node.env.ports.set_log_level) {
+      node.env.ports.set_log_level(kLogLevelsOfRedis.at(value));
+    }
+    if (setting->name == kMemoryMax && node.env.ports.set_memory_max) {
+      node.env.ports.set_memory_max(value);
+    }
+  }
+  for (const auto& [name, value] : without_effect) node.env.settings.SetWithoutEffect(name, value);
+  for (const auto& [name, text] : noted) node.env.settings.NoteChange(name, text);
+  for (const OutputLimitsChange& change : output_limits) {
+    RuntimeSettings::ClassLimits& limits = node.env.settings.output_limits[change.client_class];
+    limits.soft_seconds = change.soft_seconds;
+    limits.soft_bytes = change.soft_bytes;
+    limits.hard_bytes = change.hard_bytes;
+  }
+  if (!output_limits.empty()) {  // with the classes that were not named
+    node.env.settings.NoteChange(std::string(kOutputLimits), OutputLimitsText(node.env.settings));
+  }
+  node.clients.tracking.LimitKeys(node.env.settings.tracked_keys_max.load());
+  node.feeds.Refresh();
+}
+
+// --- requirepass is the password of the cluster's user `default`, so it goes through the log.
+
+std::optional<std::string_view> FindPassword(Arguments arguments) {
+  for (std::size_t i = 2; i + 1 < arguments.size(); i += 2) {
+    if (EqualsIgnoringCase(arguments[i], kPassword)) return arguments[i + 1];
+  }
+  return std::nullopt;
+}
+
+std::optional<Reply> SetWithoutPassword(Session& session, Arguments arguments) {
+  if (FindPassword(arguments)) return std::nullopt;
+  return ConfigSet(session, arguments);
+}
+
+// Pre: this node has caught up with shard 1.
+bool IsOnlyPassword(const Subsystems& node, std::string_view text) {
+  return !node.env.options.default_user_recovery && IsCurrentPassword(node, text) &&
+         node.clients.users.default_user()->rules()->passwords().size() <= 1;
+}
+
+Future<Reply> ReplacePassword(const AsyncCall& call, std::string_view password) {
+  const std::string rule = password.empty() ? "nopass" : ">" + std::string(password);
+  const std::vector<std::string> hashed = WithoutPasswords(
+      std::array<std::string_view, 5>{"acl", "setuser", kDefaultUser, "resetpass", rule});
+  return RouteCommand(call.calls, call.client, 0,
+                      std::vector<std::string_view>(hashed.begin(), hashed.end()));
+}
+
+Future<Reply> SetWithPassword(const AsyncCall& call) {
+  Subsystems& node = *call.node;
+  const Arguments arguments = call.command.arguments.view();
+  const std::string_view password = *FindPassword(arguments);
+  const auto plan =
+      PlanConfigSet(arguments, Parameters(node), [](std::string_view) { return true; });
+  if (!plan) co_return plan.error();
+  if (password == kHiddenPassword) {
+    co_return SetFailed(kPassword, "this is the placeholder that CONFIG GET shows");
+  }
+  // An unchanged password is not written, because password files would be ignored from then on.
+  const CallStatus caught_up = co_await call.calls.CatchUp(kFirstDataGroup);
+  if (!caught_up) co_return ToReply(caught_up);
+  if (!IsOnlyPassword(node, password)) {
+    SESHAT_CO_TRY(co_await ReplacePassword(call, password));
+  }
+  ApplyConfigPlan(node, *plan);
+  co_return Reply::Ok();
 }
 
 }  // namespace
@@ -404,21 +544,7 @@ Reply SetConfig(Subsystems& node, Arguments arguments) {
     return IsCurrentPassword(node, text);
   });
   if (!plan) return plan.error();
-  const auto& [changes, without_effect, noted] = *plan;
-  node.env.settings.MeasureMemory();  // a new maxmemory holds for the next command
-  for (const auto& [setting, value] : changes) {
-    (node.env.settings.*setting->value).store(value, std::memory_order_relaxed);
-    if (setting->name == kLogLevel && node.env.ports.set_log_level) {
-      node.env.ports.set_log_level(kLogLevelsOfRedis.at(value));
-    }
-    if (setting->name == kMemoryMax && node.env.ports.set_memory_max) {
-      node.env.ports.set_memory_max(value);
-    }
-  }
-  for (const auto& [name, value] : without_effect) node.env.settings.SetWithoutEffect(name, value);
-  for (const auto& [name, text] : noted) node.env.settings.NoteChange(name, text);
-  node.clients.tracking.LimitKeys(node.env.settings.tracked_keys_max.load());
-  node.feeds.Refresh();
+  ApplyConfigPlan(node, *plan);
   return Reply::Ok();
 }
 
@@ -430,8 +556,11 @@ std::span<const CommandSpec> ConfigCommands() {
       NodeCommand("config|resetstat", 2, kAdmin, {}, ResetStatistics),
       NodeCommand("config|rewrite", 2, kAdmin | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
                   nullptr, {.serve_async = RewriteConfig}),
-      NodeCommand("config|set", -4, kAdmin, {}, ConfigSet,
-                  {.is_secret = IsSecretValue, .listens_to = InterestOfConfigSet}),
+      NodeCommand("config|set", -4, kAdmin | CommandFlag::kAlone, {}, ConfigSet,
+                  {.is_secret = IsSecretValue,
+                   .listens_to = InterestOfConfigSet,
+                   .answer_locally = SetWithoutPassword,
+                   .serve_async = SetWithPassword}),
   };
   static constexpr CommandSpec kConfig{
       .full_name = "config", .arity = -2, .subcommands = kConfigCommands};

@@ -131,9 +131,8 @@ TEST(ConfigSetTest, TakesTheValueThatAFixedParameterHas) {
   EXPECT_EQ(client.Run({"CONFIG", "SET", "appendonly", "yes", "maxmemory-policy", "noeviction"}),
             kOk);
   EXPECT_EQ(client.Run({"CONFIG", "SET", "requirepass", "secret"}), kOk);
-  EXPECT_EQ(
-      client.Run({"CONFIG", "SET", "requirepass", "(hidden)"}),
-      SetFailed("requirepass", "users are the cluster's: ACL SETUSER default resetpass >new"));
+  EXPECT_EQ(client.Run({"CONFIG", "SET", "requirepass", "(hidden)"}),
+            SetFailed("requirepass", "this is the placeholder that CONFIG GET shows"));
 }
 
 TEST(MaxMemoryTest, RefusesOnlyCommandsThatNeedMemory) {

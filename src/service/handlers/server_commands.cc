@@ -48,9 +48,14 @@ Reply BgSave(Session& session, Arguments arguments) {
 }
 
 // Redis makes its log shorter so; here a snapshot does.
-Reply BgRewriteAof(Session& session, Arguments arguments) {
-  const Reply reply = BgSave(session, arguments);
-  return reply.IsError() ? reply : Reply::Simple("Background append only file rewriting started");
+Reply BgRewriteAof(Session& session, Arguments /*arguments*/) {
+  Environment& env = session.node->env;
+  if (env.ports.snapshots == nullptr) return NoSnapshots();
+  if (env.ports.snapshots->TakeNow([](const Status&) {})) {
+    return Reply::Simple("Background append only file rewriting started");
+  }
+  env.snapshot_is_scheduled = true;
+  return Reply::Simple("Background append only file rewriting scheduled");
 }
 
 // Everything that was acknowledged is on the disk, so it makes no difference whether to save, to

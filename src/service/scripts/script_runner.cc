@@ -140,6 +140,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
       }
     }
     const MonotonicTime begun_at = env.Now();
+    runner_.clients_.access_times.Touch(spec, arguments, begun_at);
     Reply reply = Run(spec, arguments);
     CountCall(runner_.calls_, spec, reply.IsError(), env.Now() - begun_at);
     return reply;

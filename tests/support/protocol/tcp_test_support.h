@@ -208,6 +208,7 @@ class TestHandler final : public RequestHandler {
   std::size_t RequestBytesMax() const override { return 64 * 1024 * 1024; }
   bool NeedsAuthentication() const override { return needs_authentication_; }
   std::size_t InFlight() const override { return held_; }
+  Duration IdleTimeout() const override;
 
   // Answers what is held. On the executor.
   void Release();
@@ -229,6 +230,7 @@ class TestHandlerFactory final : public RequestHandlerFactory {
  public:
   std::size_t held_max = 1000;  // a handler with so many held wants no more
   bool needs_authentication = false;
+  Duration idle_timeout{0};
   std::string refuse_with;  // not empty: nobody is let in
 
   std::unique_ptr<RequestHandler> Accept(const PeerAddress& peer, ReplySink& sink,
@@ -347,6 +349,10 @@ inline void TestHandler::OnProtocolError(std::string_view error) {
 
 inline void TestHandler::OnClosed() {
   factory_.Forget(this);
+}
+
+inline Duration TestHandler::IdleTimeout() const {
+  return factory_.idle_timeout;
 }
 
 inline bool TestHandler::WantsMore() const {

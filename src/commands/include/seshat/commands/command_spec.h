@@ -46,7 +46,9 @@ enum class CommandFlag : std::uint32_t {
                             // later ones wait for it
   kRunsScripts = 1 << 25,   // the leader runs it, and the log has what it wrote
   kBetweenNodes = 1 << 26,  // a part of a command on several shards, or of a move of slots
-  kFreesSpace = 1 << 27     // accepted on a nearly full disk, although it has kDenyOom
+  kFreesSpace = 1 << 27,    // accepted on a nearly full disk, although it has kDenyOom
+  kNoTouch = 1 << 28,       // it does not reset OBJECT IDLETIME
+  kTouches = 1 << 29        // a read that does so even after CLIENT NO-TOUCH
 };
 
 // The categories that a row has to name. Those that follow from the flags (@read, @write, @fast,

@@ -39,6 +39,7 @@ struct TcpServerOptions {
   std::size_t connections_max = 10'000;
 
   std::size_t request_bytes_max = 64 * 1024 * 1024;  // less where the handler says so
+  // The defaults for RequestHandler::LimitsOfOutput.
   // More replies waiting than this: the client is cut off at once.
   std::size_t output_hard_bytes = 64 * 1024 * 1024;
   // More than this: nothing more is read from the client until it has taken replies; and for
@@ -47,7 +48,6 @@ struct TcpServerOptions {
   Duration output_soft_duration = std::chrono::seconds(60);
 
   std::chrono::seconds tcp_keepalive{300};  // 0: off
-  Duration idle_timeout{0};                 // 0: never
 
   // `client` sent an HTTP request and was cut off, as may others that it is not called for: once a
   // minute at most. Threads: called on I/O threads.

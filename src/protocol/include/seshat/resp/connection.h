@@ -40,6 +40,13 @@ class ReplySink {
   virtual MonotonicTime LastRead() const { return {}; }
 };
 
+// Of the replies that wait for one client. A size of 0 selects the server's (TcpServerOptions).
+struct OutputLimits {
+  std::size_t hard_bytes = 0;
+  std::size_t soft_bytes = 0;
+  Duration soft_duration{0};  // used only with soft_bytes
+};
+
 // The service's side of one connection.
 // Threads: owned by the connection's I/O executor.
 class RequestHandler {
@@ -64,9 +71,9 @@ class RequestHandler {
   // Requests taken and not yet answered. A client that has shut down its sending side, and every
   // client of a server that drains, is closed once this is zero and its output has left.
   virtual std::size_t InFlight() const = 0;
-  // The client waits for what may come at any time, or never: it is not idle, and yet nothing is
-  // owed to it.
-  virtual bool IsListening() const { return false; }
+  // The client is closed after so long without traffic and with nothing in flight; 0: never.
+  virtual Duration IdleTimeout() const { return Duration(0); }
+  virtual OutputLimits LimitsOfOutput() const { return {}; }
   // What the connection's buffers are charged to; it lives as long as the handler. Null: nothing.
   virtual ClientMemory* memory() { return nullptr; }
 };

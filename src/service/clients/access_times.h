@@ -1,0 +1,60 @@
+// AccessTimes: when commands on this node last named a key, for OBJECT IDLETIME.
+//
+// It stores no keys. Keys with the same hash share a time, whatever their database, so a key may
+// seem less idle than it is.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <vector>
+
+#include "seshat/base/time.h"
+#include "seshat/commands/command_table.h"
+
+namespace seshat {
+
+// Threads: thread-safe.
+class AccessTimes {
+ public:
+  // Every key counts as used at `start`.
+  explicit AccessTimes(MonotonicTime start) : start_(start) {}
+
+  // Pre: the arguments fit the arity.
+  void Touch(const CommandSpec& spec, Arguments arguments, MonotonicTime now) {
+    if (Has(spec.flags, CommandFlag::kNoTouch | CommandFlag::kPubSub)) return;
+    const std::uint32_t tick = TickAt(now);
+    const KeyPositions& at = spec.keys;
+    if (at.first == 1 && at.last == 1 && at.count_at == 0 && spec.find_keys == nullptr) {
+      return TickOf(arguments[1]).store(tick, std::memory_order_relaxed);  // KeysOf allocates
+    }
+    for (const std::string_view key : KeysOf(spec, arguments)) {
+      TickOf(key).store(tick, std::memory_order_relaxed);
+    }
+  }
+
+  std::int64_t IdleSeconds(std::string_view key, MonotonicTime now) {
+    const std::int64_t ticks = std::int64_t{TickAt(now)} - TickOf(key).load();
+    return std::max<std::int64_t>(ticks, 0) * kTick / std::chrono::seconds(1);
+  }
+
+ private:
+  static constexpr Duration kTick = std::chrono::milliseconds(100);  // 32 bits last 13 years
+  static constexpr std::size_t kBuckets = 1 << 18;                   // 1 MiB
+
+  std::uint32_t TickAt(MonotonicTime now) const {
+    return static_cast<std::uint32_t>((now - start_) / kTick);
+  }
+  std::atomic_ref<std::uint32_t> TickOf(std::string_view key) {
+    return std::atomic_ref(ticks_[std::hash<std::string_view>()(key) % kBuckets]);
+  }
+
+  const MonotonicTime start_;
+  std::vector<std::uint32_t> ticks_ = std::vector<std::uint32_t>(kBuckets);
+};
+
+}  // namespace seshat
