@@ -1,7 +1,9 @@
 # Seshat's image: `docker build -t seshat .`. See docs/containers.md.
 ARG BASE_IMAGE=debian:12-slim
+# Seshat builds only for x86-64. Other machines need emulation.
+ARG PLATFORM=linux/amd64
 
-FROM ${BASE_IMAGE} AS build
+FROM --platform=${PLATFORM} ${BASE_IMAGE} AS build
 WORKDIR /src
 # The dependencies come first, so that a change of the sources does not install them again.
 COPY scripts/setup scripts/
@@ -12,7 +14,7 @@ RUN SESHAT_TESTS=OFF scripts/build release seshat \
  && cmake --install build/release --prefix /out --strip \
  && deploy/image/list-dependencies /out
 
-FROM ${BASE_IMAGE}
+FROM --platform=${PLATFORM} ${BASE_IMAGE}
 LABEL org.opencontainers.image.title="Seshat" \
       org.opencontainers.image.description="A distributed key-value store that speaks the Redis protocol" \
       org.opencontainers.image.licenses="MIT"

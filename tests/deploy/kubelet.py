@@ -160,9 +160,14 @@ class Pod(threading.Thread):
         env = {"KUBERNETES_SERVICE_HOST": API_HOST, "KUBERNETES_SERVICE_PORT": str(API_PORT)}
         assert not self.spec["enableServiceLinks"]
         for variable in spec["env"]:
-            env[variable["name"]] = (
-                fields[variable["valueFrom"]["fieldRef"]["fieldPath"]] if "valueFrom" in variable
-                else re.sub(r"\$\((\w+)\)", lambda match: env[match[1]], variable["value"]))
+            name, source = variable["name"], variable.get("valueFrom", {})
+            if wanted := source.get("configMapKeyRef"):
+                if files := self._files_of({"configMap": wanted}):
+                    env[name] = files[wanted["key"]].decode()
+            elif source:
+                env[name] = fields[source["fieldRef"]["fieldPath"]]
+            else:
+                env[name] = re.sub(r"\$\((\w+)\)", lambda match: env[match[1]], variable["value"])
         context = self.spec["securityContext"]
         user = [context["runAsUser"], context["runAsGroup"], context["fsGroup"]]
         return Container(self.host, spec["command"], env, self._mounts(spec), self.log, user)
@@ -195,12 +200,11 @@ class Pod(threading.Thread):
             return {token["path"]: reply["status"]["token"].encode()}
         kind = "secret" if "secret" in source else "configMap"
         found = call("GET", f"{prefix}/{kind.lower()}s/{source[kind]['name']}")
-        if found is None and self.container:
+        if found is None and (self.container or source[kind].get("optional")):
             return {}
-        if kind == "configMap":
-            return {name: text.encode() for name, text in found["data"].items()}
-        return {item["path"]: base64.b64decode(found["data"][item["key"]])
-                for item in source[kind]["items"]}
+        files = {key: base64.b64decode(text) if kind == "secret" else text.encode()
+                 for key, text in found["data"].items()}
+        return {item["path"]: files[item["key"]] for item in source[kind].get("items", [])} or files
 
     def _report(self, phase: str) -> None:
         ready = {"type": "Ready", "status": str(self.is_ready),

@@ -10,7 +10,8 @@ from containers import ROOT, run
 CHART = ROOT / "deploy/helm/seshat"
 EVERYTHING = ("tls.secretName=certificate,zones.enabled=true,serviceMonitor.enabled=true,"
               "podAntiAffinity=required,nodeSelector.disk=ssd,priorityClassName=high,"
-              "podLabels.team=a,podAnnotations.note=b,persistence.storageClass=fast")
+              "podLabels.team=a,podAnnotations.note=b,persistence.storageClass=fast,"
+              "drainPodLabels.team=c,drainPodAnnotations.inject=never,tls.caConfigMapName=roots")
 
 
 def render(values, release="db"):
@@ -45,6 +46,8 @@ def test_the_app_version_is_that_of_the_program():
     ("replicas=8", "at most 7 replicas"),
     ("replicaCount=5", "replicaCount"),
     ("tls.mode=on", "mode"),
+    ("tls.caSecretName=a", "tls.secretName"),
+    ("tls.secretName=a,tls.caSecretName=b,tls.caConfigMapName=c", "only one"),
     ("persistence.size=10GB", "size"),
     ("fullnameOverride=1st", "fullnameOverride"),
 ])
@@ -88,3 +91,28 @@ def test_the_service_monitor_scrapes_the_admin_ports_as_the_job_seshat():
         {"targetLabel": "job", "replacement": "seshat"}]
     assert monitor["endpoints"][0]["port"] in [port["name"] for port in service["spec"]["ports"]]
     assert monitor["endpoints"][0]["scheme"] == "https"
+
+
+def test_the_drain_job_has_labels_and_annotations_of_its_own():
+    metadata = render(EVERYTHING)["Job", "db-seshat-drain"]["spec"]["template"]["metadata"]
+
+    assert metadata["annotations"] == {"inject": "never"}
+    assert metadata["labels"]["team"] == "c"
+    assert metadata["labels"]["app.kubernetes.io/component"] == "drain"
+
+
+@pytest.mark.parametrize("values, kind, name, key", [
+    ("", "secret", "pair", "ca.crt"),
+    ("tls.caSecretName=roots", "secret", "roots", "ca.crt"),
+    ("tls.caConfigMapName=roots,tls.caKey=all.pem", "configMap", "roots", "all.pem")])
+def test_nodes_the_job_and_prometheus_get_the_same_cas(values, kind, name, key):
+    objects = render(f"tls.secretName=pair,serviceMonitor.enabled=true,{values}")
+
+    for owner in (("StatefulSet", "db-seshat"), ("Job", "db-seshat-drain")):
+        volumes = objects[owner]["spec"]["template"]["spec"]["volumes"]
+        (sources,) = [each["projected"]["sources"] for each in volumes if each["name"] == "secrets"]
+        assert [(found, source["name"], item["key"])
+                for each in sources for found, source in each.items()
+                for item in source["items"] if item["path"] == "ca.crt"] == [(kind, name, key)]
+    (endpoint,) = objects["ServiceMonitor", "db-seshat"]["spec"]["endpoints"]
+    assert endpoint["tlsConfig"]["ca"] == {kind: {"name": name, "key": key}}

@@ -191,6 +191,52 @@ def test_scaling_up_down_and_up_again_and_a_restart_at_new_addresses(release):
     release.assert_data_is_on(0)
 
 
+def test_with_helm_template_a_first_sync_passes_and_a_command_drains(release):
+    def apply(values, *flags):
+        release.kubectl("apply", "-f", "-", stdin=release.helm(
+            "template", "seshat", CHART, *flags, "--set", "config=shards.count_min = 3,"
+            f"password.existingSecret=seshat-password,clusterSecret.existingSecret=own,{values}"))
+
+    # Argo CD runs the hook before anything else exists.
+    apply("replicas=5", "--show-only", "templates/drain.yaml")
+    release.kubectl("wait", "--for=condition=complete", "--timeout=2m", "job/seshat-drain")
+    for name, key in (("seshat-password", "password"), ("own", "cluster-secret")):
+        release.kubectl("create", "secret", "generic", name, f"--from-literal={key}={key * 4}")
+    apply("replicas=5", "--no-hooks")
+    release.wait_for_members(1, 2, 3, 4, 5)
+    assert release.client(0).mset(DATA)
+    release.wait_for("three shards", lambda: len(release.status()["shards"]) >= 3)
+
+    drained = release.pod(0).container.execute("bash", "/etc/seshat/chart/node.sh", "drain", "3",
+                                               timeout_s=240)
+    assert drained.returncode == 0, drained.stderr
+    apply("replicas=3,bootstrap=false", "--no-hooks")
+
+    release.wait_for_members(1, 2, 3)
+    release.assert_data_is_on(0, 1, 2)
+
+
+def test_a_rollback_goes_by_the_present_state_of_the_release(release):
+    release.install("replicas=4")
+    release.wait_for_members(1, 2, 3, 4)
+    release.upgrade("replicas=3")
+    release.wait_for_members(1, 2, 3)
+    release.stop_pods(0, 1, 2)
+    release.kubelet.unschedulable.add("seshat-3")
+    shutil.rmtree(release.volume(0))
+    (release.volume(1) / "data/IDENTITY").write_text("damaged")
+
+    release.helm("rollback", "seshat", "2")
+    release.helm("rollback", "seshat", "1")
+    release.start_pods(0, 1)
+
+    release.wait_for_log(0, "a new cluster needs bootstrap=true")
+    release.wait_for_log(1, "cannot identify the volume")
+    release.upgrade("replicas=4,bootstrap=false")
+    release.helm("uninstall", "seshat")
+    release.wait_for("no marker", lambda: not release.get("configmaps/seshat-started"))
+
+
 def test_a_rolling_update_and_a_reinstallation_keep_the_members(release):
     bootstrap(release, "zones.enabled=true")
     for ordinal, zone in enumerate([b"zone-a", b"zone-b", b"zone-c"]):

@@ -9,6 +9,7 @@ image:
 imagePullSecrets: []
 
 # At least 3. Change it with `helm upgrade`, which drains nodes before their pods are deleted.
+# With `helm template`, drain them first (docs/containers.md).
 replicas: 3
 
 # Whether the pods create a new cluster if all their volumes are empty: true, false or auto.
@@ -31,6 +32,10 @@ password:
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. Naming one turns TLS on.
   secretName: ""
+  # Takes the CAs from this key of another Secret, or of a ConfigMap, instead.
+  caSecretName: ""
+  caConfigMapName: ""
+  caKey: ca.crt
   # Whether Redis and gRPC clients need a certificate: "yes", "no" or optional.
   authClients: "yes"
   # allow, prefer or require. A running cluster turns TLS on by one upgrade for each.
@@ -47,11 +52,15 @@ podAntiAffinity: preferred
 # These replace the chart's own affinity and constraints.
 affinity: {}
 topologySpreadConstraints: []
-nodeSelector: {}
+nodeSelector:
+  kubernetes.io/arch: amd64
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
+# For the pod of the drain Job, which must reach port 7379. A sidecar would keep it from finishing.
+drainPodAnnotations: {}
+drainPodLabels: {}
 
 # These cannot be changed after the installation.
 persistence:

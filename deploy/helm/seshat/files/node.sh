@@ -2,7 +2,7 @@
 # Keeps the members of a Seshat cluster in step with the pods of its StatefulSet.
 #
 #   node.sh serve                 runs this pod's node: restarts it, joins, or bootstraps a cluster
-#   node.sh drain                 removes the nodes whose pods a scale-down is about to delete
+#   node.sh drain [COUNT]         removes the nodes whose pods a scale-down to COUNT will delete
 #   node.sh zone                  looks up the zone of this pod's machine
 #   node.sh restore BACKUP NAME   restores a backup into this pod's empty volume, as cluster NAME
 #
@@ -12,6 +12,7 @@ set -euo pipefail
 chart=$(dirname "$0") # also has the files `replicas` and `bootstrap`, which an upgrade changes
 volume=/var/lib/seshat
 data=$volume/data
+deleting=$volume/.deleting
 pod_state=/run/seshat # outlives the container, but not the pod
 readonly id_step=1000
 
@@ -22,6 +23,11 @@ last_message=
 say() {
   [ "$1" = "$last_message" ] || echo "node.sh: $1" >&2
   last_message=$1
+}
+
+stop() {
+  say "$1"
+  exit 1
 }
 
 # Bash delays a trap until a command in the foreground ends.
@@ -61,31 +67,56 @@ holds() { [ "$(query "$1")" = true ]; }
 
 remove_node() { interruptibly seshat node remove "$1" --addr "$seed"; }
 
-# Prints a field of the volume's identity. Slow, because it reads all data.
-inspect() { { seshat inspect --json --data-dir "$data" || true; } | jq -r ".identity.$1 // empty"; }
+# inspect DIRECTORY FILTER: evaluates a jq filter on the report. Slow, because it reads all data.
+inspect() { { seshat inspect --json --data-dir "$1" || true; } | jq -r "$2"; }
 
-# IDENTITY has the cluster id verbatim, so the usual case needs no `inspect`.
-is_data_of_cluster() {
-  [[ $(od -An -v -tx1 "$data/IDENTITY" | tr -d ' \n') == *"$(query .cluster_id)"* ]]
+# To `test -e`, a file in a directory that cannot be searched does not exist.
+check_access() {
+  [[ -r $1 && -w $1 && -x $1 ]] ||
+    stop "user $UID cannot read and write $1: check its owner, runAsUser and fsGroup"
+}
+
+# Sets `id` and `cluster`. Inspects the file apart from the data, which is quick.
+read_identity() {
+  local alone identity
+  alone=$(mktemp -d)
+  ln -s "$data/IDENTITY" "$alone/"
+  identity=$(inspect "$alone" '(.identity | values | "\(.node_id):\(.cluster_id)") // .damage[0]')
+  rm -r "$alone"
+  [[ $identity =~ ^([0-9]+):([0-9a-f]*)$ ]] ||
+    stop "cannot identify the volume, and leaving it as it is: ${identity//"$alone"/$data}"
+  id=${BASH_REMATCH[1]} cluster=${BASH_REMATCH[2]}
+}
+
+# A node creates an empty database before it writes IDENTITY, whose absence is then the only damage.
+check_unused() {
+  local file
+  file=$(find -H "$data" ! -type d ! -name LOCK ! -name RESERVE -print -quit)
+  [ -z "$file" ] ||
+    [ "$(inspect "$data" '.groups + .snapshots == [] and (.damage | length) == 1')" = true ] ||
+    stop "cannot identify the volume, and leaving it as it is: $data has files but no IDENTITY"
 }
 
 discard_data() {
   say "deleting the data of node $id, which was removed from the cluster"
-  mv "$data" "$volume/discarded"
-  rm -r "$volume/discarded"
+  mv -T "$data" "$deleting"
+  sync "$volume"
+  rm -r "$deleting"
   id=
 }
 
 # Sets `id` to that of the volume's node, or to nothing if the cluster has removed that node.
 resume_node() {
-  # A restored volume has no node-id yet.
-  id=$(cat "$volume/node-id" 2>/dev/null || inspect node_id)
-  [ -n "$id" ] || { say "cannot read $data/IDENTITY"; exit 1; }
+  local cluster
+  read_identity
   # Without an answer the node must start all the same: the others may need it for a majority.
   ask_pods 3 || true
   [ -n "$status" ] || return 0
   local was_removed="any(.removed_nodes[]; . == $id)"
-  if is_data_of_cluster; then
+  local ran_here="any(.nodes[]; .node_id == $id and ordinal == $ordinal and .admin_address != \"\")"
+  local has_no_keys='.is_sound and
+    all(.groups[]; .group_id == 0 or .applied.key_count + .log.records == 0)'
+  if holds ".cluster_id == \"$cluster\""; then
     holds "$was_removed" || return 0
     # A drained node's container restarts before its pod is deleted, and must not join again.
     while [ -e "$pod_state/started" ]; do
@@ -93,8 +124,8 @@ resume_node() {
       interruptibly sleep 3600
     done
     discard_data
-  elif holds "$was_removed or any(.nodes[]; .node_id == $id and .admin_address != \"\")" &&
-    [ "$(inspect 'cluster_id | length')" = 0 ]; then
+  elif [ -z "$cluster" ] && holds "$was_removed or $ran_here" &&
+    [ "$(inspect "$data" "$has_no_keys")" = true ]; then
     # It never became a member, for example because it started empty while no other pod answered.
     if remove_node "$id"; then discard_data; fi
   fi
@@ -103,7 +134,10 @@ resume_node() {
 # Every pod is an initial member, and a bootstrap needs all of them to be empty. So no second cluster
 # can start while any volume has the first. A pod beyond `replicas` comes from `kubectl scale`.
 may_bootstrap() {
-  [ "$(cat "$chart/bootstrap")" = true ] && ((ordinal < $(replicas))) && ! pod_exists "$(replicas)"
+  case "$(cat "$chart/bootstrap"):${CLUSTER_STARTED:-}" in
+    true:* | auto:) ((ordinal < $(replicas))) && ! pod_exists "$(replicas)" ;;
+    *) return 1 ;;
+  esac
 }
 
 # Sets `id` for an empty volume.
@@ -111,6 +145,7 @@ new_node() {
   local previous
   while true; do
     if ask_pods "$(replicas)"; then
+      [ ! -e "$data/IDENTITY" ] || stop "the volume was restored meanwhile: restarting"
       previous=$(query ".nodes[] | select(ordinal == $ordinal) | .node_id")
       if [ -z "$previous" ]; then
         id=$((id_step + ordinal + 1))
@@ -144,16 +179,15 @@ initial_members() {
 serve() {
   local ordinal=${POD_NAME##*-} id='' any=0.0.0.0 membership
   umask 077
-  rm -rf "$volume/discarded"
-  if [ -e "$data/IDENTITY" ]; then resume_node; fi
-  if [ -z "$id" ]; then new_node; fi
-  # Written only if it changes, so that a node starts on a full disk.
-  if [ "$id" != "$(cat "$volume/node-id" 2>/dev/null)" ]; then
-    echo "$id" >"$volume/node-id.new"
-    sync "$volume/node-id.new"
-    mv "$volume/node-id.new" "$volume/node-id"
-    sync "$volume"
+  check_access "$volume"
+  rm -rf "$deleting"
+  if [ -e "$data" ] || [ -L "$data" ]; then
+    check_access "$data"
+    if [ -e "$data/IDENTITY" ]; then resume_node; else check_unused; fi
   fi
+  # After a rollback, an earlier chart would prefer an outdated node-id to IDENTITY.
+  rm -f "$volume/node-id"
+  if [ -z "$id" ]; then new_node; fi
   if ((id < id_step)); then
     membership=(--bootstrap --initial-members "$(initial_members)")
   else
@@ -169,23 +203,24 @@ serve() {
     --client-addr "$any:6379" --internal-addr "$any:7379" --admin-addr "$any:9090"
 }
 
-# Fails, and with it the upgrade, unless the pods beyond `replicas` can be deleted safely.
+# Fails, and with it the upgrade, unless the pods beyond the count can be deleted safely.
 drain() {
   local count failures=0 surplus
-  count=$(replicas)
+  count=${1-$(replicas)}
+  [[ $count =~ ^([3-9]|[1-9][0-9]{1,2})$ ]] || { say "COUNT must be from 3 to 999"; exit 2; }
   local members_to_go="[.nodes[] | select(ordinal >= $count)] | sort_by(ordinal)"
   local members_to_stay="[.nodes[] | select(ordinal < $count and .is_connected)]"
   while ((failures < 10)); do
     if ask_pods "$count"; then
       surplus=$(query "$members_to_go | last | .node_id // empty")
-      [ -n "$surplus" ] || return 0
+      [ -n "$surplus" ] || { say "only the first $count pods have members"; return 0; }
       if holds "$members_to_stay | length < $count"; then
         say "cannot scale down: not all of the $count pods that stay are connected members"
       elif remove_node "$surplus"; then
         failures=0
         continue
       fi
-    elif ((REPLICAS_BEFORE > count)) || pod_exists "$count"; then
+    elif (($# > 0 || ${REPLICAS_BEFORE:-0} > count)) || pod_exists "$count"; then
       say "cannot scale down: no pod that stays has a majority"
     else
       # Not a scale-down. The upgrade may be what repairs the cluster.
@@ -204,7 +239,7 @@ zone() {
     --header @- "https://$host:$KUBERNETES_SERVICE_PORT/api/v1/nodes/$NODE_NAME" \
     <<<"Authorization: Bearer $(cat "$account/token")")
   zone=$(jq -r '.metadata.labels[env.TOPOLOGY_KEY] // empty' <<<"$node")
-  [ -n "$zone" ] || { say "the Kubernetes node $NODE_NAME has no label $TOPOLOGY_KEY"; exit 1; }
+  [ -n "$zone" ] || stop "the Kubernetes node $NODE_NAME has no label $TOPOLOGY_KEY"
   echo "$zone" >"$pod_state/zone"
 }
 
@@ -215,6 +250,6 @@ restore() {
 }
 
 case "${1:-}:$#" in
-  serve:1 | drain:1 | zone:1 | restore:[3-9]) "$@" ;;
-  *) echo "usage: node.sh serve | drain | zone | restore BACKUP NAME [FLAG ...]" >&2; exit 2 ;;
+  serve:1 | drain:[12] | zone:1 | restore:[3-9]) "$@" ;;
+  *) echo "usage: node.sh serve | drain [COUNT] | zone | restore BACKUP NAME [FLAG ...]" >&2; exit 2 ;;
 esac

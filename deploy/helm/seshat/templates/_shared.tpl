@@ -38,13 +38,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ .Values.password.existingSecret | default (printf "%s-password" (include "seshat.name" .)) }}
 {{- end }}
 
-{{/* Prints true or false. Once `auto` has seen the cluster, it stays false. */}}
+{{/* Prints true, false or auto. Once `auto` has seen the cluster, it stays false. */}}
 {{- define "seshat.mayBootstrap" -}}
 {{- if eq (toString .Values.bootstrap) "auto" -}}
 {{- $name := include "seshat.name" . -}}
 {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 -}}
 {{- $before := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "bootstrap" "true" -}}
-{{- and (not $ready) (eq $before "true") -}}
+{{- ternary "auto" "false" (and (not $ready) (ne $before "false")) -}}
 {{- else -}}
 {{- .Values.bootstrap -}}
 {{- end -}}
@@ -87,6 +87,16 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 {{- end }}
 
+{{/* The kind, name and key of the object that has the CAs. */}}
+{{- define "seshat.ca" -}}
+{{- if and .Values.tls.caSecretName .Values.tls.caConfigMapName }}
+{{- fail "set only one of tls.caSecretName and tls.caConfigMapName" }}
+{{- end }}
+kind: {{ ternary "secret" "configMap" (empty .Values.tls.caConfigMapName) }}
+name: {{ coalesce .Values.tls.caConfigMapName .Values.tls.caSecretName .Values.tls.secretName | quote }}
+key: {{ .Values.tls.caKey | default "ca.crt" | quote }}
+{{- end }}
+
 {{/* Sources of the projected volume /etc/seshat/secrets. */}}
 {{- define "seshat.operatorSecrets" -}}
 - secret:
@@ -99,6 +109,14 @@ terminationMessagePolicy: FallbackToLogsOnError
     items:
       - {key: tls.crt, path: tls.crt}
       - {key: tls.key, path: tls.key}
-      - {key: ca.crt, path: ca.crt}
+{{- $ca := include "seshat.ca" $ | fromYaml }}
+- {{ $ca.kind }}:
+    name: {{ $ca.name | quote }}
+    items:
+      - {key: {{ $ca.key | quote }}, path: ca.crt}
+{{- else }}
+{{- if or .Values.tls.caSecretName .Values.tls.caConfigMapName }}
+{{- fail "a CA does not turn TLS on: set tls.secretName too" }}
+{{- end }}
 {{- end }}
 {{- end }}

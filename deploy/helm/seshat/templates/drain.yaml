@@ -30,8 +30,11 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels: {{- include "seshat.releaseLabels" . | nindent 8 }}
-        app.kubernetes.io/component: drain
+      {{- $labels := set (include "seshat.releaseLabels" . | fromYaml) "app.kubernetes.io/component" "drain" }}
+      labels: {{- merge $labels (.Values.drainPodLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.drainPodAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "seshat.podSettings" . | nindent 6 }}
       restartPolicy: Never
@@ -40,9 +43,10 @@ spec:
           {{- include "seshat.containerSettings" . | nindent 10 }}
           command: [bash, /etc/seshat/chart/node.sh, drain]
           env: {{- include "seshat.operatorEnv" . | nindent 12 }}
-            # Tells a scale-down when no pod answers. `helm template` cannot look it up.
+            # Tells a scale-down when no pod answers. Not a lookup, which a rollback does not repeat.
             - name: REPLICAS_BEFORE
-              value: {{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "seshat.name" .) | dig "spec" "replicas" 0 | quote }}
+              valueFrom:
+                configMapKeyRef: {name: {{ include "seshat.name" . | quote }}, key: replicas, optional: true}
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 128Mi}
@@ -57,6 +61,12 @@ spec:
         - name: secrets
           projected:
             defaultMode: 288 # 0440
-            sources: {{- include "seshat.operatorSecrets" . | nindent 14 }}
+            # Optional, because Argo CD also runs this hook before its first sync creates them.
+            sources:
+              {{- range include "seshat.operatorSecrets" . | fromYamlArray }}
+              {{- range $kind, $source := . }}
+              - {{ $kind }}: {{ set $source "optional" true | toJson }}
+              {{- end }}
+              {{- end }}
         - name: tmp
           emptyDir: {}

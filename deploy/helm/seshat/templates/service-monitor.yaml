@@ -20,6 +20,7 @@ spec:
         # Prometheus dials IP addresses. All pods have the same certificate.
         serverName: {{ include "seshat.name" $ }}-0.{{ include "seshat.podDomain" $ }}
         ca:
-          secret: {name: {{ . | quote }}, key: ca.crt}
+          {{- $ca := include "seshat.ca" $ | fromYaml }}
+          {{ $ca.kind }}: {name: {{ $ca.name | quote }}, key: {{ $ca.key | quote }}}
       {{- end }}
 {{- end }}

@@ -81,6 +81,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: CLUSTER_STARTED
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-started, key: started, optional: true}}
             {{- include "seshat.operatorEnv" . | nindent 12 }}
             - name: SESHAT_CONFIG
               value: /etc/seshat/chart/seshat.toml
