@@ -6,6 +6,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <asio/basic_socket_acceptor.hpp>
 #include <asio/generic/stream_protocol.hpp>
 #include <asio/ip/tcp.hpp>
@@ -15,6 +16,7 @@
 #include <cerrno>
 #include <charconv>
 #include <cstdint>
+#include <iterator>
 #include <list>
 #include <utility>
 
@@ -34,6 +36,8 @@ constexpr Duration kAcceptErrorPause = std::chrono::milliseconds(100);
 constexpr Duration kNoRoomPause = std::chrono::milliseconds(5);
 // A handshake this old gives way to a new one when there are too many.
 constexpr Duration kEvictionAge = std::chrono::seconds(1);
+// So many handshakes in progress add one handshake_timeout to the time of each.
+constexpr Duration::rep kHandshakesPerTimeout = 200;
 
 std::unexpected<Error> CannotListen(const std::string& address, const asio::error_code& error) {
   return MakeError(ErrorCode::kIo,
@@ -146,6 +150,7 @@ class LoopListener final : public Listener {
   void AcceptAfter(Duration pause);
   bool MakeRoom();
   void Admit(Connection connection);
+  void AwaitTimeout(const ArrivalPointer& arrival);
   void CheckFirstByte(const ArrivalPointer& arrival);
   void OnStalled(const ArrivalPointer& arrival, std::string_view why);
   // Takes the connection out of arrivals_.
@@ -158,6 +163,7 @@ class LoopListener final : public Listener {
   Acceptor acceptor_{loop_.context()};
   asio::steady_timer pause_{loop_.context()};
   std::list<ArrivalPointer> arrivals_;  // oldest first
+  Duration::rep others_peak_ = 0;  // the most arrivals that a new one found, since there were none
 };
 
 LoopListener::~LoopListener() {
@@ -208,13 +214,24 @@ void LoopListener::Admit(Connection connection) {
   if (connection.addresses().remote.empty()) return;
   if (!options_.tls) return options_.on_connection(std::move(connection));
   const auto arrival = std::make_shared<Arrival>(loop_.context(), std::move(connection));
+  others_peak_ =
+      arrivals_.empty() ? 0 : std::max<Duration::rep>(others_peak_, std::ssize(arrivals_));
   arrival->place = arrivals_.insert(arrivals_.end(), arrival);
-  arrival->timeout.expires_after(options_.handshake_timeout);
-  arrival->timeout.async_wait([this, arrival](const asio::error_code&) {
+  AwaitTimeout(arrival);
+  CheckFirstByte(arrival);
+}
+
+// The handshakes of a burst share this thread, and often one thread of the client. They advance in
+// turns, so each takes as long as all together, and a fixed timeout would fail every one.
+void LoopListener::AwaitTimeout(const ArrivalPointer& arrival) {
+  const Duration timeout = options_.handshake_timeout;
+  arrival->timeout.expires_at(arrival->since + timeout +
+                              timeout / kHandshakesPerTimeout * others_peak_);
+  arrival->timeout.async_wait([this, arrival, peak = others_peak_](const asio::error_code&) {
     if (arrival->is_settled) return;
+    if (others_peak_ > peak) return AwaitTimeout(arrival);
     OnStalled(arrival, "the peer did not complete the TLS handshake in time");
   });
-  CheckFirstByte(arrival);
 }
 
 void LoopListener::CheckFirstByte(const ArrivalPointer& arrival) {

@@ -8,6 +8,7 @@ import os
 import pathlib
 import random
 import re
+import resource
 import shlex
 import signal
 import socket
@@ -412,13 +413,17 @@ def test_clients_need_no_certificate_if_so_configured_nor_on_the_unix_socket(tmp
 
 
 def test_a_pool_may_connect_long_before_its_handshakes(tmp_path, certificates):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with TlsCluster(tmp_path, certificates, count=1) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
         context = certificates.context(certificates.pair("app"))
         pool = [stack.enter_context(socket.create_connection(("127.0.0.1", node.client_port)))
-                for _ in range(400)]
+                for _ in range(3000)]
+        with socket.create_connection(("127.0.0.1", node.admin_port), 20 * PATIENCE) as alone:
+            assert alone.recv(1) == b""  # the timeout of a single handshake has passed
 
-        for connection in (pool[-1], pool[0]):
+        assert metric(node, "tls_handshakes_refused_total", 'port="client"') == 0
+        for connection in (pool[-1], *pool[::100]):
             with context.wrap_socket(connection, server_hostname="localhost") as encrypted:
                 encrypted.sendall(b"PING\r\n")
                 assert encrypted.recv(100) == b"+PONG\r\n"

@@ -30,7 +30,7 @@ struct ListenerOptions {
   PeerCertificate certificate = PeerCertificate::kNone;
   bool offers_http2 = false;
   std::string plain_text_refusal = {};  // sent to a peer that must use TLS and does not
-  Duration handshake_timeout = std::chrono::seconds(10);
+  Duration handshake_timeout = std::chrono::seconds(10);  // longer while many are in progress
   std::size_t handshakes_max = 256;
   // Optional: how many more than handshakes_max may be in progress now.
   std::function<std::size_t()> spare_descriptors = {};
