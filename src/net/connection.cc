@@ -371,6 +371,12 @@ bool Connection::HasPeerCertificate() const {
   return tls_ && SSL_get0_peer_certificate(tls_->ssl()) != nullptr;
 }
 
+bool Connection::HasServerCertificate(const std::string& host) const {
+  X509* const certificate = SSL_get0_peer_certificate(tls_->ssl());
+  return (X509_get_extension_flags(certificate) & EXFLAG_XKUSAGE) != 0 ||
+         NamesHost(*certificate, host);
+}
+
 IoResult Connection::Read(std::span<char> buffer) {
   return tls_ ? tls_->Read(buffer) : Receive(descriptor_, buffer);
 }

@@ -45,6 +45,12 @@ inline UnixMillis ExpiryOf(const X509& certificate) {
   return {::timegm(&parts) * 1000};
 }
 
+// Without alternative names, the common name counts as a host name.
+inline bool NamesHost(X509& certificate, const std::string& host) {
+  return X509_check_ip_asc(&certificate, host.c_str(), 0) == 1 ||
+         X509_check_host(&certificate, host.data(), host.size(), 0, nullptr) == 1;
+}
+
 inline std::uint64_t RandomNumber() {
   std::uint64_t number = 0;
   SESHAT_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(&number), sizeof number) == 1);

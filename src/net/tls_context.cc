@@ -124,6 +124,35 @@ Status UseAuthorities(const PemFile& file, const TlsCredentials& credentials) {
   return {};
 }
 
+// cert-manager writes the highest CA that it knows, which may be an intermediate one.
+// Pre: the chain to send is built, so that it is not cut off at such a CA.
+Status TrustIntermediates(const PemFile& file, TlsCredentials& credentials) {
+  SESHAT_TRY_ASSIGN(const auto authorities, ParseCertificates(file, credentials.ca_pem));
+  for (const CertificateHandle& authority : authorities) {
+    X509* const ca = authority.get();
+    const auto is_issuer = [ca](const CertificateHandle& other) {
+      return X509_check_issued(other.get(), ca) == X509_V_OK;
+    };
+    if (X509_check_ca(ca) == 0 || std::ranges::any_of(authorities, is_issuer)) continue;
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(credentials.openssl.get()),
+                         X509_V_FLAG_PARTIAL_CHAIN);
+    // OpenSSL checks neither the purpose nor the expiry of a TRUSTED CERTIFICATE.
+    if (X509_check_purpose(ca, X509_PURPOSE_SSL_SERVER, 1) <= 0 ||
+        X509_cmp_current_time(X509_get0_notAfter(ca)) <= 0) {
+      continue;
+    }
+    const BioHandle writer(BIO_new(BIO_s_mem()));
+    if (X509_add1_trust_object(ca, OBJ_nid2obj(NID_server_auth)) != 1 ||
+        PEM_write_bio_X509_AUX(writer.get(), ca) != 1) {
+      return file.Invalid(TakeOpenSslError());
+    }
+    std::string pem(BIO_ctrl_pending(writer.get()), '\0');
+    BIO_read(writer.get(), pem.data(), static_cast<int>(pem.size()));
+    credentials.trusted_intermediates_pem += pem;
+  }
+  return {};
+}
+
 Status UseKeyPair(const PemFiles& files, const TlsCredentials& credentials) {
   SSL_CTX* const context = credentials.openssl.get();
   SESHAT_TRY_ASSIGN(const auto chain,
@@ -178,8 +207,7 @@ Status VerifyNodeCertificate(const PemFiles& files, const std::string& host,
   for (int i = 1; i < root; ++i) {
     credentials.expiry = std::min(credentials.expiry, ExpiryOf(*sk_X509_value(chain, i)));
   }
-  credentials.names_host = X509_check_ip_asc(certificate, host.c_str(), 0) == 1 ||
-                           X509_check_host(certificate, host.data(), host.size(), 0, nullptr) == 1;
+  credentials.names_host = NamesHost(*certificate, host);
   if (!credentials.names_host) {
     credentials.warnings.push_back(
         fmt::format("the certificate in {} does not name {}, so other nodes cannot connect to this "
@@ -236,6 +264,7 @@ Result<bool> TlsContext::Reload() {
   next->openssl = NewOpenSslContext();
   SESHAT_TRY(UseAuthorities(files.ca, *next));
   if (has_certificate) SESHAT_TRY(UseKeyPair(files, *next));
+  SESHAT_TRY(TrustIntermediates(files.ca, *next));
   if (!host_.empty()) SESHAT_TRY(VerifyNodeCertificate(files, host_, *next));
   // Open connections would hide this mistake until the next restart of another node.
   if (current && current->names_host && !next->names_host) {

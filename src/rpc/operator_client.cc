@@ -62,7 +62,7 @@ Result<ControlOutcome> OutcomeOf(const grpc::Status& status, const grpc::ClientC
 std::shared_ptr<grpc::ChannelCredentials> CredentialsOf(const TlsContext* tls) {
   if (tls == nullptr || !tls->DialsWithTls()) return grpc::InsecureChannelCredentials();
   const std::shared_ptr<const TlsCredentials> files = tls->credentials();
-  return grpc::SslCredentials({.pem_root_certs = files->ca_pem,
+  return grpc::SslCredentials({.pem_root_certs = files->trusted_intermediates_pem + files->ca_pem,
                                .pem_private_key = files->key_pem,
                                .pem_cert_chain = files->certificate_pem});
 }

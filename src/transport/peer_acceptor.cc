@@ -218,12 +218,28 @@ Status InboundStream::HandleMessage(v1::PeerMessage& message) {
 Status InboundStream::HandleHello(const v1::Hello& hello) {
   hello_ = hello;
   SESHAT_TRY(CheckHello(local_, hello_));
+  SESHAT_TRY(CheckCertificate());
   FillChallenge(local_, hello_, UnpredictableBytes(kNonceBytes), challenge_);
   phase_ = Phase::kAwaitProof;
   v1::PeerMessage message;
   *message.mutable_challenge() = challenge_;
   WriteHandshake(std::move(message));
   return {};
+}
+
+Status InboundStream::CheckCertificate() const {
+  if (!connection_->IsTls()) return {};
+  std::string address = hello_.internal_address();
+  if (relay() != kNoNode) {  // the certificate is the relay's
+    const std::shared_ptr<const Neighbors> neighbors = context_->neighbors();
+    address = neighbors->contains(relay()) ? neighbors->at(relay()).address : "";
+  }
+  const std::string host = SplitHostPort(address).host;
+  if (connection_->connection().HasServerCertificate(host)) return {};
+  return MakeError(relay() == kNoNode ? ErrorCode::kPermissionDenied : ErrorCode::kUnavailable,
+                   fmt::format("the caller's certificate is not a node's: it has neither the "
+                               "extended key usage serverAuth nor the host name \"{}\"",
+                               host));
 }
 
 Status InboundStream::HandleProof(const v1::Proof& proof) {
@@ -279,8 +295,11 @@ void InboundStream::WriteHandshake(v1::PeerMessage message) {
 
 void InboundStream::Refuse(const Error& why) {
   const bool malformed = why.code() == ErrorCode::kCorruption;
-  (malformed ? context_->protocol_errors : context_->handshakes_refused).Increment();
-  context_->Report(LinkEvent::Kind::kRefusedInbound, NodeId(hello_.node_id()), why.message());
+  // That a third node cannot be reached is no fault of the one that asks for a relay.
+  if (hello_.relay_to() == 0 || why.code() != ErrorCode::kUnavailable) {
+    (malformed ? context_->protocol_errors : context_->handshakes_refused).Increment();
+    context_->Report(LinkEvent::Kind::kRefusedInbound, NodeId(hello_.node_id()), why.message());
+  }
   MutexLock lock(mutex_);
   open_ = false;
   v1::PeerMessage message;

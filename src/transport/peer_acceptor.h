@@ -66,6 +66,7 @@ class InboundStream final : public PeerConnectionHandler,
 
   Status HandleMessage(v1::PeerMessage& message);
   Status HandleHello(const v1::Hello& hello);
+  Status CheckCertificate() const;
   Status HandleProof(const v1::Proof& proof);
   // Gives the connection to a StreamRelay.
   Status HandOver();

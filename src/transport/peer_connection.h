@@ -71,6 +71,7 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
 
   // Pre: connected.
   int descriptor() const { return socket_->connection().descriptor(); }
+  const Connection& connection() const { return socket_->connection(); }
 
   void ResumeReading();
   // Pre: connected. True: the kernel has taken the whole message. False: OnWriteDone follows.

@@ -72,6 +72,9 @@ class Connection {
   bool IsTls() const { return tls_ != nullptr; }
   // The peer has presented a certificate, and it was verified.
   bool HasPeerCertificate() const;
+  // To OpenSSL, a certificate without an extended key usage is valid for every purpose. Such a one
+  // is a server's only if it names `host`. Pre: accepted with PeerCertificate::kNode.
+  bool HasServerCertificate(const std::string& host) const;
 
   // The result has bytes or an error, never both.
   IoResult Read(std::span<char> buffer);

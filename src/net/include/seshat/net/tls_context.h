@@ -21,6 +21,9 @@ struct TlsCredentials {
   std::string certificate_pem;  // empty for a client without a certificate; so is the key
   std::string key_pem;
   std::string ca_pem;
+  // For gRPC, which trusts an intermediate CA only if it is a TRUSTED CERTIFICATE: those whose
+  // issuer is not in ca_pem. They must precede ca_pem.
+  std::string trusted_intermediates_pem;
   std::shared_ptr<ssl_ctx_st> openssl;
 
   // For a node only.
