@@ -6,7 +6,7 @@ import pytest
 import redis
 from redis.sentinel import Sentinel
 
-from cluster import Cluster, wait_until
+from cluster import Cluster, run, wait_until
 from failover_clients import check_nothing_is_lost, wait_for_writes, writing
 from network import Network
 from tls_cluster import Certificates, TlsCluster
@@ -103,6 +103,19 @@ def test_clients_leave_a_master_that_is_removed(tmp_path):
             wait_for_writes(writers)
             check_nothing_is_lost(writers, other.client())
         assert len(other.client().sentinel_sentinels("mymaster")) == 1
+
+
+def test_the_handshake_fails_on_a_node_without_a_leader(tmp_path):
+    """Lettuce stays with the first Sentinel that answers its HELLO."""
+    with Cluster(tmp_path, count=2, extra=["--redis-mode", "sentinel"]) as own:
+        alone, other = own.nodes
+
+        def hello():
+            return run(["redis-cli", "-p", str(alone.client_port), "HELLO", "3"]).stdout
+        other.kill()
+        wait_until(lambda: hello().startswith("LOADING"), 5, "a refused handshake")
+        other.start()
+        wait_until(lambda: "proto" in hello(), 30, "an accepted handshake")
 
 
 def test_a_client_finds_the_next_master_over_tls(tmp_path):

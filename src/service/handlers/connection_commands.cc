@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "connection/admission.h"
+#include "events/sentinel_watch.h"
 #include "handlers/node_commands.h"
 #include "handlers/replication_report.h"
 #include "seshat/base/ascii_case.h"
@@ -77,6 +78,11 @@ Reply Hello(Session& session, Arguments arguments) {
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
         "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
         "protocol version at the same time");
+  }
+  // Lettuce asks the next Sentinel only if the handshake fails, and redis-py only after this code.
+  if (session.node->sentinel != nullptr && !session.has_sent_commands &&
+      session.node->sentinel->Look().is_down) {
+    return Reply::Error("LOADING this node knows no leader; ask another Sentinel");
   }
   if (name.has_value()) {
     if (Reply reply = SetClientName(*name, session); reply.IsError()) return reply;

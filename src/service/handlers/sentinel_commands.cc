@@ -30,7 +30,7 @@ Reply NoSuchMaster() {
   return Reply::Error("ERR No such master with that name");
 }
 
-// An error, not an answer with a flag: only then do all clients go on to the next Sentinel.
+// An error, not an answer with a flag: only then do clients go on to the next Sentinel. See HELLO.
 Reply NoMasterKnown() {
   return Reply::Error("NOQUORUM this node knows no leader; ask another Sentinel");
 }
