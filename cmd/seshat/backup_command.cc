@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "operator_commands.h"
+#include "output_paths.h"
 #include "seshat/offline/cluster_backup.h"
 #include "status_output.h"
 
@@ -44,7 +45,9 @@ CommandResult RunBackup(const OperatorClient& node, const std::filesystem::path&
 void AddBackupCommand(CLI::App& app) {
   CLI::App& backup = *app.add_subcommand("backup", "Take a consistent backup of a running cluster");
   const auto to = std::make_shared<std::filesystem::path>();
-  AddOption(backup, "--to", *to, "DIR", "the directory in which to create the backup")->required();
+  AddOption(backup, "--to", *to, "DIR", "the directory in which to create the backup")
+      ->required()
+      ->check(OutsideStoredData());
   SetOperatorAction(backup, [to](const OperatorClient& node, bool as_json) {
     return RunBackup(node, *to, as_json);
   });

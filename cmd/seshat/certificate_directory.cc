@@ -14,7 +14,9 @@
 #include <system_error>
 #include <utility>
 
+#include "output_paths.h"
 #include "seshat/base/try.h"
+#include "seshat/storage/identity_file.h"
 
 namespace seshat {
 namespace {
@@ -43,9 +45,10 @@ Result<std::string> ReadPem(const std::filesystem::path& file) {
   return std::string(std::istreambuf_iterator<char>(input), {});
 }
 
-// A running node never sees part of a file. A replaced file keeps its owner and its mode, so that
-// the node can still read it.
-Status ReplaceFile(const std::filesystem::path& file, const std::string& text, mode_t mode) {
+// Returns the name of a new file beside `file`. It has the owner and the mode of the file that it
+// will replace, so that the node can still read it.
+Result<std::string> StageFile(const std::filesystem::path& file, const std::string& text,
+                              mode_t mode) {
   std::string temporary = file.string() + ".XXXXXX";
   const int descriptor = ::mkostemp(temporary.data(), O_CLOEXEC);
   if (descriptor < 0) return FileError("write", file);
@@ -55,28 +58,35 @@ Status ReplaceFile(const std::filesystem::path& file, const std::string& text, m
       (!exists || ::fchown(descriptor, previous.st_uid, previous.st_gid) == 0) &&
       ::fchmod(descriptor, exists ? previous.st_mode & 0777 : mode) == 0 &&
       ::write(descriptor, text.data(), text.size()) == static_cast<ssize_t>(text.size()) &&
-      ::fsync(descriptor) == 0 && ::rename(temporary.c_str(), file.c_str()) == 0;
-  const Status status = is_written ? Status() : FileError("write", file);
+      ::fsync(descriptor) == 0;
+  Result<std::string> staged =
+      is_written ? Result<std::string>(temporary) : FileError("write", file);
   ::close(descriptor);
   if (!is_written) ::unlink(temporary.c_str());
-  return status;
+  return staged;
 }
 
+// Both files are written before either is replaced, so that a full disk leaves the old pair.
 Status WriteKeyPair(const KeyPair& pair, const std::filesystem::path& cert_file,
                     const std::filesystem::path& key_file) {
-  SESHAT_TRY(ReplaceFile(key_file, pair.key, 0600));
-  return ReplaceFile(cert_file, pair.certificate, 0644);
+  SESHAT_TRY_ASSIGN(const std::string key, StageFile(key_file, pair.key, 0600));
+  const Result<std::string> certificate = StageFile(cert_file, pair.certificate, 0644);
+  if (certificate && ::rename(key.c_str(), key_file.c_str()) == 0 &&
+      ::rename(certificate->c_str(), cert_file.c_str()) == 0) {
+    return SyncPath(cert_file.parent_path());
+  }
+  Status failure = certificate ? FileError("replace the key and", cert_file)
+                               : std::unexpected(certificate.error());
+  ::unlink(key.c_str());
+  if (certificate) ::unlink(certificate->c_str());
+  return failure;
 }
 
 }  // namespace
 
 Result<CertificateDirectory> CertificateDirectory::Open(std::filesystem::path path) {
+  SESHAT_TRY(MakeDataDirectory(path));
   std::error_code error;
-  std::filesystem::create_directories(path, error);
-  if (error) {
-    return MakeError(ErrorCode::kIo,
-                     fmt::format("cannot create {}: {}", path.string(), error.message()));
-  }
   CertificateDirectory directory;
   directory.path_ = std::move(path);
   const std::filesystem::path cert_file = directory.ca_cert_file();

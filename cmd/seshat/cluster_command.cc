@@ -460,11 +460,12 @@ void AddClusterCommand(CLI::App& app) {
       *app.add_subcommand("cluster", "Run several nodes on this machine in the foreground");
   const auto options = std::make_shared<ClusterOptions>();
   const auto add = [&](const char* name, auto& value, const char* help) {
-    cluster.add_option(name, value, help)->capture_default_str();
+    return cluster.add_option(name, value, help)->capture_default_str();
   };
   add("--nodes", options->nodes, "the number of nodes, 1 to 7");
   cluster.add_option("--shards", options->shards, "split until the cluster has this many shards");
-  add("--data-dir", options->data_dir, "the directory for node-1, node-2, and so on");
+  add("--data-dir", options->data_dir, "the directory for node-1, node-2, and so on")
+      ->check(LocalPath("DIR"));
   add("--client-port", options->client_port, "the Redis port of node 1; node 2 uses the next");
   add("--internal-port", options->internal_port, "the gRPC port of node 1; node 2 uses the next");
   add("--admin-port", options->admin_port, "the HTTP port of node 1; node 2 uses the next");

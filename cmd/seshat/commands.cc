@@ -7,6 +7,8 @@
 #include <string_view>
 #include <utility>
 
+#include "seshat/base/setting_text.h"
+
 namespace seshat {
 namespace {
 
@@ -41,6 +43,17 @@ void SetAction(CLI::App& command, std::function<CommandResult()> action) {
     fmt::print(stderr, "{}: {}\n", FullName(command), result.error().message);
     throw CLI::RuntimeError(result.error().status);
   });
+}
+
+CLI::Validator LocalPath(const std::string& hint) {
+  if (hint.ends_with("DIR")) {
+    return Allow("a directory on this machine, not a URL or a stream", [](const std::string& text) {
+      return !text.empty() && text != "-" && !HasUrlScheme(text);
+    });
+  }
+  if (hint != "F" && hint != "FILE") return {};
+  return Allow("a file on this machine, not a URL",
+               [](const std::string& text) { return !HasUrlScheme(text); });
 }
 
 CLI::Validator Allow(const std::string& allowed, std::function<bool(const std::string&)> is_valid) {

@@ -49,11 +49,14 @@ std::unexpected<CommandFailure> Fail(int exit_status, std::string message);
 // after the command's name. The exit status reaches main as a CLI::RuntimeError.
 void SetAction(CLI::App& command, std::function<CommandResult()> action);
 
-// `hint` stands for the value in the help text.
+// Rejects a URL if `hint` stands for a path: F, FILE or ...DIR. Rejects "" and "-" as a directory.
+CLI::Validator LocalPath(const std::string& hint);
+
+// `hint` stands for the value in the help text, and tells LocalPath what to check.
 template <typename Value>
 CLI::Option* AddOption(CLI::App& command, const std::string& name, Value& value,
                        const std::string& hint, const std::string& help) {
-  return command.add_option(name, value, help)->option_text(hint);
+  return command.add_option(name, value, help)->option_text(hint)->check(LocalPath(hint));
 }
 
 // Rejects a value unless `is_valid`, with the message "VALUE: allowed: `allowed`".

@@ -16,6 +16,7 @@
 #include <system_error>
 
 #include "commands.h"
+#include "output_paths.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/node/redis_import.h"
@@ -84,9 +85,11 @@ Status CreateNewFile(const std::string& file, std::string_view content, mode_t m
   is_written = is_written && ::fsync(descriptor) == 0;
   const int error = errno;
   if (descriptor >= 0) ::close(descriptor);
-  if (is_written) return {};
-  if (descriptor >= 0) ::unlink(file.c_str());
-  return MakeError(ErrorCode::kIo, fmt::format("cannot write {}: {}", file, std::strerror(error)));
+  Status done = is_written ? SyncPath(std::filesystem::path(file).parent_path())
+                           : MakeError(ErrorCode::kIo, fmt::format("cannot write {}: {}", file,
+                                                                   std::strerror(error)));
+  if (!done && descriptor >= 0) ::unlink(file.c_str());
+  return done;
 }
 
 Status WriteImportedToml(const std::string& output, const std::string& toml) {

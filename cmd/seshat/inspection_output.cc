@@ -282,7 +282,7 @@ std::string ToTable(const SnapshotsInspection& inspection, bool is_verified) {
   std::string text;
   const Lines out(text);
   AddSnapshots(inspection.snapshots, out);
-  if (is_verified || !inspection.damage.empty()) {
+  if ((is_verified && !inspection.snapshots.empty()) || !inspection.damage.empty()) {
     AddVerdict(inspection.damage, "No damage found: all files were read and match METADATA.", out);
   }
   return text;

@@ -1,10 +1,13 @@
 // The `seshat` program: parses the command line, which runs one of the subcommands.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "build_commit.h"
@@ -68,7 +71,25 @@ int Main(std::vector<std::string> arguments) {
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() != 0 && ExplainMissingSubcommand(app)) return kExitUsage;
     return app.exit(error) == 0 ? 0 : kExitUsage;
+  } catch (const std::system_error& error) {  // fmt::print throws it if a write fails
+    std::fprintf(stderr, "seshat: %s\n", error.what());
+    return kExitFailure;
   }
+}
+
+// Otherwise a data file could take the number of a closed stream, and receive its output.
+// Writes to a closed standard output still fail.
+void OccupyClosedStreams() {
+  for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+    if (::fcntl(stream, F_GETFD) >= 0) continue;
+    ::open("/dev/null", stream == STDERR_FILENO ? O_WRONLY : O_RDONLY);
+  }
+}
+
+int CheckOutput(int status) {
+  if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return status;
+  std::fputs("seshat: cannot write to standard output; changes already made remain\n", stderr);
+  return status == 0 ? kExitFailure : status;
 }
 
 }  // namespace
@@ -77,5 +98,6 @@ int Main(std::vector<std::string> arguments) {
 int main(int argc, char** argv) {
   // Data, snapshots, backups and logs are private, including the files that RocksDB creates.
   ::umask(S_IRWXG | S_IRWXO);
-  return seshat::Main({argv + 1, argv + argc});
+  seshat::OccupyClosedStreams();
+  return seshat::CheckOutput(seshat::Main({argv + 1, argv + argc}));
 }

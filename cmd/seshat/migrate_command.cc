@@ -6,6 +6,7 @@
 
 #include "commands.h"
 #include "inspection_output.h"
+#include "output_paths.h"
 #include "seshat/base/try.h"
 #include "seshat/offline/migration.h"
 
@@ -58,7 +59,7 @@ void AddMigrateCommand(CLI::App& app) {
   CLI::Option* const to =
       AddOption(migrate, "--to", flags->to, "DIR", "a new directory for the converted snapshot");
   snapshot->excludes("--data-dir")->needs(to);
-  to->needs(snapshot);
+  to->needs(snapshot)->check(OutsideStoredData());
   SetAction(migrate, [flags] { return RunMigrate(*flags); });
 }
 

@@ -1,6 +1,7 @@
 // `seshat node list|add|remove|drain|replace`: may be sent to any node of the cluster.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <memory>
@@ -31,16 +32,23 @@ OperatorClient WatchFrom(const OperatorClient& asked, std::uint64_t leaving) {
   return asked;
 }
 
-// Polls until `is_done` holds for `node`.
-Result<OperatorAnswer> AwaitMember(const OperatorClient& asked, std::uint64_t node,
-                                   bool (*is_done)(const v1::StatusReport&, std::uint64_t)) {
-  return AwaitChange(asked, [&](const v1::StatusReport& status) {
-    return is_done(status, node) ? std::nullopt : std::optional(ProgressOf(asked, status, node));
-  });
+// A node that lags may not list a member yet, so absence from the list proves nothing.
+bool IsGone(const v1::StatusReport& status, std::uint64_t node) {
+  return std::ranges::count(status.removed_nodes(), node) > 0;
 }
 
-bool IsGone(const v1::StatusReport& status, std::uint64_t node) {
-  return FindMember(status, node) == nullptr;
+// Polls until `is_done` holds for `node`. Fails if the node is removed instead.
+Result<OperatorAnswer> AwaitMember(const OperatorClient& asked, std::uint64_t node,
+                                   bool (*is_done)(const v1::StatusReport&, std::uint64_t)) {
+  bool has_succeeded = false;
+  Result<OperatorAnswer> answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
+    has_succeeded = is_done(status, node);
+    return has_succeeded || IsGone(status, node) ? std::nullopt
+                                                 : std::optional(ProgressOf(asked, status, node));
+  });
+  if (!answer || has_succeeded) return answer;
+  return OperatorAnswer{ControlOutcome::kFailed,
+                        fmt::format("node {} was removed before it joined", node)};
 }
 
 // The command that starts a node that was added.
@@ -125,7 +133,7 @@ CommandResult RunNodeReplace(const OperatorClient& asked, const NodeFlags& flags
                  HowToJoin(asked, flags.by));
     }
     answer = AwaitMember(watched, flags.by, IsVoter);
-    if (answer) answer = AwaitMember(watched, flags.node, IsGone);
+    if (IsDone(answer)) answer = AwaitMember(watched, flags.node, IsGone);
   }
   return PrintAnswer(
       answer, fmt::format("node {} has taken the place of node {}", flags.by, flags.node), to_json);

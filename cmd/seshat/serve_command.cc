@@ -210,7 +210,9 @@ void AddServeCommand(CLI::App& app) {
     if (field.is_switch) {
       serve.add_flag_callback(flag, [&value] { value = "yes"; }, help);
     } else {
-      AddOption(serve, flag, value, std::string(field.hint), help)
+      // LoadNodeConfig checks the value.
+      serve.add_option(flag, value, help)
+          ->option_text(std::string(field.hint))
           ->multi_option_policy(CLI::MultiOptionPolicy::TakeLast);
     }
   }

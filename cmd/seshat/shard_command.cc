@@ -7,6 +7,7 @@
 
 #include "member_progress.h"
 #include "operator_commands.h"
+#include "seshat/node/slot_list.h"
 #include "status_output.h"
 
 namespace seshat {
@@ -20,18 +21,34 @@ struct ShardFlags {
   std::uint64_t to = 0;
 };
 
+// A node that has restarted may not know the move yet, so the absence of a move proves nothing.
+bool ShowsMovedSlots(const ShardFlags& flags, const v1::ShardReport& source,
+                     const v1::ShardReport& target) {
+  if (flags.slots.empty()) {
+    return target.slot_count() > 0 && (flags.to_shard == 0 || source.slot_count() == 0);
+  }
+  const auto wanted = ParseSlots(flags.slots);
+  const auto held = ParseSlots(target.slots());
+  return wanted && held && held->Contains(*wanted);
+}
+
 // Shows the progress of the move that was answered, and then where the shard `target` is.
 CommandResult FollowMove(const OperatorClient& asked, Result<OperatorAnswer> answer,
-                         std::uint64_t source, std::uint64_t target, bool as_json,
-                         std::uint64_t move, std::uint64_t to_node = 0) {
+                         const ShardFlags& flags, std::uint64_t target, bool as_json,
+                         std::uint64_t move) {
+  const std::uint64_t source = flags.shard;
   bool is_canceled = false;
+  v1::ShardReport origin;
   v1::ShardReport result;
   if (IsDone(answer)) {
     answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
       std::optional<ChangeProgress> progress;
+      origin.Clear();
+      result.Clear();
       for (const v1::ShardReport& shard : status.shards()) {
         if (shard.shard_id() == target) result = shard;
         if (shard.shard_id() != source) continue;
+        origin = shard;
         is_canceled = move != 0 && shard.canceled_move_id() == move;
         if (is_canceled) break;
         if (source == target && AreReplicasMoving(shard)) {
@@ -44,8 +61,12 @@ CommandResult FollowMove(const OperatorClient& asked, Result<OperatorAnswer> ans
     });
   }
   if (IsDone(answer) && is_canceled) *answer = {ControlOutcome::kFailed, "the move was canceled"};
-  if (IsDone(answer) && to_node != 0 &&
-      std::count(result.replicas().begin(), result.replicas().end(), to_node) == 0) {
+  if (IsDone(answer) && source != target && !ShowsMovedSlots(flags, origin, result)) {
+    *answer = {ControlOutcome::kUnknown,
+               "the node does not show the slots as moved: see `seshat shard list`"};
+  }
+  if (IsDone(answer) && flags.to != 0 &&
+      std::count(result.replicas().begin(), result.replicas().end(), flags.to) == 0) {
     answer->outcome = ControlOutcome::kFailed;
     answer->problem =
         fmt::format("the cluster has put shard {} on nodes {} instead: see `seshat status`", target,
@@ -69,7 +90,7 @@ CommandResult RunSlotMove(const OperatorClient& asked, const ShardFlags& flags, 
   v1::MoveSlotsResponse response;
   const auto answer =
       SendInTurn(Idempotent::kNo, [&] { return asked.MoveSlots(request, response); });
-  return FollowMove(asked, answer, flags.shard, flags.to_shard, as_json, response.move_id());
+  return FollowMove(asked, answer, flags, flags.to_shard, as_json, response.move_id());
 }
 
 CommandResult RunShardCancel(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
@@ -116,7 +137,7 @@ CommandResult RunShardSplit(const OperatorClient& asked, const ShardFlags& flags
   v1::SplitShardResponse response;
   const auto answer =
       SendInTurn(Idempotent::kNo, [&] { return asked.SplitShard(request, response); });
-  return FollowMove(asked, answer, flags.shard, response.shard_id(), as_json, response.move_id());
+  return FollowMove(asked, answer, flags, response.shard_id(), as_json, response.move_id());
 }
 
 CommandResult RunShardMove(const OperatorClient& asked, const ShardFlags& flags, bool as_json) {
@@ -129,7 +150,7 @@ CommandResult RunShardMove(const OperatorClient& asked, const ShardFlags& flags,
   request.set_from_node(flags.from);
   request.set_to_node(flags.to);
   return FollowMove(asked, SendInTurn(Idempotent::kNo, [&] { return asked.Change(request); }),
-                    flags.shard, flags.shard, as_json, /*move=*/0, flags.to);
+                    flags, flags.shard, as_json, /*move=*/0);
 }
 
 }  // namespace

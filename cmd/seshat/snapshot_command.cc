@@ -9,6 +9,7 @@
 
 #include "inspection_output.h"
 #include "operator_commands.h"
+#include "output_paths.h"
 #include "seshat/admin/operator_output.h"
 #include "seshat/base/try.h"
 #include "seshat/offline/snapshot_restore.h"
@@ -67,7 +68,11 @@ CommandResult PrintSnapshots(const Result<SnapshotsInspection>& inspection, bool
                              bool is_verified) {
   if (!inspection) return Fail(kExitUsage, inspection.error().message());
   fmt::print("{}", as_json ? ToJson(*inspection, is_verified) : ToTable(*inspection, is_verified));
-  return inspection->damage.empty() ? 0 : kExitFailure;
+  if (!inspection->damage.empty()) return kExitFailure;
+  if (is_verified && inspection->snapshots.empty()) {
+    return Fail(kExitFailure, "the directory has no snapshot to verify");
+  }
+  return 0;
 }
 
 void PrintRestored(const RestoreOptions& options, const RestoredDirectory& restored) {
@@ -117,6 +122,7 @@ void AddRestoreCommand(CLI::App& snapshot) {
       ->required();
   AddOption(restore, "--data-dir", options.data_dir, "DIR",
             "the node's data directory, empty or new")
+      ->check(OutsideStoredData())
       ->required();
   AddOption(restore, "--node-id", flags->node_id, "N", "the id of the node; default: 1")
       ->check(IdOf("node"));

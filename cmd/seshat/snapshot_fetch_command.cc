@@ -11,8 +11,11 @@
 #include <utility>
 
 #include "operator_commands.h"
+#include "output_paths.h"
 #include "seshat/base/try.h"
 #include "seshat/node/retry.h"
+#include "seshat/offline/directory_inspection.h"
+#include "seshat/storage/identity_file.h"
 #include "seshat/v1/snapshots.pb.h"
 
 namespace seshat {
@@ -31,13 +34,17 @@ std::unexpected<Error> FileError(const fs::path& path, int error) {
   return MakeError(ErrorCode::kIo, fmt::format("{}: {}", path.string(), std::strerror(error)));
 }
 
-Status Sync(const fs::path& path) {
-  const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  const bool is_synced = descriptor >= 0 && ::fsync(descriptor) == 0;
-  const int error = errno;
-  if (descriptor >= 0) ::close(descriptor);
-  if (!is_synced) return FileError(path, error);
-  return {};
+// A crash may have left holes in a copy that was resumed, and the node's files may be damaged.
+Status VerifyCopy(const fs::path& copy) {
+  SESHAT_TRY_ASSIGN(const SnapshotsInspection found, VerifySnapshots(copy, ""));
+  if (found.damage.empty() && !found.snapshots.empty()) return {};
+  // The name no longer looks like that of a snapshot, nor like a copy to resume.
+  const fs::path aside = copy.parent_path() / ("damaged-" + copy.filename().string());
+  std::error_code error;
+  fs::rename(copy, aside, error);
+  return MakeError(ErrorCode::kCorruption,
+                   fmt::format("the copy is damaged: {}\nDelete {}, and fetch again.",
+                               fmt::join(found.damage, "; "), (error ? copy : aside).string()));
 }
 
 // A copy that grows: NAME.partial, and NAME once it is whole.
@@ -48,13 +55,12 @@ class SnapshotCopy {
   // What to ask for next: `name`, or what was broken off before, from its end on.
   Result<v1::ReadSnapshotRequest> Next(const std::string& name) {
     std::error_code error;
-    fs::create_directories(parent_, error);
-    if (error) return FileError(parent_, error.value());
+    SESHAT_TRY(MakeDataDirectory(parent_));
     v1::ReadSnapshotRequest request;
     request.set_name(name);
     for (const fs::directory_entry& entry : fs::directory_iterator(parent_, error)) {
       const std::string folder = entry.path().filename().string();
-      if (!folder.ends_with(kPartial)) continue;
+      if (!folder.starts_with("snapshot-") || !folder.ends_with(kPartial)) continue;
       const std::string begun = folder.substr(0, folder.size() - kPartial.size());
       if (name.empty() || name == begun) request.set_name(begun);
     }
@@ -79,6 +85,12 @@ class SnapshotCopy {
       return MakeError(ErrorCode::kCorruption, "the node sent a file with a path in its name");
     }
     std::error_code error;
+    if (fs::exists(parent_ / name_, error)) {
+      return MakeError(
+          ErrorCode::kFailedPrecondition,
+          fmt::format("{} already exists; `seshat snapshot create` takes a newer snapshot",
+                      (parent_ / name_).string()));
+    }
     fs::create_directory(folder, error);
     const fs::path file = folder / chunk.file();
     const int descriptor = ::open(file.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -102,13 +114,13 @@ class SnapshotCopy {
     const fs::path partial = parent_ / (name_ + std::string(kPartial));
     std::error_code error;
     for (const fs::directory_entry& entry : fs::directory_iterator(partial, error)) {
-      SESHAT_TRY(Sync(entry.path()));
+      SESHAT_TRY(SyncPath(entry.path()));
     }
-    SESHAT_TRY(Sync(partial));
+    SESHAT_TRY(SyncPath(partial));
     fs::path whole = parent_ / name_;
     fs::rename(partial, whole, error);
     if (error) return FileError(whole, error.value());
-    SESHAT_TRY(Sync(parent_));
+    SESHAT_TRY(SyncPath(parent_));
     return whole;
   }
 
@@ -154,10 +166,12 @@ CommandResult RunSnapshotFetch(const OperatorClient& node, const FetchFlags& fla
   if (!copied) {
     const Error& why = copied.error();
     if (why.code() == ErrorCode::kPermissionDenied) return Fail(kExitUsage, why.message());
+    if (why.code() == ErrorCode::kFailedPrecondition) return Fail(kExitFailure, why.message());
     return Fail(why.code() == ErrorCode::kUnavailable ? kExitUsage : kExitFailure,
                 why.message() + "\nRun the same command again to resume.");
   }
   SESHAT_TRY(CheckOneShard(node));  // the node may not have answered before
+  SESHAT_TRY(VerifyCopy(*copied));
   fmt::print("{}\n", copied->string());
   return 0;
 }
@@ -170,7 +184,8 @@ void AddSnapshotFetchCommand(CLI::App& snapshot) {
   const auto flags = std::make_shared<FetchFlags>();
   AddOption(fetch, "name", flags->name, "NAME", "the snapshot to copy; default: the newest");
   AddOption(fetch, "--to", flags->to, "DIR", "the directory in which to create the copy")
-      ->required();
+      ->required()
+      ->check(OutsideStoredData());
   SetOperatorAction(
       fetch, [flags](const OperatorClient& node, bool) { return RunSnapshotFetch(node, *flags); });
 }

@@ -1,6 +1,7 @@
 #include "seshat/base/setting_text.h"
 
 #include <algorithm>
+#include <cctype>
 #include <cstddef>
 #include <limits>
 #include <span>
@@ -120,6 +121,15 @@ std::optional<bool> ParseYesNo(std::string_view text) {
   if (is("yes", "on", "true", "1")) return true;
   if (is("no", "off", "false", "0")) return false;
   return std::nullopt;
+}
+
+bool HasUrlScheme(std::string_view text) {
+  text = TrimBlanks(text);
+  const std::size_t end = text.find("://");
+  return end != std::string_view::npos && end > 0 &&
+         std::ranges::all_of(text.substr(0, end), [](unsigned char c) {
+           return std::isalnum(c) != 0 || c == '+' || c == '-' || c == '.' || c == ':';
+         });
 }
 
 }  // namespace seshat

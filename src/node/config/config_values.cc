@@ -32,6 +32,12 @@ Status StoreText(std::string_view text, std::string_view allowed, std::string& t
   return {};
 }
 
+Status StorePath(std::string_view text, std::string_view allowed, std::string& target) {
+  if (HasUrlScheme(text))
+    return InvalidValue(fmt::format("{} on this machine, not a URL", allowed));
+  return StoreText(text, allowed, target);
+}
+
 Status StoreUrl(std::string_view text, std::string& target) {
   text = TrimBlanks(text);
   if (!IsHttpUrl(text)) return InvalidValue("http://HOST:PORT, https://HOST:PORT");

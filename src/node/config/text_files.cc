@@ -13,12 +13,15 @@
 #include <utility>
 
 #include "config/config_values.h"
+#include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
 
 namespace seshat {
 
 Result<std::string> ReadWholeFile(const std::string& file) {
   constexpr std::size_t kFileBytesMax = 1 << 20;
+  if (HasUrlScheme(file))
+    return InvalidValue(file + ": allowed: a file on this machine, not a URL");
   const int descriptor = ::open(file.c_str(), O_RDONLY | O_CLOEXEC);
   if (descriptor < 0) {
     return MakeError(ErrorCode::kIo, fmt::format("cannot read {}: {}", file, std::strerror(errno)));

@@ -34,6 +34,16 @@ bool MayPrecedeIdentity(const std::string& name) {
   return name.starts_with("IDENTITY") || std::ranges::count(kNames, name) > 0;
 }
 
+bool IsUnusedDirectory(const std::filesystem::path& path) {
+  if (path.filename() == "lost+found") return true;
+  std::error_code error;
+  std::filesystem::directory_iterator entry(path, error);
+  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
+    if (entry->path().filename() != "lost+found") return false;
+  }
+  return !error;
+}
+
 Status CheckFormatOfRows(const StateView& rows, const std::filesystem::path& path,
                          std::string_view advice) {
   if (HasFormat1(rows)) {
@@ -98,11 +108,15 @@ Status CheckDataDirectory(const std::filesystem::path& data_dir) {
     return MakeError(ErrorCode::kIo, fmt::format("data_dir = \"{}\" cannot be written: {}",
                                                  data_dir.string(), std::strerror(errno)));
   }
-  if (std::filesystem::exists(data_dir / "IDENTITY", error)) return {};
+  // Opening the storage deletes leftovers, so the directory must be known to be ours before that.
+  // Other programs have files named IDENTITY too. The first file of a node is LOCK.
+  SESHAT_TRY_ASSIGN(const auto identity, ReadIdentity(data_dir));
+  if (identity) return {};
+  const bool has_lock = std::filesystem::exists(data_dir / "LOCK", error);
   std::filesystem::directory_iterator entry(data_dir, error);
   for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
     const std::string name = entry->path().filename().string();
-    if (MayPrecedeIdentity(name)) continue;
+    if (MayPrecedeIdentity(name) && (has_lock || IsUnusedDirectory(entry->path()))) continue;
     return Refuse(fmt::format(
         "data_dir = \"{}\" is not Seshat's: it holds \"{}\" and no IDENTITY; allowed: an empty "
         "directory, or one that a node has used",

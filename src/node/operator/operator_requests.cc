@@ -21,6 +21,7 @@
 #include "seshat/cluster/zone_map.h"
 #include "seshat/node/node_config.h"
 #include "seshat/node/retry.h"
+#include "seshat/node/slot_list.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -30,26 +31,6 @@ template <typename... Arguments>
 std::unexpected<Error> BadRequest(fmt::format_string<Arguments...> format, Arguments&&... values) {
   return MakeError(ErrorCode::kInvalidArgument,
                    fmt::format(format, std::forward<Arguments>(values)...));
-}
-
-Result<SlotSet> ParseSlots(std::string_view text) {
-  SlotSet slots;
-  for (std::size_t at = 0; at <= text.size();) {
-    const std::string_view range = text.substr(at, text.find(',', at) - at);
-    at += range.size() + 1;
-    const std::size_t dash = range.find('-');
-    const auto first = ParseNumber(range.substr(0, dash), 0, kSlotCount - 1);
-    const auto last = dash == std::string_view::npos
-                          ? first
-                          : ParseNumber(range.substr(dash + 1), 0, kSlotCount - 1);
-    if (!first || !last || *first > *last) {
-      return BadRequest("slots \"{:.64}\": allowed: 0 to {}, written as 0-99,120", text,
-                        kSlotCount - 1);
-    }
-    slots.Add(
-        SlotRange{Slot(static_cast<Slot::Value>(*first)), Slot(static_cast<Slot::Value>(*last))});
-  }
-  return slots;
 }
 
 Result<std::vector<NodeId>> EmptiestNodes(const ClusterState& state, std::size_t replicas,
@@ -155,6 +136,26 @@ SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeper
 }
 
 }  // namespace
+
+Result<SlotSet> ParseSlots(std::string_view text) {
+  SlotSet slots;
+  for (std::size_t at = 0; at <= text.size();) {
+    const std::string_view range = text.substr(at, text.find(',', at) - at);
+    at += range.size() + 1;
+    const std::size_t dash = range.find('-');
+    const auto first = ParseNumber(range.substr(0, dash), 0, kSlotCount - 1);
+    const auto last = dash == std::string_view::npos
+                          ? first
+                          : ParseNumber(range.substr(dash + 1), 0, kSlotCount - 1);
+    if (!first || !last || *first > *last) {
+      return BadRequest("slots \"{:.64}\": allowed: 0 to {}, written as 0-99,120", text,
+                        kSlotCount - 1);
+    }
+    slots.Add(
+        SlotRange{Slot(static_cast<Slot::Value>(*first)), Slot(static_cast<Slot::Value>(*last))});
+  }
+  return slots;
+}
 
 Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeId)>& is_reachable) {
   const auto reachable = std::ranges::count_if(shard.replicas, is_reachable);

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <limits>
+#include <string>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -12,6 +13,21 @@
 #include "seshat/base/try.h"
 
 namespace seshat {
+namespace {
+
+// A run creates LOCK first and removes it last, and never gives its data an identity.
+Status CheckIsScratch(const std::filesystem::path& folder) {
+  SESHAT_TRY_ASSIGN(std::vector<std::string> names, ListFolder(folder));
+  if (std::erase(names, "LOCK") > 0) std::erase(names, "data");
+  std::error_code unknown;
+  if (names.empty() && !std::filesystem::exists(folder / "data" / "IDENTITY", unknown)) return {};
+  return MakeError(
+      ErrorCode::kFailedPrecondition,
+      fmt::format("{} is needed for temporary files, but has other files: move it away",
+                  folder.string()));
+}
+
+}  // namespace
 
 ScratchDirectory::ScratchDirectory(std::filesystem::path folder, DirectoryLock lock)
     : folder_(std::move(folder)), lock_(std::make_unique<DirectoryLock>(std::move(lock))) {}
@@ -26,6 +42,7 @@ ScratchDirectory::~ScratchDirectory() {
 Result<std::unique_ptr<ScratchDirectory>> ScratchDirectory::Make(
     const std::filesystem::path& folder) {
   SESHAT_TRY(MakeFolder(folder));
+  SESHAT_TRY(CheckIsScratch(folder));
   Result<DirectoryLock> lock = DirectoryLock::Take(folder);
   if (!lock && lock.error().code() == ErrorCode::kFailedPrecondition) {
     return MakeError(

@@ -22,4 +22,7 @@ std::optional<std::uint64_t> ParseDurationIn(std::chrono::microseconds unit, std
 // yes, no, on, off, true, false, 1, 0.
 std::optional<bool> ParseYesNo(std::string_view text);
 
+// Whether it begins with "SCHEME://". The system would take that for a relative path.
+bool HasUrlScheme(std::string_view text);
+
 }  // namespace seshat

@@ -16,7 +16,7 @@ class DirectoryLock;
 class ScratchDirectory {
  public:
   // Removes what a process that died has left in `folder`.
-  // Errors: kFailedPrecondition: another process uses it; kIo.
+  // Errors: kFailedPrecondition: another process uses it, or it has other files; kIo.
   static Result<std::unique_ptr<ScratchDirectory>> Make(const std::filesystem::path& folder);
   ~ScratchDirectory();
   ScratchDirectory(const ScratchDirectory&) = delete;

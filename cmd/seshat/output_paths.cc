@@ -1,0 +1,50 @@
+#include "output_paths.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <string>
+#include <system_error>
+
+namespace seshat {
+namespace {
+
+bool HoldsStoredData(const std::filesystem::path& directory) {
+  std::error_code unknown;
+  const std::filesystem::path name = directory.filename();
+  if (exists(directory / "METADATA", unknown) && exists(directory / "CURRENT", unknown))
+    return true;
+  return (name == "rocksdb" || name == "snapshots" || name == "incoming") &&
+         exists(directory.parent_path() / "IDENTITY", unknown);
+}
+
+}  // namespace
+
+CLI::Validator OutsideStoredData() {
+  const auto check = [](const std::string& text) {
+    std::error_code unknown;  // writing reports it
+    for (auto path = weakly_canonical(std::filesystem::absolute(text, unknown), unknown);
+         path.has_relative_path(); path = path.parent_path()) {
+      if (!HoldsStoredData(path)) continue;
+      return fmt::format("{} belongs to a node, snapshot or backup; choose a place outside it",
+                         path.string());
+    }
+    return std::string();
+  };
+  return {check, ""};
+}
+
+Status SyncPath(const std::filesystem::path& path) {
+  const char* const name = path.empty() ? "." : path.c_str();
+  const int descriptor = ::open(name, O_RDONLY | O_CLOEXEC);
+  const bool is_synced = descriptor >= 0 && ::fsync(descriptor) == 0;
+  const int error = errno;
+  if (descriptor >= 0) ::close(descriptor);
+  if (is_synced) return {};
+  return MakeError(ErrorCode::kIo, fmt::format("cannot sync {}: {}", name, std::strerror(error)));
+}
+
+}  // namespace seshat

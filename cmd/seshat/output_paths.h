@@ -1,0 +1,17 @@
+// What the commands share that write files: where they may write, and making the result durable.
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <filesystem>
+
+#include "seshat/base/error.h"
+
+namespace seshat {
+
+// Rejects a path in a snapshot or backup, or in a directory whose files a node deletes.
+CLI::Validator OutsideStoredData();
+
+// Syncs a file, or the names in a directory. An empty path is the current directory. Errors: kIo.
+Status SyncPath(const std::filesystem::path& path);
+
+}  // namespace seshat
