@@ -11,7 +11,8 @@ seshat_layer(commands
     command_table.cc geo_commands.cc hash_commands.cc hash_field_ttl_commands.cc
     hyperloglog_commands.cc key_commands.cc key_events.cc list_commands.cc revision_commands.cc
     set_commands.cc sort_commands.cc sorted_set_algebra.cc sorted_set_commands.cc stream_commands.cc
-    stream_group_commands.cc string_commands.cc string_condition.cc value_types.cc expiry_hold.cc
+    stream_group_commands.cc stream_references.cc string_commands.cc string_condition.cc
+    value_types.cc expiry_hold.cc
   PUBLIC seshat::types
   PRIVATE fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

@@ -38,6 +38,7 @@ std::span<const CommandSpec> SortedSetAlgebraCommands();
 std::span<const CommandSpec> SortedSetCommands();
 std::span<const CommandSpec> StreamCommands();
 std::span<const CommandSpec> StreamGroupCommands();
+std::span<const CommandSpec> StreamReferenceCommands();
 std::span<const CommandSpec> StringCommands();
 
 }  // namespace seshat

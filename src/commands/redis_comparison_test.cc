@@ -177,8 +177,9 @@ bool IsOnlyInValkey(const Words& call) {
 }
 
 bool IsAfterRedis74(const Words& call) {
-  return IsOnlyInValkey(call) || HasAny(call, {"delex", "digest", "hgetdel", "hgetex", "hsetex",
-                                               "msetex", "ifeq", "ifne", "ifdeq", "ifdne"});
+  return IsOnlyInValkey(call) ||
+         HasAny(call, {"delex", "digest", "hgetdel", "hgetex", "hsetex", "msetex", "ifeq", "ifne",
+                       "ifdeq", "ifdne", "xackdel", "xdelex", "xnack"});
 }
 
 // HEXPIRE and its variants take their arguments as in Redis 8. Redis 7.4 wants one order, and has
@@ -860,7 +861,8 @@ TEST_F(RedisComparisonTest, TheDocumentedFactsAgree) {
     EXPECT_EQ(ToText(ours), ToText(theirs)) << spec.full_name;
   };
   for (const CommandSpec* spec : DataCommandTable().commands()) {
-    const bool has_later_options = spec->full_name == "set" || spec->full_name == "zscan";
+    const bool has_later_options =
+        IsAny(std::string(spec->full_name), {"set", "xadd", "xtrim", "zscan"});
     if (!IsInRedis74(*spec) || has_later_options) continue;
     compare(*spec);
     std::ranges::for_each(spec->subcommands, compare);

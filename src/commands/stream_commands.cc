@@ -11,6 +11,7 @@
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/consumer_group.h"
 #include "seshat/types/stream.h"
+#include "stream_references.h"
 
 namespace seshat {
 namespace {
@@ -26,12 +27,14 @@ struct TrimOptions {
   std::optional<StreamId> lowest_id = {};   // MINID
   bool is_exact = true;                     // without ~
   std::optional<std::int64_t> limit = {};   // LIMIT; 0: none
+  std::optional<ReferencePolicy> references = {};
 
   bool AreGiven() const { return length || lowest_id; }
 };
 
 // False: the next argument is not an option about trimming.
-bool TakeTrimOption(OptionCursor& cursor, TrimOptions& options) {
+bool TakeTrimOption(Transaction& txn, OptionCursor& cursor, TrimOptions& options) {
+  if (TakeReferencePolicy(txn, cursor, options.references)) return true;
   if (cursor.Take("limit", 1)) {
     options.limit = AtLeast(0, cursor.NextInteger(), "ERR The LIMIT argument must be >= 0.");
     return true;
@@ -69,7 +72,7 @@ std::uint64_t InWholeBlocks(const Stream& stream, std::uint64_t count, std::uint
   return entries.HaveBytes(whole, count + 1, kBlockBytes) ? count : whole;
 }
 
-std::uint64_t Trim(Stream& stream, const TrimOptions& options) {
+std::uint64_t Trim(Transaction& txn, Stream& stream, const TrimOptions& options) {
   StreamElements entries = stream.Elements(StreamPart::kEntries);
   const std::uint64_t length = entries.Count();
   std::uint64_t count = 0;
@@ -81,8 +84,11 @@ std::uint64_t Trim(Stream& stream, const TrimOptions& options) {
   if (!options.is_exact) {
     const auto limit = static_cast<std::uint64_t>(options.limit.value_or(kTrimmedMax));
     if (limit > 0) count = std::min(count, limit);
-    if (count < length) count = InWholeBlocks(stream, count, length);
   }
+  if (options.references && options.references != ReferencePolicy::kKeep) {
+    return TrimWithReferences(txn, stream, *options.references, count, options.lowest_id);
+  }
+  if (!options.is_exact && count < length) count = InWholeBlocks(stream, count, length);
   entries.EraseFirst(count);
   return count;
 }
@@ -97,10 +103,10 @@ struct NewEntryOptions {
   Arguments fields = {};
 };
 
-NewEntryOptions ToAddOptions(Arguments args) {
+NewEntryOptions ToAddOptions(Transaction& txn, Arguments args) {
   NewEntryOptions options;
   OptionCursor cursor(args, 2);
-  while (TakeTrimOption(cursor, options.trim) ||
+  while (TakeTrimOption(txn, cursor, options.trim) ||
          cursor.TakeFlags({{"nomkstream", &options.must_exist}})) {
   }
   if (!cursor.empty() && !cursor.Take("*")) {
@@ -131,27 +137,27 @@ StreamId IdOfNewEntry(const NewEntryOptions& options, StreamId last_id, UnixMill
 }
 
 Reply XAdd(Transaction& txn, Arguments args) {
-  const NewEntryOptions options = ToAddOptions(args);
+  const NewEntryOptions options = ToAddOptions(txn, args);
   Stream stream(txn, args[1]);
   if (!stream.exists() && options.must_exist) return Reply::Null();
   const StreamId id = IdOfNewEntry(options, stream.state().last_id, txn.ToWall(txn.now()));
   if (!stream.exists()) stream.Create();
   stream.Add(id, options.fields);
-  if (options.trim.AreGiven()) Trim(stream, options.trim);
+  if (options.trim.AreGiven()) Trim(txn, stream, options.trim);
   return Reply::Bulk(TextOf(id));
 }
 
 Reply XTrim(Transaction& txn, Arguments args) {
   TrimOptions options;
   for (OptionCursor cursor(args, 2); !cursor.empty();) {
-    if (!TakeTrimOption(cursor, options)) ThrowSyntaxError();
+    if (!TakeTrimOption(txn, cursor, options)) ThrowSyntaxError();
   }
   if (!options.AreGiven() && options.limit.value_or(0) == 0) {
     ThrowError("ERR syntax error, XTRIM must be called with a trimming strategy");
   }
   CheckLimit(options);
   Stream stream(txn, args[1]);
-  return Reply::Integer(static_cast<std::int64_t>(Trim(stream, options)));
+  return Reply::Integer(static_cast<std::int64_t>(Trim(txn, stream, options)));
 }
 
 Reply XDel(Transaction& txn, Arguments args) {
@@ -400,7 +406,8 @@ GroupPosition PositionAfter(const StreamSummary& stream, GroupPosition position,
   return position;
 }
 
-void Deliver(const Delivery& delivery, const ReadingOptions& options, UnixMillis now) {
+void Deliver(Transaction& txn, const Delivery& delivery, const ReadingOptions& options) {
+  const UnixMillis now = txn.now();
   ConsumerGroup group(*delivery.stream, *options.group);
   const bool is_active = delivery.is_new && !delivery.ids.empty() && !options.has_no_ack;
   const std::uint64_t consumer = group.See(options.consumer, now, is_active);
@@ -414,7 +421,9 @@ void Deliver(const Delivery& delivery, const ReadingOptions& options, UnixMillis
   }
   for (StreamId id : delivery.ids) {
     const std::int64_t before = delivery.is_new ? 0 : group.FindPending(id)->deliveries;
-    group.SetPending(id, {.consumer = consumer, .delivered_at = now, .deliveries = before + 1});
+    group.SetPending(
+        id,
+        {.consumer = consumer, .delivered_at = now, .deliveries = NextDeliveryCount(txn, before)});
   }
 }
 
@@ -467,7 +476,7 @@ Reply XReadGroup(Transaction& txn, Arguments args) {
     found.push_back(Reply::Array(std::move(entries)));
     deliveries.push_back(std::move(delivery));
   }
-  for (const Delivery& delivery : deliveries) Deliver(delivery, options, txn.now());
+  for (const Delivery& delivery : deliveries) Deliver(txn, delivery, options);
   if (found.empty()) return WaitForEntries(args, options, after);
   return Reply::PairsOrMap(std::move(found));
 }

@@ -13,6 +13,7 @@
 #include "seshat/commands/command_inspection.h"
 #include "seshat/types/consumer_group.h"
 #include "seshat/types/stream.h"
+#include "stream_references.h"
 
 namespace seshat {
 namespace {
@@ -378,9 +379,12 @@ Reply XPending(Transaction& txn, Arguments args) {
     if (idle_min != 0 && idle < idle_min) return true;
     const std::string_view name = group.NameOf(entry.consumer);
     txn.CountReply(name.size(), 5);
-    entries.push_back(Reply::Array({Reply::Bulk(TextOf(id)), Reply::Bulk(std::string(name)),
-                                    Reply::Integer(std::max<std::int64_t>(idle, 0)),
-                                    Reply::Integer(entry.deliveries)}));
+    const bool is_released =
+        name.empty() && entry.delivered_at.value == 0 && stream.AtLevel(kFeatureLevelResilient);
+    entries.push_back(
+        Reply::Array({Reply::Bulk(TextOf(id)), Reply::Bulk(std::string(name)),
+                      Reply::Integer(is_released ? -1 : std::max<std::int64_t>(idle, 0)),
+                      Reply::Integer(entry.deliveries)}));
     return entries.size() != static_cast<std::uint64_t>(count);
   });
   return Reply::Array(std::move(entries));
@@ -461,10 +465,10 @@ Reply XClaim(Transaction& txn, Arguments args) {
     if (old && options.idle_min > 0 && IdleMs(*old, txn.now()) < options.idle_min) continue;
     if (!consumer) consumer = group.See(args[3], txn.now(), /*is_active=*/true);
     const std::int64_t before = old ? old->deliveries : 1;
-    group.SetPending(
-        id, {.consumer = *consumer,
-             .delivered_at = options.delivered_at,
-             .deliveries = options.deliveries.value_or(before + (options.only_ids ? 0 : 1))});
+    group.SetPending(id, {.consumer = *consumer,
+                          .delivered_at = options.delivered_at,
+                          .deliveries = options.deliveries.value_or(
+                              options.only_ids ? before : NextDeliveryCount(txn, before))});
     claimed.push_back(*std::move(answers[i]));
   }
   if (!consumer && txn.IsRedis74()) group.See(args[3], txn.now(), /*is_active=*/false);
@@ -526,9 +530,11 @@ Reply XAutoClaim(Transaction& txn, Arguments args) {
   const std::uint64_t consumer =
       claimed.empty() && !txn.IsRedis74() ? 0 : group.See(args[3], txn.now(), !claimed.empty());
   for (const auto& [id, entry] : claimed) {
-    group.SetPending(id, {.consumer = consumer,
-                          .delivered_at = txn.now(),
-                          .deliveries = entry.deliveries + (options.only_ids ? 0 : 1)});
+    group.SetPending(
+        id, {.consumer = consumer,
+             .delivered_at = txn.now(),
+             .deliveries =
+                 options.only_ids ? entry.deliveries : NextDeliveryCount(txn, entry.deliveries)});
   }
   return Reply::Array({Reply::Bulk(TextOf(next)), Reply::Array(std::move(entries)),
                        Reply::Array(std::move(gone_ids))});
