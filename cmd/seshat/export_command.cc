@@ -1,14 +1,19 @@
 // `seshat export`: exits with 0 when the RDB file is complete and synced.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <atomic>
+#include <cerrno>
 #include <csignal>
+#include <cstddef>
 #include <cstdint>
+#include <cstdio>
 #include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
+#include <system_error>
 
 #include "operator_commands.h"
 #include "seshat/storage/replace_file.h"
@@ -42,12 +47,23 @@ void CatchInterrupts() {
   for (const int number : {SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
 }
 
+Status WriteToStandardOutput(std::string_view bytes) {
+  while (!bytes.empty()) {
+    const ssize_t count = ::write(STDOUT_FILENO, bytes.data(), bytes.size());
+    if (count < 0) {
+      const std::string reason = std::system_category().message(errno);
+      return MakeError(ErrorCode::kIo, "standard output: " + reason);
+    }
+    bytes.remove_prefix(static_cast<std::size_t>(count));
+  }
+  return {};
+}
+
 Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, ExportTotals& totals) {
   v1::ExportRequest request;
   request.set_is_for_valkey(flags.format == "valkey");
-  CatchInterrupts();
   ProgressLine line;
-  return seshat::ReplaceFile(flags.to, [&](const AppendToFile& append) {
+  const auto write = [&](const AppendToFile& append) {
     return node.Export(request, [&](std::string_view bytes, std::uint64_t keys) -> Status {
       if (is_export_interrupted) return MakeError(ErrorCode::kCancelled, "interrupted");
       const std::uint64_t step = totals.bytes / kExportProgressStepBytes;
@@ -57,14 +73,23 @@ Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, Export
         line.Show({fmt::format("exported {} keys, {}", totals.keys, SizeText(totals.bytes))});
       return append(bytes);
     });
-  });
+  };
+  if (flags.to == "-") return write(WriteToStandardOutput);
+  CatchInterrupts();
+  return seshat::ReplaceFile(flags.to, write);
 }
 
 CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bool as_json) {
+  const bool is_piped = flags.to == "-";
+  if (is_piped && ::isatty(STDOUT_FILENO) == 1)
+    return Fail(kExitUsage, "standard output is a terminal; redirect it to a file or a pipe");
   std::error_code unreadable;  // writing the file reports it
-  const std::filesystem::file_status there = std::filesystem::status(flags.to, unreadable);
-  if (flags.to == "-" || (exists(there) && !is_regular_file(there)))
-    return Fail(kExitUsage, fmt::format("{} is not a regular file", flags.to.string()));
+  const std::filesystem::file_status there =
+      is_piped ? std::filesystem::file_status() : std::filesystem::status(flags.to, unreadable);
+  if (exists(there) && !is_regular_file(there)) {
+    return Fail(kExitUsage,
+                fmt::format("{} is not a regular file; for a pipe, use --to -", flags.to.string()));
+  }
   if (exists(there) && !flags.replaces) {
     return Fail(kExitFailure, fmt::format("{} exists. Run again with --replace to overwrite it.",
                                           flags.to.string()));
@@ -77,15 +102,17 @@ CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bo
     return Fail(is_unanswered ? kExitUsage : kExitFailure,
                 exported.error().message() +
                     (is_unanswered ? "\nIs a node running there? --addr is its internal address."
+                     : is_piped    ? "\nThe output is incomplete."
                                    : "\nNo file was written."));
   }
+  std::FILE* const summary = is_piped ? stderr : stdout;
   if (as_json) {
     const nlohmann::ordered_json json{
         {"file", flags.to.string()}, {"keys", totals.keys}, {"size_bytes", totals.bytes}};
-    fmt::print("{}\n", json.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
+    fmt::print(summary, "{}\n", json.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
   } else {
-    fmt::print("{}  {}  {} key{}\n", flags.to.string(), SizeText(totals.bytes), totals.keys,
-               totals.keys == 1 ? "" : "s");
+    fmt::print(summary, "{}  {}  {} key{}\n", flags.to.string(), SizeText(totals.bytes),
+               totals.keys, totals.keys == 1 ? "" : "s");
   }
   return 0;
 }
@@ -96,7 +123,8 @@ void AddExportCommand(CLI::App& app) {
   CLI::App& command =
       *app.add_subcommand("export", "Write the data of a running cluster as a Redis RDB file");
   const auto flags = std::make_shared<ExportFlags>();
-  AddOption(command, "--to", flags->to, "FILE", "the file to write")->required();
+  AddOption(command, "--to", flags->to, "FILE", "the file to write; - is standard output")
+      ->required();
   AddOption(command, "--format", flags->format, "SERVER",
             "redis (default) or valkey; they differ only in the TTLs of hash fields")
       ->check(Allow("redis, valkey",
