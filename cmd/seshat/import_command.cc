@@ -2,20 +2,23 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "commands.h"
+#include "seshat/base/integer_text.h"
 #include "seshat/base/tls_settings.h"
 #include "seshat/base/try.h"
 #include "seshat/import/import.h"
 #include "seshat/net/tls_context.h"
+#include "seshat/node/password_file.h"
 
 namespace seshat {
 namespace {
@@ -47,11 +50,9 @@ Result<RedisEndpoint> EndpointOf(const std::string& url, const LoginFlags& login
   Result<RedisEndpoint> endpoint = ParseRedisUrl(url);
   if (!endpoint) return invalid(endpoint.error().message());
   if (!login.password_file.empty()) {
-    std::ifstream file(login.password_file);
-    if (!std::getline(file, endpoint->password)) {
-      return invalid("cannot read a password from " + login.password_file);
-    }
-    if (endpoint->password.ends_with('\r')) endpoint->password.pop_back();
+    const Result<std::string> password = ReadPasswordLine(login.password_file);
+    if (!password) return invalid("cannot read a password: " + password.error().message());
+    endpoint->password = *password;
   } else if (const char* const value = std::getenv(login.variable.c_str());
              value != nullptr && endpoint->password.empty()) {
     endpoint->password = value;
@@ -72,6 +73,29 @@ bool IsAddressWithoutScheme(const std::string& source) {
   std::error_code unreadable;
   return source.contains(':') && ParseRedisUrl("redis://" + source) &&
          !std::filesystem::exists(source, unreadable);
+}
+
+// Many URLs end with /0 by habit, so that does not leave the other databases out.
+Status SelectDatabaseOfUrls(ImportOptions& options) {
+  std::optional<std::uint64_t>& database = options.selection.database;
+  if (options.server && options.server->database) {
+    const std::uint64_t in_url = *options.server->database;
+    if (database && database != in_url) {
+      return MakeError(ErrorCode::kInvalidArgument, "--database differs from the source's URL");
+    }
+    if (in_url != 0) database = in_url;
+    if (!database)
+      options.output.notice("/0 means all databases; --database 0 selects only that one");
+  }
+  for (const RedisEndpoint& node : options.target) {
+    if (!node.database || node.database == database.value_or(0)) continue;
+    return MakeError(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "keys keep their database, so remove /{} from --to; SWAPDB can move them afterwards",
+            *node.database));
+  }
+  return {};
 }
 
 // On a terminal, each line of progress overwrites the one before.
@@ -106,6 +130,7 @@ CommandResult RunImportCommand(const DataImportFlags& flags) {
   for (const std::string& url : flags.targets) {
     SESHAT_TRY_ASSIGN(options.target.emplace_back(), EndpointOf(url, flags.target_login));
   }
+  SESHAT_TRY(SelectDatabaseOfUrls(options));
   const auto run = flags.is_dry_run  ? DryRunImport
                    : flags.verifies  ? VerifyImport
                    : flags.follows   ? FollowSource
@@ -132,6 +157,24 @@ void AddLoginFlags(CLI::App& command, LoginFlags& login) {
                                      "F", "the key of that certificate");
   certificate->needs(key);
   key->needs(certificate);
+}
+
+void AddSelectionFlags(CLI::App& command, KeySelection& selection) {
+  const CLI::Validator pattern =
+      Allow("a pattern", [](const std::string& text) { return !text.empty(); });
+  AddOption(command, "--match", selection.matches, "PATTERN",
+            "copy only the keys that match, as in KEYS; can be repeated")
+      ->allow_extra_args(false)
+      ->check(pattern);
+  AddOption(command, "--exclude", selection.excludes, "PATTERN",
+            "leave out the keys that match; can be repeated")
+      ->allow_extra_args(false)
+      ->check(pattern);
+  AddOption(command, "--database", selection.database, "N", "copy only this database")
+      ->check(Allow("a number from 0",
+                    [](const std::string& text) { return ParseInteger(text) >= 0; }));
+  command.add_flag("--skip-unsupported", selection.skips_unsupported,
+                   "leave out the keys that the target cannot take");
 }
 
 void AddModeFlags(CLI::App& command, DataImportFlags& flags) {
@@ -178,14 +221,15 @@ void AddImportCommand(CLI::App& app) {
       *app.add_subcommand("import", "Copy the data of Redis or Valkey into a running cluster");
   const auto flags = std::make_shared<DataImportFlags>();
   command
-      .add_option(
-          "SOURCE", flags->source,
-          "an RDB file, an AOF file or directory, or redis[s]://[[USER]:PASSWORD@]HOST[:PORT]")
+      .add_option("SOURCE", flags->source,
+                  "an RDB or AOF file, its directory, - for standard input, or "
+                  "redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]")
       ->required();
   AddOption(command, "--to", flags->targets, "URL", "a node of the target; can be repeated")
       ->required()
       ->allow_extra_args(false);
   AddModeFlags(command, *flags);
+  AddSelectionFlags(command, flags->options.selection);
   AddOption(command, "--key-bytes-max", flags->options.key_bytes_max, "BYTES",
             "the target's limits.key_bytes_max; default: 65536");
   AddLoginFlags(command, flags->source_login);

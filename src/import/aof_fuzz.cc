@@ -51,10 +51,13 @@ void Fuzz(std::string_view bytes) {
   });
   CommandReplay replay({.target = {.value_bytes_max = 32}, .refuse = ignore}, StreamRole::kWhole,
                        out, report);
+  const ImportFilter filter{.selection = {.excludes = {"a*"}, .skips_unsupported = true}};
+  CommandReplay filtered({.filter = filter, .refuse = ignore}, StreamRole::kWhole, out, report);
   ByteInput input(bytes);
   for (CommandWords words; ReadAofCommand(input, words).value_or(false);) {
     if (words[0] == "RESTORE" && words.size() > 3) Seal(words[3]);
     replay.Replay(words);
+    filtered.Replay(words);
   }
   out.Flush();
 }

@@ -3,6 +3,8 @@
 //   VERSION OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS [checked|unchecked]
 //   SLOTS REPLICATION-ID OFFSET DATABASE [APPLIED-COUNT]
 //   [replicas HOST:PORT...]
+//   [inexact-streams]
+//   [filter FLAGS]
 //
 // The version is 2 with HoldMethod::kCommand, so that an importer that shifts times refuses it.
 #include "checkpoint.h"
@@ -18,6 +20,8 @@ namespace seshat {
 namespace {
 
 constexpr std::string_view kPhaseNames[] = {"copy", "replay", "cutover", "failed"};
+constexpr std::string_view kInexactStreamsLine = "\ninexact-streams";
+constexpr std::string_view kFilterLine = "\nfilter ";
 
 }  // namespace
 
@@ -49,12 +53,17 @@ std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   }
   if (!checkpoint.replicas.empty()) text += "\nreplicas";
   for (const std::string& replica : checkpoint.replicas) text += " " + replica;
+  if (checkpoint.may_have_inexact_streams) text += kInexactStreamsLine;
+  if (!checkpoint.filter.empty()) text.append(kFilterLine).append(checkpoint.filter);
   return text;
 }
 
 std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
-  std::istringstream in(text);
-  ImportCheckpoint checkpoint;
+  const std::size_t filter_at = text.find(kFilterLine);
+  std::istringstream in(text.substr(0, std::min(filter_at, text.find(kInexactStreamsLine))));
+  ImportCheckpoint checkpoint{.may_have_inexact_streams = text.contains(kInexactStreamsLine)};
+  if (filter_at != std::string::npos)
+    checkpoint.filter = text.substr(filter_at + kFilterLine.size());
   std::string version;
   std::string phase;
   in >> version >> checkpoint.owner >> checkpoint.sequence >> phase >> checkpoint.key_count >>

@@ -62,6 +62,8 @@ struct ImportCheckpoint {
   bool holds_fields = false;
   std::vector<FollowedPrimary> primaries = {};  // none for files
   std::set<std::string> replicas = {};          // that the source has had, as HOST:PORT
+  bool may_have_inexact_streams = false;        // see stream_repair.h
+  std::string filter = {};                      // ImportFilter::Flags
 
   bool CanResume() const;
   bool IsWithinTransaction() const;

@@ -3,9 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <initializer_list>
 #include <utility>
 
+#include "command_words.h"
+#include "filter/command_filter.h"
 #include "held_expiry.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
@@ -17,10 +18,6 @@ namespace {
 
 constexpr std::string_view kMalformed = "is malformed";
 
-bool IsAnyOf(std::string_view word, std::initializer_list<std::string_view> choices) {
-  return std::ranges::any_of(choices, [&](auto each) { return EqualsIgnoringCase(word, each); });
-}
-
 // "pexpireat" has that of the option PXAT.
 std::string UnitOfExpire(std::string_view name) {
   return std::string(name.starts_with('p') ? "px" : "ex") + (name.ends_with("at") ? "at" : "");
@@ -30,32 +27,57 @@ std::string UnitOfExpire(std::string_view name) {
 
 CommandReplay::CommandReplay(WriteRules rules, StreamRole role, BatchBuilder& out,
                              ImportReport& report)
-    : rules_(std::move(rules)), role_(role), out_(out), writer_(rules_, out, report) {
+    : rules_(std::move(rules)),
+      role_(role),
+      out_(out),
+      report_(report),
+      writer_(rules_, out, report) {
   rules_.holds_times = true;
 }
 
 void CommandReplay::Replay(CommandWords words) {
   words_ = std::move(words);
-  std::string name = words_[0];
-  for (char& c : name) c = ToLower(c);
+  std::string name = LowerCaseName(words_[0]);
   if (name == "multi" || name == "exec") {
     is_in_transaction_ = name == "multi";
-  } else if (TranslateForCluster(name) && Translate(name) && CheckSizes()) {
+    return;
+  }
+  if (name == "select") return Select();
+  if (IsAnyOf(name, {"ping", "replconf", "publish", "spublish", "script"})) return;
+  // These work in any database, and the target may lack the selected one.
+  const std::uint64_t database = out_.database();
+  if (IsAnyOf(name, {"flushall", "function", "swapdb"})) out_.Select(0);
+  if (CheckEffects(name) && Filter(name) && TranslateForCluster(name) && Translate(name) &&
+      CheckSizes()) {
     out_.Add(words_);
     // FLUSHALL releases expiry.
     if (name == "flushall" && rules_.hold_method == HoldMethod::kCommand) {
       out_.Add({kExpiryCommand, "HOLD"});
     }
   }
+  out_.Select(database);
 }
 
-bool CommandReplay::Translate(const std::string& name) {
-  if (IsAnyOf(name, {"ping", "replconf", "publish", "spublish", "script"})) return false;
-  if (name == "select") return Select();
-  if (name == "restore" || name == "restore-asking") return TranslateRestore();
+bool CommandReplay::CheckEffects(const std::string& name) {
   if (IsAnyOf(name, {"eval", "evalsha", "fcall"})) {
     return Refuse("runs a script; the source must replicate its effects instead");
   }
+  if (!IsAnyOf(name, {"xcfgset", "xidmprecord"})) return true;
+  writer_.OnIgnored("the settings and recent ids of XADD IDMP");
+  return false;
+}
+
+bool CommandReplay::Filter(std::string& name) {
+  if (rules_.filter.IncludesAll()) return true;
+  CommandFilter filter(rules_.filter, out_.database(), words_, report_);
+  const bool is_kept = filter.Apply(
+      name, name == "restore-asking" || (name != "cluster" && rules_.target.Has(name)));
+  name = LowerCaseName(words_[0]);
+  return filter.refusal().empty() ? is_kept : Refuse(filter.refusal());
+}
+
+bool CommandReplay::Translate(const std::string& name) {
+  if (name == "restore" || name == "restore-asking") return TranslateRestore();
   if (name == "cluster" || !rules_.target.Has(name)) return Refuse("is not supported");
   if (words_.size() > 1 && words_[1].starts_with(kCheckpointKey) && out_.database() == 0) {
     return Refuse("has a key that is reserved for the import's checkpoint");
@@ -76,21 +98,24 @@ bool CommandReplay::Translate(const std::string& name) {
     return TranslateFieldExpire(name);
   }
   if (name == "xadd" || name == "xtrim") return TranslateTrimming(name == "xadd");
+  if (rules_.filter.selection.skips_unsupported && IsAnyOf(name, {"copy", "rename", "renamenx"})) {
+    return TranslateTransfer(name != "copy");
+  }
+  if (name == "xdelex" && (Is(2, "delref") || Is(words_.size() - 1, "delref")))
+    NoteInexactStreams();
   if (name == "swapdb") {
     // Or it would move to another database. The transaction ends by writing it again.
-    const std::uint64_t database = out_.database();
-    out_.Select(0);
     out_.Add({"DEL", kCheckpointKey});
-    out_.Select(database);
   }
   return CheckOptions(name);
 }
 
-bool CommandReplay::Select() {
-  const std::int64_t database = NumberAt(1).value_or(-1);
-  if (database < 0) return Refuse(kMalformed);
-  out_.Select(static_cast<std::uint64_t>(database));
-  return false;
+void CommandReplay::Select() {
+  if (const std::int64_t database = NumberAt(1).value_or(-1); database >= 0) {
+    out_.Select(static_cast<std::uint64_t>(database));
+  } else {
+    Refuse(kMalformed);
+  }
 }
 
 // The primaries' streams have no common order, so each must keep to its own slots.
@@ -177,6 +202,9 @@ bool CommandReplay::TranslateTrimming(bool is_xadd) {
       i += Is(i + 1, "=") || Is(i + 1, "~") ? 3 : 2;
     } else if (Is(i, "nomkstream")) {
       ++i;
+    } else if ((Is(i, "acked") || Is(i, "delref")) && rules_.target.Has("xdelex")) {
+      NoteInexactStreams();
+      ++i;
     } else if (Is(i, "keepref")) {
       Erase(i, 1);
     } else if (Is(i, "limit") || Is(i, "idmpauto")) {
@@ -188,6 +216,30 @@ bool CommandReplay::TranslateTrimming(bool is_xadd) {
     } else {
       break;  // the id
     }
+  }
+  return true;
+}
+
+void CommandReplay::NoteInexactStreams() {
+  if (std::exchange(out_.batch().may_have_inexact_streams, true)) return;
+  report_.NoticeOnce(
+      "Redis does not record all effects of ACKED and DELREF, so streams may differ in their "
+      "oldest or deleted entries; --cutover and --verify compare them with the server");
+}
+
+// The first key may have been skipped for its type. Then the value that it overwrites must still
+// go, and RENAME would fail.
+bool CommandReplay::TranslateTransfer(bool is_rename) {
+  if (words_.size() < 3) return Refuse(kMalformed);
+  const std::uint64_t database = out_.database();
+  const std::uint64_t destination = DestinationOfCopy(words_, database);
+  if (destination == database && words_[1] == words_[2]) return false;
+  out_.Select(destination);
+  out_.Add({"DEL", words_[2]});
+  out_.Select(database);
+  if (is_rename) {
+    out_.Add({"COPY", words_[1], words_[2]});
+    words_ = {"DEL", words_[1]};
   }
   return true;
 }
@@ -210,8 +262,12 @@ bool CommandReplay::TranslateRestore() {
   return false;
 }
 
-// Options of Redis 8 that the target would refuse only when it runs the command.
+// Options that the target would refuse only when it runs the command, or would apply differently.
 bool CommandReplay::CheckOptions(const std::string& name) {
+  if (const SortCall sort = name == "sort" ? ParseSortCall(words_) : SortCall();
+      sort.has_weights && sort.is_alphabetic) {
+    return Refuse("has BY and ALPHA, so the order of equal weights is undefined");
+  }
   if (name == "bitop" && words_.size() > 1 && !IsAnyOf(words_[1], {"and", "or", "xor", "not"})) {
     return Refuse("is not supported");
   }

@@ -36,17 +36,21 @@ class CommandReplay {
  private:
   // Each returns whether words_ are to be sent.
   bool Translate(const std::string& name);
+  bool Filter(std::string& name);
   bool TranslateSet();
   bool TranslateExpire(std::string_view name);
   bool TranslateFieldExpire(std::string_view name);
   bool TranslateOptions(std::size_t first, bool is_of_fields);
   bool TranslateTrimming(bool is_xadd);
+  bool TranslateTransfer(bool is_rename);
   bool TranslateRestore();
   bool TranslateForCluster(const std::string& name);
+  bool CheckEffects(const std::string& name);
   bool CheckOptions(const std::string& name);
   bool CheckSizes();
-  bool Select();
 
+  void Select();
+  void NoteInexactStreams();
   // Replaces a time in the unit of an option of SET with the held one, in milliseconds.
   bool Hold(std::string& time, std::string_view unit, bool is_of_fields);
   bool Is(std::size_t index, std::string_view word) const;
@@ -58,6 +62,7 @@ class CommandReplay {
   WriteRules rules_;
   const StreamRole role_;
   BatchBuilder& out_;
+  ImportReport& report_;
   KeyWriter writer_;
   CommandWords words_;
   bool is_in_transaction_ = false;

@@ -1,28 +1,14 @@
 #include "command_spool.h"
 
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstdlib>
+#include <cstdio>
 #include <span>
 #include <string>
-#include <system_error>
 
 #include "import_failure.h"
 #include "seshat/rdb/aof_reader.h"
 
 namespace seshat {
 namespace {
-
-std::string TemporaryDirectory() {
-  const char* const directory = std::getenv("TMPDIR");
-  return directory != nullptr && *directory != '\0' ? directory : "/tmp";
-}
-
-[[noreturn]] void FailToSpool() {
-  const std::string reason = std::system_category().message(errno);
-  FailImport(ErrorCode::kIo, "a temporary file in {}: {}", TemporaryDirectory(), reason);
-}
 
 void DrainInput(ByteInput& input, const std::function<void(const CommandWords&)>& take) {
   const std::string where = "a temporary file";
@@ -37,25 +23,19 @@ void CommandSpool::Add(const CommandWords& words) {
 }
 
 void CommandSpool::Spill() {
-  if (!file_) {
-    std::string path = TemporaryDirectory() + "/seshat-import-XXXXXX";
-    const int descriptor = ::mkstemp(path.data());
-    if (descriptor < 0) FailToSpool();
-    ::unlink(path.c_str());
-    file_ = {::fdopen(descriptor, "w+"), std::fclose};
-    if (!file_) FailToSpool();
-  }
+  if (!file_) file_ = CreateTemporaryFile();
   const std::string& bytes = recent_.bytes();
-  if (std::fwrite(bytes.data(), 1, bytes.size(), file_.get()) != bytes.size()) FailToSpool();
+  if (std::fwrite(bytes.data(), 1, bytes.size(), file_.get()) != bytes.size())
+    FailOnTemporaryFile();
   recent_ = {};
 }
 
 void CommandSpool::Drain(const std::function<void(const CommandWords&)>& take) {
   if (file_) {
-    if (std::fseek(file_.get(), 0, SEEK_SET) != 0) FailToSpool();
+    if (std::fseek(file_.get(), 0, SEEK_SET) != 0) FailOnTemporaryFile();
     ByteInput spilled([&](std::span<char> buffer) {
       const std::size_t count = std::fread(buffer.data(), 1, buffer.size(), file_.get());
-      if (std::ferror(file_.get()) != 0) FailToSpool();
+      if (std::ferror(file_.get()) != 0) FailOnTemporaryFile();
       return count;
     });
     DrainInput(spilled, take);

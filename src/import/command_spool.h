@@ -1,11 +1,10 @@
 // CommandSpool: commands that must wait, in memory while they are few and then in a temporary file.
 #pragma once
 
-#include <cstdio>
 #include <functional>
-#include <memory>
 
 #include "command_list.h"
+#include "files/temporary_file.h"
 
 namespace seshat {
 
@@ -20,7 +19,7 @@ class CommandSpool {
   void Spill();
 
   CommandList recent_;
-  std::unique_ptr<std::FILE, int (*)(std::FILE*)> file_{nullptr, nullptr};
+  StdioFile file_{nullptr, nullptr};
 };
 
 }  // namespace seshat

@@ -9,12 +9,13 @@
 
 #include "batch_queue.h"
 #include "command_replay.h"
+#include "files/source_files.h"
+#include "follow/source_statistics.h"
 #include "import_failure.h"
 #include "import_run.h"
 #include "key_reader.h"
 #include "replica_link.h"
 #include "seshat/base/ascii_case.h"
-#include "source_files.h"
 #include "source_primaries.h"
 
 namespace seshat {
@@ -31,7 +32,7 @@ struct PassTotals {
 class SourcePass {
  public:
   explicit SourcePass(ImportRun& run) : run_(run) {
-    if (!run.options.server) files_.emplace(run.options.path);
+    if (!run.options.server) files_.emplace(run.options.path, run.report);
   }
 
   // `verb` is for the progress.
@@ -99,7 +100,7 @@ void SourcePass::ReadPrimary(const RedisEndpoint& endpoint, const WriteRules& ru
   if (run_.options.scans || !ReadByPsync(endpoint, writer, queue)) {
     // Without retries: a server that has restarted would misread the cursor.
     ServerClient source({endpoint}, run_.report);
-    ReadServer(source, writer);
+    ReadServer(source, rules.filter, run_.report, writer);
   }
   out.Flush();
 }
@@ -135,6 +136,13 @@ PassTotals CheckSource(ImportRun& run, SourcePass& source) {
       }
     }
   });
+  run.report.EndLeftOutList();
+  // A replay can skip less, and only now is it known that the files need one.
+  if (totals.commands > 0 && rules.filter.selection.skips_unsupported &&
+      run.report.finding_count() == 0) {
+    rules.holds_times = true;
+    source.Run(rules, "checking", [](const ImportBatch&) {});
+  }
   if (const std::uint64_t count = run.report.finding_count(); count > 0) {
     FailImport(ErrorCode::kIo, "found {}; nothing was written", Counted(count, "problem"));
   }
@@ -185,17 +193,20 @@ Result<std::string> Import(const ImportOptions& options) {
     const PassTotals totals = CopySource(run, source);
     replays ? run.EndReplay() : run.target.RemoveCheckpoint();
     const std::chrono::duration<double> time = std::chrono::steady_clock::now() - began_at;
-    return fmt::format("Imported {} in {:.1f} s.", DescribeTotals(totals), time.count());
+    return fmt::format("Imported {} in {:.1f} s.{}", DescribeTotals(totals), time.count(),
+                       run.report.LeftOutSummary());
   });
 }
 
 Result<std::string> DryRunImport(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [&](ImportRun& run) {
     RequireNoEarlierReplay(run);
+    if (options.server) WarnOfUnfollowableCommands(run);
     SourcePass source(run);
     const PassTotals totals = CheckSource(run, source);
     if (totals.commands > 0) run.RequireEmptyTarget();
-    return fmt::format("The target can take {}. Nothing was written.", DescribeTotals(totals));
+    return fmt::format("The target can take {}.{} Nothing was written.", DescribeTotals(totals),
+                       run.report.LeftOutSummary());
   });
 }
 

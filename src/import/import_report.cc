@@ -37,6 +37,26 @@ std::uint64_t ImportReport::finding_count() const {
   return finding_count_;
 }
 
+void ImportReport::LeftOut(std::uint64_t database, const std::string& name, std::string_view why) {
+  constexpr std::size_t kRememberedMax = 1'000'000;
+  const MutexLock lock(mutex_);
+  if (!lists_left_out_) return;
+  if (left_out_hashes_.size() == kRememberedMax) left_out_hashes_.clear();
+  if (!left_out_hashes_.insert(std::hash<std::string>()(name) + database).second) return;
+  ++left_out_count_;
+  output_.finding(fmt::format("left out: {} {}", DescribeKey(database, name), why));
+}
+
+void ImportReport::EndLeftOutList() {
+  const MutexLock lock(mutex_);
+  lists_left_out_ = false;
+}
+
+std::string ImportReport::LeftOutSummary() const {
+  const MutexLock lock(mutex_);
+  return left_out_count_ == 0 ? "" : fmt::format(" Left out {}.", Counted(left_out_count_, "key"));
+}
+
 std::string Counted(std::uint64_t count, const std::string& noun) {
   return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
 }

@@ -2,9 +2,12 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <set>
 #include <string>
+#include <string_view>
+#include <unordered_set>
 
 #include "seshat/base/mutex.h"
 #include "seshat/import/import.h"
@@ -23,6 +26,14 @@ class ImportReport {
   void Finding(const std::string& text);
   std::uint64_t finding_count() const;
 
+  // Lists a key that the operator has chosen not to copy, unless it was listed recently. `why`
+  // follows "key NAME".
+  void LeftOut(std::uint64_t database, const std::string& name, std::string_view why);
+  // For a source that is read a second time.
+  void EndLeftOutList();
+  // A sentence to append to the summary. Empty if no key was left out.
+  std::string LeftOutSummary() const;
+
  private:
   const ImportOutput& output_;
   mutable Mutex mutex_;  // also keeps lines whole
@@ -31,6 +42,9 @@ class ImportReport {
   std::string shown_ SESHAT_GUARDED_BY(mutex_);
   std::set<std::string> noticed_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t finding_count_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::unordered_set<std::size_t> left_out_hashes_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t left_out_count_ SESHAT_GUARDED_BY(mutex_) = 0;
+  bool lists_left_out_ SESHAT_GUARDED_BY(mutex_) = true;
 };
 
 // "1 key", "2 keys".

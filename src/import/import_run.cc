@@ -43,6 +43,11 @@ ImportRun::ImportRun(const ImportOptions& given, Duration patience)
     : options(given), report(given.output), target(given.target, patience, report) {
   rules.target = target.ReadFacts();
   rules.target.key_bytes_max = options.key_bytes_max;
+  rules.filter = {options.selection, rules.target.database_count, options.key_bytes_max};
+  if (options.selection.database >= rules.target.database_count) {
+    FailImport(ErrorCode::kInvalidArgument, "the target has no database {}",
+               *options.selection.database);
+  }
   if (rules.target.Has("seshat.expiry")) rules.hold_method = ChooseHoldMethod(target.client());
   rules.existing_keys = options.replaces ? ExistingKeys::kReplace : ExistingKeys::kRefuse;
   rules.replaces_libraries = options.replaces;
@@ -63,6 +68,15 @@ void ImportRun::RequireEmptyTarget() {
     }
   });
   for (const auto& [name, code] : target.client().Libraries()) fail("library " + QuotedText(name));
+}
+
+void ImportRun::RequireSameFilter() const {
+  const std::string& earlier = target.checkpoint().value().filter;
+  if (earlier == rules.filter.Flags()) return;
+  FailImport(ErrorCode::kFailedPrecondition,
+             "the copy in the target was made with {}; select the same keys, or copy again with "
+             "--follow --resync",
+             earlier.empty() ? "all keys" : earlier);
 }
 
 void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
@@ -89,7 +103,8 @@ void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
   }
   target.Store({.phase = ImportPhase::kReplay,
                 .hold_method = rules.hold_method,
-                .primaries = std::move(primaries)},
+                .primaries = std::move(primaries),
+                .filter = rules.filter.Flags()},
                setup);
   rules.target.libraries.clear();
   rules.holds_times = true;

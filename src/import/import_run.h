@@ -33,6 +33,8 @@ struct ImportRun {
   void Withdraw();
   // Fails unless the target has no key and no library.
   void RequireEmptyTarget();
+  // Fails unless the loaded checkpoint is of a copy of the same keys.
+  void RequireSameFilter() const;
 
   const ImportOptions& options;
   ImportReport report;

@@ -31,8 +31,11 @@ TEST(RedisEndpointTest, ParsesUrls) {
   EXPECT_EQ(Parsed("redis://host"), "||host:6379");
   EXPECT_EQ(Parsed("rediss://ann@[::1]:7/0"), "ann||[::1]:7");
   EXPECT_EQ(Parsed("redis://:a:b@c%2F@[::1]"), "|a:b@c/|[::1]:6379");
-  for (const char* url : {"redis://", "redis://h:", "redis://h:65536", "redis://h:1x", "unix:///s",
-                          "redis://h/1", "redis://::1", "redis://:%4@h", "redis://h?db=1"}) {
+  EXPECT_EQ(ParseRedisUrl("valkey://h/3")->database, 3U);
+  EXPECT_TRUE(ParseRedisUrl("VALKEYS://h")->uses_tls);
+  for (const char* url :
+       {"redis://", "redis://h:", "redis://h:65536", "redis://h:1x", "unix:///s", "redis://h/x",
+        "redis://h/-1", "redis://::1", "redis://:%4@h", "redis://h?db=1"}) {
     EXPECT_EQ(Parsed(url), "invalid") << url;
   }
 }
@@ -106,7 +109,8 @@ TEST(CommandReplayTest, ARelativeTimeCountsFromNow) {
 }
 
 TEST(CommandReplayTest, RefusesWhatTheTargetWouldFail) {
-  EXPECT_THAT(Replayed("xadd k acked maxlen 5 1-1 f v"), HasSubstr("option \"acked\""));
+  EXPECT_THAT(Replayed("sort l by w* alpha store d"), HasSubstr("BY and ALPHA"));
+  EXPECT_EQ(Replayed("sort l by w* store alpha"), "sort l by w* store alpha");
   EXPECT_THAT(Replayed("zunionstore k 1 a aggregate count"), HasSubstr("AGGREGATE COUNT"));
   EXPECT_THAT(Replayed("evalsha abc 0"), HasSubstr("runs a script"));
   EXPECT_THAT(Replayed("flushall", StreamRole::kFirstPrimary), HasSubstr("only one primary"));

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <xxhash.h>
 
+#include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdlib>
@@ -78,6 +79,7 @@ void KeyDigester::OnKeyEnd() {
 // Pieces end at different places on the two sides, which a CRC does not notice. It would miss zeros
 // at the front, were it to start from zero.
 void KeyDigester::OnStringPiece(std::string_view piece) {
+  digest_.string_bytes += piece.size();
   digest_.content = ~Crc64(~digest_.content, piece);
   string_start_ += piece.substr(0, HyperLogLog::kBytesMax + 1 - string_start_.size());
 }
@@ -87,18 +89,26 @@ void KeyDigester::AddUnordered(std::uint64_t hash) {
   has_elements_ = true;
 }
 
+void KeyDigester::Measure(std::string_view element) {
+  digest_.element_bytes_max = std::max(digest_.element_bytes_max, element.size());
+}
+
 void KeyDigester::OnElement(std::string_view element) {
+  Measure(element);
   if (digest_.type == RdbType::kSet) return AddUnordered(HashOfText(element, 0));
   digest_.content = HashOfText(element, digest_.content);
   has_elements_ = true;
 }
 
 void KeyDigester::OnMember(std::string_view member, double score) {
+  Measure(member);
   // Adding zero turns -0 into 0, as Seshat stores it.
   AddUnordered(HashOfNumber(std::bit_cast<std::uint64_t>(score + 0.0), HashOfText(member, 0)));
 }
 
 void KeyDigester::OnField(std::string_view field, std::string_view value, UnixMillis expires_at) {
+  Measure(field);
+  Measure(value);
   const bool has_ttl = expires_at.value != 0;
   if (times_are_held_) expires_at = ReleasedTime(expires_at);
   if (has_ttl && expires_at <= now_) return;
@@ -109,7 +119,10 @@ void KeyDigester::OnField(std::string_view field, std::string_view value, UnixMi
 
 void KeyDigester::OnEntry(RdbStreamId id, std::span<const std::string> fields) {
   std::uint64_t hash = HashOfId(id, 0);
-  for (const std::string& text : fields) hash = HashOfText(text, hash);
+  for (const std::string& text : fields) {
+    Measure(text);
+    hash = HashOfText(text, hash);
+  }
   AddUnordered(hash);
 }
 
@@ -119,13 +132,16 @@ void KeyDigester::OnStream(const RdbStream& stream) {
     const std::uint64_t of_group = HashOfId(group.last_id, HashOfText(group.name, 0));
     AddUnordered(of_group);
     for (const RdbConsumer& consumer : group.consumers) {
-      AddUnordered(HashOfText(consumer.name, of_group));
+      // The unnamed consumer of XNACK stays in the target when its entries have been claimed.
+      if (!consumer.name.empty()) digest_.unreplicated += HashOfText(consumer.name, of_group);
     }
     for (const RdbPending& pending : group.pending) {
       const std::uint64_t of_consumer =
           HashOfText(group.consumers[pending.consumer].name, of_group);
-      AddUnordered(HashOfNumber(static_cast<std::uint64_t>(pending.deliveries),
-                                HashOfId(pending.id, of_consumer)));
+      const std::uint64_t of_entry = HashOfId(pending.id, of_consumer);
+      AddUnordered(of_entry);
+      digest_.unreplicated +=
+          HashOfNumber(static_cast<std::uint64_t>(pending.deliveries), of_entry);
     }
   }
 }

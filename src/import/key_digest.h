@@ -19,6 +19,11 @@ struct KeyDigest {
   RdbType type = RdbType::kOther;
   std::uint64_t content = 0;
   std::uint64_t field_times = 0;
+  std::uint64_t unreplicated = 0;  // a stream's delivery counts and idle consumers
+  // These tell whether the target can take the key.
+  std::uint64_t element_bytes_max = 0;
+  std::uint64_t string_bytes = 0;
+  bool is_unsupported = false;
 };
 
 // How the target's key differs from the source's, to follow "key NAME". Empty if it does not.
@@ -46,8 +51,10 @@ class KeyDigester final : public RdbVisitor {
   void OnField(std::string_view field, std::string_view value, UnixMillis expires_at) override;
   void OnEntry(RdbStreamId id, std::span<const std::string> fields) override;
   void OnStream(const RdbStream& stream) override;
+  void OnUnsupported(std::string_view /*what*/) override { digest_.is_unsupported = true; }
 
  private:
+  void Measure(std::string_view element);
   void AddUnordered(std::uint64_t hash);
 
   const UnixMillis now_;

@@ -293,9 +293,12 @@ void ReadKeys(ServerClient& client, std::uint64_t database, const CommandWords& 
   }
 }
 
-void ReadServer(ServerClient& client, RdbVisitor& visitor) {
+void ReadServer(ServerClient& client, const ImportFilter& filter, ImportReport& report,
+                RdbVisitor& visitor) {
   for (const auto& [name, code] : client.Libraries()) visitor.OnLibrary(code);
-  client.ScanKeys([&](std::uint64_t database, const CommandWords& names) {
+  client.ScanKeys([&](std::uint64_t database, CommandWords names) {
+    std::erase_if(names,
+                  [&](const std::string& name) { return !filter.Admit(database, name, report); });
     ReadKeys(client, database, names, visitor);
   });
 }

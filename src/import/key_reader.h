@@ -4,6 +4,8 @@
 #include <cstdint>
 
 #include "command_list.h"
+#include "filter/import_filter.h"
+#include "import_report.h"
 #include "server_client.h"
 #include "seshat/rdb/rdb_visitor.h"
 
@@ -14,7 +16,8 @@ namespace seshat {
 void ReadKeys(ServerClient& client, std::uint64_t database, const CommandWords& names,
               RdbVisitor& visitor);
 
-// All libraries and keys.
-void ReadServer(ServerClient& client, RdbVisitor& visitor);
+// All libraries, and the keys that `filter` includes. The others are listed, and not read.
+void ReadServer(ServerClient& client, const ImportFilter& filter, ImportReport& report,
+                RdbVisitor& visitor);
 
 }  // namespace seshat

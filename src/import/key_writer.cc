@@ -14,7 +14,6 @@ namespace {
 
 constexpr std::size_t kChunkWords = 512;
 constexpr std::size_t kChunkBytes = std::size_t{512} << 10;
-constexpr std::size_t kStringBytesMax = std::size_t{512} << 20;
 
 std::string TextOfId(RdbStreamId id) {
   return fmt::format("{}-{}", id.ms, id.sequence);
@@ -56,7 +55,9 @@ void KeyWriter::OnKey(const RdbKey& key) {
   key_ = key;
   is_restored_ = is_skipped_ = has_begun_ = false;
   const TargetFacts& target = rules_.target;
-  if (key.expires_at && !ConvertTime(*key_.expires_at)) {
+  if (!rules_.filter.Admit(key.database, key.name, report_)) {
+    is_skipped_ = true;
+  } else if (key.expires_at && !ConvertTime(*key_.expires_at)) {
     if (!is_skipped_) ++out_.batch().expired_count;
     is_skipped_ = true;
   } else if (key.database >= target.database_count) {
@@ -78,9 +79,24 @@ void KeyWriter::OnType(RdbType type) {
   string_bytes_ = 0;
 }
 
+void KeyWriter::OnUnsupported(std::string_view what) {
+  type_ == RdbType::kOther&& rules_.filter.selection.skips_unsupported ? LeaveOut(what)
+                                                                       : Refuse(what);
+}
+
 void KeyWriter::Refuse(std::string_view what) {
+  if (SkipsContent()) return LeaveOut(what);
   if (std::exchange(is_skipped_, true)) return;
-  rules_.refuse(fmt::format("{} has {}", DescribeKey(key_.database, key_.name), what));
+  rules_.refuse(fmt::format("{} has {}{}", DescribeKey(key_.database, key_.name), what,
+                            rules_.filter.selection.skips_unsupported
+                                ? "; with --follow or an AOF, only --exclude leaves it out"
+                                : ""));
+}
+
+void KeyWriter::LeaveOut(std::string_view what) {
+  if (std::exchange(is_skipped_, true)) return;
+  report_.LeftOut(key_.database, key_.name, fmt::format("has {}", what));
+  if (std::exchange(has_begun_, false) || is_restored_) out_.Add({"DEL", key_.name});
 }
 
 bool KeyWriter::Accepts(std::string_view element) {
@@ -102,7 +118,7 @@ bool KeyWriter::ConvertTime(UnixMillis& time) {
 void KeyWriter::Begin() {
   if (std::exchange(has_begun_, true)) return;
   out_.Select(key_.database);
-  if (!is_restored_) ++out_.batch().key_count;
+  if (!is_restored_ && !SkipsContent()) ++out_.batch().key_count;
   if (!is_restored_ && rules_.existing_keys == ExistingKeys::kRefuse) {
     out_.batch().new_keys[key_.database].push_back(key_.name);
   } else if (type_ != RdbType::kString) {
@@ -118,6 +134,7 @@ void KeyWriter::Write(const CommandWords& words) {
 
 void KeyWriter::OnKeyEnd() {
   if (!is_skipped_) type_ == RdbType::kString ? EndString() : EndChunk();
+  if (has_begun_ && SkipsContent()) ++out_.batch().key_count;
   if (has_begun_ && key_.expires_at) {
     out_.Add({"PEXPIREAT", key_.name, std::to_string(key_.expires_at->value)});
     out_.batch().holds_keys |= rules_.holds_times;
@@ -134,7 +151,7 @@ void KeyWriter::OnKeyEnd() {
 
 void KeyWriter::OnStringPiece(std::string_view piece) {
   string_bytes_ += piece.size();
-  if (string_bytes_ > kStringBytesMax) Refuse("a string of more than 512 MiB");
+  if (string_bytes_ > kImportedStringBytesMax) Refuse("a string of more than 512 MiB");
   if (is_skipped_) return;
   string_ += piece;
   const std::size_t part = std::min(kChunkBytes, rules_.target.value_bytes_max);

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "command_spool.h"
+#include "filter/import_filter.h"
 #include "import_batch.h"
 #include "import_report.h"
 #include "import_target.h"
@@ -19,10 +20,13 @@
 
 namespace seshat {
 
+inline constexpr std::size_t kImportedStringBytesMax = std::size_t{512} << 20;
+
 enum class ExistingKeys { kRefuse, kReplace };
 
 struct WriteRules {
   TargetFacts target = {};
+  ImportFilter filter = {};
   ExistingKeys existing_keys = ExistingKeys::kRefuse;
   bool replaces_libraries = false;
   // Else keys and fields that have expired are left out.
@@ -55,12 +59,18 @@ class KeyWriter final : public RdbVisitor {
   void OnField(std::string_view field, std::string_view value, UnixMillis expires_at) override;
   void OnEntry(RdbStreamId id, std::span<const std::string> fields) override;
   void OnStream(const RdbStream& stream) override;
-  void OnUnsupported(std::string_view what) override { Refuse(what); }
+  void OnUnsupported(std::string_view what) override;
   void OnIgnored(std::string_view what) override;
 
  private:
   // `what` follows "key NAME has".
   void Refuse(std::string_view what);
+  void LeaveOut(std::string_view what);
+  // Whether a key may be left out for its content, even after a part was written. Not in a replay,
+  // where later commands would create it again without that content.
+  bool SkipsContent() const {
+    return rules_.filter.selection.skips_unsupported && !rules_.holds_times;
+  }
   // Whether the key is still written, after a check of the element's size.
   bool Accepts(std::string_view element);
   // False: it has expired, or was refused.

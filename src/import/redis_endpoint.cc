@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <optional>
 
+#include "command_words.h"
 #include "seshat/base/integer_text.h"
 
 namespace seshat {
@@ -36,7 +37,9 @@ bool IsHostCharacter(char c) {
 std::unexpected<Error> InvalidUrl(std::string_view reason) {
   return MakeError(
       ErrorCode::kInvalidArgument,
-      fmt::format("invalid URL: {}; the form is redis[s]://[[USER]:PASSWORD@]HOST[:PORT]", reason));
+      fmt::format(
+          "invalid URL: {}; the form is redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]",
+          reason));
 }
 
 }  // namespace
@@ -51,9 +54,12 @@ bool IsUrl(std::string_view text) {
 }
 
 Result<RedisEndpoint> ParseRedisUrl(std::string_view url) {
-  RedisEndpoint endpoint{.uses_tls = url.starts_with("rediss://")};
-  if (!endpoint.uses_tls && !url.starts_with("redis://")) return InvalidUrl("unknown scheme");
-  url.remove_prefix(url.find("://") + 3);
+  const std::string_view scheme = url.substr(0, url.find("://"));
+  if (scheme == url || !IsAnyOf(scheme, {"redis", "rediss", "valkey", "valkeys"})) {
+    return InvalidUrl("unknown scheme");
+  }
+  RedisEndpoint endpoint{.uses_tls = IsAnyOf(scheme, {"rediss", "valkeys"})};
+  url.remove_prefix(scheme.size() + 3);
 
   if (const std::size_t at = url.rfind('@'); at != std::string_view::npos) {
     const std::size_t colon = std::min(url.find(':'), at);
@@ -65,9 +71,15 @@ Result<RedisEndpoint> ParseRedisUrl(std::string_view url) {
     endpoint.password = *password;
     url.remove_prefix(at + 1);
   }
+  if (url.contains('?')) {
+    return InvalidUrl(
+        "remove the query (from '?' on), and give TLS files and passwords with flags");
+  }
   if (const std::size_t slash = url.find('/'); slash != std::string_view::npos) {
-    if (url.substr(slash) != "/" && url.substr(slash) != "/0") {
-      return InvalidUrl("it cannot name a database, because all are copied");
+    if (slash + 1 < url.size()) {
+      const std::int64_t database = ParseInteger(url.substr(slash + 1)).value_or(-1);
+      if (database < 0) return InvalidUrl("bad database number");
+      endpoint.database = static_cast<std::uint64_t>(database);
     }
     url = url.substr(0, slash);
   }
@@ -81,6 +93,7 @@ Result<RedisEndpoint> ParseRedisUrl(std::string_view url) {
       host.contains(':') != url.starts_with('[')) {
     return InvalidUrl("bad host");
   }
+  endpoint.tls_names = {host};
   return endpoint;
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "import_failure.h"
+#include "seshat/base/setting_text.h"
 #include "seshat/rdb/quoted_text.h"
 
 namespace seshat {
@@ -13,13 +14,33 @@ namespace {
 constexpr std::chrono::seconds kConnectTimeout{5};
 
 BlockingConnection DialEndpoint(const RedisEndpoint& endpoint) {
-  Result<BlockingConnection> connection =
-      BlockingConnection::Dial(endpoint.address.host, std::to_string(endpoint.address.port),
-                               endpoint.uses_tls ? endpoint.tls.get() : nullptr, kConnectTimeout);
+  const auto dial = [&](const std::string& tls_name) {
+    return BlockingConnection::Dial(endpoint.address.host, std::to_string(endpoint.address.port),
+                                    endpoint.uses_tls ? endpoint.tls.get() : nullptr,
+                                    kConnectTimeout, tls_name);
+  };
+  Result<BlockingConnection> connection = dial(endpoint.address.host);
   if (connection) return *std::move(connection);
-  FailImport(ErrorCode::kUnavailable, "{}: {}{}", EscapedText(endpoint.Name()),
-             connection.error().code() == ErrorCode::kPermissionDenied ? "TLS handshake: " : "",
-             EscapedText(connection.error().message()));
+  const bool is_of_tls = connection.error().code() == ErrorCode::kPermissionDenied;
+  for (const std::string& name : endpoint.tls_names) {
+    if (!is_of_tls || name == endpoint.address.host) continue;
+    if (Result<BlockingConnection> by_name = dial(name)) return *std::move(by_name);
+  }
+  // A plain Redis takes the handshake for an unfinished command.
+  const bool may_be_plain =
+      endpoint.uses_tls && connection.error().code() == ErrorCode::kDeadlineExceeded;
+  FailImport(ErrorCode::kUnavailable, "{}: {}{}{}", EscapedText(endpoint.Name()),
+             is_of_tls ? "TLS handshake: " : "", EscapedText(connection.error().message()),
+             may_be_plain ? " (for a port without TLS, use redis://)" : "");
+}
+
+// A likely cause of a refused login. Empty: there is none.
+std::string_view LoginHint(const RedisEndpoint& endpoint) {
+  if (endpoint.password.empty()) {
+    return "The URL has a user and no password. A password follows a colon: redis://:PASSWORD@HOST";
+  }
+  if (TrimBlanks(endpoint.password) == endpoint.password) return "";
+  return "The password begins or ends with white space.";
 }
 
 const Reply& NullReply() {
@@ -32,12 +53,9 @@ const Reply& NullReply() {
 ServerLink::ServerLink(const RedisEndpoint& endpoint)
     : name_(endpoint.Name()),
       connection_(DialEndpoint(endpoint)),
-      buffer_(std::size_t{64} << 10, '\0') {
-  if (!endpoint.user.empty()) {
-    Call({"AUTH", endpoint.user, endpoint.password});
-  } else if (!endpoint.password.empty()) {
-    Call({"AUTH", endpoint.password});
-  }
+      buffer_(std::size_t{64} << 10, '\0'),
+      may_need_tls_(!endpoint.uses_tls) {
+  if (!endpoint.user.empty() || !endpoint.password.empty()) LogIn(endpoint);
   const Reply named = Try({"CLIENT", "SETNAME", "seshat-import"});
   if (named.text.starts_with("NOAUTH")) {
     FailImport(ErrorCode::kPermissionDenied, "{} needs a password", name_);
@@ -46,8 +64,21 @@ ServerLink::ServerLink(const RedisEndpoint& endpoint)
   Try({"CLIENT", "REDIRECT", "OFF"});
 }
 
+void ServerLink::LogIn(const RedisEndpoint& endpoint) {
+  CommandList login;
+  endpoint.user.empty() ? login.Add({"AUTH", endpoint.password})
+                        : login.Add({"AUTH", endpoint.user, endpoint.password});
+  Reply reply = std::move(Ask(login)[0]);
+  if (const std::string_view hint = LoginHint(endpoint);
+      reply.text.starts_with("WRONGPASS") && !hint.empty()) {
+    FailImport(ErrorCode::kIo, "{} refused AUTH: {}\n{}", name_, EscapedText(reply.text), hint);
+  }
+  Check(reply, login, 0);
+}
+
 void ServerLink::FailAsBroken(std::string_view reason) const {
-  FailImport(ErrorCode::kUnavailable, "{}: {}", name_, reason);
+  FailImport(ErrorCode::kUnavailable, "{}: {}{}", name_, reason,
+             may_need_tls_ ? " (for a TLS port, use rediss://)" : "");
 }
 
 // No server stops reading for the replies that our requests leave unread meanwhile.
@@ -61,6 +92,7 @@ std::size_t ServerLink::Read(std::span<char> buffer, Duration wait) {
   if (!bytes && bytes.error().code() == ErrorCode::kDeadlineExceeded) return 0;
   if (!bytes) FailAsBroken(bytes.error().message());
   if (*bytes == 0) FailAsBroken("the server closed the connection");
+  may_need_tls_ = false;
   return *bytes;
 }
 

@@ -45,6 +45,7 @@ class ServerLink {
   std::size_t Read(std::span<char> buffer, Duration wait);
 
  private:
+  void LogIn(const RedisEndpoint& endpoint);
   Reply Receive();
   [[noreturn]] void FailAsBroken(std::string_view reason) const;
 
@@ -52,6 +53,7 @@ class ServerLink {
   BlockingConnection connection_;
   RespDecoder decoder_;
   std::string buffer_;
+  bool may_need_tls_ = false;  // it is plain text, and the server has sent nothing yet
 };
 
 // Whether an error reply says that the command may succeed later.

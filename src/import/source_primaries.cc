@@ -31,6 +31,8 @@ std::vector<SourcePrimary> AskForPrimaries(const RedisEndpoint& seed) {
     const std::string& host = ItemOf(ItemOf(range, 2), 0).text;
     if (!host.empty() && host != "?") endpoint.address.host = host;
     endpoint.address.port = ItemOf(ItemOf(range, 2), 1).integer;
+    const std::string& name = FieldOf(ItemOf(ItemOf(range, 2), 3), "hostname").text;
+    if (!name.empty()) endpoint.tls_names.insert(name);
     auto primary = std::ranges::find(
         primaries, endpoint.Name(), [](const SourcePrimary& each) { return each.endpoint.Name(); });
     if (primary == primaries.end()) {

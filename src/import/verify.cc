@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "files/source_files.h"
 #include "held_expiry.h"
 #include "import_failure.h"
 #include "import_run.h"
@@ -20,7 +21,6 @@
 #include "key_reader.h"
 #include "seshat/import/import.h"
 #include "seshat/rdb/quoted_text.h"
-#include "source_files.h"
 #include "source_primaries.h"
 
 namespace seshat {
@@ -62,6 +62,9 @@ class Verification {
   void ReadSource(KeyDigester& digester);
   void Add(KeyDigest digest);
   void ComparePage();
+  // As DescribeDifference, with a remark on what does not count as one.
+  std::string Compare(const std::optional<KeyDigest>& source,
+                      const std::optional<KeyDigest>& target);
   void FindExtraKeys();
   void CompareLibraries(const std::map<std::string, std::string>& source);
   void AddSuspect(std::uint64_t database, const std::string& name, Suspect suspect);
@@ -100,7 +103,8 @@ void Verification::ReadSource(KeyDigester& digester) {
     }
     // Before Redis 7.0, a server tells and replicates only relative times.
     if (sources_[0].Try(0, {"PEXPIRETIME", ""}).text.starts_with("ERR")) tolerance_ms_ = 2000;
-    for (ServerClient& source : sources_) ReadServer(source, digester);
+    for (ServerClient& source : sources_)
+      ReadServer(source, run_.rules.filter, run_.report, digester);
     return;
   }
   const auto refuse = [](const CommandWords&) {
@@ -108,13 +112,21 @@ void Verification::ReadSource(KeyDigester& digester) {
                "--verify cannot compare with the commands of an AOF; name a server that has loaded "
                "it, or an RDB file");
   };
-  SourceFiles files(run_.options.path);
+  SourceFiles files(run_.options.path, run_.report);
   RdbVisitor nobody;  // so that a damaged file gives its error, and no differences
   files.Read(run_.rules.target.BlockBytesMax(), nobody, refuse);
   files.Read(run_.rules.target.BlockBytesMax(), digester, refuse);
 }
 
 void Verification::Add(KeyDigest digest) {
+  const WriteRules& rules = run_.rules;
+  if (!rules.filter.Admit(digest.key.database, digest.key.name, run_.report)) return;
+  if (rules.filter.selection.skips_unsupported &&
+      (digest.is_unsupported || digest.element_bytes_max > rules.target.value_bytes_max ||
+       digest.string_bytes > kImportedStringBytesMax)) {
+    return run_.report.LeftOut(digest.key.database, digest.key.name,
+                               "has a value that the target cannot take");
+  }
   if (!page_.empty() && page_[0].key.database != digest.key.database) ComparePage();
   seen_.push_back(HashOfName(digest.key.database, digest.key.name));
   page_.push_back(std::move(digest));
@@ -134,6 +146,18 @@ void Verification::ReadDigests(ServerClient& client, std::uint64_t database,
   ReadKeys(client, database, names, digester);
 }
 
+std::string Verification::Compare(const std::optional<KeyDigest>& source,
+                                  const std::optional<KeyDigest>& target) {
+  std::string difference = DescribeDifference(source, target, tolerance_ms_);
+  if (difference.empty() && source && source->unreplicated != target->unreplicated) {
+    run_.report.Notice(
+        fmt::format("remark: {} has other delivery counts or idle consumers in the target; Redis "
+                    "does not always replicate these",
+                    DescribeKey(source->key.database, source->key.name)));
+  }
+  return difference;
+}
+
 void Verification::ComparePage() {
   if (page_.empty()) return;
   const std::uint64_t database = page_[0].key.database;
@@ -144,7 +168,7 @@ void Verification::ComparePage() {
   for (const KeyDigest& digest : page_) {
     const std::optional<KeyDigest> found = FindDigest(in_target, digest.key.name);
     if (!found && digest.key.expires_at && *digest.key.expires_at <= WallClockNow()) continue;
-    std::string difference = DescribeDifference(digest, found, tolerance_ms_);
+    std::string difference = Compare(digest, found);
     if (!difference.empty()) AddSuspect(database, digest.key.name, {digest, std::move(difference)});
   }
   page_.clear();
@@ -156,7 +180,8 @@ void Verification::FindExtraKeys() {
   ServerClient& target = run_.target.client();
   target.ScanKeys([&](std::uint64_t database, CommandWords names) {
     std::erase_if(names, [&](const std::string& name) {
-      return std::ranges::binary_search(seen_, HashOfName(database, name)) ||
+      return !run_.rules.filter.Includes(database, name) ||
+             std::ranges::binary_search(seen_, HashOfName(database, name)) ||
              (database == 0 && name.starts_with(kCheckpointKey) && run_.target.checkpoint());
     });
     DigestsByName extra;  // without those that have expired
@@ -229,7 +254,7 @@ void Verification::Reread(std::uint64_t database, std::map<std::string, Suspect>
     const std::optional<KeyDigest> source = FindDigest(in_source, name);
     suspect.has_changed = !DescribeDifference(source, suspect.in_source, tolerance_ms_).empty();
     suspect.in_source = source;
-    suspect.difference = DescribeDifference(source, FindDigest(in_target, name), tolerance_ms_);
+    suspect.difference = Compare(source, FindDigest(in_target, name));
     if (suspect.difference.empty()) suspects.erase(name);
   }
 }
@@ -242,7 +267,8 @@ Result<std::string> VerifyImport(const ImportOptions& options) {
     if (const std::uint64_t count = run.report.finding_count(); count > 0) {
       FailImport(ErrorCode::kIo, "compared {}, and found {}", keys, Counted(count, "difference"));
     }
-    return fmt::format("Compared {}, and found no difference.", keys);
+    return fmt::format("Compared {}, and found no difference.{}", keys,
+                       run.report.LeftOutSummary());
   });
 }
 

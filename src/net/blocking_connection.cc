@@ -70,9 +70,9 @@ Result<Connection> DialName(const std::string& host, const std::string& port, Du
 
 Result<BlockingConnection> BlockingConnection::Dial(const std::string& host,
                                                     const std::string& port, const TlsContext* tls,
-                                                    Duration timeout) {
+                                                    Duration timeout, const std::string& tls_name) {
   SESHAT_TRY_ASSIGN(Connection socket, DialName(host, port, timeout));
-  if (tls != nullptr) socket.ConnectTls(*tls, host);
+  if (tls != nullptr) socket.ConnectTls(*tls, tls_name.empty() ? host : tls_name);
   while (tls != nullptr) {
     SESHAT_TRY_ASSIGN(const bool is_complete, socket.Handshake());
     if (is_complete) break;

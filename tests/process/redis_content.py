@@ -64,7 +64,8 @@ def _stream(ask, key):
         group = dict(zip(pairs[::2], pairs[1::2], strict=True))
         groups.append([group[b"name"], group[b"last-delivered-id"], group[b"entries-read"],
                        [(id_, owner, count) for id_, owner, _, count in group[b"pending"]],
-                       [consumer[1] for consumer in group[b"consumers"]]])
+                       [consumer[1] for consumer in group[b"consumers"]
+                        if consumer[1]]])  # Seshat lists the unnamed owner of released entries
     names = [b"entries", b"last-generated-id", b"max-deleted-entry-id", b"entries-added"]
     return [info[name] for name in names], groups
 

@@ -286,7 +286,7 @@ def test_tls_users_and_passwords_work_on_both_sides(tmp_path):
 
 def test_bad_usage_is_refused_without_showing_a_password(source, target):
     for origin, flags in [("redis://:hidden@127.0.0.1:0", []), ("http://:hidden@127.0.0.1", []),
-                          (source.url + "/3", []), ("dump.rdb", ["--follow"]),
+                          (source.url + "/x", []), ("dump.rdb", ["--follow"]),
                           (source, ["--force"]), (source, ["--verify", "--replace"]),
                           (source, ["--resync"]), (source, ["--cutover"])]:
         assert "hidden" not in run_import(origin, target, *flags, status=2)

@@ -15,6 +15,7 @@
 #include "follow/follow.h"
 #include "follow/source_pause.h"
 #include "follow/source_watch.h"
+#include "follow/stream_repair.h"
 #include "import_failure.h"
 #include "import_run.h"
 #include "seshat/base/integer_text.h"
@@ -114,6 +115,11 @@ std::string Cutover::Run() {
     if (checkpoint().phase == ImportPhase::kReplay) {
       CatchUp(true);
       if (primaries_.size() > 1) MergeLibraries();
+      if (checkpoint().may_have_inexact_streams) {
+        for (const SourcePrimary& primary : primaries_) {
+          RepairStreams(run_, primary.endpoint, [this] { CheckSource(); });
+        }
+      }
       if (checkpoint().errors != ErrorRecord::kChecked) {
         Compare("a part of the copy was made without SESHAT.ATOMIC");
       }
@@ -279,6 +285,7 @@ std::string ForceCutover(ImportRun& run) {
 Result<std::string> CutOver(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [&](ImportRun& run) {
     RequireFollowedCopy(run.target.checkpoint());
+    run.RequireSameFilter();
     const bool is_of_files = run.target.checkpoint()->primaries.empty();
     return options.abandons_source || is_of_files ? ForceCutover(run) : Cutover(run).Run();
   });

@@ -205,6 +205,7 @@ void RequireSlotsOf(const ImportCheckpoint& checkpoint,
 }
 
 bool TryTakeOver(ImportRun& run) {
+  run.RequireSameFilter();
   try {
     run.target.Store(run.target.checkpoint().value());
   } catch (const TakenOver&) {

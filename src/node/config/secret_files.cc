@@ -13,6 +13,7 @@
 #include "config/text_files.h"
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
+#include "seshat/node/password_file.h"
 
 namespace seshat {
 namespace {
@@ -65,6 +66,13 @@ Result<SecretFile> ReadSecretFile(std::string_view field, const std::string& fil
 }
 
 }  // namespace
+
+Result<std::string> ReadPasswordLine(const std::string& file) {
+  SESHAT_TRY_ASSIGN(std::string text, ReadTextFile(file));
+  if (text.empty()) return MakeError(ErrorCode::kInvalidArgument, file + " is empty");
+  text.erase(0, text.find_first_not_of("\r\n"));
+  return text.substr(0, text.find_first_of("\r\n"));
+}
 
 Status ReadSecretFiles(LoadedConfig& loaded) {
   NodeConfig& config = loaded.config;

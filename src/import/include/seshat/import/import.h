@@ -11,6 +11,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/size_limits.h"
+#include "seshat/import/key_selection.h"
 #include "seshat/import/redis_endpoint.h"
 
 namespace seshat {
@@ -19,12 +20,12 @@ namespace seshat {
 struct ImportOutput {
   std::function<void(const std::string&)> progress = {};  // replaces the one before
   std::function<void(const std::string&)> notice = {};
-  std::function<void(const std::string&)> finding = {};  // a problem or a difference
+  std::function<void(const std::string&)> finding = {};  // a problem, difference or omitted key
 };
 
 struct ImportOptions {
   std::optional<RedisEndpoint> server = {};         // the source, or else:
-  std::filesystem::path path = {};                  // an RDB file, an AOF file or an AOF directory
+  std::filesystem::path path = {};                  // a file, a directory, or "-"
   std::vector<RedisEndpoint> target = {};           // nodes of one cluster; not empty
   std::size_t key_bytes_max = kDefaultKeyBytesMax;  // of the target, which does not tell it
   bool scans = false;                               // does not try PSYNC
@@ -33,6 +34,7 @@ struct ImportOptions {
   bool abandons_source = false;                     // a cutover does not catch up first
   bool pauses_source = false;                       // a cutover stops the writes, for:
   int pause_seconds = 300;
+  KeySelection selection = {};
   ImportOutput output = {};
 };
 

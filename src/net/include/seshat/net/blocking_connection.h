@@ -19,9 +19,11 @@ namespace seshat {
 // Threads: owned by its user; blocks.
 class BlockingConnection {
  public:
-  // Tries each address of `host`. `tls` is null for plain text.
+  // Tries each address of `host`. `tls` is null for plain text. The certificate must be for
+  // `tls_name`, which by default is `host`.
   static Result<BlockingConnection> Dial(const std::string& host, const std::string& port,
-                                         const TlsContext* tls, Duration timeout);
+                                         const TlsContext* tls, Duration timeout,
+                                         const std::string& tls_name = {});
 
   Status Send(std::string_view bytes, Duration timeout);
   // The number of bytes received; 0 at the end of the stream.

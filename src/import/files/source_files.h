@@ -1,4 +1,5 @@
-// SourceFiles: an RDB file, an AOF file, or the files that an AOF manifest lists.
+// SourceFiles: an RDB file, an AOF file, or the files that an AOF manifest lists. Each may be
+// compressed with gzip.
 #pragma once
 
 #include <atomic>
@@ -8,6 +9,8 @@
 #include <vector>
 
 #include "command_list.h"
+#include "files/temporary_file.h"
+#include "import_report.h"
 #include "seshat/rdb/rdb_visitor.h"
 
 namespace seshat {
@@ -15,8 +18,9 @@ namespace seshat {
 // Every call throws ImportFailure. Threads: owned by its user; percent_read is thread-safe.
 class SourceFiles {
  public:
-  // `path`: a file, a manifest, or a directory with one manifest.
-  explicit SourceFiles(const std::filesystem::path& path);
+  // `path`: as for ResolveSourcePath; "-" is standard input. The files stay open, so that each Read
+  // gets the same ones even if Redis replaces them.
+  SourceFiles(const std::filesystem::path& path, ImportReport& report);
 
   // A snapshot may come first, then commands.
   void Read(std::uint64_t block_bytes_max, RdbVisitor& visitor,
@@ -26,7 +30,13 @@ class SourceFiles {
   std::uint64_t percent_read() const { return 100 * bytes_read_ / (bytes_ + 1); }
 
  private:
-  std::vector<std::filesystem::path> files_;
+  struct OpenFile {
+    std::filesystem::path path = {};
+    StdioFile file{nullptr, nullptr};
+  };
+
+  std::vector<OpenFile> files_;
+  bool has_manifest_ = false;
   std::uint64_t bytes_ = 0;
   std::atomic<std::uint64_t> bytes_read_ = 0;
 };

@@ -1,0 +1,11 @@
+// Predicts from a source's INFO commandstats what would stop --follow.
+#pragma once
+
+#include "import_run.h"
+
+namespace seshat {
+
+// Gives a notice for each such command. Pre: the source is a server. Throws ImportFailure.
+void WarnOfUnfollowableCommands(ImportRun& run);
+
+}  // namespace seshat

@@ -1,0 +1,18 @@
+// KeySelection: the keys that the operator wants imported. By default, all.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace seshat {
+
+struct KeySelection {
+  std::vector<std::string> matches = {};   // glob patterns, of which one must match
+  std::vector<std::string> excludes = {};  // none of these may match
+  std::optional<std::uint64_t> database = {};
+  bool skips_unsupported = false;  // leaves out what the target cannot take, instead of failing
+};
+
+}  // namespace seshat
