@@ -7,7 +7,7 @@ speed:  an RDB file of strings into one shard on three nodes, relative to the sa
 follow: a Redis 8 with keys of all types and a large hash, under writes, into four shards. The
         importer and a leader are each killed once. Then Redis 8 and Valkey 9 load an export.
         Exits with 1 if --verify is wrong, or if either has other content than the source.
-cutover: a Redis 8 with small strings that all have TTLs, under writes, into four shards. Measures
+cutover: a Redis 8 with small strings that all have TTLs, into four shards. Measures
         from the source's last write to the target's first. Exits with 1 if a sampled TTL differs,
         or if expired keys stay.
 """
@@ -189,7 +189,8 @@ def measure_cutover(folder: pathlib.Path, keys: int, nodes: int) -> None:
             for i in range(1000):
                 old.set(f"brief:{i}", "v", px=3000)
             start = time.monotonic()
-            subprocess.run(import_command(source.url, cluster.nodes[0], "--cutover"), check=True)
+            cutover = import_command(source.url, cluster.nodes[0], "--cutover", "--pause-source")
+            subprocess.run(cutover, check=True)
             new.set("first", "v")
             print(f"writes stopped for {time.monotonic() - start:.2f} s at the cutover of "
                   f"{keys:,} keys with TTLs", flush=True)
