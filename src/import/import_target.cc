@@ -74,6 +74,14 @@ TargetFacts ImportTarget::ReadFacts() {
   read("proto-max-bulk-len", facts.value_bytes_max);
   const Reply names = client_.Try(0, {"COMMAND", "LIST"});
   for (const Reply& name : names.items) facts.commands.insert(name.text);
+  // The list also has the commands of a feature level that the cluster has not reached.
+  client_.Retry([&](ServerLink& link) {
+    if (link.Try({"MULTI"}).IsError()) return;
+    const Reply queued = link.Try({"XDELEX", kCheckpointKey, "IDS", "1", "0"});
+    if (link.Try({"DISCARD"}).IsError()) link.Try({"EXEC"});  // aborts, after that error
+    if (!queued.text.starts_with("ERR unknown command")) return;
+    for (const char* const name : {"xackdel", "xdelex", "xnack"}) facts.commands.erase(name);
+  });
   facts.libraries = client_.Libraries();
   return facts;
 }
