@@ -13,6 +13,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/keyspace/error_replies.h"
+#include "seshat/keyspace/transaction.h"
 
 namespace seshat {
 namespace {
@@ -289,12 +290,13 @@ Reply FindKeysAndFlagsOfCommand(const CommandTable& table, Arguments arguments) 
   return FindKeys(table, arguments.subspan(2), true);
 }
 
-Reply HelpWithSubcommands(const CommandTable& table, Arguments arguments) {
+static Reply HelpAtLevel(const CommandTable& table, Arguments arguments, FeatureLevel level) {
   const CommandSpec* const command = table.Find(arguments[0]);
   std::vector<Reply> lines;
   lines.push_back(Reply::Simple(InUpperCase(command->full_name) +
                                 " <subcommand> [<argument> ...]. Subcommands are:"));
   for (const CommandSpec& sub : command->subcommands) {
+    if (sub.level > level) continue;
     const CommandDocs& docs = DocsOf(sub.full_name);
     const std::string blank = docs.syntax.empty() ? "" : " ";
     lines.push_back(Reply::Simple(InUpperCase(sub.Name()) + blank + docs.syntax));
@@ -304,9 +306,19 @@ Reply HelpWithSubcommands(const CommandTable& table, Arguments arguments) {
   return Reply::Array(std::move(lines));
 }
 
-Reply DataCommandHelp(Transaction& /*txn*/, Arguments arguments) {
-  static const CommandTable table(DataCommands());
-  return HelpWithSubcommands(table, arguments);
+Reply HelpWithSubcommands(const CommandTable& table, Arguments arguments) {
+  return HelpAtLevel(table, arguments, kFeatureLevelMax);
+}
+
+Reply DataCommandHelp(Transaction& txn, Arguments arguments) {
+  static const CommandTable table([] {
+    std::vector<std::span<const CommandSpec>> rows = DataCommands();
+    rows.push_back(KeySubcommands());
+    return rows;
+  }());
+  // In a transaction the reply is the result of a log entry.
+  return HelpAtLevel(table, arguments,
+                     std::max(txn.rows().applied().feature_level, kFeatureLevelMin));
 }
 
 }  // namespace seshat

@@ -424,6 +424,11 @@ Reply ObjectRefCount(Transaction& txn, Arguments args) {
   return txn.Find(args[2]) == nullptr ? Reply::Null() : Reply::Integer(1);
 }
 
+// Only for transactions and scripts, whose results must not depend on a node's access times.
+Reply ObjectIdleTime(Transaction& txn, Arguments args) {
+  return txn.Find(args[2]) == nullptr ? Reply::Null() : Reply::Integer(0);
+}
+
 Reply ObjectFreq(Transaction& txn, Arguments args) {
   if (txn.Find(args[2]) == nullptr) return Reply::Null();
   return Reply::Error(
@@ -485,18 +490,12 @@ std::span<const CommandSpec> KeyCommands() {
   constexpr auto kDangerous = AclCategory::kKeyspace | AclCategory::kDangerous;
   constexpr auto kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
   constexpr auto kWatch = kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast |
-                          CommandFlag::kAllowBusy | CommandFlag::kAlone;
+                          CommandFlag::kAllowBusy | CommandFlag::kAlone | CommandFlag::kNoTouch;
+  constexpr auto kInspectsFast = kReadsFast | CommandFlag::kNoTouch;
   constexpr DataPolicy kWatchPolicy{.awaited_slots = WatchedSlots, .merge = Merge::kPerKey};
   constexpr DataPolicy kScanPolicy{.slots = SlotOfScan, .awaited_slots = SlotOfScan};
   constexpr auto kAllKeys = [](Merge merge) {
     return DataPolicy{.slots = AllSlots, .merge = merge};
-  };
-
-  static constexpr CommandSpec kObjectCommands[] = {
-      {"object|encoding", 3, kReads, kKeyspace, {2, 2, 1}, ObjectEncoding},
-      {"object|freq", 3, kReads, kKeyspace, {2, 2, 1}, ObjectFreq},
-      {"object|help", 2, kAnyTime, kKeyspace, {}, DataCommandHelp},
-      {"object|refcount", 3, kReads, kKeyspace, {2, 2, 1}, ObjectRefCount},
   };
 
   constexpr DataPolicy kRestorePolicy{.event = "restore", .payload_at = 3};
@@ -505,20 +504,19 @@ std::span<const CommandSpec> KeyCommands() {
       {"dbsize", 1, kReadsFast, kKeyspace, {}, DbSize, {}, kAllKeys(Merge::kKeyCount)},
       {"del", -2, kWrites, kKeyspace, {1, -1, 1}, Del},
       {"dump", 2, kReads, kKeyspace, {1, 1, 1}, Dump},
-      {"exists", -2, kReadsFast, kKeyspace, {1, -1, 1}, Exists},
+      {"exists", -2, kInspectsFast, kKeyspace, {1, -1, 1}, Exists},
       {"expire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInSeconds>},
       {"expireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtSeconds>},
-      {"expiretime", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kAtSeconds>},
+      {"expiretime", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kAtSeconds>},
       {"flushall", -1, kWrites, kDangerous, {}, FlushAll, {}, {.slots = AllSlots}},
       {"flushdb", -1, kWrites, kDangerous, {}, FlushDb, {}, {.slots = AllSlots}},
       {"keys", 2, kReads, kDangerous, {}, Keys, {}, kAllKeys(Merge::kConcatenate)},
       {"move", 3, kWritesFast, kKeyspace, {1, 1, 1}, Move},
-      {.full_name = "object", .arity = -2, .subcommands = kObjectCommands},
       {"persist", 2, kWritesFast, kKeyspace, {1, 1, 1}, Persist},
       {"pexpire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInMillis>},
       {"pexpireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtMillis>},
-      {"pexpiretime", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kAtMillis>},
-      {"pttl", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kInMillis>},
+      {"pexpiretime", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kAtMillis>},
+      {"pttl", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kInMillis>},
       {"randomkey", 1, kReads, kKeyspace, {}, RandomKey, {}, kAllKeys(Merge::kPickOne)},
       {"rename", 3, kWrites, kKeyspace, {1, 2, 1}, Rename<false>},
       {"renamenx", 3, kWritesFast, kKeyspace, {1, 2, 1}, Rename<true>},
@@ -526,9 +524,9 @@ std::span<const CommandSpec> KeyCommands() {
       After70({"restore-asking", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy}),
       {"scan", -2, kReads, kKeyspace, {}, Scan, {}, kScanPolicy},
       {"swapdb", 3, kWritesFast, kDangerous, {}, SwapDb, {}, {.slots = AllSlots}},
-      {"touch", -2, kReadsFast, kKeyspace, {1, -1, 1}, Exists},
-      {"ttl", 2, kReadsFast, kKeyspace, {1, 1, 1}, Ttl<kInSeconds>},
-      {"type", 2, kReadsFast, kKeyspace, {1, 1, 1}, Type},
+      {"touch", -2, kReadsFast | CommandFlag::kTouches, kKeyspace, {1, -1, 1}, Exists},
+      {"ttl", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kInSeconds>},
+      {"type", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Type},
       {"unlink", -2, kWritesFast, kKeyspace, {1, -1, 1}, Del},
       CommandSpec{
           "watch", -2, kWatch, AclCategory::kTransaction, {1, -1, 1}, Watch, {}, kWatchPolicy}
@@ -540,17 +538,38 @@ std::span<const CommandSpec> KeyCommands() {
 }
 
 std::span<const CommandSpec> KeySubcommands() {
+  constexpr auto kKeyspace = AclCategory::kKeyspace;
+  constexpr auto kInspects = kReads | CommandFlag::kNoTouch;
   constexpr DataPolicy kInSlot{.slots = SlotArgument};
   static constexpr CommandSpec kClusterCommands[] = {
       {"cluster|countkeysinslot", 3, CommandFlag::kStale, {}, {}, CountKeysInSlot, {}, kInSlot},
       {"cluster|getkeysinslot", 4, CommandFlag::kStale, {}, {}, GetKeysInSlot, {}, kInSlot},
   };
+  static constexpr CommandSpec kObjectCommands[] = {
+      {"object|encoding", 3, kInspects, kKeyspace, {2, 2, 1}, ObjectEncoding},
+      {"object|freq", 3, kInspects, kKeyspace, {2, 2, 1}, ObjectFreq},
+      {"object|help",
+       2,
+       CommandFlag::kLoading | CommandFlag::kStale,
+       kKeyspace,
+       {},
+       DataCommandHelp},
+      {.full_name = "object|idletime",
+       .arity = 3,
+       .flags = kInspects,
+       .categories = kKeyspace,
+       .keys = {2, 2, 1},
+       .run = ObjectIdleTime,
+       .level = kFeatureLevelResilient},
+      {"object|refcount", 3, kInspects, kKeyspace, {2, 2, 1}, ObjectRefCount},
+  };
   static constexpr CommandSpec kMemoryCommands[] = {
-      {"memory|usage", -3, kReads, {}, {2, 2, 1}, MemoryUsage},
+      {"memory|usage", -3, kInspects, {}, {2, 2, 1}, MemoryUsage},
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "cluster", .arity = -2, .subcommands = kClusterCommands},
       {.full_name = "memory", .arity = -2, .subcommands = kMemoryCommands},
+      {.full_name = "object", .arity = -2, .subcommands = kObjectCommands},
   };
   return kCommands;
 }

@@ -29,7 +29,7 @@ seshat_layer(service
     handlers/info_report.cc handlers/leader_commands.cc handlers/memory_commands.cc
     handlers/observation_commands.cc handlers/pubsub_commands.cc handlers/script_commands.cc
     handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
-    handlers/migrate_command.cc handlers/sync_commands.cc
+    handlers/migrate_command.cc handlers/object_commands.cc handlers/sync_commands.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt

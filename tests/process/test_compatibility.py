@@ -330,3 +330,24 @@ def test_requirepass_replaces_the_password_everywhere(ports, client, connect):
         assert client.call("CONFIG", "SET", "requirepass", "") == b"OK"
     wait_until(lambda: all(connect(port).call("PING") == b"PONG" for port in ports), 10,
                "no node asks for a password")
+
+
+def test_idle_time_counts_from_the_last_use_on_any_node(ports, client, connect):
+    def idle_time(key):
+        return client.call("OBJECT", "IDLETIME", key)
+
+    other = connect(ports[-1])
+    other.pipeline([("SET", key, "v") for key in "uabcde"])
+    wait_until(lambda: idle_time("u") >= 3, 20, "the keys are idle")
+
+    assert first_error(other.pipeline([
+        ["GET", "a"], ["MSET", "b", "v", "c", "v"], ["EVAL", "redis.call('GET', 'd')", 0],
+        ["TTL", "u"], ["TYPE", "u"], ["EXISTS", "u"], ["OBJECT", "ENCODING", "u"],
+        ["MEMORY", "USAGE", "u"], ["WATCH", "u"], ["CLIENT", "NO-TOUCH", "ON"], ["GET", "u"],
+        ["TOUCH", "e"]])) is None
+
+    assert max(map(idle_time, "abcde")) + 2 <= idle_time("u")
+    assert idle_time("absent") is None
+    client.pipeline([["MULTI"], ["SET", "a", "w"]])
+    client.pipeline([["OBJECT", "IDLETIME", key] for key in "axyz"])
+    assert client.call("EXEC") in ([b"OK", seconds, None, None, None] for seconds in (0, 1))

@@ -27,6 +27,7 @@ std::span<const CommandSpec> InfoCommands();
 std::span<const CommandSpec> LeaderCommands();
 std::span<const CommandSpec> MemoryCommands();
 std::span<const CommandSpec> MigrateCommands();
+std::span<const CommandSpec> ObjectCommands();
 std::span<const CommandSpec> ObservationCommands();
 std::span<const CommandSpec> PubSubCommands();
 std::span<const CommandSpec> ScriptCommands();

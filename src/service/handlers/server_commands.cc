@@ -178,11 +178,12 @@ std::span<const CommandSpec> ServerCommands() {
 const CommandTable& AllCommands() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(),
-                {AclCommands(), ClientCommands(), ClusterCommands(), ConfigCommands(),
-                 ConnectionCommands(), DebugCommands(), InfoCommands(), LeaderCommands(),
-                 MemoryCommands(), ObservationCommands(), PubSubCommands(), ScriptCommands(),
-                 SentinelCommands(), ServerCommands(), SyncCommands(), MigrateCommands()});
+    rows.insert(
+        rows.end(),
+        {AclCommands(), ClientCommands(), ClusterCommands(), ConfigCommands(), ConnectionCommands(),
+         DebugCommands(), InfoCommands(), LeaderCommands(), MemoryCommands(), ObservationCommands(),
+         PubSubCommands(), ScriptCommands(), SentinelCommands(), ServerCommands(), SyncCommands(),
+         MigrateCommands(), ObjectCommands()});
     return rows;
   }());
   return table;

@@ -37,7 +37,7 @@ class CommandTable {
 
 // The commands that run on keys. Those that a node serves itself are the service's.
 std::vector<std::span<const CommandSpec>> DataCommands();
-// The subcommands of CLUSTER and MEMORY that read keys. The service has the others.
+// The subcommands of CLUSTER, MEMORY and OBJECT that read keys. The service extends them.
 std::span<const CommandSpec> KeySubcommands();
 
 // Whether `count` arguments, name included, fit.
