@@ -84,9 +84,9 @@ bool SourceWatch::Look() {
     const SourceState before = std::exchange(states_[i], ReadSourceState(links_[i]));
     const SourceState& now = states_[i];
     RequireSamePrimary(links_[i].name(), before, now);
-    if (!forbids_writes_ || now.end == before.end) continue;
+    if (!forbids_writes_) continue;
     if (now.last_save != before.last_save) {
-      is_certain = false;
+      is_certain &= now.end == before.end;
     } else if (now.write_count != before.write_count) {
       FailImport(ErrorCode::kIo,
                  "{} still takes writes, which the target would miss; stop its clients, or use "
