@@ -385,6 +385,7 @@ TRANSACTIONS_AND_SCRIPTS = (
     linear("MULTI; [/10 INCR key:{j};] EXEC"),
     linear("MULTI; [/5 SET key:{j} {j}; MEMORY USAGE text;] EXEC"),
     linear("MULTI; [/10 INCR key:{j};] DISCARD"),
+    linear("MULTI; SESHAT.ATOMIC; [/10 INCR key:{j};] EXEC"),
     constant("WATCH hash; UNWATCH"),
     linear("WATCH [/10 key:{j}]; MULTI; SET tmp x; EXEC"),
     linear("WATCH [/10 absent:{j}]; MULTI; SET tmp x; EXEC"),

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "command_runs.h"
+#include "seshat/apply/atomic_exec.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
@@ -306,6 +307,7 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
   std::vector<Reply> replies;
   replies.reserve(transaction.commands.size());
   std::size_t reply_bytes = 0;
+  AtomicExec atomic;
   DataCommand command;
   for (std::string_view bytes : transaction.commands) {
     DecodeOrThrow(bytes, command);
@@ -313,6 +315,7 @@ Reply RunTransaction(const DataCommand& transaction, Keyspace& rows, const Apply
       ThrowCorruption("a transaction holds no client's command");
     }
     Reply reply = RunClientCommand(command, rows, options);
+    if (!atomic.Accept(command, reply)) throw OverBudget{std::move(reply)};
     if (reply_bytes > kAppliedReplyBytesMax) {
       const std::string why =
           fmt::format("ERR the replies of a transaction may have {} bytes", kAppliedReplyBytesMax);

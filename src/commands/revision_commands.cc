@@ -235,6 +235,12 @@ Reply Transact(Transaction& txn, Arguments args) {
   return Reply::Array({Reply::Integer(succeeds ? 1 : 0), Reply::Array(std::move(results))});
 }
 
+// AtomicExec does the work. Only a transaction with a budget has a savepoint to return to.
+Reply BeginAtomic(Transaction& txn, Arguments /*args*/) {
+  if (txn.rows().budget().is_limited()) return Reply::Ok();
+  return Reply::Error("ERR SESHAT.ATOMIC needs a command budget");
+}
+
 }  // namespace
 
 std::span<const CommandSpec> RevisionCommands() {
@@ -247,6 +253,12 @@ std::span<const CommandSpec> RevisionCommands() {
         return "NOPERM SESHAT.RANGE needs the permission to read all keys";
       }};
   static constexpr CommandSpec kCommands[] = {
+      {.full_name = "seshat.atomic",
+       .arity = 1,
+       .flags = kWritesFast | CommandFlag::kNoScript,
+       .categories = kTransaction,
+       .run = BeginAtomic,
+       .level = kFeatureLevelResilient},
       {"seshat.cas", -4, kGrows, kString, {1, 1, 1}, CompareAndSet, {}, {.event = "set"}},
       {"seshat.getv", 2, kReadsFast, kString, {1, 1, 1}, GetWithRevision},
       {"seshat.range", -2, kReads, kKeyspace | kString | kDangerous, {}, Range, {}, kRangePolicy},

@@ -492,7 +492,7 @@ def test_a_follower_never_passes_a_command_that_the_target_lacks_or_fails(source
         status, output = follower.result()
         assert status == 1 and 'RPUSH "list" failed in the target: WRONGTYPE' in output
     for mode in ["--follow", "--cutover"]:
-        assert "--resync" in run_import(source, target, mode, status=2)
+        assert "WRONGTYPE" in run_import(source, target, mode, status=1)
 
 
 def test_nothing_is_applied_twice_when_the_importer_and_leaders_die(tmp_path):
@@ -554,7 +554,7 @@ def test_a_transaction_without_a_reply_is_applied_once(cut_at, is_late, source, 
                 assert not deliver().endswith(b"*-1\r\n")
         output = importer.communicate(timeout=30 * PATIENCE)[1]
         assert importer.returncode == 0, output
-        assert ("replies were lost" in output) != is_late
+        assert "retrying" in output and "--verify" not in output
         if is_late:
             assert deliver().endswith(b"*-1\r\n")
     assert_same(source, target)

@@ -8,6 +8,7 @@
 
 #include "clients/command_text.h"
 #include "clients/owned_arguments.h"
+#include "seshat/apply/atomic_exec.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/check.h"
 #include "seshat/base/glob_pattern.h"
@@ -344,10 +345,15 @@ Reply ScriptRunner::RunCommand(const DataCommand& command, std::string_view byte
   }
   std::vector<Reply> replies;
   DataCommand part;
+  AtomicExec atomic;
   for (std::string_view part_bytes : command.commands) {
     SESHAT_CHECK(DecodeDataCommand(part_bytes, part));
     const std::size_t written_before = round_->written_bytes();
     replies.push_back(RunClientCommand(part, part_bytes));
+    if (!round_->interruption() && !round_->refusal() && !atomic.Accept(part, replies.back())) {
+      was_stopped_ = true;  // so the run is undone
+      return replies.back();
+    }
     if (!round_->HoldReply(replies.back())) return *round_->refusal();
     if (!was_stopped_) continue;
     if (round_->written_bytes() > written_before || env_.Now() >= continues_until_) {
