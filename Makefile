@@ -1,6 +1,6 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
 .PHONY: run test check check-full lint bench bench-growth bench-import soak upgrade format docs
-.PHONY: chaos package check-packages check-containers
+.PHONY: chaos package check-packages check-containers check-import
 
 run:
 	./scripts/run
@@ -22,6 +22,11 @@ check-packages:
 
 check-containers:
 	./scripts/check-containers
+
+SEEDS ?= 1-200
+check-import:
+	./scripts/build release seshat
+	SESHAT_IMPORT_SEEDS=$(SEEDS) /usr/bin/python3 -B -m pytest -q -p no:cacheprovider tests/process/test_import_random.py
 
 lint:
 	./scripts/lint
