@@ -152,7 +152,7 @@ std::optional<std::int64_t> GroupTime::Steer(const Configuration& configuration,
   if (const Duration own = reading(self, 1).since_boot;
       own >= high - kReadingErrorMax && own <= low + kReadingErrorMax) {
     low = own;
-    high = own + std::chrono::milliseconds(1);
+    high = own + std::chrono::milliseconds(1) - Duration(1);
   }
 
   if (!is_known_) {
