@@ -219,7 +219,10 @@ void TcpSession::Tick(MonotonicTime now) {
     context_.metrics.output_limit_closed.Increment();
     return Abort();
   }
-  if (std::exchange(has_written_, false) || throttled_ || (handler_ && handler_->InFlight() > 0)) {
+  // A reply from this turn, as to a client that was blocked for long, is not written yet.
+  const bool has_new_output = !output_.empty() && !waits_writable_;
+  if (std::exchange(has_written_, false) || has_new_output || throttled_ ||
+      (handler_ && handler_->InFlight() > 0)) {
     last_served_ = now;
   }
   const Duration timeout = handler_ ? handler_->IdleTimeout() : Duration(0);

@@ -5,6 +5,7 @@ four shards. The first port, which is the client's, is that of a node that does 
 """
 
 import contextlib
+import time
 
 import pytest
 
@@ -250,6 +251,22 @@ def test_timeout_closes_only_idle_clients(ports, connect, configure):
     assert subscriber.call("PING") == [b"pong", b""]
     active.call("LPUSH", "list", "v")
     assert blocked.receive() == [b"list", b"v"]
+
+
+def test_timeout_spares_a_client_that_has_just_been_unblocked(tmp_path, connect):
+    with Cluster(tmp_path, count=1, shards=2) as cluster:
+        node = cluster.nodes[0]
+        first, *others = waiters = [connect(node.client_port) for _ in range(50)]
+        for i, waiter in enumerate(waiters):
+            send(waiter, "BLPOP", "a", "b", 2 + i / 50)
+        node.client().config_set("timeout", 1)
+        first.receive()
+
+        node.pause()
+        time.sleep(1)  # their replies and the check for idle clients become due together
+        node.resume()
+
+        assert [waiter.receive() for waiter in others] == [None] * len(others)
 
 
 @pytest.mark.parametrize("limit", ["pubsub 1mb 0 0", "pubsub 0 1mb 1"])
