@@ -105,6 +105,18 @@ def test_a_hold_reaches_shard_1_without_slots_and_is_in_a_backup(tmp_path):
         await_key_count(node, 0)
 
 
+def test_flushall_releases_shard_1_without_slots(tmp_path):
+    with Cluster(tmp_path, count=1, environment=STILL) as cluster:
+        node = cluster.nodes[0]
+        succeeds(node.ask("shard", "split", 1))
+        succeeds(node.ask("shard", "merge", 1, 2))
+
+        ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE, "FLUSHALL", "SET k v", *OVERDUE)
+
+        assert node.client().keys() == [b"k"]
+        assert ask(node, "SESHAT.EXPIRY STATUS") == b"active"
+
+
 def test_a_cutover_rewrites_no_key_and_the_hold_survives_a_flush_of_the_source(source, target):
     with Follower(source, target) as follower:
         follower.catch_up()
