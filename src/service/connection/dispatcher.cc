@@ -59,6 +59,21 @@ std::expected<const ShardRoute*, Reply> RouteOf(const QueuedTransaction& queued,
   return table.Find(ScopeOf(transaction, commands));
 }
 
+// A denied command is left out of its transaction, so the shard would not see it fail.
+std::optional<Reply> DenialInAtomic(const MultiState& multi, const QueuedTransaction& transaction) {
+  if (transaction.own_commands.empty()) return std::nullopt;
+  const auto& queued = multi.commands();
+  std::size_t first = 0;
+  while (first < queued.size() && queued[first].spec->full_name != "seshat.atomic") ++first;
+  for (const auto& [index, own] : transaction.own_commands) {
+    const CommandSpec& spec = *queued[index].spec;
+    if (index >= first && (spec.run != nullptr || Has(spec.flags, CommandFlag::kRunsScripts))) {
+      return ExecAborted(Reply::Error(std::string(own.arguments.view().front())));
+    }
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 Dispatcher::Dispatcher(Session& session, std::shared_ptr<IoLane> lane, ReplyWriter& replies,
@@ -192,6 +207,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
   const bool is_long = argument_count > kInlineReadArgumentsMax;
 
   QueuedTransaction transaction = EncodeQueued(session_);
+  if (auto denial = DenialInAtomic(multi, transaction)) return end(*std::move(denial));
   const auto route = RouteOf(transaction, *table_, env_.commands);
   if (!route) return end(route.error());
   if (transaction.only_reads && (writes_ == nullptr || is_long)) {
