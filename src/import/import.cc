@@ -47,6 +47,7 @@ class SourcePass {
 
   ImportRun& run_;
   std::optional<SourceFiles> files_;
+  bool had_no_commands_ = false;  // in an earlier Run, so the target is not set up for a replay
 };
 
 PassTotals SourcePass::Run(const WriteRules& rules, std::string_view verb,
@@ -86,10 +87,16 @@ std::uint64_t SourcePass::ReadFiles(const WriteRules& rules, BatchQueue& queue) 
   std::uint64_t count = 0;
   files_->Read(rules.target.BlockBytesMax(), writer, [&](CommandWords words) {
     if (!EqualsIgnoringCase(words[0], "select")) ++count;
+    if (count > 0 && had_no_commands_) {
+      FailImport(
+          ErrorCode::kIo,
+          "the AOF has grown since it was checked; stop its server, or import from the server");
+    }
     replay.Replay(std::move(words));
     out.AllowCut();
   });
   out.Flush();
+  had_no_commands_ = count == 0;
   return count;
 }
 

@@ -5,11 +5,13 @@ import gzip
 import lzma
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import test_import
 from cluster import PATIENCE, reserve_port, wait_until
+from import_faults import Gate
 from real_redis import REDIS_8, VALKEY_9, program
 from redis_content import content, fill, run_all
 from test_import import assert_same, command, run_import, saved, start_source
@@ -115,6 +117,18 @@ def test_an_export_can_be_piped_but_a_backup_is_no_source(source, target, tmp_pa
     run(target.command_to_ask("backup", "--to", tmp_path / "backups"))
     for path in [tmp_path / "backups", *(tmp_path / "backups").glob("backup-*")]:
         assert "seshat snapshot restore" in run_import(path, target, status=2)
+
+
+def test_an_aof_that_gets_its_first_command_after_the_check_is_refused(target, tmp_path):
+    target.client().set("mine", "v")
+    with start_source(REDIS_8, tmp_path, "--appendonly", "yes", "--appendfsync", "no") as source, \
+            Gate(target, rb"WATCH") as gate, ThreadPoolExecutor() as pool:
+        output = pool.submit(run_import, tmp_path / "appendonlydir", gate.url, status=1)
+        gate.wait()
+        source.client().flushall()
+        gate.open()
+        assert "has grown" in output.result()
+    assert target.client().keys() == [b"mine"]
 
 
 def test_passwords_as_editors_save_them_and_as_people_mistype_them(source, target, tmp_path):
