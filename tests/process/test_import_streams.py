@@ -83,7 +83,8 @@ def test_they_are_followed_and_replayed_across_shards(tmp_path):
 
 @pytest.mark.parametrize("lines", [
     ["XTRIM s MAXLEN 17 ACKED"], ["XTRIM s MINID ~ 11 ACKED"], ["XADD s DELREF MINID ~ 7 21 f v"],
-    ["XDELEX s DELREF IDS 1 1", "XDEL s 4", "XDELEX s DELREF IDS 1 4"]])
+    ["XDELEX s DELREF IDS 1 1", "XDEL s 4", "XDELEX s DELREF IDS 1 4", "CONFIG RESETSTAT"],
+    ["XDEL s 4", "XDELEX s DELREF IDS 1 4"]])
 def test_a_cutover_repairs_what_redis_does_not_replicate(lines, source, target):
     run_all(source.client(db=2), [
         "CONFIG SET stream-node-max-entries 4", *(f"XADD s {i} f v" for i in range(1, 21)),

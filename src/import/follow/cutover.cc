@@ -14,6 +14,7 @@
 
 #include "follow/follow.h"
 #include "follow/source_pause.h"
+#include "follow/source_statistics.h"
 #include "follow/source_watch.h"
 #include "follow/stream_repair.h"
 #include "import_failure.h"
@@ -115,7 +116,7 @@ std::string Cutover::Run() {
     if (checkpoint().phase == ImportPhase::kReplay) {
       CatchUp(true);
       if (primaries_.size() > 1) MergeLibraries();
-      if (checkpoint().may_have_inexact_streams) {
+      if (checkpoint().may_have_inexact_streams || HasRunXdelex(primaries_)) {
         for (const SourcePrimary& primary : primaries_) {
           RepairStreams(run_, primary.endpoint, [this] { CheckSource(); });
         }
@@ -123,9 +124,9 @@ std::string Cutover::Run() {
       if (checkpoint().errors != ErrorRecord::kChecked) {
         Compare("a part of the copy was made without SESHAT.ATOMIC");
       }
-    } else if (!HasReached(watch_.states())) {
+    } else if (!HasReached(watch_.states()) || HasRunXdelex(primaries_)) {
       // The stream cannot be applied to a target that expires keys.
-      Compare("the source's offset has changed since an earlier cutover began");
+      Compare("the source may have changed since an earlier cutover began");
     }
     Finish();
   } catch (const ImportFailure&) {

@@ -83,4 +83,11 @@ void WarnOfUnfollowableCommands(ImportRun& run) {
   }
 }
 
+bool HasRunXdelex(const std::vector<SourcePrimary>& primaries) {
+  return std::ranges::any_of(primaries, [](const SourcePrimary& primary) {
+    const Reply info = ServerLink(primary.endpoint).Try({"INFO", "commandstats"});
+    return StatisticOf(info.text, "cmdstat_xdelex:calls=") > 0;
+  });
+}
+
 }  // namespace seshat
