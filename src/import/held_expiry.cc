@@ -103,7 +103,12 @@ HoldMethod ChooseHoldMethod(ServerClient& target) {
   probe.Add({"MULTI"});
   probe.Add({kExpiryCommand, "STATUS"});
   probe.Add({"DISCARD"});
-  return target.Ask(0, probe)[1].IsError() ? HoldMethod::kShift : HoldMethod::kCommand;
+  std::vector<Reply> replies;
+  target.Retry([&](ServerLink& link) {
+    replies = link.Ask(probe);
+    if (replies[2].IsError()) link.Try({"EXEC"});  // aborts, for a user who lacks DISCARD
+  });
+  return replies[1].IsError() ? HoldMethod::kShift : HoldMethod::kCommand;
 }
 
 void RequireHeldExpiry(ImportTarget& target) {

@@ -1,6 +1,7 @@
 """A cutover succeeds only with all of the primary's writes, and the importer spares the source."""
 
 import contextlib
+import os
 import re
 import signal
 import subprocess
@@ -108,6 +109,38 @@ def test_an_interrupt_lifts_the_pause(source, target):
         process.terminate()
         assert process.wait(30 * PATIENCE) == -signal.SIGTERM
     assert takes_writes(source)
+
+
+def test_a_pipe_without_a_reader_does_not_leave_the_source_paused(source, target):
+    reader, writer = os.pipe()
+    os.close(reader)
+    with Follower(source, target) as follower, open(writer, "wb") as pipe:
+        follower.catch_up()
+        result = subprocess.run(command(source, target, "--cutover", "--pause-source"), stderr=pipe,
+                                timeout=60 * PATIENCE, check=False)
+    assert result.returncode == 0 or takes_writes(source)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_cutover_survives_the_idle_timeout_but_not_a_restart(restarts, source, target):
+    with stalled_cutover(source, target, "--pause-source") as (_, finish):
+        if restarts:
+            saved(source)
+            source.kill()
+            source.start()
+        else:
+            run_all(source.client(), ["CONFIG SET timeout 1"])
+            wait_until(lambda: "seshat-import" not in str(source.client().client_list("normal")),
+                       10, "the source closes the connection")
+        status, output = finish()
+    assert status == int(restarts), output
+
+
+def test_the_user_of_the_target_needs_no_discard(source, target):
+    run_all(target.client(), ["ACL SETUSER narrow on nopass ~* +@all -discard"])
+    run_all(source.client(), ["SET k v"])
+    run_import(source, url_of(target).replace("//", "//narrow@"))
+    assert_same(source, target)
 
 
 def test_bad_pause_flags_are_refused(source, target):

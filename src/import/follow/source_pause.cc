@@ -13,6 +13,8 @@ namespace seshat {
 
 SourcePause::SourcePause(std::vector<RedisEndpoint> primaries, ImportReport& report)
     : primaries_(std::move(primaries)), report_(report) {
+  // Or a notice to a pipe without a reader would end the process, and leave the source paused.
+  std::signal(SIGPIPE, SIG_IGN);
   ::sigemptyset(&signals_);
   for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
     struct sigaction action{};

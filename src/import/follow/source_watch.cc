@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstddef>
 #include <map>
+#include <memory>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -59,7 +60,8 @@ void RequireSamePrimary(const std::string& name, const SourceState& before,
                         const SourceState& now) {
   if (now.is_replica || now.is_failing_over ||
       now.end.replication_id != before.end.replication_id) {
-    FailImport(ErrorCode::kIo, "{} is in a failover; cut over from the new primary", name);
+    FailImport(ErrorCode::kIo,
+               "{} has restarted or is in a failover; cut over from the current primary", name);
   }
   for (const std::string& replica : before.replicas) {
     if (now.replicas.contains(replica)) continue;
@@ -72,18 +74,32 @@ void RequireSamePrimary(const std::string& name, const SourceState& before,
 
 }  // namespace
 
-SourceWatch::SourceWatch(const std::vector<SourcePrimary>& primaries) {
+SourceWatch::SourceWatch(const std::vector<SourcePrimary>& primaries)
+    : endpoints_(EndpointsOf(primaries)) {
   for (const SourcePrimary& primary : primaries) {
-    states_.push_back(ReadSourceState(links_.emplace_back(primary.endpoint)));
+    links_.push_back(std::make_unique<ServerLink>(primary.endpoint));
+    states_.push_back(ReadSourceState(*links_.back()));
   }
+}
+
+// The source's `timeout` closes the connection during a long step. Connecting again hides no
+// restart, because that gives a primary a new replication id.
+SourceState SourceWatch::Read(std::size_t index) {
+  try {
+    return ReadSourceState(*links_[index]);
+  } catch (const ImportFailure& failure) {
+    if (!failure.IsTemporary()) throw;
+  }
+  links_[index] = std::make_unique<ServerLink>(endpoints_[index]);
+  return ReadSourceState(*links_[index]);
 }
 
 bool SourceWatch::Look() {
   bool is_certain = true;
   for (std::size_t i = 0; i < links_.size(); ++i) {
-    const SourceState before = std::exchange(states_[i], ReadSourceState(links_[i]));
+    const SourceState before = std::exchange(states_[i], Read(i));
     const SourceState& now = states_[i];
-    RequireSamePrimary(links_[i].name(), before, now);
+    RequireSamePrimary(links_[i]->name(), before, now);
     if (!forbids_writes_) continue;
     if (now.last_save != before.last_save) {
       is_certain &= now.end == before.end;
@@ -91,7 +107,7 @@ bool SourceWatch::Look() {
       FailImport(ErrorCode::kIo,
                  "{} still takes writes, which the target would miss; stop its clients, or use "
                  "--pause-source",
-                 links_[i].name());
+                 links_[i]->name());
     }
   }
   return is_certain;
@@ -111,7 +127,7 @@ void SourceWatch::AwaitQuiet(ServerClient& target, ImportReport& report) {
   ForbidWrites();
   auto since = std::chrono::steady_clock::now();
   Duration time = kQuietTime;
-  for (ServerLink& link : links_) time = std::max(time, TimeForWriters(link, target, report));
+  for (const auto& link : links_) time = std::max(time, TimeForWriters(*link, target, report));
   for (int restarts_left = 2; std::chrono::steady_clock::now() - since < time;) {
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
     if (restarts_left == 0) {

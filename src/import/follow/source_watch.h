@@ -1,11 +1,14 @@
 // SourceWatch: notices during a cutover that the source takes writes or changes its primary.
 #pragma once
 
+#include <cstddef>
+#include <memory>
 #include <vector>
 
 #include "import_report.h"
 #include "server_client.h"
 #include "server_link.h"
+#include "seshat/import/redis_endpoint.h"
 #include "source_primaries.h"
 #include "source_state.h"
 
@@ -14,7 +17,6 @@ namespace seshat {
 // Every call throws ImportFailure. Threads: owned by its user.
 class SourceWatch {
  public:
-  // A connection that breaks is not made again, because the server may have restarted.
   explicit SourceWatch(const std::vector<SourcePrimary>& primaries);
 
   // Reads states() again. Fails after a failover, or after a write since ForbidWrites.
@@ -30,8 +32,10 @@ class SourceWatch {
  private:
   // False: a save has reset a count of writes, so it is unknown whether there were any.
   bool Look();
+  SourceState Read(std::size_t index);
 
-  std::vector<ServerLink> links_;
+  const std::vector<RedisEndpoint> endpoints_;
+  std::vector<std::unique_ptr<ServerLink>> links_;
   std::vector<SourceState> states_;
   bool forbids_writes_ = false;
 };
