@@ -105,7 +105,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   coordinator_ = std::make_shared<Coordinator>(ShardCalls(routing, peers), node_->scripts);
   routing->coordinator = coordinator_.get();
   upkeep_ = std::make_shared<ShardUpkeep>(ShardCalls(routing, background));
-  credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, background));
+  credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, peers));
 
   DoHousekeeping(*node_);
   RunPeriodically(*ports.background, *ports.clock, RequestMetrics::kSampleInterval,

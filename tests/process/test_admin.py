@@ -127,3 +127,12 @@ def test_the_log_level_changes_while_the_node_runs(shared_cluster):
     client.config_set("loglevel", "notice")
     assert [(event["message"], event["level"]) for event in log_events(leader, "client")] == [
         ("at warning", "warn"), ("at debug", "debug"), ("at debug", "info"), ("at debug", "warn")]
+
+
+def test_the_status_command_and_the_status_page_agree(shared_cluster):
+    node = shared_cluster.nodes[0]
+
+    printed, page = json.loads(node.ask("status", "--json").stdout), node.status()
+
+    assert printed.keys() == page.keys()
+    assert (printed["store_id"], printed["pid"]) == (page["store_id"], node.process.pid)

@@ -68,7 +68,7 @@ def steps(began_s, ended_s, per_second=10, error=""):
     (steps(10, 20), True, "rate 100%"),
     ([Attempt(10, 13), *steps(13, 20)], True, "pause 3.0 s"),
     ([Attempt(10, 14), *steps(14, 20)], False, "pause 4.0 s"),
-    ([*steps(10, 12, error="TRYAGAIN"), *steps(12, 20)], True, "pause 2.1 s (client), errors 0"),
+    ([*steps(10, 12, error="TRYAGAIN"), *steps(12, 20)], True, "2.1 s (client, at 0.0 s), errors 0"),
     ([*steps(10, 15), Attempt(15, 16, "MISCONF"), *steps(16, 20)], False, "errors 1"),
     (steps(10, 20, per_second=6), True, "rate 60%"),
     (steps(10, 20, per_second=4), False, "rate 40%"),

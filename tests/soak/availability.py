@@ -73,6 +73,7 @@ def judge(impacts: Sequence[Impact], pause_s_max: float = PAUSE_S_MAX) -> tuple[
     example = f" ({failed.client}: {failed.errors[0][:100]})" if failed.errors else ""
     holds = (paused.pause_s <= pause_s_max and not failed.errors
              and slowed.rate_share >= RATE_SHARE_MIN)
-    return holds, (f"pause {paused.pause_s:.1f} s ({paused.client}, at {paused.paused_at_s:.1f} s), "
+    return holds, (f"pause {paused.pause_s:.1f} s "
+                   f"({paused.client}, at {paused.paused_at_s:.1f} s), "
                    f"errors {len(failed.errors)}{example}, "
                    f"rate {slowed.rate_share:.0%} ({slowed.client})")

@@ -8,6 +8,7 @@
 
 #include "routing/request_traces.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/user_digests.h"
 #include "seshat/base/check.h"
 #include "seshat/ports/fatal.h"
 
@@ -107,6 +108,7 @@ bool ReadStage::ServeHere() {
 bool ReadStage::MayBeForwarded() const {
   // After the other reads between nodes, their caller relies on the local replica being current.
   const CommandSpec& spec = *answers_[open_.front().index].spec;
+  if (spec.full_name == kReadUserDigests) return !setup().is_for_peer;
   const bool is_of_client =
       !Has(spec.flags, CommandFlag::kBetweenNodes) || spec.full_name == kReadPart;
   return is_of_client && !setup().is_for_peer && !is_turned_away_ && !env().options.reads_are_stale;
