@@ -111,6 +111,12 @@ HoldMethod ChooseHoldMethod(ServerClient& target) {
   return replies[1].IsError() ? HoldMethod::kShift : HoldMethod::kCommand;
 }
 
+bool IsExpiryHeld(ServerClient& target) {
+  const Reply status = target.Try(0, {kExpiryCommand, "STATUS"});
+  if (!status.IsError()) return status.text == "held";
+  return InfoField(target.Try(0, {"INFO", "stats"}), "expiry_held") == "1";
+}
+
 void RequireHeldExpiry(ImportTarget& target) {
   const ImportCheckpoint& checkpoint = target.checkpoint().value();
   if (checkpoint.hold_method != HoldMethod::kCommand || checkpoint.phase != ImportPhase::kReplay ||

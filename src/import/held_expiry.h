@@ -36,6 +36,8 @@ UnixMillis ReleasedTime(UnixMillis time);
 
 // The best method that the target offers to this user. Changes nothing.
 HoldMethod ChooseHoldMethod(ServerClient& target);
+// By SESHAT.EXPIRY. False if the target does not tell.
+bool IsExpiryHeld(ServerClient& target);
 // Fails if expiry was released during the replay of the target's checkpoint.
 void RequireHeldExpiry(ImportTarget& target);
 // Begins the phase kCutover, and lets the target expire keys. Can be repeated. Throws TakenOver.

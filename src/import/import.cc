@@ -8,9 +8,11 @@
 #include <utility>
 
 #include "batch_queue.h"
+#include "checks/server_identity.h"
 #include "command_replay.h"
 #include "files/source_files.h"
 #include "follow/source_statistics.h"
+#include "held_expiry.h"
 #include "import_failure.h"
 #include "import_run.h"
 #include "key_reader.h"
@@ -170,8 +172,16 @@ void RequireNoEarlierReplay(const ImportRun& run) {
              "again, or end it with --cutover");
 }
 
+void RequireRunningExpiry(ImportRun& run) {
+  if (!IsExpiryHeld(run.target.client())) return;
+  FailImport(ErrorCode::kFailedPrecondition,
+             "expiry is held in the target, as after an abandoned import, so no key would expire; "
+             "run SESHAT.EXPIRY RELEASE there");
+}
+
 PassTotals CopySource(ImportRun& run, SourcePass& source) {
   try {
+    if (run.options.server) RequireSourceWithoutCheckpoint(run.target, *run.options.server);
     return source.Run(run.rules, "copying",
                       [&](const ImportBatch& batch) { run.target.Commit(batch); });
   } catch (const ImportFailure&) {
@@ -195,6 +205,7 @@ Result<std::string> Import(const ImportOptions& options) {
       run.BeginReplay({});
     } else {
       RequireNoEarlierReplay(run);
+      RequireRunningExpiry(run);
       run.target.Store({});
     }
     const PassTotals totals = CopySource(run, source);
@@ -211,7 +222,7 @@ Result<std::string> DryRunImport(const ImportOptions& options) {
     if (options.server) WarnOfUnfollowableCommands(run);
     SourcePass source(run);
     const PassTotals totals = CheckSource(run, source);
-    if (totals.commands > 0) run.RequireEmptyTarget();
+    totals.commands > 0 ? run.RequireEmptyTarget() : RequireRunningExpiry(run);
     return fmt::format("The target can take {}.{} Nothing was written.", DescribeTotals(totals),
                        run.report.LeftOutSummary());
   });

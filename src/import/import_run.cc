@@ -5,7 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "clock_check.h"
+#include "checks/clock_check.h"
+#include "checks/server_identity.h"
 #include "held_expiry.h"
 #include "import_failure.h"
 #include "seshat/rdb/quoted_text.h"
@@ -29,12 +30,15 @@ bool IsIncompleteCopy(const ImportCheckpoint& checkpoint) {
 
 // What would make the result of any mode wrong.
 void CheckServers(ImportRun& run) {
+  // Only at the start, because a node that hangs must not delay a cutover.
+  if (!run.target.checkpoint()) RequireOneTarget(run.target.client(), run.options.target);
   std::optional<ServerLink> source;
   if (run.options.server && !run.options.abandons_source) {
     FindOrigin(*run.options.server);
     source.emplace(*run.options.server);
+    RequireSeparateSource(run.target.client(), *source);
   }
-  RequireSameClocks(run.target.client(), source ? &*source : nullptr);
+  RequireSameClocks(run.target.client(), source ? &*source : nullptr, run.report);
 }
 
 }  // namespace
@@ -56,11 +60,19 @@ ImportRun::ImportRun(const ImportOptions& given, Duration patience)
 }
 
 void ImportRun::RequireEmptyTarget() {
-  const auto fail = [](const std::string& what) {
+  const auto fail = [this](const std::string& what) {
+    std::string name;
+    Reply info;
+    target.client().Retry([&](ServerLink& link) {
+      name = link.name();
+      info = link.Try({"INFO", "server"});
+    });
+    const bool is_foreign = !info.IsError() && InfoField(info, "seshat_version").empty();
     FailImport(ErrorCode::kFailedPrecondition,
-               "{} exists in the target, which must be empty for --follow or an AOF; FLUSHALL and "
-               "FUNCTION FLUSH empty it",
-               what);
+               "{} exists in the target {}, which must be empty for --follow or an AOF; {}", what,
+               name,
+               is_foreign ? "that server is not Seshat: are the source and --to swapped?"
+                          : "FLUSHALL and FUNCTION FLUSH empty it");
   };
   target.client().ScanKeys([&](std::uint64_t database, const CommandWords& names) {
     for (const std::string& name : names) {
@@ -106,6 +118,10 @@ void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
                 .primaries = std::move(primaries),
                 .filter = rules.filter.Flags()},
                setup);
+  UseReplayRules();
+}
+
+void ImportRun::UseReplayRules() {
   rules.target.libraries.clear();
   rules.holds_times = true;
 }

@@ -25,6 +25,8 @@ struct ImportRun {
   // Takes the checkpoint for a replay from the start, which needs an empty target. Erases what an
   // earlier replay has left, if that is incomplete and untouched, or if the operator says so.
   void BeginReplay(std::vector<FollowedPrimary> primaries);
+  // The part of BeginReplay that changes only `rules`.
+  void UseReplayRules();
   // After taking over a checkpoint: holds expiry in the way that its replay began with.
   void ResumeReplay();
   // Releases expiry and removes the checkpoint. Can be repeated after a crash.

@@ -108,10 +108,17 @@ std::string DescribeOtherFormat(std::string_view first) {
 }
 
 // Redis ignores what follows a snapshot, such as the mark that `redis-cli --rdb -` leaves. Without
-// a file name to go by, more than that may be a second snapshot, or the commands of a damaged AOF.
+// a file name to go by, more than that may be the commands of a damaged AOF.
 void SkipTrailer(ByteInput& input, const std::string& name, bool is_named_rdb) {
   constexpr std::uint64_t kMarkBytes = 40;
   const std::uint64_t end = input.position();
+  std::string start;
+  while (start.size() < 2 * kMarkBytes && !input.Peek().empty()) start += input.Take(kMarkBytes);
+  if (start.contains("REDIS0") || start.contains("VALKEY0")) {
+    FailImport(ErrorCode::kCorruption,
+               "{}: another RDB file follows the snapshot at byte {}; import each separately", name,
+               end);
+  }
   while (!input.Peek().empty()) input.Take(UINT64_MAX);  // gzip's checksum comes last
   if (is_named_rdb || input.position() - end <= kMarkBytes) return;
   FailImport(ErrorCode::kCorruption, "{}: unknown data follows the snapshot at byte {}", name, end);
@@ -169,8 +176,13 @@ void SourceFiles::Read(std::uint64_t block_bytes_max, RdbVisitor& visitor,
       FailImport(ErrorCode::kCorruption, "{}: {}", name, DescribeOtherFormat(first));
     }
     if (input.Peek().empty()) continue;
+    bool has_data = has_manifest_ || input.position() > 0;
     on_command({"SELECT", "0"});
-    ReadCommandsOfFile(input, name, on_command);
+    ReadCommandsOfFile(input, name, [&](CommandWords words) {
+      has_data = true;
+      on_command(std::move(words));
+    });
+    if (!has_data) FailImport(ErrorCode::kCorruption, "{}: the file has only comments", name);
   }
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
@@ -12,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "follow/cutover_receipt.h"
 #include "follow/follow.h"
 #include "follow/source_pause.h"
 #include "follow/source_statistics.h"
@@ -65,6 +67,19 @@ bool AwaitFollower(ImportRun& run, const std::function<Duration()>& timeout,
   }
 }
 
+bool TryReplaceFollower(ImportRun& run) {
+  const std::uint64_t follower = run.target.checkpoint()->owner;
+  if (!TryTakeOver(run)) return false;
+  LeaveCutoverReceipt(run, follower);
+  return true;
+}
+
+// The user may not run a command, or the server has disabled it.
+bool IsOfDeniedCommand(const ImportFailure& failure) {
+  const std::string& message = failure.error.message();
+  return message.contains("NOPERM") || message.contains("unknown command");
+}
+
 std::vector<SourcePrimary> FindCurrentPrimaries(const RedisEndpoint& server) {
   std::vector<SourcePrimary> primaries = FindPrimaries({server});
   for (SourcePrimary& primary : primaries) {
@@ -91,6 +106,7 @@ class Cutover {
  private:
   const ImportCheckpoint& checkpoint() const { return *run_.target.checkpoint(); }
   void RequireOnePrimary() const;
+  void RequireFollowedStreams() const;
   void StopWrites();
   void CheckSource();
   bool HasReached(const std::vector<SourceState>& sources) const;
@@ -98,6 +114,7 @@ class Cutover {
   void CatchUp(bool takes_over);
   void MergeLibraries();
   void Compare(const std::string& why);
+  void CompareKeyCounts();
   void Finish();
 
   ImportRun& run_;
@@ -110,6 +127,7 @@ class Cutover {
 std::string Cutover::Run() {
   RequireSlotsOf(checkpoint(), primaries_);
   RequireSlotsAtRest(primaries_);
+  RequireFollowedStreams();
   RequireOnePrimary();
   try {
     StopWrites();
@@ -123,6 +141,8 @@ std::string Cutover::Run() {
       }
       if (checkpoint().errors != ErrorRecord::kChecked) {
         Compare("a part of the copy was made without SESHAT.ATOMIC");
+      } else {
+        CompareKeyCounts();
       }
     } else if (!HasReached(watch_.states()) || HasRunXdelex(primaries_)) {
       // The stream cannot be applied to a target that expires keys.
@@ -170,6 +190,15 @@ void Cutover::RequireOnePrimary() const {
   }
 }
 
+void Cutover::RequireFollowedStreams() const {
+  if (checkpoint().phase != ImportPhase::kReplay) return;
+  RequireSlotsOf(checkpoint(), primaries_);
+  for (std::size_t i = 0; i < primaries_.size(); ++i) {
+    RequireStreamOf(checkpoint().primaries[i], primaries_[i], watch_.states()[i],
+                    "see Failures in docs/moving.md");
+  }
+}
+
 void Cutover::StopWrites() {
   if (!run_.options.pauses_source) return watch_.AwaitQuiet(run_.target.client(), run_.report);
   // Clients wait only for what they write during the last of these rounds.
@@ -202,6 +231,7 @@ void Cutover::CatchUp(bool takes_over) {
   const std::vector<SourceState> goal = watch_.states();
   const auto is_done = [&] {
     CheckSource();
+    RequireFollowedStreams();
     return HasReached(goal) && !(takes_over && checkpoint().IsWithinTransaction());
   };
   const auto timeout = [&]() -> Duration {
@@ -211,7 +241,7 @@ void Cutover::CatchUp(bool takes_over) {
   while (!has_taken_over_) {
     if (AwaitFollower(run_, timeout, is_done) && !takes_over) return;
     RequireSnapshot(checkpoint());
-    has_taken_over_ = TryTakeOver(run_);
+    has_taken_over_ = TryReplaceFollower(run_);
   }
   if (!is_done()) FollowUntil(run_, primaries_, is_done);
 }
@@ -245,6 +275,37 @@ void Cutover::Compare(const std::string& why) {
   }
 }
 
+// Notices keys that came or went outside the stream. Expiry and filters change the counts too, so
+// only a comparison can decide.
+void Cutover::CompareKeyCounts() {
+  const ImportFilter& filter = run_.rules.filter;
+  const bool copies_all_names = !filter.HasPatterns() && !filter.selection.skips_unsupported;
+  std::map<std::uint64_t, SourceKeyCount> in_source = CountSourceKeys(primaries_);
+  CheckSource();
+  bool lacks_keys = false;
+  try {
+    std::map<std::uint64_t, std::uint64_t> in_target = run_.target.client().KeyCounts();
+    for (const auto& [database, count] : in_target) in_source.try_emplace(database);
+    bool differs = false;
+    for (const auto& [database, count] : in_source) {
+      if (!filter.IncludesDatabase(database)) continue;
+      const std::int64_t checkpoints = database == 0 ? 1 : 0;
+      const std::int64_t copied = static_cast<std::int64_t>(in_target[database]) - checkpoints;
+      differs |= copied != count.all;
+      lacks_keys |= copies_all_names && copied < count.lasting;
+    }
+    if (differs) Compare("the source and the target have different numbers of keys");
+  } catch (const ImportFailure& failure) {
+    if (!IsOfDeniedCommand(failure)) throw;
+    if (lacks_keys) {
+      FailImport(ErrorCode::kIo, "keys are missing from the target, and cannot be listed: {}",
+                 failure.error.message());
+    }
+    run_.report.Notice(
+        "warning: the keys were not compared, which needs the permissions of --verify");
+  }
+}
+
 // The target may take long, so the source is checked again afterwards.
 void Cutover::Finish() {
   CheckSource();
@@ -270,7 +331,7 @@ std::string ForceCutover(ImportRun& run) {
         run, [] { return kBusyFollowerTimeout; },
         [&] { return !checkpoint->IsWithinTransaction(); });
     RequireSnapshot(*checkpoint);
-    if (TryTakeOver(run)) break;
+    if (TryReplaceFollower(run)) break;
   }
   const bool is_torn = checkpoint->IsWithinTransaction();
   run.EndReplay();

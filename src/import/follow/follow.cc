@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "batch_queue.h"
+#include "follow/cutover_receipt.h"
 #include "follow/primary_follower.h"
 #include "import_failure.h"
 #include "import_run.h"
@@ -29,11 +30,15 @@ using SteadyClock = std::chrono::steady_clock;
 // Commits the primaries' streams from where the checkpoint is. Threads: owned by its user.
 class Following {
  public:
-  // Pre: the run owns the checkpoint. Lifetime: its arguments outlive it.
+  // Lifetime: its arguments outlive it.
   Following(ImportRun& run, const std::vector<SourcePrimary>& primaries)
       : run_(run), primaries_(primaries), offsets_(primaries.size()) {}
 
-  // Throws TakenOver.
+  // Reads the streams from these positions. A snapshot waits for RunUntil.
+  void Start(const std::vector<FollowedPrimary>& followed);
+  // Until each primary has agreed to send one. Pre: Start was given no position.
+  void AwaitSnapshots();
+  // Pre: the run owns the checkpoint. Throws TakenOver.
   void RunUntil(const std::function<bool()>& is_done);
 
  private:
@@ -52,14 +57,24 @@ class Following {
   BatchQueue queue_;  // last, because its threads use the others
 };
 
-void Following::RunUntil(const std::function<bool()>& is_done) {
+void Following::Start(const std::vector<FollowedPrimary>& followed) {
   for (std::size_t i = 0; i < primaries_.size(); ++i) {
-    const std::optional<StreamPosition> position = run_.target.checkpoint()->primaries[i].position;
+    const std::optional<StreamPosition> position = followed[i].position;
     if (position) offsets_[i].committed = position->offset;
     queue_.Start([this, i, position] {
       PrimaryFollower(primaries_, i, position, offsets_[i], run_.rules, queue_, run_.report).Run();
     });
   }
+}
+
+void Following::AwaitSnapshots() {
+  for (const StreamProgress& each : offsets_) {
+    while (!each.is_snapshot_granted) queue_.Pop();  // has no batch yet, but throws a refusal
+  }
+}
+
+void Following::RunUntil(const std::function<bool()>& is_done) {
+  for (StreamProgress& each : offsets_) each.is_target_ready = true;
   queue_.Start([this] { WatchSource(); });
   for (auto checked_at = SteadyClock::now(); !is_done();) {
     if (const std::optional<ImportBatch> batch = queue_.Pop()) {
@@ -170,20 +185,42 @@ bool TakeOver(ImportRun& run) {
   }
 }
 
-// Returns when another run has taken over.
+void RequireSourceOf(const ImportCheckpoint& checkpoint,
+                     const std::vector<SourcePrimary>& primaries) {
+  RequireSlotsOf(checkpoint, primaries);
+  for (std::size_t i = 0; i < primaries.size(); ++i) {
+    ServerLink link(primaries[i].endpoint);
+    RequireStreamOf(
+        checkpoint.primaries[i], primaries[i], ReadSourceState(link),
+        "--cutover --force keeps the copy as it is; --follow --resync erases it and copies again");
+  }
+}
+
+// Returns when the run has lost the checkpoint.
 void FollowOnce(ImportRun& run) {
   const std::vector<SourcePrimary> primaries = FindPrimaries({*run.options.server});
   RequireSlotsAtRest(primaries);
   const std::optional<ImportCheckpoint> earlier = run.target.Load();
   const bool resumes = !run.options.resyncs && earlier && earlier->CanResume();
-  if (resumes) RequireSlotsOf(*earlier, primaries);
+  if (resumes) RequireSourceOf(*earlier, primaries);
+  const std::vector<FollowedPrimary> unread = UnreadPrimaries(primaries);
+  Following following(run, primaries);
   if (resumes && TakeOver(run)) {
     run.report.Notice("resuming from the checkpoint in the target");
+    following.Start(run.target.checkpoint()->primaries);
+  } else if (run.options.resyncs && earlier) {
+    // The earlier copy may be the only one, so it stays until the next is on its way.
+    run.UseReplayRules();
+    following.Start(unread);
+    following.AwaitSnapshots();
+    run.target.Load();
+    run.BeginReplay(unread);
   } else {
-    run.BeginReplay(UnreadPrimaries(primaries));
+    run.BeginReplay(unread);
+    following.Start(unread);
   }
   try {
-    Following(run, primaries).RunUntil([] { return false; });
+    following.RunUntil([] { return false; });
   } catch (const ImportFailure&) {
     if (!resumes) run.Withdraw();
     throw;
@@ -204,6 +241,18 @@ void RequireSlotsOf(const ImportCheckpoint& checkpoint,
   }
 }
 
+void RequireStreamOf(const FollowedPrimary& followed, const SourcePrimary& primary,
+                     const SourceState& state, std::string_view advice) {
+  if (!followed.position || state.end.replication_id.empty()) return;
+  const std::string& id = followed.position->replication_id;
+  if (id == state.end.replication_id || id == state.inherited_id) return;
+  FailImport(
+      ErrorCode::kIo,
+      "{} does not have the writes that were followed, so the copy may come from another server; "
+      "check the address. If it is right, the source has lost its replication history: {}",
+      primary.endpoint.Name(), advice);
+}
+
 bool TryTakeOver(ImportRun& run) {
   run.RequireSameFilter();
   try {
@@ -217,7 +266,9 @@ bool TryTakeOver(ImportRun& run) {
 
 void FollowUntil(ImportRun& run, const std::vector<SourcePrimary>& primaries,
                  const std::function<bool()>& is_done) {
-  Following(run, primaries).RunUntil(is_done);
+  Following following(run, primaries);
+  following.Start(run.target.checkpoint()->primaries);
+  following.RunUntil(is_done);
 }
 
 Result<std::string> FollowSource(const ImportOptions& options) {
@@ -230,7 +281,7 @@ Result<std::string> FollowSource(const ImportOptions& options) {
     for (int attempts_left = 3;; --attempts_left) {
       try {
         FollowOnce(run);
-        return "Stopped following: a cutover or another import has taken over.";
+        return ExplainLostCheckpoint(run);
       } catch (const ImportFailure& failure) {
         const bool has_begun = run.target.checkpoint() && !run.target.checkpoint()->CanResume();
         if (!failure.IsTemporary() || !has_begun || attempts_left == 1) throw;

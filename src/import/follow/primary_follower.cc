@@ -17,9 +17,8 @@ StreamRole RoleOfPrimary(std::size_t index, std::size_t count) {
 }  // namespace
 
 PrimaryFollower::PrimaryFollower(const std::vector<SourcePrimary>& primaries, std::size_t index,
-                                 std::optional<StreamPosition> position,
-                                 const StreamProgress& progress, const WriteRules& rules,
-                                 BatchQueue& queue, ImportReport& report)
+                                 std::optional<StreamPosition> position, StreamProgress& progress,
+                                 const WriteRules& rules, BatchQueue& queue, ImportReport& report)
     : primaries_(primaries),
       index_(index),
       progress_(progress),
@@ -96,6 +95,8 @@ void PrimaryFollower::CopySnapshot(const RedisEndpoint& endpoint) {
     FailImport(ErrorCode::kFailedPrecondition, "{} refused PSYNC, which --follow needs: {}",
                endpoint.Name(), *refusal);
   }
+  progress_.is_snapshot_granted = true;
+  while (!progress_.is_target_ready) queue_.Pause(std::chrono::milliseconds(10));
   KeyWriter writer(rules_, out_, report_);
   link_->ReadSnapshot(rules_.target.BlockBytesMax(), writer);
   position_ = {.offset = link_->offset(), .database = writer.stream_database()};

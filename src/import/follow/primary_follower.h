@@ -23,6 +23,8 @@ struct StreamProgress {
   std::atomic<std::uint64_t> at_source = 0;
   // The source is shutting down and has sent everything. It would wait for the importer in vain.
   std::atomic<bool> must_disconnect = false;
+  std::atomic<bool> is_snapshot_granted = false;
+  std::atomic<bool> is_target_ready = false;  // for the snapshot
 };
 
 // Threads: Run is one of the queue's threads. Lifetime: its arguments outlive it.
@@ -30,7 +32,7 @@ class PrimaryFollower {
  public:
   // Follows primaries[index] after `position`, or from a snapshot.
   PrimaryFollower(const std::vector<SourcePrimary>& primaries, std::size_t index,
-                  std::optional<StreamPosition> position, const StreamProgress& progress,
+                  std::optional<StreamPosition> position, StreamProgress& progress,
                   const WriteRules& rules, BatchQueue& queue, ImportReport& report);
 
   // Connects again after a break, unless the snapshot is incomplete. Throws ImportFailure.
@@ -45,7 +47,7 @@ class PrimaryFollower {
 
   const std::vector<SourcePrimary>& primaries_;
   const std::size_t index_;
-  const StreamProgress& progress_;
+  StreamProgress& progress_;
   const WriteRules& rules_;
   BatchQueue& queue_;
   ImportReport& report_;

@@ -1,6 +1,8 @@
-// Tells from a source's INFO commandstats what --follow would stop at, or may have missed.
+// Tells from a source's INFO what --follow would stop at, or may have missed.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <vector>
 
 #include "import_run.h"
@@ -13,5 +15,14 @@ void WarnOfUnfollowableCommands(ImportRun& run);
 
 // Redis does not replicate each XDELEX that changes a stream. Throws ImportFailure.
 bool HasRunXdelex(const std::vector<SourcePrimary>& primaries);
+
+struct SourceKeyCount {
+  std::int64_t all = 0;
+  std::int64_t lasting = 0;  // at least so many have no TTL, nor a field with one
+};
+
+// By database, from INFO keyspace. Throws ImportFailure.
+std::map<std::uint64_t, SourceKeyCount> CountSourceKeys(
+    const std::vector<SourcePrimary>& primaries);
 
 }  // namespace seshat

@@ -1,4 +1,4 @@
-#include "clock_check.h"
+#include "checks/clock_check.h"
 
 #include <cstdint>
 #include <cstdlib>
@@ -44,23 +44,39 @@ void CompareClocks(ClockOffset target, ClockOffset other, std::string_view name)
              is_ahead ? "early" : "late");
 }
 
-}  // namespace
-
-void RequireSameClocks(ServerClient& target, ServerLink* source) {
-  ClockOffset of_target;
-  target.Retry([&](ServerLink& link) {
-    const UnixMillis asked_at = WallClockNow();
-    of_target = OffsetOfAnswer(MillisOfTime(link.Call({"TIME"})), asked_at);
-  });
-  CompareClocks(of_target, {}, "this machine");
-  if (source == nullptr) return;
-
-  // INFO has the time from Redis 6.2. The importer's user may lack TIME.
+// INFO has the time from Redis 6.2. None: the server does not tell.
+std::optional<ClockOffset> OffsetByInfo(ServerLink& link) {
   const UnixMillis asked_at = WallClockNow();
   const std::optional<std::int64_t> time_us =
-      ParseInteger(InfoField(source->Call({"INFO", "server"}), "server_time_usec"));
-  const std::int64_t time_ms = time_us ? *time_us / 1000 : MillisOfTime(source->Try({"TIME"}));
-  if (time_ms != 0) CompareClocks(of_target, OffsetOfAnswer(time_ms, asked_at), source->name());
+      ParseInteger(InfoField(link.Try({"INFO", "server"}), "server_time_usec"));
+  if (!time_us) return std::nullopt;
+  return OffsetOfAnswer(*time_us / 1000, asked_at);
+}
+
+std::optional<ClockOffset> OffsetByTime(ServerLink& link) {
+  const UnixMillis asked_at = WallClockNow();
+  const std::int64_t time_ms = MillisOfTime(link.Try({"TIME"}));
+  if (time_ms == 0) return std::nullopt;
+  return OffsetOfAnswer(time_ms, asked_at);
+}
+
+}  // namespace
+
+void RequireSameClocks(ServerClient& target, ServerLink* source, ImportReport& report) {
+  std::optional<ClockOffset> of_target;
+  target.Retry([&](ServerLink& link) {
+    of_target = OffsetByTime(link);
+    if (!of_target) of_target = OffsetByInfo(link);
+  });
+  if (!of_target) {
+    return report.Notice("warning: the target's clock was not checked, which needs TIME or INFO");
+  }
+  CompareClocks(*of_target, {}, "this machine");
+  if (source == nullptr) return;
+
+  std::optional<ClockOffset> of_source = OffsetByInfo(*source);
+  if (!of_source) of_source = OffsetByTime(*source);
+  if (of_source) CompareClocks(*of_target, *of_source, source->name());
 }
 
 }  // namespace seshat
