@@ -200,7 +200,9 @@ void SimClients::OnReply(Client& client, Reply reply) {
     scheduler_.Print(fmt::format("client {} gets {:.200}", client.number, ToString(reply)),
                      client.node->id());
   }
-  if (!client.demanded.empty() && IsOfCluster(reply)) {
+  // Shards that have restarted by wrong wall clocks stay apart until an operator corrects them.
+  const bool needs_operator = reply.text.ends_with("run `seshat clock correct`");
+  if (!client.demanded.empty() && IsOfCluster(reply) && !needs_operator) {
     fail_(fmt::format("a healed cluster answers {} to {}", reply.text, client.demanded));
   }
   if (client.story != nullptr) {

@@ -177,6 +177,7 @@ bool IsOnlyInValkey(const Words& call) {
 }
 
 bool IsAfterRedis74(const Words& call) {
+  if (HasAny(call, {"keepref", "delref", "acked"})) return true;
   return IsOnlyInValkey(call) ||
          HasAny(call, {"delex", "digest", "hgetdel", "hgetex", "hsetex", "msetex", "ifeq", "ifne",
                        "ifdeq", "ifdne", "xackdel", "xdelex", "xnack"});

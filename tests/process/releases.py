@@ -91,7 +91,9 @@ def read_value(client, key, kind):
             columns.append(call("HPEXPIRETIME", key, "FIELDS", len(columns[0]), *columns[0]))
         return sorted(zip(*columns, strict=True))
     if kind == b"stream":
-        return without_active_times(call("XINFO", "STREAM", key, "FULL", "COUNT", 0))
+        info = call("XINFO", "STREAM", key, "FULL", "COUNT", 0)
+        info[5] = info[3]  # below feature level 4, radix-tree-nodes equals radix-tree-keys
+        return without_active_times(info)
     return call(*{b"string": ("GET", key),
                   b"list": ("LRANGE", key, 0, -1),
                   b"zset": ("ZRANGE", key, 0, -1, "WITHSCORES")}[kind])

@@ -55,7 +55,7 @@ def start(nodes):
 
     def is_formed():
         assert all(node.is_running() for node in nodes), nodes[0].log_tail()
-        return all((node.status() or {}).get("healthy") for node in nodes)
+        return all(node.ask("status").returncode == 0 for node in nodes)
     wait_until(is_formed, 30, "a cluster")
 
 

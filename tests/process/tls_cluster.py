@@ -1,5 +1,6 @@
 """Nodes with TLS, and clients that present the certificates of `seshat cert create`."""
 
+import http.client
 import pathlib
 import ssl
 import urllib.error
@@ -88,7 +89,7 @@ class TlsNode(Node):
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
-        except OSError as error:
+        except (OSError, http.client.HTTPException) as error:
             return None, str(error)
 
 
