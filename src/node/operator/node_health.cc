@@ -194,7 +194,7 @@ void NodeHealth::ExportVoters(MetricRegistry& metrics) {
     const MetricLabels labels{GroupLabel(group)};
     metrics.GetGauge("cluster_voters", "Voters of each group of the cluster.", labels)
         .Set(static_cast<double>(set->voters));
-    metrics.GetGauge("cluster_voters_live", "Voters that this node can reach.", labels)
+    metrics.GetGauge("cluster_voters_live", "Reachable voters whose disk is not stalled.", labels)
         .Set(static_cast<double>(set->live.size()));
   }
   const ZoneMap zones(*state);
