@@ -25,7 +25,8 @@ std::vector<std::string> FindTimedValues(Keyspace& rows, const std::string& from
                                          std::string& rest) {
   std::vector<std::string> row_keys;
   std::size_t weight = 0;
-  for (const RowRange& range : RootRanges(rows.applied().shard.foreign.Complement())) {
+  for (const RowRange& range :
+       RootRanges(rows.applied().shard.foreign.Complement(), rows.applied().places)) {
     if (KindOf(range.first) != RowKind::kValue || !rest.empty()) break;
     if (range.end <= from) continue;
     rows.Scan(std::max(range.first, from), range.end,

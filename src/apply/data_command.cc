@@ -78,8 +78,8 @@ std::string WrapCommand(std::uint32_t kind_field, std::string_view body) {
   return out;
 }
 
-bool ReadDatabase(const WireField& field, int& database) {
-  if (!field.is_varint() || field.varint >= kDatabaseCount) return false;
+bool ReadDatabase(const WireField& field, int& database, std::uint64_t count = kDatabaseCount) {
+  if (!field.is_varint() || field.varint >= count) return false;
   database = static_cast<int>(field.varint);
   return true;
 }
@@ -219,7 +219,7 @@ Result<ExpiringKey> DecodeExpiringKey(std::string_view body) {
     if (field.number == kKeyField) key.key = field.bytes;
     if (field.number == kExpiresAtField) key.expires_at = {static_cast<std::int64_t>(field.varint)};
     if (field.number == kRevisionField) key.revision = Revision(field.varint);
-    if (field.number == kKeyPlaceField && !ReadDatabase(field, key.place)) {
+    if (field.number == kKeyPlaceField && !ReadDatabase(field, key.place, kPlaceCount)) {
       return Malformed("has a malformed expiring key");
     }
   }

@@ -345,6 +345,7 @@ Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOp
   for (const ExpiringKey& key : keys) {
     const Slot slot = SlotOf(key.key);
     if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) continue;
+    if (!rows.applied().places.Contains(key.place)) continue;  // flushed since
     txn.SelectPlace(key.place);
     Row* const row = txn.Find(key.key);
     if (row == nullptr) continue;
@@ -470,6 +471,7 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
 
 Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
                                const ApplyOptions& options) {
+  rows.BeginLogCommand();
   const std::size_t first_change = rows.events().changes.size();
   try {
     Reply reply = RunOnce(command.origin, rows, [&] {
@@ -546,10 +548,12 @@ std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments argument
 }
 
 Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSource& source,
-                            const ReadOptions& options, bool skips_applied, ReplyBudget& budget) {
+                            const ReadOptions& options, bool skips_applied, ReplyBudget& budget,
+                            const DatabasePlaces& places = {}) {
   ReadMemory memory;
   Keyspace keyspace(source, memory);
   keyspace.applied().feature_level = options.level;
+  keyspace.applied().places = places;
   if (options.hints != nullptr) {
     keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
     keyspace.applied().clock_offset_ms = options.hints->clock_offset_ms();
@@ -608,9 +612,11 @@ bool GetPlainString(const CommandSpec& spec, Arguments arguments, const Readable
   const ReadHints& hints = *options.hints;
   const std::uint64_t version = hints.version();
   if (!hints.MaySkipApplied(spec, arguments)) return false;
-  Result<Lookup> row = rows.store->Get(
-      rows.group, RowKeyBuffer().OfRoot(RowKind::kValue, options.database, arguments[1]),
-      rows.tier);
+  Result<Lookup> row =
+      rows.store->Get(rows.group,
+                      RowKeyBuffer().OfRoot(RowKind::kValue,
+                                            hints.places().PlaceOf(options.database), arguments[1]),
+                      rows.tier);
   if (!row || hints.version() != version) return false;
   if (row->outcome == Lookup::Outcome::kWouldBlock) {
     outcome.kind = ReadOutcome::Kind::kWouldBlock;
@@ -648,7 +654,8 @@ std::optional<Result<ReadOutcome>> ReadByHints(const CommandSpec& spec, Argument
   options.read_time = std::max(options.read_time, options.hints->clock());
   try {
     ReadRows source(rows, options.hints, options.read_time);
-    Result<ReadOutcome> outcome = RunRead(spec, arguments, source, options, true, budget);
+    Result<ReadOutcome> outcome =
+        RunRead(spec, arguments, source, options, true, budget, options.hints->places());
     if (options.hints->version() == version) return outcome;
     budget = before;
     return std::nullopt;

@@ -82,9 +82,8 @@ void GatheredRows::AddCounts(const AppliedState& of_shard) {
   // The next one, because a command may have begun.
   applied_->revision = std::max(applied_->revision, of_shard.revision.Next());
   for (int database = 0; database < kDatabaseCount; ++database) {
-    const auto place = static_cast<std::size_t>(of_shard.places.PlaceOf(database));
     applied_->databases[static_cast<std::size_t>(database)].key_count +=
-        of_shard.databases[place].ServedCount();
+        of_shard.At(of_shard.places.PlaceOf(database)).ServedCount();
   }
 }
 

@@ -32,7 +32,7 @@ PreloadRows::PreloadRows(const StateView& view, const AppliedState& source, cons
   // The source may be ahead of the wall clocks, where the new shard would otherwise start.
   if (source.feature_level >= kFeatureLevelResilient) applied_.clock = source.clock;
   if (!source.clock_shift) applied_.clock_correction = source.clock_correction;
-  for (RowRange& range : RootRanges(slots)) ranges_.push_back(std::move(range));
+  for (RowRange& range : RootRanges(slots, source.places)) ranges_.push_back(std::move(range));
 }
 
 Status PreloadRows::Read(std::size_t bytes_max, const Sink& sink) {
@@ -72,8 +72,10 @@ void PreloadRows::BeginNextStage(const Sink& sink) {
     }
     std::ranges::sort(ranges_, {}, &RowRange::first);
   } else if (stage_ == Stage::kExpiries) {
-    ranges_.push_back({RowPrefix(RowKind::kExpiry, 0),
-                       PrefixEnd(RowPrefix(RowKind::kExpiry, kDatabaseCount - 1))});
+    for (const int place : applied_.places.Sorted()) {
+      const std::string index = RowPrefix(RowKind::kExpiry, place);
+      ranges_.push_back({index, PrefixEnd(index)});
+    }
   } else if (stage_ == Stage::kOwnRows) {
     static_assert(kAppliedRowKey < kMovedTreeRowPrefix);
     sink(kAppliedRowKey, EncodeAppliedState(applied_));
@@ -89,7 +91,7 @@ void PreloadRows::BeginNextStage(const Sink& sink) {
 }
 
 Result<bool> PreloadRows::Count(std::string_view row_key, std::string_view row) {
-  DatabaseState& database = applied_.databases.at(static_cast<std::size_t>(DatabaseOf(row_key)));
+  DatabaseState& database = applied_.At(DatabaseOf(row_key));
   if (stage_ == Stage::kExpiries) {
     SESHAT_TRY_ASSIGN(const RowKeyParts parts, ParseRowKey(row_key));
     return slots_.Contains(SlotOf(parts.user_key));

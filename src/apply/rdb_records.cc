@@ -69,7 +69,7 @@ class RdbRecords {
     SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(view_));
     for (int database = 0; database < kDatabaseCount; ++database) {
       const int place = applied.places.PlaceOf(database);
-      if (applied.databases.at(static_cast<std::size_t>(place)).ServedCount() == 0) continue;
+      if (applied.At(place).ServedCount() == 0) continue;
       output_.bytes += kDatabaseRecord;
       AppendDumpedNumber(static_cast<std::uint64_t>(database), output_.bytes);
       for (const SlotRange& slots : applied.shard.foreign.Complement()) {

@@ -9,7 +9,7 @@ namespace {
 
 SlotSet SlotsToLookUp(const AppliedState& applied) {
   if (applied.holds_expiry) return SlotSet::All();
-  return applied.places.AreSwapped() ? SlotSet::All() : applied.shard.ForeignOrLocked();
+  return applied.shard.ForeignOrLocked();
 }
 
 }  // namespace
@@ -24,7 +24,8 @@ void ReadHints::BeforeWrite(const AppliedState& applied) {
   // A whole ClockShift may be in one batch, and its clock must not meet the rows from before it.
   const bool is_corrected =
       std::exchange(clock_correction_, applied.clock_correction) != applied.clock_correction;
-  if (SlotSet slots = is_corrected ? SlotSet::All() : SlotsToLookUp(applied); !slots.empty()) {
+  const bool affects_all = is_corrected || applied.places != places();
+  if (SlotSet slots = affects_all ? SlotSet::All() : SlotsToLookUp(applied); !slots.empty()) {
     const MutexLock lock(mutex_);
     slots.Add(*slots_.load());
     Set(std::move(slots));
@@ -33,6 +34,7 @@ void ReadHints::BeforeWrite(const AppliedState& applied) {
 }
 
 void ReadHints::AfterWrite(const AppliedState& applied) {
+  SetPlaces(applied.places);
   clock_offset_ms_.store(applied.clock_offset_ms);
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
@@ -47,11 +49,18 @@ void ReadHints::ExpectSnapshot() {
 
 void ReadHints::Reopen(const AppliedState& applied) {
   clock_ms_.store(applied.clock.value);
+  SetPlaces(applied.places);
   clock_offset_ms_.store(applied.clock_offset_ms);
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   expects_snapshot_ = false;
   Set(SlotsToLookUp(applied));
+}
+
+void ReadHints::SetPlaces(const DatabasePlaces& places) {
+  const auto words = std::bit_cast<PlaceWords>(places);
+  places_[0].store(words[0], std::memory_order_release);
+  places_[1].store(words[1], std::memory_order_release);
 }
 
 void ReadHints::Set(SlotSet slots) {

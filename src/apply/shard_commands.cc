@@ -7,6 +7,7 @@
 
 #include "clock_steps.h"
 #include "command_runs.h"
+#include "seshat/keyspace/garbage.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/shard_state.h"
 #include "sessions.h"
@@ -138,6 +139,12 @@ Reply FenceMove(Keyspace& rows, std::uint64_t move) {
   return Accepted(true);
 }
 
+Reply RunGarbageStep(Keyspace& rows) {
+  if (rows.applied().garbage.empty()) return Accepted(false);
+  CollectGarbage(rows);
+  return Accepted(true);
+}
+
 Reply RunShardStep(Transaction& txn, Arguments args) {
   auto step = Parsed<v1::ShardStep>(args[1]);
   const TransactionId id = FromProto(step.id());
@@ -145,6 +152,7 @@ Reply RunShardStep(Transaction& txn, Arguments args) {
   if (step.has_cancel_move()) return FenceMove(rows, step.cancel_move());
   if (step.has_correct_clock()) return CorrectShardClock(rows, step.correct_clock());
   if (step.has_shift_clock()) return ContinueClockShift(rows);
+  if (step.has_collect_garbage()) return RunGarbageStep(rows);
   RequireSound(id != kClockShiftId && (id != TransactionId() || step.has_purge()));
   if (step.has_lock()) return AddLock(rows.applied().shard, step.lock());
   if (step.has_extend()) return ExtendLock(rows.applied().shard, step.extend());

@@ -36,7 +36,7 @@ bool MayFlushRoots(Keyspace& rows, const v1::ShardWrite& write) {
   if (!rows.AtLevel(kFeatureLevelResilient) || !write.roots().empty()) return true;
   const AppliedState& applied = rows.applied();
   bool has_roots = false;
-  for (int place = 0; place < kDatabaseCount && !has_roots; ++place) {
+  for (const int place : applied.places.Sorted()) {
     const auto database = static_cast<std::uint32_t>(applied.places.DatabaseAt(place));
     // A flush that leaves no key erases all databases.
     if (applied.KeyCount() > 0 && std::ranges::count(write.flushed(), database) == 0) continue;
@@ -88,7 +88,8 @@ void HandOver(Transaction& txn, const v1::HandOver& hand_over) {
 void CheckWrite(const v1::ShardWrite& write) {
   for (std::uint32_t database : write.flushed()) RequireSound(database < kDatabaseCount);
   for (const v1::Root& root : write.roots()) RequireSound(IsSoundRoot(root));
-  RequireSound(write.places().empty() || DatabasePlaces::Decode(write.places()).has_value());
+  RequireSound(write.places().empty() ||
+               std::ranges::is_permutation(write.places(), DatabasePlaces().Encode()));
   DataCommand command;
   for (const std::string& bytes : write.commands()) {
     RequireSound(DecodeDataCommand(bytes, command) && command.kind == DataCommand::Kind::kClient &&
@@ -104,7 +105,7 @@ Row& FindRoot(Transaction& txn, std::string_view row_key) {
 }
 
 DatabaseState& DatabaseAt(Keyspace& rows, int place) {
-  return rows.applied().databases[static_cast<std::size_t>(place)];
+  return rows.applied().At(place);
 }
 
 std::set<std::uint64_t> TreesTakenBy(const v1::ShardWrite& write) {

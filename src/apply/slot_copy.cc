@@ -19,16 +19,20 @@ constexpr std::size_t kUsualRootBytesMax = std::size_t{64} << 10;
 
 }  // namespace
 
-std::vector<std::string> ChangedRows::Select(const StateBatch& batch, const AppliedState& before) {
-  const bool flushes = std::ranges::any_of(batch.erased_prefixes, [&](const std::string& prefix) {
-    return KindOf(prefix) == RowKind::kValue &&
-           before.databases.at(static_cast<std::size_t>(DatabaseOf(prefix))).key_count > 0;
-  });
+std::vector<std::string> ChangedRows::Select(const KeyspaceBatch& changes,
+                                             const AppliedState& before) {
+  const StateBatch& batch = changes.writes;
+  const bool flushes =
+      changes.detaches_database ||
+      std::ranges::any_of(batch.erased_prefixes, [&](const std::string& prefix) {
+        return KindOf(prefix) == RowKind::kValue && before.At(DatabaseOf(prefix)).key_count > 0;
+      });
   if (flushes || (batch.clear_all_but_prefix && before.KeyCount() > 0)) LoseTrack();
   std::vector<std::string> row_keys;
   for (const StateOp& op : batch.ops) {
     const RowKind kind = KindOf(op.key);
     const bool is_root = kind == RowKind::kValue || kind == RowKind::kMembers;
+    if (is_root && !before.places.Contains(DatabaseOf(op.key))) continue;  // garbage
     if (is_root ? slots_.Contains(SlotOfRow(op.key))
                 : kind == RowKind::kPage && PageOfRow(op.key) != 0) {
       row_keys.push_back(op.key);
@@ -60,9 +64,7 @@ std::optional<std::set<std::string>> ChangedRows::Take() {
 }
 
 SlotCopy::SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots)
-    : store_(store), group_(group), changes_(std::make_shared<ChangedRows>(slots)) {
-  for (RowRange& range : RootRanges(slots)) ranges_.push_back(std::move(range));
-}
+    : store_(store), group_(group), slots_(slots), changes_(std::make_shared<ChangedRows>(slots)) {}
 
 Status SlotCopy::BeginPass(const DatabasePlaces& places) {
   const bool is_first = view_ == nullptr;
@@ -73,7 +75,10 @@ Status SlotCopy::BeginPass(const DatabasePlaces& places) {
   if (!changed || applied_.places != places) {
     return MakeError(ErrorCode::kUnavailable, "whole databases, or too many keys, have changed");
   }
-  if (is_first) return {};
+  if (is_first) {
+    for (RowRange& range : RootRanges(slots_, places)) ranges_.push_back(std::move(range));
+    return {};
+  }
   changed_ = *std::move(changed);
   // A page may change while its root does not.
   for (const auto& [row_key, tree] : trees_) {
@@ -183,7 +188,7 @@ Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group) {
   SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, store.View(group));
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
   std::optional<std::string> cursor;
-  for (const RowRange& range : RootRanges(applied.shard.foreign)) {
+  for (const RowRange& range : RootRanges(applied.shard.foreign, applied.places)) {
     SESHAT_TRY(view->Scan(range.first, range.end, [&](std::string_view row_key, std::string_view) {
       cursor = PurgeCursorAt(row_key);
       return false;

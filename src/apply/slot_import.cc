@@ -76,7 +76,7 @@ Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from) {
   const bool is_weighed = rows.AtLevel(kFeatureLevelBounded);
   std::size_t room = is_weighed ? kPurgedWeightMax : kPurgedRowsMax;
   std::vector<std::pair<std::string, std::string>> found;
-  for (const RowRange& range : RootRanges(rows.applied().shard.foreign)) {
+  for (const RowRange& range : RootRanges(rows.applied().shard.foreign, rows.applied().places)) {
     if (range.end <= from || room == 0) continue;
     rows.Scan(std::max(range.first, from), range.end,
               [&](std::string_view row_key, std::string_view row) {

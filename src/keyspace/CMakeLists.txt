@@ -1,8 +1,8 @@
 seshat_layer(keyspace
   SOURCES
     absent_keys.cc applied_state.cc change_table.cc command_budget.cc error_replies.cc
-    expiry_index.cc field_expiry.cc key_layout.cc keyspace.cc row_digest.cc row_set.cc
-    shard_state.cc transaction.cc tree.cc tree_page.cc value.cc
+    expiry_index.cc field_expiry.cc garbage.cc key_layout.cc keyspace.cc row_digest.cc
+    row_set.cc shard_state.cc transaction.cc tree.cc tree_page.cc value.cc
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt PkgConfig::xxhash
   TESTS

@@ -28,7 +28,7 @@ struct Absence {
 
 std::string AbsenceHash(int place, std::string_view key) {
   std::string hash;
-  AppendBigEndian64(hash, HashRow(ValueRowKey(RowKind::kValue, place, key), {}));
+  AppendBigEndian64(hash, HashRow(ValueRowKey(RowKind::kValue, BaseOfPlace(place), key), {}));
   return hash;
 }
 

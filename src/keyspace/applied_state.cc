@@ -45,6 +45,31 @@ Result<ShardState> DecodeShard(const v1::AppliedState& message) {
   return shard;
 }
 
+void EncodeGarbage(const Garbage& garbage, v1::AppliedState& message) {
+  message.set_detached_trees(garbage.trees);
+  for (const DetachedDatabase& database : garbage.databases) {
+    v1::DetachedDatabase& written = *message.add_detached_databases();
+    written.set_place(static_cast<std::uint32_t>(database.place));
+    written.set_key_count(database.key_count);
+    written.set_next_row(database.next_row);
+  }
+}
+
+Result<Garbage> DecodeGarbage(const v1::AppliedState& message, const DatabasePlaces& places) {
+  Garbage garbage{.trees = message.detached_trees()};
+  for (const v1::DetachedDatabase& database : message.detached_databases()) {
+    const auto place = static_cast<int>(database.place());
+    const std::string& next_row = database.next_row();
+    const bool is_in_place = next_row.starts_with(RowPrefix(RowKind::kValue, place)) ||
+                             next_row.starts_with(RowPrefix(RowKind::kMembers, place));
+    if (database.place() >= kPlaceCount || places.Contains(place) || !is_in_place) {
+      return MakeError(ErrorCode::kCorruption, "row \"applied\" has a malformed detached database");
+    }
+    garbage.databases.push_back({place, database.key_count(), next_row});
+  }
+  return garbage;
+}
+
 }  // namespace
 
 UnixMillis ShiftTime(UnixMillis time, std::int64_t ms) {
@@ -56,17 +81,52 @@ int DatabasePlaces::DatabaseAt(int place) const {
   return static_cast<int>(std::ranges::find(places_, place) - places_.begin());
 }
 
+bool DatabasePlaces::Contains(int place) const {
+  return std::ranges::find(places_, place) != places_.end();
+}
+
+std::array<std::uint8_t, kDatabaseCount> DatabasePlaces::Sorted() const {
+  auto sorted = places_;
+  std::ranges::sort(sorted);
+  return sorted;
+}
+
+void DatabasePlaces::Replace(int place, int next) {
+  places_.at(static_cast<std::size_t>(DatabaseAt(place))) = static_cast<std::uint8_t>(next);
+}
+
 std::uint64_t DatabasePlaces::Digest() const {
   return AreSwapped() ? HashRow(kAppliedRowKey, Encode()) : 0;
 }
 
 Result<DatabasePlaces> DatabasePlaces::Decode(std::string_view bytes) {
   DatabasePlaces places;
-  if (!std::ranges::is_permutation(bytes, places.places_)) {
+  std::string bases(bytes);
+  for (char& base : bases) {
+    const int place = static_cast<unsigned char>(base);
+    if (place < kPlaceCount) base = static_cast<char>(BaseOfPlace(place));
+  }
+  if (!std::ranges::is_permutation(bases, places.places_)) {
     return MakeError(ErrorCode::kCorruption, "row \"applied\" has malformed places of databases");
   }
   std::ranges::copy(bytes, places.places_.begin());
   return places;
+}
+
+std::vector<RowRange> RootRanges(const SlotSet& slots, const DatabasePlaces& places) {
+  std::vector<RowRange> ranges;
+  for (RowKind kind : {RowKind::kValue, RowKind::kMembers}) {
+    for (const int place : places.Sorted()) {
+      for (const SlotRange& range : slots) ranges.push_back(RowsOfSlots(kind, place, range));
+    }
+  }
+  return ranges;
+}
+
+std::uint64_t Garbage::KeyCount() const {
+  std::uint64_t count = 0;
+  for (const DetachedDatabase& database : databases) count += database.key_count;
+  return count;
 }
 
 std::uint64_t AppliedState::KeyCount() const {
@@ -114,6 +174,7 @@ std::string EncodeAppliedState(const AppliedState& state) {
     written.set_volatile_hash_count(database.volatile_hash_count);
   }
   EncodeShard(state.shard, message);
+  EncodeGarbage(state.garbage, message);
   message.set_clock_offset_ms(state.clock_offset_ms);
   message.set_clock_correction(state.clock_correction);
   message.set_holds_expiry(state.holds_expiry);
@@ -178,6 +239,7 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
                                           .volatile_hash_count = database.volatile_hash_count()};
   }
   SESHAT_TRY_ASSIGN(state.shard, DecodeShard(message));
+  SESHAT_TRY_ASSIGN(state.garbage, DecodeGarbage(message, state.places));
   return state;
 }
 

@@ -41,6 +41,10 @@ void ChangeTable::BeforeWrite(const Keyspace& rows, LogIndex index) {
   // These include keys that came and went, which the store never sees, but other replicas may have.
   for (const Row* row : rows.changed()) {
     if (row->key.starts_with(kGroupRowPrefix)) continue;
+    if (KindOf(row->key) != RowKind::kPage &&
+        !rows.applied().places.Contains(DatabaseOf(row->key))) {
+      continue;  // garbage
+    }
     const bool is_page = KindOf(row->key) == RowKind::kPage;
     // A move would touch every bucket, although nobody reads its keys here.
     if (!is_page && rows.applied().shard.foreign.Contains(SlotOfRow(row->key))) continue;

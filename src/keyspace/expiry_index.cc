@@ -61,8 +61,8 @@ Result<std::vector<RowRange>> ExpiryRanges(const StateView& view, UnixMillis fro
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(view));
   std::vector<RowRange> ranges;
   if (applied.holds_expiry) return ranges;
-  for (int place = 0; place < kDatabaseCount; ++place) {
-    const DatabaseState& database = applied.databases[static_cast<std::size_t>(place)];
+  for (const int place : applied.places.Sorted()) {
+    const DatabaseState& database = applied.At(place);
     if (database.volatile_count == 0 && database.volatile_hash_count == 0) continue;
     ranges.push_back({ExpiryBound(place, static_cast<std::uint64_t>(from.value)),
                       ExpiryBound(place, static_cast<std::uint64_t>(until.value) + 1)});
@@ -86,7 +86,7 @@ Result<std::optional<UnixMillis>> NextExpiry(const StateView& view, UnixMillis f
 Result<DueKeys> CollectDueKeys(const StateView& view, const RowRange& range, std::size_t rows_max) {
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(view));
   DueKeys due{.end = range.end};
-  if (applied.holds_expiry) return due;
+  if (applied.holds_expiry || !applied.places.Contains(DatabaseOf(range.first))) return due;
   std::size_t rows = 0;
   std::size_t bytes = 0;
   const auto collect = [&](std::string_view row_key, const RowKeyParts& row) {

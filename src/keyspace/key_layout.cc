@@ -46,7 +46,8 @@ std::string InDatabase(std::string_view row_key, int database) {
 }
 
 bool IsRootKey(std::string_view row_key) {
-  return !row_key.empty() && KindOf(row_key) <= RowKind::kMembers && ParseRowKey(row_key);
+  return !row_key.empty() && KindOf(row_key) <= RowKind::kMembers && ParseRowKey(row_key) &&
+         DatabaseOf(row_key) < kDatabaseCount;
 }
 
 std::optional<Slot> SlotOfPrefix(std::string_view prefix) {
@@ -61,16 +62,6 @@ RowRange RowsOfSlots(RowKind kind, int database, SlotRange slots) {
   AppendBigEndian16(rows.first, slots.first.value());
   AppendBigEndian16(rows.end, static_cast<std::uint16_t>(slots.last.value() + 1));
   return rows;
-}
-
-std::vector<RowRange> RootRanges(const SlotSet& slots) {
-  std::vector<RowRange> ranges;
-  for (RowKind kind : {RowKind::kValue, RowKind::kMembers}) {
-    for (int database = 0; database < kDatabaseCount; ++database) {
-      for (const SlotRange& range : slots) ranges.push_back(RowsOfSlots(kind, database, range));
-    }
-  }
-  return ranges;
 }
 
 std::string PrefixEnd(std::string_view prefix) {
@@ -134,11 +125,11 @@ std::string ExpiryRowKey(int database, UnixMillis expires_at, std::string_view u
 }
 
 Result<RowKeyParts> ParseRowKey(std::string_view row_key) {
-  if (row_key.size() < kPrefixBytes || row_key[0] < 1 || row_key[0] > 4 || row_key[1] < 0 ||
-      row_key[1] >= kDatabaseCount) {
+  if (row_key.size() < kPrefixBytes || row_key[0] < 1 || row_key[0] > 4 ||
+      DatabaseOf(row_key) >= kPlaceCount) {
     return BadRow(row_key, "is of no kind that this version knows");
   }
-  RowKeyParts parts{.kind = static_cast<RowKind>(row_key[0]), .database = row_key[1]};
+  RowKeyParts parts{.kind = static_cast<RowKind>(row_key[0]), .database = DatabaseOf(row_key)};
   std::string_view rest = row_key.substr(kPrefixBytes);
   if (parts.kind == RowKind::kPage) {
     if (rest.size() != 16) return BadRow(row_key, "is not as long as the key of a page");

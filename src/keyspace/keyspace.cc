@@ -9,6 +9,7 @@
 
 #include "seshat/base/check.h"
 #include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/garbage.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/row_digest.h"
 #include "seshat/keyspace/value.h"
@@ -326,6 +327,10 @@ void Keyspace::Scan(
     }
     return goes_on;
   };
+  if (all_erased_ && end <= kGroupRowPrefix && !spans_shards_) {
+    visit_ours_before(end);
+    return;
+  }
   source_.Scan(first, end, [&](std::string_view key, std::string_view value) {
     if (!visit_ours_before(key)) return false;
     if ((next != sorted_changes_.end() && next->first == key) || IsErased(key)) return true;
@@ -336,11 +341,14 @@ void Keyspace::Scan(
 }
 
 void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_page) {
+  if (AllowsGarbage() && (last_page > kPagesErasedSingly || pages_erased_ >= kPagesErasedMax)) {
+    return DetachTree(*this, database, tree);
+  }
+  pages_erased_ += 1 + last_page;
   ForgetTree(database, tree);
   std::string prefix = TreePrefix(database, tree);
   if (last_page > kPagesErasedSingly) return EraseLargeTree(std::move(prefix));
-  applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest -=
-      ReadDigest(Find(DigestRowKey(prefix)));
+  applied_.At(DatabaseOf(prefix)).digest -= ReadDigest(Find(DigestRowKey(prefix)));
   ChargeLastEdit();
   for (std::uint64_t page = 0; page <= last_page; ++page) {
     std::string row_key = PageRowKey(database, tree, page);
@@ -360,8 +368,7 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
 
 // Its unchanged pages may stay until the batch ends: nothing leads to them.
 void Keyspace::EraseLargeTree(std::string prefix) {
-  applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest -=
-      ReadDigest(Find(DigestRowKey(prefix)));
+  applied_.At(DatabaseOf(prefix)).digest -= ReadDigest(Find(DigestRowKey(prefix)));
   DropChangedRows([&](const Row& row) { return row.key.starts_with(prefix); });
   kept_prefixes_.erase(prefix);
   erased_prefixes_.push_back(std::move(prefix));
@@ -424,10 +431,11 @@ void Keyspace::DropRows(const IsMeant& is_meant) {
 
 void Keyspace::EraseDatabase(int place) {
   has_changed_databases_ = true;
-  applied_.databases[static_cast<std::size_t>(place)] = {};
-  if (applied_.KeyCount() == 0) return EraseAll();
+  if (applied_.KeyCount() == applied_.At(place).key_count) return EraseAll();
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor(RowPrefix(RowKind::kValue, applied_.places.DatabaseAt(place)));
+  if (AllowsGarbage()) return ReplaceDatabase(place);
+  applied_.At(place) = {};
   // A moved tree goes with its root, not with the place of its pages.
   std::erase_if(kept_prefixes_, [&](const std::string& tree) { return DatabaseOf(tree) == place; });
   for (const auto& [tree, place_of_root] : MovedTrees()) {
@@ -436,8 +444,7 @@ void Keyspace::EraseDatabase(int place) {
       EraseLargeTree(tree);
     } else if (DatabaseOf(tree) == place) {
       kept_prefixes_.insert(tree);
-      applied_.databases[static_cast<std::size_t>(place)].digest +=
-          ReadDigest(Find(DigestRowKey(tree)));
+      applied_.At(place).digest += ReadDigest(Find(DigestRowKey(tree)));
     }
   }
   for (RowKind kind : {RowKind::kValue, RowKind::kMembers, RowKind::kPage, RowKind::kExpiry}) {
@@ -449,6 +456,19 @@ void Keyspace::EraseDatabase(int place) {
   }
 }
 
+void Keyspace::ReplaceDatabase(int place) {
+  if (applied_.At(place).key_count == 0) return;
+  detaches_database_ = true;
+  const int next = DetachDatabase(*this, place);
+  // This batch may have removed garbage there, whose TTLs are in no count.
+  for (Row* row : changed_) {
+    if (KindOf(row->key) != RowKind::kValue || DatabaseOf(row->key) != next) continue;
+    Save(*row);
+    row->stored_ttl_ = false;
+    row->stored_field_ttls_ = false;
+  }
+}
+
 void Keyspace::EraseAll() {
   has_changed_databases_ = true;
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
@@ -457,6 +477,7 @@ void Keyspace::EraseAll() {
   DropRows([](const Row& row) { return !row.key.starts_with(kGroupRowPrefix); });
   all_erased_ = true;
   applied_.databases = {};
+  applied_.garbage = {};
 }
 
 void Keyspace::SwapDatabases(int one, int other) {
@@ -527,7 +548,7 @@ void Keyspace::SumPages() {
   }
   for (const auto& [prefix, change] : trees) {
     if (change == 0) continue;
-    applied_.databases[static_cast<std::size_t>(DatabaseOf(prefix))].digest += change;
+    applied_.At(DatabaseOf(prefix)).digest += change;
     Row& row = Find(DigestRowKey(prefix));
     const std::uint64_t digest = ReadDigest(row) + change;
     // No row for a tree without pages, so that the bytes do not depend on where batches end.
@@ -538,12 +559,14 @@ void Keyspace::SumPages() {
 void Keyspace::IndexExpiry(const Row& row, KeyspaceBatch& batch) {
   const int database = DatabaseOf(row.key);
   const ValueHead head = row.exists() ? ReadHead(row.bytes) : ValueHead();
-  DatabaseState& counts = applied_.databases[static_cast<std::size_t>(database)];
+  DatabaseState& counts = applied_.At(database);
   const auto recount = [](std::uint64_t& count, bool was, bool is) {
     count = count - (was ? 1 : 0) + (is ? 1 : 0);
   };
-  recount(counts.volatile_count, row.stored_ttl_, head.expires_at.value != 0);
-  recount(counts.volatile_hash_count, row.stored_field_ttls_, head.HasFieldTtls());
+  if (applied_.places.Contains(database)) {
+    recount(counts.volatile_count, row.stored_ttl_, head.expires_at.value != 0);
+    recount(counts.volatile_hash_count, row.stored_field_ttls_, head.HasFieldTtls());
+  }
   const UnixMillis time = head.IndexedTime();
   const bool has_moved = time != row.stored_expiry_;
   // Expired fields are removed in steps, and each step must lead to the next.
@@ -571,7 +594,9 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   SetBudget({});
   applied_.index = index;
   applied_.term = term;
-  KeyspaceBatch batch{.fields_expired = std::exchange(fields_expired_, 0)};
+  KeyspaceBatch batch{.fields_expired = std::exchange(fields_expired_, 0),
+                      .objects_collected = std::exchange(objects_collected_, 0),
+                      .detaches_database = std::exchange(detaches_database_, false)};
   if (std::exchange(all_erased_, false)) {
     batch.writes.clear_all_but_prefix = std::string(kGroupRowPrefix);
     erased_prefixes_.clear();
@@ -589,7 +614,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   }
   for (Row* row : changed_) {
     if (KindOf(row->key) != RowKind::kPage && !row->key.starts_with(kGroupRowPrefix)) {
-      applied_.databases[static_cast<std::size_t>(DatabaseOf(row->key))].digest +=
+      applied_.At(DatabaseOf(row->key)).digest +=
           (row->exists() ? HashRow(row->key, row->bytes) : 0) - row->stored_hash_;
       if (KindOf(row->key) == RowKind::kValue) IndexExpiry(*row, batch);
     }

@@ -106,7 +106,7 @@ Row& Transaction::Create(std::string_view key, ValueType type, UnixMillis expire
     ErasePages(row);
   } else {
     ForgetAbsence(key);
-    ++rows_.applied().databases[static_cast<std::size_t>(place_)].key_count;
+    ++rows_.applied().At(place_).key_count;
   }
   std::string& bytes = rows_.Edit(row);
   bytes.clear();
@@ -199,8 +199,7 @@ void Transaction::Remove(Row& row, KeyFate fate) {
   rows_.NoteChange(row);
   Report(row, fate);
   rows_.Edit(row).clear();
-  std::uint64_t& count =
-      rows_.applied().databases[static_cast<std::size_t>(DatabaseOf(row.key))].key_count;
+  std::uint64_t& count = rows_.applied().At(DatabaseOf(row.key)).key_count;
   SESHAT_CHECK(count > 0 || rows_.spans_shards());
   --count;
 }
@@ -237,7 +236,7 @@ void Transaction::Rename(Row& from, std::string_view key) {
   Report(from, KeyFate::kRemoved);
   // The pages go with the root, so there is nothing to delete but the row.
   rows_.Edit(from).clear();
-  --rows_.applied().databases[static_cast<std::size_t>(DatabaseOf(from.key))].key_count;
+  --rows_.applied().At(DatabaseOf(from.key)).key_count;
   Row& to = Create(key, head.type, head.expires_at);
   rows_.Edit(to) = bytes;
   Touch(to);
@@ -331,7 +330,7 @@ std::uint64_t Transaction::KeyCount() {
   // A script's reads see what it has written; only they take what is due as gone.
   const bool is_known = options_.may_write || options_.due_is_gone;
   const AppliedState applied = is_known ? rows_.applied() : ReadApplied();
-  return applied.databases[static_cast<std::size_t>(place_)].ServedCount();
+  return applied.At(place_).ServedCount();
 }
 
 void Transaction::ScanKeys(const std::string& first, const std::string& end,

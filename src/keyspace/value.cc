@@ -103,7 +103,7 @@ bool HasSoundHead(std::string_view bytes) {
   }
   const ValueHead head = ReadHead(bytes);
   return head.expires_at.value >= 0 && head.fields_expire_at.value >= 0 &&
-         head.fields_expired_at.value >= 0 && head.tree >> kTreeNumberBits <= kDatabaseCount;
+         head.fields_expired_at.value >= 0 && head.tree >> kTreeNumberBits <= kPlaceCount;
 }
 
 }  // namespace seshat

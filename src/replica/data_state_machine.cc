@@ -9,6 +9,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/expiry_index.h"
+#include "seshat/keyspace/garbage.h"
 #include "seshat/replica/entry_checks.h"
 #include "seshat/replica/state_audit.h"
 
@@ -203,10 +204,11 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   info_->changes.BeforeWrite(*keyspace_, applied().next_entry_commands > 0 ? index.Next() : index);
   KeyspaceBatch batch = keyspace_->TakeBatch(index, term);
   keyspace_->events() = std::move(batch.events);  // of an unfinished entry: they wait for its end
+  CountForCollection(batch);
   info_->hints.BeforeWrite(applied());
   const std::shared_ptr<ChangedRows> changed = info_->changed_rows.load();
   std::vector<std::string> changed_keys;
-  if (changed != nullptr) changed_keys = changed->Select(batch.writes, *info_->changes.applied());
+  if (changed != nullptr) changed_keys = changed->Select(batch, *info_->changes.applied());
   // However soon the node starts again, nobody gets in with rights that were taken back.
   batch.writes.is_durable = !keyspace_->events().users.empty() ||
                             std::ranges::any_of(events_, [](const EntryEvents& entry) {
@@ -260,10 +262,18 @@ void DataStateMachine::TellClients() {
   if (is_new_term && applied().waiting_clients > 0) clients->OnNewTerm();
 }
 
+void DataStateMachine::CountForCollection(const KeyspaceBatch& batch) {
+  info_->objects_collected.fetch_add(batch.objects_collected, std::memory_order_relaxed);
+  if (applied().garbage.empty()) return;
+  const std::uint64_t new_trees = applied().last_tree - info_->changes.applied()->last_tree;
+  info_->written_weight.fetch_add(WeightAsGarbage(batch.writes, new_trees),
+                                  std::memory_order_relaxed);
+}
+
 void DataStateMachine::PublishCounts() {
   for (std::size_t i = 0; i < info_->databases.size(); ++i) {
     const int place = applied().places.PlaceOf(static_cast<int>(i));
-    const DatabaseState& database = applied().databases[static_cast<std::size_t>(place)];
+    const DatabaseState& database = applied().At(place);
     info_->databases[i].key_count.store(database.ServedCount(), std::memory_order_relaxed);
     info_->databases[i].volatile_count.store(database.volatile_count, std::memory_order_relaxed);
     info_->databases[i].volatile_hash_count.store(database.volatile_hash_count,
@@ -274,6 +284,10 @@ void DataStateMachine::PublishCounts() {
                                 shard.importing != TransactionId() || applied().HasForeignKeys(),
                             std::memory_order_relaxed);
   info_->waiting_clients.store(applied().waiting_clients, std::memory_order_relaxed);
+  const std::uint64_t garbage = applied().garbage.ObjectCount();
+  info_->garbage_objects.store(garbage, std::memory_order_relaxed);
+  if (options_.garbage_objects != nullptr)
+    options_.garbage_objects->Set(static_cast<double>(garbage));
   if (options_.key_count != nullptr) {
     options_.key_count->Set(static_cast<double>(applied().KeyCount()));
   }

@@ -196,6 +196,10 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},
        {"shard", std::to_string(group.value())}});
+  options.garbage_objects = &ports_.metrics->GetGauge(
+      "storage_garbage_objects", "Flushed keys and deleted trees that are not yet removed.",
+      {{"node_id", std::to_string(config_.node_id.value())},
+       {"shard", std::to_string(group.value())}});
   SESHAT_TRY_ASSIGN(auto machine, DataStateMachine::Open(*ports_.state, options));
   HostedDataGroup hosted;
   hosted.info = machine->info();
@@ -214,6 +218,7 @@ void GroupHost::OnClosed(GroupId group) {
   const std::string id = std::to_string(group.value());
   ports_.metrics->Remove("raft_", {"raft_group", "shard_" + id});
   ports_.metrics->Remove("storage_num_keys", {"shard", id});
+  ports_.metrics->Remove("storage_garbage_objects", {"shard", id});
 }
 
 void GroupHost::Start(GroupId group, const std::shared_ptr<GroupDriver>& driver) {

@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <vector>
 
 #include "cross_shard/shard_transaction.h"
+#include "seshat/keyspace/garbage.h"
 #include "seshat/ports/periodic_task.h"
 
 namespace seshat {
@@ -16,6 +18,29 @@ namespace {
 constexpr Duration kUpkeepInterval = std::chrono::milliseconds(100);
 constexpr Duration kLeftoverAge = std::chrono::milliseconds(150);
 constexpr Duration kCoordinatorPatience = std::chrono::milliseconds(400);
+
+constexpr std::uint64_t kGarbageStepsInFlightMax = 1024;
+
+// Each round has one step, and as many more as it takes to remove what was written during the
+// previous round. So collection outpaces any writer, and delays clients only as their load does.
+Future<Reply> CollectAllGarbage(ShardCalls calls, GroupId group, GroupReplica replica) {
+  v1::ShardStep step;
+  step.set_collect_garbage(true);
+  std::uint64_t covered = replica.info->written_weight.load();
+  bool is_accepted = true;
+  while (is_accepted && replica.info->garbage_objects.load() > 0 && replica.group->IsLeader()) {
+    const std::uint64_t owed = (replica.info->written_weight.load() - covered) / kGarbageStepWeight;
+    const std::uint64_t extra = std::min(owed, kGarbageStepsInFlightMax - 1);
+    covered += extra * kGarbageStepWeight;
+    std::vector<Future<CallResult<Reply>>> steps;
+    while (steps.size() <= extra) steps.push_back(calls.Step(group, step));
+    for (const Future<CallResult<Reply>>& sent : steps) {
+      const CallResult<Reply> reply = co_await sent;
+      is_accepted = is_accepted && reply && IsAccepted(*reply) && !calls.is_stopping();
+    }
+  }
+  co_return Reply::Ok();  // the next round of upkeep sees what is left
+}
 
 }  // namespace
 
@@ -35,6 +60,10 @@ void ShardUpkeep::Round() {
     if (replica.group->IsLeader() && !work_.contains({group, Work::kClock}) &&
         NeedsClockCorrection(correction, group, replica)) {
       Track(group, Work::kClock, AdvanceClockCorrection(calls_, correction, group, replica));
+    }
+    if (replica.info->garbage_objects.load(std::memory_order_relaxed) > 0 &&
+        replica.group->IsLeader() && !work_.contains({group, Work::kGarbage})) {
+      Track(group, Work::kGarbage, CollectAllGarbage(calls_, group, replica));
     }
     const SlotMove* const move = table->state().MoveOf(group);
     if (move == nullptr && !replica.info->needs_upkeep.load(std::memory_order_relaxed)) continue;

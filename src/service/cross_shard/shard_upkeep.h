@@ -1,6 +1,6 @@
 // ShardUpkeep: ends transactions whose coordinator has gone. For the shards that this node leads it
-// also moves slots and corrects clocks as the shard map says, and removes leftover keys.
-// Source: docs/design.md#shards.
+// also moves slots and corrects clocks as the shard map says, and removes leftover keys and
+// garbage. Source: docs/design.md#shards.
 #pragma once
 
 #include <map>
@@ -26,7 +26,7 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   // A lock or a decision, and the shard that has it.
   using Leftover = std::pair<GroupId, TransactionId>;
   // Each kind runs beside the others, so that a stuck move holds up neither.
-  enum class Work { kMove, kCancel, kClock };
+  enum class Work { kMove, kCancel, kClock, kGarbage };
 
   void Round();
   void LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,

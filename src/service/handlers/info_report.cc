@@ -138,9 +138,14 @@ class InfoReport {
     Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage_.resident_bytes) -
                                          static_cast<std::int64_t>(usage_.allocated_bytes));
     Field("number_of_cached_scripts", node_.scripts->script_count());
-    // What is removed is gone at once; its room on the disk comes back by compaction.
-    Field("lazyfree_pending_objects", 0);
-    Field("lazyfreed_objects", 0);
+    std::uint64_t pending = 0;
+    std::uint64_t collected = 0;
+    for (const auto& [group, replica] : node_.routing->router.Replicas()) {
+      pending += replica.info->garbage_objects.load(std::memory_order_relaxed);
+      collected += replica.info->objects_collected.load(std::memory_order_relaxed);
+    }
+    Field("lazyfree_pending_objects", pending);
+    Field("lazyfreed_objects", collected);
     Field("mem_allocator", usage_.allocator);
   }
 

@@ -14,6 +14,7 @@
 #include "seshat/base/check.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/expiry_index.h"
+#include "seshat/keyspace/garbage.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/row_digest.h"
 #include "seshat/keyspace/value.h"
@@ -28,6 +29,35 @@ template <typename T>
 T Must(Result<T> result) {
   SESHAT_CHECK_MSG(result.has_value(), result.error().message());
   return *std::move(result);
+}
+
+// Empty, or why collection would miss a row or remove a live one.
+std::string GarbageInconsistencyOf(const MemoryStateStore::Rows& rows,
+                                   const AppliedState& applied) {
+  std::map<int, std::uint64_t> keys;                 // by place
+  std::map<std::uint64_t, std::string> first_pages;  // by tree: where its pages may begin
+  std::uint64_t detached_trees = 0;
+  for (const auto& [row_key, bytes] : rows) {
+    if (KindOf(row_key) > RowKind::kPage) break;
+    const int place = DatabaseOf(row_key);
+    if (KindOf(row_key) != RowKind::kPage) {
+      first_pages[TreeOfRow(TreePrefix(place, ReadHead(bytes).tree))];
+      if (applied.places.Contains(place)) continue;
+      keys[place] += KindOf(row_key) == RowKind::kValue ? 1 : 0;
+    } else if (PageOfRow(row_key) == 0) {
+      continue;
+    } else if (TreeOfRow(row_key) == kGarbageStackTree) {
+      if (PageOfRow(row_key) != ++detached_trees) return "the stack of detached trees has a gap";
+      if (!first_pages.emplace(TreeOfRow(bytes), bytes).second) return "a detached tree is in use";
+    } else if (const auto first = first_pages.find(TreeOfRow(row_key));
+               first == first_pages.end() || row_key < first->second) {
+      return fmt::format("tree {} has pages, but no root", TreeOfRow(row_key));
+    }
+  }
+  std::map<int, std::uint64_t> listed;
+  for (const DetachedDatabase& each : applied.garbage.databases)
+    listed[each.place] = each.key_count;
+  return keys == listed && detached_trees == applied.garbage.trees ? "" : "garbage is miscounted";
 }
 
 }  // namespace
@@ -88,6 +118,15 @@ std::int64_t TestShard::ExpireDue() {
   return removed;
 }
 
+int TestShard::CollectAllGarbage() {
+  int steps = 0;
+  for (; !applied().garbage.empty(); ++steps) {
+    CollectGarbage(keyspace_);
+    Flush();
+  }
+  return steps;
+}
+
 std::string TestShard::Inconsistency() const {
   return InconsistencyOf(store_.Contents(kTestGroup));
 }
@@ -102,24 +141,24 @@ std::optional<UnixMillis> TestShard::Flush() {
 
 std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
   AppliedState counted;
-  AppliedState applied;
+  const auto stored = rows.find(std::string(kAppliedRowKey));
+  const AppliedState applied =
+      stored == rows.end() ? AppliedState() : Must(DecodeAppliedState(stored->second));
   std::map<std::pair<int, std::string>, UnixMillis> volatile_keys;
   std::map<std::pair<int, std::string>, UnixMillis> indexed_keys;
   std::map<std::uint64_t, std::uint64_t> page_sums;     // by tree: of its pages
   std::map<std::uint64_t, std::uint64_t> page_digests;  // and as its page 0 says
-  std::set<std::uint64_t> trees;
   std::set<std::pair<int, std::string>> second_roots;
   std::set<std::pair<int, std::string>> wanted_second_roots;
   std::map<std::string, std::string> moved_trees;  // by prefix: the place of the root
   std::map<std::string, std::string> moved_tree_rows;
   for (const auto& [row_key, bytes] : rows) {
-    if (row_key == kAppliedRowKey) applied = Must(DecodeAppliedState(bytes));
     if (row_key.starts_with(kMovedTreeRowPrefix)) {
       moved_tree_rows.emplace(row_key.substr(kMovedTreeRowPrefix.size()), bytes);
     }
     if (row_key.starts_with(kGroupRowPrefix)) continue;
     const RowKeyParts row = Must(ParseRowKey(row_key));
-    DatabaseState& database = counted.databases.at(static_cast<std::size_t>(row.database));
+    DatabaseState& database = counted.At(row.database);
     if (CountsForDigest(row_key)) database.digest += HashRow(row_key, bytes);
     const std::pair key(row.database, std::string(row.user_key));
     if (row.kind == RowKind::kExpiry) {
@@ -134,9 +173,12 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
       if (!HasSoundHead(bytes)) return fmt::format("{} has no head", row.user_key);
       const ValueHead head = ReadHead(bytes);
       const std::string pages = TreePrefix(row.database, head.tree);
-      if (head.tree != 0) trees.insert(TreeOfRow(pages));
       if (IsMovedTree(head.tree)) moved_trees[pages] = row_key.substr(1, 1);
       counted.revision = std::max(counted.revision, head.revision);
+      if (row.kind == RowKind::kValue && head.IndexedTime().value != 0) {
+        volatile_keys.emplace(key, head.IndexedTime());
+      }
+      if (!applied.places.Contains(row.database)) continue;
       if (row.kind == RowKind::kMembers) {
         second_roots.insert(key);
         continue;
@@ -144,7 +186,6 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
       ++database.key_count;
       if (head.expires_at.value != 0) ++database.volatile_count;
       if (head.HasFieldTtls()) ++database.volatile_hash_count;
-      if (head.IndexedTime().value != 0) volatile_keys.emplace(key, head.IndexedTime());
       if (head.has_members) wanted_second_roots.insert(key);
     }
   }
@@ -153,11 +194,8 @@ std::string InconsistencyOf(const MemoryStateStore::Rows& rows) {
   if (second_roots != wanted_second_roots) return "the second roots do not match the values";
   if (moved_trees != moved_tree_rows) return "the rows of moved trees do not match the roots";
   if (page_sums != page_digests) return "a tree's digest is not that of its pages";
-  for (const auto& [tree, sum] : page_sums) {
-    if (!trees.contains(tree)) return fmt::format("tree {} has pages, but no root", tree);
-  }
   if (counted.revision > applied.revision) return "a value has a revision that was not given yet";
-  return "";
+  return GarbageInconsistencyOf(rows, applied);
 }
 
 std::vector<std::string> SplitLine(std::string_view line) {

@@ -34,6 +34,9 @@ class TestShard {
   // Removes what is due, as the expiry events of a leader do. Returns how many keys went.
   std::int64_t ExpireDue();
 
+  // Removes all garbage, as the steps of a leader do. Returns how many it took.
+  int CollectAllGarbage();
+
   // Runs one command of a log entry (data_command.h).
   Reply Apply(std::string_view command);
 

@@ -1,9 +1,10 @@
-// ReadHints: whether a read may skip the row `applied`. It has to look there when SWAPDB has
-// changed the places of databases, while expiry is held, or when one of its slots is foreign or
-// locked.
+// ReadHints: whether a read may skip the row `applied`. It has to look there while the places
+// of databases change, while expiry is held, or when one of its slots is foreign or locked.
 #pragma once
 
+#include <array>
 #include <atomic>
+#include <bit>
 #include <cstdint>
 #include <memory>
 
@@ -16,10 +17,15 @@ namespace seshat {
 // Threads: thread-safe.
 class ReadHints {
  public:
+  ReadHints() { SetPlaces({}); }
+
   // --- For readers. What was read while version() did not change was read as the hints said.
 
   std::uint64_t version() const { return version_.load(); }
   bool MaySkipApplied(const CommandSpec& spec, Arguments arguments) const;
+  DatabasePlaces places() const {
+    return std::bit_cast<DatabasePlaces>(PlaceWords{places_[0].load(), places_[1].load()});
+  }
   // At least AppliedState::clock of all rows that were read before this call.
   UnixMillis clock() const { return UnixMillis{clock_ms_.load()}; }
   std::int64_t clock_offset_ms() const { return clock_offset_ms_.load(); }
@@ -40,9 +46,13 @@ class ReadHints {
   void Close() { is_closed_.store(true); }
 
  private:
+  using PlaceWords = std::array<std::uint64_t, 2>;
+
+  void SetPlaces(const DatabasePlaces& places);
   void Set(SlotSet slots) SESHAT_REQUIRES(mutex_);
 
   std::atomic<std::uint64_t> version_{0};
+  std::array<std::atomic<std::uint64_t>, 2> places_{};
   std::atomic<std::int64_t> clock_ms_{0};
   std::atomic<std::int64_t> clock_offset_ms_{0};
   std::uint64_t clock_correction_ = 0;  // the applier's

@@ -18,6 +18,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/keyspace/keyspace.h"
 #include "seshat/ports/state_store.h"
 
 namespace seshat {
@@ -34,7 +35,7 @@ class ChangedRows {
 
   // The applier gives the result to Add once the batch is written. `before` is the state
   // without the batch.
-  std::vector<std::string> Select(const StateBatch& batch, const AppliedState& before)
+  std::vector<std::string> Select(const KeyspaceBatch& batch, const AppliedState& before)
       SESHAT_EXCLUDES(mutex_);
   void Add(std::vector<std::string> row_keys) SESHAT_EXCLUDES(mutex_);
   // Any row may have changed.
@@ -93,6 +94,7 @@ class SlotCopy {
 
   const StateStore& store_;
   const GroupId group_;
+  const SlotSet slots_;
   const std::shared_ptr<ChangedRows> changes_;
   std::map<std::string, std::uint64_t> trees_;  // that the target has, by the key of their root
 

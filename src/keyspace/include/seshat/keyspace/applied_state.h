@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -26,7 +27,7 @@ inline constexpr std::uint32_t kDataFormatMax = 3;
 struct DatabaseState {
   std::uint64_t key_count = 0;
   std::uint64_t volatile_count = 0;       // keys that have an expiry
-  std::uint64_t digest = 0;               // of its values and pages (row_digest.h)
+  std::uint64_t digest = 0;               // of its values and pages, with garbage (row_digest.h)
   std::uint64_t foreign_count = 0;        // those of key_count that lie in foreign slots
   std::uint64_t volatile_hash_count = 0;  // hashes that have fields with a TTL
 
@@ -34,12 +35,18 @@ struct DatabaseState {
   bool operator==(const DatabaseState&) const = default;
 };
 
-// Each database that SELECT knows has a place: the number that its rows have. SWAPDB swaps places.
+// Each database that SELECT knows has a place: the number that its rows have. SWAPDB swaps places,
+// and FLUSHDB replaces one.
 // Threads: a value type.
 class DatabasePlaces {
  public:
   int PlaceOf(int database) const { return places_[static_cast<std::size_t>(database)]; }
-  int DatabaseAt(int place) const;
+  int DatabaseAt(int place) const;  // Pre: Contains(place)
+  // False: the roots in this place are garbage.
+  bool Contains(int place) const;
+  std::array<std::uint8_t, kDatabaseCount> Sorted() const;
+  // Pre: both have the same base.
+  void Replace(int place, int next);
   void Swap(int one, int other) {
     std::swap(places_[static_cast<std::size_t>(one)], places_[static_cast<std::size_t>(other)]);
   }
@@ -55,7 +62,31 @@ class DatabasePlaces {
 
  private:
   static_assert(kDatabaseCount == 16);
-  std::array<char, kDatabaseCount> places_ = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+  std::array<std::uint8_t, kDatabaseCount> places_ = {0, 1, 2,  3,  4,  5,  6,  7,
+                                                      8, 9, 10, 11, 12, 13, 14, 15};
+};
+
+// Where the live roots of these slots lie, in all databases; ascending.
+std::vector<RowRange> RootRanges(const SlotSet& slots, const DatabasePlaces& places);
+
+// The roots that FLUSHDB has left in a place.
+struct DetachedDatabase {
+  int place = 0;
+  std::uint64_t key_count = 0;
+  std::string next_row = {};  // where their removal continues
+
+  bool operator==(const DetachedDatabase&) const = default;
+};
+
+// What is deleted, but still stored (garbage.h).
+struct Garbage {
+  std::uint64_t trees = 0;
+  std::vector<DetachedDatabase> databases = {};
+
+  bool empty() const { return trees == 0 && databases.empty(); }
+  std::uint64_t KeyCount() const;
+  std::uint64_t ObjectCount() const { return trees + KeyCount(); }
+  bool operator==(const Garbage&) const = default;
 };
 
 // Adds `ms` to a time, within the valid range. The largest time, and values below 1, which mean
@@ -84,7 +115,7 @@ struct AppliedState {
   // As the clock counts, without its jumps. What is forgotten after a while goes by it: the clock
   // may jump by hours after an outage, and who has waited meanwhile must not be taken for gone.
   std::uint64_t steady_ms = 0;
-  std::array<DatabaseState, kDatabaseCount> databases = {};  // by place
+  std::array<DatabaseState, kDatabaseCount> databases = {};  // by BaseOfPlace
   DatabasePlaces places = {};
   ShardState shard = {};
   FeatureLevel feature_level = kFeatureLevelMin;  // the highest of the entries applied
@@ -97,6 +128,12 @@ struct AppliedState {
   std::optional<ClockShift> clock_shift = {};
   // No key or field expires. Source: docs/design.md#held-expiry.
   bool holds_expiry = false;
+  Garbage garbage = {};
+
+  DatabaseState& At(int place) { return databases[static_cast<std::size_t>(BaseOfPlace(place))]; }
+  const DatabaseState& At(int place) const {
+    return databases[static_cast<std::size_t>(BaseOfPlace(place))];
+  }
 
   // Of all databases together.
   std::uint64_t KeyCount() const;

@@ -7,7 +7,7 @@
 //   0xFF  0xFF, a name                                        -> the group's own rows
 //
 // Numbers are big-endian, so that byte order is their order. The database comes before the slot, so
-// that FLUSHDB removes one range of each kind; it is the place that SWAPDB has given it
+// that it is one range of each kind; it is the place that SWAPDB or FLUSHDB has given it
 // (applied_state.h). The hash, the low 32 bits of XXH3 of the user's key, makes places that SCAN
 // can go on from, however many keys share a slot. It knows bytes of keys only, never of values.
 // Source: docs/design.md#rows.
@@ -29,6 +29,12 @@ namespace seshat {
 
 // SELECT 0 to 15, as in a single Redis.
 inline constexpr int kDatabaseCount = 16;
+// The numbers that rows can have for their database. FLUSHDB moves a database to another place of
+// the same base, and no two databases share a base.
+inline constexpr int kPlaceCount = 15 * kDatabaseCount;
+constexpr int BaseOfPlace(int place) {
+  return place % kDatabaseCount;
+}
 
 enum class RowKind : std::uint8_t { kValue = 1, kMembers = 2, kPage = 3, kExpiry = 4 };
 
@@ -93,7 +99,7 @@ inline constexpr std::string_view kMovedTreeRowPrefix{
     "\xff\xff"
     "moved"};
 
-// All rows of a kind in a database begin with this. Pre: 0 <= database < kDatabaseCount.
+// All rows of a kind in a database begin with this. Pre: 0 <= database < kPlaceCount.
 std::string RowPrefix(RowKind kind, int database);
 // Of a row of any of these kinds.
 inline RowKind KindOf(std::string_view row_key) {
@@ -118,7 +124,8 @@ inline std::uint64_t PageOfRow(std::string_view row_key) {
 }
 // The same row in another database.
 std::string InDatabase(std::string_view row_key, int database);
-// Whether it is the well-formed key of a root: a row of kValue or kMembers.
+// Whether it is the well-formed key of a row of kValue or kMembers, in a database that SELECT
+// knows.
 bool IsRootKey(std::string_view row_key);
 // The slot of all users' keys that begin so. Nothing: `prefix` has no whole hash tag.
 std::optional<Slot> SlotOfPrefix(std::string_view prefix);
@@ -129,8 +136,6 @@ struct RowRange {
 };
 // Pre: kind is kValue or kMembers.
 RowRange RowsOfSlots(RowKind kind, int database, SlotRange slots);
-// Where the roots of these slots lie, in all databases; ascending.
-std::vector<RowRange> RootRanges(const SlotSet& slots);
 
 // Behind all keys that begin with `prefix`. Pre: it has a byte below 0xFF.
 std::string PrefixEnd(std::string_view prefix);

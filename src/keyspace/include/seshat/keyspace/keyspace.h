@@ -69,7 +69,9 @@ struct KeyspaceBatch {
   StateBatch writes = {};                          // `applied` is the last op
   std::optional<UnixMillis> earliest_expiry = {};  // of those that the batch added
   ClientEvents events = {};
-  std::uint64_t fields_expired = 0;  // of hashes
+  std::uint64_t fields_expired = 0;     // of hashes
+  std::uint64_t objects_collected = 0;  // see Garbage::ObjectCount
+  bool detaches_database = false;
 };
 
 // Threads: owned by its user. Lifetime: must not outlive its source.
@@ -118,7 +120,7 @@ class Keyspace {
 
   // A number that no tree of this group had before.
   std::uint64_t NewTree() { return ++applied_.last_tree; }
-  // Removes all pages of a tree without reading them.
+  // Removes all pages of a tree without reading them, or leaves them as garbage (garbage.h).
   void EraseTree(int database, std::uint64_t tree, std::uint64_t last_page);
   // No root names the tree any more, and its pages were removed one by one.
   void ForgetTree(int database, std::uint64_t tree);
@@ -163,6 +165,7 @@ class Keyspace {
   // The row keys of what was noted since the last call, in the order of the changes.
   std::vector<std::string> TakeChanges();
   void CountExpiredFields(std::uint64_t count) { fields_expired_ += count; }
+  void CountCollected(std::uint64_t objects) { objects_collected_ += objects; }
 
   // --- Entries; for the applier.
 
@@ -174,6 +177,8 @@ class Keyspace {
   // Starts an entry that the leader of `term` stamped with `stamp`. Returns the entry's time: the
   // stamp, or the group clock when that is ahead, for it never goes back.
   UnixMillis BeginEntry(UnixMillis stamp, Term term);
+  // Starts one of the entry's own commands, which may hold many others, as EXEC does.
+  void BeginLogCommand() { pages_erased_ = 0; }
   // Starts a command, and counts it: the revision that its writes carry.
   Revision BeginCommand();
   // Everything since the last call, with the row `applied` saying that entries up to `index` are
@@ -194,6 +199,8 @@ class Keyspace {
   void NoteWaitedFor(std::string_view prefix);
 
   static constexpr std::uint64_t kPagesErasedSingly = 256;
+  // Of one log command. It detaches further trees however small. Part of feature level 4.
+  static constexpr std::uint64_t kPagesErasedMax = 2048;
   // Of the rows that were only read, for DropReadRows.
   static constexpr std::size_t kHeldBytesMax = std::size_t{128} << 20;
 
@@ -210,6 +217,8 @@ class Keyspace {
   void EvictLoadedPages();
   bool IsErased(std::string_view row_key) const;
   void EraseLargeTree(std::string prefix);
+  bool AllowsGarbage() const { return AtLevel(kFeatureLevelResilient) && !spans_shards_; }
+  void ReplaceDatabase(int place);
   bool AllowsMovedTrees() const { return AtLevel(kFeatureLevelBounded) && !spans_shards_; }
   Row& MovedTreeRow(std::string_view tree_prefix);
   // By TreePrefix: the place of the tree's root.
@@ -240,7 +249,10 @@ class Keyspace {
   std::vector<std::string> erased_pages_;     // likewise, their keys
   std::vector<std::string> noted_changes_;
   ClientEvents events_;
-  std::uint64_t fields_expired_ = 0;  // in this batch
+  std::uint64_t fields_expired_ = 0;     // in this batch
+  std::uint64_t objects_collected_ = 0;  // likewise
+  bool detaches_database_ = false;       // likewise, even if that was rolled back
+  std::uint64_t pages_erased_ = 0;       // by this log command
   bool reports_keys_ = false;
   bool spans_shards_ = false;
   bool has_changed_databases_ = false;

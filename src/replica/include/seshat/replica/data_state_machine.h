@@ -46,11 +46,14 @@ struct DataGroupInfo {
     std::atomic<std::uint64_t> volatile_count{0};       // keys that have an expiry
     std::atomic<std::uint64_t> volatile_hash_count{0};  // hashes that have fields with a TTL
   };
-  std::array<Database, kDatabaseCount> databases;  // as SELECT knows them
-  std::atomic<std::uint64_t> commands_applied{0};  // since start; marks do not count
-  std::atomic<std::uint64_t> keys_expired{0};      // since start
-  std::atomic<std::uint64_t> fields_expired{0};    // of hashes, since start
-  KeyLookups lookups;                              // by this node, since start
+  std::array<Database, kDatabaseCount> databases;   // as SELECT knows them
+  std::atomic<std::uint64_t> commands_applied{0};   // since start; marks do not count
+  std::atomic<std::uint64_t> keys_expired{0};       // since start
+  std::atomic<std::uint64_t> fields_expired{0};     // of hashes, since start
+  std::atomic<std::uint64_t> garbage_objects{0};    // Garbage::ObjectCount
+  std::atomic<std::uint64_t> objects_collected{0};  // since start
+  std::atomic<std::uint64_t> written_weight{0};  // WeightAsGarbage, summed while there is garbage
+  KeyLookups lookups;                            // by this node, since start
   ReadHints hints;
   ChangeTable changes;
   std::atomic<bool> needs_upkeep{false};  // it has locks, decisions, an import or foreign keys
@@ -70,7 +73,8 @@ struct DataStateMachineOptions {
   GroupId group = kFirstDataGroup;
   // From the replicated settings, fixed when the cluster was founded: replicas must agree.
   ReplicatedLimits limits;
-  Gauge* key_count = nullptr;  // storage_num_keys; null: not reported
+  Gauge* key_count = nullptr;        // storage_num_keys; null: not reported
+  Gauge* garbage_objects = nullptr;  // storage_garbage_objects; likewise
   // Held from when a command turns out to be large until its batch is written, so that the shards
   // of a node need the memory of one budget together. Null: the group is alone.
   Mutex* large_commands = nullptr;
@@ -122,6 +126,7 @@ class DataStateMachine final : public StateMachine {
   void CollectEvents(LogIndex index);
   void TellClients();
   void ForgetEvents();
+  void CountForCollection(const KeyspaceBatch& batch);
   void PublishCounts();
   const AppliedState& applied() const { return keyspace_->applied(); }
 
