@@ -28,6 +28,7 @@ class MemoryStateStore::MemoryView final : public StateView {
       if (store_.failure_.has_value()) return std::unexpected(*store_.failure_);
     }
     for (auto row = rows_->lower_bound(first); row != rows_->end() && row->first < end; ++row) {
+      store_.bytes_read_ += row->second.size();
       if (!visit(row->first, row->second)) break;
     }
     return {};
@@ -110,6 +111,7 @@ Result<Lookup> MemoryStateStore::GetFrom(const Rows& rows, std::string_view key,
   }
   const auto row = rows.find(key);
   if (row == rows.end()) return Lookup{};
+  bytes_read_ += row->second.size();
   return Lookup{.outcome = Lookup::Outcome::kFound, .value = row->second};
 }
 

@@ -1,6 +1,8 @@
 // A StateStore in memory, for tests: exact semantics, no durability, faults on request.
 #pragma once
 
+#include <atomic>
+#include <cstddef>
 #include <map>
 #include <memory>
 #include <optional>
@@ -26,6 +28,8 @@ class MemoryStateStore final : public StateStore {
   void SetCold(bool cold);
   // The number of reads that were answered kWouldBlock.
   int ColdReads() const;
+  // The total size of the values that reads and scans have returned.
+  std::size_t BytesRead() const { return bytes_read_; }
   // While set, reads fail with this error, in views already open too.
   void FailReads(std::optional<Error> error);
 
@@ -39,6 +43,7 @@ class MemoryStateStore final : public StateStore {
   Result<Lookup> GetFrom(const Rows& rows, std::string_view key, ReadTier tier) const
       SESHAT_REQUIRES(mutex_);
 
+  mutable std::atomic<std::size_t> bytes_read_{0};
   mutable Mutex mutex_;
   // Views share a group's rows; a write to rows that a view holds copies them first.
   std::map<GroupId, std::shared_ptr<Rows>> groups_ SESHAT_GUARDED_BY(mutex_);

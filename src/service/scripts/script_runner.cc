@@ -234,6 +234,7 @@ void ScriptRunner::SetRound(ScriptRound* round) {
   }
   round_ = round;
   libraries_are_read_ = false;
+  current_libraries_.clear();
   monitor_bytes_ = 0;
 }
 
@@ -485,16 +486,16 @@ Reply ScriptRunner::FlushScripts(Arguments arguments) {
 
 void ScriptRunner::ReadLibraries() {
   if (std::exchange(libraries_are_read_, true)) return;
-  std::map<std::string, Library, std::less<>> libraries;
+  current_libraries_.clear();
+  LibraryCache libraries;
   for (const std::string& text : Take(round_->Texts(TextKind::kLibrary))) {
     Result<LuaLibrary> library = ReadLibrary(text);
     SESHAT_CHECK_MSG(library, "it was read when it was loaded");
-    const auto known = libraries_.find(library->name);
-    if (known != libraries_.end() && known->second.text.sha1 == library->sha1) {
-      libraries.insert(libraries_.extract(known));
+    const Library* const known = libraries_.Find(library->name);
+    if (known != nullptr && known->text.sha1 == library->sha1) {
+      libraries.Put({*std::move(library), known->functions});
     } else if (std::expected<Library, Reply> compiled = Compile(*std::move(library))) {
-      const std::string name = compiled->text.name;
-      libraries.emplace(name, *std::move(compiled));
+      libraries.Put(*std::move(compiled));
     }
   }
   libraries_ = std::move(libraries);
@@ -508,19 +509,23 @@ std::expected<ScriptRunner::Library, Reply> ScriptRunner::Compile(LuaLibrary tex
   return Library{std::move(text), *std::move(functions)};
 }
 
-ScriptRunner::Found ScriptRunner::FindFunction(std::string_view name) const {
-  for (const auto& [library_name, library] : libraries_) {
-    const auto function = std::ranges::find_if(library.functions, [&](const auto& candidate) {
-      return EqualsIgnoringCase(candidate.name, name);
-    });
-    if (function != library.functions.end()) return {&library, &*function};
-  }
-  return {};
+bool ScriptRunner::IsCurrent(const LuaLibrary& library) {
+  if (libraries_are_read_ || current_libraries_.contains(library.sha1)) return true;
+  if (Take(round_->FindText(TextKind::kLibrary, library.name)) != library.body) return false;
+  current_libraries_.insert(library.sha1);
+  return true;
+}
+
+LibraryCache::Found ScriptRunner::FindFunction(std::string_view name) {
+  // No two libraries have a function of the same name, so the others cannot matter.
+  const LibraryCache::Found cached = libraries_.FindFunction(name);
+  if (cached.library != nullptr && IsCurrent(cached.library->text)) return cached;
+  ReadLibraries();
+  return libraries_.FindFunction(name);
 }
 
 Reply ScriptRunner::CallFunction(Arguments arguments) {
-  ReadLibraries();
-  const Found found = FindFunction(arguments[1]);
+  const LibraryCache::Found found = FindFunction(arguments[1]);
   if (found.function == nullptr) return Reply::Error("ERR Function not found");
   const auto split =
       SplitArguments(arguments.subspan(2), Reply::Error("ERR Bad number of keys provided"));
@@ -550,33 +555,30 @@ Reply ScriptRunner::AddLibrary(std::string_view code, bool replaces) {
   ReadLibraries();
   Result<LuaLibrary> text = ReadLibrary(code);
   if (!text) return Reply::Error(text.error().message());
-  const auto old = libraries_.find(text->name);
-  if (old != libraries_.end() && !replaces) {
-    if (IsRepeatedByClients() && old->second.text.sha1 == text->sha1)
-      return Reply::Bulk(text->name);
+  const Library* const old = libraries_.Find(text->name);
+  if (old != nullptr && !replaces) {
+    if (IsRepeatedByClients() && old->text.sha1 == text->sha1) return Reply::Bulk(text->name);
     return Reply::Error("ERR Library '" + text->name + "' already exists");
   }
   std::expected<Library, Reply> library = Compile(*std::move(text));
   if (!library) return library.error();
   for (const ScriptFunction& function : library->functions) {
-    const Found other = FindFunction(function.name);
+    const LibraryCache::Found other = libraries_.FindFunction(function.name);
     if (other.function == nullptr || other.library->text.name == library->text.name) continue;
     return Reply::Error("ERR Function " + function.name + " already exists");
   }
   if (std::optional<Reply> refusal = RefusalOf(TextKind::kLibrary, code)) return *refusal;
   const std::string name = library->text.name;
   Take(round_->SetText(TextKind::kLibrary, name, code));
-  libraries_.insert_or_assign(name, *std::move(library));
+  libraries_.Put(*std::move(library));
   return Reply::Bulk(name);
 }
 
 Reply ScriptRunner::DeleteLibrary(Arguments arguments) {
   ReadLibraries();
-  const auto library = libraries_.find(arguments[2]);
-  if (library == libraries_.end()) {
+  if (!libraries_.Remove(arguments[2])) {
     return IsRepeatedByClients() ? Reply::Ok() : Reply::Error("ERR Library not found");
   }
-  libraries_.erase(library);
   Take(round_->SetText(TextKind::kLibrary, arguments[2], ""));
   return Reply::Ok();
 }
@@ -586,7 +588,7 @@ Reply ScriptRunner::FlushLibraries(Arguments arguments) {
   if (!IsFlushOption(arguments)) {
     return Reply::Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
-  libraries_.clear();
+  libraries_ = LibraryCache();
   Take(round_->ClearTexts(TextKind::kLibrary));
   return Reply::Ok();
 }
@@ -607,7 +609,7 @@ Reply ScriptRunner::ListLibraries(Arguments arguments) {
   }
   ReadLibraries();
   std::vector<Reply> libraries;
-  for (const auto& [name, library] : libraries_) {
+  for (const auto& [name, library] : libraries_.by_name()) {
     if (pattern && !MatchesGlob(*pattern, name, LetterCase::kIgnored)) continue;
     std::vector<Reply> functions;
     for (const ScriptFunction& function : library.functions) {
@@ -628,13 +630,7 @@ Reply ScriptRunner::ListLibraries(Arguments arguments) {
 
 Reply ScriptRunner::CountFunctions(Arguments /*arguments*/) {
   ReadLibraries();
-  return ScriptStatistics(Reply::Null(), CountLibraries());
-}
-
-LibraryCounts ScriptRunner::CountLibraries() const {
-  LibraryCounts counts{.libraries = libraries_.size()};
-  for (const auto& [name, library] : libraries_) counts.functions += library.functions.size();
-  return counts;
+  return ScriptStatistics(Reply::Null(), libraries_.counts());
 }
 
 Reply ScriptRunner::DumpLibraries(Arguments /*arguments*/) {
@@ -656,7 +652,7 @@ Reply ScriptRunner::RestoreLibraries(Arguments arguments) {
   ReadLibraries();
   const std::vector<std::string> old = Take(round_->Texts(TextKind::kLibrary));
   const auto clear = [&] {
-    libraries_.clear();
+    libraries_ = LibraryCache();
     Take(round_->ClearTexts(TextKind::kLibrary));
   };
   if (flushes) clear();

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,6 +17,7 @@
 
 #include "clients/local_clients.h"
 #include "routing/proposal_gate.h"
+#include "scripts/library_cache.h"
 #include "scripts/recent_scripts.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/random.h"
@@ -86,20 +88,13 @@ class ScriptRunner {
  private:
   class Host;
   using Replies = std::map<std::size_t, Reply>;  // by the command's place
-  struct Library {
-    LuaLibrary text;
-    std::vector<ScriptFunction> functions;
-  };
-  struct Found {
-    const Library* library = nullptr;
-    const ScriptFunction* function = nullptr;
-  };
+  using Library = LibraryCache::Library;
   // As long as a script runs.
   class Busy {
    public:
     Busy(ScriptRunner& runner, ScriptKind kind, std::string_view name, Arguments command)
         : script_(runner.clients_.running_script) {
-      script_.Begin(kind, name, command, runner.CountLibraries(), runner.env_.Now());
+      script_.Begin(kind, name, command, runner.libraries_.counts(), runner.env_.Now());
     }
     ~Busy() { script_.End(); }
     Busy(const Busy&) = delete;
@@ -136,11 +131,12 @@ class ScriptRunner {
 
   void ReadLibraries();
   std::expected<Library, Reply> Compile(LuaLibrary text);
-  Found FindFunction(std::string_view name) const;
+  // Reads only the function's own library, unless that has changed or the function is unknown.
+  LibraryCache::Found FindFunction(std::string_view name);
+  bool IsCurrent(const LuaLibrary& library);
   // Whether clients send FUNCTION LOAD and DELETE to several masters, and need each to succeed.
   bool IsRepeatedByClients() const;
   Reply AddLibrary(std::string_view code, bool replaces);
-  LibraryCounts CountLibraries() const;
 
   const Environment& env_;
   LocalClients& clients_;
@@ -149,7 +145,7 @@ class ScriptRunner {
   Random random_;
   std::unique_ptr<ScriptEngine> engine_;  // made when first needed
 
-  std::map<std::string, Library, std::less<>> libraries_;
+  LibraryCache libraries_;
 
   // Of the round that runs.
   ScriptRound* round_ = nullptr;
@@ -162,6 +158,7 @@ class ScriptRunner {
   MonotonicTime continues_until_;
   std::shared_ptr<const User> user_;  // whose rights its scripts have; null: all rights
   bool libraries_are_read_ = false;
+  std::set<std::string> current_libraries_;  // the SHA-1s of those that IsCurrent has checked
   bool is_monitored_ = false;
   bool is_out_of_memory_ = false;  // this node, or that of the client
   // The commands that scripts have called. They travel with the reply, so that MONITOR and the

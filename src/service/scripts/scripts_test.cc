@@ -13,6 +13,11 @@ using testing::StartsWith;
 
 constexpr char kIncrement[] = "return redis.call('incr', KEYS[1])";
 
+std::string LibraryText(const std::string& name, const std::string& function, int result) {
+  return "#!lua name=" + name + "\nredis.register_function('" + function + "', function() return " +
+         std::to_string(result) + " end)";
+}
+
 class ScriptsTest : public testing::Test {
  protected:
   std::string Eval(const std::string& script, const std::vector<std::string>& rest = {"0"}) {
@@ -134,6 +139,59 @@ TEST_F(ScriptsTest, FunctionsOfALibrary) {
   EXPECT_EQ(client_.Run({"FUNCTION", "RESTORE", payload}), "+OK\r\n");
   EXPECT_EQ(client_.Run({"FCALL", "look", "1", "k"}), "$1\r\nv\r\n");
   EXPECT_THAT(client_.Run({"FUNCTION", "RESTORE", payload}), HasSubstr("already exists"));
+}
+
+TEST_F(ScriptsTest, FcallReadsNoUnusedLibrary) {
+  const auto bytes_read_by_call = [&] {
+    const std::size_t before = node_.store.BytesRead();
+    EXPECT_EQ(client_.Run({"FCALL", "F", "0"}), ":1\r\n");
+    return node_.store.BytesRead() - before;
+  };
+  client_.Run({"FUNCTION", "LOAD", LibraryText("used", "f", 1)});
+  const std::size_t alone = bytes_read_by_call();
+
+  const std::string padding(1000, ' ');
+  for (int i = 0; i < 10; ++i) {
+    const std::string name = "unused" + std::to_string(i);
+    ASSERT_THAT(client_.Run({"FUNCTION", "LOAD", LibraryText(name, name, 0) + padding}),
+                StartsWith("$"));
+  }
+
+  EXPECT_LT(bytes_read_by_call(), alone + padding.size());
+}
+
+TEST_F(ScriptsTest, FcallSeesLibrariesThatAnotherLeaderHasChanged) {
+  const auto store = [&](const std::string& name, const std::string& text) {
+    node_.group->ApplyFromElsewhere(EncodedCommand({"seshat.settext", "LIBRARY", name, text}));
+  };
+  store("a", LibraryText("a", "f", 1));
+  EXPECT_EQ(client_.Run({"FCALL", "f", "0"}), ":1\r\n");
+  EXPECT_EQ(client_.Run({"FCALL", "f", "0"}), ":1\r\n");
+
+  store("a", LibraryText("a", "f", 2));
+  EXPECT_EQ(client_.Run({"FCALL", "f", "0"}), ":2\r\n");
+
+  store("a", LibraryText("a", "g", 2));
+  store("b", LibraryText("b", "f", 3));
+  EXPECT_EQ(client_.Run({"FCALL", "f", "0"}), ":3\r\n");
+
+  store("b", "");
+  EXPECT_EQ(client_.Pipeline({{"FCALL", "g", "0"}, {"FCALL", "f", "0"}}),
+            ":2\r\n-ERR Function not found\r\n");
+}
+
+TEST_F(ScriptsTest, FcallSeesEarlierChangesOfItsTransaction) {
+  const TestClient::Command call = {"FCALL", "f", "0"};
+  client_.Run({"FUNCTION", "LOAD", LibraryText("a", "f", 1)});
+  client_.Pipeline({{"MULTI"},
+                    call,
+                    {"FUNCTION", "LOAD", "REPLACE", LibraryText("a", "f", 2)},
+                    call,
+                    {"FUNCTION", "FLUSH"},
+                    call});
+
+  EXPECT_EQ(client_.Run({"EXEC"}),
+            "*5\r\n:1\r\n$1\r\na\r\n:2\r\n+OK\r\n-ERR Function not found\r\n");
 }
 
 TEST_F(ScriptsTest, BlockingCommandsReturnAtOnce) {
