@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <iterator>
+#include <optional>
 #include <utility>
 
 #include "routing/leader_client.h"
@@ -99,6 +100,11 @@ bool ProposalGate::PassOrHold(Batch& batch) {
       ++in_flight_;
       return true;
     }
+    if (batch.has_scripts) {
+      delay_.OnScriptRequest();
+    } else {
+      delay_.Cancel();
+    }
     held_.push_back(std::move(batch));
     if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
     if (!MayBegin()) return false;
@@ -170,9 +176,38 @@ void ProposalGate::OnSent() {
 }
 
 bool ProposalGate::MayBegin() {
-  if (phase_ != Phase::kDraining || in_flight_ > 0) return false;
+  if (phase_ != Phase::kDraining || in_flight_ > 0 || delay_.is_active()) return false;
   phase_ = Phase::kRunning;
   return true;
+}
+
+void ProposalGate::DelayNextRound(std::size_t requests, std::size_t commands,
+                                  Duration commit_time) {
+  std::optional<Duration> timeout;
+  std::uint64_t number = 0;
+  {
+    const MutexLock lock(mutex_);
+    // A lone client has nobody to wait for, and other writes are never delayed.
+    if (requests + held_.size() < 2 || !std::ranges::all_of(held_, &Batch::has_scripts)) return;
+    timeout = delay_.Start(requests, commands, commit_time);
+    if (!timeout) return;
+    number = ++delay_number_;
+  }
+  routing_.env.ports.scripts->PostAt(routing_.env.Now() + *timeout,
+                                     [weak = weak_from_this(), number] {
+                                       if (const auto self = weak.lock())
+                                         self->OnDelayTimeout(number);
+                                     });
+}
+
+void ProposalGate::OnDelayTimeout(std::uint64_t number) {
+  {
+    const MutexLock lock(mutex_);
+    if (number != delay_number_) return;
+    delay_.OnTimeout();
+    if (!MayBegin()) return;
+  }
+  PostRound();
 }
 
 void ProposalGate::PostRound() {
@@ -241,10 +276,14 @@ void ProposalGate::ProposeRound(Batches round, RoundOutcome outcome) {
   proposals.push_back(
       {.command = std::move(outcome.finished),
        .waiter = MakeCommandWaiter(
-           [self = shared_from_this(), round = std::move(round),
+           [self = shared_from_this(), proposed_at = routing_.env.Now(), round = std::move(round),
             runs = std::move(outcome.commands)](const CommandOutcome& applied) mutable {
-             CompletionBatch::Add([self = std::move(self), applied, round = std::move(round),
-                                   runs = std::move(runs)]() mutable {
+             CompletionBatch::Add([self = std::move(self), proposed_at, applied,
+                                   round = std::move(round), runs = std::move(runs)]() mutable {
+               if (applied.kind == CommandOutcome::Kind::kApplied && !applied.reply.IsNull()) {
+                 self->DelayNextRound(round.size(), runs.size(),
+                                      self->routing_.env.Now() - proposed_at);
+               }
                self->OnRound(applied, std::move(round), std::move(runs));
                self->OnSent();
              });

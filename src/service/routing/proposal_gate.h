@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -15,6 +16,7 @@
 #include <string_view>
 #include <vector>
 
+#include "routing/round_delay.h"
 #include "routing/routing.h"
 #include "routing/script_lease.h"
 #include "seshat/base/mutex.h"
@@ -105,6 +107,10 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   void OnSent() SESHAT_EXCLUDES(mutex_);
   // Whether scripts can run now; then the caller has to call PostRound.
   bool MayBegin() SESHAT_REQUIRES(mutex_);
+  // Pre: the applied round still counts as in flight, and its clients have no replies yet.
+  void DelayNextRound(std::size_t requests, std::size_t commands, Duration commit_time)
+      SESHAT_EXCLUDES(mutex_);
+  void OnDelayTimeout(std::uint64_t number) SESHAT_EXCLUDES(mutex_);
   void PostRound();
   void RunRound() SESHAT_EXCLUDES(mutex_);
   void ProposeRound(Batches round, RoundOutcome outcome) SESHAT_EXCLUDES(mutex_);
@@ -125,6 +131,8 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   Phase phase_ SESHAT_GUARDED_BY(mutex_) = Phase::kOpen;
   std::size_t in_flight_ SESHAT_GUARDED_BY(mutex_) = 0;  // batches that were sent
   std::deque<Batch> held_ SESHAT_GUARDED_BY(mutex_);
+  RoundDelay delay_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t delay_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // timers of earlier delays do nothing
 };
 
 }  // namespace seshat

@@ -25,6 +25,18 @@ class ProposalGateTest : public testing::Test {
     node_.loop.Run();
   }
 
+  void CommitSlowly() {
+    node_.loop.Advance(milliseconds(3));
+    Commit();
+  }
+  // Afterwards `client_` has its reply, and the script of `other_` is next.
+  void CommitFirstOfTwoScripts() {
+    node_.group->applies_at_once = false;
+    client_.Run(increment_);
+    other_.Run(increment_);
+    CommitSlowly();
+  }
+
   // Sends a script to node 2, whose answer is outstanding when this node asks what it runs.
   TestTransport::PendingCall ForwardSlowScript() {
     node_.group->leader = NodeId(2);
@@ -85,6 +97,40 @@ TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeStaysUnknown) {
   node_.loop.Advance(seconds(31));
 
   EXPECT_THAT(client_.Received(), StartsWith("-UNKNOWN outcome"));
+}
+
+TEST_F(ProposalGateTest, ClientsThatSendScriptsInALoopShareEachSlowCommit) {
+  CommitFirstOfTwoScripts();
+
+  for (int i = 0; i < 10; ++i) {
+    for (TestClient* client : {&client_, &other_}) {
+      if (!client->Received().empty()) client->Run(increment_);
+    }
+    CommitSlowly();
+  }
+
+  EXPECT_EQ(TestClient(node_).Run({"GET", "n"}), "$2\r\n21\r\n");
+}
+
+TEST_F(ProposalGateTest, RoundsRarelyWaitForClientsThatDoNotReturn) {
+  int delays = 0;
+  for (int i = 0; i < 100; ++i) {
+    CommitFirstOfTwoScripts();
+    if (node_.group->proposals.empty()) ++delays;
+    node_.loop.Advance(milliseconds(2));
+    Commit();
+    ASSERT_THAT(other_.Received(), StartsWith(":"));
+  }
+
+  EXPECT_LE(delays, 6);
+}
+
+TEST_F(ProposalGateTest, APlainWriteEndsTheDelayOfARound) {
+  CommitFirstOfTwoScripts();
+
+  client_.Run({"SET", "k", "v"});
+
+  EXPECT_EQ(node_.group->proposals.size(), 2u);
 }
 
 TEST_F(ProposalGateTest, ALargeRoundIsSplitAndKeepsItsOrder) {
