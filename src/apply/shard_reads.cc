@@ -123,9 +123,11 @@ Reply Fetch(Transaction& txn, Arguments args) {
   }
   v1::FetchReply reply;
   RootReader reader(txn, reply, request.bytes_max());
-  for (const v1::RootRequest& root : request.roots()) {
+  for (RowReadAhead ahead = ReadRootsAhead(txn, request.roots());
+       const v1::RootRequest& root : request.roots()) {
     if (reader.IsFull()) break;
     reader.Read(root);
+    ahead.Advance();
   }
   for (std::uint32_t database : request.databases()) reader.ReadDatabase(database);
   if (request.has_scan()) {

@@ -163,8 +163,10 @@ void ApplyWrite(Transaction& txn, const v1::ShardWrite& write) {
       rows.EraseDatabase(txn.PlaceOf(static_cast<int>(database)));
     }
   }
-  for (const v1::Root& root : write.roots()) {
+  for (RowReadAhead ahead = ReadRootsAhead(txn, write.roots());
+       const v1::Root& root : write.roots()) {
     if (!precedes_flush(root)) put(root);
+    ahead.Advance();
   }
   if (!write.places().empty()) Rearrange(txn, *DatabasePlaces::Decode(write.places()));
   DataCommand command;

@@ -1,12 +1,16 @@
 // Rows that other nodes send to a shard: how they are checked and stored.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <set>
+#include <string>
 #include <string_view>
 
 #include "seshat/keyspace/command_stops.h"
+#include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
+#include "seshat/ports/read_ahead.h"
 #include "seshat/v1/shard.pb.h"
 
 namespace seshat {
@@ -27,6 +31,15 @@ Message Parsed(std::string_view bytes) {
 }
 void CheckWrite(const v1::ShardWrite& write);
 
+// For a loop that calls FindRoot for each of these messages.
+template <typename Roots>
+RowReadAhead ReadRootsAhead(const Transaction& txn, const Roots& roots) {
+  return {static_cast<std::size_t>(roots.size()), [&](const DiskWait& /*wait*/, std::size_t i) {
+            const std::string& row_key = roots[static_cast<int>(i)].row_key();
+            return IsRootKey(row_key) ? InDatabase(row_key, txn.PlaceOf(DatabaseOf(row_key)))
+                                      : row_key;
+          }};
+}
 DatabaseState& DatabaseAt(Keyspace& rows, int place);
 // `row_key` has the database as SELECT knows it.
 Row& FindRoot(Transaction& txn, std::string_view row_key);

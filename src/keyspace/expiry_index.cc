@@ -9,6 +9,7 @@
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
+#include "seshat/ports/read_ahead.h"
 
 namespace seshat {
 namespace {
@@ -101,7 +102,13 @@ Result<DueKeys> CollectDueKeys(const StateView& view, const RowRange& range, std
     return true;
   };
   SESHAT_TRY(ScanExpiries(view, range, collect));
-  for (DueKey& key : due.keys) SESHAT_TRY(Complete(view, key));
+  RowReadAhead ahead(due.keys.size(), [&](const DiskWait& /*wait*/, std::size_t i) {
+    return ValueRowKey(RowKind::kValue, due.keys[i].place, due.keys[i].key);
+  });
+  for (DueKey& key : due.keys) {
+    SESHAT_TRY(Complete(view, key));
+    ahead.Advance();
+  }
   return due;
 }
 

@@ -105,6 +105,12 @@ std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to) {
   return mark << kTreeNumberBits | (tree & kTreeNumberMask);
 }
 
+std::string SiblingPageKey(std::string_view page_key, std::uint64_t page) {
+  std::string row_key(page_key.substr(0, page_key.size() - sizeof page));
+  AppendBigEndian64(row_key, page);
+  return row_key;
+}
+
 std::string TreePrefix(int database, std::uint64_t tree) {
   std::string prefix = RowPrefix(RowKind::kPage, PlaceOfPages(database, tree));
   AppendBigEndian64(prefix, tree & kTreeNumberMask);

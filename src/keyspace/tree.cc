@@ -1,6 +1,7 @@
 #include "seshat/keyspace/tree.h"
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 #include <string>
 #include <utility>
@@ -8,6 +9,7 @@
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
+#include "seshat/ports/read_ahead.h"
 
 namespace seshat {
 namespace {
@@ -105,6 +107,22 @@ void Tree::EnterChild(Place& place) {
   }
 }
 
+// The end of a walk is not known, so it reads ahead in proportion to its length so far.
+void Tree::WalkIntoChild(Place& place, Direction direction) {
+  constexpr std::size_t kLeavesAheadPerLeaf = 8;
+  const TreePage parent = place.page(place.path_.size() - 1);
+  if (parent.height() > 1) return EnterChild(place);
+  const std::size_t child = place.path_.back().index;
+  const bool ascends = direction == Direction::kAscending;
+  const auto key_at = [&](const DiskWait& wait, std::size_t i) {
+    return SiblingPageKey(wait.row_key, parent.PageNumber(ascends ? child + i : child - i));
+  };
+  RowReadAhead ahead(std::min(ascends ? parent.count() - child : child + 1,
+                              kLeavesAheadPerLeaf * place.leaves_walked_++),
+                     std::cref(key_at));
+  EnterChild(place);
+}
+
 // Down to a leaf from the last page of the path, where `choose(page)` says.
 template <typename Choose>
 void Tree::Descend(Place& place, const Choose& choose) {
@@ -171,7 +189,7 @@ void Tree::Next(Place& place) {
   ++place.path_.back().index;
   place.found_ = true;
   if (place.page(depth).height() == 0) return;
-  EnterChild(place);
+  WalkIntoChild(place, Direction::kAscending);
   Descend(place, [](const TreePage&) { return std::size_t{0}; });
 }
 
@@ -184,7 +202,7 @@ void Tree::Previous(Place& place) {
   place.Ascend(depth);
   --place.path_.back().index;
   if (place.page(depth).height() == 0) return;
-  EnterChild(place);
+  WalkIntoChild(place, Direction::kDescending);
   Descend(place, [](const TreePage& page) { return page.count() - 1; });
 }
 

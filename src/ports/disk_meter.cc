@@ -9,6 +9,12 @@ namespace seshat {
 namespace {
 
 constexpr Duration kTransferTimePerByte = std::chrono::nanoseconds(40);  // 25 MB/s
+// Slower than the page cache, and faster than flash.
+constexpr Duration kDeviceReadTimeMin = std::chrono::microseconds(50);
+constexpr Duration kCopyTimePerByte = std::chrono::nanoseconds(1);
+// A wait outweighs this many reads from the page cache.
+constexpr int kWaitScore = 32;
+constexpr int kWaitScoreMax = 16 * kWaitScore;
 
 }  // namespace
 
@@ -52,6 +58,19 @@ DiskSample DiskMeter::TakeSample() {
     sample.oldest_open = std::max(sample.oldest_open, now - timer->counts_from_);
   }
   return sample;
+}
+
+bool DiskMeter::NoteLookupRead(MonotonicTime began_at, std::size_t bytes) {
+  const bool has_waited =
+      Now() - began_at >= kDeviceReadTimeMin + kCopyTimePerByte * static_cast<std::int64_t>(bytes);
+  const int score = wait_score_.load(std::memory_order_relaxed) + (has_waited ? kWaitScore : -1);
+  wait_score_.store(std::clamp(score, 0, kWaitScoreMax), std::memory_order_relaxed);
+  return has_waited;
+}
+
+// One slow read is not enough: its thread may have been preempted.
+bool DiskMeter::IsDiskBound() const {
+  return wait_score_.load(std::memory_order_relaxed) > kWaitScore;
 }
 
 void DiskMeter::Restart() {

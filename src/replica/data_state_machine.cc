@@ -6,6 +6,7 @@
 #include <new>
 #include <utility>
 
+#include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/expiry_index.h"
@@ -19,6 +20,8 @@ namespace {
 // A batch is closed at the first entry's end past this many commands.
 constexpr std::size_t kBatchCommandsMax = 4096;
 constexpr std::size_t kDecodedAheadMax = 32;
+// Reading ahead of the commit ends after this many entries whose rows were all in memory.
+constexpr int kEntriesReadAheadInVain = 4;
 
 // Shard 1 is on every node, so no other node polls its events.
 std::size_t EventBytesMax(GroupId group) {
@@ -88,7 +91,33 @@ std::unique_ptr<StateAudit> DataStateMachine::NewAudit() const {
   return MakeStateAudit(AuditedRows::kData);
 }
 
+void DataStateMachine::ReadAhead(const CommittedEntry& entry) {
+  CommandRows rows(store_, DataCommandTable(), options_.group);
+  for (const std::string_view command : entry.commands) {
+    if (rows.IsFull()) break;
+    rows.Add(command);
+  }
+  entries_to_read_ahead_ = rows.Load() ? kEntriesReadAheadInVain : entries_to_read_ahead_ - 1;
+}
+
 Status DataStateMachine::Apply(std::vector<CommittedEntry> entries) {
+  std::size_t count = 0;
+  for (const CommittedEntry& entry : entries) count += entry.commands.size();
+  auto entry = entries.cbegin();
+  std::size_t entry_begin = 0;
+  const auto add = [&](CommandRows& rows, std::size_t i) {
+    for (; i - entry_begin >= entry->commands.size(); ++entry)
+      entry_begin += entry->commands.size();
+    rows.Add(entry->commands[i - entry_begin]);
+  };
+  position_ = applied().next_entry_commands;
+  CommandReadAhead ahead(DataCommandTable(), position_, count, std::cref(add));
+  SESHAT_TRY(ApplyEntries(entries));
+  if (ahead.has_waited()) entries_to_read_ahead_ = kEntriesReadAheadInVain;
+  return {};
+}
+
+Status DataStateMachine::ApplyEntries(std::span<CommittedEntry> entries) {
   keyspace_->ReportKeys(info_->reports_keys.load());
   for (std::size_t i = 0; i < entries.size(); ++i) {
     CommittedEntry& entry = entries[i];
@@ -128,6 +157,7 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry) {
       SESHAT_TRY(ApplyCommand(command,
                               entry.waiters.empty() ? nullptr : std::move(entry.waiters[i]), time));
       ++i;
+      ++position_;
     }
   }
   return {};

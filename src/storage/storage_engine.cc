@@ -418,6 +418,7 @@ void StorageEngine::RefreshMetrics() {
 }
 
 void StorageEngine::Stop() {
+  state_->StopReadingAhead();
   writer_->Stop();
 }
 

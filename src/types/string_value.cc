@@ -7,6 +7,7 @@
 
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/ports/read_ahead.h"
 
 namespace seshat {
 namespace {
@@ -103,8 +104,14 @@ std::string StringValue::Read(std::uint64_t offset, std::uint64_t count) {
   if (!has_pages() && count > 0) return std::string(PieceAt(offset).substr(0, count));
   std::string text;
   text.reserve(count);
+  const std::uint64_t first_page = PageNumber(offset);
+  RowReadAhead ahead(count == 0 ? 0 : PageNumber(offset + count - 1) + 1 - first_page,
+                     [&](const DiskWait& wait, std::size_t i) {
+                       return SiblingPageKey(wait.row_key, first_page + i);
+                     });
   while (text.size() < count) {
     text.append(PieceAt(offset + text.size()).substr(0, count - text.size()));
+    if ((offset + text.size()) % kStringPageBytes == 0) ahead.Advance();
   }
   return text;
 }

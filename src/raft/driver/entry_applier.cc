@@ -70,6 +70,18 @@ void EntryApplier::DispatchCommitted(bool has_readers, MonotonicTime now) {
   }
 }
 
+void EntryApplier::OnAppended(const std::vector<Entry>& entries) {
+  if (!group_.IsLeader() || !state_machine_->WantsReadAhead()) return;
+  PostStep([this, entries]() -> Status {
+    CompletionBatch::Flush();
+    for (const Entry& entry : entries) {
+      CommittedEntry decoded = AsCommitted(entry);
+      if (DecodeCommands(group_.id, decoded)) state_machine_->ReadAhead(decoded);
+    }
+    return {};
+  });
+}
+
 Status EntryApplier::RunLoad(LogIndex first, LogIndex end) {
   SESHAT_TRY_ASSIGN(std::vector<Entry> entries, ReadEntries(group_.id, *group_.ports.log, first,
                                                             end, group_.options.apply_bytes_max));

@@ -29,6 +29,7 @@ void ReadyWriter::Write(Ready& ready, std::shared_ptr<IncomingState> state) {
                        .is_durable = !ready.NeedsWrite(),
                        .messages = std::move(ready.messages_after_persist)};
   if (!ready.entries.empty()) {
+    applier_.OnAppended(ready.entries);
     pending.last_index = ready.entries.back().index;
     pending.traced = std::exchange(traced_append_, std::nullopt);
     if (group_.ports.tracer != nullptr) pending.sync_took = std::make_shared<Duration>();

@@ -95,11 +95,14 @@ void Dispatcher::BeginTurn() {
 void Dispatcher::Prefetch(std::span<const Arguments> requests) {
   const bool has_one_key = requests.size() == 1 && requests.front().size() <= 2;
   if (has_one_key || table_->shards().size() != 1) return;
+  const std::shared_ptr<DataGroupInfo>& info = table_->shards().front().replica.info;
+  if (info == nullptr) return;
+  const int place = info->hints.places().PlaceOf(session_.database);
   RowPrefetch& prefetch = lane_->prefetch();
   for (const Arguments arguments : requests) {
     const CommandSpec* const spec = env_.commands.Find(arguments[0]);
     if (spec == nullptr || !Has(spec->flags, CommandFlag::kReadOnly) || prefetch.IsFull()) break;
-    prefetch.Add(*spec, arguments, session_.database);
+    prefetch.Add(*spec, arguments, place);
   }
   prefetch.Announce(*env_.ports.store, table_->shards().front().id);
 }
@@ -400,7 +403,8 @@ bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
     needs_disk = outcome->kind == ReadOutcome::Kind::kWouldBlock;
   }
   reads_ = BeginStage<ReadStage>(table_, route);
-  reads_->Add(spec, arguments, options, is_long || needs_disk);
+  reads_->Add(spec, arguments, options, is_long);
+  if (needs_disk) reads_->ExpectDiskRead();
   reads_->ExpectReply(refused_bytes);
   if (leased) reads_->UsePermit(permit_);
   return true;

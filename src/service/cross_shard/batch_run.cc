@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/try.h"
 #include "seshat/replica/outcome_replies.h"
@@ -36,7 +37,12 @@ Result<BatchRun::End> BatchRun::Run(std::span<BatchCommand* const> commands,
 Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
                                        const AvoidedSlots& avoided) {
   count_ = commands.size();
-  for (std::size_t i = 0; i < count_; ++i) {
+  std::size_t i = 0;
+  CommandReadAhead ahead(
+      env_.commands, i, count_,
+      [&](CommandRows& wanted, std::size_t at) { wanted.Add(commands[at]->bytes); },
+      [&](Slot slot) { return rows_.ShardOf(slot); });
+  for (; i < count_; ++i) {
     rows_.Avoid(commands[i]->needs_space ? avoided.by_growth : avoided.by_all);
     SESHAT_TRY_ASSIGN(const End end, RunOne(*commands[i]));
     if (end != End::kComplete) return end;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "routing/read_stage.h"
+#include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
 
@@ -160,6 +161,13 @@ Future<CallStatus> SpanningReadStage::FetchAhead(Round& round) {
 void SpanningReadStage::Walk(Round& round) {
   const GroupReplica* const first_shard = round.reader.ReplicaOf(kFirstDataGroup);
   round.pause = first_shard == nullptr ? Pause::kCannot : Pause::kNone;
+  CommandReadAhead ahead(
+      env().commands, round.end, open_.size(),
+      [this](CommandRows& wanted, std::size_t i) {
+        const Open& open = open_[i];
+        wanted.Add(open.options.database, *answers_[open.index].spec, open.arguments.view());
+      },
+      [&](Slot slot) { return round.rows.ShardOf(slot); });
   for (; round.pause == Pause::kNone && round.end < open_.size(); ++round.end) {
     if (round.reply_bytes > kRoundReplyBytesTarget) return;
     Open& open = open_[round.end];

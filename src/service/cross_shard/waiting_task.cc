@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "seshat/base/check.h"
+#include "seshat/ports/read_ahead.h"
 
 namespace seshat {
 namespace {
@@ -57,6 +58,7 @@ void WaitingTask::Continue() {
 void WaitingTask::Suspend(UniqueFunction<void(Resume)> call) {
   SESHAT_CHECK(options_.may_wait);
   call_ = std::move(call);
+  const DiskWaitHook mask;  // other tasks of this thread must not call the body's hooks
   if (!is_cancelled_) fiber_->Suspend();
 }
 

@@ -175,6 +175,8 @@ void ReadStage::OnForwarded(NodeId /*from*/, ForwardReply reply) {
 
 ReadStage::Walk ReadStage::Execute(ReadTier tier) {
   const ReadableRows rows{.store = env().ports.store, .group = group(), .tier = tier};
+  CommandReadAhead ahead(env().commands, next_, open_.size(),
+                         [this](CommandRows& wanted, std::size_t i) { AddRows(wanted, i); });
   for (; next_ < open_.size(); ++next_) {
     Open& open = open_[next_];
     open.options.read_time = permit_->leader_time;
@@ -236,7 +238,31 @@ void ReadStage::OnSettled(const Open& open) {
 
 void ReadStage::Continue() {
   if (is_long_) return ContinueOnPool();
+  if (std::exchange(has_missed_, false)) return OnMiss();
   OnWalked(Execute(ReadTier::kMemory));
+}
+
+void ReadStage::AddRows(CommandRows& rows, std::size_t i) const {
+  rows.Add(open_[i].options.database, *answers_[open_[i].index].spec, open_[i].arguments.view());
+}
+
+// The reader's many threads only load rows, because each command that runs may take a whole budget.
+void ReadStage::OnMiss() {
+  ParallelReader* const reader = env().ports.store->ReaderIfDiskBound();
+  const bool has_keys = answers_[open_[next_].index].spec->keys.first != 0;
+  if (reader == nullptr || !has_keys || std::exchange(has_read_ahead_, true)) {
+    return ContinueOnPool();
+  }
+  on_pool_ = true;
+  auto done = lane().Bind(std::bind_front(&ReadStage::OnWalked, Share(this)));
+  reader->Post([this, done = std::move(done)]() mutable {
+    {
+      CommandRows rows(*env().ports.store, env().commands, group());
+      for (std::size_t i = next_; i < open_.size() && !rows.IsFull(); ++i) AddRows(rows, i);
+      rows.Load();
+    }
+    done(Walk{.pause = Pause::kLoaded});
+  });
 }
 
 void ReadStage::ContinueOnPool() {
@@ -253,7 +279,9 @@ void ReadStage::OnWalked(Walk walk) {
     case Pause::kNone:
       return Finish();
     case Pause::kWouldBlock:
-      return ContinueOnPool();
+      return OnMiss();
+    case Pause::kLoaded:
+      return Continue();
     case Pause::kKeyDue:
     case Pause::kNotYet:
       return WaitForMore(std::move(walk));

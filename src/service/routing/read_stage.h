@@ -15,6 +15,7 @@
 #include "clients/owned_arguments.h"
 #include "routing/leader_client.h"
 #include "routing/stage.h"
+#include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/executor.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -53,6 +54,8 @@ class ReadStage final : public Stage, private LeaderClient {
   void UsePermit(const ReadPermit& permit) { permit_ = permit; }
   // Before Launch: it starts when the memory account has room for so many bytes.
   void ExpectReply(std::size_t bytes) { expected_bytes_ = bytes; }
+  // Before Launch: the first read has just missed in memory.
+  void ExpectDiskRead() { has_missed_ = true; }
   // In the place of Launch: gives its commands to a stage that can take more kinds.
   template <typename Other>
   void MoveInto(Other& other) {
@@ -62,7 +65,7 @@ class ReadStage final : public Stage, private LeaderClient {
         other.AddSettled(answer.spec, std::move(answer.reply));
         continue;
       }
-      other.Add(*answer.spec, open->arguments.view(), open->options, is_long_);
+      other.Add(*answer.spec, open->arguments.view(), open->options, is_long_ || has_missed_);
       ++open;
     }
   }
@@ -77,7 +80,7 @@ class ReadStage final : public Stage, private LeaderClient {
     std::vector<TransactionId> awaited_locks = {};
   };
   // Why a walk over the open reads ended.
-  enum class Pause { kNone, kWouldBlock, kKeyDue, kNotYet, kNoMemory, kFailed };
+  enum class Pause { kNone, kWouldBlock, kLoaded, kKeyDue, kNotYet, kNoMemory, kFailed };
   struct Walk {
     Pause pause = Pause::kNone;
     LogIndex applied_before = {};  // kKeyDue, kNotYet: as of before the read
@@ -110,6 +113,9 @@ class ReadStage final : public Stage, private LeaderClient {
   Walk Execute(ReadTier tier);
   void OnSettled(const Open& open);
   void Continue();
+  // Loads the rows of the open reads in parallel if that helps, or else goes to the read pool.
+  void OnMiss();
+  void AddRows(CommandRows& rows, std::size_t i) const;
   void ContinueOnPool();
   void OnWalked(Walk walk);
   void WaitForMore(Walk walk);
@@ -127,6 +133,8 @@ class ReadStage final : public Stage, private LeaderClient {
   std::string permit_error_;  // of the last attempt, if it was made here
   MonotonicTime asked_at_;    // for the permit; 0: nobody had to be asked
   bool is_long_ = false;
+  bool has_missed_ = false;
+  bool has_read_ahead_ = false;
   bool on_pool_ = false;
   bool is_turned_away_ = false;  // one of them, and so all behind it
   bool awaits_change_ = false;

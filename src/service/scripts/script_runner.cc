@@ -9,6 +9,7 @@
 #include "clients/command_text.h"
 #include "clients/owned_arguments.h"
 #include "seshat/apply/atomic_exec.h"
+#include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/check.h"
 #include "seshat/base/glob_pattern.h"
@@ -294,7 +295,10 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
   outcomes.reserve(commands.size());
   DataCommand command;
   std::size_t round_bytes = 0;
-  for (std::size_t i = 0; i < commands.size(); ++i) {
+  std::size_t i = 0;
+  CommandReadAhead ahead(env_.commands, i, commands.size(),
+                         [&](CommandRows& rows, std::size_t at) { rows.Add(commands[at].bytes); });
+  for (; i < commands.size(); ++i) {
     if (round_bytes + round_->changed_bytes() > kRoundBytesTarget) break;
     const Status decoded = DecodeDataCommand(commands[i].bytes, command);
     SESHAT_CHECK_MSG(decoded, "it was checked when it came");

@@ -5,11 +5,13 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
 
 #include "db/rocks_options.h"
+#include "files/metered_file_system.h"
 #include "files/rocks_status.h"
 
 namespace seshat {
@@ -32,7 +34,12 @@ Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   options.snapshot = snapshot_;
   Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
   rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
+  MeteredLookup reads(tier == ReadTier::kSmallRows ? kSmallRowBytesMax : SIZE_MAX);
   const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
+  if (reads.is_too_large || value.size() > reads.block_bytes_max) {
+    return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
+  }
+  found.has_waited = reads.has_waited;
   // RocksDB before 9.1 answers OK with an empty value if the table file is not open. A row that
   // really is empty looks the same, so both are left to a read that may block.
   if (tier == ReadTier::kMemory &&
@@ -43,7 +50,7 @@ Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
     if (value.IsPinned()) found.value = value.ToString();
     return found;
   }
-  if (status.IsNotFound()) return Lookup{};
+  if (status.IsNotFound()) return Lookup{.value = {}, .has_waited = reads.has_waited};
   return ReadFailed(status, "cannot read a key");
 }
 

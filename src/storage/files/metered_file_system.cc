@@ -1,6 +1,8 @@
 // Compiled without RTTI: see wal_record.cc.
 #include "files/metered_file_system.h"
 
+#include <rocksdb/compression_type.h>
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -15,6 +17,26 @@ using rocksdb::IODebugContext;
 using rocksdb::IOOptions;
 using rocksdb::IOStatus;
 
+thread_local MeteredLookup* current_lookup = nullptr;
+
+// A block ends with its compression type and a checksum. A compressed one begins with its size as
+// a varint. Source: RocksDB 7.8, util/compression.h, compress_format_version 2.
+std::uint64_t DecompressedSize(const rocksdb::Slice& block) {
+  constexpr std::size_t kTrailerBytes = 5;
+  constexpr std::size_t kVarintBytesMax = 5;
+  if (block.size() < kVarintBytesMax + kTrailerBytes ||
+      block[block.size() - kTrailerBytes] != static_cast<char>(rocksdb::kLZ4Compression)) {
+    return block.size();
+  }
+  std::uint64_t size = 0;
+  for (std::size_t i = 0; i < kVarintBytesMax; ++i) {
+    const std::uint64_t byte = static_cast<unsigned char>(block[i]);
+    size |= (byte & 0x7f) << (7 * i);
+    if (byte < 0x80) break;
+  }
+  return size;
+}
+
 class MeteredReader : public rocksdb::FSRandomAccessFileOwnerWrapper {
  public:
   MeteredReader(std::unique_ptr<rocksdb::FSRandomAccessFile> file, DiskMeter& meter)
@@ -23,7 +45,20 @@ class MeteredReader : public rocksdb::FSRandomAccessFileOwnerWrapper {
   IOStatus Read(std::uint64_t offset, std::size_t bytes, const IOOptions& options,
                 rocksdb::Slice* result, char* scratch, IODebugContext* context) const override {
     const DiskMeter::Timer timer(meter_, TimedOperation::kRead, bytes);
-    return FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, context);
+    const auto read = [&] {
+      return FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, context);
+    };
+    if (current_lookup == nullptr) return read();
+    MeteredLookup& lookup = *current_lookup;
+    if (bytes <= lookup.block_bytes_max) {
+      const MonotonicTime began_at = meter_.Now();
+      IOStatus status = read();
+      lookup.has_waited |= meter_.NoteLookupRead(began_at, bytes);
+      if (!status.ok() || DecompressedSize(*result) <= lookup.block_bytes_max) return status;
+    }
+    lookup.is_too_large = true;
+    *result = {};
+    return IOStatus::TimedOut();  // as after a deadline, which RocksDB expects of any read
   }
   IOStatus MultiRead(rocksdb::FSReadRequest* requests, std::size_t count, const IOOptions& options,
                      IODebugContext* context) override {
@@ -164,6 +199,15 @@ class MeteredFileSystem : public rocksdb::FileSystemWrapper {
 };
 
 }  // namespace
+
+MeteredLookup::MeteredLookup(std::size_t its_block_bytes_max)
+    : block_bytes_max(its_block_bytes_max) {
+  current_lookup = this;
+}
+
+MeteredLookup::~MeteredLookup() {
+  current_lookup = nullptr;
+}
 
 std::shared_ptr<rocksdb::FileSystem> MakeMeteredFileSystem(
     const std::shared_ptr<rocksdb::FileSystem>& base, DiskMeter& meter) {

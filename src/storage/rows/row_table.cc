@@ -41,6 +41,13 @@ Result<Lookup> LookupOf(const TableRow& row) {
   return lookup;
 }
 
+Result<Lookup> LookupOfLong(const TableRow& row, ReadTier tier) {
+  if (tier == ReadTier::kSmallRows && row.value().value_or("").size() > kSmallRowBytesMax) {
+    return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
+  }
+  return LookupOf(row);
+}
+
 bool IsShort(const TableRow& row) {
   return row.value().value_or("").size() <= kCopiedUnderLockBytesMax;
 }
@@ -107,7 +114,7 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
       long_writes = long_writes_;
     }
     if (view != nullptr) return view->Get(key, tier);
-    if (long_row) return LookupOf(*long_row);
+    if (long_row) return LookupOfLong(*long_row, tier);
     Result<Lookup> read = stored_.Get(key, tier);
     RowRef row = RowToCache(key, read);
     const MutexLock lock(mutex_);
@@ -130,7 +137,7 @@ Result<Lookup> RowTable::GetFor(const TableView& view, std::string_view key, Rea
       return Lookup();
     }
   }
-  if (long_row) return LookupOf(*long_row);
+  if (long_row) return LookupOfLong(*long_row, tier);
   Result<Lookup> read = view.Stored().Get(key, tier);
   RowRef row = RowToCache(key, read);
   const MutexLock lock(mutex_);

@@ -16,6 +16,7 @@
 #include "seshat/base/check.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/read_ahead.h"
 
 namespace seshat {
 namespace {
@@ -26,15 +27,23 @@ constexpr std::chrono::milliseconds kRedoSampleInterval{1};
 // The CPU time of a lookup in RocksDB with an empty block cache.
 constexpr std::chrono::microseconds kColdReadTime{20};
 
+void NotifyIfWaited(const Result<Lookup>& row, const DiskWait& wait) {
+  if (row && row->has_waited && wait.store.ReaderIfDiskBound() != nullptr) {
+    DiskWaitHook::Notify(wait);
+  }
+}
+
 // A view that keeps its family.
 // Threads: thread-safe.
 class HeldView final : public StateView {
  public:
-  explicit HeldView(std::shared_ptr<const Family> family)
-      : family_(std::move(family)), view_(family_->rows().View()) {}
+  HeldView(const StateStore& store, GroupId group, std::shared_ptr<const Family> family)
+      : store_(store), group_(group), family_(std::move(family)), view_(family_->rows().View()) {}
 
   Result<Lookup> Get(std::string_view key, ReadTier tier) const override {
-    return view_->Get(key, tier);
+    Result<Lookup> row = view_->Get(key, tier);
+    NotifyIfWaited(row, {store_, group_, key});
+    return row;
   }
   Status Scan(std::string_view first, std::string_view end,
               const RowVisitor& visit) const override {
@@ -42,6 +51,8 @@ class HeldView final : public StateView {
   }
 
  private:
+  const StateStore& store_;
+  const GroupId group_;
   const std::shared_ptr<const Family> family_;
   const std::shared_ptr<const TableView> view_;
 };
@@ -120,8 +131,15 @@ Status AddInKeyOrder(const Family& family, const StateBatch& batch, TableFiles& 
 
 Result<Lookup> RocksStateStore::Get(GroupId group, std::string_view key, ReadTier tier) const {
   const std::shared_ptr<const GroupFamilies> families = database_.Find(group);
-  if (families == nullptr) return UnknownGroup(group);
-  return families->family(FamilyKind::kKv)->rows().Get(key, tier);
+  Result<Lookup> row = families == nullptr
+                           ? Result<Lookup>(UnknownGroup(group))
+                           : families->family(FamilyKind::kKv)->rows().Get(key, tier);
+  NotifyIfWaited(row, {*this, group, key});
+  return row;
+}
+
+ParallelReader* RocksStateStore::ReaderIfDiskBound() const {
+  return meter_ != nullptr && meter_->IsDiskBound() ? &readers_ : nullptr;
 }
 
 void RocksStateStore::Prefetch(GroupId group, std::span<const std::string> keys) const {
@@ -132,7 +150,7 @@ void RocksStateStore::Prefetch(GroupId group, std::span<const std::string> keys)
 Result<std::unique_ptr<StateView>> RocksStateStore::View(GroupId group) const {
   const std::shared_ptr<const GroupFamilies> families = database_.Find(group);
   if (families == nullptr) return UnknownGroup(group);
-  return std::make_unique<HeldView>(families->family(FamilyKind::kKv));
+  return std::make_unique<HeldView>(*this, group, families->family(FamilyKind::kKv));
 }
 
 void RocksStateStore::Write(GroupId group, StateBatch batch) {

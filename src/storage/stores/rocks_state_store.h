@@ -10,8 +10,10 @@
 
 #include "db/database.h"
 #include "db/write_out.h"
+#include "seshat/ports/disk_meter.h"
 #include "seshat/ports/state_store.h"
 #include "stores/log_writer.h"
+#include "stores/reader_threads.h"
 
 namespace seshat {
 
@@ -23,13 +25,17 @@ class RocksStateStore : public StateStore {
       : database_(database),
         writer_(writer),
         write_out_(write_out),
+        meter_(options.meter),
         redo_time_max_(options.redo_time_max),
         erasure_bytes_max_(options.erasure_bytes_max) {}
 
   Result<Lookup> Get(GroupId group, std::string_view key, ReadTier tier) const override;
   void Prefetch(GroupId group, std::span<const std::string> keys) const override;
+  ParallelReader* ReaderIfDiskBound() const override;
   Result<std::unique_ptr<StateView>> View(GroupId group) const override;
   void Write(GroupId group, StateBatch batch) override;
+
+  void StopReadingAhead() { readers_.Stop(); }
 
  private:
   // Each of these writes a batch in one step. After an error the node must stop.
@@ -44,8 +50,10 @@ class RocksStateStore : public StateStore {
   Database& database_;
   LogWriter& writer_;
   WriteOutThread& write_out_;
+  const DiskMeter* const meter_;  // null: nothing is read ahead
   const std::chrono::nanoseconds redo_time_max_;
   const std::size_t erasure_bytes_max_;
+  mutable ReaderThreads readers_;
 };
 
 }  // namespace seshat

@@ -155,6 +155,8 @@ inline bool IsMovedTree(std::uint64_t tree) {
 std::uint64_t TreeAfterMove(int from, std::uint64_t tree, int to);
 // A page of a tree or of a long string. Page 0 is the digest of the others (keyspace.h).
 std::string PageRowKey(int database, std::uint64_t tree, std::uint64_t page);
+// Another page of the tree that has the row `page_key`.
+std::string SiblingPageKey(std::string_view page_key, std::uint64_t page);
 // The rows of one tree begin with this.
 std::string TreePrefix(int database, std::uint64_t tree);
 // The row that says when a key is due. Pre: expires_at.value >= 0.

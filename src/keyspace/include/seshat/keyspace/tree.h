@@ -45,6 +45,7 @@ class Place {
   void Ascend(std::size_t depth);
   std::vector<Level> path_;  // from the root down
   bool found_ = false;
+  std::uint32_t leaves_walked_ = 0;
 };
 
 // Threads: as its Keyspace. Lifetime: that of `root`'s row.
@@ -99,6 +100,8 @@ class Tree {
   void Descend(Place& place, const Choose& choose);
   Row& ChildRow(const TreePage& page, std::size_t child);
   void EnterChild(Place& place);
+  // EnterChild for Next and Previous, which reads ahead.
+  void WalkIntoChild(Place& place, Direction direction);
   Place Near(const TreeKey& key);
 
   TreePageEditor EditorOf(const Place& place, std::size_t depth);

@@ -1,6 +1,7 @@
 // DiskMeter: times a node's disk operations, including those that have not returned.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <vector>
@@ -64,8 +65,15 @@ class DiskMeter {
   // Forgets all time until now. For use after the process was paused.
   void Restart() SESHAT_EXCLUDES(mutex_);
 
+  MonotonicTime Now() const { return clock_.Now(); }
+  // A lookup has just read `bytes` from a file. Returns whether it has waited for the device.
+  bool NoteLookupRead(MonotonicTime began_at, std::size_t bytes);
+  // Whether more than a few percent of such reads have lately.
+  bool IsDiskBound() const;
+
  private:
   const Clock& clock_;
+  std::atomic<int> wait_score_ = 0;  // concurrent updates may be lost
 
   Mutex mutex_;
   std::vector<Timer*> open_ SESHAT_GUARDED_BY(mutex_);

@@ -3,6 +3,7 @@
 // Writes are atomic but not synced: the log is the redo log.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <iterator>
 #include <memory>
@@ -18,15 +19,21 @@
 
 namespace seshat {
 
+class ParallelReader;  // read_ahead.h
+
+inline constexpr std::size_t kSmallRowBytesMax = 128 << 10;
+
 enum class ReadTier {
-  kMemory,    // never blocks on the disk; may answer kWouldBlock
-  kAnywhere,  // may block
+  kMemory,     // never blocks on the disk; may answer kWouldBlock
+  kSmallRows,  // may block, but answers kWouldBlock rather than read more than kSmallRowBytesMax
+  kAnywhere,   // may block
 };
 
 struct Lookup {
   enum class Outcome { kFound, kNotFound, kWouldBlock };
   Outcome outcome = Outcome::kNotFound;
-  std::string value;  // kFound only
+  std::string value;        // kFound only
+  bool has_waited = false;  // for the disk
 };
 
 struct StateOp {
@@ -80,6 +87,10 @@ class StateStore {
   // A hint that these rows are about to be read, so that the CPU's cache misses overlap. It never
   // blocks on the disk.
   virtual void Prefetch(GroupId /*group*/, std::span<const std::string> /*keys*/) const {}
+
+  // Null while lookups rarely wait for the disk: other threads would only add to their CPU time.
+  // Lifetime: that of the store.
+  virtual ParallelReader* ReaderIfDiskBound() const { return nullptr; }
 
   // Errors: kNotFound for an unknown group.
   virtual Result<std::unique_ptr<StateView>> View(GroupId group) const = 0;

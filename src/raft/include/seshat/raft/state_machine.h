@@ -86,6 +86,11 @@ class StateMachine {
   // Errors: kCorruption, kFailedPrecondition (unknown feature level): the node stops.
   virtual Status Apply(std::vector<CommittedEntry> entries) = 0;
 
+  // Whether ReadAhead is worth a call. Threads: thread-safe.
+  virtual bool WantsReadAhead() const { return false; }
+  // A hint that `entry`, which is not committed yet, will probably be applied. May block.
+  virtual void ReadAhead(const CommittedEntry& /*entry*/) {}
+
   // The state that is in the store now has come from elsewhere: begins anew with it.
   // Errors: kCorruption, kFailedPrecondition: the node stops.
   virtual Status Reopen() = 0;

@@ -97,6 +97,8 @@ class DataStateMachine final : public StateMachine {
   UnixMillis GroupClock() const override { return applied().clock; }
   std::int64_t ClockOffsetMs() const override { return applied().clock_offset_ms; }
   Status Apply(std::vector<CommittedEntry> entries) override;
+  bool WantsReadAhead() const override { return entries_to_read_ahead_ > 0; }
+  void ReadAhead(const CommittedEntry& entry) override;
   Status Reopen() override;
   Result<StateFacts> Describe(const StateView& view) const override;
   std::unique_ptr<StateAudit> NewAudit() const override;
@@ -113,6 +115,7 @@ class DataStateMachine final : public StateMachine {
 
   DataStateMachine(StateStore& store, const DataStateMachineOptions& options);
 
+  Status ApplyEntries(std::span<CommittedEntry> entries);
   Status ApplyEntry(CommittedEntry& entry);
   // Decodes the first of these commands into `decoded_`, and prefetches their rows. Returns how
   // many.
@@ -137,6 +140,8 @@ class DataStateMachine final : public StateMachine {
   const std::shared_ptr<DataGroupInfo> info_;
   std::vector<DataCommand> decoded_;  // kept for their buffers
   RowPrefetch prefetch_;
+  std::size_t position_ = 0;  // among the commands of all entries of one Apply
+  std::atomic<int> entries_to_read_ahead_ = 0;
   std::uint64_t last_move_ = 0;      // as of the last batch
   std::vector<EntryEvents> events_;  // of the batch
   Term told_term_;                   // the last one that clients know of
