@@ -26,6 +26,8 @@ constexpr Duration kRoundInterval = std::chrono::milliseconds(250);
 constexpr Duration kSlowInterval = std::chrono::seconds(1);
 // A follower removes the keys of a move somewhat later than its leader.
 constexpr Duration kCompactionDelay = std::chrono::seconds(2);
+// Clients may keep producing garbage, which must not hold up splits for good.
+constexpr Duration kGarbageWaitMax = std::chrono::minutes(10);
 constexpr double kLoadSmoothingSeconds = 10;
 constexpr std::size_t kReportsWaitingMax = 4096;
 
@@ -60,6 +62,7 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
     std::size_t slots = 0;
     MonotonicTime compact_at = kNever;
     bool is_compacting = false;
+    bool has_garbage = false;
   };
 
   // A callback for any thread. It runs `task` on the executor, if the balancer is still there.
@@ -149,6 +152,7 @@ void NodeBalancer::Measure(const ClusterState& state, MonotonicTime now) {
     meter.load += (static_cast<double>(writes + reads) / seconds - meter.load) *
                   std::min(1.0, seconds / kLoadSmoothingSeconds);
     meter.bytes.reset();
+    meter.has_garbage = info->garbage_objects > 0;
     CompactIfShrunk(*shard, state, meter);
   }
   std::erase_if(meters_, [&](const auto& meter) { return !ports_.groups->Find(meter.first); });
@@ -165,6 +169,7 @@ void NodeBalancer::CompactIfShrunk(const ShardPlacement& shard, const ClusterSta
     meter.compact_at = measured_at_ + kCompactionDelay;
   }
   if (measured_at_ < meter.compact_at || meter.is_compacting) return;
+  if (meter.has_garbage && measured_at_ < meter.compact_at + kGarbageWaitMax) return;
   meter.compact_at = kNever;
   meter.is_compacting = true;
   ports_.compact(shard.group, OnExecutor([this, group = shard.group] {
