@@ -25,6 +25,8 @@ CommandText DatabaseStory::ChooseCommand(Random& random, std::size_t first_datab
       doubtful_.insert(key);
       command.insert(command.end(), 2, key);
     }
+    // A large tree with one page. Deleting or moving it leaves garbage.
+    if (command.size() == 3) return {"SETRANGE", command[1], "5242880", "v"};
     return command;
   }
   if (choice < 4) {
@@ -49,10 +51,10 @@ std::optional<std::string> DatabaseStory::Judge(const std::vector<CommandText>& 
   if (SaysUnknown(reply)) return std::nullopt;
   if (reply.IsError() && !SaysNotApplied(reply)) return name + " answers " + ToString(reply);
   has_ended_ = false;
-  if (name == "MSET" || name == "DEL") {
-    for (std::size_t i = 1; i < command.size(); ++i) {
+  if (name == "MSET" || name == "SETRANGE" || name == "DEL") {
+    for (std::size_t i = 1; i < (name == "MSET" ? command.size() : 2); ++i) {
       doubtful_.erase(command[i]);
-      if ((name == "MSET") != reply.IsError()) certain_.insert(command[i]);
+      if ((name == "DEL") == reply.IsError()) certain_.insert(command[i]);
     }
     return std::nullopt;
   }

@@ -41,8 +41,9 @@ Rows ContentOfSlots(const SlotSet& slots, const Rows& rows) {
   SESHAT_CHECK(applied.has_value());
   Rows content;
   for (const auto& [key, value] : rows) {
-    if (!IsRootKey(key) || !slots.Contains(SlotOfRow(key))) continue;
+    if (KindOf(key) > RowKind::kMembers || !slots.Contains(SlotOfRow(key))) continue;
     const int place = DatabaseOf(key);
+    if (!applied->places.Contains(place)) continue;  // garbage
     std::string& bytes = content[fmt::format("{} of database {}", UserKeyOf(key),
                                              applied->places.DatabaseAt(place))];
     const std::size_t at = PlaceOfTree(value);
@@ -190,6 +191,8 @@ std::optional<std::string> ShardChecks::FindUnrest(const ShardPlacement& placeme
   const auto audit = MakeStateAudit(AuditedRows::kData);
   for (const auto& [key, value] : rows) audit->Add(key, value);
   if (const auto facts = audit->Finish(); !facts) return "is damaged: " + facts.error().message();
+  if (!DecodeAppliedState(rows.at(std::string(kAppliedRowKey)))->garbage.empty())
+    return "has garbage";
   return FindStrayRow(rows, shard.served, now);
 }
 

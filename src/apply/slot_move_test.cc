@@ -38,11 +38,19 @@ class SlotMoveTest : public testing::Test {
     push[1] = key;
     source_.Run(push);
   }
+  void LeaveGarbage() {
+    SetKeys(400, 10);
+    source_.RunLine("MOVE 0 1");
+    for (const char* key : {"deleted", "flushed"}) source_.Run({"SETRANGE", key, "5000000", "v"});
+    source_.RunLine("DEL deleted");
+    source_.RunLine("FLUSHDB");
+    ASSERT_EQ(source_.applied().garbage.ObjectCount(), 401U);
+  }
   // Delivers the chunks as late as their copy allows, the newest first. Returns how often it had to
   // wait for them.
   int CopyBackwards(std::size_t chunk_bytes) {
     SlotCopy copy(source_.store(), kTestGroup, SlotSet::All());
-    EXPECT_TRUE(copy.BeginPass({}));
+    EXPECT_TRUE(copy.BeginPass(source_.applied().places));
     int waits = 0;
     for (std::vector<v1::ShardWrite> chunks; !copy.IsPassDone();) {
       EXPECT_TRUE(copy.Fill(chunk_bytes, chunks.emplace_back()));
@@ -115,8 +123,19 @@ TEST_F(SlotMoveTest, AnImportReplacesTheKeysThatTheTargetHas) {
   ExpectAsManyRowsAsTheSource();
 }
 
+TEST_F(SlotMoveTest, ACopyLeavesGarbageInTheSource) {
+  LeaveGarbage();
+  SetKeys(10, 10);
+
+  CopyBackwards(1 << 10);
+
+  source_.CollectAllGarbage();
+  ExpectAsManyRowsAsTheSource();
+}
+
 TEST_F(SlotMoveTest, APreloadIsTheSourceWithoutItsOtherSlots) {
   const SlotSet slots{{Slot(0), Slot(kSlotCount / 2)}};
+  LeaveGarbage();
   SetKeys(300, 100);
   for (int i = 0; i < 6; ++i) PushElements("list" + std::to_string(i), i < 4 ? 6000 : 100);
   for (int i = 0; i < 4; ++i) source_.Run({"MOVE", "list" + std::to_string(i), "5"});
@@ -141,6 +160,7 @@ TEST_F(SlotMoveTest, APreloadIsTheSourceWithoutItsOtherSlots) {
       if (!slots.Contains(SlotOf(key.text))) source_.Run({"DEL", key.text});
     }
   }
+  source_.CollectAllGarbage();
   AppliedState applied = DecodeAppliedState(rows.at(std::string(kAppliedRowKey))).value();
   for (DatabaseState& database : applied.databases) {
     EXPECT_EQ(std::exchange(database.foreign_count, 0), database.key_count);

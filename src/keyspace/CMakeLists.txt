@@ -6,6 +6,6 @@ seshat_layer(keyspace
   PUBLIC seshat::base seshat::ports seshat::resp
   PRIVATE seshat::proto fmt::fmt PkgConfig::xxhash
   TESTS
-    absent_keys_test.cc command_budget_test.cc keyspace_property_test.cc keyspace_test.cc
-    row_format_test.cc transaction_test.cc tree_test.cc
+    absent_keys_test.cc command_budget_test.cc garbage_test.cc keyspace_property_test.cc
+    keyspace_test.cc row_format_test.cc transaction_test.cc tree_test.cc
   TEST_LIBRARIES seshat_test_shard rapidcheck_gtest)

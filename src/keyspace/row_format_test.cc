@@ -56,7 +56,7 @@ TEST(RowFormatTest, PagesOfListsStayAsTheyAre) {
 }
 
 RC_GTEST_PROP(RowFormatProperty, KeysParseToWhatTheyWereMadeOf, (const std::string& user_key)) {
-  const int database = *rc::gen::inRange(0, kDatabaseCount);
+  const int database = *rc::gen::inRange(0, kPlaceCount);
   const std::string value_key = ValueRowKey(RowKind::kValue, database, user_key);
   const RowKeyParts value = ParseRowKey(value_key).value();
   RC_ASSERT(value.kind == RowKind::kValue);
@@ -84,7 +84,7 @@ TEST(RowFormatTest, OtherKeysAreNamedInTheError) {
     return row.has_value() ? "none" : std::string(row.error().message());
   };
 
-  for (const std::string& row_key : {""s, "\x01"s, "\0\0xxk"s, "\x05\0xxk"s, "\x01\x10xxk"s,
+  for (const std::string& row_key : {""s, "\x01"s, "\0\0xxk"s, "\x05\0xxk"s, "\x01\xf0xxk"s,
                                      "\x01\xffxxk"s, std::string(kAppliedRowKey)}) {
     EXPECT_EQ(error_of(row_key),
               "row " + PrintableKey(row_key) + " is of no kind that this version knows");

@@ -118,7 +118,7 @@ class StateInspector {
     for (const TransactionId& id : state_.applied->shard.decisions)
       named.insert(DecisionRowKey(id));
     if (named != decisions_) AddProblem("the decisions are not those that the row applied names");
-    state_.key_count -= state_.applied->garbage.KeyCount();
+    state_.key_count -= std::min(state_.key_count, state_.applied->garbage.KeyCount());
     state_.digest += state_.applied->places.Digest();
     if (state_.applied->KeyCount() != state_.key_count) {
       AddProblem(fmt::format("the row applied tells of {} keys, there are {}",

@@ -9,6 +9,7 @@
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/row_digest.h"
+#include "seshat/replica/state_audit.h"
 #include "test_node.h"
 
 namespace seshat {
@@ -67,6 +68,25 @@ TEST(StateInspectionTest, SoundRowsAreCountedAndHaveNoProblem) {
   EXPECT_EQ(state->key_count, 2);
   EXPECT_EQ(state->digest, rows.applied.Digest());
   EXPECT_EQ(state->applied, rows.applied);
+}
+
+TEST(StateInspectionTest, GarbageIsNoKeyButNeitherADirectoryNorASnapshotMayLoseIt) {
+  const Rows rows({{"MSET", "kept", "v", "flushed", "v"},
+                   {"MOVE", "kept", "1"},
+                   {"SETRANGE", "large", "5000000", "v"},
+                   {"DEL", "large"},
+                   {"FLUSHDB"}});
+  ASSERT_EQ(rows.applied.garbage.ObjectCount(), 2U);
+
+  EXPECT_THAT(InspectState(kFirstDataGroup, rows)->problems, IsEmpty());
+  EXPECT_EQ(AuditView(AuditedRows::kData, rows).value().key_count, 1U);
+  for (const auto& [key, value] : rows.rows) {
+    if (!CountsForDigest(key)) continue;
+    Rows damaged = rows;
+    damaged.rows.erase(key);
+    EXPECT_FALSE(InspectState(kFirstDataGroup, damaged)->problems.empty()) << PrintableKey(key);
+    EXPECT_FALSE(AuditView(AuditedRows::kData, damaged)) << PrintableKey(key);
+  }
 }
 
 TEST(StateInspectionTest, AGroupThatAppliedNothingIsSound) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -36,7 +37,7 @@ class RowAudit final : public StateAudit {
     const Result<AppliedState> applied = DecodeAppliedState(*applied_row_);
     if (!applied) return std::unexpected(applied.error());
     const bool is_data = rows_ == AuditedRows::kData;
-    count_ -= applied->garbage.KeyCount();
+    count_ -= std::min(count_, applied->garbage.KeyCount());
     if (is_data) digest_ += applied->places.Digest();
     if (is_data && (applied->KeyCount() != count_ || applied->Digest() != digest_)) {
       return MakeError(

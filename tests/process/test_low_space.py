@@ -78,6 +78,22 @@ def test_only_what_adds_data_is_refused_and_only_by_leaders(tmp_path, shards):
         assert is_low(low)
 
 
+@pytest.mark.parametrize("removal", ["UNLINK list", "FLUSHDB"])
+def test_writes_resume_when_the_garbage_is_collected(tmp_path, removal):
+    with on_small_disks(tmp_path, count=1) as cluster:
+        node = cluster.nodes[0]
+        node.client(db=1).set("kept", "v")
+        for _ in range(80):
+            node.client().rpush("list", *(os.urandom(MIB // 50) for _ in range(10)))
+        save(node)
+        run_low([node], 20 * MIB)  # more than either the data or the log
+
+        assert send(node, "SET k v", removal, "DBSIZE")[::2] == [REFUSED, 0]
+
+        wait_until(lambda: send(node, "SET k v") == [b"OK"], 30, "writes are accepted")
+        assert node.client().info("memory")["lazyfreed_objects"] > 0
+
+
 @pytest.mark.parametrize("flushes", [False, True], ids=["DEL", "FLUSHALL"])
 def test_writes_resume_when_the_removed_data_and_its_log_are_gone(tmp_path, flushes):
     with on_small_disks(tmp_path, count=1) as cluster:
