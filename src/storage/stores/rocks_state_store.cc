@@ -245,6 +245,7 @@ Status RocksStateStore::WriteToNextGeneration(const GroupFamilies& current,
   writer_.RecordSync();
   database_.Publish(std::move(next));
   database_.Drop(old);
+  reaper_.Add(current.family(FamilyKind::kKv));
   return {};
 }
 

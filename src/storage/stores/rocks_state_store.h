@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "db/database.h"
+#include "db/family_reaper.h"
 #include "db/write_out.h"
 #include "seshat/ports/disk_meter.h"
 #include "seshat/ports/state_store.h"
@@ -53,6 +54,7 @@ class RocksStateStore : public StateStore {
   const DiskMeter* const meter_;  // null: nothing is read ahead
   const std::chrono::nanoseconds redo_time_max_;
   const std::size_t erasure_bytes_max_;
+  FamilyReaper reaper_;
   mutable ReaderThreads readers_;
 };
 
