@@ -264,5 +264,5 @@
   "threads for client connections; 0: chosen by the number of cores"},
  SESHAT_NUMBER(c.io_threads, 0, 256)},
 {{"threads.read", "SESHAT_THREADS_READ", "", false, "N",
-  "threads for reads that wait for the disk; 0: chosen by the number of cores"},
+  "threads for long reads and scans; 0: chosen by the number of cores"},
  SESHAT_NUMBER(c.read_threads, 0, 256)},
