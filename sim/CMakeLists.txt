@@ -45,6 +45,7 @@ add_library(seshat_sim_lib STATIC
   world.cc
   story.cc
   database_story.cc
+  mixed_story.cc
   order_story.cc
   relay_story.cc
   shard_checks.cc

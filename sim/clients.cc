@@ -132,6 +132,7 @@ Story* SimClients::ChooseStory(Client& client) {
   }
   if (client.probe.IsUnderWay()) return is_lull_ ? nullptr : &client.probe;
   if (!random.Chance(1, 12) || !MayWrite(client)) return nullptr;
+  if (random.Chance(1, 4)) return &client.mixed;
   switch (random.Below(4)) {
     case 0:
       return &client.retries;

@@ -16,6 +16,7 @@
 #include "database_story.h"
 #include "function_story.h"
 #include "linearizability.h"
+#include "mixed_story.h"
 #include "node.h"
 #include "order_story.h"
 #include "page_story.h"
@@ -101,6 +102,7 @@ class SimClients {
     FunctionStory functions;
     DatabaseStory database = {};
     PageStory pages = {};
+    MixedStory mixed = {};
     Story* story = nullptr;     // that awaits replies
     std::string demanded = {};  // the pipeline under way, if it must be answered
   };

@@ -34,7 +34,8 @@ enum DataCommandField : std::uint32_t {
   kIsOutOfMemoryField = 15,
   kHasWaitedField = 16,
   kAwaitsDeliveryField = 17,
-  kListsReadsField = 18
+  kListsReadsField = 18,
+  kIsBoundedField = 19
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -121,6 +122,9 @@ void ReadOriginField(const WireField& field, CommandOrigin& origin) {
       break;
     case kListsReadsField:
       origin.lists_reads = field.varint != 0;
+      break;
+    case kIsBoundedField:
+      origin.is_bounded = field.varint != 0;
       break;
     default:
       break;
@@ -278,6 +282,7 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendVarintField(command, kHasWaitedField, origin.has_waited ? 1 : 0);
   AppendVarintField(command, kAwaitsDeliveryField, origin.awaits_delivery ? 1 : 0);
   AppendVarintField(command, kListsReadsField, origin.lists_reads ? 1 : 0);
+  AppendVarintField(command, kIsBoundedField, origin.is_bounded ? 1 : 0);
   AppendVarintField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 

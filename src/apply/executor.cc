@@ -17,6 +17,7 @@
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/pipelined_commands.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/apply/user_digests.h"
@@ -365,6 +366,21 @@ Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOp
   return Reply::Integer(done);
 }
 
+Reply RunBoundedRead(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
+  Reply reply = RunWithinBudget(rows, kAppliedReplyBytesMax, options, [&] {
+    rows.SetBudget(BoundedReadBudget());
+    try {
+      Reply read = RunDataCommand(command, rows, options);
+      rows.ChargeLastEdit();  // it may have removed an expired key
+      return read;
+    } catch (const OverBudget&) {
+      throw OverBudget{ReplyOf(TurnedAway::kOverBound)};
+    }
+  });
+  if (KeptReplies(rows, command.origin.session).HasRoomFor(command.origin, reply)) return reply;
+  return ReplyOf(TurnedAway::kOverBound);
+}
+
 // What a client sent, which may have come before.
 template <typename Run>
 Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
@@ -388,9 +404,10 @@ std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& 
 const CommandTable& DataCommandTable() {
   static const CommandTable table([] {
     std::vector<std::span<const CommandSpec>> rows = DataCommands();
-    rows.insert(rows.end(), {ClusterPasswordCommands(), UserDigestCommands(), KeySubcommands(),
-                             RoundCommands(), ScriptLeaseCommands(), SessionCommands(),
-                             ShardCommands(), ShardReadCommands(), WaitingCommands()});
+    rows.insert(rows.end(),
+                {ClusterPasswordCommands(), UserDigestCommands(), KeySubcommands(), RoundCommands(),
+                 ScriptLeaseCommands(), SessionCommands(), ShardCommands(), ShardReadCommands(),
+                 WaitingCommands(), PipelinedCommands()});
     return rows;
   }());
   return table;
@@ -476,6 +493,7 @@ Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
   try {
     Reply reply = RunOnce(command.origin, rows, [&] {
       if (const std::optional<TurnedAway> why = WhyNotRun(command, rows)) return ReplyOf(*why);
+      if (command.origin.is_bounded) return RunBoundedRead(command, rows, options);
       return RunWithinBudget(rows, HasBudget(command) ? rows.applied().command_bytes_max : 0,
                              options, [&] { return RunDataCommand(command, rows, options); });
     });

@@ -6,6 +6,7 @@
 #include "command_runs.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/apply/pipelined_commands.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/command_stops.h"
@@ -304,14 +305,57 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
   if (command.kind == DataCommand::Kind::kClient) {
     const auto spec = DataCommandTable().Resolve(command.arguments, level());
     if (!spec) return spec.error();
+    if (command.origin.is_bounded) return RunBoundedRead(**spec, command);
     if (!(*spec)->IsWrite()) return Call(**spec, command.database, command.arguments);
   }
   return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
                    [&] {
                      if (gathered_ == nullptr) writes_.emplace_back(encoded);
                      written_bytes_ += encoded.size();
-                     return RunDataCommand(command, rows_, options_);
+                     const std::vector<PublishedMessage>& messages = rows_.events().messages;
+                     std::size_t next = messages.size();
+                     Reply reply = RunDataCommand(command, rows_, options_);
+                     for (; gathered_ != nullptr && next < messages.size(); ++next) {
+                       if (messages[next].number != 0)
+                         writes_.push_back(EncodeLoggedMessage(messages[next]));
+                     }
+                     return reply;
                    });
+}
+
+// It changes no row, so the round can go on without it.
+Result<Reply> ScriptRound::RunBoundedRead(const CommandSpec& spec, const DataCommand& command) {
+  const auto read = [&]() -> Reply {
+    Transaction txn(rows_, {.database = command.database,
+                            .now = now(),
+                            .limits = options_.limits,
+                            .due_is_gone = gathered_ == nullptr,
+                            .random_seed = ++random_seed_});
+    try {
+      return spec.run(txn, command.arguments);
+    } catch (CommandError& error) {
+      return std::move(error.reply);
+    } catch (MustWait& wait) {
+      return std::move(wait.if_it_cannot);
+    } catch (const OverBudget&) {
+      return ReplyOf(TurnedAway::kOverBound);
+    } catch (const KeyDue&) {
+      return ReplyOf(TurnedAway::kOverBound);
+    } catch (const NeedsLog&) {
+      return ReplyOf(TurnedAway::kOverBound);
+    }
+  };
+  return RunWithin(
+      [&] { return ScopeOf(spec, command.arguments); },
+      [&] {
+        rows_.SetBudget(BoundedReadBudget());
+        rows_.DropReadRows();
+        Reply reply = read();
+        rows_.SetBudget({});
+        if (KeptReplies(rows_, command.origin.session).HasRoomFor(command.origin, reply))
+          return reply;
+        return ReplyOf(TurnedAway::kOverBound);
+      });
 }
 
 void ScriptRound::ListReads(const CommandSpec& spec, Arguments arguments) {

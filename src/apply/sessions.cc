@@ -277,6 +277,20 @@ bool KeptReplies::IsBehindTurnedAway(const CommandOrigin& origin) const {
   return before && WhyTurnedAway(*before);
 }
 
+bool KeptReplies::HasRoomFor(const CommandOrigin& origin, const Reply& reply) const {
+  constexpr std::size_t kWantedBytesMax = kSessionBytesMax / 4;  // half of what Trim keeps
+  if (EncodeKept(reply).empty()) return false;
+  if (row_.bytes.size() <= kWantedBytesMax) return true;
+  const std::uint64_t done_below =
+      std::max(ReadSession(row_.bytes).done_below, origin.answered_below);
+  // Runs are nearly in order, so all from the first wanted one on count as wanted.
+  std::string_view rest = std::string_view(row_.bytes).substr(kHeadBytes);
+  while (rest.size() > kWantedBytesMax) {
+    if (ReadRun(rest).end() > done_below) return false;
+  }
+  return true;
+}
+
 void KeptReplies::Begin(std::size_t sessions_max) {
   ForgetIdleSessions(rows_, sessions_max);
   std::string& row = rows_.Edit(row_);

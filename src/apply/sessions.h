@@ -35,6 +35,8 @@ class KeptReplies {
   std::optional<Reply> Find(std::uint64_t number) const;
   // Whether the command before this one in its pipeline was turned away (shard_state.h).
   bool IsBehindTurnedAway(const CommandOrigin& origin) const;
+  // Whether a read's reply can be kept, and leaves room for those of writes.
+  bool HasRoomFor(const CommandOrigin& origin, const Reply& reply) const;
   // Begins a client's session. If there are `sessions_max` already, the longest unused one is
   // forgotten.
   void Begin(std::size_t sessions_max);

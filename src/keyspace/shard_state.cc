@@ -12,12 +12,13 @@ namespace {
 
 // In the order of TurnedAway. They are in kept replies, so they must not change. A client gets one
 // when its request has run out of time.
-constexpr std::array<std::string_view, 5> kTurnedAwayTexts = {
+constexpr std::array<std::string_view, 6> kTurnedAwayTexts = {
     "TRYAGAIN a slot is moving to another shard; not applied",
     "TRYAGAIN a slot is locked by a transaction across shards; not applied",
     "TRYAGAIN a slot is locked; not applied",
     "TRYAGAIN an earlier command had to wait for its slot; not applied",
     "TRYAGAIN a slot is still locked; not applied",
+    "TRYAGAIN a read is too large to run among the writes of its pipeline; not applied",
 };
 
 }  // namespace

@@ -3,14 +3,14 @@ seshat_layer(service
     acl/user_rules.cc acl/users.cc
     clients/client_registry.cc clients/command_watch.cc clients/key_tracking.cc
     clients/local_clients.cc clients/process_usage.cc clients/request_metrics.cc
-    clients/running_script.cc clients/subscriptions.cc
+    clients/running_script.cc clients/subscriptions.cc clients/message_copies.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
     routing/peer_messages.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
     routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc
-    routing/subscriber_directory.cc routing/write_stage.cc
+    routing/subscriber_directory.cc routing/write_stage.cc routing/stage_messages.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
     events/sentinel_watch.cc
@@ -23,7 +23,7 @@ seshat_layer(service
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
-    connection/reply_writer.cc connection/session.cc
+    connection/reply_writer.cc connection/session.cc connection/async_stage.cc
     handlers/acl_commands.cc handlers/client_commands.cc handlers/cluster_report.cc
     handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
     handlers/info_report.cc handlers/leader_commands.cc handlers/memory_commands.cc
@@ -52,7 +52,7 @@ seshat_layer(service
 if(SESHAT_TESTS)
   seshat_test(shards_test
     SOURCES cross_shard/batches_test.cc cross_shard/shards_test.cc cross_shard/spanning_reads_test.cc
-      cross_shard/script_leases_test.cc
+      cross_shard/script_leases_test.cc connection/mixed_pipelines_test.cc
     LIBRARIES seshat_test_node seshat_test_shard)
 endif()
 

@@ -112,7 +112,7 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   taken_at_ = dispatcher_.now();
   dispatcher_.Prefetch(requests);
   std::size_t taken = 0;
-  while (taken < requests.size() && !closing_ && Take(requests[taken], requests.size() - taken))
+  while (taken < requests.size() && !closing_ && Take(requests[taken], requests.subspan(taken + 1)))
     ++taken;
   dispatcher_.Launch();
   return taken;
@@ -130,7 +130,7 @@ void ClientConnection::TakeBacklog() {
   if (closing_) backlog_.clear();
 }
 
-bool ClientConnection::Take(Arguments arguments, std::size_t requests_left) {
+bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> later) {
   if (dispatcher_.is_sealed()) return false;
   const std::expected<const CommandSpec*, Reply> resolved = node_.env.commands.Resolve(arguments);
   if (!resolved) {
@@ -156,7 +156,7 @@ bool ClientConnection::Take(Arguments arguments, std::size_t requests_left) {
   if (auto moved = RedirectionOf(session_, table, spec, arguments))
     return dispatcher_.Refuse(&spec, *moved);
 
-  if (!dispatcher_.Take(spec, arguments, requests_left)) return false;
+  if (!dispatcher_.Take(spec, arguments, later)) return false;
   if (Has(spec.flags, CommandFlag::kBlocking) && !session_.multi.is_open())
     last_blocking_ = std::make_shared<QueuedCommand>(&spec, OwnedArguments(arguments));
   if (spec.node.logs_out) login_.Reset();
@@ -214,8 +214,7 @@ void ClientConnection::OnStageDone() {
   const std::shared_ptr<Stage> stage = dispatcher_.ReleaseStage();
   dispatcher_.set_received_at({});
   const bool was_blocked = blocked_.EndWaitInStage();
-  const bool is_repeated = std::ranges::any_of(
-      stage->answers(), [](const Stage::Answer& answer) { return answer.unsent != nullptr; });
+  const bool is_repeated = dispatcher_.HasUnsent(*stage);
   Resume([&] {
     if (was_blocked) SetBlocked(false);
     if (was_blocked && node_.feeds.is_leaving() && stage->answers().back().reply.IsError())

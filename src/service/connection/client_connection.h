@@ -54,7 +54,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   std::size_t TakeAll(std::span<const Arguments> requests);
   void TakeBacklog();
   // False: the command has to wait.
-  bool Take(Arguments arguments, std::size_t requests_left);
+  bool Take(Arguments arguments, std::span<const Arguments> later);
   // CLIENT PAUSE and DEBUG SLEEP.
   bool WaitsForPause(const CommandSpec& spec, Arguments arguments);
   // For MONITOR, SLOWLOG, OBJECT IDLETIME and traces: it has been taken.

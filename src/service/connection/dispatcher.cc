@@ -4,15 +4,16 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <string>
 #include <utility>
 
 #include "connection/admission.h"
 #include "connection/redirection.h"
 #include "cross_shard/scattered_reads.h"
-#include "routing/node_calls.h"
 #include "routing/request_traces.h"
 #include "seshat/apply/command_scope.h"
+#include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -22,33 +23,19 @@ namespace {
 // A read of more arguments than this, with all that MULTI has queued, goes to the read pool: an I/O
 // thread is not for long work.
 constexpr std::size_t kInlineReadArgumentsMax = 128;
+// A larger read or message does not go through the log. It also ends a run of messages.
+constexpr std::size_t kTravelingBytesMax = 64 << 10;
+// After a read over its bound, a stage takes this many reads for each one that has fit since. So a
+// pipeline of large reads is not logged again for each of them.
+constexpr std::size_t kReadsPerSmallRead = 8;
 
-// One command that runs as a coroutine. Threads: as Stage.
-class AsyncStage final : public Stage {
- public:
-  AsyncStage(StageSetup its_setup, const Session& session, QueuedCommand command)
-      : Stage(std::move(its_setup)),
-        call_{.node = session.node,
-              .calls = ShardCalls(setup()),
-              .command = std::move(command),
-              .client = session.record,
-              .inbox = session.inbox,
-              .database = session.database,
-              .replica = session.replica} {
-    AddOpen(*call_.command.spec);
-  }
+bool IsUnsent(const Stage::Answer& answer) {
+  return answer.unsent != nullptr;
+}
 
- private:
-  void Start() override {
-    const auto& [spec, arguments] = call_.command;
-    const Future<Reply> reply = spec->node.serve_async != nullptr
-                                    ? spec->node.serve_async(call_)
-                                    : AskAllNodes(call_.calls, *spec, arguments.view());
-    reply.Then([self = Share(this)](const Reply& result) { self->SettleAll(result); });
-  }
-
-  const AsyncCall call_;
-};
+bool IsOverBound(const Stage::Answer& answer) {
+  return IsUnsent(answer) && answer.WhyTurnedAway() == TurnedAway::kOverBound;
+}
 
 std::expected<const ShardRoute*, Reply> RouteOf(const QueuedTransaction& queued,
                                                 const RoutingTable& table,
@@ -124,6 +111,7 @@ Kind* Dispatcher::BeginStage(Rest&&... rest) {
 }
 
 void Dispatcher::Launch() {
+  after_last_write_.reset();
   if (stage_ == nullptr) return;
   stage_->Charge(writes_ != nullptr || fan_out_ != nullptr ? MemoryUse::kWrites : MemoryUse::kReads,
                  kRequestCopies * stage_bytes_);
@@ -131,6 +119,7 @@ void Dispatcher::Launch() {
   reads_ = nullptr;
   spanning_reads_ = nullptr;
   fan_out_ = nullptr;
+  messages_ = nullptr;
   stage_->Launch();
 }
 
@@ -150,8 +139,10 @@ bool Dispatcher::Refuse(const CommandSpec* spec, Reply why) {
   return Answer(spec, std::move(why));
 }
 
-bool Dispatcher::Take(const CommandSpec& spec, Arguments arguments, std::size_t requests_left) {
-  requests_left_ = requests_left;
+bool Dispatcher::Take(const CommandSpec& spec, Arguments arguments,
+                      std::span<const Arguments> later) {
+  later_ = later;
+  requests_left_ = later.size() + 1;
   if (stage_ == nullptr) stage_bytes_ = 0;
   const bool is_taken = Dispatch(spec, arguments);
   if (is_taken && stage_ != nullptr) stage_bytes_ += BytesOf(arguments);
@@ -163,7 +154,9 @@ bool Dispatcher::Dispatch(const CommandSpec& spec, Arguments arguments) {
   if (session_.multi.is_open() && !policy.runs_in_multi) {
     return Answer(&spec, session_.multi.Queue(spec, arguments, env_.options.request_bytes_max));
   }
-  if (stage_ != nullptr && Has(spec.flags, CommandFlag::kAlone)) return false;
+  if (stage_ != nullptr && IsPublish(spec)) return TakeMessage(spec, arguments);
+  if (stage_ != nullptr && Has(spec.flags, CommandFlag::kAlone) && !NeverBlocks(spec, arguments))
+    return false;
   if (policy.serve_async != nullptr || policy.on_each_node != nullptr)
     return TakeAsync(spec, arguments);
   if (spec.serve != nullptr) return Answer(&spec, spec.serve(session_, arguments));
@@ -188,8 +181,71 @@ bool Dispatcher::TakeAsync(const CommandSpec& spec, Arguments arguments) {
       return Answer(&spec, *std::move(reply));
   }
   if (table_->shards().empty()) return Answer(&spec, NotFoundedYet());
-  BeginStage<AsyncStage>(session_, QueuedCommand{&spec, OwnedArguments(arguments)});
+  auto* const async = BeginStage<AsyncStage>();
+  async->Add(session_, spec, arguments);
+  if (IsPublish(spec) && MixesCommands()) messages_ = async;
   return true;
+}
+
+// Pre: there is a stage.
+bool Dispatcher::TakeMessage(const CommandSpec& spec, Arguments arguments) {
+  if (messages_ != nullptr && stage_bytes_ + BytesOf(arguments) <= kTravelingBytesMax) {
+    messages_->Add(session_, spec, arguments);
+    return true;
+  }
+  if (writes_ == nullptr || !writes_->HasRoomFor(BytesOf(arguments)) || !MayLogMessage(arguments))
+    return false;
+  writes_->Add(spec, {.encoded = EncodeClientCommand(0, arguments), .role = {.publishes = true}});
+  return true;
+}
+
+// Behind the last write, reads and messages are cheaper outside the log.
+bool Dispatcher::IsBeforeWrite() {
+  if (!after_last_write_) {
+    const auto may_write = [&](Arguments arguments) {
+      using enum CommandFlag;
+      const CommandSpec* const spec = env_.commands.Find(arguments[0]);
+      return spec != nullptr &&
+             (Has(spec->flags, kWrite | kRunsScripts) || spec->node.runs_queue || IsPublish(*spec));
+    };
+    after_last_write_ = static_cast<std::size_t>(
+        std::find_if(later_.rbegin(), later_.rend(), may_write) - later_.rbegin());
+  }
+  return later_.size() > *after_last_write_;
+}
+
+bool Dispatcher::NeverBlocks(const CommandSpec& spec, Arguments arguments) const {
+  return spec.data.blocks != nullptr && MixesCommands() && !AsksToBlock(spec, arguments);
+}
+
+bool Dispatcher::MayLogRead(const CommandSpec& spec, Arguments arguments) {
+  // An earlier write of the stage would end the tracking of the key.
+  if (!MixesCommands() || session_.TracksReads()) return false;
+  if (spec.full_name == "object|encoding") return false;  // it depends on this node's settings
+  if (BytesOf(arguments) >
+      std::min<std::size_t>(kTravelingBytesMax, table_->state().limits.value_bytes_max))
+    return false;
+  // After a batch, the read would have to wait for the batch's locks.
+  return (writes_ != nullptr && writes_->is_coordinated()) || IsBeforeWrite();
+}
+
+bool Dispatcher::MayLogMessage(Arguments arguments) {
+  // Keyspace events and invalidations come from the log of each key's shard, in no common order.
+  const bool has_key_events =
+      env_.settings.keyspace_events.load() != 0 || session_.node->routing->events->wants_keys();
+  return MixesCommands() && !(has_key_events && table_->shards().size() > 1) &&
+         BytesOf(arguments) <= kTravelingBytesMax &&
+         !RefusalToPublish(env_.options.redis_mode, arguments[1]) && IsBeforeWrite();
+}
+
+bool Dispatcher::MayLogQueuedMessages() {
+  bool publishes = false;
+  for (const auto& [spec, arguments] : session_.multi.commands()) {
+    if (spec->run != nullptr || Has(spec->flags, CommandFlag::kRunsScripts)) continue;
+    if (!IsPublish(*spec) || !MayLogMessage(arguments.view())) return false;
+    publishes = true;
+  }
+  return publishes && session_.retry.session == 0;
 }
 
 bool Dispatcher::TakeExec(const CommandSpec& spec) {
@@ -209,7 +265,9 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
   }
   const bool is_long = argument_count > kInlineReadArgumentsMax;
 
-  QueuedTransaction transaction = EncodeQueued(session_);
+  PipelineRole role{.publishes = MayLogQueuedMessages()};
+  QueuedTransaction transaction = EncodeQueued(session_, role.publishes);
+  role.only_reads = transaction.only_reads && MixesCommands();
   if (auto denial = DenialInAtomic(multi, transaction)) return end(*std::move(denial));
   const auto route = RouteOf(transaction, *table_, env_.commands);
   if (!route) return end(route.error());
@@ -218,11 +276,12 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
     if (!ReadFrom(*route, spec, arguments, is_long)) return false;
   } else {
     if (env_.stopping) return end(NotApplied("this node is stopping"));
-    if (!MakeRoomFor(*route, spec, session_.retry, multi.argument_bytes())) return false;
+    if (!MakeRoomFor(*route, spec, session_.retry, multi.argument_bytes(), role)) return false;
     const std::optional<CommandNumber> number = AddWrite(*route, spec,
                                                          {.encoded = std::move(transaction.encoded),
                                                           .runs_scripts = transaction.runs_scripts,
-                                                          .retry = session_.retry});
+                                                          .retry = session_.retry,
+                                                          .role = role});
     if (!transaction.own_commands.empty()) last_ = std::move(transaction.own_commands);
     for (const QueuedCommand& queued : multi.commands()) {
       if (number) session_.TrackScript(*queued.spec, queued.arguments.view(), *number);
@@ -233,24 +292,26 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
   return true;
 }
 
-bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments) {
+bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments, PipelineRole role) {
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
   if (!route) return Refuse(&spec, route.error());
   if (env_.stopping) return Refuse(&spec, NotApplied("this node is stopping"));
-  const bool may_wait = Has(spec.flags, CommandFlag::kBlocking);
+  role.never_blocks = NeverBlocks(spec, arguments);
+  const bool may_wait = Has(spec.flags, CommandFlag::kBlocking) && !role.never_blocks;
   if (may_wait && session_.node->feeds.is_departing()) {
     return Refuse(&spec, NotApplied("this node is leaving the cluster"));
   }
   const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
   const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
-  if (!MakeRoomFor(*route, spec, retry, BytesOf(arguments))) return false;
+  if (!MakeRoomFor(*route, spec, retry, BytesOf(arguments), role)) return false;
   if (may_retry) session_.retry = {};
   const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
   const std::optional<CommandNumber> number =
       AddWrite(*route, spec,
                {.encoded = EncodeForShard(session_, session_.database, spec, arguments),
                 .runs_scripts = runs_scripts,
-                .retry = retry});
+                .retry = retry,
+                .role = role});
   if (number) session_.TrackScript(spec, arguments, *number);
   if (runs_scripts && Has(spec.flags, CommandFlag::kAlone))
     last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
@@ -259,15 +320,19 @@ bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments) {
 }
 
 bool Dispatcher::MakeRoomFor(const ShardRoute* route, const CommandSpec& spec,
-                             const CommandNumber& retry, std::size_t command_bytes) {
+                             const CommandNumber& retry, std::size_t command_bytes,
+                             const PipelineRole& role) {
   if (stage_ == nullptr) return true;
   if (retry.session != 0) return false;
   if (fan_out_ != nullptr) {
     return route != nullptr && FanOutStage::Takes(spec) && fan_out_->HasRoomFor(command_bytes);
   }
   if (writes_ == nullptr || !writes_->HasRoomFor(command_bytes)) return false;
+  // The broadcast would delay the reply that says that the client waits.
+  if (writes_->has_messages() && Has(spec.flags, CommandFlag::kBlocking) && !role.never_blocks)
+    return false;
   if (!writes_->is_coordinated() && route != nullptr && route->id == writes_->group()) return true;
-  if (!WriteStage::MayShareCoordinator(spec)) return false;
+  if (!WriteStage::MayShareCoordinator(spec, role)) return false;
   if (writes_->is_coordinated()) return true;
   // A batch takes two rounds of consensus, and so does one more stage. Tracking has noted the
   // stage's scripts as those of one shard.
@@ -278,7 +343,8 @@ bool Dispatcher::MakeRoomFor(const ShardRoute* route, const CommandSpec& spec,
 std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec,
                                                   UnsentCommand command) {
   const bool needs_coordinator = table_->NeedsCoordinator(route, command.retry);
-  if (needs_coordinator && Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone)) {
+  if (needs_coordinator && !command.role.never_blocks &&
+      Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone)) {
     Route(spec, std::move(command));
     return std::nullopt;
   }
@@ -292,11 +358,11 @@ std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const
     writes_->Reserve(requests_left_);
   }
   if (fan_out_ != nullptr) {
-    fan_out_->Add(spec, *route, std::move(command.encoded));
+    fan_out_->Add(spec, *route, std::move(command));
     return std::nullopt;
   }
   if (writes_->is_coordinated()) session_.TrackScripts(command);
-  writes_->Add(spec, std::move(command.encoded), command.runs_scripts, command.retry);
+  writes_->Add(spec, std::move(command));
   return writes_->is_coordinated() ? std::nullopt : std::optional(writes_->last());
 }
 
@@ -309,18 +375,22 @@ bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
                  .reads_own_slots = reads_own_slots});
     return true;
   }
-  // Behind a write, a short read travels with it and runs at its place in the log: a pipeline that
+  // Behind a write, a read travels with it and runs at its place in the log: a pipeline that
   // mixes both costs one round of consensus, not one for each change.
   const bool is_long = arguments.size() > kInlineReadArgumentsMax;
-  const bool is_short =
-      Has(spec.flags, CommandFlag::kFast) && !is_long &&
-      !session_.record->memory.account().IsFull();  // a reply from the log cannot wait for room
-  if (is_short && (writes_ != nullptr || fan_out_ != nullptr)) return TakeWrite(spec, arguments);
+  // A reply from the log cannot wait for room.
+  if ((writes_ != nullptr || fan_out_ != nullptr) && !session_.record->memory.account().IsFull()) {
+    if (Has(spec.flags, CommandFlag::kFast) && !is_long)
+      return TakeWrite(spec, arguments, {.only_reads = MixesCommands()});
+    if (MayLogRead(spec, arguments))
+      return TakeWrite(spec, arguments, {.only_reads = true, .is_bounded = true});
+  }
   if (IsSureToBlock(spec, arguments)) return TakeWrite(spec, arguments);  // waiting needs the log
   if (env_.stopping) return Answer(&spec, Unreadable("this node is stopping"));
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
   if (!route) return Answer(&spec, route.error());
-  if (Has(spec.flags, CommandFlag::kAlone)) last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
+  if (Has(spec.flags, CommandFlag::kAlone) && !NeverBlocks(spec, arguments))
+    last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   return ReadFrom(*route, spec, arguments, is_long);
 }
 
@@ -420,20 +490,81 @@ void Dispatcher::Route(const CommandSpec& spec, UnsentCommand command,
 void Dispatcher::Route(std::vector<Stage::Answer> answers,
                        std::optional<MonotonicTime> waits_until) {
   for (const Stage::Answer& answer : answers) {
-    if (answer.unsent == nullptr) continue;
-    session_.TrackScripts(*answer.unsent);
-    if (Has(answer.spec->flags, CommandFlag::kBlocking)) last_ = MayBlock();
+    if (IsUnsent(answer)) session_.TrackScripts(*answer.unsent);
   }
+  const Stage::Answer& last = answers.back();
+  if (IsUnsent(last) && postponed_.empty() && Has(last.spec->flags, CommandFlag::kBlocking))
+    last_ = MayBlock();
   BeginStage<RoutingStage>(std::move(answers), waits_until);
+}
+
+bool Dispatcher::HasUnsent(const Stage& done) const {
+  return !postponed_.empty() || std::ranges::any_of(done.answers(), IsUnsent);
 }
 
 bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
   if (const Stage::Answer& first = done.answers().front(); first.needs_log) {  // it is alone
     return TakeWrite(*first.spec, std::get<QueuedCommand>(last_).arguments.view());
   }
-  const auto is_unsent = [](const Stage::Answer& answer) { return answer.unsent != nullptr; };
-  if (std::ranges::none_of(done.answers(), is_unsent)) return false;
-  Route(done.TakeAnswers(), waits_until);
+  if (!HasUnsent(done)) return false;
+  const auto next = std::ranges::find_if(done.answers(), IsUnsent);
+  if (next == done.answers().end() || IsOverBound(*next)) {
+    TakePostponed(done);
+  } else {
+    Route(done.TakeAnswers(), waits_until);
+  }
+  return true;
+}
+
+void Dispatcher::TakePostponed(Stage& done) {
+  std::vector<Stage::Answer> answers = done.TakeAnswers();
+  postponed_.insert(postponed_.begin(), std::make_move_iterator(answers.begin()),
+                    std::make_move_iterator(answers.end()));
+  for (; !IsUnsent(postponed_.front()); postponed_.pop_front()) {
+    const Stage::Answer& answer = postponed_.front();
+    replies_.Write(answer, done.started_at());
+    if (answer.spec == nullptr || !Has(answer.spec->flags, CommandFlag::kReadOnly) ||
+        Has(answer.spec->flags, CommandFlag::kFast))
+      continue;
+    const bool is_small = answer.encoded.empty() ? FitsBoundedRead(answer.reply)
+                                                 : answer.encoded.size() <= kTravelingBytesMax &&
+                                                       FitsBoundedRead(answer.Decoded());
+    small_reads_ = is_small ? small_reads_ + 1 : 0;
+  }
+  if (IsOverBound(postponed_.front())) small_reads_ = 0;
+  for (std::size_t reads_left = kReadsPerSmallRead * small_reads_; !postponed_.empty();
+       postponed_.pop_front()) {
+    Stage::Answer& answer = postponed_.front();
+    requests_left_ = postponed_.size();
+    if (!IsUnsent(answer)) {
+      stage_->AddSettled(std::move(answer));
+    } else if (!Retake(*answer.spec, *answer.unsent, reads_left)) {
+      return;
+    }
+  }
+}
+
+bool Dispatcher::Retake(const CommandSpec& spec, UnsentCommand& command, std::size_t& reads_left) {
+  DataCommand decoded;
+  SESHAT_CHECK(DecodeDataCommand(command.encoded, decoded).has_value());
+  const ShardRoute* route = table_->Find(ScopeOf(decoded, env_.commands)).value_or(nullptr);
+  if (IsScan(spec) && table_->shards().size() > 1) route = nullptr;
+  const bool is_behind_write = writes_ != nullptr || fan_out_ != nullptr;
+  if (command.kind == ForwardKind::kReads ||
+      (command.role.only_reads && !spec.node.runs_queue && !is_behind_write)) {
+    if (stage_ == nullptr && route != nullptr) reads_ = BeginStage<ReadStage>(table_, *route);
+    const int selected = std::exchange(session_.database, decoded.database);
+    const bool is_taken = ReadFrom(route, spec, decoded.arguments,
+                                   decoded.arguments.size() > kInlineReadArgumentsMax);
+    session_.database = selected;
+    return is_taken;
+  }
+  if (command.role.is_bounded && reads_left == 0) return false;
+  if (IsPublish(spec) && writes_ != nullptr) route = table_->FindGroup(writes_->group());
+  if (!MakeRoomFor(route, spec, command.retry, command.encoded.size(), command.role)) return false;
+  if (command.role.is_bounded) --reads_left;
+  session_.TrackScripts(command);
+  AddWrite(route, spec, std::move(command));
   return true;
 }
 

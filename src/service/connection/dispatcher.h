@@ -3,12 +3,14 @@
 #pragma once
 
 #include <cstddef>
+#include <list>
 #include <memory>
 #include <optional>
 #include <span>
 #include <variant>
 #include <vector>
 
+#include "connection/async_stage.h"
 #include "connection/queued_transaction.h"
 #include "connection/reply_writer.h"
 #include "cross_shard/fan_out_stage.h"
@@ -42,8 +44,8 @@ class Dispatcher {
 
   // Announces the rows of the reads that `requests` begin with.
   void Prefetch(std::span<const Arguments> requests);
-  // `requests_left`: in this batch, this one included.
-  bool Take(const CommandSpec& spec, Arguments arguments, std::size_t requests_left);
+  // `later`: the requests behind it in this batch.
+  bool Take(const CommandSpec& spec, Arguments arguments, std::span<const Arguments> later);
   // Takes a command whose reply is known. The reply keeps its place behind the stage.
   bool Answer(const CommandSpec* spec, Reply reply);
   // The same for a command that does nothing.
@@ -52,7 +54,9 @@ class Dispatcher {
   void Launch();
 
   std::shared_ptr<Stage> ReleaseStage() { return std::move(stage_); }
-  // The next three are about a stage that has ended, and was released.
+  // The next four are about a stage that has ended, and was released.
+  // Whether commands that were taken have yet to be sent.
+  bool HasUnsent(const Stage& done) const;
   // Builds a stage for its commands that must run again. False: there are none.
   bool Repeat(Stage& done, std::optional<MonotonicTime> waits_until);
   // Writes its replies. Set: its last command has none yet, and waits in the shard.
@@ -66,14 +70,29 @@ class Dispatcher {
 
   bool Dispatch(const CommandSpec& spec, Arguments arguments);
   bool TakeAsync(const CommandSpec& spec, Arguments arguments);
+  bool TakeMessage(const CommandSpec& spec, Arguments arguments);
   bool TakeExec(const CommandSpec& spec);
-  bool TakeWrite(const CommandSpec& spec, Arguments arguments);
+  bool TakeWrite(const CommandSpec& spec, Arguments arguments, PipelineRole role = {});
   bool TakeRead(const CommandSpec& spec, Arguments arguments);
+
+  // What may travel with the writes of its pipeline. Source: docs/design.md#pipelines.
+  bool MixesCommands() const { return table_->state().feature_level >= kFeatureLevelResilient; }
+  bool IsBeforeWrite();
+  bool NeverBlocks(const CommandSpec& spec, Arguments arguments) const;
+  bool MayLogRead(const CommandSpec& spec, Arguments arguments);
+  bool MayLogMessage(Arguments arguments);
+  bool MayLogQueuedMessages();
+
+  // After a read over its bound: writes the replies before the first unsent command, and builds the
+  // next stage from that command on.
+  void TakePostponed(Stage& done);
+  // `reads_left`: how many more bounded reads the stage may take.
+  bool Retake(const CommandSpec& spec, UnsentCommand& command, std::size_t& reads_left);
 
   // A `route` that is null stands for several shards.
   // For a write to another shard it may hand the whole stage to the coordinator.
   bool MakeRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
-                   std::size_t command_bytes);
+                   std::size_t command_bytes, const PipelineRole& role);
   // Returns the number of the command if it goes straight to its shard.
   std::optional<CommandNumber> AddWrite(const ShardRoute* route, const CommandSpec& spec,
                                         UnsentCommand command);
@@ -104,8 +123,10 @@ class Dispatcher {
   MonotonicTime now_;
   MonotonicTime received_at_;
   std::shared_ptr<const RoutingTable> table_;
-  std::size_t requests_left_ = 0;
-  std::optional<GroupId> leased_group_;  // `permit_` is for this one, and from this turn
+  std::size_t requests_left_ = 0;                // in this batch, the current one included
+  std::span<const Arguments> later_;             // valid inside Take
+  std::optional<std::size_t> after_last_write_;  // requests of this batch; counted when needed
+  std::optional<GroupId> leased_group_;          // `permit_` is for this one, and from this turn
   ReadPermit permit_;
 
   std::shared_ptr<Stage> stage_;
@@ -114,9 +135,13 @@ class Dispatcher {
   ReadStage* reads_ = nullptr;
   SpanningReadStage* spanning_reads_ = nullptr;
   FanOutStage* fan_out_ = nullptr;
+  AsyncStage* messages_ = nullptr;
   std::size_t stage_bytes_ = 0;  // of its requests; kept for a stage that repeats them
   // What the stage's last command still needs. QueuedCommand: one with kAlone, such as WATCH.
   std::variant<std::monostate, QueuedCommand, MayBlock, OwnCommands> last_;
+  // The rest of a stage that a read has stopped. The first one is unsent.
+  std::list<Stage::Answer> postponed_;
+  std::size_t small_reads_ = 0;  // since the last one that was over its bound
 };
 
 }  // namespace seshat

@@ -6,6 +6,7 @@
 
 #include "connection/admission.h"
 #include "routing/node_calls.h"
+#include "routing/stage_messages.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/scripting/script_text.h"
 
@@ -36,7 +37,7 @@ std::string EncodeForShard(const Session& session, int database, const CommandSp
                                      : EncodeClientCommand(database, arguments);
 }
 
-QueuedTransaction EncodeQueued(const Session& session) {
+QueuedTransaction EncodeQueued(const Session& session, bool logs_messages) {
   QueuedTransaction transaction;
   std::vector<std::string> commands;
   int database = session.database;
@@ -54,7 +55,7 @@ QueuedTransaction EncodeQueued(const Session& session) {
       continue;
     }
     const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
-    if (spec.run == nullptr && !runs_scripts) {
+    if (spec.run == nullptr && !runs_scripts && !(logs_messages && IsPublish(spec))) {
       if (spec.node.selects_database) database = ParseDatabase(arguments[1]).value_or(database);
       transaction.own_commands.emplace_back(i, QueuedCommand{&spec, OwnedArguments(arguments)});
       transaction.only_reads = false;

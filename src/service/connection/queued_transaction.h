@@ -21,7 +21,8 @@ struct QueuedTransaction {
   OwnCommands own_commands = {};
 };
 
-QueuedTransaction EncodeQueued(const Session& session);
+// With `logs_messages`, PUBLISH stays in the transaction (PipelineRole::publishes).
+QueuedTransaction EncodeQueued(const Session& session, bool logs_messages);
 
 // Runs `own_commands` once the shard has run the others, and merges their replies into `reply`.
 Reply CompleteExec(Session& session, const ShardCalls& calls, Reply reply,

@@ -23,11 +23,11 @@ bool FanOutStage::HasRoomFor(std::size_t command_bytes) const {
   return answers_.size() < kFanOutCommandsMax && bytes_ + command_bytes <= kFanOutBytesMax;
 }
 
-void FanOutStage::Add(const CommandSpec& spec, const ShardRoute& to, std::string command) {
+void FanOutStage::Add(const CommandSpec& spec, const ShardRoute& to, UnsentCommand command) {
   Part& part = parts_[to.id];
   part.indexes.push_back(AddOpen(spec));
   part.has_writes = part.has_writes || spec.IsWrite();
-  bytes_ += command.size();
+  bytes_ += command.encoded.size();
   commands_.resize(answers_.size());
   commands_.back() = std::move(command);
 }
@@ -37,7 +37,7 @@ std::shared_ptr<Stage> FanOutStage::MakeStage(const ShardRoute& to, const Part& 
   part_setup.owner = nullptr;
   if (!part.has_writes) {
     auto reads = std::make_shared<ReadStage>(std::move(part_setup), table_, to);
-    for (const std::size_t index : part.indexes) reads->AddEncoded(commands_[index]);
+    for (const std::size_t index : part.indexes) reads->AddEncoded(commands_[index].encoded);
     return reads;
   }
   auto writes = std::make_shared<WriteStage>(std::move(part_setup), table_, to);

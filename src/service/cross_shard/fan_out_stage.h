@@ -22,7 +22,7 @@ class FanOutStage final : public Stage {
   static bool Takes(const CommandSpec& spec);
   bool HasRoomFor(std::size_t command_bytes) const;
   // Before Launch. `to` is in the table; `command` is a DataCommand.
-  void Add(const CommandSpec& spec, const ShardRoute& to, std::string command);
+  void Add(const CommandSpec& spec, const ShardRoute& to, UnsentCommand command);
 
  private:
   struct Part {
@@ -38,7 +38,7 @@ class FanOutStage final : public Stage {
 
   const std::shared_ptr<const RoutingTable> table_;
   std::map<GroupId, Part> parts_;
-  std::vector<std::string> commands_;  // like answers_
+  std::vector<UnsentCommand> commands_;  // like answers_
   std::size_t bytes_ = 0;
   std::size_t open_parts_ = 0;
 };

@@ -43,6 +43,7 @@ void RoutingStage::TakeNext() {
   if (next_ == answers_.size()) return Finish();
   turn_ = {.until = calls_.Now() + env().options.request_timeout};
   const std::optional<TurnedAway> why = answers_[next_].WhyTurnedAway();
+  if (why == TurnedAway::kOverBound) return Finish();
   // The coordinator says kElsewhere of a command that is better run in its own shard.
   const bool prefers_shard = why == TurnedAway::kElsewhere && !command().runs_scripts;
   if (!prefers_shard && SendBundle()) return;
@@ -55,7 +56,9 @@ bool RoutingStage::SendBundle() {
   for (std::size_t i = next_; i < answers_.size(); ++i) {
     const Answer& answer = answers_[i];
     if (answer.unsent == nullptr) continue;
-    if (!WriteStage::MayShareCoordinator(*answer.spec) || answer.unsent->retry.session != 0) break;
+    if (!WriteStage::MayShareCoordinator(*answer.spec, answer.unsent->role) ||
+        answer.unsent->retry.session != 0)
+      break;
     indexes.push_back(i);
   }
   if (indexes.size() < 2 || calls_.is_stopping()) return false;
@@ -67,8 +70,7 @@ bool RoutingStage::SendBundle() {
       std::make_shared<WriteStage>(std::move(bundle_setup), table,
                                    *table->FindGroup(kFirstDataGroup), ForwardKind::kCoordinated);
   for (const std::size_t i : indexes) {
-    UnsentCommand& unsent = *answers_[i].unsent;
-    bundle->Add(*answers_[i].spec, std::move(unsent.encoded), unsent.runs_scripts);
+    bundle->Add(*answers_[i].spec, std::move(*answers_[i].unsent));
   }
   call_ = bundle;
   bundle->Launch(WhileRunning([this, indexes](std::vector<Answer> answers) {
@@ -128,6 +130,11 @@ void RoutingStage::OnReply(Reply reply) {
 }
 
 void RoutingStage::OnTurnedAway(TurnedAway why) {
+  if (why == TurnedAway::kOverBound) {
+    answers_[next_].reply = ReplyOf(why);
+    answers_[next_].encoded.clear();
+    return Finish();
+  }
   env().Count("commands_turned_away_total",
               "Attempts that found a slot locked or in another shard, and were repeated.");
   if (calls_.Now() >= turn_.until) return Conclude({.reply = ReplyOf(why)});

@@ -3,7 +3,7 @@
 // reply.
 //
 // A command that meets a lock does not poll: it joins the coordinator's next batch, together with
-// the commands behind it.
+// the commands behind it. The stage ends early at a read that is over its bound.
 #pragma once
 
 #include <cstddef>

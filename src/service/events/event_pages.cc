@@ -61,6 +61,8 @@ void WriteEvents(const ClientEvents& events, const EventPoll& poll, v1::EventPag
     out.set_is_for_shard(message.is_for_shard);
     out.set_channel(message.channel);
     out.set_text(message.text);
+    out.set_session(message.session);
+    out.set_number(message.number);
   }
   if (poll.interest < Interest::kKeys) return;
   for (const KeyChange& change : events.changes) {
@@ -89,7 +91,8 @@ bool ReadEvents(const v1::EventPage::Entry& entry, ClientEvents& events) {
     if (!ReadServedReply(in.reply(), events.served.back().reply)) return false;
   }
   for (const auto& in : entry.messages()) {
-    events.messages.push_back({in.is_for_shard(), in.channel(), in.text()});
+    events.messages.push_back(
+        {in.is_for_shard(), in.channel(), in.text(), in.session(), in.number()});
   }
   for (const auto& in : entry.changes()) {
     events.changes.push_back({.database = static_cast<int>(in.database()),

@@ -22,6 +22,17 @@ bool ConcernsOtherNodes(const ClientEvents& events, std::uint64_t first_session)
          });
 }
 
+// A replica that catches up must not bring old messages of pipelines to new subscribers.
+bool IsReplayed(const Routing& routing, GroupId group, const PublishedMessage& message) {
+  if (message.logged_at == UnixMillis()) return false;
+  const std::shared_ptr<ShardGroup> replica = routing.router.FindReplica(group).group;
+  if (replica == nullptr) return true;
+  const Environment& env = routing.env;
+  const Duration age_max = std::min(env.Now() - env.started_at, env.options.request_timeout);
+  return replica->CurrentStamp().value - message.logged_at.value >
+         age_max / std::chrono::milliseconds(1);
+}
+
 }  // namespace
 
 ShardFeed::ShardFeed(Routing& routing, std::shared_ptr<IoLane> lane, GroupId group,
@@ -133,8 +144,7 @@ void ShardFeed::Deliver(const EventPage& page) {
   for (const auto& events : page.entries) {
     if (!events->users.empty()) routing_.clients.users.Change(events->users);
     for (const PublishedMessage& message : events->messages) {
-      const auto kind = message.is_for_shard ? ChannelKind::kShardChannel : ChannelKind::kChannel;
-      routing_.clients.subscriptions.Publish(kind, message.channel, message.text);
+      if (!IsReplayed(routing_, group_, message)) routing_.message_copies.Publish(message);
     }
     blocked_->OnServed(events->served);
     concerns_others_ |= ConcernsOtherNodes(*events, routing_.env.options.first_session);

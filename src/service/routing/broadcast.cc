@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "routing/stage_messages.h"
 #include "seshat/ports/turn.h"
 
 namespace seshat {
@@ -35,7 +36,9 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
  public:
   explicit Broadcaster(ShardCalls calls) : calls_(std::move(calls)) {}
 
-  Future<std::vector<Reply>> Add(const CommandSpec& spec, Arguments arguments);
+  Future<std::vector<Reply>> Add(const CommandSpec& spec, Arguments arguments,
+                                 std::uint64_t message_number);
+  void AfterMessages(UniqueFunction<void()> done);
 
  private:
   // Commands that share one request to each node.
@@ -44,11 +47,13 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
     void CountDown() {
       if (--awaited > 0) return;
       for (std::size_t i = 0; i < promises.size(); ++i) promises[i](std::move(replies[i]));
+      for (UniqueFunction<void()>& done : std::exchange(followers, {})) done();
     }
 
     std::vector<std::string> commands;
     std::vector<Future<std::vector<Reply>>::Promise> promises;  // one for each command
     std::vector<std::vector<Reply>> replies;                    // likewise
+    std::vector<UniqueFunction<void()>> followers;              // at most one for each connection
     std::size_t bytes = 0;
     bool is_pubsub = false;
     std::size_t awaited = 1;  // nodes, and Send itself
@@ -74,15 +79,24 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
 
   const ShardCalls calls_;
   std::shared_ptr<SharedCommands> next_;  // leaves when the turn ends
+  std::weak_ptr<SharedCommands> last_messages_;
   std::map<NodeId, NodeBacklog> backlogs_;
   bool is_timer_armed_ = false;
 };
 
-Future<std::vector<Reply>> Broadcaster::Add(const CommandSpec& spec, Arguments arguments) {
+Future<std::vector<Reply>> Broadcaster::Add(const CommandSpec& spec, Arguments arguments,
+                                            std::uint64_t message_number) {
   std::string command = EncodeClientCommand(0, arguments);
+  // Also without a number, so that no earlier message follows this one from a log that lags.
+  const std::uint64_t sent_below = calls_.lane().message_numbers().released_below();
+  if (IsPublish(spec) && (message_number != 0 || sent_below > 1)) {
+    AppendOrigin(command, {.session = calls_.lane().session(),
+                           .number = message_number,
+                           .answered_below = sent_below});
+  }
   // The replies of other commands may be large.
-  const bool may_share = spec.node.channels == ChannelArguments::kFirst &&
-                         calls_.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
+  const bool may_share =
+      IsPublish(spec) && calls_.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
   while (next_ && (!may_share || next_->bytes + command.size() > kBroadcastBytesMax)) Send();
   if (!next_) next_ = std::make_shared<SharedCommands>();
   Future<std::vector<Reply>> replies;
@@ -92,11 +106,18 @@ Future<std::vector<Reply>> Broadcaster::Add(const CommandSpec& spec, Arguments a
   next_->promises.push_back(PromiseOf(replies));
   next_->replies.emplace_back();
   if (may_share) {
+    last_messages_ = next_;
     Turn::Defer(Turn::Step::kWork, this, [self = shared_from_this()] { self->Send(); });
   } else {
     Send();
   }
   return replies;
+}
+
+void Broadcaster::AfterMessages(UniqueFunction<void()> done) {
+  const std::shared_ptr<SharedCommands> last = last_messages_.lock();
+  if (last == nullptr || last->awaited == 0) return done();
+  last->followers.push_back(std::move(done));
 }
 
 void Broadcaster::Send() {
@@ -177,10 +198,16 @@ void Broadcaster::StopAwaitingLateNodes() {
 }
 
 Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec& spec,
-                                     Arguments arguments) {
+                                     Arguments arguments, std::uint64_t message_number) {
   std::shared_ptr<Broadcaster> broadcaster = calls.lane().broadcaster().lock();
   if (!broadcaster) calls.lane().broadcaster() = broadcaster = std::make_shared<Broadcaster>(calls);
-  return broadcaster->Add(spec, arguments);
+  return broadcaster->Add(spec, arguments, message_number);
+}
+
+void AfterBroadcastMessages(IoLane& lane, UniqueFunction<void()> done) {
+  const std::shared_ptr<Broadcaster> broadcaster = lane.broadcaster().lock();
+  if (broadcaster == nullptr) return done();
+  broadcaster->AfterMessages(std::move(done));
 }
 
 }  // namespace seshat

@@ -11,6 +11,7 @@
 #include "routing/proposal_gate.h"
 #include "routing/read_stage.h"
 #include "routing/space_check.h"
+#include "routing/stage_messages.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/cluster/cluster_records.h"
@@ -62,6 +63,16 @@ ForwardReply AnswerToReads(const std::vector<Stage::Answer>& answers, RespVersio
   return Refusal(
       Reply::Error("ERR replies from another node may have 64 MiB together; ask a node "
                    "that has the shard (CLUSTER SHARDS)"));
+}
+
+Reply RunBroadcast(Routing& routing, const CommandSpec& spec, const DataCommand& command) {
+  const CommandOrigin& origin = command.origin;
+  if (origin.session != 0)
+    routing.message_copies.ForgetBelow(origin.session, origin.answered_below);
+  if (origin.number == 0 || !IsPublish(spec))
+    return spec.node.on_each_node(routing, command.arguments);
+  return Reply::Integer(static_cast<std::int64_t>(routing.message_copies.Publish(
+      MessageOf(spec, command.arguments, {origin.session, origin.number}))));
 }
 
 }  // namespace
@@ -131,7 +142,7 @@ ForwardReply ForwardReceiver::AnswerBroadcast(const ForwardRequest& request) {
     const CommandSpec* const spec = Resolve(bytes, command);
     const bool is_for_each_node = spec != nullptr && spec->node.on_each_node != nullptr;
     answer.replies.push_back(Encoded(is_for_each_node
-                                         ? spec->node.on_each_node(routing_, command.arguments)
+                                         ? RunBroadcast(routing_, *spec, command)
                                          : NotApplied("the command was sent to all nodes"),
                                      request.version));
   }

@@ -85,17 +85,21 @@ void IoLane::OnRetries() {
 }
 
 CommandOrigin IoLane::NextOrigin() {
-  released_.push_back(false);
   return {.session = session_,
-          .number = first_number_ + released_.size() - 1,
-          .answered_below = first_number_};
+          .number = command_numbers_.Next(),
+          .answered_below = command_numbers_.released_below()};
 }
 
-void IoLane::Release(std::uint64_t number) {
-  released_[number - first_number_] = true;
+std::uint64_t NumberWindow::Next() {
+  released_.push_back(false);
+  return first_ + released_.size() - 1;
+}
+
+void NumberWindow::Release(std::uint64_t number) {
+  released_[number - first_] = true;
   while (!released_.empty() && released_.front()) {
     released_.pop_front();
-    ++first_number_;
+    ++first_;
   }
 }
 

@@ -30,6 +30,18 @@ class Broadcaster;
 // arrival. Only the first of each line watches the keys.
 using WaitLines = std::map<std::string, std::list<Stage*>>;
 
+// Hands out ascending numbers from 1, which are released in any order. Threads: owned by its lane.
+class NumberWindow {
+ public:
+  std::uint64_t Next();
+  void Release(std::uint64_t number);
+  std::uint64_t released_below() const { return first_; }
+
+ private:
+  std::uint64_t first_ = 1;
+  std::deque<bool> released_;  // from `first_` on
+};
+
 // Threads: owned by its executor, except Push (thread-safe).
 class IoLane : public std::enable_shared_from_this<IoLane> {
  public:
@@ -70,7 +82,9 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   // For a command that may have to be sent again. `Release` it when its reply is here, or nobody
   // waits for it any more.
   CommandOrigin NextOrigin();
-  void Release(std::uint64_t number);
+  void Release(std::uint64_t number) { command_numbers_.Release(number); }
+  // Of the messages that go through the log. Each is released when it has been broadcast.
+  NumberWindow& message_numbers() { return message_numbers_; }
 
   // Lets go of every request. Pre: the executor has stopped.
   void Clear();
@@ -90,8 +104,8 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   const std::uint64_t session_;
 
   // Owned by the executor.
-  std::deque<bool> released_;       // by number, from first_number_ on
-  std::uint64_t first_number_ = 1;  // all lower numbers are released
+  NumberWindow command_numbers_;
+  NumberWindow message_numbers_;
   std::vector<std::shared_ptr<LeaderClient>> watched_;
   std::vector<std::shared_ptr<LeaderClient>> parked_;
   WaitLines wait_lines_;

@@ -11,6 +11,7 @@
 
 #include "clients/environment.h"
 #include "clients/local_clients.h"
+#include "clients/message_copies.h"
 #include "routing/leader_directory.h"
 #include "routing/open_transactions.h"
 #include "routing/peer_messages.h"
@@ -93,6 +94,7 @@ struct Routing : std::enable_shared_from_this<Routing> {
   Router router{*env.ports.cluster, env.options.node};
   LeaderDirectory leaders{*this};
   SubscriberDirectory subscribers{*this};
+  MessageCopies message_copies{clients.subscriptions};
   RemoteScripts remote_scripts{*this};
   OpenTransactions transactions{env.options.node, env.options.first_session};
   std::atomic<std::size_t> parked_commands{0};

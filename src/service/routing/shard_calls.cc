@@ -30,7 +30,7 @@ std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
     stage = std::move(reads);
   } else {
     auto writes = std::make_shared<WriteStage>(std::move(setup), newest, *route, command.kind);
-    writes->Add(spec, command.encoded, command.runs_scripts, command.retry);
+    writes->Add(spec, command);
     stage = std::move(writes);
   }
   stage->Launch([done = std::move(done)](std::vector<Stage::Answer> answers) mutable {

@@ -34,6 +34,14 @@ class StageOwner {
   virtual void OnStageWaits() {}
 };
 
+// How a command travels with the writes of its pipeline. None is set below kFeatureLevelResilient.
+struct PipelineRole {
+  bool only_reads = false;
+  bool is_bounded = false;    // as in CommandOrigin
+  bool never_blocks = false;  // it has no BLOCK option, so kBlocking and kAlone do not apply
+  bool publishes = false;     // PUBLISH, or a transaction with one (StageMessages)
+};
+
 // A command that has yet to be routed.
 struct UnsentCommand {
   std::string encoded = {};  // a DataCommand without an origin
@@ -42,6 +50,7 @@ struct UnsentCommand {
   CommandNumber retry = {};     // the client's own session and number (CLIENT IDEMPOTENCY), or none
   bool may_be_applied = false;  // by an earlier attempt with `retry`
   bool reads_own_slots = false;  // of all keys, only those of this node's master (MasterMap)
+  PipelineRole role = {};
 };
 
 // Of a blocking command that began at `start`. A timeout of 0 gives kNever.
@@ -93,6 +102,7 @@ class Stage : public std::enable_shared_from_this<Stage> {
 
   // Before Launch: a command that is answered already keeps its place among the others.
   void AddSettled(const CommandSpec* spec, Reply reply);
+  void AddSettled(Answer answer) { answers_.push_back(std::move(answer)); }
   // Charges its commands to its client for as long as it lives, also if the client goes first.
   void Charge(MemoryUse use, std::size_t bytes) {
     charge_.emplace(&setup_.client->memory, use).Set(bytes);

@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "routing/broadcast.h"
 #include "routing/proposal_gate.h"
 #include "routing/request_traces.h"
 #include "routing/shard_calls.h"
@@ -36,8 +37,11 @@ bool IsFullQueue(const Error& error) {
 
 }  // namespace
 
-void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scripts,
-                     const CommandNumber& retry) {
+void WriteStage::Add(const CommandSpec& spec, UnsentCommand unsent) {
+  const CommandNumber& retry = unsent.retry;
+  const bool runs_scripts = unsent.runs_scripts;
+  std::string command = std::move(unsent.encoded);
+  if (unsent.role.publishes) command = messages_.Add(setup(), answers_.size(), std::move(command));
   // A client has one command on its way: with the next one it says that it has the reply.
   CommandOrigin origin = retry.session == 0 ? lane().NextOrigin()
                                             : CommandOrigin{.session = retry.session,
@@ -56,9 +60,10 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
   if (user != nullptr && !user->MayDoEverything()) origin.user = user->identity;
-  if (Has(spec.flags, CommandFlag::kBlocking) && retry.session == 0)
+  if (Has(spec.flags, CommandFlag::kBlocking) && !unsent.role.never_blocks && retry.session == 0)
     origin.node = env().options.node.value();
   origin.follows = !open_.empty();
+  origin.is_bounded = unsent.role.is_bounded;
   ++unanswered_;
   const std::size_t origin_at = command.size();
   AppendOrigin(command, origin);
@@ -68,17 +73,20 @@ void WriteStage::Add(const CommandSpec& spec, std::string command, bool runs_scr
                    std::move(command),
                    origin_at,
                    runs_scripts,
-                   cancels_wait || origin.node != 0});
+                   cancels_wait || origin.node != 0,
+                   unsent.role});
 }
 
-bool WriteStage::MayShareCoordinator(const CommandSpec& spec) {
+bool WriteStage::MayShareCoordinator(const CommandSpec& spec, const PipelineRole& role) {
+  if (role.never_blocks || role.publishes) return true;
   const bool has_keys = spec.keys.first != 0 || spec.keys.count_at != 0 || spec.node.runs_queue;
   return has_keys && !Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone);
 }
 
 bool WriteStage::SendToCoordinator(bool with_scripts) {
   const auto may_go = [&](const Open& open) {
-    return MayShareCoordinator(*answers_[open.index].spec) && (with_scripts || !open.runs_scripts);
+    return MayShareCoordinator(*answers_[open.index].spec, open.role) &&
+           (with_scripts || !open.runs_scripts);
   };
   if (!std::ranges::all_of(open_, may_go)) return false;
   kind_ = ForwardKind::kCoordinated;
@@ -92,7 +100,9 @@ void WriteStage::Start() {
   if (awaits_delivery_) AppendOrigin(open_.back().command, {.awaits_delivery = true});
   if (setup().noloop_client != 0)
     clients().tracking.NoteWrites(setup().noloop_client, first(), last());
-  BeginRequest(Share<LeaderClient>(this));
+  if (messages_.empty()) return BeginRequest(Share<LeaderClient>(this));
+  // EXEC does not wait for its broadcast, which the messages in the log must not overtake.
+  AfterBroadcastMessages(lane(), [this, self = Share<LeaderClient>(this)] { BeginRequest(self); });
 }
 
 bool WriteStage::ServeHere() {
@@ -106,7 +116,7 @@ bool WriteStage::ServeHere() {
   if (const auto refusal = kind_ == ForwardKind::kWrites ? SpaceRefusal(env()) : std::nullopt) {
     RefuseGrowth(RefusedBy(env().options.node, *refusal));
     if (open_.empty()) {
-      Finish();
+      Conclude();
       return true;
     }
   }
@@ -165,7 +175,7 @@ bool WriteStage::MaySkipLog() const {
 }
 
 void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
-  if (finished()) return;
+  if (has_ended()) return;
   is_in_flight_ = false;
   std::size_t last_in_log = 0;  // commands up to here have, or may have, taken their place in it
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
@@ -192,7 +202,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
     }
   }
   open_ = std::move(still_open);
-  if (open_.empty()) return is_coordinated() ? FinishCoordinated() : Finish();
+  if (open_.empty()) return is_coordinated() ? FinishCoordinated() : Conclude();
   if (IsFullQueue(refusal->error)) return WaitForRoom(refusal->error);
   FollowHint(env().options.node, refusal->leader);
 }
@@ -256,13 +266,13 @@ void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
 void WriteStage::FinishForwarded(LogIndex last_change) {
   const bool changes_users =
       answers_.back().spec != nullptr && answers_.back().spec->node.changes_users;
-  if (!changes_users && !routing().events->wants_keys()) return Finish();
+  if (!changes_users && !routing().events->wants_keys()) return Conclude();
   if (!changes_users) replies_due_at_ = env().Now() + kWaitForChangesMax;
   routing().events->AwaitChanges(group(), last_change, FinishLater());
 }
 
 void WriteStage::FinishCoordinated() {
-  if (!awaits_delivery_) return Finish();
+  if (!awaits_delivery_) return Conclude();
   replies_due_at_ = env().Now() + kWaitForChangesMax;
   const ShardCalls calls(setup());
   std::vector<Future<CallStatus>> replicas;
@@ -276,15 +286,21 @@ void WriteStage::FinishCoordinated() {
 
 UniqueFunction<void()> WriteStage::FinishLater() {
   const auto finish = [weak = weak_from_this(), this] {
-    if (const auto alive = weak.lock(); alive && !finished()) Finish();
+    if (const auto alive = weak.lock(); alive && !has_ended()) Conclude();
   };
   return [weak = lane().weak_from_this(), finish] {
     if (const auto alive = weak.lock()) alive->Push(finish);
   };
 }
 
-void WriteStage::OnFinished() {
+void WriteStage::Conclude() {
+  const std::shared_ptr<WriteStage> self = Share(this);  // the lane may have the last one
   EndRequest();
+  if (messages_.empty()) return Finish();
+  messages_.Publish(setup(), answers_, abandoned()).Then([self](const Reply&) { self->Finish(); });
+}
+
+void WriteStage::OnFinished() {
   if (!is_coordinated()) return;
   const auto has_run = [](const Stage::Answer& answer) { return answer.ErrorText().empty(); };
   env().Count("cross_shard_transactions_total",
@@ -330,6 +346,12 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
     answer.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated");
     answer.encoded.clear();
   }
+  // Running the read again could show it a later write of its pipeline.
+  if (Stage::Answer& answer = answers_[open.index];
+      open.role.only_reads && CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown) {
+    answer.reply = Reply::Error("TRYAGAIN " + ReasonOf(answer.Decoded()));
+    answer.encoded.clear();
+  }
   if (const auto refusal = refusals_.find(open.index); refusal != refusals_.end()) {
     answers_[open.index].reply = std::move(refusal->second);
     answers_[open.index].encoded.clear();
@@ -339,7 +361,8 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
         UnsentCommand{.encoded = open.command.substr(0, open.origin_at),
                       .runs_scripts = open.runs_scripts,
                       .retry = is_of_lane ? CommandNumber() : open.number,
-                      .may_be_applied = !is_of_lane && may_be_applied_});
+                      .may_be_applied = !is_of_lane && may_be_applied_,
+                      .role = open.role});
     if (is_of_lane) turned_away_.push_back(open.number.number);
   } else {
     if (is_of_lane && !keeps_number) lane().Release(open.number.number);
@@ -354,7 +377,7 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
 
 void WriteStage::End(const Reply& reply) {
   for (const Open& open : open_) Fail(open, reply);
-  Finish();
+  Conclude();
 }
 
 Reply WriteStage::Refusal(const Error& why) const {
@@ -368,7 +391,7 @@ void WriteStage::WaitForRoom(const Error& why) {
   for (const Open& open : open_) {
     Answer(open, answers_[open.index].spec->node.runs_queue ? ExecAborted(busy) : busy);
   }
-  Finish();
+  Conclude();
 }
 
 void WriteStage::OnUnclaimed() {

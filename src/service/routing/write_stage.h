@@ -16,6 +16,7 @@
 
 #include "routing/leader_client.h"
 #include "routing/stage.h"
+#include "routing/stage_messages.h"
 #include "seshat/replica/command_waiter.h"
 
 namespace seshat {
@@ -29,13 +30,11 @@ class WriteStage final : public Stage, private LeaderClient {
         LeaderClient(routing(), lane(), std::move(table), to),
         kind_(kind) {}
 
-  // Before Launch. `command` is a DataCommand. A read may stand behind a write: it runs at its
-  // place in the log.
-  // `retry`: the client's own session and number (CLIENT IDEMPOTENCY), or none. Such a command is
+  // Before Launch. A read or a PUBLISH may stand behind a write: it runs at its place in the log.
+  // A command with `retry`, the client's own session and number (CLIENT IDEMPOTENCY), is
   // alone in its stage, because no other can follow its number. With the lane's session: the number
   // of a blocking command whose outcome is unknown (CancelWait).
-  void Add(const CommandSpec& spec, std::string command, bool runs_scripts = false,
-           const CommandNumber& retry = {});
+  void Add(const CommandSpec& spec, UnsentCommand unsent);
   // So many commands may be added.
   void Reserve(std::size_t commands) {
     constexpr std::size_t kReservedMax = 32;
@@ -51,7 +50,8 @@ class WriteStage final : public Stage, private LeaderClient {
   }
 
   // Whether a command may share a stage with commands of other shards.
-  static bool MayShareCoordinator(const CommandSpec& spec);
+  static bool MayShareCoordinator(const CommandSpec& spec, const PipelineRole& role = {});
+  bool has_messages() const { return !messages_.empty(); }
   bool is_coordinated() const { return kind_ == ForwardKind::kCoordinated; }
   // Before Launch: all its commands go to the coordinator. False: one of them may not.
   bool SendToCoordinator(bool with_scripts);
@@ -72,6 +72,7 @@ class WriteStage final : public Stage, private LeaderClient {
     std::size_t origin_at = 0;  // in `command`
     bool runs_scripts = false;
     bool may_wait = false;  // its number may belong to a client in one of the shard's queues
+    PipelineRole role;
   };
 
   void Start() override;
@@ -99,6 +100,8 @@ class WriteStage final : public Stage, private LeaderClient {
   void FinishForwarded(LogIndex last_change);
   // The same by the coordinator.
   void FinishCoordinated();
+  // Every command has its reply from the shard. Publishes the messages, and finishes.
+  void Conclude();
   // A callback for any thread, which finishes the stage unless something else has.
   UniqueFunction<void()> FinishLater();
   void Answer(const Open& open, Reply reply);
@@ -116,6 +119,7 @@ class WriteStage final : public Stage, private LeaderClient {
 
   ForwardKind kind_;
   std::vector<Open> open_;
+  StageMessages messages_;
   std::map<std::size_t, Reply> refusals_;  // by Open::index, of commands that a no-op has replaced
   std::size_t unanswered_ = 0;
   std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet

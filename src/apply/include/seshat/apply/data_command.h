@@ -59,6 +59,7 @@ struct CommandOrigin {
   bool is_monitored = false;      // with runs_scripts: a client of its node has sent MONITOR
   bool is_out_of_memory = false;  // with runs_scripts: its node is over maxmemory
   bool lists_reads = false;       // with runs_scripts: its node wants FinishedRun::read_keys
+  bool is_bounded = false;        // a read that may get TurnedAway::kOverBound
   // For the coordinator of commands across shards.
   bool has_waited = false;       // a blocking command: one of its keys has changed
   bool awaits_delivery = false;  // it is answered when all shards have its writes

@@ -137,6 +137,7 @@ class ScriptRound {
   // What `run` gives, unless the run is interrupted. `scope` gives what it needs.
   template <typename Scope, typename Function>
   Result<Reply> RunWithin(const Scope& scope, const Function& run);
+  Result<Reply> RunBoundedRead(const CommandSpec& spec, const DataCommand& command);
   void BeginRun();
   void ListReads(const CommandSpec& spec, Arguments arguments);
   const Reply& Refuse(OverBudget& over);

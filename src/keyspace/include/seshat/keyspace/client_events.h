@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/base/time.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -19,11 +20,15 @@ struct ServedClient {
   Reply reply = {};
 };
 
-// What a script published.
+// What a script or a pipeline published.
 struct PublishedMessage {
   bool is_for_shard = false;
   std::string channel = {};
   std::string text = {};
+  // Set for the message of a pipeline, which is also broadcast.
+  std::uint64_t session = 0;
+  std::uint64_t number = 0;
+  UnixMillis logged_at = {};
 };
 
 enum class KeyFate { kCreated, kWritten, kGivenLifetime, kMadeLasting, kRemoved, kExpired };

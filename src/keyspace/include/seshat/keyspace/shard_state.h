@@ -70,6 +70,7 @@ enum class TurnedAway {
   kLockedAlone,  // only by locks that are alone
   kBehind,       // the command before it was turned away
   kNotYet,       // a read has waited for a while for a lock or a change
+  kOverBound,    // a bounded read has to run outside the log
 };
 
 // An error reply that no command and no script can give.

@@ -1,0 +1,30 @@
+"""Pipelines that mix reads and messages with writes, through every node."""
+import pytest
+
+from cluster import Cluster
+
+
+@pytest.mark.parametrize("shards", [1, 3])
+def test_a_mixed_pipeline_takes_few_entries_and_keeps_its_order(tmp_path, shards):
+    with Cluster(tmp_path, shards=shards) as cluster:
+        subscribers = [node.client().pubsub() for node in cluster.nodes]
+        for subscriber in subscribers:
+            subscriber.subscribe("news")
+            assert subscriber.get_message(timeout=10)["type"] == "subscribe"
+
+        for node in cluster.nodes:
+            node.client().flushall()
+            pipeline, replies, messages = node.client().pipeline(transaction=False), [], []
+            for i in range(100):
+                key, value = "abc"[i % 3], b"%d" % i * (3000 if i == 90 else 1)
+                pipeline.rpush(key, value).lrange(key, -1, -1).publish("news", i)
+                pipeline.eval("redis.call('publish', 'news', 'script')", 1, "b")
+                replies += [i // 3 + 1, [value], 3, None]
+                messages += [b"%d" % i, b"script"]
+            before = cluster.leader().group()["commit"]
+
+            assert pipeline.execute() == replies
+
+            assert cluster.leader().group()["commit"] - before < 40
+            for subscriber in subscribers:
+                assert [subscriber.get_message(timeout=10)["data"] for _ in messages] == messages
