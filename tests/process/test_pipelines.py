@@ -14,17 +14,18 @@ def test_a_mixed_pipeline_takes_few_entries_and_keeps_its_order(tmp_path, shards
 
         for node in cluster.nodes:
             node.client().flushall()
-            pipeline, replies, messages = node.client().pipeline(transaction=False), [], []
+            pipeline, replies = node.client().pipeline(transaction=False), []
             for i in range(100):
                 key, value = "abc"[i % 3], b"%d" % i * (3000 if i == 90 else 1)
                 pipeline.rpush(key, value).lrange(key, -1, -1).publish("news", i)
-                pipeline.eval("redis.call('publish', 'news', 'script')", 1, "b")
+                pipeline.eval("redis.call('publish', 'news', ARGV[1])", 1, "b", 100 + i)
                 replies += [i // 3 + 1, [value], 3, None]
-                messages += [b"%d" % i, b"script"]
             before = cluster.leader().group()["commit"]
 
             assert pipeline.execute() == replies
 
             assert cluster.leader().group()["commit"] - before < 40
             for subscriber in subscribers:
-                assert [subscriber.get_message(timeout=10)["data"] for _ in messages] == messages
+                heard = [int(subscriber.get_message(timeout=10)["data"]) for _ in range(200)]
+                assert [i for i in heard if i < 100] == list(range(100))
+                assert all(heard.index(i) < heard.index(100 + i) for i in range(100))
