@@ -27,7 +27,7 @@ seshat_layer(storage
     db/cold_read_test.cc db/compaction_delay_test.cc db/deleted_rows_test.cc
     db/ingestion_gate_test.cc db/write_out_test.cc db/write_throttle_test.cc
     stores/log_compaction_test.cc stores/snapshot_crash_test.cc stores/snapshot_test.cc
-    stores/state_installation_test.cc
+    stores/read_ahead_test.cc stores/state_installation_test.cc
     offline/directory_reader_test.cc offline/new_beginning_test.cc
     bit_flip_test.cc disk_failure_test.cc failing_operation_test.cc faulty_disk_test.cc
     formats_test.cc power_failure_test.cc storage_engine_test.cc
