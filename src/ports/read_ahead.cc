@@ -37,7 +37,7 @@ bool LoadInParallel(const StateStore& store, std::size_t count,
   }
   std::vector<std::size_t> missing;
   for (std::size_t i = 0; i < count; ++i) {
-    if (!try_load(i, ReadTier::kMemory)) missing.push_back(i);
+    if (!try_load(i, ReadTier::kSmallRowsInMemory)) missing.push_back(i);
   }
   reader->RunAll(missing.size(),
                  [&](std::size_t i) { try_load(missing[i], ReadTier::kSmallRows); });

@@ -5,7 +5,6 @@
 
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
@@ -25,7 +24,7 @@ constexpr std::size_t kCachedScanBytesMax = std::size_t{64} << 10;
 Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kDisable);  // else it counts each key compared
   rocksdb::ReadOptions options;
-  if (tier == ReadTier::kMemory) {
+  if (!MayWaitForDisk(tier)) {
     options.read_tier = rocksdb::kBlockCacheTier;
     // RocksDB 7.8 ignores the tier for index partitions (facebook/rocksdb#12757). It checks the
     // deadline only before it reads a file, so one in the past stops just those reads.
@@ -34,7 +33,7 @@ Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   options.snapshot = snapshot_;
   Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
   rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
-  MeteredLookup reads(tier == ReadTier::kSmallRows ? kSmallRowBytesMax : SIZE_MAX);
+  MeteredLookup reads(RowBytesMaxOf(tier));
   const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
   if (reads.is_too_large || value.size() > reads.block_bytes_max) {
     return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
@@ -42,7 +41,7 @@ Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   found.has_waited = reads.has_waited;
   // RocksDB before 9.1 answers OK with an empty value if the table file is not open. A row that
   // really is empty looks the same, so both are left to a read that may block.
-  if (tier == ReadTier::kMemory &&
+  if (!MayWaitForDisk(tier) &&
       (status.IsIncomplete() || status.IsTimedOut() || (status.ok() && value.empty()))) {
     return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
   }

@@ -42,7 +42,7 @@ Result<Lookup> LookupOf(const TableRow& row) {
 }
 
 Result<Lookup> LookupOfLong(const TableRow& row, ReadTier tier) {
-  if (tier == ReadTier::kSmallRows && row.value().value_or("").size() > kSmallRowBytesMax) {
+  if (row.value().value_or("").size() > RowBytesMaxOf(tier)) {
     return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
   }
   return LookupOf(row);

@@ -160,6 +160,7 @@ TEST_F(ReadAheadTest, LargeRowsAreLeftToTheCommandWhetherOrNotTheyCompress) {
     EXPECT_EQ(Read("large", ReadTier::kSmallRows).outcome, Lookup::Outcome::kWouldBlock);
     EXPECT_EQ(Read("large", ReadTier::kMemory).outcome, Lookup::Outcome::kWouldBlock);
     EXPECT_TRUE(Get("large") == value);
+    EXPECT_EQ(Read("large", ReadTier::kSmallRowsInMemory).outcome, Lookup::Outcome::kWouldBlock);
     EXPECT_EQ(Read("large", ReadTier::kSmallRows).outcome, Lookup::Outcome::kWouldBlock);
   }
 }

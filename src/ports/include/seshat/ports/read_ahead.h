@@ -16,9 +16,8 @@
 
 namespace seshat {
 
-// Threads that wait for the disk together. Their work reads with ReadTier::kSmallRows, and does not
-// throw.
-// Threads: thread-safe.
+// Threads that wait for the disk together. Their work reads only small rows (ReadTier), and does
+// not throw. Threads: thread-safe.
 class ParallelReader {
  public:
   virtual ~ParallelReader() = default;
@@ -30,9 +29,9 @@ class ParallelReader {
   virtual void Post(UniqueFunction<void()> task) = 0;
 };
 
-// Calls `load` with each number below `count` and ReadTier::kMemory. The calls that return false
-// are repeated in parallel with ReadTier::kSmallRows. Returns whether any needed the disk. May
-// block.
+// Calls `load` with each number below `count` and ReadTier::kSmallRowsInMemory. The calls that
+// return false are repeated in parallel with ReadTier::kSmallRows. Returns whether any needed the
+// disk. May block.
 bool LoadInParallel(const StateStore& store, std::size_t count,
                     const std::function<bool(std::size_t, ReadTier)>& load);
 

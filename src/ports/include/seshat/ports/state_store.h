@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <iterator>
 #include <memory>
@@ -24,10 +25,19 @@ class ParallelReader;  // read_ahead.h
 inline constexpr std::size_t kSmallRowBytesMax = 128 << 10;
 
 enum class ReadTier {
-  kMemory,     // never blocks on the disk; may answer kWouldBlock
-  kSmallRows,  // may block, but answers kWouldBlock rather than read more than kSmallRowBytesMax
-  kAnywhere,   // may block
+  kMemory,    // never blocks on the disk; may answer kWouldBlock
+  kAnywhere,  // may block
+  // The same two for reading ahead. They answer kWouldBlock for a row over kSmallRowBytesMax.
+  kSmallRowsInMemory,
+  kSmallRows,
 };
+
+constexpr bool MayWaitForDisk(ReadTier tier) {
+  return tier == ReadTier::kAnywhere || tier == ReadTier::kSmallRows;
+}
+constexpr std::size_t RowBytesMaxOf(ReadTier tier) {
+  return tier == ReadTier::kMemory || tier == ReadTier::kAnywhere ? SIZE_MAX : kSmallRowBytesMax;
+}
 
 struct Lookup {
   enum class Outcome { kFound, kNotFound, kWouldBlock };
