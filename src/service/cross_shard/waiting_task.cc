@@ -11,6 +11,12 @@ namespace {
 constexpr std::size_t kScriptStackBytes = 8 << 20;  // as a thread has
 constexpr std::size_t kCommandStackBytes = 512 << 10;
 
+// Fibers end in any order, so none may leave its hooks on the thread, or reach those of another.
+void ResumeWithOwnHooks(Fiber& fiber) {
+  const DiskWaitHook restores_thread_hooks;
+  fiber.Resume();
+}
+
 }  // namespace
 
 Future<CallStatus> WaitingTask::Run(const ShardCalls& calls, const Options& options, Body body) {
@@ -31,19 +37,21 @@ WaitingTask::WaitingTask(ShardCalls calls, const Options& options, Body body,
 
 WaitingTask::~WaitingTask() {
   is_cancelled_ = true;
-  if (fiber_ != nullptr && fiber_->is_suspended()) fiber_->Resume();
+  if (fiber_ != nullptr && fiber_->is_suspended()) ResumeWithOwnHooks(*fiber_);
 }
 
 void WaitingTask::Begin() {
   if (!options_.may_wait) return done_(body_(*this));
-  fiber_ = Fiber::Create(options_.runs_scripts ? kScriptStackBytes : kCommandStackBytes,
-                         [this] { result_ = body_(*this); });
+  fiber_ = Fiber::Create(options_.runs_scripts ? kScriptStackBytes : kCommandStackBytes, [this] {
+    const DiskWaitHook outermost;
+    result_ = body_(*this);
+  });
   if (fiber_ != nullptr) return Continue();
   done_(CallUnavailable(Error(ErrorCode::kResourceExhausted, "no memory for a stack")));
 }
 
 void WaitingTask::Continue() {
-  fiber_->Resume();
+  ResumeWithOwnHooks(*fiber_);
   if (!fiber_->is_suspended()) return done_(std::move(result_));
   if (options_.runs_scripts) calls_.env().scripts.Hold();
   calls_.lane().Push([self = shared_from_this()] {
@@ -58,7 +66,7 @@ void WaitingTask::Continue() {
 void WaitingTask::Suspend(UniqueFunction<void(Resume)> call) {
   SESHAT_CHECK(options_.may_wait);
   call_ = std::move(call);
-  const DiskWaitHook mask;  // other tasks of this thread must not call the body's hooks
+  const DiskWaitHook restores_body_hooks;
   if (!is_cancelled_) fiber_->Suspend();
 }
 
