@@ -64,6 +64,10 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
     std::shared_ptr<SharedCommands> waiter = {};  // null: the answer is not awaited
   };
   struct NodeBacklog {
+    bool IsFull() const {
+      return requests.size() >= kUnansweredRequestsMax || bytes >= kUnansweredBytesMax;
+    }
+
     std::list<Unanswered> requests;  // oldest first
     std::size_t bytes = 0;
   };
@@ -72,7 +76,8 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
   void SendTo(NodeId node, const std::string& request,
               const std::shared_ptr<SharedCommands>& batch);
   void OnAnswer(NodeId node, std::list<Unanswered>::iterator request, const ForwardReply& answer);
-  bool LagsWithoutSubscribers(NodeId node, Duration lag);
+  // Whether `node` is `lag` behind, and has no subscribers or cannot be expected to count them.
+  bool MayLeaveBehind(NodeId node, Duration lag);
   // One timer serves all requests.
   void ArmTimer();
   void StopAwaitingLateNodes();
@@ -138,10 +143,8 @@ void Broadcaster::Send() {
 void Broadcaster::SendTo(NodeId node, const std::string& request,
                          const std::shared_ptr<SharedCommands>& batch) {
   NodeBacklog& backlog = backlogs_[node];
-  const bool is_awaited = !batch->is_pubsub || !LagsWithoutSubscribers(node, kNodeLateAfter);
-  const bool is_full =
-      backlog.requests.size() >= kUnansweredRequestsMax || backlog.bytes >= kUnansweredBytesMax;
-  if (!is_awaited && is_full && LagsWithoutSubscribers(node, kNodeStalledAfter)) return;
+  const bool is_awaited = !batch->is_pubsub || !MayLeaveBehind(node, kNodeLateAfter);
+  if (!is_awaited && backlog.IsFull() && MayLeaveBehind(node, kNodeStalledAfter)) return;
   const auto sent = backlog.requests.insert(
       backlog.requests.end(), Unanswered{.sent_at = calls_.Now(), .bytes = request.size()});
   backlog.bytes += sent->bytes;
@@ -163,6 +166,7 @@ void Broadcaster::OnAnswer(NodeId node, std::list<Unanswered>::iterator request,
   NodeBacklog& backlog = backlogs_[node];
   backlog.bytes -= request->bytes;
   backlog.requests.erase(request);
+  if (!batch && !answer.replies.empty()) calls_.routing().subscribers.OnHeardFrom(node);
   if (!batch) return;
   if (answer.replies.size() == batch->replies.size()) {
     for (std::size_t i = 0; i < answer.replies.size(); ++i) {
@@ -172,10 +176,13 @@ void Broadcaster::OnAnswer(NodeId node, std::list<Unanswered>::iterator request,
   batch->CountDown();
 }
 
-bool Broadcaster::LagsWithoutSubscribers(NodeId node, Duration lag) {
-  const std::list<Unanswered>& requests = backlogs_[node].requests;
-  return !requests.empty() && calls_.Now() - requests.front().sent_at >= lag &&
-         !calls_.routing().subscribers.MayHaveSubscribers(node);
+bool Broadcaster::MayLeaveBehind(NodeId node, Duration lag) {
+  const NodeBacklog& backlog = backlogs_[node];
+  if (backlog.requests.empty() || calls_.Now() - backlog.requests.front().sent_at < lag)
+    return false;
+  const SubscriberDirectory& directory = calls_.routing().subscribers;
+  return !directory.MayHaveSubscribers(node) ||
+         (directory.IsUnresponsive(node) && !backlog.IsFull());
 }
 
 void Broadcaster::ArmTimer() {
@@ -188,7 +195,7 @@ void Broadcaster::StopAwaitingLateNodes() {
   is_timer_armed_ = false;
   std::vector<std::shared_ptr<SharedCommands>> released;
   for (auto& [node, backlog] : backlogs_) {
-    const bool is_late = LagsWithoutSubscribers(node, kNodeLateAfter);
+    const bool is_late = MayLeaveBehind(node, kNodeLateAfter);
     for (Unanswered& request : backlog.requests) {
       if (!request.waiter || !request.waiter->is_pubsub) continue;
       is_late ? released.push_back(std::exchange(request.waiter, nullptr)) : ArmTimer();

@@ -171,6 +171,18 @@ TEST_F(SlowNodesTest, OneWithSubscribersIsAwaitedDespiteAnOvertakenNotice) {
   EXPECT_EQ(first_.Received(), ":1\r\n");
 }
 
+TEST_F(SlowNodesTest, OneWithSubscribersIsNotAwaitedFromATimeoutUntilItIsHeard) {
+  Tell({NodeId(2), 7, 9, true});
+  second_.Run({"SUBSCRIBE", "b"});
+  node_.loop.Advance(std::chrono::seconds(1));
+  node_.transport.TakeCall().done(MakeError(ErrorCode::kOutcomeUnknown, "timeout"));
+
+  EXPECT_EQ(PublishAndWait(), ":0\r\n");
+
+  Tell({NodeId(2), 7, 10, true});
+  EXPECT_EQ(PublishAndWait(), "");
+}
+
 TEST_F(SlowNodesTest, TheFirstNoticeAfterARestartCounts) {
   Tell({NodeId(2), 8, 1, true});
 

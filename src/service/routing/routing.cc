@@ -1,6 +1,5 @@
 #include "routing/routing.h"
 
-#include <chrono>
 #include <utility>
 #include <vector>
 
@@ -9,8 +8,6 @@
 
 namespace seshat {
 namespace {
-
-constexpr Duration kQuestionTimeout = std::chrono::seconds(1);
 
 ForwardReply::Status StatusOf(ErrorCode failure) {
   using enum ErrorCode;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -58,6 +59,8 @@ class CommandCoordinator {
 // Threads: thread-safe. Callbacks run inside the call or on any thread.
 // Lifetime: requests in flight share it, so it may outlive the Service.
 struct Routing : std::enable_shared_from_this<Routing> {
+  static constexpr Duration kQuestionTimeout = std::chrono::seconds(1);
+
   Routing(std::shared_ptr<Environment> environment, std::shared_ptr<LocalClients> local_clients)
       : env(*environment),
         clients(*local_clients),

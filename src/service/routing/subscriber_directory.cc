@@ -1,5 +1,6 @@
 #include "routing/subscriber_directory.h"
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <optional>
@@ -22,8 +23,20 @@ bool SubscriberDirectory::MayHaveSubscribers(NodeId node) const {
   return found == notices_.end() || found->second.has_subscribers;
 }
 
+bool SubscriberDirectory::IsUnresponsive(NodeId node) const {
+  MutexLock lock(mutex_);
+  const auto found = contacts_.find(node);
+  return found != contacts_.end() && found->second.is_unresponsive;
+}
+
+void SubscriberDirectory::OnHeardFrom(NodeId node) {
+  MutexLock lock(mutex_);
+  contacts_[node] = {.heard_at = routing_.env.Now()};
+}
+
 void SubscriberDirectory::OnNotice(const SubscriberNotice& notice) {
   if (routing_.env.Cluster()->FindMember(notice.node) == nullptr) return;
+  OnHeardFrom(notice.node);
   MutexLock lock(mutex_);
   SubscriberNotice& known = notices_[notice.node];
   if (notice.first_session != known.first_session || notice.sequence > known.sequence)
@@ -42,9 +55,7 @@ bool SubscriberDirectory::Announce(UniqueFunction<void()> told) {
     waiters_.push_back(std::move(told));
     question.subscribers = NextNotice();
   }
-  for (const NodeId node : nodes) {
-    routing_.Ask(node, question, [this](const std::optional<NodeAnswer>&) { OnTold(); });
-  }
+  for (const NodeId node : nodes) Notify(node, question, [this] { OnTold(); });
   return true;
 }
 
@@ -71,9 +82,25 @@ void SubscriberDirectory::Tick() {
     if (now - subscribed_at_ >= kSubscriberLinger) is_announced_ = false;
     question.subscribers = NextNotice();
   }
-  for (const NodeId node : Recipients()) {
-    routing_.Ask(node, question, [](const std::optional<NodeAnswer>&) {});
-  }
+  for (const NodeId node : Recipients()) Notify(node, question, [] {});
+}
+
+void SubscriberDirectory::Notify(NodeId node, const NodeQuestion& question,
+                                 UniqueFunction<void()> done) {
+  auto on_answer = [this, node, sent_at = routing_.env.Now(),
+                    done = std::move(done)](const std::optional<NodeAnswer>& answer) mutable {
+    if (answer) {
+      OnHeardFrom(node);
+    } else {
+      MutexLock lock(mutex_);
+      Contact& contact = contacts_[node];
+      // Calls that fail at once delay nobody.
+      contact.is_unresponsive =
+          routing_.env.Now() - std::max(sent_at, contact.heard_at) >= Routing::kQuestionTimeout;
+    }
+    done();
+  };
+  routing_.Ask(node, question, std::move(on_answer));
 }
 
 std::vector<NodeId> SubscriberDirectory::Recipients() const {

@@ -26,6 +26,9 @@ class SubscriberDirectory {
 
   // True unless `node` has said that it has none.
   bool MayHaveSubscribers(NodeId node) const;
+  // A notice to `node` has timed out, and nothing has come from it since that was sent.
+  bool IsUnresponsive(NodeId node) const;
+  void OnHeardFrom(NodeId node);
   void OnNotice(const SubscriberNotice& notice);
 
   // A client of this node has subscribed. False: the other nodes expect that already. True: `told`
@@ -35,6 +38,12 @@ class SubscriberDirectory {
   void Tick();
 
  private:
+  struct Contact {
+    MonotonicTime heard_at = {};
+    bool is_unresponsive = false;
+  };
+
+  void Notify(NodeId node, const NodeQuestion& question, UniqueFunction<void()> done);
   std::vector<NodeId> Recipients() const;
   SubscriberNotice NextNotice() SESHAT_REQUIRES(mutex_);
   void OnTold();
@@ -43,6 +52,7 @@ class SubscriberDirectory {
 
   mutable Mutex mutex_;
   std::map<NodeId, SubscriberNotice> notices_ SESHAT_GUARDED_BY(mutex_);
+  std::map<NodeId, Contact> contacts_ SESHAT_GUARDED_BY(mutex_);
   bool is_announced_ SESHAT_GUARDED_BY(mutex_) = false;
   std::uint64_t sequence_ SESHAT_GUARDED_BY(mutex_) = 0;
   MonotonicTime subscribed_at_ SESHAT_GUARDED_BY(mutex_) = {};  // when one was last seen
