@@ -229,11 +229,9 @@ Status InboundStream::HandleHello(const v1::Hello& hello) {
 
 Status InboundStream::CheckCertificate() const {
   if (!connection_->IsTls()) return {};
-  std::string address = hello_.internal_address();
-  if (relay() != kNoNode) {  // the certificate is the relay's
-    const std::shared_ptr<const Neighbors> neighbors = context_->neighbors();
-    address = neighbors->contains(relay()) ? neighbors->at(relay()).address : "";
-  }
+  // A relay presents its own certificate.
+  const std::string address =
+      relay() == kNoNode ? hello_.internal_address() : context_->AddressOf(relay());
   const std::string host = SplitHostPort(address).host;
   if (connection_->connection().HasServerCertificate(host)) return {};
   return MakeError(relay() == kNoNode ? ErrorCode::kPermissionDenied : ErrorCode::kUnavailable,

@@ -1,10 +1,13 @@
 // Relays around a cut link, with several transports over loopback.
 #include <gtest/gtest.h>
+#include <openssl/pem.h>
+#include <openssl/x509.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <future>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +20,24 @@
 
 namespace seshat {
 namespace {
+
+std::shared_ptr<TlsContext> NodeWithoutKeyUsage(const TestAuthority& ca) {
+  using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
+  const TlsSettings files = ca.Issue("plain", {"127.0.0.1"});
+  const auto open = [&](const char* mode) {
+    return Bio(BIO_new_file(files.cert_file.c_str(), mode), BIO_free);
+  };
+  const Bio key_text(BIO_new_mem_buf(ca.authority().key.c_str(), -1), BIO_free);
+  EVP_PKEY* const key = PEM_read_bio_PrivateKey(key_text.get(), nullptr, nullptr, nullptr);
+  X509* const certificate = PEM_read_bio_X509(open("r").get(), nullptr, nullptr, nullptr);
+  X509_EXTENSION_free(
+      X509_delete_ext(certificate, X509_get_ext_by_NID(certificate, NID_ext_key_usage, -1)));
+  EXPECT_GT(X509_sign(certificate, key, EVP_sha256()), 0);
+  PEM_write_bio_X509(open("w").get(), certificate);
+  X509_free(certificate);
+  EVP_PKEY_free(key);
+  return TlsContext::ForNode(files, "127.0.0.1", {}).value();
+}
 
 // The source's direct link to the target can be cut. All other links work.
 class StreamRelayTest : public testing::Test {
@@ -120,6 +141,19 @@ TEST_F(StreamRelayTest, LargePayloadsPassWithTls) {
 
   ASSERT_TRUE(GoesThrough(relay_.id));
   EXPECT_TRUE(Echoes(std::string(12 << 20, 'x')));
+}
+
+TEST_F(StreamRelayTest, ARelayWithoutKeyUsageIsAcceptedByATargetThatCannotDialIt) {
+  for (TestNode* node : {&source_, &target_}) node->options.tls = ca_.Node();
+  relay_.options.tls = NodeWithoutKeyUsage(ca_);
+  relay_.identity.internal_address = "127.0.0.1:1";
+  StartAll();
+  link_->Freeze();
+  target_.transport->SetPeer(relay_.id, link_->address());
+
+  DialTarget();
+
+  EXPECT_TRUE(GoesThrough(relay_.id));
 }
 
 TEST_F(StreamRelayTest, ARelayDoesNotLendItsCertificate) {

@@ -106,6 +106,7 @@ void TcpTransport::SetPeer(NodeId peer, std::string address) {
     if (!place) place = std::make_shared<PeerDialer>(state_->context, peer);
     dialer = place;
   }
+  state_->context->SetAddress(peer, address);
   dialer->SetAddress(std::move(address));
 }
 
@@ -119,6 +120,7 @@ void TcpTransport::RemovePeer(NodeId peer) {
       state_->peers.erase(place);
     }
   }
+  state_->context->SetAddress(peer, "");
   if (removed) removed->Close();
   state_->acceptor.ClosePeer(peer);
 }

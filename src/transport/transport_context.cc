@@ -88,6 +88,16 @@ std::shared_ptr<const Neighbors> TransportContext::neighbors() const {
   return neighbors_;
 }
 
+std::string TransportContext::AddressOf(NodeId peer) const {
+  MutexLock lock(mutex_);
+  return addresses_.contains(peer) ? addresses_.at(peer) : "";
+}
+
+void TransportContext::SetAddress(NodeId peer, std::string address) {
+  MutexLock lock(mutex_);
+  addresses_[peer] = std::move(address);
+}
+
 void TransportContext::SetNeighbors(std::shared_ptr<const Neighbors> neighbors) {
   MutexLock lock(mutex_);
   neighbors_ = std::move(neighbors);

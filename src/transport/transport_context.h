@@ -76,6 +76,9 @@ class TransportContext {
   // As of the last check of the links.
   std::shared_ptr<const Neighbors> neighbors() const;
   void SetNeighbors(std::shared_ptr<const Neighbors> neighbors);
+  // As given to SetPeer, whether or not there is a link. Empty: unknown.
+  std::string AddressOf(NodeId peer) const;
+  void SetAddress(NodeId peer, std::string address);
   void Report(LinkEvent::Kind kind, NodeId peer, std::string detail) const;
 
   const TransportOptions options;
@@ -97,6 +100,7 @@ class TransportContext {
   PeerIdentity identity_ SESHAT_GUARDED_BY(mutex_);
   std::shared_ptr<const Neighbors> neighbors_ SESHAT_GUARDED_BY(mutex_) =
       std::make_shared<Neighbors>();
+  std::map<NodeId, std::string> addresses_ SESHAT_GUARDED_BY(mutex_);
 };
 
 // Threads: immutable; what it refers to is thread-safe.
