@@ -81,12 +81,15 @@ std::uint64_t Trim(Transaction& txn, Stream& stream, const TrimOptions& options)
   } else if (options.lowest_id) {
     count = entries.CountBelow(BytesOf(*options.lowest_id));
   }
-  if (!options.is_exact) {
+  std::uint64_t passed_max = UINT64_MAX;
+  if (!options.is_exact && options.limit != 0) {
     const auto limit = static_cast<std::uint64_t>(options.limit.value_or(kTrimmedMax));
-    if (limit > 0) count = std::min(count, limit);
+    count = std::min(count, limit);
+    passed_max = std::max<std::uint64_t>(limit, kTrimmedMax);
   }
   if (options.references && options.references != ReferencePolicy::kKeep) {
-    return TrimWithReferences(txn, stream, *options.references, count, options.lowest_id);
+    return TrimWithReferences(txn, stream, *options.references, count, options.lowest_id,
+                              passed_max);
   }
   if (!options.is_exact && count < length) count = InWholeBlocks(stream, count, length);
   entries.EraseFirst(count);

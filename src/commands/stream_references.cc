@@ -209,7 +209,8 @@ bool TakeReferencePolicy(Transaction& txn, OptionCursor& cursor,
 }
 
 std::uint64_t TrimWithReferences(Transaction& txn, Stream& stream, ReferencePolicy policy,
-                                 std::uint64_t count, std::optional<StreamId> end) {
+                                 std::uint64_t count, std::optional<StreamId> end,
+                                 std::uint64_t passed_max) {
   if (count == 0) return 0;
   GroupReferences references(txn, stream);
   StreamElements entries = stream.Elements(StreamPart::kEntries);
@@ -221,13 +222,13 @@ std::uint64_t TrimWithReferences(Transaction& txn, Stream& stream, ReferencePoli
   // Entries before the first pending one are removed as a range, which is much cheaper.
   std::uint64_t leading = 0;
   std::vector<StreamId> others;
-  bool has_passed_pending = false;
+  std::uint64_t passed = 0;
   entries.Visit({}, Direction::kAscending, [&](std::string_view key, std::string_view) {
     const StreamId id = ReadStreamId(key);
     if (references.IsUnread(id) || (end && id >= *end)) return false;
     if (references.IsPending(id)) {
-      has_passed_pending = true;
-    } else if (has_passed_pending) {
+      if (++passed > passed_max) return false;
+    } else if (passed > 0) {
       txn.Hold(0);
       others.push_back(id);
     } else {

@@ -21,9 +21,11 @@ bool TakeReferencePolicy(Transaction& txn, OptionCursor& cursor,
                          std::optional<ReferencePolicy>& policy);
 
 // Removes up to `count` of the oldest entries, and none from `end` on. Returns how many.
+// ACKED passes over at most `passed_max` pending entries.
 // Pre: `policy` is not kKeep, and the stream has `count` entries below `end`.
 std::uint64_t TrimWithReferences(Transaction& txn, Stream& stream, ReferencePolicy policy,
-                                 std::uint64_t count, std::optional<StreamId> end);
+                                 std::uint64_t count, std::optional<StreamId> end,
+                                 std::uint64_t passed_max);
 
 // The delivery count after one more delivery. XNACK FATAL sets the highest, which then stays.
 std::int64_t NextDeliveryCount(Transaction& txn, std::int64_t count);
