@@ -6,6 +6,7 @@ seshat_layer(apply
     preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
     script_leases.cc user_digests.cc wait_conditions.cc wait_queues.cc waiting_clients.cc
     atomic_exec.cc pipelined_commands.cc command_read_ahead.cc
+    import/import_fence.cc
   PUBLIC seshat::commands
   PRIVATE seshat::proto seshat::rdb fmt::fmt PkgConfig::xxhash
   TESTS

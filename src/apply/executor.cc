@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "command_runs.h"
+#include "import/import_fence.h"
 #include "seshat/apply/atomic_exec.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
@@ -443,6 +444,7 @@ const CommandSpec& SpecOf(const DataCommand& command) {
 
 Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
                          bool has_waited) {
+  if (IsFenced(command, rows)) return FencedReply();
   return RunSpec(SpecOf(command), command, rows, options, has_waited);
 }
 
@@ -494,6 +496,7 @@ Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
     Reply reply = RunOnce(command.origin, rows, [&] {
       if (const std::optional<TurnedAway> why = WhyNotRun(command, rows)) return ReplyOf(*why);
       if (command.origin.is_bounded) return RunBoundedRead(command, rows, options);
+      if (IsFenced(command, rows)) return FencedReply();
       return RunWithinBudget(rows, HasBudget(command) ? rows.applied().command_bytes_max : 0,
                              options, [&] { return RunDataCommand(command, rows, options); });
     });

@@ -1,6 +1,7 @@
 // SESHAT.EXPIRY in one shard. tests/process/test_held_expiry.py has several.
 #include <gtest/gtest.h>
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,11 +14,26 @@ namespace {
 
 class ExpiryHoldTest : public testing::Test {
  protected:
-  void SetUp() override { Do("SESHAT.EXPIRY HOLD"); }
+  void SetUp() override {
+    Do("SET seshat:import 1");
+    Do("SESHAT.EXPIRY HOLD");
+  }
   void TearDown() override { EXPECT_EQ(shard_.Inconsistency(), ""); }
 
+  // Writes as the importer does.
+  Reply Call(const std::vector<std::string>& words) {
+    Reply reply = shard_.Run(words);
+    if (!reply.text.starts_with("READONLY")) return reply;
+    const auto revision = static_cast<std::uint64_t>(
+        shard_.Run({"SESHAT.GETV", "seshat:import"}).items.at(1).integer);
+    const WatchedKey watched[] = {{.key = "seshat:import", .revision = Revision(revision)}};
+    const std::string commands[] = {
+        EncodeClientCommand(0, std::vector<std::string_view>(words.begin(), words.end()))};
+    return shard_.Apply(EncodeTransaction(watched, commands)).items.at(0);
+  }
+
   Reply Do(std::string_view line) {
-    Reply reply = shard_.RunLine(line);
+    Reply reply = Call(SplitLine(line));
     EXPECT_FALSE(reply.IsError()) << line << ": " << reply.text;
     return reply;
   }
@@ -30,7 +46,7 @@ TEST_F(ExpiryHoldTest, KeysOutliveTheirTimesUntilTheRelease) {
                            "GETEX d EXAT 1", "MSETEX 1 e 1 PXAT 5", "SET later 1 PX 5001"}) {
     Do(line);
   }
-  shard_.Run({"RESTORE", "f", "5", Do("DUMP b").text, "ABSTTL"});
+  Call({"RESTORE", "f", "5", Do("DUMP b").text, "ABSTTL"});
   shard_.now.value += 5000;
 
   EXPECT_EQ(shard_.ExpireDue(), 0);
@@ -54,7 +70,7 @@ TEST_F(ExpiryHoldTest, FieldsOutliveTheirTimesUntilTheRelease) {
     Do(line);
   }
   shard_.now.value += 5000;
-  shard_.Run({"RESTORE", "copy", "0", Do("DUMP h").text});
+  Call({"RESTORE", "copy", "0", Do("DUMP h").text});
 
   EXPECT_EQ(shard_.ExpireDue(), 0);
   EXPECT_EQ(Do("HLEN copy").integer, 4);

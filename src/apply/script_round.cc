@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "command_runs.h"
+#include "import/import_fence.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
@@ -227,7 +228,8 @@ ScriptRound::ScriptRound(std::unique_ptr<RowSource> source, GatheredRows* gather
       begun_at_(applied.revision),
       options_{.entry_time = rows_.BeginEntry(options.stamp, options.term),
                .limits = options.limits},
-      random_seed_(options.random_seed) {
+      random_seed_(options.random_seed),
+      has_first_shard_(options.group == kFirstDataGroup) {
   BeginRun();
 }
 
@@ -250,6 +252,7 @@ Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) 
 
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
   lists_reads_ = command.origin.lists_reads && gathered_ == nullptr;
+  is_of_importer_ = IsOfImporter(command);
   // A batch cannot undo the first part of a transaction, so it asks before it begins.
   if (gathered_ != nullptr && command.origin.runs_scripts && ScopeOf(command, table).texts) {
     SESHAT_TRY(InterruptIfLeased(rows_, interruption_));
@@ -307,9 +310,16 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
     if (!spec) return spec.error();
     if (command.origin.is_bounded) return RunBoundedRead(**spec, command);
     if (!(*spec)->IsWrite()) return Call(**spec, command.database, command.arguments);
+    // It must release expiry in shard 1 too, even if that has no slots.
+    if (rows_.applied().holds_expiry && !has_first_shard_ && (*spec)->full_name == "flushall") {
+      interruption_ = TurnedAway::kElsewhere;
+    }
   }
   return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
                    [&] {
+                     if (!is_of_importer_ && IsFenced(command, rows_)) {
+                       throw OverBudget{FencedReply()};  // which undoes the run
+                     }
                      if (gathered_ == nullptr) writes_.emplace_back(encoded);
                      written_bytes_ += encoded.size();
                      const std::vector<PublishedMessage>& messages = rows_.events().messages;

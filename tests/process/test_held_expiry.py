@@ -1,13 +1,14 @@
 """SESHAT.EXPIRY with several shards, and how an import holds and releases expiry."""
 
 import pytest
+import redis
 
 from cluster import Cluster, wait_until
 from real_redis import REDIS_8
-from redis_content import FAR_MS, run_all
+from redis_content import FAR_MS, LIBRARY, run_all
 from test_backup import back_up, restored, succeeds
 from test_cancel_move import copying
-from test_import import Follower, assert_same, run_import, start_source
+from test_import import Follower, assert_same, plant, run_import, start_source
 
 KEYS = [f"key:{i}" for i in range(40)]
 OVERDUE = [f"SET {key} 1 PXAT 5" for key in KEYS]
@@ -26,7 +27,7 @@ def await_key_count(node, count):
 
 def assert_overdue_keys_live(node):
     assert run_all(node.client(), [f"PTTL {key}" for key in KEYS]) == [0] * len(KEYS)
-    assert [node.client().incrby(key, 0) for key in KEYS] == [1] * len(KEYS)
+    assert plant(node, *(f"INCRBY {key} 0" for key in KEYS)) == [1] * len(KEYS)
     assert node.client().mget(KEYS) == [b"1"] * len(KEYS)
 
 
@@ -51,9 +52,9 @@ def target(sharded_node):
 def test_a_hold_covers_commands_across_shards_new_shards_and_restarts(tmp_path):
     with Cluster(tmp_path, count=4, environment=STILL) as cluster:
         node = cluster.nodes[-1]  # it gets no replica of shard 2
-        ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE[:20])
+        plant(node, "SESHAT.EXPIRY HOLD", *OVERDUE[:20])
         succeeds(node.ask("shard", "split", 1))
-        ask(node, "MULTI", *OVERDUE[20:], "HSETEX h PXAT 5 FIELDS 2 a 1 b 2", "EXEC")
+        plant(node, *OVERDUE[20:], "HSETEX h PXAT 5 FIELDS 2 a 1 b 2")
         succeeds(node.ask("clock", "correct"))
         for each in cluster.nodes:
             each.kill()
@@ -67,8 +68,7 @@ def test_a_hold_covers_commands_across_shards_new_shards_and_restarts(tmp_path):
         assert "SESHAT.EXPIRY RELEASE" in node.ask("status").stdout
         assert "cluster_expiry_held 1" in node.metrics()
 
-        ask(node, "MULTI", "PERSIST key:0", "HPERSIST h FIELDS 1 a",
-            "SESHAT.EXPIRY RELEASE", "EXEC")
+        plant(node, "PERSIST key:0", "HPERSIST h FIELDS 1 a", "SESHAT.EXPIRY RELEASE")
         await_key_count(node, 2)
         assert node.client().hkeys("h") == [b"a"]
         wait_until(lambda: not node.status()["expiry_held"], 10, "the status shows the release")
@@ -80,7 +80,7 @@ def test_a_move_under_way_misses_neither_a_hold_nor_a_release(tmp_path):
         node = cluster.nodes[0]
         node.client().mset({f"ballast:{i}": "x" * 10_000 for i in range(300)})
         with copying(node, "split", 1) as split:
-            ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
+            plant(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
             assert split.wait() == 0
         assert_overdue_keys_live(node)
 
@@ -95,7 +95,7 @@ def test_a_hold_reaches_shard_1_without_slots_and_is_in_a_backup(tmp_path):
         node = cluster.nodes[0]
         succeeds(node.ask("shard", "split", 1))
         succeeds(node.ask("shard", "merge", 1, 2))
-        ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
+        plant(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
         backup = back_up(node, tmp_path / "backups")
     with restored(backup, tmp_path / "new", 1) as cluster:
         node = cluster.nodes[0]
@@ -105,16 +105,37 @@ def test_a_hold_reaches_shard_1_without_slots_and_is_in_a_backup(tmp_path):
         await_key_count(node, 0)
 
 
-def test_flushall_releases_shard_1_without_slots(tmp_path):
+@pytest.mark.parametrize("flush", ["FLUSHALL", "EVAL redis.call('FLUSHALL') 1 k"])
+def test_flushall_releases_shard_1_without_slots(flush, tmp_path):
     with Cluster(tmp_path, count=1, environment=STILL) as cluster:
         node = cluster.nodes[0]
         succeeds(node.ask("shard", "split", 1))
         succeeds(node.ask("shard", "merge", 1, 2))
 
-        ask(node, "SESHAT.EXPIRY HOLD", *OVERDUE, "FLUSHALL", "SET k v", *OVERDUE)
+        plant(node, "SESHAT.EXPIRY HOLD", *OVERDUE)
+        ask(node, flush, "SET k v", *OVERDUE)
 
         assert node.client().keys() == [b"k"]
         assert ask(node, "SESHAT.EXPIRY STATUS") == b"active"
+
+
+def test_a_hold_refuses_the_writes_of_other_clients(target):
+    waiter = target.client().connection_pool.get_connection("BLPOP")
+    waiter.send_command("BLPOP", "l", 0)
+    wait_until(lambda: target.client().info()["blocked_clients"], 10, "the client waits")
+    plant(target, "SESHAT.EXPIRY HOLD", "MSET a 1 b 1", "RPUSH l v")
+
+    with pytest.raises(redis.ReadOnlyError):
+        waiter.read_response()
+    for lines in (["INCR a"], ["INCR b"], ["MSET a 2 b 2"], ["MULTI", "INCR a", "EXEC"],
+                  ["MULTI", "SESHAT.ATOMIC", "DEL a b", "EXEC"], ["BLPOP l a b 0"], ["SWAPDB 0 1"],
+                  ["EVAL redis.pcall('DEL','a') 1 a"], ["EVAL redis.call('DEL','a','b') 0"],
+                  ["XGROUP CREATE s g 0 MKSTREAM"], ["FLUSHDB"], [("FUNCTION", "LOAD", LIBRARY)]):
+        with pytest.raises(redis.ResponseError, match="import is in progress"):
+            ask(target, *lines)
+
+    assert run_all(target.client(), ["EVAL return(redis.call('MGET','a','b')) 0", "LLEN l",
+                                     "PUBLISH c m", "FUNCTION LIST"]) == [[b"1", b"1"], 1, 0, []]
 
 
 def test_a_cutover_rewrites_no_key_and_the_hold_survives_a_flush_of_the_source(source, target):

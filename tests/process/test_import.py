@@ -47,6 +47,14 @@ def run_import(source, target, *flags, status=0, environment=None):
     return result.stdout
 
 
+def plant(target, *lines):
+    """Writes as the importer does, which works while expiry is held. Gives the replies."""
+    while True:  # a move of slots aborts it; redis-py would intercept an upper-case WATCH
+        replies = run_all(target.client(), [f"watch {CHECKPOINT}:test", "MULTI", *lines, "EXEC"])
+        if replies[-1] is not None:
+            return replies[-1]
+
+
 def saved(source):
     source.client().save()
     return source.directory / "dump.rdb"
@@ -486,7 +494,7 @@ def test_a_follower_never_passes_a_command_that_the_target_lacks_or_fails(source
     source.client().flushall()
     with Follower(source, target, "--resync") as follower:
         follower.catch_up()
-        target.client().set("list", "planted")
+        plant(target, "SET list planted")
         source.client().rpush("list", "v")
         status, output = follower.result()
         assert status == 1 and 'RPUSH "list" failed in the target: WRONGTYPE' in output

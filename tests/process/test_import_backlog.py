@@ -10,7 +10,7 @@ from cluster import PATIENCE, Cluster, wait_until
 from import_faults import Gate, replica_of
 from real_redis import REDIS_8
 from redis_content import FAR_MS, LIBRARY, content, run_all
-from test_import import CHECKPOINT, Follower, assert_same, command, run_import, start_source
+from test_import import CHECKPOINT, Follower, assert_same, command, plant, run_import, start_source
 
 shared_node, target = test_import.shared_node, test_import.target
 
@@ -146,13 +146,13 @@ def test_an_error_is_seen_although_its_reply_is_lost(first, source, small_target
     with Gate(small_target, rb"RPUSH.*EXEC") as gate, Follower(source, gate.url) as follower:
         gate.open(drops_replies=True)
         follower.catch_up()
-        small_target.client().set("list", "planted")
+        plant(small_target, "SET list planted")
         run_all(source.client(), ["SET before v", "MULTI", first, "RPUSH list v", "EXEC"])
         status, output = follower.result()
     assert status == 1 and 'RPUSH "list" failed in the target: WRONGTYPE' in output
     assert content(small_target.client()).keys() == {
         (0, b"before"), (0, b"list"), (0, CHECKPOINT.encode())}
-    small_target.client().delete("list")
+    plant(small_target, "DEL list")
     assert "comparing" not in run_import(source, small_target, *CUT_OVER)
     assert_same(source, small_target)
 

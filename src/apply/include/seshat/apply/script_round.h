@@ -161,6 +161,8 @@ class ScriptRound {
   std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
   bool needs_log_ = false;
+  bool is_of_importer_ = false;  // this run
+  const bool has_first_shard_;
 };
 
 // FUNCTION DUMP and RESTORE. The error is a reply.
