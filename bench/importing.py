@@ -9,7 +9,8 @@ follow: a Redis 8 with keys of all types and a large hash, under writes, into fo
         Exits with 1 if --verify is wrong, or if either has other content than the source.
 cutover: a Redis 8 with small strings that all have TTLs, into four shards. Measures
         from the source's last write to the target's first. Exits with 1 if a sampled TTL differs,
-        or if expired keys stay.
+        or if expired keys stay. --case adds a filter or a stream that needs repair, or has
+        keys expire in a source that is not paused.
 """
 
 import argparse
@@ -28,6 +29,15 @@ from cluster import BINARY, Cluster, Node, wait_until  # noqa: E402
 from real_redis import REDIS_8, VALKEY_9, RealRedis, program  # noqa: E402
 
 PARTS = ["speed", "follow", "cutover"]
+# Flags of the import, and commands for the source while it is followed.
+CASES: dict[str, tuple[list[str], list[str]]] = {
+    "plain": ([], []),
+    "match": (["--match", "[^o]*"], ["SET out v"]),
+    "skip": (["--skip-unsupported"], ["ARSET out 0 v"]),
+    "streams": ([], ["XADD s 1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >",
+                     "XDEL s 1", "XDELEX s DELREF IDS 1 1"]),
+    "unpaused": ([], []),
+}
 VALUE = b"v" * 64
 WITH_DEBUG = ("--enable-debug-command", "local")
 FILL = """
@@ -177,27 +187,55 @@ def follow_at_size(folder: pathlib.Path, keys: int, hash_mb: int) -> None:
         assert planted.stdout == 'key "large" has another value in the target\n', planted.stdout
 
 
-def measure_cutover(folder: pathlib.Path, keys: int, nodes: int) -> None:
+def cut_over_under_writes(source: RealRedis, command: list[str]) -> float:
+    """When the source last acknowledged a write."""
+    writer = source.client().connection_pool.get_connection("SET")
+    written_at = time.monotonic()
+    with running([*command, "--pause-source"]) as cutover:
+        writer.send_command("INCR", "writes")
+        while cutover.poll() is None:
+            if writer.can_read(0.01):
+                writer.read_response()
+                written_at = time.monotonic()
+                time.sleep(0.005)
+                writer.send_command("INCR", "writes")
+        assert cutover.returncode == 0, "the cutover has failed"
+    return written_at
+
+
+def measure_cutover(folder: pathlib.Path, keys: int, nodes: int, case: str) -> None:
+    flags, lines = CASES[case]
     with (RealRedis(REDIS_8, folder / "source", "--repl-diskless-sync-delay", 0) as source,
           Cluster(folder, count=nodes, shards=4) as cluster):
         old, new = source.client(), cluster.nodes[0].client()
         for first in range(0, keys, 50_000):
             old.eval(FILL_WITH_TTLS, 0, first, min(first + 50_000, keys))
-        with running(import_command(source.url, cluster.nodes[0], "--follow")) as follower:
+        with running(import_command(source.url, cluster.nodes[0], "--follow", *flags)) as follower:
             wait_until(lambda: old.info()["connected_slaves"], 60, "the importer connects")
             await_follower(source, follower)
+            for line in lines:
+                old.execute_command(*line.split())
             for i in range(1000):
-                old.set(f"brief:{i}", "v", px=3000)
+                old.set(f"brief:{i}", "v", px=3 * i + 1)
+            old.ping()  # or the cutover would wait for this writer
             start = time.monotonic()
-            cutover = import_command(source.url, cluster.nodes[0], "--cutover", "--pause-source")
-            subprocess.run(cutover, check=True)
+            cutover = import_command(source.url, cluster.nodes[0], "--cutover", *flags)
+            if case == "unpaused":
+                # Reading a key expires it. Redis's own sampling finds few among millions.
+                with running(cutover) as process:
+                    while process.poll() is None:
+                        old.exists(*(f"brief:{i}" for i in range(1000)))
+                    assert process.returncode == 0, "the cutover has failed"
+            else:
+                start = cut_over_under_writes(source, cutover)
             new.set("first", "v")
             print(f"writes stopped for {time.monotonic() - start:.2f} s at the cutover of "
-                  f"{keys:,} keys with TTLs", flush=True)
+                  f"{keys:,} keys with TTLs ({case})", flush=True)
         for key in range(0, keys, max(keys // 1000, 1)):
             times = [client.execute_command("PEXPIRETIME", key) for client in (old, new)]
             assert times[0] == times[1], f"key {key} expires at {times[1]}, not {times[0]}"
-        wait_until(lambda: new.dbsize() == keys + 1, 60, "the target deletes expired keys")
+        new.delete("first", "writes", "s")
+        wait_until(lambda: new.dbsize() == keys, 60, "the target deletes expired keys")
 
 
 def main() -> None:
@@ -208,6 +246,7 @@ def main() -> None:
     parser.add_argument("--pairs", type=int, default=3)
     parser.add_argument("--hash-mb", type=int, default=100)
     parser.add_argument("--nodes", type=int, default=3, help="of the target, for cutover")
+    parser.add_argument("--case", choices=CASES, default="plain", help="for cutover")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"unknown part: {unknown.pop()}")
@@ -217,7 +256,8 @@ def main() -> None:
         if "follow" in options.parts:
             follow_at_size(pathlib.Path(folder), options.keys, options.hash_mb)
         if "cutover" in options.parts:
-            measure_cutover(pathlib.Path(folder, "cutover"), options.keys, options.nodes)
+            measure_cutover(pathlib.Path(folder, "cutover"), options.keys, options.nodes,
+                            options.case)
 
 
 if __name__ == "__main__":

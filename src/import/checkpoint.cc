@@ -3,6 +3,7 @@
 //   VERSION OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS [checked|unchecked]
 //   SLOTS REPLICATION-ID OFFSET DATABASE [APPLIED-COUNT]
 //   [replicas HOST:PORT...]
+//   [groups]
 //   [inexact-streams]
 //   [filter FLAGS]
 //
@@ -20,6 +21,7 @@ namespace seshat {
 namespace {
 
 constexpr std::string_view kPhaseNames[] = {"copy", "replay", "cutover", "failed"};
+constexpr std::string_view kGroupsLine = "\ngroups";
 constexpr std::string_view kInexactStreamsLine = "\ninexact-streams";
 constexpr std::string_view kFilterLine = "\nfilter ";
 
@@ -53,6 +55,7 @@ std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   }
   if (!checkpoint.replicas.empty()) text += "\nreplicas";
   for (const std::string& replica : checkpoint.replicas) text += " " + replica;
+  if (checkpoint.has_groups) text += kGroupsLine;
   if (checkpoint.may_have_inexact_streams) text += kInexactStreamsLine;
   if (!checkpoint.filter.empty()) text.append(kFilterLine).append(checkpoint.filter);
   return text;
@@ -60,8 +63,10 @@ std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
 
 std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
   const std::size_t filter_at = text.find(kFilterLine);
-  std::istringstream in(text.substr(0, std::min(filter_at, text.find(kInexactStreamsLine))));
-  ImportCheckpoint checkpoint{.may_have_inexact_streams = text.contains(kInexactStreamsLine)};
+  std::istringstream in(text.substr(
+      0, std::min({filter_at, text.find(kGroupsLine), text.find(kInexactStreamsLine)})));
+  ImportCheckpoint checkpoint{.has_groups = text.contains(kGroupsLine),
+                              .may_have_inexact_streams = text.contains(kInexactStreamsLine)};
   if (filter_at != std::string::npos)
     checkpoint.filter = text.substr(filter_at + kFilterLine.size());
   std::string version;

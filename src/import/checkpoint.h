@@ -62,7 +62,8 @@ struct ImportCheckpoint {
   bool holds_fields = false;
   std::vector<FollowedPrimary> primaries = {};  // none for files
   std::set<std::string> replicas = {};          // that the source has had, as HOST:PORT
-  bool may_have_inexact_streams = false;        // see stream_repair.h
+  bool has_groups = false;                      // a stream has had a consumer group
+  bool may_have_inexact_streams = false;        // see key_repair.h
   std::string filter = {};                      // ImportFilter::Flags
 
   bool CanResume() const;

@@ -103,6 +103,7 @@ bool CommandReplay::Translate(const std::string& name) {
   }
   if (name == "xdelex" && (Is(2, "delref") || Is(words_.size() - 1, "delref")))
     NoteInexactStreams();
+  if (name == "xgroup") out_.batch().has_groups = true;
   if (name == "swapdb") {
     // Or it would move to another database. The transaction ends by writing it again.
     out_.Add({"DEL", kCheckpointKey});
@@ -203,6 +204,7 @@ bool CommandReplay::TranslateTrimming(bool is_xadd) {
     } else if (Is(i, "nomkstream")) {
       ++i;
     } else if ((Is(i, "acked") || Is(i, "delref")) && rules_.target.Has("xdelex")) {
+      out_.batch().may_have_inexact_streams = true;
       NoteInexactStreams();
       ++i;
     } else if (Is(i, "keepref")) {
@@ -221,7 +223,6 @@ bool CommandReplay::TranslateTrimming(bool is_xadd) {
 }
 
 void CommandReplay::NoteInexactStreams() {
-  if (std::exchange(out_.batch().may_have_inexact_streams, true)) return;
   report_.NoticeOnce(
       "Redis does not record all effects of ACKED and DELREF, so streams may differ in their "
       "oldest or deleted entries; --cutover and --verify compare them with the server");

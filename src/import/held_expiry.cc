@@ -44,15 +44,8 @@ class FieldReleaser final : public RdbVisitor {
   CommandList commands_;
 };
 
-std::vector<Reply> CallForEach(ServerClient& target, std::uint64_t database,
-                               std::string_view command, const CommandWords& names) {
-  CommandList commands;
-  for (const std::string& name : names) commands.Add({command, name});
-  return target.Call(database, commands);
-}
-
 void ReleaseKeys(ServerClient& target, std::uint64_t database, const CommandWords& names) {
-  const std::vector<Reply> times = CallForEach(target, database, "PEXPIRETIME", names);
+  const std::vector<Reply> times = target.CallForEach(database, "PEXPIRETIME", names);
   CommandList commands;
   for (std::size_t i = 0; i < names.size(); ++i) {
     const UnixMillis time{times[i].integer};
@@ -63,7 +56,7 @@ void ReleaseKeys(ServerClient& target, std::uint64_t database, const CommandWord
 }
 
 void ReleaseFields(ServerClient& target, std::uint64_t database, const CommandWords& names) {
-  const std::vector<Reply> types = CallForEach(target, database, "TYPE", names);
+  const std::vector<Reply> types = target.CallForEach(database, "TYPE", names);
   CommandWords hashes;
   for (std::size_t i = 0; i < names.size(); ++i) {
     if (types[i].text == "hash") hashes.push_back(names[i]);

@@ -40,6 +40,7 @@ struct ImportBatch {
   std::uint64_t expired_count = 0;  // keys that were left out
   bool holds_keys = false;
   bool holds_fields = false;
+  bool has_groups = false;
   bool may_have_inexact_streams = false;
 };
 

@@ -118,6 +118,15 @@ void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
                 .primaries = std::move(primaries),
                 .filter = rules.filter.Flags()},
                setup);
+  // Another client may have written just before the hold began to refuse that.
+  if (rules.hold_method == HoldMethod::kCommand) {
+    try {
+      RequireEmptyTarget();
+    } catch (const ImportFailure&) {
+      Withdraw();
+      throw;
+    }
+  }
   UseReplayRules();
 }
 

@@ -119,6 +119,7 @@ void ImportTarget::Commit(const ImportBatch& batch) {
   next.key_count += batch.key_count;
   next.holds_keys |= batch.holds_keys;
   next.holds_fields |= batch.holds_fields;
+  next.has_groups |= batch.has_groups;
   next.may_have_inexact_streams |= batch.may_have_inexact_streams;
   if (!next.primaries.empty()) next.primaries[batch.primary].position = batch.position;
   try {

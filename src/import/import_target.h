@@ -4,6 +4,7 @@
 // whether a transaction without a reply was applied, and of two attempts, or of two importers, only
 // one can succeed. Unlike CLIENT IDEMPOTENCY, this also holds for an importer that was restarted.
 // With SESHAT.ATOMIC, a transaction that was applied had no error, so its replies may be lost.
+// A Seshat that holds expiry recognizes the importer by the watched key, and refuses other writers.
 #pragma once
 
 #include <cstdint>

@@ -90,6 +90,7 @@ void KeyDigester::AddUnordered(std::uint64_t hash) {
 }
 
 void KeyDigester::Measure(std::string_view element) {
+  digest_.element_bytes += element.size() + 16;
   digest_.element_bytes_max = std::max(digest_.element_bytes_max, element.size());
 }
 

@@ -19,7 +19,8 @@ struct KeyDigest {
   RdbType type = RdbType::kOther;
   std::uint64_t content = 0;
   std::uint64_t field_times = 0;
-  std::uint64_t unreplicated = 0;  // a stream's delivery counts and idle consumers
+  std::uint64_t unreplicated = 0;   // a stream's delivery counts and idle consumers
+  std::uint64_t element_bytes = 0;  // of all, with an overhead for each
   // These tell whether the target can take the key.
   std::uint64_t element_bytes_max = 0;
   std::uint64_t string_bytes = 0;

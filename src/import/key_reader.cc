@@ -294,12 +294,13 @@ void ReadKeys(ServerClient& client, std::uint64_t database, const CommandWords& 
 }
 
 void ReadServer(ServerClient& client, const ImportFilter& filter, ImportReport& report,
-                RdbVisitor& visitor) {
+                RdbVisitor& visitor, const std::function<void()>& after_page) {
   for (const auto& [name, code] : client.Libraries()) visitor.OnLibrary(code);
   client.ScanKeys([&](std::uint64_t database, CommandWords names) {
     std::erase_if(names,
                   [&](const std::string& name) { return !filter.Admit(database, name, report); });
     ReadKeys(client, database, names, visitor);
+    if (after_page) after_page();
   });
 }
 

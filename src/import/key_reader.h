@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 
 #include "command_list.h"
 #include "filter/import_filter.h"
@@ -18,6 +19,6 @@ void ReadKeys(ServerClient& client, std::uint64_t database, const CommandWords& 
 
 // All libraries, and the keys that `filter` includes. The others are listed, and not read.
 void ReadServer(ServerClient& client, const ImportFilter& filter, ImportReport& report,
-                RdbVisitor& visitor);
+                RdbVisitor& visitor, const std::function<void()>& after_page = {});
 
 }  // namespace seshat

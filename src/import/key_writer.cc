@@ -240,6 +240,7 @@ void KeyWriter::OnStream(const RdbStream& stream) {
 // placeholder that is trimmed at once, which leaves it pending.
 void KeyWriter::WriteGroups(const RdbStream& stream) {
   for (const RdbGroup& group : stream.groups) {
+    out_.batch().has_groups = true;
     Write({"XGROUP", "CREATE", key_.name, group.name, "0-0"});
     for (const RdbConsumer& consumer : group.consumers) {
       Write({"XGROUP", "CREATECONSUMER", key_.name, group.name, consumer.name});

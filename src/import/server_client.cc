@@ -116,6 +116,13 @@ Reply ServerClient::Call(std::uint64_t database, std::initializer_list<std::stri
   return std::move(Call(database, commands)[0]);
 }
 
+std::vector<Reply> ServerClient::CallForEach(std::uint64_t database, std::string_view command,
+                                             const CommandWords& names) {
+  CommandList commands;
+  for (const std::string& name : names) commands.Add({command, name});
+  return Call(database, commands);
+}
+
 // Seshat's INFO may lag, so the usual databases are asked in any case.
 std::map<std::uint64_t, std::uint64_t> ServerClient::KeyCounts() {
   std::set<std::uint64_t> databases;

@@ -36,6 +36,8 @@ class ServerClient {
   std::vector<Reply> Call(std::uint64_t database, const CommandList& commands);
   Reply Try(std::uint64_t database, std::initializer_list<std::string_view> words);
   Reply Call(std::uint64_t database, std::initializer_list<std::string_view> words);
+  std::vector<Reply> CallForEach(std::uint64_t database, std::string_view command,
+                                 const CommandWords& names);
 
   // The number of keys in each database that has any.
   std::map<std::uint64_t, std::uint64_t> KeyCounts();

@@ -26,9 +26,23 @@ std::string ReplicaField(const std::string& line, std::string_view label) {
   return line.substr(begin, line.find(',', begin) - begin);
 }
 
+// From lines such as "db0:keys=2,expires=0".
+std::map<std::uint64_t, std::uint64_t> KeyCountsOfInfo(const std::string& info) {
+  std::map<std::uint64_t, std::uint64_t> counts;
+  for (std::size_t at = info.find("\ndb"); at != std::string::npos; at = info.find("\ndb", at)) {
+    at += 3;
+    const std::string line = info.substr(at, info.find('\r', at) - at);
+    const auto database = ParseInteger(line.substr(0, line.find(':')));
+    const auto count = ParseInteger(ReplicaField(line, ":keys="));
+    if (database && count > 0) counts.emplace(*database, *count);
+  }
+  return counts;
+}
+
 SourceState StateOfInfo(const Reply& info) {
   const std::string failover = InfoField(info, "master_failover_state");
   const std::string changes = InfoField(info, "rdb_changes_since_last_save");
+  const std::string version = InfoField(info, "redis_version");
   SourceState state{
       .end = {InfoField(info, "master_replid"), InfoNumber(info, "master_repl_offset")},
       .inherited_offset = std::max<std::uint64_t>(InfoNumber(info, "second_repl_offset"), 1) - 1,
@@ -37,16 +51,18 @@ SourceState StateOfInfo(const Reply& info) {
       .is_failing_over = !failover.empty() && failover != "no-failover",
       .is_shutting_down = !InfoField(info, "shutdown_in_milliseconds").empty(),
       .needs_replicas = !InfoField(info, "min_slaves_good_slaves").empty(),
+      .may_have_xdelex = ParseInteger(version.substr(0, version.find('.'))).value_or(8) >= 8,
       .write_count = changes.empty() ? InfoField(info, "master_repl_offset")
                                      : changes + " " + InfoField(info, "evicted_keys"),
-      .last_save = InfoField(info, "rdb_last_save_time") + " " + InfoField(info, "rdb_saves")};
+      .last_save = InfoField(info, "rdb_last_save_time") + " " + InfoField(info, "rdb_saves"),
+      .key_counts = KeyCountsOfInfo(info.text)};
   if (InfoNumber(info, "second_repl_offset") > 0)
     state.inherited_id = InfoField(info, "master_replid2");
   for (int i = 0;; ++i) {
     const std::string line = InfoField(info, fmt::format("slave{}", i));
     if (line.empty()) return state;
     const std::string port = ReplicaField(line, "port=");
-    state.has_importer |= port == "0";
+    if (port == "0") ++state.importer_count;
     if (port != "0") state.replicas.insert(ReplicaField(line, "ip=") + ":" + port);
   }
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -21,12 +22,14 @@ struct SourceState {
   bool is_failing_over = false;
   bool is_shutting_down = false;
   bool needs_replicas = false;  // min-replicas-to-write
-  bool has_importer = false;
+  bool may_have_xdelex = false;
+  int importer_count = 0;               // their replication links
   std::set<std::string> replicas = {};  // as HOST:PORT; without importers
   // Changes with each write or eviction, but not with expiry, PING or PUBLISH. It is comparable
   // only while `last_save` is the same.
   std::string write_count = {};
   std::string last_save = {};
+  std::map<std::uint64_t, std::uint64_t> key_counts = {};  // at `end`, by database
 };
 
 SourceState ReadSourceState(ServerLink& link);

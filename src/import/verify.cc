@@ -1,5 +1,5 @@
-// --verify: compares each key of the source with the target, then looks for keys that only the
-// target has. A running source may have changed meanwhile, so its differences are read again.
+#include "verify.h"
+
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
@@ -29,84 +29,73 @@ namespace {
 constexpr std::size_t kComparedAtOnce = 1000;
 constexpr std::size_t kSuspectsMax = 10'000;
 constexpr int kRereadsMax = 8;
-
-using DigestsByName = std::map<std::string, KeyDigest>;
+constexpr int kCutoverRereads = 3;
+// What a cutover reads of keys that keep changing, while writes are stopped.
+constexpr std::uint64_t kChangingBytesMax = std::uint64_t{4} << 20;
+constexpr std::uint64_t kBytesPerKey = 512;
 
 std::size_t HashOfName(std::uint64_t database, const std::string& name) {
   return std::hash<std::string>()(name) + database;
 }
 
-std::optional<KeyDigest> FindDigest(const DigestsByName& digests, const std::string& name) {
+std::optional<KeyDigest> FindDigest(const std::map<std::string, KeyDigest>& digests,
+                                    const std::string& name) {
   const auto found = digests.find(name);
   return found == digests.end() ? std::nullopt : std::optional(found->second);
 }
 
-// Threads: owned by its user.
-class Verification {
- public:
-  explicit Verification(ImportRun& run)
-      : run_(run),
-        times_are_held_(run.target.checkpoint() &&
-                        run.target.checkpoint()->phase != ImportPhase::kCopy) {}
+}  // namespace
 
-  // Returns the number of the source's keys.
-  std::uint64_t Run();
-
- private:
-  struct Suspect {
-    std::optional<KeyDigest> in_source = {};
-    std::string difference = {};
-    bool has_changed = false;  // in the source, between the last two reads
-  };
-
-  void ReadSource(KeyDigester& digester);
-  void Add(KeyDigest digest);
-  void ComparePage();
-  // As DescribeDifference, with a remark on what does not count as one.
-  std::string Compare(const std::optional<KeyDigest>& source,
-                      const std::optional<KeyDigest>& target);
-  void FindExtraKeys();
-  void CompareLibraries(const std::map<std::string, std::string>& source);
-  void AddSuspect(std::uint64_t database, const std::string& name, Suspect suspect);
-  void SettleSuspects();
-  void Reread(std::uint64_t database, std::map<std::string, Suspect>& suspects, Duration pause);
-  void ReadDigests(ServerClient& client, std::uint64_t database, const CommandWords& names,
-                   UnixMillis now, DigestsByName& digests);
-
-  ImportRun& run_;
-  const bool times_are_held_;
-  const UnixMillis began_at_ = WallClockNow();
-  std::vector<SourcePrimary> primaries_;                              // none for a file
-  std::deque<ServerClient> sources_;                                  // one for each
-  std::vector<KeyDigest> page_;                                       // of one database
-  std::deque<std::size_t> seen_;                                      // by HashOfName
-  std::map<std::uint64_t, std::map<std::string, Suspect>> suspects_;  // by database and name
-  std::size_t suspect_count_ = 0;
-  std::int64_t tolerance_ms_ = 0;
-};
+// Only a follower can bring the target closer to a source that has not changed.
+Verification::Verification(ImportRun& run, std::vector<SourcePrimary> primaries)
+    : run_(run),
+      primaries_(std::move(primaries)),
+      times_are_held_(run.target.checkpoint() &&
+                      run.target.checkpoint()->phase != ImportPhase::kCopy),
+      rereads_(primaries_.empty() ? 0
+               : times_are_held_  ? kRereadsMax
+                                  : 1) {}
 
 std::uint64_t Verification::Run() {
+  CompareLibraries(CompareKeys());
+  return seen_.size();
+}
+
+void Verification::Begin(std::function<void()> keep_up, std::function<void()> catch_up) {
+  rereads_ = kCutoverRereads;
+  keep_up_ = std::move(keep_up);
+  catch_up_ = std::move(catch_up);
+  CompareKeys();
+  catch_up_ = {};
+}
+
+void Verification::End() {
+  suspects_ = std::exchange(deferred_, {});
+  SettleSuspects();
+  std::map<std::string, std::string> libraries;
+  for (const SourcePrimary& primary : primaries_) {
+    libraries.merge(ServerClient({primary.endpoint}, run_.report).Libraries());
+  }
+  CompareLibraries(libraries);
+}
+
+std::map<std::string, std::string> Verification::CompareKeys() {
   KeyDigester digester(began_at_, false, [&](KeyDigest digest) { Add(std::move(digest)); });
   ReadSource(digester);
   ComparePage();
   FindExtraKeys();
   SettleSuspects();
-  CompareLibraries(digester.libraries());
-  return seen_.size();
+  return digester.libraries();
 }
 
 void Verification::ReadSource(KeyDigester& digester) {
-  if (run_.options.server) {
-    primaries_ = FindPrimaries({*run_.options.server});
-    for (const SourcePrimary& primary : primaries_) {
-      sources_.emplace_back(std::vector{primary.endpoint}, run_.report);
-    }
+  for (const SourcePrimary& primary : primaries_) {
+    ServerClient source({primary.endpoint}, run_.report);
     // Before Redis 7.0, a server tells and replicates only relative times.
-    if (sources_[0].Try(0, {"PEXPIRETIME", ""}).text.starts_with("ERR")) tolerance_ms_ = 2000;
-    for (ServerClient& source : sources_)
-      ReadServer(source, run_.rules.filter, run_.report, digester);
-    return;
+    if (source.Try(0, {"PEXPIRETIME", ""}).text.starts_with("ERR")) tolerance_ms_ = 2000;
+    ReadServer(source, run_.rules.filter, run_.report, digester, keep_up_);
   }
+  if (!primaries_.empty()) return;
   const auto refuse = [](const CommandWords&) {
     FailImport(ErrorCode::kInvalidArgument,
                "--verify cannot compare with the commands of an AOF; name a server that has loaded "
@@ -118,12 +107,15 @@ void Verification::ReadSource(KeyDigester& digester) {
   files.Read(run_.rules.target.BlockBytesMax(), digester, refuse);
 }
 
+bool Verification::IsSkipped(const KeyDigest& digest) const {
+  return run_.rules.filter.selection.skips_unsupported &&
+         (digest.is_unsupported || digest.element_bytes_max > run_.rules.target.value_bytes_max ||
+          digest.string_bytes > kImportedStringBytesMax);
+}
+
 void Verification::Add(KeyDigest digest) {
-  const WriteRules& rules = run_.rules;
-  if (!rules.filter.Admit(digest.key.database, digest.key.name, run_.report)) return;
-  if (rules.filter.selection.skips_unsupported &&
-      (digest.is_unsupported || digest.element_bytes_max > rules.target.value_bytes_max ||
-       digest.string_bytes > kImportedStringBytesMax)) {
+  if (!run_.rules.filter.Admit(digest.key.database, digest.key.name, run_.report)) return;
+  if (IsSkipped(digest)) {
     return run_.report.LeftOut(digest.key.database, digest.key.name,
                                "has a value that the target cannot take");
   }
@@ -140,6 +132,7 @@ void Verification::ReadDigests(ServerClient& client, std::uint64_t database,
   const bool are_shifted =
       is_target && times_are_held_ && run_.target.checkpoint()->hold_method == HoldMethod::kShift;
   KeyDigester digester(now, are_shifted, [&](KeyDigest digest) {
+    if (!is_target && IsSkipped(digest)) return;
     const std::string name = digest.key.name;
     digests[name] = std::move(digest);
   });
@@ -189,6 +182,7 @@ void Verification::FindExtraKeys() {
     for (const auto& [name, digest] : extra) {
       AddSuspect(database, name, {.difference = DescribeDifference(std::nullopt, digest, 0)});
     }
+    keep_up_();
     run_.report.Progress("looking for keys that only the target has");
   });
 }
@@ -217,12 +211,11 @@ void Verification::AddSuspect(std::uint64_t database, const std::string& name, S
 
 void Verification::SettleSuspects() {
   for (auto& [database, suspects] : suspects_) {
-    // Only a follower can bring the target closer to a source that has not changed.
-    const int rereads = sources_.empty() ? 0 : times_are_held_ ? kRereadsMax : 1;
-    for (int round = 0; round < rereads && !suspects.empty(); ++round) {
+    for (int round = 0; round < rereads_ && !suspects.empty(); ++round) {
       Reread(database, suspects, round * std::chrono::milliseconds(100));
     }
     for (const auto& [name, suspect] : suspects) {
+      if (catch_up_ && Defer(database, name, suspect)) continue;
       run_.report.Finding(
           fmt::format("{} {}{}", DescribeKey(database, name), suspect.difference,
                       suspect.has_changed ? ", but is changing in the source" : ""));
@@ -232,21 +225,40 @@ void Verification::SettleSuspects() {
   suspect_count_ = 0;
 }
 
+bool Verification::Defer(std::uint64_t database, const std::string& name, const Suspect& suspect) {
+  if (suspect.has_changed && suspect.has_same_type) {
+    const std::uint64_t bytes =
+        kBytesPerKey + suspect.in_source->string_bytes + suspect.in_source->element_bytes;
+    if (changing_bytes_ + bytes > kChangingBytesMax) {
+      run_.report.Notice(fmt::format("remark: {} keeps changing, so only its type was compared",
+                                     DescribeKey(database, name)));
+      return true;
+    }
+    changing_bytes_ += bytes;
+  }
+  // The cutover may yet repair a stream.
+  const bool is_stream = suspect.has_same_type && suspect.in_source->type == RdbType::kStream;
+  if (!suspect.has_changed && !is_stream && ++steady_count_ > kSuspectsMax) return false;
+  deferred_[database][name] = suspect;
+  return true;
+}
+
 // `pause` lets the source's state reach the target.
 void Verification::Reread(std::uint64_t database, std::map<std::string, Suspect>& suspects,
                           Duration pause) {
   const UnixMillis now = WallClockNow();
   CommandWords all;
   DigestsByName in_source;
-  for (std::size_t i = 0; i < primaries_.size(); ++i) {
+  for (const SourcePrimary& primary : primaries_) {
     CommandWords names;
     for (const auto& [name, suspect] : suspects) {
-      if (primaries_[i].has_slot[SlotOf(name).value()]) names.push_back(name);
+      if (primary.has_slot[SlotOf(name).value()]) names.push_back(name);
     }
-    ReadDigests(sources_[i], database, names, now, in_source);
+    ServerClient source({primary.endpoint}, run_.report);
+    ReadDigests(source, database, names, now, in_source);
     all.insert(all.end(), names.begin(), names.end());
   }
-  std::this_thread::sleep_for(pause);
+  catch_up_ ? catch_up_() : std::this_thread::sleep_for(pause);
   DigestsByName in_target;
   ReadDigests(run_.target.client(), database, all, now, in_target);
   for (const std::string& name : all) {
@@ -254,16 +266,18 @@ void Verification::Reread(std::uint64_t database, std::map<std::string, Suspect>
     const std::optional<KeyDigest> source = FindDigest(in_source, name);
     suspect.has_changed = !DescribeDifference(source, suspect.in_source, tolerance_ms_).empty();
     suspect.in_source = source;
-    suspect.difference = Compare(source, FindDigest(in_target, name));
+    const std::optional<KeyDigest> target = FindDigest(in_target, name);
+    suspect.has_same_type = source && target && source->type == target->type;
+    suspect.difference = Compare(source, target);
     if (suspect.difference.empty()) suspects.erase(name);
   }
 }
 
-}  // namespace
-
 Result<std::string> VerifyImport(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [](ImportRun& run) {
-    const std::string keys = Counted(Verification(run).Run(), "key");
+    std::vector<SourcePrimary> primaries;
+    if (run.options.server) primaries = FindPrimaries({*run.options.server});
+    const std::string keys = Counted(Verification(run, std::move(primaries)).Run(), "key");
     if (const std::uint64_t count = run.report.finding_count(); count > 0) {
       FailImport(ErrorCode::kIo, "compared {}, and found {}", keys, Counted(count, "difference"));
     }

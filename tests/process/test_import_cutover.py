@@ -104,6 +104,14 @@ def test_a_pause_that_runs_out_fails_the_cutover(source, target):
     assert_same(source, target)
 
 
+def test_a_write_to_the_target_between_two_cutovers_is_found(source, target):
+    with stalled_cutover(source, target, "--pause-source") as (_, finish):
+        run_all(source.client(), ["ACL SETUSER default -client|pause"])
+        assert finish()[0] == 1
+    target.client().set("k", "other")
+    assert '"k" has another value' in run_import(source, target, "--cutover", status=1)
+
+
 def test_an_interrupt_lifts_the_pause(source, target):
     with stalled_cutover(source, target, "--pause-source") as (process, _):
         process.terminate()

@@ -10,7 +10,7 @@ from cluster import Cluster
 from import_faults import Gate, replica_of
 from real_redis import REDIS_8
 from redis_content import content, run_all
-from test_import import (CHECKPOINT, Follower, assert_same, command, run_import, saved,
+from test_import import (CHECKPOINT, Follower, assert_same, command, plant, run_import, saved,
                          start_source, url_of)
 from test_manual import DOCS, commands_in, run_session
 
@@ -61,16 +61,17 @@ def test_a_cutover_notices_missing_keys(rules, source, target):
     source.client(db=2).set("k", "v")
     with Follower(source, target) as follower:
         follower.catch_up()
-        target.client(db=2).flushdb()
-        assert "missing from" in run_import(as_user(source, rules), target, *CUT_OVER, status=1)
+        plant(target, "SELECT 2", "FLUSHDB")
+        assert "numbers of" in run_import(as_user(source, rules), target, *CUT_OVER, status=1)
 
 
-def test_a_cutover_notices_the_local_keys_of_a_replica(source, target):
+@pytest.mark.parametrize("rules, words", [("+@all", "only in the"), ("+@all -@read", "NOPERM")])
+def test_a_cutover_notices_the_local_keys_of_a_replica(rules, words, source, target):
     with replica_of(source) as replica:
         run_all(replica.client(), ["CONFIG SET replica-read-only no", "SET local v"])
         with Follower(replica, target) as follower:
             follower.wait_for_output("following")
-            assert "only in the target" in run_import(replica, target, *CUT_OVER, status=1)
+            assert words in run_import(as_user(source, rules), target, *CUT_OVER, status=1)
 
 
 def test_the_checks_of_a_cutover_need_no_permissions(source, target):
@@ -111,7 +112,7 @@ def test_another_source_leaves_the_follower_alone(source, target, tmp_path):
 def test_a_plain_import_refuses_held_expiry(source, target):
     with Follower(source, target) as follower:
         follower.catch_up()
-    target.client().flushdb()
+    plant(target, "FLUSHDB")
     for to in target, as_user(target, "+@all -seshat.expiry"):
         assert "SESHAT.EXPIRY RELEASE" in run_import(source, to, status=2)
 

@@ -84,7 +84,7 @@ def test_they_are_followed_and_replayed_across_shards(tmp_path):
 @pytest.mark.parametrize("lines", [
     ["XTRIM s MAXLEN 17 ACKED"], ["XTRIM s MINID ~ 11 ACKED"], ["XADD s DELREF MINID ~ 7 21 f v"],
     ["XDELEX s DELREF IDS 1 1", "XDEL s 4", "XDELEX s DELREF IDS 1 4", "CONFIG RESETSTAT"],
-    ["XDEL s 4", "XDELEX s DELREF IDS 1 4"]])
+    ["XDEL s 4", "XDELEX s DELREF IDS 1 4", "CONFIG RESETSTAT"]])
 def test_a_cutover_repairs_what_redis_does_not_replicate(lines, source, target):
     run_all(source.client(db=2), [
         "CONFIG SET stream-node-max-entries 4", *(f"XADD s {i} f v" for i in range(1, 21)),
@@ -97,6 +97,13 @@ def test_a_cutover_repairs_what_redis_does_not_replicate(lines, source, target):
         output = run_import(source, target, "--cutover")
     assert re.findall(r'copying key "(\w+)"', output) == ["renamed"]
     assert_same(source, target)
+
+
+def test_approximate_trimming_passes_over_a_bounded_number_of_pending_entries(target):
+    target.client().eval("for i = 1, 10003 do redis.call('XADD', 's', i, 'f', 'v') end", 0)
+    assert run_all(target.client(), [
+        "XGROUP CREATE s g 0", "XREADGROUP GROUP g ann STREAMS s >", "XACK s g 10001 10003",
+        "XTRIM s MAXLEN ~ 0 ACKED", "XTRIM s MAXLEN ~ 0 LIMIT 0 ACKED"])[-2:] == [1, 1]
 
 
 def test_a_rewritten_aof_has_released_entries_and_idmp_records(source, target):

@@ -2,10 +2,13 @@
 // then until the target is ready they have stayed primaries and taken no write.
 //
 // A running follower does the catching up and is replaced last, so that it survives a refusal.
+// Whatever reads all keys runs before the pause. That holds for a target that refuses other writers
+// and undoes a failed transaction; any other can be compared only while writes are stopped.
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -15,15 +18,15 @@
 
 #include "follow/cutover_receipt.h"
 #include "follow/follow.h"
+#include "follow/key_repair.h"
 #include "follow/source_pause.h"
-#include "follow/source_statistics.h"
 #include "follow/source_watch.h"
-#include "follow/stream_repair.h"
 #include "import_failure.h"
 #include "import_run.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/import/import.h"
 #include "seshat/rdb/quoted_text.h"
+#include "verify.h"
 
 namespace seshat {
 namespace {
@@ -107,14 +110,24 @@ class Cutover {
   const ImportCheckpoint& checkpoint() const { return *run_.target.checkpoint(); }
   void RequireOnePrimary() const;
   void RequireFollowedStreams() const;
-  void StopWrites();
+  // Empty if the target has exactly what was sent to it.
+  std::string WhyTargetIsUntrusted() const;
+  bool NeedsRepair() const;
+  // Stops the writes, and makes sure that the target has them all. If it finds that keys must be
+  // scanned first, it returns why.
+  std::optional<std::string> Synchronize();
+  void ScanKeys();
+  void PauseWrites();
   void CheckSource();
   bool HasReached(const std::vector<SourceState>& sources) const;
-  // To where the source is now.
-  void CatchUp(bool takes_over);
+  // To where the source is now, which it returns. After taking over, it goes no further.
+  std::vector<SourceState> CatchUp(bool takes_over);
+  // Catches up once a second.
+  void KeepUp();
   void MergeLibraries();
   void Compare(const std::string& why);
-  void CompareKeyCounts();
+  void RequireNoDifference() const;
+  bool HasKeyCountsOf(const std::vector<SourceState>& sources);
   void Finish();
 
   ImportRun& run_;
@@ -122,6 +135,12 @@ class Cutover {
   SourceWatch watch_;
   std::optional<SourcePause> pause_;
   bool has_taken_over_ = false;
+  std::chrono::steady_clock::time_point caught_up_at_;
+  const bool selects_keys_ =
+      run_.rules.filter.HasPatterns() || run_.rules.filter.selection.skips_unsupported;
+  bool have_counts_differed_ = false;
+  std::deque<KeyRepair> repairs_;  // one for each primary, or none
+  std::optional<Verification> verification_;
 };
 
 std::string Cutover::Run() {
@@ -130,23 +149,12 @@ std::string Cutover::Run() {
   RequireFollowedStreams();
   RequireOnePrimary();
   try {
-    StopWrites();
-    if (checkpoint().phase == ImportPhase::kReplay) {
-      CatchUp(true);
-      if (primaries_.size() > 1) MergeLibraries();
-      if (checkpoint().may_have_inexact_streams || HasRunXdelex(primaries_)) {
-        for (const SourcePrimary& primary : primaries_) {
-          RepairStreams(run_, primary.endpoint, [this] { CheckSource(); });
-        }
-      }
-      if (checkpoint().errors != ErrorRecord::kChecked) {
-        Compare("a part of the copy was made without SESHAT.ATOMIC");
-      } else {
-        CompareKeyCounts();
-      }
-    } else if (!HasReached(watch_.states()) || HasRunXdelex(primaries_)) {
-      // The stream cannot be applied to a target that expires keys.
-      Compare("the source may have changed since an earlier cutover began");
+    if (!run_.options.pauses_source) watch_.AwaitQuiet(run_.target.client(), run_.report);
+    for (int attempt = 1; const std::optional<std::string> why = Synchronize(); ++attempt) {
+      if (attempt == 3) FailImport(ErrorCode::kIo, "{}; run --cutover again", *why);
+      run_.report.Notice("starting again, because " + *why);
+      if (pause_) watch_.AllowWrites();
+      pause_.reset();
     }
     Finish();
   } catch (const ImportFailure&) {
@@ -199,12 +207,81 @@ void Cutover::RequireFollowedStreams() const {
   }
 }
 
-void Cutover::StopWrites() {
-  if (!run_.options.pauses_source) return watch_.AwaitQuiet(run_.target.client(), run_.report);
+std::string Cutover::WhyTargetIsUntrusted() const {
+  if (checkpoint().errors != ErrorRecord::kChecked) {
+    return "a part of the copy was made without SESHAT.ATOMIC";
+  }
+  return checkpoint().hold_method == HoldMethod::kShift ? "the copy was made without SESHAT.EXPIRY"
+                                                        : "";
+}
+
+bool Cutover::NeedsRepair() const {
+  return std::ranges::any_of(watch_.states(), [&](const SourceState& source) {
+    return KeyRepair::IsNeeded(run_, source);
+  });
+}
+
+std::optional<std::string> Cutover::Synchronize() {
+  if (checkpoint().phase != ImportPhase::kReplay) {
+    // The stream cannot be applied to a target that expires keys.
+    PauseWrites();
+    Compare("either side may have changed since an earlier cutover began");
+    return std::nullopt;
+  }
+  ScanKeys();
+  PauseWrites();
+  const std::vector<SourceState> sources = CatchUp(true);
+  if (repairs_.empty() && NeedsRepair()) return "the source's streams must be compared";
+  if (std::ranges::any_of(repairs_, &KeyRepair::has_swapped_databases)) {
+    return "the source has run SWAPDB during the cutover";
+  }
+  const std::string distrust = WhyTargetIsUntrusted();
+  if (distrust.empty() && !selects_keys_ && !verification_ && !HasKeyCountsOf(sources)) {
+    have_counts_differed_ = true;
+    return "the source and the target have different numbers of keys";
+  }
+  if (primaries_.size() > 1) MergeLibraries();
+  for (KeyRepair& repair : repairs_) repair.Repair([this] { CheckSource(); });
+  if (verification_) verification_->End();
+  RequireNoDifference();
+  if (!distrust.empty()) Compare(distrust);
+  return std::nullopt;
+}
+
+void Cutover::ScanKeys() {
+  repairs_.clear();
+  verification_.reset();
+  CatchUp(false);
+  if (WhyTargetIsUntrusted().empty() && (selects_keys_ || have_counts_differed_)) {
+    run_.report.Notice("comparing all keys");
+    try {
+      verification_.emplace(run_, primaries_)
+          .Begin([this] { KeepUp(); }, [this] { CatchUp(false); });
+    } catch (const ImportFailure& failure) {
+      if (have_counts_differed_ || !IsOfDeniedCommand(failure)) throw;
+      verification_.reset();
+      run_.report.Notice(
+          "warning: the keys were not compared, which needs the permissions of --verify");
+    }
+    RequireNoDifference();
+  }
+  if (!NeedsRepair()) return;
+  CheckSource();
+  for (std::size_t i = 0; i < primaries_.size(); ++i) {
+    repairs_.emplace_back(run_, primaries_[i].endpoint, watch_.states()[i].end,
+                          [this] { KeepUp(); });
+  }
+  CatchUp(false);
+  for (KeyRepair& repair : repairs_) repair.Scan();
+}
+
+void Cutover::PauseWrites() {
+  if (!run_.options.pauses_source) return;
   // Clients wait only for what they write during the last of these rounds.
   for (int round = 0; round < 5 && checkpoint().phase == ImportPhase::kReplay; ++round) {
     const auto began_at = std::chrono::steady_clock::now();
     CatchUp(false);
+    for (KeyRepair& repair : repairs_) repair.Narrow([this] { CatchUp(false); });
     if (std::chrono::steady_clock::now() - began_at < std::chrono::milliseconds(300)) break;
   }
   pause_.emplace(EndpointsOf(primaries_), run_.report);
@@ -226,24 +303,37 @@ bool Cutover::HasReached(const std::vector<SourceState>& sources) const {
       });
 }
 
-void Cutover::CatchUp(bool takes_over) {
+std::vector<SourceState> Cutover::CatchUp(bool takes_over) {
   CheckSource();
-  const std::vector<SourceState> goal = watch_.states();
+  std::vector<SourceState> goal = watch_.states();
   const auto is_done = [&] {
     CheckSource();
     RequireFollowedStreams();
+    for (std::size_t i = 0; i < repairs_.size(); ++i) {
+      repairs_[i].ReadChanges(watch_.states()[i].end.offset);
+    }
+    caught_up_at_ = std::chrono::steady_clock::now();
     return HasReached(goal) && !(takes_over && checkpoint().IsWithinTransaction());
   };
   const auto timeout = [&]() -> Duration {
-    const bool is_busy = std::ranges::any_of(watch_.states(), &SourceState::has_importer);
+    const bool is_busy = std::ranges::any_of(watch_.states(), [&](const SourceState& source) {
+      return source.importer_count > (repairs_.empty() ? 0 : 1);
+    });
     return is_busy ? kBusyFollowerTimeout : kUnseenFollowerTimeout;
   };
   while (!has_taken_over_) {
-    if (AwaitFollower(run_, timeout, is_done) && !takes_over) return;
+    if (AwaitFollower(run_, timeout, is_done) && !takes_over) return goal;
     RequireSnapshot(checkpoint());
     has_taken_over_ = TryReplaceFollower(run_);
+    CheckSource();
+    goal = watch_.states();  // the follower may have gone further
   }
-  if (!is_done()) FollowUntil(run_, primaries_, is_done);
+  if (!is_done()) FollowUntil(run_, primaries_, goal, is_done);
+  return goal;
+}
+
+void Cutover::KeepUp() {
+  if (std::chrono::steady_clock::now() - caught_up_at_ > std::chrono::seconds(1)) CatchUp(false);
 }
 
 // Each primary of a Redis Cluster has its own libraries, and only the first one's are followed.
@@ -266,44 +356,27 @@ void Cutover::MergeLibraries() {
 
 void Cutover::Compare(const std::string& why) {
   run_.report.Notice("comparing all keys, because " + why);
-  ImportOptions options = run_.options;
-  options.server = primaries_[0].endpoint;
-  if (const Result<std::string> result = VerifyImport(options); !result) {
-    FailImport(ErrorCode::kIo,
-               "{}; --cutover --force keeps the copy as it is, and --follow --resync copies again",
-               result.error().message());
-  }
+  Verification(run_, primaries_).Run();
+  RequireNoDifference();
 }
 
-// Notices keys that came or went outside the stream. Expiry and filters change the counts too, so
-// only a comparison can decide.
-void Cutover::CompareKeyCounts() {
-  const ImportFilter& filter = run_.rules.filter;
-  const bool copies_all_names = !filter.HasPatterns() && !filter.selection.skips_unsupported;
-  std::map<std::uint64_t, SourceKeyCount> in_source = CountSourceKeys(primaries_);
-  CheckSource();
-  bool lacks_keys = false;
-  try {
-    std::map<std::uint64_t, std::uint64_t> in_target = run_.target.client().KeyCounts();
-    for (const auto& [database, count] : in_target) in_source.try_emplace(database);
-    bool differs = false;
-    for (const auto& [database, count] : in_source) {
-      if (!filter.IncludesDatabase(database)) continue;
-      const std::int64_t checkpoints = database == 0 ? 1 : 0;
-      const std::int64_t copied = static_cast<std::int64_t>(in_target[database]) - checkpoints;
-      differs |= copied != count.all;
-      lacks_keys |= copies_all_names && copied < count.lasting;
+void Cutover::RequireNoDifference() const {
+  if (run_.report.finding_count() == 0) return;
+  FailImport(
+      ErrorCode::kIo,
+      "found {}; --cutover --force keeps the copy as it is, and --follow --resync copies again",
+      Counted(run_.report.finding_count(), "difference"));
+}
+
+// Notices keys that came or went outside the stream. Pre: the target is exactly at `sources`.
+bool Cutover::HasKeyCountsOf(const std::vector<SourceState>& sources) {
+  std::map<std::uint64_t, std::uint64_t> expected = {{0, 1}};  // the checkpoint
+  for (const SourceState& source : sources) {
+    for (const auto& [database, count] : source.key_counts) {
+      if (run_.rules.filter.IncludesDatabase(database)) expected[database] += count;
     }
-    if (differs) Compare("the source and the target have different numbers of keys");
-  } catch (const ImportFailure& failure) {
-    if (!IsOfDeniedCommand(failure)) throw;
-    if (lacks_keys) {
-      FailImport(ErrorCode::kIo, "keys are missing from the target, and cannot be listed: {}",
-                 failure.error.message());
-    }
-    run_.report.Notice(
-        "warning: the keys were not compared, which needs the permissions of --verify");
   }
+  return run_.target.client().KeyCounts() == expected;
 }
 
 // The target may take long, so the source is checked again afterwards.
@@ -315,6 +388,10 @@ void Cutover::Finish() {
   try {
     if (pause_) pause_->Renew();
     RequireSlotsAtRest(primaries_);
+    for (KeyRepair& repair : repairs_) {
+      if (repair.FindSilentChanges().empty()) continue;
+      FailImport(ErrorCode::kIo, "the source still takes writes to its streams");
+    }
     CheckSource();
   } catch (const ImportFailure&) {
     pause_.reset();

@@ -34,6 +34,7 @@ class Following {
   Following(ImportRun& run, const std::vector<SourcePrimary>& primaries)
       : run_(run), primaries_(primaries), offsets_(primaries.size()) {}
 
+  void EndAt(std::size_t primary, std::uint64_t offset) { offsets_[primary].end = offset; }
   // Reads the streams from these positions. A snapshot waits for RunUntil.
   void Start(const std::vector<FollowedPrimary>& followed);
   // Until each primary has agreed to send one. Pre: Start was given no position.
@@ -265,8 +266,9 @@ bool TryTakeOver(ImportRun& run) {
 }
 
 void FollowUntil(ImportRun& run, const std::vector<SourcePrimary>& primaries,
-                 const std::function<bool()>& is_done) {
+                 const std::vector<SourceState>& goal, const std::function<bool()>& is_done) {
   Following following(run, primaries);
+  for (std::size_t i = 0; i < goal.size(); ++i) following.EndAt(i, goal[i].end.offset);
   following.Start(run.target.checkpoint()->primaries);
   following.RunUntil(is_done);
 }

@@ -23,9 +23,9 @@ void RequireStreamOf(const FollowedPrimary& followed, const SourcePrimary& prima
 // Makes the run the owner of the checkpoint that it has loaded. False: that has changed since.
 bool TryTakeOver(ImportRun& run);
 
-// Asks `is_done` between transactions of the source. Pre: the run owns the checkpoint. Throws
-// TakenOver.
+// Applies nothing after the ends of `goal`. Asks `is_done` between transactions of the source.
+// Pre: the run owns the checkpoint. Throws TakenOver.
 void FollowUntil(ImportRun& run, const std::vector<SourcePrimary>& primaries,
-                 const std::function<bool()>& is_done);
+                 const std::vector<SourceState>& goal, const std::function<bool()>& is_done);
 
 }  // namespace seshat

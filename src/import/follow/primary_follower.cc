@@ -105,6 +105,10 @@ void PrimaryFollower::CopySnapshot(const RedisEndpoint& endpoint) {
 void PrimaryFollower::Stream() {
   while (true) {
     out_.Reach(*position_);
+    while (position_->offset >= progress_.end) {
+      out_.Flush();
+      queue_.Pause(std::chrono::seconds(1));
+    }
     do {
       replay_.Replay(link_->NextCommand());
     } while (replay_.is_in_transaction());

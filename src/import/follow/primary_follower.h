@@ -21,6 +21,7 @@ namespace seshat {
 struct StreamProgress {
   std::atomic<std::uint64_t> committed = 0;  // the offset that the target has
   std::atomic<std::uint64_t> at_source = 0;
+  std::atomic<std::uint64_t> end = UINT64_MAX;  // nothing after this offset is read
   // The source is shutting down and has sent everything. It would wait for the importer in vain.
   std::atomic<bool> must_disconnect = false;
   std::atomic<bool> is_snapshot_granted = false;

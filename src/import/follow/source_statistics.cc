@@ -83,28 +83,4 @@ void WarnOfUnfollowableCommands(ImportRun& run) {
   }
 }
 
-bool HasRunXdelex(const std::vector<SourcePrimary>& primaries) {
-  return std::ranges::any_of(primaries, [](const SourcePrimary& primary) {
-    const Reply info = ServerLink(primary.endpoint).Try({"INFO", "commandstats"});
-    return StatisticOf(info.text, "cmdstat_xdelex:calls=") > 0;
-  });
-}
-
-std::map<std::uint64_t, SourceKeyCount> CountSourceKeys(
-    const std::vector<SourcePrimary>& primaries) {
-  std::map<std::uint64_t, SourceKeyCount> counts;
-  for (const SourcePrimary& primary : primaries) {
-    std::istringstream lines(ServerLink(primary.endpoint).Try({"INFO", "keyspace"}).text);
-    for (std::string line; std::getline(lines, line);) {
-      if (!line.starts_with("db")) continue;
-      const std::int64_t database = StatisticOf(line.substr(0, line.find(':')), "db");
-      SourceKeyCount& count = counts[static_cast<std::uint64_t>(database)];
-      count.all += StatisticOf(line, ":keys=");
-      count.lasting += StatisticOf(line, ":keys=") - StatisticOf(line, ",expires=") -
-                       StatisticOf(line, ",subexpiry=") - StatisticOf(line, "volatile_items=");
-    }
-  }
-  return counts;
-}
-
 }  // namespace seshat

@@ -22,6 +22,7 @@ class SourceWatch {
   // Reads states() again. Fails after a failover, or after a write since ForbidWrites.
   void Check();
   void ForbidWrites();
+  void AllowWrites() { forbids_writes_ = false; }
   // As ForbidWrites, and then watches long enough to notice a writer that nobody has stopped.
   // `target` knows which commands write.
   void AwaitQuiet(ServerClient& target, ImportReport& report);
