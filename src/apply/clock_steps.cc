@@ -11,7 +11,7 @@
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
 #include "seshat/types/consumer_group.h"
-#include "waiting_clients.h"
+#include "waiting/waiting_clients.h"
 
 namespace seshat {
 namespace {

@@ -15,7 +15,7 @@
 #include "seshat/commands/key_events.h"
 #include "seshat/types/list.h"
 #include "test_shard.h"
-#include "wait_conditions.h"
+#include "waiting/wait_conditions.h"
 
 namespace seshat {
 namespace {

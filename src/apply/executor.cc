@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "command_runs.h"
-#include "import/import_fence.h"
+#include "import_fence.h"
 #include "seshat/apply/atomic_exec.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
@@ -31,7 +31,7 @@
 #include "seshat/keyspace/transaction.h"
 #include "seshat/keyspace/value.h"
 #include "sessions.h"
-#include "waiting_clients.h"
+#include "waiting/waiting_clients.h"
 
 namespace seshat {
 namespace {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "command_runs.h"
-#include "import/import_fence.h"
+#include "import_fence.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
@@ -15,8 +15,8 @@
 #include "seshat/keyspace/transaction.h"
 #include "seshat/types/redis_dump.h"
 #include "sessions.h"
-#include "wait_conditions.h"
-#include "waiting_clients.h"
+#include "waiting/wait_conditions.h"
+#include "waiting/waiting_clients.h"
 
 namespace seshat {
 namespace {

@@ -14,7 +14,7 @@
 #include "shard_writes.h"
 #include "slot_import.h"
 #include "staged_trees.h"
-#include "waiting_clients.h"
+#include "waiting/waiting_clients.h"
 
 namespace seshat {
 namespace {

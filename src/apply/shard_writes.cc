@@ -9,7 +9,7 @@
 #include "seshat/apply/shard_messages.h"
 #include "seshat/keyspace/absent_keys.h"
 #include "seshat/keyspace/key_layout.h"
-#include "waiting_clients.h"
+#include "waiting/waiting_clients.h"
 
 namespace seshat {
 namespace {

@@ -1,4 +1,4 @@
-#include "wait_queues.h"
+#include "waiting/wait_queues.h"
 
 #include <cstddef>
 #include <utility>

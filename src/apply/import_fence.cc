@@ -1,4 +1,4 @@
-#include "import/import_fence.h"
+#include "import_fence.h"
 
 #include <algorithm>
 #include <string_view>

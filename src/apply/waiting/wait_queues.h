@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "seshat/keyspace/keyspace.h"
-#include "wait_conditions.h"
+#include "waiting/wait_conditions.h"
 
 namespace seshat {
 

@@ -1,4 +1,4 @@
-#include "waiting_clients.h"
+#include "waiting/waiting_clients.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>

@@ -1,4 +1,4 @@
-#include "wait_conditions.h"
+#include "waiting/wait_conditions.h"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "waiting_clients.h"
+#include "waiting/waiting_clients.h"
 
 #include <fmt/format.h>
 
@@ -18,8 +18,8 @@
 #include "seshat/commands/command_table.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
-#include "wait_conditions.h"
-#include "wait_queues.h"
+#include "waiting/wait_conditions.h"
+#include "waiting/wait_queues.h"
 
 namespace seshat {
 namespace {
