@@ -194,7 +194,7 @@ def draw_scaling(found: dict[str, Any], path: pathlib.Path) -> None:
     use_svg()
     figure, plot = pyplot.subplots(figsize=(7, 4.5), layout="constrained")
     counts = sorted({row["nodes"] for row in found["layouts"]})
-    rates = [max(row["SETs a second"] for row in found["layouts"] if row["nodes"] == count)
+    rates = [max(row["commands a second"] for row in found["layouts"] if row["nodes"] == count)
              for count in counts]
     is_measured = all(row["has quota"] for row in found["layouts"])
     plot.plot(counts, rates, marker="o", **STYLES["seshat"],

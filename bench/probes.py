@@ -19,8 +19,8 @@ TABLE_FILE_BYTES = 64 << 20
 class Connection:
     """One RESP connection that sends SETs and GETs without a library's own time in between."""
 
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
+    def __init__(self, port, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=60)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def close(self):
@@ -30,9 +30,11 @@ class Connection:
     def command(*parts):
         return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(x), x) for x in parts)
 
-    def set_all(self, rows):
-        self.socket.sendall(b"".join(self.command(b"SET", key, value) for key, value in rows))
-        expected = b"+OK\r\n" * len(rows)
+    def set_all(self, rows, uses_mset=False):
+        commands = ([self.command(b"MSET", *itertools.chain.from_iterable(rows))] if uses_mset
+                    else [self.command(b"SET", key, value) for key, value in rows])
+        self.socket.sendall(b"".join(commands))
+        expected = b"+OK\r\n" * len(commands)
         answer = b""
         while len(answer) < len(expected):
             received = self.socket.recv(1 << 16)
@@ -60,19 +62,21 @@ def key_name(number):
     return b"key:%012d" % number
 
 
-def write_keys(port, numbers, value_bytes, seed):
-    """Sets the keys of those numbers to values that do not compress, over several connections."""
+def write_keys(port, numbers, value_bytes, seed, host="127.0.0.1", uses_mset=False):
+    """Sets the keys of those numbers to values that do not compress, over several connections.
+    `uses_mset` is for Kvrocks, which syncs each command of a pipeline by itself."""
     failures = []
 
     def work(mine):
         chance = random.Random(seed)
         noise = chance.randbytes((1 << 20) + value_bytes)
-        connection = Connection(port)
+        connection = Connection(port, host)
         try:
             for first in range(0, len(mine), BATCH):
                 offsets = [chance.randrange(1 << 20) for _ in range(BATCH)]
                 connection.set_all([(key_name(number), noise[offset:offset + value_bytes])
-                                    for number, offset in zip(mine[first:first + BATCH], offsets)])
+                                    for number, offset in zip(mine[first:first + BATCH], offsets)],
+                                   uses_mset)
         except (OSError, RuntimeError) as error:
             failures.append(error)
         finally:

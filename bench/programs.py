@@ -36,17 +36,20 @@ def started(shards: int) -> Iterator[Any]:
         yield cluster
 
 
+def jobs_a_second(*command: object) -> float:
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=300,
+                          env={**os.environ, "NODE_PATH": str(NODE_MODULES)}, check=False)
+    if done.returncode != 0:
+        sys.exit(done.stderr)
+    return float(done.stdout)
+
+
 def queue_case(*command: str) -> Case:
     """Jobs a second, as the program prints them. It uses the leader of shard 1."""
     def run(cluster: Any) -> float:
         node = cluster.leader()
         node.client().flushall()
-        done = subprocess.run([*command, str(node.client_port)], capture_output=True, text=True,
-                              env={**os.environ, "NODE_PATH": str(NODE_MODULES)}, timeout=300,
-                              check=False)
-        if done.returncode != 0:
-            sys.exit(done.stderr)
-        return float(done.stdout)
+        return jobs_a_second(*command, node.client_port)
     return run
 
 

@@ -1,13 +1,13 @@
 // Prints how many jobs a second BullMQ adds and completes, with its default key names:
-// queue_bullmq.js PORT
+// queue_bullmq.js PORT [HOST [JOBS [CONCURRENCY]]]
 'use strict';
 const {Queue, Worker} = require('bullmq');
 
-const JOBS = 1500;
-const CONCURRENCY = 20;  // of the producer, and of the worker
+const JOBS = Number(process.argv[4] ?? 1500);
+const CONCURRENCY = Number(process.argv[5] ?? 20);  // of the producer, and of the worker
 
 async function main() {
-  const connection = {host: '127.0.0.1', port: Number(process.argv[2])};
+  const connection = {host: process.argv[3] ?? '127.0.0.1', port: Number(process.argv[2])};
   const queue = new Queue('jobs', {connection});
   const worker = new Worker('jobs', async () => {}, {connection, concurrency: CONCURRENCY});
   await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()]);

@@ -67,6 +67,22 @@ def wait_for_idle(processes):
     wait_until(is_idle, 150, "the server is idle")
 
 
+def native_program(name: str) -> pathlib.Path:
+    if not (PROGRAMS / name).exists():
+        sys.exit(f"{PROGRAMS / name} is missing; run 'scripts/build release {name}'")
+    return PROGRAMS / name
+
+
+def resp_load(port: int, mode: str, clients: int, pipeline: int, seconds: float, keys: int,
+              value_bytes: int, rate: int = 0) -> dict[str, float]:
+    """One run of native/resp_load.cc."""
+    arguments = port, mode, clients, pipeline, seconds, keys, value_bytes, rate
+    result = run([native_program("resp_load"), *map(str, arguments)], deadline_s=seconds + 300)
+    if result.returncode != 0:
+        sys.exit(f"{mode} on port {port} failed: {result.stderr}")
+    return json.loads(result.stdout)
+
+
 class RespServer:
     """A server that speaks Redis's protocol and runs already.
 
@@ -89,14 +105,10 @@ class RespServer:
                 **{count: sum(each[count] for each in runs) for count in ("requests", "failed")}}
 
     def drive(self, mode, clients, pipeline, seconds):
-        result = run([PROGRAMS / "resp_load",
-                      *map(str, (self.port, mode, clients, pipeline, seconds, KEYS, len(VALUE)))],
-                     deadline_s=seconds + 300)
-        if result.returncode != 0:
-            sys.exit(f"{mode} on port {self.port} failed: {result.stderr}")
+        result = resp_load(self.port, mode, clients, pipeline, seconds, KEYS, len(VALUE))
         if self.after_load:
             self.after_load()
-        return json.loads(result.stdout)
+        return result
 
     def fill(self, keys):
         subprocess.run(["redis-benchmark", "-p", str(self.port), "-t", "set", "-P", "16", "-q",

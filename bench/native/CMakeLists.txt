@@ -1,4 +1,4 @@
-# The benchmark's own programs. Only scripts/bench builds them.
-foreach(program bare_log resp_load)
+# The benchmark's own programs. Only scripts/bench and scripts/bench-cloud build them.
+foreach(program bare_log delay_line resp_load)
   add_executable(${program} EXCLUDE_FROM_ALL ${program}.cc)
 endforeach()

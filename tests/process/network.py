@@ -79,14 +79,18 @@ class Network:
         ip("link", "set", link, "up")
         ip("-n", namespace, "address", "add", f"{subnet}.2/30", "dev", "clients")
         ip("-n", namespace, "link", "set", "clients", "up")
-        ip("-n", self.bridge, "link", "add", f"node-{node.id}", "type", "veth",
-           "peer", "name", "nodes", "netns", namespace)
+        self.connect(node, namespace)
         ip("-n", namespace, "address", "add", f"198.19.0.{node.id}/24", "dev", "nodes")
         ip("-n", namespace, "link", "set", "nodes", "up")
-        ip("-n", self.bridge, "link", "set", f"node-{node.id}", "master", "bridge", "up")
         node.host, node.internal_host = f"{subnet}.2", f"198.19.0.{node.id}"
         node.client_port, node.internal_port, node.admin_port = PORTS
         node.command = ("ip", "netns", "exec", namespace)
+
+    def connect(self, node, namespace):
+        """Adds the device `nodes`, which leads to the other nodes, to the namespace of `node`."""
+        ip("-n", self.bridge, "link", "add", f"node-{node.id}", "type", "veth",
+           "peer", "name", "nodes", "netns", namespace)
+        ip("-n", self.bridge, "link", "set", f"node-{node.id}", "master", "bridge", "up")
 
     def cut_off(self, node):
         """Nothing passes between `node` and the others; clients reach it as before."""

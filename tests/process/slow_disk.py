@@ -13,12 +13,13 @@ from cluster import BINARY, Node, wait_until
 from preload import Preload
 
 HANG_MS = 1 << 40  # a delay that lasts until heal()
-SYNC_MS, READ_MS, FREE_BYTES = CONTROLS = range(3)
+SYNC_MS, READ_MS, FREE_BYTES, UNCACHED_READ_US = CONTROLS = range(4)
 
 SOURCE = r"""
 #include <sys/statvfs.h>
+#include <sys/uio.h>
 
-enum { SYNC_MS, READ_MS, FREE_BYTES };
+enum { SYNC_MS, READ_MS, FREE_BYTES, UNCACHED_READ_US };
 
 // Rereads the control, so that healing also releases the operations that wait.
 static void delay(int index) {
@@ -37,14 +38,18 @@ int fdatasync(int file) {
   return REAL(fdatasync)(file);
 }
 
-ssize_t pread(int file, void* buffer, size_t size, off_t offset) {
-  delay(READ_MS);
-  return REAL(pread)(file, buffer, size, offset);
-}
-
 ssize_t pread64(int file, void* buffer, size_t size, off64_t offset) {
   delay(READ_MS);
+  if (control(UNCACHED_READ_US) > 0) {
+    const struct iovec whole = {buffer, size};
+    if (preadv64v2(file, &whole, 1, offset, RWF_NOWAIT) == (ssize_t)size) return size;
+    usleep(control(UNCACHED_READ_US));
+  }
   return REAL(pread64)(file, buffer, size, offset);
+}
+
+ssize_t pread(int file, void* buffer, size_t size, off_t offset) {
+  return pread64(file, buffer, size, offset);
 }
 
 int statvfs(const char* path, struct statvfs* facts) {
@@ -69,6 +74,10 @@ class SlowDisks(Preload):
     def slow_reads(self, node: Node, milliseconds: int) -> None:
         """The same for each pread(), which a node calls only for data outside its own caches."""
         self._set(node, READ_MS, milliseconds)
+
+    def slow_uncached_reads(self, node: Node, microseconds: int) -> None:
+        """The same for each pread() that also misses the page cache."""
+        self._set(node, UNCACHED_READ_US, microseconds)
 
     def report_free(self, node: Node, free_bytes: int) -> None:
         """From now on `node` sees so much free space, whatever it writes or deletes."""
