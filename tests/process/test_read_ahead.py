@@ -8,6 +8,7 @@ import struct
 import pytest
 from cluster import Cluster, wait_until
 from preload import Preload
+from test_import import plant
 
 COUNT = 80  # of keys or members in each case
 COUNTER = struct.Struct("l")
@@ -183,9 +184,7 @@ def test_replay_and_expiry_read_ahead(tmp_path):
     disks = CountedDisks(tmp_path, cluster.nodes)
     with cluster:
         node = cluster.node(1)
-        node.client().execute_command("SESHAT.EXPIRY", "HOLD")
-        node.client().mset(rows_of("replay"))
-        pipelined(node.client(), [("SET", key, value_of(key), "PX", 1) for key in keys_of("ttl")])
+        node.client().mset(rows_of("replay") | rows_of("ttl"))
         assert node.ask("snapshot", "create").returncode == 0
         for key in keys_of("replay"):
             node.client().append(key, "x")
@@ -194,6 +193,10 @@ def test_replay_and_expiry_read_ahead(tmp_path):
         with disks.expect_reads_together([node], "replay"):
             node.start()
             cluster.wait_ready()
+
+        node.client().execute_command("SESHAT.EXPIRY", "HOLD")
+        plant(node, *(f"PEXPIRE {key} 1" for key in keys_of("ttl")))
+        restart(cluster)
         with disks.expect_reads_together([node], "expiry"):
             node.client().execute_command("SESHAT.EXPIRY", "RELEASE")
 

@@ -1,6 +1,8 @@
 // Reads across shards: what their validation must notice.
 #include <gtest/gtest.h>
 
+#include "cross_shard/waiting_task.h"
+#include "seshat/ports/read_ahead.h"
 #include "shards_fixture.h"
 
 namespace seshat {
@@ -37,6 +39,28 @@ TEST_F(SpanningReadsTest, TheyWriteNoLog) {
   EXPECT_EQ(client_.Pipeline({{"MULTI"}, {"EXISTS", "a", "c"}, {"STRLEN", "b"}, {"EXEC"}}),
             "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n:1\r\n");
   EXPECT_EQ(Proposals(), before);
+}
+
+TEST_F(SpanningReadsTest, InterleavedTasksKeepTheirOwnReadAheadHooks) {
+  const ShardCalls calls(node_.service().subsystems().routing,
+                         std::make_shared<IoLane>(node_.loop, node_.loop, 1));
+  const DiskWait wait{.store = *calls.env().ports.store};
+  std::string called;
+  const DiskWaitHook of_thread([&](const DiskWait& /*wait*/) { called += 't'; });
+  std::vector<Future<CallStatus>> tasks;
+  for (const char name : {'a', 'b'}) {
+    tasks.push_back(WaitingTask::Run(calls, {}, [&, name](WaitingTask& task) {
+      const DiskWaitHook own([&](const DiskWait& /*wait*/) { called += name; });
+      CallStatus status = task.Await<void>([&] { return calls.CatchUp(kFirstDataGroup); });
+      DiskWaitHook::Notify(wait);
+      return status;
+    }));
+  }
+
+  Pass(1);
+  DiskWaitHook::Notify(wait);
+
+  EXPECT_EQ(called, "abt");
 }
 
 TEST_F(SpanningReadsTest, APipelineAsksEachShardOnce) {
