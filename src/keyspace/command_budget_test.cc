@@ -275,6 +275,7 @@ TEST_F(CommandBudgetTest, TrimmingNearlyEverythingDropsTheTreeWithoutReadingIt) 
   EXPECT_EQ(shard_.RunLine("LRANGE list 0 -1"), kept);
   EXPECT_EQ(shard_.RunLine("XREVRANGE stream + -"), newest);
   EXPECT_EQ(shard_.RunLine("XPENDING stream g").items.at(0), Reply::Integer(2));
+  shard_.CollectAllGarbage();
   EXPECT_LT(shard_.store().Contents(kTestGroup).size(), 40U);
   EXPECT_EQ(shard_.Inconsistency(), "");
 }

@@ -110,7 +110,10 @@ int VacateNextPlace(Keyspace& rows, int place) {
     if (used == detached.end()) return next;
     smallest = std::min(smallest, std::pair(used->key_count, next));
   }
-  GarbageCollector(rows, SIZE_MAX).CollectDatabase(smallest.second);
+  // In steps, so that the command's budget counts the rows before more are read.
+  for (const std::size_t count = detached.size(); detached.size() == count;) {
+    GarbageCollector(rows, kGarbageStepWeight).CollectDatabase(smallest.second);
+  }
   return smallest.second;
 }
 

@@ -597,6 +597,8 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   KeyspaceBatch batch{.fields_expired = std::exchange(fields_expired_, 0),
                       .objects_collected = std::exchange(objects_collected_, 0),
                       .detaches_database = std::exchange(detaches_database_, false)};
+  SumPages();  // while erased sums still read as absent: the garbage stack reuses its tree
+  ChargeLastEdit();
   if (std::exchange(all_erased_, false)) {
     batch.writes.clear_all_but_prefix = std::string(kGroupRowPrefix);
     erased_prefixes_.clear();
@@ -604,8 +606,6 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
   }
   batch.writes.erased_prefixes = std::exchange(erased_prefixes_, {});
   batch.writes.kept_prefixes = std::exchange(kept_prefixes_, {});
-  SumPages();
-  ChargeLastEdit();
 
   std::vector<StateOp>& ops = batch.writes.ops;
   ops.reserve(erased_pages_.size() + changed_.size() + 1);

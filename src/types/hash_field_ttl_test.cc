@@ -205,6 +205,7 @@ TEST_F(ManyFieldTtlsTest, TheKeyGoesWithItsLastLiveField) {
 
   EXPECT_EQ(shard_.RunLine("HDEL h f1 f19999 stays").integer, 1);
 
+  shard_.CollectAllGarbage();
   EXPECT_EQ(RowCount(), 1U);
   EXPECT_EQ(shard_.Inconsistency(), "");
 }
