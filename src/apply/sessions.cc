@@ -191,6 +191,15 @@ void Trim(SessionHead& head, std::string& row) {
   head.trim_at = std::max(kTrimBytesMin, 2 * row.size());
 }
 
+// Short replies would take long to double a row that long ones have made large, and each batch
+// copies it.
+bool ShouldTrimEarly(const SessionHead& head, std::string_view row, std::uint64_t number) {
+  constexpr std::uint64_t kInterval = 61;  // prime, since a pipeline may alternate between shards
+  if (row.size() <= kReplyBytesMax || row.size() > kSessionBytesMax / 2) return false;
+  row.remove_prefix(kHeadBytes);
+  return number % kInterval == 0 && ReadRun(row).end() <= head.done_below;
+}
+
 // With `clients_max` sessions of clients or more, the one that was not used for longest goes, too.
 void ForgetIdleSessions(Keyspace& rows, std::size_t clients_max) {
   const std::uint64_t now = rows.applied().steady_ms;
@@ -328,7 +337,10 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
   head.done_below = std::max(head.done_below, origin.answered_below);
   head.highest = std::max(head.highest, origin.number);
   head.used_at = rows_.applied().steady_ms;
-  if (row.size() > std::min(head.trim_at, kSessionBytesMax)) Trim(head, row);
+  if (row.size() > std::min(head.trim_at, kSessionBytesMax) ||
+      (rows_.AtLevel(kFeatureLevelResilient) && ShouldTrimEarly(head, row, origin.number))) {
+    Trim(head, row);
+  }
   WriteSession(head, row);
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <iterator>
 #include <string>
 #include <utility>
@@ -11,6 +12,7 @@
 #include "connection/admission.h"
 #include "connection/redirection.h"
 #include "cross_shard/scattered_reads.h"
+#include "routing/broadcast.h"
 #include "routing/request_traces.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/pipelined_commands.h"
@@ -25,9 +27,21 @@ namespace {
 constexpr std::size_t kInlineReadArgumentsMax = 128;
 // A larger read or message does not go through the log. It also ends a run of messages.
 constexpr std::size_t kTravelingBytesMax = 64 << 10;
-// After a read over its bound, a stage takes this many reads for each one that has fit since. So a
-// pipeline of large reads is not logged again for each of them.
+// After a read over its bound, a stage takes this many reads for each one that has fit since, and
+// fewer after each further one. So a pipeline of large reads is not logged again for each of them.
 constexpr std::size_t kReadsPerSmallRead = 8;
+
+// It has no commands, and holds back postponed ones during CLIENT PAUSE. Threads: as Stage.
+class PauseStage final : public Stage {
+ public:
+  using Stage::Stage;
+
+ private:
+  void Start() override {
+    constexpr Duration kPollInterval = std::chrono::milliseconds(20);
+    lane().PushAt(env().Now() + kPollInterval, [self = Share(this)] { self->Finish(); });
+  }
+};
 
 bool IsUnsent(const Stage::Answer& answer) {
   return answer.unsent != nullptr;
@@ -143,7 +157,7 @@ bool Dispatcher::Take(const CommandSpec& spec, Arguments arguments,
                       std::span<const Arguments> later) {
   later_ = later;
   requests_left_ = later.size() + 1;
-  if (stage_ == nullptr) stage_bytes_ = 0;
+  if (stage_ == nullptr) stage_bytes_ = large_reads_ = 0;
   const bool is_taken = Dispatch(spec, arguments);
   if (is_taken && stage_ != nullptr) stage_bytes_ += BytesOf(arguments);
   return is_taken;
@@ -245,7 +259,8 @@ bool Dispatcher::MayLogQueuedMessages() {
     if (!IsPublish(*spec) || !MayLogMessage(arguments.view())) return false;
     publishes = true;
   }
-  return publishes && session_.retry.session == 0;
+  // The stage would wait for the late node, which EXEC need not do.
+  return publishes && session_.retry.session == 0 && !AreBroadcastsLate(*lane_);
 }
 
 bool Dispatcher::TakeExec(const CommandSpec& spec) {
@@ -503,8 +518,8 @@ bool Dispatcher::HasUnsent(const Stage& done) const {
 }
 
 bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
-  if (const Stage::Answer& first = done.answers().front(); first.needs_log) {  // it is alone
-    return TakeWrite(*first.spec, std::get<QueuedCommand>(last_).arguments.view());
+  if (postponed_.empty() && done.answers().front().needs_log) {  // it is alone
+    return TakeWrite(*done.answers().front().spec, std::get<QueuedCommand>(last_).arguments.view());
   }
   if (!HasUnsent(done)) return false;
   const auto next = std::ranges::find_if(done.answers(), IsUnsent);
@@ -531,9 +546,16 @@ void Dispatcher::TakePostponed(Stage& done) {
                                                        FitsBoundedRead(answer.Decoded());
     small_reads_ = is_small ? small_reads_ + 1 : 0;
   }
-  if (IsOverBound(postponed_.front())) small_reads_ = 0;
-  for (std::size_t reads_left = kReadsPerSmallRead * small_reads_; !postponed_.empty();
-       postponed_.pop_front()) {
+  if (session_.node->clients.pause.IsOn(now_) && !env_.stopping) {
+    BeginStage<PauseStage>();
+    return;
+  }
+  if (IsOverBound(postponed_.front())) {
+    small_reads_ = 0;
+    ++large_reads_;
+  }
+  for (std::size_t reads_left = kReadsPerSmallRead * small_reads_ / large_reads_;
+       !postponed_.empty(); postponed_.pop_front()) {
     Stage::Answer& answer = postponed_.front();
     requests_left_ = postponed_.size();
     if (!IsUnsent(answer)) {

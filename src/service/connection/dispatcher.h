@@ -142,6 +142,7 @@ class Dispatcher {
   // The rest of a stage that a read has stopped. The first one is unsent.
   std::list<Stage::Answer> postponed_;
   std::size_t small_reads_ = 0;  // since the last one that was over its bound
+  std::size_t large_reads_ = 0;  // that were over their bound, since the commands were taken
 };
 
 }  // namespace seshat

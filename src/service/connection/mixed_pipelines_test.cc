@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdlib>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -131,19 +132,23 @@ class MixedPipelinesTest : public testing::Test {
 // docs/consistency.md#rounds lists them.
 TEST_F(MixedPipelinesTest, FewCommandsEndARound) {
   std::set<std::string_view> ending;
+  std::optional<TestNode> node(std::in_place);
   const auto alternate = [&](const CommandSpec& spec) {
     Words command = {std::string(spec.full_name.substr(0, spec.full_name.find('|')))};
     if (spec.Name() != spec.full_name) command.emplace_back(spec.Name());
     command.resize(static_cast<std::size_t>(std::abs(spec.arity)), "1");
-    TestNode node;
-    TestClient client(node);
-    node.group->applies_at_once = false;
-    const Words write = {"SET", "k", "v"};
-    client.Pipeline({write, command, write, command, write});
-    const auto writes = std::ranges::count_if(node.group->proposals, [&](const Proposal& each) {
-      return each.command.starts_with(EncodedCommand(write));
-    });
-    if (node.group->batches != 1 || writes != 3) ending.insert(spec.full_name);
+    TestGroup& group = *node->group;
+    group.applies_at_once = false;
+    group.batches = 0;
+    TestClient(*node).Pipeline(
+        {{"SET", "k", "1"}, command, {"SET", "k", "2"}, command, {"SET", "k", "last"}});
+    if (group.batches == 1 && group.proposals.back().command.contains("last")) {
+      group.ApplyAll();
+      node->loop.Run();
+    } else {
+      ending.insert(spec.full_name);
+      node.emplace();
+    }
   };
 
   for (const CommandSpec* spec : AllCommands().commands()) {
@@ -226,6 +231,38 @@ TEST_F(MixedPipelinesTest, LargeReadsDoNotLogTheRestAgainAndAgain) {
   client_.Pipeline(commands);
 
   EXPECT_LE(group_.machine->info()->commands_applied.load(), 150U);
+}
+
+TEST_F(MixedPipelinesTest, TheRepliesOfReadsAreNotKeptForLong) {
+  client_.Run({"HSET", "h", "f", large_.substr(1000)});
+  std::vector<Words> commands(101, Words{"HVALS", "h"});
+  for (std::size_t i = 0; i < commands.size(); i += 2) commands[i] = {"SET", "k", "v"};
+  client_.Pipeline(commands);
+
+  for (int i = 0; i < 100; ++i) client_.Run({"SET", "k", "v"});
+
+  for (const auto& [key, row] : node_.store.Contents(kFirstDataGroup)) EXPECT_LT(row.size(), 5000U);
+}
+
+TEST_F(MixedPipelinesTest, APauseHoldsTheWritesBehindALargeRead) {
+  group_.applies_at_once = false;
+  client_.Pipeline({{"HSET", "h", "f", large_}, {"HVALS", "h"}, {"INCR", "n"}});
+  subscriber_.Run({"CLIENT", "PAUSE", "60000", "WRITE"});
+
+  ChangeLeader(3);
+  EXPECT_EQ(subscriber_.Run({"EXISTS", "n"}), ":0\r\n");
+  subscriber_.Run({"CLIENT", "UNPAUSE"});
+  node_.loop.Advance(std::chrono::milliseconds(50));
+
+  EXPECT_THAT(client_.Received(), EndsWith("x\r\n:1\r\n"));
+}
+
+TEST_F(MixedPipelinesTest, TransactionsDoNotWaitForANodeThatIsLate) {
+  subscriber_.Run({"PUBLISH", "news", "unanswered"});
+  node_.loop.Advance(std::chrono::milliseconds(50));
+
+  EXPECT_THAT(client_.Pipeline({{"MULTI"}, {"PUBLISH", "news", "1"}, {"EXEC"}, {"INCR", "n"}}),
+              EndsWith(":1\r\n"));
 }
 
 TEST_F(MixedPipelinesTest, ABlockingCommandWaitsBehindALargeRead) {

@@ -1,5 +1,6 @@
 #include "routing/broadcast.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <list>
@@ -39,6 +40,7 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
   Future<std::vector<Reply>> Add(const CommandSpec& spec, Arguments arguments,
                                  std::uint64_t message_number);
   void AfterMessages(UniqueFunction<void()> done);
+  bool IsLate() const;
 
  private:
   // Commands that share one request to each node.
@@ -125,6 +127,14 @@ void Broadcaster::AfterMessages(UniqueFunction<void()> done) {
   last->followers.push_back(std::move(done));
 }
 
+bool Broadcaster::IsLate() const {
+  return std::ranges::any_of(backlogs_, [&](const auto& backlog) {
+    const std::list<Unanswered>& requests = backlog.second.requests;
+    return !requests.empty() && calls_.Now() - requests.front().sent_at >= kNodeLateAfter &&
+           calls_.routing().subscribers.MayHaveSubscribers(backlog.first);
+  });
+}
+
 void Broadcaster::Send() {
   const std::shared_ptr<SharedCommands> batch = std::exchange(next_, nullptr);
   if (!batch) return;
@@ -209,6 +219,11 @@ Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec&
   std::shared_ptr<Broadcaster> broadcaster = calls.lane().broadcaster().lock();
   if (!broadcaster) calls.lane().broadcaster() = broadcaster = std::make_shared<Broadcaster>(calls);
   return broadcaster->Add(spec, arguments, message_number);
+}
+
+bool AreBroadcastsLate(IoLane& lane) {
+  const std::shared_ptr<Broadcaster> broadcaster = lane.broadcaster().lock();
+  return broadcaster != nullptr && broadcaster->IsLate();
 }
 
 void AfterBroadcastMessages(IoLane& lane, UniqueFunction<void()> done) {

@@ -18,5 +18,7 @@ Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec&
 
 // Calls `done` when the messages that the lane has broadcast so far are no longer awaited.
 void AfterBroadcastMessages(IoLane& lane, UniqueFunction<void()> done);
+// Whether a node that may have subscribers is behind with its answers.
+bool AreBroadcastsLate(IoLane& lane);
 
 }  // namespace seshat

@@ -45,7 +45,7 @@ void TracePart(const Environment& env, const TraceContext& request, RequestPart 
 
 void TraceStage(const Environment& env, const Stage& stage, MonotonicTime done_at) {
   const TraceContext& trace = stage.trace();
-  if (!trace.IsSet()) return;
+  if (!trace.IsSet() || stage.answers().empty()) return;
   const bool is_parsed = stage.received_at() != MonotonicTime();
   const MonotonicTime start = is_parsed ? stage.received_at() : stage.started_at();
   const MonotonicTime now = env.Now();
