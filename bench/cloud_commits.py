@@ -87,6 +87,7 @@ def functions(run: Run) -> None:
             send(leader.client(),
                  [("FUNCTION", "FLUSH"), *(("FUNCTION", "LOAD", text) for text in texts),
                   ("FCALL", "used_0", 1, "n")])
+            wait_for_idle(process_ids(cluster))
             before = processor_us(process_ids(cluster))
             rate(leader, calls, 1, ("FCALL", "used_0", 1, "n"), clients=1)
             return float(processor_us(process_ids(cluster)) - before) / calls

@@ -118,7 +118,7 @@ def main() -> None:
     print(machine())
     rows = [row for nodes, shards in LAYOUTS if nodes in (3, *arguments.nodes)
             for row in measure(nodes, shards, arguments)]
-    rows.sort(key=lambda row: arguments.cases.index(row["case"]))
+    rows.sort(key=lambda row: list(CASES).index(row["case"]))
     for row in rows:
         row["ratio"] = row["commands a second"] / max(
             each["commands a second"] for each in rows
