@@ -69,10 +69,11 @@ def test_a_restored_backup_collects_the_garbage_that_it_holds(tmp_path):
             directory = tmp_path / f"attempt{attempt}"
             directory.mkdir()
             flush(cluster.node(1), 500 << attempt)
-            backup = json.loads(succeeds(cluster.node(1).ask("backup", "--to", directory, "--json")))
+            backup = cluster.node(1).ask("backup", "--to", directory, "--json")
+            folder = json.loads(succeeds(backup))["folder"]
             restored = Cluster(directory, count=1)
             node = restored.node(1)
-            succeeds(seshat("snapshot", "restore", "--from", backup["folder"], "--data-dir",
+            succeeds(seshat("snapshot", "restore", "--from", folder, "--data-dir",
                             node.directory, "--node-id", 1, "--initial-members", node.members))
             with restored:
                 return collected(node) > 0
