@@ -19,6 +19,14 @@ void WriteCensus::OnCommitted(std::string_view record) {
     if (command.session() != 0 && !numbers_.emplace(command.session(), command.number()).second) {
       continue;
     }
+    // The log does not show whether a read was over its bound. If so, it and the commands behind it
+    // were rejected, and come again under new numbers.
+    if (command.is_bounded() ||
+        (command.follows() &&
+         maybe_rejected_.contains({command.session(), command.number() - 1}))) {
+      maybe_rejected_.emplace(command.session(), command.number());
+      continue;
+    }
     CountApplied(command, entry);
     for (const std::string& part : command.transaction().commands()) {
       v1::DataCommand queued;

@@ -35,6 +35,7 @@ class WriteCensus {
   std::map<CommandText, std::uint64_t> sent_;
   std::map<CommandText, std::uint64_t> applied_;
   std::set<std::pair<std::uint64_t, std::uint64_t>> numbers_;  // of sessions, that were applied
+  std::set<std::pair<std::uint64_t, std::uint64_t>> maybe_rejected_;
 };
 
 }  // namespace seshat
