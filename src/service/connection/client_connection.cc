@@ -18,6 +18,20 @@ namespace {
 // A shard without a leader must not hold up a shutdown.
 constexpr Duration kLeaveQueueTimeout = std::chrono::seconds(2);
 
+// A socket hands over a long pipeline in several batches within one turn. If it begins with writes,
+// they wait for the end of that turn, or the other batches would need a round of their own.
+bool ShouldAwaitMore(const Environment& env, std::span<const Arguments> requests) {
+  constexpr std::size_t kFullBatch = 128;  // as in TcpSession
+  constexpr std::size_t kInspectedRequests = 8;
+  if (requests.size() < kFullBatch) return false;
+  const auto may_write = [&](Arguments arguments) {
+    const CommandSpec* const spec = env.commands.Find(arguments[0]);
+    return spec != nullptr && Has(spec->flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
+  };
+  return std::ranges::any_of(requests.first(kInspectedRequests), may_write) &&
+         env.Cluster()->feature_level >= kFeatureLevelResilient;
+}
+
 }  // namespace
 
 ClientConnection::ClientConnection(std::shared_ptr<Subsystems> node, std::shared_ptr<IoLane> lane,
@@ -63,7 +77,10 @@ void ClientConnection::OnRequests(std::span<const Arguments> requests) {
   session_.record->last_active_ns.store(dispatcher_.now().since_boot.count(),
                                         std::memory_order_relaxed);
   replies_.AddInFlight(requests.size());
-  const std::size_t taken = IsIdle() && backlog_.empty() ? TakeAll(requests) : 0;
+  const bool is_next = IsIdle() && backlog_.empty();
+  const bool awaits_more = is_next && ShouldAwaitMore(node_.env, requests);
+  if (awaits_more) session_.inbox->Put(ClientOrder::kGoOn);
+  const std::size_t taken = is_next && !awaits_more ? TakeAll(requests) : 0;
   for (std::size_t i = taken; i < requests.size() && !closing_; ++i) {
     const OwnedArguments& kept = backlog_.emplace_back(requests[i]);
     backlog_bytes_ += kept.size_bytes() + kept.overhead_bytes();

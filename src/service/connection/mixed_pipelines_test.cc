@@ -265,6 +265,15 @@ TEST_F(MixedPipelinesTest, TransactionsDoNotWaitForANodeThatIsLate) {
               EndsWith(":1\r\n"));
 }
 
+TEST_F(MixedPipelinesTest, TheBatchesOfOneReadFromTheSocketShareARound) {
+  const std::vector<std::string_view> increment = {"INCR", "n"};
+
+  client_.handler->OnRequests(std::vector<Arguments>(128, increment));
+
+  EXPECT_THAT(client_.Run({"INCR", "n"}), EndsWith(":129\r\n"));
+  EXPECT_EQ(group_.batches, 1U);
+}
+
 TEST_F(MixedPipelinesTest, ABlockingCommandWaitsBehindALargeRead) {
   EXPECT_THAT(client_.Pipeline({{"HSET", "h", "f", large_}, {"HVALS", "h"}, {"BLPOP", "l", "0"}}),
               EndsWith("x\r\n"));
