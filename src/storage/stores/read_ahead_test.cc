@@ -184,7 +184,9 @@ TEST(ReaderThreadsTest, TheReadsOfOneCallAreInFlightTogether) {
   ReaderThreads readers;
   for (int round = 0; round < 3; ++round) {
     std::latch all(ReaderThreads::kWidthMax);
-    readers.RunAll(ReaderThreads::kWidthMax, [&](std::size_t /*i*/) { all.arrive_and_wait(); });
+    readers.RunAll(100, [&](std::size_t i) {
+      if (i < ReaderThreads::kWidthMax) all.arrive_and_wait();
+    });
   }
 }
 

@@ -5,6 +5,8 @@
 
 #include <pthread.h>
 
+#include <array>
+#include <atomic>
 #include <cstddef>
 #include <deque>
 #include <functional>
@@ -39,13 +41,20 @@ class ReaderThreads final : public ParallelReader {
 
   // The first thread starts the others, so that no caller waits for that or passes on its priority.
   void RunFirst() SESHAT_EXCLUDES(mutex_);
-  void Run() SESHAT_EXCLUDES(mutex_);
+  void RunOther() { Run(wakes_[++others_started_]); }
+  void Run(CondVar& wake) SESHAT_EXCLUDES(mutex_);
   // False: there will be none.
-  bool AwaitWork() SESHAT_REQUIRES(mutex_);
+  bool AwaitWork(CondVar& wake) SESHAT_REQUIRES(mutex_);
+  void WakeOne() SESHAT_EXCLUDES(mutex_);
   void TakePart(FanOut& fan_out) SESHAT_EXCLUDES(mutex_);
 
   Mutex mutex_;
-  CondVar has_work_;
+  // One for each thread. In glibc, signaling a shared one may wait for threads that it woke
+  // earlier.
+  std::array<CondVar, kThreads> wakes_;
+  std::atomic<std::size_t> others_started_ = 0;
+  // The last one is woken first, because its stack is still in the CPU's cache.
+  std::vector<CondVar*> idle_ SESHAT_GUARDED_BY(mutex_);
   // These come before tasks, because each holds up a thread that has other work.
   std::vector<FanOut*> fan_outs_ SESHAT_GUARDED_BY(mutex_);
   std::deque<UniqueFunction<void()>> tasks_ SESHAT_GUARDED_BY(mutex_);
