@@ -9,6 +9,7 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kWindowRows = 256;
+constexpr std::size_t kSampledMisses = 4;
 
 // Not inlined: a fiber may end on another thread, so the variable's address must not be kept.
 [[gnu::noinline]] const DiskWaitHook* ExchangeInnermost(const DiskWaitHook* hook) {
@@ -37,7 +38,9 @@ bool LoadInParallel(const StateStore& store, std::size_t count,
   }
   std::vector<std::size_t> missing;
   for (std::size_t i = 0; i < count; ++i) {
-    if (!try_load(i, ReadTier::kSmallRowsInMemory)) missing.push_back(i);
+    // If most rows are missing, looking for the others first costs more than it saves.
+    const bool is_cold = missing.size() >= kSampledMisses && 2 * missing.size() > i;
+    if (is_cold || !try_load(i, ReadTier::kSmallRowsInMemory)) missing.push_back(i);
   }
   reader->RunAll(missing.size(),
                  [&](std::size_t i) { try_load(missing[i], ReadTier::kSmallRows); });
