@@ -128,6 +128,9 @@ std::optional<std::string> DiskGuard::Refusal() const {
 std::uint64_t DiskGuard::CompactionBudget(const DiskSpace& space,
                                           std::uint64_t unflushed_bytes) const {
   std::uint64_t kept = std::max(space.free_bytes / 2, unflushed_bytes);
+  // Only new snapshots release its input, so it must not take the room that they need.
+  const std::uint64_t for_snapshot = unflushed_bytes + kSnapshotMarginBytes;
+  if (space.free_bytes > for_snapshot) kept = std::max(kept, for_snapshot);
   // It must not be the reason that writes are refused.
   if (space.free_bytes >= Needed(space)) kept = std::max(kept, Needed(space) + unflushed_bytes);
   return space.free_bytes - std::min(space.free_bytes, kept);

@@ -48,5 +48,11 @@ TEST(DiskGuardTest, ACompactionNeitherFillsTheDiskNorCrossesTheLimit) {
   EXPECT_EQ(guard.CompactionBudget({.free_bytes = 1100}, 10), 90U);
 }
 
+TEST(DiskGuardTest, ACompactionLeavesRoomForTheSnapshotsThatReleaseItsInput) {
+  const DiskGuard guard(NodeId(2), 48 << 20, 0);
+
+  EXPECT_EQ(guard.CompactionBudget({.free_bytes = 24 << 20}, 1 << 20), 7U << 20);
+}
+
 }  // namespace
 }  // namespace seshat
