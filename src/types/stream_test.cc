@@ -118,6 +118,7 @@ TEST(StreamTest, NothingIsLeftOfWhatIsGone) {
   EXPECT_EQ(shard.Inconsistency(), "");
 
   shard.RunLine("DEL copy renamed");
+  shard.CollectAllGarbage();
   for (const auto& [row_key, bytes] : shard.store().Contents(kTestGroup)) {
     EXPECT_TRUE(row_key.starts_with(kGroupRowPrefix)) << row_key;
   }
