@@ -70,6 +70,7 @@ def test_a_difference_is_found_without_a_long_pause(flags, words, finding, sourc
         follower.catch_up()
         run_all(source.client(), [unreplicated(*words), RECORD])
         assert finding in run_import(source, target, *CUT_OVER, *flags, status=1)
+        follower.catch_up()  # it still runs, and counts for min-replicas-to-write
     assert "SCAN" not in commands_while_paused(source)
 
 

@@ -230,7 +230,8 @@ std::optional<std::string> Cutover::Synchronize() {
   }
   ScanKeys();
   PauseWrites();
-  const std::vector<SourceState> sources = CatchUp(true);
+  // A paused source expires no keys, so the follower can stay until the target must be written.
+  const std::vector<SourceState> sources = CatchUp(!pause_);
   if (repairs_.empty() && NeedsRepair()) return "the source's streams must be compared";
   if (std::ranges::any_of(repairs_, &KeyRepair::has_swapped_databases)) {
     return "the source has run SWAPDB during the cutover";
@@ -240,10 +241,12 @@ std::optional<std::string> Cutover::Synchronize() {
     have_counts_differed_ = true;
     return "the source and the target have different numbers of keys";
   }
+  if (!has_taken_over_ && (primaries_.size() > 1 || !repairs_.empty())) CatchUp(true);
   if (primaries_.size() > 1) MergeLibraries();
   for (KeyRepair& repair : repairs_) repair.Repair([this] { CheckSource(); });
   if (verification_) verification_->End();
   RequireNoDifference();
+  if (!has_taken_over_) CatchUp(true);
   if (!distrust.empty()) Compare(distrust);
   return std::nullopt;
 }
@@ -272,6 +275,7 @@ void Cutover::ScanKeys() {
                           [this] { KeepUp(); });
   }
   CatchUp(false);
+  run_.report.Notice("scanning the source, which needs the permissions of --verify");
   for (KeyRepair& repair : repairs_) repair.Scan();
 }
 
