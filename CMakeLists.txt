@@ -23,8 +23,8 @@ enable_testing()
 add_subdirectory(proto)
 add_subdirectory(src/base)
 add_subdirectory(src/ports)
-foreach(layer telemetry net protocol scripting transport storage raft rdb keyspace types commands
-              apply replica cluster service balance admin rpc node offline import)
+foreach(layer telemetry objects net protocol scripting transport storage raft rdb keyspace types
+              commands apply replica cluster service balance admin rpc node offline import)
   if(EXISTS ${CMAKE_SOURCE_DIR}/src/${layer}/CMakeLists.txt)
     add_subdirectory(src/${layer})
   endif()

@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/base/archive_settings.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/redis_mode.h"
@@ -156,6 +157,7 @@ struct NodeConfig {
   SnapshotSettings snapshots;
   SlowDiskSettings slow_disk;
   ShardSettings shards;
+  ArchiveSettings archive;
   TelemetrySettings telemetry;
   std::uint64_t heartbeat_ms = 100;
   std::uint64_t election_timeout_min_ms = 500;
