@@ -1,0 +1,9 @@
+seshat_layer(archive
+  SOURCES
+    archive_format.cc archive_leader.cc archiver.cc catalog.cc ledger.cc pruning.cc uploader.cc
+    cut_collector.cc cut_rounds.cc
+  PUBLIC seshat::base seshat::ports seshat::cluster seshat::proto seshat::raft
+  PRIVATE seshat::keyspace seshat::replica fmt::fmt
+  TESTS
+    cut_rounds_test.cc
+  TEST_LIBRARIES seshat::objects)
