@@ -58,6 +58,10 @@ struct GroupEvents {
     Configuration target;  // not joint
     UniqueFunction<void(Status)> done;
   };
+  struct Hold {
+    Duration timeout{0};
+    UniqueFunction<void(std::optional<HeldLog>)> done;
+  };
   struct Describe {
     LogIndex index;
     UniqueFunction<void(std::optional<SnapshotDescriptor>)> done;
@@ -76,6 +80,7 @@ struct GroupEvents {
   std::vector<Transfer> transfers;
   std::vector<MemberChange> member_changes;
   std::vector<Describe> describes;
+  std::vector<Hold> holds;
   std::optional<SnapshotDescriptor> kept;
   std::optional<Result<std::shared_ptr<IncomingState>>> fetched_state;
   bool is_reopened = false;  // the state machine uses the installed snapshot

@@ -64,6 +64,10 @@ class GroupDriverImpl final : public GroupDriver,
                       UniqueFunction<void(Result<std::size_t>)> done) override {
     replication_waits_.Submit(group_, {index, wanted, until, std::move(done)});
   }
+  void HoldLog(Duration timeout, UniqueFunction<void(std::optional<HeldLog>)> done) override {
+    GroupEvents::Hold hold{timeout, std::move(done)};
+    if (!group_.inbox.Push(&GroupEvents::holds, hold)) hold.done({});
+  }
   void Campaign() override {
     group_.inbox.Enqueue(Urgency::kBatched, [](GroupEvents& events) { events.campaigns = true; });
   }
@@ -251,6 +255,7 @@ void GroupDriverImpl::Halt() {
   GroupEvents events = group_.inbox.Take();
   installer_.Cancel();
   for (auto& request : events.describes) request.done(std::nullopt);
+  for (auto& hold : events.holds) hold.done(std::nullopt);
   transfer_.Finish(stopping);
   for (auto& transfer : events.transfers) transfer.done(stopping);
   members_.Finish(stopping);
@@ -322,7 +327,7 @@ void GroupDriverImpl::Cycle() {
   members_.Poll();
   reads_.Poll(now);
   replication_waits_.Poll(core_, now);
-  PublishStatus(events.news > 0, now);
+  PublishStatus(events.news > events.holds.size(), now);
   ArmTimer();
 }
 
@@ -402,6 +407,7 @@ void GroupDriverImpl::HandleRequests(GroupEvents& events, MonotonicTime now) {
   for (GroupEvents::MemberChange& change : events.member_changes) members_.Begin(change, now);
   members_.LeaveJointIfDue(now);
   for (auto& request : events.describes) request.done(core_.DescribeAt(request.index));
+  for (auto& hold : events.holds) hold.done(proposer_.HoldUntil(now + hold.timeout));
   if (events.kept) writer_.OnSnapshotKept(*std::move(events.kept));
 }
 

@@ -62,7 +62,18 @@ void Proposer::Propose(GroupEvents& events, MonotonicTime now) {
     retry_at_ = now + kUnknownTimeRetry;  // an isolated leader gets no answers
     return group_.inbox.PutBack(events);
   }
+  if (now < held_until_) {
+    retry_at_ = held_until_;
+    return group_.inbox.PutBack(events);
+  }
   Append(events.proposals, events.proposals_since, now);
+}
+
+HeldLog Proposer::HoldUntil(MonotonicTime until) {
+  held_until_ = until;
+  if (!group_.IsLeader()) return {.term = group_.core.term()};
+  CoreStatus status = group_.core.GetStatus();
+  return {status.term, status.last_index, std::move(status.configuration)};
 }
 
 void Proposer::Append(std::span<Proposal> proposals, MonotonicTime since, MonotonicTime now) {

@@ -21,6 +21,8 @@ class Proposer {
   // Appends the proposals of `events` to the log, refuses them, or returns them to the inbox until
   // NextDeadline at the latest.
   void Propose(GroupEvents& events, MonotonicTime now);
+  // See GroupDriver::HoldLog.
+  HeldLog HoldUntil(MonotonicTime until);
   // Answers "not applied". Pre: they were admitted, and are not in the log.
   void Refuse(std::span<Proposal> proposals, const Error& why);
   MonotonicTime NextDeadline() const { return retry_at_; }
@@ -35,6 +37,7 @@ class Proposer {
   ProposalsInFlight& in_flight_;
   PeerOutbox& outbox_;
   MonotonicTime retry_at_ = kNever;
+  MonotonicTime held_until_;
 };
 
 }  // namespace seshat

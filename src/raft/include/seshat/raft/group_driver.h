@@ -176,6 +176,13 @@ struct ReadPermit {
   LogIndex applied;        // at least the read index
 };
 
+// A replica's term and, if it leads, the end of its log.
+struct HeldLog {
+  Term term;
+  LogIndex index = {};  // of the last entry, which may be uncommitted; 0 unless it leads
+  Configuration configuration = {};
+};
+
 // Threads: thread-safe, except Start, Stop and BeginStop. Callbacks run on the raft or apply
 // executor, refusals also inside the call itself. The raft executor may run on the thread that
 // brings it work, at the end of its Turn or else at once: call Propose, RequestRead and OnMessages
@@ -227,6 +234,11 @@ class GroupDriver {
   //         wait already; kCancelled.
   virtual void WhenReplicated(LogIndex index, std::size_t wanted, MonotonicTime until,
                               UniqueFunction<void(Result<std::size_t>)> done) = 0;
+
+  // Reports where the log ends, and appends no proposals for `timeout` or until the next call.
+  // They wait, and are not refused. A quiet group stays quiet. `done` gets nothing if the driver
+  // does not run.
+  virtual void HoldLog(Duration timeout, UniqueFunction<void(std::optional<HeldLog>)> done) = 0;
 
   // Asks for votes without waiting for the election timeout. Promises are kept.
   virtual void Campaign() = 0;
