@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -22,12 +23,13 @@ constexpr char kCutMark = 7;  // no protobuf message starts with it
 // instead of stalling the writes of all shards.
 constexpr int kPausePerHold = 10;
 constexpr int kRetriesPerInterval = 10;
+constexpr std::chrono::milliseconds kCutMillisecond{1};
 
 // A report that the node's groups fill in, on their own executors.
 // Threads: thread-safe.
 class PendingCutReport {
  public:
-  using Done = UniqueFunction<void(const v1::CutMessage&)>;
+  using Done = UniqueFunction<void(v1::CutMessage&)>;
 
   // `done` runs within the last of `parts` calls of Add.
   PendingCutReport(v1::CutMessage request, std::size_t parts, Done done)
@@ -95,8 +97,9 @@ class NodeCutCollector final : public CutCollector,
     CollectedCut cut;
     CutRounds rounds;
     MonotonicTime began_at;
-    std::set<NodeId> answered = {};  // in round 1
-    Duration first_round{0};         // how long it took
+    std::set<NodeId> answered = {};            // in round 1
+    Duration first_round{0};                   // how long it took
+    std::map<NodeId, UnixMillis> clocks = {};  // the wall clocks at `began_at`, estimated
   };
 
   // These four run on any thread.
@@ -113,7 +116,7 @@ class NodeCutCollector final : public CutCollector,
   void EndFirstRound();
   void ConfirmShardMap();
   void GiveUp();
-  void Succeed();
+  void Succeed(UnixMillis group_time);
   void Fail(const char* reason, Duration next_hold_timeout);
   void End(Duration pause, Duration next_hold_timeout);
   Duration FittingHoldTimeout(Duration at_least = {}) const {
@@ -152,6 +155,8 @@ void NodeCutCollector::Receive(NodeId from, v1::CutMessage message) {
   ports_.executor->Post(DuringAttempt(number, [this, from, report = std::move(message)] {
     // Numbers repeat after a restart, but never within a term.
     if (Term(report.system_term()) != attempt_->cut.system_term) return;
+    const Duration elapsed = ports_.clock->Now() - attempt_->began_at;
+    attempt_->clocks[from] = {report.wall_clock_ms() - elapsed / kCutMillisecond};
     report.is_second_round() ? OnSecondReport(from, report) : OnFirstReport(from, report);
   }));
 }
@@ -161,8 +166,11 @@ void NodeCutCollector::Answer(NodeId collector, const v1::CutMessage& request) {
       std::min<Duration>(std::chrono::microseconds(request.hold_us()), options_.hold_timeout_max);
   const auto groups = ports_.groups->All();
   const auto report = std::make_shared<PendingCutReport>(
-      request, groups.size(), [weak = weak_from_this(), collector](const v1::CutMessage& complete) {
-        if (const auto self = weak.lock()) self->Send(collector, complete);
+      request, groups.size(), [weak = weak_from_this(), collector](v1::CutMessage& complete) {
+        const auto self = weak.lock();
+        if (self == nullptr) return;
+        complete.set_wall_clock_ms(self->ports_.clock->WallNow().value);
+        self->Send(collector, complete);
       });
   for (const auto& [group, driver] : groups) {
     if (group == kSystemGroup) {
@@ -248,8 +256,8 @@ void NodeCutCollector::OnSecondReport(NodeId from, const v1::CutMessage& report)
 void NodeCutCollector::ConfirmShardMap() {
   const std::shared_ptr<GroupDriver> system = ports_.groups->Find(kSystemGroup);
   if (system == nullptr) return;
-  auto compare = DuringAttempt(attempts_, [this] {
-    if (*ports_.cluster->Get() == *attempt_->cut.cluster) return Succeed();
+  auto compare = DuringAttempt(attempts_, [this, group_time = system->CurrentStamp()] {
+    if (*ports_.cluster->Get() == *attempt_->cut.cluster) return Succeed(group_time);
     Fail("map_changed", FittingHoldTimeout());
   });
   system->RequestRead([executor = ports_.executor,
@@ -265,9 +273,14 @@ void NodeCutCollector::GiveUp() {
   Fail("no_leader", {});
 }
 
-void NodeCutCollector::Succeed() {
+void NodeCutCollector::Succeed(UnixMillis group_time) {
   CollectedCut cut = std::move(attempt_->cut);
   cut.positions = attempt_->rounds.Positions();
+  std::vector<UnixMillis> clocks = {cut.time};
+  for (const auto& [node, clock] : attempt_->clocks) {
+    if (node != self_) clocks.push_back({clock.value + attempt_->first_round / kCutMillisecond});
+  }
+  cut.time = ChooseCutTime(cut.time, std::move(clocks), group_time);
   last_time_ = cut.time = std::max(cut.time, UnixMillis{last_time_.value + 1});
   ports_.metrics->GetCounter("archive_cuts_total", "Valid cuts that this node has collected.", {})
       .Increment();

@@ -1,6 +1,8 @@
 #include "cut_rounds.h"
 
 #include <algorithm>
+#include <cstdint>
+#include <cstdlib>
 
 namespace seshat {
 
@@ -53,6 +55,15 @@ std::map<GroupId, CutPosition> CutRounds::Positions() const {
     positions[group] = {shard.first.last_index, shard.first.term};
   }
   return positions;
+}
+
+UnixMillis ChooseCutTime(UnixMillis own, std::vector<UnixMillis> clocks, UnixMillis group_time) {
+  constexpr std::int64_t kSkewMsMax = 1000;  // more than a report can take
+  std::ranges::sort(clocks);
+  const UnixMillis median =
+      std::ranges::min(clocks[(clocks.size() - 1) / 2], clocks[clocks.size() / 2], {},
+                       [&](UnixMillis time) { return std::abs(time.value - group_time.value); });
+  return std::abs(own.value - median.value) <= kSkewMsMax ? own : median;
 }
 
 }  // namespace seshat

@@ -117,5 +117,18 @@ TEST(CutRoundsTest, NeitherASilentFollowerNorARemovedReplicaStopsACut) {
   EXPECT_EQ(rounds.state(), RoundState::kValid);
 }
 
+TEST(CutRoundsTest, OneWrongClockDoesNotSetTheTime) {
+  const UnixMillis right{1'000'000};
+  const UnixMillis close{1'000'005};
+  const UnixMillis group_time{1'003'000};
+
+  for (const UnixMillis wrong : {UnixMillis{1}, UnixMillis{9'000'000}}) {
+    EXPECT_EQ(ChooseCutTime(right, {right, close, wrong}, group_time), right);
+    EXPECT_EQ(ChooseCutTime(wrong, {wrong, right, right}, wrong), right);
+    EXPECT_EQ(ChooseCutTime(right, {right, wrong}, group_time), right);
+    EXPECT_EQ(ChooseCutTime(wrong, {wrong, right}, group_time), right);
+  }
+}
+
 }  // namespace
 }  // namespace seshat

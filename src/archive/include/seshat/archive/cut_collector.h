@@ -40,7 +40,7 @@ struct CutPosition {
 // Its entries may never commit. It can be restored only if the committed entry at each position has
 // that position's term.
 struct CollectedCut {
-  UnixMillis time;   // by the collector's wall clock
+  UnixMillis time;   // by the collector's wall clock, unless most nodes disagree with it
   Term system_term;  // in which the collector led
   std::shared_ptr<const ClusterState> cluster;
   std::map<GroupId, CutPosition> positions;  // of each of cluster->shards
