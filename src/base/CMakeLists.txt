@@ -2,9 +2,9 @@ seshat_layer(base
   SOURCES
     check.cc error.cc glob_pattern.cc hmac.cc integer_text.cc number_text.cc random.cc slot.cc
     slot_set.cc trace_context.cc
-    fiber.cc setting_text.cc
+    fiber.cc setting_text.cc text_files.cc
   PUBLIC seshat_protozero
-  PRIVATE OpenSSL::Crypto
+  PRIVATE fmt::fmt OpenSSL::Crypto
   TESTS
     argument_text_test.cc error_test.cc hmac_test.cc mutex_test.cc number_text_test.cc
     random_test.cc slot_set_test.cc slot_test.cc strong_id_test.cc trace_context_test.cc

@@ -3,7 +3,7 @@ seshat_layer(node
     config/component_options.cc
     config/config_rewrite.cc config/config_values.cc config/node_config.cc
     config/config_checks.cc config/config_sources.cc config/otel_variables.cc config/redis_conf.cc
-    config/redis_import.cc config/redis_parameters.cc config/secret_files.cc config/text_files.cc
+    config/redis_import.cc config/redis_parameters.cc config/secret_files.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
     runtime/certificate_monitor.cc runtime/real_ports.cc
     runtime/server_calls.cc runtime/throttled_executor.cc
@@ -16,7 +16,7 @@ seshat_layer(node
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::net seshat::proto seshat::protocol seshat::rpc seshat::service
-    seshat::service_proto seshat::transport fmt::fmt OpenSSL::Crypto
+    seshat::service_proto seshat::objects seshat::transport fmt::fmt OpenSSL::Crypto
     nlohmann_json::nlohmann_json tomlplusplus::tomlplusplus
   TESTS
     config/node_config_test.cc config/redis_import_test.cc

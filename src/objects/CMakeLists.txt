@@ -1,3 +1,8 @@
 seshat_layer(objects
-  SOURCES memory_object_store.cc
-  PUBLIC seshat::base seshat::ports)
+  SOURCES
+    envelope.cc folder_store.cc http_client.cc memory_object_store.cc open_store.cc
+    s3_credentials.cc s3_errors.cc s3_options.cc s3_signature.cc s3_store.cc secret_texts.cc
+  PUBLIC seshat::base seshat::ports
+  PRIVATE
+    fmt::fmt OpenSSL::Crypto PkgConfig::libcurl PkgConfig::libzstd PkgConfig::pugixml
+    PkgConfig::xxhash Threads::Threads)

@@ -12,6 +12,7 @@
 
 #include "config/config_values.h"
 #include "seshat/base/try.h"
+#include "seshat/objects/open_store.h"
 
 namespace seshat {
 namespace {
@@ -188,6 +189,12 @@ Status CheckTls(const TlsSettings& tls) {
       "makes these files");
 }
 
+// Opening reads the key and the credentials, but does not touch the store.
+Status CheckArchive(const ArchiveSettings& archive) {
+  if (archive.IsEnabled()) SESHAT_TRY(OpenObjectStore(archive.store));
+  return {};
+}
+
 }  // namespace
 
 Status CheckNodeConfig(const NodeConfig& config) {
@@ -198,6 +205,7 @@ Status CheckNodeConfig(const NodeConfig& config) {
   SESHAT_TRY(CheckDoors(config));
   SESHAT_TRY(CheckTls(config.tls));
   SESHAT_TRY(CheckTelemetry(config.telemetry));
+  SESHAT_TRY(CheckArchive(config.archive));
   return CheckAddresses(config);
 }
 

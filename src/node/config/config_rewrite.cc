@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "config/text_files.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/text_files.h"
 #include "seshat/base/try.h"
 #include "seshat/storage/replace_file.h"
 

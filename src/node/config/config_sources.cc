@@ -10,9 +10,9 @@
 
 #include "config/config_values.h"
 #include "config/redis_parameters.h"
-#include "config/text_files.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/setting_text.h"
+#include "seshat/base/text_files.h"
 #include "seshat/base/try.h"
 
 namespace seshat {

@@ -14,6 +14,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
+#include "seshat/objects/open_store.h"
 
 namespace seshat {
 namespace {

@@ -194,4 +194,15 @@ Result<NodeConfig> LoadOperatorConfig(const ConfigSources& sources) {
   return std::move(loaded.config);
 }
 
+Result<ObjectStoreSettings> LoadStoreSettings(const ConfigSources& sources) {
+  LoadedConfig loaded;
+  SESHAT_TRY_ASSIGN(const GivenValues values, CollectSettings(sources, loaded.warnings));
+  SESHAT_TRY(
+      ReadFields(values,
+                 {"archive.url", "archive.key_file", "archive.s3_endpoint", "archive.s3_region",
+                  "archive.s3_ca_cert_file", "archive.s3_credentials_file"},
+                 loaded));
+  return std::move(loaded.config.archive.store);
+}
+
 }  // namespace seshat

@@ -12,9 +12,9 @@
 #include <utility>
 
 #include "config/config_values.h"
-#include "config/text_files.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/setting_text.h"
+#include "seshat/base/text_files.h"
 #include "seshat/base/try.h"
 #include "seshat/resp/request_parser.h"
 

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "config/text_files.h"
 #include "seshat/base/setting_text.h"
+#include "seshat/base/text_files.h"
 #include "seshat/base/try.h"
 #include "seshat/node/password_file.h"
 

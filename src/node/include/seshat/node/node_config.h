@@ -225,6 +225,8 @@ Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources);
 // internal_addr, cluster_secret and tls alone, by the same rules: for commands that ask a node.
 // Errors: as LoadNodeConfig.
 Result<NodeConfig> LoadOperatorConfig(const ConfigSources& sources);
+// Likewise archive.store alone.
+Result<ObjectStoreSettings> LoadStoreSettings(const ConfigSources& sources);
 
 // Errors: kInvalidArgument. Allowed: HOST:PORT, port 0 to 65535.
 Result<Endpoint> ParseEndpoint(std::string_view text);

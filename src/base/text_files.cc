@@ -1,4 +1,4 @@
-#include "config/text_files.h"
+#include "seshat/base/text_files.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -12,7 +12,6 @@
 #include <cstring>
 #include <utility>
 
-#include "config/config_values.h"
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
 
@@ -21,7 +20,8 @@ namespace seshat {
 Result<std::string> ReadWholeFile(const std::string& file) {
   constexpr std::size_t kFileBytesMax = 1 << 20;
   if (HasUrlScheme(file))
-    return InvalidValue(file + ": allowed: a file on this machine, not a URL");
+    return MakeError(ErrorCode::kInvalidArgument,
+                     file + ": allowed: a file on this machine, not a URL");
   const int descriptor = ::open(file.c_str(), O_RDONLY | O_CLOEXEC);
   if (descriptor < 0) {
     return MakeError(ErrorCode::kIo, fmt::format("cannot read {}: {}", file, std::strerror(errno)));
@@ -38,7 +38,7 @@ Result<std::string> ReadWholeFile(const std::string& file) {
     return MakeError(ErrorCode::kIo, fmt::format("cannot read {}: {}", file, std::strerror(error)));
   }
   if (text.size() > kFileBytesMax) {
-    return InvalidValue(fmt::format("{} is larger than 1 MiB", file));
+    return MakeError(ErrorCode::kInvalidArgument, fmt::format("{} is larger than 1 MiB", file));
   }
   return text;
 }
@@ -63,8 +63,10 @@ Result<std::string> ReadTextFile(const std::string& file) {
   SESHAT_TRY_ASSIGN(std::string bytes, ReadWholeFile(file));
   std::string text = DecodeByOrderMark(std::move(bytes));
   if (text.contains('\0')) {
-    return InvalidValue(fmt::format(
-        "{} has null bytes, as UTF-16 without a byte order mark does: save it as UTF-8", file));
+    return MakeError(
+        ErrorCode::kInvalidArgument,
+        fmt::format("{} has null bytes, as UTF-16 without a byte order mark does: save it as UTF-8",
+                    file));
   }
   if (!text.contains('\n')) std::ranges::replace(text, '\r', '\n');
   return text;

@@ -1,0 +1,57 @@
+// Blocking HTTP requests through libcurl, with reused connections, timeouts and cancellation.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "seshat/base/error.h"
+#include "seshat/base/mutex.h"
+#include "seshat/base/time.h"
+
+namespace seshat {
+
+struct HttpCall {
+  std::string method = {};
+  std::string url = {};
+  std::vector<std::string> headers = {};  // "name: value"
+  std::string_view body = {};             // of PUT and POST
+  std::size_t reply_bytes_max = 16 << 20;
+};
+
+struct HttpCallReply {
+  long status = 0;
+  bool has_etag = false;
+  std::string body = {};
+};
+
+// It follows no redirects. Threads: thread-safe.
+class HttpClient {
+ public:
+  // `ca_cert_file` empty: the system's CAs.
+  explicit HttpClient(std::string ca_cert_file);
+
+  // Errors: kUnavailable: no complete reply; kPermissionDenied: the server's certificate is not
+  //         trusted; kIo: the reply is too long; kCancelled.
+  Result<HttpCallReply> Send(const HttpCall& call);
+  // Returns early once canceled.
+  void Pause(Duration length);
+  void Cancel();
+
+ private:
+  using MultiHandle = std::shared_ptr<void>;  // keeps its connections open
+
+  MultiHandle TakeHandle();
+  bool IsCanceled();
+
+  const std::string ca_cert_file_;
+  Mutex mutex_;
+  CondVar canceled_;
+  bool is_canceled_ SESHAT_GUARDED_BY(mutex_) = false;
+  std::vector<MultiHandle> idle_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

@@ -1,0 +1,44 @@
+// The current credentials of a source. Files are read anew, so that they can be rotated.
+#pragma once
+
+#include <ctime>
+#include <utility>
+
+#include "http_client.h"
+#include "s3_options.h"
+#include "s3_signature.h"
+#include "seshat/base/error.h"
+#include "seshat/base/mutex.h"
+
+namespace seshat {
+
+// Reads the source's file, but sends no request. Errors: kIo, kInvalidArgument.
+Status CheckCredentialSource(const S3CredentialSource& source);
+
+// Threads: thread-safe.
+class S3CredentialProvider {
+ public:
+  S3CredentialProvider(S3CredentialSource source, HttpClient& http)
+      : source_(std::move(source)), http_(http) {}
+
+  // May ask STS. Errors: those of the file or of STS; never kNotFound.
+  Result<S3Credentials> Get(std::time_t now);
+  // Drops credentials from STS that S3 has refused. False if there were none.
+  bool Forget();
+
+ private:
+  struct Session {
+    S3Credentials credentials = {};
+    std::time_t refresh_at = 0;
+    std::time_t expires_at = 0;
+  };
+
+  Result<Session> AssumeRole(const WebIdentity& identity, std::time_t now);
+
+  const S3CredentialSource source_;
+  HttpClient& http_;
+  Mutex mutex_;
+  Session session_ SESHAT_GUARDED_BY(mutex_);
+};
+
+}  // namespace seshat

@@ -1,0 +1,86 @@
+#include "s3_signature.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+#include <openssl/sha.h>
+
+#include <cctype>
+
+#include "seshat/base/hmac.h"
+
+namespace seshat {
+namespace {
+
+std::string Sha256InHex(std::string_view bytes) {
+  unsigned char digest[SHA256_DIGEST_LENGTH];
+  SHA256(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), digest);
+  return LowerHex({reinterpret_cast<const char*>(digest), sizeof digest});
+}
+
+std::string PercentEncode(std::string_view text, std::string_view kept) {
+  std::string encoded;
+  for (const char c : text) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (std::isalnum(byte) != 0 || kept.contains(c)) {
+      encoded += c;
+    } else {
+      encoded += fmt::format("%{:02X}", byte);
+    }
+  }
+  return encoded;
+}
+
+}  // namespace
+
+std::string LowerHex(std::string_view bytes) {
+  std::string hex;
+  for (const char c : bytes) hex += fmt::format("{:02x}", static_cast<unsigned char>(c));
+  return hex;
+}
+
+std::string EncodeUrlPath(std::string_view path) {
+  return PercentEncode(path, "-_.~/");
+}
+
+std::string EncodeUrlQuery(const std::map<std::string, std::string>& parameters) {
+  std::string query;
+  for (const auto& [name, value] : parameters) {
+    query += fmt::format("{}{}={}", query.empty() ? "" : "&", name, PercentEncode(value, "-_.~"));
+  }
+  return query;
+}
+
+std::vector<std::string> SignS3Request(const S3Request& request, const S3Credentials& credentials,
+                                       std::string_view region, std::time_t now) {
+  const std::string time = fmt::format("{:%Y%m%dT%H%M%SZ}", fmt::gmtime(now));
+  const std::string body_hash = Sha256InHex(request.body);
+  std::map<std::string, std::string> signed_headers = {
+      {"host", request.host}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
+  if (!credentials.session_token.empty()) {
+    signed_headers["x-amz-security-token"] = credentials.session_token;
+  }
+
+  std::vector<std::string> headers;
+  std::string names;
+  std::string canonical = fmt::format("{}\n{}\n{}\n", request.method, request.path, request.query);
+  for (const auto& [name, value] : signed_headers) {
+    headers.push_back(fmt::format("{}: {}", name, value));
+    canonical += fmt::format("{}:{}\n", name, value);
+    names += (names.empty() ? "" : ";") + name;
+  }
+  canonical += fmt::format("\n{}\n{}", names, body_hash);
+
+  const std::string_view parts[] = {std::string_view(time).substr(0, 8), region, "s3",
+                                    "aws4_request"};
+  const std::string scope = fmt::format("{}", fmt::join(parts, "/"));
+  std::string key = "AWS4" + credentials.secret_key;
+  for (const std::string_view part : parts) key = HmacSha256(key, part);
+  const std::string signature = HmacSha256(
+      key, fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, scope, Sha256InHex(canonical)));
+  headers.push_back(fmt::format(
+      "authorization: AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, Signature={}",
+      credentials.access_key, scope, names, LowerHex(signature)));
+  return headers;
+}
+
+}  // namespace seshat
