@@ -6,7 +6,7 @@ add_executable(seshat
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
   cert_command.cc certificate_directory.cc
   config_command.cc export_command.cc import_command.cc
-  inspection_output.cc output_paths.cc port_owner.cc status_output.cc)
+  inspection_output.cc output_paths.cc port_owner.cc status_output.cc store_flags.cc)
 target_sources(seshat PRIVATE config_reloader.cc service_notifier.cc)
 target_link_libraries(seshat PRIVATE tomlplusplus::tomlplusplus)
 # Runs in every build. A new commit recompiles only the generated file.
@@ -20,7 +20,7 @@ add_dependencies(seshat seshat_build_commit)
 target_sources(seshat PRIVATE ${build_commit})
 set_source_files_properties(${build_commit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(seshat PRIVATE seshat::admin seshat::net seshat::node seshat::offline seshat::rpc
-                                     seshat::import seshat::service
+                                     seshat::import seshat::objects seshat::service
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")
 # RocksDB's own advice: less fragmentation under its allocation pattern. Sanitizers bring their own.

@@ -28,7 +28,9 @@
 #include "seshat/base/slot.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
+#include "seshat/objects/open_store.h"
 #include "seshat/service/memory_limit.h"
+#include "store_flags.h"
 
 namespace seshat {
 namespace {
@@ -46,6 +48,7 @@ struct ClusterOptions {
   std::uint64_t internal_port = 7379;
   std::uint64_t admin_port = 9090;
   bool uses_tls = false;
+  ObjectStoreSettings archive;
 };
 
 // The files of the nodes, and a client's certificate for the supervisor and the user.
@@ -61,6 +64,7 @@ struct ClusterNode {
   std::uint16_t admin_port = 0;
   std::filesystem::path data_dir;
   std::string log_file;
+  ObjectStoreSettings archive;
   pid_t pid = 0;
   bool is_running = false;
   bool is_ready = false;
@@ -191,6 +195,20 @@ CommandResult CheckExistingNodes(const ClusterOptions& options) {
                   options.nodes, options.data_dir, existing));
 }
 
+// Nodes start even if their archive is down. On a terminal, a mistake should show at once.
+CommandResult CheckClusterArchive(const ObjectStoreSettings& given) {
+  const auto flags = AsServeFlags(given);
+  if (flags.empty()) return 0;
+  SESHAT_TRY_ASSIGN(const ObjectStoreSettings settings, WithStoreDefaults(given));
+  if (settings.url.empty()) return Fail(kExitUsage, flags.front().first + " needs --archive");
+  SESHAT_TRY_ASSIGN(const auto store, OpenObjectStore(settings));
+  Say("archive: " + store->Location());
+  if (const Result<ObjectPage> page = store->List("probe", ""); !page) {
+    Complain("warning: nothing is archived until this is fixed: " + page.error().message());
+  }
+  return 0;
+}
+
 bool CheckPorts(const std::vector<ClusterNode>& nodes) {
   bool all_free = true;
   for (const ClusterNode& node : nodes) {
@@ -223,6 +241,7 @@ std::vector<ClusterNode> PlanNodes(const ClusterOptions& options) {
     node.admin_port = static_cast<std::uint16_t>(options.admin_port + i);
     node.data_dir = root / fmt::format("node-{}", node.id);
     node.log_file = (root / fmt::format("node-{}.log", node.id)).string();
+    node.archive = options.archive;
     nodes.push_back(std::move(node));
   }
   return nodes;
@@ -292,6 +311,9 @@ std::vector<std::string> ServeArguments(const ClusterNode& node,
   if (tls.IsOn()) {
     arguments.insert(arguments.end(), {"--tls-cert-file", tls.cert_file, "--tls-key-file",
                                        tls.key_file, "--tls-ca-cert-file", tls.ca_cert_file});
+  }
+  for (const auto& [flag, value] : AsServeFlags(node.archive)) {
+    arguments.insert(arguments.end(), {flag, value});
   }
   return arguments;
 }
@@ -431,6 +453,7 @@ int Supervisor::Run() {
 CommandResult RunCluster(const ClusterOptions& options) {
   SESHAT_TRY(CheckOptions(options));
   SESHAT_TRY(CheckExistingNodes(options));
+  SESHAT_TRY(CheckClusterArchive(options.archive));
   std::error_code error;
   std::filesystem::create_directories(options.data_dir, error);
   if (error) {
@@ -471,6 +494,10 @@ void AddClusterCommand(CLI::App& app) {
   add("--admin-port", options->admin_port, "the HTTP port of node 1; node 2 uses the next");
   cluster.add_flag("--tls", options->uses_tls,
                    "require TLS on all ports, with certificates created in the data directory");
+  AddOption(cluster, "--archive", options->archive.url, "DIR|URL",
+            "back up continuously to a directory or to s3://BUCKET/PREFIX")
+      ->check(StoreUrl());
+  AddStoreFlags(cluster, options->archive);
   SetAction(cluster, [options] { return RunCluster(*options); });
 }
 

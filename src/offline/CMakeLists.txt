@@ -1,5 +1,6 @@
 seshat_layer(offline
   SOURCES
+    backup_objects.cc
     cluster_backup.cc directory_inspection.cc directory_recovery.cc directory_rewrite.cc
     format1_conversion.cc migration.cc snapshot_inspection.cc snapshot_restore.cc
     state_inspection.cc

@@ -41,8 +41,8 @@ def put(path):
 
 
 @pytest.mark.parametrize("line", [
-    "backup --to URL", "backup --to -", "backup --to file:///x", "snapshot fetch --to URL",
-    "export --to URL", "snapshot restore --from URL --data-dir d",
+    "backup --to d --work-dir URL", "snapshot fetch --to URL",
+    "export --to URL",
     "snapshot restore --from d --data-dir URL", "snapshot verify --data-dir URL",
     "inspect --data-dir URL", "recover --data-dir URL", "migrate --data-dir d --data-dir URL",
     "migrate --snapshot d --to URL", "cert create --client a --dir URL",
@@ -62,6 +62,16 @@ def test_a_url_is_not_a_path_in_a_setting(name):
     result = execute("config", "check", env={**os.environ, f"SESHAT_{name}": URL})
 
     assert result.returncode == 2 and "not a URL" in result.stderr
+
+
+@pytest.mark.parametrize("flag", ["backup --to", "cluster --archive", "serve --archive"])
+@pytest.mark.parametrize("place", ["-", "file:///x", "s3:/bucket", "s3://id:hidden@bucket"])
+def test_a_mistyped_store_is_not_a_path(tmp_path, flag, place):
+    result = execute(*flag.split(), place, "--s3-endpoint", "http://127.0.0.1:1", cwd=tmp_path)
+
+    output = result.stdout + result.stderr
+    assert result.returncode == 2 and "s3://BUCKET/PREFIX" in output and "hidden" not in output
+    assert not contents(tmp_path)
 
 
 def test_a_local_name_may_have_a_colon(node, tmp_path):
