@@ -1,5 +1,6 @@
 # Every message that goes on a wire or a disk.
-set(protos storage raft command peer join forward snapshot shard balance cut question format1)
+set(protos storage raft command peer join forward snapshot shard balance cut question format1
+           archive archive_call)
 set(sources)
 set(headers)
 foreach(proto ${protos})

@@ -105,6 +105,7 @@ Reply Decide(Transaction& txn, const TransactionId& id, v1::Decision& decision) 
   for (const v1::TransactionId& earlier : decision.delivered()) {
     ForgetDecision(rows, FromProto(earlier));
   }
+  if (!own.flushed().empty()) rows.NoteFlush();
   ApplyWrite(txn, own);
   if (!for_others.writes().empty()) {
     rows.applied().shard.decisions.push_back(id);

@@ -269,7 +269,11 @@ void NodeBalancer::TakeSteps(const ClusterState& state) {
   for (std::size_t i = 0; i < state.members.size(); ++i) {
     condition.nodes[i].is_unfit = fitness[state.members[i].id].recent != Impairment::kNone;
   }
-  const std::vector<BalanceStep> steps = PlanSteps(state, condition, options_);
+  std::vector<BalanceStep> steps = PlanSteps(state, condition, options_);
+  std::erase_if(steps, [&](const BalanceStep& step) {
+    return step.change && step.change->kind == ShardChange::Kind::kRemove &&
+           ports_.delays_removal && ports_.delays_removal(step.shard);
+  });
   plan_at_ = ports_.clock->Now() + (steps.empty() ? kSlowInterval : Duration::zero());
   for (const BalanceStep& step : steps) {
     if (!step.change) {

@@ -169,6 +169,7 @@ void CheckFlushOption(Arguments args) {
 
 Reply FlushAll(Transaction& txn, Arguments args) {
   CheckFlushOption(args);
+  txn.rows().NoteFlush();
   txn.rows().EraseAll();
   txn.rows().HoldExpiry(false);  // an import that has held it is gone with its checkpoint
   return Reply::Ok();
@@ -176,6 +177,7 @@ Reply FlushAll(Transaction& txn, Arguments args) {
 
 Reply FlushDb(Transaction& txn, Arguments args) {
   CheckFlushOption(args);
+  txn.rows().NoteFlush();
   txn.rows().EraseDatabase(txn.place());
   return Reply::Ok();
 }

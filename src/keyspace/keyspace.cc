@@ -77,6 +77,7 @@ struct Keyspace::Savepoint {
   bool all_erased = false;
   PrefixSet kept_prefixes;
   std::uint64_t fields_expired = 0;
+  bool has_flushed = false;
   // The sizes of lists that only grow.
   std::size_t erased_prefixes = 0;
   std::size_t erased_pages = 0;
@@ -230,6 +231,7 @@ void Keyspace::SetSavepoint() {
   savepoint.all_erased = all_erased_;
   savepoint.kept_prefixes = kept_prefixes_;
   savepoint.fields_expired = fields_expired_;
+  savepoint.has_flushed = has_flushed_;
   savepoint.erased_prefixes = erased_prefixes_.size();
   savepoint.erased_pages = erased_pages_.size();
   savepoint.noted_changes = noted_changes_.size();
@@ -290,6 +292,7 @@ void Keyspace::RollBack() {
   applied_ = savepoint.applied;
   all_erased_ = savepoint.all_erased;
   fields_expired_ = savepoint.fields_expired;
+  has_flushed_ = savepoint.has_flushed;
   kept_prefixes_ = savepoint.kept_prefixes;
   erased_prefixes_.resize(savepoint.erased_prefixes);
   erased_pages_.resize(savepoint.erased_pages);

@@ -5,9 +5,9 @@ seshat_layer(node
     config/config_checks.cc config/config_sources.cc config/otel_variables.cc config/redis_conf.cc
     config/redis_import.cc config/redis_parameters.cc config/secret_files.cc
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
-    runtime/certificate_monitor.cc runtime/real_ports.cc
+    runtime/certificate_monitor.cc runtime/node_archive.cc runtime/real_ports.cc
     runtime/server_calls.cc runtime/throttled_executor.cc
-    membership/cluster_steward.cc membership/data_directory.cc
+    membership/cluster_steward.cc membership/data_directory.cc membership/peer_dispatch.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
     operator/export_requests.cc operator/fault_tolerance.cc
@@ -16,7 +16,7 @@ seshat_layer(node
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::net seshat::proto seshat::protocol seshat::rpc seshat::service
-    seshat::service_proto seshat::objects seshat::transport fmt::fmt OpenSSL::Crypto
+    seshat::archive seshat::service_proto seshat::objects seshat::transport fmt::fmt OpenSSL::Crypto
     nlohmann_json::nlohmann_json tomlplusplus::tomlplusplus
   TESTS
     config/node_config_test.cc config/redis_import_test.cc

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <filesystem>
 #include <functional>
@@ -20,6 +19,7 @@
 #include "membership/cluster_steward.h"
 #include "membership/joining.h"
 #include "membership/peer_admission.h"
+#include "membership/peer_dispatch.h"
 #include "operator/backup_requests.h"
 #include "operator/export_requests.h"
 #include "operator/node_console.h"
@@ -28,6 +28,7 @@
 #include "runtime/certificate_monitor.h"
 #include "runtime/disk_guard.h"
 #include "runtime/group_host.h"
+#include "runtime/node_archive.h"
 #include "runtime/node_memory.h"
 #include "runtime/open_files.h"
 #include "runtime/server_calls.h"
@@ -44,7 +45,6 @@
 #include "seshat/ports/periodic_task.h"
 #include "seshat/ports/transport.h"
 #include "seshat/protocol/tcp_server.h"
-#include "seshat/raft/group_preload.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/rpc/operator_proof.h"
@@ -60,42 +60,6 @@
 namespace seshat {
 namespace {
 
-// Lifetime: all of it outlives the transport.
-struct PeerServices {
-  GroupRegistry* groups = nullptr;
-  Service* service = nullptr;
-  SnapshotSender* snapshots = nullptr;
-  const JoinRequests* joins = nullptr;
-  Balancer* balancer = nullptr;
-  FitnessMonitor* fitness = nullptr;
-};
-
-// Passes on what arrives from peers: Raft messages to the groups, commands to the service, requests
-// for snapshots and to join to whoever serves them.
-// The transport starts before what stands on it: until Connect, messages are dropped and calls
-// broken, as a network may do with them.
-// Threads: thread-safe.
-class PeerDispatch final : public PeerHandler {
- public:
-  using Reply = UniqueFunction<void(std::string)>;
-
-  // Called once.
-  void Connect(const PeerServices& services);
-  // The steward starts last.
-  void Connect(ClusterSteward& steward) { steward_ = &steward; }
-
-  void OnMessage(NodeId from, Channel channel, std::string payload) override;
-  void OnCall(NodeId from, CallKind kind, std::string request, Reply reply) override;
-  void OnPeerLost() const;
-  // As TransportOptions::on_join.
-  void OnJoin(const PeerHello& from, const std::string& request, Reply reply) const;
-
- private:
-  PeerServices services_;  // immutable once is_connected_
-  std::atomic<bool> is_connected_{false};
-  std::atomic<ClusterSteward*> steward_{nullptr};
-};
-
 std::string_view TextOf(LinkEvent::Kind kind) {
   switch (kind) {
     case LinkEvent::Kind::kConnected:
@@ -108,50 +72,6 @@ std::string_view TextOf(LinkEvent::Kind kind) {
       return "refused a peer";
   }
   return "";
-}
-
-void PeerDispatch::Connect(const PeerServices& services) {
-  SESHAT_CHECK(!is_connected_);
-  services_ = services;
-  is_connected_ = true;
-}
-
-void PeerDispatch::OnMessage(NodeId from, Channel /*channel*/, std::string payload) {
-  if (!is_connected_) return;
-  const Status dispatched = FitnessMonitor::IsReport(payload)
-                                ? services_.fitness->OnReport(from, payload)
-                                : services_.groups->Dispatch(from, payload);
-  if (!dispatched) {
-    Log(LogLevel::kWarn, "raft", "dropped a message: " + dispatched.error().message(),
-        {{"peer", from.value()}});
-  }
-}
-
-void PeerDispatch::OnCall(NodeId from, CallKind kind, std::string request, Reply reply) {
-  if (!is_connected_) return;
-  switch (kind) {
-    case CallKind::kForward:
-      if (Balancer::IsItsCall(request)) {
-        return services_.balancer->OnCall(from, request, std::move(reply));
-      }
-      return services_.service->OnCall(from, std::move(request), std::move(reply));
-    case CallKind::kSnapshot:
-      if (!IsPreloadRequest(request)) {
-        return services_.snapshots->OnCall(from, std::move(request), std::move(reply));
-      }
-      if (ClusterSteward* const steward = steward_) {
-        steward->OnPreloadCall(std::move(request), std::move(reply));
-      }
-  }
-}
-
-void PeerDispatch::OnPeerLost() const {
-  if (!is_connected_) return;
-  for (const auto& [group, driver] : services_.groups->All()) driver->Wake();
-}
-
-void PeerDispatch::OnJoin(const PeerHello& from, const std::string& request, Reply reply) const {
-  if (is_connected_) services_.joins->OnJoin(from, request, std::move(reply));
 }
 
 // Logs what happens on the links between nodes.
@@ -273,6 +193,7 @@ class RunningNode final : public Node {
   void MakeService();
   void StartExportThreads(ServicePorts& ports);
   void MakeBackups();
+  void StartArchive();
   void StartBalancer();
   void StartStorageMaintenance();
   Status StartListeners();
@@ -310,6 +231,7 @@ class RunningNode final : public Node {
   std::unique_ptr<NodeMemory> memory_;
   std::unique_ptr<PeerAdmission> admission_;
   std::unique_ptr<TcpTransport> transport_;
+  std::unique_ptr<NodeArchive> archive_;  // null: none is set
   std::unique_ptr<GroupHost> groups_;
   std::unique_ptr<JoinRequests> joins_;
   std::unique_ptr<Service> service_;
@@ -347,19 +269,22 @@ Status RunningNode::Open() {
   // /live answers during a long recovery. A failure is reported by the second attempt, so that a
   // data directory in use is named before a port in use.
   [[maybe_unused]] const Status is_open_early = OpenAdminPort();
+  SESHAT_TRY_ASSIGN(archive_, NodeArchive::Open(config_.archive, clock_));
   SESHAT_TRY(OpenStorage());
   SESHAT_TRY(OpenIdentity());
   SESHAT_TRY(OpenTransport());
   MakeGroups();
   MakeService();
   MakeBackups();
+  if (archive_) StartArchive();
   StartBalancer();
   dispatch_.Connect({.groups = &groups_->registry(),
                      .service = service_.get(),
                      .snapshots = &groups_->snapshot_sender(),
                      .joins = joins_.get(),
                      .balancer = balancer_.get(),
-                     .fitness = &groups_->fitness()});
+                     .fitness = &groups_->fitness(),
+                     .archive = archive_.get()});
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
@@ -465,7 +390,8 @@ void RunningNode::MakeGroups() {
           .write_delay = [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); },
           .disk = &disk_meter_,
           .links = [this] { return PeerLinks(); },
-          .is_low_on_space = [this] { return disk_.Refusal().has_value(); }});
+          .is_low_on_space = [this] { return disk_.Refusal().has_value(); },
+          .retention = archive_ ? &archive_->retention() : nullptr});
 }
 
 std::map<NodeId, PeerLink> RunningNode::PeerLinks() const {
@@ -517,6 +443,9 @@ void RunningNode::MakeService() {
     steward_->OnPreloadCall(std::move(request), std::move(reply));
   };
   StartExportThreads(ports);
+  ports.delays_hand_over = [this](GroupId target) {
+    return archive_ && archive_->archiver().DelaysHandOver(target);
+  };
   ports.log_of_clients = [](LogLevel level, std::string_view text) { Log(level, "client", text); };
   ports.log_of_shards = LogOfShard;
   ports.set_log_level = SetLogLevel;
@@ -536,6 +465,16 @@ void RunningNode::MakeService() {
       std::bind_front(&ShardHost::ProposeSystemCommand, service_.get()));
 }
 
+void RunningNode::StartArchive() {
+  archive_->Start(config_.node_id, {.engine = engine_.get(),
+                                    .disk = &disk_,
+                                    .transport = transport_.get(),
+                                    .groups = groups_.get(),
+                                    .cluster = &cluster_,
+                                    .service = service_.get(),
+                                    .metrics = &metrics_});
+}
+
 void RunningNode::StartBalancer() {
   compactions_ = std::make_unique<ThreadExecutor>("compact", clock_);
   balancing_ = std::make_unique<ThreadExecutor>("balancer", clock_);
@@ -553,6 +492,9 @@ void RunningNode::StartBalancer() {
       if (!disk_.Refusal()) engine_->CompactState(shard);  // it needs room before it frees any
       done();
     });
+  };
+  ports.delays_removal = [this](GroupId shard) {
+    return archive_ && archive_->archiver().DelaysRemoval(shard);
   };
   ports.is_full = [this] { return disk_.Refusal().has_value(); };
   ports.log = [](GroupId shard, std::string_view step) {
@@ -723,6 +665,7 @@ void RunningNode::Stop() {
   if (requests_) requests_->Stop();
   if (memory_) memory_->Stop();
   if (balancing_) balancing_->Stop();
+  if (archive_) archive_->Stop();
   if (steward_) steward_->Stop();
   // A successor that is told so saves the cluster the wait until an election begins by itself.
   if (groups_) groups_->HandOverLeadership();

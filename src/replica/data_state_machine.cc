@@ -206,6 +206,7 @@ Status DataStateMachine::ApplyCommand(const DataCommand& command,
 
 void DataStateMachine::EndEntry(const CommittedEntry& entry, bool must_write) {
   last_term_ = entry.term;
+  if (keyspace_->TakeFlush()) info_->flushes.Add(entry.index);
   CollectEvents(entry.index);
   if (!must_write && !is_marked_ && commands_in_batch_ < kBatchCommandsMax && !IsBatchFull())
     return;

@@ -290,6 +290,7 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   ports.control = &control_;
   ports.gatherer = gatherer_;
   if (group != kSystemGroup) {
+    ports.retention = ports_.retention;
     ports.sharing_groups = &data_groups_;
     ports.entry_rules = [cluster = cluster_] { return cluster->Get()->Rules(); };
   }

@@ -51,6 +51,7 @@ struct GroupHostPorts {
   DiskMeter* disk = nullptr;
   std::function<std::map<NodeId, PeerLink>()> links;
   std::function<bool()> is_low_on_space;
+  LogRetention* retention = nullptr;  // null without an archive
 };
 
 // For ServicePorts::log_of_shards.
@@ -76,6 +77,7 @@ class GroupHost {
   GroupRegistry& registry() { return registry_; }
   FitnessMonitor& fitness() { return *fitness_; }
   SnapshotKeeper& snapshot_keeper() { return *keeper_; }
+  Executor& system_lane() { return *raft_lanes_.front(); }  // never blocks
   Executor& snapshot_worker() { return *snapshot_worker_; }
   // For what other nodes ask about snapshots.
   SnapshotSender& snapshot_sender() { return *sender_; }

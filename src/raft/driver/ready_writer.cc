@@ -5,6 +5,7 @@
 #include "codec/entry_codec.h"
 #include "codec/state_codec.h"
 #include "seshat/base/check.h"
+#include "seshat/raft/log_retention.h"
 
 namespace seshat {
 namespace {
@@ -125,11 +126,23 @@ void ReadyWriter::OnSnapshotKept(SnapshotDescriptor snapshot) {
     tail_bytes = std::min(tail_bytes, kShortLogTailBytes);
   }
   const LogIndex tail = log_sizes_.TailStart(group_.PartOf(tail_bytes));
-  const LogIndex to = std::min(snapshot.index, tail.Previous());
+  LogIndex to = std::min(snapshot.index, tail.Previous());
+  std::uint64_t log_bytes_max = group_.options.log_bytes_max;
+  // Followers keep unarchived entries too, since any replica may be asked for them.
+  if (LogRetention* const retention = group_.ports.retention) {
+    const bool may_hold = group_.view.impairment != Impairment::kLowSpace;
+    const LogIndex archived = may_hold ? std::min(to, retention->Archived(group_.id)) : to;
+    const std::uint64_t held =
+        log_sizes_.BytesFrom(archived.Next()) - log_sizes_.BytesFrom(to.Next());
+    if (retention->TryHold(group_.id, held)) {
+      to = archived;
+      log_bytes_max += held;
+    }
+  }
   snapshot_index_ = snapshot.index;
   bytes_since_snapshot_ = log_sizes_.BytesFrom(snapshot.index.Next());
   group_.core.OnSnapshotKept(std::move(snapshot));
-  group_.core.Compact(to, log_sizes_.total() > group_.options.log_bytes_max);
+  group_.core.Compact(to, log_sizes_.total() > log_bytes_max);
 }
 
 }  // namespace seshat

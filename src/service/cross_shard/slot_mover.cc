@@ -31,6 +31,8 @@ constexpr std::size_t kChunksInFlightMax = 6;
 // A move that is throttled to this time per chunk gains nothing from overlap, and would report
 // its progress and its errors late.
 constexpr std::chrono::milliseconds kSlowChunk{200};
+// The copy is kept current while the archive takes its first base of the target.
+constexpr std::chrono::milliseconds kDelayedPassInterval{200};
 // TTLs become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
 // For a clock that is further behind, the slots would stay locked too long.
@@ -98,6 +100,11 @@ class SlotMover {
       SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
       SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id())));
       SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/true));
+    }
+    const auto& is_delayed = calls_.env().ports.delays_hand_over;
+    while (is_delayed && is_delayed(move_.to)) {
+      SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(calls_.Now() + kDelayedPassInterval)));
+      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
     }
     // Each further pass copies what has changed during the one before. They are not throttled,
     // because they have to overtake the clients.

@@ -93,8 +93,10 @@ void LogWriter::RemoveGroup(GroupId group) {
 LogWriter::DurableStart LogWriter::DurableStartOf(GroupId group) {
   const MutexLock lock(mutex_);
   const auto bounds = bounds_.find(group);
-  SESHAT_CHECK_MSG(bounds != bounds_.end(), "the log of an unknown group");
-  return bounds->second.durable;
+  if (bounds != bounds_.end()) return bounds->second.durable;
+  DurableStart dropped;  // during a read
+  dropped.first_index = LogIndex(UINT64_MAX);
+  return dropped;
 }
 
 void LogWriter::MoveStart(const LogWrite& write, Bounds& bounds) {

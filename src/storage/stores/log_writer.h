@@ -56,7 +56,7 @@ class LogWriter {
   void RemoveGroup(GroupId group);
 
   // Where the group's log begins durably, and in which generation of its log family.
-  // Pre: the group is known.
+  // The log of a dropped group begins after every index.
   struct DurableStart {
     LogIndex first_index;
     std::uint64_t generation = 0;

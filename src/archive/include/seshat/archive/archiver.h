@@ -21,6 +21,7 @@
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
+#include "seshat/ports/log_store.h"
 #include "seshat/ports/object_store.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/ports/transport.h"
@@ -40,15 +41,15 @@ struct ArchiverOptions {
   Duration idle_interval = kArchiveIdleInterval;
   Duration retention = std::chrono::hours(7 * 24);
   Duration call_timeout = std::chrono::seconds(2);
-  // A longer time with writes and without a cut is recorded as a gap.
+  // Writes without a cut for longer than this plus `interval` are recorded as a gap.
   Duration cut_distance_max = std::chrono::seconds(10);
-  // While the archive is further behind, splits and merges do not wait for it.
+  // While the archive is further behind, a split does not wait for it.
   Duration healthy_age_max = std::chrono::seconds(30);
-  Duration base_wait_max = std::chrono::minutes(10);  // of a split, for the new shard's base
+  Duration base_wait_max = std::chrono::minutes(10);  // of a split, and of a merged shard
   std::size_t object_bytes = 8 << 20;                 // one row or entry may exceed it
   // A base is renewed when the log since then exceeds both this and the base's own size.
   std::uint64_t base_log_bytes_min = std::uint64_t{256} << 20;
-  int volume_manifests_max = 128;
+  std::uint64_t volume_manifests_max = 64;
   std::size_t waiting_positions_max = 1 << 20;  // of cuts, during an outage; older cuts are dropped
 };
 
@@ -61,6 +62,7 @@ struct ArchiverPorts {
   Executor* base_worker = nullptr;
   ObjectStore* store = nullptr;
   Transport* transport = nullptr;
+  LogStore* logs = nullptr;
   const StateStore* state = nullptr;
   const GroupRegistry* groups = nullptr;
   const ClusterStateSource* cluster = nullptr;
@@ -75,6 +77,9 @@ class Archiver {
   static std::shared_ptr<Archiver> Start(NodeId self, const ArchiverOptions& options,
                                          ArchiverPorts ports);
   virtual ~Archiver() = default;
+
+  // Ends its work and releases its views, by a task on the executor.
+  virtual void Stop() = 0;
 
   virtual void OnCut(CollectedCut cut) = 0;
 

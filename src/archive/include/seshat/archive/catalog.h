@@ -77,15 +77,15 @@ class ArchiveCatalog {
   Status ReadBase(
       const v1::ArchivedBase& base,
       const std::function<Status(std::string_view key, std::string_view value)>& visit) const;
-  // Visits exactly the entries after `recipe.after` through `recipe.end`, whose term it checks.
-  Status ReadEntries(const ShardRecipe& recipe,
-                     const std::function<Status(std::vector<Entry>)>& visit) const;
+  // Visits exactly the entries after each recipe's `after` through its `end`, whose term it checks.
+  Status ReadEntries(const std::map<GroupId, ShardRecipe>& recipes,
+                     const std::function<Status(GroupId, std::vector<Entry>)>& visit) const;
+  // `position`: among head().volumes(); one past them is the open volume.
+  Result<v1::ArchiveHistory> ReadVolume(int position) const;
 
  private:
   Status ReadNewManifests();
-  // A position among the closed volumes; one past them is the open volume.
   int VolumeAt(UnixMillis time) const;
-  Result<v1::ArchiveHistory> ReadVolume(int position) const;
 
   ObjectStore* store_;
   std::string folder_;  // ends in '/'

@@ -45,6 +45,7 @@ struct BalancerPorts {
   std::function<void(GroupId shard, UniqueFunction<void()> done)> compact = {};
   std::function<bool()> is_full = {};  // this node's disk
   std::function<void(GroupId shard, std::string_view step)> log = {};
+  std::function<bool(GroupId shard)> delays_removal = {};  // as Archiver::DelaysRemoval
 };
 
 // What a node has heard last.

@@ -164,6 +164,9 @@ class Keyspace {
   void NoteChange(const Row& row);
   // The row keys of what was noted since the last call, in the order of the changes.
   std::vector<std::string> TakeChanges();
+  // A flush has taken effect. Of one across shards, only the home takes note.
+  void NoteFlush() { has_flushed_ = true; }
+  bool TakeFlush() { return std::exchange(has_flushed_, false); }
   void CountExpiredFields(std::uint64_t count) { fields_expired_ += count; }
   void CountCollected(std::uint64_t objects) { objects_collected_ += objects; }
 
@@ -249,6 +252,7 @@ class Keyspace {
   std::vector<std::string> erased_pages_;     // likewise, their keys
   std::vector<std::string> noted_changes_;
   ClientEvents events_;
+  bool has_flushed_ = false;
   std::uint64_t fields_expired_ = 0;     // in this batch
   std::uint64_t objects_collected_ = 0;  // likewise
   bool detaches_database_ = false;       // likewise, even if that was rolled back

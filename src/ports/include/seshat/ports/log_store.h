@@ -69,7 +69,7 @@ class LogStore {
 
   // Removes a group's log and applied state, and keeps `tombstone` for the next CreateGroup. Views
   // of the state stay readable.
-  // Pre:        all writes of the group are durable, and nobody reads its log.
+  // Pre:        all writes of the group are durable. A concurrent Read may give kNotFound.
   // Errors:     kNotFound; kIo.
   // Durability: atomic, and synced at return.
   virtual Status DropGroup(GroupId group, std::string tombstone) = 0;

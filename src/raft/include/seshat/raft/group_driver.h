@@ -34,6 +34,7 @@ namespace seshat {
 
 class ControlBatcher;
 class FitnessMonitor;
+class LogRetention;
 class ProposalGatherer;
 
 struct SnapshotFetchOptions {
@@ -165,6 +166,7 @@ struct GroupPorts {
   std::function<bool()> may_delay_apply = {};
   bool may_go_quiet = false;  // when it is idle, and `entry_rules` has kFeatureLevelBounded
   const std::atomic<std::size_t>* cache_bytes = nullptr;  // lowers cached_bytes_max; may be null
+  LogRetention* retention = nullptr;                      // null: no archive needs the log
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;  // null: none are kept
   Tracer* tracer = nullptr;    // null: nothing is traced

@@ -30,6 +30,7 @@
 #include "seshat/replica/command_waiter.h"
 #include "seshat/replica/event_log.h"
 #include "seshat/replica/expiry_schedule.h"
+#include "seshat/replica/recent_flushes.h"
 #include "seshat/replica/state_marks.h"
 
 namespace seshat {
@@ -60,6 +61,7 @@ struct DataGroupInfo {
   std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
   ExpirySchedule expiries;
   StateMarks marks;
+  RecentFlushes flushes;
   EventLog events;
   std::atomic<std::weak_ptr<ClientEventListener>> clients;
   std::atomic<std::uint64_t> waiting_clients{0};  // of all nodes

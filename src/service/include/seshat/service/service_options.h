@@ -115,6 +115,8 @@ struct ServicePorts {
   Executor* bulk = nullptr;             // reads the keys of a split; null: `background`
   // Passes a call to this node's ReplicaSteward::OnPreloadCall. Never blocks.
   std::function<void(std::string, UniqueFunction<void(std::string)>)> preload_here;
+  // As Archiver::DelaysHandOver. May be empty.
+  std::function<bool(GroupId target)> delays_hand_over;
   // SYNC. Never blocks. Empty: it is refused.
   std::function<void(ClientExport, UniqueFunction<void(Status)> done)> export_to_client;
   // MIGRATE. Never blocks. `done` gets a reply for each command; that of a failed setup stands for
