@@ -33,6 +33,13 @@ std::string BackupMetadata(const StateFacts& facts, UnixMillis moment) {
   return EncodeSnapshotMetadata(described, moment);
 }
 
+Status ReplayEntries(GroupId group, std::vector<Entry> entries, StateMachine& machine) {
+  std::vector<CommittedEntry> committed;
+  for (Entry& entry : entries) committed.push_back(AsCommitted(std::move(entry)));
+  for (CommittedEntry& entry : committed) SESHAT_TRY(DecodeCommands(group, entry));
+  return machine.Apply(std::move(committed));
+}
+
 Result<Term> ReplayLog(GroupId group, LogStore& log, StateMachine& machine) {
   SESHAT_TRY_ASSIGN(const LoadedGroup loaded, LoadGroup(group, log, machine.AppliedIndex()));
   const RestoredState& restored = loaded.restored;
@@ -40,10 +47,7 @@ Result<Term> ReplayLog(GroupId group, LogStore& log, StateMachine& machine) {
   for (LogIndex next = machine.AppliedIndex().Next(); next < end;) {
     SESHAT_TRY_ASSIGN(std::vector<Entry> entries, ReadEntries(group, log, next, end, kApplyBytes));
     next = entries.back().index.Next();
-    std::vector<CommittedEntry> committed;
-    for (Entry& entry : entries) committed.push_back(AsCommitted(std::move(entry)));
-    for (CommittedEntry& entry : committed) SESHAT_TRY(DecodeCommands(group, entry));
-    SESHAT_TRY(machine.Apply(std::move(committed)));
+    SESHAT_TRY(ReplayEntries(group, std::move(entries), machine));
   }
   return restored.hard_state.term;
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -33,6 +34,9 @@ GroupBeginning BeginBehind(LogIndex applied, Term highest, const Configuration& 
 // GroupSnapshot::metadata of a group in a backup. It names no voters, which tells a backup from a
 // node's snapshot: that leaves out groups without voters.
 std::string BackupMetadata(const StateFacts& facts, UnixMillis moment);
+
+// Pre: `entries` follow on what `machine` has applied. Errors: those of StateMachine::Apply.
+Status ReplayEntries(GroupId group, std::vector<Entry> entries, StateMachine& machine);
 
 // Applies to `machine` everything that the group's log holds beyond it, committed or not. Gives the
 // highest term that its rows and its log know. May block for long.
