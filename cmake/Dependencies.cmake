@@ -3,6 +3,7 @@ find_package(Threads REQUIRED)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(Protobuf 3.21 REQUIRED)
+find_package(absl REQUIRED)
 find_package(gRPC 1.51 REQUIRED)
 find_program(SESHAT_GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 # RocksDB's own version check accepts only one major version. From 10.2 a database does not open

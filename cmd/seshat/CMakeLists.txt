@@ -2,7 +2,7 @@
 add_executable(seshat
   backup_command.cc cluster_command.cc commands.cc inspect_command.cc leader_command.cc main.cc
   member_progress.cc migrate_command.cc node_command.cc operator_commands.cc recover_command.cc
-  clock_command.cc
+  archive_command.cc archive_flags.cc clock_command.cc restore_command.cc
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
   cert_command.cc certificate_directory.cc
   config_command.cc export_command.cc import_command.cc

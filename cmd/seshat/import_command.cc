@@ -1,4 +1,6 @@
 // `seshat import`: copies Redis's files or a running Redis or Valkey into a cluster.
+#include "import_command.h"
+
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -22,14 +24,6 @@
 
 namespace seshat {
 namespace {
-
-// How to log in to one side.
-struct LoginFlags {
-  std::string side;      // "source" or "target"
-  std::string variable;  // with the password
-  std::string password_file = {};
-  TlsSettings tls = {};
-};
 
 struct DataImportFlags {
   std::string source;
@@ -98,20 +92,6 @@ Status SelectDatabaseOfUrls(ImportOptions& options) {
   return {};
 }
 
-// On a terminal, each line of progress overwrites the one before.
-ImportOutput OutputToTerminal() {
-  const bool is_terminal = ::isatty(STDERR_FILENO) == 1;
-  const auto print = [is_terminal](std::FILE* file, const std::string& text) {
-    if (is_terminal) std::fputs("\r\x1b[K", stderr);
-    std::fputs(text.c_str(), file);
-    std::fflush(file);
-  };
-  return {
-      .progress = [=](const std::string& text) { print(stderr, is_terminal ? text : text + "\n"); },
-      .notice = [=](const std::string& text) { print(stderr, text + "\n"); },
-      .finding = [=](const std::string& text) { print(stdout, text + "\n"); }};
-}
-
 CommandResult RunImportCommand(const DataImportFlags& flags) {
   ImportOptions options = flags.options;
   options.output = OutputToTerminal();
@@ -127,54 +107,17 @@ CommandResult RunImportCommand(const DataImportFlags& flags) {
   if (options.resyncs && options.server && !flags.follows) {
     return Fail(kExitUsage, "--resync needs --follow or an AOF");
   }
-  for (const std::string& url : flags.targets) {
-    SESHAT_TRY_ASSIGN(options.target.emplace_back(), EndpointOf(url, flags.target_login));
-  }
-  SESHAT_TRY(SelectDatabaseOfUrls(options));
+  SESHAT_TRY(SetImportTarget(flags.targets, flags.target_login, options));
   const auto run = flags.is_dry_run  ? DryRunImport
                    : flags.verifies  ? VerifyImport
                    : flags.follows   ? FollowSource
                    : flags.cuts_over ? CutOver
                                      : Import;
   const Result<std::string> summary = run(options);
-  if (::isatty(STDERR_FILENO) == 1) options.output.progress("");
+  EraseProgressLine();
   if (!summary) return std::unexpected(summary.error());
   fmt::print("{}\n", *summary);
   return 0;
-}
-
-void AddLoginFlags(CLI::App& command, LoginFlags& login) {
-  const std::string& side = login.side;
-  AddOption(command, "--" + side + "-password-file", login.password_file, "F",
-            fmt::format("the file with the {}'s password; default: the URL, or {}", side,
-                        login.variable));
-  AddOption(command, "--" + side + "-tls-ca-cert-file", login.tls.ca_cert_file, "F",
-            fmt::format("the CAs to trust for a rediss:// {}; default: the system's", side));
-  CLI::Option* const certificate =
-      AddOption(command, "--" + side + "-tls-cert-file", login.tls.cert_file, "F",
-                "the certificate to present to the " + side);
-  CLI::Option* const key = AddOption(command, "--" + side + "-tls-key-file", login.tls.key_file,
-                                     "F", "the key of that certificate");
-  certificate->needs(key);
-  key->needs(certificate);
-}
-
-void AddSelectionFlags(CLI::App& command, KeySelection& selection) {
-  const CLI::Validator pattern =
-      Allow("a pattern", [](const std::string& text) { return !text.empty(); });
-  AddOption(command, "--match", selection.matches, "PATTERN",
-            "copy only the keys that match, as in KEYS; can be repeated")
-      ->allow_extra_args(false)
-      ->check(pattern);
-  AddOption(command, "--exclude", selection.excludes, "PATTERN",
-            "leave out the keys that match; can be repeated")
-      ->allow_extra_args(false)
-      ->check(pattern);
-  AddOption(command, "--database", selection.database, "N", "copy only this database")
-      ->check(Allow("a number from 0",
-                    [](const std::string& text) { return ParseInteger(text) >= 0; }));
-  command.add_flag("--skip-unsupported", selection.skips_unsupported,
-                   "leave out the keys that the target cannot take");
 }
 
 void AddModeFlags(CLI::App& command, DataImportFlags& flags) {
@@ -215,6 +158,65 @@ void AddModeFlags(CLI::App& command, DataImportFlags& flags) {
 }
 
 }  // namespace
+
+void AddLoginFlags(CLI::App& command, LoginFlags& login) {
+  const std::string& side = login.side;
+  AddOption(command, "--" + side + "-password-file", login.password_file, "F",
+            fmt::format("the file with the {}'s password; default: the URL, or {}", side,
+                        login.variable));
+  AddOption(command, "--" + side + "-tls-ca-cert-file", login.tls.ca_cert_file, "F",
+            fmt::format("the CAs to trust for a rediss:// {}; default: the system's", side));
+  CLI::Option* const certificate =
+      AddOption(command, "--" + side + "-tls-cert-file", login.tls.cert_file, "F",
+                "the certificate to present to the " + side);
+  CLI::Option* const key = AddOption(command, "--" + side + "-tls-key-file", login.tls.key_file,
+                                     "F", "the key of that certificate");
+  certificate->needs(key);
+  key->needs(certificate);
+}
+
+void AddSelectionFlags(CLI::App& command, KeySelection& selection) {
+  const CLI::Validator pattern =
+      Allow("a pattern", [](const std::string& text) { return !text.empty(); });
+  AddOption(command, "--match", selection.matches, "PATTERN",
+            "copy only the keys that match, as in KEYS; can be repeated")
+      ->allow_extra_args(false)
+      ->check(pattern);
+  AddOption(command, "--exclude", selection.excludes, "PATTERN",
+            "leave out the keys that match; can be repeated")
+      ->allow_extra_args(false)
+      ->check(pattern);
+  AddOption(command, "--database", selection.database, "N", "copy only this database")
+      ->check(Allow("a number from 0",
+                    [](const std::string& text) { return ParseInteger(text) >= 0; }));
+  command.add_flag("--skip-unsupported", selection.skips_unsupported,
+                   "leave out the keys that the target cannot take");
+}
+
+Status SetImportTarget(const std::vector<std::string>& urls, const LoginFlags& login,
+                       ImportOptions& options) {
+  for (const std::string& url : urls) {
+    SESHAT_TRY_ASSIGN(options.target.emplace_back(), EndpointOf(url, login));
+  }
+  return SelectDatabaseOfUrls(options);
+}
+
+ImportOutput OutputToTerminal() {
+  const bool is_terminal = ::isatty(STDERR_FILENO) == 1;
+  const auto print = [](std::FILE* file, const std::string& text) {
+    EraseProgressLine();
+    std::fputs(text.c_str(), file);
+    std::fflush(file);
+  };
+  return {
+      .progress = [=](const std::string& text) { print(stderr, is_terminal ? text : text + "\n"); },
+      .notice = [=](const std::string& text) { print(stderr, text + "\n"); },
+      .finding = [=](const std::string& text) { print(stdout, text + "\n"); }};
+}
+
+void EraseProgressLine() {
+  if (::isatty(STDERR_FILENO) == 1) std::fputs("\r\x1b[K", stderr);
+}
 
 void AddImportCommand(CLI::App& app) {
   CLI::App& command =

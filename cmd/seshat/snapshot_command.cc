@@ -1,4 +1,4 @@
-// `seshat snapshot create|list|verify|restore`. Only `create` talks to a running node.
+// `seshat snapshot create|list|verify`. Only `create` talks to a running node.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -9,10 +9,8 @@
 
 #include "inspection_output.h"
 #include "operator_commands.h"
-#include "output_paths.h"
 #include "seshat/admin/operator_output.h"
-#include "seshat/base/try.h"
-#include "seshat/offline/snapshot_restore.h"
+#include "seshat/offline/directory_inspection.h"
 #include "seshat/v1/snapshots.pb.h"
 #include "status_output.h"
 
@@ -23,12 +21,6 @@ struct SnapshotFlags {
   std::string data_dir;
   std::string name;  // empty: all
   bool as_json = false;
-};
-
-struct RestoreFlags {
-  RestoreOptions options;
-  std::uint64_t node_id = 1;
-  std::string initial_members;  // empty: this node alone
 };
 
 // As OperatorClient::TakeSnapshot; meanwhile shows on a terminal how long it takes.
@@ -75,67 +67,6 @@ CommandResult PrintSnapshots(const Result<SnapshotsInspection>& inspection, bool
   return 0;
 }
 
-void PrintRestored(const RestoreOptions& options, const RestoredDirectory& restored) {
-  fmt::print("restored {} to {} for node {}\n", restored.snapshot, options.data_dir.string(),
-             options.node.value());
-  fmt::print("  cluster    {}, new; it was {}\n", restored.cluster_id, restored.former_cluster_id);
-  fmt::print("  members    {}\n", InitialMembersText(options.members));
-  for (const InspectedSnapshotGroup& group : restored.groups) {
-    std::string nodes;
-    if (restored.replicas.contains(group.group)) {
-      for (const NodeId node : restored.replicas.at(group.group)) {
-        nodes += fmt::format("{}{}", nodes.empty() ? "; on nodes " : ",", node.value());
-      }
-    }
-    fmt::print("  {:<10} {} keys, digest {:016x}, as of index {}, term {}{}\n",
-               GroupName(group.group), group.key_count, group.digest, group.index.value(),
-               group.term.value(), nodes);
-  }
-  if (options.members.size() == 1) return;
-  fmt::print("Restore this snapshot with the same members on every other node, then start all.\n");
-}
-
-CommandResult RunRestore(const RestoreFlags& flags) {
-  RestoreOptions options = flags.options;
-  options.node = NodeId(flags.node_id);
-  options.members = {{options.node, NodeConfig().internal_addr}};
-  if (!flags.initial_members.empty()) {
-    const auto members = ParseFoundingMembers(flags.initial_members);
-    if (!members) {
-      return Fail(kExitUsage, fmt::format("--initial-members {}: allowed: {}",
-                                          flags.initial_members, members.error().message()));
-    }
-    options.members = *members;
-  }
-  SESHAT_TRY_ASSIGN(const RestoredDirectory restored, RestoreSnapshot(options));
-  PrintRestored(options, restored);
-  return 0;
-}
-
-void AddRestoreCommand(CLI::App& snapshot) {
-  CLI::App& restore = *snapshot.add_subcommand(
-      "restore", "Restore a snapshot or backup for one node of a new cluster");
-  const auto flags = std::make_shared<RestoreFlags>();
-  RestoreOptions& options = flags->options;
-  AddOption(restore, "--from", options.snapshot, "SNAPSHOT-DIR",
-            "the directory of the snapshot or backup")
-      ->required();
-  AddOption(restore, "--data-dir", options.data_dir, "DIR",
-            "the node's data directory, empty or new")
-      ->check(OutsideStoredData())
-      ->required();
-  AddOption(restore, "--node-id", flags->node_id, "N", "the id of the node; default: 1")
-      ->check(IdOf("node"));
-  AddOption(restore, "--initial-members", flags->initial_members, "ID=H:P,...",
-            "the nodes of the new cluster, equal on all; default: only this node");
-  AddOption(restore, "--cluster-name", options.cluster_name, "NAME",
-            "equal on all nodes; use a new name to restore to the same nodes again");
-  AddOption(restore, "--replicas", options.replicas, "N",
-            "replicas of each shard, equal on all nodes; default: 3")
-      ->check(CLI::Range(1, 7));
-  SetAction(restore, [flags] { return RunRestore(*flags); });
-}
-
 }  // namespace
 
 void AddSnapshotCommands(CLI::App& app) {
@@ -165,7 +96,7 @@ void AddSnapshotCommands(CLI::App& app) {
     return PrintSnapshots(VerifySnapshots(flags->data_dir, flags->name), flags->as_json, true);
   });
 
-  AddRestoreCommand(snapshot);
+  AddSnapshotRestoreCommand(snapshot);
 }
 
 }  // namespace seshat

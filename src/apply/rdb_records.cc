@@ -51,7 +51,7 @@ class ScannedKeyRows final : public RowSource {
 class RdbRecords {
  public:
   RdbRecords(const StateView& view, const RdbOptions& options, const RdbSink& sink)
-      : view_(view), sink_(sink) {
+      : view_(view), options_(options), sink_(sink) {
     output_.has_keys = true;
     output_.is_for_valkey = options.is_for_valkey;
     output_.drain = [this](const std::string& /*bytes*/) { SendIfFull(); };
@@ -102,16 +102,17 @@ class RdbRecords {
 
   void WriteKey(const AppliedState& applied, int database, std::string_view row_key,
                 std::string_view root) {
-    ScannedKeyRows source(view_, row_key, root);
-    Keyspace rows(source, applied);
-    // At time 0 nothing is due.
-    Transaction txn(
-        rows, {.database = database, .reply_bytes_max = std::numeric_limits<std::size_t>::max()});
     const std::string_view key = UserKeyOf(row_key);
     if (database == 0 && key == kKeyOfUnfinishedImport) {
       throw StoreFailure{Error(ErrorCode::kFailedPrecondition,
                                "an import is unfinished; repeat it, or end it with --cutover")};
     }
+    if (options_.selects && !options_.selects(database, key)) return;
+    ScannedKeyRows source(view_, row_key, root);
+    Keyspace rows(source, applied);
+    // At time 0 nothing is due.
+    Transaction txn(
+        rows, {.database = database, .reply_bytes_max = std::numeric_limits<std::size_t>::max()});
     Row* const row = txn.Find(key);
     if (row == nullptr) ThrowMalformedRow(row_key);
     if (const UnixMillis expires_at = ReadHead(row->bytes).expires_at; expires_at != UnixMillis()) {
@@ -130,6 +131,7 @@ class RdbRecords {
   }
 
   const StateView& view_;
+  const RdbOptions& options_;
   const RdbSink& sink_;
   DumpOutput output_;
   std::uint64_t keys_ = 0;  // that begin in output_
@@ -140,7 +142,7 @@ class RdbRecords {
 Status WriteRdbRecords(GroupId shard, const StateView& view, const RdbOptions& options,
                        const RdbSink& sink) {
   RdbRecords records(view, options, sink);
-  if (shard == kFirstDataGroup) SESHAT_TRY(records.WriteLibraries());
+  if (shard == kFirstDataGroup && !options.selects) SESHAT_TRY(records.WriteLibraries());
   if (!options.only_functions) SESHAT_TRY(records.WriteKeys());
   return records.Finish();
 }

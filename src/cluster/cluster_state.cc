@@ -177,7 +177,13 @@ ClusterState RefoundedClusterState(const ClusterState& former, std::string clust
     ShardPlacement placed;
     placed.group = shard.group;
     placed.slots = shard.slots;
-    for (const ClusterMember& member : state.members) placed.replicas.push_back(member.id);
+    for (const ClusterMember& member : state.members) {
+      if (placed.replicas.size() < kMembersMax) {
+        placed.replicas.push_back(member.id);
+      } else if (shard.group == kFirstDataGroup) {
+        placed.learners.push_back(member.id);
+      }
+    }
     state.shards.push_back(std::move(placed));
   }
   state.feature_level = former.feature_level;

@@ -1,13 +1,15 @@
 seshat_layer(offline
   SOURCES
-    backup_objects.cc
+    archive_restore.cc archive_source.cc archive_verification.cc backup_objects.cc
     cluster_backup.cc directory_inspection.cc directory_recovery.cc directory_rewrite.cc
-    format1_conversion.cc migration.cc snapshot_inspection.cc snapshot_restore.cc
-    state_inspection.cc
-  PUBLIC seshat::cluster seshat::node
-  PRIVATE seshat::proto seshat::rpc seshat::service_proto seshat::storage fmt::fmt
+    format1_conversion.cc key_extraction.cc migration.cc replay_directory.cc restore_time.cc
+    snapshot_inspection.cc snapshot_restore.cc state_inspection.cc
+  PUBLIC seshat::archive seshat::cluster seshat::node
+  PRIVATE seshat::proto seshat::rpc seshat::service seshat::service_proto seshat::storage
+          absl::strings absl::time fmt::fmt
   TESTS
-    directory_inspection_test.cc offline_commands_test.cc state_inspection_test.cc
+    directory_inspection_test.cc offline_commands_test.cc restore_time_test.cc
+    state_inspection_test.cc
   TEST_LIBRARIES seshat_faulty_disk seshat_test_node)
 if(TARGET offline_test)
   target_include_directories(offline_test PRIVATE ${SESHAT_SUPPORT}/node)

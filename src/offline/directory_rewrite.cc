@@ -18,7 +18,9 @@ namespace {
 NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMillis now) {
   Configuration members;
   // The system group has the voters of shard 1.
-  members.voters = cluster.FindShard(std::max(group.group, kFirstDataGroup))->replicas;
+  const ShardPlacement& placed = *cluster.FindShard(std::max(group.group, kFirstDataGroup));
+  members.voters = placed.replicas;
+  members.learners = placed.learners;
   GroupBeginning beginning = BeginBehind(group.applied.index, group.highest, members, now);
   NewBeginning written{.group = group.group,
                        .state = std::move(group.state),
@@ -27,10 +29,12 @@ NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMil
                        .snapshot_row = std::move(beginning.snapshot_row),
                        .state_row = std::move(beginning.state_row)};
   if (group.group == kSystemGroup) written.rows = ClusterRows(cluster);
-  group.applied.shard.importing = {};
-  group.applied.shard.last_move = 0;
-  group.applied.shard.canceled_move = 0;
-  group.applied.clock_correction = 0;
+  if (!group.keeps_moves) {
+    group.applied.shard.importing = {};
+    group.applied.shard.last_move = 0;
+    group.applied.shard.canceled_move = 0;
+    group.applied.clock_correction = 0;
+  }
   group.applied.index = beginning.index;
   group.applied.term = beginning.term;
   written.rows.push_back(
@@ -89,6 +93,7 @@ Result<DirectoryRewrite> DirectoryRewrite::Begin(const std::filesystem::path& da
   StorageOptions options;
   options.data_dir = data_dir;
   options.env = ports.env;
+  options.memory = ports.memory;
   SESHAT_TRY_ASSIGN(auto engine,
                     StorageEngine::Open(options, *ports.fatal, *ports.metrics, marked.node_id));
   // From here on no node can have the directory: what was read before must still be so.

@@ -1,5 +1,5 @@
-// What `seshat snapshot restore` and `seshat recover` share: the groups of a directory become those
-// of another cluster.
+// What restores and `seshat recover` share: the groups of a directory become those of another
+// cluster.
 //
 // IDENTITY says from the beginning to the end that the directory is half done, so that no node
 // starts on it whatever happens in between; the same command again begins anew with what is there.
@@ -23,6 +23,7 @@
 #include "seshat/offline/snapshot_restore.h"
 #include "seshat/offline/state_inspection.h"
 #include "seshat/storage/identity_file.h"
+#include "seshat/storage/snapshot_source.h"
 #include "seshat/storage/storage_engine.h"
 #include "seshat/telemetry/metric_registry.h"
 
@@ -37,6 +38,7 @@ struct OfflinePorts {
   FatalHandler* fatal = nullptr;
   Metrics* metrics = nullptr;
   rocksdb::Env* env = nullptr;  // null: RocksDB's own; tests put a faulty disk here
+  StorageMemory memory = {};
 };
 
 // The ports of a real process.
@@ -69,6 +71,7 @@ struct MovingGroup {
   AppliedState applied;                       // as its rows say
   Term highest;                               // that they or its log know
   std::shared_ptr<IncomingState> state = {};  // in the place of what the engine holds
+  bool keeps_moves = false;  // the new cluster continues the moves and the clock correction
 };
 
 // Threads: owned by its user. Lifetime: the ports outlive it.
@@ -85,7 +88,6 @@ class DirectoryRewrite {
   StorageEngine& engine() { return *engine_; }
 
   // Gives the groups to `cluster`, with the voters that it names, and IDENTITY the cluster's id.
-  // No move of slots goes on.
   // Pre:        every group of the engine is among them; `cluster` has this node as a member, with
   //             the marked store id or none.
   // Errors:     kIo.
@@ -101,6 +103,28 @@ class DirectoryRewrite {
   OfflinePorts ports_;
   std::unique_ptr<StorageEngine> engine_;
 };
+
+// Errors: kInvalidArgument unless the node is among the members.
+Status CheckIsMember(const RestoreOptions& options);
+
+// The IDENTITY that an interrupted `command` has left; empty if the directory is unused.
+// Errors: kFailedPrecondition if it holds anything else.
+Result<std::optional<NodeIdentity>> CheckRestoreTarget(const std::filesystem::path& data_dir,
+                                                       std::string_view command);
+
+// The members of a cluster of which no node has reported itself yet.
+std::vector<ClusterMember> MembersOf(const std::vector<FoundingMember>& founders);
+
+// A snapshot that was read and found whole, and what it holds.
+struct VerifiedSnapshot {
+  ClusterState cluster;
+  std::vector<InspectedSnapshotGroup> groups;  // that are restored
+  SlotsByShard shards;
+  std::unique_ptr<StateView> system;  // keeps the files open from one group to the next
+};
+
+// Errors: as RestoreSnapshot.
+Result<VerifiedSnapshot> VerifyForRestore(const SnapshotSource& source);
 
 // RestoreSnapshot and RecoverDirectory on given ports. A restore marks the directory as unfinished
 // by `command`, and overwrites a directory that has this mark.

@@ -49,39 +49,6 @@ Status CheckUnused(const fs::path& data_dir) {
   return {};
 }
 
-// The IDENTITY that is there, of a restore that was interrupted; empty when the target is unused.
-Result<std::optional<NodeIdentity>> CheckTarget(const fs::path& data_dir,
-                                                std::string_view command) {
-  Result<std::optional<NodeIdentity>> identity = ReadIdentity(data_dir);
-  if (!identity) return identity;
-  if (identity->has_value()) {
-    if ((*identity)->unfinished == command) return identity;
-    return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
-  }
-  SESHAT_TRY(CheckUnused(data_dir));
-  return identity;
-}
-
-// The members of a cluster of which no node has reported itself yet.
-std::vector<ClusterMember> MembersOf(const std::vector<FoundingMember>& founders) {
-  std::vector<ClusterMember> members;
-  for (const FoundingMember& founder : founders) {
-    ClusterMember member;
-    member.id = founder.node;
-    member.internal_address = founder.internal_address.ToString();
-    members.push_back(std::move(member));
-  }
-  return members;
-}
-
-// A snapshot that was read and found whole, and what it holds.
-struct VerifiedSnapshot {
-  ClusterState cluster;
-  std::vector<InspectedSnapshotGroup> groups;  // that are restored
-  SlotsByShard shards;
-  std::unique_ptr<StateView> system;  // keeps the files open from one group to the next
-};
-
 // A node's snapshot has each shard as of another moment. So it will do only if shard 1 has all
 // keys.
 Status ChooseShards(const Snapshot& snapshot, VerifiedSnapshot& verified) {
@@ -109,22 +76,6 @@ Status ChooseShards(const Snapshot& snapshot, VerifiedSnapshot& verified) {
                                "may lack shards and is not of one moment: allowed: a folder that "
                                "`seshat backup` has made",
                                snapshot.name()));
-}
-
-Result<VerifiedSnapshot> Verify(const SnapshotSource& source) {
-  const Snapshot& snapshot = source.snapshot();
-  DirectoryFindings findings;
-  InspectedSnapshot described = DescribeSnapshot(snapshot, findings);
-  source.CheckTables(findings);
-  VerifyState(snapshot, findings);
-  if (!findings.damage.empty()) return std::unexpected(DamageError(findings.damage));
-
-  VerifiedSnapshot verified;
-  verified.groups = std::move(described.groups);
-  SESHAT_TRY_ASSIGN(verified.system, snapshot.View(kSystemGroup));
-  SESHAT_TRY_ASSIGN(verified.cluster, ReadClusterState(*verified.system));
-  SESHAT_TRY(ChooseShards(snapshot, verified));
-  return verified;
 }
 
 Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
@@ -166,6 +117,55 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
 
 }  // namespace
 
+Status CheckIsMember(const RestoreOptions& options) {
+  if (std::ranges::count(options.members, options.node, &FoundingMember::node) == 0) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("node {} is not among the initial members: allowed: one of the "
+                                 "ids listed there",
+                                 options.node.value()));
+  }
+  return {};
+}
+
+Result<std::optional<NodeIdentity>> CheckRestoreTarget(const fs::path& data_dir,
+                                                       std::string_view command) {
+  Result<std::optional<NodeIdentity>> identity = ReadIdentity(data_dir);
+  if (!identity) return identity;
+  if (identity->has_value()) {
+    if ((*identity)->unfinished == command) return identity;
+    return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
+  }
+  SESHAT_TRY(CheckUnused(data_dir));
+  return identity;
+}
+
+std::vector<ClusterMember> MembersOf(const std::vector<FoundingMember>& founders) {
+  std::vector<ClusterMember> members;
+  for (const FoundingMember& founder : founders) {
+    ClusterMember member;
+    member.id = founder.node;
+    member.internal_address = founder.internal_address.ToString();
+    members.push_back(std::move(member));
+  }
+  return members;
+}
+
+Result<VerifiedSnapshot> VerifyForRestore(const SnapshotSource& source) {
+  const Snapshot& snapshot = source.snapshot();
+  DirectoryFindings findings;
+  InspectedSnapshot described = DescribeSnapshot(snapshot, findings);
+  source.CheckTables(findings);
+  VerifyState(snapshot, findings);
+  if (!findings.damage.empty()) return std::unexpected(DamageError(findings.damage));
+
+  VerifiedSnapshot verified;
+  verified.groups = std::move(described.groups);
+  SESHAT_TRY_ASSIGN(verified.system, snapshot.View(kSystemGroup));
+  SESHAT_TRY_ASSIGN(verified.cluster, ReadClusterState(*verified.system));
+  SESHAT_TRY(ChooseShards(snapshot, verified));
+  return verified;
+}
+
 std::string RestoredClusterHash(const RestoreOptions& options, const std::string& former_cluster_id,
                                 const std::vector<InspectedSnapshotGroup>& groups) {
   std::string text =
@@ -184,16 +184,11 @@ std::string RestoredClusterHash(const RestoreOptions& options, const std::string
 Result<RestoredDirectory> RestoreSnapshotOn(const OfflinePorts& ports,
                                             const RestoreOptions& options,
                                             std::string_view command) {
-  if (std::ranges::count(options.members, options.node, &FoundingMember::node) == 0) {
-    return MakeError(ErrorCode::kInvalidArgument,
-                     fmt::format("node {} is not among the initial members: allowed: one of the "
-                                 "ids listed there",
-                                 options.node.value()));
-  }
+  SESHAT_TRY(CheckIsMember(options));
   SESHAT_TRY_ASSIGN(const auto source, SnapshotSource::Open(options.snapshot));
   SESHAT_TRY(CheckSnapshotFormat(source->snapshot(), options.snapshot));
-  SESHAT_TRY_ASSIGN(const VerifiedSnapshot verified, Verify(*source));
-  SESHAT_TRY_ASSIGN(const auto target, CheckTarget(options.data_dir, command));
+  SESHAT_TRY_ASSIGN(const VerifiedSnapshot verified, VerifyForRestore(*source));
+  SESHAT_TRY_ASSIGN(const auto target, CheckRestoreTarget(options.data_dir, command));
 
   const std::string hash =
       RestoredClusterHash(options, verified.cluster.cluster_id, verified.groups);

@@ -2,6 +2,7 @@
 
 names.txt has the release's public names. data.tar.xz has the directories of three killed nodes, a
 snapshot, a backup if the release makes them, and expected.json: what the release reads from each.
+archive.tar.xz has a continuous backup, and what the release read at two of its moments.
 """
 
 import json
@@ -18,6 +19,7 @@ import public_names
 import redis
 import releases
 from cluster import Cluster, run
+from test_archive_restore import archived_moment, archiving
 
 YEAR_2100_MS = 4_102_444_800_000
 DAY_MS = 86_400_000
@@ -258,6 +260,28 @@ def record_data(release, binary, directory, archive_path):
             node.binary = binary
         expected = (record_format_1 if release == "9e89103" else record_all_types)(cluster)
     expected["file_sizes"] = cut_trailing_zeros(directory)
+    pack(directory, expected, archive_path)
+
+
+def record_archive(binary, directory, packed_path):
+    archive = directory / "kept/archive"
+    cluster = Cluster(directory, 1, environment=archiving(archive))
+    node = cluster.node(1)
+    node.binary = binary
+    expected = {}
+    with cluster:
+        archived_moment(node, archive)
+        for shard, tag in enumerate(["first", "second"], 1):
+            write(node, writes_of_all_types(tag) + writes_of_level_3(tag))
+            moment = archived_moment(node, archive)
+            expected[moment] = releases.dump(node)
+            assert node.ask("shard", "split", shard).returncode == 0
+        node.client().flushall()
+        archived_moment(node, archive)
+    pack(archive.parent, expected, packed_path)
+
+
+def pack(directory, expected, archive_path):
     (directory / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True))
     with tarfile.open(archive_path, "w:xz") as archive:
         for path in sorted(directory.iterdir()):
@@ -271,6 +295,9 @@ def main(release, binary):
         (folder / "names.txt").write_text(record_names(release, binary, directory))
     with tempfile.TemporaryDirectory() as directory:
         record_data(release, binary, pathlib.Path(directory), folder / "data.tar.xz")
+    if "--archive" in run([binary, "serve", "--help"]).stdout:
+        with tempfile.TemporaryDirectory() as directory:
+            record_archive(binary, pathlib.Path(directory), folder / "archive.tar.xz")
 
 
 if __name__ == "__main__":

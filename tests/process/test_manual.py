@@ -12,7 +12,8 @@ import shlex
 import signal
 import subprocess
 
-from cluster import BINARY, PATIENCE, free_ports
+from cluster import BINARY, PATIENCE, Cluster, free_ports
+from test_archive_restore import archived_moment, archiving
 
 DOCS = pathlib.Path(__file__).parents[2] / "docs"
 DEFAULT_PORTS = ["6379", "7379", "9090"]
@@ -46,8 +47,9 @@ def with_check(line):
     return shlex.join(["eventually", checked]) if line.startswith(REPEATABLE) else checked
 
 
-def run_session(commands, directory):
+def run_session(commands, directory, client_port=None):
     ports = dict(zip(DEFAULT_PORTS, free_ports(len(DEFAULT_PORTS)), strict=True))
+    ports["6379"] = client_port or ports["6379"]
     commands = re.sub("|".join(rf"\b{port}\b" for port in ports),
                       lambda match: str(ports[match[0]]), commands)
     script = directory / "session.sh"
@@ -81,3 +83,15 @@ def test_the_commands_of_the_backup_page_work(tmp_path):
     bootstrap = operations.split("\n## Bootstrapping a cluster\n")[1].split("\n## ")[0]
 
     run_session(commands_in(bootstrap) + commands_in((DOCS / "backup.md").read_text()), tmp_path)
+
+
+def test_the_readme_undoes_a_flushall(tmp_path):
+    readme = (DOCS.parent / "README.md").read_text()
+    commands = commands_in(readme.split("undo a `FLUSHALL`")[1].split("\n## ")[0])
+    assert len(commands.splitlines()) <= 5
+
+    with Cluster(tmp_path, environment=archiving(tmp_path / "archive")) as cluster:
+        node = cluster.node(1)
+        node.client().set("greeting", "hello")
+        archived_moment(node, tmp_path / "archive")
+        run_session(commands, tmp_path, node.client_port)

@@ -10,6 +10,18 @@
 
 namespace seshat {
 
+std::string_view KeySelection::WhyLeftOut(std::uint64_t key_database, std::string_view name) const {
+  if (database && database != key_database) return "is in another database";
+  const auto fits = [&](const std::string& pattern) {
+    return pattern == "*" || MatchesGlob(pattern, name, LetterCase::kExact);
+  };
+  if (!matches.empty() && std::ranges::none_of(matches, fits)) {
+    return "matches no --match";
+  }
+  if (std::ranges::any_of(excludes, fits)) return "matches --exclude";
+  return "";
+}
+
 bool ImportFilter::IncludesDatabase(std::uint64_t database) const {
   if (selection.database) return database == *selection.database;
   return !selection.skips_unsupported || database < database_count;
@@ -18,14 +30,8 @@ bool ImportFilter::IncludesDatabase(std::uint64_t database) const {
 // What is decided by name holds in every database, so that MOVE and SWAPDB cannot change it.
 std::string_view ImportFilter::WhyLeftOut(std::uint64_t database, std::string_view name) const {
   if (!IncludesDatabase(database)) return "is in a database that is not copied";
-  const auto matches = [&](const std::string& pattern) {
-    return pattern == "*" || MatchesGlob(pattern, name, LetterCase::kExact);
-  };
-  if (!selection.matches.empty() && std::ranges::none_of(selection.matches, matches)) {
-    return "matches no --match";
-  }
-  if (std::ranges::any_of(selection.excludes, matches)) return "matches --exclude";
-  if (!selection.skips_unsupported) return "";
+  const std::string_view why = selection.WhyLeftOut(database, name);
+  if (!why.empty() || !selection.skips_unsupported) return why;
   if (name.size() > key_bytes_max) return "has a name longer than --key-bytes-max";
   return name.starts_with(kCheckpointKey) ? "has a name that is reserved for the import" : "";
 }

@@ -226,29 +226,31 @@ Result<NodeId> ParseNodeId(std::string_view text) {
   return NodeId(*id);
 }
 
-Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text) {
-  constexpr std::string_view kAllowed =
-      "ID=HOST:PORT[,ID=HOST:PORT...], 1 to 7 members with ids from 1 up and internal addresses, "
-      "each id and each address once";
+Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text,
+                                                         std::size_t count_max) {
+  const std::string allowed = fmt::format(
+      "ID=HOST:PORT[,ID=HOST:PORT...], 1 to {} members with ids from 1 up and internal addresses, "
+      "each id and each address once",
+      count_max);
   std::vector<FoundingMember> members;
   while (true) {
     const std::size_t comma = text.find(',');
     const std::string_view item = text.substr(0, comma);
     const std::size_t equals = item.find('=');
-    if (equals == std::string_view::npos) return InvalidValue(std::string(kAllowed));
+    if (equals == std::string_view::npos) return InvalidValue(allowed);
     const Result<NodeId> id = ParseNodeId(item.substr(0, equals));
     const Result<Endpoint> address = ParseEndpoint(item.substr(equals + 1));
-    if (!id || !address || address->port == 0) return InvalidValue(std::string(kAllowed));
+    if (!id || !address || address->port == 0) return InvalidValue(allowed);
     for (const FoundingMember& other : members) {
       if (other.node == *id || other.internal_address == *address) {
-        return InvalidValue(std::string(kAllowed));
+        return InvalidValue(allowed);
       }
     }
     members.push_back({*id, *address});
     if (comma == std::string_view::npos) break;
     text.remove_prefix(comma + 1);
   }
-  if (members.size() > 7) return InvalidValue(std::string(kAllowed));
+  if (members.size() > count_max) return InvalidValue(allowed);
   std::sort(members.begin(), members.end(),
             [](const auto& a, const auto& b) { return a.node < b.node; });
   return members;

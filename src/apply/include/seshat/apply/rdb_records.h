@@ -15,6 +15,8 @@ namespace seshat {
 struct RdbOptions {
   bool only_functions = false;
   bool is_for_valkey = false;  // version 9 or later
+  // If set, only the keys that it accepts are written, and no functions.
+  std::function<bool(int database, std::string_view key)> selects = {};
 };
 
 // Takes the next bytes, about 256 KiB, in which `keys` keys begin.

@@ -38,6 +38,9 @@ struct ImportOptions {
   ImportOutput output = {};
 };
 
+// Fails as Import would if the target cannot be reached or is not ready. Reads no source.
+Status CheckImportTarget(const ImportOptions& options);
+
 // Each returns a summary. Errors: kInvalidArgument or kFailedPrecondition if the request cannot be
 // met as given, and the target is unchanged. Findings make an error too.
 

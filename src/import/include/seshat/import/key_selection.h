@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace seshat {
@@ -13,6 +14,9 @@ struct KeySelection {
   std::vector<std::string> excludes = {};  // none of these may match
   std::optional<std::uint64_t> database = {};
   bool skips_unsupported = false;  // leaves out what the target cannot take, instead of failing
+
+  // Empty if the database and the patterns select the key.
+  std::string_view WhyLeftOut(std::uint64_t key_database, std::string_view name) const;
 };
 
 }  // namespace seshat

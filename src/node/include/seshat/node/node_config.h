@@ -232,6 +232,7 @@ Result<ObjectStoreSettings> LoadStoreSettings(const ConfigSources& sources);
 Result<Endpoint> ParseEndpoint(std::string_view text);
 
 // Ascending by node. Errors: kInvalidArgument with only what is allowed.
-Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text);
+Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text,
+                                                         std::size_t count_max = 7);
 
 }  // namespace seshat

@@ -1,0 +1,161 @@
+#include "seshat/offline/archive_restore.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "replay_directory.h"
+#include "seshat/base/integer_text.h"
+#include "seshat/base/try.h"
+#include "seshat/node/data_directory.h"
+
+namespace seshat {
+namespace {
+
+constexpr std::chrono::seconds kStandbyPollInterval{1};
+
+std::string RestoredClusterId(const RestorableCut& cut, const RestoreOptions& options) {
+  SystemRng rng;
+  if (options.members.size() == 1) return NewClusterId(rng);
+  std::string text = fmt::format("{}\ncut {}, {} replicas\n",
+                                 RestoredClusterHash(options, cut.cluster.cluster_id, {}),
+                                 cut.time.value, options.replicas);
+  for (const auto& [shard, end] : cut.positions) {
+    text += fmt::format("{} {} {}\n", shard.value(), end.index.value(), end.term.value());
+  }
+  return Sha256(text).substr(0, kClusterIdBytes);
+}
+
+ClusterState ClusterAt(const RestorableCut& cut, const RestoreOptions& options) {
+  return RestoredClusterState(cut, RestoredClusterId(cut, options), MembersOf(options.members),
+                              options.replicas);
+}
+
+std::vector<GroupId> ShardsOfMember(const ClusterState& cluster, NodeId node) {
+  std::vector<GroupId> shards;
+  for (const ShardPlacement& shard : cluster.shards) {
+    if (shard.Names(node)) shards.push_back(shard.group);
+  }
+  return shards;
+}
+
+Result<RestoredMember> FinishMember(ReplayDirectory& directory, const RestorePoint& point,
+                                    const RestoreOptions& options) {
+  const ClusterState cluster = ClusterAt(point.cut, options);
+  SESHAT_TRY(directory.Finish(cluster));
+  return RestoredMember{.moment = point.moment,
+                        .cluster_id = ToHex(cluster.cluster_id),
+                        .shards = ShardsOfMember(cluster, options.node)};
+}
+
+// Two clusters with one id would mix their logs in the archive.
+Status CheckHasNotRun(ObjectStore& store, const ClusterState& cluster) {
+  SESHAT_TRY_ASSIGN(const std::vector<std::string> ids, ListArchivedClusters(store));
+  if (std::ranges::count(ids, ToHex(cluster.cluster_id)) == 0) return {};
+  return MakeError(ErrorCode::kFailedPrecondition,
+                   fmt::format("the same restore has already run as cluster {}: give all members "
+                               "a new --cluster-name",
+                               ToHex(cluster.cluster_id)));
+}
+
+std::string StandbyObject(const ArchiveSource& source, const std::string& cluster_name,
+                          std::string_view kind) {
+  return fmt::format("{}/standby/{}.{}", source.cluster, ToHex(Sha256(cluster_name).substr(0, 8)),
+                     kind);
+}
+
+Result<std::optional<UnixMillis>> ReadPromotion(const ArchiveSource& source,
+                                                const std::string& cluster_name) {
+  const std::string name = StandbyObject(source, cluster_name, "promoted");
+  const Result<std::string> text = source.store->Get(name);
+  if (!text && text.error().code() == ErrorCode::kNotFound) return std::nullopt;
+  SESHAT_TRY(text);
+  if (const std::optional<std::int64_t> ms = ParseInteger(*text)) return UnixMillis{*ms};
+  return MakeError(ErrorCode::kCorruption, name + " holds no time");
+}
+
+std::unexpected<Error> AlreadyPromoted(const std::string& cluster_name, UnixMillis moment) {
+  return MakeError(ErrorCode::kFailedPrecondition,
+                   fmt::format("the standby \"{}\" was already promoted at {}; a new standby needs "
+                               "a new --cluster-name",
+                               cluster_name, LocalTimeText(moment)));
+}
+
+// Moves `reached` to the newest moment, or to that of the promotion. True: the latter.
+Result<bool> AdvanceStandby(ArchiveSource& source, const RestoreOptions& options,
+                            ReplayDirectory& directory, RestorePoint& reached) {
+  SESHAT_TRY(source.catalog.Refresh());
+  // Read second, so that the replay rarely passes the promotion. Going back needs the bases again.
+  SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, options.cluster_name));
+  const UnixMillis moment = promoted.value_or(source.catalog.Newest());
+  if (moment > source.catalog.Newest() || (!promoted && moment == reached.moment)) return false;
+  SESHAT_TRY_ASSIGN(RestorableCut cut, source.catalog.CutAt(moment));
+  SESHAT_TRY(directory.Replay(cut, ShardsOfMember(ClusterAt(cut, options), options.node)));
+  reached = {.cut = std::move(cut), .moment = moment};
+  return promoted.has_value();
+}
+
+}  // namespace
+
+Result<RestoredMember> RestoreFromArchive(const ArchiveSource& source, const RestorePoint& point,
+                                          const RestoreOptions& options,
+                                          const RestoreOutput& output) {
+  SESHAT_TRY(CheckIsMember(options));
+  const ClusterState cluster = ClusterAt(point.cut, options);
+  SESHAT_TRY(CheckHasNotRun(*source.store, cluster));
+  SESHAT_TRY_ASSIGN(const auto directory,
+                    ReplayDirectory::Open(options.data_dir, options.node, source, output));
+  SESHAT_TRY(directory->Replay(point.cut, ShardsOfMember(cluster, options.node)));
+  return FinishMember(*directory, point, options);
+}
+
+Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions& options,
+                                     const RestoreOutput& output) {
+  SESHAT_TRY(CheckIsMember(options));
+  SESHAT_TRY_ASSIGN(const auto resumed, ReadIdentity(options.data_dir));
+  SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, options.cluster_name));
+  if (promoted && !resumed) return AlreadyPromoted(options.cluster_name, *promoted);
+  SESHAT_TRY_ASSIGN(const auto directory,
+                    ReplayDirectory::Open(options.data_dir, options.node, source, output));
+  SESHAT_TRY(source.store->Put(StandbyObject(source, options.cluster_name, "following"),
+                               options.cluster_name));
+  RestorePoint reached;
+  std::string shown;
+  for (;; std::this_thread::sleep_for(kStandbyPollInterval)) {
+    const Result<bool> is_promoted = AdvanceStandby(source, options, *directory, reached);
+    if (is_promoted && *is_promoted) return FinishMember(*directory, reached, options);
+    if (!is_promoted && (is_promoted.error().code() == ErrorCode::kCorruption ||
+                         is_promoted.error().code() == ErrorCode::kFailedPrecondition)) {
+      return std::unexpected(is_promoted.error());
+    }
+    const std::string text = is_promoted ? "standby at " + LocalTimeText(reached.moment)
+                                         : "retrying: " + is_promoted.error().message();
+    if (std::exchange(shown, text) != text) (is_promoted ? output.progress : output.notice)(text);
+  }
+}
+
+Result<UnixMillis> PromoteStandby(ArchiveSource& source, const std::string& cluster_name,
+                                  const RestoreTime& at, const RestoreOutput& output) {
+  const auto following = source.store->Get(StandbyObject(source, cluster_name, "following"));
+  if (!following && following.error().code() == ErrorCode::kNotFound) {
+    return MakeError(ErrorCode::kNotFound,
+                     fmt::format("no standby \"{}\" follows this archive: give the --cluster-name "
+                                 "of its `seshat restore --follow`",
+                                 cluster_name));
+  }
+  SESHAT_TRY(following);
+  SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseRestorePoint(source, at, output));
+  SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, cluster_name));
+  if (promoted && *promoted != point.moment) return AlreadyPromoted(cluster_name, *promoted);
+  SESHAT_TRY(source.store->Put(StandbyObject(source, cluster_name, "promoted"),
+                               std::to_string(point.moment.value)));
+  return point.moment;
+}
+
+}  // namespace seshat

@@ -1,0 +1,88 @@
+#include "seshat/offline/archive_source.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "seshat/base/try.h"
+#include "seshat/node/real_ports.h"
+#include "seshat/node/retry.h"
+
+namespace seshat {
+namespace {
+
+// A healthy archive has a write this long after it was made, with the default interval.
+constexpr std::int64_t kUploadDelayMs = 10'000;
+
+// An idle or stopped cluster uploads nothing, so a timeout is no error.
+Status AwaitUploads(ArchiveCatalog& catalog, UnixMillis time, UnixMillis now,
+                    const RestoreOutput& output) {
+  const std::chrono::milliseconds timeout(time.value + kUploadDelayMs - now.value);
+  if (catalog.Newest() >= time || timeout.count() <= 0) return {};
+  output.notice("Waiting for the newest uploads.");
+  Retry retry({.delay = std::chrono::milliseconds(250), .timeout = timeout});
+  while (catalog.Newest() < time && retry.Wait()) SESHAT_TRY(catalog.Refresh());
+  return {};
+}
+
+}  // namespace
+
+Result<UnixMillis> ResolveRestoreTime(ArchiveCatalog& catalog, const RestoreTime& at,
+                                      const RestoreOutput& output) {
+  if (at.kind == RestoreTime::Kind::kLatest) return catalog.Newest();
+  const UnixMillis now = SystemClock().WallNow();
+  if (at.kind == RestoreTime::Kind::kBeforeFlush) {
+    SESHAT_TRY(AwaitUploads(catalog, now, now, output));
+    const auto& flushes = catalog.head().flushes();
+    if (!flushes.empty()) return UnixMillis{flushes.rbegin()->after_ms()};
+    return MakeError(ErrorCode::kNotFound,
+                     fmt::format("the archive has no FLUSHALL or FLUSHDB between {} and {}",
+                                 LocalTimeText(catalog.Oldest()), LocalTimeText(catalog.Newest())));
+  }
+  if (at.time > std::max(now, catalog.Newest())) {
+    return MakeError(ErrorCode::kInvalidArgument, LocalTimeText(at.time) + " is in the future");
+  }
+  SESHAT_TRY(AwaitUploads(catalog, at.time, now, output));
+  return at.time;
+}
+
+Result<ArchiveSource> OpenArchive(std::shared_ptr<ObjectStore> store, std::string_view id_prefix) {
+  SESHAT_TRY_ASSIGN(std::vector<std::string> ids, ListArchivedClusters(*store));
+  std::erase_if(ids, [&](const std::string& id) { return !id.starts_with(id_prefix); });
+  if (ids.empty()) {
+    return MakeError(ErrorCode::kNotFound,
+                     fmt::format("{} holds no archive{}{}", store->Location(),
+                                 id_prefix.empty() ? "" : " of cluster ", id_prefix));
+  }
+  if (ids.size() > 1) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("{} holds several clusters: {}. Choose one with --source-cluster; "
+                                 "`seshat archive list` shows their times",
+                                 store->Location(), fmt::join(ids, ", ")));
+  }
+  ArchiveCatalog catalog(*store, ids.front());
+  SESHAT_TRY(catalog.Refresh());
+  if (catalog.IsEmpty()) {
+    return MakeError(ErrorCode::kNotFound,
+                     fmt::format("cluster {} has no restorable moment yet", ids.front()));
+  }
+  return ArchiveSource{std::move(store), ids.front(), std::move(catalog)};
+}
+
+Result<RestorePoint> ChooseRestorePoint(ArchiveSource& source, const RestoreTime& at,
+                                        const RestoreOutput& output) {
+  SESHAT_TRY_ASSIGN(const UnixMillis time, ResolveRestoreTime(source.catalog, at, output));
+  SESHAT_TRY_ASSIGN(RestorableCut cut, source.catalog.CutAt(time));
+  const UnixMillis moment = std::min(time, cut.until);
+  if (time > source.catalog.Newest()) {
+    output.notice(fmt::format("The archive ends at {}. Any later writes are not restored.",
+                              LocalTimeText(moment)));
+  }
+  return RestorePoint{.cut = std::move(cut), .moment = moment};
+}
+
+}  // namespace seshat

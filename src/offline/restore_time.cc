@@ -1,0 +1,149 @@
+#include "seshat/offline/restore_time.h"
+
+#include <absl/strings/ascii.h>
+#include <absl/strings/str_join.h>
+#include <absl/strings/str_split.h>
+#include <absl/time/time.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "seshat/base/integer_text.h"
+#include "seshat/base/setting_text.h"
+#include "seshat/base/try.h"
+
+namespace seshat {
+namespace {
+
+using TimeWords = std::vector<std::string>;
+
+std::unexpected<Error> NotATime() {
+  return MakeError(ErrorCode::kInvalidArgument,
+                   "allowed: latest, before-flush, \"10 minutes ago\", \"yesterday 14:30\", or "
+                   "\"2026-12-29 14:30:05\" with an optional zone such as UTC, +01:00 or "
+                   "Europe/Berlin");
+}
+
+// "10 minutes", "an hour", "1h30m"
+std::optional<std::uint64_t> ParseAgeMs(const TimeWords& words) {
+  std::string compact;
+  for (const std::string& each : words) {
+    std::string word = absl::AsciiStrToLower(each);
+    if (word == "a" || word == "an") word = "1";
+    const std::size_t digits = std::min(word.find_first_not_of("0123456789."), word.size());
+    if (digits > 0 && !compact.empty() && absl::ascii_isdigit(compact.back())) return std::nullopt;
+    for (const std::string unit : {"second", "sec", "minute", "min", "hour", "hr", "day"}) {
+      if (word.substr(digits) == unit || word.substr(digits) == unit + "s") word.resize(digits + 1);
+    }
+    if (word != "and") compact += word;
+  }
+  if (compact.empty() || !absl::ascii_isalpha(compact.back())) return std::nullopt;
+  return ParseDurationIn(std::chrono::milliseconds(1), compact);
+}
+
+std::optional<UnixMillis> ParseUnixTime(std::string_view word) {
+  if (word.starts_with('@')) word.remove_prefix(1);
+  const std::optional<std::int64_t> number = ParseInteger(word);
+  if (number <= 0 || (word.size() != 10 && word.size() != 13)) return std::nullopt;
+  return UnixMillis{word.size() == 10 ? *number * 1000 : *number};
+}
+
+// Abbreviations such as CST are ambiguous, so only those of the local zone count.
+std::optional<absl::TimeZone> ZoneNamed(const std::string& word, absl::Time now) {
+  const std::string upper = absl::AsciiStrToUpper(word);
+  if (upper == "UTC" || upper == "GMT") return absl::UTCTimeZone();
+  for (const int days : {0, 91, 182, 273}) {
+    const auto local = absl::LocalTimeZone().At(now - absl::Hours(24 * days));
+    if (upper == local.zone_abbr) return absl::FixedTimeZone(local.offset);
+  }
+  absl::TimeZone zone;
+  const bool is_name = absl::ascii_isalpha(word.front()) && word.contains('/');
+  if (is_name && absl::LoadTimeZone(word, &zone)) return zone;
+  return std::nullopt;
+}
+
+// Reads a time without an offset as UTC. `suffix` is the format of the offset, if any.
+std::optional<absl::Time> ParseDateAndTime(const std::string& text, const char* suffix) {
+  for (const char* const date : {"%E4Y-%m-%d {}", "%E4Y-%m-%d%ET{}", "%E4Y/%m/%d {}",
+                                 "%d %b %E4Y {}", "%b %d %E4Y {}", "%b %d {} %E4Y"}) {
+    for (const char* const clock : {"%H:%M:%E*S", "%H:%M", "%I:%M:%E*S %p", "%I:%M %p", "%I %p"}) {
+      const std::string format = fmt::format(fmt::runtime(date), clock) + suffix;
+      absl::Time time;
+      if (absl::ParseTime(format, text, &time, nullptr) ||
+          absl::ParseTime("%a " + format, text, &time, nullptr)) {
+        return time;
+      }
+    }
+  }
+  return std::nullopt;
+}
+
+Result<absl::Time> InZone(absl::Time as_utc, const absl::TimeZone& zone) {
+  const auto civil = absl::UTCTimeZone().At(as_utc);
+  const auto found = zone.At(civil.cs);
+  if (found.kind == absl::TimeZone::TimeInfo::UNIQUE) return found.pre + civil.subsecond;
+  return MakeError(ErrorCode::kInvalidArgument,
+                   "a clock change skips or repeats this time; give an offset such as +01:00");
+}
+
+Result<absl::Time> ParseCalendarTime(const TimeWords& words, absl::Time now) {
+  std::optional<absl::TimeZone> named;
+  std::optional<int> days_ago;
+  TimeWords rest;
+  for (const std::string& word : words) {
+    const std::string lower = absl::AsciiStrToLower(word);
+    if (lower.starts_with("infinite")) return NotATime();  // Abseil accepts it in any format
+    if (const auto zone = ZoneNamed(word, now); zone && !named) {
+      named = zone;
+    } else if (!days_ago && (lower == "today" || lower == "yesterday")) {
+      days_ago = lower == "today" ? 0 : 1;
+    } else if (lower != "at") {
+      rest.push_back(word);
+    }
+  }
+  const absl::TimeZone zone = named.value_or(absl::LocalTimeZone());
+  const absl::CivilDay day = absl::ToCivilDay(now, zone) - days_ago.value_or(0);
+  const std::string text = absl::StrJoin(rest, " ");
+  TimeWords readings{absl::FormatCivilTime(day) + " " + text};
+  if (!days_ago) readings.insert(readings.end(), {text, text + " 00:00"});
+  for (const std::string& reading : readings) {
+    if (const auto time = ParseDateAndTime(reading, "")) return InZone(*time, zone);
+    if (const auto time = ParseDateAndTime(reading, " %Ez"); time && !named) return *time;
+  }
+  return NotATime();
+}
+
+}  // namespace
+
+Result<RestoreTime> ParseRestoreTime(std::string_view text, UnixMillis now) {
+  using Kind = RestoreTime::Kind;
+  TimeWords words = absl::StrSplit(std::string(text), absl::ByAnyChar(" \t\n,"), absl::SkipEmpty());
+  if (words.empty()) return NotATime();
+  const std::string name = absl::AsciiStrToLower(absl::StrJoin(words, "-"));
+  if (name == "latest") return RestoreTime{Kind::kLatest};
+  if (name == "before-flush") return RestoreTime{Kind::kBeforeFlush};
+  if (name == "now") return RestoreTime{Kind::kRelative, now};
+  if (const auto time = ParseUnixTime(name)) return RestoreTime{Kind::kAbsolute, *time};
+  if (absl::AsciiStrToLower(words.back()) == "ago") {
+    words.pop_back();
+    const std::optional<std::uint64_t> age_ms = ParseAgeMs(words);
+    if (!age_ms || *age_ms > static_cast<std::uint64_t>(now.value)) return NotATime();
+    return RestoreTime{Kind::kRelative, {now.value - static_cast<std::int64_t>(*age_ms)}};
+  }
+  SESHAT_TRY_ASSIGN(const absl::Time time,
+                    ParseCalendarTime(words, absl::FromUnixMillis(now.value)));
+  return RestoreTime{Kind::kAbsolute, {absl::ToUnixMillis(time)}};
+}
+
+std::string LocalTimeText(UnixMillis time) {
+  const absl::Time moment = absl::FromUnixMillis(time.value);
+  const absl::TimeZone zone = absl::LocalTimeZone();
+  const bool is_utc = zone.At(moment).offset == 0;
+  return absl::FormatTime(is_utc ? "%F %H:%M:%E3S UTC" : "%F %H:%M:%E3S %Ez", moment, zone);
+}
+
+}  // namespace seshat
