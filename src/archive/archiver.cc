@@ -83,6 +83,7 @@ class NodeArchiver final : public Archiver, public std::enable_shared_from_this<
 
   mutable Mutex mutex_;
   ArchiveStatus status_ SESHAT_GUARDED_BY(mutex_);
+  bool is_empty_ SESHAT_GUARDED_BY(mutex_) = false;  // the archive is known to have no cut
   MonotonicTime newest_at_ SESHAT_GUARDED_BY(mutex_);
   std::map<GroupId, LogIndex> archived_ SESHAT_GUARDED_BY(mutex_);
   mutable std::map<GroupId, MonotonicTime> delayed_since_ SESHAT_GUARDED_BY(mutex_);
@@ -93,10 +94,10 @@ void NodeArchiver::Tick() {
   if (!cluster->IsBootstrapped()) return;
   const bool is_archiving = cluster->feature_level >= kFeatureLevelResilient;
   UpdateRetention(is_archiving);
-  if (!is_archiving) return SetProblem("archiving starts when all nodes have feature level 4");
-  FollowLeadership();
+  is_archiving ? FollowLeadership() : SetProblem("archiving starts at feature level 4");
   if (leader_ != nullptr) leader_->Tick();
   const MutexLock lock(mutex_);
+  if (!is_archiving) is_empty_ = true;
   std::erase_if(delayed_since_, [&](const auto& wait) { return !cluster->MoveOf(wait.first); });
 }
 
@@ -146,8 +147,9 @@ std::string NodeArchiver::OnNotice(const v1::ArchiveCall& call) {
   }
   status_.oldest = {notice.oldest_ms()};
   status_.gaps = notice.gaps();
+  is_empty_ = notice.newest_ms() == 0;
+  if (is_empty_) status_.newest = {};
   // A new leader does not know yet how long the last manifest's cut has stayed current.
-  if (notice.newest_ms() == 0) status_.newest = {};
   if (notice.newest_ms() > status_.newest.value) {
     status_.newest = {notice.newest_ms()};
     newest_at_ = Now() - std::chrono::milliseconds(std::max<std::int64_t>(0, notice.age_ms()));
@@ -176,7 +178,7 @@ void NodeArchiver::SetProblem(const std::string& problem) {
 bool NodeArchiver::DelaysHandOver(GroupId shard) const {
   const MonotonicTime now = Now();
   const MutexLock lock(mutex_);
-  if (status_.newest == UnixMillis() || archived_.contains(shard)) return false;
+  if (is_empty_ || archived_.contains(shard)) return false;
   const MonotonicTime since = delayed_since_.try_emplace(shard, now).first->second;
   return now - newest_at_ < options_.healthy_age_max + options_.interval &&
          now - since < options_.base_wait_max;
@@ -184,7 +186,8 @@ bool NodeArchiver::DelaysHandOver(GroupId shard) const {
 
 bool NodeArchiver::DelaysRemoval(GroupId shard) const {
   const MutexLock lock(mutex_);
-  return archived_.contains(shard) && Now() - newest_at_ < options_.base_wait_max;
+  const bool is_unknown = !is_empty_ && status_.newest == UnixMillis();
+  return (is_unknown || archived_.contains(shard)) && Now() - newest_at_ < options_.base_wait_max;
 }
 
 ArchiveStatus NodeArchiver::GetStatus() const {

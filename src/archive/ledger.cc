@@ -258,7 +258,9 @@ ManifestWrite ArchiveLedger::TakeManifest(std::uint64_t uploading_from, Monotoni
   if (ShouldCloseVolume()) {
     CloseVolume(write);
     write.kept = Expire(uploading_from);
-    write.kept->first_manifest = next.previous();  // nodes may be about to check their store by it
+    // Readers may still be at the manifests of the closed volume.
+    write.kept->first_manifest =
+        PartName(NumberedName(kManifestFolder, term_.value()), next.opened_number());
     next = head_;
   }
   write.objects.emplace_back(NameOfManifest(next), next.SerializeAsString());

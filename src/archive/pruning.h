@@ -25,7 +25,7 @@ class Pruning {
   Pruning(ObjectStore& store, std::string folder, KeptObjects kept)
       : store_(store), folder_(std::move(folder)), kept_(std::move(kept)) {}
 
-  // Works through one page of a listing. Returns whether it has finished. Blocks on the store.
+  // Deletes a few objects. Returns whether it has finished. Blocks on the store.
   Result<bool> Step();
 
  private:

@@ -63,13 +63,14 @@ class BaseUpload final : public ArchiveUpload {
     return true;
   }
 
-  // Opens no view unless a replica runs here: a preload that was not accepted has rows too.
+  // Opens no view unless the replica has caught up: no log may follow on an older state.
   Status Open() {
     const GroupId shard(call_.order().ranges(0).shard());
     v1::ShardUpload& upload = *answer_.add_shards();
     upload.set_shard(shard.value());
     const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(shard);
-    if (driver == nullptr || driver->view().applied == 0) return {};
+    if (driver == nullptr || driver->view().applied < call_.order().ranges(0).last_index())
+      return {};
     SESHAT_TRY_ASSIGN(view_, ports_.state->View(shard));
     SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view_));
     ReportReplicaState(applied, upload);

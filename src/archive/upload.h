@@ -1,6 +1,7 @@
 // ArchiveUpload: copies a base, or ranges of logs, from this node's replicas into the store.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -27,7 +28,7 @@ class ArchiveUpload {
   Result<bool> Step();
 
   const v1::ArchiveAnswer& answer() const { return answer_; }
-  std::uint64_t bytes() const { return bytes_; }
+  std::uint64_t bytes() const { return bytes_; }  // from any thread
 
  protected:
   virtual Result<bool> Continue() { return true; }
@@ -40,7 +41,7 @@ class ArchiveUpload {
 
  private:
   bool is_store_checked_ = false;
-  std::uint64_t bytes_ = 0;
+  std::atomic<std::uint64_t> bytes_ = 0;
 };
 
 }  // namespace seshat

@@ -11,6 +11,8 @@ namespace {
 
 // In call timeouts. An upload that nobody asks for any more must release its view.
 constexpr int kAbandonedAfter = 5;
+constexpr int kStalledAfter = 10;
+constexpr int kStallDoublingsMax = 6;
 constexpr int kAppliedChecksPerTimeout = 100;
 
 }  // namespace
@@ -36,6 +38,7 @@ void UploadSlot::OnCall(const v1::ArchiveCall& call, UniqueFunction<void(std::st
     upload_ = ArchiveUpload::For(call, options_, ports_);
     answer_.Clear();
     StartOnceApplied(ports_.clock->Now() + options_.call_timeout / 4);
+    WatchProgress(0);
   }
   if (!is_running()) return Answer();
   const std::uint64_t count = ++calls_;
@@ -62,11 +65,23 @@ void UploadSlot::StartOnceApplied(MonotonicTime deadline) {
              OwnedCallback(*ports_.executor, call_, std::bind_front(&UploadSlot::Finish, this)));
 }
 
+// Another replica takes over from a hung disk or store. The limit grows, in case all are slow.
+void UploadSlot::WatchProgress(std::uint64_t bytes) {
+  After((kStalledAfter << stalls_) * options_.call_timeout, [this, bytes] {
+    if (!is_running()) return;
+    if (upload_->bytes() > bytes) return WatchProgress(upload_->bytes());
+    stalls_ = std::min(stalls_ + 1, kStallDoublingsMax);
+    Finish(MakeError(ErrorCode::kUnavailable,
+                     "an upload to " + ports_.store->Location() + " has timed out"));
+  });
+}
+
 void UploadSlot::Finish(const Status& status) {
   const std::shared_ptr<ArchiveUpload> upload = std::exchange(upload_, nullptr);
   if (upload == nullptr) return;
   if (status) {
     answer_ = upload->answer();
+    stalls_ = 0;
   } else {
     answer_.set_error(status.error().message());
   }

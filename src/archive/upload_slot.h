@@ -30,6 +30,7 @@ class UploadSlot {
 
  private:
   void StartOnceApplied(MonotonicTime deadline);
+  void WatchProgress(std::uint64_t bytes);
   void Finish(const Status& status);
   void Answer();
   void After(Duration delay, UniqueFunction<void()> task);
@@ -44,6 +45,7 @@ class UploadSlot {
   v1::ArchiveAnswer answer_;
   UniqueFunction<void(std::string)> reply_;
   std::uint64_t calls_ = 0;
+  int stalls_ = 0;  // since the last success
 };
 
 std::string EncodeArchiveAnswer(v1::ArchiveAnswer answer);
