@@ -6,5 +6,5 @@ seshat_layer(archive
   PUBLIC seshat::base seshat::ports seshat::cluster seshat::proto seshat::raft
   PRIVATE seshat::keyspace seshat::replica fmt::fmt
   TESTS
-    cut_rounds_test.cc replay_test.cc
+    cut_rounds_test.cc ledger_test.cc replay_test.cc
   TEST_LIBRARIES seshat::objects seshat::test_support)

@@ -16,6 +16,7 @@ namespace {
 
 // Another replica is asked after this part of the interval.
 constexpr int kSourceRetryDivisor = 10;
+constexpr int kProbeIntervals = 3;
 constexpr std::int64_t kLabelAheadMsMax = 60'000;
 
 std::string ClusterIdText(const ClusterState& cluster) {
@@ -224,7 +225,11 @@ void ArchiveLeader::WriteManifest() {
   if (!unwritten_) {
     const Duration since = Now() - published_at_;
     const bool is_round_over = ShardsInOrders(false).empty() || since >= 2 * options_.interval;
-    if (!(ledger_->has_news() && is_round_over) && since < options_.idle_interval) return;
+    // If this node's own uploads fail, a manifest finds out whether the archive is still there.
+    const bool is_due =
+        since >= (node_problems_[self_].empty() ? options_.idle_interval
+                                                : kProbeIntervals * options_.interval);
+    if (!(ledger_->has_news() && is_round_over) && !is_due) return;
     std::uint64_t uploading_from = ledger_->volume();
     for (const auto& [slot, order] : orders_)
       uploading_from = std::min(uploading_from, order.volume);

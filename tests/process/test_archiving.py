@@ -1,0 +1,214 @@
+"""What nodes upload to an archive: through outages, failovers, splits and merges."""
+
+import json
+import os
+import shutil
+
+import pytest
+
+from cluster import Cluster, seshat, wait_until
+from snapshots import log_bytes, take
+from test_archive_restore import archiving, fails, now_ms, restore_keys
+from test_backup import succeeds
+
+MIB = 1 << 20
+SHORT_LOGS = {"SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
+
+
+class Store:
+    """A folder behind a symbolic link. It is down while the link points to a file."""
+
+    def __init__(self, directory):
+        self.url, self.folder, self.file = (directory / name for name in ("url", "folder", "file"))
+        self.folder.mkdir()
+        self.file.touch()
+        self.point_to(self.folder)
+
+    def point_to(self, path):
+        self.url.with_suffix(".new").symlink_to(path)
+        self.url.with_suffix(".new").rename(self.url)
+
+    def objects(self):
+        return set(self.folder.glob("*/*/[0-9]*"))
+
+    def listing(self):
+        listed = succeeds(seshat("archive", "list", "--from", self.folder, "--json"))
+        return json.loads(listed)["clusters"][0]
+
+    def verify(self):
+        succeeds(seshat("archive", "verify", "--from", self.folder))
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return Store(tmp_path)
+
+
+@pytest.fixture(scope="module")
+def target(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("target"), 1) as cluster:
+        yield cluster.node(1)
+
+
+def health(node):
+    return wait_until(node.status, 10, "the status")["archive"]
+
+
+def caught_up(node):
+    """A restorable moment that has all writes so far."""
+    start = now_ms()
+    wait_until(lambda: health(node)["newest_ms"] > start + 10, 30, "the archive catches up")
+    return health(node)["newest_ms"]
+
+
+def counter_at(store, moment, target):
+    target.client().flushall()
+    succeeds(restore_keys(store.folder, target, "--at", moment, "--match", "counter"))
+    return int(target.client().get("counter"))
+
+
+def write_and_compact(cluster, mebibytes):
+    client = cluster.leader().client()
+    for _ in range(4 * mebibytes):
+        client.set("filler", os.urandom(MIB // 4))
+    client.incr("counter")
+    for node in cluster.nodes:
+        node.client().get("counter")
+        take(node)
+
+
+def test_every_replica_holds_its_log_through_an_outage_and_a_restart(store, target, tmp_path):
+    with Cluster(tmp_path, environment=archiving(store.url, **SHORT_LOGS)) as cluster:
+        leader = cluster.node(cluster.node(1).group("system")["leader"])
+        for node in cluster.nodes:
+            caught_up(node)
+        store.point_to(store.file)
+        write_and_compact(cluster, 1)
+        wait_until(lambda: str(store.url) in health(leader)["problem"], 10, "the problem")
+        restarted = cluster.others(leader)[0]
+        assert restarted.stop() == 0
+        cluster.wait_ready([restarted.start()])
+        write_and_compact(cluster, 1)
+        wait_until(lambda: all(health(node)["held_log_bytes"] > 2 * MIB for node in cluster.nodes),
+                   10, "held logs")
+
+        store.point_to(store.folder)
+        assert counter_at(store, caught_up(leader), target) == 2
+        assert len(list(store.folder.glob("*/bases/*"))) == 1
+        wait_until(lambda: not health(leader)["problem"], 10, "the problem ends")
+        for node in cluster.nodes:
+            wait_until(lambda: take(node) and log_bytes(node) < MIB, 10, "the log is released")
+
+
+def test_beyond_the_budget_logs_are_compacted_and_the_gap_is_refused(store, target, tmp_path):
+    settings = archiving(store.url, SESHAT_ARCHIVE_HELD_LOG_BYTES_MAX=str(MIB), **SHORT_LOGS)
+    with Cluster(tmp_path, environment=settings) as cluster:
+        node = cluster.node(1)
+        node.client().incr("counter")
+        before = caught_up(node)
+        store.point_to(store.file)
+        node.client().incr("counter")
+        wait_until(lambda: health(node)["problem"], 10, "the problem")
+        during = now_ms()
+        write_and_compact(cluster, 2)
+        wait_until(lambda: all(log_bytes(each) < MIB for each in cluster.nodes), 10, "short logs")
+        store.point_to(store.folder)
+        after = caught_up(node)
+        assert health(node)["gaps"] == 1
+    assert [counter_at(store, moment, target) for moment in (before, after)] == [1, 3]
+    fails(restore_keys(store.folder, target, "--at", during, "--match", "*"), "gap")
+
+
+def test_it_continues_without_a_new_base_after_each_node_and_all_have_died(store, target, tmp_path):
+    with Cluster(tmp_path, environment=archiving(store.url)) as cluster:
+        caught_up(cluster.node(1))
+        moments = []
+        for victims in [[node] for node in cluster.nodes] + [cluster.nodes]:
+            cluster.leader().client().incr("counter")
+            for node in victims:
+                node.kill()
+            moments += [caught_up(node) for node in cluster.nodes if node.is_running()][:1]
+            cluster.wait_ready([node.start() for node in victims])
+        moments.append(caught_up(cluster.node(1)))
+    assert [counter_at(store, moment, target) for moment in moments] == [1, 2, 3, 4]
+    assert len(list(store.folder.glob("*/bases/*"))) == 1
+
+
+def test_a_split_and_a_merge_leave_no_gap_even_if_the_merge_meets_an_outage(store, target, tmp_path):
+    settings = archiving(store.url, SESHAT_LIMITS_REQUEST_MS_MAX="1500")
+    with Cluster(tmp_path, 1, environment=settings) as cluster:
+        node = cluster.node(1)
+        client = node.client()
+        client.incr("counter")
+        caught_up(node)
+        slot = client.execute_command("CLUSTER", "KEYSLOT", "counter")
+        succeeds(node.ask("shard", "split", 1, "--slots", slot))
+        assert len(list(store.folder.glob("*/bases/*"))) == 2
+        client.incr("counter")
+        split = caught_up(node)
+
+        store.point_to(store.file)
+        client.incr("counter")
+        wait_until(lambda: health(node)["problem"], 10, "the problem")
+        unmerged = now_ms()
+        succeeds(node.ask("shard", "move", 2, "--slots", slot, "--to-shard", 1))
+        client.incr("counter")
+        wait_until(lambda: health(node)["age_ms"] > 6000, 10, "the time when the shard would end")
+        store.point_to(store.folder)
+        wait_until(lambda: len(node.shards()) == 1, 20, "the merged shard ends")
+        merged = caught_up(node)
+    assert [counter_at(store, moment, target) for moment in (split, unmerged, merged)] == [2, 3, 4]
+    assert store.listing()["gaps"] == []
+    store.verify()
+
+
+def test_retention_deletes_old_objects_but_not_the_base_of_an_idle_shard(store, target, tmp_path):
+    settings = archiving(store.url, SESHAT_ARCHIVE_RETENTION_SECONDS="2")
+    with Cluster(tmp_path, 1, shards=2, environment=settings) as cluster:
+        node = cluster.node(1)
+        client = node.client()
+        client.incr("counter")
+        first = caught_up(node)
+        old = store.objects()
+
+        def is_pruned():
+            client.incr("a")  # in the other shard
+            return health(node)["oldest_ms"] > first + 2000 and not old & store.objects()
+        wait_until(is_pruned, 30, "old objects are deleted")
+    assert counter_at(store, store.listing()["oldest_ms"], target) == 1
+    fails(restore_keys(store.folder, target, "--at", first, "--match", "*"), "outside the archive")
+    store.verify()
+
+
+def test_an_idle_cluster_makes_no_requests_and_stays_current(store, target, tmp_path):
+    with Cluster(tmp_path, shards=2, environment=archiving(store.url)) as cluster:
+        cluster.node(1).client().incr("counter")
+        caught_up(cluster.node(1))
+        store.point_to(store.file)  # any request would show as a problem
+        for node in cluster.nodes * 4:
+            idle = caught_up(node)
+            assert health(node)["problem"] == ""
+    assert counter_at(store, idle, target) == 1
+
+
+@pytest.mark.parametrize("folder, problem", [("own", "must share one archive"), ("", "is not set")])
+def test_a_node_with_another_archive_is_named(store, tmp_path, folder, problem):
+    with Cluster(tmp_path, environment=archiving(store.url)) as cluster:
+        leader = cluster.node(cluster.node(1).group("system")["leader"])
+        odd = cluster.others(leader)[0]
+        odd.stop()
+        odd.environment = archiving(tmp_path / folder) if folder else {}
+        odd.start()
+        wait_until(lambda: problem in health(leader)["problem"], 20, "the problem")
+        assert f"node {odd.id}" in health(leader)["problem"]
+        assert not (tmp_path / "own").exists()
+
+
+def test_an_archive_that_was_deleted_starts_again(store, target, tmp_path):
+    with Cluster(tmp_path, 1, environment=archiving(store.url)) as cluster:
+        node = cluster.node(1)
+        caught_up(node)
+        shutil.move(next(store.folder.iterdir()), tmp_path / "deleted")
+        node.client().incr("counter")
+        assert counter_at(store, caught_up(node), target) == 1
