@@ -5,4 +5,5 @@ seshat_layer(objects
   PUBLIC seshat::base seshat::ports
   PRIVATE
     fmt::fmt OpenSSL::Crypto PkgConfig::libcurl PkgConfig::libzstd PkgConfig::pugixml
-    PkgConfig::xxhash Threads::Threads)
+    PkgConfig::xxhash Threads::Threads
+  TESTS envelope_test.cc object_store_test.cc s3_options_test.cc)

@@ -1,0 +1,81 @@
+// Nothing here sends a request.
+#include "s3_options.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+#include <variant>
+
+#include "s3_signature.h"
+#include "secret_texts.h"
+
+namespace seshat {
+namespace {
+
+Result<S3Options> ResolveWith(std::map<std::string, std::string> variables,
+                              const ObjectStoreSettings& settings = {.url = "s3://b"}) {
+  variables["AWS_SHARED_CREDENTIALS_FILE"] = "shared";
+  return ResolveS3Options(settings, [&](const char* name) { return variables[name]; });
+}
+
+// The example "Get Bucket (List Objects)" of the S3 API reference.
+TEST(S3SignatureTest, MatchesThePublishedExample) {
+  const S3Request request{"GET", "examplebucket.s3.amazonaws.com", "/",
+                          EncodeUrlQuery({{"prefix", "J"}, {"max-keys", "2"}})};
+  const S3Credentials example{"EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
+
+  EXPECT_THAT(
+      SignS3Request(request, example, "us-east-1", 1369353600).back(),
+      testing::EndsWith("34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"));
+}
+
+TEST(S3OptionsTest, TheBucketIsInTheHostOnlyForAmazon) {
+  const auto address = [](const char* url, const char* endpoint) -> std::string {
+    const auto options = ResolveWith({{"AWS_REGION", "r"}}, {.url = url, .s3_endpoint = endpoint});
+    if (!options) return "refused";
+    return options->scheme + options->host + options->bucket_path + "/" + options->url.prefix;
+  };
+
+  EXPECT_EQ(address("s3://b", ""), "https://b.s3.r.amazonaws.com/");
+  EXPECT_EQ(address("S3://a.b//p/q/", ""), "https://s3.r.amazonaws.com/a.b/p/q/");
+  EXPECT_EQ(address("s3://b/p", "http://[::1]:9/"), "http://[::1]:9/b/p/");
+  for (const char* url : {"s3://", "s3:///p", "s3://b/../c", "s3://h:9/b", "s3://b/p?region=r"}) {
+    EXPECT_EQ(address(url, ""), "refused") << url;
+  }
+  EXPECT_EQ(address("s3://b", "127.0.0.1:9"), "refused");
+  EXPECT_EQ(address("s3://b", "http://127.0.0.1:9/b"), "refused");
+}
+
+TEST(S3OptionsTest, AnIncompleteSourceOfCredentialsDoesNotFallThrough) {
+  EXPECT_EQ(std::get<CredentialsFile>(ResolveWith({})->credentials).path, "shared");
+  for (const char* name : {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",
+                           "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"}) {
+    EXPECT_FALSE(ResolveWith({{name, "x"}})) << name;
+  }
+}
+
+TEST(S3CredentialsFileTest, CommonFormatsGiveTheSameCredentials) {
+  for (const char* text :
+       {"[a]\naws_access_key_id=x\n[default] # b\r\n; c\n aws_access_key_id = id # "
+        "d\r\naws_secret_access_key=s/+#=",
+        "export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"s/+#=\"\n",
+        "Access key ID,Secret access key\r\nid,s/+#=\r\n",
+        "User name;Access key ID;Secret access key\n;\"id\";s/+#=\n\n"}) {
+    EXPECT_EQ(ParseS3Credentials(text, "default"), (S3Credentials{"id", "s/+#="})) << text;
+  }
+}
+
+TEST(S3CredentialsFileTest, MistakesAreRefusedWithoutQuotingTheFile) {
+  for (const char* text : {"", "hidden", "aws_secret_access_key=hidden",
+                           "[a]\naws_access_key_id=id\naws_secret_access_key=hidden",
+                           "aws_access_key_id=id\naws_secret_access_key=\u201chidden\u201d"}) {
+    const auto credentials = ParseS3Credentials(text, "default");
+    ASSERT_FALSE(credentials) << text;
+    EXPECT_FALSE(credentials.error().message().contains("hidden"));
+  }
+}
+
+}  // namespace
+}  // namespace seshat
