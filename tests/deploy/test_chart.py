@@ -11,6 +11,7 @@ CHART = ROOT / "deploy/helm/seshat"
 EVERYTHING = ("tls.secretName=certificate,zones.enabled=true,serviceMonitor.enabled=true,"
               "podAntiAffinity=required,nodeSelector.disk=ssd,priorityClassName=high,"
               "podLabels.team=a,podAnnotations.note=b,persistence.storageClass=fast,"
+              "archive.existingClaim=shared,archive.keySecretName=k,archive.credentialsSecretName=c,"
               "drainPodLabels.team=c,drainPodAnnotations.inject=never,tls.caConfigMapName=roots")
 
 
@@ -46,6 +47,9 @@ def test_the_app_version_is_that_of_the_program():
     ("replicas=8", "at most 7 replicas"),
     ("replicaCount=5", "replicaCount"),
     ("tls.mode=on", "mode"),
+    ("archive.url=/backups", "url"),
+    ("archive.retention=7", "retention"),
+    ("archive.url=s3://a,archive.existingClaim=b", "only one"),
     ("tls.caSecretName=a", "tls.secretName"),
     ("tls.secretName=a,tls.caSecretName=b,tls.caConfigMapName=c", "only one"),
     ("persistence.size=10GB", "size"),
@@ -72,6 +76,25 @@ def test_existing_secrets_replace_the_generated_ones():
     assert [kind for kind, _ in objects if kind == "Secret"] == []
     assert [(each["secret"]["name"], each["secret"]["items"][0]["key"]) for each in sources] == [
         ("a", "cluster-secret"), ("b", "c")]
+
+
+def test_the_archive_gets_its_settings_secrets_and_service_account():
+    objects = render("archive.url=s3://b/p,archive.retention=30d,archive.keySecretName=k,"
+                     "archive.caSecretName=ca,archive.credentialsSecretName=c,"
+                     "serviceAccountAnnotations.role=r")
+
+    pod = objects["StatefulSet", "db-seshat"]["spec"]["template"]["spec"]
+    env = {each["name"]: each.get("value") or each["valueFrom"] for each in pod["containers"][0]["env"]}
+    (sources,) = [each["projected"]["sources"] for each in pod["volumes"] if each["name"] == "secrets"]
+    files = {f"/etc/seshat/secrets/{each['secret']['items'][0]['path']}": each["secret"]["name"]
+             for each in sources}
+    assert (env["SESHAT_ARCHIVE"], env["SESHAT_ARCHIVE_RETENTION_SECONDS"]) == ("s3://b/p", "30d")
+    assert files[env["SESHAT_ARCHIVE_KEY_FILE"]] == "k"
+    assert files[env["SESHAT_ARCHIVE_S3_CA_CERT_FILE"]] == "ca"
+    assert env["AWS_SECRET_ACCESS_KEY"]["secretKeyRef"]["name"] == "c"
+    assert objects["ServiceAccount", pod["serviceAccountName"]]["metadata"]["annotations"] == {"role": "r"}
+    assert "ARCHIVE" not in str(pod_template("replicas=3"))
+    assert pod_template("archive=null") == pod_template("replicas=3")
 
 
 def test_an_unquoted_no_reaches_the_node_as_no():

@@ -41,6 +41,26 @@ tls:
   # allow, prefer or require. A running cluster turns TLS on by one upgrade for each.
   mode: require
 
+# Continuous backup (docs/object-storage.md). Either of the first two turns it on.
+archive:
+  # s3://BUCKET/PREFIX
+  url: ""
+  # A ReadWriteMany PersistentVolumeClaim, instead of S3.
+  existingClaim: ""
+  # Default: 7d.
+  retention: ""
+  # A Secret with archive-key, which encrypts the archive. Keep a copy outside the cluster.
+  keySecretName: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecretName: ""
+  region: ""
+  # For a server other than Amazon S3: its URL, and a Secret with ca.crt if its CA is private.
+  endpoint: ""
+  caSecretName: ""
+
+# Gives the pods a ServiceAccount with these, such as eks.amazonaws.com/role-arn for the archive.
+serviceAccountAnnotations: {}
+
 zones:
   # Gives each node the zone of its Kubernetes node, and spreads the pods evenly over the zones.
   # This creates a ClusterRole that may read nodes.

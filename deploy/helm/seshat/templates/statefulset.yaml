@@ -1,6 +1,8 @@
 {{- $name := include "seshat.name" . }}
 {{- $host := printf "$(POD_NAME).%s" (include "seshat.podDomain" .) }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tls.secretName) }}
+{{- /* `helm upgrade --reuse-values` from an older chart leaves it unset. */}}
+{{- $archive := .Values.archive | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -55,8 +57,10 @@ spec:
           labelSelector:
             matchLabels: {{- include "seshat.selector" . | nindent 14 }}
         {{- end }}
-      {{- if .Values.zones.enabled }}
+      {{- if or .Values.zones.enabled .Values.serviceAccountAnnotations }}
       serviceAccountName: {{ $name | quote }}
+      {{- end }}
+      {{- if .Values.zones.enabled }}
       initContainers:
         - name: zone
           {{- include "seshat.containerSettings" . | nindent 10 }}
@@ -104,6 +108,7 @@ spec:
             - name: SESHAT_TLS_MODE
               value: {{ .Values.tls.mode }}
             {{- end }}
+            {{- include "seshat.archiveEnv" $archive | indent 12 }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -141,6 +146,9 @@ spec:
             - {name: secrets, mountPath: /etc/seshat/secrets, readOnly: true}
             - {name: pod-state, mountPath: /run/seshat}
             - {name: tmp, mountPath: /tmp}
+            {{- if $archive.existingClaim }}
+            - {name: archive, mountPath: /var/lib/seshat-archive}
+            {{- end }}
       volumes:
         - name: chart
           configMap:
@@ -154,6 +162,11 @@ spec:
                   name: {{ include "seshat.passwordName" . | quote }}
                   items:
                     - {key: {{ .Values.password.key | quote }}, path: password}
+              {{- include "seshat.archiveSecrets" $archive | indent 14 }}
+        {{- with $archive.existingClaim }}
+        - name: archive
+          persistentVolumeClaim: {claimName: {{ . | quote }}}
+        {{- end }}
         - name: pod-state
           emptyDir: {}
         # Bash writes long here-strings to files.

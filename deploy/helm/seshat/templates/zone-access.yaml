@@ -1,14 +1,6 @@
 {{- if .Values.zones.enabled }}
 {{- $name := include "seshat.name" . }}
 {{- $role := printf "%s:%s:zone" .Release.Namespace $name }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name | quote }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "seshat.labels" . | nindent 4 }}
-automountServiceAccountToken: false
----
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
