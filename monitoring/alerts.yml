@@ -257,3 +257,14 @@ groups:
             The node keeps using its previous certificate, but cannot restart with these files. Its
             log says what is wrong with them.
           runbook: docs/monitoring.md#certificate-reload-failed
+
+      # The largest age, because that of a node which knows no moment begins at its start.
+      - alert: SeshatArchiveBehind
+        expr: max(archive_age_seconds{job="seshat"}) > 180
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest restorable moment is {{ $value | humanizeDuration }} old"
+          description: >-
+            Later writes are not in the archive yet. `seshat status` shows the cause.
+          runbook: docs/monitoring.md#archive-behind

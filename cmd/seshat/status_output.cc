@@ -1,5 +1,6 @@
 #include "status_output.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -89,6 +90,25 @@ std::string SharesSection(const v1::StatusReport& report) {
                      std::ranges::count_if(report.shards(), has_slots), AlignedRows(rows));
 }
 
+std::string ArchiveSection(const v1::ArchiveHealth& archive) {
+  if (archive.location().empty()) return "";
+  const auto utc = [](std::int64_t ms) {
+    return fmt::format("{:%F %T} UTC", fmt::gmtime(ms / 1000));
+  };
+  // Rounded up, so that the printed time can be restored.
+  const std::int64_t first_second_ms = std::min(archive.oldest_ms() + 999, archive.newest_ms());
+  std::vector<std::string> lines = {
+      archive.newest_ms() == 0
+          ? "no restorable moment is known yet"
+          : fmt::format("restorable from {} to {} ({} s ago)", utc(first_second_ms),
+                        utc(archive.newest_ms()), archive.age_ms() / 1000)};
+  if (archive.gaps() > 0) {
+    lines.push_back(fmt::format("gaps: {} (`seshat archive list` shows each)", archive.gaps()));
+  }
+  if (!archive.problem().empty()) lines.push_back(archive.problem());
+  return Section("archive " + archive.location(), lines);
+}
+
 }  // namespace
 
 std::string SizeText(std::uint64_t bytes) {
@@ -172,6 +192,7 @@ std::string ToTable(const v1::StatusReport& report) {
   out += MovesSection(report.shards());
   out += Section("the balancer's latest steps",
                  {report.balancer_steps().begin(), report.balancer_steps().end()});
+  out += ArchiveSection(report.archive());
   // A node of an older release does not report it.
   const std::string& tolerance = report.fault_tolerance().summary();
   if (!tolerance.empty()) out += "\n" + tolerance + "\n";

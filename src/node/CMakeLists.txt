@@ -10,7 +10,7 @@ seshat_layer(node
     membership/cluster_steward.cc membership/data_directory.cc membership/peer_dispatch.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
-    operator/export_requests.cc operator/fault_tolerance.cc
+    operator/archive_report.cc operator/export_requests.cc operator/fault_tolerance.cc
     node.cc
     operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry

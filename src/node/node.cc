@@ -576,6 +576,7 @@ Status RunningNode::StartListeners() {
     const std::shared_ptr<const DataGroupInfo> first = service_->InfoOf(kFirstDataGroup);
     return first != nullptr && first->changes.applied()->holds_expiry;
   };
+  const auto archive_status = [this] { return archive_->archiver().GetStatus(); };
   health_ = std::make_unique<NodeHealth>(config_, identity_.store_id,
                                          NodeHealthPorts{.clock = &clock_,
                                                          .groups = &groups_->registry(),
@@ -585,7 +586,8 @@ Status RunningNode::StartListeners() {
                                                          .disk = &disk_,
                                                          .balancer = balancer_.get(),
                                                          .fitness = &groups_->fitness(),
-                                                         .is_expiry_held = is_expiry_held});
+                                                         .is_expiry_held = is_expiry_held,
+                                                         .archive_status = archive_status});
   metrics_.SetRefresh([this] { health_->ExportMetrics(metrics_); });
   requests_ = std::make_unique<OperatorRequests>(
       config_.node_id,

@@ -180,6 +180,14 @@ def test_users_text_stays_text(page, node):
     assert_fits_a_phone(page, "users-text-phone")
 
 
+def test_the_console_shows_the_age_of_the_archive(page, tmp_path):
+    with Cluster(tmp_path, count=1, extra=["--archive", tmp_path / "archive"],
+                 environment={"SESHAT_ARCHIVE_INTERVAL_MS": "200"}) as cluster:
+        page.open(cluster.node(1))
+        page.wait_for("#totals", " s ago")
+        assert_fits_a_phone(page, "archive-phone")
+
+
 def large_status(status):
     """Nine nodes in three zones with 200 shards, of which three are moving."""
     member, shard, group = status["nodes"][0], status["shards"][0], status["groups"][1]

@@ -53,6 +53,8 @@ SIMULATED = {
                        **voters_seen_by(9, "shard_2", "0x200")},
     "SeshatZoneLossNotTolerated": {'cluster_zones{instance="1"}': "2x40 3x160",
                                    'cluster_fault_tolerance{kind="zones"}': "0x200"},
+    "SeshatArchiveBehind": {'archive_age_seconds{node_id="1"}': "5x40 20+15x160",
+                            'archive_age_seconds{node_id="2"}': "5x40 20+15x130 0+15x29"},
     "SeshatLinkDown": {'transport_peer_relay{node_id="1",peer="2"}': "0x40 3x160"},
     "SeshatClockSkew": {'cluster_clock_skew_seconds{node_id="1"}': "1x40 -28800x160"},
     "SeshatCertificateExpiresSoon": expiry_in(14),

@@ -51,6 +51,7 @@
  * @property {string[]} problems
  * @property {string[]} balancer_steps
  * @property {{summary: string}} [fault_tolerance]
+ * @property {{location: string, newest_ms: number, age_ms: number}} [archive]
  *
  * @typedef {object} Backup
  * @property {boolean} is_open

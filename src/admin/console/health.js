@@ -60,12 +60,16 @@ function reasons(status) {
 function showTotals(status) {
   const shards = servingShards(status);
   const led = shards.filter((shard) => shard.leader !== 0);
+  const archive = status.archive;
   const totals = {
     "Nodes up": `${status.nodes.filter((node) => node.is_connected).length}/${status.nodes.length}`,
     Shards: String(shards.length),
     Keys: format.count(format.sum(shards.map((shard) => shard.keys))),
     Size: format.bytes(format.sum(shards.map((shard) => shard.bytes))),
     "Leader load": `${format.count(format.sum(led.map((shard) => shard.commands_per_second)))}/s`,
+    ...(archive?.location && {
+      "Restorable to": archive.newest_ms ? `${format.duration(archive.age_ms / 1000)} ago` : "none yet",
+    }),
   };
   show(byId("totals"), ...Object.entries(totals).map(([name, value]) =>
     element("div", {}, element("dt", {}, name), element("dd", {}, value))));

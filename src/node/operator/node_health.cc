@@ -10,6 +10,7 @@
 #include <system_error>
 #include <utility>
 
+#include "operator/archive_report.h"
 #include "operator/operator_requests.h"
 #include "seshat/admin/operator_output.h"
 #include "seshat/cluster/clock_skew.h"
@@ -158,6 +159,10 @@ void NodeHealth::ExportMetrics(MetricRegistry& metrics) {
       .Set(ports_.is_expiry_held() ? 1 : 0);
   ExportVoters(metrics);
   ExportFitness(metrics);
+  if (config_.archive.IsEnabled()) {
+    const ArchiveStatus status = ports_.archive_status();
+    ExportArchiveMetrics(status, std::exchange(exported_archive_, status), metrics);
+  }
 }
 
 void NodeHealth::ExportFitness(MetricRegistry& metrics) {
@@ -315,6 +320,9 @@ v1::StatusReport NodeHealth::GetStatus() const {
   for (const std::string& link : CutLinks(ports_.fitness->Reports())) report.add_problems(link);
   if (is_stopping_) report.add_problems("shutting down");
   if (const auto refusal = ports_.disk->Refusal()) report.add_problems(*refusal);
+  if (config_.archive.IsEnabled()) {
+    AddArchiveReport(config_.archive, ports_.archive_status(), report);
+  }
   report.set_healthy(is_healthy && report.problems().empty());
   return report;
 }

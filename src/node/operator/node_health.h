@@ -11,6 +11,7 @@
 #include "operator/fault_tolerance.h"
 #include "runtime/disk_guard.h"
 #include "seshat/admin/health_source.h"
+#include "seshat/archive/archive_status.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/cluster/cluster_state.h"
 #include "seshat/node/node_config.h"
@@ -34,6 +35,7 @@ struct NodeHealthPorts {
   const Balancer* balancer = nullptr;
   const FitnessMonitor* fitness = nullptr;
   std::function<bool()> is_expiry_held = {};
+  std::function<ArchiveStatus()> archive_status = {};  // called only if the archive is enabled
 };
 
 // One group's picture from what its driver says; the problem, if any, in words.
@@ -75,6 +77,7 @@ class NodeHealth final : public HealthSource {
   std::atomic<bool> is_stopping_{false};
   std::set<GroupId> exported_groups_;  // owned by the caller of ExportMetrics
   std::set<NodeId> exported_nodes_;    // likewise
+  ArchiveStatus exported_archive_;     // likewise
 };
 
 }  // namespace seshat
