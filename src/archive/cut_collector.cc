@@ -119,6 +119,7 @@ class NodeCutCollector final : public CutCollector,
   void Succeed(UnixMillis group_time);
   void Fail(const char* reason, Duration next_hold_timeout);
   void End(Duration pause, Duration next_hold_timeout);
+  Duration AttemptTimeout() const { return 2 * options_.hold_timeout_max; }
   Duration FittingHoldTimeout(Duration at_least = {}) const {
     return std::clamp(std::max(3 * attempt_->first_round, at_least), options_.hold_timeout_min,
                       options_.hold_timeout_max);
@@ -156,6 +157,7 @@ void NodeCutCollector::Receive(NodeId from, v1::CutMessage message) {
     // Numbers repeat after a restart, but never within a term.
     if (Term(report.system_term()) != attempt_->cut.system_term) return;
     const Duration elapsed = ports_.clock->Now() - attempt_->began_at;
+    if (elapsed >= AttemptTimeout()) return GiveUp();  // its clock reading is too old to use
     attempt_->clocks[from] = {report.wall_clock_ms() - elapsed / kCutMillisecond};
     report.is_second_round() ? OnSecondReport(from, report) : OnFirstReport(from, report);
   }));
@@ -205,8 +207,7 @@ void NodeCutCollector::Begin() {
   attempt_ = Attempt{.cut = {{}, Term(system->view().term), std::move(cluster), {}},
                      .rounds = CutRounds(shards),
                      .began_at = now};
-  ports_.executor->PostAt(now + 2 * options_.hold_timeout_max,
-                          DuringAttempt(++attempts_, [this] { GiveUp(); }));
+  ports_.executor->PostAt(now + AttemptTimeout(), DuringAttempt(++attempts_, [this] { GiveUp(); }));
   AskAll(false);
 }
 
