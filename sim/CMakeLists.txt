@@ -3,6 +3,8 @@ add_library(seshat_sim_lib STATIC
   append_history.cc
   append_history_file.cc
   append_workload.cc
+  archive_checks.cc
+  archiver.cc
   clients.cc
   connection.cc
   disk.cc
@@ -38,6 +40,7 @@ add_library(seshat_sim_lib STATIC
   simulation.cc
   slow_apply.cc
   snapshots.cc
+  timed_writes.cc
   token_story.cc
   totals.cc
   workload.cc
@@ -55,7 +58,7 @@ target_include_directories(seshat_sim_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(seshat_sim_lib
   PUBLIC seshat::balance seshat::base seshat::ports seshat::proto seshat::raft seshat::resp
     seshat::service
-  PRIVATE fmt::fmt nlohmann_json::nlohmann_json)
+  PRIVATE seshat::archive seshat::objects fmt::fmt nlohmann_json::nlohmann_json)
 
 add_executable(seshat-sim arguments.cc main.cc)
 target_link_libraries(seshat-sim PRIVATE seshat_sim_lib fmt::fmt)
@@ -105,6 +108,10 @@ if(SESHAT_TESTS)
   add_test(NAME sim.4_nodes_shards
     COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode shards --jobs 2)
   set_tests_properties(sim.4_nodes_shards PROPERTIES TIMEOUT 1200 COST 500 LABELS sim)
+  math(EXPR last_seed "${first_seed} + ${SESHAT_SIM_SEEDS} / 20")
+  add_test(NAME sim.4_nodes_archive
+    COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode archive --jobs 2)
+  set_tests_properties(sim.4_nodes_archive PROPERTIES TIMEOUT 1200 LABELS sim)
   # Its nodes are all restarted, with wall clocks that disagree, just before the faults end.
   add_test(NAME sim.late_agreement_on_time
     COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards)

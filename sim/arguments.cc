@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::string_view kUsage =
     "usage: seshat-sim --seed N | --seeds A..B [--nodes N] [--seconds N] "
-    "[--mode safety|liveness|shards] [--shards N] [--jobs N] [--trace] "
+    "[--mode safety|liveness|shards|archive] [--shards N] [--jobs N] [--trace] "
     "[--without FAULT]... [--only FAULT[,FAULT]...]\n"
     "       seshat-sim --list-faults\n"
     "       seshat-sim --script FILE|-\n"
@@ -122,8 +122,8 @@ std::optional<Arguments> ParseArguments(int argc, char** argv) {
     ++i;
   }
   const SimOptions& options = arguments.options;
-  if (options.mode != SimMode::kShards && (options.nodes > 9 || options.shards > 1)) {
-    fmt::print(stderr, "more than 9 nodes or 1 shard need --mode shards\n");
+  if (!options.HasShards() && (options.nodes > 9 || options.shards > 1)) {
+    fmt::print(stderr, "more than 9 nodes or 1 shard need --mode shards or archive\n");
     return std::nullopt;
   }
   return arguments;

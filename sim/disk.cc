@@ -133,6 +133,7 @@ void SimDisk::Write(GroupId group, StateBatch batch) {
   StateWrite write{group, std::move(batch)};
   if (group == kSystemGroup) return Append(std::move(write));
   ApplyTo(current_, write);
+  if (shard_observer_) shard_observer_(group);
   // A cleared state is a new family, which is synced before the old one goes.
   const bool is_durable = write.batch.clear_all_but_prefix || write.batch.is_durable;
   if (is_durable || scheduler_.random().Chance(1, kFlushOneIn)) Flush(group);

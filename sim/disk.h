@@ -58,6 +58,10 @@ class SimDisk : public LogStore, public StateStore {
   void OnLogWrite(std::function<void(const LogWrite&)> observer) {
     observer_ = std::move(observer);
   }
+  // Called after each write of a data group's state.
+  void OnShardWrite(std::function<void(GroupId)> observer) {
+    shard_observer_ = std::move(observer);
+  }
   // Called once, when the next sync begins.
   void OnNextSync(UniqueFunction<void()> observer) { next_sync_observer_ = std::move(observer); }
   // The next sync does not end: `observer` runs when it would have.
@@ -110,6 +114,7 @@ class SimDisk : public LogStore, public StateStore {
   SimScheduler& scheduler_;
   const NodeId node_;
   std::function<void(const LogWrite&)> observer_;
+  std::function<void(GroupId)> shard_observer_;
   UniqueFunction<void()> next_sync_observer_;
   UniqueFunction<void()> failure_observer_;
   Image durable_;

@@ -150,6 +150,25 @@ void Nemesis::Interrupt(NodeId coordinator, NodeId leader) {
   scheduler_.After(scheduler_.Between(milliseconds(300), seconds(1)), [this] { HealNetwork(); });
 }
 
+void Nemesis::BlinkAllBut(NodeId spared) {
+  if (is_stopped_ || std::ranges::count(personality_.faults, Fault::kBlink) == 0) return;
+  ++struck_[Fault::kBlink];
+  for (SimNode* node : nodes_) {
+    if (node->id() != spared) Blink(*node);
+  }
+}
+
+void Nemesis::DeposeUnnoticed(SimNode& leader, GroupId group, NodeId witness) {
+  if (is_stopped_ || std::ranges::count(personality_.faults, Fault::kTransfer) == 0) return;
+  ++struck_[Fault::kTransfer];
+  scheduler_.Note("hands over, and hears only", leader.id(), witness.value(), 0, group);
+  leader.FindDriver(group)->TransferLeadership(kNoNode, [](const Status&) {});
+  for (const SimNode* node : nodes_) {
+    if (node != &leader && node->id() != witness) network_.Cut(node->id(), leader.id());
+  }
+  scheduler_.After(milliseconds(300), [this] { HealNetwork(); });
+}
+
 void Nemesis::HealNetwork() {
   if (is_stopped_) return;
   scheduler_.Note("links heal", kNoNode);

@@ -35,6 +35,10 @@ class Nemesis {
   void StrikeAt(GroupId group);
   // A coordinator dies, sleeps, or loses the leader that has just taken a step of its transaction.
   void Interrupt(NodeId coordinator, NodeId leader);
+  // All other nodes crash and start again at once, if the run has that fault.
+  void BlinkAllBut(NodeId spared);
+  // The leader of `group` hands over, and then hears no node but `witness`.
+  void DeposeUnnoticed(SimNode& leader, GroupId group, NodeId witness);
   // No new faults. Those under way stay until healed.
   void Stop() { is_stopped_ = true; }
 

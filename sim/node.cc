@@ -1,12 +1,15 @@
 #include "node.h"
 
+#include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <map>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
 
+#include "archiver.h"
 #include "executor.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/check.h"
@@ -131,7 +134,10 @@ class SimNode::Process {
         slow_apply_(node.scheduler_, node.disk_, apply_),
         transport_(node.network_, node.id(), io_),
         control_(transport_),
-        gatherer_(std::make_shared<ProposalGatherer>(raft_, node.clock_)) {}
+        gatherer_(std::make_shared<ProposalGatherer>(raft_, node.clock_)) {
+    if (node.options_.archive == nullptr) return;
+    archive_.emplace(node.scheduler_, node.clock_, node.disk_, *node.options_.archive);
+  }
   ~Process();
 
   // Errors: it does not start from the node's disk.
@@ -153,16 +159,20 @@ class SimNode::Process {
   }
   const ClusterStateSource& cluster() const { return cluster_; }
   void OnCall(NodeId from, CallKind kind, std::string request, SimNetwork::Replier reply);
+  Status OnMessage(NodeId from, const std::string& payload);
   void StopBalancing() { balancer_.reset(); }
   void StopPlacing() { steward_.reset(); }
   GroupRegistry& registry() { return registry_; }
-  FitnessMonitor& fitness() { return *fitness_; }
+  Archiver& archiver() { return archive_->archiver(); }
   Service& service() { return *service_; }
   SnapshotKeeper& keeper() { return *keeper_; }
 
  private:
   std::vector<SimExecutor*> Executors() {
-    return {&raft_, &apply_, &log_reader_, &io_, &reads_, &background_, &snapshot_worker_};
+    std::vector all = {&raft_,  &apply_,      &log_reader_,     &io_,
+                       &reads_, &background_, &snapshot_worker_};
+    if (archive_) std::ranges::copy(archive_->Executors(), std::back_inserter(all));
+    return all;
   }
   void OnPreloadCall(std::string request, SimNetwork::Replier reply);
   void PrepareSnapshots(SimNode& node);
@@ -193,6 +203,7 @@ class SimNode::Process {
   std::shared_ptr<ProposalGatherer> gatherer_;
   ClusterStateSource cluster_;
   std::shared_ptr<FitnessMonitor> fitness_;
+  std::optional<SimArchiver> archive_;
   // Behind the driver, which hands it what was in flight when it dies.
   std::unique_ptr<Service> service_;
   GroupRegistry registry_;
@@ -222,6 +233,7 @@ GroupPorts SimNode::Process::PortsOfDriver(SimNode& node, GroupId group) {
   ports.fitness = fitness_.get();
   ports.gatherer = gatherer_;
   if (group != kSystemGroup) ports.entry_rules = [this] { return cluster_.Get()->Rules(); };
+  if (group != kSystemGroup && archive_) ports.retention = &archive_->retention();
   ports.raft = &raft_;
   ports.apply = &apply_;
   ports.log_reader = &log_reader_;
@@ -248,6 +260,9 @@ ServicePorts SimNode::Process::PortsOfService(SimNode& node) {
   ports.background = &background_;
   ports.scripts = &background_;
   ports.bulk = &reads_;
+  if (archive_) {
+    ports.delays_hand_over = [this](GroupId shard) { return archiver().DelaysHandOver(shard); };
+  }
   ports.preload_here = std::bind_front(&Process::OnPreloadCall, this);
   ports.log_of_shards = [&node](LogLevel, GroupId group, std::string_view text) {
     node.scheduler_.Note(text, node.id(), 0, 0, group);
@@ -261,6 +276,15 @@ Status SimNode::Process::Start(SimNode& node) {
                                        PortsOfService(node));
   PrepareSnapshots(node);
   StartFitnessMonitor(node);
+  if (archive_) {
+    archive_->Start(node.id(),
+                    {.executor = &raft_,
+                     .transport = &transport_,
+                     .groups = &registry_,
+                     .cluster = &cluster_,
+                     .metrics = &metrics_},
+                    *service_);
+  }
   SESHAT_TRY(node.options_.founded ? StartSystemGroup(node) : StartOnlyGroup(node));
   keeper_->Start();
   if (node.options_.balance) StartBalancer(node, *node.options_.balance);
@@ -293,6 +317,8 @@ Result<std::shared_ptr<GroupDriver>> SimNode::Process::OpenDriver(
 Result<HostedDataGroup> SimNode::Process::OpenDataGroup(SimNode& node, GroupId group) {
   DataStateMachineOptions options;
   options.group = group;
+  options.limits = cluster_.Get()->limits;
+  if (archive_ && node.options_.archive->splits_entries) options.batch_bytes_max = 1;
   SESHAT_TRY_ASSIGN(auto machine, DataStateMachine::Open(node.disk_, options));
   HostedDataGroup hosted{.info = machine->info()};
   SESHAT_TRY_ASSIGN(hosted.driver, OpenDriver(node, group, std::move(machine)));
@@ -361,6 +387,9 @@ void SimNode::Process::StartBalancer(SimNode& node, const BalanceOptions& option
   ports.log = [&node](GroupId group, std::string_view step) {
     node.scheduler_.Note(step, node.id(), 0, 0, group);
   };
+  if (archive_) {
+    ports.delays_removal = [this](GroupId shard) { return archiver().DelaysRemoval(shard); };
+  }
   balancer_ = Balancer::Start(node.id(), options, std::move(ports));
 }
 
@@ -385,12 +414,20 @@ void SimNode::Process::StartFitnessMonitor(SimNode& node) {
                                              }});
 }
 
+Status SimNode::Process::OnMessage(NodeId from, const std::string& payload) {
+  if (FitnessMonitor::IsReport(payload)) return fitness_->OnReport(from, payload);
+  if (CutCollector::IsItsMessage(payload)) return archive_->collector().OnMessage(from, payload);
+  return registry_.Dispatch(from, payload);
+}
+
 void SimNode::Process::OnCall(NodeId from, CallKind kind, std::string request,
                               SimNetwork::Replier reply) {
   if (kind == CallKind::kSnapshot && IsPreloadRequest(request)) {
     OnPreloadCall(std::move(request), std::move(reply));
   } else if (kind == CallKind::kSnapshot) {
     sender_->OnCall(from, std::move(request), std::move(reply));
+  } else if (Archiver::IsItsCall(request)) {
+    archiver().OnCall(std::move(request), std::move(reply));
   } else if (!Balancer::IsItsCall(request)) {
     service_->OnCall(from, std::move(request), std::move(reply));
   } else if (balancer_) {
@@ -477,9 +514,7 @@ void SimNode::Start() {
   SimNetwork::Receiver receiver;
   receiver.on_message = [this, process](NodeId from, const std::string& payload) {
     process->io().Post([this, process, from, payload] {
-      const Status status = FitnessMonitor::IsReport(payload)
-                                ? process->fitness().OnReport(from, payload)
-                                : process->registry().Dispatch(from, payload);
+      const Status status = process->OnMessage(from, payload);
       if (!status) observer_.on_failure("a message does not decode: " + status.error().message());
     });
   };
@@ -571,6 +606,10 @@ GroupDriver* SimNode::FindDriver(GroupId group) {
 bool SimNode::Leads(GroupId group) {
   const GroupDriver* const found = FindDriver(group);
   return found != nullptr && found->view().is_leader.load();
+}
+
+const Archiver& SimNode::archiver() {
+  return process_->archiver();
 }
 
 Service& SimNode::service() {

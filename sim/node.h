@@ -24,6 +24,9 @@
 
 namespace seshat {
 
+class Archiver;
+struct SimArchiveOptions;
+
 inline constexpr GroupId kSimGroup = kFirstDataGroup;
 
 struct SimNodeOptions {
@@ -60,7 +63,8 @@ struct SimNodeOptions {
   // The node holds some of their calls and replies for up to so long, and drops some of the
   // questions whether a transaction is still open.
   Duration lag_max{0};
-  std::optional<BalanceOptions> balance;  // empty: it has no balancer
+  std::optional<BalanceOptions> balance;       // empty: it has no balancer
+  const SimArchiveOptions* archive = nullptr;  // null: it has none
 };
 
 ClusterMember SimulatedMember(NodeId id);
@@ -108,6 +112,7 @@ class SimNode : public FatalHandler {
   // Pre: is_running().
   GroupDriver& driver();  // of kSimGroup
   Service& service();
+  const Archiver& archiver();  // only with an archive
   std::shared_ptr<const ClusterState> cluster() const;
   // Null: no replica of it runs here.
   GroupDriver* FindDriver(GroupId group);

@@ -13,6 +13,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "archive_checks.h"
 #include "seshat/raft/group_preload.h"
 #include "seshat/v1/command.pb.h"
 #include "seshat/v1/shard.pb.h"
@@ -24,8 +25,11 @@ namespace seshat {
 namespace {
 
 // The slots in equal parts, each on three nodes. Some clusters have yet to be upgraded.
-ClusterState FoundedWithShards(std::size_t nodes, std::size_t shards, Random& random) {
+ClusterState FoundedWithShards(const SimOptions& options, Random& random) {
+  const std::size_t nodes = options.nodes;
+  const std::size_t shards = options.shards;
   ClusterState state = FoundedCluster(nodes);
+  if (options.mode == SimMode::kArchive) state.limits.value_bytes_max = TimedWrites::kValueBytesMax;
   if (random.Chance(1, 5)) state.feature_level = kFeatureLevelShards;
   state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
   for (std::size_t i = 1; i < shards; ++i) {
@@ -41,6 +45,11 @@ ClusterState FoundedWithShards(std::size_t nodes, std::size_t shards, Random& ra
         {.group = state.last_group, .slots = slots, .replicas = replicas, .wanted = replicas});
   }
   return state;
+}
+
+// Only the object store has faults in such a run, so its archive may have no gap.
+bool IsCalm(const SimOptions& options) {
+  return options.mode == SimMode::kArchive && options.seed % 5 == 0;
 }
 
 // It does in seconds what would take minutes.
@@ -83,8 +92,7 @@ class ShardSimulation final : public SimWorld {
  public:
   explicit ShardSimulation(const SimOptions& options)
       : SimWorld(options),
-        map_(std::make_shared<ClusterState>(
-            FoundedWithShards(options.nodes, options.shards, scheduler_.random()))),
+        map_(std::make_shared<ClusterState>(FoundedWithShards(options, scheduler_.random()))),
         shard_checks_(*map_, report_.shards, failure_handler()),
         aims_at_moves_(scheduler_.random().Chance(1, 2)) {
     Random& random = scheduler_.random();
@@ -98,9 +106,16 @@ class ShardSimulation final : public SimWorld {
     // They run from the start, and know the cluster as it was founded: no log has that.
     const std::size_t newcomers = changes_members ? 1 + random.Below(2) : 0;
     const std::vector<NodeId>& voters = map_->shards.front().replicas;
+    if (options.mode == SimMode::kArchive) {
+      archive_.emplace(scheduler_, *map_, IsCalm(options), report_.shards, failure_handler());
+      archive_->options().on_cut = [this](NodeId collector, const CollectedCut& cut) {
+        scheduler_.After(Duration(0), [this, collector, cut] { AimAtCut(collector, cut); });
+      };
+    }
     Populate(options.nodes + newcomers, [&](SimNodeOptions& node) {
       if (node.id <= voters.back()) node.configuration.voters = voters;
       node.founded = map_;
+      if (archive_) node.archive = &archive_->options();
       if (balances) node.balance = HastyBalance(options.shards);
       node.move_chunk_bytes = chunk_bytes;
       node.move_bytes_per_second_max = bytes_per_second;
@@ -112,9 +127,8 @@ class ShardSimulation final : public SimWorld {
     network_.BreakLostCalls(std::chrono::milliseconds(random.Chance(1, 4) ? 3000 : 200));
     Watch(kSystemGroup, voters);
     OnMap(map_);
-    operator_ = std::make_unique<ShardOperator>(
-        scheduler_, nodes_, options.shards,
-        [this](GroupId group) { return shard_checks_.IsIdle(group); });
+    operator_ = std::make_unique<ShardOperator>(scheduler_, nodes_, options.shards,
+                                                [this](GroupId group) { return MayRemove(group); });
     if (changes_members) operator_->ChangeMembers(/*removes=*/balances);
     nemesis_->AimBy([this] {
       const std::size_t place = scheduler_.random().Below(map_->shards.size() + 1);
@@ -123,10 +137,25 @@ class ShardSimulation final : public SimWorld {
   }
 
  private:
-  void Begin() override { operator_->Start(); }
+  void Begin() override {
+    operator_->Start();
+    if (archive_) archive_->Start(nodes_);
+  }
+
+  bool MayRemove(GroupId group) const {
+    return shard_checks_.IsIdle(group) && std::ranges::none_of(nodes_, [&](SimNode* node) {
+             return archive_ && node->Leads(kSystemGroup) && node->archiver().DelaysRemoval(group);
+           });
+  }
+
+  void OnLogWrite(const SimDisk& disk, const LogWrite& write) override {
+    if (!archive_ || !write.start || write.install) return;
+    archive_->OnCompaction(write.group, disk.CurrentFirst(write.group), write.start->first_index);
+  }
 
   void OnCommitted(SimNode& node, const AppliedFact& fact) override {
     if (scheduler_.prints_trace()) PrintEntry(node, fact);
+    if (archive_) archive_->OnCommitted(fact);
     if (fact.group != kSystemGroup) WatchSteps(node, fact);
     const bool is_alone = std::exchange(has_batch_ended_, fact.state_digest.has_value());
     if (!has_batch_ended_) return;
@@ -197,6 +226,7 @@ class ShardSimulation final : public SimWorld {
     }
     for (const SlotMove& move : map->moves) AimAtPreload(move);
     WatchMembers(*map);
+    if (archive_) archive_->OnMap(*map);
     map_ = std::move(map);
   }
 
@@ -211,6 +241,22 @@ class ShardSimulation final : public SimWorld {
                        if (hits_source) return nemesis_->StrikeAt(source);
                        nemesis_->Interrupt(founder, founder);
                      });
+  }
+
+  // Takes away a cut's last entry, or leaves the next cut a leader that has been replaced.
+  void AimAtCut(NodeId collector, const CollectedCut& cut) {
+    Random& random = scheduler_.random();
+    const GroupId shard = cut.cluster->shards[random.Below(cut.cluster->shards.size())].group;
+    const bool is_durable = std::ranges::any_of(nodes_, [&](SimNode* node) {
+      return node->id() != collector &&
+             node->disk().DurableRecord(shard, cut.positions.at(shard).index);
+    });
+    if (!is_durable && random.Chance(1, 4)) return nemesis_->BlinkAllBut(collector);
+    if (!random.Chance(1, 16)) return;
+    for (SimNode* node : nodes_) {
+      if (node->id() != collector && node->Leads(shard))
+        nemesis_->DeposeUnnoticed(*node, shard, collector);
+    }
   }
 
   void WatchMembers(const ClusterState& map) {
@@ -239,6 +285,7 @@ class ShardSimulation final : public SimWorld {
     scheduler_.Note("healing", kNoNode);
     const SimTime healed_at = scheduler_.now();
     nemesis_->Heal(nodes_);
+    if (archive_) archive_->Heal();
     Await([this] { return FindMove(); });
     clients_->Stop();
     for (const auto& [group, checks] : checks_)
@@ -249,6 +296,11 @@ class ShardSimulation final : public SimWorld {
     scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(200));
     clients_->Stop();
     Await([this] { return FindUnrest(); });
+    if (!archive_ || map_->feature_level < kFeatureLevelResilient) return;
+    Await([this, committed = archive_->Committed()]() -> std::optional<std::string> {
+      if (archive_->HasRestored(committed)) return std::nullopt;
+      return "the archive is behind";
+    });
   }
 
   void Await(const std::function<std::optional<std::string>()>& find_obstacle) {
@@ -353,12 +405,17 @@ class ShardSimulation final : public SimWorld {
   bool has_batch_ended_ = true;  // with the entry that was committed last
   std::set<NodeId> joined_;      // newcomers that have voted in a shard other than the first
   std::unique_ptr<ShardOperator> operator_;
+  std::optional<ArchiveChecks> archive_;
 };
 
 }  // namespace
 
 SimReport RunShardSimulation(const SimOptions& options) {
-  return ShardSimulation(options).Run();
+  SimOptions adjusted = options;
+  if (IsCalm(options)) {
+    for (const Fault fault : Faults()) adjusted.without.push_back(fault);
+  }
+  return ShardSimulation(adjusted).Run();
 }
 
 }  // namespace seshat

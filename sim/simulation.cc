@@ -18,7 +18,7 @@
 namespace seshat {
 namespace {
 
-constexpr std::array<std::string_view, 3> kModeNames = {"safety", "liveness", "shards"};
+constexpr std::array<std::string_view, 4> kModeNames = {"safety", "liveness", "shards", "archive"};
 
 // One data group, and no system group.
 class Simulation final : public SimWorld {
@@ -178,7 +178,7 @@ std::optional<SimMode> ParseMode(std::string_view name) {
 }
 
 SimReport RunSimulation(const SimOptions& options) {
-  if (options.mode == SimMode::kShards) return RunShardSimulation(options);
+  if (options.HasShards()) return RunShardSimulation(options);
   return Simulation(options).Run();
 }
 

@@ -17,21 +17,24 @@ enum class SimMode {
   kSafety,    // after the faults everything heals
   kLiveness,  // after the faults only a majority heals; the others stay cut off
   kShards,    // as kSafety, with the system group and shards that split, move and merge
+  kArchive,   // as kShards, with an archive that is restored all the time
 };
 
-// "safety", "liveness", "shards".
+// "safety", "liveness", "shards", "archive".
 std::optional<SimMode> ParseMode(std::string_view name);
 
 struct SimOptions {
   std::uint64_t seed = 0;
   std::size_t nodes = 3;
-  std::size_t shards = 1;  // at the start; more only with kShards
+  std::size_t shards = 1;  // at the start; more only if HasShards()
   Duration faults_for = std::chrono::seconds(20);
   // After healing: a leader, a write and on every healed node a read within this.
   Duration recovery_max = std::chrono::seconds(10);
   SimMode mode = SimMode::kSafety;
   std::vector<Fault> without;  // faults that do not happen
   bool prints_trace = false;
+
+  bool HasShards() const { return mode == SimMode::kShards || mode == SimMode::kArchive; }
 };
 
 // What has happened to shards.
@@ -44,6 +47,7 @@ struct ShardCounts {
   std::uint64_t joins = 0;  // a node that has joined got its first replica, beside shard 1
   std::uint64_t leaves = 0;
   std::uint64_t commits = 0;  // of clients' transactions across shards
+  std::uint64_t restores = 0;
 };
 
 struct SimReport {

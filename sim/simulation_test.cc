@@ -52,6 +52,19 @@ TEST(SimulationTest, ARunWithShardsMovesSlotsAndIsDecidedByItsSeed) {
   EXPECT_EQ(report.trace_hash, RunSimulation(options).trace_hash);
 }
 
+TEST(SimulationTest, ARunWithAnArchiveRestoresItAndIsDecidedByItsSeed) {
+  SimOptions options;
+  options.seed = 5;
+  options.mode = SimMode::kArchive;
+  options.faults_for = std::chrono::seconds(2);
+
+  const SimReport report = RunSimulation(options);
+
+  EXPECT_EQ(report.failure, std::nullopt);
+  EXPECT_GT(report.shards.restores, 5U);
+  EXPECT_EQ(report.trace_hash, RunSimulation(options).trace_hash);
+}
+
 TEST(SimulationTest, NodesJoinAndLeaveAClusterWithShards) {
   SimOptions options;
   options.mode = SimMode::kShards;

@@ -27,6 +27,7 @@ void AddShards(const ShardCounts& more, ShardCounts& sum) {
   sum.joins += more.joins;
   sum.leaves += more.leaves;
   sum.commits += more.commits;
+  sum.restores += more.restores;
 }
 
 }  // namespace
@@ -35,9 +36,9 @@ std::string DescribeShards(const ShardCounts& counts) {
   if (counts.moves + counts.commits == 0) return "";
   return fmt::format(
       "shards: {} moves of slots ({} splits, {} merges), {} moves of replicas, {} removals, {} "
-      "joins, {} leaves, {} commits across shards\n",
+      "joins, {} leaves, {} commits across shards, {} restores\n",
       counts.moves, counts.splits, counts.merges, counts.placements, counts.removals, counts.joins,
-      counts.leaves, counts.commits);
+      counts.leaves, counts.commits, counts.restores);
 }
 
 void Totals::Add(const SimReport& report) {

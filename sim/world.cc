@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "seshat/archive/cut_collector.h"
+
 namespace seshat {
 namespace {
 
@@ -91,12 +93,13 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
       // A new shard is preloaded before it is watched.
       if (write.install && !checks_.contains(write.group)) return;
       checks_.at(write.group).invariants.OnLogWrite(id, write);
+      OnLogWrite(*disks_.at(id), write);
     });
   }
   SimClientOptions clients;
   clients.patience = personality_.patience;
   clients.replaces_pages = personality_.has_slow_apply;
-  clients.spreads_keys = options_.mode == SimMode::kShards;
+  clients.spreads_keys = options_.HasShards();
   clients.calls_functions = clients.spreads_keys && options_.seed % 4 == 0;
   if (!clients.spreads_keys) {
     clients.writes_permille = personality_.writes_permille;
@@ -170,6 +173,7 @@ void SimWorld::OnApplied(NodeId node, const AppliedFact& fact) {
 }
 
 void SimWorld::OnSend(NodeId from, const std::string& payload) {
+  if (CutCollector::IsItsMessage(payload)) return;
   if (!sent_.ParseFromString(payload)) {
     return Fail(fmt::format("node {} sends what does not decode", from.value()));
   }
@@ -191,7 +195,7 @@ std::function<void(std::string)> SimWorld::failure_handler() {
 }
 
 std::function<void(std::string)> SimWorld::FailureHandlerOf(GroupId group) {
-  if (options_.mode != SimMode::kShards) return failure_handler();
+  if (!options_.HasShards()) return failure_handler();
   return [this, group](const std::string& what) {
     Fail(fmt::format("group {}: {}", group.value(), what));
   };

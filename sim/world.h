@@ -65,6 +65,8 @@ class SimWorld {
   // The faults have ended: heals, and demands progress.
   virtual void Recover() = 0;
   virtual void OnLeader() {}
+  // Before it takes effect.
+  virtual void OnLogWrite(const SimDisk& /*disk*/, const LogWrite& /*write*/) {}
   // `node` is the first to apply an entry.
   virtual void OnCommitted(SimNode& node, const AppliedFact& fact) = 0;
 
