@@ -13,11 +13,12 @@ from network import Network
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
 from availability import Timeline, judge, measure
+from restores import TimedWrite, find_wrong_write
 from workload import Attempt
 
 CHAOS = pathlib.Path(__file__).resolve().parents[1] / "soak/chaos.py"
 FAULTS = ["kill-leader", "freeze-leader", "loss-5", "hang-reads", "cut-link", "low-space",
-          "jump-clock", "move-slots"]
+          "jump-clock", "move-slots", "split-merge", "archive-outage"]
 TIMES = Timeline(calm_began_s=1, calm_ended_s=9, fault_began_s=10, fault_ended_s=20)
 
 
@@ -39,7 +40,7 @@ def chaos_that_ends_with_the_test(tmp_path):
 
 
 def test_clients_of_healthy_nodes_get_right_answers_during_each_fault(start_chaos):
-    chaos = start_chaos("--shards", "8", "--duration", "0", "--faults", *FAULTS)
+    chaos = start_chaos("--shards", "8", "--duration", "0", "--restores", "2", "--faults", *FAULTS)
 
     assert chaos.wait(timeout=500) == 0  # its report is in the captured output
 
@@ -81,3 +82,16 @@ def test_the_rule_judges_the_worst_client(during, holds, text):
     verdict = judge([measure("other", steps(0, 30), TIMES), measure("client", attempts, TIMES)])
 
     assert verdict[0] == holds and text in verdict[1]
+
+
+@pytest.mark.parametrize("values, moment_ms, wrong", [
+    ([b"\x80", b"\x80"], 10, ""),
+    ([b"", b""], 20, ""),
+    ([b"\x80", b"\x80"], 9, "sent later"),
+    ([b"", b""], 21, "acknowledged earlier"),
+    ([b"\x80", b""], 15, "half"),
+])
+def test_a_restored_write_must_fit_the_moment(values, moment_ms, wrong):
+    found = find_wrong_write([TimedWrite([0, 1], 10, 20)], values, moment_ms, slack_ms=0)
+
+    assert wrong in found and bool(found) == bool(wrong)

@@ -1,7 +1,8 @@
 """Runs five nodes under load through random faults of nodes, disks and links, one at a time.
 
 Exits with 1 if an answer is wrong, a node exits, or a client of a healthy node pauses for more than
-3 s, or then has errors or less than half of its rate. Needs root. See docs/testing.md.
+3 s, or then has errors or less than half of its rate. Finally restores random moments from the
+archive, and checks each. Needs root. See docs/testing.md.
 """
 
 import argparse
@@ -26,6 +27,7 @@ from datasets import Datasets
 from harness import SHRUNK_SETTINGS, Harness, create_directory, parse_arguments
 from messaging import BullMq, Publisher
 from registers import Registers
+from restores import Restores, TimedWriter
 from workload import Run, Workload
 
 from network import Network
@@ -48,7 +50,7 @@ def create_workloads(run: Run) -> list[Workload]:
                          SharedRegister(run, wide, width=3, interval_s=0.1),
                          Ledger(run, 2000, f"ledger-{tag}", interval_s=0.5), Rotation(run, turns),
                          producer, Consumer(run, producer, 0), Locker(run, grants), Publisher(run),
-                         BullMq(run, f"jobs-{tag}")):
+                         BullMq(run, f"jobs-{tag}"), TimedWriter(run)):
             workload.pin(node_id)
             workloads.append(workload)
     return workloads
@@ -67,11 +69,13 @@ class Chaos(Harness):
     def __init__(self, options: argparse.Namespace, shard_count: int, network: Network) -> None:
         self.options = options
         run = Run(options.seed, options.timeout)
-        nodes = FaultyNodeSet(run, create_directory(options.directory, "chaos-"),
-                              {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)},
-                              network)
+        settings = {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)}
+        if options.no_time_limits:
+            settings["SESHAT_ARCHIVE_INTERVAL_MS"] = "1000"  # its faults are short
+        nodes = FaultyNodeSet(run, create_directory(options.directory, "chaos-"), settings, network)
         super().__init__(nodes, create_workloads(run), shard_count)
         self.faults = ChaosFaults(nodes, self.workloads, shard_count)
+        self.restores = Restores(nodes, self.workloads, nodes.archive, self.faults.clock_jumps_ms)
         run.say(f"seed {options.seed}, shards {shard_count}, in {nodes.directory}")
 
     def inject_faults(self) -> None:
@@ -80,9 +84,17 @@ class Chaos(Harness):
         end_s = self.options.duration / len(self.options.shards)
         pending: list[str] = []
         self.faults.wait_for_progress()
+        self.restores.begin()
         while self.counts.total() < len(names) or self.run.elapsed_s() < end_s:
             pending = pending or order.sample(names, len(names))
             self._inject(pending.pop())
+        self.restores.end()
+
+    def after_stop(self) -> None:
+        self._timed(self.restore)
+
+    def restore(self) -> None:
+        self.restores.check(math.ceil(self.options.restores / len(self.options.shards)))
 
     def _inject(self, name: str) -> None:
         run, is_timed = self.run, not self.options.no_time_limits
@@ -128,6 +140,8 @@ def parse_options() -> argparse.Namespace:
                         help="one run for each count")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="NAME",
                         help="the faults to inject")
+    parser.add_argument("--restores", type=int, default=100, metavar="COUNT",
+                        help="to random moments, in all runs together")
     parser.add_argument("--no-time-limits", action="store_true",
                         help="for busy machines and sanitizers: instead of the 3 s rule, a fault "
                              "lasts until all clients of healthy nodes have made progress")
@@ -138,6 +152,8 @@ def parse_options() -> argparse.Namespace:
         parser.error("--shards must be at least 1")
     if not (options.duration >= 0 and options.timeout > 0):
         parser.error("--duration must not be negative, and --timeout must be positive")
+    if options.restores < 0:
+        parser.error("--restores must not be negative")
     for tool in "ip", "nft", "node":
         if not shutil.which(tool):
             parser.error(f"{tool} is not installed; run 'scripts/setup test'")

@@ -16,6 +16,7 @@ from contention import Rotation
 from faults import Faults
 from messaging import Publisher
 from node_set import NodeSet
+from restores import wall_ms
 from sessions import TRANSIENT, Session
 from workload import Run, Workload
 
@@ -46,12 +47,22 @@ class FaultyNodeSet(NodeSet):
         self.network, self.disks, self.clocks = network, SlowDisks(directory), WallClocks(directory)
         self._secret = directory / "secret"
         self._secret.write_text("s" * 32)
+        self.archive = directory / "archive"
+        (directory / "objects").mkdir()
+        self.set_archive_available(True)
+
+    def set_archive_available(self, is_available: bool) -> None:
+        """The archive is a link. While it leads to a plain file, every request fails."""
+        link = self.directory / "next-archive"
+        link.symlink_to("objects" if is_available else self._secret)
+        link.replace(self.archive)
 
     def create(self, join: str | None = None) -> Node:
         node = super().create(join)
         self.network.place(node)
         node.command = [*node.command, *DIES_WITH_PARENT]
-        node.extra += ["--cluster-secret-file", str(self._secret), "--protected-mode", "no"]
+        node.extra += ["--cluster-secret-file", str(self._secret), "--protected-mode", "no",
+                       "--archive", str(self.archive)]
         self.disks.attach(node)
         self.clocks.attach(node)
         return node
@@ -74,6 +85,7 @@ class ChaosFaults(Faults):
     def __init__(self, nodes: FaultyNodeSet, workloads: list[Workload], shard_count: int) -> None:
         super().__init__(nodes.run, nodes, workloads, calm_s=0)
         self._is_sharded = shard_count > 1
+        self.clock_jumps_ms: list[range] = []  # the times at which a clock was wrong
 
     def cut_link(self) -> Iterator[Injection]:
         """Both ends count as healthy."""
@@ -129,9 +141,19 @@ class ChaosFaults(Faults):
         node = self._leader()
         seconds = self.random.choice([-1, 1]) * self.random.choice([30, 3600, 8 * 3600])
         target = f"{self._describe(node)} by {seconds:+} s"
+        began_ms = wall_ms()
         self.nodes.clocks.shift(node, seconds)
         yield Injection(target)
         self.nodes.clocks.shift(node, 0)
+        self.clock_jumps_ms.append(range(began_ms, wall_ms()))
+
+    def archive_outage(self) -> Iterator[Injection]:
+        self.nodes.set_archive_available(False)
+        yield Injection("all nodes")
+        node = self.nodes.members[0]
+        self.run.wait_until(lambda: (node.status() or {}).get("archive", {}).get("problem"),
+                            lambda: "a report of the outage in the status")
+        self.nodes.set_archive_available(True)
 
     def transfer_leader(self) -> Iterator[Injection]:
         shard = self._shard()
@@ -153,6 +175,12 @@ class ChaosFaults(Faults):
         for session in sessions:
             session.close()
         yield injection
+
+    def split_and_merge(self) -> Iterator[Injection]:
+        largest = max(self.nodes.shards(), key=lambda each: int(each["slot_count"]))["shard_id"]
+        injection = Injection(f"shard {largest}")
+        with self._split(largest):
+            yield injection
 
     def move_slots(self) -> Iterator[Injection]:
         began_s = time.monotonic()
@@ -236,21 +264,22 @@ class ChaosFaults(Faults):
 
         return self.run.wait_until(attempt, lambda: f"a leader transfer: {output}")
 
+    def _several_shards(self) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext() if self._is_sharded else self._split(1)
+
     @contextlib.contextmanager
-    def _several_shards(self) -> Iterator[None]:
-        """Splits a single shard, and merges it again afterwards."""
-        if self._is_sharded:
-            yield
-            return
+    def _split(self, shard_id: int) -> Iterator[None]:
+        """Splits a shard, and merges it again afterwards."""
+        old = {each["shard_id"] for each in self.nodes.shards()}
 
         def added() -> list[int]:
-            return [each["shard_id"] for each in self.nodes.shards() if each["shard_id"] != 1]
+            return [each["shard_id"] for each in self.nodes.shards() if each["shard_id"] not in old]
 
-        self._change(["shard", "split", 1], lambda: bool(added()))
+        self._change(["shard", "split", shard_id], lambda: bool(added()))
         self.run.wait_until(added, lambda: "the new shard")
         yield
         while before := added():
-            self._change(["shard", "merge", before[0], 1], lambda: added() != before)
+            self._change(["shard", "merge", before[0], shard_id], lambda: added() != before)
 
     @contextlib.contextmanager
     def _repeating(self, actions: list[Callable[[], None]]) -> Iterator[None]:
@@ -298,4 +327,6 @@ FAULTS: dict[str, Callable[[ChaosFaults], Iterator[Injection]]] = {
     "script-storm": ChaosFaults.script_storm,
     "move-slots": ChaosFaults.move_slots,
     "move-replica": ChaosFaults.move_replica,
+    "split-merge": ChaosFaults.split_and_merge,
+    "archive-outage": ChaosFaults.archive_outage,
 }

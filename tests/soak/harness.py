@@ -67,6 +67,9 @@ class Harness:
         """Called with the workers running. Returns with all nodes healthy."""
         raise NotImplementedError
 
+    def after_stop(self) -> None:
+        """Called last, with all nodes down."""
+
     def execute(self) -> bool:
         """Returns whether the run passed. Leaves no process, and keeps the files of a failure."""
         run = self.run
@@ -129,6 +132,7 @@ class Harness:
         self.inject_faults()
         self._timed(self.verify)
         self.nodes.stop(self.nodes.members)
+        self.after_stop()
 
     def _timed(self, action: Callable[[], None]) -> None:
         self.phase, began_s = action.__name__.replace("_", " "), self.run.elapsed_s()
