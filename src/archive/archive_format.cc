@@ -5,6 +5,12 @@
 #include <utility>
 
 namespace seshat {
+namespace {
+
+// Rows are repeated after this many cuts, which bounds the search for them.
+constexpr int kCutsPerRowsMax = 512;
+
+}  // namespace
 
 std::string NumberedName(std::string_view folder, std::uint64_t number) {
   return fmt::format("{}{:010}", folder, number);
@@ -36,7 +42,7 @@ void AppendCut(v1::ArchiveHistory& history, v1::ArchivedCut cut) {
   if (last >= 0 && history.cuts(last).time_ms() == cut.time_ms()) {
     return history.mutable_cuts(last)->set_until_ms(cut.until_ms());
   }
-  if (last >= 0 && !cut.shard_map().empty()) {
+  if (history.cuts_size() % kCutsPerRowsMax != 0 && !cut.shard_map().empty()) {
     const v1::ArchivedCut before = CutWithRows(history, last);
     if (before.membership() == cut.membership() && before.shard_map() == cut.shard_map() &&
         before.settings() == cut.settings()) {

@@ -77,6 +77,7 @@ class NodeArchiver final : public Archiver, public std::enable_shared_from_this<
   std::optional<UploadSlot> segments_;
   std::optional<UploadSlot> bases_;
   std::pair<std::uint64_t, std::uint64_t> notice_id_;  // term and number
+  MonotonicTime noticed_at_ = Now();
   std::uint64_t checked_term_ = 0;
   std::string failure_;  // of this node's last upload or check
   MonotonicTime failed_at_;
@@ -96,6 +97,9 @@ void NodeArchiver::Tick() {
   UpdateRetention(is_archiving);
   is_archiving ? FollowLeadership() : SetProblem("archiving starts at feature level 4");
   if (leader_ != nullptr) leader_->Tick();
+  if (is_archiving && Now() - noticed_at_ > options_.healthy_age_max) {
+    SetProblem("the system group has no leader, or its leader has no archive.url");
+  }
   const MutexLock lock(mutex_);
   if (!is_archiving) is_empty_ = true;
   std::erase_if(delayed_since_, [&](const auto& wait) { return !cluster->MoveOf(wait.first); });
@@ -131,6 +135,7 @@ std::string NodeArchiver::OnNotice(const v1::ArchiveCall& call) {
   const std::pair id(call.term(), call.number());
   if (id < notice_id_) return EncodeArchiveAnswer(answer);
   notice_id_ = id;
+  noticed_at_ = Now();
   const v1::ArchiveNotice& notice = call.notice();
   SetProblem(notice.problem());
   if (call.manifest().empty()) return EncodeArchiveAnswer(answer);  // the leader is not ready
@@ -171,7 +176,7 @@ void NodeArchiver::SetProblem(const std::string& problem) {
     if (std::exchange(status_.problem, problem).empty() == problem.empty()) return;
   }
   if (!ports_.log) return;
-  problem.empty() ? ports_.log(LogLevel::kInfo, "the archive has no problem any more")
+  problem.empty() ? ports_.log(LogLevel::kInfo, "the archive works again")
                   : ports_.log(LogLevel::kWarn, problem);
 }
 

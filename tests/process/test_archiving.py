@@ -97,8 +97,8 @@ def test_every_replica_holds_its_log_through_an_outage_and_a_restart(store, targ
         assert counter_at(store, caught_up(leader), target) == 2
         assert len(list(store.folder.glob("*/bases/*"))) == 1
         wait_until(lambda: not health(leader)["problem"], 10, "the problem ends")
-        for node in cluster.nodes:
-            wait_until(lambda: take(node) and log_bytes(node) < MIB, 10, "the log is released")
+        wait_until(lambda: all(take(node) and log_bytes(node) < MIB for node in cluster.nodes),
+                   10, "the logs are released")
 
 
 def test_beyond_the_budget_logs_are_compacted_and_the_gap_is_refused(store, target, tmp_path):
@@ -135,7 +135,7 @@ def test_it_continues_without_a_new_base_after_each_node_and_all_have_died(store
     assert len(list(store.folder.glob("*/bases/*"))) == 1
 
 
-def test_a_split_and_a_merge_leave_no_gap_even_if_the_merge_meets_an_outage(store, target, tmp_path):
+def test_a_split_and_then_a_merge_during_an_outage_leave_no_gap(store, target, tmp_path):
     settings = archiving(store.url, SESHAT_LIMITS_REQUEST_MS_MAX="1500")
     with Cluster(tmp_path, 1, environment=settings) as cluster:
         node = cluster.node(1)
