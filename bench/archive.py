@@ -150,7 +150,8 @@ def measure_idle(bench: Bench) -> Iterator[Figure]:
     minutes = bench.options.idle_minutes
     with MockS3() as store, Cluster(
             bench.new_folder(), extra=["--archive", "s3://bucket/idle"],
-            shards=max(bench.options.shards), environment=environment_for(store.endpoint)) as cluster:
+            shards=max(bench.options.shards),
+            environment=environment_for(store.endpoint)) as cluster:
         write_keys(cluster.node(1).client_port, range(1000), FILL_VALUE_BYTES, seed=1)
         wait_archived(cluster)
         # Replicas compare their states once after the last write, which adds log entries.
@@ -223,7 +224,7 @@ def main() -> int:
                         default=[part for part in PARTS if part != "idle"])
     parser.add_argument("--shards", nargs="+", type=int, default=[1, 16])
     parser.add_argument("--rounds", type=int, default=2)
-    parser.add_argument("--seconds", type=float, default=10, help="of each run; uploads are 5 apart")
+    parser.add_argument("--seconds", type=float, default=10, help="the length of each run")
     parser.add_argument("--megabytes", type=int, default=200, help="for restore and standby")
     parser.add_argument("--idle-minutes", type=float, default=2)
     parser.add_argument("--minio", action="store_true", help="use MinIO instead of a folder")
@@ -240,7 +241,8 @@ def main() -> int:
             for case, details, value, limit in PARTS[part](bench):
                 status |= value > limit
                 verdict = ": MISSED" if value > limit else ""
-                print(f"| {case} | {details} | {value:.2f} | at most {limit}{verdict} |", flush=True)
+                print(f"| {case} | {details} | {value:.2f} | at most {limit}{verdict} |",
+                      flush=True)
     return status
 
 

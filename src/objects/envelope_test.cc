@@ -38,6 +38,20 @@ TEST(EnvelopeTest, ContentIsCompressedAndComesBack) {
   }
 }
 
+// Built from docs/formats.md with another implementation. It must stay readable.
+TEST(EnvelopeTest, VersionOneIsReadable) {
+  const std::string hex =
+      "5345534841544f420101e6c632b61e964e1f73737373737373737373737373737373737373737373737373737373"
+      "73737373347ad3481e770bc08dad90cec9ed5a4b276d68f0a4e2d61cc095308403c279169bddd99166a5903b6c42"
+      "baf7df4fa8a41de18385aa054b78";
+  std::string sealed;
+  for (std::size_t i = 0; i < hex.size(); i += 2) {
+    sealed += static_cast<char>(std::stoi(hex.substr(i, 2), nullptr, 16));
+  }
+
+  EXPECT_EQ(UnsealObject("a", sealed, kTestKey), "content");
+}
+
 TEST(EnvelopeTest, EncryptionHidesTheContentAndNeverRepeats) {
   EXPECT_FALSE(SealObject("a", "content", kTestKey)->contains("content"));
   EXPECT_NE(SealObject("a", "content", kTestKey), SealObject("a", "content", kTestKey));

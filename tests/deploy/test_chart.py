@@ -11,7 +11,8 @@ CHART = ROOT / "deploy/helm/seshat"
 EVERYTHING = ("tls.secretName=certificate,zones.enabled=true,serviceMonitor.enabled=true,"
               "podAntiAffinity=required,nodeSelector.disk=ssd,priorityClassName=high,"
               "podLabels.team=a,podAnnotations.note=b,persistence.storageClass=fast,"
-              "archive.existingClaim=shared,archive.keySecretName=k,archive.credentialsSecretName=c,"
+              "archive.existingClaim=shared,archive.keySecretName=k,"
+              "archive.credentialsSecretName=c,"
               "drainPodLabels.team=c,drainPodAnnotations.inject=never,tls.caConfigMapName=roots")
 
 
@@ -84,15 +85,18 @@ def test_the_archive_gets_its_settings_secrets_and_service_account():
                      "serviceAccountAnnotations.role=r")
 
     pod = objects["StatefulSet", "db-seshat"]["spec"]["template"]["spec"]
-    env = {each["name"]: each.get("value") or each["valueFrom"] for each in pod["containers"][0]["env"]}
-    (sources,) = [each["projected"]["sources"] for each in pod["volumes"] if each["name"] == "secrets"]
+    env = {each["name"]: each.get("value") or each["valueFrom"]
+           for each in pod["containers"][0]["env"]}
+    (sources,) = [each["projected"]["sources"] for each in pod["volumes"]
+                  if each["name"] == "secrets"]
     files = {f"/etc/seshat/secrets/{each['secret']['items'][0]['path']}": each["secret"]["name"]
              for each in sources}
-    assert (env["SESHAT_ARCHIVE"], env["SESHAT_ARCHIVE_RETENTION_SECONDS"]) == ("s3://b/p", "30d")
+    assert (env["SESHAT_ARCHIVE_URL"], env["SESHAT_ARCHIVE_RETENTION_SECONDS"]) == ("s3://b/p", "30d")
     assert files[env["SESHAT_ARCHIVE_KEY_FILE"]] == "k"
     assert files[env["SESHAT_ARCHIVE_S3_CA_CERT_FILE"]] == "ca"
     assert env["AWS_SECRET_ACCESS_KEY"]["secretKeyRef"]["name"] == "c"
-    assert objects["ServiceAccount", pod["serviceAccountName"]]["metadata"]["annotations"] == {"role": "r"}
+    account = objects["ServiceAccount", pod["serviceAccountName"]]
+    assert account["metadata"]["annotations"] == {"role": "r"}
     assert "ARCHIVE" not in str(pod_template("replicas=3"))
     assert pod_template("archive=null") == pod_template("replicas=3")
 

@@ -15,7 +15,7 @@ from test_backup import ACCOUNTS, BALANCE, STILL, back_up, shards_in, succeeds, 
 
 
 def archiving(archive, **more):
-    return {**STILL, "SESHAT_ARCHIVE": str(archive), "SESHAT_ARCHIVE_INTERVAL_MS": "200", **more}
+    return {**STILL, "SESHAT_ARCHIVE_URL": str(archive), "SESHAT_ARCHIVE_INTERVAL_MS": "200", **more}
 
 
 def now_ms():

@@ -16,7 +16,7 @@ from s3_servers import REAL_SERVERS, MockS3, environment_for, error_reply, real_
 from tls_cluster import Certificates
 
 URL = "s3://bucket/seshat"
-FAST = {"SESHAT_ARCHIVE": URL, "SESHAT_ARCHIVE_INTERVAL_MS": "200"}
+FAST = {"SESHAT_ARCHIVE_URL": URL, "SESHAT_ARCHIVE_INTERVAL_MS": "200"}
 
 
 def point_at(endpoint, monkeypatch):
@@ -181,6 +181,15 @@ def test_a_backup_that_was_not_stored_fails(mock, node, tmp_path, method, reply,
 
 def test_a_local_backup_does_not_ignore_a_key(node, tmp_path, key):
     assert "s3://" in failure_of(back_up(node, tmp_path, "--archive-key-file", key, to=tmp_path))
+
+
+@pytest.mark.parametrize("name, meant", [("ARCHIVE", "ARCHIVE_URL"),
+                                         ("ARCHIVE_KEY", "ARCHIVE_KEY_FILE"),
+                                         ("S3_REGION", "ARCHIVE_S3_REGION")])
+def test_a_misnamed_variable_is_not_ignored(name, meant, monkeypatch):
+    monkeypatch.setenv(f"SESHAT_{name}", "x")
+
+    assert f"use SESHAT_{meant}" in failure_of(seshat("config", "check"))
 
 
 def test_https_needs_a_trusted_certificate(node, tmp_path, monkeypatch):

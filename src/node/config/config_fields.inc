@@ -240,7 +240,7 @@
 {{"shards.move_bytes_per_second_max", "SESHAT_SHARDS_MOVE_BYTES_PER_SECOND_MAX", "", false, "BYTES",
   "the rate limit of each move of slots; 0: none"},
  SESHAT_BYTES(c.shards.move_bytes_per_second_max, 0)},
-{{"archive.url", "SESHAT_ARCHIVE", "--archive", false, "DIR|URL",
+{{"archive.url", "SESHAT_ARCHIVE_URL", "--archive", false, "DIR|URL",
   "back up continuously to s3://BUCKET/PREFIX, or to a directory that all nodes share"},
  SESHAT_SETTER(c.archive.store.url = TrimBlanks(t); return CheckStoreUrl(t))},
 {{"archive.key_file", "SESHAT_ARCHIVE_KEY_FILE", "--archive-key-file", false, "F",

@@ -187,11 +187,21 @@ bool IsServiceLink(std::string_view name, std::string_view value) {
          (name.ends_with("_PORT") && value.contains("://"));
 }
 
+// An archive that is silently off, or unencrypted, is noticed too late. So for its settings, the
+// name of the flag counts too, and so does a name without "_FILE".
+bool IsMeantFor(const ConfigField& field, std::string_view variable) {
+  const std::string letters = LettersOfName(variable);
+  if (LettersOfName(field.variable) == letters) return true;
+  return field.key.starts_with("archive.") &&
+         (LettersOfName(field.variable) == letters + "FILE" ||
+          (!field.flag.empty() && "SESHAT" + LettersOfName(field.flag) == letters));
+}
+
 // What to do instead. Empty: the variable can be ignored.
 std::string AdviceForVariable(std::string name, std::string_view value,
                               const ConfigSources& sources, const NodeConfig& config) {
   for (const ConfigField& field : ConfigFields()) {
-    if (LettersOfName(field.variable) != LettersOfName(name)) continue;
+    if (!IsMeantFor(field, name)) continue;
     const auto is_field = [&](const auto& given) {
       return given.first == field.variable || given.first == field.flag;
     };

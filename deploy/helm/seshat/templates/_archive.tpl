@@ -4,7 +4,7 @@
 {{- fail "set only one of archive.url and archive.existingClaim" }}
 {{- end }}
 {{- range $name, $value := dict
-      "SESHAT_ARCHIVE" (or .url (and .existingClaim "/var/lib/seshat-archive/data"))
+      "SESHAT_ARCHIVE_URL" (or .url (and .existingClaim "/var/lib/seshat-archive/data"))
       "SESHAT_ARCHIVE_RETENTION_SECONDS" .retention
       "SESHAT_ARCHIVE_S3_ENDPOINT" .endpoint
       "SESHAT_ARCHIVE_S3_REGION" .region
