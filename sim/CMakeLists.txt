@@ -70,9 +70,9 @@ add_dependencies(unit_tests seshat-sim)
 if(SESHAT_TESTS)
   seshat_test(sim_test
     SOURCES append_history_test.cc checks_test.cc linearizability_test.cc node_test.cc script_test.cc
-      simulation_test.cc
+      simulation_test.cc cuts_test.cc
     LIBRARIES seshat_sim_lib seshat::base seshat::ports seshat::raft seshat::proto
-      seshat::test_support fmt::fmt
+      seshat::archive seshat::objects seshat::test_support fmt::fmt
     LABELS sim)
 
   add_test(NAME sim.script
