@@ -60,7 +60,7 @@ Status CheckHasNotRun(ObjectStore& store, const ClusterState& cluster) {
   if (std::ranges::count(ids, ToHex(cluster.cluster_id)) == 0) return {};
   return MakeError(ErrorCode::kFailedPrecondition,
                    fmt::format("the same restore has already run as cluster {}: give all members "
-                               "a new --cluster-name",
+                               "a new --cluster-name, or add this node with `seshat node replace`",
                                ToHex(cluster.cluster_id)));
 }
 
