@@ -3,8 +3,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <map>
+
 #include "runtime/group_host.h"
 #include "seshat/node/real_ports.h"
+#include "seshat/ports/disk_meter.h"
 #include "support/memory_snapshot_store.h"
 #include "support/memory_state_store.h"
 
@@ -26,7 +29,11 @@ TEST(ClusterStewardTest, BeforeItsFirstRoundTheNodeIsStarting) {
   MemorySnapshotStore snapshots(state);
   const NodeConfig config;
   UnusedTransport transport;
+  DiskMeter disk(clock);
   GroupHostPorts host_ports;
+  host_ports.disk = &disk;
+  host_ports.links = [] { return std::map<NodeId, PeerLink>(); };
+  host_ports.is_low_on_space = [] { return false; };
   host_ports.transport = &transport;
   host_ports.clock = &clock;
   host_ports.snapshots = &snapshots;

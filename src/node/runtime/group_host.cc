@@ -8,6 +8,7 @@
 
 #include "config/component_options.h"
 #include "runtime/node_memory.h"
+#include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/ports/state_store.h"
@@ -150,6 +151,7 @@ GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
 }
 
 void GroupHost::StartFitnessMonitor() {
+  SESHAT_CHECK(ports_.disk != nullptr && ports_.links && ports_.is_low_on_space);
   disk_prober_ = std::make_unique<ThreadExecutor>("disk-probe", *ports_.clock);
   const auto probe_disk = [this] {
     if (is_probing_.exchange(true)) return;
