@@ -352,6 +352,10 @@ std::uint64_t StorageEngine::UnflushedBytes() const {
          database_->options().db().write_buffer_manager->memory_usage();
 }
 
+std::uint64_t StorageEngine::SnapshotBytes() const {
+  return UnflushedBytes() + database_->options().synced_manifest().bytes;
+}
+
 TableBytes StorageEngine::MeasureTables() const {
   return snapshots_->MeasureTables();
 }

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import shutil
 
 import pytest
 
@@ -86,7 +87,7 @@ def test_writes_resume_when_the_garbage_is_collected(tmp_path, removal):
         for _ in range(80):
             node.client().rpush("list", *(os.urandom(MIB // 50) for _ in range(10)))
         save(node)
-        run_low([node], 20 * MIB)  # more than either the data or the log
+        run_low([node], 17 * MIB)  # more than either the data or the log
 
         assert send(node, "SET k v", removal, "DBSIZE")[::2] == [REFUSED, 0]
 
@@ -103,7 +104,7 @@ def test_writes_resume_when_the_removed_data_and_its_log_are_gone(tmp_path, flus
         for key, value in rows.items():
             client.set(key, value)
         save(node)
-        run_low([node], 20 * MIB)  # more than either the data or the log
+        run_low([node], 17 * MIB)  # more than either the data or the log
         assert send(node, "SET k v") == [REFUSED]
 
         kept = [] if flushes else list(rows)[::8]
@@ -115,3 +116,17 @@ def test_writes_resume_when_the_removed_data_and_its_log_are_gone(tmp_path, flus
         cluster.wait_ready()
         assert node.client().dbsize() == len(kept) + 1
         assert all(node.client().get(key) == rows[key] for key in kept)
+
+
+def test_space_comes_back_when_almost_none_is_left(tmp_path):
+    with on_small_disks(tmp_path, count=1) as cluster:
+        node = cluster.nodes[0]
+        for i in range(16):
+            node.client().set(f"key{i}", os.urandom(MIB))
+        save(node)
+        run_low([node], FREE_BYTES_MIN - 12 * MIB)
+
+        assert node.client().flushall()
+
+        wait_until(lambda: shutil.disk_usage(node.directory).free > 24 * MIB, 20,
+                   "the snapshots have released the data")

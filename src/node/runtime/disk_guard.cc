@@ -19,8 +19,10 @@ constexpr Duration kReclaimInterval = std::chrono::seconds(3);
 constexpr std::uint64_t kUrgentPinnedBytes = 1 << 20;
 // A follower's log keeps growing on a nearly full disk, and so does a leader's by removals.
 constexpr Duration kUrgentTruncationInterval = std::chrono::seconds(30);
-// For the manifest that a snapshot copies, and for what is written meanwhile.
+// What compactions leave for the manifest that a snapshot copies, and for the logs meanwhile.
 constexpr std::uint64_t kSnapshotMarginBytes = 16 << 20;
+// A snapshot itself requires less, because a compaction that began earlier may use that margin.
+constexpr std::uint64_t kSnapshotMarginBytesMin = 1 << 20;
 
 // Snapshots are stale if they alone hold 16 MiB, and a quarter of the database's size.
 bool HasStaleSnapshots(const TableBytes& tables) {
@@ -141,7 +143,7 @@ Status CheckRoomForSnapshot(const StorageEngine& engine, const DiskGuard& guard,
   SESHAT_TRY_ASSIGN(const DiskSpace space, engine.MeasureDisk());
   std::uint64_t needed = 2 * write_buffer_bytes;
   // Only a snapshot frees the logs and old table files, so the margin is smaller then.
-  if (guard.Refusal()) needed = std::min(needed, engine.UnflushedBytes() + kSnapshotMarginBytes);
+  if (guard.Refusal()) needed = std::min(needed, engine.SnapshotBytes() + kSnapshotMarginBytesMin);
   if (space.free_bytes >= needed) return {};
   return MakeError(ErrorCode::kResourceExhausted,
                    fmt::format("{} MiB of disk are free, a snapshot needs {} MiB "

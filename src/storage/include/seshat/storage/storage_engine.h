@@ -103,6 +103,8 @@ class StorageEngine {
   void ReleaseWal();
   // Of dirty rows and memtables.
   std::uint64_t UnflushedBytes() const;
+  // What a snapshot would write now, at most: those bytes and a copy of the manifest.
+  std::uint64_t SnapshotBytes() const;
   void StopCompacting();
   // Bytes in table files of the database, and in those that only the kept snapshots still hold.
   TableBytes MeasureTables() const;
