@@ -12,8 +12,8 @@ namespace {
 
 class CompactionDelayTest : public StorageFixture {
  protected:
-  // The first file goes to the last level, and four in level 0 start a compaction.
-  static constexpr int kFilesForCompaction = 5;
+  // The first file goes to the last level.
+  static constexpr int kFilesForCompaction = 1 + kLevel0Files;
 
   CompactionDelayTest() { options_.compaction_delay_max = std::chrono::hours(1); }
 
@@ -53,7 +53,7 @@ TEST_F(CompactionDelayTest, WriteOutsGoOnWhileACompactionWaits) {
   OpenWithDueCompaction();
   ASSERT_TRUE(AwaitBlockedCompaction());
   AddFile("new");
-  EXPECT_EQ(Level0Files(), 5);
+  EXPECT_EQ(Level0Files(), kLevel0Files + 1);
 
   database_->compaction_delay().End();
 

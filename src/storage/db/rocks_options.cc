@@ -10,6 +10,8 @@
 #include <rocksdb/advanced_cache.h>
 #endif
 
+#include <algorithm>
+
 #include "db/compaction_room.h"
 #include "db/sliced_compaction.h"
 #include "recovery/wal_file_system.h"
@@ -23,6 +25,15 @@ constexpr double kBloomBitsPerKey = 10;
 // Not 0 or -1: RocksDB derives from these limits when to run more compactions at once.
 constexpr int kUnreachableFiles = 1 << 20;
 constexpr std::uint64_t kUnreachableBytes = std::uint64_t{1} << 50;
+// Twice this, the most that a compaction of level 0 reads, is below the default free-space limit.
+constexpr std::uint64_t kCompactionBytesMax = 384 * kMebibyte;
+
+// About kLevel0Files write-outs. Level 0 then rewrites no more old rows than it brings new ones.
+std::uint64_t BaseLevelBytesOf(const StorageMemory& memory) {
+  const std::uint64_t write_out_bytes = (memory.write_buffer_bytes - MemtableBytesOf(memory)) / 2;
+  return std::clamp<std::uint64_t>(kLevel0Files * write_out_bytes, 64 * kMebibyte,
+                                   kCompactionBytesMax);
+}
 
 }  // namespace
 
@@ -30,7 +41,8 @@ RocksOptions::RocksOptions(const StorageOptions& options)
     : synced_manifest_(std::make_shared<SyncedManifest>()),
       env_(MakeWalEnv(options.env, synced_manifest_, options.meter)),
       cache_(rocksdb::NewLRUCache(options.memory.block_cache_bytes)),
-      compaction_room_(std::make_shared<CompactionRoom>()) {
+      compaction_room_(std::make_shared<CompactionRoom>()),
+      base_level_bytes_(BaseLevelBytesOf(options.memory)) {
   db_.env = env_.get();
   db_.create_if_missing = true;
 
@@ -78,7 +90,7 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   family.soft_pending_compaction_bytes_limit = kUnreachableBytes;
   family.hard_pending_compaction_bytes_limit = kUnreachableBytes;
   family.target_file_size_base = 64 * kMebibyte;
-  family.max_compaction_bytes = 384 * kMebibyte;  // well below the default free-space limit
+  family.max_compaction_bytes = kCompactionBytesMax;
   family.compaction_style = rocksdb::kCompactionStyleLevel;
   family.level_compaction_dynamic_level_bytes = true;
   family.compression = rocksdb::kLZ4Compression;
@@ -88,6 +100,12 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   // A log's files do not overlap, so they leave level 0 without being rewritten. Only then can they
   // be deleted whole.
   if (kind == FamilyKind::kLog) family.level0_file_num_compaction_trigger = 1;
+  if (kind == FamilyKind::kKv) {  // docs/design.md#compaction
+    family.level0_file_num_compaction_trigger = kLevel0Files;
+    family.max_bytes_for_level_base = base_level_bytes_;
+    family.max_bytes_for_level_multiplier = 5;
+    family.target_file_size_base = base_level_bytes_ / 8;
+  }
 
   rocksdb::BlockBasedTableOptions table;
   // RocksDB 9 defaults to 6, which 7.8 cannot read. Data and backups must open with every build.

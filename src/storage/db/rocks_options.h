@@ -4,6 +4,7 @@
 #include <rocksdb/options.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 
 #include "db/family_layout.h"
@@ -23,6 +24,9 @@ class CompactionRoom;
 inline std::size_t MemtableBytesOf(const StorageMemory& memory) {
   return memory.write_buffer_bytes / 3;
 }
+
+// So many write-outs start a compaction of level 0. write_throttle.cc tolerates more.
+inline constexpr int kLevel0Files = 12;
 
 // Threads: immutable, but for SetMemory, which is thread-safe.
 class RocksOptions {
@@ -46,6 +50,7 @@ class RocksOptions {
   std::shared_ptr<rocksdb::Env> env_;
   std::shared_ptr<rocksdb::Cache> cache_;
   std::shared_ptr<CompactionRoom> compaction_room_;
+  std::uint64_t base_level_bytes_;
   rocksdb::DBOptions db_;
 };
 
