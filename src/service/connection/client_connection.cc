@@ -32,6 +32,15 @@ bool ShouldAwaitMore(const Environment& env, std::span<const Arguments> requests
          env.Cluster()->feature_level >= kFeatureLevelResilient;
 }
 
+bool IsScriptCall(const CommandSpec* spec) {
+  return spec != nullptr && Has(spec->flags, CommandFlag::kRunsScripts);
+}
+
+bool HasOnlyScriptsAcrossShards(const Stage& stage) {
+  return stage.is_coordinated() &&
+         std::ranges::all_of(stage.answers(), IsScriptCall, &Stage::Answer::spec);
+}
+
 }  // namespace
 
 ClientConnection::ClientConnection(std::shared_ptr<Subsystems> node, std::shared_ptr<IoLane> lane,
@@ -77,14 +86,18 @@ void ClientConnection::OnRequests(std::span<const Arguments> requests) {
   session_.record->last_active_ns.store(dispatcher_.now().since_boot.count(),
                                         std::memory_order_relaxed);
   replies_.AddInFlight(requests.size());
-  const bool is_next = IsIdle() && backlog_.empty();
+  const bool is_delayed = delay_.IsActive(dispatcher_.now());
+  if (!IsIdle()) delay_.OnLateRequests(requests.size());
+  const bool is_next = IsIdle() && backlog_.empty() && !is_delayed;
   const bool awaits_more = is_next && ShouldAwaitMore(node_.env, requests);
   if (awaits_more) session_.inbox->Put(ClientOrder::kGoOn);
   const std::size_t taken = is_next && !awaits_more ? TakeAll(requests) : 0;
   for (std::size_t i = taken; i < requests.size() && !closing_; ++i) {
     const OwnedArguments& kept = backlog_.emplace_back(requests[i]);
     backlog_bytes_ += kept.size_bytes() + kept.overhead_bytes();
+    if (is_delayed) delay_.OnRequest(IsScriptCall(node_.env.commands.Find(requests[i][0])));
   }
+  if (is_delayed && IsIdle() && !delay_.IsActive(dispatcher_.now())) TakeBacklog();
   Flush();
 }
 
@@ -127,6 +140,7 @@ OutputLimits ClientConnection::LimitsOfOutput() const {
 
 std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   taken_at_ = dispatcher_.now();
+  delay_.OnSent();
   dispatcher_.Prefetch(requests);
   std::size_t taken = 0;
   while (taken < requests.size() && !closing_ && Take(requests[taken], requests.subspan(taken + 1)))
@@ -136,6 +150,9 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
 }
 
 void ClientConnection::TakeBacklog() {
+  if (delay_.IsActive(dispatcher_.now())) {
+    return lane_->PushAt(delay_.until(), session_.inbox->Later(ClientOrder::kGoOn));
+  }
   if (backlog_.empty()) return;
   std::vector<Arguments> requests;
   requests.reserve(backlog_.size());
@@ -244,6 +261,12 @@ void ClientConnection::OnStageDone() {
       LeaveQueueIfLeaving();
     } else {
       blocked_.until.reset();
+    }
+    const auto is_script = [&](const OwnedArguments& request) {
+      return IsScriptCall(node_.env.commands.Find(request.view()[0]));
+    };
+    if (HasOnlyScriptsAcrossShards(*stage) && std::ranges::all_of(backlog_, is_script)) {
+      delay_.OnAnswered(stage->answers().size(), stage->started_at(), dispatcher_.now());
     }
     replies_.SendHeldMessages();
     return true;

@@ -14,6 +14,7 @@
 #include "connection/blocked_command.h"
 #include "connection/dispatcher.h"
 #include "connection/login_gate.h"
+#include "routing/batch_delay.h"
 #include "seshat/resp/connection.h"
 
 namespace seshat {
@@ -82,6 +83,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   ReplyWriter replies_{session_, sink_};
   Dispatcher dispatcher_{session_, lane_, replies_, *this};
   BlockedCommand blocked_;
+  BatchDelay delay_;
 
   std::deque<OwnedArguments> backlog_;
   std::size_t backlog_bytes_ = 0;

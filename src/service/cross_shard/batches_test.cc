@@ -2,6 +2,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "shards_fixture.h"
 #include "test_shard.h"
 
@@ -55,6 +57,15 @@ class BatchesTest : public ShardsTest {
     return reply;
   }
 
+  // A batch takes three of these steps.
+  void CommitSlowly() {
+    Pass(5);
+    for (const auto& group : groups_) group->ApplyAll();
+    node_.loop.Run();
+  }
+
+  const Words increment_ = {
+      "EVAL", "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])", "2", "a", "c"};
   std::uint64_t last_session_ = 1000;
 };
 
@@ -71,6 +82,43 @@ TEST_F(BatchesTest, CommandsOnHotKeysShareTheirLogEntries) {
     EXPECT_EQ(replies[i], ":" + std::to_string(i + 1) + "\r\n");
   }
   EXPECT_EQ(groups_[2]->batches - before, 4U);  // a lock and a finish for each of two batches
+}
+
+TEST_F(BatchesTest, CallersThatShareConnectionsShareEachSlowBatch) {
+  for (const auto& group : groups_) group->applies_at_once = false;
+  for (TestClient* client : {&client_, &other_}) {
+    for (int caller = 0; caller < 10; ++caller) client->Run(increment_);
+  }
+
+  int answered = 0;
+  for (int step = 0; step < 3 * 30; ++step) {
+    CommitSlowly();
+    for (TestClient* client : {&client_, &other_}) {
+      for (auto left = std::ranges::count(client->Received(), ':'); left > 0; --left, ++answered)
+        client->Run(increment_);
+    }
+  }
+
+  EXPECT_GE(answered, 25 * 20);
+}
+
+TEST_F(BatchesTest, BatchesRarelyWaitForCallersThatDoNotReturn) {
+  for (const auto& group : groups_) group->applies_at_once = false;
+  int delays = 0;
+  for (int i = 0; i < 40; ++i) {
+    client_.Run(increment_);
+    client_.Run(increment_);
+    std::string replies;
+    for (int step = 0; step < 12; ++step) {
+      CommitSlowly();
+      replies += client_.Received();
+      if (step == 4 && std::ranges::count(replies, ':') < 2) ++delays;
+    }
+    ASSERT_EQ(replies,
+              ":" + std::to_string(2 * i + 1) + "\r\n:" + std::to_string(2 * i + 2) + "\r\n");
+  }
+
+  EXPECT_LE(delays, 6);
 }
 
 TEST_F(BatchesTest, AScriptThatFindsKeyAfterKeyRunsOnce) {

@@ -70,6 +70,7 @@ void Coordinator::Submit(std::vector<std::string> commands, MonotonicTime deadli
     BatchCommand& command = request.commands[i];
     command.bytes = std::move(commands[i]);
     may_write |= Decode(command, env.commands);
+    request.has_scripts |= command.decoded.origin.runs_scripts;
     // Key counts and surveys do not wait for locks.
     request.awaits_delivery |=
         command.decoded.origin.awaits_delivery || command.scope.slots.IsAll();
@@ -79,9 +80,18 @@ void Coordinator::Submit(std::vector<std::string> commands, MonotonicTime deadli
     command.keeps_reply = may_write && command.decoded.origin.session != 0;
   }
   calls_.lane().Push([self = shared_from_this(), one = std::move(one)]() mutable {
-    self->queue_.splice(self->queue_.end(), one);
-    self->Wake();
+    self->Enqueue(std::move(one));
   });
+}
+
+void Coordinator::Enqueue(Requests one) {
+  if (delay_.IsActive(calls_.Now())) {
+    delay_.OnRequest(one.front().has_scripts);
+  } else {
+    delay_.OnLateRequests(1);
+  }
+  queue_.splice(queue_.end(), one);
+  Wake();
 }
 
 void Coordinator::Wake() {
@@ -108,9 +118,16 @@ Future<CallStatus> Coordinator::Serve() {
       while (!queue_.empty()) Finish(queue_.begin(), refusal);
       break;
     }
+    if (delay_.IsActive(calls_.Now())) {
+      calls_.lane().PushAt(delay_.until(), [weak = weak_from_this()] {
+        if (const auto alive = weak.lock()) alive->Wake();
+      });
+      break;
+    }
     obstacles_->AddLeaderless();
     std::vector<BatchCommand*> commands = TakeCommands(is_upgraded);
     if (commands.empty()) break;
+    delay_.OnSent();
     co_await RunBatch(std::move(commands), is_upgraded);
   }
   is_busy_ = false;
@@ -183,7 +200,10 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bo
     if (const auto self = weak.lock(); self && id && result) self->Forget(*id);
     done(result);
   });
+  const std::size_t queued = queue_.size();
+  const bool has_only_scripts = std::ranges::all_of(queue_, &Request::has_scripts);
   Requests awaiting = TakeOutcomes(batch.size());
+  if (has_only_scripts) delay_.OnAnswered(queued - queue_.size(), begun_at, env.Now());
   const CallTimeout timeout(calls_, env.Now() + timeout_);
   co_await timeout.Watch(delivery);
   for (Request& request : awaiting) request.done(std::move(request.outcomes));
@@ -261,7 +281,7 @@ void Coordinator::OnTimer() {
     const bool is_overdue = request->in_batch == 0 && (busy || calls_.Now() >= request->held_until);
     request = is_overdue ? Finish(request, refusal) : std::next(request);
   }
-  if (!is_busy_) {
+  if (!is_busy_ && !delay_.IsActive(calls_.Now())) {
     for (const TransactionId& id : std::exchange(delivered_, {})) ForgetDecision(calls_, id);
   }
   Wake();

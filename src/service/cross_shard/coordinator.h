@@ -12,6 +12,7 @@
 
 #include "cross_shard/batch.h"
 #include "cross_shard/obstacles.h"
+#include "routing/batch_delay.h"
 
 namespace seshat {
 
@@ -34,12 +35,14 @@ class Coordinator final : public CommandCoordinator,
     MonotonicTime arrived_at;
     MonotonicTime held_until;
     bool awaits_delivery = false;
+    bool has_scripts = false;
     std::vector<CommandOutcome> outcomes = {};  // of its first commands
     std::atomic<std::size_t> reply_bytes{0};
     std::size_t in_batch = 0;  // so many of its next commands
   };
   using Requests = std::list<Request>;
 
+  void Enqueue(Requests one);
   void Wake();
   Future<CallStatus> Serve();
   std::vector<BatchCommand*> TakeCommands(bool is_upgraded);
@@ -61,6 +64,7 @@ class Coordinator final : public CommandCoordinator,
   const std::shared_ptr<ScriptRunner> scripts_;
   std::shared_ptr<Obstacles> obstacles_;  // made with the first batch
   Requests queue_;
+  BatchDelay delay_;
   std::atomic<bool> is_busy_{false};
   bool is_timer_armed_ = false;
   Duration timeout_;                      // for the steps of the next batch

@@ -118,6 +118,8 @@ class Stage : public std::enable_shared_from_this<Stage> {
 
   // The shard that its last command went to.
   GroupId group() const { return group_; }
+  // Whether all its commands go to the coordinator as one request.
+  virtual bool is_coordinated() const { return false; }
   MonotonicTime started_at() const { return setup_.started_at; }
   MonotonicTime received_at() const { return setup_.received_at; }
   const TraceContext& trace() const { return setup_.trace; }

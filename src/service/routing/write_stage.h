@@ -52,7 +52,7 @@ class WriteStage final : public Stage, private LeaderClient {
   // Whether a command may share a stage with commands of other shards.
   static bool MayShareCoordinator(const CommandSpec& spec, const PipelineRole& role = {});
   bool has_messages() const { return !messages_.empty(); }
-  bool is_coordinated() const { return kind_ == ForwardKind::kCoordinated; }
+  bool is_coordinated() const override { return kind_ == ForwardKind::kCoordinated; }
   // Before Launch: all its commands go to the coordinator. False: one of them may not.
   bool SendToCoordinator(bool with_scripts);
 
