@@ -54,7 +54,7 @@ AppendRequest AppendWorkload::Next(Random& random, bool may_append) {
     }
   }
   request.watches = !operations.front().is_append && random.Chance(1, 2);
-  request.is_script = spreads_keys_ && !request.watches && random.Chance(1, 3);
+  request.is_script = !request.watches && random.Chance(1, 3);
   return request;
 }
 

@@ -44,7 +44,12 @@ enum WatchedKeyField : std::uint32_t {
   kWatchedRevisionField = 2,
   kWatchedDatabaseField = 3
 };
-enum FinishedRunsField : std::uint32_t { kExpectedField = 1, kRanAtField = 2, kRunsField = 3 };
+enum FinishedRunsField : std::uint32_t {
+  kExpectedField = 1,
+  kRanAtField = 2,
+  kRunsField = 3,
+  kRoundReadsField = 4
+};
 enum FinishedRunField : std::uint32_t {
   kWritesField = 1,
   kReplyField = 2,
@@ -199,13 +204,15 @@ Result<FinishedRun> DecodeFinishedRun(std::string_view body) {
 Status DecodeFinishedRuns(std::string_view body, DataCommand& command) {
   command.expected_revision = {};
   command.ran_at = {};
+  command.round_reads = {};
   WireReader reader(body);
   for (WireField field; reader.Next(field);) {
-    if ((field.number == kRunsField) != field.is_bytes()) {
+    if ((field.number == kRunsField || field.number == kRoundReadsField) != field.is_bytes()) {
       return Malformed("has malformed runs");
     }
     if (field.number == kExpectedField) command.expected_revision = Revision(field.varint);
     if (field.number == kRanAtField) command.ran_at.value = static_cast<std::int64_t>(field.varint);
+    if (field.number == kRoundReadsField) command.round_reads = field.bytes;
     if (field.number != kRunsField) continue;
     SESHAT_TRY_ASSIGN(command.runs.emplace_back(), DecodeFinishedRun(field.bytes));
   }
@@ -307,11 +314,12 @@ std::string EncodeFinishedRun(const FinishedRun& run) {
 }
 
 std::string EncodeFinishedRuns(Revision expected, UnixMillis ran_at,
-                               std::span<const std::string> runs) {
+                               std::span<const std::string> runs, std::string_view round_reads) {
   std::string body;
   AppendVarintField(body, kExpectedField, expected.value());
   AppendVarintField(body, kRanAtField, static_cast<std::uint64_t>(ran_at.value));
   for (const std::string& run : runs) AppendBytesElement(body, kRunsField, run);
+  AppendBytesField(body, kRoundReadsField, round_reads);
   return WrapCommand(kFinishedRunsField, body);
 }
 

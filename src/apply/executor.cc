@@ -19,6 +19,7 @@
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
+#include "seshat/apply/round_reads.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/apply/user_digests.h"
@@ -278,7 +279,10 @@ std::optional<Reply> RunWaitingCommand(const DataCommand& command, Keyspace& row
 
 // What the leader ran before. Null, and nothing: something has changed under it since.
 Reply RunFinished(const DataCommand& finished, Keyspace& rows, ApplyOptions options) {
-  if (rows.applied().revision != finished.expected_revision) return Reply::Null();
+  if (rows.applied().revision != finished.expected_revision &&
+      !AreReadsCurrent(finished, rows, options.entry_time)) {
+    return Reply::Null();
+  }
   options.entry_time = finished.ran_at;
   DataCommand write;
   for (const FinishedRun& run : finished.runs) {

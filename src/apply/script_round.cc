@@ -117,9 +117,15 @@ class RoundRows final : public RowSource {
         others_(gathered != nullptr ? *gathered : stored_) {}
 
   AppliedState ReadApplied() { return stored_.ReadApplied(); }
-  std::string Read(std::string_view row_key) override { return SourceOf(row_key).Read(row_key); }
+  RoundReads& RecordReads(const AppliedState& applied) { return reads_.emplace(applied); }
+  std::string Read(std::string_view row_key) override {
+    std::string row = SourceOf(row_key).Read(row_key);
+    if (reads_) reads_->AddRow(row_key, row);
+    return row;
+  }
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override {
+    if (reads_ && !first.starts_with(kGroupRowPrefix)) reads_->Abandon();
     SourceOf(first).Scan(first, end, visit);
   }
 
@@ -136,6 +142,7 @@ class RoundRows final : public RowSource {
   PinnedRows first_shard_;
   RowSource& texts_;
   RowSource& others_;
+  std::optional<RoundReads> reads_;
 };
 
 Reply SetTextCommand(Transaction& txn, Arguments args) {
@@ -200,8 +207,10 @@ Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
                                                         const Options& options) {
   auto source = std::make_unique<RoundRows>(store, options.group, nullptr);
   SESHAT_TRY_ASSIGN(const AppliedState applied, Guarded([&] { return source->ReadApplied(); }));
-  return std::unique_ptr<ScriptRound>(
-      new ScriptRound(std::move(source), nullptr, options, applied));
+  RoundReads* const reads = options.is_early ? &source->RecordReads(applied) : nullptr;
+  std::unique_ptr<ScriptRound> round(new ScriptRound(std::move(source), nullptr, options, applied));
+  round->reads_ = reads;
+  return round;
 }
 
 std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
@@ -237,6 +246,10 @@ void ScriptRound::BeginRun() {
   rows_.SetBudget(CommandBudget(rows_.applied().command_bytes_max));
 }
 
+void ScriptRound::InterruptIfAbandoned() {
+  if (is_abandoned()) interruption_ = TurnedAway::kNotYet;
+}
+
 void ScriptRound::BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes) {
   options_.entry_time = now;
   options_.random_seed = seed - rows_.applied().revision.value();
@@ -253,6 +266,9 @@ Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) 
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
   lists_reads_ = command.origin.lists_reads && gathered_ == nullptr;
   is_of_importer_ = IsOfImporter(command);
+  if (is_early() && (!command.watched.empty() || ScopeOf(command, table).texts)) reads_->Abandon();
+  InterruptIfAbandoned();
+  if (is_abandoned()) return false;
   // A batch cannot undo the first part of a transaction, so it asks before it begins.
   if (gathered_ != nullptr && command.origin.runs_scripts && ScopeOf(command, table).texts) {
     SESHAT_TRY(InterruptIfLeased(rows_, interruption_));
@@ -284,6 +300,7 @@ bool ScriptRound::HoldReply(const Reply& reply) {
 template <typename Scope, typename Function>
 Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
   if (refusal_) return *refusal_;
+  InterruptIfAbandoned();
   const ShardState& shard = rows_.applied().shard;
   if (!interruption_ && !shard.TakesEverything()) interruption_ = shard.Check(scope());
   if (interruption_) return ReplyOf(*interruption_);
@@ -305,6 +322,10 @@ Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
 Result<Reply> ScriptRound::Run(std::string_view encoded) {
   DataCommand command;
   SESHAT_TRY(DecodeDataCommand(encoded, command));
+  if (is_early()) {
+    ForEachCommand(command, DataCommandTable(),
+                   [&](const CommandSpec& spec, const DataCommand&) { reads_->AddCommand(spec); });
+  }
   if (command.kind == DataCommand::Kind::kClient) {
     const auto spec = DataCommandTable().Resolve(command.arguments, level());
     if (!spec) return spec.error();
@@ -380,6 +401,7 @@ void ScriptRound::ListReads(const CommandSpec& spec, Arguments arguments) {
 
 Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
   if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
+  if (is_early()) reads_->AddCommand(spec);
   reads_keys_ = true;
   if (lists_reads_) ListReads(spec, arguments);
   // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.
@@ -430,6 +452,8 @@ Result<Reply> ScriptRound::RunOrWait(const DataCommand& command) {
 }
 
 Result<Reply> ScriptRound::CheckReads() {
+  if (is_early()) reads_->Abandon();
+  InterruptIfAbandoned();
   if (gathered_ == nullptr) return Reply::Ok();
   return RunWithin([] { return CommandScope(); },
                    [&] {
@@ -534,7 +558,8 @@ Result<Reply> ScriptRound::Publish(bool is_for_shard, std::string_view channel,
 }
 
 std::string ScriptRound::Encode() const {
-  return EncodeFinishedRuns(begun_at_, now(), runs_);
+  return EncodeFinishedRuns(begun_at_, now(), runs_,
+                            is_early() ? reads_->encoded() : std::string_view());
 }
 
 std::string DumpTexts(const std::vector<std::string>& texts) {

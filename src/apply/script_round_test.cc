@@ -14,17 +14,29 @@ using testing::ElementsAre;
 
 class ScriptRoundTest : public testing::Test {
  protected:
-  std::unique_ptr<ScriptRound> Begin(TestShard& shard) {
+  std::unique_ptr<ScriptRound> Begin(TestShard& shard, bool is_early = false) {
     return ScriptRound::Begin(shard.store(), {.group = kTestGroup,
                                               .term = Term(shard.term),
                                               .stamp = shard.now,
-                                              .limits = shard.limits})
+                                              .limits = shard.limits,
+                                              .is_early = is_early})
         .value();
   }
   static std::string Call(ScriptRound& round, const std::vector<std::string>& words) {
     const std::vector<std::string_view> arguments(words.begin(), words.end());
     const CommandSpec& spec = **DataCommandTable().Resolve(arguments);
     return ToText(round.Call(spec, 0, arguments).value());
+  }
+
+  // An early round that reads `k`, pushes to `list` and has a session.
+  std::string EarlyRound(TestShard& shard) {
+    shard.RunLine("SET k 1 PX 1000");
+    const std::unique_ptr<ScriptRound> round = Begin(shard, /*is_early=*/true);
+    Call(*round, {"GET", "k"});
+    Call(*round, {"RPUSH", "list", "a"});
+    EXPECT_TRUE(round->EndRun({.session = 1, .number = 1}, Reply::Ok()));
+    EXPECT_FALSE(round->is_abandoned());
+    return round->Encode();
   }
 
   TestShard shard_;
@@ -61,6 +73,77 @@ TEST_F(ScriptRoundTest, NothingIsAppliedWhenSomethingHasChangedSince) {
 
   EXPECT_EQ(shard_.Apply(round->Encode()), Reply::Null());
   EXPECT_EQ(shard_.RunLine("EXISTS k"), Reply::Integer(0));
+}
+
+TEST_F(ScriptRoundTest, AnEarlyRoundIsAppliedOnceBehindWritesOfOtherKeys) {
+  const std::string round = EarlyRound(shard_);
+  shard_.RunLine("SET other x");
+
+  EXPECT_EQ(shard_.Apply(round), Reply::Ok());
+
+  EXPECT_EQ(shard_.RunLine("LPOP list"), Reply::Bulk("a"));
+  EXPECT_EQ(shard_.Apply(round), Reply::Null());
+  EXPECT_EQ(shard_.Inconsistency(), "");
+}
+
+TEST_F(ScriptRoundTest, AnEarlyRoundIsNotAppliedAfterAChangeOfWhatItRead) {
+  for (const char* change : {"INCR k", "DEL k", "PERSIST k", "SET list x", "FLUSHDB", "SWAPDB 0 1",
+                             "SESHAT.EXPIRY HOLD"}) {
+    TestShard shard;
+    const std::string round = EarlyRound(shard);
+    shard.RunLine(change);
+
+    EXPECT_EQ(shard.Apply(round), Reply::Null()) << change;
+  }
+}
+
+TEST_F(ScriptRoundTest, AnEarlyRoundIsNotAppliedInAnotherTerm) {
+  const std::string round = EarlyRound(shard_);
+  ++shard_.term;
+  shard_.RunLine("SET other x");
+
+  EXPECT_EQ(shard_.Apply(round), Reply::Null());
+}
+
+TEST_F(ScriptRoundTest, AnEarlyRoundIsNotAppliedAfterItsKeyHasExpired) {
+  const std::string round = EarlyRound(shard_);
+  shard_.now.value += 2000;
+  shard_.RunLine("SET other x");
+
+  EXPECT_EQ(shard_.Apply(round), Reply::Null());
+}
+
+TEST_F(ScriptRoundTest, AnEarlyRoundServesNoBlockedClient) {
+  const std::string round = EarlyRound(shard_);
+  std::string waiting = EncodeClientCommand(0, std::vector<std::string_view>{"BLPOP", "list", "0"});
+  AppendOrigin(waiting, {.session = 7, .number = 1, .node = 1});
+  shard_.Apply(waiting);
+
+  EXPECT_EQ(shard_.Apply(round), Reply::Null());
+
+  const std::unique_ptr<ScriptRound> next = Begin(shard_, /*is_early=*/true);
+  Call(*next, {"RPUSH", "list", "a"});
+  ASSERT_TRUE(next->EndRun({}, Reply::Ok()));
+  EXPECT_TRUE(next->is_abandoned());
+}
+
+TEST_F(ScriptRoundTest, AnEarlyRoundIsAbandonedIfItDependsOnMoreThanSmallValues) {
+  shard_.RunLine("SADD set a b c");
+  shard_.Run({"SET", "long", std::string(40'000, 'x')});
+  for (int i = 0; i < 100; ++i) shard_.Run({"RPUSH", "list", std::string(200, 'x')});
+  const std::vector<std::vector<std::string>> commands = {{"SPOP", "set"},
+                                                          {"DBSIZE"},
+                                                          {"KEYS", "*"},
+                                                          {"FLUSHDB"},
+                                                          {"LLEN", "list"},
+                                                          {"GET", "long"},
+                                                          {"SESHAT.CAS", "k", "0", "v"}};
+
+  for (const std::vector<std::string>& command : commands) {
+    const std::unique_ptr<ScriptRound> round = Begin(shard_, /*is_early=*/true);
+    Call(*round, command);
+    EXPECT_TRUE(round->is_abandoned()) << command[0];
+  }
 }
 
 TEST_F(ScriptRoundTest, GatheredRowsAreNotReadFromASnapshotThatIsBeingInstalled) {

@@ -129,8 +129,9 @@ void Service::AddDataGroup(GroupId id, std::shared_ptr<ShardGroup> group,
   const ServicePorts& ports = node_->env.ports;
   auto gate = std::make_shared<ProposalGate>(
       *node_->routing, id, group,
-      [scripts = node_->scripts, id, group, limits = info->limits](const auto& commands) {
-        return scripts->Run(commands, id, *group, limits);
+      [scripts = node_->scripts, id, group, limits = info->limits](const auto& commands,
+                                                                   bool is_early) {
+        return scripts->Run(commands, is_early, id, *group, limits);
       },
       node_->scripts->lease());
   const auto propose = std::bind_front(&ProposalGate::ProposeInternal, gate);

@@ -96,7 +96,8 @@ void ProposalGate::ProposeInternal(std::string command, UniqueFunction<void(Comm
 bool ProposalGate::PassOrHold(Batch& batch) {
   {
     const MutexLock lock(mutex_);
-    if (phase_ == Phase::kOpen && !batch.has_scripts) {
+    if (!batch.has_scripts &&
+        (phase_ == Phase::kOpen || (phase_ == Phase::kWaiting && !MustDrain()))) {
       ++in_flight_;
       return true;
     }
@@ -106,7 +107,7 @@ bool ProposalGate::PassOrHold(Batch& batch) {
       delay_.Cancel();
     }
     held_.push_back(std::move(batch));
-    if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
+    if (phase_ == Phase::kOpen) phase_ = Phase::kWaiting;
     if (!MayBegin()) return false;
   }
   PostRound();
@@ -159,24 +160,46 @@ void ProposalGate::Send(Batch batch) {
         CompletionBatch::Add([self = std::move(self), bytes, done = std::move(done),
                               outcomes = std::move(outcomes)]() mutable {
           self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
-          self->OnSent();
+          self->OnSent(/*is_round=*/false);
           done(std::move(outcomes));
         });
       },
       routing_.env.options.reply_bytes_max);
 }
 
-void ProposalGate::OnSent() {
+void ProposalGate::OnSent(bool is_round) {
   {
     const MutexLock lock(mutex_);
-    --in_flight_;
+    if (is_round) {
+      has_round_in_flight_ = false;
+    } else {
+      --in_flight_;
+    }
     if (!MayBegin()) return;
   }
   PostRound();
 }
 
+bool ProposalGate::MustDrain() const {
+  return rounds_to_drain_ > 0 || routing_.env.Cluster()->feature_level < kFeatureLevelResilient;
+}
+
+bool ProposalGate::BeginRound() {
+  const MutexLock lock(mutex_);
+  if (rounds_to_drain_ > 0) --rounds_to_drain_;
+  return in_flight_ > 0;
+}
+
+void ProposalGate::OnEarlyRound(bool has_failed) {
+  const MutexLock lock(mutex_);
+  backoff_rounds_ =
+      has_failed ? std::min(2 * backoff_rounds_ + 1, kDrainedRoundsMax) : backoff_rounds_ / 2;
+  if (has_failed) rounds_to_drain_ = backoff_rounds_;
+}
+
 bool ProposalGate::MayBegin() {
-  if (phase_ != Phase::kDraining || in_flight_ > 0 || delay_.is_active()) return false;
+  if (phase_ != Phase::kWaiting || has_round_in_flight_ || delay_.is_active()) return false;
+  if (in_flight_ > 0 && MustDrain()) return false;
   phase_ = Phase::kRunning;
   return true;
 }
@@ -234,9 +257,10 @@ void ProposalGate::RunRound() {
   Batches round = TakeScripts();
   if (round.empty()) return EndRound();  // they were refused while they waited
   std::vector<RoundCommand> commands;
-  for (const Batch& batch : round) {
+  for (Batch& batch : round) {
+    batch.killed.resize(batch.commands.size());
     for (std::size_t i = batch.outcomes.size(); i < batch.commands.size(); ++i) {
-      commands.push_back({batch.commands[i], batch.held_until});
+      commands.push_back({batch.commands[i], batch.held_until, &batch.killed[i]});
     }
   }
   if (!group_->IsLeader()) {
@@ -245,7 +269,8 @@ void ProposalGate::RunRound() {
             std::move(round), {});
     return EndRound();
   }
-  Result<RoundOutcome> outcome = run_scripts_(commands);
+  const bool is_early = BeginRound();
+  Result<RoundOutcome> outcome = run_scripts_(commands, is_early);
   if (!outcome) {
     const bool has_moved = outcome.error().code() == ErrorCode::kNotFound;  // the replica
     if (!has_moved)
@@ -261,37 +286,46 @@ void ProposalGate::RunRound() {
     OnRound(CommandOutcome::NotApplied(why, kNoNode), std::move(round), {});
     return EndRound();
   }
+  if (outcome->commands.empty()) {
+    OnEarlyRound(/*has_failed=*/true);
+    OnRound(CommandOutcome::Applied(Reply::Null()), std::move(round), {});
+    return EndRound();
+  }
   // A command that is left for the next round might be logged, and these be run again after it.
   if (outcome->is_read && outcome->commands.size() == commands.size() &&
       std::ranges::all_of(round, &Batch::may_skip_log)) {
     OnRound(CommandOutcome::Applied(Reply::Ok()), std::move(round), std::move(outcome->commands));
     return EndRound();
   }
-  ProposeRound(std::move(round), *std::move(outcome));
+  ProposeRound(std::move(round), *std::move(outcome), is_early);
 }
 
-void ProposalGate::ProposeRound(Batches round, RoundOutcome outcome) {
+void ProposalGate::ProposeRound(Batches round, RoundOutcome outcome, bool is_early) {
   const TraceContext trace = round.front().trace;
   std::vector<Proposal> proposals;
   proposals.push_back(
       {.command = std::move(outcome.finished),
-       .waiter = MakeCommandWaiter(
-           [self = shared_from_this(), proposed_at = routing_.env.Now(), round = std::move(round),
-            runs = std::move(outcome.commands)](const CommandOutcome& applied) mutable {
-             CompletionBatch::Add([self = std::move(self), proposed_at, applied,
+       .waiter =
+           MakeCommandWaiter([self = shared_from_this(), proposed_at = routing_.env.Now(), is_early,
+                              round = std::move(round), runs = std::move(outcome.commands)](
+                                 const CommandOutcome& applied) mutable {
+             CompletionBatch::Add([self = std::move(self), proposed_at, is_early, applied,
                                    round = std::move(round), runs = std::move(runs)]() mutable {
-               if (applied.kind == CommandOutcome::Kind::kApplied && !applied.reply.IsNull()) {
+               const bool has_effect =
+                   applied.kind == CommandOutcome::Kind::kApplied && !applied.reply.IsNull();
+               if (is_early) self->OnEarlyRound(!has_effect);
+               if (has_effect) {
                  self->DelayNextRound(round.size(), runs.size(),
                                       self->routing_.env.Now() - proposed_at);
                }
                self->OnRound(applied, std::move(round), std::move(runs));
-               self->OnSent();
+               self->OnSent(/*is_round=*/true);
              });
            }),
        .trace = trace});
   {
     const MutexLock lock(mutex_);
-    ++in_flight_;
+    has_round_in_flight_ = true;
   }
   group_->Propose(std::move(proposals));
   EndRound();
@@ -309,7 +343,7 @@ void ProposalGate::EndRound() {
       return true;
     });
     in_flight_ += others.size();
-    phase_ = held_.empty() ? Phase::kOpen : Phase::kDraining;
+    phase_ = held_.empty() ? Phase::kOpen : Phase::kWaiting;
     begins = MayBegin();
   }
   if (begins) PostRound();
@@ -333,7 +367,7 @@ void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
   if (batch == round.end()) return;
   const MutexLock lock(mutex_);
   held_.insert(held_.begin(), std::make_move_iterator(batch), std::make_move_iterator(round.end()));
-  if (phase_ == Phase::kOpen) phase_ = Phase::kDraining;
+  if (phase_ == Phase::kOpen) phase_ = Phase::kWaiting;
 }
 
 }  // namespace seshat

@@ -1,9 +1,10 @@
 // ProposalGate: the way of a data group's commands into its log.
 //
-// Scripts run at the leader before they are in the log, on what everything before them has come to
-// (apply/script_round.h). So while they run, other commands wait here; those that have no
-// scripts go on as soon as the scripts' writes are on their way. Everything goes through here,
-// expiry too: a write that overtook a script would make it run again.
+// Scripts run at the leader before they are in the log, one round at a time
+// (apply/script_round.h). While they run, other commands wait here. A round first tries to run
+// early, beside the writes in flight. If that fails it drains them, and holds new ones meanwhile.
+// Everything goes through here, expiry too: a write that overtook such a round would make it run
+// again.
 #pragma once
 
 #include <atomic>
@@ -12,6 +13,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -29,15 +31,18 @@ namespace seshat {
 // A command of a round of scripts.
 struct RoundCommand {
   std::string_view bytes;
-  MonotonicTime deadline;  // it does not start after this
+  MonotonicTime deadline;                  // it does not start after this
+  std::optional<Reply>* killed = nullptr;  // its reply, once it was killed in an early round
 };
+// Without commands: an early round was abandoned.
 struct RoundOutcome {
   std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
   std::string finished;                  // for the log
   bool is_read = false;  // it has changed nothing, and was linearizable without the log
 };
 // As ScriptRunner::Run.
-using RunScripts = std::function<Result<RoundOutcome>(const std::vector<RoundCommand>&)>;
+using RunScripts =
+    std::function<Result<RoundOutcome>(const std::vector<RoundCommand>&, bool is_early)>;
 
 // Of a command whose deadline has passed before it could run.
 CommandOutcome TimedOutBehindScripts();
@@ -85,8 +90,9 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     MonotonicTime held_until;
     bool may_skip_log = false;
     bool has_scripts = false;
-    bool is_statistics = false;                 // FUNCTION STATS alone
-    std::vector<CommandOutcome> outcomes = {};  // of its first commands, from earlier rounds
+    bool is_statistics = false;                     // FUNCTION STATS alone
+    std::vector<CommandOutcome> outcomes = {};      // of its first commands, from earlier rounds
+    std::vector<std::optional<Reply>> killed = {};  // see RoundCommand
 
     // The remaining commands get `rest`.
     void Finish(const CommandOutcome& rest);
@@ -94,17 +100,23 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   using Batches = std::vector<Batch>;
   enum class Phase {
     kOpen,
-    kDraining,  // scripts wait until all that was sent has been applied
+    kWaiting,  // scripts wait for the previous round, and for all writes if MustDrain
     kRunning,
   };
   // Of one round: they are one entry of the log.
   static constexpr std::size_t kRoundCommandsMax = 1000;
+  static constexpr int kDrainedRoundsMax = 63;
 
   // True: the caller is to send it now.
   bool PassOrHold(Batch& batch) SESHAT_EXCLUDES(mutex_);
   void RefuseOverdue() SESHAT_EXCLUDES(mutex_);
   void Send(Batch batch);
-  void OnSent() SESHAT_EXCLUDES(mutex_);
+  void OnSent(bool is_round) SESHAT_EXCLUDES(mutex_);
+  bool MustDrain() const SESHAT_REQUIRES(mutex_);
+  // Returns whether the round is early.
+  bool BeginRound() SESHAT_EXCLUDES(mutex_);
+  // After a failure the next rounds drain, and more of them each time.
+  void OnEarlyRound(bool has_failed) SESHAT_EXCLUDES(mutex_);
   // Whether scripts can run now; then the caller has to call PostRound.
   bool MayBegin() SESHAT_REQUIRES(mutex_);
   // Pre: the applied round still counts as in flight, and its clients have no replies yet.
@@ -113,7 +125,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   void OnDelayTimeout(std::uint64_t number) SESHAT_EXCLUDES(mutex_);
   void PostRound();
   void RunRound() SESHAT_EXCLUDES(mutex_);
-  void ProposeRound(Batches round, RoundOutcome outcome) SESHAT_EXCLUDES(mutex_);
+  void ProposeRound(Batches round, RoundOutcome outcome, bool is_early) SESHAT_EXCLUDES(mutex_);
   Batches TakeScripts() SESHAT_EXCLUDES(mutex_);
   // Lets the others go on.
   void EndRound() SESHAT_EXCLUDES(mutex_);
@@ -130,6 +142,9 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   Mutex mutex_;
   Phase phase_ SESHAT_GUARDED_BY(mutex_) = Phase::kOpen;
   std::size_t in_flight_ SESHAT_GUARDED_BY(mutex_) = 0;  // batches that were sent
+  bool has_round_in_flight_ SESHAT_GUARDED_BY(mutex_) = false;
+  int rounds_to_drain_ SESHAT_GUARDED_BY(mutex_) = 0;
+  int backoff_rounds_ SESHAT_GUARDED_BY(mutex_) = 0;
   std::deque<Batch> held_ SESHAT_GUARDED_BY(mutex_);
   RoundDelay delay_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t delay_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // timers of earlier delays do nothing

@@ -51,6 +51,8 @@ class ProposalGateTest : public testing::Test {
   }
 
   const TestClient::Command increment_ = {"EVAL", "return redis.call('incr', 'n')", "0"};
+  const TestClient::Command draining_ = {
+      "EVAL", "redis.call('dbsize') return redis.call('incr', 'n')", "0"};
   TestNode node_;
   TestClient client_{node_};
   TestClient other_{node_};
@@ -75,7 +77,7 @@ TEST_F(ProposalGateTest, CommandsThatAreHeldUntilTheirDeadlineAreNeverApplied) {
   node_.group->applies_at_once = false;
   TestClient stuck(node_);
   stuck.Run({"SET", "k", "v"});
-  client_.Run(increment_);
+  client_.Run(draining_);
   other_.Run({"INCR", "n"});
 
   node_.loop.Advance(seconds(31));
@@ -90,7 +92,7 @@ TEST_F(ProposalGateTest, CommandsThatAreHeldUntilTheirDeadlineAreNeverApplied) {
 
 TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeStaysUnknown) {
   node_.group->applies_at_once = false;
-  client_.Run(increment_);
+  client_.Run(draining_);
   node_.group->FailAll(/*outcome_known=*/false, NodeId(1));
   other_.Run({"SET", "k", "v"});
 
@@ -125,12 +127,52 @@ TEST_F(ProposalGateTest, RoundsRarelyWaitForClientsThatDoNotReturn) {
   EXPECT_LE(delays, 6);
 }
 
-TEST_F(ProposalGateTest, APlainWriteEndsTheDelayOfARound) {
+TEST_F(ProposalGateTest, APlainWriteDoesNotWaitForTheDelayOfARound) {
   CommitFirstOfTwoScripts();
 
   client_.Run({"SET", "k", "v"});
 
-  EXPECT_EQ(node_.group->proposals.size(), 2u);
+  Commit();
+  EXPECT_THAT(client_.Received(), EndsWith("+OK\r\n"));
+}
+
+TEST_F(ProposalGateTest, AScriptSharesItsCommitWithWritesOfOtherKeys) {
+  other_.Run({"SET", "k", "v"});
+  node_.group->applies_at_once = false;
+  TestClient later(node_);
+  other_.Run({"SET", "k", "v"});
+  client_.Run(increment_);
+  later.Run({"INCR", "n"});
+
+  Commit();
+
+  EXPECT_EQ(client_.Received(), ":1\r\n");
+  EXPECT_EQ(later.Received(), ":2\r\n");
+}
+
+TEST_F(ProposalGateTest, AScriptSeesTheWritesInFlightAndIsRarelyLoggedTwice) {
+  node_.group->applies_at_once = false;
+  for (int i = 1; i <= 100; ++i) {
+    other_.Run({"INCR", "n"});
+    client_.Run(increment_);
+    Commit();
+    Commit();
+    ASSERT_EQ(client_.Received(), ":" + std::to_string(2 * i) + "\r\n");
+  }
+
+  EXPECT_LE(node_.group->batches, 200u + 7u);
+}
+
+TEST_F(ProposalGateTest, ALongScriptWaitsForTheWritesInFlight) {
+  node_.group->applies_at_once = false;
+  other_.Run({"SET", "k", "v"});
+
+  client_.Run({"EVAL", "for i = 1, 1e6 do end return redis.call('incr', 'n')", "0"});
+
+  EXPECT_EQ(node_.group->proposals.size(), 1u);
+  Commit();
+  Commit();
+  EXPECT_EQ(client_.Received(), ":1\r\n");
 }
 
 TEST_F(ProposalGateTest, ALargeRoundIsSplitAndKeepsItsOrder) {
@@ -156,7 +198,7 @@ TEST_F(ProposalGateTest, AScriptThatWritesTooMuchIsAnErrorEvenIfItCatchesThat) {
 TEST_F(ProposalGateTest, AScriptThatShutdownStopsIsNotAcknowledged) {
   node_.group->applies_at_once = false;
   other_.Run({"SET", "k", "v"});
-  client_.Run(increment_);
+  client_.Run(draining_);
 
   node_.service().StopAccepting();
   Commit();

@@ -257,20 +257,27 @@ Result<CommandOutcome> ScriptRunner::RunGathered(const DataCommand& command, std
   return outcome;
 }
 
-Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands, GroupId group,
-                                       const ShardGroup& replica, const ReplicatedLimits& limits) {
+Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands, bool is_early,
+                                       GroupId group, const ShardGroup& replica,
+                                       const ReplicatedLimits& limits) {
   Replies stopped;
+  for (std::size_t i = 0; i < commands.size(); ++i) {
+    if (*commands[i].killed) stopped.emplace(i, **commands[i].killed);
+  }
   for (;;) {
     SESHAT_TRY_ASSIGN(const std::unique_ptr<ScriptRound> round,
                       ScriptRound::Begin(*env_.ports.store, {.group = group,
                                                              .term = replica.GetStatus().core.term,
                                                              .stamp = replica.CurrentStamp(),
                                                              .limits = limits,
-                                                             .random_seed = random_.Next()}));
+                                                             .random_seed = random_.Next(),
+                                                             .is_early = is_early}));
     SetRound(round.get());
     std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
+    // The reply of a stopped run depends on reads that the next attempt would not record.
+    if (is_early && (!outcomes || round->is_abandoned())) return RoundOutcome();
     if (!outcomes) continue;
     return RoundOutcome{.commands = *std::move(outcomes),
                         .finished = round->Encode(),
@@ -313,7 +320,9 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
       outcomes.push_back(TimedOutBehindScripts());
       continue;
     }
-    continues_until_ = commands[i].deadline;
+    // An early round may run again, and a killed script within a transaction with it.
+    continues_until_ = round_->is_early() ? MonotonicTime() : commands[i].deadline;
+    was_killed_ = false;
     outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
     if (known == stopped.end() && Take(round_->Admit(command, env_.commands))) {
       outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
@@ -326,11 +335,16 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     Reply& reply = outcomes.back().reply;
     const std::optional<TurnedAway> why = round_->interruption();
     if (why) reply = ReplyOf(*why);
+    if (why && round_->is_early()) {
+      was_stopped_ = false;
+      return std::nullopt;
+    }
     if (why == kTextsAreLeased) {
       lease_->RevokeAll();
       libraries_are_read_ = false;  // the command may have changed `libraries_`
     }
     const bool was_stopped = std::exchange(was_stopped_, false);
+    if (was_stopped && was_killed_ && round_->is_early()) *commands[i].killed = reply;
     const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
     if (was_stopped || must_undo) stopped.emplace(i, reply);
     if (failure_ || must_undo) return std::nullopt;
@@ -384,6 +398,7 @@ void ScriptRunner::NoteStop(Reply& reply) {
   was_stopped_ = stop().exchange(false, std::memory_order_relaxed) && !round_->interruption();
   const bool writes_too_much = std::exchange(writes_too_much_, false);
   if (!was_stopped_) return;
+  was_killed_ = !writes_too_much;
   if (env_.stopping) {
     reply = NotApplied("this node is stopping");
   } else if (writes_too_much) {

@@ -51,9 +51,9 @@ class ScriptRunner {
 
   // Runs encoded commands one after the other. Ends early once the round is large: the commands
   // without an outcome are for the next round.
-  // Pre: all that was proposed to `replica` has been applied, and it leads.
+  // Pre: `replica` leads, and has applied all earlier rounds; unless `is_early`, all proposals.
   // Errors: the store's; the node must stop.
-  Result<RoundOutcome> Run(const std::vector<RoundCommand>& commands, GroupId group,
+  Result<RoundOutcome> Run(const std::vector<RoundCommand>& commands, bool is_early, GroupId group,
                            const ShardGroup& replica, const ReplicatedLimits& limits);
   // For a batch on gathered rows: the round that RunGathered uses, until it is set to null.
   void SetRound(ScriptRound* round);
@@ -106,8 +106,8 @@ class ScriptRunner {
 
   // Set: the script that runs has to end.
   std::atomic<bool>& stop() { return clients_.running_script.stop(); }
-  // Nothing: the round has failed, or one of them was stopped after it had written. That one is in
-  // `stopped` then, and all has to run anew without it.
+  // Nothing: the round has failed or is abandoned, or one of them was stopped after it had written.
+  // That one is in `stopped` then, and all has to run anew without it.
   std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<RoundCommand>& commands,
                                                     Replies& stopped);
   bool IsLinearizableRead(const ScriptRound& round, GroupId group, const ShardGroup& replica) const;
@@ -153,6 +153,7 @@ class ScriptRunner {
   int database_ = 0;
   bool is_read_only_ = false;  // EVAL_RO, EVALSHA_RO, FCALL_RO
   bool was_stopped_ = false;   // the command's reply is an error, and its writes must not count
+  bool was_killed_ = false;    // it was stopped from outside
   bool writes_too_much_ = false;
   // Until then a transaction continues after a killed script that has written nothing.
   MonotonicTime continues_until_;

@@ -92,9 +92,9 @@ struct FinishedRun {
 };
 std::string EncodeFinishedRun(const FinishedRun& run);
 // `runs` were made by EncodeFinishedRun. They take effect if the group's revision is still
-// `expected`, and as of `ran_at`.
+// `expected` or `round_reads` are current (round_reads.h), and as of `ran_at`.
 std::string EncodeFinishedRuns(Revision expected, UnixMillis ran_at,
-                               std::span<const std::string> runs);
+                               std::span<const std::string> runs, std::string_view round_reads);
 // Whether `command` has CommandOrigin::runs_scripts. Others may seem to.
 bool MayRunScripts(std::string_view command);
 
@@ -111,6 +111,7 @@ struct DataCommand {
   Revision expected_revision = {};               // kFinishedRuns
   UnixMillis ran_at = {};                        // kFinishedRuns
   std::vector<FinishedRun> runs = {};            // kFinishedRuns
+  std::string_view round_reads = {};             // kFinishedRuns
 };
 
 // Replaces `command`, whose vectors keep their capacity from one command to the next.

@@ -1,7 +1,7 @@
 // ScriptRound: what runs at the leader before it is in the log: scripts, and what came with them.
 //
 // A script may do what no two machines do alike, so only one runs it, and the log has what it
-// wrote. Others apply that in the place of the script, if nothing else has changed since; else the
+// wrote. Others apply that in the place of the script, if what it read is unchanged; else the
 // whole round runs again. Source: docs/design.md#scripts.
 //
 // The coordinator of commands across shards runs its batches the same way, on gathered rows.
@@ -22,6 +22,7 @@
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
 #include "seshat/apply/gathered_rows.h"
+#include "seshat/apply/round_reads.h"
 #include "seshat/base/error.h"
 #include "seshat/base/random.h"
 #include "seshat/base/time.h"
@@ -57,6 +58,7 @@ class ScriptRound {
     UnixMillis stamp = {};  // the leader's time
     ReplicatedLimits limits = {};
     std::uint64_t random_seed = 0;  // of reads
+    bool is_early = false;          // other writes are in flight (round_reads.h)
   };
   // The round sees the shard as it is now, whatever is applied later. May block, as all that
   // follows. Errors: also kNotFound, if the replica has been removed.
@@ -110,7 +112,10 @@ class ScriptRound {
   // False: no run has written, was turned away, or has taken a key as expired.
   bool needs_log() const { return needs_log_; }
   Revision begun_at() const { return begun_at_; }
-  // For the log.
+  // An early round cannot be validated. Its run is interrupted, and it must be discarded.
+  bool is_abandoned() const { return reads_ != nullptr && reads_->is_abandoned(); }
+  bool is_early() const { return reads_ != nullptr; }
+  // For the log. Pre: !is_abandoned().
   std::string Encode() const;
 
   // --- On gathered rows.
@@ -119,7 +124,8 @@ class ScriptRound {
   void BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes);
   // In the place of Run, for a blocking command whose client can wait. It may give NothingYet.
   Result<Reply> RunOrWait(const DataCommand& command);
-  // As GatheredRows::CheckReads. In one shard it does nothing.
+  // As GatheredRows::CheckReads. In one shard it only abandons an early round, so that no long
+  // script runs twice.
   Result<Reply> CheckReads();
   // In the place of EndRun. Returns the reply as its session keeps it.
   Result<std::string> EndGathered(const CommandOrigin& origin, const Reply& reply);
@@ -139,6 +145,7 @@ class ScriptRound {
   Result<Reply> RunWithin(const Scope& scope, const Function& run);
   Result<Reply> RunBoundedRead(const CommandSpec& spec, const DataCommand& command);
   void BeginRun();
+  void InterruptIfAbandoned();
   void ListReads(const CommandSpec& spec, Arguments arguments);
   const Reply& Refuse(OverBudget& over);
   // One of RoundCommands.
@@ -146,6 +153,7 @@ class ScriptRound {
 
   GatheredRows* const gathered_;  // null: it runs on one shard
   const std::unique_ptr<RowSource> source_;
+  RoundReads* reads_ = nullptr;  // in `source_`; null: it is not early
   Keyspace rows_;
   const Revision begun_at_;
   ApplyOptions options_;
