@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <utility>
 
@@ -24,11 +23,10 @@ constexpr Duration kTimeErrorMax = std::chrono::milliseconds(100);
 
 using Permits = std::vector<Result<ReadPermit>>;
 
-// One hand-over to the lane for all of them.
-Future<Permits> AwaitPermits(IoLane& lane, const std::vector<ShardGroup*>& replicas) {
+Future<Permits> AwaitPermits(IoLane& lane, const std::vector<const GroupReplica*>& replicas) {
   struct Waiting {
     Permits permits;
-    std::atomic<std::size_t> missing{1};
+    std::size_t missing = 1;
     UniqueFunction<void(Permits)> done;
   };
   Future<Permits> result;
@@ -36,12 +34,12 @@ Future<Permits> AwaitPermits(IoLane& lane, const std::vector<ShardGroup*>& repli
   waiting->permits.resize(replicas.size());
   waiting->done = lane.Bind(PromiseOf(result));
   const auto count_down = [](Waiting& all) {
-    if (all.missing.fetch_sub(1, std::memory_order_acq_rel) == 1) all.done(std::move(all.permits));
+    if (--all.missing == 0) all.done(std::move(all.permits));
   };
   for (std::size_t i = 0; i < replicas.size(); ++i) {
-    if (replicas[i]->TryLeaseRead(*waiting->permits[i])) continue;
-    waiting->missing.fetch_add(1, std::memory_order_relaxed);
-    replicas[i]->RequestRead([waiting, i, count_down](Result<ReadPermit> permit) {
+    if (replicas[i]->group->TryLeaseRead(*waiting->permits[i])) continue;
+    ++waiting->missing;
+    lane.RequestRead(replicas[i]->group, [waiting, i, count_down](Result<ReadPermit> permit) {
       waiting->permits[i] = std::move(permit);
       count_down(*waiting);
     });
@@ -200,12 +198,12 @@ void SpanningReadStage::Walk(Round& round) {
 Future<CallStatus> SpanningReadStage::Validate(Round& round) {
   std::vector<std::pair<GroupId, const ReadSet*>> local;
   std::vector<std::pair<GroupId, const ReadSet*>> remote;
-  std::vector<ShardGroup*> replicas;
+  std::vector<const GroupReplica*> replicas;
   FetchRequests requests;
   round.rows.ForEachRead([&](GroupId shard, const ReadSet& reads) {
     const GroupReplica* const replica = round.reader.ReplicaOf(shard);
     (replica != nullptr ? local : remote).emplace_back(shard, &reads);
-    if (replica != nullptr) replicas.push_back(replica->group.get());
+    if (replica != nullptr) replicas.push_back(replica);
     if (replica == nullptr) *requests[shard].mutable_validate() = ToProto(reads);
   });
   const Future<Permits> permitted = AwaitPermits(lane(), replicas);

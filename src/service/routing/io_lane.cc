@@ -1,9 +1,11 @@
 #include "routing/io_lane.h"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
 #include "routing/leader_client.h"
+#include "seshat/ports/turn.h"
 
 namespace seshat {
 namespace {
@@ -84,6 +86,24 @@ void IoLane::OnRetries() {
   ArmRetries();
 }
 
+void IoLane::RequestRead(const std::shared_ptr<ShardGroup>& replica, OnPermit done) {
+  const bool is_first = reads_.empty();
+  auto reads = std::ranges::find(reads_, replica, &ReadsOfReplica::replica);
+  if (reads == reads_.end()) reads = reads_.insert(reads, {.replica = replica, .waiting = {}});
+  reads->waiting.push_back(std::move(done));
+  if (!is_first) return;
+  Turn::Defer(Turn::Step::kWork, this, [self = shared_from_this()] { self->SendReads(); });
+}
+
+void IoLane::SendReads() {
+  for (ReadsOfReplica& reads : std::exchange(reads_, {})) {
+    reads.replica->RequestRead(
+        Bind([waiting = std::move(reads.waiting)](const Result<ReadPermit>& permit) mutable {
+          for (OnPermit& done : waiting) done(permit);
+        }));
+  }
+}
+
 CommandOrigin IoLane::NextOrigin() {
   return {.session = session_,
           .number = command_numbers_.Next(),
@@ -107,6 +127,7 @@ void IoLane::Clear() {
   table_ = nullptr;  // it has what has this lane
   watched_.clear();
   parked_.clear();
+  reads_.clear();
   MutexLock lock(mutex_);
   pushed_.clear();
 }

@@ -74,6 +74,11 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   // Has `request` try again in a few milliseconds.
   void Park(std::shared_ptr<LeaderClient> request);
 
+  using OnPermit = UniqueFunction<void(Result<ReadPermit>)>;
+  // As ShardGroup::RequestRead, but all reads of a turn share one request to each replica. `done`
+  // runs on the lane, after this call.
+  void RequestRead(const std::shared_ptr<ShardGroup>& replica, OnPermit done);
+
   WaitLines& wait_lines() { return wait_lines_; }
   std::weak_ptr<Broadcaster>& broadcaster() { return broadcaster_; }
   RowPrefetch& prefetch() { return prefetch_; }
@@ -93,7 +98,13 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   const std::shared_ptr<const RoutingTable>& Table(Router& router);
 
  private:
+  struct ReadsOfReplica {
+    std::shared_ptr<ShardGroup> replica;
+    std::vector<OnPermit> waiting;
+  };
+
   void Drain();
+  void SendReads();
   void ArmDeadlines();
   void OnDeadlines();
   void ArmRetries();
@@ -108,6 +119,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   NumberWindow message_numbers_;
   std::vector<std::shared_ptr<LeaderClient>> watched_;
   std::vector<std::shared_ptr<LeaderClient>> parked_;
+  std::vector<ReadsOfReplica> reads_;  // of this turn
   WaitLines wait_lines_;
   std::weak_ptr<Broadcaster> broadcaster_;
   RowPrefetch prefetch_;

@@ -125,8 +125,9 @@ void ReadStage::AskPermit() {
   }
   asked_at_ = env().Now();
   auto on_permit = std::bind_front(&ReadStage::OnPermit, Share(this));
-  if (!MayBeForwarded()) return replica()->RequestRead(lane().Bind(std::move(on_permit)));
-  replica()->RequestRead(lane().Bind(AwaitReplica(std::move(on_permit))));
+  const std::shared_ptr<ShardGroup>& group = route().replica.group;
+  if (!MayBeForwarded()) return lane().RequestRead(group, std::move(on_permit));
+  lane().RequestRead(group, AwaitReplica(std::move(on_permit)));
 }
 
 void ReadStage::OnPermit(Result<ReadPermit> permit) {

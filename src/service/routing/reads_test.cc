@@ -6,6 +6,7 @@
 #include <string>
 
 #include "seshat/apply/data_command.h"
+#include "seshat/ports/turn.h"
 #include "test_node.h"
 
 namespace seshat {
@@ -58,6 +59,30 @@ TEST(ReadsTest, WithoutALeaseReadsShareOneReadIndex) {
   node.loop.Run();
 
   EXPECT_EQ(client.Received(), "$1\r\nv\r\n:1\r\n");
+}
+
+TEST(ReadsTest, ClientsShareAReadIndexOnlyWithinATurn) {
+  TestNode node;
+  TestClient first(node);
+  TestClient second(node);
+  TestClient late(node);
+  node.group->has_lease = false;
+  node.group->grants_at_once = false;
+
+  {
+    Turn turn;
+    EXPECT_EQ(first.Run({"GET", "k"}), "");
+    EXPECT_EQ(second.Run({"STRLEN", "k"}), "");
+  }
+  EXPECT_EQ(node.group->reads.size(), 1u);
+  EXPECT_EQ(late.Run({"GET", "k"}), "");
+  EXPECT_EQ(node.group->reads.size(), 2u);
+  node.group->GrantReads();
+  node.loop.Run();
+
+  EXPECT_EQ(first.Received(), "$-1\r\n");
+  EXPECT_EQ(second.Received(), ":0\r\n");
+  EXPECT_EQ(late.Received(), "$-1\r\n");
 }
 
 TEST(ReadsTest, EachPicksItsOwnRandomElements) {
