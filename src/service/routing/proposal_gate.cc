@@ -11,6 +11,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/ports/completion_batch.h"
 #include "seshat/ports/fatal.h"
+#include "seshat/ports/turn.h"
 
 namespace seshat {
 namespace {
@@ -294,6 +295,7 @@ void ProposalGate::RunRound() {
   // A command that is left for the next round might be logged, and these be run again after it.
   if (outcome->is_read && outcome->commands.size() == commands.size() &&
       std::ranges::all_of(round, &Batch::may_skip_log)) {
+    const Turn turn;  // wakes each I/O thread once
     OnRound(CommandOutcome::Applied(Reply::Ok()), std::move(round), std::move(outcome->commands));
     return EndRound();
   }
