@@ -193,6 +193,18 @@ void Tree::Next(Place& place) {
   Descend(place, [](const TreePage&) { return std::size_t{0}; });
 }
 
+bool Tree::HaveValueBytes(Place place, std::uint64_t count, std::uint64_t bytes) {
+  for (std::uint64_t sum = 0; place.found(); Next(place)) {
+    const TreePage leaf = place.page(place.path_.size() - 1);
+    for (std::size_t i = place.path_.back().index; i < leaf.count(); ++i) {
+      sum += leaf.ValueOf(i).size();
+      if (sum >= bytes || --count == 0) return sum >= bytes;
+    }
+    place.path_.back().index = leaf.count() - 1;
+  }
+  return false;
+}
+
 void Tree::Previous(Place& place) {
   rows_.budget().Step();
   std::size_t depth = place.path_.size() - 1;

@@ -71,12 +71,7 @@ std::uint64_t StreamElements::CountBelow(std::string_view key) const {
 
 bool StreamElements::HaveBytes(std::uint64_t begin, std::uint64_t end, std::uint64_t bytes) const {
   Tree all = tree();
-  std::uint64_t sum = 0;
-  for (Place place = all.At(all.Rank(all.Seek(prefix_)) + begin); place.found(); all.Next(place)) {
-    sum += place.value().size();
-    if (sum >= bytes || ++begin == end) break;
-  }
-  return sum >= bytes;
+  return all.HaveValueBytes(all.At(all.Rank(all.Seek(prefix_)) + begin), end - begin, bytes);
 }
 
 std::optional<std::string_view> StreamElements::Get(std::string_view key) const {

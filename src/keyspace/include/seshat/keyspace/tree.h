@@ -76,6 +76,9 @@ class Tree {
   void Next(Place& place);                       // Pre: found()
   // The element before it; also of a place that was not found.
   void Previous(Place& place);
+  // Whether the values of `count` elements from `place` have at least `bytes` together. It is
+  // faster than calling Next, and takes one step for each leaf. Pre: count > 0.
+  bool HaveValueBytes(Place place, std::uint64_t count, std::uint64_t bytes);
 
   // For those who may change rows. What is passed in must not lie in a row of this tree.
   // True: it is new. `found` is what Find(key) returned.
