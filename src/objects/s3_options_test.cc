@@ -62,7 +62,7 @@ TEST(S3CredentialsFileTest, CommonFormatsGiveTheSameCredentials) {
         "d\r\naws_secret_access_key=s/+#=",
         "export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"s/+#=\"\n",
         "Access key ID,Secret access key\r\nid,s/+#=\r\n",
-        "User name;Access key ID;Secret access key\n;\"id\";s/+#=\n\n"}) {
+        "User name;Access key ID;Secret access key\nu;\"id\";s/+#=\n\n"}) {
     EXPECT_EQ(ParseS3Credentials(text, "default"), (S3Credentials{"id", "s/+#="})) << text;
   }
 }

@@ -91,7 +91,8 @@ def test_the_archive_gets_its_settings_secrets_and_service_account():
                   if each["name"] == "secrets"]
     files = {f"/etc/seshat/secrets/{each['secret']['items'][0]['path']}": each["secret"]["name"]
              for each in sources}
-    assert (env["SESHAT_ARCHIVE_URL"], env["SESHAT_ARCHIVE_RETENTION_SECONDS"]) == ("s3://b/p", "30d")
+    assert env["SESHAT_ARCHIVE_URL"] == "s3://b/p"
+    assert env["SESHAT_ARCHIVE_RETENTION_SECONDS"] == "30d"
     assert files[env["SESHAT_ARCHIVE_KEY_FILE"]] == "k"
     assert files[env["SESHAT_ARCHIVE_S3_CA_CERT_FILE"]] == "ca"
     assert env["AWS_SECRET_ACCESS_KEY"]["secretKeyRef"]["name"] == "c"

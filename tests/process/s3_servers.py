@@ -6,6 +6,7 @@ import http.server
 import json
 import os
 import pathlib
+import re
 import subprocess
 import threading
 import time
@@ -75,6 +76,9 @@ def real_s3(name, directory):
     finally:
         process.kill()
         process.wait()
+        for own in re.findall(r"\.port=(\d+)", " ".join(process.args)):
+            for left in pathlib.Path("/tmp").glob(f"seaweedfs-*-grpc-{int(own) + 10_000}.sock"):
+                left.unlink()
 
 
 def error_reply(status, code):

@@ -134,8 +134,8 @@ def test_the_refusals_of_a_real_server_are_shown(real, node, tmp_path, monkeypat
 
 def test_a_backup_of_several_parts_survives_failing_requests(mock, tmp_path):
     data = {b"%d" % i: random.randbytes(500_000) for i in range(40)}
-    faults = ["close", None, error_reply(503, "SlowDown"), None, None, None, None]
-    mock.fault = lambda _, turns=itertools.cycle(faults): next(turns)
+    faults = itertools.cycle(["close", None, error_reply(503, "SlowDown"), None, None, None, None])
+    mock.fault = lambda _: next(faults)
     with Cluster(tmp_path, count=1) as cluster:
         for name, value in data.items():
             cluster.node(1).client().set(name, value)
