@@ -29,7 +29,7 @@ namespace {
 namespace fs = std::filesystem;
 
 // Holds the files that are being written. It is no object name, so listings omit it.
-constexpr const char* kPartialFolder = ".partial";
+constexpr const char* kPartialFolder = ".seshat-partial";
 constexpr std::chrono::hours kPartialAgeMax{24};
 
 std::unexpected<Error> FileError(std::string_view verb, const fs::path& path, int number = errno) {
@@ -144,7 +144,9 @@ Status CollectFiles(const fs::path& root, const std::string& folder, std::string
       const auto size = it->file_size(unknown);
       if (!unknown) page.objects.push_back({name, size});
     }
-    if (unknown && unknown.value() != ENOENT) return FileError("list", it->path(), unknown.value());
+    // A broken link is no object. But an unreadable folder may hold some.
+    if (unknown && unknown.value() != ENOENT && unknown.value() != ELOOP)
+      return FileError("list", it->path(), unknown.value());
   }
   if (error && error.value() != ENOENT) return FileError("list", root / folder, error.value());
   return {};

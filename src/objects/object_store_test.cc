@@ -115,14 +115,24 @@ TEST_F(FolderStoreTest, AnUnusableFolderIsNotMistakenForAnEmptyOne) {
 
 TEST_F(FolderStoreTest, PartialFilesAreHiddenAndOldOnesRemoved) {
   ASSERT_TRUE(store_->Put("a", ""));
-  for (const char* name : {".partial/old", ".partial/new"}) std::ofstream(root_ / name) << "x";
-  last_write_time(root_ / ".partial/old", last_write_time(root_ / "a") - std::chrono::days(2));
+  for (const char* name : {".seshat-partial/old", ".seshat-partial/new"})
+    std::ofstream(root_ / name) << "x";
+  last_write_time(root_ / ".seshat-partial/old",
+                  last_write_time(root_ / "a") - std::chrono::days(2));
 
   ASSERT_TRUE(store_->Put("a", ""));
 
   EXPECT_THAT(Names(""), ElementsAre("a"));
-  EXPECT_FALSE(exists(root_ / ".partial/old"));
-  EXPECT_TRUE(exists(root_ / ".partial/new"));
+  EXPECT_FALSE(exists(root_ / ".seshat-partial/old"));
+  EXPECT_TRUE(exists(root_ / ".seshat-partial/new"));
+}
+
+TEST_F(FolderStoreTest, BrokenLinksAreNotListed) {
+  ASSERT_TRUE(store_->Put("a", ""));
+  create_symlink("loop", root_ / "loop");
+  create_symlink("missing", root_ / "dangling");
+
+  EXPECT_THAT(Names(""), ElementsAre("a"));
 }
 
 TEST_F(FolderStoreTest, CancelEndsACallThatHangs) {

@@ -17,6 +17,8 @@ ErrorCode ClassifyS3Error(long status, std::string_view code) {
       code == "Throttling" || code == "IDPCommunicationError") {
     return ErrorCode::kUnavailable;
   }
+  // A proxy answers so while it has no route to the store.
+  if (code.empty() && (status == 400 || status == 404)) return ErrorCode::kUnavailable;
   if (status == 401 || status == 403 || code.contains("Token")) return ErrorCode::kPermissionDenied;
   return ErrorCode::kFailedPrecondition;
 }

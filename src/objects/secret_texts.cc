@@ -17,6 +17,7 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kEncryptionKeyBytesMin = 32;
+constexpr std::string_view kCsvSeparators = ",;\t";
 
 std::unexpected<Error> InvalidSecret(std::string message) {
   return MakeError(ErrorCode::kInvalidArgument, std::move(message));
@@ -51,7 +52,7 @@ std::string* FieldNamed(std::string_view name, S3Credentials& credentials) {
 }
 
 S3Credentials ReadCsvCredentials(const std::string& header, const std::string& row) {
-  const char separator = header[header.find_first_of(",;")];
+  const char separator = header[header.find_first_of(kCsvSeparators)];
   S3Credentials credentials;
   std::istringstream names(header);
   std::istringstream values(row);
@@ -101,11 +102,13 @@ Result<S3Credentials> ParseS3Credentials(const std::string& text, std::string_vi
   std::istringstream stream(text);
   for (std::string raw; std::getline(stream, raw);) {
     const std::string_view line = TrimBlanks(raw);
-    if (line.empty() || line.starts_with('#') || line.starts_with(';')) continue;
+    const bool is_blank = line.find_first_not_of(kCsvSeparators) == std::string_view::npos;
+    if (is_blank || line.starts_with('#') || line.starts_with(';')) continue;
     lines.emplace_back(line);
   }
   S3Credentials credentials;
-  if (lines.size() == 2 && lines[0].find_first_of(",;") < lines[0].find_first_of("=:")) {
+  if (lines.size() == 2 && lines[0].find_first_of(kCsvSeparators) != std::string::npos &&
+      lines[0].find_first_of("=:[") == std::string::npos) {
     credentials = ReadCsvCredentials(lines[0], lines[1]);
   } else {
     SESHAT_TRY_ASSIGN(credentials, ReadProfile(lines, profile));
