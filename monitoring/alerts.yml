@@ -268,3 +268,13 @@ groups:
           description: >-
             Later writes are not in the archive yet. `seshat status` shows the cause.
           runbook: docs/monitoring.md#archive-behind
+
+      - alert: SeshatArchiveProblem
+        expr: max(archive_problem{job="seshat"}) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive has had a problem for 30 minutes"
+          description: >-
+            For example, old objects cannot be deleted. `seshat status` shows the cause.
+          runbook: docs/monitoring.md#archive-problem

@@ -55,6 +55,7 @@ SIMULATED = {
                                    'cluster_fault_tolerance{kind="zones"}': "0x200"},
     "SeshatArchiveBehind": {'archive_age_seconds{node_id="1"}': "5x40 20+15x160",
                             'archive_age_seconds{node_id="2"}': "5x40 20+15x130 0+15x29"},
+    "SeshatArchiveProblem": {'archive_problem{node_id="1"}': "0x40 1x160"},
     "SeshatLinkDown": {'transport_peer_relay{node_id="1",peer="2"}': "0x40 3x160"},
     "SeshatClockSkew": {'cluster_clock_skew_seconds{node_id="1"}': "1x40 -28800x160"},
     "SeshatCertificateExpiresSoon": expiry_in(14),

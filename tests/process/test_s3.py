@@ -134,7 +134,8 @@ def test_the_refusals_of_a_real_server_are_shown(real, node, tmp_path, monkeypat
 
 def test_a_backup_of_several_parts_survives_failing_requests(mock, tmp_path):
     data = {b"%d" % i: random.randbytes(500_000) for i in range(40)}
-    faults = itertools.cycle(["close", None, error_reply(503, "SlowDown"), None, None, None, None])
+    faults = itertools.cycle(["close", None, error_reply(503, "SlowDown"), None, (404, b""),
+                              *[None] * 5])
     mock.fault = lambda _: next(faults)
     with Cluster(tmp_path, count=1) as cluster:
         for name, value in data.items():
@@ -269,6 +270,7 @@ def test_every_node_reports_an_outage_and_stays_ready(mock, tmp_path):
                 return re.search(r"s behind: .*AccessDenied", str(node.status()["problems"]))
             wait_until(is_behind, 15, f"node {node.id} names the cause")
             assert node.ask("status").returncode == 1 and metric(node, "archive_age_seconds") >= 10
+            assert metric(node, "archive_problem") == 1
             assert node.is_ready() and node.admin("/health")[0] == 200
         assert sum(metric(node, "archive_failures_total") for node in cluster.nodes) > 0
 

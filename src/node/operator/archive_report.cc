@@ -47,6 +47,8 @@ void ExportArchiveMetrics(const ArchiveStatus& status, const ArchiveStatus& prev
                           Metrics& metrics) {
   metrics.GetGauge("archive_age_seconds", "The age of the newest restorable moment.", {})
       .Set(std::chrono::duration<double>(status.age).count());
+  metrics.GetGauge("archive_problem", "1 while the status shows a problem of the archive.", {})
+      .Set(status.problem.empty() ? 0 : 1);
   metrics.GetGauge("archive_gaps", "Periods within the retention that cannot be restored.", {})
       .Set(static_cast<double>(status.gaps));
   metrics.GetGauge("archive_held_log_bytes", "Log that is kept until it is archived.", {})
