@@ -20,6 +20,11 @@ std::string PartName(std::string_view name, std::uint64_t part) {
   return fmt::format("{}-{:010}", name, part);
 }
 
+bool IsNumberedName(std::string_view name) {
+  name.remove_prefix(name.find('/') + 1);
+  return name.find('-') == 10 && name.find_first_not_of("0123456789-") == std::string_view::npos;
+}
+
 std::string NameOfManifest(const v1::ArchiveManifest& manifest) {
   return PartName(NumberedName(kManifestFolder, manifest.term()), manifest.number());
 }

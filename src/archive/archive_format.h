@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "seshat/base/error.h"
 #include "seshat/base/time.h"
 #include "seshat/v1/archive.pb.h"
 
@@ -23,6 +24,8 @@ inline constexpr std::string_view kBaseFolder = "bases/";
 std::string NumberedName(std::string_view folder, std::uint64_t number);
 std::string PartName(std::string_view name, std::uint64_t part);
 std::string NameOfManifest(const v1::ArchiveManifest& manifest);
+// False for stray files. `name` includes its folder, such as kManifestFolder.
+bool IsNumberedName(std::string_view name);
 
 // The lowest position of a cut that can start from `base`.
 std::uint64_t FirstUsableIndex(const v1::ArchivedBase& base);
@@ -35,6 +38,10 @@ v1::ArchivedCut CutWithRows(const v1::ArchiveHistory& history, int position);
 void MergeManifest(v1::ArchiveManifest& head, const v1::ArchiveManifest& next);
 // Pre: `head` has a cut.
 UnixMillis OldestMoment(const v1::ArchiveManifest& head);
+
+inline bool IsLostObject(const Error& why) {
+  return why.code() == ErrorCode::kNotFound || why.code() == ErrorCode::kCorruption;
+}
 
 constexpr std::int64_t WholeMs(Duration span) {
   return span / std::chrono::milliseconds(1);

@@ -37,9 +37,19 @@ Result<v1::ArchiveAnswer> DecodeArchiveAnswer(const Result<std::string>& bytes) 
   return answer;
 }
 
-// Errors: kNotFound: the previous manifest is gone, so the archive was emptied or replaced.
+// Errors: those of IsLostObject if the store no longer is as it was loaded, as after a mount.
 Status PutManifest(ObjectStore& store, const std::string& folder, const ManifestWrite& write) {
-  if (!write.previous.empty()) SESHAT_TRY(store.Get(folder + write.previous));
+  if (write.previous.empty()) {
+    SESHAT_TRY_ASSIGN(const auto listed,
+                      ListAllObjects(store, folder + std::string(kManifestFolder)));
+    for (const ListedObject& object : listed) {
+      const std::string name = object.name.substr(folder.size());
+      if (!IsNumberedName(name) || name == write.objects.back().first) continue;
+      return MakeError(ErrorCode::kNotFound, object.name + " has appeared in an empty archive");
+    }
+  } else {
+    SESHAT_TRY(store.Get(folder + write.previous));
+  }
   for (const auto& [name, content] : write.objects) SESHAT_TRY(store.Put(folder + name, content));
   return {};
 }
@@ -63,6 +73,7 @@ ArchiveLeader::ArchiveLeader(NodeId self, Term term, const ArchiverOptions& opti
       cluster_(ClusterIdText(*ports_.cluster->Get())) {}
 
 void ArchiveLeader::OnCut(CollectedCut cut) {
+  if (ledger_ && !ledger_->has_cuts() && !ledger_->IsContinuedBy(cut)) Unload(OtherRun());
   if (ledger_) ledger_->AddCut(std::move(cut), Now());
   Advance();
 }
@@ -73,9 +84,10 @@ void ArchiveLeader::Tick() {
 }
 
 void ArchiveLeader::Advance() {
+  if (has_diverged_ && ledger_ && !is_storing_) Unload(OtherRun());
   if (!is_storing_ && Now() >= retry_at_) ledger_ ? WriteManifest() : Load();
   // Uploads that no manifest can list would only pile up.
-  if (!published_ || !store_problem_.empty()) return;
+  if (!published_ || !store_problem_.empty() || has_diverged_) return;
   std::erase_if(sources_, [&](const auto& own) { return !ledger_->targets().contains(own.first); });
   OrderBases();
   if (Now() >= segments_at_) OrderSegments();
@@ -87,22 +99,42 @@ void ArchiveLeader::Load() {
                            alive = weak_from_this(),
                            done = Bind(std::bind_front(&ArchiveLeader::OnLoaded, this))]() mutable {
     if (alive.expired()) return;
-    using Head = Result<v1::ArchiveManifest>;
-    const Status read = catalog.Refresh();
-    done(read ? Head(catalog.head()) : Head(std::unexpected(read.error())));
+    const Result<std::string> last_name = catalog.LoadNewestIntact();
+    done(last_name, catalog.head());
   });
 }
 
-void ArchiveLeader::OnLoaded(const Result<v1::ArchiveManifest>& head) {
-  if (!head) return OnStoreFailure(head.error());
-  if (head->term() > term_.value()) {
-    return OnStoreFailure(Error(ErrorCode::kFailedPrecondition,
-                                fmt::format("{}/{} is from a later term than this cluster's",
-                                            cluster_, NameOfManifest(*head))));
+void ArchiveLeader::OnLoaded(const Result<std::string>& last_name,
+                             const v1::ArchiveManifest& head) {
+  if (!last_name) return OnStoreFailure(last_name.error());
+  const std::uint64_t own_number = has_diverged_ ? 0 : last_number_;
+  if (*last_name > PartName(NumberedName(kManifestFolder, term_.value()), own_number)) {
+    return OnStoreFailure(OtherRun());
   }
+  if (*last_name > NameOfManifest(head) && ports_.log) {
+    ports_.log(LogLevel::kError,
+               fmt::format("a manifest is damaged or missing; the archive continues from {}",
+                           NameOfManifest(head)));
+  }
+  has_diverged_ = false;
   is_storing_ = false;
-  ledger_.emplace(options_, term_, *head, Now());
-  Advance();
+  ledger_.emplace(options_, term_, head, Now());
+}
+
+void ArchiveLeader::Unload(const Error& why) {
+  ledger_.reset();
+  unwritten_.reset();
+  published_.reset();
+  pruning_.reset();
+  orders_.clear();
+  OnStoreFailure(why);
+}
+
+Error ArchiveLeader::OtherRun() const {
+  return {
+      ErrorCode::kFailedPrecondition,
+      fmt::format("{}/{} is from another run of this cluster; move it away, or change archive.url",
+                  ports_.store->Location(), cluster_)};
 }
 
 // kNoNode if the shard has ended.
@@ -197,6 +229,7 @@ void ArchiveLeader::OnUploaded(Slot slot, const v1::UploadOrder::Range& range,
   const GroupId shard(range.shard());
   const MonotonicTime soon = Now() + options_.interval / kSourceRetryDivisor;
   Source& source = sources_[shard];
+  if (upload.has_diverged()) has_diverged_ = true;
   if (upload.has_base() && !ledger_->HasBase(shard)) segments_at_ = std::min(segments_at_, soon);
   ledger_->AddUpload(upload, orders_.at(slot).volume, Now());
   if (slot.second) source.base_at = soon;
@@ -222,6 +255,7 @@ void ArchiveLeader::OnUploaded(Slot slot, const v1::UploadOrder::Range& range,
 }
 
 void ArchiveLeader::WriteManifest() {
+  if (!ledger_->has_cuts()) return;  // the archive may be that of another run
   if (!unwritten_) {
     const Duration since = Now() - published_at_;
     const bool is_round_over = ShardsInOrders(false).empty() || since >= 2 * options_.interval;
@@ -233,7 +267,8 @@ void ArchiveLeader::WriteManifest() {
     std::uint64_t uploading_from = ledger_->volume();
     for (const auto& [slot, order] : orders_)
       uploading_from = std::min(uploading_from, order.volume);
-    unwritten_ = ledger_->TakeManifest(uploading_from, Now());
+    unwritten_ = ledger_->TakeManifest(uploading_from, Now(), last_number_ + 1);
+    last_number_ = unwritten_->number;
   }
   is_storing_ = true;
   ports_.log_worker->Post(
@@ -246,13 +281,7 @@ void ArchiveLeader::WriteManifest() {
 // Every later leader finds the manifest only if this node still leads after writing it. Until that
 // is confirmed, no log may be released and no object deleted for it.
 void ArchiveLeader::OnWritten(const Status& written) {
-  if (!written && written.error().code() == ErrorCode::kNotFound) {
-    ledger_.reset();
-    unwritten_.reset();
-    published_.reset();
-    pruning_.reset();
-    orders_.clear();
-  }
+  if (!written && IsLostObject(written.error())) return Unload(written.error());
   if (!written) return OnStoreFailure(written.error());
   const std::shared_ptr<GroupDriver> system = ports_.groups->Find(kSystemGroup);
   if (system == nullptr) return;
@@ -305,6 +334,7 @@ void ArchiveLeader::SendNotices() {
   for (const ClusterMember& member : cluster->members) {
     Send(member.id, call, [this, node = member.id](const Result<v1::ArchiveAnswer>& answer) {
       node_problems_[node] = answer ? answer->error() : "";
+      if (answer && answer->is_stopping()) segments_at_ = Now();
     });
   }
 }

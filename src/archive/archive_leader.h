@@ -47,7 +47,9 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   MonotonicTime Now() const { return ports_.clock->Now(); }
   void Advance();
   void Load();
-  void OnLoaded(const Result<v1::ArchiveManifest>& head);
+  void OnLoaded(const Result<std::string>& last_name, const v1::ArchiveManifest& head);
+  void Unload(const Error& why);
+  Error OtherRun() const;
 
   NodeId SourceOf(GroupId shard);
   std::set<GroupId> ShardsInOrders(bool is_base) const;
@@ -86,6 +88,8 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
 
   bool is_storing_ = false;  // it loads the catalog, or writes a manifest
   MonotonicTime retry_at_;
+  std::uint64_t last_number_ = 0;  // of the manifests that it has tried to write
+  bool has_diverged_ = false;      // a log differs from the archive that has those manifests
   // A failed Put may still take effect, so the same bytes are written until that succeeds.
   std::optional<ManifestWrite> unwritten_;
   std::optional<ManifestWrite> published_;

@@ -29,6 +29,9 @@ class NodeArchiver final : public Archiver, public std::enable_shared_from_this<
     bases_.emplace(options_, ports_, *ports_.base_worker, finished);
   }
 
+  void PrepareToStop() override {
+    Post([this] { is_stopping_ = true; });
+  }
   void Stop() override {
     Post([this] {
       is_stopped_ = true;
@@ -71,6 +74,7 @@ class NodeArchiver final : public Archiver, public std::enable_shared_from_this<
   const ArchiverOptions options_;
   const ArchiverPorts ports_;
 
+  bool is_stopping_ = false;
   bool is_stopped_ = false;
   std::shared_ptr<ArchiveLeader> leader_;
   std::optional<UploadSlot> checks_;
@@ -132,6 +136,7 @@ void NodeArchiver::UpdateRetention(bool is_archiving) {
 std::string NodeArchiver::OnNotice(const v1::ArchiveCall& call) {
   v1::ArchiveAnswer answer;
   answer.set_error(failure_);
+  answer.set_is_stopping(is_stopping_);
   const std::pair id(call.term(), call.number());
   if (id < notice_id_) return EncodeArchiveAnswer(answer);
   notice_id_ = id;

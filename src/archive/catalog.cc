@@ -160,17 +160,41 @@ Status ArchiveCatalog::Refresh() {
   return read;
 }
 
+Result<std::string> ArchiveCatalog::LoadNewestIntact() {
+  SESHAT_TRY_ASSIGN(std::vector<std::string> names, ListNewManifests());
+  if (names.empty()) return "";
+  std::string last = names.back();
+  for (std::string name = last;; name = names.back()) {
+    const Status read = ReadManifestChain(name);
+    if (read) return last;
+    names.erase(std::ranges::lower_bound(names, name), names.end());
+    if (names.empty() || !IsLostObject(read.error())) return std::unexpected(read.error());
+  }
+}
+
+Status ArchiveCatalog::ReadNewManifests() {
+  SESHAT_TRY_ASSIGN(std::vector<std::string> names, ListNewManifests());
+  return names.empty() ? Status() : ReadManifestChain(names.back());
+}
+
+Result<std::vector<std::string>> ArchiveCatalog::ListNewManifests() const {
+  SESHAT_TRY_ASSIGN(const std::vector<ListedObject> listed,
+                    ListAllObjects(*store_, folder_ + std::string(kManifestFolder),
+                                   folder_ + NameOfManifest(head_)));
+  std::vector<std::string> names;
+  for (const ListedObject& object : listed) {
+    std::string name = object.name.substr(folder_.size());
+    if (IsNumberedName(name)) names.push_back(std::move(name));
+  }
+  return names;
+}
+
 // A deposed leader may have added manifests that its successor never saw. They sort lower, and the
 // chain of `previous` passes them by.
-Status ArchiveCatalog::ReadNewManifests() {
+Status ArchiveCatalog::ReadManifestChain(std::string& name) {
   const std::string known = NameOfManifest(head_);
-  SESHAT_TRY_ASSIGN(
-      const std::vector<ListedObject> listed,
-      ListAllObjects(*store_, folder_ + std::string(kManifestFolder), folder_ + known));
-  if (listed.empty()) return {};
   std::vector<v1::ArchiveManifest> chain;
-  for (std::string name = listed.back().name.substr(folder_.size()); !name.empty() && name != known;
-       name = chain.back().previous()) {
+  for (; !name.empty() && name != known; name = chain.back().previous()) {
     SESHAT_TRY_ASSIGN(auto manifest, GetArchived<v1::ArchiveManifest>(*store_, folder_ + name));
     if (NameOfManifest(manifest) != name || manifest.previous() >= name) {
       return DamagedObject(folder_ + name, "it is not the manifest of that name");

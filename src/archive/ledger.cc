@@ -80,6 +80,24 @@ std::int64_t ArchiveLedger::ElapsedMs(MonotonicTime now) const {
   return WholeMs(now - elapsed_from_);
 }
 
+bool ArchiveLedger::IsContinuedBy(const CollectedCut& cut) const {
+  if (last_cut_.positions().empty()) return true;
+  ClusterState archived;
+  if (!DecodeMembershipRow(last_cut_.membership(), archived)) return false;
+  const auto has_its_disk = [&](const ClusterMember& former) {
+    const ClusterMember* const member = cut.cluster->FindMember(former.id);
+    return former.store_id.empty() || cut.cluster->WasRemoved(former.id) ||
+           (member != nullptr && member->store_id == former.store_id);
+  };
+  const auto is_reached = [&](const v1::ArchivedPosition& end) {
+    const auto own = cut.positions.find(GroupId(end.shard()));
+    return own == cut.positions.end() ? cut.cluster->HasEnded(GroupId(end.shard()))
+                                      : own->second.index.value() >= end.index();
+  };
+  return std::ranges::all_of(archived.members, has_its_disk) &&
+         std::ranges::all_of(last_cut_.positions(), is_reached);
+}
+
 void ArchiveLedger::AddCut(CollectedCut cut, MonotonicTime now) {
   // Such a shard has delivered its decisions, and may end at any time.
   std::erase_if(cut.positions, [&](const auto& end) {
@@ -112,6 +130,7 @@ void ArchiveLedger::AddUpload(const v1::ShardUpload& upload, std::uint64_t volum
   } else if (chain != chains_.end() && chain->second.AddSpans(upload, volume, ElapsedMs(now))) {
     news_.mutable_history()->mutable_spans()->MergeFrom(upload.spans());
     needs_from_ = std::min(needs_from_, volume);
+    if (upload.may_omit_flushes()) head_.set_flushes_known_from_ms(newest_.time.value);
     has_news_ = true;
   }
   SettleCuts(now);
@@ -126,6 +145,10 @@ std::optional<v1::UploadOrder::Range> ArchiveLedger::WantedRange(GroupId shard) 
                                                : chain->second.record().index());
   if (waiting_.empty() || (chain != chains_.end() && range.after_index() >= range.last_index())) {
     return std::nullopt;
+  }
+  if (chain != chains_.end()) {
+    range.set_after_term(chain->second.record().term());
+    range.set_after_hash(chain->second.record().entry_hash());
   }
   return range;
 }
@@ -223,6 +246,7 @@ void ArchiveLedger::Accept(const WaitingCut& waiting, MonotonicTime now) {
 
 // A time without cuts is no gap as long as nothing was written, as when an idle cluster restarts.
 void ArchiveLedger::AddGapBefore(const CollectedCut& cut, std::int64_t time_ms) {
+  if (has_lost_cuts_) head_.set_flushes_known_from_ms(time_ms);
   std::int64_t after_ms = has_lost_cuts_ ? 0 : time_ms;
   for (const auto& [shard, end] : cut.positions) {
     after_ms = std::min(after_ms, chains_.at(shard).QuietUntilMs(end.index));
@@ -234,25 +258,28 @@ void ArchiveLedger::AddGapBefore(const CollectedCut& cut, std::int64_t time_ms) 
   }
 }
 
-ManifestWrite ArchiveLedger::TakeManifest(std::uint64_t uploading_from, MonotonicTime now) {
+ManifestWrite ArchiveLedger::TakeManifest(std::uint64_t uploading_from, MonotonicTime now,
+                                          std::uint64_t number_min) {
   ManifestWrite write;
   v1::ArchiveManifest next = std::exchange(news_, {});
   has_news_ = false;
   next.set_version(kArchiveVersion);
   next.set_term(term_.value());
-  next.set_number(head_.number() + 1);
+  write.number = std::max(head_.number() + 1, number_min);
+  next.set_number(write.number);
   if (head_.number() > 0) next.set_previous(NameOfManifest(head_));
   write.previous = next.previous();
   next.set_volume(head_.volume());
   next.set_needs_from(needs_from_);
   next.set_elapsed_ms(ElapsedMs(now));
   next.set_opened_at_ms(head_.opened_at_ms());
+  next.set_flushes_known_from_ms(head_.flushes_known_from_ms());
   next.set_opened_number(head_.opened_number());
   for (const auto& [shard, chain] : chains_) {
     *next.add_shards() = chain.record();
     v1::ArchivedPosition& archived = *write.notice.add_archived();
     archived.set_shard(shard.value());
-    archived.set_index(chain.record().index());
+    archived.set_index(chain.record().index() - 1);  // the next upload compares the last entry
   }
   MergeManifest(head_, next);
   if (ShouldCloseVolume()) {

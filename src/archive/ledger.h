@@ -19,6 +19,7 @@ namespace seshat {
 
 // A manifest, and what holds once it is written.
 struct ManifestWrite {
+  std::uint64_t number = 0;
   std::string previous;  // the name of the manifest before; empty: none
   std::vector<std::pair<std::string, std::string>> objects;  // name and content; the manifest last
   v1::ArchiveNotice notice;                                  // without age and problem
@@ -34,6 +35,10 @@ class ArchiveLedger {
   ArchiveLedger(const ArchiverOptions& options, Term term, v1::ArchiveManifest head,
                 MonotonicTime now);
 
+  // False if the archive is from another run under this cluster id: a second restore of one backup,
+  // or disks that were rolled back.
+  bool IsContinuedBy(const CollectedCut& cut) const;
+  bool has_cuts() const { return newest_.cluster != nullptr; }
   void AddCut(CollectedCut cut, MonotonicTime now);
   // `volume`: the open one when the upload was ordered.
   void AddUpload(const v1::ShardUpload& upload, std::uint64_t volume, MonotonicTime now);
@@ -54,8 +59,9 @@ class ArchiveLedger {
   // Whether a manifest would do more than extend that cut.
   bool has_news() const { return has_news_; }
   // Each result must be written before the next. `uploading_from`: the lowest volume among the
-  // orders in progress.
-  ManifestWrite TakeManifest(std::uint64_t uploading_from, MonotonicTime now);
+  // orders in progress. `number_min`: keeps a leader that has reloaded from reusing a name.
+  ManifestWrite TakeManifest(std::uint64_t uploading_from, MonotonicTime now,
+                             std::uint64_t number_min = 1);
 
  private:
   struct WaitingCut {

@@ -24,6 +24,7 @@ Result<bool> Pruning::Step() {
     after_ = object.name;
     const std::string name = object.name.substr(folder_.size());
     if (name >= end) break;
+    if (!IsNumberedName(name)) continue;
     if (kept_.bases.contains(name.substr(0, name.rfind('-')))) continue;
     SESHAT_TRY(store_.Delete(object.name));
     if (++deleted == kStepDeletionsMax) return false;

@@ -62,6 +62,7 @@ bool ShardChain::AddSpans(const v1::ShardUpload& upload, std::uint64_t volume,
   last_indexes_[volume] = last;
   record_.set_needs_from(last_indexes_.begin()->first);
   record_.set_index(last);
+  record_.set_entry_hash(upload.last_hash());
   record_.mutable_flush_indexes()->MergeFrom(upload.flush_indexes());
   return true;
 }

@@ -10,6 +10,7 @@
 #include "seshat/base/wire_format.h"
 #include "seshat/cluster/shard_host.h"
 #include "seshat/keyspace/applied_state.h"
+#include "seshat/keyspace/row_digest.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/replica/state_audit.h"
@@ -108,7 +109,9 @@ class SegmentUpload final : public ArchiveUpload {
   Result<bool> ContinueRange(const v1::UploadOrder::Range& range, v1::ShardUpload& upload) {
     const GroupId shard(range.shard());
     const std::shared_ptr<const DataGroupInfo> info = ports_.service->InfoOf(shard);
-    if (info == nullptr) return true;
+    const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(shard);
+    if (info == nullptr || driver == nullptr) return true;
+    applied_at_open_ = driver->AppliedAtOpen();
     const auto applied = info->changes.applied();
     ReportReplicaState(*applied, upload);
     const LogIndex after(upload.spans().empty() ? range.after_index()
@@ -117,6 +120,7 @@ class SegmentUpload final : public ArchiveUpload {
     const LogIndex last = std::min(LogIndex(range.last_index()), applied->index);
     upload.set_has_more(after < last);
     if (after >= last || upload.spans_size() == kOrderSpansMax) return true;
+    const bool has_diverged = upload.spans().empty() && HasOtherEntry(range);
     const Result<std::vector<LogRecord>> records =
         ports_.logs->Read(shard, after.Next(), last.Next(), options_.object_bytes);
     if (!records && records.error().code() != ErrorCode::kNotFound) {
@@ -128,11 +132,22 @@ class SegmentUpload final : public ArchiveUpload {
       upload.set_has_more(false);
       return true;
     }
+    upload.set_has_diverged(has_diverged);
+    if (has_diverged) return true;
+    upload.set_last_hash(HashRow("", records->back().value));
     SESHAT_TRY(AddSpan(*records, *applied, upload));
     for (const LogIndex flush : info->flushes.Get()) {
       if (flush > after && flush <= records->back().index) upload.add_flush_indexes(flush.value());
     }
     return false;
+  }
+
+  bool HasOtherEntry(const v1::UploadOrder::Range& range) {
+    const LogIndex index(range.after_index());
+    const auto own = ports_.logs->Read(GroupId(range.shard()), index, index.Next(), 0);
+    if (!own || !entry_.ParseFromString(own->front().value)) return false;
+    return entry_.term() != range.after_term() ||
+           (range.after_hash() != 0 && HashRow("", own->front().value) != range.after_hash());
   }
 
   Status AddSpan(const std::vector<LogRecord>& records, const AppliedState& applied,
@@ -169,7 +184,9 @@ class SegmentUpload final : public ArchiveUpload {
       first.set_index(entry_.index());
       first.set_term(entry_.term());
     }
-    if (upload.first_write_ms() == 0 && entry_.entry_type() == v1::LOG_ENTRY_TYPE_NORMAL) {
+    if (entry_.entry_type() != v1::LOG_ENTRY_TYPE_NORMAL) return {};
+    if (record.index <= applied_at_open_) upload.set_may_omit_flushes(true);
+    if (upload.first_write_ms() == 0) {
       v1::ProposalBatch batch;
       const std::int64_t stamp_ms = batch.ParseFromString(entry_.data()) ? batch.stamp_ms() : 0;
       upload.set_first_write_ms(std::max<std::int64_t>(1, stamp_ms + clock_offset_ms));
@@ -178,6 +195,7 @@ class SegmentUpload final : public ArchiveUpload {
   }
 
   int ranges_done_ = 0;
+  LogIndex applied_at_open_;  // of the current range's replica
   std::string shared_;
   std::uint64_t shared_part_ = 0;
   std::uint64_t next_part_ = 1;

@@ -38,6 +38,14 @@ Result<UnixMillis> ResolveRestoreTime(ArchiveCatalog& catalog, const RestoreTime
   if (at.kind == RestoreTime::Kind::kBeforeFlush) {
     SESHAT_TRY(AwaitUploads(catalog, now, now, output));
     const auto& flushes = catalog.head().flushes();
+    const UnixMillis known_from{catalog.head().flushes_known_from_ms()};
+    if (!flushes.empty() && flushes.rbegin()->before_ms() < known_from.value) {
+      return MakeError(
+          ErrorCode::kFailedPrecondition,
+          fmt::format("the last listed flush followed {}, but a gap or a restart before {} may "
+                      "hide a later one; give --at a time",
+                      LocalTimeText({flushes.rbegin()->after_ms()}), LocalTimeText(known_from)));
+    }
     if (!flushes.empty()) return UnixMillis{flushes.rbegin()->after_ms()};
     return MakeError(ErrorCode::kNotFound,
                      fmt::format("the archive has no FLUSHALL or FLUSHDB between {} and {}",

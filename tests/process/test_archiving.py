@@ -8,8 +8,8 @@ import pytest
 
 from cluster import Cluster, seshat, wait_until
 from snapshots import log_bytes, take
-from test_archive_restore import archiving, fails, now_ms, restore_keys
-from test_backup import succeeds
+from test_archive_restore import archiving, fails, now_ms, restore, restore_keys
+from test_backup import back_up, succeeds
 
 MIB = 1 << 20
 SHORT_LOGS = {"SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
@@ -105,6 +105,8 @@ def test_beyond_the_budget_logs_are_compacted_and_the_gap_is_refused(store, targ
     settings = archiving(store.url, SESHAT_ARCHIVE_HELD_LOG_BYTES_MAX=str(MIB), **SHORT_LOGS)
     with Cluster(tmp_path, environment=settings) as cluster:
         node = cluster.node(1)
+        caught_up(node)
+        node.client().flushall()
         node.client().incr("counter")
         before = caught_up(node)
         store.point_to(store.file)
@@ -118,6 +120,7 @@ def test_beyond_the_budget_logs_are_compacted_and_the_gap_is_refused(store, targ
         assert health(node)["gaps"] == 1
     assert [counter_at(store, moment, target) for moment in (before, after)] == [1, 3]
     fails(restore_keys(store.folder, target, "--at", during, "--match", "*"), "gap")
+    fails(restore_keys(store.folder, target, "--at", "before-flush"), "may hide a later one")
 
 
 def test_it_continues_without_a_new_base_after_each_node_and_all_have_died(store, target, tmp_path):
@@ -184,11 +187,16 @@ def test_retention_deletes_old_objects_but_not_the_base_of_an_idle_shard(store, 
 def test_an_idle_cluster_makes_no_requests_and_stays_current(store, target, tmp_path):
     with Cluster(tmp_path, shards=2, environment=archiving(store.url)) as cluster:
         cluster.node(1).client().incr("counter")
-        caught_up(cluster.node(1))
-        store.point_to(store.file)  # any request would show as a problem
-        for node in cluster.nodes * 4:
-            idle = caught_up(node)
-            assert health(node)["problem"] == ""
+
+        def idle_moment():  # an election would write
+            store.point_to(store.folder)
+            caught_up(cluster.node(1))
+            store.point_to(store.file)  # any request would show as a problem
+            end = now_ms() + 2000
+            wait_until(lambda: all(health(node)["newest_ms"] > end or health(node)["problem"]
+                                   for node in cluster.nodes), 10, "the archive stays current")
+            return not health(cluster.node(1))["problem"] and end
+        idle = wait_until(idle_moment, 10, "ten intervals without a request")
     assert counter_at(store, idle, target) == 1
 
 
@@ -205,10 +213,76 @@ def test_a_node_with_another_archive_is_named(store, tmp_path, folder, problem):
         assert not (tmp_path / "own").exists()
 
 
-def test_an_archive_that_was_deleted_starts_again(store, target, tmp_path):
+def count_and_archive(node):
+    node.client().incr("counter")
+    return caught_up(node)
+
+
+def test_a_folder_that_was_empty_for_a_while_keeps_its_history(store, target, tmp_path):
     with Cluster(tmp_path, 1, environment=archiving(store.url)) as cluster:
         node = cluster.node(1)
+        moments = [count_and_archive(node) for _ in range(5)]
+        (tmp_path / "unmounted").mkdir()
+        store.point_to(tmp_path / "unmounted")
+        count_and_archive(node)
+        store.point_to(store.folder)
+        moments += [count_and_archive(node) for _ in range(3)]
+    assert [counter_at(store, moments[i], target) for i in (4, 5)] == [5, 7]
+
+
+def test_it_continues_past_a_damaged_manifest_and_a_stray_file(store, target, tmp_path):
+    with Cluster(tmp_path, 1, environment=archiving(store.url)) as cluster:
+        moments = [count_and_archive(cluster.node(1)) for _ in range(2)]
+        last = max(store.folder.glob("*/manifests/*"))
+        last.write_bytes(b"")
+        last.with_suffix(".bak").touch()
+        last.with_name("Thumbs.db").touch()
+        moments[1] = count_and_archive(cluster.node(1))
+    assert [counter_at(store, moment, target) for moment in moments] == [1, 3]
+
+
+@pytest.mark.parametrize("way", ["restored again", "rolled back"])
+def test_a_second_run_under_one_cluster_id_is_refused(store, target, tmp_path, way):
+    cluster = Cluster(tmp_path, 1)
+    node = cluster.node(1)
+    with cluster:
+        backup = back_up(node, tmp_path / "backups")
+    node.directory.rename(tmp_path / "disk")
+
+    def go_back():
+        shutil.rmtree(node.directory, ignore_errors=True)
+        if way == "rolled back":
+            shutil.copytree(tmp_path / "disk", node.directory)
+        else:
+            succeeds(restore(backup, "latest", node))
+
+    go_back()
+    node.environment = archiving(store.url)
+    with cluster:
+        first = [count_and_archive(node) for _ in range(2)][-1]
+    go_back()
+    node.environment = {}
+    with cluster:  # its terms and its log overtake those in the archive
+        for _ in range(20):
+            node.client().incr("counter")
+    node.environment = archiving(store.url)
+    with cluster:
+        wait_until(lambda: "another run" in health(node)["problem"], 10, "the refusal")
+        assert counter_at(store, first, target) == counter_at(store, "latest", target) == 2
+        next(store.folder.glob("[0-9a-f]*")).rename(tmp_path / "moved")
         caught_up(node)
-        shutil.move(next(store.folder.iterdir()), tmp_path / "deleted")
-        node.client().incr("counter")
-        assert counter_at(store, caught_up(node), target) == 1
+        assert counter_at(store, "latest", target) == 20
+
+
+def test_a_clean_stop_archives_the_last_writes(store, target, tmp_path):
+    settings = archiving(store.url, SESHAT_ARCHIVE_INTERVAL_MS="60000")
+    with Cluster(tmp_path, environment=settings) as cluster:
+        node = cluster.node(1)
+        wait_until(lambda: all(health(each)["newest_ms"] for each in cluster.nodes), 30, "a base")
+        written = now_ms()
+        client = node.client()
+        client.incr("counter")
+        wait_until(lambda: health(node)["newest_ms"] > written or health(node)["age_ms"] > 3000,
+                   10, "the interval has begun")
+        client.incr("counter")
+    assert counter_at(store, "latest", target) == 2

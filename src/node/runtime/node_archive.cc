@@ -8,6 +8,7 @@
 
 #include "runtime/group_host.h"
 #include "seshat/base/try.h"
+#include "seshat/node/retry.h"
 #include "seshat/objects/open_store.h"
 #include "seshat/ports/periodic_task.h"
 #include "seshat/telemetry/log.h"
@@ -70,8 +71,24 @@ void NodeArchive::FitBudgetToDisk(const StorageEngine& engine, const DiskGuard& 
   retention_.SetBudget(std::min(settings_.held_log_bytes_max, room / 2));
 }
 
+// The whole cluster may be stopping, to be restored elsewhere.
+void NodeArchive::AwaitUploads() {
+  // An age does not include the time that the cut and the notice took to arrive.
+  const MonotonicTime wanted = clock_.Now() + std::chrono::milliseconds(200);
+  archiver_->PrepareToStop();
+  Retry poll({.delay = std::chrono::milliseconds(10), .timeout = std::chrono::seconds(5)});
+  for (ArchiveStatus status = archiver_->GetStatus(); clock_.Now() - status.age < wanted;
+       status = archiver_->GetStatus()) {
+    if (status.newest != UnixMillis() && status.problem.empty() && poll.Wait()) continue;
+    return Log(LogLevel::kWarn, "archive", "stopping; the latest writes may not be archived yet");
+  }
+}
+
 void NodeArchive::Stop() {
-  if (archiver_) archiver_->Stop();
+  if (archiver_) {
+    AwaitUploads();
+    archiver_->Stop();
+  }
   executor_.Stop();
   store_->Cancel();
   log_worker_.Stop();

@@ -36,7 +36,7 @@ class NodeArchive {
               std::shared_ptr<ObjectStore> store);
 
   void Start(NodeId self, const NodeArchivePorts& ports);
-  // Does not wait for the store.
+  // First waits a few seconds for a healthy archive to get the writes so far.
   void Stop();
 
   LogRetention& retention() { return retention_; }
@@ -45,6 +45,7 @@ class NodeArchive {
   CutCollector& cuts() const { return *cuts_; }
 
  private:
+  void AwaitUploads();
   void FitBudgetToDisk(const StorageEngine& engine, const DiskGuard& disk);
 
   const ArchiveSettings settings_;

@@ -78,6 +78,8 @@ class Archiver {
                                          ArchiverPorts ports);
   virtual ~Archiver() = default;
 
+  // Asks for uploads without waiting for the interval, from now on.
+  virtual void PrepareToStop() = 0;
   // Ends its work and releases its views, by a task on the executor.
   virtual void Stop() = 0;
 

@@ -56,6 +56,9 @@ class ArchiveCatalog {
   // Reads the manifests that are new. If there are none, it makes one request. After an error the
   // catalog is unchanged.
   Status Refresh();
+  // For the leader, which has to go on: passes over manifests that are damaged, or add to a damaged
+  // or missing one, unless all do. Returns the last name in the store; empty: there is none.
+  Result<std::string> LoadNewestIntact();
 
   bool IsEmpty() const { return head_.history().cuts().empty(); }
   // The restorable moments. Pre: not empty.
@@ -85,6 +88,9 @@ class ArchiveCatalog {
 
  private:
   Status ReadNewManifests();
+  Result<std::vector<std::string>> ListNewManifests() const;
+  // After an error, `name` is that of the manifest that has failed.
+  Status ReadManifestChain(std::string& name);
   int VolumeAt(UnixMillis time) const;
 
   ObjectStore* store_;
