@@ -22,7 +22,7 @@ struct AppendRequest {
 // Threads: owned by the simulation's thread.
 class AppendWorkload {
  public:
-  // `spreads_keys`: the lists lie in different slots, and some transactions are scripts.
+  // `spreads_keys`: the lists lie in different slots.
   explicit AppendWorkload(bool spreads_keys = false) : spreads_keys_(spreads_keys) {}
 
   AppendRequest Next(Random& random, bool may_append);
