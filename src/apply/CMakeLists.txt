@@ -4,7 +4,7 @@ seshat_layer(apply
     gathered_rows.cc read_hints.cc row_prefetch.cc script_round.cc sessions.cc shard_commands.cc
     shard_messages.cc shard_reads.cc shard_writes.cc staged_trees.cc
     preload_rows.cc rdb_records.cc slot_copy.cc slot_import.cc
-    round_reads.cc script_leases.cc user_digests.cc
+    rounds/round_reads.cc script_leases.cc user_digests.cc
     waiting/wait_conditions.cc waiting/wait_queues.cc waiting/waiting_clients.cc
     atomic_exec.cc command_read_ahead.cc import_fence.cc pipelined_commands.cc
   PUBLIC seshat::commands

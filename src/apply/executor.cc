@@ -14,12 +14,12 @@
 
 #include "command_runs.h"
 #include "import_fence.h"
+#include "rounds/round_reads.h"
 #include "seshat/apply/atomic_exec.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
-#include "seshat/apply/round_reads.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/apply/user_digests.h"

@@ -5,6 +5,7 @@
 
 #include "command_runs.h"
 #include "import_fence.h"
+#include "rounds/round_reads.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
@@ -244,6 +245,10 @@ ScriptRound::ScriptRound(std::unique_ptr<RowSource> source, GatheredRows* gather
 
 void ScriptRound::BeginRun() {
   rows_.SetBudget(CommandBudget(rows_.applied().command_bytes_max));
+}
+
+bool ScriptRound::is_abandoned() const {
+  return is_early() && reads_->is_abandoned();
 }
 
 void ScriptRound::InterruptIfAbandoned() {

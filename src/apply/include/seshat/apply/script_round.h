@@ -22,7 +22,6 @@
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
 #include "seshat/apply/gathered_rows.h"
-#include "seshat/apply/round_reads.h"
 #include "seshat/base/error.h"
 #include "seshat/base/random.h"
 #include "seshat/base/time.h"
@@ -32,6 +31,8 @@
 #include "seshat/resp/reply.h"
 
 namespace seshat {
+
+class RoundReads;
 
 // Texts that a group keeps for its clients. Of a user: his rules.
 enum class TextKind { kScript, kLibrary, kUser };
@@ -113,7 +114,7 @@ class ScriptRound {
   bool needs_log() const { return needs_log_; }
   Revision begun_at() const { return begun_at_; }
   // An early round cannot be validated. Its run is interrupted, and it must be discarded.
-  bool is_abandoned() const { return reads_ != nullptr && reads_->is_abandoned(); }
+  bool is_abandoned() const;
   bool is_early() const { return reads_ != nullptr; }
   // For the log. Pre: !is_abandoned().
   std::string Encode() const;

@@ -1,4 +1,4 @@
-#include "seshat/apply/round_reads.h"
+#include "rounds/round_reads.h"
 
 #include <algorithm>
 #include <cstddef>
