@@ -29,8 +29,9 @@ ClusterState FoundedWithShards(const SimOptions& options, Random& random) {
   const std::size_t nodes = options.nodes;
   const std::size_t shards = options.shards;
   ClusterState state = FoundedCluster(nodes);
-  if (options.mode == SimMode::kArchive) state.limits.value_bytes_max = TimedWrites::kValueBytesMax;
-  if (random.Chance(1, 5)) state.feature_level = kFeatureLevelShards;
+  const bool archives = options.mode == SimMode::kArchive;
+  if (archives) state.limits.value_bytes_max = TimedWrites::kValueBytesMax;
+  if (random.Chance(1, archives ? 21 : 5)) state.feature_level = kFeatureLevelShards;
   state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
   for (std::size_t i = 1; i < shards; ++i) {
     std::set<NodeId> chosen;

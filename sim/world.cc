@@ -101,6 +101,8 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
   clients.replaces_pages = personality_.has_slow_apply;
   clients.spreads_keys = options_.HasShards();
   clients.calls_functions = clients.spreads_keys && options_.seed % 4 == 0;
+  // That mode has writers of its own, and replays each entry many times.
+  if (options_.mode == SimMode::kArchive) clients.pause_max *= 10;
   if (!clients.spreads_keys) {
     clients.writes_permille = personality_.writes_permille;
     clients.lulls = personality_.lulls;
