@@ -33,6 +33,7 @@ SimArchiveOptions DrawArchiveOptions(Random& random, bool is_patient) {
   archiver.volume_manifests_max = 2 + random.Below(8);
   options.stall_max = milliseconds(random.Chance(1, 2) ? 0 : 10 << random.Below(7));
   options.splits_entries = random.Chance(1, 4);
+  options.message_delay_max = milliseconds(random.Chance(1, 3) ? 40 : 0);
   if (is_patient) return options;
   archiver.cut_distance_max = archiver.healthy_age_max = milliseconds(500);
   archiver.base_wait_max = milliseconds(1000);
@@ -98,7 +99,7 @@ ArchiveChecks::ArchiveChecks(SimScheduler& scheduler, const ClusterState& founde
   options_.store = &store_;
   if (is_calm || random.Chance(3, 4)) options_.true_clock = &true_clock_;
   options_.on_lost_log = [this] { allows_gaps_ = true; };  // as when all replicas have moved
-  fault_permille_ = 10 * random.Below(3);
+  fault_permille_ = 30 * random.Below(3);
   holds_all_logs_ = is_patient && founded.feature_level >= kFeatureLevelResilient;
   allows_gaps_ = !is_calm || !holds_all_logs_;
 }
@@ -119,7 +120,7 @@ ObjectFault ArchiveChecks::DrawFault() {
   if (is_checking_) return ObjectFault::kNone;
   if (scheduler_.now() < outage_until_) return ObjectFault::kRequestLost;
   if (!random.Chance(fault_permille_, 1000)) return ObjectFault::kNone;
-  if (random.Chance(1, 8)) {
+  if (random.Chance(1, 24)) {
     outage_until_ = scheduler_.now() + scheduler_.Between(Duration(0), std::chrono::seconds(2));
     scheduler_.Note("the object store goes down", kNoNode);
   }

@@ -69,4 +69,13 @@ void SimArchiver::Start(NodeId self, CutCollectorPorts ports, const ShardHost& s
   });
 }
 
+Status SimArchiver::OnCutMessage(NodeId from, const std::string& payload) {
+  if (options_.message_delay_max == Duration(0) || !scheduler_.random().Chance(1, 4)) {
+    return collector_->OnMessage(from, payload);
+  }
+  executor_.PostAt(Now() + scheduler_.Between(Duration(0), options_.message_delay_max),
+                   [this, from, payload] { collector_->OnMessage(from, payload).value(); });
+  return {};
+}
+
 }  // namespace seshat

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -23,7 +24,8 @@ struct SimArchiveOptions {
   ArchiverOptions archiver = {};
   CutOptions cuts = {};
   std::uint64_t held_log_bytes_max = UINT64_MAX;
-  Duration stall_max{0};              // of the threads that wait for the store
+  Duration stall_max{0};          // of the threads that wait for the store
+  Duration message_delay_max{0};  // of some messages about cuts, so that much can happen in a round
   const Clock* true_clock = nullptr;  // gives cuts their times; null: the nodes' wall clocks do
   bool splits_entries = false;        // each command of an entry is written by itself
   std::function<void()> on_lost_log = {};  // no replica has entries that the archive needs
@@ -71,7 +73,7 @@ class SimArchiver final : private Clock {
   LogRetention& retention() { return retention_; }
   // Pre: it is started.
   Archiver& archiver() { return *archiver_; }
-  CutCollector& collector() { return *collector_; }
+  Status OnCutMessage(NodeId from, const std::string& payload);
 
  private:
   // The collector's clock.

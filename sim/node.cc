@@ -416,7 +416,7 @@ void SimNode::Process::StartFitnessMonitor(SimNode& node) {
 
 Status SimNode::Process::OnMessage(NodeId from, const std::string& payload) {
   if (FitnessMonitor::IsReport(payload)) return fitness_->OnReport(from, payload);
-  if (CutCollector::IsItsMessage(payload)) return archive_->collector().OnMessage(from, payload);
+  if (CutCollector::IsItsMessage(payload)) return archive_->OnCutMessage(from, payload);
   return registry_.Dispatch(from, payload);
 }
 

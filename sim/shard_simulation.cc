@@ -30,7 +30,7 @@ ClusterState FoundedWithShards(const SimOptions& options, Random& random) {
   const std::size_t shards = options.shards;
   ClusterState state = FoundedCluster(nodes);
   const bool archives = options.mode == SimMode::kArchive;
-  if (archives) state.limits.value_bytes_max = TimedWrites::kValueBytesMax;
+  if (archives) state.limits.key_bytes_max = TimedWrites::kKeyBytesMax;
   if (random.Chance(1, archives ? 21 : 5)) state.feature_level = kFeatureLevelShards;
   state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
   for (std::size_t i = 1; i < shards; ++i) {
@@ -302,6 +302,9 @@ class ShardSimulation final : public SimWorld {
       if (archive_->HasRestored(committed)) return std::nullopt;
       return "the archive is behind";
     });
+    // Retention must spare what idle shards still need.
+    if (scheduler_.random().Chance(1, 4))
+      scheduler_.RunUntil(scheduler_.now() + std::chrono::seconds(5));
   }
 
   void Await(const std::function<std::optional<std::string>()>& find_obstacle) {

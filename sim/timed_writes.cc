@@ -49,7 +49,7 @@ void TimedWrites::Send() {
   Write write{.sent = clock_.WallNow(), .connection = std::move(connection)};
   std::vector<CommandText> commands;
   if (random.Chance(1, 50)) {
-    commands.push_back({"SETRANGE", "timed:too-long", fmt::to_string(kValueBytesMax), "x"});
+    commands.push_back({"SET", std::string(kKeyBytesMax + 1, 'k'), "refused"});
   }
   write.keys.resize(1 + random.Below(2));
   if (write.keys.size() > 1) commands.push_back({"MULTI"});

@@ -18,7 +18,7 @@ namespace seshat {
 class TimedWrites {
  public:
   // The cluster's limit. Some writes exceed it, and are refused only when they are applied.
-  static constexpr std::size_t kValueBytesMax = 1 << 20;
+  static constexpr std::size_t kKeyBytesMax = 256;
 
   TimedWrites(SimScheduler& scheduler, const Clock& true_clock)
       : scheduler_(scheduler), clock_(true_clock) {}
