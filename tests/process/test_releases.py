@@ -1,6 +1,8 @@
 """What the releases stored opens whole, and no public name of any release is lost."""
 
+import json
 import re
+import tarfile
 
 import public_names
 import pytest
@@ -48,6 +50,25 @@ def test_snapshots_and_backups_restore_whole(tmp_path, release, kind):
         assert releases.dump(node) == expected
     finally:
         node.stop()
+
+
+@pytest.mark.parametrize("packed", sorted(releases.RELEASES.glob("*/archive.tar.xz")),
+                         ids=lambda path: path.parent.name)
+def test_archives_replay_to_the_same_data(tmp_path, packed):
+    with tarfile.open(packed) as files:
+        files.extractall(tmp_path)
+    source = ["--from", tmp_path / "archive"]
+
+    verified = seshat("archive", "verify", *source, "--work-dir", tmp_path)
+
+    assert verified.returncode == 0, verified.stderr
+    for moment, expected in json.loads((tmp_path / "expected.json").read_text()).items():
+        cluster = Cluster(tmp_path / moment, 1)
+        node = cluster.node(1)
+        restored = seshat("restore", *source, "--at", moment, "--data-dir", node.directory)
+        assert restored.returncode == 0, restored.stderr
+        with cluster:
+            assert releases.dump(node) == expected
 
 
 def test_every_public_name_of_every_release_is_still_there(tmp_path):
