@@ -16,7 +16,7 @@
 namespace seshat {
 
 void ArchiveFlags::AddTo(CLI::App& command, const std::string& help_of_from) {
-  AddOption(command, "--from", store.url, "URL", help_of_from)->check(StoreUrl())->required();
+  AddOption(command, "--from", store.url, "DIR|URL", help_of_from)->check(StoreUrl())->required();
   AddOption(command, "--source-cluster", cluster, "ID",
             "the cluster's id or its first digits, if the archive holds several");
   AddStoreFlags(command, store);

@@ -22,6 +22,7 @@
 #include "output_paths.h"
 #include "seshat/admin/operator_output.h"
 #include "seshat/base/try.h"
+#include "seshat/node/real_ports.h"
 #include "seshat/offline/archive_restore.h"
 #include "seshat/offline/backup_objects.h"
 #include "seshat/offline/key_extraction.h"
@@ -93,7 +94,7 @@ class RestoreRun {
     if (!flags_.at.empty()) {
       SESHAT_TRY_ASSIGN(at_, ParseTimeFlag("--at", flags_.at));
     }
-    SESHAT_TRY(HasTarget() ? CheckTarget() : ParseMembers());
+    SESHAT_TRY(HasTarget() ? ParseTarget() : ParseMembers());
     std::filesystem::path folder = flags_.source.store.url;
     std::error_code unknown;
     std::shared_ptr<ObjectStore> store;
@@ -113,6 +114,10 @@ class RestoreRun {
     }
     if (HasTarget()) return ImportKeys(std::bind_front(ExtractBackupKeys, folder));
     flags_.options.snapshot = folder;
+    // A lone member need not agree with others, and an id that repeats would clash in an archive.
+    if (flags_.options.members.size() == 1) {
+      flags_.options.cluster_name += std::to_string(SystemRng().Next());
+    }
     return RunForSnapshot();
   }
 
@@ -126,11 +131,9 @@ class RestoreRun {
  private:
   bool HasTarget() const { return !flags_.targets.empty(); }
 
-  // Before the replay, which may take long.
-  Status CheckTarget() {
+  Status ParseTarget() {
     flags_.importing.output = OutputToTerminal();
-    SESHAT_TRY(SetImportTarget(flags_.targets, flags_.login, flags_.importing));
-    return CheckImportTarget(flags_.importing);
+    return SetImportTarget(flags_.targets, flags_.login, flags_.importing);
   }
 
   Status ParseMembers() {
@@ -174,19 +177,26 @@ class RestoreRun {
                               LocalTimeText(source.catalog.Oldest()),
                               LocalTimeText(source.catalog.Newest())));
     }
-    SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseRestorePoint(source, at_, output_));
+    if (!HasTarget()) {
+      SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseAndPrint(source));
+      return Report(source, RestoreFromArchive(source, point, flags_.options, output_));
+    }
+    return ImportKeys([&](const KeyExtraction& extraction) -> Status {
+      SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseAndPrint(source));
+      SESHAT_TRY_ASSIGN(const auto replay_dir, WorkPath("replay", /*resumable=*/true));
+      return ExtractArchivedKeys(source, point.cut, replay_dir, extraction);
+    });
+  }
+
+  Result<RestorePoint> ChooseAndPrint(ArchiveSource& source) const {
+    SESHAT_TRY_ASSIGN(RestorePoint point, ChooseRestorePoint(source, at_, output_));
     if (!flags_.as_json) fmt::print("Restoring to {}\n", LocalTimeText(point.moment));
     std::fflush(stdout);
     if (flags_.options.members.size() > 1) {
       output_.notice(fmt::format("Restore every member with --at \"{}\", then start all.",
                                  LocalTimeText(point.moment)));
     }
-    if (!HasTarget())
-      return Report(source, RestoreFromArchive(source, point, flags_.options, output_));
-    SESHAT_TRY_ASSIGN(const auto replay_dir, WorkPath("replay", /*resumable=*/true));
-    return ImportKeys([&](const KeyExtraction& extraction) {
-      return ExtractArchivedKeys(source, point.cut, replay_dir, extraction);
-    });
+    return point;
   }
 
   CommandResult Report(const ArchiveSource& source, const Result<RestoredMember>& restored) const {
@@ -209,9 +219,11 @@ class RestoreRun {
     const auto selects = [&](int database, std::string_view key) {
       return options.selection.WhyLeftOut(static_cast<std::uint64_t>(database), key).empty();
     };
-    SESHAT_TRY(extract({.selects = selects, .file = options.path, .output = output_}));
+    const auto write_file = [&] {
+      return extract({.selects = selects, .file = options.path, .output = output_});
+    };
     SESHAT_TRY_ASSIGN(const std::string summary,
-                      flags_.is_dry_run ? DryRunImport(options) : Import(options));
+                      RestoreKeys(options, flags_.is_dry_run, write_file));
     EraseProgressLine();
     fmt::print("{}\n", summary);
     return 0;
@@ -245,8 +257,9 @@ void AddTargetFlags(CLI::App& restore, RestoreFlags& flags) {
       ->allow_extra_args(false);
   AddSelectionFlags(restore, flags.importing.selection);
   restore.add_flag("--dry-run", flags.is_dry_run,
-                   "count the keys and list conflicts; write nothing");
-  restore.add_flag("--replace", flags.importing.replaces, "overwrite keys that exist");
+                   "count the keys and list those that exist; write nothing");
+  restore.add_flag("--replace", flags.importing.replaces,
+                   "overwrite keys that exist; default: keep them");
   AddOption(restore, "--key-bytes-max", flags.importing.key_bytes_max, "BYTES",
             "the target's limits.key_bytes_max; default: 65536");
   AddLoginFlags(restore, flags.login);

@@ -18,7 +18,6 @@
 #include "key_reader.h"
 #include "replica_link.h"
 #include "seshat/base/ascii_case.h"
-#include "seshat/base/try.h"
 #include "source_primaries.h"
 
 namespace seshat {
@@ -195,15 +194,6 @@ PassTotals CopySource(ImportRun& run, SourcePass& source) {
 }
 
 }  // namespace
-
-Status CheckImportTarget(const ImportOptions& options) {
-  SESHAT_TRY(RunImport(options, kTargetPatience, [](ImportRun& run) {
-    RequireNoEarlierReplay(run);
-    RequireRunningExpiry(run);
-    return std::string();
-  }));
-  return {};
-}
 
 Result<std::string> Import(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [&](ImportRun& run) {

@@ -144,7 +144,7 @@ void KeyWriter::OnKeyEnd() {
   chunk_bytes_ = 0;
   field_times_.clear();
   entries_ = {};
-  out_.AllowCut();
+  rules_.end_key ? rules_.end_key(has_begun_) : out_.AllowCut();
 }
 
 // --- Strings.

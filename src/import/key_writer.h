@@ -34,6 +34,8 @@ struct WriteRules {
   HoldMethod hold_method = HoldMethod::kShift;
   // Is told of what the target cannot take. If it returns, that is left out.
   std::function<void(const std::string&)> refuse = {};
+  // If set, it is called after each key, and decides where the batch ends.
+  std::function<void(bool is_written)> end_key = {};
 };
 
 // Threads: owned by its user. Lifetime: its arguments outlive it.

@@ -38,9 +38,6 @@ struct ImportOptions {
   ImportOutput output = {};
 };
 
-// Fails as Import would if the target cannot be reached or is not ready. Reads no source.
-Status CheckImportTarget(const ImportOptions& options);
-
 // Each returns a summary. Errors: kInvalidArgument or kFailedPrecondition if the request cannot be
 // met as given, and the target is unchanged. Findings make an error too.
 
@@ -51,5 +48,11 @@ Result<std::string> VerifyImport(const ImportOptions& options);
 // Returns when a cutover takes over. Pre, for both: the source is a server.
 Result<std::string> FollowSource(const ImportOptions& options);
 Result<std::string> CutOver(const ImportOptions& options);
+
+// Writes the keys of an RDB file without libraries into a cluster that is in use, each atomically.
+// Keys that exist are kept and listed, unless `options.replaces`. Can be repeated after a failure.
+// `write_file` creates `options.path`. It may take long, so the target is checked first.
+Result<std::string> RestoreKeys(const ImportOptions& options, bool is_dry_run,
+                                const std::function<Status()>& write_file);
 
 }  // namespace seshat

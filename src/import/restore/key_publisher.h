@@ -1,0 +1,76 @@
+// KeyPublisher: writes keys into a target that clients are using. Each key appears whole or not at
+// all. It needs no checkpoint, because each of its transactions can be repeated.
+// Source: docs/design.md#restore.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "command_list.h"
+#include "import_report.h"
+#include "server_client.h"
+
+namespace seshat {
+
+// Commands of a KeyWriter for one key, or for the next piece of a large one.
+struct KeyPart {
+  std::uint64_t database = 0;
+  std::string name = {};
+  std::vector<CommandWords> commands = {};
+};
+
+struct PublishedKeys {
+  std::uint64_t written = 0;
+  std::uint64_t kept = 0;  // they existed
+  std::uint64_t expired = 0;
+};
+
+// Every call throws ImportFailure. Pre: the target has SESHAT.ATOMIC.
+// Threads: owned by its user. Lifetime: its arguments outlive it.
+class KeyPublisher {
+ public:
+  KeyPublisher(ServerClient& target, ImportReport& report, bool replaces);
+
+  // A key is any number of calls to Stage, and then one to Publish or Discard.
+  void Stage(const KeyPart& part);
+  void Publish(const KeyPart& last);
+  void Discard(const KeyPart& last);
+  // Sends the keys that Publish has queued.
+  void Flush();
+
+  const PublishedKeys& totals() const { return totals_; }
+
+ private:
+  struct QueuedKey {
+    std::string name;
+    std::size_t reply = 0;  // the index of its SET or EXEC
+  };
+
+  std::string StagingName(const KeyPart& part, std::uint64_t step) const;
+  void AddTransaction(const KeyPart& part, bool is_last, CommandList& out) const;
+  // Leaves only the error of a transaction whose temporary key is missing.
+  std::vector<Reply> Send(std::uint64_t database, const CommandList& commands);
+  void PublishStaged(const KeyPart& last);
+  bool Exists(std::uint64_t database, const std::string& name);
+  void Count(std::uint64_t database, const std::string& name, bool existed);
+  void EndKey();
+
+  ServerClient& target_;
+  ImportReport& report_;
+  const bool replaces_;
+  std::vector<std::string> tags_;  // a hash tag for each slot
+  PublishedKeys totals_;
+  bool was_resent_ = false;  // by the last Send
+
+  std::uint64_t key_id_ = 0;  // starts at random, so that runs share no temporary key
+  std::uint64_t staged_parts_ = 0;
+  bool keeps_key_ = false;
+
+  std::uint64_t queued_database_ = 0;
+  CommandList queued_;
+  std::vector<QueuedKey> queued_keys_;
+};
+
+}  // namespace seshat
