@@ -96,7 +96,12 @@ Result<bool> AdvanceStandby(ArchiveSource& source, const RestoreOptions& options
   const UnixMillis moment = promoted.value_or(source.catalog.Newest());
   if (moment > source.catalog.Newest() || (!promoted && moment == reached.moment)) return false;
   SESHAT_TRY_ASSIGN(RestorableCut cut, source.catalog.CutAt(moment));
-  SESHAT_TRY(directory.Replay(cut, ShardsOfMember(ClusterAt(cut, options), options.node)));
+  const Status replayed =
+      directory.Replay(cut, ShardsOfMember(ClusterAt(cut, options), options.node));
+  if (!replayed && promoted && replayed.error().code() == ErrorCode::kNotFound) {
+    return MakeError(ErrorCode::kCorruption, replayed.error().message());  // a failover cannot wait
+  }
+  SESHAT_TRY(replayed);
   reached = {.cut = std::move(cut), .moment = moment};
   return promoted.has_value();
 }
@@ -130,8 +135,7 @@ Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions
   for (;; std::this_thread::sleep_for(kStandbyPollInterval)) {
     const Result<bool> is_promoted = AdvanceStandby(source, options, *directory, reached);
     if (is_promoted && *is_promoted) return FinishMember(*directory, reached, options);
-    if (!is_promoted && (is_promoted.error().code() == ErrorCode::kCorruption ||
-                         is_promoted.error().code() == ErrorCode::kFailedPrecondition)) {
+    if (!is_promoted && is_promoted.error().code() == ErrorCode::kCorruption) {
       return std::unexpected(is_promoted.error());
     }
     const std::string text = is_promoted ? "standby at " + LocalTimeText(reached.moment)
@@ -150,6 +154,12 @@ Result<UnixMillis> PromoteStandby(ArchiveSource& source, const std::string& clus
                                  cluster_name));
   }
   SESHAT_TRY(following);
+  if (at.kind == RestoreTime::Kind::kLatest) {
+    SESHAT_TRY_ASSIGN(const auto earlier, ReadPromotion(source, cluster_name));
+    if (earlier) return *earlier;
+    // Waits for the last writes of an old cluster that still runs.
+    SESHAT_TRY(ResolveRestoreTime(source.catalog, {RestoreTime::Kind::kTime, at.time}, output));
+  }
   SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseRestorePoint(source, at, output));
   SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, cluster_name));
   if (promoted && *promoted != point.moment) return AlreadyPromoted(cluster_name, *promoted);

@@ -29,28 +29,35 @@ Status AwaitUploads(ArchiveCatalog& catalog, UnixMillis time, UnixMillis now,
   return {};
 }
 
+Result<UnixMillis> MomentBeforeFlush(const ArchiveCatalog& catalog, UnixMillis asked_at) {
+  if (catalog.head().flushes().empty()) {
+    return MakeError(ErrorCode::kNotFound,
+                     fmt::format("the archive lists no FLUSHALL or FLUSHDB between {} and {}",
+                                 LocalTimeText(catalog.Oldest()), LocalTimeText(catalog.Newest())));
+  }
+  const v1::ArchiveInterval& flush = *catalog.head().flushes().rbegin();
+  const UnixMillis known_from{catalog.head().flushes_known_from_ms()};
+  const bool is_interrupted = flush.before_ms() < known_from.value;
+  if (!is_interrupted && catalog.Newest() >= asked_at) return UnixMillis{flush.after_ms()};
+  const std::string cause = is_interrupted
+                                ? "a gap or a restart before " + LocalTimeText(known_from)
+                                : "the end of the archive at " + LocalTimeText(catalog.Newest());
+  return MakeError(
+      ErrorCode::kFailedPrecondition,
+      fmt::format("to undo the last listed flush, give --at \"{}\"; {} may hide a later one",
+                  LocalTimeText({flush.after_ms()}), cause));
+}
+
 }  // namespace
 
 Result<UnixMillis> ResolveRestoreTime(ArchiveCatalog& catalog, const RestoreTime& at,
                                       const RestoreOutput& output) {
   if (at.kind == RestoreTime::Kind::kLatest) return catalog.Newest();
-  const UnixMillis now = SystemClock().WallNow();
   if (at.kind == RestoreTime::Kind::kBeforeFlush) {
-    SESHAT_TRY(AwaitUploads(catalog, now, now, output));
-    const auto& flushes = catalog.head().flushes();
-    const UnixMillis known_from{catalog.head().flushes_known_from_ms()};
-    if (!flushes.empty() && flushes.rbegin()->before_ms() < known_from.value) {
-      return MakeError(
-          ErrorCode::kFailedPrecondition,
-          fmt::format("the last listed flush followed {}, but a gap or a restart before {} may "
-                      "hide a later one; give --at a time",
-                      LocalTimeText({flushes.rbegin()->after_ms()}), LocalTimeText(known_from)));
-    }
-    if (!flushes.empty()) return UnixMillis{flushes.rbegin()->after_ms()};
-    return MakeError(ErrorCode::kNotFound,
-                     fmt::format("the archive has no FLUSHALL or FLUSHDB between {} and {}",
-                                 LocalTimeText(catalog.Oldest()), LocalTimeText(catalog.Newest())));
+    SESHAT_TRY(AwaitUploads(catalog, at.time, at.time, output));
+    return MomentBeforeFlush(catalog, at.time);
   }
+  const UnixMillis now = SystemClock().WallNow();
   if (at.time > std::max(now, catalog.Newest())) {
     return MakeError(ErrorCode::kInvalidArgument, LocalTimeText(at.time) + " is in the future");
   }

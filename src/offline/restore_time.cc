@@ -124,19 +124,19 @@ Result<RestoreTime> ParseRestoreTime(std::string_view text, UnixMillis now) {
   TimeWords words = absl::StrSplit(std::string(text), absl::ByAnyChar(" \t\n,"), absl::SkipEmpty());
   if (words.empty()) return NotATime();
   const std::string name = absl::AsciiStrToLower(absl::StrJoin(words, "-"));
-  if (name == "latest") return RestoreTime{Kind::kLatest};
-  if (name == "before-flush") return RestoreTime{Kind::kBeforeFlush};
-  if (name == "now") return RestoreTime{Kind::kRelative, now};
-  if (const auto time = ParseUnixTime(name)) return RestoreTime{Kind::kAbsolute, *time};
+  if (name == "latest") return RestoreTime{Kind::kLatest, now};
+  if (name == "before-flush") return RestoreTime{Kind::kBeforeFlush, now};
+  if (name == "now") return RestoreTime{Kind::kTime, now};
+  if (const auto time = ParseUnixTime(name)) return RestoreTime{Kind::kTime, *time};
   if (absl::AsciiStrToLower(words.back()) == "ago") {
     words.pop_back();
     const std::optional<std::uint64_t> age_ms = ParseAgeMs(words);
     if (!age_ms || *age_ms > static_cast<std::uint64_t>(now.value)) return NotATime();
-    return RestoreTime{Kind::kRelative, {now.value - static_cast<std::int64_t>(*age_ms)}};
+    return RestoreTime{Kind::kTime, {now.value - static_cast<std::int64_t>(*age_ms)}};
   }
   SESHAT_TRY_ASSIGN(const absl::Time time,
                     ParseCalendarTime(words, absl::FromUnixMillis(now.value)));
-  return RestoreTime{Kind::kAbsolute, {absl::ToUnixMillis(time)}};
+  return RestoreTime{Kind::kTime, {absl::ToUnixMillis(time)}};
 }
 
 std::string LocalTimeText(UnixMillis time) {

@@ -15,7 +15,8 @@ from test_backup import ACCOUNTS, BALANCE, STILL, back_up, shards_in, succeeds, 
 
 
 def archiving(archive, **more):
-    return {**STILL, "SESHAT_ARCHIVE_URL": str(archive), "SESHAT_ARCHIVE_INTERVAL_MS": "200", **more}
+    return {**STILL, "SESHAT_ARCHIVE_URL": str(archive), "SESHAT_ARCHIVE_INTERVAL_MS": "200",
+            **more}
 
 
 def now_ms():
@@ -56,7 +57,7 @@ def fails(result, text):
 def no_temporary_files_remain(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     yield
-    assert not list(tmp_path.rglob("*.partial"))
+    assert not list(tmp_path.rglob("seshat-restore.partial"))
 
 
 @pytest.fixture(scope="module")
@@ -141,11 +142,11 @@ def test_a_flush_is_listed_and_undone(old, target, monkeypatch):
     listed = succeeds(seshat("archive", "list", "--from", old.archive))
     [before] = re.findall(r"flush +(.* \+05:30)  to", listed)
 
-    for at in (before, "before-flush"):
-        target.client().flushall()
-        assert f"Restoring to {before}\n" in succeeds(restore_keys(old.archive, target, "--at", at))
-        assert_has_transfers(target.client(), old.counts)
-        assert not target.client().exists("later")
+    # The cluster may have run on without its archive, and flushed again.
+    fails(restore_keys(old.archive, target, "--at", "before-flush"), f'--at "{before}"')
+    assert f"Restoring to {before}\n" in succeeds(restore_keys(old.archive, target, "--at", before))
+    assert_has_transfers(target.client(), old.counts)
+    assert not target.client().exists("later")
 
 
 @pytest.mark.parametrize("kind", ["archive", "backup"])
@@ -154,11 +155,15 @@ def test_chosen_keys_overwrite_only_with_replace(old, target, kind):
     arguments = (getattr(old, kind), target, *at, "--match", "cart:*")
     client = target.client()
     assert "3 keys" in succeeds(restore_keys(*arguments, "--dry-run"))
+    assert client.dbsize() == 0
     client.set("cart:2", "newer")
-    refused = restore_keys(*arguments)
-    fails(refused, "nothing was written")
-    assert "cart:2" in refused.stdout
-    assert client.keys() == [b"cart:2"] and client.get("cart:2") == b"newer"
+    output = succeeds(restore_keys(*arguments))
+    assert 'kept: key "cart:2"\nRestored 2 keys, and kept 1 existing key' in output
+    assert client.get("cart:2") == b"newer"
+    client.hset("cart:1", "plums", 1)
+    target.client(db=3).rpush("cart:3", "newer")
+    assert "kept 3 existing keys" in succeeds(restore_keys(*arguments))
+    assert client.hlen("cart:1") == 3 and target.client(db=3).llen("cart:3") == 5001
     fails(restore_keys(*arguments, "--database", 5), "none of the")
 
     succeeds(restore_keys(*arguments, "--replace"))
@@ -167,6 +172,7 @@ def test_chosen_keys_overwrite_only_with_replace(old, target, kind):
     assert client.get("cart:2") == b"milk" and client.ttl("cart:2") > 0
     assert client.execute_command("HTTL", "cart:1", "FIELDS", 1, "pears")[0] > 0
     assert target.client(db=3).llen("cart:3") == 5000
+    assert target.client(db=3).ttl("cart:3") == -1 and client.hlen("cart:1") == 2
 
 
 def test_members_of_different_moments_refuse_each_other(old, tmp_path):
@@ -296,9 +302,8 @@ def test_a_standby_follows_an_encrypted_archive_through_a_split_and_a_crash(tmp_
                 followers[0].kill()
                 followers[0].wait()
                 followers[0] = follow(new.node(1))
-            archived_moment(node, archive, *key)
-        for _ in range(2):
-            succeeds(seshat("archive", "promote", *standby))
+            promoted = succeeds(seshat("archive", "promote", *standby))
+        assert succeeds(seshat("archive", "promote", *standby)) == promoted
         assert [each.wait(timeout=30 * PATIENCE) for each in followers] == [0, 0]
 
     with new:

@@ -37,7 +37,8 @@ struct RestorePoint {
 };
 
 // Waits a few seconds if the uploads that it needs may still be on their way.
-// Errors: kInvalidArgument for a time in the future; kNotFound if there is no flush.
+// Errors: kInvalidArgument for a time in the future; kNotFound if there is no flush;
+//         kFailedPrecondition if the archive may lack the newest one.
 Result<UnixMillis> ResolveRestoreTime(ArchiveCatalog& catalog, const RestoreTime& at,
                                       const RestoreOutput& output);
 // Errors: also those of ArchiveCatalog::CutAt.

@@ -10,9 +10,9 @@
 namespace seshat {
 
 struct RestoreTime {
-  enum class Kind { kLatest, kBeforeFlush, kAbsolute, kRelative };
+  enum class Kind { kLatest, kBeforeFlush, kTime };
   Kind kind = Kind::kLatest;
-  UnixMillis time = {};  // of the last two kinds
+  UnixMillis time = {};  // for the first two kinds: when the user asked
 };
 
 // A time without a zone is in the zone of this process.
