@@ -105,6 +105,7 @@ ArchiveChecks::ArchiveChecks(SimScheduler& scheduler, const ClusterState& founde
 }
 
 void ArchiveChecks::Start(const std::vector<SimNode*>& nodes) {
+  nodes_ = nodes;
   writes_.Start(nodes);
   Poll();
 }
@@ -164,14 +165,30 @@ void ArchiveChecks::Poll() {
   scheduler_.After(std::chrono::milliseconds(200), [this] { Poll(); });
 }
 
+// Moves do not wait for an empty archive, so those that began before its first cut may leave gaps.
+Status ArchiveChecks::CheckGaps() {
+  if (is_starting_) {
+    last_early_move_ = map_times_.rbegin()->first;
+    is_starting_ = std::ranges::any_of(
+        nodes_, [](SimNode* node) { return node->archiver().GetStatus().newest == UnixMillis(); });
+  }
+  const std::shared_ptr<const ClusterState> map = nodes_.front()->cluster();
+  if (is_starting_ || map->shard_map_version < last_early_move_) return {};
+  if (!map->moves.empty() && map->moves.front().id <= last_early_move_) return {};
+  gapless_from_ = std::min(gapless_from_, true_clock_.WallNow());
+  for (const v1::ArchiveInterval& gap : catalog_.head().gaps()) {
+    if (gap.after_ms() < gapless_from_.value) continue;
+    return WrongRestore(fmt::format("the archive has a needless gap from {} to {}", gap.after_ms(),
+                                    gap.before_ms()));
+  }
+  return {};
+}
+
 Status ArchiveChecks::CheckCatalog() {
   SESHAT_TRY(catalog_.Refresh());
   if (catalog_.IsEmpty()) return {};
+  if (!allows_gaps_) SESHAT_TRY(CheckGaps());
   const v1::ArchiveManifest& head = catalog_.head();
-  if (!allows_gaps_ && !head.gaps().empty()) {
-    return WrongRestore(fmt::format("the archive has a needless gap from {} to {}",
-                                    head.gaps(0).after_ms(), head.gaps(0).before_ms()));
-  }
   const auto restore = [&](std::int64_t time_ms, SimDisk& disk) {
     const Status restored = Restore({time_ms}, disk);
     if (restored) return restored;

@@ -60,6 +60,7 @@ class ArchiveChecks {
   ObjectFault DrawFault();
   void Poll();
   Status CheckCatalog();
+  Status CheckGaps();
   Status Restore(UnixMillis time, SimDisk& disk);
   Status CheckShards(const RestorableCut& cut, const SimDisk& disk) const;
   Status CheckKeys(const RestorableCut& cut, const SimDisk& disk) const;
@@ -75,6 +76,10 @@ class ArchiveChecks {
   bool is_checking_ = false;  // the store has no faults meanwhile
   bool allows_gaps_ = true;
   bool holds_all_logs_ = false;
+  std::vector<SimNode*> nodes_;
+  bool is_starting_ = true;  // a node knows of no cut yet, as of the last poll
+  std::uint64_t last_early_move_ = 0;
+  UnixMillis gapless_from_{INT64_MAX};
 
   TimedWrites writes_{scheduler_, true_clock_};
   std::map<GroupId, std::map<LogIndex, Commit>> commits_;
