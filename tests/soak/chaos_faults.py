@@ -151,7 +151,7 @@ class ChaosFaults(Faults):
         self.nodes.set_archive_available(False)
         yield Injection("all nodes")
         node = self.nodes.members[0]
-        self.run.wait_until(lambda: (node.status() or {}).get("archive", {}).get("problem"),
+        self.run.wait_until(lambda: bool((node.status() or {}).get("archive", {}).get("problem")),
                             lambda: "a report of the outage in the status")
         self.nodes.set_archive_available(True)
 
