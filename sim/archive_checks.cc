@@ -132,6 +132,18 @@ void ArchiveChecks::OnCommitted(const AppliedFact& fact) {
   commits_[fact.group][fact.index] = {fact, true_clock_.WallNow()};
 }
 
+void ArchiveChecks::OnMap(const ClusterState& map) {
+  map_times_.emplace(map.shard_map_version, true_clock_.WallNow());
+  for (const ShardPlacement& shard : map.shards) {
+    if (shard.canceled_move != 0) canceled_moves_.emplace(shard.canceled_move, false);
+  }
+}
+
+void ArchiveChecks::OnCut(const CollectedCut& cut) {
+  for (const ShardPlacement& shard : cut.cluster->shards)
+    canceled_moves_[shard.canceled_move] = true;
+}
+
 void ArchiveChecks::OnCompaction(GroupId shard, LogIndex first, LogIndex next_first) {
   if (!holds_all_logs_) return;
   is_checking_ = true;
@@ -176,6 +188,9 @@ Status ArchiveChecks::CheckGaps() {
   if (is_starting_ || map->shard_map_version < last_early_move_) return {};
   if (!map->moves.empty() && map->moves.front().id <= last_early_move_) return {};
   gapless_from_ = std::min(gapless_from_, true_clock_.WallNow());
+  // Unless a cut shows the cancellation, the archive cannot rule out a hand-over.
+  if (!std::ranges::all_of(canceled_moves_, [](const auto& move) { return move.second; }))
+    return {};
   for (const v1::ArchiveInterval& gap : catalog_.head().gaps()) {
     if (gap.after_ms() < gapless_from_.value) continue;
     return WrongRestore(fmt::format("the archive has a needless gap from {} to {}", gap.after_ms(),

@@ -40,9 +40,8 @@ class ArchiveChecks {
 
   // When the first replica applies an entry.
   void OnCommitted(const AppliedFact& fact);
-  void OnMap(const ClusterState& map) {
-    map_times_.emplace(map.shard_map_version, true_clock_.WallNow());
-  }
+  void OnMap(const ClusterState& map);
+  void OnCut(const CollectedCut& cut);
   // Before a log is compacted. It holds the entries from `first` on, and will from `next_first` on.
   void OnCompaction(GroupId shard, LogIndex first, LogIndex next_first);
 
@@ -79,6 +78,7 @@ class ArchiveChecks {
   std::vector<SimNode*> nodes_;
   bool is_starting_ = true;  // a node knows of no cut yet, as of the last poll
   std::uint64_t last_early_move_ = 0;
+  std::map<std::uint64_t, bool> canceled_moves_;  // and whether the map of a cut has shown that
   UnixMillis gapless_from_{INT64_MAX};
 
   TimedWrites writes_{scheduler_, true_clock_};

@@ -110,6 +110,7 @@ class ShardSimulation final : public SimWorld {
     if (options.mode == SimMode::kArchive) {
       archive_.emplace(scheduler_, *map_, IsCalm(options), report_.shards, failure_handler());
       archive_->options().on_cut = [this](NodeId collector, const CollectedCut& cut) {
+        archive_->OnCut(cut);
         scheduler_.After(Duration(0), [this, collector, cut] { AimAtCut(collector, cut); });
       };
     }

@@ -196,8 +196,11 @@ ShardChain::Coverage ArchiveLedger::Check(CollectedCut& cut) const {
 bool ArchiveLedger::PrecedesFirstSlots(const CollectedCut& cut, GroupId shard) const {
   const SlotMove* const move = cut.cluster->MoveOf(shard);
   if (move == nullptr || move->to != shard || !HasNoSlots(*cut.cluster, shard)) return false;
-  const ShardPlacement* const source = newest_.cluster->FindShard(move->from);
-  if (source != nullptr && source->canceled_move == move->id) return true;
+  // A map has only the last canceled move of each source, so the newest one is not enough.
+  for (const WaitingCut& later : waiting_) {
+    const ShardPlacement* const source = later.cut.cluster->FindShard(move->from);
+    if (source != nullptr && source->canceled_move == move->id) return true;
+  }
   const auto reports = last_moves_.find(shard);
   return reports != last_moves_.end() &&
          std::ranges::any_of(reports->second, [&](const auto& report) {
