@@ -162,6 +162,7 @@ class RestoreRun {
   Result<std::filesystem::path> Download(ObjectStore& store) {
     SESHAT_TRY_ASSIGN(const auto path, WorkPath("download", /*resumable=*/true));
     auto folder = DownloadBackup(store, path, [&](std::uint64_t done, std::uint64_t total) {
+      if (total >> 20 == 0) return;
       output_.progress(fmt::format("downloading: {} of {} MiB", done >> 20, total >> 20));
     });
     EraseProgressLine();
