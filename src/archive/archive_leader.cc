@@ -334,7 +334,7 @@ void ArchiveLeader::SendNotices() {
   for (const ClusterMember& member : cluster->members) {
     Send(member.id, call, [this, node = member.id](const Result<v1::ArchiveAnswer>& answer) {
       node_problems_[node] = answer ? answer->error() : "";
-      if (answer && answer->is_stopping()) segments_at_ = Now();
+      if (answer && answer->is_stopping()) segments_at_ = retry_at_ = Now();
     });
   }
 }

@@ -286,3 +286,16 @@ def test_a_clean_stop_archives_the_last_writes(store, target, tmp_path):
                    10, "the interval has begun")
         client.incr("counter")
     assert counter_at(store, "latest", target) == 2
+
+
+def test_a_clean_stop_right_after_an_outage_archives_the_last_writes(store, target, tmp_path):
+    settings = archiving(store.url, SESHAT_ARCHIVE_INTERVAL_MS="2000")
+    with Cluster(tmp_path, 1, environment=settings) as cluster:
+        node = cluster.node(1)
+        node.client().incr("counter")
+        caught_up(node)
+        store.point_to(store.file)
+        node.client().incr("counter")
+        wait_until(lambda: health(node)["problem"], 10, "the problem")
+        store.point_to(store.folder)
+    assert counter_at(store, "latest", target) == 2

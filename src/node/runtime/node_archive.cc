@@ -79,7 +79,8 @@ void NodeArchive::AwaitUploads() {
   Retry poll({.delay = std::chrono::milliseconds(10), .timeout = std::chrono::seconds(5)});
   for (ArchiveStatus status = archiver_->GetStatus(); clock_.Now() - status.age < wanted;
        status = archiver_->GetStatus()) {
-    if (status.newest != UnixMillis() && status.problem.empty() && poll.Wait()) continue;
+    // Also after a problem, which may have ended since the last attempt.
+    if (status.newest != UnixMillis() && poll.Wait()) continue;
     return Log(LogLevel::kWarn, "archive", "stopping; the latest writes may not be archived yet");
   }
 }

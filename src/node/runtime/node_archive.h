@@ -36,7 +36,7 @@ class NodeArchive {
               std::shared_ptr<ObjectStore> store);
 
   void Start(NodeId self, const NodeArchivePorts& ports);
-  // First waits a few seconds for a healthy archive to get the writes so far.
+  // First waits a few seconds for the archive to get the writes so far.
   void Stop();
 
   LogRetention& retention() { return retention_; }
