@@ -105,7 +105,7 @@ TEST_F(CompactionDelayTest, ClosingTheDatabaseOrTheEngineEndsIt) {
   Open();
   AddFilesToEngine(kFilesForCompaction);
   Reopen();
-  EXPECT_EQ(Get("key"), "5");
+  EXPECT_EQ(Get("key"), std::to_string(kFilesForCompaction));
 }
 
 }  // namespace

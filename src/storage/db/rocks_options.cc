@@ -25,14 +25,15 @@ constexpr double kBloomBitsPerKey = 10;
 // Not 0 or -1: RocksDB derives from these limits when to run more compactions at once.
 constexpr int kUnreachableFiles = 1 << 20;
 constexpr std::uint64_t kUnreachableBytes = std::uint64_t{1} << 50;
-// Twice this, the most that a compaction of level 0 reads, is below the default free-space limit.
-constexpr std::uint64_t kCompactionBytesMax = 384 * kMebibyte;
+// A compaction of level 0 reads up to twice this, and cannot be cut into slices. On a nearly full
+// disk it may use half of the default free-space limit.
+constexpr std::uint64_t kBaseLevelBytesMax = 256 * kMebibyte;
 
 // About kLevel0Files write-outs. Level 0 then rewrites no more old rows than it brings new ones.
 std::uint64_t BaseLevelBytesOf(const StorageMemory& memory) {
   const std::uint64_t write_out_bytes = (memory.write_buffer_bytes - MemtableBytesOf(memory)) / 2;
   return std::clamp<std::uint64_t>(kLevel0Files * write_out_bytes, 64 * kMebibyte,
-                                   kCompactionBytesMax);
+                                   kBaseLevelBytesMax);
 }
 
 }  // namespace
@@ -90,7 +91,7 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   family.soft_pending_compaction_bytes_limit = kUnreachableBytes;
   family.hard_pending_compaction_bytes_limit = kUnreachableBytes;
   family.target_file_size_base = 64 * kMebibyte;
-  family.max_compaction_bytes = kCompactionBytesMax;
+  family.max_compaction_bytes = 384 * kMebibyte;  // well below the default free-space limit
   family.compaction_style = rocksdb::kCompactionStyleLevel;
   family.level_compaction_dynamic_level_bytes = true;
   family.compression = rocksdb::kLZ4Compression;
@@ -103,7 +104,7 @@ rocksdb::ColumnFamilyOptions RocksOptions::ForKind(FamilyKind kind) const {
   if (kind == FamilyKind::kKv) {  // docs/design.md#compaction
     family.level0_file_num_compaction_trigger = kLevel0Files;
     family.max_bytes_for_level_base = base_level_bytes_;
-    family.max_bytes_for_level_multiplier = 5;
+    family.max_bytes_for_level_multiplier = 4;
     family.target_file_size_base = base_level_bytes_ / 8;
   }
 
