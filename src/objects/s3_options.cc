@@ -69,15 +69,15 @@ Result<S3CredentialSource> ChooseCredentials(const std::string& file, const std:
   const std::string profile = FirstGiven({variable("AWS_PROFILE"), "default"});
   if (!file.empty()) return CredentialsFile{file, profile};
 
-  const S3Credentials given{variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"),
-                            variable("AWS_SESSION_TOKEN")};
+  S3Credentials given{variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"),
+                      variable("AWS_SESSION_TOKEN")};
   if (given != S3Credentials()) {
     const Status valid = CheckS3Credentials(given);
     if (valid) return given;
     return InvalidOption("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: " + valid.error().message());
   }
 
-  const WebIdentity identity{
+  WebIdentity identity{
       .token_file = variable("AWS_WEB_IDENTITY_TOKEN_FILE"),
       .role_arn = variable("AWS_ROLE_ARN"),
       .session_name = FirstGiven({variable("AWS_ROLE_SESSION_NAME"), "seshat"}),

@@ -58,8 +58,8 @@ TEST(S3OptionsTest, AnIncompleteSourceOfCredentialsDoesNotFallThrough) {
 
 TEST(S3CredentialsFileTest, CommonFormatsGiveTheSameCredentials) {
   for (const char* text :
-       {"[a]\naws_access_key_id=x\n[default] # b\r\n; c\n aws_access_key_id = id # "
-        "d\r\naws_secret_access_key=s/+#=",
+       {("[a]\naws_access_key_id=x\n[default] # b\r\n; c\n aws_access_key_id = id # "
+         "d\r\naws_secret_access_key=s/+#="),
         "export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"s/+#=\"\n",
         "Access key ID,Secret access key\r\nid,s/+#=\r\n,\r\n",
         "Access key ID\tSecret access key\nid\ts/+#=",
