@@ -8,8 +8,8 @@ import pytest
 
 from cluster import Cluster, seshat, wait_until
 from snapshots import log_bytes, take
-from test_archive_restore import archiving, fails, now_ms, restore, restore_keys
-from test_backup import back_up, succeeds
+from test_archive_restore import archiving, fails, now_ms, restore_keys
+from test_backup import back_up, restore, succeeds
 
 MIB = 1 << 20
 SHORT_LOGS = {"SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
@@ -254,7 +254,7 @@ def test_a_second_run_under_one_cluster_id_is_refused(store, target, tmp_path, w
         if way == "rolled back":
             shutil.copytree(tmp_path / "disk", node.directory)
         else:
-            succeeds(restore(backup, "latest", node))
+            succeeds(restore(backup, node))
 
     go_back()
     node.environment = archiving(store.url)
