@@ -112,6 +112,10 @@ if(SESHAT_TESTS)
   add_test(NAME sim.4_nodes_archive
     COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode archive --jobs 2)
   set_tests_properties(sim.4_nodes_archive PROPERTIES TIMEOUT 1200 LABELS sim)
+  # The target of a canceled split has a base, and ends during an outage of the store.
+  add_test(NAME sim.canceled_split_leaves_no_gap
+    COMMAND seshat-sim --seed 202612290010 --nodes 4 --seconds 8 --mode archive)
+  set_tests_properties(sim.canceled_split_leaves_no_gap PROPERTIES LABELS sim)
   # Its nodes are all restarted, with wall clocks that disagree, just before the faults end.
   add_test(NAME sim.late_agreement_on_time
     COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards)

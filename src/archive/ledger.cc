@@ -179,13 +179,13 @@ ShardChain::Coverage ArchiveLedger::Check(CollectedCut& cut) const {
     const auto [shard, end] = *next++;
     const auto chain = chains_.find(shard);
     ShardChain::Coverage own = chain == chains_.end() ? kNotYet : chain->second.Check(end);
+    const bool is_abandoned = newest_.cluster->HasEnded(shard) ||
+                              (chain == chains_.end() && !newest_.positions.contains(shard));
+    if (own == kNotYet && is_abandoned) own = kBeforeBase;
     if ((chain == chains_.end() || own == kBeforeBase) && PrecedesFirstSlots(cut, shard)) {
       cut.positions.erase(shard);
       continue;
     }
-    const bool is_abandoned = newest_.cluster->HasEnded(shard) ||
-                              (chain == chains_.end() && !newest_.positions.contains(shard));
-    if (own == kNotYet && is_abandoned) own = kBeforeBase;
     if (own == kBeforeBase || own == kNeverCommitted) return own;
     if (own == kNotYet) all = kNotYet;
   }
