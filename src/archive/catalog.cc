@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "archive_format.h"
+#include "download_queue.h"
 #include "seshat/archive/archiver.h"
 #include "seshat/base/try.h"
 #include "seshat/base/wire_format.h"
@@ -122,6 +123,33 @@ Result<std::vector<Entry>> EntriesOfSpan(const ShardRecipe& recipe, std::size_t 
   return entries;
 }
 
+struct SegmentVisit {
+  std::string segment;
+  std::uint64_t bytes_min = 0;
+  std::vector<std::pair<GroupId, std::size_t>> spans = {};  // positions in the shards' recipes
+};
+
+// Keeps the order of each shard's spans, and visits a shared segment once.
+std::vector<SegmentVisit> PlanSegmentVisits(const std::map<GroupId, ShardRecipe>& recipes) {
+  std::set<std::tuple<std::string, GroupId, std::size_t>> next;
+  const auto enqueue = [&](GroupId shard, std::size_t position) {
+    const std::vector<v1::ArchivedSpan>& spans = recipes.at(shard).spans;
+    if (position < spans.size()) next.emplace(spans[position].segment(), shard, position);
+  };
+  for (const auto& [shard, recipe] : recipes) enqueue(shard, 0);
+  std::vector<SegmentVisit> visits;
+  while (!next.empty()) {
+    const auto [segment, shard, position] = *next.begin();
+    next.erase(next.begin());
+    if (visits.empty() || visits.back().segment != segment) visits.push_back({.segment = segment});
+    const v1::ArchivedSpan& span = recipes.at(shard).spans[position];
+    visits.back().bytes_min = std::max(visits.back().bytes_min, span.offset() + span.bytes());
+    visits.back().spans.emplace_back(shard, position);
+    enqueue(shard, position + 1);
+  }
+  return visits;
+}
+
 }  // namespace
 
 Result<std::vector<std::string>> ListArchivedClusters(ObjectStore& store) {
@@ -147,8 +175,8 @@ std::string ArchiveTimeText(UnixMillis time) {
   return fmt::format("{:%Y-%m-%d %H:%M:%S}.{:03} UTC", fmt::gmtime(seconds), ms);
 }
 
-ArchiveCatalog::ArchiveCatalog(ObjectStore& store, std::string cluster)
-    : store_(&store), folder_(std::move(cluster) + '/') {}
+ArchiveCatalog::ArchiveCatalog(ObjectStore& store, std::string cluster, std::size_t downloads_ahead)
+    : store_(&store), folder_(std::move(cluster) + '/'), downloads_ahead_(downloads_ahead) {}
 
 Status ArchiveCatalog::Refresh() {
   Status read = ReadNewManifests();
@@ -296,10 +324,15 @@ Result<std::map<GroupId, ShardRecipe>> ArchiveCatalog::RecipesFor(
 Status ArchiveCatalog::ReadBase(
     const v1::ArchivedBase& base,
     const std::function<Status(std::string_view key, std::string_view value)>& visit) const {
-  std::uint64_t bytes = 0;
+  std::vector<DownloadQueue::Object> parts;
+  parts.reserve(base.parts());
   for (std::uint32_t part = 0; part < base.parts(); ++part) {
-    const std::string name = PartName(folder_ + base.name(), part);
-    SESHAT_TRY_ASSIGN(const std::string rows, store_->Get(name));
+    parts.push_back({PartName(folder_ + base.name(), part), base.bytes() / base.parts()});
+  }
+  DownloadQueue downloads(*store_, parts, downloads_ahead_);
+  std::uint64_t bytes = 0;
+  for (const auto& [name, expected_bytes] : parts) {
+    SESHAT_TRY_ASSIGN(const std::string rows, downloads.Take());
     bytes += rows.size();
     for (std::string_view rest = rows, key, value; !rest.empty();) {
       if (!TakeWithLength(rest, key) || !TakeWithLength(rest, value)) {
@@ -315,24 +348,19 @@ Status ArchiveCatalog::ReadBase(
 Status ArchiveCatalog::ReadEntries(
     const std::map<GroupId, ShardRecipe>& recipes,
     const std::function<Status(GroupId, std::vector<Entry>)>& visit) const {
-  // Each shard's next span, by segment, so that a shared segment is fetched once.
-  std::set<std::tuple<std::string, GroupId, std::size_t>> next;
-  const auto enqueue = [&](GroupId shard, std::size_t position) {
-    const std::vector<v1::ArchivedSpan>& spans = recipes.at(shard).spans;
-    if (position < spans.size()) next.emplace(folder_ + spans[position].segment(), shard, position);
-  };
-  for (const auto& [shard, recipe] : recipes) enqueue(shard, 0);
-  std::string fetched;
-  std::string segment;
-  while (!next.empty()) {
-    const auto [name, shard, position] = *next.begin();
-    next.erase(next.begin());
-    if (std::exchange(fetched, name) != name) {
-      SESHAT_TRY_ASSIGN(segment, store_->Get(name));
+  const std::vector<SegmentVisit> plan = PlanSegmentVisits(recipes);
+  std::vector<DownloadQueue::Object> segments;
+  segments.reserve(plan.size());
+  for (const SegmentVisit& step : plan)
+    segments.push_back({folder_ + step.segment, step.bytes_min});
+  DownloadQueue downloads(*store_, std::move(segments), downloads_ahead_);
+  for (const SegmentVisit& step : plan) {
+    const std::string name = folder_ + step.segment;
+    SESHAT_TRY_ASSIGN(const std::string segment, downloads.Take());
+    for (const auto& [shard, position] : step.spans) {
+      SESHAT_TRY_ASSIGN(auto entries, EntriesOfSpan(recipes.at(shard), position, name, segment));
+      SESHAT_TRY(visit(shard, std::move(entries)));
     }
-    SESHAT_TRY_ASSIGN(auto entries, EntriesOfSpan(recipes.at(shard), position, name, segment));
-    SESHAT_TRY(visit(shard, std::move(entries)));
-    enqueue(shard, position + 1);
   }
   return {};
 }

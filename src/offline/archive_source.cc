@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <utility>
 #include <vector>
@@ -17,6 +18,7 @@ namespace {
 
 // A healthy archive has a write this long after it was made, with the default interval.
 constexpr std::int64_t kUploadDelayMs = 10'000;
+constexpr std::size_t kDownloadsAhead = 8;
 
 // An idle or stopped cluster uploads nothing, so a timeout is no error.
 Status AwaitUploads(ArchiveCatalog& catalog, UnixMillis time, UnixMillis now,
@@ -79,7 +81,7 @@ Result<ArchiveSource> OpenArchive(std::shared_ptr<ObjectStore> store, std::strin
                                  "`seshat archive list` shows their times",
                                  store->Location(), fmt::join(ids, ", ")));
   }
-  ArchiveCatalog catalog(*store, ids.front());
+  ArchiveCatalog catalog(*store, ids.front(), kDownloadsAhead);
   SESHAT_TRY(catalog.Refresh());
   if (catalog.IsEmpty()) {
     return MakeError(ErrorCode::kNotFound,

@@ -2,6 +2,7 @@
 // Source: docs/formats.md#the-archive.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -50,8 +51,9 @@ struct ShardRecipe {
 // Threads: const methods are thread-safe. Calls block on the store, which outlives the catalog.
 class ArchiveCatalog {
  public:
-  // Empty until Refresh. `cluster`: its id in hexadecimal.
-  ArchiveCatalog(ObjectStore& store, std::string cluster);
+  // Empty until Refresh. `cluster`: its id in hexadecimal. ReadBase and ReadEntries fetch up to
+  // `downloads_ahead` further objects on other threads.
+  ArchiveCatalog(ObjectStore& store, std::string cluster, std::size_t downloads_ahead = 0);
 
   // Reads the manifests that are new. If there are none, it makes one request. After an error the
   // catalog is unchanged.
@@ -76,7 +78,7 @@ class ArchiveCatalog {
   Result<std::map<GroupId, ShardRecipe>> RecipesFor(
       const RestorableCut& cut, const std::map<GroupId, LogIndex>& applied = {}) const;
 
-  // Both hold one object in memory at a time, and stop at the first error of `visit`.
+  // Both stop at the first error of `visit`.
   Status ReadBase(
       const v1::ArchivedBase& base,
       const std::function<Status(std::string_view key, std::string_view value)>& visit) const;
@@ -95,6 +97,7 @@ class ArchiveCatalog {
 
   ObjectStore* store_;
   std::string folder_;  // ends in '/'
+  std::size_t downloads_ahead_;
   v1::ArchiveManifest head_;
 };
 
