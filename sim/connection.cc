@@ -44,8 +44,17 @@ void SimConnection::Deliver(const std::vector<CommandText>& commands) {
 }
 
 void SimConnection::Send(std::string bytes) {
+  if (is_closing_) return;
   scheduler_.At(NextArrival(last_to_client_), [weak = weak_from_this(), bytes = std::move(bytes)] {
     if (const auto self = weak.lock()) self->Receive(bytes);
+  });
+}
+
+void SimConnection::CloseAfterFlush() {
+  if (std::exchange(is_closing_, true)) return;
+  // The caller is the handler, which must outlive this call.
+  scheduler_.At(scheduler_.now(), [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->Break();
   });
 }
 

@@ -42,7 +42,7 @@ class SimConnection final : public ReplySink, public std::enable_shared_from_thi
 
   // ReplySink.
   void Send(std::string bytes) override;
-  void CloseAfterFlush() override { Break(); }
+  void CloseAfterFlush() override;
   void ResumeReading() override {}
 
  private:
@@ -56,6 +56,7 @@ class SimConnection final : public ReplySink, public std::enable_shared_from_thi
   RespDecoder decoder_;
   SimTime last_to_node_{0};
   SimTime last_to_client_{0};
+  bool is_closing_ = false;
   Executor* executor_ = nullptr;
   std::unique_ptr<RequestHandler> handler_;
 };
