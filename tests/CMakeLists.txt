@@ -20,7 +20,14 @@ if(SESHAT_TESTS AND TARGET seshat)
     set_tests_properties(process.${name} PROPERTIES
       LABELS process TIMEOUT 600 COST 1000
       ENVIRONMENT "SESHAT_BINARY=$<TARGET_FILE:seshat>;SESHAT_SIMULATOR=$<TARGET_FILE:seshat-sim>")
+    # Chromium aborts its requests when the machine gains or loses an address (ERR_NETWORK_CHANGED).
+    file(STRINGS ${file} changes_addresses REGEX "^from network import")
+    if(changes_addresses)
+      set_tests_properties(process.${name} PROPERTIES RESOURCE_LOCK addresses_of_${name})
+      list(APPEND address_locks addresses_of_${name})
+    endif()
   endforeach()
+  set_tests_properties(process.test_console PROPERTIES RESOURCE_LOCK "${address_locks}")
   # Its clients must get the CPU within the timeout for eviction.
   set_tests_properties(process.test_client_memory PROPERTIES PROCESSORS 3)
 endif()

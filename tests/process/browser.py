@@ -68,7 +68,8 @@ class Browser:
         try:
             wait_until(lambda: text in self.text(selector), 10, f"{text!r} in {selector}")
         except AssertionError as error:
-            raise AssertionError(f"{error}; it has {self.text(selector)!r}") from None
+            log = [entry["message"] for entry in self.driver.get_log("browser")]
+            raise AssertionError(f"{error}; it has {self.text(selector)!r}; log: {log}") from None
 
     def log_in(self, user, password):
         self.find("#user").clear()
