@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "command_groups.h"
+#include "seshat/base/ascii_case.h"
 #include "seshat/base/slot.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/key_layout.h"
@@ -236,9 +237,12 @@ Reply Transact(Transaction& txn, Arguments args) {
 }
 
 // AtomicExec does the work. Only a transaction with a budget has a savepoint to return to.
-Reply BeginAtomic(Transaction& txn, Arguments /*args*/) {
-  if (txn.rows().budget().is_limited()) return Reply::Ok();
-  return Reply::Error("ERR SESHAT.ATOMIC needs a command budget");
+Reply BeginAtomic(Transaction& txn, Arguments args) {
+  if (!txn.rows().budget().is_limited()) ThrowError("ERR SESHAT.ATOMIC needs a command budget");
+  if (args.size() > 2 || (args.size() == 2 && !EqualsIgnoringCase(args[1], "nx"))) {
+    ThrowSyntaxError();
+  }
+  return Reply::Ok();
 }
 
 }  // namespace
@@ -254,7 +258,7 @@ std::span<const CommandSpec> RevisionCommands() {
       }};
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "seshat.atomic",
-       .arity = 1,
+       .arity = -1,
        .flags = kWritesFast | CommandFlag::kNoScript,
        .categories = kTransaction,
        .run = BeginAtomic,

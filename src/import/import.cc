@@ -207,6 +207,9 @@ Result<std::string> Import(const ImportOptions& options) {
       RequireNoEarlierReplay(run);
       RequireRunningExpiry(run);
       run.target.Store({});
+      if (!options.replaces && run.target.EnableConditions()) {
+        run.rules.existing_keys = ExistingKeys::kRefuseAtomically;
+      }
     }
     const PassTotals totals = CopySource(run, source);
     replays ? run.EndReplay() : run.target.RemoveCheckpoint();

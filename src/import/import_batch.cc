@@ -57,9 +57,10 @@ void CutBatch(const ImportBatch& batch,
   std::uint64_t selected = 0;
   std::size_t first = 0;
   std::size_t index = 0;
+  bool follows_condition = false;
   ForEachCommandOf(batch, [&](std::uint64_t database, const CommandWords& words) {
     // FLUSHALL releases expiry, so it stays with the command that holds it again.
-    if (words[0] != kExpiryCommand && is_full(part.commands, index)) {
+    if (words[0] != kExpiryCommand && !follows_condition && is_full(part.commands, index)) {
       part.boundaries = BoundariesOfPart(batch, std::exchange(first, index), index);
       const std::vector<BatchBoundary> at_end = BoundariesOfPart(batch, index, index);
       part.position = at_end.empty() ? std::nullopt : std::optional(at_end[0].position);
@@ -71,6 +72,7 @@ void CutBatch(const ImportBatch& batch,
       part.commands.Add({"SELECT", std::to_string(database)});
     }
     part.commands.Add(words);
+    follows_condition = words[0] == "EXISTS";
     ++index;
   });
   part.boundaries = BoundariesOfPart(batch, first, index);
@@ -139,9 +141,9 @@ void BatchBuilder::AddWhole(const CommandWords& words) {
   for (const std::string& word : words) open_.bytes += word.size();
 }
 
-void BatchBuilder::AddString(std::string key, std::string value) {
+void BatchBuilder::AddString(std::string key, std::string value, bool if_absent) {
   if (reached_) return Add({"SET", key, value});
-  if (strings_.empty()) strings_.emplace_back("MSET");
+  if (strings_.empty()) strings_.emplace_back(if_absent ? "MSETNX" : "MSET");
   string_bytes_ += key.size() + value.size();
   strings_.push_back(std::move(key));
   strings_.push_back(std::move(value));

@@ -73,7 +73,8 @@ class BatchBuilder {
   // A long list of elements becomes several commands.
   void Add(const CommandWords& words);
   // Neighbors share an MSET, which costs the target less than a SET for each.
-  void AddString(std::string key, std::string value);
+  // Pre: `if_absent` is always the same, and false after Reach.
+  void AddString(std::string key, std::string value, bool if_absent = false);
 
   // Ends a snapshot or a transaction of the source, and the batch if it is full. After the first
   // call, commands join a batch only at the next one, so no batch has a part of a transaction.
@@ -82,6 +83,7 @@ class BatchBuilder {
   // Forgets the commands since the last Reach.
   void DiscardTransaction() { open_ = {}; }
 
+  bool IsFull() const;
   // Before the first Reach, these end the batch if it is full.
   void AllowCut();
   void AllowCutWithin(std::string_view key);
@@ -103,7 +105,6 @@ class BatchBuilder {
   CommandList& Commands();
   void EndStrings();
   void EnterDatabase(std::uint64_t database);
-  bool IsFull() const;
 
   const Deliver deliver_;
   ImportBatch batch_;

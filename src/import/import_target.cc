@@ -43,6 +43,11 @@ CommandWords ExistingOn(ServerLink& link, std::uint64_t database, const CommandW
   return existing;
 }
 
+[[noreturn]] void FailAsExisting(std::uint64_t database, const std::string& name) {
+  FailImport(ErrorCode::kIo, "{} exists in the target; --replace overwrites it",
+             DescribeKey(database, name));
+}
+
 ServerClient ConnectToTarget(std::vector<RedisEndpoint> nodes, ImportReport& report) {
   try {
     return {std::move(nodes), report};
@@ -125,6 +130,12 @@ void ImportTarget::Commit(const ImportBatch& batch) {
   try {
     Transact(batch, std::move(next));
   } catch (const Refusal& refusal) {
+    if (refusal.is_of_condition) {
+      for (const auto& [database, names] : batch.new_keys) {
+        const CommandWords existing = Existing(database, names);
+        if (!existing.empty()) FailAsExisting(database, existing[0]);
+      }
+    }
     const std::vector<ImportBatch> halves = HalveBatch(batch, refusal.is_of_size);
     if (halves.empty()) throw;
     for (const ImportBatch& half : halves) Commit(half);
@@ -153,6 +164,11 @@ const std::string& ImportTarget::GuardIn(Slot slot) {
 bool ImportTarget::IsAtomic() {
   if (!is_atomic_) is_atomic_ = !client_.Try(0, {"SESHAT.ATOMIC"}).IsError();
   return *is_atomic_;
+}
+
+bool ImportTarget::EnableConditions() {
+  has_conditions_ = IsAtomic();
+  return has_conditions_;
 }
 
 void ImportTarget::Transact(const ImportBatch& batch, std::optional<ImportCheckpoint> next) {
@@ -209,12 +225,16 @@ std::optional<Reply> ImportTarget::Attempt(ServerLink& link, const ImportBatch& 
     is_in_doubt_ = link.Call(touch).back().IsNull();
     return Reply::NullArray();
   }
-  FailIfAnyExists(link, batch);
+  if (!has_conditions_) FailIfAnyExists(link, batch);
 
   CommandList begin;
   begin.Add({"SELECT", "0"});
   begin.Add({"MULTI"});
-  *is_atomic_ ? begin.Add({"SESHAT.ATOMIC"}) : begin.Add({"SELECT", "0"});
+  if (has_conditions_) {
+    begin.Add({"SESHAT.ATOMIC", "NX"});
+  } else {
+    *is_atomic_ ? begin.Add({"SESHAT.ATOMIC"}) : begin.Add({"SELECT", "0"});
+  }
   begin.Add({"DEL", guard});  // or SWAPDB would move it to another database
   link.Call(begin);
   if (!batch.commands.empty()) Queue(link, batch);
@@ -273,7 +293,9 @@ ImportTarget::Refusal ImportTarget::RefusalOf(const ServerLink& link, const Impo
   }
   what += ": " + EscapedText(error);
   if (IsTemporaryError(error)) FailImport(ErrorCode::kUnavailable, "{}", what);
-  return {{Error(ErrorCode::kIo, what)}, !is_of_command && IsSizeError(error)};
+  return {{Error(ErrorCode::kIo, what)},
+          !is_of_command && IsSizeError(error),
+          error.starts_with("BUSYKEY ")};
 }
 
 // Then no new key can exist, and looking each one up would only slow the import. A count that has
@@ -298,8 +320,7 @@ void ImportTarget::FailIfAnyExists(ServerLink& link, const ImportBatch& batch) {
     if (link.Call({"GET", kCheckpointKey}).text != stored_) {
       FailImport(ErrorCode::kUnavailable, "{}: the checkpoint has changed", link.name());
     }
-    FailImport(ErrorCode::kIo, "{} exists in the target; --replace overwrites it",
-               DescribeKey(database, existing[0]));
+    FailAsExisting(database, existing[0]);
   }
 }
 

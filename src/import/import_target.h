@@ -52,6 +52,10 @@ class ImportTarget {
   // Those of `names` that exist.
   CommandWords Existing(std::uint64_t database, const CommandWords& names);
 
+  // From now on batches carry their own conditions, for SESHAT.ATOMIC NX, and their new keys are
+  // not looked up. False: the target lacks that command.
+  bool EnableConditions();
+
   // Reads the checkpoint. The next transaction needs it to be unchanged.
   const std::optional<ImportCheckpoint>& Load();
   // As it was loaded or last committed.
@@ -68,6 +72,7 @@ class ImportTarget {
   // Nothing of the transaction was applied, or will be.
   struct Refusal : ImportFailure {
     bool is_of_size = false;
+    bool is_of_condition = false;
   };
 
   // Without `next`, it removes the checkpoint. Throws Refusal.
@@ -91,6 +96,7 @@ class ImportTarget {
   std::optional<ImportCheckpoint> checkpoint_;
   std::map<std::uint64_t, std::int64_t> copied_;  // new keys, by database
   bool has_other_keys_ = false;
+  bool has_conditions_ = false;
   std::optional<bool> is_atomic_;  // the target has SESHAT.ATOMIC
   bool is_in_doubt_ = false;       // an EXEC has had no reply, and may yet be applied
   int queuing_breaks_ = 0;         // connections in a row that broke on the batch's commands

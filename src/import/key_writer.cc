@@ -8,6 +8,7 @@
 #include "held_expiry.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/rdb/quoted_text.h"
+#include "staging_key.h"
 
 namespace seshat {
 namespace {
@@ -119,17 +120,39 @@ void KeyWriter::Begin() {
   if (std::exchange(has_begun_, true)) return;
   out_.Select(key_.database);
   if (!is_restored_ && !SkipsContent()) ++out_.batch().key_count;
-  if (!is_restored_ && rules_.existing_keys == ExistingKeys::kRefuse) {
+  if (!is_restored_ && rules_.existing_keys != ExistingKeys::kReplace) {
     out_.batch().new_keys[key_.database].push_back(key_.name);
+    if (IsConditional() && type_ != RdbType::kString) out_.Add({"EXISTS", key_.name});
   } else if (type_ != RdbType::kString) {
     out_.Add({"DEL", key_.name});
   }
 }
 
+// Between two transactions the value has a temporary name, so that no client can write to it.
+void KeyWriter::AllowCutWithinKey() {
+  if (!IsConditional() || !out_.IsFull()) return out_.AllowCutWithin(key_.name);
+  const std::string staging = StagingKey(kCheckpointKey, key_.name);
+  const bool may_become_empty = type_ == RdbType::kHash;  // its fields may expire
+  if (may_become_empty) out_.Add({"HSET", key_.name, staging, ""});
+  out_.Add({"RENAME", key_.name, staging});
+  out_.Add({"EXPIRE", staging, kStagingTtlSeconds});
+  out_.AllowCutWithin(key_.name);
+  out_.batch().new_keys[key_.database].push_back(key_.name);
+  out_.Add({"PERSIST", staging});
+  out_.Add({"RENAMENX", staging, key_.name});
+  if (may_become_empty) out_.Add({"HDEL", key_.name, staging});
+}
+
+void KeyWriter::AddSet(CommandWords set) {
+  Begin();
+  if (IsConditional()) set.emplace_back("NX");
+  out_.Add(set);
+}
+
 void KeyWriter::Write(const CommandWords& words) {
   Begin();
   out_.Add(words);
-  out_.AllowCutWithin(key_.name);
+  AllowCutWithinKey();
 }
 
 void KeyWriter::OnKeyEnd() {
@@ -156,7 +179,9 @@ void KeyWriter::OnStringPiece(std::string_view piece) {
   string_ += piece;
   const std::size_t part = std::min(kChunkBytes, rules_.target.value_bytes_max);
   while (string_.size() > part) {
-    Write({has_begun_ ? "APPEND" : "SET", key_.name, string_.substr(0, part)});
+    const std::string first = string_.substr(0, part);
+    has_begun_ ? out_.Add({"APPEND", key_.name, first}) : AddSet({"SET", key_.name, first});
+    AllowCutWithinKey();
     string_.erase(0, part);
   }
 }
@@ -164,8 +189,8 @@ void KeyWriter::OnStringPiece(std::string_view piece) {
 void KeyWriter::EndString() {
   if (has_begun_) return out_.Add({"APPEND", key_.name, string_});
   Begin();
-  if (!key_.expires_at) return out_.AddString(key_.name, string_);
-  out_.Add({"SET", key_.name, string_, "PXAT", std::to_string(key_.expires_at->value)});
+  if (!key_.expires_at) return out_.AddString(key_.name, string_, IsConditional());
+  AddSet({"SET", key_.name, string_, "PXAT", std::to_string(key_.expires_at->value)});
   out_.batch().holds_keys |= rules_.holds_times;
   key_.expires_at.reset();
 }
@@ -176,7 +201,9 @@ void KeyWriter::AddToChunk(std::string_view command,
                            std::initializer_list<std::string_view> words) {
   if (chunk_.empty()) chunk_ = {std::string(command), key_.name};
   for (const std::string_view word : words) chunk_bytes_ += chunk_.emplace_back(word).size();
-  if (chunk_.size() >= kChunkWords || chunk_bytes_ >= kChunkBytes) EndChunk();
+  if (chunk_.size() < kChunkWords && chunk_bytes_ < kChunkBytes) return;
+  EndChunk();
+  AllowCutWithinKey();
 }
 
 void KeyWriter::EndChunk() {
@@ -190,7 +217,6 @@ void KeyWriter::EndChunk() {
   chunk_.clear();
   chunk_bytes_ = 0;
   field_times_.clear();
-  out_.AllowCutWithin(key_.name);
 }
 
 void KeyWriter::OnElement(std::string_view element) {

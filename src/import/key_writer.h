@@ -22,7 +22,11 @@ namespace seshat {
 
 inline constexpr std::size_t kImportedStringBytesMax = std::size_t{512} << 20;
 
-enum class ExistingKeys { kRefuse, kReplace };
+enum class ExistingKeys {
+  kRefuse,            // they are looked up before each transaction
+  kRefuseAtomically,  // see ImportTarget::EnableConditions
+  kReplace,
+};
 
 struct WriteRules {
   TargetFacts target = {};
@@ -79,6 +83,9 @@ class KeyWriter final : public RdbVisitor {
   bool ConvertTime(UnixMillis& time);
   // Before the key's first command.
   void Begin();
+  bool IsConditional() const { return rules_.existing_keys == ExistingKeys::kRefuseAtomically; }
+  void AllowCutWithinKey();
+  void AddSet(CommandWords set);
   void Write(const CommandWords& words);
   void AddToChunk(std::string_view command, std::initializer_list<std::string_view> words);
   void EndChunk();

@@ -21,8 +21,8 @@ def client(node):
         yield connection
 
 
-def queue(client, *lines):
-    replies = client.pipeline([line.split() for line in ("MULTI", "SESHAT.ATOMIC", *lines)])
+def queue(client, *lines, begin="SESHAT.ATOMIC"):
+    replies = client.pipeline([line.split() for line in ("MULTI", begin, *lines)])
     assert set(replies[1:]) == {b"QUEUED"}
 
 
@@ -34,6 +34,17 @@ def test_an_error_undoes_earlier_commands(client, change):
     assert "command 2 failed" in client.call("EXEC").text
     assert client.call("MGET", "a", "b") == [b"old", None]
     assert client.call("SESHAT.EXPIRY", "STATUS") == b"active"
+
+
+@pytest.mark.parametrize("line", ["SET a 1 NX", "MSETNX c 1 a 1", "RENAMENX b a", "EXISTS c a"])
+def test_with_nx_an_existing_key_undoes_the_transaction(client, line):
+    for option, error in ("nx", "command 2 failed: BUSYKEY"), ("xn", "syntax error"):
+        queue(client, "SET b 1", line, begin=f"SESHAT.ATOMIC {option}")
+        assert error in client.call("EXEC").text
+        assert client.call("MGET", "a", "b") == [b"old", None]
+
+    queue(client, "DEL a", "SET b 1", line, begin="SESHAT.ATOMIC NX")
+    assert client.call("EXEC") == [b"OK"] * 4
 
 
 @pytest.mark.parametrize("rule", ["-incr", "-seshat.atomic"])

@@ -222,18 +222,6 @@ def test_an_existing_key_is_named_and_kept_unless_replaced(source, target):
     assert differences(content(source.client()), content(target.client())) == [(0, b"unrelated")]
 
 
-def test_a_key_that_appears_during_the_copy_is_not_overwritten(source, target):
-    names = [str(i) for i in range(18)]
-    run_all(source.client(), [*(("SET", name, os.urandom(450_000)) for name in names),
-                              "CONFIG SET rdb-key-save-delay 200000"])
-    with subprocess.Popen(command(source, target), stderr=subprocess.PIPE, text=True) as importer:
-        wait_until(lambda: target.client().exists(*names), 10, "the first batch is applied")
-        run_all(target.client(), [f"SETNX {name} mine" for name in names])
-        output = importer.communicate(timeout=30 * PATIENCE)[1]
-    assert importer.returncode == 1
-    assert target.client().get(re.search(r'key "(\d+)" exists', output)[1]) == b"mine"
-
-
 def test_a_dry_run_lists_all_that_cannot_be_taken(target, tmp_path):
     with start_source(REDIS_8, tmp_path, "--databases", 20) as source:
         run_all(source.client(), [

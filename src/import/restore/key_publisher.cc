@@ -2,19 +2,16 @@
 
 #include <fmt/format.h>
 
-#include <random>
-#include <string_view>
 #include <utility>
 
 #include "import_failure.h"
-#include "seshat/base/slot.h"
+#include "staging_key.h"
 
 namespace seshat {
 namespace {
 
 constexpr std::size_t kQueuedWordsMax = 8192;
 constexpr std::size_t kQueuedBytesMax = std::size_t{1} << 20;
-constexpr std::string_view kStagingTtlSeconds = "600";
 
 bool IsShortString(const KeyPart& part) {
   return part.commands.size() == 1 &&
@@ -29,16 +26,7 @@ bool IsShortString(const KeyPart& part) {
 }  // namespace
 
 KeyPublisher::KeyPublisher(ServerClient& target, ImportReport& report, bool replaces)
-    : target_(target), report_(report), replaces_(replaces), tags_(kSlotCount) {
-  std::random_device device;
-  key_id_ = std::uniform_int_distribution<std::uint64_t>()(device);
-  for (std::size_t number = 0, found = 0; found < tags_.size(); ++number) {
-    std::string& tag = tags_[SlotOf(std::to_string(number)).value()];
-    if (!tag.empty()) continue;
-    tag = std::to_string(number);
-    ++found;
-  }
-}
+    : target_(target), report_(report), replaces_(replaces) {}
 
 void KeyPublisher::Stage(const KeyPart& part) {
   if (staged_parts_ == 0 && !keeps_key_) {
@@ -107,10 +95,8 @@ void KeyPublisher::Flush() {
   }
 }
 
-// In the key's slot, where a RENAME moves only the root.
 std::string KeyPublisher::StagingName(const KeyPart& part, std::uint64_t step) const {
-  return fmt::format("seshat:restore:{{{}}}:{:x}:{}", tags_[SlotOf(part.name).value()], key_id_,
-                     step);
+  return fmt::format("{}:{:x}:{}", StagingKey("seshat:restore", part.name), key_id_, step);
 }
 
 // Each part first renames the temporary key, so that it fails if it was applied before.

@@ -60,11 +60,10 @@ class KeyPublisher {
   ServerClient& target_;
   ImportReport& report_;
   const bool replaces_;
-  std::vector<std::string> tags_;  // a hash tag for each slot
   PublishedKeys totals_;
   bool was_resent_ = false;  // by the last Send
 
-  std::uint64_t key_id_ = 0;  // starts at random, so that runs share no temporary key
+  std::uint64_t key_id_ = 0;
   std::uint64_t staged_parts_ = 0;
   bool keeps_key_ = false;
 

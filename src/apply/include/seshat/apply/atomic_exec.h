@@ -1,4 +1,5 @@
 // SESHAT.ATOMIC: an error in a later command of its transaction undoes the whole transaction.
+// With NX, so does a key that a command expects to be absent.
 #pragma once
 
 #include <cstddef>
@@ -18,6 +19,7 @@ class AtomicExec {
 
  private:
   std::optional<std::size_t> count_;  // of the commands after SESHAT.ATOMIC
+  bool has_nx_ = false;
 };
 
 }  // namespace seshat
