@@ -522,6 +522,7 @@ void RunningNode::DoHousekeeping() {
   engine_->AgeRowCaches();
   engine_->RefreshMetrics();
   CheckDiskSpace(*engine_, disk_, metrics_, config_.node_id);
+  groups_->RecordClockLags();
 }
 
 void RunningNode::StartExportThreads(ServicePorts& ports) {
@@ -669,6 +670,7 @@ void RunningNode::Stop() {
   if (balancing_) balancing_->Stop();
   if (archive_) archive_->Stop();
   if (steward_) steward_->Stop();
+  if (groups_) groups_->RecordClockLags();
   // A successor that is told so saves the cluster the wait until an election begins by itself.
   if (groups_) groups_->HandOverLeadership();
   // Then the clients get their answers, while the groups can still give them.

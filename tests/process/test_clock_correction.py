@@ -101,6 +101,37 @@ def test_a_wrong_clock_is_reported_and_stays_corrected(tmp_path, error_s):
         check_times(copy)
 
 
+def wait_for_recorded_lags(cluster, shard_count):
+    def count(node):
+        try:
+            lines = (node.directory / "CLOCK_LAG").read_text().splitlines()
+        except FileNotFoundError:
+            return 0
+        return sum(int(line.split()[1]) / 1000 == near(ERROR_S) for line in lines)
+    wait_until(lambda: all(count(node) == shard_count for node in cluster.nodes), 10, "the lags")
+
+
+@pytest.mark.parametrize("count, is_wall_fixed", [(3, False), (1, False), (1, True)])
+def test_an_outage_of_all_nodes_takes_only_the_downtime_from_ttls(tmp_path, count, is_wall_fixed):
+    downtime_s = 900
+    cluster, clocks = with_clocks(tmp_path, count, 0)
+    with cluster:
+        first = cluster.nodes[0]
+        done(first, "shard", "split", 1)
+        take_locks(first)
+        for node in cluster.nodes:
+            clocks.shift(node, ERROR_S)
+        wait_for_recorded_lags(cluster, 2)
+
+        for outages in 1, 2, 3:
+            if outages == 3:
+                done(first, "clock", "correct")
+                wait_for_recorded_lags(cluster, 0)
+            restart(cluster, clocks, outages * downtime_s + (0 if is_wall_fixed else ERROR_S))
+            for key in KEYS:
+                assert first.client().ttl(f"lock{{{key}}}") == near(TTL_S - outages * downtime_s)
+
+
 def test_shards_whose_clocks_differ_are_aligned_by_a_majority_of_wall_clocks(tmp_path):
     cluster, clocks = with_clocks(tmp_path, 3, 0)
     with cluster:

@@ -170,6 +170,7 @@ void GroupHost::StartFitnessMonitor() {
        .links = ports_.links,
        .is_low_on_space = ports_.is_low_on_space,
        .probe_disk = probe_disk,
+       .recorded_lag_ms = [this](GroupId shard) { return clock_lags_.LagMs(shard); },
        .log = [](LogLevel level, std::string_view text) { Log(level, "node", text); }});
 }
 
@@ -228,6 +229,10 @@ void GroupHost::Start(GroupId group, const std::shared_ptr<GroupDriver>& driver)
   registry_.Add(group, driver);
   driver->Start();
   keeper_->Introduce(group, *driver);
+}
+
+void GroupHost::RecordClockLags() {
+  clock_lags_.Record(ports_.log->Groups(), registry_, ports_.clock->WallNow());
 }
 
 void GroupHost::HandOverLeadership() {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "runtime/clock_lag_file.h"
 #include "runtime/throttled_executor.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -82,6 +83,9 @@ class GroupHost {
   // For what other nodes ask about snapshots.
   SnapshotSender& snapshot_sender() { return *sender_; }
 
+  // As ClockLagFile::Record.
+  void RecordClockLags();
+
   // Hands over the leadership of every group that this node leads, where another node can take it.
   // Waits until that is done or has failed, some seconds at most.
   void HandOverLeadership();
@@ -98,6 +102,7 @@ class GroupHost {
 
   const NodeConfig config_;
   const GroupHostPorts ports_;
+  ClockLagFile clock_lags_{config_.data_dir, ports_.clock->WallNow()};
   const ClusterStateSource* cluster_ = nullptr;  // set when the system group opens
   std::atomic<std::size_t> data_groups_{0};      // that are open
   Mutex large_commands_;                         // see DataStateMachineOptions

@@ -53,6 +53,10 @@ class NodeFitnessMonitor final : public FitnessMonitor,
     reports[options_.node] = judge_.own();
     return reports;
   }
+  UnixMillis WallClockLessLag(GroupId shard) const override {
+    return {
+        std::max<std::int64_t>(1, ports_.clock->WallNow().value - ports_.recorded_lag_ms(shard))};
+  }
   Impairment impairment() const override { return impairment_; }
   bool ShouldYield() const override { return should_yield_; }
   bool DefersWriteRefusal() const override { return defers_write_refusal_; }

@@ -16,6 +16,7 @@
 #include "driver/group_time.h"
 #include "seshat/base/mutex.h"
 #include "seshat/raft/core.h"
+#include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_driver.h"
 
 namespace seshat {
@@ -206,6 +207,11 @@ struct GroupContext {
   }
   bool IsLeader() const { return core.role() == Role::kLeader; }
   MonotonicTime Now() const { return ports.clock->Now(); }
+  // This node's reading for GroupTime::OnWallClock. A known lag must not count as downtime.
+  UnixMillis WallReading() const {
+    const bool may_set_time = ports.fitness != nullptr && time.Current(Now()).value == 0;
+    return may_set_time ? ports.fitness->WallClockLessLag(id) : ports.clock->WallNow();
+  }
 
   const GroupId id;
   const GroupDriverOptions options;

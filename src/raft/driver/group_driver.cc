@@ -391,7 +391,7 @@ std::optional<std::int64_t> GroupDriverImpl::SteerTime(const Configuration& conf
   const bool is_replayed =
       core_.LeadsWithCommit() && LogIndex(group_.view.applied.load()) >= core_.commit_index();
   if (!is_replayed && group_.time.Current(now).value == 0) return std::nullopt;
-  const UnixMillis wall = group_.ports.clock->WallNow();
+  const UnixMillis wall = group_.WallReading();
   group_.time.OnWallClock(group_.options.core.id, wall, group_.Now());  // `now` is older
   return group_.time.Steer(configuration, now, group_.options.core.id);
 }

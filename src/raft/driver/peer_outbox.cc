@@ -42,7 +42,7 @@ void PeerOutbox::AddDriverFields(Message& message) {
              (message.type == MessageType::kReadIndexResponse && !message.reject)) {
     message.leader_time = group_.time.Current(group_.Now());
   } else if (message.type == MessageType::kHeartbeatResponse) {
-    message.leader_time = group_.ports.clock->WallNow();
+    message.leader_time = group_.WallReading();
     if (group_.ports.fitness != nullptr) message.log_sync = group_.ports.fitness->sync_latency();
   }
   if (group_.ports.tracer == nullptr || message.entries.empty()) return;

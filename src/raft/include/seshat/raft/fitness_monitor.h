@@ -3,6 +3,7 @@
 // of it. Source: docs/design.md#fitness.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -34,6 +35,7 @@ struct FitnessPorts {
   std::function<bool()> is_low_on_space = [] { return false; };
   // Starts a sync and a read that `disk` times, unless the last ones are still open.
   std::function<void()> probe_disk = [] {};
+  std::function<std::int64_t(GroupId)> recorded_lag_ms = [](GroupId) { return 0; };
   std::function<void(LogLevel, std::string_view)> log = [](LogLevel, std::string_view) {};
 };
 
@@ -50,6 +52,10 @@ class FitnessMonitor {
 
   // Of this node, and of each peer that has reported lately.
   virtual FitnessReports Reports() const = 0;
+
+  // What this node's wall clock would show if it agreed with the shard's clock as last recorded,
+  // perhaps before a restart. For setting the shard's clock when no voter knows the time.
+  virtual UnixMillis WallClockLessLag(GroupId shard) const = 0;
 
   // These four take no lock.
   virtual Impairment impairment() const = 0;
