@@ -8,6 +8,8 @@ import struct
 import pytest
 from cluster import Cluster, wait_until
 from preload import Preload
+from slow_disk import HANG_MS, SlowDisks
+from snapshots import take
 from test_import import plant
 
 COUNT = 80  # of keys or members in each case
@@ -124,7 +126,8 @@ WRITES = {
 
 def restart(cluster):
     for node in cluster.nodes:
-        assert node.ask("snapshot", "create").returncode == 0
+        node.client().dbsize()  # what a follower has not applied would be replayed into its memory
+        take(node)
     for node in cluster.nodes:
         node.kill()
     for node in cluster.nodes:
@@ -161,6 +164,9 @@ def test_reads_and_writes_of_cold_data_wait_for_the_disk_together(tmp_path, shar
 def test_a_leader_reads_ahead_during_the_commit(tmp_path):
     cluster = Cluster(tmp_path)
     disks = CountedDisks(tmp_path, cluster.nodes)
+    syncs = SlowDisks(tmp_path)
+    for node in cluster.nodes:
+        syncs.attach(node)
     with cluster:
         cluster.node(1).client().mset(rows_of("first") | rows_of("second"))
         restart(cluster)
@@ -169,12 +175,13 @@ def test_a_leader_reads_ahead_during_the_commit(tmp_path):
         with disks.expect_reads_together([leader], "a committed entry"):
             assert leader.client().delete(*keys_of("first")) == COUNT
 
-        for node in cluster.others(leader):
-            node.pause()
-        with disks.expect_reads_together([leader], "an entry that cannot be committed"):
-            connection.send_command("DEL", *keys_of("second"))
-        for node in cluster.others(leader):
-            node.resume()
+        # The followers still answer heartbeats, or the leader might step down before the DEL.
+        with contextlib.ExitStack() as stack:
+            for node in cluster.others(leader):
+                syncs.slow(node, HANG_MS)
+                stack.callback(syncs.heal, node)
+            with disks.expect_reads_together([leader], "an entry that cannot be committed"):
+                connection.send_command("DEL", *keys_of("second"))
 
         assert connection.read_response() == COUNT
 

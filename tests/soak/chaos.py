@@ -94,7 +94,8 @@ class Chaos(Harness):
         self._timed(self.restore)
 
     def restore(self) -> None:
-        self.restores.check(math.ceil(self.options.restores / len(self.options.shards)))
+        self.restores.check(math.ceil(self.options.restores / len(self.options.shards)),
+                            is_timed=not self.options.no_time_limits)
 
     def _inject(self, name: str) -> None:
         run, is_timed = self.run, not self.options.no_time_limits

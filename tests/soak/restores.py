@@ -18,6 +18,7 @@ from process_limits import DIES_WITH_PARENT
 # If the clock of the system group's leader is wrong, it estimates the time from the others.
 ESTIMATE_ERROR_MS_MAX = 1000
 GAP_SHARE_MAX = 0.1
+UNTIMED_GAP_SHARE_MAX = 0.9  # a slow failover leaves a gap, and the faults follow without a pause
 
 
 def wall_ms() -> int:
@@ -83,12 +84,13 @@ class Restores(Faults):
         self._last_ms = wall_ms()
         self._wait_until_archived(self._last_ms)
 
-    def check(self, count: int) -> None:
+    def check(self, count: int, is_timed: bool) -> None:
         """The cluster is down."""
         listed = self._ask("archive", "list")["clusters"][0]
         gaps = [range(max(each["after_ms"], self._first_ms), min(each["before_ms"], self._last_ms))
                 for each in listed["gaps"]]
-        if sum(map(len, gaps)) > GAP_SHARE_MAX * (self._last_ms - self._first_ms):
+        share_max = GAP_SHARE_MAX if is_timed else UNTIMED_GAP_SHARE_MAX
+        if sum(map(len, gaps)) > share_max * (self._last_ms - self._first_ms):
             raise Violation(f"too much of the run cannot be restored: {listed['gaps']}")
         distances_ms: list[int] = []
         while len(distances_ms) < count:
