@@ -95,6 +95,7 @@ class RestoreRun {
       SESHAT_TRY_ASSIGN(at_, ParseTimeFlag("--at", flags_.at));
     }
     SESHAT_TRY(HasTarget() ? ParseTarget() : ParseMembers());
+    if (!HasTarget()) SESHAT_TRY(ReserveForRestore(flags_.options, kReplayCommand));
     std::filesystem::path folder = flags_.source.store.url;
     std::error_code unknown;
     std::shared_ptr<ObjectStore> store;
@@ -123,6 +124,9 @@ class RestoreRun {
 
   CommandResult RunForSnapshot() {
     SESHAT_TRY(ParseMembers());
+    if (std::error_code unknown; exists(flags_.options.snapshot / "METADATA", unknown)) {
+      SESHAT_TRY(ReserveForRestore(flags_.options, kRestoreCommand));
+    }
     SESHAT_TRY_ASSIGN(const RestoredDirectory restored, RestoreSnapshot(flags_.options));
     PrintRestored(flags_.options, restored);
     return 0;

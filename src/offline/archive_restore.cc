@@ -123,7 +123,8 @@ Result<RestoredMember> RestoreFromArchive(const ArchiveSource& source, const Res
 Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions& options,
                                      const RestoreOutput& output) {
   SESHAT_TRY(CheckIsMember(options));
-  SESHAT_TRY_ASSIGN(const auto resumed, ReadIdentity(options.data_dir));
+  SESHAT_TRY_ASSIGN(const auto found, ReadIdentity(options.data_dir));
+  const bool resumed = found && !IsOnlyReserved(*found);
   SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, options.cluster_name));
   if (promoted && !resumed) return AlreadyPromoted(options.cluster_name, *promoted);
   SESHAT_TRY_ASSIGN(const auto directory,

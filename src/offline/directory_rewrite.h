@@ -29,7 +29,6 @@
 
 namespace seshat {
 
-inline constexpr std::string_view kRestoreCommand = "seshat snapshot restore";
 inline constexpr std::string_view kRecoverCommand = "seshat recover";
 
 struct OfflinePorts {
@@ -107,7 +106,10 @@ class DirectoryRewrite {
 // Errors: kInvalidArgument unless the node is among the members.
 Status CheckIsMember(const RestoreOptions& options);
 
-// The IDENTITY that an interrupted `command` has left; empty if the directory is unused.
+// Whether ReserveForRestore wrote it, and nothing was restored since.
+bool IsOnlyReserved(const NodeIdentity& identity);
+
+// The IDENTITY of a reservation or an interrupted `command`; empty if the directory is unused.
 // Errors: kFailedPrecondition if it holds anything else.
 Result<std::optional<NodeIdentity>> CheckRestoreTarget(const std::filesystem::path& data_dir,
                                                        std::string_view command);

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <string_view>
 #include <thread>
 #include <utility>
 
@@ -19,7 +18,6 @@
 namespace seshat {
 namespace {
 
-constexpr std::string_view kReplayCommand = "seshat restore";
 // More than the source can have used after the cut, so that fencing tokens keep rising.
 constexpr std::uint64_t kRestoredRevisionGap = std::uint64_t{1} << 40;
 
@@ -38,7 +36,7 @@ Result<std::unique_ptr<ReplayDirectory>> ReplayDirectory::Open(const std::filesy
                                                                const RestoreOutput& output) {
   SESHAT_TRY_ASSIGN(const auto found, CheckRestoreTarget(path, kReplayCommand));
   const std::string origin = Sha256("seshat-replay-1\n" + source.cluster);
-  if (found && found->bootstrap_hash != origin) {
+  if (found && !IsOnlyReserved(*found) && found->bootstrap_hash != origin) {
     return MakeError(
         ErrorCode::kFailedPrecondition,
         fmt::format("{} holds an unfinished restore of another cluster: delete it", path.string()));

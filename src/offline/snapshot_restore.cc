@@ -115,7 +115,15 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
       .group = wanted.group, .applied = applied, .highest = wanted.term, .state = std::move(state)};
 }
 
+bool IsUnfinishedRestore(const NodeIdentity& identity) {
+  return identity.unfinished == kRestoreCommand || identity.unfinished == kReplayCommand;
+}
+
 }  // namespace
+
+bool IsOnlyReserved(const NodeIdentity& identity) {
+  return IsUnfinishedRestore(identity) && identity.bootstrap_hash.empty();
+}
 
 Status CheckIsMember(const RestoreOptions& options) {
   if (std::ranges::count(options.members, options.node, &FoundingMember::node) == 0) {
@@ -132,11 +140,26 @@ Result<std::optional<NodeIdentity>> CheckRestoreTarget(const fs::path& data_dir,
   Result<std::optional<NodeIdentity>> identity = ReadIdentity(data_dir);
   if (!identity) return identity;
   if (identity->has_value()) {
-    if ((*identity)->unfinished == command) return identity;
+    if ((*identity)->unfinished == command || IsOnlyReserved(**identity)) return identity;
     return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
   }
   SESHAT_TRY(CheckUnused(data_dir));
   return identity;
+}
+
+Status ReserveForRestore(const RestoreOptions& options, std::string_view command) {
+  SESHAT_TRY(CheckIsMember(options));
+  SESHAT_TRY_ASSIGN(const auto found, ReadIdentity(options.data_dir));
+  if (found && IsUnfinishedRestore(*found)) return {};
+  SESHAT_TRY(CheckRestoreTarget(options.data_dir, command));
+  SystemPorts ports;
+  const NodeIdentity reserved{.node_id = options.node,
+                              .cluster_id = "",
+                              .store_id = NewStoreId(ports.rng),
+                              .bootstrap_hash = "",
+                              .unfinished = std::string(command)};
+  SESHAT_TRY(DirectoryRewrite::Begin(options.data_dir, std::nullopt, reserved, ports.Get()));
+  return {};
 }
 
 std::vector<ClusterMember> MembersOf(const std::vector<FoundingMember>& founders) {

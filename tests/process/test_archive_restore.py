@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -51,6 +52,14 @@ def restore_keys(source, node, *flags):
 
 def fails(result, text):
     assert result.returncode in (1, 2) and text in result.stderr, result.stdout + result.stderr
+
+
+def assert_refuses_to_start(node):
+    try:
+        assert node.start().process.wait(timeout=30 * PATIENCE) == 2
+    finally:
+        node.process.kill()
+    assert "`seshat restore` was interrupted" in node.log_tail()
 
 
 @pytest.fixture(autouse=True)
@@ -199,8 +208,7 @@ def test_a_bad_object_is_named_and_the_restore_resumes_after_its_repair(old, tmp
 
     fails(seshat("archive", "verify", "--from", archive), victim.name)
     fails(restore(archive, old.quiet, node), victim.name)
-    assert node.start().process.wait(timeout=30 * PATIENCE) == 2
-    assert "`seshat restore` was interrupted" in node.log_tail()
+    assert_refuses_to_start(node)
 
     victim.write_bytes(intact)
     resumed = restore(archive, old.quiet, node)
@@ -212,7 +220,7 @@ def test_an_intact_archive_verifies(old):
     succeeds(seshat("archive", "verify", "--from", old.archive, "--since", old.quiet))
 
 
-def test_mistakes_are_refused_before_anything_is_written(old, running, tmp_path):
+def test_mistakes_are_refused_and_leave_no_empty_node(old, running, tmp_path):
     node = Cluster(tmp_path, 1).node(1)
     fails(restore(old.archive, "teatime", node), "10 minutes ago")
     fails(restore(old.archive, "2001-01-01 UTC", node), "2001-01-01")
@@ -224,7 +232,27 @@ def test_mistakes_are_refused_before_anything_is_written(old, running, tmp_path)
     fails(seshat("restore", "--from", old.archive, *member_flags(node)), "--at is required")
     fails(restore_keys(old.archive, node, "--at", "latest"), "Is a node running there?")
     fails(seshat("archive", "promote", "--from", old.archive), "no standby")
-    assert list(tmp_path.iterdir()) == []
+    assert list(tmp_path.iterdir()) == [node.directory]
+    assert_refuses_to_start(node)
+    succeeds(restore(old.backup, "latest", node))
+
+
+@pytest.mark.parametrize("flag", ["--at=latest", "--follow"])
+def test_no_node_starts_after_a_restore_was_killed_while_its_store_hung(old, tmp_path, flag):
+    archive = shutil.copytree(old.archive, tmp_path / "archive")
+    node = Cluster(tmp_path, 1).node(1)
+    for path in sorted(archive.glob("*/manifests/*"))[:-1] + list(archive.glob("*/bases/*")):
+        path.unlink()
+        os.mkfifo(path)  # opening it blocks
+    arguments = [BINARY, "restore", "--from", archive, flag, *member_flags(node)]
+    with subprocess.Popen(list(map(str, arguments))) as restoring:
+        try:
+            wait_until((node.directory / "IDENTITY").exists, 10, "the mark")
+        finally:
+            restoring.kill()
+
+    assert_refuses_to_start(node)
+    succeeds(restore(old.archive, "latest", node))
 
 
 def test_a_restored_cluster_archives_beside_its_source(old, tmp_path):

@@ -165,7 +165,7 @@ def test_a_restore_names_the_object_and_what_is_wrong_with_it(mock, node, tmp_pa
         assert name in failure and message in failure
     key.write_text("x" * 32)
     assert "wrong key" in failure_of(restore(url, tmp_path, "--archive-key-file", key))
-    assert not (tmp_path / "restored/IDENTITY").exists()
+    assert "was interrupted" in seshat("inspect", "--data-dir", tmp_path / "restored").stdout
 
 
 @pytest.mark.parametrize("method, reply, message", [
