@@ -2,6 +2,7 @@
 
 #include <chrono>
 
+#include "seshat/base/check.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/ports/periodic_task.h"
 
@@ -34,6 +35,7 @@ SimArchiver::~SimArchiver() {
 void SimArchiver::Start(NodeId self, CutCollectorPorts ports, const ShardHost& service) {
   const auto log = [this, self](LogLevel level, std::string_view text) {
     scheduler_.Note(text, self);
+    SESHAT_CHECK(!text.contains(" was lost;"));  // the simulated store loses no object
     if (level == LogLevel::kError) options_.on_lost_log();
   };
   archiver_ = Archiver::Start(self, options_.archiver,

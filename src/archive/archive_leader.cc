@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <vector>
 
 #include "archive_format.h"
@@ -17,6 +18,9 @@ namespace {
 // Another replica is asked after this part of the interval.
 constexpr int kSourceRetryDivisor = 10;
 constexpr int kProbeIntervals = 3;
+constexpr int kInventoryIntervals = 60;
+// The repair is quick, but history is lost. This is long enough for the alert.
+constexpr Duration kLossShownFor = std::chrono::hours(1);
 constexpr std::int64_t kLabelAheadMsMax = 60'000;
 
 std::string ClusterIdText(const ClusterState& cluster) {
@@ -100,12 +104,12 @@ void ArchiveLeader::Load() {
                            done = Bind(std::bind_front(&ArchiveLeader::OnLoaded, this))]() mutable {
     if (alive.expired()) return;
     const Result<std::string> last_name = catalog.LoadNewestIntact();
-    done(last_name, catalog.head());
+    done(last_name, std::move(catalog));
   });
 }
 
-void ArchiveLeader::OnLoaded(const Result<std::string>& last_name,
-                             const v1::ArchiveManifest& head) {
+void ArchiveLeader::OnLoaded(const Result<std::string>& last_name, const ArchiveCatalog& catalog) {
+  const v1::ArchiveManifest& head = catalog.head();
   if (!last_name) return OnStoreFailure(last_name.error());
   const std::uint64_t own_number = has_diverged_ ? 0 : last_number_;
   if (*last_name > PartName(NumberedName(kManifestFolder, term_.value()), own_number)) {
@@ -118,6 +122,9 @@ void ArchiveLeader::OnLoaded(const Result<std::string>& last_name,
   }
   has_diverged_ = false;
   is_storing_ = false;
+  manifests_ = catalog.manifests();
+  inventory_ = std::make_shared<ArchiveInventory>(*ports_.store, cluster_);
+  inventory_number_ = 0;
   ledger_.emplace(options_, term_, head, Now());
 }
 
@@ -126,6 +133,7 @@ void ArchiveLeader::Unload(const Error& why) {
   unwritten_.reset();
   published_.reset();
   pruning_.reset();
+  inventory_.reset();
   orders_.clear();
   OnStoreFailure(why);
 }
@@ -304,7 +312,34 @@ void ArchiveLeader::Publish() {
       if (!pruned) on_store_failure_();
     }));
   }
+  if (published_->kept) manifests_.clear();
+  manifests_.push_back(published_->objects.back().first);
+  if (Now() >= inventory_at_ && last_number_ >= inventory_number_) TakeInventory();
   Tick();
+}
+
+void ArchiveLeader::TakeInventory() {
+  inventory_at_ = Now() + std::min(kInventoryIntervals * options_.interval, options_.idle_interval);
+  if (ledger_->head().shards().empty()) return;
+  inventory_number_ = UINT64_MAX;
+  inventory_->Begin(ledger_->head(), manifests_);
+  const std::weak_ptr started(inventory_);
+  RunInSteps(*ports_.base_worker, started, Bind([this, started](const Status& checked) {
+    if (inventory_ != nullptr && started.lock() == inventory_) OnInventory(checked);
+  }));
+}
+
+void ArchiveLeader::OnInventory(const Status& checked) {
+  // One listing per manifest on average, however large the archive of an idle cluster is.
+  inventory_number_ = last_number_ + inventory_->listings();
+  if (!checked) return on_store_failure_();
+  if (!ledger_->Repair(inventory_->loss())) return;
+  loss_problem_ =
+      fmt::format("{}/{} was lost; moments before {} may not restore", ports_.store->Location(),
+                  inventory_->loss().first_object, ArchiveTimeText(ports_.clock->WallNow()));
+  loss_shown_until_ = Now() + kLossShownFor;
+  on_store_failure_();
+  if (ports_.log) ports_.log(LogLevel::kError, loss_problem_);
 }
 
 void ArchiveLeader::OnStoreFailure(const Error& why) {
@@ -348,7 +383,7 @@ std::string ArchiveLeader::Problem() const {
       ledger_->last_cut().until_ms() > ports_.clock->WallNow().value + kLabelAheadMsMax) {
     return fmt::format("the archive's times are ahead of the clock of node {}", self_.value());
   }
-  return pruning_problem_;
+  return Now() < loss_shown_until_ ? loss_problem_ : pruning_problem_;
 }
 
 v1::ArchiveCall ArchiveLeader::NewCall() {

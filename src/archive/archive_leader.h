@@ -10,7 +10,9 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "inventory.h"
 #include "ledger.h"
 #include "pruning.h"
 #include "seshat/archive/archiver.h"
@@ -47,7 +49,7 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   MonotonicTime Now() const { return ports_.clock->Now(); }
   void Advance();
   void Load();
-  void OnLoaded(const Result<std::string>& last_name, const v1::ArchiveManifest& head);
+  void OnLoaded(const Result<std::string>& last_name, const ArchiveCatalog& catalog);
   void Unload(const Error& why);
   Error OtherRun() const;
 
@@ -64,6 +66,8 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   void WriteManifest();
   void OnWritten(const Status& written);
   void Publish();
+  void TakeInventory();
+  void OnInventory(const Status& checked);
   void OnStoreFailure(const Error& why);
 
   void SendNotices();
@@ -96,6 +100,14 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   MonotonicTime published_at_;
   std::shared_ptr<Pruning> pruning_;
 
+  std::vector<std::string> manifests_;  // of the open volume
+  std::shared_ptr<ArchiveInventory> inventory_;
+  // The next check waits for this time, and for the manifest of this number.
+  MonotonicTime inventory_at_;
+  std::uint64_t inventory_number_ = 0;  // UINT64_MAX while one runs
+
+  std::string loss_problem_;
+  MonotonicTime loss_shown_until_;
   std::string store_problem_;
   std::string pruning_problem_;
   std::map<NodeId, std::string> node_problems_;

@@ -178,6 +178,11 @@ std::string ArchiveTimeText(UnixMillis time) {
 ArchiveCatalog::ArchiveCatalog(ObjectStore& store, std::string cluster, std::size_t downloads_ahead)
     : store_(&store), folder_(std::move(cluster) + '/'), downloads_ahead_(downloads_ahead) {}
 
+ArchiveCatalog::ArchiveCatalog(ObjectStore& store, std::string cluster, v1::ArchiveManifest head)
+    : ArchiveCatalog(store, std::move(cluster)) {
+  head_ = std::move(head);
+}
+
 Status ArchiveCatalog::Refresh() {
   Status read = ReadNewManifests();
   // The leader deletes manifests once it has closed their volume.
@@ -229,7 +234,11 @@ Status ArchiveCatalog::ReadManifestChain(std::string& name) {
     }
     chain.push_back(std::move(manifest));
   }
-  for (; !chain.empty(); chain.pop_back()) MergeManifest(head_, chain.back());
+  for (; !chain.empty(); chain.pop_back()) {
+    MergeManifest(head_, chain.back());
+    if (head_.previous().empty()) manifests_.clear();
+    manifests_.push_back(NameOfManifest(head_));
+  }
   return {};
 }
 

@@ -136,6 +136,15 @@ void ArchiveLedger::AddUpload(const v1::ShardUpload& upload, std::uint64_t volum
   SettleCuts(now);
 }
 
+bool ArchiveLedger::Repair(const ArchiveLoss& loss) {
+  const auto is_broken = [&](const auto& chain) {
+    return loss.bases.contains(chain.second.record().base().name());
+  };
+  if (std::erase_if(chains_, is_broken) == 0 && loss.volume != volume()) return false;
+  has_loss_ = has_news_ = true;
+  return true;
+}
+
 std::optional<v1::UploadOrder::Range> ArchiveLedger::WantedRange(GroupId shard) const {
   v1::UploadOrder::Range range;
   range.set_shard(shard.value());
@@ -315,7 +324,7 @@ bool ArchiveLedger::ShouldCloseVolume() const {
   const bool is_due = head_.number() - head_.opened_number() >= options_.volume_manifests_max ||
                       head_.elapsed_ms() - head_.opened_at_ms() >=
                           WholeMs(options_.retention) / kVolumesPerRetention;
-  return is_due && !last_cut_.positions().empty() &&
+  return (is_due || has_loss_) && !last_cut_.positions().empty() &&
          std::ranges::all_of(last_cut_.positions(), [&](const v1::ArchivedPosition& end) {
            const auto chain = chains_.find(GroupId(end.shard()));
            return chain != chains_.end() &&
@@ -341,6 +350,7 @@ void ArchiveLedger::CloseVolume(ManifestWrite& write) {
   }
   write.objects.emplace_back(volume.name(), closed.SerializeAsString());
 
+  has_loss_ = false;
   head_.clear_previous();
   head_.set_volume(head_.volume() + 1);
   needs_from_ = ChainsNeedFrom(head_.volume());

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "inventory.h"
 #include "pruning.h"
 #include "seshat/archive/archiver.h"
 #include "seshat/v1/archive_call.pb.h"
@@ -44,6 +45,8 @@ class ArchiveLedger {
   void AddUpload(const v1::ShardUpload& upload, std::uint64_t volume, MonotonicTime now);
   // No replica has the shard's next entries: it starts again with a base, after a gap.
   void BreakChain(GroupId shard) { chains_.erase(shard); }
+  // Makes later cuts independent of the lost objects. False: they already are.
+  bool Repair(const ArchiveLoss& loss);
 
   // How far each shard's log is needed.
   const std::map<GroupId, LogIndex>& targets() const { return targets_; }
@@ -52,6 +55,7 @@ class ArchiveLedger {
   bool HasBase(GroupId shard) const { return chains_.contains(shard); }
   bool WantsBase(GroupId shard, MonotonicTime now) const;
 
+  const v1::ArchiveManifest& head() const { return head_; }
   std::uint64_t volume() const { return head_.volume(); }
   // The newest cut that is fully uploaded, and when it was last collected.
   const v1::ArchivedCut& last_cut() const { return last_cut_; }
@@ -88,6 +92,7 @@ class ArchiveLedger {
   const MonotonicTime elapsed_from_;
   std::uint64_t needs_from_;  // of the open volume
   bool has_news_ = true;      // a new leader's first manifest shows the nodes its store
+  bool has_loss_ = false;     // the open volume leads to a lost object
 
   std::map<GroupId, ShardChain> chains_;
   std::map<GroupId, LogIndex> targets_;

@@ -160,6 +160,11 @@ class LedgerTest : public testing::Test {
   std::vector<ListedObject> Objects(std::string_view folder = "") {
     return *ListAllObjects(store_, id_ + '/' + std::string(folder));
   }
+  ArchiveLoss Loss(ArchiveInventory& inventory, const ArchiveCatalog& catalog) {
+    inventory.Begin(catalog.head(), catalog.manifests());
+    while (!inventory.Step().value()) continue;
+    return inventory.loss();
+  }
 
   const std::string id_ = std::string(32, 'a');
   ArchiverOptions options_;
@@ -356,6 +361,40 @@ TEST_F(LedgerTest, NamesAMissingOrDamagedObject) {
     ASSERT_TRUE(store_.Put(name, "damaged"));
     EXPECT_THAT(Refusal(time), testing::HasSubstr(name));
     ASSERT_TRUE(store_.Put(name, content));
+  }
+}
+
+TEST_F(LedgerTest, TheInventoryMissesExactlyTheObjectsThatTheNewestCutNeeds) {
+  ArchiveInventory inventory(store_, id_);
+  for (std::uint64_t index = 1; index < 40; ++index) {
+    const UnixMillis time = Archive({index});
+    if (index % 13 != 0) continue;
+    const ArchiveCatalog catalog = Catalog();
+    for (const ListedObject& object : Objects()) {
+      if (object.name.ends_with(catalog.manifests().back())) continue;
+      const std::string content = store_.Get(object.name).value();
+      ASSERT_TRUE(store_.Delete(object.name));
+      EXPECT_EQ(Loss(inventory, catalog).first_object, Restore(time) ? "" : object.name);
+      ASSERT_TRUE(store_.Put(object.name, content));
+    }
+  }
+}
+
+TEST_F(LedgerTest, AnIdleClusterRestoresAgainAfterTheRepairOfAnyLoss) {
+  ArchiveInventory inventory(store_, id_);
+  std::uint64_t index = 0;
+  for (const auto folder : {kBaseFolder, kSegmentFolder, kVolumeFolder, kManifestFolder}) {
+    for (int step = 0; step < 6; ++step) Archive({++index});
+    const ArchiveCatalog catalog = Catalog();
+    ASSERT_TRUE(store_.Delete(Objects(folder).rbegin()[folder == kManifestFolder ? 1 : 0].name));
+    ASSERT_FALSE(Restore(catalog.Newest()));
+
+    const ArchiveLoss loss = Loss(inventory, catalog);
+    EXPECT_TRUE(ledger_->Repair(loss));
+
+    EXPECT_EQ(Restore(Archive({index})), Indexes{index}) << folder;
+    EXPECT_FALSE(ledger_->Repair(loss));
+    EXPECT_EQ(Loss(inventory, Catalog()).first_object, "");
   }
 }
 

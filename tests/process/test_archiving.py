@@ -241,6 +241,25 @@ def test_it_continues_past_a_damaged_manifest_and_a_stray_file(store, target, tm
     assert [counter_at(store, moment, target) for moment in moments] == [1, 3]
 
 
+def test_a_lost_object_is_reported_and_only_its_shard_gets_a_new_base(store, target, tmp_path):
+    settings = archiving(store.url, SESHAT_ARCHIVE_INTERVAL_MS="100")
+    with Cluster(tmp_path, 1, shards=2, environment=settings) as cluster:
+        node = cluster.node(1)
+        count_and_archive(node)
+        bases = sorted(store.folder.glob("*/bases/*"))
+        bases[-1].unlink()
+
+        def is_reported():
+            node.client().incr("a")  # an idle cluster checks only every five minutes
+            return f"{bases[-1].name} was lost" in health(node)["problem"]
+        wait_until(is_reported, 30, "the report")
+        caught_up(node)
+        repaired = count_and_archive(node)
+    assert counter_at(store, repaired, target) == 2
+    assert len(list(store.folder.glob("*/bases/*"))) == len(bases)
+    succeeds(seshat("archive", "verify", "--from", store.folder, "--since", repaired))
+
+
 @pytest.mark.parametrize("way", ["restored again", "rolled back"])
 def test_a_second_run_under_one_cluster_id_is_refused(store, target, tmp_path, way):
     cluster = Cluster(tmp_path, 1)

@@ -51,9 +51,11 @@ struct ShardRecipe {
 // Threads: const methods are thread-safe. Calls block on the store, which outlives the catalog.
 class ArchiveCatalog {
  public:
-  // Empty until Refresh. `cluster`: its id in hexadecimal. ReadBase and ReadEntries fetch up to
-  // `downloads_ahead` further objects on other threads.
+  // Empty until Refresh. `cluster`: its id in hexadecimal. ReadBase and ReadEntries fetch
+  // up to `downloads_ahead` further objects on other threads.
   ArchiveCatalog(ObjectStore& store, std::string cluster, std::size_t downloads_ahead = 0);
+  // For the leader, which already has the manifests.
+  ArchiveCatalog(ObjectStore& store, std::string cluster, v1::ArchiveManifest head);
 
   // Reads the manifests that are new. If there are none, it makes one request. After an error the
   // catalog is unchanged.
@@ -68,6 +70,8 @@ class ArchiveCatalog {
   UnixMillis Newest() const;
   // The newest manifest, merged with those that it adds to. It has all gaps and flushes.
   const v1::ArchiveManifest& head() const { return head_; }
+  // The names of those manifests, as far as it has read them.
+  const std::vector<std::string>& manifests() const { return manifests_; }
 
   // The last cut that is not after `time`; it restores the moment min(time, until). An idle cluster
   // extends its cut only every few minutes, so `time` may be that much later than Newest().
@@ -99,6 +103,7 @@ class ArchiveCatalog {
   std::string folder_;  // ends in '/'
   std::size_t downloads_ahead_;
   v1::ArchiveManifest head_;
+  std::vector<std::string> manifests_;
 };
 
 }  // namespace seshat
