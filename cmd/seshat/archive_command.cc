@@ -11,6 +11,7 @@
 #include "archive_flags.h"
 #include "commands.h"
 #include "import_command.h"
+#include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
 #include "seshat/offline/archive_restore.h"
 #include "seshat/offline/archive_verification.h"
@@ -29,17 +30,23 @@ struct ArchiveCommandFlags {
 
 using ArchiveIntervals = google::protobuf::RepeatedPtrField<v1::ArchiveInterval>;
 
-nlohmann::json IntervalsAsJson(const ArchiveIntervals& intervals) {
+std::int64_t WallMsAt(const ArchiveCatalog& catalog, UnixMillis moment) {
+  return ReadingAt(catalog.head(), moment).time.value;
+}
+
+nlohmann::json IntervalsAsJson(const ArchiveCatalog& catalog, const ArchiveIntervals& intervals) {
   nlohmann::json list = nlohmann::json::array();
   for (const v1::ArchiveInterval& each : intervals) {
-    list.push_back({{"after_ms", each.after_ms()}, {"before_ms", each.before_ms()}});
+    list.push_back({{"after_ms", WallMsAt(catalog, {each.after_ms()})},
+                    {"before_ms", WallMsAt(catalog, {each.before_ms()})}});
   }
   return list;
 }
 
 void PrintCatalog(const std::string& cluster, const ArchiveCatalog& catalog) {
-  const auto print = [](const char* what, std::int64_t from_ms, std::int64_t to_ms) {
-    fmt::print("  {:<11} {}  to  {}\n", what, LocalTimeText({from_ms}), LocalTimeText({to_ms}));
+  const auto print = [&](const char* what, std::int64_t from_ms, std::int64_t to_ms) {
+    fmt::print("  {:<11} {}  to  {}\n", what, MomentText(catalog, {from_ms}),
+               MomentText(catalog, {to_ms}));
   };
   fmt::print("cluster {}\n", cluster);
   std::int64_t from_ms = catalog.Oldest().value;
@@ -52,6 +59,10 @@ void PrintCatalog(const std::string& cluster, const ArchiveCatalog& catalog) {
   print("restorable", from_ms, catalog.Newest().value);
   for (const v1::ArchiveInterval& flush : catalog.head().flushes()) {
     print("flush", flush.after_ms(), flush.before_ms());
+  }
+  for (const v1::ArchiveClock& clock : catalog.head().clocks()) {
+    if (clock.previous_until_ms() < catalog.Oldest().value) continue;
+    print("clock jump", clock.previous_until_ms(), clock.from_ms());
   }
 }
 
@@ -66,10 +77,10 @@ CommandResult RunArchiveList(const ArchiveCommandFlags& flags) {
     if (catalog.IsEmpty()) continue;
     if (!flags.as_json) PrintCatalog(id, catalog);
     clusters.push_back({{"cluster_id", id},
-                        {"oldest_ms", catalog.Oldest().value},
-                        {"newest_ms", catalog.Newest().value},
-                        {"gaps", IntervalsAsJson(catalog.head().gaps())},
-                        {"flushes", IntervalsAsJson(catalog.head().flushes())}});
+                        {"oldest_ms", WallMsAt(catalog, catalog.Oldest())},
+                        {"newest_ms", WallMsAt(catalog, catalog.Newest())},
+                        {"gaps", IntervalsAsJson(catalog, catalog.head().gaps())},
+                        {"flushes", IntervalsAsJson(catalog, catalog.head().flushes())}});
   }
   if (clusters.empty()) return Fail(kExitUsage, store->Location() + " holds no restorable moment");
   if (flags.as_json) fmt::print("{}\n", nlohmann::json{{"clusters", clusters}}.dump(2));
@@ -88,12 +99,13 @@ CommandResult RunArchiveVerify(const ArchiveCommandFlags& flags) {
   const auto verified = VerifyArchive(source, since, scratch->data_dir() / "replay", output);
   EraseProgressLine();
   if (!verified) return Fail(kExitFailure, verified.error().message());
-  fmt::print("Verified {} to {}; bases read: {}.\n", LocalTimeText(verified->oldest),
-             LocalTimeText(verified->newest), verified->bases);
+  fmt::print("Verified {} to {}; bases read: {}.\n", MomentText(source.catalog, verified->oldest),
+             MomentText(source.catalog, verified->newest), verified->bases);
   for (const v1::ArchiveInterval& gap : source.catalog.head().gaps()) {
     if (gap.before_ms() <= since.value) continue;
-    fmt::print("The gap from {} to {} cannot be restored.\n", LocalTimeText({gap.after_ms()}),
-               LocalTimeText({gap.before_ms()}));
+    fmt::print("The gap from {} to {} cannot be restored.\n",
+               MomentText(source.catalog, {gap.after_ms()}),
+               MomentText(source.catalog, {gap.before_ms()}));
   }
   return 0;
 }
@@ -103,7 +115,7 @@ CommandResult RunArchivePromote(const ArchiveCommandFlags& flags) {
   SESHAT_TRY_ASSIGN(ArchiveSource source, flags.source.Open());
   SESHAT_TRY_ASSIGN(const UnixMillis moment,
                     PromoteStandby(source, flags.cluster_name, at, RestoreOutputToTerminal()));
-  fmt::print("Promoting the standby at {}\n", LocalTimeText(moment));
+  fmt::print("Promoting the standby at {}\n", MomentText(source.catalog, moment));
   fmt::print("Each `seshat restore --follow` exits when its node can be started.\n");
   return 0;
 }

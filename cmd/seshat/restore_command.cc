@@ -21,6 +21,7 @@
 #include "inspection_output.h"
 #include "output_paths.h"
 #include "seshat/admin/operator_output.h"
+#include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/offline/archive_restore.h"
@@ -70,14 +71,14 @@ void PrintRestored(const RestoreOptions& options, const RestoredDirectory& resto
   fmt::print("Restore this snapshot with the same members on every other node, then start all.\n");
 }
 
-void PrintRestored(const RestoreOptions& options, const std::string& former_cluster_id,
+void PrintRestored(const RestoreOptions& options, const ArchiveSource& source,
                    const RestoredMember& restored) {
   std::vector<std::uint64_t> shards;
   for (const GroupId shard : restored.shards) shards.push_back(shard.value());
-  const std::string moment = LocalTimeText(restored.moment);
+  const std::string moment = MomentText(source.catalog, restored.moment);
   fmt::print("restored {} to {} for node {}\n", moment, options.data_dir.string(),
              options.node.value());
-  fmt::print("  cluster    {}, new; it was {}\n", restored.cluster_id, former_cluster_id);
+  fmt::print("  cluster    {}, new; it was {}\n", restored.cluster_id, source.cluster);
   fmt::print("  members    {}\n", InitialMembersText(options.members));
   fmt::print("  shards     {}\n", fmt::join(shards, ", "));
 }
@@ -179,8 +180,8 @@ class RestoreRun {
     if (flags_.at.empty()) {
       return Fail(kExitUsage,
                   fmt::format("--at is required: latest, before-flush, or a time from {} to {}",
-                              LocalTimeText(source.catalog.Oldest()),
-                              LocalTimeText(source.catalog.Newest())));
+                              MomentText(source.catalog, source.catalog.Oldest()),
+                              MomentText(source.catalog, source.catalog.Newest())));
     }
     if (!HasTarget()) {
       SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseAndPrint(source));
@@ -195,11 +196,11 @@ class RestoreRun {
 
   Result<RestorePoint> ChooseAndPrint(ArchiveSource& source) const {
     SESHAT_TRY_ASSIGN(RestorePoint point, ChooseRestorePoint(source, at_, output_));
-    if (!flags_.as_json) fmt::print("Restoring to {}\n", LocalTimeText(point.moment));
+    if (!flags_.as_json) fmt::print("Restoring to {}\n", MomentText(source.catalog, point.moment));
     std::fflush(stdout);
     if (flags_.options.members.size() > 1) {
       output_.notice(fmt::format("Restore every member with --at \"{}\", then start all.",
-                                 LocalTimeText(point.moment)));
+                                 MomentText(source.catalog, point.moment)));
     }
     return point;
   }
@@ -208,12 +209,13 @@ class RestoreRun {
     SESHAT_TRY(restored);
     EraseProgressLine();
     if (flags_.as_json) {
-      const nlohmann::json json{{"moment_ms", restored->moment.value},
-                                {"cluster_id", restored->cluster_id},
-                                {"source_cluster_id", source.cluster}};
+      const nlohmann::json json{
+          {"moment_ms", ReadingAt(source.catalog.head(), restored->moment).time.value},
+          {"cluster_id", restored->cluster_id},
+          {"source_cluster_id", source.cluster}};
       fmt::print("{}\n", json.dump(2));
     } else {
-      PrintRestored(flags_.options, source.cluster, *restored);
+      PrintRestored(flags_.options, source, *restored);
     }
     return 0;
   }

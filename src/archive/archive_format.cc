@@ -68,6 +68,8 @@ void MergeManifest(v1::ArchiveManifest& head, const v1::ArchiveManifest& next) {
   history.mutable_bases()->MergeFrom(next.history().bases());
   older.mutable_gaps()->MergeFrom(next.gaps());
   older.mutable_flushes()->MergeFrom(next.flushes());
+  older.mutable_clocks()->MergeFrom(next.clocks());
+  head.mutable_clocks()->Swap(older.mutable_clocks());
   head.mutable_history()->Swap(&history);
   head.mutable_gaps()->Swap(older.mutable_gaps());
   head.mutable_flushes()->Swap(older.mutable_flushes());

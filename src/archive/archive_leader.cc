@@ -21,7 +21,6 @@ constexpr int kProbeIntervals = 3;
 constexpr int kInventoryIntervals = 60;
 // The repair is quick, but history is lost. This is long enough for the alert.
 constexpr Duration kLossShownFor = std::chrono::hours(1);
-constexpr std::int64_t kLabelAheadMsMax = 60'000;
 
 std::string ClusterIdText(const ClusterState& cluster) {
   std::string text;
@@ -355,7 +354,7 @@ void ArchiveLeader::SendNotices() {
   if (published_) {
     // While nothing is written, the published cut stays current without a new manifest.
     if (published_->cut_ms == ledger_->last_cut().time_ms()) {
-      published_->notice.set_newest_ms(ledger_->last_cut().until_ms());
+      published_->notice.set_newest_ms(ledger_->NewestMs());
       published_->cut_seen_at = ledger_->last_cut_seen_at();
     }
     notice = published_->notice;
@@ -378,10 +377,6 @@ std::string ArchiveLeader::Problem() const {
   if (!store_problem_.empty()) return fmt::format("node {}: {}", self_.value(), store_problem_);
   for (const auto& [node, problem] : node_problems_) {
     if (!problem.empty()) return fmt::format("node {}: {}", node.value(), problem);
-  }
-  if (ledger_ &&
-      ledger_->last_cut().until_ms() > ports_.clock->WallNow().value + kLabelAheadMsMax) {
-    return fmt::format("the archive's times are ahead of the clock of node {}", self_.value());
   }
   return Now() < loss_shown_until_ ? loss_problem_ : pruning_problem_;
 }

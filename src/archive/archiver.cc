@@ -159,10 +159,14 @@ std::string NodeArchiver::OnNotice(const v1::ArchiveCall& call) {
   status_.gaps = notice.gaps();
   is_empty_ = notice.newest_ms() == 0;
   if (is_empty_) status_.newest = {};
+  const MonotonicTime seen_at =
+      Now() - std::chrono::milliseconds(std::max<std::int64_t>(0, notice.age_ms()));
+  const bool is_set_back =
+      notice.newest_ms() < status_.newest.value && notice.age_ms() >= 0 && seen_at > newest_at_;
   // A new leader does not know yet how long the last manifest's cut has stayed current.
-  if (notice.newest_ms() > status_.newest.value) {
+  if (notice.newest_ms() > status_.newest.value || is_set_back) {
     status_.newest = {notice.newest_ms()};
-    newest_at_ = Now() - std::chrono::milliseconds(std::max<std::int64_t>(0, notice.age_ms()));
+    newest_at_ = seen_at;
   }
   return EncodeArchiveAnswer(answer);
 }

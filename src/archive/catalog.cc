@@ -15,6 +15,7 @@
 #include "archive_format.h"
 #include "download_queue.h"
 #include "seshat/archive/archiver.h"
+#include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
 #include "seshat/base/wire_format.h"
 #include "seshat/cluster/cluster_records.h"
@@ -250,6 +251,11 @@ UnixMillis ArchiveCatalog::Newest() const {
   return {head_.history().cuts().rbegin()->until_ms()};
 }
 
+std::string ArchiveCatalog::TextOf(UnixMillis moment) const {
+  const ClockReading reading = ReadingAt(head_, moment);
+  return ArchiveTimeText(reading.time) + reading.Suffix();
+}
+
 int ArchiveCatalog::VolumeAt(UnixMillis time) const {
   int position = head_.volumes_size();
   if (IsEmpty() || position == 0 || head_.history().cuts(0).time_ms() <= time.value)
@@ -273,17 +279,16 @@ Result<RestorableCut> ArchiveCatalog::CutAt(UnixMillis time) const {
   if (IsEmpty()) return MakeError(ErrorCode::kNotFound, "the archive has no restorable moment yet");
   const std::int64_t slack_ms = WholeMs(kArchiveIdleInterval + std::chrono::seconds(30));
   if (time < Oldest() || time.value > Newest().value + slack_ms) {
-    return MakeError(
-        ErrorCode::kNotFound,
-        fmt::format("{} is outside the archive, which reaches from {} to {}", ArchiveTimeText(time),
-                    ArchiveTimeText(Oldest()), ArchiveTimeText(Newest())));
+    return MakeError(ErrorCode::kNotFound,
+                     fmt::format("{} is outside the archive, which reaches from {} to {}",
+                                 TextOf(time), TextOf(Oldest()), TextOf(Newest())));
   }
   for (const v1::ArchiveInterval& gap : head_.gaps()) {
     if (time.value <= gap.after_ms() || time.value >= gap.before_ms()) continue;
-    return MakeError(ErrorCode::kNotFound,
-                     fmt::format("{} is in a gap of the archive; the nearest moments are {} and {}",
-                                 ArchiveTimeText(time), ArchiveTimeText({gap.after_ms()}),
-                                 ArchiveTimeText({gap.before_ms()})));
+    return MakeError(
+        ErrorCode::kNotFound,
+        fmt::format("{} is in a gap of the archive; the nearest moments are {} and {}",
+                    TextOf(time), TextOf({gap.after_ms()}), TextOf({gap.before_ms()})));
   }
   SESHAT_TRY_ASSIGN(const v1::ArchiveHistory history, ReadVolume(VolumeAt(time)));
   int position = history.cuts_size() - 1;
@@ -299,7 +304,7 @@ Result<RestorableCut> ArchiveCatalog::CutAt(UnixMillis time) const {
   const auto is_of = [](const auto& end, const auto& shard) { return end.first == shard.group; };
   if (std::ranges::equal(cut.positions, cut.cluster.shards, is_of)) return cut;
   return MakeError(ErrorCode::kCorruption,
-                   fmt::format("the cut of {} lacks a shard", ArchiveTimeText(cut.time)));
+                   fmt::format("the cut of {} lacks a shard", TextOf(cut.time)));
 }
 
 Result<std::map<GroupId, ShardRecipe>> ArchiveCatalog::RecipesFor(
@@ -327,7 +332,7 @@ Result<std::map<GroupId, ShardRecipe>> ArchiveCatalog::RecipesFor(
   if (open.empty()) return recipes;
   return MakeError(ErrorCode::kNotFound,
                    fmt::format("the archive has no base and log of shard {} for {}",
-                               open.begin()->first.value(), ArchiveTimeText(cut.time)));
+                               open.begin()->first.value(), TextOf(cut.time)));
 }
 
 Status ArchiveCatalog::ReadBase(

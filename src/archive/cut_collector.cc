@@ -132,7 +132,6 @@ class NodeCutCollector final : public CutCollector,
   std::uint64_t attempts_ = 0;
   std::optional<Attempt> attempt_;
   Duration hold_timeout_ = options_.hold_timeout_min;  // 0 while a hold would be in vain
-  UnixMillis last_time_;
 };
 
 Status NodeCutCollector::OnMessage(NodeId from, std::string_view payload) {
@@ -282,7 +281,6 @@ void NodeCutCollector::Succeed(UnixMillis group_time) {
     if (node != self_) clocks.push_back({clock.value + attempt_->first_round / kCutMillisecond});
   }
   cut.time = ChooseCutTime(cut.time, std::move(clocks), group_time);
-  last_time_ = cut.time = std::max(cut.time, UnixMillis{last_time_.value + 1});
   ports_.metrics->GetCounter("archive_cuts_total", "Valid cuts that this node has collected.", {})
       .Increment();
   End(options_.interval, FittingHoldTimeout());

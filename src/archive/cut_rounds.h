@@ -56,8 +56,7 @@ class CutRounds {
 
 // The time of a cut, from the wall `clocks` of the nodes that have answered, including the
 // collector's `own`. That one was read at the exact moment, so it is preferred unless it is far
-// from the median. Times never fall, so one clock that is ahead would otherwise spoil all later
-// ones. `group_time` decides between two medians.
+// from the median. `group_time` decides between two medians.
 UnixMillis ChooseCutTime(UnixMillis own, std::vector<UnixMillis> clocks, UnixMillis group_time);
 
 }  // namespace seshat

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "archive_format.h"
+#include "seshat/archive/clock_readings.h"
 #include "seshat/cluster/cluster_records.h"
 
 namespace seshat {
@@ -14,6 +15,8 @@ constexpr int kVolumesPerRetention = 8;
 constexpr int kBasesPerRetention = 4;
 // Every complete manifest repeats them, and an application may flush all the time.
 constexpr int kListedFlushesMax = 1000;
+// The times of two leaders' cuts can differ by this much without a jump; see ChooseCutTime.
+constexpr std::int64_t kClockJumpMsMin = 2000;
 
 bool HasNoSlots(const ClusterState& cluster, GroupId shard) {
   return shard != kFirstDataGroup && cluster.FindShard(shard)->slots.empty();
@@ -66,6 +69,7 @@ ArchiveLedger::ArchiveLedger(const ArchiverOptions& options, Term term, v1::Arch
   for (const v1::ArchivedShard& shard : head_.shards()) {
     chains_.try_emplace(GroupId(shard.base().shard()), shard);
   }
+  if (!head_.clocks().empty()) clock_ = *head_.clocks().rbegin();
   if (head_.history().cuts().empty()) return;
   last_cut_ = CutWithRows(head_.history(), head_.history().cuts_size() - 1);
   for (const v1::ArchivedPosition& position : last_cut_.positions()) {
@@ -130,7 +134,7 @@ void ArchiveLedger::AddUpload(const v1::ShardUpload& upload, std::uint64_t volum
   } else if (chain != chains_.end() && chain->second.AddSpans(upload, volume, ElapsedMs(now))) {
     news_.mutable_history()->mutable_spans()->MergeFrom(upload.spans());
     needs_from_ = std::min(needs_from_, volume);
-    if (upload.may_omit_flushes()) head_.set_flushes_known_from_ms(newest_.time.value);
+    if (upload.may_omit_flushes()) head_.set_flushes_known_from_ms(NextMomentMs(newest_.time));
     has_news_ = true;
   }
   SettleCuts(now);
@@ -217,15 +221,35 @@ bool ArchiveLedger::PrecedesFirstSlots(const CollectedCut& cut, GroupId shard) c
          });
 }
 
+void ArchiveLedger::FollowClocks(const WaitingCut& waiting) {
+  const std::int64_t step_ms = waiting.cut.time.value - NewestMs();
+  const Duration passed = last_cut_seen_at_ == kNever ? 2 * options_.idle_interval
+                                                      : waiting.seen_at - last_cut_seen_at_;
+  const bool is_back = step_ms < -kClockJumpMsMin;
+  // Clocks that were wrongly behind must not hide the history that they skip on their return.
+  const bool is_ahead = clock_.number() > 0 && step_ms > WholeMs(passed) + kClockJumpMsMin;
+  if (!is_back && !is_ahead) return;
+  clock_.set_number(clock_.number() + 1);
+  clock_.set_previous_until_ms(last_cut_.until_ms());
+  clock_.set_from_ms(NextMomentMs(waiting.cut.time));
+  clock_.set_offset_ms(clock_.from_ms() - waiting.cut.time.value);
+  *news_.add_clocks() = clock_;
+}
+
+// The previous leader's clock may have been slightly ahead.
+std::int64_t ArchiveLedger::NextMomentMs(UnixMillis wall_time) const {
+  return std::max(wall_time.value + clock_.offset_ms(), last_cut_.until_ms() + 1);
+}
+
 void ArchiveLedger::Accept(const WaitingCut& waiting, MonotonicTime now) {
   const CollectedCut& cut = waiting.cut;
   v1::ArchivedCut record = RecordOfCut(cut);
   record.set_time_ms(last_cut_.time_ms());
   record.set_until_ms(last_cut_.until_ms());
-  // The previous leader's clock may have been ahead.
-  const std::int64_t time_ms = std::max(cut.time.value, last_cut_.until_ms() + 1);
+  FollowClocks(waiting);
+  const std::int64_t time_ms = NextMomentMs(cut.time);
   const bool is_first = last_cut_.positions().empty();
-  if (record.SerializeAsString() != last_cut_.SerializeAsString()) {
+  if (time_ms == clock_.from_ms() || record.SerializeAsString() != last_cut_.SerializeAsString()) {
     record.set_time_ms(time_ms);
     if (!is_first) AddGapBefore(cut, time_ms);
     has_news_ = true;
@@ -259,11 +283,11 @@ void ArchiveLedger::Accept(const WaitingCut& waiting, MonotonicTime now) {
 // A time without cuts is no gap as long as nothing was written, as when an idle cluster restarts.
 void ArchiveLedger::AddGapBefore(const CollectedCut& cut, std::int64_t time_ms) {
   if (has_lost_cuts_) head_.set_flushes_known_from_ms(time_ms);
-  std::int64_t after_ms = has_lost_cuts_ ? 0 : time_ms;
+  std::int64_t after_ms = has_lost_cuts_ ? 0 : time_ms - clock_.offset_ms();
   for (const auto& [shard, end] : cut.positions) {
     after_ms = std::min(after_ms, chains_.at(shard).QuietUntilMs(end.index));
   }
-  after_ms = std::max(after_ms, last_cut_.until_ms());
+  after_ms = std::max(after_ms + clock_.offset_ms(), last_cut_.until_ms());
   if (has_lost_cuts_ ||
       time_ms - after_ms > WholeMs(options_.cut_distance_max + options_.interval)) {
     *news_.add_gaps() = IntervalBetween(after_ms, time_ms);
@@ -303,8 +327,12 @@ ManifestWrite ArchiveLedger::TakeManifest(std::uint64_t uploading_from, Monotoni
     next = head_;
   }
   write.objects.emplace_back(NameOfManifest(next), next.SerializeAsString());
-  if (!last_cut_.positions().empty()) write.notice.set_oldest_ms(OldestMoment(head_).value);
-  write.notice.set_newest_ms(last_cut_.until_ms());
+  if (!last_cut_.positions().empty()) {
+    const ClockReading oldest = ReadingAt(head_, OldestMoment(head_));
+    write.notice.set_oldest_ms(oldest.clock ? clock_.from_ms() - clock_.offset_ms()
+                                            : oldest.time.value);
+  }
+  write.notice.set_newest_ms(NewestMs());
   write.notice.set_gaps(static_cast<std::uint64_t>(head_.gaps_size()));
   write.cut_ms = last_cut_.time_ms();
   write.cut_seen_at = last_cut_seen_at_;
@@ -386,6 +414,9 @@ KeptObjects ArchiveLedger::Expire(std::uint64_t uploading_from) {
   EraseLeading(*head_.mutable_gaps(), is_old);
   EraseLeading(*head_.mutable_flushes(), is_old);
   head_.mutable_flushes()->DeleteSubrange(0, std::max(0, head_.flushes_size() - kListedFlushesMax));
+  while (head_.clocks_size() > 1 && head_.clocks(1).from_ms() <= OldestMoment(head_).value) {
+    head_.mutable_clocks()->DeleteSubrange(0, 1);
+  }
   return kept;
 }
 

@@ -60,6 +60,8 @@ class ArchiveLedger {
   // The newest cut that is fully uploaded, and when it was last collected.
   const v1::ArchivedCut& last_cut() const { return last_cut_; }
   MonotonicTime last_cut_seen_at() const { return last_cut_seen_at_; }
+  // By the wall clocks.
+  std::int64_t NewestMs() const { return last_cut_.until_ms() - clock_.offset_ms(); }
   // Whether a manifest would do more than extend that cut.
   bool has_news() const { return has_news_; }
   // Each result must be written before the next. `uploading_from`: the lowest volume among the
@@ -78,6 +80,9 @@ class ArchiveLedger {
   // Also removes the shards that the cut can do without.
   ShardChain::Coverage Check(CollectedCut& cut) const;
   bool PrecedesFirstSlots(const CollectedCut& cut, GroupId shard) const;
+  // Starts a new ArchiveClock if the wall clocks have jumped before this cut.
+  void FollowClocks(const WaitingCut& waiting);
+  std::int64_t NextMomentMs(UnixMillis wall_time) const;
   void Accept(const WaitingCut& waiting, MonotonicTime now);
   void AddGapBefore(const CollectedCut& cut, std::int64_t time_ms);
   std::uint64_t ChainsNeedFrom(std::uint64_t volume_max) const;
@@ -101,6 +106,7 @@ class ArchiveLedger {
   CollectedCut newest_;
   std::deque<WaitingCut> waiting_;
   bool has_lost_cuts_ = false;  // since `last_cut_`
+  v1::ArchiveClock clock_;      // of `last_cut_`
   v1::ArchivedCut last_cut_;
   MonotonicTime last_cut_seen_at_ = kNever;
 };

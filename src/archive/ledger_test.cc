@@ -15,6 +15,7 @@
 
 #include "archive_format.h"
 #include "seshat/archive/catalog.h"
+#include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
 #include "seshat/base/wire_format.h"
 #include "seshat/objects/memory_object_store.h"
@@ -348,6 +349,38 @@ TEST_F(LedgerTest, AJumpOfTheWallClockDeletesNothing) {
   wall_offset_ms_ += 1'000'000'000;
   for (std::uint64_t index = 2; index < 20; ++index) Archive({index});
   EXPECT_EQ(Restore(first), Indexes{1});
+}
+
+TEST_F(LedgerTest, ARepeatedTimeMeansTheLaterMomentUnlessItNamesItsClock) {
+  const UnixMillis time = Archive({1});
+  for (std::uint64_t index = 2; index <= 10; ++index) Archive({index});
+  wall_offset_ms_ -= 11'000;
+  Archive({11});
+  Elect();
+  ASSERT_EQ(Archive({12}), time);
+
+  const v1::ArchiveManifest head = Catalog().head();
+  EXPECT_EQ(ledger_->NewestMs(), time.value);
+  EXPECT_EQ(Restore(MomentOf(head, {time}).value()), Indexes{12});
+  EXPECT_EQ(Restore(MomentOf(head, {time, 0}).value()), Indexes{1});
+  EXPECT_EQ(ReadingAt(head, time).Suffix(), " clock 0");
+  EXPECT_FALSE(MomentOf(head, {time, 2}));
+  EXPECT_TRUE(head.gaps().empty());
+}
+
+TEST_F(LedgerTest, ClocksThatWereBehindForAWhileHideNoHistory) {
+  std::vector<UnixMillis> times;
+  for (const int jump_ms : {0, 0, -900'000, 0, 900'000, 0}) {
+    wall_offset_ms_ += jump_ms;
+    times.push_back(Archive({times.size() + 1}));
+  }
+  for (std::size_t i = 0; i < times.size(); ++i) {
+    EXPECT_EQ(Restore(MomentOf(Catalog().head(), {times[i]}).value()), Indexes{i + 1});
+  }
+
+  for (int step = 0; step < 120; ++step) Archive({7});
+  EXPECT_EQ(Catalog().head().clocks_size(), 1);
+  EXPECT_EQ(ReadingAt(Catalog().head(), Catalog().Newest()).time.value, WallMs());
 }
 
 TEST_F(LedgerTest, NamesAMissingOrDamagedObject) {

@@ -80,11 +80,12 @@ Result<std::optional<UnixMillis>> ReadPromotion(const ArchiveSource& source,
   return MakeError(ErrorCode::kCorruption, name + " holds no time");
 }
 
-std::unexpected<Error> AlreadyPromoted(const std::string& cluster_name, UnixMillis moment) {
+std::unexpected<Error> AlreadyPromoted(const ArchiveSource& source, const std::string& cluster_name,
+                                       UnixMillis moment) {
   return MakeError(ErrorCode::kFailedPrecondition,
                    fmt::format("the standby \"{}\" was already promoted at {}; a new standby needs "
                                "a new --cluster-name",
-                               cluster_name, LocalTimeText(moment)));
+                               cluster_name, MomentText(source.catalog, moment)));
 }
 
 // Moves `reached` to the newest moment, or to that of the promotion. True: the latter.
@@ -126,7 +127,7 @@ Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions
   SESHAT_TRY_ASSIGN(const auto found, ReadIdentity(options.data_dir));
   const bool resumed = found && !IsOnlyReserved(*found);
   SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, options.cluster_name));
-  if (promoted && !resumed) return AlreadyPromoted(options.cluster_name, *promoted);
+  if (promoted && !resumed) return AlreadyPromoted(source, options.cluster_name, *promoted);
   SESHAT_TRY_ASSIGN(const auto directory,
                     ReplayDirectory::Open(options.data_dir, options.node, source, output));
   SESHAT_TRY(source.store->Put(StandbyObject(source, options.cluster_name, "following"),
@@ -139,8 +140,9 @@ Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions
     if (!is_promoted && is_promoted.error().code() == ErrorCode::kCorruption) {
       return std::unexpected(is_promoted.error());
     }
-    const std::string text = is_promoted ? "standby at " + LocalTimeText(reached.moment)
-                                         : "retrying: " + is_promoted.error().message();
+    const std::string text = is_promoted
+                                 ? "standby at " + MomentText(source.catalog, reached.moment)
+                                 : "retrying: " + is_promoted.error().message();
     if (std::exchange(shown, text) != text) (is_promoted ? output.progress : output.notice)(text);
   }
 }
@@ -163,7 +165,8 @@ Result<UnixMillis> PromoteStandby(ArchiveSource& source, const std::string& clus
   }
   SESHAT_TRY_ASSIGN(const RestorePoint point, ChooseRestorePoint(source, at, output));
   SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, cluster_name));
-  if (promoted && *promoted != point.moment) return AlreadyPromoted(cluster_name, *promoted);
+  if (promoted && *promoted != point.moment)
+    return AlreadyPromoted(source, cluster_name, *promoted);
   SESHAT_TRY(source.store->Put(StandbyObject(source, cluster_name, "promoted"),
                                std::to_string(point.moment.value)));
   return point.moment;

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/node/retry.h"
@@ -20,34 +21,56 @@ namespace {
 constexpr std::int64_t kUploadDelayMs = 10'000;
 constexpr std::size_t kDownloadsAhead = 8;
 
+UnixMillis NewestWallTime(const ArchiveCatalog& catalog) {
+  return ReadingAt(catalog.head(), catalog.Newest()).time;
+}
+
+// The archive cannot know since when the clocks were wrong, so the user has to decide.
+void WarnOfWrongClocks(const ArchiveCatalog& catalog, UnixMillis time, UnixMillis moment,
+                       UnixMillis now, const RestoreOutput& output) {
+  const UnixMillis newest = NewestWallTime(catalog);
+  if (newest.value > now.value + 2 * kUploadDelayMs) {
+    output.notice(
+        fmt::format("The cluster's clocks were ahead of this one: the archive ends at {}.",
+                    LocalTimeText(newest)));
+  }
+  const UnixMillis corrected{time.value + catalog.Newest().value - newest.value};
+  if (corrected == moment) return;
+  output.notice(
+      fmt::format("The cluster's clocks were later set back by {} s. If they were already "
+                  "ahead at that time, give \"{}\".",
+                  (corrected.value - moment.value) / 1000, MomentText(catalog, corrected)));
+}
+
 // An idle or stopped cluster uploads nothing, so a timeout is no error.
 Status AwaitUploads(ArchiveCatalog& catalog, UnixMillis time, UnixMillis now,
                     const RestoreOutput& output) {
   const std::chrono::milliseconds timeout(time.value + kUploadDelayMs - now.value);
-  if (catalog.Newest() >= time || timeout.count() <= 0) return {};
+  if (NewestWallTime(catalog) >= time || timeout.count() <= 0) return {};
   output.notice("Waiting for the newest uploads.");
   Retry retry({.delay = std::chrono::milliseconds(250), .timeout = timeout});
-  while (catalog.Newest() < time && retry.Wait()) SESHAT_TRY(catalog.Refresh());
+  while (NewestWallTime(catalog) < time && retry.Wait()) SESHAT_TRY(catalog.Refresh());
   return {};
 }
 
 Result<UnixMillis> MomentBeforeFlush(const ArchiveCatalog& catalog, UnixMillis asked_at) {
   if (catalog.head().flushes().empty()) {
-    return MakeError(ErrorCode::kNotFound,
-                     fmt::format("the archive lists no FLUSHALL or FLUSHDB between {} and {}",
-                                 LocalTimeText(catalog.Oldest()), LocalTimeText(catalog.Newest())));
+    return MakeError(
+        ErrorCode::kNotFound,
+        fmt::format("the archive lists no FLUSHALL or FLUSHDB between {} and {}",
+                    MomentText(catalog, catalog.Oldest()), MomentText(catalog, catalog.Newest())));
   }
   const v1::ArchiveInterval& flush = *catalog.head().flushes().rbegin();
   const UnixMillis known_from{catalog.head().flushes_known_from_ms()};
   const bool is_interrupted = flush.before_ms() < known_from.value;
-  if (!is_interrupted && catalog.Newest() >= asked_at) return UnixMillis{flush.after_ms()};
-  const std::string cause = is_interrupted
-                                ? "a gap or a restart before " + LocalTimeText(known_from)
-                                : "the end of the archive at " + LocalTimeText(catalog.Newest());
+  if (!is_interrupted && NewestWallTime(catalog) >= asked_at) return UnixMillis{flush.after_ms()};
+  const std::string cause =
+      is_interrupted ? "a gap or a restart before " + MomentText(catalog, known_from)
+                     : "the end of the archive at " + MomentText(catalog, catalog.Newest());
   return MakeError(
       ErrorCode::kFailedPrecondition,
       fmt::format("to undo the last listed flush, give --at \"{}\"; {} may hide a later one",
-                  LocalTimeText({flush.after_ms()}), cause));
+                  MomentText(catalog, {flush.after_ms()}), cause));
 }
 
 }  // namespace
@@ -60,11 +83,20 @@ Result<UnixMillis> ResolveRestoreTime(ArchiveCatalog& catalog, const RestoreTime
     return MomentBeforeFlush(catalog, at.time);
   }
   const UnixMillis now = SystemClock().WallNow();
-  if (at.time > std::max(now, catalog.Newest())) {
-    return MakeError(ErrorCode::kInvalidArgument, LocalTimeText(at.time) + " is in the future");
+  if (!at.clock) {
+    if (at.time > std::max(now, NewestWallTime(catalog))) {
+      return MakeError(ErrorCode::kInvalidArgument, LocalTimeText(at.time) + " is in the future");
+    }
+    SESHAT_TRY(AwaitUploads(catalog, at.time, now, output));
   }
-  SESHAT_TRY(AwaitUploads(catalog, at.time, now, output));
-  return at.time;
+  SESHAT_TRY_ASSIGN(const UnixMillis moment, MomentOf(catalog.head(), {at.time, at.clock}));
+  if (!at.clock) WarnOfWrongClocks(catalog, at.time, moment, now, output);
+  return moment;
+}
+
+std::string MomentText(const ArchiveCatalog& catalog, UnixMillis moment) {
+  const ClockReading reading = ReadingAt(catalog.head(), moment);
+  return LocalTimeText(reading.time) + reading.Suffix();
 }
 
 Result<ArchiveSource> OpenArchive(std::shared_ptr<ObjectStore> store, std::string_view id_prefix) {
@@ -97,7 +129,7 @@ Result<RestorePoint> ChooseRestorePoint(ArchiveSource& source, const RestoreTime
   const UnixMillis moment = std::min(time, cut.until);
   if (time > source.catalog.Newest()) {
     output.notice(fmt::format("The archive ends at {}. Any later writes are not restored.",
-                              LocalTimeText(moment)));
+                              MomentText(source.catalog, moment)));
   }
   return RestorePoint{.cut = std::move(cut), .moment = moment};
 }

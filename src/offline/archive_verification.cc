@@ -68,7 +68,7 @@ class ArchiveVerifier {
       if (starts_run || ends_run) {
         SESHAT_TRY_ASSIGN(const RestorableCut cut, catalog_.CutAt({volume.cuts(i).until_ms()}));
         SESHAT_TRY(directory_.ReplayAll(cut));
-        progress_.Show("verified through " + LocalTimeText(cut.until));
+        progress_.Show("verified through " + MomentText(catalog_, cut.until));
       }
       starts_run = ends_run;
     }
@@ -89,7 +89,7 @@ Result<VerifiedArchive> VerifyArchive(const ArchiveSource& source, UnixMillis si
   const ArchiveCatalog& catalog = source.catalog;
   if (since > catalog.Newest()) {
     return MakeError(ErrorCode::kNotFound,
-                     "the archive ends at " + LocalTimeText(catalog.Newest()));
+                     "the archive ends at " + MomentText(catalog, catalog.Newest()));
   }
   SESHAT_TRY_ASSIGN(const auto directory,
                     ReplayDirectory::Open(replay_dir, NodeId(1), source, output));

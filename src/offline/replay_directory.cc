@@ -63,7 +63,7 @@ Result<std::unique_ptr<ReplayDirectory>> ReplayDirectory::Open(const std::filesy
 
 Status ReplayDirectory::Replay(const RestorableCut& cut, const std::vector<GroupId>& shards) {
   SESHAT_TRY(KeepOnly(shards));
-  const std::string time = LocalTimeText(cut.time);
+  const std::string time = MomentText(source_.catalog, cut.time);
   const auto on_step = [&](GroupId shard, std::uint64_t done_bytes, std::uint64_t total_bytes) {
     if (total_bytes >> 20 > 0) {
       progress_.Show(

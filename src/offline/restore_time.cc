@@ -1,6 +1,7 @@
 #include "seshat/offline/restore_time.h"
 
 #include <absl/strings/ascii.h>
+#include <absl/strings/numbers.h>
 #include <absl/strings/str_join.h>
 #include <absl/strings/str_split.h>
 #include <absl/time/time.h>
@@ -123,20 +124,25 @@ Result<RestoreTime> ParseRestoreTime(std::string_view text, UnixMillis now) {
   using Kind = RestoreTime::Kind;
   TimeWords words = absl::StrSplit(std::string(text), absl::ByAnyChar(" \t\n,"), absl::SkipEmpty());
   if (words.empty()) return NotATime();
+  std::optional<std::uint64_t> clock;
+  if (words.size() > 2 && words[words.size() - 2] == "clock") {
+    if (!absl::SimpleAtoi(words.back(), &clock.emplace())) return NotATime();
+    words.resize(words.size() - 2);
+  }
   const std::string name = absl::AsciiStrToLower(absl::StrJoin(words, "-"));
-  if (name == "latest") return RestoreTime{Kind::kLatest, now};
-  if (name == "before-flush") return RestoreTime{Kind::kBeforeFlush, now};
-  if (name == "now") return RestoreTime{Kind::kTime, now};
-  if (const auto time = ParseUnixTime(name)) return RestoreTime{Kind::kTime, *time};
+  if (name == "latest" && !clock) return RestoreTime{Kind::kLatest, now};
+  if (name == "before-flush" && !clock) return RestoreTime{Kind::kBeforeFlush, now};
+  if (name == "now") return RestoreTime{Kind::kTime, now, clock};
+  if (const auto time = ParseUnixTime(name)) return RestoreTime{Kind::kTime, *time, clock};
   if (absl::AsciiStrToLower(words.back()) == "ago") {
     words.pop_back();
     const std::optional<std::uint64_t> age_ms = ParseAgeMs(words);
     if (!age_ms || *age_ms > static_cast<std::uint64_t>(now.value)) return NotATime();
-    return RestoreTime{Kind::kTime, {now.value - static_cast<std::int64_t>(*age_ms)}};
+    return RestoreTime{Kind::kTime, {now.value - static_cast<std::int64_t>(*age_ms)}, clock};
   }
   SESHAT_TRY_ASSIGN(const absl::Time time,
                     ParseCalendarTime(words, absl::FromUnixMillis(now.value)));
-  return RestoreTime{Kind::kTime, {absl::ToUnixMillis(time)}};
+  return RestoreTime{Kind::kTime, {absl::ToUnixMillis(time)}, clock};
 }
 
 std::string LocalTimeText(UnixMillis time) {

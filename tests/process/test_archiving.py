@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 
 import pytest
@@ -10,6 +11,7 @@ from cluster import Cluster, seshat, wait_until
 from snapshots import log_bytes, take
 from test_archive_restore import archiving, fails, now_ms, restore_keys
 from test_backup import back_up, restore, succeeds
+from wall_clock import WallClocks
 
 MIB = 1 << 20
 SHORT_LOGS = {"SESHAT_SNAPSHOTS_LOG_TAIL_BYTES": "0"}
@@ -258,6 +260,30 @@ def test_a_lost_object_is_reported_and_only_its_shard_gets_a_new_base(store, tar
     assert counter_at(store, repaired, target) == 2
     assert len(list(store.folder.glob("*/bases/*"))) == len(bases)
     succeeds(seshat("archive", "verify", "--from", store.folder, "--since", repaired))
+
+
+def test_times_are_right_again_once_the_clocks_are_set_back(store, target, tmp_path):
+    ahead_ms = 8 * 3600 * 1000
+    clocks = WallClocks(tmp_path)
+    cluster = Cluster(tmp_path, environment=archiving(store.url))
+    for node in cluster.nodes:
+        node.environment.update(clocks.environment(node))
+        clocks.shift(node, ahead_ms // 1000)
+    with cluster:
+        node.client().incr("counter")
+        written = now_ms() + ahead_ms
+        wait_until(lambda: health(node)["newest_ms"] > written + 10, 30, "an upload")
+        for each in cluster.nodes:
+            clocks.shift(each, 0)
+        wait_until(lambda: all(health(each)["newest_ms"] < written for each in cluster.nodes),
+                   10, "the right time")
+        moments = [count_and_archive(node) for _ in range(2)]
+    listed = succeeds(seshat("archive", "list", "--from", store.folder))
+    last_wrong = re.search(r"clock jump +(.* clock 0)  to", listed)[1]
+    assert [counter_at(store, at, target) for at in (last_wrong, *moments)] == [1, 2, 3]
+    fails(restore_keys(store.folder, target, "--at", written - ahead_ms), "later set back")
+    assert store.listing()["newest_ms"] <= now_ms()
+    store.verify()
 
 
 @pytest.mark.parametrize("way", ["restored again", "rolled back"])

@@ -46,6 +46,7 @@ struct ShardRecipe {
   std::map<LogIndex, std::uint64_t> digests = {};  // StateFacts::digest after some of the entries
 };
 
+// All times are the archive's moments; see clock_readings.h.
 // Errors: those of ObjectStore; kCorruption and kFailedPrecondition (a newer version) name the
 //         object.
 // Threads: const methods are thread-safe. Calls block on the store, which outlives the catalog.
@@ -97,6 +98,7 @@ class ArchiveCatalog {
   Result<std::vector<std::string>> ListNewManifests() const;
   // After an error, `name` is that of the manifest that has failed.
   Status ReadManifestChain(std::string& name);
+  std::string TextOf(UnixMillis moment) const;
   int VolumeAt(UnixMillis time) const;
 
   ObjectStore* store_;

@@ -62,7 +62,7 @@ struct CutCollectorPorts {
   const GroupRegistry* groups = nullptr;
   const ClusterStateSource* cluster = nullptr;
   Metrics* metrics = nullptr;
-  // Takes each valid cut, also if nothing has changed. The times of one collector strictly rise.
+  // Takes each valid cut, also if nothing has changed.
   std::function<void(CollectedCut)> on_cut = {};
 };
 

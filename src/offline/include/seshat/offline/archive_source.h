@@ -30,6 +30,9 @@ struct ArchiveSource {
 // Errors: those of the catalog; kNotFound; kInvalidArgument if several clusters match.
 Result<ArchiveSource> OpenArchive(std::shared_ptr<ObjectStore> store, std::string_view id_prefix);
 
+// What `--at` takes for a moment of the archive.
+std::string MomentText(const ArchiveCatalog& catalog, UnixMillis moment);
+
 struct RestorePoint {
   RestorableCut cut = {};
   // The cut has every write that was acknowledged before it, and none that was sent after it.

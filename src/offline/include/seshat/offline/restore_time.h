@@ -1,6 +1,8 @@
 // The moment to restore, as people write and read it. Source: docs/backup.md#choosing-the-moment.
 #pragma once
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -12,7 +14,8 @@ namespace seshat {
 struct RestoreTime {
   enum class Kind { kLatest, kBeforeFlush, kTime };
   Kind kind = Kind::kLatest;
-  UnixMillis time = {};  // for the first two kinds: when the user asked
+  UnixMillis time = {};                     // for the first two kinds: when the user asked
+  std::optional<std::uint64_t> clock = {};  // as in ClockReading
 };
 
 // A time without a zone is in the zone of this process.
