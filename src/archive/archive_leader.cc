@@ -76,9 +76,19 @@ ArchiveLeader::ArchiveLeader(NodeId self, Term term, const ArchiverOptions& opti
       cluster_(ClusterIdText(*ports_.cluster->Get())) {}
 
 void ArchiveLeader::OnCut(CollectedCut cut) {
-  if (ledger_ && !ledger_->has_cuts() && !ledger_->IsContinuedBy(cut)) Unload(OtherRun());
-  if (ledger_) ledger_->AddCut(std::move(cut), Now());
+  if (early_cuts_.size() * cut.positions.size() > options_.waiting_positions_max) {
+    early_cuts_.pop_front();
+  }
+  early_cuts_.emplace_back(std::move(cut), Now());
+  if (ledger_) PassCutsToLedger();
   Advance();
+}
+
+void ArchiveLeader::PassCutsToLedger() {
+  for (auto& [cut, seen_at] : std::exchange(early_cuts_, {})) {
+    if (!ledger_->has_cuts() && !ledger_->IsContinuedBy(cut)) return Unload(OtherRun());
+    ledger_->AddCut(std::move(cut), seen_at);
+  }
 }
 
 void ArchiveLeader::Tick() {

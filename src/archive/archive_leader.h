@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -47,6 +48,7 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   template <typename Task>
   auto Bind(Task task);
   MonotonicTime Now() const { return ports_.clock->Now(); }
+  void PassCutsToLedger();
   void Advance();
   void Load();
   void OnLoaded(const Result<std::string>& last_name, const ArchiveCatalog& catalog);
@@ -86,6 +88,8 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   std::uint64_t calls_ = 0;
 
   std::optional<ArchiveLedger> ledger_;
+  // Collected while the catalog could not be loaded.
+  std::deque<std::pair<CollectedCut, MonotonicTime>> early_cuts_;
   std::map<Slot, Order> orders_;
   std::map<GroupId, Source> sources_;
   MonotonicTime segments_at_;  // of the next round

@@ -140,6 +140,30 @@ def test_it_continues_without_a_new_base_after_each_node_and_all_have_died(store
     assert len(list(store.folder.glob("*/bases/*"))) == 1
 
 
+def wait_for_a_cut(node):
+    def cuts():
+        return sum(map(float, re.findall(r"^archive_cuts_total\S* (.*)", node.metrics(), re.M)))
+    begun = cuts() + 1
+    wait_until(lambda: cuts() > begun, 10, "a cut")
+
+
+def test_a_leader_that_starts_during_an_outage_keeps_its_moments(store, target, tmp_path):
+    with Cluster(tmp_path, 1, environment=archiving(store.url)) as cluster:
+        node = cluster.node(1)
+        count_and_archive(node)
+        store.point_to(store.file)
+        node.kill()
+        cluster.wait_ready([node.start()])
+        node.client().incr("counter")
+        wait_for_a_cut(node)
+        during = now_ms()
+        wait_for_a_cut(node)
+        node.client().incr("counter")
+        store.point_to(store.folder)
+        caught_up(node)
+    assert counter_at(store, during, target) == 2
+
+
 def test_a_split_and_then_a_merge_during_an_outage_leave_no_gap(store, target, tmp_path):
     settings = archiving(store.url, SESHAT_LIMITS_REQUEST_MS_MAX="1500")
     with Cluster(tmp_path, 1, environment=settings) as cluster:
