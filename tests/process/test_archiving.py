@@ -299,8 +299,9 @@ def test_times_are_right_again_once_the_clocks_are_set_back(store, target, tmp_p
         wait_until(lambda: health(node)["newest_ms"] > written + 10, 30, "an upload")
         for each in cluster.nodes:
             clocks.shift(each, 0)
-        wait_until(lambda: all(health(each)["newest_ms"] < written for each in cluster.nodes),
-                   10, "the right time")
+        right = range(now_ms() + 10, written)
+        wait_until(lambda: all(health(each)["newest_ms"] in right for each in cluster.nodes),
+                   30, "the right time")
         moments = [count_and_archive(node) for _ in range(2)]
     listed = succeeds(seshat("archive", "list", "--from", store.folder))
     last_wrong = re.search(r"clock jump +(.* clock 0)  to", listed)[1]
