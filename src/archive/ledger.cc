@@ -107,7 +107,10 @@ void ArchiveLedger::AddCut(CollectedCut cut, MonotonicTime now) {
   std::erase_if(cut.positions, [&](const auto& end) {
     return HasNoSlots(*cut.cluster, end.first) && cut.cluster->MoveOf(end.first) == nullptr;
   });
-  for (const auto& [shard, end] : cut.positions) targets_[shard] = end.index;
+  for (const auto& [shard, end] : cut.positions) {
+    targets_[shard] = end.index;
+    if (released_.erase(shard) > 0) has_news_ = true;
+  }
   newest_ = cut;
   waiting_.push_back({std::move(cut), now});
   if (waiting_.size() > 1 &&
@@ -268,14 +271,28 @@ void ArchiveLedger::Accept(const WaitingCut& waiting, MonotonicTime now) {
   last_cut_ = std::move(record);
   last_cut_seen_at_ = waiting.seen_at;
   has_lost_cuts_ = false;
+  ReleaseUnusedShards();
+}
 
+// An empty shard can get slots again, and the hand-over does not wait while the nodes believe that
+// it has a base. So its chain outlasts that belief by a few manifests.
+void ArchiveLedger::ReleaseUnusedShards() {
+  constexpr std::uint64_t kGraceManifests = 3;
   const auto is_unused = [&](const auto& entry) {
     return !newest_.positions.contains(entry.first) &&
            std::ranges::none_of(waiting_, [&](const WaitingCut& later) {
              return later.cut.positions.contains(entry.first);
            });
   };
-  if (std::erase_if(chains_, is_unused) > 0) has_news_ = true;
+  for (const auto& chain : chains_) {
+    if (is_unused(chain) && released_.emplace(chain.first, head_.number()).second) has_news_ = true;
+  }
+  const auto is_over = [&](const auto& entry) {
+    const auto since = released_.find(entry.first);
+    return since != released_.end() && head_.number() >= since->second + kGraceManifests;
+  };
+  std::erase_if(chains_, is_over);
+  std::erase_if(released_, is_over);
   std::erase_if(targets_, is_unused);
   std::erase_if(last_moves_, is_unused);
 }
@@ -313,6 +330,7 @@ ManifestWrite ArchiveLedger::TakeManifest(std::uint64_t uploading_from, Monotoni
   next.set_opened_number(head_.opened_number());
   for (const auto& [shard, chain] : chains_) {
     *next.add_shards() = chain.record();
+    if (released_.contains(shard)) continue;
     v1::ArchivedPosition& archived = *write.notice.add_archived();
     archived.set_shard(shard.value());
     archived.set_index(chain.record().index() - 1);  // the next upload compares the last entry

@@ -84,6 +84,7 @@ class ArchiveLedger {
   void FollowClocks(const WaitingCut& waiting);
   std::int64_t NextMomentMs(UnixMillis wall_time) const;
   void Accept(const WaitingCut& waiting, MonotonicTime now);
+  void ReleaseUnusedShards();
   void AddGapBefore(const CollectedCut& cut, std::int64_t time_ms);
   std::uint64_t ChainsNeedFrom(std::uint64_t volume_max) const;
   bool ShouldCloseVolume() const;
@@ -101,6 +102,8 @@ class ArchiveLedger {
 
   std::map<GroupId, ShardChain> chains_;
   std::map<GroupId, LogIndex> targets_;
+  // Chains that no cut needs, and the number of the last manifest whose notice listed them.
+  std::map<GroupId, std::uint64_t> released_;
   // By shard and ShardState::last_move: the highest index at which a replica has reported it.
   std::map<GroupId, std::map<std::uint64_t, LogIndex>> last_moves_;
   CollectedCut newest_;

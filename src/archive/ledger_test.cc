@@ -125,7 +125,11 @@ class LedgerTest : public testing::Test {
     if (!write.kept) return;
     for (Pruning pruning(store_, id_ + '/', *write.kept); !pruning.Step().value();) continue;
   }
-  void Publish() { Write(ledger_->TakeManifest(uploading_from_, now_)); }
+  v1::ArchiveNotice Publish() {
+    const ManifestWrite write = ledger_->TakeManifest(uploading_from_, now_);
+    Write(write);
+    return write.notice;
+  }
   // Takes a cut, and does all that a leader would.
   UnixMillis Archive(const Indexes& indexes) {
     const UnixMillis time = Cut(indexes);
@@ -269,12 +273,26 @@ TEST_F(LedgerTest, NeedsAMergedShardUntilItsLastCutIsArchived) {
   const UnixMillis before = Cut({5, 6});
   cluster_.shards[0].slots.Add(std::exchange(cluster_.shards[1].slots, {}));
   const UnixMillis merged = Cut({5, 7});
-  EXPECT_TRUE(ledger_->HasBase(GroupId(2)));
+  EXPECT_EQ(Publish().archived_size(), 2);
   Add(Entries(2));
+  EXPECT_EQ(Publish().archived_size(), 1);
+  for (int step = 0; step < 3; ++step) Archive({5});
   EXPECT_FALSE(ledger_->HasBase(GroupId(2)));
-  Publish();
   EXPECT_EQ(Restore(before), (Indexes{5, 6}));
   EXPECT_EQ(Restore(merged), Indexes{5});
+}
+
+TEST_F(LedgerTest, AnEmptiedShardThatGetsSlotsBeforeTheNextNoticeLeavesNoGap) {
+  Split();
+  FinishSplit();
+  Archive({5, 5});
+  const ClusterState with_slots = cluster_;
+  cluster_.shards[0].slots.Add(std::exchange(cluster_.shards[1].slots, {}));
+  Cut({5, 6});
+  cluster_ = with_slots;
+  const UnixMillis refilled = Cut({5, 7});
+  Archive({5, 8});
+  EXPECT_EQ(Restore(refilled), (Indexes{5, 7}));
 }
 
 TEST_F(LedgerTest, ListsAFlushBetweenItsTwoCuts) {
