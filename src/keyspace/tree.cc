@@ -196,7 +196,13 @@ void Tree::Next(Place& place) {
 bool Tree::HaveValueBytes(Place place, std::uint64_t count, std::uint64_t bytes) {
   for (std::uint64_t sum = 0; place.found(); Next(place)) {
     const TreePage leaf = place.page(place.path_.size() - 1);
-    for (std::size_t i = place.path_.back().index; i < leaf.count(); ++i) {
+    const std::size_t first = place.path_.back().index;
+    if (first + count <= leaf.count()) {
+      // The values lie in order, so their extent in the leaf bounds their sum.
+      const auto extent = leaf.ValueOf(first + count - 1).end() - leaf.ValueOf(first).begin();
+      if (sum + static_cast<std::uint64_t>(extent) < bytes) return false;
+    }
+    for (std::size_t i = first; i < leaf.count(); ++i) {
       sum += leaf.ValueOf(i).size();
       if (sum >= bytes || --count == 0) return sum >= bytes;
     }

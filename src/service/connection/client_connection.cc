@@ -142,9 +142,13 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   taken_at_ = dispatcher_.now();
   delay_.OnSent();
   dispatcher_.Prefetch(requests);
+  AccessTimes::Batch accesses(node_.clients.access_times, taken_at_);
   std::size_t taken = 0;
-  while (taken < requests.size() && !closing_ && Take(requests[taken], requests.subspan(taken + 1)))
+  while (taken < requests.size() && !closing_ &&
+         Take(requests[taken], requests.subspan(taken + 1), accesses)) {
     ++taken;
+  }
+  accesses.Store();
   dispatcher_.Launch();
   return taken;
 }
@@ -164,7 +168,8 @@ void ClientConnection::TakeBacklog() {
   if (closing_) backlog_.clear();
 }
 
-bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> later) {
+bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> later,
+                            AccessTimes::Batch& accesses) {
   if (dispatcher_.is_sealed()) return false;
   const std::expected<const CommandSpec*, Reply> resolved = node_.env.commands.Resolve(arguments);
   if (!resolved) {
@@ -196,7 +201,7 @@ bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> late
   if (spec.node.logs_out) login_.Reset();
   session_.has_sent_commands |= !Has(spec.flags, CommandFlag::kNoAuth);
   closing_ = closing_ || session_.close_after_reply;
-  Observe(spec, arguments);
+  Observe(spec, arguments, accesses);
   return true;
 }
 
@@ -215,11 +220,12 @@ bool ClientConnection::WaitsForPause(const CommandSpec& spec, Arguments argument
   return true;
 }
 
-void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments) {
+void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments,
+                               AccessTimes::Batch& accesses) {
   LocalClients& clients = node_.clients;
   if (!session_.record->no_touch.load(std::memory_order_relaxed) ||
       Has(spec.flags, CommandFlag::kWrite | CommandFlag::kTouches)) {
-    clients.access_times.Touch(spec, arguments, dispatcher_.now());
+    accesses.Touch(spec, arguments);
   }
   if (clients.monitors.any() && !Has(spec.flags, CommandFlag::kAdmin)) {
     clients.monitors.Tell(Monitors::Line(node_.env.ports.clock->WallNow(), session_.database,

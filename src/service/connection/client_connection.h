@@ -11,6 +11,7 @@
 #include <span>
 #include <string>
 
+#include "clients/access_times.h"
 #include "connection/blocked_command.h"
 #include "connection/dispatcher.h"
 #include "connection/login_gate.h"
@@ -55,11 +56,11 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   std::size_t TakeAll(std::span<const Arguments> requests);
   void TakeBacklog();
   // False: the command has to wait.
-  bool Take(Arguments arguments, std::span<const Arguments> later);
+  bool Take(Arguments arguments, std::span<const Arguments> later, AccessTimes::Batch& accesses);
   // CLIENT PAUSE and DEBUG SLEEP.
   bool WaitsForPause(const CommandSpec& spec, Arguments arguments);
   // For MONITOR, SLOWLOG, OBJECT IDLETIME and traces: it has been taken.
-  void Observe(const CommandSpec& spec, Arguments arguments);
+  void Observe(const CommandSpec& spec, Arguments arguments, AccessTimes::Batch& accesses);
 
   // A blocked command does not count as in flight.
   void SetBlocked(bool is_blocked);

@@ -271,15 +271,16 @@ bool SpanningReadStage::SettleValid(Round& round) {
   if (round.end == next_) return true;
   if (!client()->memory.Admit(round.reply_bytes)) return false;
   reply_charge_.Set(reply_bytes_ += round.reply_bytes);
+  const Duration took = age();
   for (; next_ < round.end; ++next_) {
     Open& open = open_[next_];
     const CommandSpec& spec = *answers_[open.index].spec;
     budget_.bytes += TextBytesOf(open.reply);
     Settle(open.index, std::move(open.reply));
     if (spec.node.runs_queue) {
-      clients().NoteIfSlow(*client(), open.arguments.view()[1], age());
+      clients().NoteIfSlow(*client(), open.arguments.view()[1], took);
     } else {
-      clients().NoteIfSlow(*client(), spec, open.arguments.view(), age());
+      clients().NoteIfSlow(*client(), spec, open.arguments.view(), took);
     }
   }
   return true;

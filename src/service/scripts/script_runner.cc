@@ -142,7 +142,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
       }
     }
     const MonotonicTime begun_at = env.Now();
-    runner_.clients_.access_times.Touch(spec, arguments, begun_at);
+    AccessTimes::Batch(runner_.clients_.access_times, begun_at).Touch(spec, arguments);
     Reply reply = Run(spec, arguments);
     CountCall(runner_.calls_, spec, reply.IsError(), env.Now() - begun_at);
     return reply;
