@@ -29,6 +29,14 @@ foreach(layer telemetry objects net protocol scripting transport storage raft rd
     add_subdirectory(src/${layer})
   endif()
 endforeach()
+if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # In a batch of files, g++'s default budget for inlining ends before the smallest functions.
+  # Raising it costs compile time, so only the layers that every command passes get more.
+  foreach(layer protocol storage raft keyspace types commands apply replica service)
+    target_compile_options(seshat_${layer} PRIVATE --param=inline-unit-growth=150
+                                                   --param=max-inline-insns-auto=30)
+  endforeach()
+endif()
 foreach(part sim cmd/seshat tests bench/native)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
