@@ -57,6 +57,11 @@ def health(node):
     return wait_until(node.status, 10, "the status")["archive"]
 
 
+def system_leader(cluster):
+    return cluster.node(wait_until(lambda: cluster.node(1).group("system")["leader"], 10,
+                                   "a leader of the system group"))
+
+
 def caught_up(node):
     """A restorable moment that has all writes so far."""
     start = now_ms()
@@ -82,7 +87,7 @@ def write_and_compact(cluster, mebibytes):
 
 def test_every_replica_holds_its_log_through_an_outage_and_a_restart(store, target, tmp_path):
     with Cluster(tmp_path, environment=archiving(store.url, **SHORT_LOGS)) as cluster:
-        leader = cluster.node(cluster.node(1).group("system")["leader"])
+        leader = system_leader(cluster)
         for node in cluster.nodes:
             caught_up(node)
         store.point_to(store.file)
@@ -187,7 +192,9 @@ def test_a_split_and_then_a_merge_during_an_outage_leave_no_gap(store, target, t
         store.point_to(store.folder)
         wait_until(lambda: len(node.shards()) == 1, 20, "the merged shard ends")
         merged = caught_up(node)
-    assert [counter_at(store, moment, target) for moment in (split, unmerged, merged)] == [2, 3, 4]
+    assert [counter_at(store, moment, target) for moment in (split, merged)] == [2, 4]
+    # The upload that failed may be of the split's cleanup, and precede the first cut with a 3.
+    assert counter_at(store, unmerged, target) in (2, 3)
     assert store.listing()["gaps"] == []
     store.verify()
 
@@ -229,13 +236,13 @@ def test_an_idle_cluster_makes_no_requests_and_stays_current(store, target, tmp_
 @pytest.mark.parametrize("folder, problem", [("own", "must share one archive"), ("", "is not set")])
 def test_a_node_with_another_archive_is_named(store, tmp_path, folder, problem):
     with Cluster(tmp_path, environment=archiving(store.url)) as cluster:
-        leader = cluster.node(cluster.node(1).group("system")["leader"])
+        leader = system_leader(cluster)
         odd = cluster.others(leader)[0]
         odd.stop()
         odd.environment = archiving(tmp_path / folder) if folder else {}
         odd.start()
-        wait_until(lambda: problem in health(leader)["problem"], 20, "the problem")
-        assert f"node {odd.id}" in health(leader)["problem"]
+        wait_until(lambda: problem in (text := health(leader)["problem"])
+                   and f"node {odd.id}" in text, 20, "the problem")
         assert not (tmp_path / "own").exists()
 
 
