@@ -11,10 +11,6 @@
 namespace seshat {
 namespace {
 
-std::uint8_t FirstByteOf(std::string_view key) {
-  return key.empty() ? 0 : static_cast<std::uint8_t>(key.front());
-}
-
 // Not std::inplace_merge, which does not compile with clang 19 and libstdc++ 12 under -Werror.
 template <typename Run, typename Range>
 Run Merged(const Run& one, const Range& other) {
@@ -36,47 +32,51 @@ std::size_t ChangedKeys::Add(std::string_view key) {
   const MutexLock lock(mutex_);
   auto* const copy = static_cast<char*>(bytes_.allocate(std::max<std::size_t>(key.size(), 1), 1));
   key.copy(copy, key.size());
-  unsorted_[FirstByteOf(key)].emplace_back(std::string_view(copy, key.size()));
+  const Key kept(std::string_view(copy, key.size()));
+  unsorted_[kept.bucket()].push_back(kept);
   return sizeof(Key) + key.size();
 }
 
-void ChangedKeys::Sort(std::uint8_t first_kind, std::uint8_t last_kind) {
-  std::map<std::uint8_t, Run> taken;
+std::optional<std::uint32_t> ChangedKeys::SortNext(std::uint32_t first, std::uint32_t last) {
+  std::uint32_t bucket = 0;
+  Run run;
   {
     const MutexLock lock(mutex_);
-    for (auto kind = unsorted_.lower_bound(first_kind);
-         kind != unsorted_.end() && kind->first <= last_kind;) {
-      taken.insert(unsorted_.extract(kind++));
-    }
+    const auto next = unsorted_.lower_bound(first);
+    if (next == unsorted_.end() || next->first > last) return std::nullopt;
+    bucket = next->first;
+    run.swap(next->second);
   }
-  for (auto& [kind, run] : taken) {
-    std::sort(run.begin(), run.end());
-    std::vector<Run>& runs = sorted_[kind];
-    for (; !runs.empty() && runs.back().size() <= 2 * run.size(); runs.pop_back()) {
-      run = Merged(run, runs.back());
-    }
-    runs.push_back(std::move(run));
+  if (run.empty()) return bucket;
+  std::sort(run.begin(), run.end());
+  std::vector<Run>& runs = sorted_[bucket];
+  for (; !runs.empty() && runs.back().size() <= 2 * run.size(); runs.pop_back()) {
+    run = Merged(run, runs.back());
   }
+  runs.push_back(std::move(run));
+  return bucket;
 }
 
 std::vector<std::string_view> ChangedKeys::List(std::string_view first,
                                                 std::optional<std::string_view> end,
                                                 std::size_t count_max) {
-  const std::uint8_t last_kind = end ? FirstByteOf(*end) : UINT8_MAX;
+  const std::uint32_t last = end ? Key(*end).bucket() : UINT32_MAX;
+  std::vector<std::string_view> keys;
   const MutexLock lock(sort_mutex_);
-  Sort(FirstByteOf(first), last_kind);
-  Run found;
-  for (auto kind = sorted_.lower_bound(FirstByteOf(first));
-       kind != sorted_.end() && kind->first <= last_kind && found.size() < count_max; ++kind) {
-    for (const Run& run : kind->second) {
+  for (std::uint32_t next = Key(first).bucket(); keys.size() < count_max;) {
+    const std::optional<std::uint32_t> bucket = SortNext(next, last);
+    if (!bucket) break;
+    next = *bucket + 1;
+    const std::size_t wanted = count_max - keys.size();
+    Run found;
+    for (const Run& run : sorted_[*bucket]) {
       const auto from = std::lower_bound(run.begin(), run.end(), Key(first));
-      auto to = from + std::min(run.end() - from, static_cast<std::ptrdiff_t>(count_max));
+      auto to = from + std::min(run.end() - from, static_cast<std::ptrdiff_t>(wanted));
       if (end) to = std::lower_bound(from, to, Key(*end));
       found = Merged(found, std::span(from, to));
     }
+    for (std::size_t i = 0; i < std::min(found.size(), wanted); ++i) keys.push_back(found[i].bytes);
   }
-  std::vector<std::string_view> keys(std::min(found.size(), count_max));
-  for (std::size_t i = 0; i < keys.size(); ++i) keys[i] = found[i].bytes;
   return keys;
 }
 
