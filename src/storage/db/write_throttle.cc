@@ -11,6 +11,8 @@ constexpr std::uint64_t kSlowLevel0Files = 20;
 constexpr std::uint64_t kFullLevel0Files = 36;
 constexpr std::uint64_t kSlowCompactionBytes = std::uint64_t{64} << 30;
 constexpr std::uint64_t kFullCompactionBytes = std::uint64_t{256} << 30;
+// Early, because a write-out may add three files, and a compaction must end before writes stop.
+constexpr std::uint64_t kSlowerLevel0Files = 24;
 // Below max_write_buffer_number - 1 of a kv family, where RocksDB would stall.
 constexpr std::uint64_t kFullUnflushedMemtables = 3;
 
@@ -29,8 +31,10 @@ Backlog MeasureBacklog(rocksdb::DB& rocks, rocksdb::ColumnFamilyHandle* family) 
       compaction_bytes >= kFullCompactionBytes) {
     return Backlog::kFull;
   }
-  const bool is_slow = level0_files >= kSlowLevel0Files || compaction_bytes >= kSlowCompactionBytes;
-  return is_slow ? Backlog::kSlow : Backlog::kNone;
+  if (level0_files >= kSlowerLevel0Files || compaction_bytes >= kSlowCompactionBytes) {
+    return Backlog::kSlower;
+  }
+  return level0_files >= kSlowLevel0Files ? Backlog::kSlow : Backlog::kNone;
 }
 
 }  // namespace seshat

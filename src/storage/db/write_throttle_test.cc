@@ -2,6 +2,7 @@
 #include <rocksdb/env.h>
 
 #include <chrono>
+#include <cstddef>
 #include <future>
 #include <memory>
 #include <string>
@@ -39,6 +40,7 @@ class WriteThrottleTest : public StorageFixture {
   static constexpr GroupId kOtherGroup{2};
 
   void SetUp() override {
+    options_.redo_time_max = std::chrono::hours(1);  // no write-out adds a file
     OpenWithGroup();
     ASSERT_TRUE(engine_->log().CreateGroup(kOtherGroup, "snapshot"));
   }
@@ -49,12 +51,15 @@ class WriteThrottleTest : public StorageFixture {
       engine_->state().Write(kFirstDataGroup, std::move(batch));
     }
   }
-  // Of 100 batches, one every 20 ms.
-  int BatchesAdmitted(GroupId group) {
+  // Of 100 batches, one every millisecond.
+  int BatchesAdmitted(GroupId group, std::size_t bytes = 300'000) {
+    now_ = now_ + std::chrono::minutes(1);
     int admitted = 0;
     for (int i = 0; i < 100; ++i) {
-      now_ = now_ + std::chrono::milliseconds(20);
-      if (engine_->WriteDelay(group, now_) == Duration(0)) ++admitted;
+      now_ = now_ + std::chrono::milliseconds(1);
+      if (engine_->WriteDelay(group, now_) > Duration(0)) continue;
+      engine_->state().Write(group, Puts({{"key", std::string(bytes, 'v')}}));
+      ++admitted;
     }
     return admitted;
   }
@@ -69,7 +74,10 @@ TEST_F(WriteThrottleTest, OnlyTheGroupWithTheBacklogIsSlowedAndThenStopped) {
     EXPECT_EQ(BatchesAdmitted(kFirstDataGroup), 100);
     AddLevel0Files(1);
     EXPECT_EQ(BatchesAdmitted(kFirstDataGroup), 20);
-    AddLevel0Files(16);
+    AddLevel0Files(4);
+    EXPECT_EQ(BatchesAdmitted(kFirstDataGroup), 5);
+    EXPECT_EQ(BatchesAdmitted(kFirstDataGroup, /*bytes=*/100), 100);
+    AddLevel0Files(12);
     EXPECT_EQ(BatchesAdmitted(kFirstDataGroup), 0);
 
     EXPECT_EQ(BatchesAdmitted(kOtherGroup), 100);

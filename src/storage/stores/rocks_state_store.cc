@@ -183,9 +183,12 @@ Status RocksStateStore::WriteToFamily(GroupId group, const Family& family, State
   if (erasure_bytes > erasure_bytes_max_) return WriteAsTableFiles(family, batch);
   batch.ops.insert(batch.ops.begin(), std::move_iterator(erasures.begin()),
                    std::move_iterator(erasures.end()));
+  std::size_t bytes = 0;
   for (const StateOp& op : batch.ops) {
     if (!op.value) family.deleted_keys().Add(op.key);
+    bytes += kOpOverheadBytes + op.key.size() + (op.value ? op.value->size() : 0);
   }
+  family.throttle().OnWritten(bytes);
   // A start reads who the members are before their log is applied: that is in both logs.
   if (group == kSystemGroup) return WriteThroughLog(family, batch.ops);
   family.rows().Write(std::move(batch.ops));
