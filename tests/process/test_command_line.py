@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from cluster import BINARY, PEER_PORT_OFFSET, free_ports, reserve_port, wait_until
+from cluster import BINARY, PEER_PORT_OFFSET, free_ports, reserve_port, seshat, wait_until
 
 
 class Supervisor:
@@ -40,9 +40,10 @@ class Supervisor:
                 "--client-port", str(self.base), "--internal-port", str(self.base + 3),
                 "--admin-port", str(self.base + 6)]
 
-    def start(self):
+    def start(self, *flags):
         with open(self.output, "wb") as output:
-            self.process = subprocess.Popen(self.arguments(), stdout=output, stderr=output)
+            self.process = subprocess.Popen([*self.arguments(), *flags], stdout=output,
+                                            stderr=output)
         return self
 
     def text(self):
@@ -115,8 +116,10 @@ def test_cluster_names_the_port_its_owner_and_the_flag(supervisor):
     assert "--client-port" in output
 
 
-def test_nodes_die_with_their_supervisor(supervisor):
-    supervisor.start().wait_ready()
+def test_nodes_use_the_archive_of_their_supervisor_and_die_with_it(supervisor, tmp_path):
+    supervisor.start("--archive", tmp_path / "archive").wait_ready()
+    wait_until(lambda: seshat("archive", "list", "--from", tmp_path / "archive").returncode == 0,
+               30, "a restorable moment")
     pids = node_pids(supervisor.text())
     supervisor.process.kill()
     supervisor.process.wait()
