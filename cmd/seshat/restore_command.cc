@@ -96,7 +96,7 @@ class RestoreRun {
       SESHAT_TRY_ASSIGN(at_, ParseTimeFlag("--at", flags_.at));
     }
     SESHAT_TRY(HasTarget() ? ParseTarget() : ParseMembers());
-    if (!HasTarget()) SESHAT_TRY(ReserveForRestore(flags_.options, kReplayCommand));
+    if (!HasTarget()) SESHAT_TRY(ReserveForRestore(flags_.options));
     std::filesystem::path folder = flags_.source.store.url;
     std::error_code unknown;
     std::shared_ptr<ObjectStore> store;
@@ -125,9 +125,6 @@ class RestoreRun {
 
   CommandResult RunForSnapshot() {
     SESHAT_TRY(ParseMembers());
-    if (std::error_code unknown; exists(flags_.options.snapshot / "METADATA", unknown)) {
-      SESHAT_TRY(ReserveForRestore(flags_.options, kRestoreCommand));
-    }
     SESHAT_TRY_ASSIGN(const RestoredDirectory restored, RestoreSnapshot(flags_.options));
     PrintRestored(flags_.options, restored);
     return 0;

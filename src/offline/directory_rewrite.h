@@ -29,6 +29,8 @@
 
 namespace seshat {
 
+inline constexpr std::string_view kRestoreCommand = "seshat snapshot restore";
+inline constexpr std::string_view kReplayCommand = "seshat restore";
 inline constexpr std::string_view kRecoverCommand = "seshat recover";
 
 struct OfflinePorts {

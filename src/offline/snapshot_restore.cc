@@ -147,17 +147,17 @@ Result<std::optional<NodeIdentity>> CheckRestoreTarget(const fs::path& data_dir,
   return identity;
 }
 
-Status ReserveForRestore(const RestoreOptions& options, std::string_view command) {
+Status ReserveForRestore(const RestoreOptions& options) {
   SESHAT_TRY(CheckIsMember(options));
   SESHAT_TRY_ASSIGN(const auto found, ReadIdentity(options.data_dir));
   if (found && IsUnfinishedRestore(*found)) return {};
-  SESHAT_TRY(CheckRestoreTarget(options.data_dir, command));
+  SESHAT_TRY(CheckRestoreTarget(options.data_dir, kReplayCommand));
   SystemPorts ports;
   const NodeIdentity reserved{.node_id = options.node,
                               .cluster_id = "",
                               .store_id = NewStoreId(ports.rng),
                               .bootstrap_hash = "",
-                              .unfinished = std::string(command)};
+                              .unfinished = std::string(kReplayCommand)};
   SESHAT_TRY(DirectoryRewrite::Begin(options.data_dir, std::nullopt, reserved, ports.Get()));
   return {};
 }

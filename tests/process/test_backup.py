@@ -176,7 +176,7 @@ def test_one_nodes_snapshot_of_several_shards_is_refused(old, tmp_path):
     result = restore(max(old.cluster.node(4).directory.glob("snapshots/snapshot-*")), node)
     assert result.returncode == 2
     assert "`seshat backup`" in result.stderr
-    assert "was interrupted" in seshat("inspect", "--data-dir", node.directory).stdout
+    assert not node.directory.exists()
 
 
 def test_inspect_names_the_steps_of_transactions(old):

@@ -214,7 +214,7 @@ def test_a_damaged_snapshot_is_refused_by_the_name_of_its_file(snapshot, pattern
     assert result.returncode == 1
     assert damaged.name in result.stderr or "MANIFEST" in result.stderr, result.stderr
     assert str(snapshot) in result.stderr
-    assert "was interrupted" in str(inspect(node.directory)[1]["damage"])
+    assert not node.directory.exists()
 
 
 def test_a_missing_table_file_is_found(snapshot, tmp_path):

@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <map>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -14,9 +13,6 @@
 #include "seshat/offline/directory_inspection.h"
 
 namespace seshat {
-
-inline constexpr std::string_view kRestoreCommand = "seshat snapshot restore";
-inline constexpr std::string_view kReplayCommand = "seshat restore";
 
 struct RestoreOptions {
   std::filesystem::path
@@ -39,10 +35,10 @@ struct RestoredDirectory {
 };
 
 // Marks an unused data_dir, so that no node starts on it before a restore has finished there. Call
-// it before reading the source. `command` is one of the two above; either can continue.
+// it before reading the source.
 // Errors: kFailedPrecondition: data_dir is in use, or holds something other than an unfinished
 //         restore; kInvalidArgument: `node` is no member; kIo.
-Status ReserveForRestore(const RestoreOptions& options, std::string_view command);
+Status ReserveForRestore(const RestoreOptions& options);
 
 // Verifies all of the snapshot, then copies it. May block for long.
 // Errors:     kNotFound: no snapshot there; kFailedPrecondition: data_dir is in use, or holds
