@@ -18,7 +18,7 @@ from process_limits import DIES_WITH_PARENT
 # If the clock of the system group's leader is wrong, it estimates the time from the others.
 ESTIMATE_ERROR_MS_MAX = 1000
 GAP_SHARE_MAX = 0.1
-UNTIMED_GAP_SHARE_MAX = 0.9  # a slow failover leaves a gap, and the faults follow without a pause
+UNTIMED_GAP_SHARE_MAX = 0.5  # a slow failover leaves a gap, and the faults follow without a pause
 
 
 def wall_ms() -> int:
