@@ -226,7 +226,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--seconds", type=float, default=10, help="the length of each run")
     parser.add_argument("--megabytes", type=int, default=200, help="for restore and standby")
-    parser.add_argument("--idle-minutes", type=float, default=2)
+    parser.add_argument("--idle-minutes", type=float, default=15)
     parser.add_argument("--minio", action="store_true", help="use MinIO instead of a folder")
     options = parser.parse_args()
     status = 0

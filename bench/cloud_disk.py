@@ -113,6 +113,9 @@ def capped(run: Run, name: str) -> Iterator[tuple[int, int]]:
 
 
 def ycsb(run: Run) -> None:
+    modes = list(filter(run.wants, ("ycsb-a", "ycsb-b", "ycsb-f")))
+    if not modes:
+        return
     keys = run.scaled(DATA_TO_MEMORY * (run.options.memory_mib << 20) // (KEY_BYTES + VALUE_BYTES))
 
     def drive(port: int, pid: int, mode: str, figure: str, fixed_rate: int = 0) -> float:
@@ -128,7 +131,7 @@ def ycsb(run: Run) -> None:
             write_keys(port, range(keys), VALUE_BYTES, seed=1, uses_mset=True)
             wait_for_compactions([pid])
             drive(port, pid, "ycsb-b", "rps")  # fills the caches
-        for mode in filter(run.wants, ("ycsb-a", "ycsb-b", "ycsb-f")):
+        for mode in modes:
             ours, theirs = run.medians(*(partial(drive, *each, mode, "rps") for each in servers))
             run.report(f"{mode}, {keys:,} keys", f"{ours:,.0f}/s, Kvrocks {theirs:,.0f}",
                        ours / theirs, "of Kvrocks", least=1)
