@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <optional>
 #include <ranges>
+#include <thread>
 #include <utility>
 
 #include "rows/new_range.h"
@@ -72,6 +74,13 @@ std::size_t BytesOf(const StateOp& op) {
 // Enough to evict as much as was added, if the other rows are small and some were used.
 std::size_t ClockStepsFor(std::size_t bytes) {
   return std::min(32 + (bytes / 16), kClockStepsPerHold);
+}
+
+// The mutex is not fair: a loop takes it again before a waiting thread has woken up. Loops in the
+// background call this before each hold, with the number of holds so far.
+void LetWaitersIn(std::size_t holds) {
+  constexpr std::size_t kHoldsPerPause = 8;
+  if ((holds + 1) % kHoldsPerPause == 0) std::this_thread::sleep_for(std::chrono::microseconds(50));
 }
 
 }  // namespace
@@ -461,12 +470,16 @@ void RowTable::Evict(Slot& slot) {
 }
 
 void RowTable::EvictIfClean(std::span<const std::string> keys) {
-  while (!keys.empty()) {
+  std::array<std::uint32_t, kRowsPerHold> hashes{};
+  for (std::size_t holds = 0; !keys.empty(); ++holds) {
     const auto step = keys.first(std::min(keys.size(), kRowsPerHold));
     keys = keys.subspan(step.size());
+    for (std::size_t i = 0; i < step.size(); ++i) hashes[i] = HashOf(step[i]);
+    LetWaitersIn(holds);
     const MutexLock lock(mutex_);
-    for (const std::string& key : step) {
-      Slot* const slot = rows_.Find(HashOf(key), key);
+    rows_.Prefetch(std::span(hashes).first(step.size()));
+    for (std::size_t i = 0; i < step.size(); ++i) {
+      Slot* const slot = rows_.Find(hashes[i], step[i]);
       if (slot != nullptr && slot->row->version <= written_version_) Evict(*slot);
     }
   }
@@ -494,6 +507,7 @@ void RowTable::MakeRoom() {
   // In the first round the rows that were used stay, and an eviction makes the hand skip a row.
   constexpr std::size_t kRoundsMax = 3;
   for (std::size_t steps = 0, steps_max = 0;; steps += kClockStepsPerHold) {
+    LetWaitersIn(steps / kClockStepsPerHold);
     const MutexLock lock(mutex_);
     if (steps == 0) steps_max = kRoundsMax * rows_.RoundSteps();
     if (Settle(kClockStepsPerHold) || steps >= steps_max) return;
@@ -502,6 +516,7 @@ void RowTable::MakeRoom() {
 
 void RowTable::Age() {
   for (std::size_t steps = 0;;) {
+    LetWaitersIn(steps / kClockStepsPerHold);
     const MutexLock lock(mutex_);
     const std::size_t steps_max = rows_.RoundSteps() / kAgingCallsPerRound;
     const std::size_t end = std::min(steps_max, steps + kClockStepsPerHold);
