@@ -288,6 +288,7 @@ def test_a_lost_object_is_reported_and_only_its_shard_gets_a_new_base(store, tar
         wait_until(is_reported, 30, "the report")
         caught_up(node)
         repaired = count_and_archive(node)
+        count_and_archive(node)  # without a later write, the last manifest may end before that
     assert counter_at(store, repaired, target) == 2
     assert len(list(store.folder.glob("*/bases/*"))) == len(bases)
     succeeds(seshat("archive", "verify", "--from", store.folder, "--since", repaired))
