@@ -6,6 +6,8 @@ which the nodes talk. A link that is cut swallows what is sent; nobody is told.
 """
 
 import os
+import pathlib
+import re
 import socket
 import subprocess
 
@@ -32,20 +34,28 @@ def ip(*arguments):
     subprocess.run(["ip", *map(str, arguments)], check=True, capture_output=True, text=True)
 
 
+def remove_network(number):
+    """Removes the links and namespaces of `number`, which the caller has reserved."""
+    ours = re.compile(rf"s\d+x{number}(n\d|-\d|-bridge)").fullmatch
+    for link in filter(ours, (name for _, name in socket.if_nameindex())):
+        ip("link", "delete", link)  # with a namespace it goes too, but some time later
+    for namespace in filter(ours, [path.name for path in pathlib.Path("/run/netns").glob("*")]):
+        ip("netns", "delete", namespace)
+
+
 class Network:
     """A context manager: leaves no namespace and no link behind."""
 
     def __init__(self):
-        self.tag = f"s{os.getpid()}"
-        self.bridge = f"{self.tag}-bridge"
-        self.namespaces = []
-        self.links = []  # of this machine
-        self.drops = {}  # nftables matches on the bridge, by the set of node ids that they concern
         self.number, self.reservation = reserve_number()
+        self.tag = f"s{os.getpid()}x{self.number}"
+        self.bridge = f"{self.tag}-bridge"
+        self.drops = {}  # nftables matches on the bridge, by the set of node ids that they concern
 
     def __enter__(self):
         try:
-            self._add_namespace(self.bridge)
+            remove_network(self.number)  # that of a killed test would keep the addresses
+            ip("netns", "add", self.bridge)
             ip("-n", self.bridge, "link", "add", "bridge", "type", "bridge")
             ip("-n", self.bridge, "link", "set", "bridge", "up")
         except (OSError, subprocess.CalledProcessError) as error:
@@ -54,15 +64,8 @@ class Network:
         return self
 
     def __exit__(self, *_):
-        for link in self.links:  # with a namespace they go too, but some time later
-            ip("link", "delete", link)
-        for namespace in self.namespaces:
-            ip("netns", "delete", namespace)
+        remove_network(self.number)
         self.reservation.close()
-
-    def _add_namespace(self, name):
-        ip("netns", "add", name)
-        self.namespaces.append(name)
 
     def place(self, node):
         """Gives `node`, which has not been started, a namespace, addresses and ports."""
@@ -70,11 +73,10 @@ class Network:
         namespace = f"{self.tag}-{node.id}"
         # 198.18.0.0/15 is for tests of networks: nobody has it.
         subnet = f"198.18.{self.number * NODES_MAX + node.id}"
-        self._add_namespace(namespace)
+        ip("netns", "add", namespace)
         ip("-n", namespace, "link", "set", "lo", "up")
         link = f"{self.tag}n{node.id}"
         ip("link", "add", link, "type", "veth", "peer", "name", "clients", "netns", namespace)
-        self.links.append(link)
         ip("address", "add", f"{subnet}.1/30", "dev", link)
         ip("link", "set", link, "up")
         ip("-n", namespace, "address", "add", f"{subnet}.2/30", "dev", "clients")

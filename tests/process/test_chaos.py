@@ -1,13 +1,15 @@
 """The chaos test (tests/soak): a short run without time limits, and its own checks."""
 
 import pathlib
+import re
 import signal
 import subprocess
 import sys
+import types
 
 import pytest
 
-from cluster import BINARY, run
+from cluster import BINARY, Cluster, run
 from network import Network
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
@@ -48,16 +50,28 @@ def test_clients_of_healthy_nodes_get_right_answers_during_each_fault(start_chao
 def test_a_signal_leaves_logs_but_no_process_or_namespace(start_chaos, tmp_path):
     chaos = start_chaos(stdout=subprocess.PIPE, text=True)
     assert any("are ready" in line for line in chaos.stdout)
-    children = [pid for node in range(1, 6)
-                for pid in run(["ip", "netns", "pids", f"s{chaos.pid}-{node}"]).stdout.split()]
+    children = [pid for name in re.findall(rf"s{chaos.pid}x\S+", run(["ip", "netns"]).stdout)
+                for pid in run(["ip", "netns", "pids", name]).stdout.split()]
     assert len(children) >= 5
 
     chaos.send_signal(signal.SIGTERM)
 
     assert "interrupted" in chaos.communicate(timeout=60)[0] and chaos.returncode == 1
     assert not any(pathlib.Path(f"/proc/{pid}").exists() for pid in children)
-    assert f"s{chaos.pid}-" not in run(["ip", "netns"]).stdout
+    assert f"s{chaos.pid}x" not in run(["ip", "netns"]).stdout
     assert len(list(tmp_path.glob("*/node-*.log"))) == 5
+
+
+def test_the_network_of_a_killed_test_does_not_hide_the_next_one(tmp_path):
+    with Network() as network:
+        network.place(types.SimpleNamespace(id=1))
+        # As the next process finds it: the number is its own, and nothing has been removed.
+        network.tag = f"s0x{network.number}"
+        network.bridge = f"{network.tag}-bridge"
+
+        with Cluster(tmp_path, count=1, network=network.__enter__(),
+                     extra=["--insecure-internal", "--protected-mode", "no"]) as cluster:
+            assert cluster.nodes[0].client().ping()
 
 
 def steps(began_s, ended_s, per_second=10, error=""):
