@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from cluster import Cluster, wait_until
+from cluster import Cluster
 from wall_clock import WallClocks
 
 HOUR_S = 3600
@@ -27,28 +27,27 @@ def cluster(tmp_path, clocks):
 
 
 def take_lock(node):
-    """Returns when it was taken, by the test's monotonic clock."""
+    """Returns the earliest and the latest time at which it may end, by the test's clock."""
     before = time.monotonic()
     assert node.client().set("lock", "mine", px=LOCK_S * 1000, nx=True)
-    return before
+    return before + LOCK_S - TOLERANCE_S, time.monotonic() + LOCK_S + TOLERANCE_S
 
 
-def check_lock(cluster, taken_at, until_s):
-    """Every node has the lock, with the time that is left, until so long after it was taken."""
-    while time.monotonic() < taken_at + until_s:
-        for node in cluster.nodes:
-            left_s = node.client().pttl("lock") / 1000
-            since_s = time.monotonic() - taken_at
-            assert abs(left_s + since_s - LOCK_S) < TOLERANCE_S, f"node {node.id}: {left_s} left"
+def has_lock(node, earliest, latest):
+    """Checks the answer against all times between the request and its reply."""
+    before = time.monotonic()
+    left_ms = node.client().pttl("lock")
+    after = time.monotonic()
+    if left_ms == -2:
+        assert after > earliest, f"node {node.id}: the lock ended early"
+        return False
+    assert earliest - after < left_ms / 1000 < latest - before, f"node {node.id}"
+    return True
+
+
+def check_end(cluster, ends):
+    while [node for node in cluster.nodes if has_lock(node, *ends)]:
         time.sleep(0.05)
-
-
-def check_end(cluster, taken_at):
-    check_lock(cluster, taken_at, LOCK_S - TOLERANCE_S)
-    for node in cluster.nodes:
-        client = node.client()
-        wait_until(lambda: client.get("lock") is None, LOCK_S, f"the end of the lock on {node.id}")
-    assert abs(time.monotonic() - taken_at - LOCK_S) < TOLERANCE_S
 
 
 @pytest.mark.parametrize("shift_s", [HOUR_S, -HOUR_S])
@@ -61,24 +60,29 @@ def test_a_lock_lasts_while_the_leaders_wall_clock_is_wrong(cluster, clocks, shi
 def test_a_lock_lasts_when_wall_clocks_jump_and_the_leader_dies(cluster, clocks, shift_s):
     leader = cluster.leader()
     survivors = cluster.others(leader)
-    taken_at = take_lock(leader)
+    ends = take_lock(leader)
     clocks.shift(survivors[0], shift_s)
     leader.kill()
-    cluster.leader(among=survivors, deadline_s=3)
+    cluster.leader(among=survivors)
     leader.start()
     cluster.wait_ready()
-    check_end(cluster, taken_at)
+    check_end(cluster, ends)
 
 
 def test_after_an_outage_of_all_nodes_a_lock_has_lost_that_time(cluster, clocks):
     """One wall clock is wrong: the two others know how long it took."""
-    taken_at = take_lock(cluster.leader())
+    ends = take_lock(cluster.leader())
     for node in cluster.nodes:
         node.process.kill()
     for node in cluster.nodes:
         node.process.wait()
-    clocks.shift(cluster.nodes[0], -HOUR_S)
-    for node in cluster.nodes:
+    time.sleep(2 * TOLERANCE_S)  # the outage
+    wrong, *right = cluster.nodes
+    clocks.shift(wrong, -HOUR_S)
+    # Two clocks that disagree wait only a second for the third; see group_time_test.cc.
+    for node in right:
         node.start()
+    cluster.leader(among=right)
+    wrong.start()
     cluster.wait_ready()
-    check_end(cluster, taken_at)
+    check_end(cluster, ends)
