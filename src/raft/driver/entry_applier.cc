@@ -19,6 +19,8 @@ constexpr Duration kFollowerApplyInterval = std::chrono::milliseconds(100);
 // These bound the work that an arriving read has to wait for.
 constexpr std::uint64_t kDelayedEntriesMax = 64;
 constexpr std::size_t kDelayedBytesMax = 32 << 10;
+// One batch in flight and one prepared: the state machine never waits for the raft executor.
+constexpr std::size_t kBatchesMax = 2;
 
 }  // namespace
 
@@ -56,8 +58,6 @@ void EntryApplier::DispatchCommitted(bool has_readers, MonotonicTime now) {
   if (!has_entries || is_delaying_) return;
   delay_until_ = now - now.since_boot % kFollowerApplyInterval + kFollowerApplyInterval;
 
-  // One batch in flight and one prepared: the state machine never waits for the raft executor.
-  constexpr std::size_t kBatchesMax = 2;
   while (!is_loading_ && batches_out_ < kBatchesMax) {
     const LogIndex end = group_.core.ApplicableIndex().Next();
     if (next_ >= end) return;
@@ -71,7 +71,12 @@ void EntryApplier::DispatchCommitted(bool has_readers, MonotonicTime now) {
 }
 
 void EntryApplier::OnAppended(const std::vector<Entry>& entries) {
-  if (!group_.IsLeader() || !state_machine_->WantsReadAhead()) return;
+  if (!state_machine_->WantsReadAhead()) return;
+  // A leader's proposals are bounded, but a follower appends however far its state lags. These
+  // steps would pile up there, and their rows would be evicted before they are used.
+  const bool lags = is_loading_ || batches_out_ == kBatchesMax ||
+                    entries.front().index > next_ + kDelayedEntriesMax;
+  if (lags && !group_.IsLeader()) return;
   PostStep([this, entries]() -> Status {
     CompletionBatch::Flush();
     for (const Entry& entry : entries) {

@@ -30,7 +30,7 @@ class EntryApplier {
   // follower may keep them until NextDeadline.
   void DispatchCommitted(bool has_readers, MonotonicTime now);
   MonotonicTime NextDeadline() const { return is_delaying_ ? delay_until_ : kNever; }
-  // Lets a leader's state machine read from the disk while these entries are being committed.
+  // Lets the state machine read from the disk while these entries are being committed.
   void OnAppended(const std::vector<Entry>& entries);
   void OnLoaded(std::vector<Entry> entries);
   void OnApplied(LogIndex index);

@@ -16,7 +16,8 @@ using std::chrono::milliseconds;
 
 class BatchCountingMachine final : public StateMachine {
  public:
-  explicit BatchCountingMachine(int& batches) : batches_(batches) {}
+  BatchCountingMachine(int& batches, LogIndex& read_ahead)
+      : batches_(batches), read_ahead_(read_ahead) {}
 
   LogIndex AppliedIndex() const override { return {}; }
   UnixMillis GroupClock() const override { return {}; }
@@ -24,12 +25,15 @@ class BatchCountingMachine final : public StateMachine {
     ++batches_;
     return {};
   }
+  bool WantsReadAhead() const override { return true; }
+  void ReadAhead(const CommittedEntry& entry) override { read_ahead_ = entry.index; }
   Status Reopen() override { return {}; }
   Result<StateFacts> Describe(const StateView&) const override { return StateFacts(); }
   std::unique_ptr<StateAudit> NewAudit() const override { return nullptr; }
 
  private:
   int& batches_;
+  LogIndex& read_ahead_;
 };
 
 // Runs a dispatched task within the call, as an idle ThreadExecutor does.
@@ -47,6 +51,19 @@ struct IdleExecutor final : Executor {
   TestLoop& loop;
 };
 
+struct HangingExecutor final : Executor {
+  explicit HangingExecutor(TestLoop& its_loop) : loop(its_loop) {}
+  void Post(UniqueFunction<void()> task) override { PostAt(loop.Now(), std::move(task)); }
+  void PostAt(MonotonicTime when, UniqueFunction<void()> task) override {
+    if (!hangs) return loop.PostAt(when, std::move(task));
+    ++waiting;
+  }
+
+  TestLoop& loop;
+  bool hangs = false;
+  int waiting = 0;
+};
+
 struct UnrefusedWaiter final : ProposalWaiter {
   void OnNotApplied(Error why, NodeId) override { ADD_FAILURE() << why.message(); }
   void OnOutcomeUnknown(Error why) override { ADD_FAILURE() << why.message(); }
@@ -62,7 +79,7 @@ struct BatchingNode final : Transport {
     GroupDriverOptions options;
     options.core.id = id;
     const GroupPorts ports{.raft = &raft,
-                           .apply = &loop,
+                           .apply = &apply,
                            .clock = &loop,
                            .log = &log,
                            .transport = this,
@@ -70,7 +87,7 @@ struct BatchingNode final : Transport {
                            .may_delay_apply = [this] { return may_delay_apply; }};
     for (GroupId group(1); group.value() <= kGroups; group = GroupId(group.value() + 1)) {
       EXPECT_TRUE(log.CreateGroup(group, InitialSnapshotRow(configuration, loop.WallNow())));
-      auto machine = std::make_unique<BatchCountingMachine>(batches);
+      auto machine = std::make_unique<BatchCountingMachine>(batches, read_ahead);
       groups.Add(group, GroupDriver::Open(group, options, ports, std::move(machine)).value());
       groups.Find(group)->Start();
     }
@@ -95,7 +112,9 @@ struct BatchingNode final : Transport {
   bool may_delay_apply = true;
   int payloads = 0;
   int batches = 0;
+  LogIndex read_ahead;
   IdleExecutor raft{loop};
+  HangingExecutor apply{loop};
   MemoryLogStore log{loop};
   ControlBatcher control{*this};
   GroupRegistry groups;
@@ -123,6 +142,18 @@ struct GroupBatchingTest : testing::Test {
   BatchingNode leader{NodeId(1), loop, &follower};
   BatchingNode follower{NodeId(2), loop, &leader};
 };
+
+TEST_F(GroupBatchingTest, AFollowerReadsAheadBeforeItKnowsOfTheCommit) {
+  Write(1);
+  EXPECT_EQ(follower.read_ahead, leader.read_ahead);
+  EXPECT_GT(follower.read_ahead.value(), follower.first().view().commit);
+}
+
+TEST_F(GroupBatchingTest, ReadingAheadDoesNotPileUpOnAFollowerWhoseDiskHangs) {
+  follower.apply.hangs = true;
+  Write(100, 64 << 10);
+  EXPECT_LT(follower.apply.waiting, 10);
+}
 
 TEST_F(GroupBatchingTest, AFollowerAppliesManyEntriesTogetherAndTheLeaderEachAtOnce) {
   Write(10);
