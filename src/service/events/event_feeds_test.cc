@@ -111,6 +111,7 @@ class RemoteShardTest : public ::testing::Test {
   void Pass(Duration time) {
     for (; time > 0ms; time -= 10ms) {
       for (auto& [id, node] : nodes_) {
+        if (id == frozen_) continue;
         node->loop.Advance(10ms);
         for (auto& call : std::exchange(node->transport.calls, {})) Carry(id, std::move(call));
       }
@@ -149,6 +150,7 @@ class RemoteShardTest : public ::testing::Test {
   std::shared_ptr<TestGroup> lost_leader_;
   std::vector<std::string> log_;
   std::set<std::uint64_t> cut_off_;
+  std::uint64_t frozen_ = 0;  // this node never answers the polls that it holds
   bool loses_polls_ = false;
   std::uint64_t starts_ = 0;
   int calls_ = 0;
@@ -192,6 +194,18 @@ TEST_F(RemoteShardTest, EventsGoOnAtAnotherReplica) {
   Write({"SET", "d", "1"});
 
   EXPECT_EQ(Heard(client), SetsOf("bcd"));
+}
+
+TEST_F(RemoteShardTest, ABlockedClientDoesNotWaitForThePollOfAFormerLeader) {
+  TestClient consumer(*nodes_[1]);
+  TestClient producer(*nodes_[1]);
+  Ask(consumer, {"BLPOP", "q", "0"});
+  LoseLeader();
+  frozen_ = 2;
+
+  ASSERT_EQ(Ask(producer, {"RPUSH", "q", "a"}), ":1\r\n");
+
+  EXPECT_EQ(Heard(consumer, 300ms), "*2\r\n$1\r\nq\r\n$1\r\na\r\n");
 }
 
 TEST_F(RemoteShardTest, EventsComeOnceWhileAReplicaComesAndGoes) {

@@ -80,11 +80,17 @@ Interest ShardFeed::interest() const {
 
 void ShardFeed::Poll() {
   EventPoll poll{.group = group_, .first_session = routing_.env.options.first_session};
+  const NodeId leader = routing_.leaders.LeaderOf(group_);
   NodeId source;
   std::uint64_t number = 0;
   {
     MutexLock lock(mutex_);
-    if (local_ != nullptr || others_.empty() || !IsWanted() || polled_ == wanted_) return;
+    if (local_ != nullptr || others_.empty() || !IsWanted()) return;
+    // A former leader may be unreachable, and its poll would take seconds to time out.
+    const bool has_new_leader = std::exchange(known_leader_, leader) != leader &&
+                                leader != source_ && std::ranges::binary_search(others_, leader);
+    if (polled_ == wanted_ && !has_new_leader) return;
+    if (has_new_leader) source_ = leader;
     if (source_ == kNoNode) ChooseNextSource();
     source = source_;
     number = ++last_poll_;

@@ -96,6 +96,7 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   std::shared_ptr<DataGroupInfo> local_ SESHAT_GUARDED_BY(mutex_);  // null: others are polled
   std::vector<NodeId> others_ SESHAT_GUARDED_BY(mutex_);            // with a replica; ascending
   NodeId source_ SESHAT_GUARDED_BY(mutex_);
+  NodeId known_leader_ SESHAT_GUARDED_BY(mutex_);  // by the directory, at the last Poll
   // Only the answer to the last poll counts. What that asks for, while it is on its way:
   std::optional<Interest> polled_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t last_poll_ SESHAT_GUARDED_BY(mutex_) = 0;
