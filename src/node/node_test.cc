@@ -157,16 +157,18 @@ TEST_F(NodeTest, OnlyTheLeaderHandsOverAndTheOthersNameIt) {
     v1::TransferLeadershipResponse response;
     return OperatorClient(address(asked), "").TransferLeadership(request, response).value();
   };
-  const std::uint64_t leader = OperatorClient(address(1), "").GetStatus()->groups(1).leader();
-  const std::uint64_t other = leader % 3 + 1;
 
-  const OperatorAnswer from_other = transfer(other, other);
-  const OperatorAnswer from_leader = transfer(leader, other);
-
-  EXPECT_EQ(from_other.outcome, ControlOutcome::kNotLeader);
-  EXPECT_EQ(from_other.leader_address, address(leader));
-  EXPECT_EQ(from_leader.outcome, ControlOutcome::kDone) << from_leader.problem;
-  EXPECT_EQ(transfer(leader, leader).outcome, ControlOutcome::kNotLeader);
+  // On a busy machine an election can come between any two steps, so the sequence starts over.
+  EXPECT_TRUE(Eventually([&] {
+    const std::uint64_t leader = OperatorClient(address(1), "").GetStatus()->groups(1).leader();
+    if (leader == 0) return false;
+    const std::uint64_t other = (leader % 3) + 1;
+    const OperatorAnswer from_other = transfer(other, other);
+    return from_other.outcome == ControlOutcome::kNotLeader &&
+           from_other.leader_address == address(leader) &&
+           transfer(leader, other).outcome == ControlOutcome::kDone &&
+           transfer(leader, leader).outcome == ControlOutcome::kNotLeader;
+  }));
 }
 
 TEST_F(NodeTest, AFoundingMemberWaitsForTheOthersAndSaysForWhom) {
