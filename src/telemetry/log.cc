@@ -18,6 +18,7 @@
 #include <memory>
 #include <utility>
 
+#include "recent_log.h"
 #include "repeat_limiter.h"
 #include "seshat/base/mutex.h"
 
@@ -41,6 +42,7 @@ class LogState {
   std::shared_ptr<spdlog::logger> logger;
   NodeId node;
   RepeatLimiter repeats;
+  RecentLog recent;
 
  private:
   bool is_json_ = false;
@@ -81,6 +83,7 @@ void LogState::Start(LogLevel level, LogFormatSetting format) {
 }
 
 void LogState::Write(const LogEvent& event) {
+  recent.Add(event);
   const std::string line = is_json_ ? ToJsonLine(event) : ToTextLine(event);
   logger->log(NamesOf(event.level).in_library, spdlog::string_view_t(line));
   // A listener that hears of what it logs itself would never come to an end.
@@ -249,7 +252,7 @@ void SetLogLevel(LogLevel level) {
   TheLog().logger->set_level(NamesOf(level).in_library);
 }
 
-void Log(LogLevel level, std::string_view target, std::string_view message,
+void Log(LogLevel level, std::string_view target, LogText message,
          std::initializer_list<LogField> fields, const LogScope& scope,
          const std::source_location& where) {
   LogState& state = TheLog();
@@ -264,13 +267,18 @@ void Log(LogLevel level, std::string_view target, std::string_view message,
                        .line = where.line(),
                        .node = state.node,
                        .scope = scope,
-                       .message = message,
-                       .fields = fields};
+                       .message = message.text,
+                       .fields = fields,
+                       .shareable_bytes = message.shareable_bytes};
   if (level != LogLevel::kFatal) {
     ReportRepeats();
     if (!state.repeats.Admit(event)) return;
   }
   state.Write(event);
+}
+
+std::string ShareableLog() {
+  return TheLog().recent.Text();
 }
 
 void ReportRepeats() {

@@ -4,6 +4,8 @@
 // that they run unchanged in tests and simulations.
 #pragma once
 
+#include <concepts>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <initializer_list>
@@ -22,6 +24,35 @@ namespace seshat {
 
 enum class LogFormatSetting { kAuto, kJson, kText };
 
+// Replaces what must not leave the node in diagnostics.
+inline constexpr std::string_view kOmittedText = "(omitted)";
+
+// A text for the log, and how much of its beginning ShareableLog may show: all of a literal, and
+// nothing of any other text unless it is marked. Lifetime: a view.
+struct LogText {
+  template <std::size_t kSize>
+  constexpr LogText(const char (&literal)[kSize]) : text(literal), shareable_bytes(text.size()) {}
+  template <std::size_t kSize>
+  LogText(char (&buffer)[kSize]) : text(buffer) {}
+  template <std::convertible_to<std::string_view> Text>
+  LogText(const Text& any) : text(any) {}
+
+  // Pre: `safe` cannot contain a secret, key or value. The message of an Error can.
+  static LogText Shareable(std::string_view safe) { return {safe, safe.size()}; }
+  // For "what happened: cause". Pre: as Shareable, up to the first ": ".
+  static LogText ShareableUpToCause(std::string_view whole) {
+    const std::size_t colon = whole.find(": ");
+    return {whole, colon == std::string_view::npos ? whole.size() : colon + 2};
+  }
+
+  std::string_view text = {};
+  std::size_t shareable_bytes = 0;
+
+ private:
+  LogText(std::string_view whole, std::size_t shareable)
+      : text(whole), shareable_bytes(shareable) {}
+};
+
 // A named value of an event. Lifetime: views, valid during the call only.
 struct LogField {
   enum class Kind { kText, kNumber, kSwitch };
@@ -32,6 +63,8 @@ struct LogField {
       : LogField(field_name, std::string_view(value)) {}
   LogField(std::string_view field_name, const std::string& value)
       : LogField(field_name, std::string_view(value)) {}
+  LogField(std::string_view field_name, LogText value)
+      : name(field_name), text(value.text), shareable_bytes(value.shareable_bytes) {}
   LogField(std::string_view field_name, std::uint64_t value)
       : name(field_name), kind(Kind::kNumber), number(value) {}
   LogField(std::string_view field_name, bool value)
@@ -41,6 +74,7 @@ struct LogField {
   Kind kind = Kind::kText;
   std::string_view text;
   std::uint64_t number = 0;
+  std::size_t shareable_bytes = 0;  // 0 unless the value was given as a LogText
 };
 
 // What an event is about, where it applies. These are members of their own in each line, so that
@@ -62,6 +96,7 @@ struct LogEvent {
   LogScope scope = {};
   std::string_view message = {};
   std::span<const LogField> fields = {};
+  std::size_t shareable_bytes = 0;  // of the message
 };
 
 // An event as a line of text. Pure, so that tests see exactly what is written.
@@ -83,9 +118,13 @@ void SetLogLevel(LogLevel level);
 // Of events that come over and over only the first are written, and then once a minute how many
 // more there were (RepeatLimiter); kFatal is always written.
 // Threads: thread-safe; may block on stderr, so it is for events, not for each request.
-void Log(LogLevel level, std::string_view target, std::string_view message,
+void Log(LogLevel level, std::string_view target, LogText message,
          std::initializer_list<LogField> fields = {}, const LogScope& scope = {},
          const std::source_location& where = std::source_location::current());
+
+// The latest events as JSON lines, oldest first, without secrets, keys or values (RecentLog).
+// Threads: thread-safe.
+std::string ShareableLog();
 
 // Tells what was held back, if a minute has passed. Log does so, too: this is for quiet times.
 // Threads: thread-safe.
