@@ -23,6 +23,7 @@
 #include <utility>
 #include <vector>
 
+#include "build_commit.h"
 #include "commands.h"
 #include "config_reloader.h"
 #include "service_notifier.h"
@@ -172,11 +173,12 @@ int RunServe(const ConfigSources& sources) {
   const int failure_event = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   const ServiceNotifier notifier;
 
-  const Result<LoadedConfig> loaded = LoadNodeConfig(sources);
+  Result<LoadedConfig> loaded = LoadNodeConfig(sources);
   if (!loaded) {
     ReportServeFailure(notifier, "config", loaded.error().message());
     return kExitUsage;
   }
+  loaded->config.commit = BuildCommit();
   const ConfigReloader reloader(sources, loaded->config);
   StartLog(loaded->config.log_level, loaded->config.log_format, loaded->config.node_id);
   for (const std::string& warning : loaded->warnings) Log(LogLevel::kWarn, "config", warning);

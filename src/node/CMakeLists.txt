@@ -11,6 +11,7 @@ seshat_layer(node
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
     operator/archive_report.cc operator/export_requests.cc operator/fault_tolerance.cc
+    operator/cluster_inquiry.cc operator/node_diagnostics.cc
     node.cc
     operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
@@ -27,6 +28,7 @@ seshat_layer(node
     operator/member_requests_test.cc operator/node_health_test.cc operator/snapshot_requests_test.cc
     operator/activity_history_test.cc
     operator/fault_tolerance_test.cc operator/shard_requests_test.cc
+    operator/cluster_inquiry_test.cc
     node_test.cc
   TEST_LIBRARIES seshat::test_support)
 target_compile_definitions(seshat_node PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

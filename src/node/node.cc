@@ -21,8 +21,10 @@
 #include "membership/peer_admission.h"
 #include "membership/peer_dispatch.h"
 #include "operator/backup_requests.h"
+#include "operator/cluster_inquiry.h"
 #include "operator/export_requests.h"
 #include "operator/node_console.h"
+#include "operator/node_diagnostics.h"
 #include "operator/node_health.h"
 #include "operator/operator_requests.h"
 #include "runtime/certificate_monitor.h"
@@ -60,7 +62,7 @@
 namespace seshat {
 namespace {
 
-std::string_view TextOf(LinkEvent::Kind kind) {
+LogText TextOf(LinkEvent::Kind kind) {
   switch (kind) {
     case LinkEvent::Kind::kConnected:
       return "connected to a peer";
@@ -77,8 +79,11 @@ std::string_view TextOf(LinkEvent::Kind kind) {
 // Logs what happens on the links between nodes.
 void LogLinkEvent(const LinkEvent& event) {
   const bool is_good = event.kind == LinkEvent::Kind::kConnected;
+  // What a refused caller has sent may be anything.
+  const bool is_refusal = event.kind == LinkEvent::Kind::kRefusedInbound;
+  const LogText detail = is_refusal ? LogText(event.detail) : LogText::Shareable(event.detail);
   Log(is_good ? LogLevel::kInfo : LogLevel::kWarn, "transport", TextOf(event.kind),
-      {{"peer", event.peer.value()}, {"detail", event.detail}});
+      {{"peer", event.peer.value()}, {"detail", detail}});
 }
 
 constexpr Duration kDrainMax = std::chrono::seconds(5);
@@ -199,6 +204,7 @@ class RunningNode final : public Node {
   Status StartListeners();
   Status StartOperatorListeners();
   void ServeAdminPort();
+  void ServeInquiries();
   void DoHousekeeping();
   // Null: plain text.
   std::shared_ptr<const TlsContext> Tls() const {
@@ -231,7 +237,8 @@ class RunningNode final : public Node {
   std::unique_ptr<NodeMemory> memory_;
   std::unique_ptr<PeerAdmission> admission_;
   std::unique_ptr<TcpTransport> transport_;
-  std::unique_ptr<NodeArchive> archive_;  // null: none is set
+  std::unique_ptr<ClusterInquiry> inquiry_;  // its handlers use later members, so it stops first
+  std::unique_ptr<NodeArchive> archive_;     // null: none is set
   std::unique_ptr<GroupHost> groups_;
   std::unique_ptr<JoinRequests> joins_;
   std::unique_ptr<Service> service_;
@@ -284,17 +291,20 @@ Status RunningNode::Open() {
                      .joins = joins_.get(),
                      .balancer = balancer_.get(),
                      .fitness = &groups_->fitness(),
-                     .archive = archive_.get()});
+                     .archive = archive_.get(),
+                     .on_inquiry = std::bind_front(&ClusterInquiry::OnCall, inquiry_.get())});
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
   SESHAT_TRY(StartListeners());
+  ServeInquiries();
   steward_->Start();
   dispatch_.Connect(*steward_);
   StartStorageMaintenance();
   Log(LogLevel::kInfo, "node", "started",
       {{"node_id", config_.node_id.value()},
-       {"version", SESHAT_VERSION},
+       {"version", LogText(SESHAT_VERSION)},
+       {"commit", LogText::Shareable(config_.commit)},
        {"client_addr", config_.client_addr.ToString()},
        {"internal_addr", config_.internal_addr.ToString()},
        {"admin_addr", config_.admin_addr.ToString()},
@@ -365,6 +375,12 @@ Status RunningNode::OpenTransport() {
     return std::unexpected(std::move(transport).error().WithContext("internal_addr"));
   }
   transport_ = *std::move(transport);
+  inquiry_ = std::make_unique<ClusterInquiry>(
+      config_.node_id,
+      InquiryPorts{.clock = &clock_,
+                   .transport = transport_.get(),
+                   .members = [this] { return admission_->KnownNodes(); },
+                   .level_of = [this](NodeId peer) { return admission_->LevelOf(peer); }});
   return {};
 }
 
@@ -498,7 +514,7 @@ void RunningNode::StartBalancer() {
   };
   ports.is_full = [this] { return disk_.Refusal().has_value(); };
   ports.log = [](GroupId shard, std::string_view step) {
-    Log(LogLevel::kInfo, "balancer", step, {}, {.group = shard});
+    Log(LogLevel::kInfo, "balancer", LogText::Shareable(step), {}, {.group = shard});
   };
   balancer_ = Balancer::Start(config_.node_id, BalanceOptionsOf(config_), std::move(ports));
 }
@@ -618,7 +634,8 @@ Status RunningNode::StartOperatorListeners() {
                         .control = *requests_,
                         .snapshots = engine_->snapshots(),
                         .backups = backups_.get(),
-                        .exports = exports_.get()});
+                        .exports = exports_.get(),
+                        .inquiries = inquiry_.get()});
   if (!rpc) return std::unexpected(std::move(rpc).error().WithContext("internal_addr"));
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();
@@ -648,6 +665,11 @@ void RunningNode::ServeAdminPort() {
                  .console = console_.get()});
 }
 
+void RunningNode::ServeInquiries() {
+  inquiry_->AddHandler(DiagnosticsHandler(config_, *health_, metrics_, *service_));
+  inquiry_->Start();
+}
+
 Status RunningNode::Reload(const NodeConfig& config) {
   SetLogLevel(config.log_level);
   const Status reloaded = certificates_ ? certificates_->Reload() : Status();
@@ -660,6 +682,7 @@ Status RunningNode::Reload(const NodeConfig& config) {
 void RunningNode::Stop() {
   if (std::exchange(is_stopped_, true)) return;
   if (health_) health_->SetStopping();
+  if (inquiry_) inquiry_->Stop();
   if (console_) console_->Stop();
   if (admin_) admin_->StopConsoleLists();
   if (backups_) backups_->Stop();

@@ -136,6 +136,10 @@ Result<v1::ListMembersResponse> OperatorClient::ListMembers() const {
   return Read<v1::ListMembersResponse>("/seshat.v1.Cluster/ListMembers", v1::ListMembersRequest());
 }
 
+Result<v1::InquiryResponse> OperatorClient::Inquire(const v1::InquiryRequest& request) const {
+  return Read<v1::InquiryResponse>("/seshat.v1.Cluster/Inquire", request);
+}
+
 Result<OperatorAnswer> OperatorClient::TransferLeadership(
     const v1::TransferLeadershipRequest& request, v1::TransferLeadershipResponse& response) const {
   return Call("/seshat.v1.Cluster/TransferLeadership", request, response, kChangeTimeout);

@@ -116,6 +116,16 @@ Status SendFile(const SnapshotFile& file, std::uint64_t& left, v1::BackupChunk& 
   return {};
 }
 
+void AddVersions(const v1::InquiryResponse& answers, v1::ListMembersResponse& members) {
+  for (v1::MemberReport& member : *members.mutable_nodes()) {
+    for (const v1::InquiryAnswer& answer : answers.nodes()) {
+      if (answer.node_id() != member.node_id()) continue;
+      member.set_version(answer.version());
+      member.set_commit(answer.commit());
+    }
+  }
+}
+
 class ClusterService final : public v1::Cluster::Service {
  public:
   explicit ClusterService(const OperatorPorts& ports) : ports_(ports) {}
@@ -134,6 +144,16 @@ class ClusterService final : public v1::Cluster::Service {
     v1::StatusReport report = ports_.health.GetStatus();
     response->mutable_nodes()->Swap(report.mutable_nodes());
     response->mutable_removed_nodes()->Swap(report.mutable_removed_nodes());
+    if (ports_.inquiries != nullptr) AddVersions(ports_.inquiries->Ask({}), *response);
+    return admitted;
+  }
+
+  grpc::Status Inquire(grpc::ServerContext* context, const v1::InquiryRequest* request,
+                       v1::InquiryResponse* response) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/Inquire", ports_);
+    if (!admitted.ok()) return admitted;
+    if (ports_.inquiries == nullptr) return {grpc::StatusCode::UNIMPLEMENTED, ""};
+    *response = ports_.inquiries->Ask(*request);
     return admitted;
   }
 

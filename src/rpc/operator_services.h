@@ -19,6 +19,7 @@
 #include "seshat/ports/snapshot_store.h"
 #include "seshat/rpc/backup_source.h"
 #include "seshat/rpc/export_source.h"
+#include "seshat/rpc/inquiry_source.h"
 #include "seshat/v1/cluster.grpc.pb.h"
 #include "seshat/v1/snapshots.grpc.pb.h"
 
@@ -34,6 +35,7 @@ struct OperatorPorts {
   std::filesystem::path snapshots_dir;  // has a folder for each that is kept, by its name
   BackupSource* backups = nullptr;      // null: the node has no part in backups
   ExportSource* exports = nullptr;      // likewise
+  InquirySource* inquiries = nullptr;   // likewise
 };
 
 // Threads: thread-safe.

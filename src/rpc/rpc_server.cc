@@ -76,8 +76,9 @@ class RpcServer::Impl {
   const std::unique_ptr<grpc::Service> key_values_ =
       MakeKeyValueService(ports_.node, ports_.executor);
   const OperatorPorts for_operators_{
-      ports_.health,    ports_.control,         ports_.clock,   options_.cluster_secret,
-      ports_.snapshots, options_.snapshots_dir, ports_.backups, ports_.exports};
+      ports_.health,           ports_.control,   ports_.clock,
+      options_.cluster_secret, ports_.snapshots, options_.snapshots_dir,
+      ports_.backups,          ports_.exports,   ports_.inquiries};
   const std::unique_ptr<grpc::Service> cluster_ = MakeClusterService(for_operators_);
   SnapshotsService snapshots_{for_operators_};
   int port_ = 0;

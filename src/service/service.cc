@@ -202,6 +202,20 @@ Status Service::SetParameters(const std::map<std::string, std::string>& paramete
   return {};
 }
 
+ServiceDiagnostics Service::Diagnose() const {
+  const Environment& env = node_->env;
+  Session session{
+      .node = node_,
+      .record = std::make_shared<ClientRecord>(0, PeerAddress(), env.Now(), env.ports.memory)};
+  ServiceDiagnostics diagnostics{.info = ShareableInfo(session)};
+  const std::vector<std::string_view> arguments{"config", "get", "*"};
+  const Reply pairs = env.commands.FindByFullName("config|get")->serve(session, arguments);
+  for (std::size_t i = 0; i + 1 < pairs.items.size(); i += 2) {
+    diagnostics.parameters.emplace(pairs.items[i].text, pairs.items[i + 1].text);
+  }
+  return diagnostics;
+}
+
 std::unique_ptr<RequestHandler> Service::Accept(const PeerAddress& peer, ReplySink& sink,
                                                 Executor& executor, std::string& refusal) {
   const ServiceOptions& options = node_->env.options;

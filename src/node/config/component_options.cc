@@ -43,6 +43,7 @@ static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   ServiceOptions options;
   options.node = config.node_id;
   options.seshat_version = SESHAT_VERSION;
+  options.seshat_commit = config.commit;
   options.log_level = config.log_level;
   options.password = config.password;
   options.raw_password = config.raw_password;

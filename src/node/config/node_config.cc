@@ -174,6 +174,8 @@ Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources) {
   LoadedConfig loaded;
   SESHAT_TRY_ASSIGN(const GivenValues values, CollectSettings(sources, loaded.warnings));
   SESHAT_TRY(ReadFields(values, {}, loaded));
+  for (const auto& [key, value] : values.fields)
+    loaded.config.given_fields.emplace(key, value.text);
   SESHAT_TRY(ReadRedisTable(values, loaded.config));
   ApplyOtelVariables(sources, values, loaded);
   ChooseReachableHost(loaded);

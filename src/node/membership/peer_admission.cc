@@ -71,6 +71,16 @@ void PeerAdmission::SetClusterId(std::string cluster_id) {
   cluster_id_ = std::move(cluster_id);
 }
 
+std::set<NodeId> PeerAdmission::KnownNodes() const {
+  const std::shared_ptr<const ClusterState> state = cluster_.Get();
+  std::set<NodeId> nodes;
+  for (const ClusterMember& member : state->members) nodes.insert(member.id);
+  if (!nodes.empty()) return nodes;
+  nodes.insert(founders_.begin(), founders_.end());
+  for (const auto& [peer, address] : Announced(*state)) nodes.insert(peer);
+  return nodes;
+}
+
 std::string PeerAdmission::ClusterIdOf(NodeId peer) const {
   const MutexLock lock(mutex_);
   const auto known = cluster_ids_.find(peer);

@@ -58,6 +58,9 @@ class PeerAdmission final : public HandshakePolicy {
   // been removed.
   std::map<NodeId, std::string> Announced(const ClusterState& state) const SESHAT_EXCLUDES(mutex_);
 
+  // The members. While this node knows of none: the founders and the peers that were admitted.
+  std::set<NodeId> KnownNodes() const SESHAT_EXCLUDES(mutex_);
+
   // The cluster id that `peer` last showed us; empty when it has none, or has not been met.
   std::string ClusterIdOf(NodeId peer) const SESHAT_EXCLUDES(mutex_);
 

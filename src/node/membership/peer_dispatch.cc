@@ -50,6 +50,9 @@ void PeerDispatch::OnCall(NodeId from, CallKind kind, std::string request, Reply
       }
       return services_.service->OnCall(from, std::move(request), std::move(reply));
     case CallKind::kSnapshot:
+      if (request.starts_with(kInquiryMark)) {
+        return services_.on_inquiry(std::move(request), std::move(reply));
+      }
       if (!IsPreloadRequest(request)) {
         return services_.snapshots->OnCall(from, std::move(request), std::move(reply));
       }

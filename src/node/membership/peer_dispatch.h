@@ -2,7 +2,9 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <string>
+#include <string_view>
 
 #include "membership/joining.h"
 #include "seshat/base/unique_function.h"
@@ -18,6 +20,9 @@ class NodeArchive;
 class Service;
 class SnapshotSender;
 
+// Begins the calls of ClusterInquiry. No protobuf message starts with a zero.
+inline constexpr std::string_view kInquiryMark{"\0I", 2};
+
 // Lifetime: all of it outlives the transport.
 struct PeerServices {
   GroupRegistry* groups = nullptr;
@@ -27,6 +32,7 @@ struct PeerServices {
   Balancer* balancer = nullptr;
   FitnessMonitor* fitness = nullptr;
   NodeArchive* archive = nullptr;  // may be null
+  std::function<void(std::string call, UniqueFunction<void(std::string)> reply)> on_inquiry = {};
 };
 
 // Passes on what arrives from peers: Raft messages to the groups, commands to the service, requests

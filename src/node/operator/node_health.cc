@@ -157,6 +157,10 @@ void NodeHealth::ExportMetrics(MetricRegistry& metrics) {
       .Set(static_cast<double>(shards));
   metrics.GetGauge("cluster_expiry_held", "1 while no key expires, as during an import.", {})
       .Set(ports_.is_expiry_held() ? 1 : 0);
+  const MetricLabels build{{"node_id", std::to_string(config_.node_id.value())},
+                           {"version", SESHAT_VERSION},
+                           {"commit", config_.commit}};
+  metrics.GetGauge("build_info", "Always 1; the labels identify the binary.", build).Set(1);
   ExportVoters(metrics);
   ExportFitness(metrics);
   if (config_.archive.IsEnabled()) {
@@ -287,6 +291,7 @@ v1::StatusReport NodeHealth::GetStatus() const {
   v1::StatusReport report;
   report.set_node_id(config_.node_id.value());
   report.set_version(SESHAT_VERSION);
+  report.set_commit(config_.commit);
   report.set_cluster_id(ToHex(state->cluster_id));
   report.set_store_id(store_id_);
   report.set_data_dir(data_dir_);

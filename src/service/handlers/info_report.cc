@@ -81,6 +81,7 @@ class InfoReport {
     Field("redis_git_dirty", 0);
     Field("redis_mode", session_.ModeName());
     Field("seshat_version", node_.env.options.seshat_version);
+    Field("seshat_commit", node_.env.options.seshat_commit);
     Field("os", usage_.os);
     Field("arch_bits", 64);
     Field("process_id", usage_.process_id);
@@ -278,6 +279,18 @@ class InfoReport {
     }
   }
 
+  // A script can make any value the prefix of an error.
+  void KnownErrorStats() {
+    constexpr std::string_view kKnown[] = {"BUSY",      "CLUSTERDOWN", "CROSSSLOT", "ERR",
+                                           "EXECABORT", "LOADING",     "MISCONF",   "MOVED",
+                                           "NOAUTH",    "NOPERM",      "NOSCRIPT",  "OOM",
+                                           "TRYAGAIN",  "UNKNOWN",     "WRONGPASS", "WRONGTYPE"};
+    for (const auto& [prefix, count] : node_.clients.metrics.ByError()) {
+      if (std::ranges::count(kKnown, prefix) == 0) continue;
+      Field(fmt::format("errorstat_{}", prefix), fmt::format("count={}", count));
+    }
+  }
+
   void Cluster() { Field("cluster_enabled", IsCluster(node_.env.options.redis_mode) ? 1 : 0); }
 
   void Keyspace() {
@@ -389,6 +402,16 @@ Reply LastSave(Session& session, Arguments /*arguments*/) {
 }
 
 }  // namespace
+
+std::string ShareableInfo(const Session& session) {
+  InfoReport report(session);
+  for (const Section& section : kSections) {
+    if (section.write == &InfoReport::Keyspace) continue;
+    report.Heading(section.name);
+    section.write == &InfoReport::ErrorStats ? report.KnownErrorStats() : (report.*section.write)();
+  }
+  return report.Take();
+}
 
 std::span<const CommandSpec> InfoCommands() {
   constexpr auto kOperators = AclCategory::kAdmin | AclCategory::kDangerous;

@@ -67,6 +67,8 @@ Reply OnlyInCluster(Session& session, Arguments arguments) {
 
 // CLIENT HELP and its like.
 Reply TellHelp(Session& session, Arguments arguments);
+// INFO ALL without text that clients chose, and without Keyspace, which needs other nodes.
+std::string ShareableInfo(const Session& session);
 // CLIENT SETNAME, and HELLO's option.
 Reply SetClientName(std::string_view name, Session& session);
 // Changes all that is named, or nothing. Pre: arguments are those of CONFIG SET.

@@ -172,6 +172,10 @@ struct NodeConfig {
   // What CONFIG SET is to set at start, from the table [redis] of the file.
   std::map<std::string, std::string> redis_parameters;
   std::string file;  // where all this comes from; empty: none
+  // The fields that were set, by TOML key. `seshat diagnose` shows them, so a field must never take
+  // a secret, only the name of its file.
+  std::map<std::string, std::string> given_fields;
+  std::string commit = "unknown";  // of the binary; set by the program
 
   // Read from the files named above.
   std::string cluster_secret;

@@ -23,6 +23,8 @@ namespace v1 {
 class AddMemberRequest;
 class CancelMoveRequest;
 class CancelMoveResponse;
+class InquiryRequest;
+class InquiryResponse;
 class ListMembersResponse;
 class ListShardsResponse;
 class MoveReplicaRequest;
@@ -76,6 +78,7 @@ class OperatorClient {
 
   Result<v1::StatusReport> GetStatus() const;
   Result<v1::ListMembersResponse> ListMembers() const;
+  Result<v1::InquiryResponse> Inquire(const v1::InquiryRequest& request) const;
   // The response is set when it is done.
   Result<OperatorAnswer> TransferLeadership(const v1::TransferLeadershipRequest& request,
                                             v1::TransferLeadershipResponse& response) const;

@@ -25,6 +25,7 @@
 #include "seshat/resp/connection.h"
 #include "seshat/rpc/backup_source.h"
 #include "seshat/rpc/export_source.h"
+#include "seshat/rpc/inquiry_source.h"
 
 namespace seshat {
 
@@ -47,8 +48,9 @@ struct RpcServerPorts {
   const HealthSource& health;  // asked once a second, on `executor`, and by operators
   NodeControl& control;        // what operators ask for; called on threads that may block
   const SnapshotStore& snapshots;
-  BackupSource* backups = nullptr;  // null: the node has no part in backups
-  ExportSource* exports = nullptr;  // likewise
+  BackupSource* backups = nullptr;     // null: the node has no part in backups
+  ExportSource* exports = nullptr;     // likewise
+  InquirySource* inquiries = nullptr;  // likewise
 };
 
 // Threads: thread-safe. gRPC brings its own threads.

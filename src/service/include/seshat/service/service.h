@@ -57,6 +57,12 @@ struct RequestTotals {
   std::uint64_t errors = 0;
 };
 
+// Contains no secrets, keys or values.
+struct ServiceDiagnostics {
+  std::string info = {};
+  std::map<std::string, std::string> parameters = {};  // as CONFIG GET shows them
+};
+
 // Threads: thread-safe.
 class Service final : public RequestHandlerFactory, public ShardHost {
  public:
@@ -99,6 +105,8 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   bool NeedsPassword(std::string_view user) const;
 
   RequestTotals CountRequests() const;
+  // Needs no login, no quorum and no other thread.
+  ServiceDiagnostics Diagnose() const;
 
   // Sets the gauges of memory, of clients that wait and of snapshots. Asks the allocator: call it
   // every few seconds.

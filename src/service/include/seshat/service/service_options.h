@@ -36,6 +36,7 @@ namespace seshat {
 struct ServiceOptions {
   NodeId node;
   std::string seshat_version;
+  std::string seshat_commit = {};
   std::string run_id;  // 40 hex digits, new at each start: INFO's run_id
   // Random, new at each start: this node's commands are told from all others by it.
   std::uint64_t first_session = 1;
