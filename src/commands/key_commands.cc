@@ -485,6 +485,28 @@ SlotSet WatchedSlots(Arguments args) {
   return slots;
 }
 
+std::string FlushedDatabase(const AuditedCall& call) {
+  return fmt::format("database {}", call.database);
+}
+
+std::string SwappedDatabases(const AuditedCall& call) {
+  if (!call.has_succeeded) return {};
+  return fmt::format("databases {} and {}", call.arguments[1], call.arguments[2]);
+}
+
+// The row of a command that replaces all keys of a database.
+constexpr CommandSpec DatabaseRow(std::string_view name, int arity, CommandFlag flags,
+                                  DataFunction run,
+                                  std::string (*audited_object)(const AuditedCall&) = nullptr) {
+  return {.full_name = name,
+          .arity = arity,
+          .flags = flags | CommandFlag::kAudited,
+          .categories = AclCategory::kKeyspace | AclCategory::kDangerous,
+          .run = run,
+          .data = {.slots = AllSlots},
+          .node = {.audited_object = audited_object}};
+}
+
 }  // namespace
 
 std::span<const CommandSpec> KeyCommands() {
@@ -510,8 +532,8 @@ std::span<const CommandSpec> KeyCommands() {
       {"expire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInSeconds>},
       {"expireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtSeconds>},
       {"expiretime", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kAtSeconds>},
-      {"flushall", -1, kWrites, kDangerous, {}, FlushAll, {}, {.slots = AllSlots}},
-      {"flushdb", -1, kWrites, kDangerous, {}, FlushDb, {}, {.slots = AllSlots}},
+      DatabaseRow("flushall", -1, kWrites, FlushAll),
+      DatabaseRow("flushdb", -1, kWrites, FlushDb, FlushedDatabase),
       {"keys", 2, kReads, kDangerous, {}, Keys, {}, kAllKeys(Merge::kConcatenate)},
       {"move", 3, kWritesFast, kKeyspace, {1, 1, 1}, Move},
       {"persist", 2, kWritesFast, kKeyspace, {1, 1, 1}, Persist},
@@ -525,7 +547,7 @@ std::span<const CommandSpec> KeyCommands() {
       {"restore", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy},
       After70({"restore-asking", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy}),
       {"scan", -2, kReads, kKeyspace, {}, Scan, {}, kScanPolicy},
-      {"swapdb", 3, kWritesFast, kDangerous, {}, SwapDb, {}, {.slots = AllSlots}},
+      DatabaseRow("swapdb", 3, kWritesFast, SwapDb, SwappedDatabases),
       {"touch", -2, kReadsFast | CommandFlag::kTouches, kKeyspace, {1, -1, 1}, Exists},
       {"ttl", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kInSeconds>},
       {"type", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Type},

@@ -24,6 +24,7 @@ seshat_layer(service
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
     connection/reply_writer.cc connection/session.cc connection/async_stage.cc
+    clients/client_audit.cc connection/connection_audit.cc
     handlers/acl_commands.cc handlers/client_commands.cc handlers/cluster_report.cc
     handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
     handlers/info_report.cc handlers/leader_commands.cc handlers/memory_commands.cc
@@ -42,7 +43,7 @@ seshat_layer(service
     scripts/scripts_test.cc
     events/blocked_clients_test.cc events/event_feeds_test.cc
     connection/connection_pipeline_test.cc connection/option_words_test.cc
-    connection/transactions_test.cc
+    connection/transactions_test.cc connection/connection_audit_test.cc
     handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/leader_commands_test.cc
     handlers/node_commands_test.cc handlers/observation_test.cc handlers/session_commands_test.cc
     handlers/sentinel_commands_test.cc

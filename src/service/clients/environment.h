@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "clients/runtime_settings.h"
 #include "clients/script_queue.h"
@@ -42,6 +43,9 @@ struct Environment {
   void Count(const char* name, const char* help, std::size_t amount = 1) const {
     ports.metrics->GetCounter(name, help, {{"node_id", std::to_string(options.node.value())}})
         .Increment(static_cast<double>(amount));
+  }
+  void Audit(AuditEvent event) const {
+    if (ports.auditor != nullptr) ports.auditor->Record(std::move(event));
   }
   void LogOfShard(LogLevel level, GroupId shard, std::string_view text) const {
     if (ports.log_of_shards) ports.log_of_shards(level, shard, text);

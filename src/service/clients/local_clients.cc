@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "clients/client_audit.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/check.h"
 #include "seshat/service/console_address.h"
@@ -67,14 +68,22 @@ void LocalClients::NoteRefusal(RefusedAccess refused) {
   access_log.Add(std::move(refused), env_.settings.access_log_entries.load());
 }
 
-void LocalClients::ReportScriptCalls(const std::string& encoded) {
+void LocalClients::ReportScriptCalls(const std::string& encoded, const ClientRecord* client) {
   if (encoded.empty()) return;
   v1::ScriptCalls calls;
   if (!calls.ParseFromString(encoded)) return;
   for (const v1::ScriptCalls::Total& total : calls.totals()) {
     if (total.calls() == 0 || total.nanoseconds() < 0) continue;
-    metrics.Record(env_.commands.FindByFullName(total.command()), total.is_error(),
-                   Duration(total.nanoseconds()) / total.calls(), total.calls());
+    const CommandSpec* const spec = env_.commands.FindByFullName(total.command());
+    metrics.Record(spec, total.is_error(), Duration(total.nanoseconds()) / total.calls(),
+                   total.calls());
+    if (spec == nullptr || !Has(spec->flags, CommandFlag::kAudited) || client == nullptr) continue;
+    AuditEvent event = AuditEventOf(*client, spec->full_name);
+    event.via = "script";
+    event.object = total.audited_object();
+    event.count = total.calls();
+    if (total.is_error()) SetAuditedError(total.is_denied() ? "NOPERM" : "ERR", event);
+    env_.Audit(std::move(event));
   }
   for (const std::string& line : calls.lines()) monitors.Tell(line);
 }

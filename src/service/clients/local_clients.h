@@ -67,7 +67,8 @@ struct LocalClients {
   // Adds an entry to ACL LOG.
   void NoteRefusal(RefusedAccess refused);
   // Adds v1::ScriptCalls to the statistics and tells the monitors. Ignores what does not decode.
-  void ReportScriptCalls(const std::string& encoded);
+  // The calls are audited as those of `client`, unless it is null.
+  void ReportScriptCalls(const std::string& encoded, const ClientRecord* client);
   // BUSY, while a script on this node has run for longer than busy-reply-threshold.
   std::optional<Reply> BusyReply() const;
 

@@ -6,6 +6,8 @@
 #include <string>
 #include <utility>
 
+#include "clients/client_audit.h"
+#include "seshat/base/ascii_case.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -141,6 +143,11 @@ bool Authenticate(Session& session, std::string_view command, std::string_view u
   std::shared_ptr<User> known = session.node->clients.users.Authenticate(user, password);
   if (known == nullptr) {
     NoteRefusal(session, "auth", user, command);
+    AuditEvent event = AuditEventOf(*session.record, InLowerCase(command));
+    // A name that no user has may be a password.
+    event.user = session.node->clients.users.Find(user) != nullptr ? user : kAuditedUnknownUser;
+    SetAuditedError("WRONGPASS", event);
+    session.node->env.Audit(std::move(event));
     return false;
   }
   session.BecomeUser(std::move(known), true);

@@ -73,6 +73,7 @@ void ClientConnection::OnClosed() {
   session_.EndSubscriptions();
   session_.EndTracking();
   session_.EndMonitoring();
+  audit_.OnClosed(dispatcher_.stage());
   if (const std::shared_ptr<Stage> stage = dispatcher_.ReleaseStage()) stage->Abandon();
   blocked_.Stop(WaitingEnd::kGone);
   backlog_.clear();
@@ -147,7 +148,9 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   while (taken < requests.size() && !closing_ &&
          Take(requests[taken], requests.subspan(taken + 1), accesses)) {
     ++taken;
+    audit_.OnTaken();
   }
+  if (taken < requests.size()) audit_.OnPostponed();
   accesses.Store();
   dispatcher_.Launch();
   return taken;
@@ -178,6 +181,7 @@ bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> late
   }
   const CommandSpec& spec = **resolved;
   session_.record->last_command.store(&spec, std::memory_order_relaxed);
+  audit_.OnCommand(spec, arguments);
 
   const bool is_next = dispatcher_.stage() == nullptr;
   const LoginGate::Verdict login = login_.Check(spec, arguments, is_next);

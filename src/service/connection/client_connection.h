@@ -81,7 +81,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   Subsystems& node_ = *session_.node;
   MemoryCharge charge_{&session_.record->memory, MemoryUse::kRequests};
   LoginGate login_{session_, *lane_};
-  ReplyWriter replies_{session_, sink_};
+  ConnectionAudit audit_{session_};
+  ReplyWriter replies_{session_, sink_, audit_};
   Dispatcher dispatcher_{session_, lane_, replies_, *this};
   BlockedCommand blocked_;
   BatchDelay delay_;

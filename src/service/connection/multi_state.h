@@ -88,6 +88,7 @@ class MultiState {
 
   bool is_open() const { return is_open_; }
   bool is_broken() const { return is_broken_ || watched.has_overflowed(); }
+  bool drops_commands() const { return is_broken_; }
   const std::vector<QueuedCommand>& commands() const { return commands_; }
   // Of the arguments of commands(), and of all else that this keeps in memory.
   std::size_t argument_bytes() const { return commands_.empty() ? 0 : bytes_; }

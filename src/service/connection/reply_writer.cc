@@ -32,6 +32,7 @@ void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTi
     if (replies.empty()) return;
     for (const Reply& each : std::exchange(replies, {})) EncodeReply(each, session_.version, out_);
   };
+  audit_.OnReply(reply);
   write_all(session_.first_replies);
   if (reply.IsError()) metrics_.RecordError(reply.text);
   done_.push_back({.spec = spec, .is_error = reply.IsError(), .started_at = started_at});
@@ -46,6 +47,7 @@ void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTi
 
 void ReplyWriter::Write(const Stage::Answer& answer, MonotonicTime started_at) {
   if (answer.encoded.empty()) return Write(answer.spec, answer.reply, started_at);
+  audit_.OnReply(answer);
   const bool is_error = answer.encoded.front() == '-';
   if (is_error) metrics_.RecordError(std::string_view(answer.encoded).substr(1));
   done_.push_back({.spec = answer.spec, .is_error = is_error, .started_at = started_at});

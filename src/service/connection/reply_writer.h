@@ -6,16 +6,18 @@
 #include <string_view>
 #include <vector>
 
+#include "connection/connection_audit.h"
 #include "connection/session.h"
 #include "seshat/resp/connection.h"
 #include "seshat/resp/reply_encoder.h"
 
 namespace seshat {
 
-// Threads: owned by the connection's I/O executor. Lifetime: `session` and `sink` outlive it.
+// Threads: owned by the connection's I/O executor. Lifetime: what it is given outlives it.
 class ReplyWriter {
  public:
-  ReplyWriter(Session& session, ReplySink& sink) : session_(session), sink_(sink) {}
+  ReplyWriter(Session& session, ReplySink& sink, ConnectionAudit& audit)
+      : session_(session), sink_(sink), audit_(audit) {}
 
   // Requests that are taken and not yet answered; each reply removes one at the next Flush.
   std::size_t in_flight() const { return in_flight_; }
@@ -52,6 +54,7 @@ class ReplyWriter {
 
   Session& session_;
   ReplySink& sink_;
+  ConnectionAudit& audit_;
   RequestMetrics& metrics_ = session_.node->clients.metrics;
   std::size_t in_flight_ = 0;
   std::string out_;

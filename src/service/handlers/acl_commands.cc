@@ -144,18 +144,47 @@ std::string EncodeWithoutPasswords(const Session& /*session*/, int database, Arg
   return EncodeClientCommand(database, std::vector<std::string_view>(hashed.begin(), hashed.end()));
 }
 
+// If the name is left out, a password takes its place.
+std::string_view AuditedName(const AuditedCall& call, std::string_view name, bool is_created) {
+  const bool exists = is_created || call.session->node->clients.users.Find(name) != nullptr;
+  return exists && name.find_first_of("><#!") != 0 ? name : kAuditedUnknownUser;
+}
+
+std::string AuditedUsers(const AuditedCall& call) {
+  std::string names;
+  for (const std::string_view name : call.arguments.subspan(2)) {
+    names.append(names.empty() ? "" : " ").append(AuditedName(call, name, /*is_created=*/false));
+  }
+  return names;
+}
+
+// Passwords, hashes, patterns and selectors show only their first character.
+std::string AuditedRules(const AuditedCall& call) {
+  std::string text(AuditedName(call, call.arguments[2], call.has_succeeded));
+  if (!call.has_succeeded) return text;
+  for (const std::string_view rule : call.arguments.subspan(3)) {
+    const bool is_shown =
+        rule == "~*" || rule == "&*" || rule.find_first_of("><#!~%&(") == std::string_view::npos;
+    text += is_shown ? fmt::format(" {}", rule) : fmt::format(" {}...", rule.front());
+  }
+  return text;
+}
+
 }  // namespace
 
 std::span<const CommandSpec> AclCommands() {
   constexpr auto kAnybody = kAnyTime | CommandFlag::kNoScript;
   constexpr auto kAdmin = kAnybody | CommandFlag::kAdmin;
   // What follows on the connection has to find what they have changed.
-  constexpr auto kChanges = kAdmin | CommandFlag::kRunsScripts | CommandFlag::kAlone;
+  constexpr auto kChanges =
+      kAdmin | CommandFlag::kRunsScripts | CommandFlag::kAlone | CommandFlag::kAudited;
 
   static constexpr CommandSpec kAcl[] = {
       NodeCommand("acl|cat", -2, kAnybody, {}, Categories),
       NodeCommand("acl|deluser", -3, kChanges, {}, nullptr,
-                  {.changes_users = true, .before_log = &ScriptRunner::DeleteUsers}),
+                  {.changes_users = true,
+                   .before_log = &ScriptRunner::DeleteUsers,
+                   .audited_object = AuditedUsers}),
       NodeCommand("acl|dryrun", -4, kAdmin, {}, DryRun, {.is_secret = SecretFrom<4>}),
       NodeCommand("acl|genpass", -2, kAnybody, {}, MakePassword),
       NodeCommand("acl|getuser", 3, kAdmin, {}, GetUser),
@@ -168,7 +197,8 @@ std::span<const CommandSpec> AclCommands() {
                   {.changes_users = true,
                    .is_secret = SecretFrom<2>,
                    .encode = EncodeWithoutPasswords,
-                   .before_log = &ScriptRunner::SetUser}),
+                   .before_log = &ScriptRunner::SetUser,
+                   .audited_object = AuditedRules}),
       NodeCommand("acl|users", 2, kAdmin, {}, ListNames),
       NodeCommand("acl|whoami", 2, kAnybody, {}, WhoAmI),
   };

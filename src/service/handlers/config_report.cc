@@ -525,6 +525,16 @@ Future<Reply> SetWithPassword(const AsyncCall& call) {
   co_return Reply::Ok();
 }
 
+std::string AuditedParameters(const AuditedCall& call) {
+  const std::map<std::string, std::string> known = Parameters(*call.session->node);
+  std::string names;
+  for (std::size_t i = 2; i < call.arguments.size(); i += 2) {
+    const std::string name = InLowerCase(call.arguments[i]);
+    if (known.contains(name)) names.append(names.empty() ? "" : " ").append(name);
+  }
+  return names;
+}
+
 }  // namespace
 
 Status CheckParameters(const ServiceOptions& options,
@@ -554,13 +564,16 @@ std::span<const CommandSpec> ConfigCommands() {
       NodeCommand("config|get", -3, kAdmin, {}, ConfigGet),
       NodeCommand("config|help", 2, kAnyTime, {}, TellHelp),
       NodeCommand("config|resetstat", 2, kAdmin, {}, ResetStatistics),
-      NodeCommand("config|rewrite", 2, kAdmin | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
+      NodeCommand("config|rewrite", 2,
+                  kAdmin | CommandFlag::kAudited | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
                   nullptr, {.serve_async = RewriteConfig}),
-      NodeCommand("config|set", -4, kAdmin | CommandFlag::kAlone, {}, ConfigSet,
+      NodeCommand("config|set", -4, kAdmin | CommandFlag::kAudited | CommandFlag::kAlone, {},
+                  ConfigSet,
                   {.is_secret = IsSecretValue,
                    .listens_to = InterestOfConfigSet,
                    .answer_locally = SetWithoutPassword,
-                   .serve_async = SetWithPassword}),
+                   .serve_async = SetWithPassword,
+                   .audited_object = AuditedParameters}),
   };
   static constexpr CommandSpec kConfig{
       .full_name = "config", .arity = -2, .subcommands = kConfigCommands};

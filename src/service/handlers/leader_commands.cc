@@ -196,7 +196,8 @@ Future<Reply> ServeFailover(const AsyncCall& call) {
 // All are about what came before them on their connection, so that must have ended.
 constexpr CommandSpec kClusterFailover = NodeCommand(
     "cluster|failover", -2,
-    CommandFlag::kAdmin | CommandFlag::kStale | CommandFlag::kNoAsyncLoading | CommandFlag::kAlone,
+    CommandFlag::kAdmin | CommandFlag::kAudited | CommandFlag::kStale |
+        CommandFlag::kNoAsyncLoading | CommandFlag::kAlone,
     {}, nullptr,
     {.check = CheckFailover, .serve_async = ServeFailover, .on_leader = FailoverOnLeader});
 

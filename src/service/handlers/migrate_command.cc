@@ -1,6 +1,8 @@
 // MIGRATE. Redis blocks all clients while it talks to the target. Here the keys are watched
 // instead, and deleted only if they have not changed since they were read. Keys that have changed
 // are sent again.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -241,6 +243,10 @@ Future<Reply> Migrate(const AsyncCall& call) {
   co_return co_await migration.Run();
 }
 
+std::string AuditedTarget(const AuditedCall& call) {
+  return call.has_succeeded ? fmt::format("{}:{}", call.arguments[1], call.arguments[2]) : "";
+}
+
 }  // namespace
 
 std::span<const CommandSpec> MigrateCommands() {
@@ -248,11 +254,14 @@ std::span<const CommandSpec> MigrateCommands() {
       {.full_name = "migrate",
        .arity = -6,
        .flags = CommandFlag::kWrite | CommandFlag::kNoScript | CommandFlag::kNoMulti |
-                CommandFlag::kMovableKeys | CommandFlag::kAlone,
+                CommandFlag::kMovableKeys | CommandFlag::kAlone | CommandFlag::kAudited,
        .categories = AclCategory::kKeyspace | AclCategory::kDangerous,
        .keys = {3, 3, 1},
        .find_keys = KeysOfMigrate,
-       .node = {.is_secret = IsMigrateSecret, .check = CheckMigrate, .serve_async = Migrate}},
+       .node = {.is_secret = IsMigrateSecret,
+                .check = CheckMigrate,
+                .serve_async = Migrate,
+                .audited_object = AuditedTarget}},
   };
   return kCommands;
 }

@@ -197,7 +197,9 @@ std::span<const CommandSpec> ObservationCommands() {
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "latency", .arity = -2, .subcommands = kLatency},
       {.full_name = "module", .arity = -2, .subcommands = kModule},
-      NodeCommand("monitor", 1, kAdmin | CommandFlag::kNoMulti | CommandFlag::kAlone, {}, Monitor),
+      NodeCommand("monitor", 1,
+                  kAdmin | CommandFlag::kAudited | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
+                  Monitor),
       {.full_name = "slowlog", .arity = -2, .subcommands = kSlowLog},
   };
   return kCommands;

@@ -111,14 +111,16 @@ std::span<const CommandSpec> ScriptCommands() {
   constexpr auto kScripting = AclCategory::kScripting;
 
   static constexpr CommandSpec kFunction[] = {
-      RunnerRow("function|delete", 3, CommandFlag::kWrite, &Runner::DeleteLibrary),
+      RunnerRow("function|delete", 3, CommandFlag::kWrite | CommandFlag::kAudited,
+                &Runner::DeleteLibrary),
       RunnerRow("function|dump", 2, {}, &Runner::DumpLibraries),
-      RunnerRow("function|flush", -2, CommandFlag::kWrite, &Runner::FlushLibraries),
+      RunnerRow("function|flush", -2, CommandFlag::kWrite | CommandFlag::kAudited,
+                &Runner::FlushLibraries),
       NodeCommand("function|help", 2, kAnyTime, kScripting, TellHelp),
       KillRow<ScriptKind::kFunction>("function|kill"),
       RunnerRow("function|list", -2, {}, &Runner::ListLibraries),
       RunnerRow("function|load", -3, kGrows, &Runner::LoadLibrary),
-      RunnerRow("function|restore", -3, kGrows, &Runner::RestoreLibraries),
+      RunnerRow("function|restore", -3, kGrows | CommandFlag::kAudited, &Runner::RestoreLibraries),
       RunnerRow("function|stats", 2, CommandFlag::kAllowBusy, &Runner::CountFunctions,
                 {.answer_locally = StatisticsWhileBusy}),
   };
@@ -126,7 +128,8 @@ std::span<const CommandSpec> ScriptCommands() {
       NodeCommand("script|debug", 3, CommandFlag::kNoScript, kScripting, RefuseDebugger),
       RunnerRow("script|exists", -3, CommandFlag::kAlone, &Runner::FindScripts,
                 {.amend = AddRecentScripts}),
-      RunnerRow("script|flush", -2, {}, &Runner::FlushScripts, {.encode = EncodeScriptFlush}),
+      RunnerRow("script|flush", -2, CommandFlag::kAudited, &Runner::FlushScripts,
+                {.encode = EncodeScriptFlush}),
       NodeCommand("script|help", 2, kAnyTime, kScripting, TellHelp),
       KillRow<ScriptKind::kScript>("script|kill"),
       RunnerRow("script|load", 3, CommandFlag::kStale, &Runner::LoadScript),

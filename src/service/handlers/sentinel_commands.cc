@@ -160,7 +160,8 @@ std::span<const CommandSpec> SentinelCommands() {
       kAnyTime | CommandFlag::kAdmin | CommandFlag::kNoScript | CommandFlag::kAllowBusy;
   static constexpr CommandSpec kSentinelCommands[] = {
       NodeCommand("sentinel|ckquorum", 3, kAdmin, {}, ReportByName<CheckQuorum>),
-      NodeCommand("sentinel|failover", 3, kAdmin | CommandFlag::kAlone, {}, nullptr,
+      NodeCommand("sentinel|failover", 3, kAdmin | CommandFlag::kAudited | CommandFlag::kAlone, {},
+                  nullptr,
                   {.check = [](Arguments /*arguments*/) { return std::optional<Reply>(); },
                    .serve_async = SwitchMaster,
                    .on_leader = HandOverOnLeader}),

@@ -151,10 +151,13 @@ Reply TellHelp(Session& /*session*/, Arguments arguments) {
 std::span<const CommandSpec> ServerCommands() {
   constexpr auto kAdmin = CommandFlag::kAdmin | CommandFlag::kNoScript;
   static constexpr CommandSpec kCommands[] = {
-      NodeCommand("bgrewriteaof", 1, kAdmin | CommandFlag::kNoAsyncLoading, {}, BgRewriteAof),
+      NodeCommand("bgrewriteaof", 1, kAdmin | CommandFlag::kAudited | CommandFlag::kNoAsyncLoading,
+                  {}, BgRewriteAof),
       // What was written before it shall be in the snapshot.
-      NodeCommand("bgsave", -1, kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kAlone, {},
-                  BgSave),
+      NodeCommand(
+          "bgsave", -1,
+          kAdmin | CommandFlag::kAudited | CommandFlag::kNoAsyncLoading | CommandFlag::kAlone, {},
+          BgSave),
       {.full_name = "command",
        .arity = -1,
        .flags = kAnyTime,
@@ -162,14 +165,14 @@ std::span<const CommandSpec> ServerCommands() {
        .serve = Inspect<DescribeCommands>,
        .subcommands = kCommandCommands},
       NodeCommand("lolwut", -1, CommandFlag::kReadOnly | CommandFlag::kFast, {}, Lolwut),
-      NodeCommand(
-          "save", 1,
-          kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
-          nullptr, {.serve_async = Save}),
-      NodeCommand(
-          "shutdown", -1,
-          kAdmin | kAnyTime | CommandFlag::kNoMulti | CommandFlag::kAllowBusy | CommandFlag::kAlone,
-          {}, Shutdown),
+      NodeCommand("save", 1,
+                  kAdmin | CommandFlag::kAudited | CommandFlag::kNoAsyncLoading |
+                      CommandFlag::kNoMulti | CommandFlag::kAlone,
+                  {}, nullptr, {.serve_async = Save}),
+      NodeCommand("shutdown", -1,
+                  kAdmin | CommandFlag::kAudited | kAnyTime | CommandFlag::kNoMulti |
+                      CommandFlag::kAllowBusy | CommandFlag::kAlone,
+                  {}, Shutdown),
       NodeCommand("time", 1, kAnyTime | CommandFlag::kFast, {}, Time, {.in_script = TimeInScript}),
   };
   return kCommands;

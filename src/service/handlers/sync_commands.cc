@@ -75,6 +75,7 @@ Future<Reply> Sync(const AsyncCall& call) {
   call.inbox->Put(ClientOrder::kClose);
   Reply nothing;
   nothing.type = Reply::Type::kNone;
+  if (!status) nothing.text = "ERR";  // for the audit log
   co_return nothing;
 }
 
@@ -85,10 +86,10 @@ std::span<const CommandSpec> SyncCommands() {
   static constexpr CommandSpec kCommands[] = {
       NodeCommand("replconf", -1, kAdmin | kAnyTime | CommandFlag::kAllowBusy, {},
                   ConfigureReplica),
-      NodeCommand(
-          "sync", 1,
-          kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kNoMulti | CommandFlag::kAlone, {},
-          nullptr, {.answer_locally = RefuseSync, .serve_async = Sync}),
+      NodeCommand("sync", 1,
+                  kAdmin | CommandFlag::kNoAsyncLoading | CommandFlag::kNoMulti |
+                      CommandFlag::kAlone | CommandFlag::kAudited,
+                  {}, nullptr, {.answer_locally = RefuseSync, .serve_async = Sync}),
   };
   return kCommands;
 }

@@ -186,7 +186,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
     CommandOutcome& outcome = outcomes[i];
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
-      clients().ReportScriptCalls(outcome.script_calls);
+      clients().ReportScriptCalls(outcome.script_calls, client());
       Answer(open_[i], std::move(outcome.reply));
       continue;
     }
@@ -242,7 +242,7 @@ void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
     return End(OutcomeUnknown(fmt::format("node {} answered {} of {} commands", leader.value(),
                                           reply.replies.size(), open_.size())));
   }
-  clients().ReportScriptCalls(reply.script_calls);
+  clients().ReportScriptCalls(reply.script_calls, client());
   if (has_forwarded_scripts_) routing().remote_scripts.OnRan(leader);
   // What the leader did not take is the end of the batch: it goes next.
   const Error why(ErrorCode::kResourceExhausted, std::move(reply.message));

@@ -35,6 +35,7 @@ constexpr std::size_t kRoundBytesTarget = 4 << 20;
 constexpr std::size_t kMonitorBytesMax = 1 << 20;
 // Lua gets an eighth of the node's memory, but enough to work with the largest value.
 constexpr std::size_t kLuaBytesMin = 64 << 20;
+constexpr char kDeniedInScript[] = "ERR ACL failure in script: ";
 
 // What follows the name of a script or function: numkeys key [key ...] arg [arg ...].
 std::expected<ScriptCall, Reply> SplitArguments(Arguments from_numkeys, Reply if_no_number) {
@@ -83,7 +84,7 @@ std::optional<Reply> DenialInScript(LocalClients& clients, const User* user,
                        .context = "lua",
                        .object = std::string(denial->object),
                        .user = user->name});
-  return ErrorQuoting("ERR ACL failure in script: " + denial->Message(user->name));
+  return ErrorQuoting(kDeniedInScript + denial->Message(user->name));
 }
 
 Reply FlagNames(const ScriptFlags& flags) {
@@ -99,14 +100,23 @@ Reply FlagNames(const ScriptFlags& flags) {
   return Reply::Set(std::move(names));
 }
 
-void CountCall(v1::ScriptCalls& calls, const CommandSpec& spec, bool is_error, Duration took) {
+void CountCall(v1::ScriptCalls& calls, const CommandSpec& spec, const AuditedCall& call,
+               const Reply& reply, Duration took) {
+  const bool is_error = reply.IsError();
+  const bool is_audited = Has(spec.flags, CommandFlag::kAudited);
+  const bool is_denied = is_audited && reply.text.starts_with(kDeniedInScript);
+  const bool has_object = is_audited && spec.run != nullptr && spec.node.audited_object != nullptr;
+  const std::string object = has_object ? spec.node.audited_object(call) : std::string();
   auto& totals = *calls.mutable_totals();
   const auto found = std::find_if(totals.begin(), totals.end(), [&](const auto& each) {
-    return each.command() == spec.full_name && each.is_error() == is_error;
+    return each.command() == spec.full_name && each.is_error() == is_error &&
+           each.is_denied() == is_denied && each.audited_object() == object;
   });
   v1::ScriptCalls::Total& total = found == totals.end() ? *totals.Add() : *found;
   if (total.calls() == 0) total.set_command(std::string(spec.full_name));
   total.set_is_error(is_error);
+  total.set_is_denied(is_denied);
+  if (has_object) total.set_audited_object(object);
   total.set_calls(total.calls() + 1);
   total.set_nanoseconds(total.nanoseconds() + took.count());
 }
@@ -144,7 +154,9 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     const MonotonicTime begun_at = env.Now();
     AccessTimes::Batch(runner_.clients_.access_times, begun_at).Touch(spec, arguments);
     Reply reply = Run(spec, arguments);
-    CountCall(runner_.calls_, spec, reply.IsError(), env.Now() - begun_at);
+    CountCall(runner_.calls_, spec,
+              {.arguments = arguments, .database = database_, .has_succeeded = !reply.IsError()},
+              reply, env.Now() - begun_at);
     return reply;
   }
 

@@ -148,6 +148,7 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
   ports.transport = &transport;
   ports.metrics = &metrics;
   ports.tracer = &tracer;
+  ports.auditor = &auditor;
   ports.groups = &groups;
   ports.cluster = &cluster;
   ports.fatal = &fatal;

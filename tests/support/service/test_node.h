@@ -116,6 +116,14 @@ class TestPool final : public Executor {
 };
 
 // Threads: owned by the test.
+class TestAuditor final : public Auditor {
+ public:
+  void Record(AuditEvent event) override { events.push_back(std::move(event)); }
+
+  std::vector<AuditEvent> events;
+};
+
+// Threads: owned by the test.
 class TestNode {
  public:
   // Without its replica: as a node is between its start and AddReplica.
@@ -132,6 +140,7 @@ class TestNode {
   TestTransport transport;
   TestMetrics metrics;
   TestTracer tracer;
+  TestAuditor auditor;
   RecordedFatal fatal;
   GroupRegistry groups;
   ClusterStateSource cluster;

@@ -42,6 +42,7 @@ enum class CommandFlag : std::uint32_t {
   kNoAsyncLoading = 1 << 15,
 
   // Seshat's own; COMMAND does not show them.
+  kAudited = 1 << 23,       // each call leaves a line in the audit log
   kAlone = 1 << 24,         // begins when all earlier commands of its connection are answered, and
                             // later ones wait for it
   kRunsScripts = 1 << 25,   // the leader runs it, and the log has what it wrote

@@ -29,6 +29,14 @@ struct Session;
 // Which arguments ACL rules check as pub/sub channels.
 enum class ChannelArguments { kNone, kFirst, kAll, kPatterns };
 
+// A call of a command with CommandFlag::kAudited.
+struct AuditedCall {
+  Arguments arguments = {};
+  int database = 0;
+  const Session* session = nullptr;  // null for a command on keys that a script calls
+  bool has_succeeded = false;        // if not, any argument may be a misplaced password
+};
+
 // Threads: immutable.
 struct NodePolicy {
   // MULTI and WATCH.
@@ -74,6 +82,9 @@ struct NodePolicy {
   Reply (*combine)(std::span<const Reply>) = nullptr;  // of on_each_node, this node's reply first
   Reply (ScriptRunner::*before_log)(Arguments) = nullptr;  // CommandFlag::kRunsScripts
   Reply (*in_script)(ScriptCaller&, Arguments) = nullptr;
+
+  // What the audit log shows of the arguments: never a secret, a key or a value. Null: nothing.
+  std::string (*audited_object)(const AuditedCall&) = nullptr;
 };
 
 }  // namespace seshat

@@ -19,6 +19,7 @@
 #include "seshat/base/size_limits.h"
 #include "seshat/base/time.h"
 #include "seshat/cluster/cluster_state.h"
+#include "seshat/ports/auditor.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
 #include "seshat/ports/fatal.h"
@@ -105,6 +106,7 @@ struct ServicePorts {
   Transport* transport = nullptr;
   Metrics* metrics = nullptr;
   Tracer* tracer = nullptr;         // null: nothing is traced
+  Auditor* auditor = nullptr;       // null: nothing is audited
   GroupRegistry* groups = nullptr;  // the system group, when registered, is found here
   ClusterStateSource* cluster = nullptr;
   SnapshotKeeper* snapshots = nullptr;  // null: BGSAVE and LASTSAVE are errors
