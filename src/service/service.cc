@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "clients/process_usage.h"
 #include "connection/client_connection.h"
 #include "credential_sync.h"
 #include "cross_shard/coordinator.h"
@@ -246,6 +247,42 @@ bool Service::HasLoadedUsers() const {
 bool Service::NeedsPassword(std::string_view user) const {
   const auto found = node_->clients.users.Find(user);
   return found != nullptr && !found->rules()->needs_no_password();
+}
+
+Permission Service::PermissionOf(std::string_view user,
+                                 const std::vector<std::string>& command) const {
+  const CommandSpec* spec = node_->env.commands.Find(command[0]);
+  if (spec != nullptr && !spec->subcommands.empty() && command.size() > 1) {
+    spec = node_->env.commands.FindByFullName(command[0] + "|" + command[1]);
+  }
+  const auto found = node_->clients.users.Find(user);
+  if (found == nullptr || spec == nullptr || !FitsArity(*spec, command.size())) {
+    return Permission::kCommandDenied;
+  }
+  const std::vector<std::string_view> arguments(command.begin(), command.end());
+  const auto rules = found->rules();
+  if (const std::optional<Denial> denial = rules->Check(*spec, arguments)) {
+    return denial->reason == Denial::Reason::kCommand ? Permission::kCommandDenied
+                                                      : Permission::kKeyDenied;
+  }
+  std::optional<std::vector<UsedKey>> keys;
+  for (const Selector& selector : rules->selectors()) {
+    if (selector.AllowsToReadAllKeys() && !selector.Check(*spec, arguments, keys)) {
+      return Permission::kGrantedForAllKeys;
+    }
+  }
+  return Permission::kGranted;
+}
+
+std::vector<SlowCommand> Service::SlowCommands(std::size_t count) const {
+  return node_->clients.slow_log.Newest(count);
+}
+
+ResourceUsage Service::MeasureUsage() {
+  const ProcessUsage usage = ReadProcessUsage();
+  return {.cpu_seconds = usage.user_seconds + usage.system_seconds,
+          .resident_bytes = usage.resident_bytes,
+          .memory_total_bytes = usage.memory_total_bytes};
 }
 
 RequestTotals Service::CountRequests() const {

@@ -17,6 +17,7 @@
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
+#include "seshat/service/observations.h"
 
 namespace seshat {
 
@@ -66,15 +67,6 @@ class BoundedLog {
 
   mutable Mutex mutex_;
   std::deque<Entry> newest_first_ SESHAT_GUARDED_BY(mutex_);
-};
-
-struct SlowCommand {
-  std::uint64_t id = 0;
-  UnixMillis at = {};
-  Duration took = {};
-  std::vector<std::string> arguments = {};  // long ones are cut
-  std::string address = {};
-  std::string client_name = {};
 };
 
 // Threads: thread-safe.

@@ -21,6 +21,7 @@
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/resp/connection.h"
 #include "seshat/resp/reply.h"
+#include "seshat/service/observations.h"
 #include "seshat/service/service_options.h"
 
 namespace seshat {
@@ -103,8 +104,13 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   bool HasLoadedUsers() const;
   // Whether the user exists and needs a password, as far as this node has applied.
   bool NeedsPassword(std::string_view user) const;
+  // As ACL DRYRUN: it runs and logs nothing. Pre: `command` is not empty.
+  Permission PermissionOf(std::string_view user, const std::vector<std::string>& command) const;
 
   RequestTotals CountRequests() const;
+  // Newest first.
+  std::vector<SlowCommand> SlowCommands(std::size_t count) const;
+  static ResourceUsage MeasureUsage();
   // Needs no login, no quorum and no other thread.
   ServiceDiagnostics Diagnose() const;
 
