@@ -1,9 +1,7 @@
 // `seshat export`: exits with 0 when the RDB file is complete and synced.
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <atomic>
-#include <cerrno>
 #include <csignal>
 #include <cstddef>
 #include <cstdint>
@@ -13,9 +11,10 @@
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
-#include <system_error>
 
 #include "operator_commands.h"
+#include "output_paths.h"
+#include "seshat/base/try.h"
 #include "seshat/storage/replace_file.h"
 #include "seshat/v1/snapshots.pb.h"
 #include "status_output.h"
@@ -47,18 +46,6 @@ void CatchInterrupts() {
   for (const int number : {SIGINT, SIGTERM}) ::sigaction(number, &action, nullptr);
 }
 
-Status WriteToStandardOutput(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t count = ::write(STDOUT_FILENO, bytes.data(), bytes.size());
-    if (count < 0) {
-      const std::string reason = std::system_category().message(errno);
-      return MakeError(ErrorCode::kIo, "standard output: " + reason);
-    }
-    bytes.remove_prefix(static_cast<std::size_t>(count));
-  }
-  return {};
-}
-
 Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, ExportTotals& totals) {
   v1::ExportRequest request;
   request.set_is_for_valkey(flags.format == "valkey");
@@ -81,19 +68,7 @@ Status ExportToFile(const OperatorClient& node, const ExportFlags& flags, Export
 
 CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bool as_json) {
   const bool is_piped = flags.to == "-";
-  if (is_piped && ::isatty(STDOUT_FILENO) == 1)
-    return Fail(kExitUsage, "standard output is a terminal; redirect it to a file or a pipe");
-  std::error_code unreadable;  // writing the file reports it
-  const std::filesystem::file_status there =
-      is_piped ? std::filesystem::file_status() : std::filesystem::status(flags.to, unreadable);
-  if (exists(there) && !is_regular_file(there)) {
-    return Fail(kExitUsage,
-                fmt::format("{} is not a regular file; for a pipe, use --to -", flags.to.string()));
-  }
-  if (exists(there) && !flags.replaces) {
-    return Fail(kExitFailure, fmt::format("{} exists. Run again with --replace to overwrite it.",
-                                          flags.to.string()));
-  }
+  SESHAT_TRY(CheckOutputFile(flags.to, flags.replaces));
   ExportTotals totals;
   if (const Status exported = ExportToFile(node, flags, totals); !exported) {
     const ErrorCode code = exported.error().code();

@@ -37,6 +37,37 @@ CLI::Validator OutsideStoredData() {
   return {check, ""};
 }
 
+std::expected<void, CommandFailure> CheckOutputFile(const std::filesystem::path& to,
+                                                    bool replaces) {
+  const bool is_piped = to == "-";
+  if (is_piped && ::isatty(STDOUT_FILENO) == 1)
+    return Fail(kExitUsage, "standard output is a terminal; redirect it to a file or a pipe");
+  std::error_code unreadable;  // writing the file reports it
+  const std::filesystem::file_status there =
+      is_piped ? std::filesystem::file_status() : std::filesystem::status(to, unreadable);
+  if (exists(there) && !is_regular_file(there)) {
+    return Fail(kExitUsage,
+                fmt::format("{} is not a regular file; for a pipe, use --to -", to.string()));
+  }
+  if (exists(there) && !replaces) {
+    return Fail(kExitFailure,
+                fmt::format("{} exists. Run again with --replace to overwrite it.", to.string()));
+  }
+  return {};
+}
+
+Status WriteToStandardOutput(std::string_view bytes) {
+  while (!bytes.empty()) {
+    const ssize_t count = ::write(STDOUT_FILENO, bytes.data(), bytes.size());
+    if (count < 0) {
+      const std::string reason = std::system_category().message(errno);
+      return MakeError(ErrorCode::kIo, "standard output: " + reason);
+    }
+    bytes.remove_prefix(static_cast<std::size_t>(count));
+  }
+  return {};
+}
+
 Status SyncPath(const std::filesystem::path& path) {
   const char* const name = path.empty() ? "." : path.c_str();
   const int descriptor = ::open(name, O_RDONLY | O_CLOEXEC);

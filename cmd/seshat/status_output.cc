@@ -170,13 +170,22 @@ std::string ToMemberTable(const google::protobuf::RepeatedPtrField<v1::MemberRep
     row->emplace_back("ZONE");
     for (const v1::MemberReport& member : members) (++row)->push_back(OrDash(member.zone()));
   }
+  if (std::ranges::any_of(members, [](const auto& member) { return !member.version().empty(); })) {
+    auto row = rows.begin();
+    row->insert(row->end(), {"VERSION", "COMMIT"});
+    for (const v1::MemberReport& member : members) {
+      (++row)->push_back(OrDash(member.version()));
+      row->push_back(OrDash(member.commit()));
+    }
+  }
   return AlignedRows(rows);
 }
 
 std::string ToTable(const v1::StatusReport& report) {
-  std::string out = fmt::format("cluster {}, seen from node {} (seshat {}, up {} s)\n\n",
-                                OrDash(report.cluster_id()), report.node_id(), report.version(),
-                                report.uptime_s());
+  std::string out =
+      fmt::format("cluster {}, seen from node {} (seshat {}{}, up {} s)\n\n",
+                  OrDash(report.cluster_id()), report.node_id(), report.version(),
+                  report.commit().empty() ? "" : ", commit " + report.commit(), report.uptime_s());
   out += ToMemberTable(report.nodes()) + "\n";
   std::vector<std::vector<std::string>> rows;
   rows = {{"GROUP", "ROLE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAG", "QUORUM", "SNAPSHOT"}};

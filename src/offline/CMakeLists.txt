@@ -4,9 +4,10 @@ seshat_layer(offline
     cluster_backup.cc directory_inspection.cc directory_recovery.cc directory_rewrite.cc
     format1_conversion.cc key_extraction.cc migration.cc replay_directory.cc restore_time.cc
     snapshot_inspection.cc snapshot_restore.cc state_inspection.cc
+    tarball.cc
   PUBLIC seshat::archive seshat::cluster seshat::node
   PRIVATE seshat::proto seshat::rpc seshat::service seshat::service_proto seshat::storage
-          absl::strings absl::time fmt::fmt
+          absl::strings absl::time fmt::fmt ZLIB::ZLIB
   TESTS
     directory_inspection_test.cc offline_commands_test.cc restore_time_test.cc
     state_inspection_test.cc
