@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "seshat/base/try.h"
+#include "seshat/cluster/settings_changes.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/v1/command.pb.h"
 #include "seshat/v1/join.pb.h"
@@ -111,12 +112,41 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
   return map;
 }
 
+v1::RuntimeParameters ParametersToProto(const ClusterSettings& settings) {
+  v1::RuntimeParameters message;
+  message.set_version(settings.version);
+  for (const auto& [name, entry] : settings.entries) {
+    v1::RuntimeParameters::Entry& out = *message.add_entries();
+    out.set_name(name);
+    out.set_value(entry.value);
+    out.set_version(entry.version);
+  }
+  return message;
+}
+
+ClusterSettings ParametersFromProto(const v1::RuntimeParameters& message) {
+  ClusterSettings settings{.version = message.version()};
+  for (const auto& in : message.entries()) settings.entries[in.name()] = {in.value(), in.version()};
+  return settings;
+}
+
+SettingsChange ToSettingsChange(const v1::ChangeSettings& message) {
+  SettingsChange change;
+  for (const auto& in : message.entries()) {
+    change[in.name()] = in.has_value() ? std::optional(in.value()) : std::nullopt;
+  }
+  return change;
+}
+
 v1::ReplicatedSettings SettingsToProto(const ClusterState& state) {
   v1::ReplicatedSettings settings;
   settings.set_version(kVersion);
   settings.set_feature_level(state.feature_level.value());
   settings.set_key_bytes_max(state.limits.key_bytes_max);
   settings.set_value_bytes_max(state.limits.value_bytes_max);
+  if (state.settings.version != 0) {
+    *settings.mutable_parameters() = ParametersToProto(state.settings);
+  }
   return settings;
 }
 
@@ -198,6 +228,7 @@ void TakeSettings(const v1::ReplicatedSettings& settings, ClusterState& state) {
   state.feature_level = FeatureLevel(settings.feature_level());
   state.limits.key_bytes_max = settings.key_bytes_max();
   state.limits.value_bytes_max = settings.value_bytes_max();
+  state.settings = ParametersFromProto(settings.parameters());
 }
 
 constexpr std::uint32_t kJoinVersion = 1;
@@ -365,6 +396,27 @@ std::string EncodeShardChange(const ShardChange& change) {
   return SerializeCommand(command);
 }
 
+std::string EncodeSettingsChange(const SettingsChange& change) {
+  v1::SystemCommand command;
+  v1::ChangeSettings& message = *command.mutable_settings();
+  for (const auto& [name, value] : change) {
+    v1::ChangeSettings::Entry& out = *message.add_entries();
+    out.set_name(name);
+    if (value) out.set_value(*value);
+  }
+  return SerializeCommand(command);
+}
+
+std::string EncodeClusterSettings(const ClusterSettings& settings) {
+  return Serialize(ParametersToProto(settings));
+}
+
+std::optional<ClusterSettings> DecodeClusterSettings(const std::string& bytes) {
+  v1::RuntimeParameters message;
+  if (!message.ParseFromString(bytes)) return std::nullopt;
+  return ParametersFromProto(message);
+}
+
 std::string EncodeReportState(const StateReport& report) {
   v1::SystemCommand command;
   v1::ReportState& message = *command.mutable_report();
@@ -399,6 +451,7 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
                        .digest = report.digest()};
   }
   if (command.has_shards()) return ToShardChange(command.shards());
+  if (command.has_settings()) return ToSettingsChange(command.settings());
   if (command.has_raise()) return RaiseFeatureLevelCommand{FeatureLevel(command.raise().level())};
   if (command.has_add()) return AddNodeCommand{FromProto(command.add().node())};
   if (command.has_remove()) return RemoveNodeCommand{NodeId(command.remove().node_id())};

@@ -139,7 +139,7 @@ bool ClusterState::operator==(const ClusterState& other) const {
          members == other.members && removed == other.removed &&
          shard_map_version == other.shard_map_version && shards == other.shards &&
          last_group == other.last_group && moves == other.moves && correction == other.correction &&
-         feature_level == other.feature_level &&
+         feature_level == other.feature_level && settings == other.settings &&
          limits.key_bytes_max == other.limits.key_bytes_max &&
          limits.value_bytes_max == other.limits.value_bytes_max;
 }
@@ -188,6 +188,7 @@ ClusterState RefoundedClusterState(const ClusterState& former, std::string clust
   }
   state.feature_level = former.feature_level;
   state.limits = former.limits;
+  state.settings = former.settings;
   return state;
 }
 

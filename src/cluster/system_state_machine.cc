@@ -6,6 +6,7 @@
 #include "member_changes.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/cluster_records.h"
+#include "seshat/cluster/settings_changes.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/replica/command_waiter.h"
 #include "seshat/replica/entry_checks.h"
@@ -127,6 +128,9 @@ Result<Reply> SystemStateMachine::ApplyCommand(std::string_view bytes) {
   }
   if (const auto* change = std::get_if<ShardChange>(&*command)) {
     return ChangeShards(*change, state_);
+  }
+  if (const auto* change = std::get_if<SettingsChange>(&*command)) {
+    return ApplySettingsChange(*change, state_);
   }
   if (const auto* raise = std::get_if<RaiseFeatureLevelCommand>(&*command)) {
     return RaiseFeatureLevel(raise->level, state_);

@@ -55,9 +55,10 @@ struct ForgetNodeCommand {
 struct RaiseFeatureLevelCommand {
   FeatureLevel level;
 };
-using SystemCommand = std::variant<BootstrapClusterCommand, RegisterNodeCommand, StateReport,
-                                   AddNodeCommand, RemoveNodeCommand, ReplicaPlacement,
-                                   ForgetNodeCommand, ShardChange, RaiseFeatureLevelCommand>;
+using SystemCommand =
+    std::variant<BootstrapClusterCommand, RegisterNodeCommand, StateReport, AddNodeCommand,
+                 RemoveNodeCommand, ReplicaPlacement, ForgetNodeCommand, ShardChange,
+                 RaiseFeatureLevelCommand, SettingsChange>;
 
 // Errors: kCorruption; kFailedPrecondition for a newer version or an unknown kind.
 Result<SystemCommand> DecodeSystemCommand(std::string_view bytes);

@@ -14,6 +14,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/slot_set.h"
+#include "seshat/cluster/cluster_settings.h"
 #include "seshat/keyspace/replicated_limits.h"
 
 namespace seshat {
@@ -118,6 +119,7 @@ struct ClusterState {
   FeatureLevel feature_level = kFeatureLevelMin;
   ReplicatedLimits limits;
   ClockCorrection correction = {};
+  ClusterSettings settings = {};
 
   bool IsBootstrapped() const { return !cluster_id.empty(); }
   // Null when `node` is not a member. Lifetime: that of this object.
