@@ -4,6 +4,7 @@ seshat_layer(service
     clients/client_registry.cc clients/command_watch.cc clients/key_tracking.cc
     clients/local_clients.cc clients/process_usage.cc clients/request_metrics.cc
     clients/running_script.cc clients/subscriptions.cc clients/message_copies.cc
+    clients/parameter_layers.cc clients/parameters.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
     routing/peer_messages.cc
@@ -31,6 +32,7 @@ seshat_layer(service
     handlers/observation_commands.cc handlers/pubsub_commands.cc handlers/script_commands.cc
     handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
     handlers/migrate_command.cc handlers/object_commands.cc handlers/sync_commands.cc
+    handlers/shared_settings.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
@@ -46,7 +48,7 @@ seshat_layer(service
     connection/transactions_test.cc connection/connection_audit_test.cc
     handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/leader_commands_test.cc
     handlers/node_commands_test.cc handlers/observation_test.cc handlers/session_commands_test.cc
-    handlers/sentinel_commands_test.cc
+    handlers/sentinel_commands_test.cc handlers/shared_settings_test.cc
     driver_integration_test.cc service_threads_test.cc
   TEST_LIBRARIES seshat_test_node)
 

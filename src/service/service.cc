@@ -17,6 +17,7 @@
 #include "cross_shard/shard_upkeep.h"
 #include "events/event_feeds.h"
 #include "handlers/node_commands.h"
+#include "handlers/shared_settings.h"
 #include "routing/forward_receiver.h"
 #include "routing/io_lane.h"
 #include "routing/script_lease.h"
@@ -55,6 +56,17 @@ void DoHousekeeping(Subsystems& node) {
       !node.env.ports.snapshots->TakeNow([](const Status&) {})) {
     node.env.snapshot_is_scheduled = true;
   }
+}
+
+void FollowClusterSettings(const std::shared_ptr<Subsystems>& subsystems) {
+  const auto follow =
+      [weak = std::weak_ptr(subsystems)](const std::shared_ptr<const ClusterState>& state) {
+        if (state->settings.version == 0) return;
+        const std::shared_ptr<Subsystems> node = weak.lock();
+        if (node && node->env.parameters.SetCluster(state->settings)) OnParametersChanged(*node);
+      };
+  subsystems->env.ports.cluster->Subscribe(follow);
+  follow(subsystems->env.Cluster());
 }
 
 using OnHeld = UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)>;
@@ -108,6 +120,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   upkeep_ = std::make_shared<ShardUpkeep>(ShardCalls(routing, background));
   credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, peers));
 
+  FollowClusterSettings(node_);
   DoHousekeeping(*node_);
   RunPeriodically(*ports.background, *ports.clock, RequestMetrics::kSampleInterval,
                   std::weak_ptr(node_), DoHousekeeping);
@@ -183,24 +196,34 @@ void Service::HoldShards(UniqueFunction<void(Result<std::vector<HeldShard>>, Rel
   calls.lane().Bind(HoldAllShards)(calls, std::move(held));
 }
 
-Status Service::SetParameters(const std::map<std::string, std::string>& parameters) {
-  if (parameters.empty()) return {};
+Status Service::SetParameters(const std::map<std::string, std::string>& parameters,
+                              std::optional<LogLevel> log_level) {
   std::vector<std::string_view> arguments{"config", "set"};
   // Some have an older name, too, which comes later in the alphabet: the last one counts.
   for (const auto& [name, value] : parameters | std::views::reverse) {
     arguments.insert(arguments.end(), {name, value});
   }
-  RuntimeSettings& settings = node_->env.settings;
-  const std::map<std::string, std::string> earlier = settings.Changes();
-  const Reply reply = SetConfig(*node_, arguments);
+  const Reply reply =
+      SetConfig(*node_, arguments, log_level.value_or(node_->env.options.log_level));
   if (reply.IsError()) return MakeError(ErrorCode::kInvalidArgument, reply.text);
-  // CONFIG REWRITE saves only what clients have set, and the file has not overridden.
-  std::map<std::string, std::string> current = settings.Changes();
-  settings.ForgetChanges();
-  for (const auto& [name, text] : earlier) {
-    if (current[name] == text) settings.NoteChange(name, text);
-  }
   return {};
+}
+
+void Service::ChangeClusterSetting(const std::string& name, const std::optional<std::string>& value,
+                                   UniqueFunction<void(Status)> done) {
+  const Result<SettingsChange> change = PlanSettingsChange(name, value);
+  if (!change) return done(std::unexpected(change.error()));
+  const ServicePorts& ports = node_->env.ports;
+  const ShardCalls calls(
+      node_->routing,
+      LaneOf(ports.peers != nullptr ? *ports.peers : *ports.background, node_->env));
+  calls.lane().Push([node = node_, calls, planned = *change, done = std::move(done)]() mutable {
+    ShareSettings(node, calls, planned).Then(std::move(done));
+  });
+}
+
+std::vector<ParameterState> Service::DescribeParameters() const {
+  return node_->env.parameters.Describe();
 }
 
 ServiceDiagnostics Service::Diagnose() const {
@@ -335,7 +358,10 @@ void Service::OnCall(NodeId from, std::string request, UniqueFunction<void(std::
     node_->feeds.OnPoll(from, *poll, std::move(reply));
   } else if (const auto* const question = std::get_if<NodeQuestion>(&*decoded)) {
     if (question->wants_keys) node_->feeds.RecordKeysForOthers();
-    reply(EncodeNodeAnswer(node_->routing->Answer(*question)));
+    NodeAnswer answer = node_->routing->Answer(*question);
+    answer.is_adopting_settings =
+        !question->settings.empty() && !AdoptSettings(*node_, question->settings);
+    reply(EncodeNodeAnswer(answer));
   } else if (const auto* const transaction = std::get_if<TransactionQuestion>(&*decoded)) {
     // Aborting is always safe, and better than holding locks while this node waits for its disk.
     const auto first = node_->routing->router.FindReplica(kFirstDataGroup).group;

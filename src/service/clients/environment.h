@@ -2,7 +2,6 @@
 // subsystem, so each of them may use it.
 #pragma once
 
-#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -10,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "clients/parameter_layers.h"
 #include "clients/runtime_settings.h"
 #include "clients/script_queue.h"
 #include "seshat/base/random.h"
@@ -25,12 +25,7 @@ struct Environment {
       : options(service_options),
         scripts(*service_ports.scripts),
         ports(WithScripts(service_ports, scripts)),
-        commands(all_commands) {
-    // Redis has no level for errors alone.
-    const LogLevel level = std::min(options.log_level, LogLevel::kWarn);
-    settings.log_level = std::ranges::find(kLogLevelsOfRedis, level) - kLogLevelsOfRedis.begin();
-    settings.redirects = options.redis_mode == RedisMode::kCluster ? 1 : 0;
-  }
+        commands(all_commands) {}
 
   MonotonicTime Now() const { return ports.clock->Now(); }
   std::shared_ptr<const ClusterState> Cluster() const { return ports.cluster->Get(); }
@@ -59,6 +54,7 @@ struct Environment {
   const UnixMillis started_at_wall = ports.clock->WallNow();
   const std::uint64_t allocated_at_start = ReadAllocatedBytes();
   RuntimeSettings settings;
+  ParameterLayers parameters{settings, options, ports};
   std::atomic<bool> stopping{false};
   std::atomic<bool> snapshot_is_scheduled{false};  // BGREWRITEAOF has found one in progress
 

@@ -29,7 +29,7 @@ inline constexpr std::array kLogLevelsOfRedis = {LogLevel::kDebug, LogLevel::kDe
 enum class ClientClass { kNormal, kReplica, kPubSub };
 inline constexpr std::array<std::string_view, 3> kClientClassNames = {"normal", "slave", "pubsub"};
 
-// What CONFIG SET changes on this node, until it stops.
+// The values in use, as ParameterLayers has chosen them.
 // Threads: thread-safe. Each value is read and written by itself.
 class RuntimeSettings {
  public:
@@ -113,20 +113,6 @@ class RuntimeSettings {
     without_effect_.insert_or_assign(name, std::move(value));
   }
 
-  // What CONFIG SET has changed since the start, as it was given.
-  std::map<std::string, std::string> Changes() const SESHAT_EXCLUDES(mutex_) {
-    MutexLock lock(mutex_);
-    return changes_;
-  }
-  void NoteChange(const std::string& name, std::string_view text) SESHAT_EXCLUDES(mutex_) {
-    MutexLock lock(mutex_);
-    changes_.insert_or_assign(name, std::string(text));
-  }
-  void ForgetChanges() SESHAT_EXCLUDES(mutex_) {
-    MutexLock lock(mutex_);
-    changes_.clear();
-  }
-
   Value list_blocks_not_compressed{0};  // changes nothing here
   Value list_block_size{static_cast<std::uint64_t>(EncodingLimits{}.list_listpack_size)};
   Value hash_entries{EncodingLimits{}.hash_entries};
@@ -142,7 +128,6 @@ class RuntimeSettings {
 
   mutable Mutex mutex_;
   std::map<std::string, std::string> without_effect_ SESHAT_GUARDED_BY(mutex_);
-  std::map<std::string, std::string> changes_ SESHAT_GUARDED_BY(mutex_);
 };
 
 }  // namespace seshat

@@ -278,7 +278,7 @@ void ClientConnection::OnStageDone() {
     if (HasOnlyScriptsAcrossShards(*stage) && std::ranges::all_of(backlog_, is_script)) {
       delay_.OnAnswered(stage->answers().size(), stage->started_at(), dispatcher_.now());
     }
-    replies_.SendHeldMessages();
+    if (dispatcher_.stage() == nullptr) replies_.SendHeldMessages();
     return true;
   });
   if (!is_repeated) TraceStage(node_.env, *stage, dispatcher_.now());

@@ -297,7 +297,9 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
                                                           .runs_scripts = transaction.runs_scripts,
                                                           .retry = session_.retry,
                                                           .role = role});
-    if (!transaction.own_commands.empty()) last_ = std::move(transaction.own_commands);
+    if (!transaction.own_commands.empty()) {
+      last_ = ExecCompletion(spec, now_, std::move(transaction.own_commands));
+    }
     for (const QueuedCommand& queued : multi.commands()) {
       if (number) session_.TrackScript(*queued.spec, queued.arguments.view(), *number);
     }
@@ -599,7 +601,9 @@ std::optional<WaitingReply> Dispatcher::WriteReplies(const Stage& done) {
     last_ = {};
     if (const std::optional<WaitingReply> waiting = last.Waiting()) return waiting;
   }
-  if (is_sealed()) {
+  if (std::holds_alternative<ExecCompletion>(last_)) {
+    ContinueExec(last.Decoded());
+  } else if (is_sealed()) {
     replies_.Write(last.spec, Complete(last.Decoded()), done.started_at());
   } else {
     replies_.Write(last, done.started_at());
@@ -607,12 +611,19 @@ std::optional<WaitingReply> Dispatcher::WriteReplies(const Stage& done) {
   return std::nullopt;
 }
 
+void Dispatcher::ContinueExec(Reply reply) {
+  auto& exec = std::get<ExecCompletion>(last_);
+  const ShardCalls calls(session_.node->routing, lane_);
+  if (const std::optional<Reply> whole = exec.Advance(session_, calls, std::move(reply))) {
+    replies_.Write(exec.spec(), *whole, exec.started_at());
+    last_ = {};
+  } else {
+    BeginStage<AsyncStage>()->Add(session_, *exec.awaited().spec, exec.awaited().arguments.view());
+  }
+}
+
 Reply Dispatcher::Complete(Reply reply) {
   const auto last = std::exchange(last_, {});
-  if (const auto* const own_commands = std::get_if<OwnCommands>(&last)) {
-    return CompleteExec(session_, ShardCalls(session_.node->routing, lane_), std::move(reply),
-                        *own_commands);
-  }
   const auto* const alone = std::get_if<QueuedCommand>(&last);
   if (alone == nullptr || reply.IsError()) return reply;
   if (const auto amend = alone->spec->node.amend) {

@@ -59,7 +59,8 @@ class Dispatcher {
   bool HasUnsent(const Stage& done) const;
   // Builds a stage for its commands that must run again. False: there are none.
   bool Repeat(Stage& done, std::optional<MonotonicTime> waits_until);
-  // Writes its replies. Set: its last command has none yet, and waits in the shard.
+  // Writes its replies; an EXEC may build another stage instead. Set: its last command has none
+  // yet, and waits in the shard.
   std::optional<WaitingReply> WriteReplies(const Stage& done);
   // Builds a stage for one command that needs several shards, or whose slot has moved.
   void Route(const CommandSpec& spec, UnsentCommand command,
@@ -112,6 +113,8 @@ class Dispatcher {
   void Route(std::vector<Stage::Answer> answers, std::optional<MonotonicTime> waits_until);
   // The client's reply to the last command, from the shard's.
   Reply Complete(Reply reply);
+  // Writes the reply of EXEC, or builds a stage for an own command that it has to wait for.
+  void ContinueExec(Reply reply);
 
   Session& session_;
   Environment& env_ = session_.node->env;
@@ -138,7 +141,7 @@ class Dispatcher {
   AsyncStage* messages_ = nullptr;
   std::size_t stage_bytes_ = 0;  // of its requests; kept for a stage that repeats them
   // What the stage's last command still needs. QueuedCommand: one with kAlone, such as WATCH.
-  std::variant<std::monostate, QueuedCommand, MayBlock, OwnCommands> last_;
+  std::variant<std::monostate, QueuedCommand, MayBlock, ExecCompletion> last_;
   // The rest of a stage that a read has stopped. The first one is unsent.
   std::list<Stage::Answer> postponed_;
   std::size_t small_reads_ = 0;  // since the last one that was over its bound

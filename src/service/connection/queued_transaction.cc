@@ -1,7 +1,6 @@
 #include "connection/queued_transaction.h"
 
 #include <array>
-#include <iterator>
 #include <optional>
 
 #include "connection/admission.h"
@@ -70,30 +69,42 @@ QueuedTransaction EncodeQueued(const Session& session, bool logs_messages) {
   return transaction;
 }
 
-Reply CompleteExec(Session& session, const ShardCalls& calls, Reply reply,
-                   const OwnCommands& own_commands) {
-  if (reply.type != Reply::Type::kArray) return reply;  // not run, or nobody knows
+std::optional<Reply> ExecCompletion::Advance(Session& session, const ShardCalls& calls,
+                                             Reply reply) {
+  if (std::exchange(has_begun_, true)) {
+    replies_.push_back(std::move(reply));
+    ++next_own_;
+  } else if (reply.type == Reply::Type::kArray) {
+    applied_ = std::move(reply.items);
+    replies_.reserve(applied_.size() + own_commands_.size());
+  } else {
+    return reply;  // not run, or nobody knows
+  }
+  for (; next_own_ < own_commands_.size(); ++next_own_) {
+    const auto& [place, command] = own_commands_[next_own_];
+    TakeApplied(place);
+    const auto is_async = command.spec->node.is_async_in_exec;
+    if (is_async != nullptr && is_async(session, command.arguments.view())) return std::nullopt;
+    Reply last = RunOwn(session, calls, command);
+    for (Reply& first : std::exchange(session.first_replies, {})) {
+      replies_.push_back(std::move(first));
+    }
+    replies_.push_back(std::move(last));
+  }
+  const std::size_t count = applied_.size() + own_commands_.size();
+  TakeApplied(count);
   // SUBSCRIBE has a reply for each channel. As in Redis, the array still has one element for each
   // command, and the replies that do not fit follow it.
-  std::size_t extra = 0;
-  std::vector<Reply> applied = std::exchange(reply.items, {});
-  reply.items.reserve(applied.size() + own_commands.size());
-  auto next = std::make_move_iterator(applied.begin());
-  const auto end = std::make_move_iterator(applied.end());
-  for (const auto& [place, command] : own_commands) {
-    for (; reply.items.size() < place + extra && next != end; ++next) reply.items.push_back(*next);
-    Reply last = RunOwn(session, calls, command);
-    extra += session.first_replies.size();
-    for (Reply& first : std::exchange(session.first_replies, {})) {
-      reply.items.push_back(std::move(first));
-    }
-    reply.items.push_back(std::move(last));
+  const auto surplus = replies_.begin() + static_cast<std::ptrdiff_t>(count);
+  session.replies_after_exec.assign(surplus, replies_.end());
+  replies_.erase(surplus, replies_.end());
+  return Reply::Array(std::move(replies_));
+}
+
+void ExecCompletion::TakeApplied(std::size_t place) {
+  for (; next_applied_ < applied_.size() && next_applied_ + next_own_ < place; ++next_applied_) {
+    replies_.push_back(std::move(applied_[next_applied_]));
   }
-  reply.items.insert(reply.items.end(), next, end);
-  const auto surplus = reply.items.end() - static_cast<std::ptrdiff_t>(extra);
-  session.replies_after_exec.assign(surplus, reply.items.end());
-  reply.items.erase(surplus, reply.items.end());
-  return reply;
 }
 
 }  // namespace seshat

@@ -3,11 +3,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstdint>
 #include <expected>
 #include <functional>
-#include <limits>
 #include <map>
 #include <optional>
 #include <ranges>
@@ -17,70 +15,23 @@
 #include <utility>
 #include <vector>
 
+#include "clients/parameters.h"
 #include "cross_shard/routing_stage.h"
 #include "handlers/node_commands.h"
+#include "handlers/shared_settings.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/replica/outcome_replies.h"
 #include "seshat/service/parameter_check.h"
 
 namespace seshat {
 namespace {
 
-constexpr std::string_view kMemoryMax = "maxmemory";
-constexpr std::string_view kIdleTimeout = "timeout";
-constexpr std::string_view kOutputLimits = "client-output-buffer-limit";
 constexpr std::string_view kPassword = "requirepass";
 constexpr std::string_view kHiddenPassword = "(hidden)";
-constexpr std::uint64_t kConfigSecondsMax = std::numeric_limits<std::int32_t>::max();
-
-// What CONFIG SET can change.
-struct Setting {
-  std::string_view name;
-  RuntimeSettings::Value RuntimeSettings::* value = nullptr;
-  bool is_bytes = false;  // taken with a unit, too
-  bool is_signed = false;
-};
-// Those that are no numbers.
-constexpr std::string_view kEvents = "notify-keyspace-events";
-constexpr std::string_view kRedirect = "cluster-redirect";
-constexpr std::string_view kPipelineOrder = "pipeline-order";
-constexpr std::string_view kLogLevel = "loglevel";
-constexpr std::array<std::string_view, kLogLevelsOfRedis.size()> kLogLevelNames = {
-    "debug", "verbose", "notice", "warning"};
-
-// Some have an older name, which Redis shows as a parameter of its own.
-constexpr Setting kSettings[] = {
-    {"acllog-max-len", &RuntimeSettings::access_log_entries},
-    {"busy-reply-threshold", &RuntimeSettings::busy_after_ms},
-    {kRedirect, &RuntimeSettings::redirects},
-    {"hash-max-listpack-entries", &RuntimeSettings::hash_entries},
-    {"hash-max-listpack-value", &RuntimeSettings::hash_value_bytes, true},
-    {"hash-max-ziplist-entries", &RuntimeSettings::hash_entries},
-    {"hash-max-ziplist-value", &RuntimeSettings::hash_value_bytes, true},
-    {"latency-monitor-threshold", &RuntimeSettings::latency_above_ms},
-    {"list-compress-depth", &RuntimeSettings::list_blocks_not_compressed},
-    {"list-max-listpack-size", &RuntimeSettings::list_block_size, false, true},
-    {"list-max-ziplist-size", &RuntimeSettings::list_block_size, false, true},
-    {kLogLevel, &RuntimeSettings::log_level},
-    {"lua-time-limit", &RuntimeSettings::busy_after_ms},
-    {kMemoryMax, &RuntimeSettings::memory_bytes_max, true},
-    {kEvents, &RuntimeSettings::keyspace_events},
-    {kPipelineOrder, &RuntimeSettings::orders_by_key},
-    {"set-max-intset-entries", &RuntimeSettings::set_entries},
-    {"set-max-listpack-entries", &RuntimeSettings::set_listpack_entries},
-    {"set-max-listpack-value", &RuntimeSettings::set_listpack_value_bytes},
-    {"slowlog-log-slower-than", &RuntimeSettings::slow_above_us, false, true},
-    {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
-    {kIdleTimeout, &RuntimeSettings::idle_timeout_seconds},
-    {"tracking-table-max-keys", &RuntimeSettings::tracked_keys_max},
-    {"zset-max-listpack-entries", &RuntimeSettings::sorted_set_entries},
-    {"zset-max-listpack-value", &RuntimeSettings::sorted_set_value_bytes, true},
-    {"zset-max-ziplist-entries", &RuntimeSettings::sorted_set_entries},
-    {"zset-max-ziplist-value", &RuntimeSettings::sorted_set_value_bytes, true},
-};
 
 // Redis's parameters for what is done otherwise here, or not at all, with their usual values. They
 // can be set, so that programs which do so go on. Nothing depends on them.
@@ -125,26 +76,6 @@ constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
     {"tcp-keepalive", "300"},
 };
 
-std::string TextOf(const Setting& setting, std::uint64_t value) {
-  if (setting.name == kEvents) return EventKindsText(value);
-  if (setting.name == kRedirect) return value != 0 ? "yes" : "no";
-  if (setting.name == kPipelineOrder) return value != 0 ? "key" : "connection";
-  if (setting.name == kLogLevel) return std::string(kLogLevelNames.at(value));
-  return setting.is_signed ? std::to_string(static_cast<std::int64_t>(value))
-                           : std::to_string(value);
-}
-
-std::string OutputLimitsText(const RuntimeSettings& settings) {
-  std::string text;
-  for (std::size_t i = 0; i < kClientClassNames.size(); ++i) {
-    const RuntimeSettings::ClassLimits& limits = settings.output_limits[i];
-    text +=
-        fmt::format("{}{} {} {} {}", i == 0 ? "" : " ", kClientClassNames[i],
-                    limits.hard_bytes.load(), limits.soft_bytes.load(), limits.soft_seconds.load());
-  }
-  return text;
-}
-
 // What Redis calls them, and what is true here: nothing is evicted, and every write is on the disks
 // of a majority.
 std::map<std::string, std::string> Parameters(const ServiceOptions& options,
@@ -158,7 +89,6 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
       {"appendonly", "yes"},
       {"bgsave-cpulist", ""},
       {"bio-cpulist", ""},
-      {std::string(kOutputLimits), OutputLimitsText(settings)},
       {"cluster-announce-human-nodename", ""},
       {"cluster-enabled", IsCluster(options.redis_mode) ? "yes" : "no"},
       {"daemonize", "no"},
@@ -181,9 +111,7 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
       {"stream-node-max-entries",
        "100"},  // the blocks in which streams are trimmed to about a size
   };
-  for (const Setting& setting : kSettings) {
-    parameters.emplace(setting.name, TextOf(setting, (settings.*setting.value).load()));
-  }
+  parameters.merge(ShowParameters(settings));
   parameters.insert(std::begin(kWithoutEffect), std::end(kWithoutEffect));
   const auto more = {settings.WithoutEffect(),
                      std::map<std::string, std::string>(options.config_parameters.begin(),
@@ -196,101 +124,6 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
 std::map<std::string, std::string> Parameters(const Subsystems& node) {
   return Parameters(node.env.options, node.env.Cluster()->limits, node.env.settings,
                     !node.clients.users.default_user()->rules()->needs_no_password());
-}
-
-// "100mb", as Redis takes it, also without a number: that is 0. Source: Redis 7.0.15, memtoull.
-std::optional<std::uint64_t> ParseBytes(std::string_view text) {
-  constexpr std::pair<std::string_view, std::uint64_t> kUnits[] = {
-      {"", 1},          {"b", 1},        {"k", 1000},          {"kb", 1 << 10},
-      {"m", 1'000'000}, {"mb", 1 << 20}, {"g", 1'000'000'000}, {"gb", 1 << 30}};
-  const std::size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
-  const auto* const unit = std::ranges::find_if(kUnits, [&](const auto& candidate) {
-    return EqualsIgnoringCase(candidate.first, text.substr(digits));
-  });
-  if (unit == std::end(kUnits)) return std::nullopt;
-  std::uint64_t number = 0;
-  const bool fits =
-      digits == 0 || std::from_chars(text.data(), text.data() + digits, number).ec == std::errc();
-  if (!fits || number > std::numeric_limits<std::uint64_t>::max() / unit->second) {
-    return std::nullopt;
-  }
-  return number * unit->second;
-}
-
-struct OutputLimitsChange {
-  std::size_t client_class = 0;
-  std::uint64_t hard_bytes = 0;
-  std::uint64_t soft_bytes = 0;
-  std::uint64_t soft_seconds = 0;
-};
-
-// "class hard soft seconds", any number of times.
-std::expected<std::vector<OutputLimitsChange>, std::string_view> ParseOutputLimits(
-    std::string_view text) {
-  std::vector<std::string_view> words;
-  for (const auto word : std::views::split(text, ' ')) words.emplace_back(word.begin(), word.end());
-  if (words.size() % 4 != 0) {
-    return std::unexpected("Wrong number of arguments in buffer limit configuration.");
-  }
-  std::vector<OutputLimitsChange> changes;
-  for (std::size_t i = 0; i < words.size(); i += 4) {
-    const std::string name =
-        EqualsIgnoringCase(words[i], "replica") ? "slave" : InLowerCase(words[i]);
-    const auto* const known = std::ranges::find(kClientClassNames, name);
-    if (known == kClientClassNames.end()) {
-      return std::unexpected("Invalid client class specified in buffer limit configuration.");
-    }
-    const std::optional<std::uint64_t> hard = ParseBytes(words[i + 1]);
-    const std::optional<std::uint64_t> soft = ParseBytes(words[i + 2]);
-    const auto seconds = static_cast<std::uint64_t>(ParseInteger(words[i + 3]).value_or(-1));
-    if (!hard || !soft || seconds > kConfigSecondsMax) {
-      return std::unexpected(
-          "Error in hard, soft or soft_seconds setting in buffer limit configuration.");
-    }
-    changes.push_back(
-        {static_cast<std::size_t>(known - kClientClassNames.begin()), *hard, *soft, seconds});
-  }
-  return changes;
-}
-
-std::expected<std::uint64_t, std::string_view> ParseLogLevel(std::string_view text) {
-  const auto* const level = std::ranges::find_if(
-      kLogLevelNames, [&](std::string_view name) { return EqualsIgnoringCase(name, text); });
-  if (level != kLogLevelNames.end()) return level - kLogLevelNames.begin();
-  return std::unexpected(
-      "argument(s) must be one of the following: debug, verbose, notice, warning");
-}
-
-// The value, or what is wrong with `text` in Redis's words.
-std::expected<std::uint64_t, std::string_view> ParseValue(const Setting& setting,
-                                                          std::string_view text) {
-  if (setting.name == kEvents) return ParseEventKinds(text);
-  if (setting.name == kLogLevel) return ParseLogLevel(text);
-  if (setting.name == kRedirect) {
-    if (EqualsIgnoringCase(text, "yes")) return 1;
-    if (EqualsIgnoringCase(text, "no")) return 0;
-    return std::unexpected("argument must be 'yes' or 'no'");
-  }
-  if (setting.name == kPipelineOrder) {
-    if (EqualsIgnoringCase(text, "key")) return 1;
-    if (EqualsIgnoringCase(text, "connection")) return 0;
-    return std::unexpected("argument(s) must be one of the following: connection, key");
-  }
-  std::optional<std::uint64_t> value;
-  if (setting.is_bytes) {
-    value = ParseBytes(text);
-    if (!value) return std::unexpected("argument must be a memory value");
-  } else {
-    value = ParseInteger(text);  // a negative one becomes too large
-    if (!value) return std::unexpected("argument couldn't be parsed into an integer");
-  }
-  if (setting.name == kIdleTimeout && *value > kConfigSecondsMax) {
-    return std::unexpected("argument must be between 0 and 2147483647 inclusive");
-  }
-  if (!setting.is_signed && *value > std::numeric_limits<std::int64_t>::max()) {
-    return std::unexpected("argument must be between 0 and 9223372036854775807 inclusive");
-  }
-  return *value;
 }
 
 // A value of the same kind as the usual one, as Redis shows it, or what is wrong with `text`.
@@ -310,7 +143,7 @@ std::expected<std::string, std::string_view> ParseLike(std::string_view usual,
     }
     return std::string(text);
   }
-  const std::optional<std::uint64_t> number = ParseBytes(text);
+  const std::optional<std::uint64_t> number = ParseRedisBytes(text);
   if (!number) return std::unexpected("argument must be a memory value");
   return std::to_string(*number);
 }
@@ -351,10 +184,6 @@ Reply ConfigGet(Session& session, Arguments arguments) {
   return Reply::Map(std::move(found));
 }
 
-Reply ConfigSet(Session& session, Arguments arguments) {
-  return SetConfig(*session.node, arguments);
-}
-
 // The value of requirepass, masterauth, masteruser, tls-key-file-pass, and whatever is named like
 // them.
 bool IsSecretValue(Arguments arguments, std::size_t position) {
@@ -366,18 +195,21 @@ bool IsSecretValue(Arguments arguments, std::size_t position) {
 Interest InterestOfConfigSet(const Session& session, Arguments arguments) {
   if (session.node->clients.subscriptions.empty()) return Interest::kReplies;
   for (std::size_t i = 2; i < arguments.size(); i += 2) {
-    if (EqualsIgnoringCase(arguments[i], kEvents)) return Interest::kKeys;
+    if (EqualsIgnoringCase(arguments[i], kEventsParameter)) return Interest::kKeys;
   }
   return Interest::kReplies;
 }
 
 Future<Reply> RewriteConfig(const AsyncCall& call) {
-  const Environment& env = call.node->env;
+  Environment& env = call.node->env;
   if (!env.ports.rewrite_config)
     co_return Reply::Error("ERR The server is running without a config file");
   const Future<Status> rewritten;
   env.ports.background->Post([&env, done = call.calls.lane().Bind(PromiseOf(rewritten))]() mutable {
-    done(env.ports.rewrite_config(env.settings.Changes()));
+    const std::map<std::string, std::string> changes = env.parameters.Changes();
+    const Status saved = env.ports.rewrite_config(changes);
+    if (saved) env.parameters.NoteSaved(changes);
+    done(saved);
   });
   const Status status = co_await rewritten;
   co_return status ? Reply::Ok()
@@ -397,10 +229,8 @@ Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
 }
 
 struct ConfigPlan {
-  std::vector<std::pair<const Setting*, std::uint64_t>> changes;
-  std::vector<std::pair<std::string, std::string>> without_effect;
-  std::vector<std::pair<std::string, std::string_view>> noted;  // for CONFIG REWRITE
-  std::vector<OutputLimitsChange> output_limits;
+  ParameterValues values = {};  // as given, including those without effect, for CONFIG REWRITE
+  std::map<std::string, std::string> without_effect = {};  // as CONFIG GET shows them
 };
 
 // Validates a CONFIG SET against the current `parameters`, and changes nothing.
@@ -423,26 +253,18 @@ std::expected<ConfigPlan, Reply> PlanConfigSet(
   }
 
   ConfigPlan plan;
-  auto& [changes, without_effect, noted, output_limits] = plan;
   for (const auto& [name, text] : wanted) {
-    const auto* const setting = std::ranges::find(kSettings, name, &Setting::name);
     const auto* const ignored = std::ranges::find(
         kWithoutEffect, name, &std::pair<std::string_view, std::string_view>::first);
-    if (setting != std::end(kSettings)) {
-      const auto value = ParseValue(*setting, text);
-      if (!value) return std::unexpected(SetFailed(name, value.error()));
-      changes.emplace_back(setting, *value);
-      // Under its newer name, which comes first in the table.
-      noted.emplace_back(std::ranges::find(kSettings, setting->value, &Setting::value)->name, text);
+    if (const std::string_view current = RuntimeParameterName(name); !current.empty()) {
+      const auto values = ParseParameter(current, text);
+      if (!values) return std::unexpected(SetFailed(name, values.error()));
+      for (const auto& [key, value] : *values) plan.values[key] = value;
     } else if (ignored != std::end(kWithoutEffect)) {
       const auto value = ParseLike(ignored->second, text);
       if (!value) return std::unexpected(SetFailed(name, value.error()));
-      without_effect.emplace_back(name, *value);
-      noted.emplace_back(name, text);
-    } else if (name == kOutputLimits) {
-      const auto limits = ParseOutputLimits(text);
-      if (!limits) return std::unexpected(SetFailed(name, limits.error()));
-      output_limits = *limits;
+      plan.without_effect[name] = *value;
+      plan.values[name] = text;
     } else if (name == kPassword ? !allows_password(text) : parameters.at(name) != text) {
       return std::unexpected(SetFailed(name, WhyFixed(name)));
     }
@@ -450,31 +272,60 @@ std::expected<ConfigPlan, Reply> PlanConfigSet(
   return plan;
 }
 
-void ApplyConfigPlan(Subsystems& node, const ConfigPlan& plan) {
-  const auto& [changes, without_effect, noted, output_limits] = plan;
-  node.env.settings.MeasureMemory();  // a new maxmemory holds for the next command
-  for (const auto& [setting, value] : changes) {
-    (node.env.settings.*setting->value).store(value, std::memory_order_relaxed);
-    if (setting->name == kLogLevel && node.env.ports.set_log_level) {
-      node.env.ports.set_log_level(kLogLevelsOfRedis.at(value));
-    }
-    if (setting->name == kMemoryMax && node.env.ports.set_memory_max) {
-      node.env.ports.set_memory_max(value);
-    }
+std::expected<ConfigPlan, Reply> PlanWithSamePassword(const Subsystems& node, Arguments arguments) {
+  return PlanConfigSet(arguments, Parameters(node),
+                       [&](std::string_view text) { return IsCurrentPassword(node, text); });
+}
+
+// Pre: the node's ParameterLayers have the plan's values.
+Reply FinishConfigPlan(Subsystems& node, const ConfigPlan& plan) {
+  for (const auto& [name, value] : plan.without_effect) {
+    node.env.settings.SetWithoutEffect(name, value);
   }
-  for (const auto& [name, value] : without_effect) node.env.settings.SetWithoutEffect(name, value);
-  for (const auto& [name, text] : noted) node.env.settings.NoteChange(name, text);
-  for (const OutputLimitsChange& change : output_limits) {
-    RuntimeSettings::ClassLimits& limits = node.env.settings.output_limits[change.client_class];
-    limits.soft_seconds = change.soft_seconds;
-    limits.soft_bytes = change.soft_bytes;
-    limits.hard_bytes = change.hard_bytes;
+  OnParametersChanged(node);
+  return Reply::Ok();
+}
+
+Reply ConfigSet(Session& session, Arguments arguments) {
+  const auto plan = PlanWithSamePassword(*session.node, arguments);
+  if (!plan) return plan.error();
+  session.node->env.parameters.SetLocal(plan->values);
+  return FinishConfigPlan(*session.node, *plan);
+}
+
+// --- Server-wide parameters become cluster settings, so they go through the system group.
+
+SettingsChange SharedPartOf(const Environment& env, const ConfigPlan& plan) {
+  // Clients of Redis Cluster expect each node to have its own parameters.
+  if (env.options.redis_mode == RedisMode::kCluster) return {};
+  const std::shared_ptr<const ClusterState> state = env.Cluster();
+  if (state->IsBootstrapped() && state->feature_level < kFeatureLevelResilient) return {};
+  SettingsChange change;
+  for (const auto& [key, text] : plan.values) {
+    if (IsServerWideParameter(key)) change[key] = CanonicalParameterValue(key, text);
   }
-  if (!output_limits.empty()) {  // with the classes that were not named
-    node.env.settings.NoteChange(std::string(kOutputLimits), OutputLimitsText(node.env.settings));
+  return change;
+}
+
+bool SetsClusterSetting(const Session& session, Arguments arguments) {
+  const auto plan = PlanWithSamePassword(*session.node, arguments);
+  return plan && !SharedPartOf(session.node->env, *plan).empty();
+}
+
+// Removes from `plan` what it has shared.
+Future<Reply> SharePlan(const AsyncCall& call, ConfigPlan& plan) {
+  const SettingsChange change = SharedPartOf(call.node->env, plan);
+  if (change.empty()) co_return Reply::Ok();
+  const Status shared = co_await ShareSettings(call.node, call.calls, change);
+  if (!shared && shared.error().code() == ErrorCode::kOutcomeUnknown) {
+    co_return OutcomeUnknown(shared.error().message());
   }
-  node.clients.tracking.LimitKeys(node.env.settings.tracked_keys_max.load());
-  node.feeds.Refresh();
+  if (!shared) co_return NotApplied(shared.error().message());
+  for (const auto& [key, value] : change) {
+    plan.values.erase(key);
+    call.node->env.parameters.NoteShared(key);
+  }
+  co_return Reply::Ok();
 }
 
 // --- requirepass is the password of the cluster's user `default`, so it goes through the log.
@@ -486,8 +337,8 @@ std::optional<std::string_view> FindPassword(Arguments arguments) {
   return std::nullopt;
 }
 
-std::optional<Reply> SetWithoutPassword(Session& session, Arguments arguments) {
-  if (FindPassword(arguments)) return std::nullopt;
+std::optional<Reply> SetWithoutLog(Session& session, Arguments arguments) {
+  if (FindPassword(arguments) || SetsClusterSetting(session, arguments)) return std::nullopt;
   return ConfigSet(session, arguments);
 }
 
@@ -505,24 +356,32 @@ Future<Reply> ReplacePassword(const AsyncCall& call, std::string_view password) 
                       std::vector<std::string_view>(hashed.begin(), hashed.end()));
 }
 
-Future<Reply> SetWithPassword(const AsyncCall& call) {
+// The local parameters come last, so they change only if all else has.
+Future<Reply> SetThroughLog(const AsyncCall& call) {
   Subsystems& node = *call.node;
   const Arguments arguments = call.command.arguments.view();
-  const std::string_view password = *FindPassword(arguments);
-  const auto plan =
-      PlanConfigSet(arguments, Parameters(node), [](std::string_view) { return true; });
+  const std::optional<std::string_view> password = FindPassword(arguments);
+  auto plan = PlanConfigSet(arguments, Parameters(node), [](std::string_view) { return true; });
   if (!plan) co_return plan.error();
   if (password == kHiddenPassword) {
     co_return SetFailed(kPassword, "this is the placeholder that CONFIG GET shows");
   }
-  // An unchanged password is not written, because password files would be ignored from then on.
-  const CallStatus caught_up = co_await call.calls.CatchUp(kFirstDataGroup);
-  if (!caught_up) co_return ToReply(caught_up);
-  if (!IsOnlyPassword(node, password)) {
-    SESHAT_CO_TRY(co_await ReplacePassword(call, password));
+  if (password) {
+    const CallStatus caught_up = co_await call.calls.CatchUp(kFirstDataGroup);
+    if (!caught_up) co_return ToReply(caught_up);
   }
-  ApplyConfigPlan(node, *plan);
-  co_return Reply::Ok();
+  const std::size_t planned = plan->values.size();
+  SESHAT_CO_TRY(co_await SharePlan(call, *plan));
+  // An unchanged password is not written, because password files would be ignored from then on.
+  if (password && !IsOnlyPassword(node, *password)) {
+    const Reply replaced = co_await ReplacePassword(call, *password);
+    if (replaced.IsError() && plan->values.size() < planned) {
+      co_return OutcomeUnknown("the cluster settings have changed, but the password may not have");
+    }
+    if (replaced.IsError()) co_return replaced;
+  }
+  node.env.parameters.SetLocal(plan->values);
+  co_return FinishConfigPlan(node, *plan);
 }
 
 std::string AuditedParameters(const AuditedCall& call) {
@@ -549,13 +408,11 @@ Status CheckParameters(const ServiceOptions& options,
   return {};
 }
 
-Reply SetConfig(Subsystems& node, Arguments arguments) {
-  const auto plan = PlanConfigSet(arguments, Parameters(node), [&](std::string_view text) {
-    return IsCurrentPassword(node, text);
-  });
+Reply SetConfig(Subsystems& node, Arguments arguments, LogLevel log_level) {
+  const auto plan = PlanWithSamePassword(node, arguments);
   if (!plan) return plan.error();
-  ApplyConfigPlan(node, *plan);
-  return Reply::Ok();
+  node.env.parameters.SetConfig(plan->values, log_level);
+  return FinishConfigPlan(node, *plan);
 }
 
 std::span<const CommandSpec> ConfigCommands() {
@@ -571,8 +428,9 @@ std::span<const CommandSpec> ConfigCommands() {
                   ConfigSet,
                   {.is_secret = IsSecretValue,
                    .listens_to = InterestOfConfigSet,
-                   .answer_locally = SetWithoutPassword,
-                   .serve_async = SetWithPassword,
+                   .is_async_in_exec = SetsClusterSetting,
+                   .answer_locally = SetWithoutLog,
+                   .serve_async = SetThroughLog,
                    .audited_object = AuditedParameters}),
   };
   static constexpr CommandSpec kConfig{

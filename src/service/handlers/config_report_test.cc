@@ -238,7 +238,7 @@ TEST(ConfigRewriteTest, PassesOnWhatClientsHaveChanged) {
   client.Run({"CONFIG", "SET", "maxmemory", "2gb", "lua-time-limit", "7"});
   client.Run({"CONFIG", "SET", "databases", "16"});
   client.Run({"CONFIG", "SET", "hz", "what"});
-  EXPECT_THAT(node.service().subsystems().env.settings.Changes(),
+  EXPECT_THAT(node.service().subsystems().env.parameters.Changes(),
               testing::ElementsAre(testing::Pair("busy-reply-threshold", "7"),
                                    testing::Pair("maxmemory", "2gb")));
   EXPECT_FALSE(node.service().SetParameters({{"nope", "1"}}).has_value());

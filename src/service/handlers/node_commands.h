@@ -71,8 +71,8 @@ Reply TellHelp(Session& session, Arguments arguments);
 std::string ShareableInfo(const Session& session);
 // CLIENT SETNAME, and HELLO's option.
 Reply SetClientName(std::string_view name, Session& session);
-// Changes all that is named, or nothing. Pre: arguments are those of CONFIG SET.
-Reply SetConfig(Subsystems& node, Arguments arguments);
+// Takes all of the node's configuration, or nothing. Pre: arguments are those of CONFIG SET.
+Reply SetConfig(Subsystems& node, Arguments arguments, LogLevel log_level);
 // The session of an id of CLIENT IDEMPOTENCY. It always has the bit kClientSession, so a client
 // cannot name a node's session.
 std::uint64_t SessionOfId(std::string_view user, std::uint64_t id);

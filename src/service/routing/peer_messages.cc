@@ -64,6 +64,7 @@ PeerRequest DecodeQuestion(std::string_view request) {
   if (message.has_node()) {
     NodeQuestion question{message.node().wants_keys(), message.node().wants_shards(),
                           message.node().wants_script()};
+    question.settings = message.node().settings();
     if (message.node().has_subscribers()) {
       const v1::SubscriberNotice& notice = message.node().subscribers();
       question.subscribers = SubscriberNotice{NodeId(notice.node_id()), notice.first_session(),
@@ -119,6 +120,7 @@ std::string EncodePeerRequest(const NodeQuestion& question) {
   message.mutable_node()->set_wants_keys(question.wants_keys);
   message.mutable_node()->set_wants_shards(question.wants_shards);
   message.mutable_node()->set_wants_script(question.wants_script);
+  message.mutable_node()->set_settings(question.settings);
   if (question.subscribers) {
     v1::SubscriberNotice& notice = *message.mutable_node()->mutable_subscribers();
     notice.set_node_id(question.subscribers->node.value());
@@ -189,6 +191,7 @@ Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
 std::string EncodeNodeAnswer(const NodeAnswer& answer) {
   v1::NodeAnswer message;
   message.set_first_session(answer.first_session);
+  message.set_is_adopting_settings(answer.is_adopting_settings);
   if (answer.script) WriteScriptStatus(*answer.script, *message.mutable_script());
   for (const auto& [group, shard] : answer.led) {
     auto& out = *message.add_led();
@@ -209,6 +212,7 @@ std::optional<NodeAnswer> DecodeNodeAnswer(const std::string& bytes) {
   v1::NodeAnswer message;
   if (!message.ParseFromString(bytes) || message.first_session() == 0) return std::nullopt;
   NodeAnswer answer{.first_session = message.first_session()};
+  answer.is_adopting_settings = message.is_adopting_settings();
   if (message.has_script()) answer.script = ReadScriptStatus(message.script());
   for (const auto& in : message.led()) {
     LedShard& shard = answer.led[GroupId(in.group_id())];

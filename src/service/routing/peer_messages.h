@@ -85,6 +85,7 @@ struct NodeQuestion {
   bool wants_shards = false;
   bool wants_script = false;
   std::optional<SubscriberNotice> subscribers = {};
+  std::string settings = {};  // for AdoptSettings; needs kFeatureLevelResilient
 };
 
 struct KeyCounts {
@@ -103,6 +104,7 @@ struct NodeAnswer {
   std::uint64_t first_session = 0;
   std::map<GroupId, LedShard> led = {};
   std::optional<ScriptStatus> script = {};
+  bool is_adopting_settings = false;
 };
 
 // std::monostate: a question that does not decode. Its reply is empty.

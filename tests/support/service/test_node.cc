@@ -3,7 +3,9 @@
 #include <chrono>
 
 #include "seshat/base/check.h"
+#include "seshat/cluster/cluster_records.h"
 #include "seshat/cluster/cluster_state.h"
+#include "seshat/cluster/settings_changes.h"
 
 namespace seshat {
 
@@ -140,7 +142,7 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
   transport.answers_at_once = [](const std::string& request) {
     const PeerRequest decoded = DecodePeerRequest(request).value_or(PeerRequest());
     const auto* const question = std::get_if<NodeQuestion>(&decoded);
-    return question != nullptr && question->subscribers.has_value();
+    return question != nullptr && (question->subscribers || !question->settings.empty());
   };
   ServicePorts ports;
   ports.clock = &loop;
@@ -157,6 +159,15 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
   ports.scripts = &loop;
   ports.set_log_level = [this](LogLevel level) { log_levels.push_back(level); };
   ports.write_refusal = [this] { return write_refusal; };
+  ports.propose_settings = [this](const std::string& command,
+                                  UniqueFunction<void(Result<Reply>)> done) {
+    if (settings_failure) return done(std::unexpected(*settings_failure));
+    ClusterState state = *cluster.Get();
+    const Reply reply =
+        ApplySettingsChange(std::get<SettingsChange>(*DecodeSystemCommand(command)), state);
+    cluster.Publish(std::move(state));
+    done(reply);
+  };
   service_ = std::make_unique<Service>(options, ports);
   if (has_replica) AddReplica();
   if (!options.password.empty()) loop.Run();  // stores it in the cluster

@@ -146,6 +146,7 @@ class TestNode {
   ClusterStateSource cluster;
   std::vector<LogLevel> log_levels;  // set by CONFIG SET
   std::optional<std::string> write_refusal;
+  std::optional<Error> settings_failure;  // the result of proposing cluster settings
   std::shared_ptr<TestGroup> group;
 
  private:

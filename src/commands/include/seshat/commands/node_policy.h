@@ -64,7 +64,8 @@ struct NodePolicy {
   bool (*declares_no_writes)(Arguments) = nullptr;
   bool (*needs_survey)(Arguments) = nullptr;  // it shows the leaders or key counts of all shards
   Interest (*listens_to)(const Session&, Arguments) = nullptr;
-  Duration (*pauses_node)(const Session&, Arguments) = nullptr;  // before it runs
+  Duration (*pauses_node)(const Session&, Arguments) = nullptr;   // before it runs
+  bool (*is_async_in_exec)(const Session&, Arguments) = nullptr;  // EXEC waits for serve_async
 
   // Steps before it runs. A reply ends the command.
   std::optional<Reply> (*check)(Arguments) = nullptr;

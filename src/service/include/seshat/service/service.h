@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,6 +23,7 @@
 #include "seshat/resp/connection.h"
 #include "seshat/resp/reply.h"
 #include "seshat/service/observations.h"
+#include "seshat/service/parameter_state.h"
 #include "seshat/service/service_options.h"
 
 namespace seshat {
@@ -88,8 +90,17 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   // on `background`. Errors: kUnavailable, as while slots are handed over: try again.
   void HoldShards(UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)> held);
 
-  // Sets parameters as CONFIG SET does, by name. Errors: kInvalidArgument, in its words.
-  Status SetParameters(const std::map<std::string, std::string>& parameters);
+  // Takes the table [redis] and log.level of the node's configuration; the latter defaults to that
+  // of the options. Errors: kInvalidArgument, in the words of CONFIG SET.
+  Status SetParameters(const std::map<std::string, std::string>& parameters,
+                       std::optional<LogLevel> log_level = {});
+  // Sets a parameter for all nodes, or without `value` removes that setting. `name` is in lower
+  // case. `done` runs once the reachable nodes use the change, or never if this node stops.
+  // Errors: kOutcomeUnknown. Nothing has changed after kInvalidArgument, kFailedPrecondition
+  //         or kUnavailable.
+  void ChangeClusterSetting(const std::string& name, const std::optional<std::string>& value,
+                            UniqueFunction<void(Status)> done);
+  std::vector<ParameterState> DescribeParameters() const;
 
   // RequestHandlerFactory.
   std::unique_ptr<RequestHandler> Accept(const PeerAddress& peer, ReplySink& sink,

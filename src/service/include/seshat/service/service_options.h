@@ -142,6 +142,8 @@ struct ServicePorts {
   // CONFIG REWRITE: puts what CONFIG SET has changed, by name, into the node's configuration file.
   // On `background`. Empty: there is no such file.
   std::function<Status(const std::map<std::string, std::string>& changed)> rewrite_config;
+  // For tests without a system group: takes its place for changes of cluster settings.
+  std::function<void(std::string, UniqueFunction<void(Result<Reply>)>)> propose_settings;
   std::function<void()> request_stop;  // SHUTDOWN: begins an orderly stop of the node. Never blocks
 };
 

@@ -1,0 +1,150 @@
+#include "handlers/shared_settings.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+#include "seshat/cluster/settings_changes.h"
+#include "seshat/cluster/system_state_machine.h"
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+namespace {
+
+constexpr Duration kSettingsRetryDelay = std::chrono::milliseconds(20);
+// As for SUBSCRIBE: a shard that is down must not hold up the reply.
+constexpr Duration kSettingsFeedWaitMax = std::chrono::seconds(3);
+
+// The outer result is there for CallTimeout.
+Future<CallResult<Result<Reply>>> ProposeSettings(const ShardCalls& calls,
+                                                  const std::string& command) {
+  Future<CallResult<Result<Reply>>> result;
+  auto done = calls.lane().Bind([promise = PromiseOf(result)](Result<Reply> reply) mutable {
+    promise(CallResult<Result<Reply>>(std::in_place, std::move(reply)));
+  });
+  if (const auto& propose = calls.env().ports.propose_settings) {
+    propose(command, std::move(done));
+  } else {
+    calls.routing().ProposeSystemCommand(calls.routing().SystemGroup(), command, std::move(done));
+  }
+  return result;
+}
+
+// Returns the new settings, encoded. A proposal with an unknown outcome is not repeated, because
+// its second copy could undo a later change.
+Future<Result<std::string>> CommitSettings(ShardCalls calls, std::string command) {
+  const Duration wait = calls.env().options.leaderless_wait;
+  const MonotonicTime retry_until = calls.Now() + wait;
+  const CallTimeout timeout(calls, calls.Now() + calls.env().options.request_timeout + wait);
+  for (;;) {
+    const auto proposed = timeout.Watch(ProposeSettings(calls, command));
+    const CallResult<Result<Reply>> answer = co_await proposed;
+    if (!answer) {
+      co_return MakeError(ErrorCode::kOutcomeUnknown, "the system group did not answer in time");
+    }
+    const Result<Reply>& reply = *answer;
+    if (reply && !reply->IsError()) co_return reply->text;
+    if (reply) {
+      co_return MakeError(ErrorCode::kFailedPrecondition, ParseSystemRefusal(*reply).reason);
+    }
+    if (reply.error().code() != ErrorCode::kUnavailable || calls.Now() >= retry_until ||
+        calls.is_stopping()) {
+      co_return std::unexpected(reply.error());
+    }
+    co_await calls.SleepUntil(calls.Now() + kSettingsRetryDelay);
+  }
+}
+
+// Gives whether `member` is to be asked again.
+Future<bool> OfferSettings(Subsystems& node, const ShardCalls& calls, NodeId member,
+                           const std::string& encoded) {
+  Future<bool> is_pending;
+  auto done = calls.lane().Bind(PromiseOf(is_pending));
+  if (member == node.env.options.node) {
+    done(!AdoptSettings(node, encoded));
+    return is_pending;
+  }
+  calls.routing().Ask(member, {.settings = encoded},
+                      [done = std::move(done)](const std::optional<NodeAnswer>& answer) mutable {
+                        done(answer && answer->is_adopting_settings);
+                      });
+  return is_pending;
+}
+
+// Never fails: a member that cannot be reached gets the settings from the log.
+Future<CallStatus> DeliverSettings(std::shared_ptr<Subsystems> node, ShardCalls calls,
+                                   NodeId member, std::string encoded) {
+  const MonotonicTime until = calls.Now() + kSettingsFeedWaitMax;
+  for (;;) {
+    const bool is_pending = co_await OfferSettings(*node, calls, member, encoded);
+    if (!is_pending || calls.Now() >= until) co_return CallStatus();
+    co_await calls.SleepUntil(calls.Now() + kSettingsRetryDelay);
+  }
+}
+
+}  // namespace
+
+void OnParametersChanged(Subsystems& node) {
+  node.clients.tracking.LimitKeys(node.env.settings.tracked_keys_max.load());
+  node.feeds.Refresh();
+}
+
+bool AdoptSettings(Subsystems& node, const std::string& encoded) {
+  if (const auto settings = DecodeClusterSettings(encoded)) {
+    node.env.parameters.SetCluster(*settings);
+  }
+  OnParametersChanged(node);
+  const bool needs_feeds = node.env.settings.keyspace_events.load() != 0 &&
+                           !node.clients.subscriptions.empty() &&
+                           node.env.Cluster()->shards.size() > 1;
+  return !needs_feeds || node.feeds.PrepareFor(Interest::kKeys);
+}
+
+Result<SettingsChange> PlanSettingsChange(const std::string& name,
+                                          const std::optional<std::string>& value) {
+  const std::string_view current = RuntimeParameterName(name);
+  if (current.empty()) {
+    const bool is_secret = name.contains("pass") || name.contains("secret") || name == "masterauth";
+    return MakeError(ErrorCode::kInvalidArgument,
+                     is_secret ? "secrets cannot be cluster settings; change a password with ACL "
+                                 "SETUSER, and the cluster secret in its file"
+                               : "not a run-time setting; `seshat config get` lists those, and "
+                                 "the others belong in each node's configuration");
+  }
+  SettingsChange change;
+  if (!value) {
+    for (const std::string& key : KeysOfParameter(current)) change[key] = std::nullopt;
+    return change;
+  }
+  const auto values = ParseParameter(current, *value);
+  if (!values || values->empty()) {
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("invalid value: {}", values ? "it is empty" : values.error()));
+  }
+  for (const auto& [key, text] : *values) change[key] = CanonicalParameterValue(key, text);
+  return change;
+}
+
+Future<Status> ShareSettings(std::shared_ptr<Subsystems> node, ShardCalls calls,
+                             SettingsChange change) {
+  std::shared_ptr<const ClusterState> state = node->env.Cluster();
+  if (!state->IsBootstrapped()) co_return MakeError(ErrorCode::kUnavailable, kNoClusterState);
+  if (state->feature_level < kFeatureLevelResilient) {
+    co_return MakeError(ErrorCode::kFailedPrecondition,
+                        "cluster settings need feature level 4: upgrade all nodes first");
+  }
+  const std::string command = EncodeSettingsChange(change);
+  const Result<std::string> encoded = co_await CommitSettings(calls, command);
+  if (!encoded) co_return std::unexpected(encoded.error());
+  state = node->env.Cluster();
+  std::vector<Future<CallStatus>> deliveries;
+  for (const ClusterMember& member : state->members) {
+    deliveries.push_back(DeliverSettings(node, calls, member.id, *encoded));
+  }
+  [[maybe_unused]] const CallStatus delivered = co_await AwaitAll(std::move(deliveries));
+  co_return Status();
+}
+
+}  // namespace seshat
