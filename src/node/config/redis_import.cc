@@ -199,6 +199,17 @@ Status RedisImporter::Set(std::string_view key, const RedisDirective* directive,
   return {};
 }
 
+// The counterpart in Seshat's package of a directory that belongs to a Redis or Valkey package.
+// Empty for other directories.
+std::string PackagedDataDirectory(const std::filesystem::path& directory) {
+  const std::string path = (directory / "").lexically_normal().string();
+  for (const std::string_view root : {"/var/lib/redis/", "/var/lib/valkey/"}) {
+    if (!path.starts_with(root)) continue;
+    return std::filesystem::path("/var/lib/seshat/" + path.substr(root.size())).parent_path();
+  }
+  return "";
+}
+
 Status RedisImporter::SetPath(std::string_view key, const RedisDirective* directive) {
   if (directive == nullptr || directive->arguments[0].empty()) return {};
   return Set(key, directive, (conf_.directory / directive->arguments[0]).string());
@@ -311,11 +322,14 @@ Status RedisImporter::ImportGeneral() {
   const bool is_silent = level != nullptr && EqualsIgnoringCase(level->arguments[0], "nothing");
   SESHAT_TRY(Set("log.level", level, is_silent ? "error" : ""));
   if (const RedisDirective* const dir = Take("dir")) {
-    const std::string data_dir = (conf_.directory / "seshat-data").string();
-    SESHAT_TRY(Set("data_dir", dir, data_dir));
-    Advise(*dir,
-           "data_dir is the new subdirectory seshat-data, which the node's user must be able to "
-           "create. RDB and AOF files are not loaded");
+    const std::string packaged = PackagedDataDirectory(conf_.directory);
+    SESHAT_TRY(Set("data_dir", dir,
+                   packaged.empty() ? (conf_.directory / "seshat-data").string() : packaged));
+    const std::string advice =
+        packaged.empty() ? "the new subdirectory seshat-data, which the node's user must be able "
+                           "to create; the systemd unit also needs it in ReadWritePaths="
+                         : packaged + ", where the systemd unit can write";
+    Advise(*dir, fmt::format("data_dir is {}. RDB and AOF files are not loaded", advice));
   }
   return {};
 }

@@ -38,6 +38,14 @@ TEST_F(RedisImportTest, ReadsQuotesEscapesCaseAndRepeatsAsRedisDoes) {
             "unix_socket_mode = 770\n\n[redis]\nbusy-reply-threshold = 7\nmaxmemory = \"1GB\"\n");
 }
 
+TEST_F(RedisImportTest, ThePackagedDirectoryBecomesOneThatTheUnitCanWrite) {
+  EXPECT_EQ(TomlOf("dir /var/lib/redis"), "data_dir = \"/var/lib/seshat\"\n");
+  EXPECT_EQ(TomlOf("dir /var/lib/valkey/"), "data_dir = \"/var/lib/seshat\"\n");
+  EXPECT_EQ(TomlOf("dir /var/lib/redis/6380"), "data_dir = \"/var/lib/seshat/6380\"\n");
+  EXPECT_THAT(Import("dir /var/lib/redis2").advice,
+              testing::Contains(testing::HasSubstr("ReadWritePaths=")));
+}
+
 TEST_F(RedisImportTest, AnIncludedFileCountsAtItsPlace) {
   const std::string included = Save(".included", "port 2\nmaxclients 2\n");
 
