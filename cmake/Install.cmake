@@ -6,6 +6,8 @@ find_program(SESHAT_PYTHON3 python3 HINTS /usr/bin REQUIRED)
 install(TARGETS seshat)
 install(FILES README.md CHANGELOG.md LICENSE TYPE DOC)
 install(DIRECTORY docs TYPE DOC)
+# Beside docs/, where the manual's links expect them.
+install(DIRECTORY proto TYPE DOC FILES_MATCHING PATTERN "*.proto")
 install(FILES packaging/seshat.toml monitoring/alerts.yml monitoring/dashboard.json
               monitoring/prometheus.yml
         DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
