@@ -96,7 +96,7 @@ CommandResult RunCertCreate(const CertFlags& flags) {
 }  // namespace
 
 void AddCertCommand(CLI::App& app) {
-  CLI::App& cert = *app.add_subcommand("cert", "Create TLS certificates");
+  CLI::App& cert = *app.add_subcommand("cert", "Create and check TLS certificates");
   cert.require_subcommand(1);
   CLI::App& create = *cert.add_subcommand(
       "create", "Create or renew certificates; the first run also creates the CA");
@@ -111,6 +111,7 @@ void AddCertCommand(CLI::App& app) {
   AddOption(create, "--days", flags->days, "N", "how long the certificates are valid; default: 825")
       ->check(CLI::Range(1, 3650));
   SetAction(create, [flags] { return RunCertCreate(*flags); });
+  AddCertCheckCommand(cert);
 }
 
 }  // namespace seshat

@@ -15,6 +15,8 @@ void AddServeCommand(CLI::App& app);
 void AddConfigCommands(CLI::App& app);
 void AddClusterCommand(CLI::App& app);
 void AddCertCommand(CLI::App& app);
+void AddCertCheckCommand(CLI::App& cert);
+void AddSecretCommands(CLI::App& app);
 void AddLeaderCommands(CLI::App& app);
 void AddNodeCommands(CLI::App& app);
 void AddShardCommands(CLI::App& app);

@@ -95,7 +95,6 @@ Result<std::vector<std::string>> ConfigReloader::Apply(Node& node) const {
   for (const auto& [key, value] : differences) {
     if (!IsReloadable(key)) keys.insert(key);
   }
-  if (loaded.config.cluster_secret != running_.cluster_secret) keys.insert("cluster_secret_file");
   if (loaded.config.password != running_.password) keys.insert("password_file");
   return std::vector<std::string>(keys.begin(), keys.end());
 }

@@ -52,11 +52,12 @@ int Main(std::vector<std::string> arguments) {
   CLI::App app{"Seshat: a distributed key-value store that speaks the Redis protocol", "seshat"};
   app.set_version_flag("--version", VersionText());
   app.require_subcommand(1);
-  for (const auto add : {AddServeCommand, AddClusterCommand, AddLeaderCommands, AddNodeCommands,
-                         AddShardCommands, AddClockCommands, AddInspectCommand, AddSnapshotCommands,
-                         AddBackupCommand, AddArchiveCommands, AddRestoreCommand, AddRecoverCommand,
-                         AddMigrateCommand, AddImportCommand, AddExportCommand, AddStatusCommand,
-                         AddDiagnoseCommand, AddConfigCommands, AddCertCommand}) {
+  for (const auto add :
+       {AddServeCommand,    AddClusterCommand,  AddLeaderCommands, AddNodeCommands,
+        AddShardCommands,   AddClockCommands,   AddInspectCommand, AddSnapshotCommands,
+        AddBackupCommand,   AddArchiveCommands, AddRestoreCommand, AddRecoverCommand,
+        AddMigrateCommand,  AddImportCommand,   AddExportCommand,  AddStatusCommand,
+        AddDiagnoseCommand, AddConfigCommands,  AddCertCommand,    AddSecretCommands}) {
     add(app);
   }
   if (!arguments.empty() && arguments.front() == "help") {

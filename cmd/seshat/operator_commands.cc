@@ -4,13 +4,17 @@
 #include <google/protobuf/util/json_util.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdio>
 #include <memory>
 #include <utility>
 
 #include "seshat/admin/admin_client.h"
+#include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
+#include "seshat/net/blocking_connection.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/node/retry.h"
 #include "seshat/rpc/rpc_server.h"
@@ -19,6 +23,8 @@ namespace seshat {
 namespace {
 
 constexpr Duration kPollInterval = std::chrono::milliseconds(500);
+constexpr Duration kPortProbeTimeout = std::chrono::seconds(2);
+constexpr char kInstalledConfigFile[] = "/etc/seshat/seshat.toml";
 
 struct OperatorFlags {
   std::string address;
@@ -76,19 +82,69 @@ Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
   if (!flags.admin_address.empty()) {
     SESHAT_TRY_ASSIGN(address, InternalAddressAtAdmin(flags.admin_address, tls.get()));
   }
-  return OperatorClient(address, config.cluster_secret, tls);
+  return OperatorClient(address, SharedSecrets(config.cluster_secret, config.next_cluster_secret),
+                        tls);
 }
 
-// gRPC does not tell why a handshake failed, so this makes another one.
-CommandResult WithTlsReason(CommandResult result, const OperatorClient& node) {
+Result<BlockingConnection> DialNode(const OperatorClient& node) {
+  const auto [host, port] = SplitHostPort(node.address());
+  return BlockingConnection::Dial(host, fmt::to_string(port), node.tls(), kPortProbeTimeout);
+}
+
+bool HasConnectionSettings(const OperatorFlags& flags) {
+  constexpr std::string_view kVariables[] = {
+      "SESHAT_CONFIG",           "SESHAT_INTERNAL_ADDR", "SESHAT_CLUSTER_SECRET_FILE",
+      "SESHAT_TLS_CA_CERT_FILE", "SESHAT_TLS_CERT_FILE", "SESHAT_TLS_KEY_FILE"};
+  const auto is_setting = [&](const auto& variable) {
+    return std::ranges::count(kVariables, variable.first) > 0;
+  };
+  return !(flags.address + flags.admin_address + flags.config_file + flags.secret_file).empty() ||
+         flags.tls != TlsSettings() ||
+         std::ranges::any_of(EnvironmentSources().variables, is_setting);
+}
+
+// The installed file is the last resort. It must not redirect a command that works without it: one
+// for a test node on the default address would otherwise reach the installed cluster.
+bool NeedsInstalledConfig(OperatorFlags flags) {
+  if (HasConnectionSettings(flags) || ::access(kInstalledConfigFile, F_OK) != 0) return false;
+  const Result<OperatorClient> by_default = NodeToAsk(flags);
+  if (!by_default) return false;
+  flags.config_file = kInstalledConfigFile;
+  const Result<OperatorClient> installed = NodeToAsk(flags);
+  if (installed && installed->address() != by_default->address()) {
+    const Result<BlockingConnection> dialed = DialNode(*by_default);
+    return !dialed && dialed.error().code() == ErrorCode::kUnavailable;
+  }
+  SetRpcLog([](std::string_view) {});
+  return (installed && installed->GetStatus()) || !by_default->GetStatus();
+}
+
+// The start of the port's reply to a Redis command.
+Result<std::string> ProbePort(const OperatorClient& node) {
+  SESHAT_TRY_ASSIGN(BlockingConnection connection, DialNode(node));
+  SESHAT_TRY(connection.Send("PING\r\n", kPortProbeTimeout));
+  std::array<char, 64> reply{};
+  SESHAT_TRY_ASSIGN(const std::size_t size, connection.Receive(reply, kPortProbeTimeout));
+  return std::string(reply.data(), size);
+}
+
+// gRPC does not tell why a connection failed, so this makes another one.
+CommandResult WithConnectionReason(CommandResult result, const OperatorClient& node) {
   if (result || result.error().status != kExitUsage) return result;
-  const Result<AdminResponse> probe =
-      AdminGet(node.address(), "/", std::chrono::seconds(2), node.tls());
-  if (probe || probe.error().code() != ErrorCode::kPermissionDenied) return result;
-  const std::string& message = probe.error().message();
-  return Fail(kExitUsage, fmt::format("no TLS connection to {}\nCheck --tls-ca-cert-file, "
-                                      "--tls-cert-file and --tls-key-file.",
-                                      message.substr(message.find(node.address()))));
+  if (node.tls() == nullptr && !result.error().message.contains(node.address())) return result;
+  const Result<std::string> reply = ProbePort(node);
+  if (!reply) {
+    if (reply.error().code() != ErrorCode::kPermissionDenied) return result;
+    return Fail(kExitUsage, fmt::format("no TLS connection to {}: {}\nCheck --tls-ca-cert-file, "
+                                        "--tls-cert-file and --tls-key-file.",
+                                        node.address(), reply.error().message()));
+  }
+  const bool is_redis = reply->starts_with("+PONG") || reply->starts_with('-');
+  if (!is_redis && !reply->starts_with("HTTP/1.")) return result;
+  return Fail(
+      kExitUsage,
+      fmt::format("{} is {} port. --addr needs a node's internal address, by default on port 7379.",
+                  node.address(), is_redis ? "a Redis" : "an HTTP"));
 }
 
 }  // namespace
@@ -115,19 +171,25 @@ void SetOperatorAction(
   AddOption(command, "--tls-key-file", flags->tls.key_file, "F",
             "the key of that certificate; default: SESHAT_TLS_KEY_FILE");
   AddOption(command, "--config", flags->config_file, "FILE",
-            "a node's TOML file, for the defaults of the flags above; default: SESHAT_CONFIG");
+            "a node's TOML file, for the defaults of the flags above; default: SESHAT_CONFIG, or "
+            "without any of them /etc/seshat/seshat.toml");
   command.add_flag("--json", flags->as_json, "print JSON");
-  SetAction(command,
-            [flags, action = std::move(action), at_admin = std::move(at_admin)]() -> CommandResult {
-              if (at_admin && !flags->admin_address.empty()) {
-                return at_admin(ReadStatusPage(*flags), flags->as_json);
-              }
-              const Result<OperatorClient> node = NodeToAsk(*flags);
-              if (!node) return Fail(kExitUsage, node.error().message());
-              if (node->tls() == nullptr) return action(*node, flags->as_json);
-              SetRpcLog([](std::string_view) {});
-              return WithTlsReason(action(*node, flags->as_json), *node);
-            });
+  SetAction(
+      command,
+      [&command, flags, action = std::move(action),
+       at_admin = std::move(at_admin)]() -> CommandResult {
+        if (at_admin && !flags->admin_address.empty()) {
+          return at_admin(ReadStatusPage(*flags), flags->as_json);
+        }
+        if (NeedsInstalledConfig(*flags)) {
+          flags->config_file = kInstalledConfigFile;
+          command.get_option("--config")->add_result(flags->config_file);  // the action may read it
+        }
+        const Result<OperatorClient> node = NodeToAsk(*flags);
+        if (!node) return Fail(kExitUsage, node.error().message());
+        if (node->tls() != nullptr) SetRpcLog([](std::string_view) {});
+        return WithConnectionReason(action(*node, flags->as_json), *node);
+      });
 }
 
 Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address, const TlsContext* tls) {

@@ -113,9 +113,17 @@ std::shared_ptr<SSL_CTX> NewOpenSslContext() {
   return context;
 }
 
-Status UseAuthorities(const PemFile& file, const TlsCredentials& credentials) {
+std::string CertificateFingerprint(const X509& certificate) {
+  std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
+  unsigned size = 0;
+  X509_digest(&certificate, EVP_sha256(), digest.data(), &size);
+  return {digest.begin(), digest.begin() + size};
+}
+
+Status UseAuthorities(const PemFile& file, TlsCredentials& credentials) {
   SESHAT_TRY_ASSIGN(const auto authorities, ParseCertificates(file, credentials.ca_pem));
   for (const CertificateHandle& authority : authorities) {
+    credentials.ca_fingerprints.insert(CertificateFingerprint(*authority));
     if (X509_STORE_add_cert(SSL_CTX_get_cert_store(credentials.openssl.get()), authority.get()) !=
         1) {
       return file.Invalid(TakeOpenSslError());
@@ -207,6 +215,9 @@ Status VerifyNodeCertificate(const PemFiles& files, const std::string& host,
   for (int i = 1; i < root; ++i) {
     credentials.expiry = std::min(credentials.expiry, ExpiryOf(*sk_X509_value(chain, i)));
   }
+  for (int i = 0; i <= root; ++i) {
+    credentials.chain_fingerprints.insert(CertificateFingerprint(*sk_X509_value(chain, i)));
+  }
   credentials.names_host = NamesHost(*certificate, host);
   if (!credentials.names_host) {
     credentials.warnings.push_back(
@@ -225,6 +236,18 @@ Status VerifyNodeCertificate(const PemFiles& files, const std::string& host,
 }
 
 }  // namespace
+
+Result<std::set<std::string>> ReadCertificateFingerprints(std::string_view setting,
+                                                          std::string_view path) {
+  const PemFile file{setting, path};
+  SESHAT_TRY_ASSIGN(const std::string pem, ReadPemFile(file));
+  SESHAT_TRY_ASSIGN(const auto certificates, ParseCertificates(file, pem));
+  std::set<std::string> fingerprints;
+  for (const CertificateHandle& each : certificates) {
+    fingerprints.insert(CertificateFingerprint(*each));
+  }
+  return fingerprints;
+}
 
 TlsContext::TlsContext(TlsSettings settings, std::string host, OnRefusal on_refusal)
     : settings_(std::move(settings)), host_(std::move(host)), on_refusal_(std::move(on_refusal)) {}

@@ -7,6 +7,7 @@ seshat_layer(node
     runtime/disk_guard.cc runtime/group_host.cc runtime/node_memory.cc runtime/open_files.cc
     runtime/certificate_monitor.cc runtime/node_archive.cc runtime/real_ports.cc
     runtime/server_calls.cc runtime/throttled_executor.cc runtime/clock_lag_file.cc
+    runtime/file_reloader.cc runtime/secret_monitor.cc operator/credential_report.cc
     membership/cluster_steward.cc membership/data_directory.cc membership/peer_dispatch.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc

@@ -22,6 +22,7 @@
 #include "membership/peer_dispatch.h"
 #include "operator/backup_requests.h"
 #include "operator/cluster_inquiry.h"
+#include "operator/credential_report.h"
 #include "operator/export_requests.h"
 #include "operator/node_console.h"
 #include "operator/node_diagnostics.h"
@@ -33,6 +34,7 @@
 #include "runtime/node_archive.h"
 #include "runtime/node_memory.h"
 #include "runtime/open_files.h"
+#include "runtime/secret_monitor.h"
 #include "runtime/server_calls.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
@@ -91,12 +93,13 @@ constexpr Duration kIdleMax = std::chrono::seconds(2);
 constexpr std::chrono::seconds kCompactionDelayMax{15};
 
 TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch,
+                                    const SharedSecrets& secrets,
                                     std::shared_ptr<const TlsContext> tls) {
   TransportOptions options;
   options.tls = std::move(tls);
   options.node_id = config.node_id;
   options.listen_address = config.PeerAddressOf(config.internal_addr).ToString();
-  options.cluster_secret = config.cluster_secret;
+  options.cluster_secret = secrets;
   // Peers may have a higher request limit, and the log may be from a time when this node had.
   options.payload_bytes_max = kMessageBytesMax;
   const std::size_t largest_request =
@@ -227,6 +230,7 @@ class RunningNode final : public Node {
   MetricRegistry metrics_;
   std::shared_ptr<OtlpExporter> exporter_;            // null: none is configured
   std::unique_ptr<CertificateMonitor> certificates_;  // null without TLS
+  std::unique_ptr<SecretMonitor> secrets_;
   DiskGuard disk_{config_.node_id, config_.limits.free_disk_bytes_min,
                   config_.limits.free_disk_percent_min};
   DiskMeter disk_meter_{clock_};
@@ -270,6 +274,7 @@ Status RunningNode::Open() {
     exporter_ = std::make_shared<OtlpExporter>(OtlpOptionsOf(config_), metrics_, clock_);
     SetLogListener([exporter = exporter_](const LogEvent& event) { exporter->Export(event); });
   }
+  secrets_ = std::make_unique<SecretMonitor>(config_, clock_, metrics_);
   if (config_.tls.IsOn()) {
     SESHAT_TRY_ASSIGN(certificates_, CertificateMonitor::Start(config_, clock_, metrics_));
   }
@@ -369,8 +374,8 @@ Status RunningNode::OpenTransport() {
                                                });
   admission_->SetClusterId(identity_.cluster_id);
   Result<std::unique_ptr<TcpTransport>> transport = TcpTransport::Start(
-      TransportOptionsOf(config_, dispatch_, Tls()), DescribeSelf(config_, identity_), dispatch_,
-      *admission_, clock_, rng_, metrics_);
+      TransportOptionsOf(config_, dispatch_, secrets_->secrets(), Tls()),
+      DescribeSelf(config_, identity_), dispatch_, *admission_, clock_, rng_, metrics_);
   if (!transport) {
     return std::unexpected(std::move(transport).error().WithContext("internal_addr"));
   }
@@ -559,10 +564,10 @@ void RunningNode::MakeBackups() {
                                           .cluster = &cluster_,
                                           .service = service_.get(),
                                           .transport = transport_.get(),
-                                          .cluster_secret = config_.cluster_secret,
+                                          .cluster_secret = secrets_->secrets(),
                                           .tls = Tls()});
   exports_ = std::make_unique<ExportRequests>(config_.node_id, *backups_, cluster_,
-                                              OperatorClient({}, config_.cluster_secret, Tls()));
+                                              OperatorClient({}, secrets_->secrets(), Tls()));
 }
 
 Status RunningNode::StartListeners() {
@@ -624,7 +629,7 @@ Status RunningNode::StartOperatorListeners() {
   Result<std::unique_ptr<RpcServer>> rpc =
       RpcServer::Start({.address = config_.internal_addr.ToString(),
                         .request_bytes_max = RequestBytesMax(config_),
-                        .cluster_secret = config_.cluster_secret,
+                        .cluster_secret = secrets_->secrets(),
                         .snapshots_dir = std::filesystem::path(config_.data_dir) / "snapshots",
                         .tls = Tls()},
                        {.node = *service_,
@@ -653,10 +658,10 @@ void RunningNode::ServeAdminPort() {
                                                             .service = service_.get(),
                                                             .commands = calls_.get(),
                                                             .backups = backups_.get()});
-  const auto refuse_operator = [this, secret = config_.cluster_secret](std::string_view path,
-                                                                       std::string_view proof,
-                                                                       bool is_loopback) {
-    return RefuseOperator(secret, path, proof, is_loopback, clock_.WallNow());
+  const auto refuse_operator = [this, secrets = secrets_->secrets()](std::string_view path,
+                                                                     std::string_view proof,
+                                                                     bool is_loopback) {
+    return RefuseOperator(secrets.Get(), path, proof, is_loopback, clock_.WallNow());
   };
   admin_->Serve({.health = *health_,
                  .render_metrics = [this] { return metrics_.Render(); },
@@ -667,11 +672,16 @@ void RunningNode::ServeAdminPort() {
 
 void RunningNode::ServeInquiries() {
   inquiry_->AddHandler(DiagnosticsHandler(config_, *health_, metrics_, *service_));
+  inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
+    if (!request.has_credentials()) return;
+    *answer.mutable_credentials() = ReportCredentials(*secrets_, certificates_.get());
+  });
   inquiry_->Start();
 }
 
 Status RunningNode::Reload(const NodeConfig& config) {
   SetLogLevel(config.log_level);
+  SESHAT_TRY(secrets_->Reload());
   const Status reloaded = certificates_ ? certificates_->Reload() : Status();
   if (Status set = service_->SetParameters(config.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config.file + ": [redis]"));
@@ -720,6 +730,7 @@ void RunningNode::Stop() {
   if (engine_) engine_->Stop();
   admin_.reset();
   certificates_.reset();
+  secrets_.reset();
   SetLogListener({});
   exporter_.reset();
   metrics_.SetRefresh({});

@@ -100,10 +100,13 @@ Status StatusOfStep(const Result<OperatorAnswer>& answer) {
 }  // namespace
 
 void OperatorClient::Prove(const char* method, grpc::ClientContext& context) const {
-  if (cluster_secret_.empty()) return;
+  const auto [current, next] = secrets();
+  if (current.empty()) return;
   const auto since_epoch = std::chrono::duration_cast<std::chrono::milliseconds>(
       std::chrono::system_clock::now().time_since_epoch());
-  context.AddMetadata(kProofKey, MakeOperatorProof(cluster_secret_, method, {since_epoch.count()}));
+  context.AddMetadata(kProofKey, MakeOperatorProof(current, method, {since_epoch.count()}));
+  if (next.empty()) return;
+  context.AddMetadata(kNextProofKey, MakeOperatorProof(next, method, {since_epoch.count()}));
 }
 
 template <typename Request, typename Response>

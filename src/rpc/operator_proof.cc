@@ -3,6 +3,7 @@
 #include <absl/strings/escaping.h>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <cstdlib>
@@ -26,13 +27,16 @@ std::string MakeOperatorProof(std::string_view secret, std::string_view method, 
   return ProofOf(secret, method, now.value / 1000);
 }
 
-std::string RefuseOperatorProof(std::string_view secret, std::string_view method,
+std::string RefuseOperatorProof(const ClusterSecrets& secrets, std::string_view method,
                                 std::string_view proof, UnixMillis now) {
   std::int64_t seconds = 0;
   if (proof.starts_with(kScheme)) {
     std::from_chars(proof.data() + kScheme.size(), proof.data() + proof.size(), seconds);
   }
-  if (!EqualInConstantTime(proof, ProofOf(secret, method, seconds))) {
+  const auto is_proven = [&](std::string_view secret) {
+    return EqualInConstantTime(proof, ProofOf(secret, method, seconds));
+  };
+  if (std::ranges::none_of(secrets.All(), is_proven)) {
     return "the call does not prove that it knows the secret of this cluster: give `seshat` the "
            "file "
            "that the nodes have (--cluster-secret-file F, or SESHAT_CLUSTER_SECRET_FILE); other "
@@ -46,9 +50,9 @@ std::string RefuseOperatorProof(std::string_view secret, std::string_view method
       std::abs(off), off > 0 ? "ago" : "from now", kClockSecondsMax);
 }
 
-std::string RefuseOperator(std::string_view secret, std::string_view method, std::string_view proof,
-                           bool is_loopback, UnixMillis now) {
-  if (!secret.empty()) return RefuseOperatorProof(secret, method, proof, now);
+std::string RefuseOperator(const ClusterSecrets& secrets, std::string_view method,
+                           std::string_view proof, bool is_loopback, UnixMillis now) {
+  if (!secrets.current.empty()) return RefuseOperatorProof(secrets, method, proof, now);
   if (is_loopback) return "";
   return "without a cluster secret this node serves operators on its own machine only: call from "
          "there, by a loopback address, or give every node a cluster_secret_file";

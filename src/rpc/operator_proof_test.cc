@@ -27,19 +27,27 @@ TEST(OperatorProofTest, HoldsForFiveMinutesBothWays) {
   const std::string proof = MakeOperatorProof(kSecret, kMethod, kNow);
 
   for (const std::int64_t later : {0, 300, -300}) {
-    EXPECT_EQ(RefuseOperatorProof(kSecret, kMethod, proof, SecondsLater(later)), "") << later;
+    EXPECT_EQ(RefuseOperatorProof({kSecret}, kMethod, proof, SecondsLater(later)), "") << later;
   }
-  EXPECT_THAT(RefuseOperatorProof(kSecret, kMethod, proof, SecondsLater(301)),
+  EXPECT_THAT(RefuseOperatorProof({kSecret}, kMethod, proof, SecondsLater(301)),
               HasSubstr("made 301 s ago by this node's clock"));
-  EXPECT_THAT(RefuseOperatorProof(kSecret, kMethod, proof, SecondsLater(-301)),
+  EXPECT_THAT(RefuseOperatorProof({kSecret}, kMethod, proof, SecondsLater(-301)),
               HasSubstr("made 301 s from now"));
 }
 
 TEST(OperatorProofTest, ProvesOneMethodAndOneSecret) {
   const std::string proof = MakeOperatorProof(kSecret, kMethod, kNow);
 
-  EXPECT_NE(RefuseOperatorProof(kSecret, "/seshat.v1.Cluster/AddMember", proof, kNow), "");
-  EXPECT_NE(RefuseOperatorProof(std::string(32, 't'), kMethod, proof, kNow), "");
+  EXPECT_NE(RefuseOperatorProof({kSecret}, "/seshat.v1.Cluster/AddMember", proof, kNow), "");
+  EXPECT_NE(RefuseOperatorProof({std::string(32, 't')}, kMethod, proof, kNow), "");
+}
+
+TEST(OperatorProofTest, TheNextSecretCountsOnlyIfItIsSet) {
+  const std::string proof = MakeOperatorProof("next", kMethod, kNow);
+
+  EXPECT_EQ(RefuseOperatorProof({kSecret, "next"}, kMethod, proof, kNow), "");
+  EXPECT_NE(RefuseOperatorProof({kSecret}, kMethod, MakeOperatorProof("", kMethod, kNow), kNow),
+            "");
 }
 
 TEST(OperatorProofTest, WhatIsNoProofIsRefusedAndTheWordsSayWhatToDo) {
@@ -49,7 +57,7 @@ TEST(OperatorProofTest, WhatIsNoProofIsRefusedAndTheWordsSayWhatToDo) {
         proof.substr(0, proof.size() - 1), proof + "0", "seshat" + proof.substr(6),
         std::string("Seshat 99999999999999999999 ") + proof.substr(18),
         std::string("Seshat 1700000001 ") + proof.substr(18)}) {
-    EXPECT_THAT(RefuseOperatorProof(kSecret, kMethod, text, kNow),
+    EXPECT_THAT(RefuseOperatorProof({kSecret}, kMethod, text, kNow),
                 HasSubstr("--cluster-secret-file"))
         << text;
   }

@@ -26,12 +26,15 @@ grpc::Status Refuse(grpc::ServerContext& context, grpc::StatusCode code, const s
 // OK where the caller may have the node do things.
 grpc::Status Admit(grpc::ServerContext& context, std::string_view method,
                    const OperatorPorts& ports) {
-  const auto proof = context.client_metadata().find(kProofKey);
-  const bool has_proof = proof != context.client_metadata().end();
-  const std::string why =
-      RefuseOperator(ports.cluster_secret, method,
-                     has_proof ? std::string_view(proof->second.data(), proof->second.size()) : "",
-                     PeerOf(context).is_loopback, ports.clock.WallNow());
+  const auto refuse = [&](const char* key) {
+    const auto proof = context.client_metadata().find(key);
+    const bool has_proof = proof != context.client_metadata().end();
+    return RefuseOperator(
+        ports.cluster_secret.Get(), method,
+        has_proof ? std::string_view(proof->second.data(), proof->second.size()) : "",
+        PeerOf(context).is_loopback, ports.clock.WallNow());
+  };
+  const std::string why = refuse(kNextProofKey).empty() ? "" : refuse(kProofKey);
   if (why.empty()) return grpc::Status::OK;
   return Refuse(context, grpc::StatusCode::UNAUTHENTICATED, why);
 }

@@ -14,6 +14,7 @@
 
 #include "seshat/admin/health_source.h"
 #include "seshat/admin/node_control.h"
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/mutex.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/snapshot_store.h"
@@ -30,7 +31,7 @@ struct OperatorPorts {
   const HealthSource& health;
   NodeControl& control;
   const Clock& clock;
-  const std::string& cluster_secret;  // empty: only callers on this machine are served
+  SharedSecrets cluster_secret;  // empty: only callers on this machine are served
   const SnapshotStore& snapshots;
   std::filesystem::path snapshots_dir;  // has a folder for each that is kept, by its name
   BackupSource* backups = nullptr;      // null: the node has no part in backups

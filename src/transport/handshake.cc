@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 
 #include "framing.h"
 #include "seshat/base/big_endian.h"
@@ -42,29 +43,48 @@ std::string Transcript(std::string_view label, const v1::Hello& hello,
   return transcript;
 }
 
-std::string AcceptProof(const LocalEnd& local, const v1::Hello& hello,
+std::string AcceptProof(std::string_view secret, const v1::Hello& hello,
                         const v1::Challenge& challenge) {
-  if (local.cluster_secret.empty()) return {};
-  return HmacSha256(local.cluster_secret, Transcript("seshat-accept", hello, challenge, false));
+  if (secret.empty()) return {};
+  return HmacSha256(secret, Transcript("seshat-accept", hello, challenge, false));
 }
 
-std::string ConnectProof(const LocalEnd& local, const v1::Hello& hello,
+std::string NextAcceptProof(std::string_view secret, const v1::Hello& hello,
+                            v1::Challenge challenge) {
+  if (secret.empty()) return {};
+  challenge.clear_next_proof();
+  return HmacSha256(secret, Transcript("seshat-accept-next", hello, challenge, false));
+}
+
+std::string ConnectProof(std::string_view secret, const v1::Hello& hello,
                          const v1::Challenge& challenge) {
-  if (local.cluster_secret.empty()) return {};
-  return HmacSha256(local.cluster_secret, Transcript("seshat-connect", hello, challenge, true));
+  if (secret.empty()) return {};
+  return HmacSha256(secret, Transcript("seshat-connect", hello, challenge, true));
 }
 
-Status CheckSecret(const LocalEnd& local, NodeId peer, const std::string& got,
-                   const std::string& expected) {
-  if (local.cluster_secret.empty() && !got.empty()) {
+// One of the dialer's secrets that the acceptor has proven.
+std::optional<std::string_view> FindCommonSecret(const LocalEnd& local, const v1::Hello& hello,
+                                                 const v1::Challenge& challenge) {
+  for (const std::string_view secret : local.secrets.All()) {
+    if (EqualInConstantTime(challenge.proof(), AcceptProof(secret, hello, challenge)) ||
+        EqualInConstantTime(challenge.next_proof(), NextAcceptProof(secret, hello, challenge))) {
+      return secret;
+    }
+  }
+  return std::nullopt;
+}
+
+Status CheckSecret(const LocalEnd& local, NodeId peer, const std::string& got, bool is_proven) {
+  if (local.secrets.current.empty()) {
+    if (got.empty()) return {};
     return Refuse(fmt::format("node {} has a cluster secret and node {} has none", peer.value(),
                               local.node_id.value()));
   }
-  if (!local.cluster_secret.empty() && got.empty()) {
+  if (got.empty()) {
     return Refuse(fmt::format("node {} has a cluster secret and node {} has none",
                               local.node_id.value(), peer.value()));
   }
-  if (!EqualInConstantTime(got, expected)) {
+  if (!is_proven) {
     return Refuse(fmt::format("nodes {} and {} have different cluster secrets",
                               local.node_id.value(), peer.value()));
   }
@@ -149,7 +169,8 @@ void FillChallenge(const LocalEnd& local, const v1::Hello& hello, std::string no
   challenge.set_bootstrap_hash(local.identity.bootstrap_hash);
   challenge.set_feature_level_min(local.identity.feature_level_min.value());
   challenge.set_feature_level_max(local.identity.feature_level_max.value());
-  challenge.set_proof(AcceptProof(local, hello, challenge));
+  challenge.set_next_proof(NextAcceptProof(local.secrets.next, hello, challenge));
+  challenge.set_proof(AcceptProof(local.secrets.current, hello, challenge));
 }
 
 Status CheckChallenge(const LocalEnd& local, const v1::Hello& hello,
@@ -164,18 +185,23 @@ Status CheckChallenge(const LocalEnd& local, const v1::Hello& hello,
   }
   const PeerHello peer = DescribePeer(challenge);
   SESHAT_TRY(CheckIdentity(local, peer, IsJoin(hello)));
-  return CheckSecret(local, peer.node_id, challenge.proof(), AcceptProof(local, hello, challenge));
+  return CheckSecret(local, peer.node_id, challenge.proof(),
+                     FindCommonSecret(local, hello, challenge).has_value());
 }
 
 void FillProof(const LocalEnd& local, const v1::Hello& hello, const v1::Challenge& challenge,
                v1::Proof& proof) {
-  proof.set_proof(ConnectProof(local, hello, challenge));
+  const std::string_view secret =
+      FindCommonSecret(local, hello, challenge).value_or(local.secrets.current);
+  proof.set_proof(ConnectProof(secret, hello, challenge));
 }
 
 Status CheckProof(const LocalEnd& local, const v1::Hello& hello, const v1::Challenge& challenge,
                   const v1::Proof& proof) {
-  return CheckSecret(local, NodeId(hello.node_id()), proof.proof(),
-                     ConnectProof(local, hello, challenge));
+  const bool is_proven = std::ranges::any_of(local.secrets.All(), [&](std::string_view secret) {
+    return EqualInConstantTime(proof.proof(), ConnectProof(secret, hello, challenge));
+  });
+  return CheckSecret(local, NodeId(hello.node_id()), proof.proof(), is_proven);
 }
 
 PeerHello DescribePeer(const v1::Hello& hello) {

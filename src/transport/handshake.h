@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <string>
 
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/transport/handshake_policy.h"
@@ -37,7 +38,7 @@ inline constexpr std::size_t kNonceBytes = 32;
 struct LocalEnd {
   NodeId node_id;
   PeerIdentity identity;
-  std::string cluster_secret;  // empty: none
+  ClusterSecrets secrets;
   std::uint32_t protocol_min = kPeerProtocolMin;
   std::uint32_t protocol_max = kPeerProtocolMax;
 };
@@ -59,7 +60,7 @@ void FillChallenge(const LocalEnd& local, const v1::Hello& hello, std::string no
 Status CheckChallenge(const LocalEnd& local, const v1::Hello& hello,
                       const v1::Challenge& challenge);
 
-// The dialer's proof.
+// The dialer's proof, with a secret that the acceptor has proven.
 void FillProof(const LocalEnd& local, const v1::Hello& hello, const v1::Challenge& challenge,
                v1::Proof& proof);
 

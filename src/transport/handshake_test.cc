@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cstdlib>
+
 #include "seshat/v1/peer.pb.h"
 
 namespace seshat {
@@ -10,12 +12,12 @@ namespace {
 
 using ::testing::HasSubstr;
 
-LocalEnd MakeEnd(std::uint64_t node, std::string secret = "") {
+LocalEnd MakeEnd(std::uint64_t node, std::string secret = "", std::string next = "") {
   return {.node_id = NodeId(node),
           .identity = {.store_id = "store-" + std::to_string(node),
                        .cluster_id = "cluster",
                        .bootstrap_hash = "hash"},
-          .cluster_secret = std::move(secret)};
+          .secrets = {std::move(secret), std::move(next)}};
 }
 
 std::string Nonce(char fill) {
@@ -61,6 +63,27 @@ TEST(HandshakeTest, TwoEndsWithTheSameSecretAgree) {
 
   EXPECT_EQ(challenge.proof().size(), 32u);
   EXPECT_EQ(proof.proof().size(), 32u);
+}
+
+TEST(HandshakeTest, TwoEndsAgreeExactlyIfTheyHaveASecretInCommon) {
+  // Only neighbors have one in common.
+  const ClusterSecrets steps[] = {{"a", ""}, {"a", "b"}, {"c", "b"}, {"c", "d"}, {"d", ""}};
+  for (int from = 0; from < 5; ++from) {
+    for (int to = 0; to < 5; ++to) {
+      SCOPED_TRACE(testing::Message() << from << " dials " << to);
+      const LocalEnd dialer = MakeEnd(1, steps[from].current, steps[from].next);
+      const LocalEnd acceptor = MakeEnd(2, steps[to].current, steps[to].next);
+
+      const v1::Hello hello = MakeHello(dialer, 2);
+      const v1::Challenge challenge = MakeChallenge(acceptor, hello);
+      const v1::Proof proof = MakeProof(dialer, hello, challenge);
+
+      const bool are_neighbors = std::abs(from - to) <= 1;
+      EXPECT_EQ(CheckChallenge(dialer, hello, challenge).has_value(), are_neighbors);
+      EXPECT_EQ(CheckProof(acceptor, hello, challenge, proof).has_value(), are_neighbors);
+      EXPECT_EQ(challenge.next_proof().empty(), steps[to].next.empty());
+    }
+  }
 }
 
 TEST(HandshakeTest, WithoutASecretBothProofsAreEmpty) {

@@ -43,7 +43,7 @@ struct RawPeer {
                   v1::PeerChannel channel = v1::PEER_CHANNEL_APPEND) {
     const LocalEnd local{.node_id = NodeId(1),
                          .identity = IdentityOf(1),
-                         .cluster_secret = "",
+                         .secrets = {},
                          .protocol_min = protocol_min,
                          .protocol_max = protocol_max};
     v1::PeerMessage message;

@@ -75,7 +75,7 @@ TransportContext::TransportContext(TransportOptions options_in, PeerIdentity ide
 LocalEnd TransportContext::Local() const {
   MutexLock lock(mutex_);
   return {
-      .node_id = options.node_id, .identity = identity_, .cluster_secret = options.cluster_secret};
+      .node_id = options.node_id, .identity = identity_, .secrets = options.cluster_secret.Get()};
 }
 
 void TransportContext::SetIdentity(PeerIdentity identity) {

@@ -65,7 +65,37 @@ Result<SecretFile> ReadSecretFile(std::string_view field, const std::string& fil
   return secret;
 }
 
+Result<std::string> ReadClusterSecret(const std::string& file, std::vector<std::string>& warnings) {
+  SESHAT_TRY_ASSIGN(const SecretFile secret,
+                    ReadSecretFile("cluster_secret_file", file, 32, warnings));
+  if (!secret.invisible.empty()) {
+    warnings.push_back(fmt::format(
+        "cluster_secret_file {} has {}; the secret includes that, so every node and operator "
+        "needs an exact copy of the file",
+        file, secret.invisible));
+  }
+  // It may be binary, and nodes of every version must get the same key from the same file.
+  return secret.bytes;
+}
+
 }  // namespace
+
+Result<ClusterSecrets> ReadClusterSecrets(const std::string& file,
+                                          std::vector<std::string>& warnings) {
+  ClusterSecrets secrets;
+  // This one first: a rename between the two reads must not hide the new secret.
+  const std::string next_file = file + ".next";
+  std::error_code error;
+  if (std::filesystem::is_other(next_file, error)) {
+    return MakeError(ErrorCode::kInvalidArgument, next_file + " is not a regular file");
+  }
+  if (std::filesystem::exists(next_file, error)) {
+    SESHAT_TRY_ASSIGN(secrets.next, ReadClusterSecret(next_file, warnings));
+  }
+  SESHAT_TRY_ASSIGN(secrets.current, ReadClusterSecret(file, warnings));
+  if (secrets.next == secrets.current) secrets.next.clear();
+  return secrets;
+}
 
 Result<std::string> ReadPasswordLine(const std::string& file) {
   SESHAT_TRY_ASSIGN(std::string text, ReadTextFile(file));
@@ -77,17 +107,10 @@ Result<std::string> ReadPasswordLine(const std::string& file) {
 Status ReadSecretFiles(LoadedConfig& loaded) {
   NodeConfig& config = loaded.config;
   if (!config.cluster_secret_file.empty()) {
-    SESHAT_TRY_ASSIGN(
-        const SecretFile secret,
-        ReadSecretFile("cluster_secret_file", config.cluster_secret_file, 32, loaded.warnings));
-    // It may be binary, and nodes of every version must get the same key from the same file.
-    config.cluster_secret = secret.bytes;
-    if (!secret.invisible.empty()) {
-      loaded.warnings.push_back(fmt::format(
-          "cluster_secret_file {} has {}; the secret includes that, so every node and operator "
-          "needs an exact copy of the file",
-          config.cluster_secret_file, secret.invisible));
-    }
+    SESHAT_TRY_ASSIGN(const ClusterSecrets secrets,
+                      ReadClusterSecrets(config.cluster_secret_file, loaded.warnings));
+    config.cluster_secret = secrets.current;
+    config.next_cluster_secret = secrets.next;
   }
   if (!config.password_file.empty()) {
     SESHAT_TRY_ASSIGN(const SecretFile password,

@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/cluster_state.h"
@@ -34,7 +35,7 @@ struct BackupRequestPorts {
   const ClusterStateSource* cluster = nullptr;
   Service* service = nullptr;
   const TcpTransport* transport = nullptr;
-  std::string cluster_secret = {};
+  SharedSecrets cluster_secret = {};
   std::shared_ptr<const TlsContext> tls = {};
 };
 

@@ -4,16 +4,13 @@
 #include <fmt/format.h>
 
 #include <chrono>
-#include <future>
 
 #include "seshat/base/try.h"
-#include "seshat/ports/periodic_task.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
 namespace {
 
-constexpr Duration kCertificatePollInterval = std::chrono::seconds(1);
 // One reason at one port is logged at most this often.
 constexpr Duration kRefusalLogInterval = std::chrono::seconds(10);
 
@@ -26,8 +23,7 @@ CertificateMonitor::CertificateMonitor(NodeId node, Clock& clock, Metrics& metri
       reload_failed_(metrics.GetGauge(
           "tls_reload_failed",
           "1 while the certificate files are unusable, and the node keeps the previous ones.",
-          {{"node_id", std::to_string(node.value())}})),
-      executor_("certificates", clock) {}
+          {{"node_id", std::to_string(node.value())}})) {}
 
 Result<std::unique_ptr<CertificateMonitor>> CertificateMonitor::Start(const NodeConfig& config,
                                                                       Clock& clock,
@@ -43,39 +39,18 @@ Result<std::unique_ptr<CertificateMonitor>> CertificateMonitor::Start(const Node
   if (self->context_->AcceptsPlainText()) {
     Log(LogLevel::kWarn, "tls", "all ports also accept plain text, until tls.mode is require");
   }
-  RunPeriodically(self->executor_, clock, kCertificatePollInterval, [self] {
-    self->Poll();
-    return true;
-  });
+  self->reloader_.emplace(ReloadedFiles{.name = "certificates",
+                                        .log_target = "tls",
+                                        .is_failing = &self->reload_failed_,
+                                        .reload = [self] { return self->ReadFiles(); }},
+                          clock);
   return monitor;
 }
 
-Status CertificateMonitor::Reload() {
-  // On the executor, so that a poll that read older files cannot finish later.
-  std::promise<Result<bool>> promise;
-  std::future<Result<bool>> result = promise.get_future();
-  executor_.Post([this, promise = std::move(promise)]() mutable {
-    const Result<bool> has_changed = context_->Reload();
-    if (has_changed.value_or(false)) Announce("reloaded the certificates");
-    promise.set_value(has_changed);
-  });
-  SESHAT_TRY(result.get());
+Status CertificateMonitor::ReadFiles() {
+  SESHAT_TRY_ASSIGN(const bool has_changed, context_->Reload());
+  if (has_changed) Announce("reloaded the certificates");
   return {};
-}
-
-void CertificateMonitor::Poll() {
-  const Result<bool> has_changed = context_->Reload();
-  const std::string failure = has_changed ? "" : has_changed.error().message();
-  // A renewal writes the files one at a time, so a failure counts only when it is seen twice.
-  const bool is_repeated = std::exchange(failure_, failure) == failure;
-  if (!is_repeated) is_failure_logged_ = false;
-  if (has_changed) {
-    reload_failed_.Set(0);
-    if (*has_changed) Announce("reloaded the certificates");
-  } else if (is_repeated && !std::exchange(is_failure_logged_, true)) {
-    reload_failed_.Set(1);
-    Log(LogLevel::kError, "tls", "keeping the previous certificates: " + failure);
-  }
 }
 
 void CertificateMonitor::Announce(std::string_view message) {

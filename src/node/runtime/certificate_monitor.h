@@ -4,21 +4,20 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "runtime/file_reloader.h"
 #include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/node/node_config.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
 
 namespace seshat {
 
-// Reads the files once a second. That notices every way of replacing them, including the symbolic
-// links of a Kubernetes secret.
 // Lifetime: outlives the listeners that use context(). Threads: thread-safe.
 class CertificateMonitor {
  public:
@@ -28,8 +27,9 @@ class CertificateMonitor {
 
   std::shared_ptr<const TlsContext> context() const { return context_; }
 
-  // Reads the files now. Errors: those of TlsContext::Reload.
-  Status Reload();
+  // Both as in FileReloader.
+  Status Reload() { return reloader_->Reload(); }
+  std::string failure() const { return reloader_->failure(); }
 
  private:
   struct Suppression {
@@ -39,7 +39,7 @@ class CertificateMonitor {
 
   CertificateMonitor(NodeId node, Clock& clock, Metrics& metrics);
 
-  void Poll();
+  Status ReadFiles();
   void Announce(std::string_view message);
   void OnRefusal(const TlsRefusal& refusal);
   MetricLabels Labels(const std::string& name, std::string_view value) const;
@@ -55,11 +55,7 @@ class CertificateMonitor {
   // By port and reason.
   std::map<std::pair<std::string, std::string>, Suppression> refusals_ SESHAT_GUARDED_BY(mutex_);
 
-  // Owned by executor_.
-  std::string failure_;  // of the last poll
-  bool is_failure_logged_ = false;
-
-  ThreadExecutor executor_;  // last: its thread uses the members above
+  std::optional<FileReloader> reloader_;  // last: its thread uses the members above
 };
 
 }  // namespace seshat

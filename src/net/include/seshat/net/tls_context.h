@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,13 +26,19 @@ struct TlsCredentials {
   // issuer is not in ca_pem. They must precede ca_pem.
   std::string trusted_intermediates_pem;
   std::shared_ptr<ssl_ctx_st> openssl;
+  std::set<std::string> ca_fingerprints;  // the SHA-256 of each certificate in ca_pem
 
   // For a node only.
   UnixMillis expiry;     // the earliest of its certificate and the intermediate ones
   UnixMillis ca_expiry;  // of the CA that issued it
+  std::set<std::string> chain_fingerprints;  // from its certificate up to that CA
   bool names_host = false;
   std::vector<std::string> warnings;
 };
+
+// The SHA-256 of each certificate in a PEM file. Errors: kInvalidArgument, which names `setting`.
+Result<std::set<std::string>> ReadCertificateFingerprints(std::string_view setting,
+                                                          std::string_view path);
 
 struct TlsRefusal {
   std::string_view port;    // ListenerOptions::name

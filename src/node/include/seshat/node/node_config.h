@@ -179,6 +179,7 @@ struct NodeConfig {
 
   // Read from the files named above.
   std::string cluster_secret;
+  std::string next_cluster_secret;
   std::string password;
   // With the file's byte order mark and spaces, for clients that read the file; empty: the same.
   std::string raw_password;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "seshat/admin/node_control.h"
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/error.h"
 #include "seshat/base/time.h"
 #include "seshat/rpc/export_source.h"
@@ -62,7 +63,7 @@ class OperatorClient {
  public:
   // `address`: a node's internal address. `cluster_secret`: empty where the cluster has none.
   // `tls`: null for plain text.
-  OperatorClient(std::string address, std::string cluster_secret,
+  OperatorClient(std::string address, SharedSecrets cluster_secret,
                  std::shared_ptr<const TlsContext> tls = {})
       : address_(std::move(address)),
         cluster_secret_(std::move(cluster_secret)),
@@ -75,6 +76,7 @@ class OperatorClient {
   }
   const TlsContext* tls() const { return tls_.get(); }
   bool has_secret() const { return !cluster_secret_.empty(); }
+  ClusterSecrets secrets() const { return cluster_secret_.Get(); }
 
   Result<v1::StatusReport> GetStatus() const;
   Result<v1::ListMembersResponse> ListMembers() const;
@@ -121,7 +123,7 @@ class OperatorClient {
   Status ReadExport(const char* method, const Open& open, const ExportSink& sink) const;
 
   std::string address_;
-  std::string cluster_secret_;
+  SharedSecrets cluster_secret_;
   std::shared_ptr<const TlsContext> tls_;
 };
 

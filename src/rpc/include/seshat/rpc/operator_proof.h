@@ -8,23 +8,26 @@
 #include <string>
 #include <string_view>
 
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/time.h"
 
 namespace seshat {
 
 inline constexpr char kProofKey[] = "authorization";  // of the call's metadata
+// During a rotation, the proof of the caller's next secret. Either proof is enough.
+inline constexpr char kNextProofKey[] = "next-authorization";
 
 // `method`: as gRPC has it, "/seshat.v1.Cluster/Status"; or an admin route, "/snapshot".
 std::string MakeOperatorProof(std::string_view secret, std::string_view method, UnixMillis now);
 
 // Why `proof` is none, and what to do; empty: it is one. It may have been made 5 minutes before or
 // after `now`, which is by another clock.
-std::string RefuseOperatorProof(std::string_view secret, std::string_view method,
+std::string RefuseOperatorProof(const ClusterSecrets& secrets, std::string_view method,
                                 std::string_view proof, UnixMillis now);
 
 // Why a caller may not operate the node; empty if it may. With a secret it needs the proof, without
 // one it must have connected from a loopback address.
-std::string RefuseOperator(std::string_view secret, std::string_view method, std::string_view proof,
-                           bool is_loopback, UnixMillis now);
+std::string RefuseOperator(const ClusterSecrets& secrets, std::string_view method,
+                           std::string_view proof, bool is_loopback, UnixMillis now);
 
 }  // namespace seshat

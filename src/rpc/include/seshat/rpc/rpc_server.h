@@ -17,6 +17,7 @@
 
 #include "seshat/admin/health_source.h"
 #include "seshat/admin/node_control.h"
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/error.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/ports/clock.h"
@@ -35,7 +36,7 @@ struct RpcServerOptions {
   std::string address;  // "host:port"; port 0: any free one
   std::size_t request_bytes_max =
       kDefaultRequestBytesMax;                 // a larger one is refused with RESOURCE_EXHAUSTED
-  std::string cluster_secret = {};             // which operators prove; empty: there is none
+  SharedSecrets cluster_secret = {};           // which operators prove; empty: there is none
   std::filesystem::path snapshots_dir = {};    // has a folder for each that the node keeps
   std::shared_ptr<const TlsContext> tls = {};  // null: plain text
 };

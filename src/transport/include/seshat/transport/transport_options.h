@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "seshat/base/cluster_secrets.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/size_limits.h"
@@ -37,7 +38,7 @@ struct LinkEvent {
 struct TransportOptions {
   NodeId node_id;
   std::string listen_address;             // host:port or [v6]:port; port 0 takes a free one
-  std::string cluster_secret;             // empty: no proofs, and peers must have none either
+  SharedSecrets cluster_secret;           // empty: no proofs, and peers must have none either
   std::shared_ptr<const TlsContext> tls;  // null: plain text
 
   // Payload bytes in one message, for one payload's piece or many payloads.
