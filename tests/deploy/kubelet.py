@@ -204,7 +204,10 @@ class Pod(threading.Thread):
             return {}
         files = {key: base64.b64decode(text) if kind == "secret" else text.encode()
                  for key, text in found["data"].items()}
-        return {item["path"]: files[item["key"]] for item in source[kind].get("items", [])} or files
+        if "items" not in source[kind]:
+            return files
+        return {item["path"]: files[item["key"]] for item in source[kind]["items"]
+                if item["key"] in files or not source[kind].get("optional")}
 
     def _report(self, phase: str) -> None:
         ready = {"type": "Ready", "status": str(self.is_ready),

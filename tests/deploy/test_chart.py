@@ -76,7 +76,8 @@ def test_existing_secrets_replace_the_generated_ones():
     (sources,) = [each["projected"]["sources"] for each in volumes if each["name"] == "secrets"]
     assert [kind for kind, _ in objects if kind == "Secret"] == []
     assert [(each["secret"]["name"], each["secret"]["items"][0]["key"]) for each in sources] == [
-        ("a", "cluster-secret"), ("b", "c")]
+        ("a", "cluster-secret"), ("a", "cluster-secret.next"), ("b", "c")]
+    assert [each["secret"].get("optional", False) for each in sources] == [False, True, False]
 
 
 def test_the_archive_gets_its_settings_secrets_and_service_account():

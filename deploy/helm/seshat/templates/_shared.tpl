@@ -103,6 +103,11 @@ key: {{ .Values.tls.caKey | default "ca.crt" | quote }}
     name: {{ include "seshat.clusterSecretName" . | quote }}
     items:
       - {key: {{ .Values.clusterSecret.key | quote }}, path: cluster-secret}
+- secret:
+    name: {{ include "seshat.clusterSecretName" . | quote }}
+    optional: true # the key exists only during a rotation
+    items:
+      - {key: {{ printf "%s.next" .Values.clusterSecret.key | quote }}, path: cluster-secret.next}
 {{- with .Values.tls.secretName }}
 - secret:
     name: {{ . | quote }}
