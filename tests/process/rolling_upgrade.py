@@ -236,3 +236,19 @@ def test_a_cluster_that_is_held_back_can_be_downgraded(tmp_path, shards):
                 restart(cluster, node, OLD_BINARY, workload, kill=node.id == 2)
         for node in cluster.nodes:
             workload.check(node)
+
+
+def test_the_release_connects_to_a_node_with_two_secrets(tmp_path):
+    (tmp_path / "secret").write_bytes(b"\xef\xbb\xbf" + b"a" * 32 + b"\n\0second line \r\n")
+    (tmp_path / "secret.next").write_text("n" * 32)
+    cluster = Cluster(tmp_path, count=2, extra=["--cluster-secret-file", tmp_path / "secret"])
+    old, new = cluster.nodes
+    old.binary = OLD_BINARY
+
+    with cluster:
+        assert [node.client().incr("n") for node in cluster.nodes] == [1, 2]
+        for binary, node in ((BINARY, old), (OLD_BINARY, new)):
+            listed = run([binary, "node", "list", "--addr", node.internal_address, *node.extra])
+            assert listed.returncode == 0, listed.stderr
+        check = new.ask("secret", "check", "--timeout", 0)
+        assert check.returncode == 1 and "node 1: missing" in check.stdout

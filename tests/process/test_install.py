@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from cluster import BINARY, Node, free_ports, run, wait_until
+from tls_cluster import Certificates, TlsCluster
 
 
 @pytest.fixture(scope="module")
@@ -51,6 +52,31 @@ def test_the_unit_names_the_installed_program(prefix):
     assert run([prefix / "bin/seshat", "--version"]).stdout == run([BINARY, "--version"]).stdout
     for name in ["docs/install.md", "LICENSE", "examples/alerts.yml", "examples/dashboard.json"]:
         assert (prefix / "share/doc/seshat" / name).is_file()
+
+
+def test_the_proto_files_that_the_manual_links_to_compile(prefix, tmp_path):
+    doc = prefix / "share/doc/seshat"
+    linked = re.findall(r"\(\.\./(proto/.*?\.proto)\)", (doc / "docs/api.md").read_text())
+
+    result = run(["protoc", f"-I{doc}/proto", f"--python_out={tmp_path}",
+                  *{doc / name for name in linked}])
+
+    assert len(linked) >= 3 and result.returncode == 0, result.stderr
+
+
+def test_the_browser_certificate_of_the_manual_opens_the_consoles_lists(tmp_path):
+    manual = (pathlib.Path(__file__).parents[2] / "docs/install.md").read_text()
+    export = re.search(r"`(openssl pkcs12 .*?)`", manual)[1]
+    keys = Certificates(tmp_path / "keys")
+    subprocess.run(["bash", "-ec", f"""{export} -passout pass:p
+        openssl pkcs12 -in app.p12 -passin pass:p -nodes -out imported.pem"""],
+                   cwd=keys.directory, check=True)
+
+    with TlsCluster(tmp_path, keys, count=1) as cluster:
+        codes = [cluster.node(1).admin("/console/slowlog", pair, headers={"X-Seshat": "1"})[0]
+                 for pair in (None, [keys.directory / "imported.pem"])]
+
+    assert codes == [403, 200]
 
 
 def test_bash_completes_every_command_and_flag(prefix, flags):
