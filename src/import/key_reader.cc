@@ -54,6 +54,7 @@ class PagedKey {
 
  private:
   void ReadString();
+  void ReadDocument();
   void ReadList();
   void ReadStream();
   RdbGroup ReadGroup(const Reply& info);
@@ -82,7 +83,8 @@ class PagedKey {
 void PagedKey::Read() {
   const std::string type = Call({"TYPE", key_.name}).text;
   if (type == "none") return;
-  constexpr std::string_view kNames[] = {"string", "list", "set", "zset", "hash", "stream"};
+  constexpr std::string_view kNames[] = {"string", "list",   "set",      "zset",
+                                         "hash",   "stream", "ReJSON-RL"};
   const auto known = static_cast<RdbType>(std::ranges::find(kNames, type) - std::begin(kNames));
   visitor_.OnKey(key_);
   visitor_.OnType(known);
@@ -107,6 +109,9 @@ void PagedKey::Read() {
     case RdbType::kStream:
       ReadStream();
       break;
+    case RdbType::kJson:
+      ReadDocument();
+      break;
     case RdbType::kOther:
       visitor_.OnUnsupported("the type " + EscapedText(type));
       break;
@@ -120,6 +125,19 @@ void PagedKey::ReadString() {
         Call({"GETRANGE", key_.name, std::to_string(at), std::to_string(at + kPageBytes - 1)});
     visitor_.OnStringPiece(piece.text);
     if (piece.text.size() < kPageBytes) return;
+  }
+}
+
+// DUMP is preferred, because JSON.GET of Redis 8.8 rounds the numbers of some arrays.
+void PagedKey::ReadDocument() {
+  const Reply dump = client_.Try(key_.database, {"DUMP", key_.name});
+  if (const std::optional<RdbPayload> payload = OpenRdbPayload(dump.text, RdbFormats::kAll)) {
+    ValueOrFail(ReadRdbValue(*payload, visitor_), DescribeKey(key_.database, key_.name));
+    return;
+  }
+  const std::string text = Call({"JSON.GET", key_.name}).text;
+  for (std::size_t at = 0; at < text.size(); at += kPageBytes) {
+    visitor_.OnStringPiece(std::string_view(text).substr(at, kPageBytes));
   }
 }
 

@@ -1,7 +1,7 @@
 seshat_layer(rdb
   SOURCES
-    aof_reader.cc compact_block.cc crc64.cc quoted_text.cc rdb_decoder.cc rdb_reader.cc
-    stream_reader.cc value_reader.cc
+    aof_reader.cc cbor_document.cc compact_block.cc crc64.cc quoted_text.cc rdb_decoder.cc
+    rdb_reader.cc stream_reader.cc value_reader.cc
   PUBLIC seshat::base
   PRIVATE seshat::resp fmt::fmt
   TESTS rdb_reader_test.cc)

@@ -131,7 +131,7 @@ void FileReader::ReadKey(std::uint8_t type) {
   key_.name = in_.String();
   is_in_key_ = true;
   visitor_.OnKey(key_);
-  ReadValueOfType(type, DialectOf(version_), in_, visitor_);
+  ReadValueOfType(type, DialectOf(version_), RdbFormats::kAll, in_, visitor_);
   if (std::exchange(has_metadata_, false)) visitor_.OnUnsupported("metadata of a module");
   visitor_.OnKeyEnd();
   is_in_key_ = false;
@@ -193,7 +193,7 @@ Status ReadRdbValue(const RdbPayload& payload, RdbVisitor& visitor) {
     if (payload.formats == RdbFormats::kRedis70 && !IsTypeOfRedis70(type)) {
       ThrowRdbFault("unknown type " + std::to_string(type));
     }
-    ReadValueOfType(type, DialectOf(payload.version), in, visitor);
+    ReadValueOfType(type, DialectOf(payload.version), payload.formats, in, visitor);
     return {};
   } catch (RdbFault& fault) {
     return MakeError(ErrorCode::kCorruption, std::move(fault.reason));

@@ -45,7 +45,9 @@ TEST(RdbReaderTest, ReadsEveryLayoutInStepsOfAnySize) {
               "3/old@0: 5-0=f,v group g read 1\n"
               "3/new@0: 5-0=f,v(the recent ids of XADD IDMP)\n group g read 1 5>''\n"
               "3/array@0: [the type array]\n"
-              "3/json@0: [the module type ReJSON-RL]\n");
+              "3/json@0: [version 2 of the module type ReJSON-RL]\n"
+              "3/text@0:[1]\n"
+              "3/cbor@0:{\"a\":[1.5,[1,-1]]}\n");
     EXPECT_EQ(Transcribe(SampleOfValkey(), step), "0/h@0: f=v@100 g=w@0\n");
   }
 }

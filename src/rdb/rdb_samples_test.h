@@ -71,8 +71,8 @@ inline std::string SampleOfRedis() {
   const std::string zeros(8, '\0');
   const std::string time = "\144\0\0\0\0\0\0\0"s;  // 100
   const std::string id = "\0\0\0\0\0\0\0\5"s + zeros;
-  const std::string module =
-      "\201\105\342\122\070\337\221\054\003\002\007\005\001x\004"s + zeros + '\0';
+  const std::string json = "\201\105\342\122\070\337\221\054";  // an id without its version
+  const std::string module = json + "\002\002\007\005\001x\004"s + zeros + '\0';
   const std::string entries =
       "\001\020"s + id + "\034......\001\001\0\001\001\001\201f\002\0\001\002\001\0\001\0\001"s +
       "\201v\002\004\001\001\005\0"s;
@@ -91,7 +91,9 @@ inline std::string SampleOfRedis() {
                       "\017\003old"s + entries + "\001\001g\005\0\0\0"s +  //
                       "\033\003new"s + entries + "\005\0\0\0\001\001\001g\005\0\001\001"s + id +
                       time + "\001\0\001"s + id + "\001\001\001\001p\001\001i\005\0\001\0"s +  //
-                      "\034\005array\001\0\0\003\001x"s + "\007\004json"s + module + "\377"s);
+                      "\034\005array\001\0\0\003\001x"s + "\007\004json"s + module +
+                      "\007\004text"s + json + "\003\005\003[1]\0"s + "\007\004cbor"s + json +
+                      "\004\005\014\241\141a\202\371\076\0\330\110\102\001\377\0\377"s);
 }
 
 inline std::string SampleOfValkey() {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string_view>
 
+#include "cbor_document.h"
 #include "compact_block.h"
 #include "seshat/base/number_text.h"
 
@@ -46,6 +47,11 @@ enum class Layout : std::uint8_t {
 };
 constexpr std::uint8_t kValkeyHashWithTtls = 22;
 
+constexpr std::uint64_t kModuleString = 5;  // the tag of a field in a module's data
+// Versions of the module type ReJSON-RL.
+constexpr std::uint64_t kJsonAsText = 3;
+constexpr std::uint64_t kJsonAsCbor = 4;  // since Redis 8.8
+
 // Threads: owned by its user.
 class ValueReader {
  public:
@@ -60,6 +66,7 @@ class ValueReader {
   bool ReadSortedSet(Layout layout);
   bool ReadHash(Layout layout);
   bool ReadStream(Layout layout);
+  bool ReadModule(Layout layout, RdbFormats formats);
   bool SkipOther(Layout layout);
   void ReadValkeyHash();
 
@@ -87,6 +94,7 @@ class ValueReader {
   void ReadFields(CompactBlock::Encoding encoding, bool has_ttls);
   void ReadField(std::uint64_t expires_at);
   void AddField(std::string_view field, std::string_view value, std::int64_t expires_at);
+  void ReadJson(std::uint64_t version);
   void SkipArray();
 
   RdbDecoder& in_;
@@ -193,20 +201,40 @@ bool ValueReader::ReadStream(Layout layout) {
          });
 }
 
-bool ValueReader::SkipOther(Layout layout) {
-  if (layout == Layout::kArray) {
-    return As(RdbType::kOther, [&] {
-      visitor_.OnUnsupported("the type array");
-      SkipArray();
-    });
-  }
+bool ValueReader::ReadModule(Layout layout, RdbFormats formats) {
   if (layout != Layout::kModule && layout != Layout::kOpaqueModule) return false;
+  const std::uint64_t id = in_.Length();
+  const std::string name = ModuleNameOf(id);
+  std::string what = "the module type " + name;
+  if (name == "ReJSON-RL" && layout == Layout::kModule && formats == RdbFormats::kAll) {
+    const std::uint64_t version = id & 1023;
+    if (version == kJsonAsText || version == kJsonAsCbor) {
+      return As(RdbType::kJson, [&] { ReadJson(version); });
+    }
+    what = "version " + std::to_string(version) + " of " + what;
+  }
   return As(RdbType::kOther, [&] {
-    const std::string what = "the module type " + ModuleNameOf(in_.Length());
     visitor_.OnUnsupported(what);
     if (layout == Layout::kOpaqueModule) ThrowRdbFault("only its module can read " + what);
     SkipModuleData(in_);
   });
+}
+
+void ValueReader::ReadJson(std::uint64_t version) {
+  if (in_.Length() != kModuleString) ThrowRdbFault("invalid JSON document");
+  if (version == kJsonAsCbor) {
+    ReadCborDocument(in_.String(), visitor_);
+  } else {
+    in_.StringPieces([&](std::string_view piece) { visitor_.OnStringPiece(piece); });
+  }
+  if (in_.Length() != 0) ThrowRdbFault("invalid JSON document");
+}
+
+bool ValueReader::SkipOther(Layout layout) {
+  return layout == Layout::kArray && As(RdbType::kOther, [&] {
+           visitor_.OnUnsupported("the type array");
+           SkipArray();
+         });
 }
 
 void ValueReader::ReadElements(CompactBlock::Encoding encoding) {
@@ -290,7 +318,8 @@ bool IsTypeOfRedis70(std::uint8_t type) {
          (layout >= Layout::kListZiplist && layout <= Layout::kStream2);
 }
 
-void ReadValueOfType(std::uint8_t type, RdbDialect dialect, RdbDecoder& in, RdbVisitor& visitor) {
+void ReadValueOfType(std::uint8_t type, RdbDialect dialect, RdbFormats formats, RdbDecoder& in,
+                     RdbVisitor& visitor) {
   ValueReader reader(in, visitor);
   const bool is_of_valkey = dialect == RdbDialect::kValkey && type >= kValkeyHashWithTtls;
   if (is_of_valkey && type == kValkeyHashWithTtls) return reader.ReadValkeyHash();
@@ -298,7 +327,7 @@ void ReadValueOfType(std::uint8_t type, RdbDialect dialect, RdbDecoder& in, RdbV
   if (is_of_valkey ||
       !(reader.ReadString(layout) || reader.ReadList(layout) || reader.ReadSet(layout) ||
         reader.ReadSortedSet(layout) || reader.ReadHash(layout) || reader.ReadStream(layout) ||
-        reader.SkipOther(layout))) {
+        reader.ReadModule(layout, formats) || reader.SkipOther(layout))) {
     ThrowRdbFault("unknown type " + std::to_string(type));
   }
 }
@@ -317,7 +346,7 @@ void SkipModuleData(RdbDecoder& in) {
       in.Length();
     } else if (kind <= 4) {  // a float, a double
       in.Integer(kind == 3 ? 4 : 8);
-    } else if (kind == 5) {
+    } else if (kind == kModuleString) {
       in.SkipString();
     } else {
       ThrowRdbFault("invalid data of a module");

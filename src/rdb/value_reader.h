@@ -5,6 +5,7 @@
 #include <string>
 
 #include "rdb_decoder.h"
+#include "seshat/rdb/rdb_reader.h"
 #include "seshat/rdb/rdb_visitor.h"
 
 namespace seshat {
@@ -18,7 +19,8 @@ inline constexpr std::uint64_t kRdbItemOverheadBytes = 32;
 // The types that RdbFormats::kRedis70 has.
 bool IsTypeOfRedis70(std::uint8_t type);
 
-void ReadValueOfType(std::uint8_t type, RdbDialect dialect, RdbDecoder& in, RdbVisitor& visitor);
+void ReadValueOfType(std::uint8_t type, RdbDialect dialect, RdbFormats formats, RdbDecoder& in,
+                     RdbVisitor& visitor);
 
 // `generation`: 1 (Redis 5.0) to 5 (Redis 8.8).
 void ReadStreamValue(int generation, RdbDecoder& in, RdbVisitor& visitor);

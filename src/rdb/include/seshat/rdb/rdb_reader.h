@@ -17,7 +17,8 @@ namespace seshat {
 inline constexpr std::uint8_t kRdbLibraryOpcode = 0xf5;
 
 enum class RdbFormats {
-  kRedis70,  // versions up to 10, without zipmaps and modules
+  kRedis70,      // versions up to 10, without zipmaps and modules
+  kWithoutJson,  // a JSON document is unsupported, like the types of other modules
   kAll,
 };
 

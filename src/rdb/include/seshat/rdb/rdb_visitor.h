@@ -16,7 +16,7 @@
 namespace seshat {
 
 // kOther: OnUnsupported follows.
-enum class RdbType { kString, kList, kSet, kSortedSet, kHash, kStream, kOther };
+enum class RdbType { kString, kList, kSet, kSortedSet, kHash, kStream, kJson, kOther };
 
 struct RdbKey {
   std::uint64_t database = 0;
@@ -74,7 +74,7 @@ class RdbVisitor {
   virtual void OnKeyEnd() {}
 
   virtual void OnType(RdbType /*type*/) {}
-  // A string comes in any number of pieces, each of less than 1 MiB.
+  // A string, or the unchecked text of a JSON document, comes in pieces of less than 1 MiB.
   virtual void OnStringPiece(std::string_view /*piece*/) {}
   // Of a list or a set.
   virtual void OnElement(std::string_view /*element*/) {}
@@ -88,7 +88,7 @@ class RdbVisitor {
   // After the entries.
   virtual void OnStream(const RdbStream& /*stream*/) {}
 
-  // The key holds what Seshat cannot store, such as "the module type ReJSON-RL". It was skipped.
+  // The key holds what Seshat cannot store, such as "the module type vectorset". It was skipped.
   virtual void OnUnsupported(std::string_view /*what*/) {}
   // Bookkeeping of a feature that Seshat lacks was skipped. No key's content depends on it.
   virtual void OnIgnored(std::string_view /*what*/) {}
