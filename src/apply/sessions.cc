@@ -71,7 +71,7 @@ void WriteSession(const SessionHead& head, std::string& row) {
   }
 }
 
-static_assert(static_cast<int>(Reply::Type::kPairsOrMap) == 16);  // the numbers are on disk
+static_assert(static_cast<int>(Reply::Type::kByProtocol) == 17);  // the numbers are on disk
 
 // Type (1 byte), size (a varint), and as many bytes of text, or items. Numbers are in the place of
 // the size. Not as RESP, in which some types look the same: the client may speak either version.
@@ -100,7 +100,7 @@ std::uint64_t ReadNumber(std::string_view& bytes) {
 // Takes a reply off the beginning of `bytes`.
 Reply ReadReply(std::string_view& bytes) {
   using Type = Reply::Type;
-  if (bytes.empty() || bytes[0] < 0 || bytes[0] > static_cast<char>(Type::kPairsOrMap))
+  if (bytes.empty() || bytes[0] < 0 || bytes[0] > static_cast<char>(Type::kByProtocol))
     ThrowMalformed();
   Reply reply;
   reply.type = static_cast<Type>(bytes[0]);
@@ -114,6 +114,9 @@ Reply ReadReply(std::string_view& bytes) {
     case Type::kDouble:
       reply.number = std::bit_cast<double>(size);
       break;
+    case Type::kByProtocol:
+      if (size != 2) ThrowMalformed();
+      [[fallthrough]];
     case Type::kArray:
     case Type::kSet:
     case Type::kMap:

@@ -13,6 +13,7 @@ seshat_layer(commands
     set_commands.cc sort_commands.cc sorted_set_algebra.cc sorted_set_commands.cc stream_commands.cc
     stream_group_commands.cc stream_references.cc string_commands.cc string_condition.cc
     value_types.cc expiry_hold.cc
+    json_call.cc json_read_commands.cc json_write_commands.cc
   PUBLIC seshat::types
   PRIVATE fmt::fmt nlohmann_json::nlohmann_json PkgConfig::xxhash
   TESTS

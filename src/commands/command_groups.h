@@ -29,6 +29,8 @@ std::span<const CommandSpec> GeoCommands();
 std::span<const CommandSpec> HashCommands();
 std::span<const CommandSpec> HashFieldTtlCommands();
 std::span<const CommandSpec> HyperLogLogCommands();
+std::span<const CommandSpec> JsonReadCommands();
+std::span<const CommandSpec> JsonWriteCommands();
 std::span<const CommandSpec> KeyCommands();
 std::span<const CommandSpec> ListCommands();
 std::span<const CommandSpec> RevisionCommands();

@@ -56,6 +56,7 @@ constexpr NamedBit<AclCategory> kCategoryNames[] = {
     {AclCategory::kConnection, "@connection"},
     {AclCategory::kTransaction, "@transaction"},
     {AclCategory::kScripting, "@scripting"},
+    {AclCategory::kJson, "@json"},
 };
 
 template <BitSet T>

@@ -113,14 +113,12 @@ std::expected<const CommandSpec*, Reply> CommandTable::Resolve(Arguments argumen
 }
 
 std::vector<std::span<const CommandSpec>> DataCommands() {
-  return {BitmapCommands(),       ExpiryHoldCommands(),
-          GeoCommands(),          HashCommands(),
-          HashFieldTtlCommands(), HyperLogLogCommands(),
-          KeyCommands(),          ListCommands(),
-          RevisionCommands(),     SetCommands(),
-          SortCommands(),         SortedSetAlgebraCommands(),
-          SortedSetCommands(),    StreamCommands(),
-          StreamGroupCommands(),  StreamReferenceCommands(),
+  return {BitmapCommands(),   ExpiryHoldCommands(),       GeoCommands(),
+          HashCommands(),     HashFieldTtlCommands(),     HyperLogLogCommands(),
+          JsonReadCommands(), JsonWriteCommands(),        KeyCommands(),
+          ListCommands(),     RevisionCommands(),         SetCommands(),
+          SortCommands(),     SortedSetAlgebraCommands(), SortedSetCommands(),
+          StreamCommands(),   StreamGroupCommands(),      StreamReferenceCommands(),
           StringCommands()};
 }
 

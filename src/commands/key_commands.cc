@@ -354,7 +354,8 @@ Reply Dump(Transaction& txn, Arguments args) {
 }
 
 void CheckItemSizes(const Transaction& txn, const DumpedValue& value) {
-  if (value.type == ValueType::kString) return;  // it may grow to more, too
+  // These may grow to more, too.
+  if (value.type == ValueType::kString || value.type == ValueType::kJson) return;
   const auto check = [&](const std::string& item) { txn.CheckValueSize(item); };
   std::ranges::for_each(value.items, check);
   for (const DumpedEntry& entry : value.stream.entries) std::ranges::for_each(entry.fields, check);
@@ -400,7 +401,7 @@ Reply Restore(Transaction& txn, Arguments args) {
   const std::int64_t ttl = AtLeast(0, ToInteger(args[2]), kBadTtl);
   const std::int64_t start = options.is_absolute ? 0 : txn.now().value;
   const DumpedValue value =
-      ReadDump(key, args[3], txn.rows().AtLevel(kFeatureLevelLaterDumps), txn.budget());
+      ReadDump(key, args[3], txn.rows().applied().feature_level, txn.budget());
   if (ttl > std::numeric_limits<std::int64_t>::max() - start) ThrowError(kBadTtl);
   CheckItemSizes(txn, value);
   txn.CheckKeySize(key);

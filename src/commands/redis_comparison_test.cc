@@ -176,8 +176,13 @@ bool IsOnlyInValkey(const Words& call) {
   return HasAny(call, {"delifeq", "noscores"});
 }
 
+// No packaged Redis has the module.
+bool IsJsonCall(const Words& call) {
+  return EqualsIgnoringCase(call[0].substr(0, 5), "json.");
+}
+
 bool IsAfterRedis74(const Words& call) {
-  return IsOnlyInValkey(call) ||
+  return IsJsonCall(call) || IsOnlyInValkey(call) ||
          HasAny(call, {"delex", "digest", "hgetdel", "hgetex", "hsetex", "msetex", "ifeq", "ifne",
                        "ifdeq", "ifdne", "xackdel", "xdelex", "xnack"});
 }
@@ -674,7 +679,7 @@ TEST_F(Redis8ComparisonTest, RandomCallsOfLaterCommandsGetTheSameAnswers) {
       return false;
     // It sends two replies if a malformed digest comes with GET.
     if (HasAny(call, {"get"}) && HasAny(call, {"ifdeq", "ifdne"})) return false;
-    return !IsOnlyInValkey(call) &&
+    return !IsOnlyInValkey(call) && !IsJsonCall(call) &&
            (IsAfterRedis74(call) || IsLooseFieldExpiry(call) ||
             IsAny(call[0], {"get", "hget", "hincrby", "hlen", "hset", "set"}));
   });

@@ -8,6 +8,7 @@
 
 #include "seshat/base/integer_text.h"
 #include "seshat/types/hash.h"
+#include "seshat/types/json_document.h"
 #include "seshat/types/list.h"
 #include "seshat/types/sorted_set.h"
 #include "seshat/types/stream.h"
@@ -134,6 +135,17 @@ constexpr auto kStreamEncoding = [](Transaction&, std::string_view) -> std::stri
   return "stream";
 };
 
+std::string_view JsonEncoding(Transaction& /*txn*/, std::string_view /*key*/) {
+  return "raw";
+}
+
+void RestoreJson(Transaction& txn, std::string_view key, const DumpedValue& value) {
+  JsonWork work(txn.budget());
+  JsonDocument document(txn, key, work);
+  document.Replace(value.items[0]);
+  document.Save();
+}
+
 // In the order of ValueType.
 constexpr TypeTraits kTypeTraits[] = {
     {AclCategory::kString | AclCategory::kBitmap | AclCategory::kHyperLogLog, '$', false,
@@ -143,6 +155,7 @@ constexpr TypeTraits kTypeTraits[] = {
     {AclCategory::kSortedSet | AclCategory::kGeo, 'z', true, SortedSetEncoding, RestoreSortedSet},
     {AclCategory::kHash, 'h', true, HashEncoding, RestoreHash},
     {AclCategory::kStream, 't', false, kStreamEncoding, RestoreStream},
+    {AclCategory::kJson, 'd', true, JsonEncoding, RestoreJson},
 };
 static_assert(std::size(kTypeTraits) == std::size(kTypeNames));
 

@@ -104,7 +104,7 @@ TEST(RowFormatTest, OtherHeadsAreNotSound) {
   EXPECT_TRUE(
       HasSoundHead("\x01"
                    "revision"));
-  for (const std::string& bytes : {""s, "\x01revisio"s, "\x00revision"s, "\x07revision"s,
+  for (const std::string& bytes : {""s, "\x01revisio"s, "\x00revision"s, "\x08revision"s,
                                    "\x81revision"s, "\x06revision"s + std::string(47, 's'),
                                    "\x11revisionexpires"s, "\x11revisionexpires\x80"s}) {
     EXPECT_FALSE(HasSoundHead(bytes)) << testing::PrintToString(bytes);

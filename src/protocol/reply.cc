@@ -76,5 +76,11 @@ Reply Reply::Push(std::vector<Reply> items) {
 Reply Reply::PairsOrMap(std::vector<Reply> items) {
   return OfItems(Type::kPairsOrMap, std::move(items));
 }
+Reply Reply::ByProtocol(Reply resp2, Reply resp3) {
+  std::vector<Reply> items(2);
+  items[0] = std::move(resp2);
+  items[1] = std::move(resp3);
+  return OfItems(Type::kByProtocol, std::move(items));
+}
 
 }  // namespace seshat

@@ -127,6 +127,9 @@ void EncodeReply(const Reply& reply, RespVersion version, std::string& out) {
     case Reply::Type::kArray:
       EncodeArrayHeader(reply.items.size(), out);
       return AppendItems(reply, version, out);
+    case Reply::Type::kByProtocol:
+      SESHAT_CHECK(reply.items.size() == 2);
+      return EncodeReply(reply.items[version == RespVersion::kResp2 ? 0 : 1], version, out);
     case Reply::Type::kNone:
       return;
     default:

@@ -110,6 +110,8 @@ void PushResp2(lua_State* lua, const Reply& reply) {
       return PushArray(lua, reply.items, RespVersion::kResp2);
     case Type::kPairsOrMap:
       return PushPairs(lua, reply.items, RespVersion::kResp2);
+    case Type::kByProtocol:
+      return PushResp2(lua, reply.items.front());
   }
 }
 
@@ -271,6 +273,8 @@ void PushReply(lua_State* lua, const Reply& reply, RespVersion version) {
       return PushSet(lua, reply.items, version);
     case Type::kPairs:
       return PushPairs(lua, reply.items, version);
+    case Type::kByProtocol:
+      return PushReply(lua, reply.items.back(), version);
     case Type::kArray:
     case Type::kPush:
       return PushArray(lua, reply.items, version);

@@ -19,8 +19,12 @@ enum class Form : std::uint8_t {
   kSet = 2,
   kHash = 4,
   kSortedSet = 5,
+  kModule = 7,
   kStream = 19,
 };
+
+constexpr std::uint64_t kDumpedJsonModule = 0x45e25238df912c03;  // ReJSON-RL, version 3
+constexpr char kDumpedModuleString = 5;
 
 // How an entry of a stream is laid out.
 constexpr std::uint64_t kHasFirstFields = 2;  // those of the block's first entry
@@ -43,12 +47,18 @@ std::size_t BytesOfItemSize(std::size_t size) {
 }  // namespace
 
 std::string BeginDump(ValueType type, std::uint64_t count) {
-  constexpr Form kForms[] = {Form::kString, Form::kList,  Form::kSet, Form::kSortedSet,
-                             Form::kHash,   Form::kStream};  // in the order of ValueType
+  // In the order of ValueType.
+  constexpr Form kForms[] = {Form::kString, Form::kList,   Form::kSet,   Form::kSortedSet,
+                             Form::kHash,   Form::kStream, Form::kModule};
   static_assert(std::size(kForms) == std::size(kTypeNames));
   const Form form = kForms[static_cast<std::size_t>(type) - 1];
   std::string dump(1, static_cast<char>(form));
-  if (form != Form::kString) AppendDumpedNumber(count, dump);
+  if (form == Form::kModule) {
+    AppendDumpedNumber(kDumpedJsonModule, dump);
+    dump.push_back(kDumpedModuleString);
+  } else if (form != Form::kString) {
+    AppendDumpedNumber(count, dump);
+  }
   return dump;
 }
 

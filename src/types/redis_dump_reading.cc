@@ -12,6 +12,7 @@
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/rdb/quoted_text.h"
 #include "seshat/rdb/rdb_reader.h"
+#include "seshat/types/json_parser.h"
 #include "seshat/types/redis_dump.h"
 
 namespace seshat {
@@ -87,10 +88,11 @@ class DumpCollector final : public RdbVisitor {
 
 void DumpCollector::OnType(RdbType type) {
   constexpr ValueType kTypes[] = {ValueType::kString,    ValueType::kList, ValueType::kSet,
-                                  ValueType::kSortedSet, ValueType::kHash, ValueType::kStream};
+                                  ValueType::kSortedSet, ValueType::kHash, ValueType::kStream,
+                                  ValueType::kJson};
   if (type == RdbType::kOther) return;
   value_.type = kTypes[static_cast<std::size_t>(type)];
-  if (type == RdbType::kString) Add("");
+  if (type == RdbType::kString || type == RdbType::kJson) Add("");
 }
 
 void DumpCollector::OnField(std::string_view field, std::string_view value, UnixMillis expires_at) {
@@ -143,13 +145,22 @@ void CheckDumpedItems(const DumpedValue& value) {
 
 }  // namespace
 
-DumpedValue ReadDump(std::string_view key, std::string_view dump, bool takes_later_dumps,
-                     const CommandBudget& budget) {
-  const RdbFormats formats = takes_later_dumps ? RdbFormats::kAll : RdbFormats::kRedis70;
+DumpedValue ReadDump(std::string_view key, std::string_view dump, FeatureLevel level,
+                     CommandBudget& budget) {
+  const RdbFormats formats = level >= kFeatureLevelResilient    ? RdbFormats::kAll
+                             : level >= kFeatureLevelLaterDumps ? RdbFormats::kWithoutJson
+                                                                : RdbFormats::kRedis70;
   DumpCollector collector(key, budget);
   if (!ReadRdbValue(OpenDump(dump, formats), collector)) FailAsBadFormat();
-  CheckDumpedItems(collector.value());
-  return std::move(collector.value());
+  DumpedValue& value = collector.value();
+  if (value.type == ValueType::kJson) {
+    JsonWork work(budget, JsonWork::kUnitsOfDump);
+    work.Hold(value.items[0].size());
+    value.items[0] = EncodeJsonText(value.items[0], work).bytes;
+  } else {
+    CheckDumpedItems(value);
+  }
+  return std::move(value);
 }
 
 // Only the leader reads these, and logs the texts, so later versions need no feature level.

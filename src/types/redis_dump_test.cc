@@ -111,7 +111,8 @@ TEST(RedisDumpTest, EachFieldHasATimeIfOneHasATtl) {
     const std::string none(8, '\377');
     const std::string hash =
         "\026\003\001a\001v" + none + "\001b\001v" + second + "\001c\001v" + none;
-    return ReadDump("k", WithVersion(hash, 80), true, {}).expires_at;
+    CommandBudget budget;
+    return ReadDump("k", WithVersion(hash, 80), kFeatureLevelLaterDumps, budget).expires_at;
   };
 
   EXPECT_EQ(times("\011\0\0\0\0\0\0\0"s), (std::vector<UnixMillis>{{0}, {9}, {0}}));

@@ -101,6 +101,10 @@ std::string_view StringValue::PieceAt(std::uint64_t offset) {
 
 std::string StringValue::Read(std::uint64_t offset, std::uint64_t count) {
   txn_.CountReply(count);
+  return ReadUncounted(offset, count);
+}
+
+std::string StringValue::ReadUncounted(std::uint64_t offset, std::uint64_t count) {
   if (!has_pages() && count > 0) return std::string(PieceAt(offset).substr(0, count));
   std::string text;
   text.reserve(count);
@@ -129,7 +133,25 @@ void StringValue::Write(std::uint64_t offset, std::string_view text) {
 
 void StringValue::GrowTo(std::uint64_t size) {
   if (row_ == nullptr) row_ = &txn_.Create(key_, ValueType::kString);
-  if (size <= size_) return;
+  if (size > size_) Resize(size);
+}
+
+void StringValue::Assign(std::string_view text) {
+  GrowTo(0);
+  const std::uint64_t end = std::max<std::uint64_t>(size_, text.size());
+  Resize(text.size());
+  if (!has_pages()) {
+    std::string& bytes = txn_.rows().Edit(*row_);
+    text.copy(bytes.data() + HeadSize(bytes), text.size());
+    return;
+  }
+  for (std::uint64_t offset = 0; offset < end; offset += kStringPageBytes) {
+    const std::string_view part = text.substr(std::min(offset, size_), kStringPageBytes);
+    if (Row& page = PageOf(offset); page.bytes != part) txn_.rows().Edit(page) = part;
+  }
+}
+
+void StringValue::Resize(std::uint64_t size) {
   if (!has_pages() && !FitsInRow(txn_, size)) MoveToPages();
   std::string& bytes = txn_.rows().Edit(*row_);
   if (has_pages()) {
@@ -151,7 +173,7 @@ void StringValue::MoveToPages() {
   head.tree = tree_ = txn_.rows().NewTree();
   bytes.clear();
   WriteHead(bytes, head);
-  bytes.append(sizeof size_, '\0');  // GrowTo puts the size here
+  bytes.append(sizeof size_, '\0');  // Resize puts the size here
   WritePages(0, text);
 }
 

@@ -7,6 +7,8 @@
 
 #include "seshat/types/consumer_group.h"
 #include "seshat/types/hash.h"
+#include "seshat/types/json_document.h"
+#include "seshat/types/json_printer.h"
 #include "seshat/types/list.h"
 #include "seshat/types/redis_dump.h"
 #include "seshat/types/sorted_set.h"
@@ -39,6 +41,8 @@ class ValueDump {
         return WriteHash();
       case ValueType::kStream:
         return WriteStream();
+      case ValueType::kJson:
+        return WriteJson(row);
     }
   }
 
@@ -70,6 +74,19 @@ class ValueDump {
       out_ += value.Read(offset, std::min(kStringPieceBytes, value.size() - offset));
       Drain();
     }
+  }
+
+  void WriteJson(Row& row) {
+    JsonWork work(txn_.budget(), JsonWork::kUnitsOfDump);
+    const std::string text =
+        JsonPrinter(txn_, work).Print(JsonDocument(txn_, key_, &row, work).Root()).Finish();
+    Begin(ValueType::kJson, 0);
+    AppendDumpedNumber(text.size(), out_);
+    for (std::size_t offset = 0; offset < text.size(); offset += kStringPieceBytes) {
+      out_.append(text, offset, kStringPieceBytes);
+      Drain();
+    }
+    out_ += kDumpedModuleEnd;
   }
 
   void WriteList() {

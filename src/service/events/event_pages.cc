@@ -34,7 +34,7 @@ void WriteServedReply(const Reply& reply, v1::EventPage::Reply& out) {
 
 bool ReadServedReply(const v1::EventPage::Reply& in, Reply& reply) {
   using Type = Reply::Type;
-  if (in.type() >= static_cast<std::uint32_t>(Type::kNone)) return false;
+  if (in.type() > static_cast<std::uint32_t>(Type::kPairsOrMap)) return false;
   reply.type = static_cast<Type>(in.type());
   const bool has_pairs =
       reply.type == Type::kMap || reply.type == Type::kPairs || reply.type == Type::kPairsOrMap;

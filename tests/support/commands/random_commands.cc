@@ -55,8 +55,11 @@ constexpr Choices kChoices[] = {
     {"destination-db", "1 0 0 -1"},
     {"encoding", "u8 i8 u1 i5 u63 i64 u64 i0 x"},
     {"height", "0 10 3000 150000 9e6 -1"},
+    {"json",
+     R"(1 true null [] [1,[2.5,"x"],{"a":false}] {"a":[1,2],"b":{"a":"x","b":7}} "\"y\"" {)"},
     {"latitude", "0 85.05112878 -85.05112878 38.1 38.2 89 -33.9 71.5 x"},
     {"longitude", "0 180 -180 179.99 -179.99 13.4 13.5 151.2 200"},
+    {"path", "$ $ $ . .a b.a $.a $.c $..a $..* $.* $[0] $..[-1,0] $..[?@>1] $["},
     {"pattern", "* *1 m? [^m]* h* \\m1 m[1-3] m1"},
     {"radius", "0 10 3000 150000 9e6 5e7 -1"},
     {"type", "string hash list set zset stream ZSET nosuch"},
@@ -222,8 +225,8 @@ std::size_t RandomCommands::Repetitions(std::string_view name) {
 }
 
 std::string RandomCommands::Key() {
-  static constexpr std::string_view kGroups[] = {"string",     "hash",        "list", "set",
-                                                 "sorted-set", "hyperloglog", "geo",  "stream"};
+  static constexpr std::string_view kGroups[] = {
+      "string", "hash", "list", "set", "sorted-set", "hyperloglog", "geo", "stream", "json"};
   const bool has_own_keys = IsAny(group_, kGroups) && !random_.Chance(1, 12);
   const std::string_view group = has_own_keys         ? group_
                                  : group_ == "bitmap" ? "string"

@@ -222,6 +222,10 @@ std::string ToText(const Reply& reply) {
       return fmt::format(":{}\n", reply.integer);
     case Reply::Type::kBulkString:
       return fmt::format("\"{}\"\n", EscapeGolden(reply.text));
+    case Reply::Type::kBoolean:
+      return reply.integer != 0 ? "#t\n" : "#f\n";
+    case Reply::Type::kByProtocol:
+      return "RESP2 " + ToText(reply.items[0]) + "RESP3 " + ToText(reply.items[1]);
     case Reply::Type::kDecimal:
       return "," + reply.text + "\n";
     case Reply::Type::kNull:

@@ -77,6 +77,7 @@ enum class AclCategory : std::uint32_t {
   kConnection = 1 << 18,
   kTransaction = 1 << 19,
   kScripting = 1 << 20,
+  kJson = 1 << 21,
 };
 
 template <typename T>

@@ -26,11 +26,12 @@ enum class ValueType : std::uint8_t {
   kSortedSet = 4,
   kHash = 5,
   kStream = 6,
+  kJson = 7,
 };
 
 // As TYPE reports them, in the order of ValueType.
-inline constexpr std::string_view kTypeNames[] = {"string", "list", "set",
-                                                  "zset",   "hash", "stream"};
+inline constexpr std::string_view kTypeNames[] = {"string", "list",   "set",      "zset",
+                                                  "hash",   "stream", "ReJSON-RL"};
 
 constexpr std::string_view NameOf(ValueType type) {
   return kTypeNames[static_cast<std::size_t>(type) - 1];

@@ -30,6 +30,7 @@ struct Reply {
     kPush,          // items; an array in RESP2
     kDecimal,       // text: a number in full; a double in RESP3, a bulk string in RESP2
     kPairsOrMap,    // items: key, value, key...; a map in RESP3, an array of arrays of two in RESP2
+    kByProtocol,    // items: the reply in RESP2, and the reply in RESP3
     kNone,          // nothing at all
   };
 
@@ -57,6 +58,7 @@ struct Reply {
   static Reply Pairs(std::vector<Reply> firsts_and_seconds);
   static Reply Push(std::vector<Reply> items);
   static Reply PairsOrMap(std::vector<Reply> keys_and_values);
+  static Reply ByProtocol(Reply resp2, Reply resp3);  // Pre: neither is an error.
 
   bool IsError() const { return type == Type::kError; }
   bool IsNull() const { return type == Type::kNull || type == Type::kNullArray; }

@@ -50,21 +50,24 @@ struct DumpedStream {
 // Threads: a value type.
 struct DumpedValue {
   ValueType type = ValueType::kString;
-  std::vector<std::string> items = {};  // of a hash: field, value, field, ...
-  std::vector<double> scores = {};      // of a sorted set: one for each item
+  std::vector<std::string> items =
+      {};                           // of a hash: field, value, field, ...; of JSON: its encoding
+  std::vector<double> scores = {};  // of a sorted set: one for each item
   // Of a hash: empty if no field has a TTL, else one for each field, zero for none.
   std::vector<UnixMillis> expires_at = {};
   DumpedStream stream = {};  // it has no items
 };
 
 // A dump is made of a beginning, its items and the seal. `count`: of elements; of a stream: of
-// blocks; nothing for a string. The score of each member of a sorted set follows it.
+// blocks; nothing for a string or JSON. The score of each member of a sorted set follows it.
 std::string BeginDump(ValueType type, std::uint64_t count);
 void AppendDumpedText(std::string_view text, std::string& dump);
 void AppendDumpedScore(double score, std::string& dump);
 void AppendDumpedNumber(std::uint64_t number, std::string& dump);
 void AppendDumpedId(StreamId id, std::string& dump);  // as two numbers
 void AppendDumpedTime(UnixMillis time, std::string& dump);
+// Follows the text of a JSON document.
+inline constexpr char kDumpedModuleEnd = 0;
 // A hash with field TTLs, which needs version 12. `earliest` is the first expiry of a field. Each
 // field follows its expiry, which is 0 for none.
 std::string BeginDumpWithFieldTtls(UnixMillis earliest, std::uint64_t count);
@@ -116,9 +119,9 @@ class DumpedBlocks {
 // has anything twice, and no score is NaN. The ids of a stream's entries ascend, up to its last id;
 // no time or count is negative. What is read needs at most 512 MiB.
 // It throws OverBudget if that exceeds what `budget` has left. `key` is for errors.
-// `takes_later_dumps`: the entry has kFeatureLevelLaterDumps.
-DumpedValue ReadDump(std::string_view key, std::string_view dump, bool takes_later_dumps,
-                     const CommandBudget& budget);
+// `level` is the entry's, and decides which formats are known.
+DumpedValue ReadDump(std::string_view key, std::string_view dump, FeatureLevel level,
+                     CommandBudget& budget);
 
 // Libraries of functions: this byte before the text of each. Errors likewise.
 inline constexpr char kDumpedLibrary = '\xf5';

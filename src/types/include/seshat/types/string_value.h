@@ -47,10 +47,11 @@ class StringValue {
   // Throws WRONGTYPE when the key has another type.
   StringValue(Transaction& txn, std::string_view key)
       : StringValue(txn, key, txn.Find(key, ValueType::kString)) {}
-  // The same for a row that was found already; null: there is none. Pre: it is a string's.
+  // The same for a row that was found already; null: there is none. Pre: it is a string's, or JSON.
   StringValue(Transaction& txn, std::string_view key, Row* row);
 
   bool exists() const { return row_ != nullptr; }
+  bool has_pages() const { return tree_ != 0; }
   std::uint64_t size() const { return size_; }
   UnixMillis expires_at() const {  // 0: never
     return exists() ? ReadHead(row_->bytes).expires_at : UnixMillis();
@@ -59,6 +60,7 @@ class StringValue {
   // For replies: what is read counts there. Pre: offset + count <= size().
   std::string Read(std::uint64_t offset, std::uint64_t count);
   std::string ReadAll() { return Read(0, size_); }
+  std::string ReadUncounted(std::uint64_t offset, std::uint64_t count);
   // For going through the bytes: those from `offset` on that lie together. Pre: offset < size().
   // Lifetime: until the value is changed, or a page of any value is read.
   std::string_view PieceAt(std::uint64_t offset);
@@ -67,10 +69,12 @@ class StringValue {
   // Pre: the new size is not much above kStringBytesMax; `text` does not lie in a row.
   void Write(std::uint64_t offset, std::string_view text);
   void GrowTo(std::uint64_t size);  // no effect on a value that is as long already
+  // Replaces all bytes, and writes only the pages that differ. Pre: as above; `text` is not empty.
+  void Assign(std::string_view text);
 
  private:
-  bool has_pages() const { return tree_ != 0; }
   Row& PageOf(std::uint64_t offset);
+  void Resize(std::uint64_t size);
   void MoveToPages();
   void WritePages(std::uint64_t offset, std::string_view text);
 
