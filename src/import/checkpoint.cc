@@ -5,6 +5,7 @@
 //   [replicas HOST:PORT...]
 //   [groups]
 //   [inexact-streams]
+//   [json-commands]
 //   [filter FLAGS]
 //
 // The version is 2 with HoldMethod::kCommand, so that an importer that shifts times refuses it.
@@ -23,6 +24,7 @@ namespace {
 constexpr std::string_view kPhaseNames[] = {"copy", "replay", "cutover", "failed"};
 constexpr std::string_view kGroupsLine = "\ngroups";
 constexpr std::string_view kInexactStreamsLine = "\ninexact-streams";
+constexpr std::string_view kJsonCommandsLine = "\njson-commands";
 constexpr std::string_view kFilterLine = "\nfilter ";
 
 }  // namespace
@@ -57,16 +59,19 @@ std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   for (const std::string& replica : checkpoint.replicas) text += " " + replica;
   if (checkpoint.has_groups) text += kGroupsLine;
   if (checkpoint.may_have_inexact_streams) text += kInexactStreamsLine;
+  if (checkpoint.has_json_commands) text += kJsonCommandsLine;
   if (!checkpoint.filter.empty()) text.append(kFilterLine).append(checkpoint.filter);
   return text;
 }
 
 std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
   const std::size_t filter_at = text.find(kFilterLine);
-  std::istringstream in(text.substr(
-      0, std::min({filter_at, text.find(kGroupsLine), text.find(kInexactStreamsLine)})));
+  std::istringstream in(
+      text.substr(0, std::min({filter_at, text.find(kGroupsLine), text.find(kInexactStreamsLine),
+                               text.find(kJsonCommandsLine)})));
   ImportCheckpoint checkpoint{.has_groups = text.contains(kGroupsLine),
-                              .may_have_inexact_streams = text.contains(kInexactStreamsLine)};
+                              .may_have_inexact_streams = text.contains(kInexactStreamsLine),
+                              .has_json_commands = text.contains(kJsonCommandsLine)};
   if (filter_at != std::string::npos)
     checkpoint.filter = text.substr(filter_at + kFilterLine.size());
   std::string version;

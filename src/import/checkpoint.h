@@ -64,6 +64,7 @@ struct ImportCheckpoint {
   std::set<std::string> replicas = {};          // that the source has had, as HOST:PORT
   bool has_groups = false;                      // a stream has had a consumer group
   bool may_have_inexact_streams = false;        // see key_repair.h
+  bool has_json_commands = false;               // likewise
   std::string filter = {};                      // ImportFilter::Flags
 
   bool CanResume() const;

@@ -87,6 +87,7 @@ bool CommandReplay::Translate(const std::string& name) {
     return TranslateSet();
   }
   if (name == "set") return TranslateSet();
+  if (IsJsonCommand(name)) return TranslateJson(name);
   if (name == "getex") return TranslateOptions(2, false);
   if (name == "hsetex" || name == "hgetex") return TranslateOptions(2, true);
   if (name == "msetex") {
@@ -279,6 +280,25 @@ bool CommandReplay::CheckOptions(const std::string& name) {
         return Refuse("has the unsupported option AGGREGATE COUNT");
       }
     }
+  }
+  return true;
+}
+
+// The source sends these as its client did, so the target evaluates their paths again.
+bool CommandReplay::TranslateJson(const std::string& name) {
+  for (std::size_t i = 4; name == "json.set" && i < words_.size(); ++i) {
+    if (Is(i, "fpha")) return Refuse("has the unsupported option FPHA");
+  }
+  out_.batch().has_json_commands = true;
+  report_.NoticeOnce(
+      "some JSON commands have other effects in Valkey and in some versions of Redis; --cutover "
+      "and --verify compare the documents with the server");
+  if (IsAnyOf(name, {"json.del", "json.forget"})) return true;
+  // JSON.DEL of a document's last child removes the key, but Valkey keeps it and can update it.
+  const bool can_create = IsAnyOf(name, {"json.set", "json.mset", "json.merge"});
+  for (std::size_t i = 1; i < words_.size(); i += name == "json.mset" ? 3 : words_.size()) {
+    if (can_create && (Is(i + 1, "$") || Is(i + 1, "."))) continue;
+    out_.Add({"JSON.SET", words_[i], "$", name.starts_with("json.arr") ? "[]" : "{}", "NX"});
   }
   return true;
 }

@@ -43,6 +43,7 @@ class CommandReplay {
   bool TranslateOptions(std::size_t first, bool is_of_fields);
   bool TranslateTrimming(bool is_xadd);
   bool TranslateTransfer(bool is_rename);
+  bool TranslateJson(const std::string& name);
   bool TranslateRestore();
   bool TranslateForCluster(const std::string& name);
   bool CheckEffects(const std::string& name);

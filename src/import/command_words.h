@@ -14,6 +14,10 @@ namespace seshat {
 // In any letter case.
 bool IsAnyOf(std::string_view word, std::initializer_list<std::string_view> choices);
 std::string LowerCaseName(std::string name);
+// `name` is in lower case.
+inline bool IsJsonCommand(std::string_view name) {
+  return name.starts_with("json.");
+}
 
 struct SortCall {
   std::size_t destination = 0;  // the index of its word; 0: none

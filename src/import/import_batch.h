@@ -42,6 +42,7 @@ struct ImportBatch {
   bool holds_fields = false;
   bool has_groups = false;
   bool may_have_inexact_streams = false;
+  bool has_json_commands = false;
 };
 
 // Divides a batch into two, between transactions of the source if it has several. Empty if it has

@@ -5,6 +5,7 @@
 #include <random>
 #include <utility>
 
+#include "command_words.h"
 #include "import_failure.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/rdb/quoted_text.h"
@@ -78,7 +79,7 @@ TargetFacts ImportTarget::ReadFacts() {
   read("databases", facts.database_count);
   read("proto-max-bulk-len", facts.value_bytes_max);
   const Reply names = client_.Try(0, {"COMMAND", "LIST"});
-  for (const Reply& name : names.items) facts.commands.insert(name.text);
+  for (const Reply& name : names.items) facts.commands.insert(LowerCaseName(name.text));
   // The list also has the commands of a feature level that the cluster has not reached.
   client_.Retry([&](ServerLink& link) {
     if (link.Try({"MULTI"}).IsError()) return;
@@ -87,6 +88,9 @@ TargetFacts ImportTarget::ReadFacts() {
     if (!queued.text.starts_with("ERR unknown command")) return;
     for (const char* const name : {"xackdel", "xdelex", "xnack"}) facts.commands.erase(name);
   });
+  if (client_.Try(0, {"JSON.TYPE", kCheckpointKey}).text.starts_with("ERR unknown command")) {
+    std::erase_if(facts.commands, IsJsonCommand);
+  }
   facts.libraries = client_.Libraries();
   return facts;
 }
@@ -126,6 +130,7 @@ void ImportTarget::Commit(const ImportBatch& batch) {
   next.holds_fields |= batch.holds_fields;
   next.has_groups |= batch.has_groups;
   next.may_have_inexact_streams |= batch.may_have_inexact_streams;
+  next.has_json_commands |= batch.has_json_commands;
   if (!next.primaries.empty()) next.primaries[batch.primary].position = batch.position;
   try {
     Transact(batch, std::move(next));

@@ -68,6 +68,12 @@ void KeyDigester::OnKey(const RdbKey& key) {
 }
 
 void KeyDigester::OnKeyEnd() {
+  if (digest_.type == RdbType::kJson) {
+    const Result<std::uint64_t> content = std::exchange(document_, {}).Digest();
+    digest_.is_unsupported |= !content;
+    digest_.content = content.value_or(digest_.content);
+    has_elements_ = true;
+  }
   if (const std::optional<std::uint64_t> hash = HashOfHyperLogLog(string_start_))
     digest_.content = *hash;
   const bool exists =
@@ -81,6 +87,7 @@ void KeyDigester::OnKeyEnd() {
 void KeyDigester::OnStringPiece(std::string_view piece) {
   digest_.string_bytes += piece.size();
   digest_.content = ~Crc64(~digest_.content, piece);
+  if (digest_.type == RdbType::kJson) return document_.Append(piece);
   string_start_ += piece.substr(0, HyperLogLog::kBytesMax + 1 - string_start_.size());
 }
 

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "checks/source_document.h"
 #include "seshat/rdb/rdb_visitor.h"
 
 namespace seshat {
@@ -64,6 +65,7 @@ class KeyDigester final : public RdbVisitor {
   std::map<std::string, std::string> libraries_;
   KeyDigest digest_;
   std::string string_start_;  // longer than any HyperLogLog if the string is
+  SourceDocument document_;
   bool has_elements_ = false;
 };
 

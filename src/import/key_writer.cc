@@ -78,6 +78,10 @@ void KeyWriter::OnRestoredKey(const RdbKey& key) {
 void KeyWriter::OnType(RdbType type) {
   type_ = type;
   string_bytes_ = 0;
+  if (type == RdbType::kJson && !rules_.target.Has("json.set")) {
+    type_ = RdbType::kOther;
+    OnUnsupported("the type JSON, which the target lacks (Seshat needs feature level 4)");
+  }
 }
 
 void KeyWriter::OnUnsupported(std::string_view what) {
@@ -156,6 +160,7 @@ void KeyWriter::Write(const CommandWords& words) {
 }
 
 void KeyWriter::OnKeyEnd() {
+  if (!is_skipped_ && type_ == RdbType::kJson) EndDocument();
   if (!is_skipped_) type_ == RdbType::kString ? EndString() : EndChunk();
   if (has_begun_ && SkipsContent()) ++out_.batch().key_count;
   if (has_begun_ && key_.expires_at) {
@@ -167,15 +172,17 @@ void KeyWriter::OnKeyEnd() {
   chunk_bytes_ = 0;
   field_times_.clear();
   entries_ = {};
+  document_ = {};
   rules_.end_key ? rules_.end_key(has_begun_) : out_.AllowCut();
 }
 
-// --- Strings.
+// --- Strings and JSON documents.
 
 void KeyWriter::OnStringPiece(std::string_view piece) {
   string_bytes_ += piece.size();
   if (string_bytes_ > kImportedStringBytesMax) Refuse("a string of more than 512 MiB");
   if (is_skipped_) return;
+  if (type_ == RdbType::kJson) return document_.Append(piece);
   string_ += piece;
   const std::size_t part = std::min(kChunkBytes, rules_.target.value_bytes_max);
   while (string_.size() > part) {
@@ -193,6 +200,18 @@ void KeyWriter::EndString() {
   AddSet({"SET", key_.name, string_, "PXAT", std::to_string(key_.expires_at->value)});
   out_.batch().holds_keys |= rules_.holds_times;
   key_.expires_at.reset();
+}
+
+void KeyWriter::EndDocument() {
+  if (const Result<std::uint64_t> digest = document_.Digest(); !digest) {
+    return Refuse(digest.error().message());
+  }
+  Begin();
+  if (document_.text().size() <= std::min(kChunkBytes, rules_.target.value_bytes_max)) {
+    out_.Add({"JSON.SET", key_.name, "$", document_.text()});
+  } else {  // a payload may exceed the limits on an argument and on the steps of JSON.SET
+    out_.Add({"RESTORE", key_.name, "0", document_.Payload()});
+  }
 }
 
 // --- Collections.

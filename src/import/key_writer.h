@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "checks/source_document.h"
 #include "command_spool.h"
 #include "filter/import_filter.h"
 #include "import_batch.h"
@@ -90,6 +91,7 @@ class KeyWriter final : public RdbVisitor {
   void AddToChunk(std::string_view command, std::initializer_list<std::string_view> words);
   void EndChunk();
   void EndString();
+  void EndDocument();
   void WriteGroups(const RdbStream& stream);
 
   const WriteRules& rules_;
@@ -108,6 +110,7 @@ class KeyWriter final : public RdbVisitor {
   std::size_t chunk_bytes_ = 0;
   std::vector<std::pair<std::string, UnixMillis>> field_times_;  // of the chunk
   CommandSpool entries_;
+  SourceDocument document_;
 };
 
 // From the first line, "#!lua name=NAME".

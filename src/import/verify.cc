@@ -110,7 +110,8 @@ void Verification::ReadSource(KeyDigester& digester) {
 bool Verification::IsSkipped(const KeyDigest& digest) const {
   return run_.rules.filter.selection.skips_unsupported &&
          (digest.is_unsupported || digest.element_bytes_max > run_.rules.target.value_bytes_max ||
-          digest.string_bytes > kImportedStringBytesMax);
+          digest.string_bytes > kImportedStringBytesMax ||
+          (digest.type == RdbType::kJson && !run_.rules.target.Has("json.set")));
 }
 
 void Verification::Add(KeyDigest digest) {

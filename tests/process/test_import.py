@@ -342,7 +342,7 @@ def test_an_aof_that_is_truncated_or_has_unknown_commands_writes_nothing(target,
     file = tmp_path / "appendonly.aof"
     for data, error in [(encoded("SET a 1", "SET b 2")[:-3], "aof: truncated at byte 51"),
                         (encoded("SET a 1", "MULTI", "SET b 2"), "aof: truncated within MULTI"),
-                        (encoded("SET a 1", "JSON.SET doc $ 1"), 'JSON.SET "doc" is not supported'),
+                        (encoded("SET a 1", "BF.ADD seen 1"), 'BF.ADD "seen" is not supported'),
                         (encoded("BITOP DIFF d a b"), 'BITOP DIFF "d" is not supported')]:
         file.write_bytes(data)
         assert error in run_import(file, target, status=1)

@@ -24,6 +24,7 @@ bool CommandFilter::Apply(std::string_view name, bool target_has_it) {
   if (name == "copy") return OnCopy();
   if (name == "move") return OnMove(Number(2), Word(1), {"DEL", Word(1)});
 
+  if (IsJsonCommand(name) && target_has_it) return OnKeys(name);
   if (IsCommandOfForeignType(name)) return OnForeignType(name);
   if (name == "flushdb" || !target_has_it) return filter_.IncludesDatabase(database_);
   return OnKeys(name);
@@ -33,6 +34,7 @@ bool CommandFilter::OnKeys(std::string_view name) {
   const std::size_t size = words_.size();
   if (IsAnyOf(name, {"del", "unlink"})) return OnEach(1, size, 1);
   if (IsAnyOf(name, {"mset", "msetnx"})) return OnEach(1, size, 2);
+  if (name == "json.mset") return OnEach(1, size, 3);
   if (name == "msetex") {
     if (!OnEach(2, 2 + 2 * std::min(Number(1), size), 2)) return false;
     words_[1] = std::to_string(Number(1) - (size - words_.size()) / 2);

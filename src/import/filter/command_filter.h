@@ -15,7 +15,7 @@
 
 namespace seshat {
 
-// Whether the command, in lower case, is known to write only keys of a type that Seshat lacks.
+// Whether the command, in lower case, writes only keys of a type that a target may lack.
 bool IsCommandOfForeignType(std::string_view name);
 
 // For one command. Threads: owned by its user. Lifetime: its arguments outlive it.

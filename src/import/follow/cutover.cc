@@ -232,7 +232,8 @@ std::optional<std::string> Cutover::Synchronize() {
   PauseWrites();
   // A paused source expires no keys, so the follower can stay until the target must be written.
   const std::vector<SourceState> sources = CatchUp(!pause_);
-  if (repairs_.empty() && NeedsRepair()) return "the source's streams must be compared";
+  if (repairs_.empty() && NeedsRepair())
+    return "the source's streams or documents must be compared";
   if (std::ranges::any_of(repairs_, &KeyRepair::has_swapped_databases)) {
     return "the source has run SWAPDB during the cutover";
   }

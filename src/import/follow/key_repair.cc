@@ -27,9 +27,11 @@ void ForEachPageOf(const Names& names, const std::function<void(const CommandWor
 }
 
 std::map<std::string, KeyDigest> DigestsOf(ServerClient& server, std::uint64_t database,
-                                           const CommandWords& names) {
+                                           const CommandWords& names,
+                                           bool are_times_shifted = false) {
   std::map<std::string, KeyDigest> digests;
-  KeyDigester digester({}, false, [&](const KeyDigest& each) { digests[each.key.name] = each; });
+  KeyDigester digester({}, are_times_shifted,
+                       [&](const KeyDigest& each) { digests[each.key.name] = each; });
   ReadKeys(server, database, names, digester);
   return digests;
 }
@@ -87,7 +89,7 @@ bool KeyRepair::IsNeeded(const ImportRun& run, const SourceState& source) {
   // Release 66f91f9 does not record groups.
   const bool may_have_groups = checkpoint.has_groups || checkpoint.errors != ErrorRecord::kChecked;
   return run.rules.filter.selection.skips_unsupported || checkpoint.may_have_inexact_streams ||
-         (may_have_groups && source.may_have_xdelex);
+         checkpoint.has_json_commands || (may_have_groups && source.may_have_xdelex);
 }
 
 KeyRepair::KeyRepair(ImportRun& run, RedisEndpoint primary, StreamPosition start,
@@ -121,8 +123,13 @@ void KeyRepair::ReadChanges(std::uint64_t offset) {
 }
 
 void KeyRepair::NoteChange(const CommandWords& words) {
-  if (words.size() < 3) return;
+  if (words.size() < 2) return;
   const std::string name = LowerCaseName(words[0]);
+  if (IsJsonCommand(name)) {
+    const std::size_t step = name == "json.mset" ? 3 : words.size();
+    for (std::size_t i = 1; i < words.size(); i += step) suspects_.insert(words[i]);
+  }
+  if (words.size() < 3) return;
   const auto is_keepttl = [](const std::string& word) { return IsAnyOf(word, {"keepttl"}); };
   if (name == "swapdb") {
     has_swapped_databases_ = true;
@@ -147,7 +154,8 @@ void KeyRepair::Scan() {
     std::string cursor = "0";
     do {
       const Reply page =
-          run_.rules.filter.selection.skips_unsupported
+          run_.rules.filter.selection.skips_unsupported ||
+                  run_.target.checkpoint()->has_json_commands
               ? source.Call(database, {"SCAN", cursor, "COUNT", "1000"})
               : source.Call(database, {"SCAN", cursor, "COUNT", "5000", "TYPE", "stream"});
       cursor = ItemOf(page, 0).text;
@@ -218,6 +226,7 @@ std::set<std::string> KeyRepair::Compare(ServerClient& source, std::uint64_t dat
   const CommandWords streams = SelectByReply(
       source, database, "TYPE", names, [](const Reply& type) { return type.text == "stream"; });
   std::set<std::string> differing = CompareStreams(source, database, streams);
+  differing.merge(CompareDocuments(source, database, names));
   if (!filter.selection.skips_unsupported) return differing;
   names = SelectByReply(source, database, "PTTL", names,
                         [](const Reply& ttl) { return ttl.integer != -1; });
@@ -242,6 +251,23 @@ std::set<std::string> KeyRepair::CompareStreams(ServerClient& source, std::uint6
   std::map<std::string, KeyDigest> digests = DigestsOf(target, database, names);
   for (const auto& [name, digest] : DigestsOf(source, database, names)) {
     if (digest.content != digests[name].content) differing.insert(name);
+  }
+  return differing;
+}
+
+std::set<std::string> KeyRepair::CompareDocuments(ServerClient& source, std::uint64_t database,
+                                                  const CommandWords& names) {
+  // Before Redis 7.0, a server tells only relative times.
+  constexpr std::int64_t kToleranceMs = 2000;
+  if (!run_.target.checkpoint()->has_json_commands) return {};
+  const CommandWords documents = SelectByReply(
+      source, database, "TYPE", names, [](const Reply& type) { return type.text == "ReJSON-RL"; });
+  std::map<std::string, KeyDigest> digests =
+      DigestsOf(run_.target.client(), database, documents,
+                run_.target.checkpoint()->hold_method == HoldMethod::kShift);
+  std::set<std::string> differing;
+  for (const auto& [name, digest] : DigestsOf(source, database, documents)) {
+    if (!DescribeDifference(digest, digests[name], kToleranceMs).empty()) differing.insert(name);
   }
   return differing;
 }

@@ -1,11 +1,12 @@
 // KeyRepair: copies the keys of one primary again whose content its replication stream has not
-// determined. There are three kinds:
+// determined. There are four kinds:
 //
 // - Redis 8.8 sends `MINID ~` with ACKED or DELREF with a wrong threshold, and `MAXLEN` with ACKED
 //   may stop at the end of one of its blocks. Only the stream's content shows that.
 // - It does not send an XDELEX DELREF that removes only references. The source then has fewer
 //   pending entries than the target.
 // - KEEPTTL over a key that was skipped for its type keeps a TTL that the target never had.
+// - JSON commands are sent as they were given, and servers differ in their effects.
 //
 // The scan for them runs while the source takes writes. A second replication link tells which keys
 // change meanwhile, so only those are compared while writes are stopped.
@@ -59,6 +60,8 @@ class KeyRepair {
   std::set<std::string> Compare(ServerClient& source, std::uint64_t database, CommandWords names);
   std::set<std::string> CompareStreams(ServerClient& source, std::uint64_t database,
                                        const CommandWords& names);
+  std::set<std::string> CompareDocuments(ServerClient& source, std::uint64_t database,
+                                         const CommandWords& names);
 
   ImportRun& run_;
   const RedisEndpoint primary_;
