@@ -64,18 +64,19 @@ ConfigReloader::ConfigReloader(ConfigSources sources, NodeConfig running)
       running_(std::move(running)),
       file_values_(ReadTomlValues(running_.file)) {}
 
-void ConfigReloader::Reload(Node& node) const {
+bool ConfigReloader::Reload(Node& node) const {
   const Result<std::vector<std::string>> pending = Apply(node);
   if (!pending) {
     Log(LogLevel::kError, "config",
         "cannot reload the configuration; the node keeps running: " + pending.error().message());
-    return;
+    return false;
   }
   if (!pending->empty()) {
     Log(LogLevel::kWarn, "config",
         fmt::format("changed settings need a restart: {}", fmt::join(*pending, ", ")));
   }
   Log(LogLevel::kInfo, "config", "reloaded the configuration", {{"file", running_.file}});
+  return true;
 }
 
 Result<std::vector<std::string>> ConfigReloader::Apply(Node& node) const {

@@ -18,7 +18,8 @@ class ConfigReloader {
   ConfigReloader(ConfigSources sources, NodeConfig running);
 
   // Logs the outcome. The node keeps running whatever the files contain.
-  void Reload(Node& node) const;
+  // Returns whether they were applied.
+  bool Reload(Node& node) const;
 
  private:
   // The settings that have changed since the start and take effect only after a restart.

@@ -141,6 +141,17 @@ Result<std::unique_ptr<Node>> StartServedNode(const NodeConfig& config,
   return node;
 }
 
+void AuditSignal(Node& node, const signalfd_siginfo& signal, bool has_succeeded) {
+  // SHUTDOWN signals its own process, and has been audited as a command.
+  if (static_cast<pid_t>(signal.ssi_pid) == ::getpid()) return;
+  const bool has_sender = signal.ssi_code != SI_KERNEL;  // Ctrl-C has none
+  node.auditor().Record({.user = has_sender ? "uid " + std::to_string(signal.ssi_uid) : "",
+                         .address = has_sender ? "pid " + std::to_string(signal.ssi_pid) : "",
+                         .via = "signal",
+                         .action = signal.ssi_signo == SIGHUP ? "reload" : "shutdown",
+                         .outcome = has_succeeded ? AuditOutcome::kOk : AuditOutcome::kFailed});
+}
+
 // Returns the exit status, once the node has failed or is asked to stop.
 int ServeUntilEnd(Node& node, const ConfigReloader& reloader, const ServiceNotifier& notifier,
                   int signal_descriptor, int failure_event) {
@@ -151,6 +162,7 @@ int ServeUntilEnd(Node& node, const ConfigReloader& reloader, const ServiceNotif
     signalfd_siginfo signal{};
     const bool has_signal = ::read(signal_descriptor, &signal, sizeof signal) > 0;
     if (has_signal && signal.ssi_signo != SIGHUP) {
+      AuditSignal(node, signal, /*has_succeeded=*/true);
       Log(LogLevel::kInfo, "node", "asked to stop");
       notifier.Stopping("stopping");
       return 0;
@@ -158,7 +170,7 @@ int ServeUntilEnd(Node& node, const ConfigReloader& reloader, const ServiceNotif
     if (eventfd_t status = 0; ::eventfd_read(failure_event, &status) == 0) {
       return static_cast<int>(status);
     }
-    if (has_signal) reporter.Reload([&] { reloader.Reload(node); });
+    if (has_signal) reporter.Reload([&] { AuditSignal(node, signal, reloader.Reload(node)); });
     reporter.Update();
   }
 }

@@ -17,6 +17,7 @@
 #include "http_message.h"
 #include "http_server.h"
 #include "request_pool.h"
+#include "route_audit.h"
 #include "seshat/admin/admin_client.h"
 #include "seshat/admin/operator_output.h"
 #include "seshat/base/check.h"
@@ -215,6 +216,9 @@ void AdminRouter::Route(const HttpRequest& request, HttpResponder respond) {
   const std::string& method = request.method;
   if (is_change && method != "POST") return respond(WrongMethod("POST"));
   if (!is_change && method != "GET" && method != "HEAD") return respond(WrongMethod("GET, HEAD"));
+  if (is_change && handlers != nullptr && handlers->auditor != nullptr) {
+    respond = WithAudit(request, *handlers->auditor, std::move(respond));
+  }
   if (request.has_body) return respond(ErrorResponse(413, "no request here takes a body"));
   if (auto response = ServeAtOnce(request.path, handlers ? &handlers->health : nullptr)) {
     return respond(*std::move(response));

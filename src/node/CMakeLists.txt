@@ -13,6 +13,7 @@ seshat_layer(node
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
     operator/archive_report.cc operator/export_requests.cc operator/fault_tolerance.cc
     operator/cluster_inquiry.cc operator/node_diagnostics.cc
+    operator/cluster_timeline.cc
     node.cc
     operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
@@ -27,7 +28,7 @@ seshat_layer(node
     membership/cluster_steward_test.cc membership/data_directory_test.cc membership/join_test.cc
     membership/member_dialer_test.cc membership/peer_admission_test.cc
     operator/member_requests_test.cc operator/node_health_test.cc operator/snapshot_requests_test.cc
-    operator/activity_history_test.cc
+    operator/activity_history_test.cc operator/cluster_timeline_test.cc
     operator/fault_tolerance_test.cc operator/shard_requests_test.cc
     operator/cluster_inquiry_test.cc
     node_test.cc

@@ -22,6 +22,7 @@
 #include "membership/peer_dispatch.h"
 #include "operator/backup_requests.h"
 #include "operator/cluster_inquiry.h"
+#include "operator/cluster_timeline.h"
 #include "operator/credential_report.h"
 #include "operator/export_requests.h"
 #include "operator/node_console.h"
@@ -56,6 +57,7 @@
 #include "seshat/service/memory_limit.h"
 #include "seshat/service/service.h"
 #include "seshat/storage/storage_engine.h"
+#include "seshat/telemetry/audit_log.h"
 #include "seshat/telemetry/log.h"
 #include "seshat/telemetry/metric_registry.h"
 #include "seshat/transport/tcp_transport.h"
@@ -184,6 +186,7 @@ class RunningNode final : public Node {
   Status Open();
   std::vector<std::string> WhyNotReady() const override { return health_->GetReadiness().reasons; }
   Status Reload(const NodeConfig& config) override;
+  Auditor& auditor() override { return audit_; }
   void Stop() override;
   NodeAddresses addresses() const override {
     return {config_.client_addr, config_.internal_addr, config_.admin_addr};
@@ -200,6 +203,7 @@ class RunningNode final : public Node {
   std::optional<std::string> WriteRefusal() const;
   void MakeService();
   void StartExportThreads(ServicePorts& ports);
+  void StartAudit();
   void MakeBackups();
   void StartArchive();
   void StartBalancer();
@@ -228,6 +232,9 @@ class RunningNode final : public Node {
   SystemRng rng_;
   ProcessFatalHandler fatal_;
   MetricRegistry metrics_;
+  Timeline timeline_{clock_};
+  AuditLog audit_{timeline_};
+  ClusterTimeline cluster_timeline_{config_.node_id, timeline_};
   std::shared_ptr<OtlpExporter> exporter_;            // null: none is configured
   std::unique_ptr<CertificateMonitor> certificates_;  // null without TLS
   std::unique_ptr<SecretMonitor> secrets_;
@@ -274,9 +281,9 @@ Status RunningNode::Open() {
     exporter_ = std::make_shared<OtlpExporter>(OtlpOptionsOf(config_), metrics_, clock_);
     SetLogListener([exporter = exporter_](const LogEvent& event) { exporter->Export(event); });
   }
-  secrets_ = std::make_unique<SecretMonitor>(config_, clock_, metrics_);
+  secrets_ = std::make_unique<SecretMonitor>(config_, clock_, metrics_, audit_);
   if (config_.tls.IsOn()) {
-    SESHAT_TRY_ASSIGN(certificates_, CertificateMonitor::Start(config_, clock_, metrics_));
+    SESHAT_TRY_ASSIGN(certificates_, CertificateMonitor::Start(config_, clock_, metrics_, audit_));
   }
   // /live answers during a long recovery. A failure is reported by the second attempt, so that a
   // data directory in use is named before a port in use.
@@ -287,6 +294,7 @@ Status RunningNode::Open() {
   SESHAT_TRY(OpenTransport());
   MakeGroups();
   MakeService();
+  StartAudit();
   MakeBackups();
   if (archive_) StartArchive();
   StartBalancer();
@@ -412,7 +420,8 @@ void RunningNode::MakeGroups() {
           .disk = &disk_meter_,
           .links = [this] { return PeerLinks(); },
           .is_low_on_space = [this] { return disk_.Refusal().has_value(); },
-          .retention = archive_ ? &archive_->retention() : nullptr});
+          .retention = archive_ ? &archive_->retention() : nullptr,
+          .on_leadership = std::bind_front(&ClusterTimeline::OnLeadership, &cluster_timeline_)});
 }
 
 std::map<NodeId, PeerLink> RunningNode::PeerLinks() const {
@@ -452,6 +461,7 @@ void RunningNode::MakeService() {
   ports.transport = transport_.get();
   ports.metrics = &metrics_;
   ports.tracer = Tracing();
+  ports.auditor = &audit_;
   ports.groups = &groups_->registry();
   ports.cluster = &cluster_;
   ports.snapshots = &groups_->snapshot_keeper();
@@ -484,6 +494,16 @@ void RunningNode::MakeService() {
   joins_ = std::make_unique<JoinRequests>(
       config_.node_id, !config_.cluster_secret.empty(), cluster_,
       std::bind_front(&ShardHost::ProposeSystemCommand, service_.get()));
+}
+
+void RunningNode::StartAudit() {
+  cluster_.Subscribe([this](const std::shared_ptr<const ClusterState>& state) {
+    cluster_timeline_.OnState(state, /*is_starting=*/!service_->HasLoadedUsers());
+  });
+  RunPeriodically(*background_, clock_, AuditLog::kFlushInterval, [this] {
+    audit_.Flush();
+    return true;
+  });
 }
 
 void RunningNode::StartArchive() {
@@ -640,7 +660,8 @@ Status RunningNode::StartOperatorListeners() {
                         .snapshots = engine_->snapshots(),
                         .backups = backups_.get(),
                         .exports = exports_.get(),
-                        .inquiries = inquiry_.get()});
+                        .inquiries = inquiry_.get(),
+                        .auditor = &audit_});
   if (!rpc) return std::unexpected(std::move(rpc).error().WithContext("internal_addr"));
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();
@@ -667,7 +688,8 @@ void RunningNode::ServeAdminPort() {
                  .render_metrics = [this] { return metrics_.Render(); },
                  .control = requests_.get(),
                  .refuse_operator = refuse_operator,
-                 .console = console_.get()});
+                 .console = console_.get(),
+                 .auditor = &audit_});
 }
 
 void RunningNode::ServeInquiries() {
@@ -731,6 +753,7 @@ void RunningNode::Stop() {
   admin_.reset();
   certificates_.reset();
   secrets_.reset();
+  audit_.Flush();
   SetLogListener({});
   exporter_.reset();
   metrics_.SetRefresh({});

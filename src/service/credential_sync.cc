@@ -65,13 +65,21 @@ void CredentialSync::OnCaughtUp() {
     routing.clients.users.MarkLoaded();  // each node uses its own file until the level rises
     return RunLater(&CredentialSync::OnCaughtUp);
   }
+  const std::shared_ptr<const UserRules> rules = routing.clients.users.default_user()->rules();
+  const bool is_in_use = !rules->needs_no_password() && rules->Accepts(options.password);
   if (!routing.clients.users.IsFileReported(state->cluster_id, options.node)) {
+    has_new_password_ = !is_in_use;
     return calls_.lane().Push([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->ReportFile();
     });
   }
-  const std::shared_ptr<const UserRules> rules = routing.clients.users.default_user()->rules();
-  if (rules->needs_no_password() || !rules->Accepts(options.password)) {
+  if (std::exchange(has_new_password_, false)) {
+    routing.env.Audit({.via = "file",
+                       .action = "reload",
+                       .object = "password_file",
+                       .outcome = is_in_use ? AuditOutcome::kOk : AuditOutcome::kFailed});
+  }
+  if (!is_in_use) {
     routing.env.LogOfShard(
         LogLevel::kWarn, kFirstDataGroup,
         "password_file is ignored: it does not match the cluster's user default. "

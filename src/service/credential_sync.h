@@ -29,6 +29,7 @@ class CredentialSync : public std::enable_shared_from_this<CredentialSync> {
 
   const ShardCalls calls_;
   std::atomic<bool> is_started_{false};
+  bool has_new_password_ = false;  // the reported file differed from the cluster's password
 
   // For CheckUsers, on the lane.
   bool is_asking_ = false;

@@ -46,6 +46,7 @@ class LogState {
 
  private:
   bool is_json_ = false;
+  std::shared_ptr<spdlog::logger> unfiltered_;  // the callers of Write check the level
 
   Mutex mutex_;
   std::shared_ptr<const LogListener> listener_ SESHAT_GUARDED_BY(mutex_);
@@ -80,12 +81,14 @@ void LogState::Start(LogLevel level, LogFormatSetting format) {
   }
   logger->set_level(NamesOf(level).in_library);
   logger->flush_on(spdlog::level::info);
+  unfiltered_ = logger->clone("seshat");
+  unfiltered_->set_level(spdlog::level::trace);
 }
 
 void LogState::Write(const LogEvent& event) {
   recent.Add(event);
   const std::string line = is_json_ ? ToJsonLine(event) : ToTextLine(event);
-  logger->log(NamesOf(event.level).in_library, spdlog::string_view_t(line));
+  unfiltered_->log(NamesOf(event.level).in_library, spdlog::string_view_t(line));
   // A listener that hears of what it logs itself would never come to an end.
   thread_local bool is_listening = false;
   if (is_listening) return;
@@ -279,6 +282,20 @@ void Log(LogLevel level, std::string_view target, LogText message,
 
 std::string ShareableLog() {
   return TheLog().recent.Text();
+}
+
+void LogAlways(std::string_view target, std::string_view message,
+               std::initializer_list<LogField> fields, const std::source_location& where) {
+  char thread[16] = "";
+  ::pthread_getname_np(::pthread_self(), thread, sizeof thread);
+  TheLog().Write({.time = WallNow(),
+                  .target = target,
+                  .thread = thread,
+                  .file = FileName(where.file_name()),
+                  .line = where.line(),
+                  .node = TheLog().node,
+                  .message = message,
+                  .fields = fields});
 }
 
 void ReportRepeats() {

@@ -22,7 +22,6 @@
 #include "seshat/node/node_config.h"
 #include "seshat/node/retry.h"
 #include "seshat/node/slot_list.h"
-#include "seshat/telemetry/log.h"
 
 namespace seshat {
 namespace {
@@ -218,11 +217,6 @@ TransferAnswer OperatorRequests::Transfer(GroupId group, NodeId to) {
   }
   TransferAnswer answer = HandOver(*driver, group, to);
   is_transferring_ = false;
-  Log(LogLevel::kInfo, "node",
-      answer.outcome == ControlOutcome::kDone ? "handed leadership over on request"
-                                              : "could not hand leadership over on request",
-      {{"to", to.value()}, {"leader", answer.leader.value()}, {"reason", answer.problem}},
-      {.group = group});
   return answer;
 }
 
@@ -319,30 +313,20 @@ MemberAnswer OperatorRequests::AddMember(NodeId node, const std::string& interna
   ClusterMember member;
   member.id = node;
   member.internal_address = internal_address;
-  MemberAnswer answer = Decide(EncodeAddNode(member));
-  Log(LogLevel::kInfo, "node", "asked to add a member",
-      {{"peer", node.value()}, {"problem", answer.problem}});
-  return answer;
+  return Decide(EncodeAddNode(member));
 }
 
 MemberAnswer OperatorRequests::ReplaceMember(NodeId node, NodeId by) {
   ClusterMember member;
   member.id = by;
   member.replaces = node;
-  MemberAnswer answer = Decide(EncodeAddNode(member));
-  Log(LogLevel::kInfo, "node", "asked to replace a member",
-      {{"peer", node.value()}, {"by", by.value()}, {"problem", answer.problem}});
-  return answer;
+  return Decide(EncodeAddNode(member));
 }
 
 MemberAnswer OperatorRequests::RemoveMember(NodeId node) {
   std::string refusal = RemovalRefusal(node, *ports_.cluster->Get());
-  MemberAnswer answer = refusal.empty()
-                            ? Decide(EncodeRemoveNode(node))
-                            : MemberAnswer{ControlOutcome::kRefused, std::move(refusal)};
-  Log(LogLevel::kInfo, "node", "asked to remove a member",
-      {{"peer", node.value()}, {"problem", answer.problem}});
-  return answer;
+  return refusal.empty() ? Decide(EncodeRemoveNode(node))
+                         : MemberAnswer{ControlOutcome::kRefused, std::move(refusal)};
 }
 
 std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& state) const {
@@ -381,7 +365,7 @@ MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
       [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
   if (!change) return {ControlOutcome::kRefused, change.error().message()};
   const std::uint64_t version = ports_.cluster->Get()->shard_map_version;
-  MemberAnswer answer = DecideVisibly(*change, "asked to change a shard");
+  MemberAnswer answer = DecideVisibly(*change);
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
   const ShardPlacement* const source = state->FindShard(request.shard);
   if (source != nullptr && source->canceled_move > version) {
@@ -403,9 +387,8 @@ MemberAnswer OperatorRequests::CancelMove(GroupId shard) {
                 ? fmt::format("there is no shard {}", shard.value())
                 : fmt::format("no slots are moving from or to shard {}", shard.value())};
   }
-  MemberAnswer answer =
-      DecideVisibly({.kind = ShardChange::Kind::kCancelMove, .shard = move->from, .move = move->id},
-                    "asked to cancel a move of slots");
+  MemberAnswer answer = DecideVisibly(
+      {.kind = ShardChange::Kind::kCancelMove, .shard = move->from, .move = move->id});
   answer.source = move->from;
   answer.move = move->id;
   return answer;
@@ -420,12 +403,11 @@ MemberAnswer OperatorRequests::CorrectClock() {
         shard, [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
     if (!majority) return {ControlOutcome::kRefused, majority.error().message()};
   }
-  return DecideVisibly({.kind = ShardChange::Kind::kCorrectClocks}, "asked to correct the clock");
+  return DecideVisibly({.kind = ShardChange::Kind::kCorrectClocks});
 }
 
-MemberAnswer OperatorRequests::DecideVisibly(const ShardChange& change, const char* what) {
+MemberAnswer OperatorRequests::DecideVisibly(const ShardChange& change) {
   MemberAnswer answer = Decide(EncodeShardChange(change));
-  Log(LogLevel::kInfo, "node", what, {{"problem", answer.problem}}, {.group = change.shard});
   // A caller who finds no change in this node's status takes it for finished.
   if (answer.outcome != ControlOutcome::kDone || CatchUp()) return answer;
   return {ControlOutcome::kUnknown,

@@ -91,8 +91,8 @@ class OperatorRequests final : public NodeControl {
   bool CatchUp() const;
   // What the cluster makes of the command.
   MemberAnswer Decide(std::string command);
-  // The same, and this node's status shows the change when it is done. `what` is for the log.
-  MemberAnswer DecideVisibly(const ShardChange& change, const char* what);
+  // The same, and this node's status shows the change when it is done.
+  MemberAnswer DecideVisibly(const ShardChange& change);
   MemberAnswer AwaitDecision(std::string command) const;
 
   const NodeId self_;

@@ -27,7 +27,8 @@ CertificateMonitor::CertificateMonitor(NodeId node, Clock& clock, Metrics& metri
 
 Result<std::unique_ptr<CertificateMonitor>> CertificateMonitor::Start(const NodeConfig& config,
                                                                       Clock& clock,
-                                                                      Metrics& metrics) {
+                                                                      Metrics& metrics,
+                                                                      Auditor& auditor) {
   std::unique_ptr<CertificateMonitor> monitor(
       new CertificateMonitor(config.node_id, clock, metrics));
   CertificateMonitor* const self = monitor.get();
@@ -42,15 +43,16 @@ Result<std::unique_ptr<CertificateMonitor>> CertificateMonitor::Start(const Node
   self->reloader_.emplace(ReloadedFiles{.name = "certificates",
                                         .log_target = "tls",
                                         .is_failing = &self->reload_failed_,
+                                        .auditor = &auditor,
                                         .reload = [self] { return self->ReadFiles(); }},
                           clock);
   return monitor;
 }
 
-Status CertificateMonitor::ReadFiles() {
+Result<bool> CertificateMonitor::ReadFiles() {
   SESHAT_TRY_ASSIGN(const bool has_changed, context_->Reload());
   if (has_changed) Announce("reloaded the certificates");
-  return {};
+  return has_changed;
 }
 
 void CertificateMonitor::Announce(std::string_view message) {

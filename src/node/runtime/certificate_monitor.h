@@ -23,7 +23,7 @@ class CertificateMonitor {
  public:
   // Pre: config.tls.IsOn(). Errors: those of TlsContext::ForNode.
   static Result<std::unique_ptr<CertificateMonitor>> Start(const NodeConfig& config, Clock& clock,
-                                                           Metrics& metrics);
+                                                           Metrics& metrics, Auditor& auditor);
 
   std::shared_ptr<const TlsContext> context() const { return context_; }
 
@@ -39,7 +39,7 @@ class CertificateMonitor {
 
   CertificateMonitor(NodeId node, Clock& clock, Metrics& metrics);
 
-  Status ReadFiles();
+  Result<bool> ReadFiles();
   void Announce(std::string_view message);
   void OnRefusal(const TlsRefusal& refusal);
   MetricLabels Labels(const std::string& name, std::string_view value) const;

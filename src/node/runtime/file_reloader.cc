@@ -6,6 +6,7 @@
 #include <future>
 #include <utility>
 
+#include "seshat/base/try.h"
 #include "seshat/ports/periodic_task.h"
 #include "seshat/telemetry/log.h"
 
@@ -23,8 +24,7 @@ Status FileReloader::Reload() {
   // On the executor, so that a poll that read older files cannot finish later.
   std::promise<Status> promise;
   std::future<Status> result = promise.get_future();
-  executor_.Post(
-      [this, promise = std::move(promise)]() mutable { promise.set_value(files_.reload()); });
+  executor_.Post([this, promise = std::move(promise)]() mutable { promise.set_value(Read()); });
   return result.get();
 }
 
@@ -33,8 +33,19 @@ std::string FileReloader::failure() const {
   return failure_;
 }
 
+Status FileReloader::Read() const {
+  SESHAT_TRY_ASSIGN(const bool has_changed, files_.reload());
+  if (has_changed) Audit(AuditOutcome::kOk);
+  return {};
+}
+
+void FileReloader::Audit(AuditOutcome outcome) const {
+  files_.auditor->Record(
+      {.via = "file", .action = "reload", .object = files_.name, .outcome = outcome});
+}
+
 void FileReloader::Poll() {
-  const Status reloaded = files_.reload();
+  const Status reloaded = Read();
   const std::string why = reloaded ? "" : reloaded.error().message();
   // A renewal writes the files one at a time, so a failure counts only when it is seen twice.
   bool is_repeated = false;
@@ -49,6 +60,7 @@ void FileReloader::Poll() {
     files_.is_failing->Set(1);
     Log(LogLevel::kError, files_.log_target,
         fmt::format("keeping the previous {}: {}", files_.name, why));
+    Audit(AuditOutcome::kFailed);
   }
 }
 

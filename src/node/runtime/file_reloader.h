@@ -7,6 +7,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
 #include "seshat/node/real_ports.h"
+#include "seshat/ports/auditor.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/metrics.h"
 
@@ -16,8 +17,10 @@ struct ReloadedFiles {
   std::string name;  // of the thread, and in messages
   std::string log_target;
   Gauge* is_failing = nullptr;
+  Auditor* auditor = nullptr;
   // Reads the files and uses them. If it fails, the previous content must stay in use.
-  std::function<Status()> reload;
+  // Returns whether they have changed.
+  std::function<Result<bool>()> reload;
 };
 
 // Reads the files once a second. That notices every way of replacing them, including the symbolic
@@ -32,7 +35,9 @@ class FileReloader {
   std::string failure() const;
 
  private:
+  Status Read() const;
   void Poll();
+  void Audit(AuditOutcome outcome) const;
 
   const ReloadedFiles files_;
 

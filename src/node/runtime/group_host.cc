@@ -84,18 +84,20 @@ void LogSnapshotEvent(const SnapshotEvent& event) {
 }
 
 // What a driver tells of `group` whenever its leadership or its term has changed.
-UniqueFunction<void(bool, Term)> LeadershipLog(GroupId group) {
-  return [group, was_leader = false](bool is_leader, Term term) mutable {
-    const LogScope scope{.group = group, .term = term};
-    if (is_leader) {
-      Log(LogLevel::kInfo, "raft", "leads a group", {}, scope);
-    } else if (was_leader) {
-      Log(LogLevel::kInfo, "raft", "leads a group no more", {}, scope);
-    } else {
-      Log(LogLevel::kDebug, "raft", "a new term has begun", {}, scope);
-    }
-    was_leader = is_leader;
-  };
+UniqueFunction<void(bool, Term)> LeadershipLog(GroupId group, const GroupHostPorts& ports) {
+  return
+      [group, notify = ports.on_leadership, was_leader = false](bool is_leader, Term term) mutable {
+        const LogScope scope{.group = group, .term = term};
+        if (is_leader) {
+          Log(LogLevel::kInfo, "raft", "leads a group", {}, scope);
+        } else if (was_leader) {
+          Log(LogLevel::kInfo, "raft", "leads a group no more", {}, scope);
+        } else {
+          Log(LogLevel::kDebug, "raft", "a new term has begun", {}, scope);
+        }
+        was_leader = is_leader;
+        if (notify) notify(group, is_leader, term);
+      };
 }
 
 void LogSnapshot(const Status& taken, const std::string& name, Duration took) {
@@ -225,7 +227,7 @@ void GroupHost::OnClosed(GroupId group) {
 }
 
 void GroupHost::Start(GroupId group, const std::shared_ptr<GroupDriver>& driver) {
-  driver->OnLeadershipChange(LeadershipLog(group));
+  driver->OnLeadershipChange(LeadershipLog(group, ports_));
   registry_.Add(group, driver);
   driver->Start();
   keeper_->Introduce(group, *driver);

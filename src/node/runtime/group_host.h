@@ -52,7 +52,8 @@ struct GroupHostPorts {
   DiskMeter* disk = nullptr;
   std::function<std::map<NodeId, PeerLink>()> links;
   std::function<bool()> is_low_on_space;
-  LogRetention* retention = nullptr;  // null without an archive
+  LogRetention* retention = nullptr;                                      // null without an archive
+  std::function<void(GroupId, bool is_leader, Term)> on_leadership = {};  // may be empty
 };
 
 // For ServicePorts::log_of_shards.

@@ -12,7 +12,8 @@
 
 namespace seshat {
 
-SecretMonitor::SecretMonitor(const NodeConfig& config, Clock& clock, Metrics& metrics)
+SecretMonitor::SecretMonitor(const NodeConfig& config, Clock& clock, Metrics& metrics,
+                             Auditor& auditor)
     : file_(config.cluster_secret_file),
       secrets_(config.cluster_secret, config.next_cluster_secret) {
   Gauge& is_failing = metrics.GetGauge(
@@ -23,18 +24,19 @@ SecretMonitor::SecretMonitor(const NodeConfig& config, Clock& clock, Metrics& me
   reloader_.emplace(ReloadedFiles{.name = "secrets",
                                   .log_target = "config",
                                   .is_failing = &is_failing,
+                                  .auditor = &auditor,
                                   .reload = [this] { return ReadFiles(); }},
                     clock);
 }
 
-Status SecretMonitor::ReadFiles() {
+Result<bool> SecretMonitor::ReadFiles() {
   if (std::error_code error; std::filesystem::is_other(file_, error)) {
     return MakeError(ErrorCode::kInvalidArgument, file_ + " is not a regular file");
   }
   std::vector<std::string> warnings;
   SESHAT_TRY_ASSIGN(const ClusterSecrets loaded, ReadClusterSecrets(file_, warnings));
   const ClusterSecrets previous = secrets_.Get();
-  if (loaded == previous) return {};
+  if (loaded == previous) return false;
   secrets_.Set(loaded);
   Log(LogLevel::kInfo, "config", "reloaded the cluster secrets",
       {{"file", file_}, {"count", loaded.All().size()}});
@@ -47,7 +49,7 @@ Status SecretMonitor::ReadFiles() {
         "cannot reconnect; see docs/rotation.md");
   }
   for (const std::string& warning : warnings) Log(LogLevel::kWarn, "config", warning);
-  return {};
+  return true;
 }
 
 }  // namespace seshat

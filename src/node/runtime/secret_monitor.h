@@ -13,7 +13,7 @@ namespace seshat {
 // Reloads nothing if the node has no secret, or has read it from a pipe. Threads: thread-safe.
 class SecretMonitor {
  public:
-  SecretMonitor(const NodeConfig& config, Clock& clock, Metrics& metrics);
+  SecretMonitor(const NodeConfig& config, Clock& clock, Metrics& metrics, Auditor& auditor);
 
   const SharedSecrets& secrets() const { return secrets_; }
 
@@ -22,7 +22,7 @@ class SecretMonitor {
   std::string failure() const { return reloader_ ? reloader_->failure() : ""; }
 
  private:
-  Status ReadFiles();
+  Result<bool> ReadFiles();
 
   const std::string file_;
   SharedSecrets secrets_;

@@ -25,6 +25,7 @@
 #include "seshat/admin/node_control.h"
 #include "seshat/base/error.h"
 #include "seshat/base/time.h"
+#include "seshat/ports/auditor.h"
 
 namespace seshat {
 
@@ -50,6 +51,7 @@ struct AdminHandlers {
   std::function<std::string(std::string_view path, std::string_view proof, bool is_loopback)>
       refuse_operator = {};
   ConsoleSource* console = nullptr;  // null: no data for the console
+  Auditor* auditor = nullptr;        // null: nothing is audited
 };
 
 // Threads: thread-safe.

@@ -8,6 +8,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/node/node_config.h"
+#include "seshat/ports/auditor.h"
 
 namespace seshat {
 
@@ -42,6 +43,9 @@ class Node {
   // Applies the settings of `config` that can change while the node runs: log.level, the table
   // [redis] and the certificates. Errors: kInvalidArgument, kIo; the node keeps running.
   virtual Status Reload(const NodeConfig& config) = 0;
+
+  // For actions that reach the process from outside the node, such as signals.
+  virtual Auditor& auditor() = 0;
 
   // Takes no more requests, answers those in flight within a few seconds, writes out what is
   // queued for the disk, and ends every thread. May be called twice.

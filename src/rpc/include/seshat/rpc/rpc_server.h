@@ -20,6 +20,7 @@
 #include "seshat/base/cluster_secrets.h"
 #include "seshat/base/error.h"
 #include "seshat/base/size_limits.h"
+#include "seshat/ports/auditor.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
 #include "seshat/ports/snapshot_store.h"
@@ -52,6 +53,7 @@ struct RpcServerPorts {
   BackupSource* backups = nullptr;     // null: the node has no part in backups
   ExportSource* exports = nullptr;     // likewise
   InquirySource* inquiries = nullptr;  // likewise
+  Auditor* auditor = nullptr;          // null: nothing is audited
 };
 
 // Threads: thread-safe. gRPC brings its own threads.

@@ -126,6 +126,11 @@ void Log(LogLevel level, std::string_view target, LogText message,
 // Threads: thread-safe.
 std::string ShareableLog();
 
+// The same at the level kInfo, but neither the log level nor repetition suppresses it.
+void LogAlways(std::string_view target, std::string_view message,
+               std::initializer_list<LogField> fields,
+               const std::source_location& where = std::source_location::current());
+
 // Tells what was held back, if a minute has passed. Log does so, too: this is for quiet times.
 // Threads: thread-safe.
 void ReportRepeats();

@@ -1,0 +1,141 @@
+#include "call_audit.h"
+
+#include <absl/status/status.h>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <google/protobuf/message.h>
+#include <google/protobuf/text_format.h>
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "call_status.h"
+#include "seshat/v1/inquiry.pb.h"
+
+namespace seshat {
+namespace {
+
+// Reports, and the steps of a backup or an export, are audited only if they are denied.
+bool IsRoutineMethod(std::string_view name) {
+  constexpr std::string_view kPrefixes[] = {"Get",       "List",     "Status",        "Inquire",
+                                            "PinGroups", "ReadRows", "ReadExportPart"};
+  return std::ranges::any_of(kPrefixes, [&](auto prefix) { return name.starts_with(prefix); });
+}
+
+// Numbers and switches. With `is_valid`, also the texts that are known to hold no value.
+std::string AuditedFields(const google::protobuf::Message& request, bool is_valid) {
+  using Field = google::protobuf::FieldDescriptor;
+  constexpr std::string_view kTexts[] = {"group", "internal_address", "name", "slots"};
+  std::vector<const Field*> fields;
+  request.GetReflection()->ListFields(request, &fields);
+  std::vector<std::string> parts;
+  for (const Field* const field : fields) {
+    if (field->is_repeated() || field->cpp_type() == Field::CPPTYPE_MESSAGE) continue;
+    std::string text;
+    if (field->cpp_type() != Field::CPPTYPE_STRING) {
+      google::protobuf::TextFormat::PrintFieldValueToString(request, field, -1, &text);
+    } else if (is_valid && std::ranges::count(kTexts, field->name()) > 0) {
+      text = request.GetReflection()->GetString(request, field);
+    }
+    if (!text.empty()) parts.push_back(fmt::format("{} {}", field->name(), text));
+  }
+  return fmt::format("{}", fmt::join(parts, ", "));
+}
+
+AuditOutcome AuditOutcomeOf(grpc::StatusCode code) {
+  switch (code) {
+    case grpc::StatusCode::OK:
+      return AuditOutcome::kOk;
+    case grpc::StatusCode::UNAUTHENTICATED:
+    case grpc::StatusCode::PERMISSION_DENIED:
+      return AuditOutcome::kDenied;
+    case grpc::StatusCode::UNKNOWN:
+    case grpc::StatusCode::DEADLINE_EXCEEDED:
+      return AuditOutcome::kUnknown;
+    default:
+      return AuditOutcome::kFailed;
+  }
+}
+
+// Threads: owned by its call.
+class AuditInterceptor final : public grpc::experimental::Interceptor {
+ public:
+  AuditInterceptor(Auditor& auditor, const grpc::ServerContextBase& context, std::string_view name)
+      : auditor_(auditor),
+        context_(context),
+        event_{.user = kAuditedAnonymous, .via = "grpc", .action = std::string(name)} {}
+
+  void Intercept(grpc::experimental::InterceptorBatchMethods* step) override {
+    using Hook = grpc::experimental::InterceptionHookPoints;
+    if (step->QueryInterceptionHookPoint(Hook::POST_RECV_MESSAGE)) {
+      OnRequest(static_cast<const google::protobuf::Message*>(step->GetRecvMessage()));
+    }
+    if (step->QueryInterceptionHookPoint(Hook::PRE_SEND_STATUS)) {
+      OnStatus(step->GetSendStatus().error_code());
+    }
+    step->Proceed();
+  }
+
+ private:
+  // `request` is null if it is malformed. The caller's proof is then never checked.
+  void OnRequest(const google::protobuf::Message* request) {
+    event_.address = PeerOf(context_).remote;
+    if (request == nullptr) return;
+    const auto* const inquiry = dynamic_cast<const v1::InquiryRequest*>(request);
+    if (inquiry != nullptr && inquiry->has_diagnostics()) event_.action = "diagnose";
+    event_.user = kAuditedOperator;
+    event_.object = AuditedFields(*request, /*is_valid=*/false);
+    object_if_ok_ = AuditedFields(*request, /*is_valid=*/true);
+  }
+
+  void OnStatus(grpc::StatusCode code) {
+    event_.outcome = AuditOutcomeOf(code);
+    if (event_.outcome == AuditOutcome::kDenied) {
+      event_.user = kAuditedAnonymous;
+    } else if (IsRoutineMethod(event_.action)) {
+      return;
+    }
+    if (event_.outcome == AuditOutcome::kOk) {
+      event_.object = object_if_ok_;
+    } else {
+      event_.reason = absl::StatusCodeToString(static_cast<absl::StatusCode>(code));
+    }
+    auditor_.Record(event_);
+  }
+
+  Auditor& auditor_;
+  const grpc::ServerContextBase& context_;
+  AuditEvent event_;
+  std::string object_if_ok_;
+};
+
+class CallAudit final : public grpc::experimental::ServerInterceptorFactoryInterface {
+ public:
+  explicit CallAudit(Auditor& auditor) : auditor_(auditor) {}
+
+  grpc::experimental::Interceptor* CreateServerInterceptor(
+      grpc::experimental::ServerRpcInfo* call) override {
+    const std::string_view method = call->method() == nullptr ? "" : call->method();
+    // KeyValue logs in with AUTH, which is audited as a command.
+    if (!method.starts_with("/seshat.") || method.starts_with("/seshat.v1.KeyValue/")) {
+      return nullptr;
+    }
+    return new AuditInterceptor(auditor_, *call->server_context(),
+                                method.substr(method.rfind('/') + 1));
+  }
+
+ private:
+  Auditor& auditor_;
+};
+
+}  // namespace
+
+std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> MakeCallAudit(
+    Auditor& auditor) {
+  return std::make_unique<CallAudit>(auditor);
+}
+
+}  // namespace seshat
