@@ -120,7 +120,7 @@ KEYS = (
     linear("MEMORY USAGE hash SAMPLES 0"),
     constant("MOVE tmp 1", f"SELECT 1; DEL tmp; SELECT 0; {HASH}", calls=1),
     constant("OBJECT ENCODING hash"),
-    constant("OBJECT FREQ hash", error="ERR An LFU"),
+    constant("OBJECT FREQ hash"),
     constant("OBJECT REFCOUNT hash"),
     constant("RANDOMKEY"),
     # RENAME copies a value that changes its shard; Redis Cluster refuses that. {tmp} is a hash tag.

@@ -1,6 +1,6 @@
 # Every message that goes on a wire or a disk.
 set(protos storage raft command peer join forward snapshot shard balance cut question format1
-           archive archive_call)
+           archive archive_call top)
 set(sources)
 set(headers)
 foreach(proto ${protos})
@@ -40,7 +40,7 @@ endforeach()
 add_library(seshat_service_proto STATIC ${service_sources})
 add_library(seshat::service_proto ALIAS seshat_service_proto)
 target_include_directories(seshat_service_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(seshat_service_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf)
+target_link_libraries(seshat_service_proto PUBLIC seshat_proto gRPC::grpc++ protobuf::libprotobuf)
 
 # Each generated file has two static arrays with the same names, which a unity batch must tell apart.
 set(unique_names [[

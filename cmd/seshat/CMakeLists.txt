@@ -5,7 +5,7 @@ add_executable(seshat
   archive_command.cc archive_flags.cc clock_command.cc restore_command.cc
   serve_command.cc shard_command.cc snapshot_command.cc snapshot_fetch_command.cc status_command.cc
   cert_command.cc certificate_directory.cc rotation_commands.cc
-  config_command.cc diagnose_command.cc export_command.cc import_command.cc
+  config_command.cc diagnose_command.cc export_command.cc import_command.cc top_command.cc
   inspection_output.cc output_paths.cc port_owner.cc status_output.cc store_flags.cc)
 target_sources(seshat PRIVATE config_reloader.cc service_notifier.cc)
 target_link_libraries(seshat PRIVATE tomlplusplus::tomlplusplus)

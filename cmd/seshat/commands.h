@@ -33,6 +33,7 @@ void AddRecoverCommand(CLI::App& app);
 void AddMigrateCommand(CLI::App& app);
 void AddImportCommand(CLI::App& app);
 void AddStatusCommand(CLI::App& app);
+void AddTopCommand(CLI::App& app);
 void AddDiagnoseCommand(CLI::App& app);
 
 inline constexpr int kExitFailure = 1;  // the command failed, or found a problem

@@ -53,11 +53,12 @@ int Main(std::vector<std::string> arguments) {
   app.set_version_flag("--version", VersionText());
   app.require_subcommand(1);
   for (const auto add :
-       {AddServeCommand,    AddClusterCommand,  AddLeaderCommands, AddNodeCommands,
-        AddShardCommands,   AddClockCommands,   AddInspectCommand, AddSnapshotCommands,
-        AddBackupCommand,   AddArchiveCommands, AddRestoreCommand, AddRecoverCommand,
-        AddMigrateCommand,  AddImportCommand,   AddExportCommand,  AddStatusCommand,
-        AddDiagnoseCommand, AddConfigCommands,  AddCertCommand,    AddSecretCommands}) {
+       {AddServeCommand,     AddClusterCommand,  AddLeaderCommands,  AddNodeCommands,
+        AddShardCommands,    AddClockCommands,   AddTopCommand,      AddInspectCommand,
+        AddSnapshotCommands, AddBackupCommand,   AddArchiveCommands, AddRestoreCommand,
+        AddRecoverCommand,   AddMigrateCommand,  AddImportCommand,   AddExportCommand,
+        AddStatusCommand,    AddDiagnoseCommand, AddConfigCommands,  AddCertCommand,
+        AddSecretCommands}) {
     add(app);
   }
   if (!arguments.empty() && arguments.front() == "help") {

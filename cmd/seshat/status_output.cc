@@ -25,23 +25,6 @@ std::string SnapshotText(const v1::GroupReport& group) {
   return text;
 }
 
-// Rows of equal length, each column as wide as its widest cell.
-std::string AlignedRows(const std::vector<std::vector<std::string>>& rows) {
-  std::vector<std::size_t> widths(rows.front().size(), 0);
-  for (const auto& row : rows) {
-    for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
-  }
-  std::string out;
-  for (const auto& row : rows) {
-    std::string line;
-    for (std::size_t i = 0; i < row.size(); ++i) {
-      line += i + 1 < row.size() ? fmt::format("{:<{}}  ", row[i], widths[i]) : row[i];
-    }
-    out += line + "\n";
-  }
-  return out;
-}
-
 // Empty without lines. One dead node can make a line for each of hundreds of shards.
 std::string Section(std::string_view heading, const std::vector<std::string>& lines) {
   constexpr std::size_t kLinesMax = 20;
@@ -110,6 +93,22 @@ std::string ArchiveSection(const v1::ArchiveHealth& archive) {
 }
 
 }  // namespace
+
+std::string AlignedRows(const std::vector<std::vector<std::string>>& rows) {
+  std::vector<std::size_t> widths(rows.front().size(), 0);
+  for (const auto& row : rows) {
+    for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  std::string out;
+  for (const auto& row : rows) {
+    std::string line;
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      line += i + 1 < row.size() ? fmt::format("{:<{}}  ", row[i], widths[i]) : row[i];
+    }
+    out += line + "\n";
+  }
+  return out;
+}
 
 std::string SizeText(std::uint64_t bytes) {
   const auto value = static_cast<double>(bytes);

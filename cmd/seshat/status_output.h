@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "seshat/v1/cluster.pb.h"
 
@@ -17,6 +18,8 @@ bool AreReplicasMoving(const v1::ShardReport& shard);
 std::string ReplicaMoveText(const v1::ShardReport& shard);
 std::string SlotMoveText(const v1::ShardReport& shard);
 
+// Rows of equal length, each column as wide as its widest cell.
+std::string AlignedRows(const std::vector<std::vector<std::string>>& rows);
 // "12 bytes", "1.5 MiB".
 std::string SizeText(std::uint64_t bytes);
 // "-" for an empty text.

@@ -32,5 +32,6 @@ void ServeWaitingClients(Keyspace& rows, const ApplyOptions& options);
 // The steps of cross-shard transactions and slot moves (shard_commands.cc).
 std::span<const CommandSpec> ShardCommands();
 std::span<const CommandSpec> ShardReadCommands();
+std::span<const CommandSpec> CensusCommands();
 
 }  // namespace seshat

@@ -412,7 +412,7 @@ const CommandTable& DataCommandTable() {
     rows.insert(rows.end(),
                 {ClusterPasswordCommands(), UserDigestCommands(), KeySubcommands(), RoundCommands(),
                  ScriptLeaseCommands(), SessionCommands(), ShardCommands(), ShardReadCommands(),
-                 WaitingCommands(), PipelinedCommands()});
+                 WaitingCommands(), PipelinedCommands(), CensusCommands()});
     return rows;
   }());
   return table;

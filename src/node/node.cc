@@ -698,6 +698,10 @@ void RunningNode::ServeInquiries() {
     if (!request.has_credentials()) return;
     *answer.mutable_credentials() = ReportCredentials(*secrets_, certificates_.get());
   });
+  inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
+    if (request.has_traffic()) *answer.mutable_traffic() = service_->ReportTraffic();
+    if (request.has_key_scan()) *answer.mutable_key_scan() = service_->ScanKeys(request.key_scan());
+  });
   inquiry_->Start();
 }
 

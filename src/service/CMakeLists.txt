@@ -5,6 +5,7 @@ seshat_layer(service
     clients/local_clients.cc clients/process_usage.cc clients/request_metrics.cc
     clients/running_script.cc clients/subscriptions.cc clients/message_copies.cc
     clients/parameter_layers.cc clients/parameters.cc
+    clients/key_frequencies.cc clients/sampled_traffic.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
     routing/peer_messages.cc
@@ -20,7 +21,7 @@ seshat_layer(service
     cross_shard/scattered_reads.cc cross_shard/shard_reader.cc cross_shard/shard_transaction.cc
     cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc cross_shard/spanning_read_stage.cc
     cross_shard/gathered_writes.cc cross_shard/shard_preload.cc cross_shard/waiting_task.cc
-    cross_shard/clock_upkeep.cc
+    cross_shard/clock_upkeep.cc cross_shard/census_walk.cc cross_shard/key_scanner.cc
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
@@ -32,13 +33,14 @@ seshat_layer(service
     handlers/observation_commands.cc handlers/pubsub_commands.cc handlers/script_commands.cc
     handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
     handlers/migrate_command.cc handlers/object_commands.cc handlers/sync_commands.cc
+    handlers/slot_stats.cc
     handlers/shared_settings.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
-  PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt
+  PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt PkgConfig::xxhash
   TESTS
     acl/access_test.cc acl/users_test.cc
-    clients/memory_limit_test.cc
+    clients/memory_limit_test.cc clients/sampled_traffic_test.cc
     routing/forward_receiver_test.cc routing/future_test.cc routing/master_map_test.cc
     routing/broadcast_test.cc routing/peer_messages_test.cc
     routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc

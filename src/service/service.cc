@@ -13,6 +13,7 @@
 #include "connection/client_connection.h"
 #include "credential_sync.h"
 #include "cross_shard/coordinator.h"
+#include "cross_shard/key_scanner.h"
 #include "cross_shard/shard_transaction.h"
 #include "cross_shard/shard_upkeep.h"
 #include "events/event_feeds.h"
@@ -118,6 +119,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   coordinator_ = std::make_shared<Coordinator>(ShardCalls(routing, peers), node_->scripts);
   routing->coordinator = coordinator_.get();
   upkeep_ = std::make_shared<ShardUpkeep>(ShardCalls(routing, background));
+  scanner_ = std::make_shared<KeyScanner>(ShardCalls(routing, background));
   credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, peers));
 
   FollowClusterSettings(node_);
@@ -330,6 +332,24 @@ RequestTotals Service::CountRequests() const {
     for (std::size_t i = 0; i < kDurationBuckets; ++i) kind.by_duration[i] += stats.by_duration[i];
   }
   return totals;
+}
+
+v1::TrafficReport Service::ReportTraffic() const {
+  const Environment& env = node_->env;
+  v1::TrafficReport report = node_->clients.traffic.Report(env.Now());
+  if (const auto table = node_->routing->router.Table(); !table->shards().empty()) {
+    for (v1::KeyTraffic& key : *report.mutable_keys())
+      key.set_shard_id(table->ShardOf(Slot(static_cast<std::uint16_t>(key.slot()))).value());
+  }
+  v1::NodeTraffic& node = *report.add_nodes();
+  node.set_node_id(env.options.node.value());
+  node.set_calls(report.calls());
+  if (env.settings.samples_per_second == 0) node.set_missing("traffic-samples-per-second is 0");
+  return report;
+}
+
+v1::KeyScan Service::ScanKeys(const v1::KeyScanQuestion& question) {
+  return scanner_->Ask(question);
 }
 
 std::shared_ptr<IoLane> Service::LaneOf(Executor& executor, const Environment& env) {

@@ -46,6 +46,7 @@ constexpr RedisParameterKind kEffectiveParameters[] = {
     {"slowlog-max-len", RedisValueKind::kCount},
     {"timeout", RedisValueKind::kDuration, kSettingInSeconds},
     {"tracking-table-max-keys", RedisValueKind::kCount},
+    {"traffic-samples-per-second", RedisValueKind::kCount},
     {"zset-max-listpack-entries", RedisValueKind::kCount},
     {"zset-max-listpack-value", RedisValueKind::kSize},
     {"zset-max-ziplist-entries", RedisValueKind::kCount},

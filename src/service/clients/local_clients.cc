@@ -18,6 +18,7 @@ LocalClients::LocalClients(const Environment& env)
       users(env.commands, env.options.password, env.options.raw_password,
             env.options.default_user_recovery, std::bind_front(&LocalClients::OnUserChanged, this)),
       access_times(env.started_at),
+      traffic(env.started_at),
       env_(env) {}
 
 void LocalClients::OnUserChanged(const User& user, bool must_disconnect) const {

@@ -18,6 +18,7 @@
 #include "clients/key_tracking.h"
 #include "clients/request_metrics.h"
 #include "clients/running_script.h"
+#include "clients/sampled_traffic.h"
 #include "clients/subscriptions.h"
 
 namespace seshat {
@@ -85,6 +86,7 @@ struct LocalClients {
   TrafficPause pause;
   RunningScript running_script;
   AccessTimes access_times;
+  SampledTraffic traffic;
 
  private:
   void OnUserChanged(const User& user, bool must_disconnect) const;

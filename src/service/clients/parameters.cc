@@ -58,6 +58,7 @@ constexpr Setting kSettings[] = {
     {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
     {kIdleTimeout, &RuntimeSettings::idle_timeout_seconds},
     {"tracking-table-max-keys", &RuntimeSettings::tracked_keys_max},
+    {"traffic-samples-per-second", &RuntimeSettings::samples_per_second},
     {"zset-max-listpack-entries", &RuntimeSettings::sorted_set_entries},
     {"zset-max-listpack-value", &RuntimeSettings::sorted_set_value_bytes, true},
     {"zset-max-ziplist-entries", &RuntimeSettings::sorted_set_entries},

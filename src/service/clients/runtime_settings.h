@@ -99,9 +99,10 @@ class RuntimeSettings {
   Value slow_log_entries{128};
   Value access_log_entries{128};
   Value tracked_keys_max{1'000'000};
-  Value redirects{0};      // 1: MOVED for connections that have not said CLIENT REDIRECT
-  Value orders_by_key{0};  // likewise for CLIENT PIPELINE-ORDER
-  Value log_level{0};      // of kLogLevelsOfRedis
+  Value samples_per_second{1000};  // of commands, on each lane; 0: none
+  Value redirects{0};              // 1: MOVED for connections that have not said CLIENT REDIRECT
+  Value orders_by_key{0};          // likewise for CLIENT PIPELINE-ORDER
+  Value log_level{0};              // of kLogLevelsOfRedis
 
   // What was set of Redis's parameters that change nothing here, by name.
   std::map<std::string, std::string> WithoutEffect() const SESHAT_EXCLUDES(mutex_) {

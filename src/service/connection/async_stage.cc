@@ -13,7 +13,8 @@ void AsyncStage::Add(const Session& session, const CommandSpec& spec, Arguments 
                                           .client = session.record,
                                           .inbox = session.inbox,
                                           .database = session.database,
-                                          .replica = session.replica});
+                                          .replica = session.replica,
+                                          .sees_own_slots = session.SeesOwnSlots()});
 }
 
 void AsyncStage::Start() {

@@ -231,6 +231,10 @@ void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments,
       Has(spec.flags, CommandFlag::kWrite | CommandFlag::kTouches)) {
     accesses.Touch(spec, arguments);
   }
+  CommandSampler& sampler = lane_->sampler();
+  if (const std::uint64_t weight = sampler.Next(taken_at_, node_.env.settings.samples_per_second)) {
+    clients.traffic.Add(*session_.record, spec, arguments, weight, sampler.random(), taken_at_);
+  }
   if (clients.monitors.any() && !Has(spec.flags, CommandFlag::kAdmin)) {
     clients.monitors.Tell(Monitors::Line(node_.env.ports.clock->WallNow(), session_.database,
                                          session_.record->address.remote, spec, arguments));

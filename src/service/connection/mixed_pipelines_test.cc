@@ -162,11 +162,11 @@ TEST_F(MixedPipelinesTest, FewCommandsEndARound) {
       names,
       "acl|deluser acl|setuser auth bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax "
       "bzpopmin client|caching client|idempotency client|pause client|pipeline-order client|reply "
-      "client|tracking cluster|failover config|rewrite config|set debug function|kill hello "
-      "migrate monitor object|encoding object|idletime psubscribe pubsub|channels pubsub|numpat "
-      "pubsub|numsub pubsub|shardchannels pubsub|shardnumsub punsubscribe quit reset save "
-      "script|exists script|kill sentinel|failover shutdown ssubscribe subscribe sunsubscribe sync "
-      "unsubscribe wait waitaof watch ");
+      "client|tracking cluster|failover cluster|slot-stats config|rewrite config|set debug "
+      "function|kill hello migrate monitor object|encoding object|freq object|idletime psubscribe "
+      "pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub "
+      "punsubscribe quit reset save script|exists script|kill sentinel|failover shutdown "
+      "ssubscribe subscribe sunsubscribe sync unsubscribe wait waitaof watch ");
 }
 
 TEST_F(MixedPipelinesTest, APipelineGivesWhatItsCommandsGiveOneByOne) {

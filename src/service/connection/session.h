@@ -50,6 +50,7 @@ struct AsyncCall {
   std::shared_ptr<Inbox> inbox;
   int database = 0;
   ReplicaOptions replica;
+  bool sees_own_slots = false;
 };
 
 // Threads: owned by the connection's I/O executor.

@@ -332,6 +332,7 @@ std::span<const CommandSpec> ClusterCommands() {
       NodeCommand("cluster|replicas", 3, kAdmin, {}, OnlyInCluster<ReplicasCommand>, kSurveys),
       NodeCommand("cluster|shards", 2, kStale, {}, Report<Shards>, kSurveys),
       NodeCommand("cluster|slaves", 3, kAdmin, {}, OnlyInCluster<ReplicasCommand>, kSurveys),
+      kClusterSlotStats,
       NodeCommand("cluster|slots", 2, kStale, {}, Report<Slots>, kSurveys),
   };
 

@@ -36,6 +36,7 @@ std::span<const CommandSpec> ServerCommands();
 std::span<const CommandSpec> SyncCommands();
 
 extern const CommandSpec kClusterFailover;
+extern const CommandSpec kClusterSlotStats;
 
 inline constexpr CommandFlag kAnyTime = CommandFlag::kLoading | CommandFlag::kStale;
 

@@ -1,4 +1,4 @@
-// OBJECT as clients call it. Access times are not replicated, so IDLETIME asks every node.
+// OBJECT as clients call it. Accesses are not replicated, so IDLETIME and FREQ ask every node.
 #include <algorithm>
 #include <span>
 #include <string_view>
@@ -20,24 +20,63 @@ Reply ShortestIdleTime(std::span<const Reply> replies) {
   return Reply::Integer(std::ranges::min_element(replies, {}, &Reply::integer)->integer);
 }
 
+Future<Reply> ObjectExists(const AsyncCall& call) {
+  const std::vector<std::string_view> exists = {"exists", call.command.arguments.view()[2]};
+  return RouteCommand(call.calls, call.client, call.database, exists);
+}
+
 Future<Reply> IdleTime(const AsyncCall& call) {
   const Arguments arguments = call.command.arguments.view();
-  std::vector<std::string_view> exists(1, "exists");
-  exists.push_back(arguments[2]);
-  Reply found = co_await RouteCommand(call.calls, call.client, call.database, exists);
+  Reply found = co_await ObjectExists(call);
   if (found.IsError()) co_return found;
   if (found.integer == 0) co_return Reply::Null();
   co_return co_await AskAllNodes(call.calls, *call.command.spec, arguments);
 }
 
+Reply FrequenciesOnNode(Routing& routing, Arguments /*arguments*/) {
+  return Reply::Bulk(routing.clients.traffic.frequencies().Encode(routing.env.Now()));
+}
+
+Reply FrequenciesOfOthers(std::span<const Reply> replies) {
+  Reply tables = Reply::Bulk("");
+  for (const Reply& reply : replies.subspan(1)) {
+    if (!reply.IsError()) tables.text += reply.text;
+  }
+  return tables;
+}
+
+Future<Reply> Frequency(const AsyncCall& call) {
+  const Arguments arguments = call.command.arguments.view();
+  Reply found = co_await ObjectExists(call);
+  if (found.IsError()) co_return found;
+  if (found.integer == 0) co_return Reply::Null();
+  // An older node would put the question into its log.
+  if (call.calls.table()->state().feature_level < kFeatureLevelResilient)
+    co_return Reply::Error("ERR access frequency not tracked below feature level 4");
+  if (call.node->env.settings.samples_per_second == 0)
+    co_return Reply::Error("ERR access frequency not tracked: traffic-samples-per-second is 0");
+  KeyFrequencies& frequencies = call.node->clients.traffic.frequencies();
+  if (!frequencies.KnowsOthers(call.calls.Now())) {
+    const Reply tables = co_await AskAllNodes(call.calls, *call.command.spec, arguments);
+    frequencies.SetOthers(tables.text, call.calls.Now());
+  }
+  co_return Reply::Integer(
+      frequencies.CounterOf(HashOfKey(call.database, arguments[2]), call.calls.Now()));
+}
+
 std::vector<CommandSpec> ObjectSubcommands() {
   const std::span<const CommandSpec> of_data = DataCommandTable().Find("object")->subcommands;
   std::vector<CommandSpec> rows(of_data.begin(), of_data.end());
-  CommandSpec& idle_time =
-      *std::ranges::find(rows, std::string_view("idletime"), &CommandSpec::Name);
-  idle_time.flags = idle_time.flags | CommandFlag::kAlone;
-  idle_time.node = {
-      .serve_async = IdleTime, .on_each_node = IdleTimeOnNode, .combine = ShortestIdleTime};
+  const auto serve = [&](std::string_view name, const NodePolicy& policy) {
+    CommandSpec& row = *std::ranges::find(rows, name, &CommandSpec::Name);
+    row.flags = row.flags | CommandFlag::kAlone;
+    row.node = policy;
+  };
+  serve("freq", {.serve_async = Frequency,
+                 .on_each_node = FrequenciesOnNode,
+                 .combine = FrequenciesOfOthers});
+  serve("idletime",
+        {.serve_async = IdleTime, .on_each_node = IdleTimeOnNode, .combine = ShortestIdleTime});
   return rows;
 }
 

@@ -105,7 +105,10 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   const CommandSpec* const spec = request.group == kSystemGroup || request.commands.empty()
                                       ? nullptr
                                       : Resolve(request.commands.front(), command);
-  if (spec != nullptr && spec->node.on_each_node != nullptr) return done(AnswerBroadcast(request));
+  // To older nodes OBJECT FREQ is a plain read, which a lock may send to the coordinator.
+  if (spec != nullptr && spec->node.on_each_node != nullptr &&
+      request.kind != ForwardKind::kCoordinated)
+    return done(AnswerBroadcast(request));
   const GroupReplica replica = request.group == kSystemGroup
                                    ? GroupReplica{.group = routing_.SystemGroup()}
                                    : routing_.router.FindReplica(request.group);

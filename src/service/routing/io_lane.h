@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "clients/command_sampler.h"
 #include "routing/router.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/row_prefetch.h"
@@ -82,6 +83,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   WaitLines& wait_lines() { return wait_lines_; }
   std::weak_ptr<Broadcaster>& broadcaster() { return broadcaster_; }
   RowPrefetch& prefetch() { return prefetch_; }
+  CommandSampler& sampler() { return sampler_; }
 
   std::uint64_t session() const { return session_; }
   // For a command that may have to be sent again. `Release` it when its reply is here, or nobody
@@ -123,6 +125,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   WaitLines wait_lines_;
   std::weak_ptr<Broadcaster> broadcaster_;
   RowPrefetch prefetch_;
+  CommandSampler sampler_{session_};
   std::vector<UniqueFunction<void()>> draining_;
   bool deadlines_armed_ = false;
   bool retries_armed_ = false;

@@ -2,9 +2,14 @@
 // send to shards.
 #pragma once
 
+#include <string_view>
+
 #include "seshat/commands/command_table.h"
 
 namespace seshat {
+
+// An internal read: CensusRequest -> CensusPage (top.proto). Needs kFeatureLevelResilient.
+inline constexpr std::string_view kReadCensus = "seshat.census";
 
 const CommandTable& DataCommandTable();
 

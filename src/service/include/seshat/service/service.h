@@ -33,9 +33,15 @@ class CredentialSync;
 struct Environment;
 class ForwardReceiver;
 class IoLane;
+class KeyScanner;
 class ShardGroup;
 class ShardUpkeep;
 struct Subsystems;
+namespace v1 {
+class KeyScan;
+class KeyScanQuestion;
+class TrafficReport;
+}  // namespace v1
 
 // A shard in which nothing changes for now. Every replica that has applied `index` has its keys.
 struct HeldShard {
@@ -119,6 +125,10 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   Permission PermissionOf(std::string_view user, const std::vector<std::string>& command) const;
 
   RequestTotals CountRequests() const;
+  // The busiest keys, commands and clients of this node.
+  v1::TrafficReport ReportTraffic() const;
+  // Starts or polls this node's scan of the whole cluster. Never blocks.
+  v1::KeyScan ScanKeys(const v1::KeyScanQuestion& question);
   // Newest first.
   std::vector<SlowCommand> SlowCommands(std::size_t count) const;
   static ResourceUsage MeasureUsage();
@@ -149,6 +159,7 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   std::shared_ptr<ForwardReceiver> forwards_;    // likewise
   std::shared_ptr<Coordinator> coordinator_;     // likewise
   std::shared_ptr<ShardUpkeep> upkeep_;          // likewise
+  std::shared_ptr<KeyScanner> scanner_;          // likewise
   std::shared_ptr<CredentialSync> credentials_;  // likewise
 
   Mutex mutex_;
