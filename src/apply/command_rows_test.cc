@@ -98,6 +98,13 @@ TEST_F(CommandRowsTest, MovesAndStoresHaveRedissEvents) {
   EXPECT_EQ(EventsOf({"SUNIONSTORE", "c", "none"}), "c:gdel");
 }
 
+TEST_F(CommandRowsTest, JsonChangesAreModuleEvents) {
+  EXPECT_EQ(EventsOf({"JSON.SET", "j", "$", "[1,[]]"}), "j:nnew j:djson.set");
+  EXPECT_EQ(EventsOf({"JSON.NUMINCRBY", "j", "$.*", "1"}), "j:djson.numincrby");
+  EXPECT_EQ(EventsOf({"JSON.ARRPOP", "j", "$.*"}), "");
+  EXPECT_EQ(EventsOf({"JSON.FORGET", "j"}), "j:djson.del j:gdel");
+}
+
 TEST_F(CommandRowsTest, OnlyTheBlockOptionAsksToBlock) {
   const auto blocks = [](const Call& call) { return RowOf(call).data.blocks(call); };
   const Call pop = {"BLPOP", "a", "0"};

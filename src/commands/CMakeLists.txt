@@ -19,7 +19,10 @@ seshat_layer(commands
   TESTS
     command_golden_test.cc command_inspection_test.cc command_table_test.cc geo_commands_test.cc
     key_commands_test.cc list_commands_test.cc moved_trees_test.cc set_commands_test.cc
-  TEST_LIBRARIES seshat_test_shard rapidcheck_gtest)
+    json_commands_test.cc json_model_test.cc
+  TEST_LIBRARIES seshat_test_shard rapidcheck_gtest nlohmann_json::nlohmann_json)
+
+seshat_fuzzer(json_path_fuzz SOURCES json_path_fuzz.cc LIBRARIES seshat::proto seshat_test_shard)
 
 if(SESHAT_TESTS)
   seshat_test(redis_comparison_test SOURCES redis_comparison_test.cc LIBRARIES seshat_test_shard)

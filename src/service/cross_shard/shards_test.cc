@@ -81,6 +81,20 @@ TEST_F(ShardsTest, ALargeValueIsRenamedAndMovedWithItsPages) {
   EXPECT_EQ(client_.Run({"ZUNIONSTORE", "a", "1", "b"}), ":3000\r\n");
 }
 
+TEST_F(ShardsTest, JsonDocumentsInPagesAreChangedTogetherOrNotAtAll) {
+  const std::string large = "[\"" + std::string(100'000, 'x') + "\",1]";
+  client_.Run({"JSON.MSET", "a", "$", large, "b", "$", large});
+
+  EXPECT_EQ(client_.Run({"JSON.MSET", "a", "[0]", "0", "b", "[1]", "2"}), "+OK\r\n");
+  EXPECT_THAT(client_.Run({"JSON.MSET", "a", "[1]", "3", "b", "[9]", "3"}), HasSubstr("range"));
+  MoveKey("b", 1, 2);
+
+  EXPECT_EQ(client_.Run({"JSON.MGET", "a", "b", "[1]"}), "*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
+  EXPECT_EQ(client_.Run({"JSON.NUMINCRBY", "a", "$[1]", "1"}), "$3\r\n[2]\r\n");
+  client_.Run({"HELLO", "3"});
+  EXPECT_EQ(client_.Run({"JSON.NUMINCRBY", "a", "$[1]", "1"}), "*1\r\n:3\r\n");
+}
+
 TEST_F(ShardsTest, ReadsOfAllKeysSeeEachKeyOnceBeforeItsOldCopyIsRemoved) {
   client_.Run({"MSET", "a", "1", "b", "2"});
   MoveKey("a", 3, 2);
