@@ -50,6 +50,14 @@ Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments, FeatureLev
     return ErrorQuoting("ERR " + *problem);
   }
   const std::string row = rules.Encode();
+  // An older leader would drop such a rule with the next change of the user, also a denial.
+  const auto names_json = [](const Selector& selector) {
+    const std::string commands = selector.Commands();
+    return commands.contains("@json") || commands.contains("+json.") || commands.contains("-json.");
+  };
+  if (level < kFeatureLevelResilient && std::ranges::any_of(rules.selectors(), names_json)) {
+    return Reply::Error("ERR ACL rules for JSON commands need feature level 4");
+  }
   if (name.size() + row.size() > kUserBytesMax) {
     return Reply::Error(
         fmt::format("ERR the name and the rules of a user may take {} bytes", kUserBytesMax));

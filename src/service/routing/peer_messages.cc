@@ -8,6 +8,7 @@
 #include "seshat/base/try.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/resp/reply_decoder.h"
+#include "seshat/types/json_value.h"
 #include "seshat/v1/forward.pb.h"
 #include "seshat/v1/question.pb.h"
 
@@ -226,7 +227,8 @@ std::optional<NodeAnswer> DecodeNodeAnswer(const std::string& bytes) {
 }
 
 Reply DecodeForwardedReply(std::string_view resp) {
-  RespDecoder decoder;
+  // JSON.RESP nests as its document does. The paths, their matches and EXEC add one level each.
+  RespDecoder decoder({.depth_max = kJsonDepthMax + 3});
   decoder.Feed(resp);
   Result<std::optional<Reply>> decoded = decoder.Next();
   if (!decoded || !*decoded) return OutcomeUnknown("another node's answer does not decode");
