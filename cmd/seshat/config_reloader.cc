@@ -68,12 +68,14 @@ bool ConfigReloader::Reload(Node& node) const {
   const Result<std::vector<std::string>> pending = Apply(node);
   if (!pending) {
     Log(LogLevel::kError, "config",
-        "cannot reload the configuration; the node keeps running: " + pending.error().message());
+        LogText::ShareableUpToCause("cannot reload the configuration; the node keeps running: " +
+                                    pending.error().message()));
     return false;
   }
   if (!pending->empty()) {
     Log(LogLevel::kWarn, "config",
-        fmt::format("changed settings need a restart: {}", fmt::join(*pending, ", ")));
+        LogText::Shareable(
+            fmt::format("changed settings need a restart: {}", fmt::join(*pending, ", "))));
   }
   Log(LogLevel::kInfo, "config", "reloaded the configuration", {{"file", running_.file}});
   return true;

@@ -271,7 +271,8 @@ void ClusterSteward::Report(std::vector<std::string> obstacles) {
   const MonotonicTime now = ports_.clock->Now();
   if (now - progress_logged_at_ >= kProgressInterval) {
     progress_logged_at_ = now;
-    for (const std::string& line : obstacles) Log(LogLevel::kInfo, "node", line);
+    for (const std::string& line : obstacles)
+      Log(LogLevel::kInfo, "node", LogText::ShareableUpToCause(line));
   }
   SetObstacles(std::move(obstacles));
 }
@@ -416,7 +417,7 @@ void ClusterSteward::Propose(std::string what, std::string command) {
           propose_not_before_ = ports_.clock->Now();
           if (reply && !reply->IsError()) return;
           propose_not_before_ = ports_.clock->Now() + kProposeRetry;
-          Log(LogLevel::kWarn, "node", "cannot " + what + " yet",
+          Log(LogLevel::kWarn, "node", LogText::Shareable("cannot " + what + " yet"),
               {{"why", reply ? reply->text : reply.error().message()}});
         });
       });

@@ -32,7 +32,8 @@ void PeerDispatch::OnMessage(NodeId from, Channel /*channel*/, std::string paylo
     dispatched = services_.groups->Dispatch(from, payload);
   }
   if (!dispatched) {
-    Log(LogLevel::kWarn, "raft", "dropped a message: " + dispatched.error().message(),
+    Log(LogLevel::kWarn, "raft",
+        LogText::ShareableUpToCause("dropped a message: " + dispatched.error().message()),
         {{"peer", from.value()}});
   }
 }

@@ -118,8 +118,8 @@ Status BackupRequests::PinWithRetries(Purpose purpose, v1::BeginBackupResponse& 
   do {
     pinned = PinAtOneMoment(purpose, failed, response);
     Log(LogLevel::kInfo, "node",
-        purpose == Purpose::kBackup ? "asked to hold all shards for a backup"
-                                    : "asked to hold all shards for an export",
+        purpose == Purpose::kBackup ? LogText("asked to hold all shards for a backup")
+                                    : LogText("asked to hold all shards for an export"),
         {{"held_ms", response.held_ms()},
          {"problem", pinned ? std::string() : pinned.error().message()}});
   } while (!pinned && !is_stopping_ && retry.Wait());

@@ -65,7 +65,7 @@ void CertificateMonitor::Announce(std::string_view message) {
                   Labels("certificate", name))
         .Set(static_cast<double>(expiry.value) / 1000);
   }
-  Log(LogLevel::kInfo, "tls", message,
+  Log(LogLevel::kInfo, "tls", LogText::Shareable(message),
       {{"file", context_->settings().cert_file},
        {"expires", fmt::format("{:%FT%TZ}", fmt::gmtime(credentials->expiry.value / 1000))}});
   for (const std::string& warning : credentials->warnings) Log(LogLevel::kWarn, "tls", warning);
@@ -84,7 +84,8 @@ void CertificateMonitor::OnRefusal(const TlsRefusal& refusal) {
     }
     suppressed = std::exchange(kind, {.until = now + kRefusalLogInterval}).count;
   }
-  Log(LogLevel::kWarn, "tls", fmt::format("refused a connection: {}", refusal.why),
+  Log(LogLevel::kWarn, "tls",
+      LogText::ShareableUpToCause(fmt::format("refused a connection: {}", refusal.why)),
       {{"port", std::string(refusal.port)},
        {"remote", std::string(refusal.remote)},
        {"similar_not_logged", suppressed}});

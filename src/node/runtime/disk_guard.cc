@@ -171,7 +171,7 @@ void CheckDiskSpace(StorageEngine& engine, DiskGuard& guard, Metrics& metrics, N
   engine.LimitCompactions(guard.CanSpare(0, *space) ? std::nullopt : std::optional(kept));
   if (!guard.Update(*space)) return;
   if (const std::optional<std::string> refusal = guard.Refusal()) {
-    Log(LogLevel::kError, "storage", "writes are refused: " + *refusal);
+    Log(LogLevel::kError, "storage", LogText::Shareable("writes are refused: " + *refusal));
   } else {
     Log(LogLevel::kInfo, "storage", "writes are accepted again");
   }

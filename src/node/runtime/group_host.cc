@@ -114,7 +114,7 @@ void LogSnapshot(const Status& taken, const std::string& name, Duration took) {
 }  // namespace
 
 void LogOfShard(LogLevel level, GroupId shard, std::string_view text) {
-  Log(level, "node", text, {}, {.group = shard});
+  Log(level, "node", LogText::ShareableUpToCause(text), {}, {.group = shard});
 }
 
 GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
@@ -173,7 +173,8 @@ void GroupHost::StartFitnessMonitor() {
        .is_low_on_space = ports_.is_low_on_space,
        .probe_disk = probe_disk,
        .recorded_lag_ms = [this](GroupId shard) { return clock_lags_.LagMs(shard); },
-       .log = [](LogLevel level, std::string_view text) { Log(level, "node", text); }});
+       .log = [](LogLevel level,
+                 std::string_view text) { Log(level, "node", LogText::Shareable(text)); }});
 }
 
 GroupHost::~GroupHost() {
