@@ -185,6 +185,19 @@ def hand_leadership_to(cluster, node):
         node.ask("leader", "transfer", "--group", group, "--to", node.id)
 
 
+def test_old_nodes_are_missing_from_diagnostics_and_unharmed(tmp_path):
+    with old_cluster(tmp_path, 1) as cluster:
+        new, old, _ = cluster.nodes
+        assert new.stop() == 0
+        new.binary = BINARY
+        releases.start(cluster, [new])
+        command = ("diagnose", "--to", tmp_path / "out", "--replace")
+        wait_until(lambda: new.ask(*command).stdout.count("missing (needs an upgrade)") == 2, 20,
+                   "both old nodes as missing")
+        assert "lost a peer" not in new.log_path.read_text().rpartition('"started"')[2]
+        assert old.client(password=PASSWORD).set("key", "value")
+
+
 @pytest.mark.parametrize("shards", [1, 4])
 def test_the_level_rises_after_the_last_node_and_nothing_is_lost(tmp_path, shards):
     with old_cluster(tmp_path, shards) as cluster:
