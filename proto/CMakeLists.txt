@@ -22,7 +22,7 @@ target_include_directories(seshat_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR
 target_link_libraries(seshat_proto PUBLIC protobuf::libprotobuf)
 
 # What is served over gRPC.
-set(service_protos key_value inquiry cluster snapshots)
+set(service_protos key_value inquiry cluster snapshots console)
 set(service_sources)
 foreach(proto ${service_protos})
   set(stem ${CMAKE_CURRENT_BINARY_DIR}/seshat/v1/${proto})

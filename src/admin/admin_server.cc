@@ -138,6 +138,12 @@ HttpResponse ServeChange(const HttpRequest& request, const AdminHandlers& handle
 std::optional<ConsoleList> ListAt(std::string_view path) {
   if (path == "/console/slowlog") return ConsoleList::kSlowLog;
   if (path == "/console/clients") return ConsoleList::kClients;
+  if (path == "/console/cluster-slowlog") return ConsoleList::kClusterSlowLog;
+  if (path == "/console/audit") return ConsoleList::kAudit;
+  if (path == "/console/top") return ConsoleList::kBusiest;
+  if (path == "/console/bigkeys") return ConsoleList::kLargest;
+  if (path == "/console/keys") return ConsoleList::kKeys;
+  if (path == "/console/key") return ConsoleList::kKey;
   return std::nullopt;
 }
 
@@ -148,8 +154,18 @@ HttpResponse ServeList(const HttpRequest& request, const AdminHandlers& handlers
     return ErrorResponse(caller.error().code() == ErrorCode::kInvalidArgument ? 400 : 403,
                          caller.error().message());
   }
-  AdminResponse answer = handlers.console->GetList(*ListAt(request.path), *caller);
+  AdminResponse answer = handlers.console->GetList(
+      *ListAt(request.path), *caller, std::bind_front(&HttpRequest::Parameter, &request));
   return {.status = answer.status, .body = std::move(answer.body)};
+}
+
+bool IsInquiryRoute(std::string_view path) {
+  return path == "/console/nodes" || path == "/console/events";
+}
+
+HttpResponse ServeInquiry(const HttpRequest& request, const AdminHandlers& handlers) {
+  ConsoleSource& console = *handlers.console;
+  return {.body = request.path == "/console/nodes" ? console.GetNodes() : console.GetEvents()};
 }
 
 HttpResponse ServePage(const HttpRequest& request, const AdminHandlers& handlers) {
@@ -182,7 +198,7 @@ class AdminRouter final : public AdminServer {
  public:
   // The pools respond through the server, so they stop first.
   ~AdminRouter() override {
-    for (RequestPool* pool : {&pages_, &changes_, &logins_}) pool->Stop();
+    for (RequestPool* pool : {&pages_, &changes_, &logins_, &inquiries_}) pool->Stop();
   }
 
   Status Listen(const AdminServerOptions& options) {
@@ -195,7 +211,10 @@ class AdminRouter final : public AdminServer {
     handlers_.emplace(std::move(handlers));
     is_serving_ = true;
   }
-  void StopConsoleLists() override { logins_.Stop(); }
+  void StopConsoleLists() override {
+    logins_.Stop();
+    inquiries_.Stop();
+  }
   std::uint16_t port() const override { return http_->port(); }
 
  private:
@@ -204,8 +223,9 @@ class AdminRouter final : public AdminServer {
   std::optional<AdminHandlers> handlers_;  // immutable once is_serving_
   std::atomic<bool> is_serving_{false};
   RequestPool pages_{"admin-page", 2};
-  RequestPool changes_{"admin-change", 4};  // each of the three kinds may block one
-  RequestPool logins_{"admin-login", 2};    // without a quorum, a login waits for seconds
+  RequestPool changes_{"admin-change", 4};     // each of the three kinds may block one
+  RequestPool logins_{"admin-login", 4};       // without a quorum, a login waits for seconds
+  RequestPool inquiries_{"admin-inquiry", 2};  // a silent node makes each wait for a second
   std::unique_ptr<HttpServer> http_;
 };
 
@@ -233,6 +253,9 @@ void AdminRouter::Route(const HttpRequest& request, HttpResponder respond) {
   };
   if (is_change) return submit(changes_, ServeChange);
   if (handlers->console != nullptr && ListAt(request.path)) return submit(logins_, ServeList);
+  if (handlers->console != nullptr && IsInquiryRoute(request.path)) {
+    return submit(inquiries_, ServeInquiry);
+  }
   submit(pages_, ServePage);
 }
 

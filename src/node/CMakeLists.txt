@@ -16,6 +16,8 @@ seshat_layer(node
     operator/cluster_timeline.cc
     node.cc
     operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
+    operator/console_json.cc operator/console_reports.cc operator/console_session.cc
+    operator/console_top.cc operator/key_browser.cc operator/value_pages.cc
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::net seshat::proto seshat::protocol seshat::rpc seshat::service

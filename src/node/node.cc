@@ -678,7 +678,10 @@ void RunningNode::ServeAdminPort() {
                                                             .health = health_.get(),
                                                             .service = service_.get(),
                                                             .commands = calls_.get(),
-                                                            .backups = backups_.get()});
+                                                            .backups = backups_.get(),
+                                                            .engine = engine_.get(),
+                                                            .timeline = &timeline_,
+                                                            .inquiry = inquiry_.get()});
   const auto refuse_operator = [this, secrets = secrets_->secrets()](std::string_view path,
                                                                      std::string_view proof,
                                                                      bool is_loopback) {
@@ -702,6 +705,7 @@ void RunningNode::ServeInquiries() {
     if (request.has_traffic()) *answer.mutable_traffic() = service_->ReportTraffic();
     if (request.has_key_scan()) *answer.mutable_key_scan() = service_->ScanKeys(request.key_scan());
   });
+  inquiry_->AddHandler(std::bind_front(&NodeConsole::Answer, console_.get()));
   inquiry_->Start();
 }
 

@@ -66,6 +66,7 @@
  * @property {Backup | null} backup
  *
  * @typedef {object} SlowCommand
+ * @property {number} node_id
  * @property {number} time_s
  * @property {number} duration_us
  * @property {string[]} arguments
@@ -82,6 +83,51 @@
  * @property {number} age_s
  * @property {number} idle_s
  * @property {number} memory_bytes
+ *
+ * @typedef {{node_id: number, reason: string}} MissingNode
+ *
+ * @typedef {object} NodeFigures
+ * @property {number} node_id
+ * @property {string} version
+ * @property {string} commit
+ * @property {number} requests_per_second
+ * @property {number | null} read_p50_ms
+ * @property {number | null} read_p99_ms
+ * @property {number | null} write_p50_ms
+ * @property {number | null} write_p99_ms
+ * @property {number} cpu_cores
+ * @property {number} memory_bytes
+ * @property {number} memory_total_bytes
+ * @property {number} disk_free_bytes
+ * @property {number} disk_total_bytes
+ *
+ * @typedef {{text: string, omitted_bytes: number}} Excerpt
+ * @typedef {{name: Excerpt, id: string | null}} KeyName
+ * @typedef {KeyName & {type: string, ttl_ms: number | null, bytes: number | null, slot: number,
+ *   shard_id: number | null}} KeyFacts
+ * @typedef {{keys: KeyFacts[], next: string | null}} KeyPage
+ * @typedef {KeyFacts & {length: number | null, text?: string, rows?: Excerpt[][]}} ValuePage
+ *
+ * @typedef {{node_id: number, time_ms: number, kind: string, is_failure: boolean, text: string}} TimelineEvent
+ * @typedef {{events: TimelineEvent[], missing: MissingNode[]}} Timeline
+ *
+ * @typedef {object} Traffic
+ * @property {number} window_ms
+ * @property {number} calls
+ * @property {(KeyName & {db: number, shard_id: number, calls: number, writes: number})[] | null} keys
+ * @property {{command: string, calls: number}[] | null} commands
+ * @property {{host: string, user: string, name: string, calls: number}[] | null} clients
+ * @property {MissingNode[]} missing
+ *
+ * @typedef {object} KeyScan
+ * @property {number} started_ms
+ * @property {boolean} running
+ * @property {string} problem
+ * @property {number} keys
+ * @property {number} bytes
+ * @property {(KeyName & {db: number, shard_id: number, type: string, bytes: number})[]} largest_keys
+ * @property {{prefix: Excerpt, db: number, keys: number, bytes: number}[]} prefixes
+ * @property {boolean} prefixes_overflowed
  */
 
 export class HttpError extends Error {

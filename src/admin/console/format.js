@@ -28,6 +28,16 @@ export function bytes(value) {
   return `${SHORT.format(value / 1024 ** power)} ${units[power]}`;
 }
 
+/** @param {number} share 1 is 100% */
+export function percent(share) {
+  return `${SHORT.format(Math.round(share * 1000) / 10)}%`;
+}
+
+/** @param {string} name as TYPE gives it */
+export function type(name) {
+  return name === "ReJSON-RL" ? "JSON" : name;
+}
+
 /** @param {number} ms */
 export function latency(ms) {
   if (ms >= 1000) return `${SHORT.format(ms / 1000)} s`;

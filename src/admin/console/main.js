@@ -5,10 +5,15 @@ import { getJson, HttpError, poll } from "./api.js";
 import { byId, element, show } from "./dom.js";
 import * as format from "./format.js";
 import { showHealth } from "./health.js";
+import { startKeys } from "./keys.js";
 import { startLists } from "./lists.js";
 import { nodeLink, showMap } from "./map.js";
+import { startNodes } from "./nodes.js";
 import { showOperations } from "./operations.js";
 import { showPlots } from "./plots.js";
+import { startLogin } from "./session.js";
+import { startTimeline } from "./timeline.js";
+import { startTop } from "./top.js";
 
 const TIMEOUT_MS = 5000;
 
@@ -52,4 +57,9 @@ function showOutage(error) {
 
 void poll(() => Promise.all([getJson("status", TIMEOUT_MS), getJson("console/activity", TIMEOUT_MS)])
   .then(([status, activity]) => showReport(status, activity), showOutage));
+startLogin();
+startNodes();
 startLists();
+startTop();
+startTimeline();
+startKeys();

@@ -1,7 +1,5 @@
 #include "operator/console_lists.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "operator/console_json.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/service/console_address.h"
 
@@ -17,15 +16,6 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kListedClientsMax = 200;
-
-std::string EscapeUserText(std::string_view bytes) {
-  const std::string quoted = fmt::format("{:?}", bytes);
-  return quoted.substr(1, quoted.size() - 2);
-}
-
-AdminResponse ListResponse(int status, const nlohmann::json& body) {
-  return {status, body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
-}
 
 // `line`: "id=1 addr=...". No value contains a space.
 std::string_view ClientField(std::string_view line, std::string_view name) {
@@ -45,7 +35,7 @@ std::int64_t ClientNumber(std::string_view line, std::string_view name) {
 
 }  // namespace
 
-AdminResponse SlowLogResponse(const Reply& reply) {
+nlohmann::json SlowLogJson(const Reply& reply) {
   nlohmann::json entries = nlohmann::json::array();
   for (const Reply& entry : reply.items) {
     std::vector<std::string> arguments;
@@ -59,10 +49,10 @@ AdminResponse SlowLogResponse(const Reply& reply) {
                        {"address", EscapeUserText(entry.items[4].text)},
                        {"name", EscapeUserText(entry.items[5].text)}});
   }
-  return ListResponse(200, {{"entries", std::move(entries)}});
+  return {{"entries", std::move(entries)}};
 }
 
-AdminResponse ClientListResponse(const Reply& reply) {
+nlohmann::json ClientListJson(const Reply& reply) {
   std::vector<std::pair<std::int64_t, std::string_view>> lines;  // with their idle time
   for (std::string_view rest = reply.text; !rest.empty();) {
     const std::string_view line = rest.substr(0, rest.find('\n'));
@@ -85,15 +75,7 @@ AdminResponse ClientListResponse(const Reply& reply) {
                        {"idle_s", idle},
                        {"memory_bytes", ClientNumber(line, "tot-mem")}});
   }
-  return ListResponse(200, {{"count", count}, {"clients", std::move(clients)}});
-}
-
-AdminResponse RefusedListResponse(std::string_view error) {
-  const std::string_view code = error.substr(0, error.find(' '));
-  const int status = code == "NOAUTH" || code == "WRONGPASS" ? 401
-                     : code == "NOPERM" || code == "DENIED"  ? 403
-                                                             : 503;
-  return ListResponse(status, {{"error", EscapeUserText(error)}});
+  return {{"count", count}, {"clients", std::move(clients)}};
 }
 
 }  // namespace seshat

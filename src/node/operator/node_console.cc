@@ -5,25 +5,19 @@
 #include <cmath>
 #include <cstdint>
 #include <deque>
-#include <future>
-#include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
-#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "operator/console_lists.h"
+#include "operator/console_reports.h"
+#include "operator/console_top.h"
+#include "operator/key_browser.h"
+#include "seshat/base/try.h"
 #include "seshat/ports/periodic_task.h"
-#include "seshat/service/console_address.h"
 
 namespace seshat {
 namespace {
-
-constexpr Duration kConsoleCommandTimeout = std::chrono::seconds(5);
-constexpr std::string_view kPasswordRequired =
-    "NOAUTH Log in as a user that has a password. Without a password, this list is shown only at "
-    "localhost on the node's own machine.";
 
 // Counted back from now, so that samples stay in order when the wall clock is set.
 struct WallTimes {
@@ -94,8 +88,35 @@ void NodeConsole::Stop() {
 void NodeConsole::Sample() {
   const v1::StatusReport status = ports_.health->GetStatus();
   RequestTotals totals = ports_.service->CountRequests();
+  v1::NodeResources resources = MeasureResources();
   const MutexLock lock(mutex_);
   history_.Add(ports_.clock->Now(), std::move(totals), status);
+  resources_ = std::move(resources);
+  if (history_.samples().empty()) return;
+  const ActivitySample& sample = history_.samples().back();
+  resources_.set_requests_per_second(sample.reads + sample.writes + sample.others);
+  resources_.set_read_p50_ms(sample.read_p50_ms.value_or(0));
+  resources_.set_read_p99_ms(sample.read_p99_ms.value_or(0));
+  resources_.set_write_p50_ms(sample.write_p50_ms.value_or(0));
+  resources_.set_write_p99_ms(sample.write_p99_ms.value_or(0));
+}
+
+v1::NodeResources NodeConsole::MeasureResources() {
+  v1::NodeResources resources;
+  const ResourceUsage usage = Service::MeasureUsage();
+  const MonotonicTime now = ports_.clock->Now();
+  if (cpu_seconds_ > 0) {
+    const std::chrono::duration<double> elapsed = now - measured_at_;
+    resources.set_cpu_cores((usage.cpu_seconds - cpu_seconds_) / elapsed.count());
+  }
+  measured_at_ = now;
+  cpu_seconds_ = usage.cpu_seconds;
+  resources.set_memory_bytes(usage.resident_bytes);
+  resources.set_memory_total_bytes(usage.memory_total_bytes);
+  const DiskSpace disk = ports_.engine->MeasureDisk().value_or(DiskSpace());
+  resources.set_disk_free_bytes(disk.free_bytes);
+  resources.set_disk_total_bytes(disk.total_bytes);
+  return resources;
 }
 
 std::string NodeConsole::GetActivity() const {
@@ -111,44 +132,72 @@ std::string NodeConsole::GetActivity() const {
   return activity.dump() + "\n";
 }
 
-Reply NodeConsole::Run(CommandClient& client, CommandClient::Command command) const {
-  const auto promise = std::make_shared<std::promise<Reply>>();
-  std::future<Reply> reply = promise->get_future();
-  client.Ask({std::move(command)},
-             [promise](std::vector<Reply> replies) { promise->set_value(std::move(replies[0])); });
-  const MonotonicTime deadline = ports_.clock->Now() + kConsoleCommandTimeout;
-  while (reply.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
-    if (is_stopping_) return Reply::Error("TRYAGAIN the node is shutting down");
-    if (ports_.clock->Now() > deadline) {
-      return Reply::Error("TRYAGAIN cannot check the login in time; this node may have no quorum");
-    }
+void NodeConsole::Answer(const v1::InquiryRequest& request, v1::InquiryAnswer& answer) const {
+  if (!request.has_console()) return;
+  v1::ConsoleAnswer& part = *answer.mutable_console();
+  ReportEvents(*ports_.timeline, request.console(), part);
+  if (request.console().slow_commands()) ReportSlowCommands(*ports_.service, part);
+  if (request.console().resources()) {
+    const MutexLock lock(mutex_);
+    *part.mutable_resources() = resources_;
   }
-  return reply.get();
 }
 
-// Each request is a new connection, so a changed or deleted user takes effect at once.
-AdminResponse NodeConsole::GetList(ConsoleList list, const ConsoleCaller& caller) {
-  if (!caller.is_local && !caller.login) return RefusedListResponse(kPasswordRequired);
-  const std::shared_ptr<CommandClient> client =
-      CommandClient::Make(*ports_.service, *ports_.commands,
-                          {.remote = caller.address,
-                           .local = std::string(kConsoleAddress),
-                           .is_loopback = caller.is_local,
-                           .can_be_redirected = false});
-  if (caller.login) {
-    const Reply reply = Run(*client, {"AUTH", caller.login->user, caller.login->password});
-    if (reply.IsError()) return RefusedListResponse(reply.text);
-    // AUTH accepts any password for a user that has none. Protected mode is not enough here: this
-    // port is open to browsers, and asks for no client certificate.
-    if (!caller.is_local && !ports_.service->NeedsPassword(caller.login->user)) {
-      return RefusedListResponse(kPasswordRequired);
+v1::InquiryResponse NodeConsole::AskAll(void (v1::ConsoleQuestion::*topic)(bool)) const {
+  v1::InquiryRequest request;
+  (request.mutable_console()->*topic)(true);
+  return ports_.inquiry->Ask(request);
+}
+
+std::string NodeConsole::GetNodes() {
+  return ConsoleResponse(200, ClusterResourcesJson(AskAll(&v1::ConsoleQuestion::set_resources)))
+      .body;
+}
+
+std::string NodeConsole::GetEvents() {
+  return ConsoleResponse(200, ClusterEventsJson(AskAll(&v1::ConsoleQuestion::set_cluster_events)))
+      .body;
+}
+
+ConsoleResult<nlohmann::json> NodeConsole::ReadList(ConsoleList list, const ConsoleCaller& caller,
+                                                    const ConsoleQuery& query) {
+  ConsoleSession session(*ports_.service, *ports_.clock, is_stopping_);
+  SESHAT_TRY(session.LogIn(caller, *ports_.commands));
+  switch (list) {
+    case ConsoleList::kSlowLog: {
+      SESHAT_TRY_ASSIGN(const Reply reply, session.Run({"SLOWLOG", "GET", "128"}));
+      return SlowLogJson(reply);
     }
+    case ConsoleList::kClients: {
+      SESHAT_TRY_ASSIGN(const Reply reply, session.Run({"CLIENT", "LIST"}));
+      return ClientListJson(reply);
+    }
+    case ConsoleList::kClusterSlowLog:
+      // Users are the same on all nodes, so the check on this one holds for the others.
+      SESHAT_TRY(session.Require({"SLOWLOG", "GET"}));
+      return ClusterSlowLogJson(AskAll(&v1::ConsoleQuestion::set_slow_commands));
+    case ConsoleList::kAudit:
+      // Audit events name failed logins, users and settings.
+      SESHAT_TRY(session.Require({"ACL", "LOG"}));
+      SESHAT_TRY(session.Require({"ACL", "LIST"}));
+      SESHAT_TRY(session.Require({"CONFIG", "GET", "*"}));
+      return ClusterEventsJson(AskAll(&v1::ConsoleQuestion::set_audit_events));
+    case ConsoleList::kBusiest:
+      return ListBusiest(session, *ports_.inquiry);
+    case ConsoleList::kLargest:
+      return ListLargest(session, query, *ports_.service);
+    case ConsoleList::kKeys:
+      return SearchKeys(session, query, ports_.health->GetStatus());
+    case ConsoleList::kKey:
+      break;
   }
-  const bool is_slow_log = list == ConsoleList::kSlowLog;
-  const Reply reply =
-      is_slow_log ? Run(*client, {"SLOWLOG", "GET", "128"}) : Run(*client, {"CLIENT", "LIST"});
-  if (reply.IsError()) return RefusedListResponse(reply.text);
-  return is_slow_log ? SlowLogResponse(reply) : ClientListResponse(reply);
+  return BrowseKey(session, query, ports_.health->GetStatus());
+}
+
+AdminResponse NodeConsole::GetList(ConsoleList list, const ConsoleCaller& caller,
+                                   const ConsoleQuery& query) {
+  const ConsoleResult<nlohmann::json> body = ReadList(list, caller, query);
+  return body ? ConsoleResponse(200, *body) : body.error();
 }
 
 }  // namespace seshat

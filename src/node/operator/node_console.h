@@ -2,18 +2,23 @@
 #pragma once
 
 #include <atomic>
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 
 #include "operator/activity_history.h"
 #include "operator/backup_requests.h"
+#include "operator/console_session.h"
 #include "seshat/admin/console_source.h"
 #include "seshat/admin/health_source.h"
 #include "seshat/base/mutex.h"
 #include "seshat/node/real_ports.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
-#include "seshat/resp/command_client.h"
+#include "seshat/rpc/inquiry_source.h"
 #include "seshat/service/service.h"
+#include "seshat/storage/storage_engine.h"
+#include "seshat/telemetry/timeline.h"
+#include "seshat/v1/inquiry.pb.h"
 
 namespace seshat {
 
@@ -24,6 +29,9 @@ struct NodeConsolePorts {
   Service* service = nullptr;
   Executor* commands = nullptr;  // runs until the last call of GetList has returned
   const BackupRequests* backups = nullptr;
+  const StorageEngine* engine = nullptr;
+  const Timeline* timeline = nullptr;
+  InquirySource* inquiry = nullptr;
 };
 
 // Threads: thread-safe.
@@ -33,20 +41,36 @@ class NodeConsole final : public ConsoleSource {
   explicit NodeConsole(const NodeConsolePorts& ports);
 
   std::string GetActivity() const override SESHAT_EXCLUDES(mutex_);
-  AdminResponse GetList(ConsoleList list, const ConsoleCaller& caller) override;
+  std::string GetNodes() override;
+  std::string GetEvents() override;
+  AdminResponse GetList(ConsoleList list, const ConsoleCaller& caller,
+                        const ConsoleQuery& query) override;
+
+  // An InquiryHandler.
+  void Answer(const v1::InquiryRequest& request, v1::InquiryAnswer& answer) const
+      SESHAT_EXCLUDES(mutex_);
 
   // Ends the sampling, and the waits of GetList.
   void Stop();
 
  private:
   void Sample() SESHAT_EXCLUDES(mutex_);
-  Reply Run(CommandClient& client, CommandClient::Command command) const;
+  v1::NodeResources MeasureResources();
+  // `topic`: its setter.
+  v1::InquiryResponse AskAll(void (v1::ConsoleQuestion::*topic)(bool)) const;
+  ConsoleResult<nlohmann::json> ReadList(ConsoleList list, const ConsoleCaller& caller,
+                                         const ConsoleQuery& query);
 
   const NodeConsolePorts ports_;
   std::atomic<bool> is_stopping_{false};
 
+  // Owned by sampler_.
+  MonotonicTime measured_at_;
+  double cpu_seconds_ = 0;
+
   mutable Mutex mutex_;
   ActivityHistory history_ SESHAT_GUARDED_BY(mutex_);
+  v1::NodeResources resources_ SESHAT_GUARDED_BY(mutex_);
 
   ThreadExecutor sampler_;
 };

@@ -1,15 +1,29 @@
 // What the web console shows besides /status. The node implements it.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "seshat/admin/admin_client.h"
 
 namespace seshat {
 
-// The lists that name keys or clients.
-enum class ConsoleList { kSlowLog, kClients };
+// The lists that name keys, clients or users.
+enum class ConsoleList {
+  kSlowLog,
+  kClusterSlowLog,
+  kClients,
+  kAudit,
+  kBusiest,
+  kLargest,
+  kKeys,
+  kKey
+};
+
+// Gives a parameter of the request, decoded.
+using ConsoleQuery = std::function<std::optional<std::string>(std::string_view name)>;
 
 struct ConsoleLogin {
   std::string user = {};
@@ -30,8 +44,13 @@ class ConsoleSource {
 
   // JSON with the samples for the plots and the progress of a backup. Answers from memory.
   virtual std::string GetActivity() const = 0;
-  // Runs the list's command as the caller's user. Blocks for some seconds at most.
-  virtual AdminResponse GetList(ConsoleList list, const ConsoleCaller& caller) = 0;
+  // JSON with the resources of all nodes, and with their events other than audit events. These two
+  // need no quorum, and block for a second at most.
+  virtual std::string GetNodes() = 0;
+  virtual std::string GetEvents() = 0;
+  // Reads the list with the rights of the caller's user. Blocks for some seconds at most.
+  virtual AdminResponse GetList(ConsoleList list, const ConsoleCaller& caller,
+                                const ConsoleQuery& query) = 0;
 };
 
 }  // namespace seshat
