@@ -1,26 +1,33 @@
-// `seshat config`: checks a configuration, and converts a redis.conf.
+// `seshat config`: manages cluster settings, checks a configuration, and converts a redis.conf.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstddef>
+#include <cstdint>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <map>
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <sstream>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <vector>
 
 #include "commands.h"
+#include "operator_commands.h"
 #include "output_paths.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/node/redis_import.h"
 #include "seshat/node/redis_table_check.h"
+#include "status_output.h"
 
 namespace seshat {
 namespace {
@@ -154,11 +161,136 @@ CommandResult RunConfigImport(const ImportFlags& flags) {
   return 0;
 }
 
+Result<v1::InquiryResponse> InquireSettings(const OperatorClient& asked,
+                                            const std::string& pattern) {
+  v1::InquiryRequest request;
+  request.mutable_settings()->set_pattern(pattern);
+  return asked.Inquire(request);
+}
+
+// Nodes that agree share a row.
+std::string SettingsTable(const v1::InquiryResponse& response) {
+  std::map<std::vector<std::string>, std::vector<std::uint64_t>> nodes_by_row;
+  std::string missing;
+  for (const v1::InquiryAnswer& node : response.nodes()) {
+    if (!node.missing().empty()) {
+      missing += fmt::format("node {} is missing: {}\n", node.node_id(), node.missing());
+    }
+    for (const v1::SettingReport& setting : node.settings()) {
+      const std::string value = setting.value().empty() ? "\"\"" : setting.value();
+      nodes_by_row[{setting.name(), value, setting.source()}].push_back(node.node_id());
+    }
+  }
+  std::vector<std::vector<std::string>> rows = {{"NAME", "VALUE", "SOURCE", "NODES"}};
+  for (const auto& [row, nodes] : nodes_by_row) {
+    rows.emplace_back(row).push_back(fmt::format("{}", fmt::join(nodes, ",")));
+  }
+  return AlignedRows(rows) + missing;
+}
+
+std::string SettingsJson(const v1::InquiryResponse& response) {
+  using nlohmann::ordered_json;
+  ordered_json nodes = ordered_json::array();
+  for (const v1::InquiryAnswer& node : response.nodes()) {
+    ordered_json settings = ordered_json::object();
+    for (const v1::SettingReport& setting : node.settings()) {
+      settings[setting.name()] = {{"value", setting.value()}, {"source", setting.source()}};
+    }
+    nodes.push_back(
+        {{"node_id", node.node_id()}, {"missing", node.missing()}, {"settings", settings}});
+  }
+  return ordered_json{{"nodes", nodes}}.dump(2) + "\n";
+}
+
+CommandResult RunConfigGet(const OperatorClient& asked, const std::string& pattern, bool as_json) {
+  const Result<v1::InquiryResponse> response = InquireSettings(asked, pattern);
+  if (!response) return NoAnswer(response.error());
+  const auto has_answered = [](const v1::InquiryAnswer& node) { return node.missing().empty(); };
+  const auto has_match = [](const v1::InquiryAnswer& node) { return !node.settings().empty(); };
+  if (std::ranges::none_of(response->nodes(), has_answered)) {
+    return Fail(kExitFailure, "no node has reported its settings; try again");
+  }
+  if (std::ranges::none_of(response->nodes(), has_match)) {
+    return Fail(
+        kExitFailure,
+        fmt::format("no run-time setting matches {}; `seshat config get` lists all", pattern));
+  }
+  fmt::print("{}", as_json ? SettingsJson(*response) : SettingsTable(*response));
+  return 0;
+}
+
+template <typename Request>
+CommandResult RunSettingChange(const OperatorClient& asked, const Request& request,
+                               std::string success, bool as_json) {
+  auto answer = SendWithRetries(Idempotent::kYes, [&] { return asked.Change(request); });
+  if (!answer && answer.error().code() == ErrorCode::kDeadlineExceeded) {
+    answer = OperatorAnswer{ControlOutcome::kUnknown, answer.error().message()};
+  }
+  if (answer && answer->outcome == ControlOutcome::kRefused) {
+    answer->problem = request.name() + ": " + answer->problem;
+  }
+  if (IsDone(answer) && !as_json) {
+    if (const auto response = InquireSettings(asked, request.name())) {
+      success += "\n\n" + SettingsTable(*response);
+      success.pop_back();
+    }
+  }
+  const AnswerAsJson to_json = [](const OperatorAnswer& given) {
+    return ToJson(given.outcome, nullptr, given.problem);
+  };
+  return PrintAnswer(answer, success, as_json ? to_json : nullptr);
+}
+
+// Does not repeat the text, which may be a secret or hold control characters.
+std::string CheckSettingText(const std::string& text) {
+  const auto is_printable = [](char each) { return each >= ' ' && each <= '~'; };
+  if (text.size() <= 256 && std::ranges::all_of(text, is_printable)) return "";
+  return "allowed: up to 256 printable ASCII characters";
+}
+
+void AddSettingCommands(CLI::App& config) {
+  const auto name = std::make_shared<std::string>();
+  const auto value = std::make_shared<std::string>();
+
+  CLI::App& get =
+      *config.add_subcommand("get", "Show the run-time settings of all nodes, and their sources");
+  AddOption(get, "name", *name, "NAME", "a setting or a glob pattern; default: all")
+      ->check(CheckSettingText);
+  SetOperatorAction(get, [name](const OperatorClient& asked, bool as_json) {
+    return RunConfigGet(asked, *name, as_json);
+  });
+
+  CLI::App& set = *config.add_subcommand("set", "Change a run-time setting on all nodes, durably");
+  AddOption(set, "name", *name, "NAME", "a setting that `seshat config get` lists")
+      ->required()
+      ->check(CheckSettingText);
+  AddOption(set, "value", *value, "VALUE", "as in the configuration file, such as 4gb or 10ms")
+      ->required()
+      ->check(CheckSettingText);
+  SetOperatorAction(set, [name, value](const OperatorClient& asked, bool as_json) {
+    v1::SetSettingRequest request;
+    request.set_name(*name);
+    request.set_value(*value);
+    return RunSettingChange(asked, request, "stored the cluster setting " + *name, as_json);
+  });
+
+  CLI::App& unset = *config.add_subcommand(
+      "unset", "Remove a cluster setting, so that each node uses its own configuration");
+  AddOption(unset, "name", *name, "NAME", "the setting")->required()->check(CheckSettingText);
+  SetOperatorAction(unset, [name](const OperatorClient& asked, bool as_json) {
+    v1::UnsetSettingRequest request;
+    request.set_name(*name);
+    return RunSettingChange(asked, request, "the cluster no longer sets " + *name, as_json);
+  });
+}
+
 }  // namespace
 
 void AddConfigCommands(CLI::App& app) {
-  CLI::App& config = *app.add_subcommand("config", "Check a configuration, or import a redis.conf");
+  CLI::App& config = *app.add_subcommand(
+      "config", "Show or change settings, check a file, or import a redis.conf");
   config.require_subcommand(1);
+  AddSettingCommands(config);
 
   CLI::App& check =
       *config.add_subcommand("check", "Validate a file and the environment, as serve would");

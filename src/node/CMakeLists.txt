@@ -14,6 +14,7 @@ seshat_layer(node
     operator/archive_report.cc operator/export_requests.cc operator/fault_tolerance.cc
     operator/cluster_inquiry.cc operator/node_diagnostics.cc
     operator/cluster_timeline.cc
+    operator/setting_requests.cc
     node.cc
     operator/activity_history.cc operator/console_lists.cc operator/node_console.cc
     operator/console_json.cc operator/console_reports.cc operator/console_session.cc

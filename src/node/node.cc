@@ -29,6 +29,7 @@
 #include "operator/node_diagnostics.h"
 #include "operator/node_health.h"
 #include "operator/operator_requests.h"
+#include "operator/setting_requests.h"
 #include "runtime/certificate_monitor.h"
 #include "runtime/disk_guard.h"
 #include "runtime/group_host.h"
@@ -640,7 +641,8 @@ Status RunningNode::StartListeners() {
           .is_connected = [this](NodeId peer) { return transport_->Connected(peer); },
           .propose = std::bind_front(&ShardHost::ProposeSystemCommand, service_.get()),
           .balancer = balancer_.get(),
-          .replicas = config_.shards.replicas});
+          .replicas = config_.shards.replicas,
+          .change_setting = std::bind_front(RequestSettingChange, std::ref(*service_))});
   return StartOperatorListeners();
 }
 
@@ -696,6 +698,7 @@ void RunningNode::ServeAdminPort() {
 }
 
 void RunningNode::ServeInquiries() {
+  inquiry_->AddHandler(std::bind_front(AnswerSettingsQuestion, std::cref(*service_)));
   inquiry_->AddHandler(DiagnosticsHandler(config_, *health_, metrics_, *service_));
   inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
     if (!request.has_credentials()) return;
@@ -710,12 +713,12 @@ void RunningNode::ServeInquiries() {
 }
 
 Status RunningNode::Reload(const NodeConfig& config) {
-  SetLogLevel(config.log_level);
   SESHAT_TRY(secrets_->Reload());
   const Status reloaded = certificates_ ? certificates_->Reload() : Status();
-  if (Status set = service_->SetParameters(config.redis_parameters); !set) {
+  if (Status set = service_->SetParameters(config.redis_parameters, config.log_level); !set) {
     return std::unexpected(std::move(set).error().WithContext(config.file + ": [redis]"));
   }
+  WarnOfOverriddenConfig(*service_);
   return reloaded;
 }
 

@@ -278,6 +278,16 @@ Result<OperatorAnswer> OperatorClient::CorrectClock() const {
               kChangeTimeout);
 }
 
+Result<OperatorAnswer> OperatorClient::Change(const v1::SetSettingRequest& request) const {
+  v1::SetSettingResponse response;
+  return Call("/seshat.v1.Cluster/SetSetting", request, response, kChangeTimeout);
+}
+
+Result<OperatorAnswer> OperatorClient::Change(const v1::UnsetSettingRequest& request) const {
+  v1::UnsetSettingResponse response;
+  return Call("/seshat.v1.Cluster/UnsetSetting", request, response, kChangeTimeout);
+}
+
 Result<OperatorAnswer> OperatorClient::MoveSlots(const v1::MoveSlotsRequest& request,
                                                  v1::MoveSlotsResponse& response) const {
   return Call("/seshat.v1.Cluster/MoveSlots", request, response, kChangeTimeout);

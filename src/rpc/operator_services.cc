@@ -238,6 +238,20 @@ class ClusterService final : public v1::Cluster::Service {
     return Conclude(*context, ports_.control.CorrectClock());
   }
 
+  grpc::Status SetSetting(grpc::ServerContext* context, const v1::SetSettingRequest* request,
+                          v1::SetSettingResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/SetSetting", ports_);
+    if (!admitted.ok()) return admitted;
+    return Conclude(*context, ports_.control.ChangeSetting(request->name(), request->value()));
+  }
+
+  grpc::Status UnsetSetting(grpc::ServerContext* context, const v1::UnsetSettingRequest* request,
+                            v1::UnsetSettingResponse* /*response*/) override {
+    grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/UnsetSetting", ports_);
+    if (!admitted.ok()) return admitted;
+    return Conclude(*context, ports_.control.ChangeSetting(request->name(), std::nullopt));
+  }
+
   grpc::Status MoveReplica(grpc::ServerContext* context, const v1::MoveReplicaRequest* request,
                            v1::MoveReplicaResponse* /*response*/) override {
     grpc::Status admitted = Admit(*context, "/seshat.v1.Cluster/MoveReplica", ports_);

@@ -46,6 +46,9 @@ struct FakeNode final : HealthSource, NodeControl, Clock, SnapshotStore {
   }
   MemberAnswer CancelMove(GroupId) override { return {}; }
   MemberAnswer CorrectClock() override { return {}; }
+  MemberAnswer ChangeSetting(const std::string&, const std::optional<std::string>&) override {
+    return {};
+  }
   MemberAnswer ChangeShard(const ShardRequest&) override { return {outcome, problem}; }
   MemberAnswer RemoveMember(NodeId node) override {
     asked.push_back("remove " + std::to_string(node.value()));

@@ -406,6 +406,25 @@ MemberAnswer OperatorRequests::CorrectClock() {
   return DecideVisibly({.kind = ShardChange::Kind::kCorrectClocks});
 }
 
+MemberAnswer OperatorRequests::ChangeSetting(const std::string& name,
+                                             const std::optional<std::string>& value) {
+  const auto promise = std::make_shared<std::promise<Status>>();
+  std::future<Status> result = promise->get_future();
+  ports_.change_setting(name, value,
+                        [promise](Status status) { promise->set_value(std::move(status)); });
+  if (!Await(result, ports_.member_wait_max)) {
+    return {ControlOutcome::kUnknown, "the cluster has not decided in time: it may do so later"};
+  }
+  const Status changed = result.get();
+  if (changed) return {ControlOutcome::kDone};
+  const Error& error = changed.error();
+  if (error.code() == ErrorCode::kUnavailable) {
+    return {ControlOutcome::kFailed, error.message() + "; not applied"};
+  }
+  const bool is_unknown = error.code() == ErrorCode::kOutcomeUnknown;
+  return {is_unknown ? ControlOutcome::kUnknown : ControlOutcome::kRefused, error.message()};
+}
+
 MemberAnswer OperatorRequests::DecideVisibly(const ShardChange& change) {
   MemberAnswer answer = Decide(EncodeShardChange(change));
   // A caller who finds no change in this node's status takes it for finished.

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <functional>
 #include <future>
+#include <optional>
 #include <string>
 
 #include "seshat/admin/node_control.h"
@@ -49,6 +50,10 @@ struct OperatorRequestPorts {
   std::function<void(std::string command, UniqueFunction<void(Result<Reply>)> done)> propose = {};
   const Balancer* balancer = nullptr;
   std::size_t replicas = 3;  // of a new shard
+  // As RequestSettingChange.
+  std::function<void(const std::string& name, const std::optional<std::string>& value,
+                     UniqueFunction<void(Status)> done)>
+      change_setting = {};
 
   // Beyond it a snapshot goes on, but nobody waits for it.
   Duration snapshot_wait_max = std::chrono::minutes(5);
@@ -71,6 +76,8 @@ class OperatorRequests final : public NodeControl {
   MemberAnswer ChangeShard(const ShardRequest& request) override;
   MemberAnswer CancelMove(GroupId shard) override;
   MemberAnswer CorrectClock() override;
+  MemberAnswer ChangeSetting(const std::string& name,
+                             const std::optional<std::string>& value) override;
 
   // Nobody waits for a snapshot or a decision any more, now or later. Before those stop who would
   // bring them, which tells nobody.

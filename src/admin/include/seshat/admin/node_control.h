@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "seshat/base/ids.h"
@@ -83,6 +84,9 @@ class NodeControl {
   // `shard` is the source or the target of the move.
   virtual MemberAnswer CancelMove(GroupId shard) = 0;
   virtual MemberAnswer CorrectClock() = 0;
+  // Without `value`, the cluster setting is removed.
+  virtual MemberAnswer ChangeSetting(const std::string& name,
+                                     const std::optional<std::string>& value) = 0;
 };
 
 }  // namespace seshat

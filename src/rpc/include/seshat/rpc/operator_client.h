@@ -46,6 +46,8 @@ class PinGroupsResponse;
 class ReadRowsRequest;
 class ReadRowsResponse;
 class TakeSnapshotResponse;
+class SetSettingRequest;
+class UnsetSettingRequest;
 }  // namespace v1
 
 // What a node made of a request.
@@ -108,6 +110,8 @@ class OperatorClient {
   Result<OperatorAnswer> CancelMove(const v1::CancelMoveRequest& request,
                                     v1::CancelMoveResponse& response) const;
   Result<OperatorAnswer> CorrectClock() const;
+  Result<OperatorAnswer> Change(const v1::SetSettingRequest& request) const;
+  Result<OperatorAnswer> Change(const v1::UnsetSettingRequest& request) const;
   Result<OperatorAnswer> Change(const v1::MoveReplicaRequest& request) const;
 
  private:

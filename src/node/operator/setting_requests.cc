@@ -1,0 +1,69 @@
+#include "operator/setting_requests.h"
+
+#include <array>
+#include <cstddef>
+#include <string_view>
+#include <utility>
+
+#include "config/redis_parameters.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/glob_pattern.h"
+#include "seshat/telemetry/log.h"
+
+namespace seshat {
+namespace {
+
+// By ParameterSource.
+constexpr std::array kParameterSourceNames = {"default", "config", "cluster", "local"};
+
+std::string ParameterOfSetting(const std::string& setting) {
+  constexpr std::string_view kTablePrefix = "redis.";
+  std::string name;
+  for (const char letter : setting) name += ToLower(letter);
+  if (name == "log.level") return "loglevel";
+  if (name.starts_with(kTablePrefix)) name.erase(0, kTablePrefix.size());
+  const std::string_view current = RuntimeParameterName(name);
+  return current.empty() ? name : std::string(current);
+}
+
+}  // namespace
+
+void RequestSettingChange(Service& service, const std::string& name,
+                          const std::optional<std::string>& value,
+                          UniqueFunction<void(Status)> done) {
+  const std::string parameter = ParameterOfSetting(name);
+  if (!value || !IsEffectiveRedisParameter(parameter)) {
+    return service.ChangeClusterSetting(parameter, value, std::move(done));
+  }
+  const Result<std::string> text = ToConfigSetValue(parameter, *value);
+  if (text) return service.ChangeClusterSetting(parameter, *text, std::move(done));
+  done(MakeError(ErrorCode::kInvalidArgument, "invalid value; allowed: " + text.error().message()));
+}
+
+void AnswerSettingsQuestion(const Service& service, const v1::InquiryRequest& request,
+                            v1::InquiryAnswer& answer) {
+  if (!request.has_settings()) return;
+  const std::string pattern = ParameterOfSetting(request.settings().pattern());
+  for (const ParameterState& state : service.DescribeParameters()) {
+    const std::string without_class = state.name.substr(0, state.name.find(' '));
+    if (!pattern.empty() && pattern != without_class &&
+        !MatchesGlob(pattern, state.name, LetterCase::kIgnored)) {
+      continue;
+    }
+    v1::SettingReport& report = *answer.add_settings();
+    report.set_name(state.name);
+    report.set_value(state.value);
+    report.set_source(kParameterSourceNames.at(static_cast<std::size_t>(state.source)));
+  }
+}
+
+void WarnOfOverriddenConfig(const Service& service) {
+  for (const ParameterState& state : service.DescribeParameters()) {
+    if (state.source != ParameterSource::kCluster || !state.overrides_config) continue;
+    Log(LogLevel::kWarn, "config",
+        "a cluster setting overrides the configuration; `seshat config unset` removes it",
+        {{"setting", state.name}});
+  }
+}
+
+}  // namespace seshat

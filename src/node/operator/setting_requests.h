@@ -1,0 +1,26 @@
+// Run-time settings for operators, who may write names and values as in the configuration file.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "seshat/base/error.h"
+#include "seshat/base/unique_function.h"
+#include "seshat/service/service.h"
+#include "seshat/v1/inquiry.pb.h"
+
+namespace seshat {
+
+// As Service::ChangeClusterSetting.
+void RequestSettingChange(Service& service, const std::string& name,
+                          const std::optional<std::string>& value,
+                          UniqueFunction<void(Status)> done);
+
+// An InquiryHandler.
+void AnswerSettingsQuestion(const Service& service, const v1::InquiryRequest& request,
+                            v1::InquiryAnswer& answer);
+
+// Logs each value of the node's configuration that a cluster setting overrides.
+void WarnOfOverriddenConfig(const Service& service);
+
+}  // namespace seshat
