@@ -204,9 +204,9 @@ Result<InspectedCommand> InspectDataCommand(std::string_view bytes) {
 Result<InspectedCommand> InspectSystemCommand(std::string_view bytes) {
   const Result<SystemCommand> command = DecodeSystemCommand(bytes);
   if (!command) return std::unexpected(command.error());
-  constexpr std::string_view kNames[] = {"(bootstrap)", "(register)", "(report)",
-                                         "(add)",       "(remove)",   "(place)",
-                                         "(forget)",    "(shards)",   "(raise)"};
+  constexpr std::string_view kNames[] = {"(bootstrap)", "(register)", "(report)", "(add)",
+                                         "(remove)",    "(place)",    "(forget)", "(shards)",
+                                         "(raise)",     "(settings)"};
   static_assert(std::size(kNames) == std::variant_size_v<SystemCommand>);
   return InspectedCommand{
       .name = std::string(kNames[command->index()]), .keys = {}, .arguments = {}};
