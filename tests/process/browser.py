@@ -76,6 +76,20 @@ class Browser:
         self.find("#user").send_keys(user)
         self.find("#password").send_keys(password + "\n")
 
+    def go_to(self, page):
+        self.find(f"nav [href='#{page}']").click()
+        wait_until(self.find(f"#page-{page}").is_displayed, 10, f"the page {page}")
+
+    def search(self, pattern, db=0):
+        for selector, text in [("#db", str(db)), ("#pattern", pattern + "\n")]:
+            self.find(selector).clear()
+            self.find(selector).send_keys(text)
+
+    def open_key(self, name):
+        self.search(name)
+        self.wait_for("#matches a", name)
+        self.find("#matches a").click()
+
     def take_errors(self):
         """What the page has logged since the last call, except for failed requests for data."""
         return [entry["message"] for entry in self.driver.get_log("browser")

@@ -11,7 +11,7 @@ import tempfile
 import time
 
 from browser import Browser
-from cluster import Cluster, wait_until
+from cluster import Cluster
 
 
 def run_load(clients, seconds):
@@ -50,11 +50,13 @@ def main():
             run_load(clients, 2)
             first.ask("backup", "--to", f"{directory}/backup").check_returncode()
             run_load(clients, options.seconds)
+            for client in clients:
+                client.slowlog_reset()
             reporter = first.client(client_name="report")
-            reporter.slowlog_reset()
             reporter.keys("{user:42*")
+            run_load(clients, 5)  # the table of nodes shows the latest sample
             browser.wait_for("#clients", "report")
-            wait_until(lambda: "web-" not in browser.text("#slowlog"), 10, "the new slow log")
+            browser.wait_for("#resources", f"Node {options.nodes}")
             browser.save_picture(options.picture)
 
 

@@ -3,10 +3,12 @@
 import json
 import os
 import pathlib
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
 from cluster import Cluster, wait_until
+from console_client import add_user
 
 pytest.importorskip("selenium", reason="needs python3-selenium")
 from browser import Browser, is_installed  # noqa: E402
@@ -41,7 +43,9 @@ def page(chromium):
     chromium.driver.get("about:blank")
     requests, errors = chromium.take_requests(), chromium.take_errors()
     assert [url for url in requests if not url.startswith((f"{origin}/", "about:"))] == []
-    assert f"{origin}/status" in requests and not any("?" in url for url in requests)
+    assert f"{origin}/status" in requests
+    assert {name for url in requests for name in parse_qs(urlsplit(url).query)} <= \
+        {"db", "type", "pattern", "key", "path", "cursor", "start"}
     assert [error for error in errors if "willReadFrequently" not in error] == []
 
 
@@ -79,6 +83,9 @@ def test_the_console_follows_a_cluster_whose_nodes_die(page, tmp_path):
         page.wait_for("#verdict", "Node 3 is unreachable, but all 4 shards are available.")
         assert "Unreachable" in page.text("[data-node='3']")
         wait_until(lambda: len(page.texts(".node:not(.down) .leader")) == 4, 10, "new leaders")
+        page.wait_for("#resources tr:nth-child(3)", "Missing")
+        page.wait_for("#resources tr:nth-child(2)", second.status()["version"])
+        page.wait_for("#slowlog", "Missing: node 3.")
         save(page, "one-down")
 
         second.kill()
@@ -186,6 +193,93 @@ def test_the_console_shows_the_age_of_the_archive(page, tmp_path):
         page.open(cluster.node(1))
         page.wait_for("#totals", " s ago")
         assert_fits_a_phone(page, "archive-phone")
+
+
+def test_the_key_browser_shows_each_type_as_text(page, node):
+    client = node.client()
+    client.set("string", MARKUP.encode() + b"\xff\x00", ex=7000)
+    client.hset("hash", mapping={MARKUP: "v" * 3072})
+    client.rpush("list", MARKUP, *range(1, 150))
+    client.sadd("set", MARKUP)
+    client.zadd("zset", {MARKUP: 1.5})
+    client.xadd("stream", {"field": MARKUP}, id="7-1")
+    client.execute_command("JSON.SET", "json", "$", json.dumps({"a": MARKUP, "b": [41, 42]}))
+    node.client(db=3).set(b"\xff&+ #" + MARKUP.encode(), "in database 3")
+    page.open(node)
+    page.go_to("keys")
+
+    for key, text in [("string", r"\xff\x00"), ("hash", "and 2 KiB more"), ("set", "Member"),
+                      ("zset", "1.5"), ("stream", "7-1"), ("json", '"b": ['), ("list", "99")]:
+        page.open_key(key)
+        page.wait_for("#value", text)
+        assert MARKUP in page.text("#value") and page.texts("main img, main script") == []
+        assert (" min" if key == "string" else "none") in page.text("#key-facts")
+        save(page, f"key-{key}")
+
+    page.find("#value + .pager .next").click()
+    page.wait_for("#value", "149")
+    assert not page.find("#value + .pager .next").is_enabled()
+    page.find("#value + .pager .previous").click()
+    page.wait_for("#value", MARKUP)
+
+    page.open_key("json")
+    page.wait_for("#value", "41")
+    page.find("#path").send_keys("$.b[1]\n")
+    page.wait_for("#value", "[\n  42\n]")
+
+    page.search(r"\xff&+ #*", db=3)
+    page.wait_for("#matches", r"\xff&+ #" + MARKUP)
+    page.find("#matches a").click()
+    page.wait_for("#value", "in database 3")
+    assert_fits_a_phone(page, "keys-phone")
+
+
+def test_each_page_shows_only_what_the_user_may_see(page, node):
+    client = node.client()
+    client.mset({"app:1": "mine", "private:1": "classified"})
+    reader = add_user(node, "reader", "+@read ~app:*")
+    client.execute_command("ACL", "SETUSER", "default", ">admin")
+    client.execute_command("AUTH", "admin")
+
+    def is_busy(key):
+        pipeline = client.pipeline(transaction=False)
+        for _ in range(200):
+            pipeline.get("app:1").get("private:1")
+        pipeline.execute()
+        return key in page.text("#busiest")
+
+    page.open(node)
+    page.log_in("default", "admin")
+    page.go_to("timeline")
+    page.wait_for("#events", "reader")
+    assert_fits_a_phone(page, "timeline-phone")
+    page.go_to("top")
+    page.wait_for("#largest", "A scan reads")
+    page.find("#start-scan").click()
+    page.wait_for("#largest", "is complete: 2 keys")
+    wait_until(lambda: is_busy("private:1"), 15, "the busy key")
+    assert_fits_a_phone(page, "top-phone")
+    page.find("#largest [data-key='private:1']").click()
+    page.wait_for("#value", "classified")
+
+    page.find("#logout").click()
+    left = page.driver.page_source
+    assert [word for word in ["private", "classified", "reader"] if word in left] == []
+
+    page.log_in(*reader)
+    page.wait_for("#matches", "app:1")
+    page.find("#matches a").click()
+    page.wait_for("#value", "mine")
+    page.go_to("top")
+    wait_until(lambda: is_busy("app:1"), 15, "the user's busy key")
+    page.wait_for("#largest", "NOPERM")
+    assert "CLIENT LIST" in page.text("#busiest") and not page.find("#start-scan").is_enabled()
+    save(page, "top-restricted")
+    page.go_to("timeline")
+    page.wait_for("#audit-access", "NOPERM")
+    page.wait_for("#events", "became leader")
+    assert "reader" not in page.text("#events") and "private" not in page.driver.page_source
+    save(page, "timeline-restricted")
 
 
 def large_status(status):

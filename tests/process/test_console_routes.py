@@ -1,15 +1,14 @@
 """The admin port's connections, and the data that it serves to the console."""
 
-import base64
 import contextlib
 import http.client
 import json
 import socket
-import urllib.parse
 
 import pytest
 
-from cluster import PATIENCE, Cluster, Node, wait_until
+from cluster import Cluster, Node, wait_until
+from console_client import get
 
 LISTS = ["/console/slowlog", "/console/clients"]
 
@@ -18,19 +17,6 @@ LISTS = ["/console/slowlog", "/console/clients"]
 def node(tmp_path):
     with Cluster(tmp_path, count=1) as cluster:
         yield cluster.node(1)
-
-
-def get(node, path, login=None, headers=()):
-    """(status, JSON) of a request such as the console sends. A header set to None is left out."""
-    headers = {"X-Seshat": "1", **dict(headers)}
-    if login:
-        pair = f"{urllib.parse.quote(login[0])}:{login[1]}"
-        headers["Authorization"] = "Basic " + base64.b64encode(pair.encode()).decode()
-    connection = http.client.HTTPConnection(node.admin_address, timeout=10 * PATIENCE)
-    with contextlib.closing(connection):
-        connection.request("GET", path, headers={k: v for k, v in headers.items() if v is not None})
-        response = connection.getresponse()
-        return response.status, json.loads(response.read())
 
 
 def statuses(node, login=None, headers=()):
@@ -140,3 +126,19 @@ def test_activity_has_the_requests_and_the_last_backup(node, tmp_path):
         series = get(node, "/console/activity")[1]["series"]
         return any(series.get("writes", [])) and any(series["write_p99_ms"])
     wait_until(has_sampled_writes, 10, "a sample with writes")
+
+
+def test_every_route_with_users_data_needs_a_login(node):
+    paths = [f"/console/{route}" for route in
+             ["cluster-slowlog", "audit", "top", "bigkeys?start=1", "keys", "key?key=k"]]
+
+    def answers(login=None, headers=()):
+        return {get(node, path, login, headers)[0] for path in paths}
+
+    node.client().set("k", "v")
+    assert answers() == {200}
+    assert answers(None, {"X-Forwarded-For": "192.0.2.1"}) == {401}
+    assert answers(None, {"X-Seshat": None}) == {403}
+    node.client().execute_command("ACL", "SETUSER", "default", ">secret")
+    assert answers() == answers(("default", "wrong")) == {401}
+    assert answers(("default", "secret")) == {200}
