@@ -91,6 +91,11 @@ Reply JsonSet(Transaction& txn, Arguments args) {
   return Reply::Ok();
 }
 
+bool CanCreateJson(const JsonPath& path) {
+  return path.is_root() || (path.selectors.back().kind == JsonSelector::Kind::kName &&
+                            std::ranges::all_of(path.selectors, &JsonSelector::IsSingular));
+}
+
 // Each path sees the changes before it.
 Reply JsonMSet(Transaction& txn, Arguments args) {
   if (args.size() % 3 != 1) return WrongArity("json.mset");
@@ -98,8 +103,15 @@ Reply JsonMSet(Transaction& txn, Arguments args) {
   txn.Hold(0, args.size() / 3);
   std::map<std::string_view, JsonDocument> documents;
   for (std::size_t i = 1; i < args.size(); i += 3) {
-    JsonDocument& document = documents.try_emplace(args[i], txn, args[i], work).first->second;
-    PutJson(document, ParseJsonPath(args[i + 1], work), args[i + 2], JsonPut::kAlways, work);
+    const auto [place, is_first] = documents.try_emplace(args[i], txn, args[i], work);
+    const JsonPath path = ParseJsonPath(args[i + 1], work);
+    JsonPut mode = JsonPut::kAlways;
+    if (!is_first && !CanCreateJson(path)) {
+      // As in Redis, it is no error if an earlier change has removed the matches.
+      JsonDocument stored(txn, args[i], work);
+      if (stored.exists() && !stored.Select(path).empty()) mode = JsonPut::kIfPresent;
+    }
+    PutJson(place->second, path, args[i + 2], mode, work);
   }
   for (std::size_t i = 1; i < args.size(); i += 3) documents.at(args[i]).Save();
   return Reply::Ok();
