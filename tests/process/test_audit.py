@@ -215,3 +215,16 @@ def test_changed_credential_files_are_audited(tmp_path):
 
         assert reloads() == [("secrets", "ok"), ("password_file", "ok")]
         assert PLANTED not in node.log_path.read_text()
+
+
+def test_the_timeline_has_each_move_and_change_of_members_once(node):
+    def texts():
+        events = json.loads(request(node, "GET", "/console/events")[1])["events"]
+        return sorted(event["text"] for event in events if event["kind"] != "election")
+
+    for command in ["shard split 1 --slots 0-9", "node add 7"]:
+        node.ask(*command.split()).check_returncode()
+    wait_until(lambda: len(texts()) >= 3, 20, "three events")
+
+    assert texts() == ["move from shard 1 to shard 2 finished: slots 0-9",
+                       "move from shard 1 to shard 2 started: slots 0-9", "node 7 was added"]
