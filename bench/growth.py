@@ -18,7 +18,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 
-from growth_cases import CASES, DATA, LUA, Case, Complexity
+from growth_cases import CASES, DATA, LUA, Case, Complexity, json_words
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests/process"))
@@ -37,7 +37,8 @@ PIPELINE_CALLS = 20
 VALUE_BYTES_MAX = 16 * MIB
 DATA_CATEGORIES = {b"@read", b"@write", b"@keyspace", b"@transaction", b"@hyperloglog"}
 SCRIPT_COMMANDS = {"eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"}
-NOT_DATA = re.compile(r".*\|help|function\|.*|lolwut|pfselftest")
+# MIGRATE needs a second server; its work here is that of DUMP and DEL.
+NOT_DATA = re.compile(r".*\|help|function\|.*|lolwut|migrate|pfselftest")
 # Storage maintenance is not part of a command. gRPC's threads exit, which would lower the sum.
 BACKGROUND_THREADS = re.compile(r"rocksdb|snapshot|compact|grpc|event_engine|.*-execut|timer_man")
 REPEATED = re.compile(r"\[(?:/(\d+) )?([^\[\]]*)\]")
@@ -87,6 +88,7 @@ class Subject:
         self.connection = Connection(node.client_port, timeout_s=120)
         self.words = {f"@{name}": source.encode() for name, source in LUA.items()}
         self.words["@text"] = random.Random(1).randbytes(text_bytes)
+        self.words |= json_words(size)
         self.process = pathlib.Path(f"/proc/{node.process.pid}")
         self._case: Case | None = None  # the case that the next two were encoded for
         self._setup: list[bytes] = []

@@ -10,13 +10,14 @@ A template is a list of commands, separated by semicolons:
     {v}            a short value
     @text          a long value, whose length is proportional to n
     @reply         the last reply of the case's setup
-    @NAME          an entry of LUA
+    @NAME          an entry of LUA or of json_words
 
 A case may change `tmp` and `out`, which are deleted before each setup, and database 1.
 """
 
 import dataclasses
 import enum
+import json
 
 LUA = {
     "get": "return redis.call('HGET', KEYS[1], ARGV[1])",
@@ -52,7 +53,16 @@ DATA = (
     "XGROUP CREATE crowd g 0 MKSTREAM; [/10 XGROUP CREATECONSUMER crowd g {m};]",
     "[/10 XGROUP CREATE crowd {m} 0;]",
     "FUNCTION LOAD @library",
+    "JSON.SET doc $ @document",
+    "JSON.MSET [/10 doc:{j} $ {j}]",
 )
+
+
+def json_words(size: int) -> dict[str, bytes]:
+    """Templates cannot hold brackets and braces."""
+    document = {"list": list(range(size)), "map": {f"m{j}": {"id": j} for j in range(size)},
+                "number": 2, "text": "x", "flag": True}
+    return {"@document": json.dumps(document).encode(), "@filter": b"$.map[?(@.id>9)]"}
 
 
 class Complexity(enum.Enum):
@@ -104,6 +114,8 @@ KEYS = (
     linear("DUMP pending"),
     linear("RESTORE out 0 @reply", "HSET tmp [/4 {m} {v}]; DUMP tmp"),
     n_log_n("RESTORE out 1000000 @reply", "ZADD tmp [/4 {j} {m}]; DUMP tmp"),
+    linear("RESTORE-ASKING out 0 @reply", "HSET tmp [/4 {m} {v}]; DUMP tmp"),
+    constant("OBJECT IDLETIME hash", returns_nothing=True),
     constant("EXISTS hash key:{j}"),
     linear("EXISTS [key:{j}]"),
     constant("EXPIRE tmp 100000", HASH),
@@ -380,6 +392,22 @@ STREAMS = (
     linear("XTRIM tmp MAXLEN 10", STREAM),
 )
 
+# Redis documents O(1) for many of these with a single path. Seshat reads the whole document.
+DOCUMENTS = (
+    *(linear(f"JSON.{call}") for call in (
+        "ARRINDEX doc $.list {half}", "ARRLEN doc $.list", "DEBUG MEMORY doc", "GET doc",
+        "GET doc $.number", "GET doc $..id", "GET doc @filter", "MGET [/10 doc:{j}] $",
+        "MSET [/10 doc:{j} $ 1]", "OBJKEYS doc $.map", "OBJLEN doc $.map", "RESP doc $.list",
+        "SET out $ @document", "STRLEN doc $.text", "TYPE doc $.flag")),
+    *(linear(f"JSON.{call}", "COPY doc tmp") for call in (
+        "ARRAPPEND tmp $.list [{j}]", "ARRINSERT tmp $.list 0 1", "ARRPOP tmp $.list 0",
+        "ARRTRIM tmp $.list 1 {half}", "CLEAR tmp $.map.*", "DEL tmp @filter",
+        "FORGET tmp $.list.*", "MERGE tmp $ @document", "NUMINCRBY tmp $..id 1",
+        "NUMMULTBY tmp $.list.* 2", "NUMPOWBY tmp $.number 2", "SET tmp $.number 3",
+        "SET tmp $..id null", 'STRAPPEND tmp $.text "y"', "TOGGLE tmp $.flag")),
+    linear("RESTORE out 0 @reply", "DUMP doc"),
+)
+
 TRANSACTIONS_AND_SCRIPTS = (
     constant("MULTI; HSET tmp {m} x; GET key:{j}; EXEC", HASH),
     linear("MULTI; [/10 INCR key:{j};] EXEC"),
@@ -405,5 +433,5 @@ FLUSHES = (
     linear("FLUSHALL", "MSET [key:{j} {j}]"),
 )
 
-CASES = (*KEYS, *STRINGS, *HASHES, *LISTS, *SETS, *SORTED_SETS, *PLACES, *STREAMS,
+CASES = (*KEYS, *STRINGS, *HASHES, *LISTS, *SETS, *SORTED_SETS, *PLACES, *STREAMS, *DOCUMENTS,
          *TRANSACTIONS_AND_SCRIPTS, *FLUSHES)
