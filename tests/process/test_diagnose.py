@@ -19,7 +19,7 @@ NODE_FILES = ["info.txt", "log.jsonl", "metrics.txt", "settings.txt", "status.js
 
 
 def diagnose(node, path, answering):
-    """The files by name, and why each node is missing. On a busy machine a live node can be late."""
+    """The files by name, and why each node is missing. Under load a live node can be late."""
     def attempt():
         result = node.ask("diagnose", "--to", path, "--replace", "--json")
         if "no answer in time" in result.stderr:
