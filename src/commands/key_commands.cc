@@ -20,6 +20,7 @@
 #include "seshat/commands/command_inspection.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
+#include "seshat/types/string_value.h"
 #include "seshat/types/value_dump.h"
 #include "value_types.h"
 
@@ -466,8 +467,14 @@ Reply MemoryUsage(Transaction& txn, Arguments args) {
     cursor.Expect("samples", 1);
     samples = AtLeast(0, cursor.NextInteger(), kSyntaxErrorText);
   }
-  const Row* const row = txn.Find(args[2]);
+  Row* const row = txn.Find(args[2]);
   if (row == nullptr) return Reply::Null();
+  // A document knows its size, and may have had many more pages than it has now.
+  if (const ValueHead head = ReadHead(row->bytes);
+      head.type == ValueType::kJson && head.tree != 0) {
+    const std::uint64_t size = StringValue(txn, args[2], row).size();
+    return Reply::Integer(static_cast<std::int64_t>(row->key.size() + row->bytes.size() + size));
+  }
   return Reply::Integer(static_cast<std::int64_t>(BytesOf(txn, *row, samples)));
 }
 

@@ -156,7 +156,8 @@ void StringValue::Resize(std::uint64_t size) {
   std::string& bytes = txn_.rows().Edit(*row_);
   if (has_pages()) {
     ValueHead head = ReadHead(bytes);
-    head.last_page = PageNumber(size - 1);
+    // It never falls: EraseTree must also find the pages whose removal is not yet written.
+    head.last_page = std::max(head.last_page, PageNumber(size - 1));
     WriteHead(bytes, head);
     std::memcpy(bytes.data() + HeadSize(bytes), &size, sizeof size);
   } else {
