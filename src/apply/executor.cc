@@ -97,6 +97,7 @@ class ReadRows final : public RowSource {
     Pin();
     Check(rows_.view->Scan(first, end, visit));
   }
+  bool MayBlock() const override { return rows_.tier != ReadTier::kMemory; }
 
  private:
   void CheckClock() const {
@@ -583,6 +584,7 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
     keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
     keyspace.applied().clock_offset_ms = options.hints->clock_offset_ms();
   }
+  if (!source.MayBlock()) keyspace.budget().KeepBrief();
   Transaction txn(keyspace, {.database = options.database,
                              .now = options.read_time,
                              .limits = options.limits,

@@ -432,7 +432,7 @@ Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments
   // What a read takes is free again afterwards, and is not repeated when the writes are applied.
   const CommandBudget before = rows_.budget();
   Result<Reply> reply = RunWithin([&] { return ScopeOf(spec, arguments); }, read);
-  rows_.budget() = before;
+  rows_.budget().RewindTo(before);
   return reply;
 }
 

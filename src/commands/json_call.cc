@@ -32,6 +32,11 @@ void JsonCall::CountItems(std::size_t count) {
   txn.CountReply(0, count);
 }
 
+Reply JsonCall::CountedBulk(std::string_view text) {
+  work.SpendOnText(text.size());
+  return txn.CountedBulk(text);
+}
+
 Reply JsonCall::ToReply(JsonValue value, JsonFormat format, const JsonLayout& layout) {
   if (format == JsonFormat::kText ||
       (format == JsonFormat::kExpandScalars && (value.is_container() || value.is_string()))) {
@@ -41,7 +46,7 @@ Reply JsonCall::ToReply(JsonValue value, JsonFormat format, const JsonLayout& la
   if (value.is_null()) return Reply::Null();
   if (value.is_int64()) return Reply::Integer(value.int64());
   if (value.is_number()) return Reply::Double(value.ToDouble());
-  if (value.is_string()) return txn.CountedBulk(value.text());
+  if (value.is_string()) return CountedBulk(value.text());
   if (value.is_boolean()) {
     return is_resp ? Reply::Simple(value.is_true() ? "true" : "false")
                    : Reply::Boolean(value.is_true());
@@ -51,7 +56,7 @@ Reply JsonCall::ToReply(JsonValue value, JsonFormat format, const JsonLayout& la
   items.reserve(1 + value.count() * (value.is_object() ? 2 : 1));
   if (is_resp) items.push_back(Reply::Simple(value.is_object() ? "{" : "["));
   for (const auto& child : value.children()) {
-    if (value.is_object()) items.push_back(txn.CountedBulk(child.name));
+    if (value.is_object()) items.push_back(CountedBulk(child.name));
     items.push_back(ToReply(child.value, format));
   }
   return is_resp || value.is_array() ? Reply::Array(std::move(items))

@@ -51,6 +51,7 @@ struct JsonCall {
   std::vector<JsonValue> Select();
   // Counts items of the reply, before they are made.
   void CountItems(std::size_t count);
+  Reply CountedBulk(std::string_view text);
   Reply ToReply(JsonValue value, JsonFormat format, const JsonLayout& layout = {});
 
   Transaction& txn;

@@ -188,7 +188,7 @@ Reply JsonObjKeys(Transaction& txn, Arguments args) {
     }
     call.CountItems(value.count());
     std::vector<Reply> names;
-    for (const auto& member : value.children()) names.push_back(txn.CountedBulk(member.name));
+    for (const auto& member : value.children()) names.push_back(call.CountedBulk(member.name));
     return Reply::Array(std::move(names));
   });
 }

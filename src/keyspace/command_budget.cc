@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "seshat/keyspace/command_stops.h"
+
 namespace seshat {
 
 std::size_t MemoryOf(const Reply& reply) {
@@ -17,6 +19,18 @@ CommandBudget::CommandBudget(std::uint64_t bytes_max, const std::function<void()
   // Enough to fill the memory with small elements, each of which takes a few dozen steps.
   steps_max_ = bytes_max / 2;
   on_large_ = on_large;
+}
+
+void CommandBudget::StepInJson(std::uint64_t steps) {
+  constexpr std::uint64_t kBriefStepsMax = 10'000;
+  Step(steps);
+  json_steps_ += steps;
+  if (is_brief_ && json_steps_ > kBriefStepsMax) throw NotInMemory{};
+  if (is_limited() && json_steps_ > kJsonStepsMax) {
+    throw OverBudget{Reply::Error(fmt::format(
+        "ERR the JSON commands of a transaction or script need more than {} steps; not applied",
+        kJsonStepsMax))};
+  }
 }
 
 void CommandBudget::RequireLarge(std::uint64_t bytes) const {

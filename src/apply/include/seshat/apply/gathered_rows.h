@@ -96,6 +96,7 @@ class GatheredRows final : public RowSource {
   std::string Read(std::string_view row_key) override;
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override;
+  bool MayBlock() const override { return options_.tier != ReadTier::kMemory; }
   // Interrupts a run whose reads are known to be invalid by now.
   void CheckReads();
 

@@ -31,6 +31,7 @@ class CommandBudget {
  public:
   // A step is about 100 ns of work: a row looked up, an element visited, or this many bytes read.
   static constexpr std::uint64_t kBytesPerStep = 256;
+  static constexpr std::uint64_t kJsonStepsMax = 50'000'000;  // if the budget is limited
 
   CommandBudget() = default;  // unlimited
   // `bytes_max` 0 means unlimited. `on_large`, if set, is called whenever the command asks for
@@ -58,6 +59,16 @@ class CommandBudget {
     steps_ += steps;
   }
   void StepOver(std::uint64_t bytes) { Step(1 + (bytes / kBytesPerStep)); }
+  // Steps of JSON commands, which also have a lower limit of their own: a short path on a small
+  // document can ask for any number. Throws OverBudget, or NotInMemory after KeepBrief.
+  void StepInJson(std::uint64_t steps);
+  // For a read on a thread that serves other clients: long JSON work must move to another thread.
+  void KeepBrief() { is_brief_ = true; }
+  // Gives back all that was used since `earlier`, except towards the limit of JSON.
+  void RewindTo(CommandBudget earlier) {
+    earlier.json_steps_ = json_steps_;
+    *this = earlier;
+  }
 
  private:
   void RequireLarge(std::uint64_t bytes) const;
@@ -69,6 +80,8 @@ class CommandBudget {
   const std::function<void()>* on_large_ = nullptr;
   std::uint64_t bytes_ = 0;
   std::uint64_t steps_ = 0;
+  std::uint64_t json_steps_ = 0;
+  bool is_brief_ = false;
 };
 
 }  // namespace seshat

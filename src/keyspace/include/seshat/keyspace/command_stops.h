@@ -28,7 +28,7 @@ struct CommandError {
   throw CommandError{Reply::Error(std::string(text))};
 }
 
-// A row is not in memory: run it again where blocking is allowed.
+// A row is not in memory, or the read is long: run it again where blocking is allowed.
 struct NotInMemory {};
 
 // A read found a key whose time has come: it waits until the expiry has been applied.

@@ -44,6 +44,8 @@ class RowSource {
   virtual void Scan(
       std::string_view first, std::string_view end,
       const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
+  // False: its user catches NotInMemory, and repeats the read on a thread that may block.
+  virtual bool MayBlock() const { return true; }
 };
 
 // A pointer to a row that Keyspace::EvictPages must keep.

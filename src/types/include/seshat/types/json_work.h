@@ -11,7 +11,7 @@
 
 namespace seshat {
 
-// Errors: throws OverBudget, or an error reply. So spend nothing after the first change.
+// Errors: as StepInJson, or an error reply. So spend nothing after the first change.
 // Threads: owned by its user. Lifetime: must not outlive the budget.
 class JsonWork {
  public:
@@ -46,11 +46,12 @@ class JsonWork {
  private:
   static constexpr std::uint64_t kUnitsPerStep = 8;
   static constexpr std::uint64_t kUnsettledMax = 256;
+  static_assert(kUnitsOfDump / kUnitsPerStep <= CommandBudget::kJsonStepsMax);
 
   void Settle() {
     if (unsettled_ > units_left_) ThrowError("ERR JSON command needs too many steps; not applied");
     units_left_ -= unsettled_;
-    budget_.Step(unsettled_ / kUnitsPerStep);
+    budget_.StepInJson(unsettled_ / kUnitsPerStep);
     unsettled_ = 0;
   }
 
