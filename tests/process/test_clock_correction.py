@@ -89,6 +89,9 @@ def test_a_wrong_clock_is_reported_and_stays_corrected(tmp_path, error_s):
 
         assert not warning_of(node)
         check_times(cluster)
+        # With the old record the restart would not count its downtime, and the split would wait
+        # until steering has made up for it.
+        wait_for_recorded_lags(cluster, 0)
         restart(cluster, clocks, 0)  # the offset is only in the log
         check_times(cluster)
         done(node, "shard", "split", 1)
