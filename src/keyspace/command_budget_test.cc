@@ -132,7 +132,7 @@ class BudgetPropertyTest : public testing::TestWithParam<std::uint64_t> {
 TEST_P(BudgetPropertyTest, ReplicasRefuseTheSameCommandsAndKeepNothingOfThem) {
   RandomCommands commands(GetParam(), RandomExpiries::kSoon);
   Random& random = commands.random();
-  for (int i = 0; i < 500 && !HasFatalFailure(); ++i) {
+  for (int i = 0; i < 600 && !HasFatalFailure(); ++i) {
     SCOPED_TRACE(i);
     if (i % 50 == 0) {
       for (const CallWords& call : LargeValues()) {
