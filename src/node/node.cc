@@ -394,6 +394,8 @@ Status RunningNode::OpenTransport() {
       InquiryPorts{.clock = &clock_,
                    .transport = transport_.get(),
                    .members = [this] { return admission_->KnownNodes(); },
+                   .is_connected = [this](NodeId peer) { return transport_->Connected(peer); },
+                   .level = DescribeSelf(config_, identity_).feature_level_max,
                    .level_of = [this](NodeId peer) { return admission_->LevelOf(peer); }});
   return {};
 }

@@ -192,7 +192,7 @@ def test_old_nodes_are_missing_from_diagnostics_and_unharmed(tmp_path):
         new.binary = BINARY
         releases.start(cluster, [new])
         command = ("diagnose", "--to", tmp_path / "out", "--replace")
-        wait_until(lambda: new.ask(*command).stdout.count("missing (needs an upgrade)") == 2, 20,
+        wait_until(lambda: new.ask(*command).stdout.count("missing (needs an upgrade") == 2, 20,
                    "both old nodes as missing")
         assert "lost a peer" not in new.log_path.read_text().rpartition('"started"')[2]
         assert old.client(password=PASSWORD).set("key", "value")

@@ -183,5 +183,6 @@ def test_below_feature_level_4_config_set_stays_local(tmp_path):
         node.client().config_set(EVENTS, "Ex")
         result = node.ask("config", "set", LENGTH, 5)
 
-        assert shown(node, EVENTS) == [("xE", "local"), ("", "default")]
+        assert shown(node, EVENTS) == [("xE", "local"), None]
+        assert shown(cluster.node(2), EVENTS) == [None, ("", "default")]
         assert result.returncode == 1 and "feature level 4" in result.stderr

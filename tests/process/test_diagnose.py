@@ -119,6 +119,18 @@ def test_a_cluster_that_never_formed_lists_its_founders(tmp_path):
         cluster.__exit__()
 
 
+def test_only_nodes_that_offer_feature_level_4_ask_each_other(tmp_path):
+    cluster = Cluster(tmp_path)
+    new, _, held = cluster.nodes
+    held.environment["SESHAT_FEATURE_LEVEL_MAX"] = "3"
+    with cluster:
+        assert new.client().info("everything")["feature_level"] == 3
+        wait_until(lambda: "needs an upgrade" in diagnose(new, tmp_path / "out", [1, 2])[1][3], 20,
+                   "the reason why node 3 is missing")
+        _, missing = diagnose(held, tmp_path / "out", [3])
+        assert missing[1] == missing[2] == "feature_level_max of node 3 is below 4"
+
+
 def plant_in_commands(node):
     client = node.client(password="planted-password", client_name="planted-name")
     client.config_set("slowlog-log-slower-than", 0)

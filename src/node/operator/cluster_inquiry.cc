@@ -1,5 +1,7 @@
 #include "operator/cluster_inquiry.h"
 
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -14,7 +16,12 @@ namespace {
 
 constexpr const char* kInquiryTimedOut = "no answer in time";
 
-std::string EncodeMissing(const char* why) {
+const char* WhyInquiryFailed(const Error& error) {
+  if (error.code() == ErrorCode::kUnavailable) return "not connected";
+  return error.code() == ErrorCode::kResourceExhausted ? "busy" : "the call was dropped";
+}
+
+std::string EncodeMissing(const std::string& why) {
   v1::InquiryAnswer answer;
   answer.set_missing(why);
   return answer.SerializeAsString();
@@ -85,6 +92,8 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
       done(EncodeMissing("not a member"));
     } else if (node == self_) {
       OnCall(call, std::move(done));
+    } else if (const std::string why = WhyNotAsked(node); !why.empty()) {
+      done(EncodeMissing(why));
     } else {
       ports_.transport->Call(node, CallKind::kSnapshot, call, deadline, std::move(done));
     }
@@ -99,7 +108,7 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
     if (reply == replies.end()) {
       answer.set_missing(kInquiryTimedOut);
     } else if (!reply->second) {
-      answer.set_missing(WhyMissing(node, reply->second.error()));
+      answer.set_missing(WhyInquiryFailed(reply->second.error()));
     } else if (!answer.ParseFromString(*reply->second)) {
       answer.Clear();
       answer.set_missing("the answer is malformed");
@@ -109,11 +118,13 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
   return response;
 }
 
-std::string ClusterInquiry::WhyMissing(NodeId node, const Error& error) const {
-  if (error.code() == ErrorCode::kUnavailable) return "not connected";
-  if (error.code() == ErrorCode::kResourceExhausted) return "busy";
-  return ports_.level_of(node) < kFeatureLevelResilient ? "needs an upgrade"
-                                                        : "the call was dropped";
+std::string ClusterInquiry::WhyNotAsked(NodeId peer) const {
+  if (ports_.level < kFeatureLevelResilient)
+    return fmt::format("feature_level_max of node {} is below 4", self_.value());
+  // Read first, because a peer has the lowest level until its handshake.
+  const bool is_connected = ports_.is_connected(peer);
+  if (ports_.level_of(peer) >= kFeatureLevelResilient) return {};
+  return is_connected ? "needs an upgrade to feature level 4" : "not connected";
 }
 
 void ClusterInquiry::OnCall(std::string call, UniqueFunction<void(std::string)> reply) {

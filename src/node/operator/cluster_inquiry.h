@@ -1,8 +1,8 @@
 // ClusterInquiry: asks all members a question in parallel, and answers the questions of others.
 //
 // It uses peer calls and no log, so it works without a quorum. The calls share the snapshot stream,
-// where a large answer delays no command. Every older release drops a call on that stream that it
-// cannot parse, so inquiries need no feature level and work during an upgrade.
+// where a large answer delays no command. Both nodes must offer feature level 4 in their
+// handshakes. The cluster's level does not count, because it cannot rise without a quorum.
 #pragma once
 
 #include <atomic>
@@ -37,7 +37,9 @@ struct InquiryPorts {
   const Clock* clock = nullptr;
   Transport* transport = nullptr;
   std::function<std::set<NodeId>()> members = {};
-  // The highest level that a peer supports. It only explains a missing answer.
+  std::function<bool(NodeId)> is_connected = {};
+  // The highest level that this node offers, and that a peer offered in its latest handshake.
+  FeatureLevel level = kFeatureLevelMax;
   std::function<FeatureLevel(NodeId)> level_of = {};
   Duration timeout = std::chrono::seconds(1);
 };
@@ -68,7 +70,8 @@ class ClusterInquiry final : public InquirySource {
 
  private:
   std::string Answer(std::string_view call) const;
-  std::string WhyMissing(NodeId node, const Error& error) const;
+  // Empty: the peer may be called.
+  std::string WhyNotAsked(NodeId peer) const;
 
   const NodeId self_;
   const InquiryPorts ports_;

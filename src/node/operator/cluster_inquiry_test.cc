@@ -29,7 +29,8 @@ class ClusterInquiryTest : public testing::Test, public Transport {
     return {.clock = &clock_,
             .transport = this,
             .members = [this] { return members_; },
-            .level_of = [](NodeId) { return kFeatureLevelMin; },
+            .is_connected = [](NodeId) { return true; },
+            .level_of = [](NodeId) { return kFeatureLevelResilient; },
             .timeout = timeout};
   }
 
@@ -57,7 +58,7 @@ TEST_F(ClusterInquiryTest, SaysWhyEachNodeIsMissing) {
   inquiry.Start();
 
   EXPECT_THAT(Outcomes(inquiry.Ask({})),
-              testing::ElementsAre("1 v", "2 not connected", "3 needs an upgrade",
+              testing::ElementsAre("1 v", "2 not connected", "3 the call was dropped",
                                    "4 the answer is malformed"));
 }
 
