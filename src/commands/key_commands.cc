@@ -22,6 +22,7 @@
 #include "seshat/keyspace/transaction.h"
 #include "seshat/types/string_value.h"
 #include "seshat/types/value_dump.h"
+#include "seshat/types/value_size.h"
 #include "value_types.h"
 
 namespace seshat {
@@ -441,7 +442,7 @@ Reply ObjectFreq(Transaction& txn, Arguments args) {
 }
 
 // The bytes of a row and its pages. Of many pages `samples` are read, and the others taken to be as
-// long as these; 0: all are read.
+// long as these; 0: all are read. That counts removed pages, so level 4 uses only the exact form.
 std::uint64_t BytesOf(Transaction& txn, const Row& row, std::int64_t samples) {
   const ValueHead head = ReadHead(row.bytes);
   const std::string pages = TreePrefix(txn.place(), head.tree);
@@ -475,7 +476,11 @@ Reply MemoryUsage(Transaction& txn, Arguments args) {
     const std::uint64_t size = StringValue(txn, args[2], row).size();
     return Reply::Integer(static_cast<std::int64_t>(row->key.size() + row->bytes.size() + size));
   }
-  return Reply::Integer(static_cast<std::int64_t>(BytesOf(txn, *row, samples)));
+  if (samples == 0 || !txn.rows().AtLevel(kFeatureLevelResilient))
+    return Reply::Integer(static_cast<std::int64_t>(BytesOf(txn, *row, samples)));
+  const ValueSize size =
+      MeasureValue(txn.rows(), row->key, row->bytes, {.leaves = static_cast<std::size_t>(samples)});
+  return Reply::Integer(static_cast<std::int64_t>(size.bytes));
 }
 
 // Replies with what EXEC is to compare, a number for each key.

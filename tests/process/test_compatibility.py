@@ -140,6 +140,9 @@ def test_feature_level_3_keeps_its_results(tmp_path, connect):
         client.call("SADD", "c", *[f"m{i}" for i in range(65)])
         assert len(client.call("SSCAN", "c", 0, "COUNT", 50)[1]) == 50
         assert "unknown subcommand" in client.call("OBJECT", "IDLETIME", "c").text
+        client.pipeline([["RPUSH", "q", *["v" * 200] * 100], ["LTRIM", "q", -100, -1]] * 10)
+        usage = ["MEMORY", "USAGE", "q"]
+        assert client.call(*usage) > 5 * client.call(*usage, "SAMPLES", 0)  # with removed pages
         client.pipeline([["MULTI"], ["SET", "k", "v"], ["OBJECT", "HELP"]])
         assert len(client.call("EXEC")[1]) == 9
 

@@ -10,6 +10,7 @@ import pytest
 from redis.crc import key_slot
 
 from cluster import Cluster, reserve_port, run, wait_until
+from console_client import read
 from real_redis import RealRedis
 from resp_connection import Connection, first_error
 from test_shards import done, settings
@@ -153,6 +154,13 @@ def test_a_scan_measures_every_type(nodes):
     for key in keys:
         exact = call(nodes[0], "MEMORY", "USAGE", key["key"], "SAMPLES", 0)
         assert key["bytes"] == pytest.approx(exact, rel=0.25), key
+        usage = ["MEMORY", "USAGE", key["key"]]
+        assert call(nodes[0], *usage, "SAMPLES", 2**63 - 1) == pytest.approx(exact, rel=0.01)
+        for node in nodes:
+            assert read(node, "key", key=key["key"])["bytes"] == call(node, *usage) == key["bytes"]
+        for written in ([f"{{{key['key']}}}"], "abc"):  # in the shard's log, and across shards
+            replies = apply(nodes[0], [["MULTI"], set_all(written), usage, ["EXEC"]])
+            assert replies[-1][1] == key["bytes"]
 
 
 def test_a_scan_counts_each_key_once_while_slots_move(nodes):

@@ -8,11 +8,11 @@
 #include <string>
 #include <string_view>
 
-#include "census/value_size.h"
 #include "command_runs.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/heavy_hitters.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/types/value_size.h"
 #include "seshat/v1/top.pb.h"
 #include "shard_writes.h"
 
@@ -64,7 +64,7 @@ class CensusReader {
   }
 
   void Measure(std::string_view row_key, std::string_view row) {
-    const ValueSize size = MeasureValue(txn_.rows(), row_key, row);
+    const ValueSize size = MeasureValue(txn_.rows(), row_key, row, {.is_in_scan = true});
     work_ += size.bytes_read;
     const std::string_view name = UserKeyOf(row_key).substr(0, kReportedNameBytesMax);
     v1::PrefixSize& prefix = RowOf(PrefixByRule(name, request_.rule()));

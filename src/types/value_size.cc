@@ -1,4 +1,4 @@
-#include "census/value_size.h"
+#include "seshat/types/value_size.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -14,7 +14,7 @@
 namespace seshat {
 namespace {
 
-constexpr std::size_t kSampledLeaves = 16;
+constexpr std::size_t kSampledLeavesMin = 16;
 // Large elements make large pages. After this much, only one leaf of a tree is read.
 constexpr std::uint64_t kSampledBytesMax = 16 << 20;
 
@@ -22,13 +22,14 @@ constexpr std::uint64_t kSampledBytesMax = 16 << 20;
 // removed, of which a queue has many. Threads: owned by its user.
 class TreeMeter {
  public:
-  explicit TreeMeter(Keyspace& rows) : rows_(rows) {}
+  TreeMeter(Keyspace& rows, const ValueSampling& sampling) : rows_(rows), sampling_(sampling) {}
 
   std::uint64_t BytesOfRoot(std::string_view row_key, std::string_view row) {
     const ValueHead head = ReadHead(row);
     const int place = DatabaseOf(row_key);
     std::uint64_t bytes = row_key.size() + row.size();
-    bytes += BytesBelow(TreePage(row.substr(HeadSize(row))), place, head.tree, kSampledLeaves);
+    bytes += BytesBelow(TreePage(row.substr(HeadSize(row))), place, head.tree,
+                        std::max(sampling_.leaves, kSampledLeavesMin));
     if (!head.has_members || KindOf(row_key) != RowKind::kValue) return bytes;
     const std::string members_key = ValueRowKey(RowKind::kMembers, place, UserKeyOf(row_key));
     Visit(members_key,
@@ -77,14 +78,20 @@ class TreeMeter {
 
   template <typename Visitor>
   void Visit(const std::string& row_key, const Visitor& visit) {
-    rows_.Scan(row_key, row_key + '\0', [&](std::string_view /*key*/, std::string_view row) {
+    const auto take = [&](std::string_view /*key*/, std::string_view row) {
       bytes_read_ += row.size();
       visit(row);
       return false;
-    });
+    };
+    if (sampling_.is_in_scan) {
+      rows_.Scan(row_key, row_key + '\0', take);
+    } else if (const PinnedRow row(rows_.Find(row_key)); row->exists()) {
+      take(row_key, row->bytes);
+    }
   }
 
   Keyspace& rows_;
+  const ValueSampling sampling_;
   std::uint64_t bytes_read_ = 0;
 };
 
@@ -95,7 +102,8 @@ bool IsStoredAsTree(ValueType type) {
 
 }  // namespace
 
-ValueSize MeasureValue(Keyspace& rows, std::string_view row_key, std::string_view row) {
+ValueSize MeasureValue(Keyspace& rows, std::string_view row_key, std::string_view row,
+                       const ValueSampling& sampling) {
   const ValueHead head = ReadHead(row);
   const std::string_view body = row.substr(HeadSize(row));
   if (!IsStoredAsTree(head.type)) {
@@ -105,7 +113,8 @@ ValueSize MeasureValue(Keyspace& rows, std::string_view row_key, std::string_vie
   }
   const TreePage root(body);
   std::uint64_t elements = root.CountBefore(root.count());
-  TreeMeter meter(rows);
+  if (!sampling.is_in_scan) rows.EvictPages();  // those of earlier commands
+  TreeMeter meter(rows, sampling);
   const std::uint64_t bytes = meter.BytesOfRoot(row_key, row);
   if (head.type == ValueType::kStream) {  // its consumer groups come before the entries
     const std::string entries(1, static_cast<char>(StreamPart::kEntries));
