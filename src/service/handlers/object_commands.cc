@@ -47,12 +47,12 @@ Reply FrequenciesOfOthers(std::span<const Reply> replies) {
 
 Future<Reply> Frequency(const AsyncCall& call) {
   const Arguments arguments = call.command.arguments.view();
+  // It stays a plain read, because an older node would put a broadcast into its log.
+  if (call.calls.table()->state().feature_level < kFeatureLevelResilient)
+    co_return co_await RouteCommand(call.calls, call.client, call.database, arguments);
   Reply found = co_await ObjectExists(call);
   if (found.IsError()) co_return found;
   if (found.integer == 0) co_return Reply::Null();
-  // An older node would put the question into its log.
-  if (call.calls.table()->state().feature_level < kFeatureLevelResilient)
-    co_return Reply::Error("ERR access frequency not tracked below feature level 4");
   if (call.node->env.settings.samples_per_second == 0)
     co_return Reply::Error("ERR access frequency not tracked: traffic-samples-per-second is 0");
   KeyFrequencies& frequencies = call.node->clients.traffic.frequencies();
