@@ -85,7 +85,7 @@ def test_the_console_follows_a_cluster_whose_nodes_die(page, tmp_path):
         wait_until(lambda: len(page.texts(".node:not(.down) .leader")) == 4, 10, "new leaders")
         page.wait_for("#resources tr:nth-child(3)", "Missing")
         page.wait_for("#resources tr:nth-child(2)", second.status()["version"])
-        page.wait_for("#slowlog", "Missing: node 3.")
+        page.wait_for("#slowlog", "Missing: node 3 (no")
         save(page, "one-down")
 
         second.kill()

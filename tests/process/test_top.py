@@ -109,6 +109,7 @@ def test_a_node_without_sampling_says_so(nodes):
         result = nodes[0].ask("top")
         assert result.returncode == 1
         assert f"2 is missing: {SAMPLES} is 0" in result.stdout
+        assert {"node_id": 2, "reason": f"{SAMPLES} is 0"} in read(nodes[0], "top")["missing"]
         assert SAMPLES in call(nodes[1], "OBJECT", "FREQ", "k").text
     finally:
         apply(nodes[1], [["CONFIG", "SET", SAMPLES, 1000]])

@@ -32,6 +32,7 @@ export function gauge(share, text) {
 
 /** @param {MissingNode[]} missing */
 export function missingNote(missing) {
+  const nodes = missing.map((node) => `node ${node.node_id} (${node.reason})`);
   return missing.length > 0 &&
-    element("p", { class: "warning" }, `Missing: ${format.nodes(missing.map((node) => node.node_id))}.`);
+    element("p", { class: "warning" }, `Missing: ${nodes.join(", ")}.`);
 }

@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "operator/console_reports.h"
 #include "seshat/admin/top_output.h"
+#include "seshat/v1/inquiry.pb.h"
 #include "seshat/v1/top.pb.h"
 
 namespace seshat {
@@ -49,14 +49,17 @@ bool MaySeeTraffic(const ConsoleSession& session, const v1::KeyTraffic& row) {
 nlohmann::json ListBusiest(const ConsoleSession& session, InquirySource& inquiry) {
   v1::InquiryRequest request;
   request.mutable_traffic();
-  const v1::InquiryResponse response = inquiry.Ask(request);
-  const v1::TrafficReport report = MergeTraffic(response);
+  const v1::TrafficReport report = MergeTraffic(inquiry.Ask(request));
   nlohmann::json body = {{"window_ms", report.window_ms()},
                          {"calls", report.calls()},
                          {"keys", nullptr},
                          {"commands", nullptr},
                          {"clients", nullptr},
-                         {"missing", MissingNodesJson(response)}};
+                         {"missing", nlohmann::json::array()}};
+  for (const v1::NodeTraffic& node : report.nodes()) {
+    if (node.missing().empty()) continue;
+    body["missing"].push_back({{"node_id", node.node_id()}, {"reason", node.missing()}});
+  }
   if (session.MayRun({"SCAN", "0"}) &&
       session.PermissionFor({"OBJECT", "FREQ", ""}) != Permission::kCommandDenied) {
     body["keys"] = RankingJson(report.keys(), [&](const v1::KeyTraffic& row) -> nlohmann::json {
