@@ -75,7 +75,8 @@ class InfoReport {
 
   void Server() {
     const std::int64_t uptime = WholeSeconds(node_.env.Now() - node_.env.started_at);
-    const ClusterMember* self = node_.env.Cluster()->FindMember(node_.env.options.node);
+    const auto cluster = node_.env.Cluster();
+    const ClusterMember* self = cluster->FindMember(node_.env.options.node);
     Field("redis_version", node_.env.RedisVersion());
     Field("redis_git_sha1", "00000000");
     Field("redis_git_dirty", 0);
