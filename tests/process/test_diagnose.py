@@ -14,6 +14,7 @@ import redis
 from cluster import BINARY, Cluster, free_ports, seshat, wait_until
 from otlp_collector import Collector
 from s3_servers import MockS3, environment_for, error_reply
+from tls_cluster import Certificates, TlsCluster
 
 NODE_FILES = ["info.txt", "log.jsonl", "metrics.txt", "settings.txt", "status.json", "status.txt"]
 
@@ -129,6 +130,37 @@ def test_only_nodes_that_offer_feature_level_4_ask_each_other(tmp_path):
                    "the reason why node 3 is missing")
         _, missing = diagnose(held, tmp_path / "out", [3])
         assert missing[1] == missing[2] == "feature_level_max of node 3 is below 4"
+
+
+def test_with_tls_it_needs_a_certificate_and_shows_no_private_key(tmp_path):
+    keys = Certificates(tmp_path / "keys")
+    with TlsCluster(tmp_path, keys, count=2) as cluster:
+        node = cluster.node(1)
+        files, _ = diagnose(node, tmp_path / "out", [1, 2])
+        for flags in ([], ["--tls-ca-cert-file", keys.ca]):
+            stranger = seshat("diagnose", "--addr", node.internal_address, "--to", "-", *flags)
+            assert (stranger.returncode, stranger.stdout) == (2, "")
+
+    key, text = keys.directory / "localhost.key", "".join(files.values())
+    assert f'tls.key_file = "{key}"' in files["node-2/settings.txt"]
+    assert not any(line in text for line in key.read_text().splitlines() if len(line) > 16)
+
+
+def test_a_login_in_a_url_is_never_shown(tmp_path):
+    # Without an archive, nothing connects to the endpoint.
+    config = tmp_path / "config.toml"
+    config.write_text('archive.s3_endpoint = "http://planted:planted@127.0.0.1:1"')
+    refused = seshat("config", "check", config)
+    assert refused.returncode == 2 and "HOST:PORT" in refused.stderr
+    assert "planted" not in refused.stdout + refused.stderr
+
+    # A password that begins with digits and "/" passes for a port and a path.
+    flags = ["--s3-endpoint", "http://planted:1/planted@127.0.0.1:1"]
+    with Cluster(tmp_path, count=1, extra=flags) as cluster:
+        files, _ = diagnose(cluster.node(1), tmp_path / "out", [1])
+
+    assert 'archive.s3_endpoint = "http://(omitted)"' in files["node-1/settings.txt"]
+    assert "planted" not in "".join(files.values())
 
 
 def plant_in_commands(node):
