@@ -24,7 +24,7 @@ set_source_files_properties(console_files.cc http_server.cc PROPERTIES SKIP_UNIT
 seshat_layer(admin
   SOURCES
     admin_client.cc admin_server.cc console_access.cc console_files.cc http_message.cc
-    http_server.cc operator_output.cc request_pool.cc top_output.cc route_audit.cc
+    http_server.cc operator_output.cc request_pool.cc top_output.cc route_audit.cc user_text.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE
     seshat::net seshat::service_proto seshat_http_parser fmt::fmt nlohmann_json::nlohmann_json

@@ -1,7 +1,5 @@
 #include "seshat/admin/top_output.h"
 
-#include <fmt/format.h>
-
 #include <cstdint>
 #include <map>
 #include <string>
@@ -9,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "seshat/admin/user_text.h"
 #include "seshat/base/heavy_hitters.h"
 #include "seshat/v1/inquiry.pb.h"
 
@@ -29,8 +28,7 @@ void ListByCalls(std::map<Id, Row>& rows, google::protobuf::RepeatedPtrField<Row
 }
 
 std::string DisplayedName(std::string_view bytes, std::uint64_t whole_bytes = 0) {
-  const std::string quoted = fmt::format("{:?}", bytes);
-  return quoted.substr(1, quoted.size() - 2) + (whole_bytes > bytes.size() ? "..." : "");
+  return EscapeUserText(bytes) + (whole_bytes > bytes.size() ? "..." : "");
 }
 
 }  // namespace

@@ -227,6 +227,10 @@ def test_the_key_browser_shows_each_type_as_text(page, node):
     page.find("#path").send_keys("$.b[1]\n")
     page.wait_for("#value", "[\n  42\n]")
 
+    node.client().set("\u00a0\u200b\U000e0001\r\n\t\\n".encode() + b"\xa0", "found as shown")
+    page.open_key(r"\u00a0\u200b\U000e0001\r\n\t\\n\xa0")
+    page.wait_for("#value", "found as shown")
+
     page.search(r"\xff&+ #*", db=3)
     page.wait_for("#matches", r"\xff&+ #" + MARKUP)
     page.find("#matches a").click()

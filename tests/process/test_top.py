@@ -90,14 +90,14 @@ def test_traffic_of_all_nodes_and_of_short_connections_adds_up(nodes):
 
 
 def test_names_are_escaped_and_long_keys_stay_apart(nodes):
-    keys = [b"\x1b[2J\n\xff:\xc3\xa9", b"x" * 5000 + b"1", b"x" * 5000 + b"2"]
+    keys = [b"\x1b[2J\n\xff:\xc3\xa9\xc2\xa0", b"x" * 5000 + b"1", b"x" * 5000 + b"2"]
     apply(nodes[0], [set_all(keys)])
 
     def shows_all(*flags):
         apply(nodes[0], [["MGET", *keys]] * 50)
         table = done(nodes[1], "top", *flags).stdout
         assert "\x1b" not in table
-        return r"\x1b[2J\n\xff:é" in table and table.count(" " + "x" * 256 + "...\n") == 2
+        return r"\x1b[2J\n\xff:é\u00a0" in table and table.count(" " + "x" * 256 + "...\n") == 2
 
     wait_until(shows_all, 30, "the keys in the table")
     assert shows_all("--big")

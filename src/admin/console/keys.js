@@ -70,9 +70,19 @@ function valueView(page) {
 const matches = new Pager("matches", "SCAN and TYPE", matchesView, (page) => page.keys.length === 0);
 const value = new Pager("value", "the commands that read this key", valueView);
 
-/** \xff stands for a byte, as in the names shown. @param {string} pattern */
+/** @type {Record<string, string>} */
+const CONTROLS = { "\\n": "\n", "\\r": "\r", "\\t": "\t" };
+// A byte, a code point that is no surrogate, or any other character with its backslash.
+const PATTERN_PART =
+  /\\x(\p{AHex}{2})|\\u(?![dD][89a-fA-F])(\p{AHex}{4})|\\U00((?!00)(?:0\p{AHex}|10)\p{AHex}{4})|\\?./gsu;
+
+/** Takes the escapes of the names shown. @param {string} pattern */
 function encodePattern(pattern) {
-  return pattern.replace(/\\x([\da-f]{2})|\\?./gisu, (text, hex) => (hex ? `%${hex}` : encodeURIComponent(text)));
+  return pattern.replace(PATTERN_PART, (text, byte, short, long) => {
+    if (byte) return `%${byte}`;
+    const code = short ?? long;
+    return encodeURIComponent(code ? String.fromCodePoint(parseInt(code, 16)) : CONTROLS[text] ?? text);
+  });
 }
 
 function search() {

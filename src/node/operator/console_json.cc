@@ -41,18 +41,6 @@ std::unexpected<AdminResponse> ConsoleRefusal(std::string_view error) {
       ConsoleResponse(HttpStatusOfError(error), {{"error", EscapeUserText(error)}}));
 }
 
-std::string EscapeUserText(std::string_view bytes, std::string_view kept) {
-  std::string text;
-  while (true) {
-    const std::size_t end = bytes.find_first_of(kept);
-    const std::string quoted = fmt::format("{:?}", bytes.substr(0, end));
-    text.append(quoted, 1, quoted.size() - 2);
-    if (end == std::string_view::npos) return text;
-    text += bytes[end];
-    bytes.remove_prefix(end + 1);
-  }
-}
-
 std::string_view CutUserText(std::string_view bytes, std::size_t bytes_max) {
   if (bytes.size() <= bytes_max) return bytes;
   std::size_t end = bytes_max;

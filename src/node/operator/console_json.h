@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "seshat/admin/admin_client.h"
+#include "seshat/admin/user_text.h"
 
 namespace seshat {
 
@@ -20,9 +21,6 @@ AdminResponse ConsoleResponse(int status, const nlohmann::json& body);
 // again.
 std::unexpected<AdminResponse> ConsoleRefusal(std::string_view error);
 
-// Escapes invalid UTF-8, control characters, backslashes and quotes as in a C string.
-// `kept`: those of quote, backslash and newline that stay as they are.
-std::string EscapeUserText(std::string_view bytes, std::string_view kept = {});
 // At most `bytes_max` bytes, without splitting a UTF-8 character. Pre: `bytes_max` > 3.
 std::string_view CutUserText(std::string_view bytes, std::size_t bytes_max);
 // {"text", "omitted_bytes"}: the escaped beginning of `bytes`.
