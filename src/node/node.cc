@@ -704,7 +704,7 @@ void RunningNode::ServeInquiries() {
   inquiry_->AddHandler(DiagnosticsHandler(config_, *health_, metrics_, *service_));
   inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
     if (!request.has_credentials()) return;
-    *answer.mutable_credentials() = ReportCredentials(*secrets_, certificates_.get());
+    *answer.mutable_credentials() = ReportCredentials(config_, *secrets_, certificates_.get());
   });
   inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
     if (request.has_traffic()) *answer.mutable_traffic() = service_->ReportTraffic();
