@@ -258,6 +258,17 @@ groups:
             log says what is wrong with them.
           runbook: docs/monitoring.md#certificate-reload-failed
 
+      - alert: SeshatSecretReloadFailed
+        expr: cluster_secret_reload_failed{job="seshat"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load its cluster secret"
+          description: >-
+            The node keeps using its previous secrets, but cannot restart with these files. Its log
+            says what is wrong with them.
+          runbook: docs/monitoring.md#secret-reload-failed
+
       # The largest age, because that of a node which knows no moment begins at its start.
       - alert: SeshatArchiveBehind
         expr: max(archive_age_seconds{job="seshat"}) > 180

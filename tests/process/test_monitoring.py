@@ -60,6 +60,7 @@ SIMULATED = {
     "SeshatClockSkew": {'cluster_clock_skew_seconds{node_id="1"}': "1x40 -28800x160"},
     "SeshatCertificateExpiresSoon": expiry_in(14),
     "SeshatCertificateExpiryImminent": expiry_in(2),
+    "SeshatSecretReloadFailed": {'cluster_secret_reload_failed{node_id="1"}': "0x40 1x160"},
     "SeshatCertificateReloadFailed": {'tls_reload_failed{node_id="1"}': "0x40 1x160"},
 }
 
