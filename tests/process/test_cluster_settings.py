@@ -11,6 +11,7 @@ from snapshots import save
 
 EVENTS = "notify-keyspace-events"
 LENGTH = "slowlog-max-len"
+STANDALONE = ["--redis-mode", "standalone"]
 
 
 def config(node, *arguments):
@@ -45,10 +46,9 @@ def assert_all_hear_expirations(writer, subscribers):
         assert sorted(subscriber.get_message(timeout=30)["data"] for _ in keys) == keys
 
 
-@pytest.mark.parametrize("mode, count, shards", [(None, 5, 3), ("standalone", 3, 1),
-                                                 ("sentinel", 3, 1)])
+@pytest.mark.parametrize("mode, count, shards", [("standalone", 5, 3), ("sentinel", 3, 1)])
 def test_one_config_set_enables_events_everywhere_despite_a_failover(tmp_path, mode, count, shards):
-    with Cluster(tmp_path, count, ["--redis-mode", mode] if mode else [], shards=shards) as cluster:
+    with Cluster(tmp_path, count, ["--redis-mode", mode], shards=shards) as cluster:
         leader = cluster.leader()
         subscribers = {node: subscribe(node) for node in cluster.nodes}
 
@@ -60,15 +60,25 @@ def test_one_config_set_enables_events_everywhere_despite_a_failover(tmp_path, m
         assert_all_hear_expirations(cluster.leader(), subscribers.values())
 
 
-def test_a_transaction_shares_only_server_wide_parameters(shared_cluster):
-    for node in shared_cluster.nodes:
-        seconds = str(1000 + node.id)
-        transaction = node.client().pipeline().incr("n")
-        transaction.config_set("timeout", seconds, "acllog-max-len", node.id).config_get("timeout")
+def test_in_the_default_mode_config_set_stays_local(shared_cluster):
+    node = shared_cluster.node(1)
 
-        assert transaction.execute() == [node.id, True, {"timeout": seconds}]
-        assert [value(each, "timeout") for each in shared_cluster.nodes] == [seconds] * 3
-    assert shown(node, "acllog-max-len") == [("1", "local"), ("2", "local"), ("3", "local")]
+    node.client().config_set("timeout", 999)
+
+    assert shown(node, "timeout") == [("999", "local"), ("0", "default"), ("0", "default")]
+
+
+def test_a_transaction_shares_only_server_wide_parameters(tmp_path):
+    with Cluster(tmp_path, extra=STANDALONE) as cluster:
+        for node in cluster.nodes:
+            seconds = str(1000 + node.id)
+            transaction = node.client().pipeline().incr("n")
+            transaction.config_set("timeout", seconds, "acllog-max-len", node.id)
+            transaction.config_get("timeout")
+
+            assert transaction.execute() == [node.id, True, {"timeout": seconds}]
+            assert [value(each, "timeout") for each in cluster.nodes] == [seconds] * 3
+        assert shown(node, "acllog-max-len") == [("1", "local"), ("2", "local"), ("3", "local")]
 
 
 @pytest.mark.parametrize("name, given, row", [
@@ -159,7 +169,7 @@ def test_nodes_that_were_down_or_join_and_a_restored_cluster_get_the_settings(tm
 
 
 def test_without_a_quorum_only_get_and_local_changes_work(tmp_path):
-    with Cluster(tmp_path, 2) as cluster:
+    with Cluster(tmp_path, 2, STANDALONE) as cluster:
         node = cluster.node(1)
         client = node.client()
         client.ping()
@@ -177,7 +187,7 @@ def test_without_a_quorum_only_get_and_local_changes_work(tmp_path):
 
 
 def test_below_feature_level_4_config_set_stays_local(tmp_path):
-    with Cluster(tmp_path, 2, ["--feature-level-max", "3"]) as cluster:
+    with Cluster(tmp_path, 2, [*STANDALONE, "--feature-level-max", "3"]) as cluster:
         node = cluster.node(1)
 
         node.client().config_set(EVENTS, "Ex")

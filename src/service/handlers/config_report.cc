@@ -297,7 +297,7 @@ Reply ConfigSet(Session& session, Arguments arguments) {
 
 SettingsChange SharedPartOf(const Environment& env, const ConfigPlan& plan) {
   // Clients of Redis Cluster expect each node to have its own parameters.
-  if (env.options.redis_mode == RedisMode::kCluster) return {};
+  if (IsCluster(env.options.redis_mode)) return {};
   const std::shared_ptr<const ClusterState> state = env.Cluster();
   if (state->IsBootstrapped() && state->feature_level < kFeatureLevelResilient) return {};
   SettingsChange change;

@@ -17,6 +17,11 @@ class SharedSettingsTest : public testing::Test {
  protected:
   using Sourced = std::pair<std::string, ParameterSource>;
 
+  static ServiceOptions InMode(RedisMode mode) {
+    ServiceOptions options;
+    options.redis_mode = mode;
+    return options;
+  }
   static Sourced ValueOn(TestNode& node, const std::string& name) {
     const std::vector<ParameterState> states = node.service().DescribeParameters();
     const auto state = std::ranges::find(states, name, &ParameterState::name);
@@ -36,7 +41,7 @@ class SharedSettingsTest : public testing::Test {
     return client_.Received();
   }
 
-  TestNode node_;
+  TestNode node_{InMode(RedisMode::kStandalone)};
   TestClient client_{node_};
 };
 
@@ -92,15 +97,14 @@ TEST_F(SharedSettingsTest, ConfigSetSharesOnlyServerWideParametersInOneChange) {
   EXPECT_EQ(Value("slowlog-max-len"), Sourced("5", ParameterSource::kLocal));
 }
 
-TEST_F(SharedSettingsTest, ConfigSetIsLocalBelowLevel4AndInClusterMode) {
+TEST_F(SharedSettingsTest, ConfigSetIsLocalBelowLevel4AndInClusterAndHybridMode) {
   ClusterState state = *node_.cluster.Get();
   state.feature_level = kFeatureLevelBounded;
   node_.cluster.Publish(state);
-  ServiceOptions options;
-  options.redis_mode = RedisMode::kCluster;
-  TestNode in_cluster_mode(options);
+  TestNode in_cluster_mode(InMode(RedisMode::kCluster));
+  TestNode in_hybrid_mode(InMode(RedisMode::kHybrid));
 
-  for (TestNode* node : {&node_, &in_cluster_mode}) {
+  for (TestNode* node : {&node_, &in_cluster_mode, &in_hybrid_mode}) {
     EXPECT_EQ(TestClient(*node).Run({"CONFIG", "SET", "timeout", "5"}), "+OK\r\n");
     EXPECT_EQ(ValueOn(*node, "timeout"), Sourced("5", ParameterSource::kLocal));
   }
