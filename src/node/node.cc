@@ -310,6 +310,7 @@ Status RunningNode::Open() {
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
+  WatchOverriddenConfig(cluster_, *service_);
   SESHAT_TRY(StartListeners());
   ServeInquiries();
   steward_->Start();

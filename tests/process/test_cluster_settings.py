@@ -104,6 +104,7 @@ def test_bad_input_changes_nothing_and_no_secret_is_repeated(shared_cluster):
                             ("unset", "nope", "not a run-time setting"),
                             ("get", "nope*", "no run-time setting matches"),
                             ("set", "maxmemory", "much", "invalid value"),
+                            ("set", "maxmemory", "", "it is empty"),
                             ("set", EVENTS, "Ey", "Invalid event class"),
                             ("set", EVENTS, "\x1b[2J", "printable"),
                             ("set", EVENTS, "required")]:
@@ -131,6 +132,10 @@ def test_a_cluster_setting_overrides_flags_and_reloads_until_it_is_unset(tmp_pat
 
         assert "a cluster setting overrides" in node.log_tail()
         assert shown(node, LENGTH) == [("77", "cluster")]
+        node.stop()
+        node.log_path.unlink()
+        cluster.wait_ready([node.start()])
+        wait_until(lambda: LENGTH in node.log_path.read_text(), 10, "the warning after a restart")
         for name, configured in (LENGTH, "20"), ("loglevel", "error"):
             config(node, "unset", name)
             assert shown(node, name) == [(configured, "config")]

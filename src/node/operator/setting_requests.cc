@@ -2,6 +2,8 @@
 
 #include <array>
 #include <cstddef>
+#include <memory>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -24,6 +26,16 @@ std::string ParameterOfSetting(const std::string& setting) {
   if (name.starts_with(kTablePrefix)) name.erase(0, kTablePrefix.size());
   const std::string_view current = RuntimeParameterName(name);
   return current.empty() ? name : std::string(current);
+}
+
+void WarnOfNewOverrides(const Service& service, std::set<std::string>& warned) {
+  for (const ParameterState& state : service.DescribeParameters()) {
+    if (state.source != ParameterSource::kCluster || !state.overrides_config) continue;
+    if (!warned.insert(state.name).second) continue;
+    Log(LogLevel::kWarn, "config",
+        "a cluster setting overrides the configuration; `seshat config unset` removes it",
+        {{"setting", LogText::Shareable(state.name)}});
+  }
 }
 
 }  // namespace
@@ -58,12 +70,16 @@ void AnswerSettingsQuestion(const Service& service, const v1::InquiryRequest& re
 }
 
 void WarnOfOverriddenConfig(const Service& service) {
-  for (const ParameterState& state : service.DescribeParameters()) {
-    if (state.source != ParameterSource::kCluster || !state.overrides_config) continue;
-    Log(LogLevel::kWarn, "config",
-        "a cluster setting overrides the configuration; `seshat config unset` removes it",
-        {{"setting", state.name}});
-  }
+  std::set<std::string> warned;
+  WarnOfNewOverrides(service, warned);
+}
+
+void WatchOverriddenConfig(ClusterStateSource& cluster, const Service& service) {
+  std::set<std::string> warned;
+  WarnOfNewOverrides(service, warned);
+  cluster.Subscribe([&service, warned](const std::shared_ptr<const ClusterState>& state) mutable {
+    if (!state->settings.entries.empty()) WarnOfNewOverrides(service, warned);
+  });
 }
 
 }  // namespace seshat

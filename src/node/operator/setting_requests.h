@@ -6,6 +6,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/unique_function.h"
+#include "seshat/cluster/cluster_state.h"
 #include "seshat/service/service.h"
 #include "seshat/v1/inquiry.pb.h"
 
@@ -22,5 +23,8 @@ void AnswerSettingsQuestion(const Service& service, const v1::InquiryRequest& re
 
 // Logs each value of the node's configuration that a cluster setting overrides.
 void WarnOfOverriddenConfig(const Service& service);
+// Logs each such value once, at startup or when its cluster setting arrives.
+// Lifetime: `service` outlives the last state that `cluster` publishes.
+void WatchOverriddenConfig(ClusterStateSource& cluster, const Service& service);
 
 }  // namespace seshat

@@ -119,7 +119,8 @@ Result<SettingsChange> PlanSettingsChange(const std::string& name,
     return change;
   }
   const auto values = ParseParameter(current, *value);
-  if (!values || values->empty()) {
+  // Redis reads an empty size as 0, but on a command line it is usually an unset variable.
+  if (!values || (value->empty() && current != kEventsParameter)) {
     return MakeError(ErrorCode::kInvalidArgument,
                      fmt::format("invalid value: {}", values ? "it is empty" : values.error()));
   }
