@@ -21,6 +21,8 @@ std::string_view OutcomeName(AuditOutcome outcome) {
 }
 
 bool IsAuditedFailure(const AuditEvent& event) {
+  // A lost leader leaves one of these for every script in flight.
+  if (event.outcome == AuditOutcome::kUnknown) return event.via == "script";
   return event.outcome == AuditOutcome::kDenied || event.outcome == AuditOutcome::kFailed;
 }
 

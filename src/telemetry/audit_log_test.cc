@@ -68,6 +68,15 @@ TEST_F(AuditLogTest, CountsTheFailuresOfAHostOverAllItsPorts) {
   EXPECT_EQ(counted_, 101u);
 }
 
+TEST_F(AuditLogTest, CountsTheScriptsWhoseCallsAreUnknown) {
+  for (int i = 0; i < 100; ++i) log_.Record({.via = "script", .outcome = AuditOutcome::kUnknown});
+
+  log_.Flush();
+
+  EXPECT_EQ(lines_.size(), AuditLog::kFailuresOfSourceMax + 1);
+  EXPECT_EQ(counted_, 100u);
+}
+
 TEST_F(AuditLogTest, AFloodFromManyHostsIsCountedAndHidesNoOtherAction) {
   for (int host = 0; host < 5000; ++host) {
     Record("auth", AuditOutcome::kDenied, std::to_string(host) + ":1");

@@ -12,7 +12,7 @@ import pytest
 
 from cluster import PATIENCE, Cluster, run, seshat, wait_until
 from public_names import request
-from resp_connection import Connection
+from resp_connection import Connection, encode
 
 PLANTED = "planted-" + "s" * 32
 HASH = hashlib.sha256(PLANTED.encode()).hexdigest()
@@ -118,6 +118,26 @@ def test_a_flush_of_several_shards_leaves_one_line_through_any_node(nodes):
                      ("bob", "script", "flushdb", "database 0", "ok")):
             send(each, f"AUTH bob {PLANTED}",
                  "EVAL redis.pcall('flushall');redis.call('flushdb') 0")
+
+
+def test_a_flushing_script_that_loses_its_quorum_leaves_a_line(tmp_path):
+    with Cluster(tmp_path, count=2) as cluster:
+        leader = cluster.leader()
+        [follower] = cluster.others(leader)
+        with contextlib.closing(Connection(follower.client_port, 60 * PATIENCE)) as connection:
+            script = "redis.call('flushall') redis.log(3, 'has flushed') while true do end"
+            connection.exchange(encode(["EVAL", script, 0]), 0)
+            wait_until(lambda: "has flushed" in leader.log_tail(), 30, "the script")
+
+            with audited([follower], ("default", "script", "eval", "unreported calls", "unknown")):
+                leader.kill()
+                assert connection.receive().text.startswith("UNKNOWN")
+
+
+def test_below_level_4_a_leader_reports_only_the_names_of_a_scripts_calls(tmp_path):
+    with (Cluster(tmp_path, count=1, extra=["--feature-level-max", "3"]) as cluster,
+          audited(cluster.nodes, ("default", "script", "flushdb", "", "ok"))):
+        send(cluster.node(1), "EVAL redis.call('flushdb') 0")
 
 
 def test_each_export_leaves_one_line(nodes, tmp_path):

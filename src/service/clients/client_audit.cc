@@ -1,7 +1,10 @@
 #include "clients/client_audit.h"
 
 #include <algorithm>
+#include <array>
+#include <memory>
 #include <string>
+#include <utility>
 
 #include "acl/users.h"
 #include "seshat/replica/outcome_replies.h"
@@ -33,6 +36,22 @@ void SetAuditedError(std::string_view error, AuditEvent& event) {
   } else {
     event.outcome = AuditOutcome::kFailed;
   }
+}
+
+void AuditLostScriptCalls(const Environment& env, const ClientRecord& client,
+                          const CommandSpec& spec) {
+  if (!Has(spec.flags, CommandFlag::kMayReplicate) && !spec.node.runs_queue) return;
+  const std::shared_ptr<const UserRules> rules = client.GetUser()->rules();
+  const auto is_allowed_flush = [&](const CommandSpec* command) {
+    return command->run != nullptr && Has(command->flags, CommandFlag::kAudited) &&
+           !rules->Check(*command, std::array{command->full_name});
+  };
+  if (std::ranges::none_of(env.commands.commands(), is_allowed_flush)) return;
+  AuditEvent event = AuditEventOf(client, spec.full_name);
+  event.via = "script";
+  event.object = "unreported calls";
+  event.outcome = AuditOutcome::kUnknown;
+  env.Audit(std::move(event));
 }
 
 }  // namespace seshat

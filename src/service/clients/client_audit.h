@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "clients/client_registry.h"
+#include "clients/environment.h"
 #include "seshat/ports/auditor.h"
 
 namespace seshat {
@@ -13,5 +14,10 @@ AuditEvent AuditEventOf(const ClientRecord& client, std::string_view command);
 
 // Sets the outcome and the reason from an error reply. Only the error's code is kept.
 void SetAuditedError(std::string_view error, AuditEvent& event);
+
+// The scripts of `spec` may have run, but the list of their calls was lost. Records an unknown
+// outcome if one of those calls could have been an audited one.
+void AuditLostScriptCalls(const Environment& env, const ClientRecord& client,
+                          const CommandSpec& spec);
 
 }  // namespace seshat

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <string>
 #include <utility>
 #include <vector>
@@ -80,6 +81,22 @@ TEST_F(ConnectionAuditTest, TheCallsOfAScriptAreThoseOfItsClient) {
 
   EXPECT_THAT(Audited(),
               ElementsAre("bob script flushdb [database 2] ok", "bob script flushall [] denied"));
+}
+
+TEST_F(ConnectionAuditTest, AScriptThatTimesOutIsUnknownOnlyIfItMayFlush) {
+  client_.Run({"ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-@dangerous"});
+  TestClient restricted(node_);
+  TestClient reader(node_);
+  ASSERT_EQ(restricted.Run({"AUTH", "app", "pw"}), "+OK\r\n");
+  Audited();
+  node_.group->applies_at_once = false;
+  client_.Run({"EVAL", "redis.call('flushall')", "0"});
+  restricted.Run({"EVAL", "redis.call('flushall')", "0"});
+  reader.Run({"EVAL_RO", "redis.call('flushall')", "0"});
+
+  node_.loop.Advance(std::chrono::minutes(1));
+
+  EXPECT_THAT(Audited(), ElementsAre("default script eval [unreported calls] unknown"));
 }
 
 TEST_F(ConnectionAuditTest, AClientThatLeavesEarlyLeavesAnUnknownOutcome) {

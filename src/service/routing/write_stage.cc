@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "clients/client_audit.h"
 #include "routing/broadcast.h"
 #include "routing/proposal_gate.h"
 #include "routing/request_traces.h"
@@ -339,6 +340,12 @@ void WriteStage::CancelWait(const CommandNumber& number) {
 
 void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   const bool is_of_lane = open.number.session == lane().session();
+  // The stored reply that a repeated command gets does not list the calls of its scripts.
+  if (const Stage::Answer& answer = answers_[open.index];
+      open.runs_scripts && client() != nullptr &&
+      (may_be_applied_ || CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown)) {
+    AuditLostScriptCalls(env(), *client(), *answer.spec);
+  }
   // The coordinator keeps no refusal under a client's own number, so an earlier copy may still run.
   if (Stage::Answer& answer = answers_[open.index]; is_coordinated() && !is_of_lane &&
                                                     may_be_applied_ && !answer.WhyTurnedAway() &&

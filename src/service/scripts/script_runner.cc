@@ -100,10 +100,11 @@ Reply FlagNames(const ScriptFlags& flags) {
   return Reply::Set(std::move(names));
 }
 
-void CountCall(v1::ScriptCalls& calls, const CommandSpec& spec, const AuditedCall& call,
-               const Reply& reply, Duration took) {
+void CountCall(const Environment& env, v1::ScriptCalls& calls, const CommandSpec& spec,
+               const AuditedCall& call, const Reply& reply, Duration took) {
   const bool is_error = reply.IsError();
-  const bool is_audited = Has(spec.flags, CommandFlag::kAudited);
+  const bool is_audited = Has(spec.flags, CommandFlag::kAudited) &&
+                          env.Cluster()->feature_level >= kFeatureLevelResilient;
   const bool is_denied = is_audited && reply.text.starts_with(kDeniedInScript);
   const bool has_object = is_audited && spec.run != nullptr && spec.node.audited_object != nullptr;
   const std::string object = has_object ? spec.node.audited_object(call) : std::string();
@@ -154,7 +155,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     const MonotonicTime begun_at = env.Now();
     AccessTimes::Batch(runner_.clients_.access_times, begun_at).Touch(spec, arguments);
     Reply reply = Run(spec, arguments);
-    CountCall(runner_.calls_, spec,
+    CountCall(env, runner_.calls_, spec,
               {.arguments = arguments, .database = database_, .has_succeeded = !reply.IsError()},
               reply, env.Now() - begun_at);
     return reply;

@@ -1,7 +1,7 @@
 // AuditLog: writes audit events to the log, at any log level, and to the timeline.
 //
 // Anyone can cause failures, so they are rate-limited, and the rest is counted. An event that has
-// or may have taken effect is always written.
+// or may have taken effect is always written, except that of a script whose calls are unknown.
 #pragma once
 
 #include <chrono>
