@@ -503,7 +503,10 @@ std::string FlushedDatabase(const AuditedCall& call) {
 }
 
 std::string SwappedDatabases(const AuditedCall& call) {
-  if (!call.has_succeeded) return {};
+  for (const std::string_view text : call.arguments.subspan(1)) {
+    const std::int64_t database = ParseInteger(text).value_or(-1);
+    if (database < 0 || database >= kDatabaseCount) return {};
+  }
   return fmt::format("databases {} and {}", call.arguments[1], call.arguments[2]);
 }
 

@@ -666,7 +666,8 @@ Status RunningNode::StartOperatorListeners() {
                         .backups = backups_.get(),
                         .exports = exports_.get(),
                         .inquiries = inquiry_.get(),
-                        .auditor = &audit_});
+                        .auditor = &audit_,
+                        .is_setting_name = IsSettingName});
   if (!rpc) return std::unexpected(std::move(rpc).error().WithContext("internal_addr"));
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();

@@ -13,6 +13,8 @@
 #include <vector>
 
 #include "call_status.h"
+#include "seshat/admin/operator_output.h"
+#include "seshat/base/host_port.h"
 #include "seshat/v1/inquiry.pb.h"
 
 namespace seshat {
@@ -25,10 +27,21 @@ bool IsRoutineMethod(std::string_view name) {
   return std::ranges::any_of(kPrefixes, [&](auto prefix) { return name.starts_with(prefix); });
 }
 
-// Numbers and switches. With `is_valid`, also the texts that are known to hold no value.
-std::string AuditedFields(const google::protobuf::Message& request, bool is_valid) {
+// In a call that has not succeeded, any malformed text may be a misplaced secret.
+bool IsAuditedText(const RpcServerPorts& ports, std::string_view field, const std::string& text,
+                   bool is_valid) {
+  if (field == "group") return is_valid || ParseGroupName(text).has_value();
+  if (field == "internal_address") return is_valid || SplitHostPort(text).port != 0;
+  if (field == "slots")
+    return is_valid || text.find_first_not_of("0123456789-, ") == std::string::npos;
+  return field == "name" &&
+         (is_valid || (ports.is_setting_name != nullptr && ports.is_setting_name(text)));
+}
+
+// Numbers, switches, and the texts that are known to hold no value.
+std::string AuditedFields(const RpcServerPorts& ports, const google::protobuf::Message& request,
+                          bool is_valid) {
   using Field = google::protobuf::FieldDescriptor;
-  constexpr std::string_view kTexts[] = {"group", "internal_address", "name", "slots"};
   std::vector<const Field*> fields;
   request.GetReflection()->ListFields(request, &fields);
   std::vector<std::string> parts;
@@ -37,8 +50,9 @@ std::string AuditedFields(const google::protobuf::Message& request, bool is_vali
     std::string text;
     if (field->cpp_type() != Field::CPPTYPE_STRING) {
       google::protobuf::TextFormat::PrintFieldValueToString(request, field, -1, &text);
-    } else if (is_valid && std::ranges::count(kTexts, field->name()) > 0) {
+    } else {
       text = request.GetReflection()->GetString(request, field);
+      if (!IsAuditedText(ports, field->name(), text, is_valid)) continue;
     }
     if (!text.empty()) parts.push_back(fmt::format("{} {}", field->name(), text));
   }
@@ -63,8 +77,9 @@ AuditOutcome AuditOutcomeOf(grpc::StatusCode code) {
 // Threads: owned by its call.
 class AuditInterceptor final : public grpc::experimental::Interceptor {
  public:
-  AuditInterceptor(Auditor& auditor, const grpc::ServerContextBase& context, std::string_view name)
-      : auditor_(auditor),
+  AuditInterceptor(const RpcServerPorts& ports, const grpc::ServerContextBase& context,
+                   std::string_view name)
+      : ports_(ports),
         context_(context),
         event_{.user = kAuditedAnonymous, .via = "grpc", .action = std::string(name)} {}
 
@@ -87,8 +102,8 @@ class AuditInterceptor final : public grpc::experimental::Interceptor {
     const auto* const inquiry = dynamic_cast<const v1::InquiryRequest*>(request);
     if (inquiry != nullptr && inquiry->has_diagnostics()) event_.action = "diagnose";
     event_.user = kAuditedOperator;
-    event_.object = AuditedFields(*request, /*is_valid=*/false);
-    object_if_ok_ = AuditedFields(*request, /*is_valid=*/true);
+    event_.object = AuditedFields(ports_, *request, /*is_valid=*/false);
+    object_if_ok_ = AuditedFields(ports_, *request, /*is_valid=*/true);
   }
 
   void OnStatus(grpc::StatusCode code) {
@@ -103,10 +118,10 @@ class AuditInterceptor final : public grpc::experimental::Interceptor {
     } else {
       event_.reason = absl::StatusCodeToString(static_cast<absl::StatusCode>(code));
     }
-    auditor_.Record(event_);
+    ports_.auditor->Record(event_);
   }
 
-  Auditor& auditor_;
+  const RpcServerPorts& ports_;
   const grpc::ServerContextBase& context_;
   AuditEvent event_;
   std::string object_if_ok_;
@@ -114,7 +129,7 @@ class AuditInterceptor final : public grpc::experimental::Interceptor {
 
 class CallAudit final : public grpc::experimental::ServerInterceptorFactoryInterface {
  public:
-  explicit CallAudit(Auditor& auditor) : auditor_(auditor) {}
+  explicit CallAudit(const RpcServerPorts& ports) : ports_(ports) {}
 
   grpc::experimental::Interceptor* CreateServerInterceptor(
       grpc::experimental::ServerRpcInfo* call) override {
@@ -123,19 +138,19 @@ class CallAudit final : public grpc::experimental::ServerInterceptorFactoryInter
     if (!method.starts_with("/seshat.") || method.starts_with("/seshat.v1.KeyValue/")) {
       return nullptr;
     }
-    return new AuditInterceptor(auditor_, *call->server_context(),
+    return new AuditInterceptor(ports_, *call->server_context(),
                                 method.substr(method.rfind('/') + 1));
   }
 
  private:
-  Auditor& auditor_;
+  const RpcServerPorts ports_;
 };
 
 }  // namespace
 
 std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> MakeCallAudit(
-    Auditor& auditor) {
-  return std::make_unique<CallAudit>(auditor);
+    const RpcServerPorts& ports) {
+  return std::make_unique<CallAudit>(ports);
 }
 
 }  // namespace seshat

@@ -5,12 +5,12 @@
 
 #include <memory>
 
-#include "seshat/ports/auditor.h"
+#include "seshat/rpc/rpc_server.h"
 
 namespace seshat {
 
-// Lifetime: `auditor` outlives the server.
+// Pre: `ports` has an auditor.
 std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> MakeCallAudit(
-    Auditor& auditor);
+    const RpcServerPorts& ports);
 
 }  // namespace seshat

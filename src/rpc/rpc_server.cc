@@ -108,7 +108,7 @@ Status RpcServer::Impl::Listen() {
   }
   std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> interceptors;
   interceptors.push_back(std::make_unique<CallCounter>(open_calls_));
-  if (ports_.auditor != nullptr) interceptors.push_back(MakeCallAudit(*ports_.auditor));
+  if (ports_.auditor != nullptr) interceptors.push_back(MakeCallAudit(ports_));
   builder.experimental().SetInterceptorCreators(std::move(interceptors));
   builder.RegisterService(key_values_.get());
   builder.RegisterService(cluster_.get());

@@ -160,10 +160,28 @@ def test_fetching_a_snapshot_leaves_one_line(node, tmp_path):
 def test_a_cluster_setting_leaves_one_line_without_its_value(nodes):
     with audited(nodes,
                  (OPERATOR, "grpc", "SetSetting", "name slowlog-max-len", "ok"),
+                 (OPERATOR, "grpc", "SetSetting", "name requirepass", "failed"),
+                 (OPERATOR, "grpc", "SetSetting", "name timeout", "failed"),
                  (OPERATOR, "grpc", "SetSetting", "", "failed")):
         nodes[1].ask("config", "set", "slowlog-max-len", 77)
         nodes[1].ask("config", "get", "slowlog-max-len")
         nodes[1].ask("config", "set", "requirepass", PLANTED)
+        nodes[1].ask("config", "set", "timeout", PLANTED)
+        nodes[1].ask("config", "set", PLANTED, "requirepass")
+
+
+def test_refused_actions_show_their_valid_arguments(node):
+    send(node, "ACL SETUSER app on nopass")
+    with audited([node],
+                 ("app", "resp", "acl setuser", "eve on >... +@all", "denied"),
+                 ("app", "resp", "swapdb", "databases 0 and 1", "denied"),
+                 ("app", "resp", "migrate", f"127.0.0.1:{node.client_port}", "denied"),
+                 ("app", "resp", "migrate", "", "denied"),
+                 (OPERATOR, "grpc", "SplitShard", "shard_id 9, slots 0-9", "failed")):
+        send(node, "AUTH app any", f"ACL SETUSER eve on >{PLANTED} +@all", "SWAPDB 0 1",
+             f"MIGRATE 127.0.0.1 {node.client_port} {PLANTED} 0 9",
+             f"MIGRATE {PLANTED} {PLANTED} k 0 9")
+        node.ask("shard", "split", 9, "--slots", "0-9")
 
 
 def test_callers_without_the_cluster_secret_are_denied(nodes):

@@ -1,5 +1,6 @@
 #include "operator/setting_requests.h"
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <memory>
@@ -10,6 +11,7 @@
 #include "config/redis_parameters.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
+#include "seshat/node/node_config.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -39,6 +41,12 @@ void WarnOfNewOverrides(const Service& service, std::set<std::string>& warned) {
 }
 
 }  // namespace
+
+bool IsSettingName(const std::string& name) {
+  const std::string parameter = ParameterOfSetting(name);
+  return !RuntimeParameterName(parameter).empty() || parameter == "requirepass" ||
+         std::ranges::count(ConfigFields(), parameter, &ConfigField::key) > 0;
+}
 
 void RequestSettingChange(Service& service, const std::string& name,
                           const std::optional<std::string>& value,

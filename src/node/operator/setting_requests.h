@@ -12,6 +12,9 @@
 
 namespace seshat {
 
+// Whether `name` is a run-time setting or a key of the configuration file.
+bool IsSettingName(const std::string& name);
+
 // As Service::ChangeClusterSetting.
 void RequestSettingChange(Service& service, const std::string& name,
                           const std::optional<std::string>& value,

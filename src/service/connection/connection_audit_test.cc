@@ -66,7 +66,8 @@ TEST_F(ConnectionAuditTest, ATransactionThatDoesNotRunHasNoSuccess) {
   LogInWithoutFlushAll();
 
   client_.Pipeline({{"MULTI"}, {"FLUSHDB"}, {"FLUSHALL"}, {"SWAPDB", "0", "1"}, {"EXEC"}});
-  EXPECT_THAT(Audited(), ElementsAre("bob multi flushall [] denied", "bob multi swapdb [] failed",
+  EXPECT_THAT(Audited(), ElementsAre("bob multi flushall [] denied",
+                                     "bob multi swapdb [databases 0 and 1] failed",
                                      "bob multi flushdb [database 0] failed"));
 
   client_.Pipeline({{"WATCH", "k"}, {"SET", "k", "v"}, {"MULTI"}, {"FLUSHDB"}, {"EXEC"}});
@@ -108,6 +109,15 @@ TEST_F(ConnectionAuditTest, AClientThatLeavesEarlyLeavesAnUnknownOutcome) {
 
   EXPECT_THAT(Audited(),
               ElementsAre("bob resp flushdb [database 0] unknown", "bob resp flushall [] denied"));
+}
+
+TEST_F(ConnectionAuditTest, ANewUserIsNamedAlthoughItsCreatorLeavesEarly) {
+  node_.group->applies_at_once = false;
+  client_.Run({"ACL", "SETUSER", "eve", "on", ">pw", "~a*", "+@all"});
+
+  client_.Disconnect();
+
+  EXPECT_THAT(Audited(), ElementsAre("default resp acl setuser [eve on >... ~... +@all] unknown"));
 }
 
 TEST_F(ConnectionAuditTest, ARefusedWriteHasFailed) {

@@ -3,12 +3,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
+#include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "clients/owned_arguments.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/hmac.h"
@@ -158,10 +162,25 @@ std::string AuditedUsers(const AuditedCall& call) {
   return names;
 }
 
+// If so, no password is out of place. The caller may lack all rights, so the work is bounded.
+bool HasValidRules(const AuditedCall& call) {
+  constexpr std::size_t kCheckedBytesMax = 4096;
+  if (call.arguments.size() == 3 || !call.session->IsAuthenticated() ||
+      call.arguments.size() + BytesOf(call.arguments) > kCheckedBytesMax) {
+    return false;
+  }
+  const Users& users = call.session->node->clients.users;
+  const std::shared_ptr<User> user = users.Find(call.arguments[2]);
+  UserRules rules = *(user != nullptr ? user : users.default_user())->rules();
+  if (user == nullptr) rules.Change(std::array<std::string_view, 1>{"reset"});
+  return !rules.Change(call.arguments.subspan(3));
+}
+
 // Passwords, hashes, patterns and selectors show only their first character.
 std::string AuditedRules(const AuditedCall& call) {
-  std::string text(AuditedName(call, call.arguments[2], call.has_succeeded));
-  if (!call.has_succeeded) return text;
+  const bool is_valid = call.has_succeeded || HasValidRules(call);
+  std::string text(AuditedName(call, call.arguments[2], is_valid));
+  if (!is_valid) return text;
   for (const std::string_view rule : call.arguments.subspan(3)) {
     const bool is_shown =
         rule == "~*" || rule == "&*" || rule.find_first_of("><#!~%&(") == std::string_view::npos;

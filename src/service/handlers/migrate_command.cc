@@ -244,7 +244,8 @@ Future<Reply> Migrate(const AsyncCall& call) {
 }
 
 std::string AuditedTarget(const AuditedCall& call) {
-  return call.has_succeeded ? fmt::format("{}:{}", call.arguments[1], call.arguments[2]) : "";
+  if (CheckMigrate(call.arguments)) return {};
+  return fmt::format("{}:{}", call.arguments[1], call.arguments[2]);
 }
 
 }  // namespace

@@ -50,10 +50,11 @@ struct RpcServerPorts {
   const HealthSource& health;  // asked once a second, on `executor`, and by operators
   NodeControl& control;        // what operators ask for; called on threads that may block
   const SnapshotStore& snapshots;
-  BackupSource* backups = nullptr;     // null: the node has no part in backups
-  ExportSource* exports = nullptr;     // likewise
-  InquirySource* inquiries = nullptr;  // likewise
-  Auditor* auditor = nullptr;          // null: nothing is audited
+  BackupSource* backups = nullptr;                        // null: the node has no part in backups
+  ExportSource* exports = nullptr;                        // likewise
+  InquirySource* inquiries = nullptr;                     // likewise
+  Auditor* auditor = nullptr;                             // null: nothing is audited
+  bool (*is_setting_name)(const std::string&) = nullptr;  // for the audit of a failed call
 };
 
 // Threads: thread-safe. gRPC brings its own threads.
