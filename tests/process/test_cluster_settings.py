@@ -87,6 +87,7 @@ def test_a_transaction_shares_only_server_wide_parameters(tmp_path):
     ("log.level", "warn", "loglevel warning"),
     ("slowlog-log-slower-than", "-1", "slowlog-log-slower-than -1"),
     (EVENTS, "", EVENTS + ' ""'),
+    ("client-output-buffer-limit normal", "2k 0 0", "client-output-buffer-limit normal 2000 0 0"),
     ("client-output-buffer-limit", "pubsub 1k 0 0", "client-output-buffer-limit pubsub 1000 0 0")])
 def test_names_and_values_are_those_of_the_file(shared_cluster, name, given, row):
     printed = config(shared_cluster.node(2), "set", name, given)

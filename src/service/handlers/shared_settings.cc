@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 #include <vector>
@@ -104,6 +105,10 @@ bool AdoptSettings(Subsystems& node, const std::string& encoded) {
 
 Result<SettingsChange> PlanSettingsChange(const std::string& name,
                                           const std::optional<std::string>& value) {
+  if (std::ranges::count(KeysOfParameter(kOutputLimitsParameter), name) > 0) {
+    if (!value) return SettingsChange{{name, std::nullopt}};
+    return PlanSettingsChange(kOutputLimitsParameter, JoinOutputLimits({{name, *value}}));
+  }
   const std::string_view current = RuntimeParameterName(name);
   if (current.empty()) {
     const bool is_secret = name.contains("pass") || name.contains("secret") || name == "masterauth";
