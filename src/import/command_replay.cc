@@ -287,12 +287,23 @@ bool CommandReplay::CheckOptions(const std::string& name) {
 // The source sends these as its client did, so the target evaluates their paths again.
 bool CommandReplay::TranslateJson(const std::string& name) {
   for (std::size_t i = 4; name == "json.set" && i < words_.size(); ++i) {
-    if (Is(i, "fpha")) return Refuse("has the unsupported option FPHA");
+    if (!Is(i, "fpha")) continue;
+    if (!out_.is_following()) return Refuse("has the unsupported option FPHA");
+    Erase(i, 2);  // the cutover copies the rounded numbers
   }
+  if (name == "json.toggle" && words_.size() == 2) words_.emplace_back(".");  // Valkey's default
   out_.batch().has_json_commands = true;
   report_.NoticeOnce(
       "some JSON commands have other effects in Valkey and in some versions of Redis; --cutover "
       "and --verify compare the documents with the server");
+  const auto is_too_long = [&](const std::string& word) {
+    return word.size() > rules_.target.value_bytes_max;
+  };
+  if (out_.is_following() && std::ranges::any_of(words_, is_too_long)) {
+    report_.Notice(fmt::format("skipped until the cutover: {} exceeds limits.value_bytes_max",
+                               DescribeCommand(words_)));
+    return false;
+  }
   if (IsAnyOf(name, {"json.del", "json.forget"})) return true;
   // JSON.DEL of a document's last child removes the key, but Valkey keeps it and can update it.
   const bool can_create = IsAnyOf(name, {"json.set", "json.mset", "json.merge"});

@@ -108,13 +108,22 @@ void CutLongTransaction(const ImportBatch& batch,
   CutBatch(batch, is_full, take);
 }
 
-std::string DescribeCommandOf(const ImportBatch& batch, std::size_t index) {
-  std::string text = "writing the checkpoint";
+CommandWords CommandOfBatch(const ImportBatch& batch, std::size_t index) {
+  CommandWords found;
   std::size_t count = 0;
   ForEachCommandOf(batch, [&](std::uint64_t, const CommandWords& words) {
-    if (count++ == index) text = DescribeCommand(words);
+    if (count++ == index) found = words;
   });
-  return text;
+  return found;
+}
+
+void ReplaceCommandOfBatch(ImportBatch& batch, std::size_t index, const CommandWords& replacement) {
+  const CommandList old = std::exchange(batch.commands, {});
+  ByteInput input{std::string_view(old.bytes())};
+  std::size_t count = 0;
+  for (CommandWords words; ReadAofCommand(input, words).value();) {
+    batch.commands.Add(words[0] != "SELECT" && count++ == index ? replacement : words);
+  }
 }
 
 void BatchBuilder::Select(std::uint64_t database) {

@@ -53,8 +53,9 @@ std::vector<ImportBatch> HalveBatch(const ImportBatch& batch, bool may_cut_trans
 void CutLongTransaction(const ImportBatch& batch,
                         const std::function<void(const ImportBatch&)>& take);
 
-// As DescribeCommand. `index` does not count SELECT.
-std::string DescribeCommandOf(const ImportBatch& batch, std::size_t index);
+// In these, `index` does not count SELECT. Past the last command, the result is empty.
+CommandWords CommandOfBatch(const ImportBatch& batch, std::size_t index);
+void ReplaceCommandOfBatch(ImportBatch& batch, std::size_t index, const CommandWords& replacement);
 
 // Threads: owned by its user.
 class BatchBuilder {
@@ -81,6 +82,8 @@ class BatchBuilder {
   // call, commands join a batch only at the next one, so no batch has a part of a transaction.
   // Drops the next `position.applied_count` commands.
   void Reach(const StreamPosition& position);
+  // Whether the commands come from a replication stream, which ends with a cutover.
+  bool is_following() const { return reached_.has_value(); }
   // Forgets the commands since the last Reach.
   void DiscardTransaction() { open_ = {}; }
 

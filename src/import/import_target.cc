@@ -5,6 +5,7 @@
 #include <random>
 #include <utility>
 
+#include "checks/source_document.h"
 #include "command_words.h"
 #include "import_failure.h"
 #include "seshat/base/integer_text.h"
@@ -47,6 +48,17 @@ CommandWords ExistingOn(ServerLink& link, std::uint64_t database, const CommandW
 [[noreturn]] void FailAsExisting(std::uint64_t database, const std::string& name) {
   FailImport(ErrorCode::kIo, "{} exists in the target; --replace overwrites it",
              DescribeKey(database, name));
+}
+
+// One command, because a position in the stream counts them. Empty: the failure stops the import.
+CommandWords SubstituteForFailed(const CommandWords& words, std::string_view error) {
+  if (words.size() < 2) return {};
+  if (IsJsonCommand(LowerCaseName(words[0]))) return {"TYPE", words[1]};
+  if (!IsAnyOf(words[0], {"rename", "renamenx"}) || !error.contains("ERR no such key")) return {};
+  // The target may lack a document. A placeholder makes the cutover compare the new key.
+  SourceDocument placeholder;
+  placeholder.Append("{}");
+  return {"RESTORE", words.back(), "0", placeholder.Payload(), "REPLACE"};
 }
 
 ServerClient ConnectToTarget(std::vector<RedisEndpoint> nodes, ImportReport& report) {
@@ -133,7 +145,8 @@ void ImportTarget::Commit(const ImportBatch& batch) {
   next.has_json_commands |= batch.has_json_commands;
   if (!next.primaries.empty()) next.primaries[batch.primary].position = batch.position;
   try {
-    Transact(batch, std::move(next));
+    const bool is_repaired_later = next.has_json_commands && !batch.boundaries.empty();
+    is_repaired_later ? TransactSkippingJson(batch, next) : Transact(batch, next);
   } catch (const Refusal& refusal) {
     if (refusal.is_of_condition) {
       for (const auto& [database, names] : batch.new_keys) {
@@ -147,6 +160,22 @@ void ImportTarget::Commit(const ImportBatch& batch) {
     return;
   }
   for (const auto& [database, names] : batch.new_keys) copied_[database] += std::ssize(names);
+}
+
+void ImportTarget::TransactSkippingJson(ImportBatch batch, const ImportCheckpoint& next) {
+  while (true) {
+    try {
+      return Transact(batch, next);
+    } catch (const Refusal& refusal) {
+      if (!refusal.failed_command) throw;
+      const std::string& error = refusal.error.message();
+      const CommandWords substitute =
+          SubstituteForFailed(CommandOfBatch(batch, *refusal.failed_command), error);
+      if (substitute.empty()) throw;
+      report_.Notice("skipped until the cutover: " + error);
+      ReplaceCommandOfBatch(batch, *refusal.failed_command, substitute);
+    }
+  }
 }
 
 void ImportTarget::CheckOwnership() {
@@ -286,11 +315,13 @@ ImportTarget::Refusal ImportTarget::RefusalOf(const ServerLink& link, const Impo
   constexpr std::string_view kFailed = "ERR SESHAT.ATOMIC: command ";  // "N failed: ERROR"
   if (error.starts_with(kAborted)) error.remove_prefix(kAborted.size());
   std::string what = link.name() + " refused a transaction";
-  const bool is_of_command = error.starts_with(kFailed);
-  if (is_of_command) {
+  std::optional<std::size_t> failed_command;
+  if (error.starts_with(kFailed)) {
     error.remove_prefix(kFailed.size());
     const auto number = ParseInteger(error.substr(0, error.find(' '))).value_or(0);
-    what = DescribeCommandOf(batch, static_cast<std::size_t>(number) - kCommandsBeforeBatch) +
+    failed_command = static_cast<std::size_t>(number) - kCommandsBeforeBatch;
+    const CommandWords words = CommandOfBatch(batch, *failed_command);
+    what = (words.empty() ? "writing the checkpoint" : DescribeCommand(words)) +
            " failed in the target";
     error.remove_prefix(error.find(": ") + 2);
   } else if (!batch.commands.empty()) {
@@ -299,8 +330,9 @@ ImportTarget::Refusal ImportTarget::RefusalOf(const ServerLink& link, const Impo
   what += ": " + EscapedText(error);
   if (IsTemporaryError(error)) FailImport(ErrorCode::kUnavailable, "{}", what);
   return {{Error(ErrorCode::kIo, what)},
-          !is_of_command && IsSizeError(error),
-          error.starts_with("BUSYKEY ")};
+          !failed_command && IsSizeError(error),
+          error.starts_with("BUSYKEY "),
+          failed_command};
 }
 
 // Then no new key can exist, and looking each one up would only slow the import. A count that has

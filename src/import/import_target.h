@@ -73,8 +73,11 @@ class ImportTarget {
   struct Refusal : ImportFailure {
     bool is_of_size = false;
     bool is_of_condition = false;
+    std::optional<std::size_t> failed_command = {};  // see CommandOfBatch
   };
 
+  // As Transact, but skips the commands whose failure the cutover repairs.
+  void TransactSkippingJson(ImportBatch batch, const ImportCheckpoint& next);
   // Without `next`, it removes the checkpoint. Throws Refusal.
   void Transact(const ImportBatch& batch, std::optional<ImportCheckpoint> next);
   // The replies of EXEC; none if an earlier attempt was applied.

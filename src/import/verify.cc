@@ -237,9 +237,12 @@ bool Verification::Defer(std::uint64_t database, const std::string& name, const 
     }
     changing_bytes_ += bytes;
   }
-  // The cutover may yet repair a stream.
+  // The cutover may yet repair a stream or a document.
   const bool is_stream = suspect.has_same_type && suspect.in_source->type == RdbType::kStream;
-  if (!suspect.has_changed && !is_stream && ++steady_count_ > kSuspectsMax) return false;
+  const bool is_document = suspect.in_source && suspect.in_source->type == RdbType::kJson;
+  if (!suspect.has_changed && !is_stream && !is_document && ++steady_count_ > kSuspectsMax) {
+    return false;
+  }
   deferred_[database][name] = suspect;
   return true;
 }

@@ -272,8 +272,7 @@ void Cutover::ScanKeys() {
   if (!NeedsRepair()) return;
   CheckSource();
   for (std::size_t i = 0; i < primaries_.size(); ++i) {
-    repairs_.emplace_back(run_, primaries_[i].endpoint, watch_.states()[i].end,
-                          [this] { KeepUp(); });
+    repairs_.emplace_back(run_, primaries_[i], watch_.states()[i].end, [this] { KeepUp(); });
   }
   CatchUp(false);
   run_.report.Notice("scanning the source, which needs the permissions of --verify");
@@ -414,6 +413,9 @@ std::string ForceCutover(ImportRun& run) {
         [&] { return !checkpoint->IsWithinTransaction(); });
     RequireSnapshot(*checkpoint);
     if (TryReplaceFollower(run)) break;
+  }
+  if (checkpoint->has_json_commands) {
+    run.report.Notice("warning: JSON documents and their TTLs were not compared, and may differ");
   }
   const bool is_torn = checkpoint->IsWithinTransaction();
   run.EndReplay();

@@ -64,7 +64,19 @@ CommandWords SelectByReply(ServerClient& server, std::uint64_t database, std::st
   return selected;
 }
 
-CommandList CommandsToCopy(ServerClient& source, std::uint64_t database, const std::string& name,
+bool IsDocumentType(const Reply& type) {
+  return type.text == "ReJSON-RL";
+}
+
+// Those of `names` that are documents only in the target.
+CommandWords SurplusDocuments(ServerClient& source, ServerClient& target, std::uint64_t database,
+                              const CommandWords& names) {
+  return SelectByReply(source, database, "TYPE",
+                       SelectByReply(target, database, "TYPE", names, IsDocumentType),
+                       [](const Reply& type) { return !IsDocumentType(type); });
+}
+
+CommandWords CommandToCopy(ServerClient& source, std::uint64_t database, const std::string& name,
                            HoldMethod method) {
   const std::optional<UnixMillis> expires_at =
       DigestsOf(source, database, {name})[name].key.expires_at;
@@ -72,14 +84,8 @@ CommandList CommandsToCopy(ServerClient& source, std::uint64_t database, const s
   if (!time)
     FailImport(ErrorCode::kIo, "{} has {}", DescribeKey(database, name), kTimeCannotBeHeld);
   const Reply dump = source.Call(database, {"DUMP", name});
-  CommandList commands;
-  commands.Add({"SELECT", std::to_string(database)});
-  if (dump.IsNull()) {  // it has expired
-    commands.Add({"DEL", name});
-  } else {
-    commands.Add({"RESTORE", name, std::to_string(time->value), dump.text, "REPLACE", "ABSTTL"});
-  }
-  return commands;
+  if (dump.IsNull()) return {"DEL", name};
+  return {"RESTORE", name, std::to_string(time->value), dump.text, "REPLACE", "ABSTTL"};
 }
 
 }  // namespace
@@ -92,7 +98,7 @@ bool KeyRepair::IsNeeded(const ImportRun& run, const SourceState& source) {
          checkpoint.has_json_commands || (may_have_groups && source.may_have_xdelex);
 }
 
-KeyRepair::KeyRepair(ImportRun& run, RedisEndpoint primary, StreamPosition start,
+KeyRepair::KeyRepair(ImportRun& run, SourcePrimary primary, StreamPosition start,
                      std::function<void()> keep_up)
     : run_(run),
       primary_(std::move(primary)),
@@ -105,11 +111,11 @@ KeyRepair::KeyRepair(ImportRun& run, RedisEndpoint primary, StreamPosition start
 void KeyRepair::ReadChanges(std::uint64_t offset) {
   for (bool may_retry = link_.has_value();; may_retry = false) {
     try {
-      if (!link_ && !link_.emplace(primary_, [](bool) {}).Resume(position_)) {
+      if (!link_ && !link_.emplace(primary_.endpoint, [](bool) {}).Resume(position_)) {
         FailImport(ErrorCode::kIo,
                    "{} no longer has its latest writes; raise its repl-backlog-size, and run "
                    "--cutover again",
-                   primary_.Name());
+                   primary_.endpoint.Name());
       }
       for (; position_.offset < offset; position_.offset = link_->offset()) {
         NoteChange(link_->NextCommand());
@@ -148,7 +154,7 @@ void KeyRepair::NoteChange(const CommandWords& words) {
 }
 
 void KeyRepair::Scan() {
-  ServerClient source({primary_}, run_.report);
+  ServerClient source({primary_.endpoint}, run_.report);
   for (const auto& [database, count] : source.KeyCounts()) {
     if (!run_.rules.filter.IncludesDatabase(database)) continue;
     std::string cursor = "0";
@@ -166,6 +172,19 @@ void KeyRepair::Scan() {
       run_.report.Progress("looking for changes that Redis does not replicate");
     } while (cursor != "0");
   }
+  if (run_.target.checkpoint()->has_json_commands) ScanTargetDocuments(source);
+}
+
+void KeyRepair::ScanTargetDocuments(ServerClient& source) {
+  ServerClient& target = run_.target.client();
+  target.ScanKeys([&](std::uint64_t database, CommandWords names) {
+    std::erase_if(
+        names, [&](const std::string& name) { return !primary_.has_slot[SlotOf(name).value()]; });
+    const CommandWords surplus = SurplusDocuments(source, target, database, names);
+    suspects_.insert(surplus.begin(), surplus.end());
+    keep_up_();
+    run_.report.Progress("looking for documents that only the target has");
+  });
 }
 
 void KeyRepair::Narrow(const std::function<void()>& catch_up) {
@@ -179,17 +198,27 @@ void KeyRepair::Narrow(const std::function<void()>& catch_up) {
 void KeyRepair::Repair(const std::function<void()>& check_source) {
   link_.reset();
   suspects_.merge(FindSilentChanges());
-  const auto copy = [&](ServerClient& source, std::uint64_t database, const std::string& name) {
-    const CommandList commands = CommandsToCopy(source, database, name, run_.rules.hold_method);
+  // The source's clients are waiting, so small keys share a transaction.
+  constexpr std::size_t kSharedBytesMax = std::size_t{64} << 10;
+  CommandList commands;
+  const auto commit = [&] {
+    if (commands.empty()) return;
     check_source();
+    run_.target.Store(run_.target.checkpoint().value(), std::exchange(commands, {}));
+  };
+  const auto copy = [&](ServerClient& source, std::uint64_t database, const std::string& name) {
+    const CommandWords words = CommandToCopy(source, database, name, run_.rules.hold_method);
     run_.report.Notice("copying " + DescribeKey(database, name) + " again");
-    run_.target.Store(run_.target.checkpoint().value(), commands);
+    commands.Add({"SELECT", std::to_string(database)});
+    commands.Add(words);
+    if (commands.bytes().size() >= kSharedBytesMax) commit();
   };
   CompareInAllDatabases(std::exchange(suspects_, {}), copy);
+  commit();
 }
 
 std::set<std::string> KeyRepair::FindSilentChanges() {
-  ServerClient source({primary_}, run_.report);
+  ServerClient source({primary_.endpoint}, run_.report);
   std::set<std::string> changed;
   for (const auto& of_database : pending_counts_) {
     CommandWords names;
@@ -206,9 +235,10 @@ std::set<std::string> KeyRepair::FindSilentChanges() {
 void KeyRepair::CompareInAllDatabases(const std::set<std::string>& names,
                                       const OnDifference& on_difference) {
   if (names.empty()) return;
-  ServerClient source({primary_}, run_.report);
-  // The source's last key of a database may have expired just now.
-  const std::map<std::uint64_t, std::uint64_t> counts = run_.target.client().KeyCounts();
+  ServerClient source({primary_.endpoint}, run_.report);
+  // Either side may lack the only key of a database.
+  std::map<std::uint64_t, std::uint64_t> counts = run_.target.client().KeyCounts();
+  counts.merge(source.KeyCounts());
   ForEachPageOf(names, [&](const CommandWords& page) {
     for (const auto& [database, count] : counts) {
       for (const std::string& name : Compare(source, database, page)) {
@@ -260,12 +290,12 @@ std::set<std::string> KeyRepair::CompareDocuments(ServerClient& source, std::uin
   // Before Redis 7.0, a server tells only relative times.
   constexpr std::int64_t kToleranceMs = 2000;
   if (!run_.target.checkpoint()->has_json_commands) return {};
-  const CommandWords documents = SelectByReply(
-      source, database, "TYPE", names, [](const Reply& type) { return type.text == "ReJSON-RL"; });
+  const CommandWords documents = SelectByReply(source, database, "TYPE", names, IsDocumentType);
   std::map<std::string, KeyDigest> digests =
       DigestsOf(run_.target.client(), database, documents,
                 run_.target.checkpoint()->hold_method == HoldMethod::kShift);
-  std::set<std::string> differing;
+  const CommandWords surplus = SurplusDocuments(source, run_.target.client(), database, names);
+  std::set<std::string> differing(surplus.begin(), surplus.end());
   for (const auto& [name, digest] : DigestsOf(source, database, documents)) {
     if (!DescribeDifference(digest, digests[name], kToleranceMs).empty()) differing.insert(name);
   }

@@ -6,7 +6,8 @@
 // - It does not send an XDELEX DELREF that removes only references. The source then has fewer
 //   pending entries than the target.
 // - KEEPTTL over a key that was skipped for its type keeps a TTL that the target never had.
-// - JSON commands are sent as they were given, and servers differ in their effects.
+// - JSON commands are sent as they were given, and servers differ in their effects. The follower
+//   skips those that the target refuses. So either side may also lack a document.
 //
 // The scan for them runs while the source takes writes. A second replication link tells which keys
 // change meanwhile, so only those are compared while writes are stopped.
@@ -21,6 +22,7 @@
 
 #include "import_run.h"
 #include "replica_link.h"
+#include "source_primaries.h"
 #include "source_state.h"
 
 namespace seshat {
@@ -32,7 +34,7 @@ class KeyRepair {
   static bool IsNeeded(const ImportRun& run, const SourceState& source);
 
   // `keep_up` is called between pages of keys, and may call ReadChanges.
-  KeyRepair(ImportRun& run, RedisEndpoint primary, StreamPosition start,
+  KeyRepair(ImportRun& run, SourcePrimary primary, StreamPosition start,
             std::function<void()> keep_up);
 
   // Pre: the primary has reached `offset`.
@@ -55,6 +57,7 @@ class KeyRepair {
   using OnDifference = std::function<void(ServerClient&, std::uint64_t, const std::string&)>;
 
   void NoteChange(const CommandWords& words);
+  void ScanTargetDocuments(ServerClient& source);
   void CompareInAllDatabases(const std::set<std::string>& names, const OnDifference& on_difference);
   // These return the keys that differ.
   std::set<std::string> Compare(ServerClient& source, std::uint64_t database, CommandWords names);
@@ -64,7 +67,7 @@ class KeyRepair {
                                          const CommandWords& names);
 
   ImportRun& run_;
-  const RedisEndpoint primary_;
+  const SourcePrimary primary_;
   const std::function<void()> keep_up_;
   StreamPosition position_;
   std::optional<ReplicaLink> link_;
