@@ -18,6 +18,10 @@ class JsonTextParser {
   JsonTextParser(std::string_view text, JsonWork& work) : in_(text), work_(work) {}
 
   EncodedJson Parse() && {
+    if (JsonScanner(in_).Take("\xff\xfe") || JsonScanner(in_).Take("\xfe\xff")) {
+      in_.Fail("expected UTF-8, found UTF-16");
+    }
+    in_.Take("\xef\xbb\xbf");  // a byte order mark
     ReadValue(0);
     in_.SkipBlanks();
     if (!in_.AtEnd()) in_.Fail("trailing characters");

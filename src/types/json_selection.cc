@@ -109,13 +109,19 @@ class JsonSelection {
     const std::int64_t end = bound(slice.end, ascends ? most : least);
     const std::int64_t first = ascends ? start : end + 1;
     const std::int64_t last = ascends ? end - 1 : start;
+    work_.Spend(2);
+    if (first > last) return;
     const std::ptrdiff_t begin = std::ssize(out);
+    // A division for each element would take several times the work that is counted.
+    const std::int64_t stride = std::min(ascends ? slice.step : -slice.step, array.count() + 1);
+    std::int64_t next = ascends ? first : first + ((last - first) % stride);
     std::int64_t index = 0;
     for (const auto& child : array.children()) {
       if (index > last) break;
       work_.Spend(1);
-      if (index >= first && (index - start) % slice.step == 0) Add(child.value, out);
-      ++index;
+      if (index++ != next) continue;
+      Add(child.value, out);
+      next += stride;
     }
     if (!ascends) std::reverse(out.begin() + begin, out.end());
   }

@@ -1,6 +1,7 @@
-"""Costly JSON paths, and documents that shrink."""
+"""The edges of JSON: costly paths, slices, encodings, and documents that shrink."""
 
 import contextlib
+import itertools
 import json
 import pathlib
 
@@ -74,6 +75,29 @@ def test_a_costly_read_leaves_the_thread_that_serves_clients(node, link, keys):
     for _ in range(10):
         assert link.call("JSON.MGET", *keys, COSTLY)[0] == b"[]"
     assert cpu_ticks(node, "io-") - io < cpu_ticks(node, "read-") - pool
+
+
+def test_the_strings_of_a_reply_count_as_work(link):
+    link.call("JSON.SET", "a", "$", json.dumps({"p": ["*"] * 8200, "s": "x" * 1_000_000}))
+    path = "$[?@[?@=~@]" + ",'s'" * 16 + "]"
+    assert link.call("JSON.TYPE", "a", path) == [b"string"] * 16
+    assert "too many steps" in str(link.call("JSON.RESP", "a", path))[:100]
+
+
+def test_slices_agree_with_python(link):
+    array, most = list(range(7)), 2**63 - 1
+    link.call("JSON.SET", "a", "$", json.dumps(array))
+    bounds = [None, 0, 1, 5, 7, -1, -8, most, -most]
+    slices = list(itertools.product(bounds, bounds, [1, 2, 3, most, -1, -2, -3, -most]))
+    replies = link.pipeline(
+        [["JSON.GET", "a", f"$[{a}:{b}:{c}]".replace("None", "")] for a, b, c in slices])
+    assert list(map(json.loads, replies)) == [array[a:b:c] for a, b, c in slices]
+
+
+def test_a_byte_order_mark_is_skipped_and_utf16_is_named(link):
+    assert link.call("JSON.SET", "a", "$", "[1]\r\n".encode("utf-8-sig")) == b"OK"
+    assert "UTF-16" in link.call("JSON.SET", "a", "$", "[2]".encode("utf-16")).text
+    assert link.call("JSON.GET", "a") == b"[1]"
 
 
 def test_a_document_can_shrink_and_go_in_one_batch(tmp_path):
