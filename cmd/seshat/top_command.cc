@@ -60,7 +60,8 @@ std::string TrafficTables(const v1::TrafficReport& report) {
     if (row.missing().empty()) {
       nodes.push_back({rate(row.calls()), share(row), std::to_string(row.node_id())});
     } else {
-      nodes.push_back({"-", "-", fmt::format("{} is missing: {}", row.node_id(), row.missing())});
+      nodes.push_back(
+          {"-", "-", fmt::format("{} (figures missing: {})", row.node_id(), row.missing())});
     }
   }
   return fmt::format("{} commands per second in the last {} s\n{}{}{}{}", rate(report.calls()),

@@ -108,7 +108,7 @@ def test_a_node_without_sampling_says_so(nodes):
     try:
         result = nodes[0].ask("top")
         assert result.returncode == 1
-        assert f"2 is missing: {SAMPLES} is 0" in result.stdout
+        assert f"2 (figures missing: {SAMPLES} is 0)" in result.stdout
         assert {"node_id": 2, "reason": f"{SAMPLES} is 0"} in read(nodes[0], "top")["missing"]
         assert SAMPLES in call(nodes[1], "OBJECT", "FREQ", "k").text
     finally:
@@ -125,6 +125,16 @@ def test_redis_cli_finds_hot_keys_through_every_node(nodes):
     assert call(nodes[2], "OBJECT", "FREQ", "absent") is None
     in_database_1 = apply(nodes[2], [["SELECT", 1], ["SET", "hot", 1], ["OBJECT", "FREQ", "hot"]])
     assert in_database_1[2] < 50 < call(nodes[2], "OBJECT", "FREQ", "hot")
+
+
+def test_asking_about_a_key_does_not_make_it_busy(nodes):
+    def busy_keys():
+        apply(nodes[0], [["OBJECT", "FREQ", "asked"], ["OBJECT", "IDLETIME", "asked"],
+                         ["GET", "used"]] * 20)
+        keys = [row["key"] for row in top(nodes[0], "--limit", "100")["keys"]]
+        return "used" in keys and keys
+
+    assert "asked" not in wait_until(busy_keys, 10, "the used key")
 
 
 def test_a_frequency_never_comes_from_the_log(nodes):

@@ -44,7 +44,8 @@ SampledTraffic::OneSecond SampledTraffic::CopyOfSecond(std::size_t index) const 
 void SampledTraffic::Add(const ClientRecord& client, const CommandSpec& spec, Arguments arguments,
                          std::uint64_t weight, Random& random, MonotonicTime now) {
   if (client.address.local == kConsoleAddress) return;
-  if (!Has(spec.flags, CommandFlag::kPubSub)) {
+  // Questions about a key's use are no use of it. `redis-cli --hotkeys` asks them about every key.
+  if (!Has(spec.flags, CommandFlag::kPubSub) && spec.node.on_each_node == nullptr) {
     const std::vector<std::string_view> keys = KeysOf(spec, arguments);
     const std::size_t step =
         std::max<std::size_t>(1, (keys.size() + kSampledKeysMax - 1) / kSampledKeysMax);
