@@ -1,6 +1,7 @@
 // `seshat status`: exits with 1 if the node reports a problem.
 #include <fmt/format.h>
 
+#include <string>
 #include <utility>
 
 #include "operator_commands.h"
@@ -9,8 +10,46 @@
 namespace seshat {
 namespace {
 
+bool HaveCommonSecret(const v1::NodeCredentials& one, const v1::NodeCredentials& other) {
+  const auto is_accepted = [&](const std::string& secret) {
+    return secret == other.secret() || secret == other.next_secret();
+  };
+  return is_accepted(one.secret()) ||
+         (!one.next_secret().empty() && is_accepted(one.next_secret()));
+}
+
+// Open connections hide these faults until a node reconnects or restarts.
+void AddCredentialProblems(const OperatorClient& asked, v1::StatusReport& report) {
+  v1::InquiryRequest request;
+  request.mutable_credentials();
+  const Result<v1::InquiryResponse> response = asked.Inquire(request);
+  if (!response) return;  // an older release
+  const auto add = [&](const std::string& problem) {
+    report.add_problems(problem);
+    report.set_healthy(false);
+  };
+  for (const v1::InquiryAnswer& node : response->nodes()) {
+    if (!node.has_credentials()) continue;
+    if (!node.credentials().secret_failure().empty()) {
+      add(fmt::format("node {} cannot reload its secrets; run `seshat secret check`",
+                      node.node_id()));
+    }
+    if (!node.credentials().tls_failure().empty()) {
+      add(fmt::format("node {} cannot reload its certificates; run `seshat cert check`",
+                      node.node_id()));
+    }
+    for (const v1::InquiryAnswer& other : response->nodes()) {
+      if (other.node_id() <= node.node_id() || !other.has_credentials()) continue;
+      if (HaveCommonSecret(node.credentials(), other.credentials())) continue;
+      add(fmt::format("nodes {} and {} have no cluster secret in common, and cannot reconnect",
+                      node.node_id(), other.node_id()));
+    }
+  }
+}
+
 CommandResult RunStatus(const OperatorClient& node, bool as_json) {
   Result<v1::StatusReport> report = node.GetStatus();
+  if (report && (node.has_secret() || node.tls() != nullptr)) AddCredentialProblems(node, *report);
   if (!report && report.error().code() == ErrorCode::kUnavailable) {
     // The address may be the node's admin address.
     if (auto page = GetStatusAtAdmin(node.address(), node.tls())) report = std::move(page);

@@ -240,6 +240,24 @@ def test_a_node_held_below_level_4_fails_the_check_of_two_secrets(tmp_path):
         await_problems(cluster.node(1), ["secret", "check"], "feature level 4", [1])
 
 
+def test_status_reports_secrets_that_would_fail_after_a_restart(tmp_path):
+    cluster = Cluster(tmp_path, count=2)
+    for node in cluster.nodes:
+        node.extra += secret_flag(tmp_path / f"{node.id}", OLD)
+
+    def reports(text, exit_status):
+        result = cluster.node(1).ask("status")
+        return text in result.stdout and result.returncode == exit_status
+
+    with cluster:
+        (tmp_path / "2").write_text(NEW)
+        wait_until(lambda: reports("1 and 2 have no cluster secret in common", 1), 5, "the split")
+        (tmp_path / "1.next").write_text(NEW)
+        wait_until(lambda: reports("healthy", 0), 10, "the overlap")
+        (tmp_path / "2").write_text("too-short")
+        wait_until(lambda: reports("node 2 cannot reload its secrets", 1), 5, "the failure")
+
+
 def test_unusable_files_leave_the_secrets_as_they_were(tmp_path):
     secret, following = tmp_path / "secret", tmp_path / "secret.next"
     following.write_text(NEW)
