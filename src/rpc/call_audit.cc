@@ -88,7 +88,9 @@ class AuditInterceptor final : public grpc::experimental::Interceptor {
     if (step->QueryInterceptionHookPoint(Hook::POST_RECV_MESSAGE)) {
       OnRequest(static_cast<const google::protobuf::Message*>(step->GetRecvMessage()));
     }
-    if (step->QueryInterceptionHookPoint(Hook::PRE_SEND_STATUS)) {
+    // After a redirect, the leader audits the call.
+    if (step->QueryInterceptionHookPoint(Hook::PRE_SEND_STATUS) &&
+        !step->GetSendTrailingMetadata()->contains(kLeaderKey)) {
       OnStatus(step->GetSendStatus().error_code());
     }
     step->Proceed();

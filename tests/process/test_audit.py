@@ -184,6 +184,16 @@ def test_refused_actions_show_their_valid_arguments(node):
         node.ask("shard", "split", 9, "--slots", "0-9")
 
 
+def test_a_transfer_through_a_follower_leaves_only_the_leaders_line(nodes):
+    follower = next(each for each in nodes if each.group("system")["role"] != "leader")
+
+    follower.ask("leader", "transfer", "--group", "system")
+
+    lines = [line for each in nodes for line in audit_lines(each)]
+    assert [line["object"] for line in lines
+            if line["action"] == "TransferLeadership"] == ["group system"]
+
+
 def test_callers_without_the_cluster_secret_are_denied(nodes):
     with audited(nodes,
                  (ANONYMOUS, "grpc", "Status", "", "denied"),
