@@ -150,6 +150,9 @@ def test_the_manual_rotates_all_credentials_under_load_without_a_client_error(tm
             load.await_round()
             assert run_step(cluster, "Cluster secret", 2).count("ok, one secret") == 5
 
+            (keys.directory / "new-password").write_text("step 1 has not added this")
+            run_step(cluster, "Password", 2)
+            assert (keys.directory / "password").read_text() == "the old password\n"
             run_step(cluster, "Password", 1)
             load.switch(password=(keys.directory / "new-password").read_text().strip())
             run_step(cluster, "Password", 2)
