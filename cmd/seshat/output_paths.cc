@@ -45,6 +45,9 @@ std::expected<void, CommandFailure> CheckOutputFile(const std::filesystem::path&
   std::error_code unreadable;  // writing the file reports it
   const std::filesystem::file_status there =
       is_piped ? std::filesystem::file_status() : std::filesystem::status(to, unreadable);
+  if (is_directory(there)) {
+    return Fail(kExitUsage, fmt::format("{} is a directory; --to needs a file name", to.string()));
+  }
   if (exists(there) && !is_regular_file(there)) {
     return Fail(kExitUsage,
                 fmt::format("{} is not a regular file; for a pipe, use --to -", to.string()));

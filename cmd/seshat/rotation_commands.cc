@@ -14,6 +14,7 @@
 #include <string>
 
 #include "operator_commands.h"
+#include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/node/retry.h"
@@ -117,9 +118,15 @@ CommandResult RunCertCheck(const OperatorClient& asked, const RotationFlags& fla
 
 std::shared_ptr<RotationFlags> SetCheckAction(CLI::App& check, decltype(&RunCertCheck) run) {
   auto flags = std::make_shared<RotationFlags>();
-  AddOption(check, "--timeout", flags->timeout_seconds, "SECONDS",
-            "how long to wait for the nodes to reload; default: 10")
-      ->check(CLI::Range(0, 86'400));
+  const auto to_seconds = [](std::string& text) {
+    const auto seconds = ParseDurationIn(std::chrono::seconds(1), text);
+    if (!seconds || *seconds > 86'400) return text + ": allowed: 0s to 1d, in whole seconds";
+    text = std::to_string(*seconds);
+    return std::string();
+  };
+  AddOption(check, "--timeout", flags->timeout_seconds, "DURATION",
+            "how long to wait for the nodes to reload; default: 10s")
+      ->transform(CLI::Validator(to_seconds, ""));
   SetOperatorAction(check, [flags, run](const OperatorClient& asked, bool as_json) {
     return run(asked, *flags, as_json);
   });

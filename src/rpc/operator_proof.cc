@@ -37,6 +37,10 @@ std::string RefuseOperatorProof(const ClusterSecrets& secrets, std::string_view 
     return EqualInConstantTime(proof, ProofOf(secret, method, seconds));
   };
   if (std::ranges::none_of(secrets.All(), is_proven)) {
+    if (proof.starts_with(kScheme)) {
+      return "the call does not prove that it knows the secret of this cluster: its secret is "
+             "wrong or has been rotated out; compare --cluster-secret-file with the node's file";
+    }
     return "the call does not prove that it knows the secret of this cluster: give `seshat` the "
            "file "
            "that the nodes have (--cluster-secret-file F, or SESHAT_CLUSTER_SECRET_FILE); other "

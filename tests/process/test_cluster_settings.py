@@ -102,7 +102,8 @@ def test_bad_input_changes_nothing_and_no_secret_is_repeated(shared_cluster):
 
     for *arguments, why in [("set", "requirepass", "sesame", "secrets cannot"),
                             ("set", "limits.clients_max", "5", "not a run-time setting"),
-                            ("unset", "nope", "not a run-time setting"),
+                            ("unset", "nope", "unknown, or not a run-time setting"),
+                            ("set", "slowlog_max_len", "many", "invalid value"),
                             ("get", "nope*", "no run-time setting matches"),
                             ("set", "maxmemory", "much", "invalid value"),
                             ("set", "maxmemory", "", "it is empty"),

@@ -79,6 +79,7 @@ def test_output_goes_to_a_private_new_file_or_a_pipe(shared_cluster, tmp_path):
 
     again = node.ask("diagnose", "--to", path)
     assert again.returncode == 1 and "--replace" in again.stderr
+    assert "is a directory" in node.ask("diagnose", "--to", tmp_path).stderr
     for target in (tmp_path, tmp_path / "absent/out", "s3://bucket/out"):
         assert node.ask("diagnose", "--to", target).returncode in (1, 2)
     assert seshat("diagnose", "--addr", f"127.0.0.1:{free_ports(1)[0]}", "--to", path,

@@ -112,7 +112,7 @@ class Load:
 
 def problems(node, *command):
     """What a check says now about the nodes that fail it."""
-    result = node.ask(*command, "--json", "--timeout", 0)
+    result = node.ask(*command, "--json", "--timeout", "0s")
     found = {each["node_id"]: each["problem"]
              for each in json.loads(result.stdout)["nodes"] if each["problem"]}
     assert result.returncode == (1 if found else 0)
@@ -173,7 +173,7 @@ def test_the_manual_rotates_all_credentials_under_load_without_a_client_error(tm
             for retired in (old_pair, old_ca):
                 with pytest.raises(redis.ConnectionError):
                     connect(node, load.options | retired).ping()
-            assert "does not prove" in seshat(
+            assert "rotated out" in seshat(
                 "status", "--addr", node.internal_address, *keys.flags("app"),
                 "--cluster-secret-file", old / "secret").stderr
             assert post_snapshot(node, OLD) == 403

@@ -26,7 +26,9 @@ std::string ParameterOfSetting(const std::string& setting) {
   for (const char letter : setting) name += ToLower(letter);
   if (name == "log.level") return "loglevel";
   if (name.starts_with(kTablePrefix)) name.erase(0, kTablePrefix.size());
-  const std::string_view current = RuntimeParameterName(name);
+  std::string hyphenated = name;
+  std::ranges::replace(hyphenated, '_', '-');
+  const std::string_view current = RuntimeParameterName(hyphenated);
   return current.empty() ? name : std::string(current);
 }
 

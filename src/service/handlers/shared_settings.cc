@@ -115,8 +115,8 @@ Result<SettingsChange> PlanSettingsChange(const std::string& name,
     return MakeError(ErrorCode::kInvalidArgument,
                      is_secret ? "secrets cannot be cluster settings; change a password with ACL "
                                  "SETUSER, and the cluster secret in its file"
-                               : "not a run-time setting; `seshat config get` lists those, and "
-                                 "the others belong in each node's configuration");
+                               : "unknown, or not a run-time setting; `seshat config get` lists "
+                                 "those, and docs/settings.md the ones that need a restart");
   }
   SettingsChange change;
   if (!value) {
