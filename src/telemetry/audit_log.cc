@@ -50,7 +50,7 @@ void AddToSummary(const AuditEvent& event, AuditEvent& summary) {
 std::string TimelineText(const AuditEvent& event) {
   std::string text = fmt::format("{} {}", event.action, OutcomeName(event.outcome));
   if (event.count > 1) text += fmt::format(" {} times", event.count);
-  if (!event.user.empty()) text += fmt::format(", by {} from {}", event.user, event.address);
+  if (!event.user.empty()) text += fmt::format(", user {} from {}", event.user, event.address);
   if (!event.object.empty()) text += fmt::format(": {}", event.object);
   return text;
 }

@@ -50,7 +50,7 @@ TEST_F(AuditLogTest, WritesEverySuccessAndUnknownOutcomeAtAnyLevel) {
   ASSERT_EQ(lines_.size(), 40u);
   EXPECT_EQ(lines_[0],
             "[audit] flushall user=bob address=h:1 via=resp object= outcome=ok reason= count=1");
-  EXPECT_EQ(timeline_.Recent().front().text, "flushall ok, by bob from h:1");
+  EXPECT_EQ(timeline_.Recent().front().text, "flushall ok, user bob from h:1");
 }
 
 TEST_F(AuditLogTest, CountsTheFailuresOfAHostOverAllItsPorts) {

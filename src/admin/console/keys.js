@@ -48,7 +48,8 @@ const FACTS = [
 function matchesView({ keys, next }, isFirst) {
   if (keys.length > 0) return [table(keys, [["Key", "half", (key) => keyLink(key, searchedDb)], ...FACTS])];
   if (next !== null) return [note(`No match so far; searched up to ${format.percent(Number(next) / CURSOR_END)}.`)];
-  return [note(isFirst ? "No key that you may access matches." : "No more keys match.")];
+  if (!isFirst) return [note("No more keys match.")];
+  return [note("No key that you may access matches. Use *text* for part of a name, and \\[ for a bracket.")];
 }
 
 /** @param {ValuePage} page @returns {Child[]} */
