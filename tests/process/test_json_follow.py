@@ -36,7 +36,8 @@ int RedisModule_OnLoad(void** context) {
   find = context[0];
   CALL(SetModuleAttribs, context, "documents", 1, 1);
   CALL(CreateDataType, context, "ReJSON-RL", 3, methods);
-  for (int i = 0; names[i]; ++i) CALL(CreateCommand, context, names[i], replicate, "write", 1, 1, 1);
+  for (int i = 0; names[i]; ++i)
+    CALL(CreateCommand, context, names[i], replicate, "write", 1, 1, 1);
   return 0;
 }
 """
@@ -109,6 +110,18 @@ def test_the_cutover_repairs_documents(history, source, target, follower):
     follower.catch_up()
     assert "again" in run_import(source, target, *CUT_OVER)
     run_import(source, target, "--verify")
+
+
+def test_a_follower_applies_each_command_once_across_a_restart(source, target):
+    for lines in (["JSON.SET a $ []", "JSON.ARRINSERT a $ 0 2"], ["JSON.ARRINSERT a $ 0 1"],
+                  [stored("a", b"[1,2]")]):
+        with Follower(source, target) as follower:
+            follower.catch_up()
+            run_all(source.client(), lines)
+            follower.catch_up()
+    assert documents(target) == {"a": b"[1,2]"}
+    output = run_import(source, target, *CUT_OVER)
+    assert "scanning the source" in output and 'copying key "a"' not in output
 
 
 def test_only_the_refused_commands_of_a_transaction_are_skipped(source, target, follower):

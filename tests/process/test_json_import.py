@@ -10,12 +10,11 @@ import pytest
 import redis
 
 from cluster import Cluster
-from real_redis import REDIS_8
 from redis_content import FAR_MS, run_all
 from resp_connection import encode
 from test_archive_restore import archived_moment, archiving, restore_keys
 from test_backup import back_up, succeeds
-from test_import import CHECKPOINT, Follower, run_import, start_source, url_of
+from test_import import run_import, url_of
 
 LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 ARGUMENT_BYTES = 1 << 20
@@ -164,20 +163,6 @@ def test_a_document_that_valkey_has_emptied_takes_further_updates(target):
     run_import(aof('JSON.MSET a $ {"n":1} b $ [1]', "JSON.DEL a n", "JSON.DEL b $[0]",
                    "JSON.SET a m 2", "JSON.ARRAPPEND b $ 2"), target)
     assert documents(target) == {"a": b'{"m":2}', "b": b"[2]"}
-
-
-def test_a_follower_applies_each_command_once_across_a_restart(target, tmp_path):
-    """Redis replicates a renamed command verbatim, as it does those of the module."""
-    with start_source(REDIS_8, tmp_path, "--rename-command", "RPUSH", "JSON.SET",
-                      "--rename-command", "LPUSH", "JSON.ARRAPPEND") as source:
-        for lines in ["JSON.SET a $ []", "JSON.ARRAPPEND a $ 1"], ["JSON.ARRAPPEND a $ 2"]:
-            with Follower(source, target) as follower:
-                follower.catch_up()
-                run_all(source.client(), lines)
-                follower.catch_up()
-        assert b"json-commands" in target.client().get(CHECKPOINT)
-        run_import(source, target, "--cutover", "--pause-source")
-    assert documents(target) == {"a": b"[1,2]"}
 
 
 def test_feature_level_3_takes_no_document(target, tmp_path):
