@@ -30,6 +30,8 @@ if(SESHAT_TESTS AND TARGET seshat)
   set_tests_properties(process.test_console PROPERTIES RESOURCE_LOCK "${address_locks}")
   # Its clients must get the CPU within the timeout for eviction.
   set_tests_properties(process.test_client_memory PROPERTIES PROCESSORS 3)
+  # Its nodes must copy an entry of 49 MiB within the default election timeout.
+  set_tests_properties(process.test_large_elements PROPERTIES PROCESSORS 3)
 endif()
 
 if(SESHAT_TESTS)
