@@ -17,7 +17,7 @@ SlotSet SlotsToLookUp(const AppliedState& applied) {
 bool ReadHints::MaySkipApplied(const CommandSpec& spec, Arguments arguments) const {
   if (!has_slots_.load()) return true;
   // Commands without a key of their own may scan, and need to know what is foreign.
-  return spec.keys.first != 0 && !slots_.load()->Overlaps(ScopeOf(spec, arguments).slots);
+  return spec.keys.first != 0 && !slots_.Load()->Overlaps(ScopeOf(spec, arguments).slots);
 }
 
 void ReadHints::BeforeWrite(const AppliedState& applied) {
@@ -27,7 +27,7 @@ void ReadHints::BeforeWrite(const AppliedState& applied) {
   const bool affects_all = is_corrected || applied.places != places();
   if (SlotSet slots = affects_all ? SlotSet::All() : SlotsToLookUp(applied); !slots.empty()) {
     const MutexLock lock(mutex_);
-    slots.Add(*slots_.load());
+    slots.Add(*slots_.Load());
     Set(std::move(slots));
   }
   clock_ms_.store(applied.clock.value);
@@ -64,9 +64,9 @@ void ReadHints::SetPlaces(const DatabasePlaces& places) {
 }
 
 void ReadHints::Set(SlotSet slots) {
-  if (slots == *slots_.load()) return;
+  if (slots == *slots_.Load()) return;
   has_slots_.store(!slots.empty());
-  slots_.store(std::make_shared<const SlotSet>(std::move(slots)));
+  slots_.Store(std::make_shared<const SlotSet>(std::move(slots)));
   version_.fetch_add(1);
 }
 

@@ -60,7 +60,7 @@ void ChangeTable::BeforeWrite(const Keyspace& rows, LogIndex index) {
 void ChangeTable::AfterWrite(const AppliedState& applied) {
   last_move_ = applied.shard.last_move;
   clock_correction_ = applied.clock_shift ? 0 : applied.clock_correction;
-  applied_.store(std::make_shared<const AppliedState>(applied));
+  applied_.Store(std::make_shared<const AppliedState>(applied));
 }
 
 void ChangeTable::Reopen(const AppliedState& applied) {

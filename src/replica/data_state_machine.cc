@@ -63,7 +63,7 @@ Status DataStateMachine::Reopen() {
   info_->hints.Reopen(applied);
   info_->changes.Reopen(applied);
   last_term_ = applied.term;
-  if (const auto changed = info_->changed_rows.load()) changed->LoseTrack();
+  if (const auto changed = info_->changed_rows.Load()) changed->LoseTrack();
   info_->expiries.Clear();
   info_->expiries.Lower(expiry);
   PublishCounts();
@@ -73,7 +73,7 @@ Status DataStateMachine::Reopen() {
 
 void DataStateMachine::ForgetEvents() {
   info_->events.Reset(applied().index, applied().revision);
-  if (const auto clients = info_->clients.load().lock()) clients->OnStateReplaced();
+  if (const auto clients = info_->clients.Load().lock()) clients->OnStateReplaced();
 }
 
 Result<StateFacts> DataStateMachine::Describe(const StateView& view) const {
@@ -237,7 +237,7 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   keyspace_->events() = std::move(batch.events);  // of an unfinished entry: they wait for its end
   CountForCollection(batch);
   info_->hints.BeforeWrite(applied());
-  const std::shared_ptr<ChangedRows> changed = info_->changed_rows.load();
+  const std::shared_ptr<ChangedRows> changed = info_->changed_rows.Load();
   std::vector<std::string> changed_keys;
   if (changed != nullptr) changed_keys = changed->Select(batch, *info_->changes.applied());
   // However soon the node starts again, nobody gets in with rights that were taken back.
@@ -287,7 +287,7 @@ void DataStateMachine::TellClients() {
   const bool has_news = has_events || (lacks_keys && info_->reports_keys.load());
   const bool is_new_term = std::exchange(told_term_, applied().term) != applied().term;
   if (!has_news && (!is_new_term || applied().waiting_clients == 0)) return;
-  const std::shared_ptr<ClientEventListener> clients = info_->clients.load().lock();
+  const std::shared_ptr<ClientEventListener> clients = info_->clients.Load().lock();
   if (clients == nullptr) return;
   if (has_news) clients->OnEvents();
   if (is_new_term && applied().waiting_clients > 0) clients->OnNewTerm();

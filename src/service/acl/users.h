@@ -22,6 +22,7 @@
 #include "seshat/apply/user_digests.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/base/locked_pointer.h"
 #include "seshat/base/mutex.h"
 #include "seshat/keyspace/client_events.h"
 #include "seshat/ports/state_store.h"
@@ -42,7 +43,7 @@ class User {
 
   // Asked before every command.
   bool MayDoEverything() const { return may_do_everything_.load(std::memory_order_relaxed); }
-  std::shared_ptr<const UserRules> rules() const { return rules_.load(); }
+  std::shared_ptr<const UserRules> rules() const { return rules_.Load(); }
   // Whether the cluster has changed or deleted this user, and this node has not applied that yet.
   bool IsOutdated() const { return is_outdated_.load(std::memory_order_relaxed); }
 
@@ -51,12 +52,12 @@ class User {
 
   void Set(std::shared_ptr<const UserRules> rules) {
     may_do_everything_.store(rules->AllowsEverything(), std::memory_order_relaxed);
-    rules_.store(std::move(rules));
+    rules_.Store(std::move(rules));
   }
 
   std::atomic<bool> may_do_everything_{false};
   std::atomic<bool> is_outdated_{false};
-  std::atomic<std::shared_ptr<const UserRules>> rules_;
+  LockedPointer<std::shared_ptr<const UserRules>> rules_;
 };
 
 inline constexpr std::string_view kDefaultUser = "default";

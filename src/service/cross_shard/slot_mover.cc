@@ -67,7 +67,7 @@ class SlotMover {
 
   Future<Reply> Run() {
     Reply reply = co_await CopyAndHandOver();
-    source_.info->changed_rows.store(nullptr);
+    source_.info->changed_rows.Store(nullptr);
     copy_.reset();
     transaction_->Abort();
     transaction_.reset();
@@ -79,7 +79,7 @@ class SlotMover {
 
  private:
   Future<Reply> CopyAndHandOver() {
-    source_.info->changed_rows.store(copy_->changes());
+    source_.info->changed_rows.Store(copy_->changes());
     // This step changes nothing. Once it is applied here, the applier reports every change.
     v1::ShardStep step = StepOf(transaction_->id());
     step.set_forget(true);

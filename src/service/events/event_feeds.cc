@@ -80,7 +80,7 @@ void EventFeeds::FollowShards(MonotonicTime now) {
   wants_keys_.store(wanted_ == Interest::kKeys, std::memory_order_relaxed);
   const std::map<GroupId, GroupReplica> replicas = routing_.router.Replicas();
   for (const auto& [group, replica] : replicas) {
-    replica.info->clients.store(FeedOf(group));
+    replica.info->clients.Store(FeedOf(group));
     replica.info->reports_keys.store(wanted_ == Interest::kKeys ||
                                      routing_.env.settings.keyspace_events.load() != 0 ||
                                      (group != kFirstDataGroup && now < others_want_keys_until_));

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 
+#include "seshat/base/locked_pointer.h"
 #include "seshat/base/mutex.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/keyspace/applied_state.h"
@@ -60,7 +61,7 @@ class ReadHints {
   std::atomic<bool> is_closed_{false};
   std::atomic<bool> has_slots_{false};
   // Reads of these have to look.
-  std::atomic<std::shared_ptr<const SlotSet>> slots_{std::make_shared<const SlotSet>()};
+  LockedPointer<std::shared_ptr<const SlotSet>> slots_{std::make_shared<const SlotSet>()};
 
   Mutex mutex_;
   bool expects_snapshot_ SESHAT_GUARDED_BY(mutex_) = false;

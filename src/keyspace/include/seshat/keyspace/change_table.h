@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/base/locked_pointer.h"
 #include "seshat/keyspace/applied_state.h"
 
 namespace seshat {
@@ -39,7 +40,7 @@ class ChangeTable {
   // --- For readers.
 
   // Never ahead of the store, nor behind an index that is published as applied.
-  std::shared_ptr<const AppliedState> applied() const { return applied_.load(); }
+  std::shared_ptr<const AppliedState> applied() const { return applied_.Load(); }
   // Whether `reads` were current at all times from when they were made until `shard`, and no other
   // transaction than `holder` can have decided to change them. `now` is the shard's time.
   // Pre: `shard` was loaded from this replica before the call.
@@ -66,7 +67,8 @@ class ChangeTable {
   std::atomic<std::uint64_t> all_rows_{0};
 
   std::atomic<bool> expects_snapshot_{false};
-  std::atomic<std::shared_ptr<const AppliedState>> applied_{std::make_shared<const AppliedState>()};
+  LockedPointer<std::shared_ptr<const AppliedState>> applied_{
+      std::make_shared<const AppliedState>()};
   std::uint64_t last_move_ = 0;         // the applier's
   std::uint64_t clock_correction_ = 0;  // the applier's; 0 until it is finished
 };

@@ -20,6 +20,7 @@
 #include "seshat/apply/row_prefetch.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/error.h"
+#include "seshat/base/locked_pointer.h"
 #include "seshat/base/mutex.h"
 #include "seshat/keyspace/change_table.h"
 #include "seshat/keyspace/keyspace.h"
@@ -58,12 +59,12 @@ struct DataGroupInfo {
   ReadHints hints;
   ChangeTable changes;
   std::atomic<bool> needs_upkeep{false};  // it has locks, decisions, an import or foreign keys
-  std::atomic<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
+  LockedPointer<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
   ExpirySchedule expiries;
   StateMarks marks;
   RecentFlushes flushes;
   EventLog events;
-  std::atomic<std::weak_ptr<ClientEventListener>> clients;
+  LockedPointer<std::weak_ptr<ClientEventListener>> clients;
   std::atomic<std::uint64_t> waiting_clients{0};  // of all nodes
   // Whether clients of some node shall hear of every change (ClientEvents::changes).
   std::atomic<bool> reports_keys{false};
