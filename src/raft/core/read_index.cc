@@ -152,7 +152,8 @@ void Core::OnHeartbeatResponse(const Message& message) {
   }
 
   if (follower->state == Progress::State::kProbe) {
-    follower->probed = false;
+    // The probe may be large and still in transit, so it is repeated without its entries.
+    if (follower->probed) follower->ping_due = true;
   } else if (follower->state == Progress::State::kReplicate) {
     // It answers, but acknowledges nothing of what is on its way: either its disk is slow or a
     // message was lost. An empty append finds out without sending everything again.

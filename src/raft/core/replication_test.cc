@@ -225,6 +225,24 @@ TEST(ReplicationTest, ALostProbeIsSentAgain) {
   EXPECT_EQ(FollowerOf(group, 1, 2).match, group.core(1).GetStatus().last_index);
 }
 
+TEST(ReplicationTest, AnUnansweredProbeIsRepeatedWithoutItsEntries) {
+  CoreHarness group(3);
+  std::size_t probes = 0;
+  std::size_t entries = 0;
+  group.LoseIf([&](const Message& m) {
+    if (m.type != MessageType::kAppendRequest || m.to != NodeId(2)) return false;
+    ++probes;
+    entries += m.entries.size();
+    return true;
+  });
+  group.Elect(1);
+
+  group.AdvanceMs(1000);
+
+  EXPECT_GE(probes, 10U);
+  EXPECT_EQ(entries, 1U);
+}
+
 struct Divergence {
   std::vector<std::uint64_t> leader;
   std::vector<std::uint64_t> follower;

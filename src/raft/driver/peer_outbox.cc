@@ -86,7 +86,6 @@ void PeerOutbox::RepeatHeartbeatsBeforeCopying(std::size_t bytes) {
 
 void PeerOutbox::RepeatHeartbeats() {
   const MonotonicTime now = group_.Now();
-  // Each answer may make the leader probe with a large entry again.
   if (now < repeat_heartbeats_at_) return;
   repeat_heartbeats_at_ = now + group_.options.core.heartbeat_interval;
   std::erase_if(last_heartbeats_, [&](const auto& last) {

@@ -47,7 +47,7 @@ struct Progress {
   // kSnapshot: what it is asked to take. After that, until it has caught up: what it has taken.
   std::optional<SnapshotDescriptor> offer;
   Inflights inflights;    // kReplicate only
-  bool probed = false;    // kProbe: a probe is out; the next waits for an answer or a heartbeat's
+  bool probed = false;    // kProbe: a probe is out; only empty ones follow until it is answered
   bool fetching = false;  // entries from `next` on are being read from the log
   bool ping_due = false;  // an empty append shall ask where the follower stands
   bool acked_since_heartbeat = false;
