@@ -24,6 +24,7 @@ pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(liblz4 REQUIRED IMPORTED_TARGET liblz4)
 pkg_check_modules(libzstd REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(libcurl REQUIRED IMPORTED_TARGET libcurl>=7.87)
+pkg_check_modules(mpfr REQUIRED IMPORTED_TARGET mpfr>=4.2)
 pkg_check_modules(pugixml REQUIRED IMPORTED_TARGET pugixml)
 # Lua compiled as C++: its errors are exceptions, so destructors run.
 pkg_check_modules(lua REQUIRED IMPORTED_TARGET lua5.1-c++)

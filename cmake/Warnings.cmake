@@ -5,6 +5,10 @@ add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Wold-s
 add_compile_options(-fno-omit-frame-pointer)
 # __FILE__ is relative to the checkout, so that all clones share ccache's objects.
 add_compile_options(-fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
+# Every replica must compute what baseline x86-64 does: a * b + c rounds twice, and char is signed.
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" OR CMAKE_CXX_FLAGS MATCHES "(^| )-m")
+  add_compile_options(-ffp-contract=off -fsigned-char -Wno-psabi)
+endif()
 
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   add_compile_options(-Wthread-safety -Werror=thread-safety)

@@ -6,29 +6,9 @@
 #include <charconv>
 #include <cmath>
 #include <cstdint>
-#include <cstdio>
 #include <cstdlib>
 
 namespace seshat {
-namespace {
-
-// The longest number has 4933 digits before the point.
-constexpr std::size_t kTextBytesMax = std::size_t{5} * 1024;
-
-}  // namespace
-
-std::optional<long double> ParseLongDouble(std::string_view text) {
-  if (text.empty() || text.size() >= kTextBytesMax) return std::nullopt;
-  if (std::isspace(static_cast<unsigned char>(text[0])) != 0) return std::nullopt;
-  const std::string terminated(text);
-  char* end = nullptr;
-  errno = 0;
-  const long double value = std::strtold(terminated.c_str(), &end);
-  if (end != terminated.c_str() + terminated.size() || std::isnan(value)) return std::nullopt;
-  // Numbers too small to be exact are taken, and only zero is not.
-  if (errno == ERANGE && (std::isinf(value) || value == 0)) return std::nullopt;
-  return value;
-}
 
 std::string FormatDouble(double value) {
   if (std::isnan(value)) return "nan";
@@ -54,15 +34,6 @@ std::string FormatDouble(double value) {
   }
   if (exponent >= 0) return digits.insert(static_cast<std::size_t>(exponent) + 1, ".");
   return "0." + std::string(static_cast<std::size_t>(-exponent - 1), '0') + digits;
-}
-
-std::string FormatLongDouble(long double value) {
-  std::array<char, kTextBytesMax> digits;
-  const int size = std::snprintf(digits.data(), digits.size(), "%.17Lf", value);
-  std::string text(digits.data(), static_cast<std::size_t>(size));
-  text.erase(text.find_last_not_of('0') + 1);
-  if (text.ends_with('.')) text.pop_back();
-  return text == "-0" ? "0" : text;
 }
 
 std::optional<double> ParseDouble(std::string_view text) {

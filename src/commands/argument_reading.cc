@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <cmath>
 #include <limits>
 #include <optional>
 #include <string>
@@ -90,19 +89,19 @@ double ToDouble(std::string_view text, std::string_view error) {
   return *number;
 }
 
-long double ToLongDouble(std::string_view text, std::string_view error) {
-  const std::optional<long double> number = ParseLongDouble(text);
+Float80 ToFloat80(std::string_view text, std::string_view error) {
+  const std::optional<Float80> number = Float80::Parse(text);
   if (!number.has_value()) ThrowError(error);
   return *number;
 }
 
 std::int64_t ToTimeout(const Transaction& txn, std::string_view seconds) {
-  const long double ms =
-      std::ceil(ToLongDouble(seconds, "ERR timeout is not a float or out of range") * 1000);
+  const std::int64_t ms =
+      (ToFloat80(seconds, "ERR timeout is not a float or out of range") * 1000).Ceiling();
   // Redis 7.0 calls also those negative that are too long for it.
-  const bool is_too_long = ms >= 9223372036854775807.0L;
+  const bool is_too_long = ms == kInt64Max;
   if (is_too_long && txn.IsRedis74()) ThrowError(kLongTimeoutText);
-  return CheckedTimeout(txn, ms < 0 || is_too_long ? -1 : static_cast<std::int64_t>(ms));
+  return CheckedTimeout(txn, ms < 0 || is_too_long ? -1 : ms);
 }
 
 std::int64_t ToTimeoutInMillis(const Transaction& txn, std::string_view ms) {

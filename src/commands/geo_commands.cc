@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "command_groups.h"
-#include "seshat/base/number_text.h"
+#include "seshat/base/float80.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/geohash.h"
 #include "seshat/types/sorted_set.h"
@@ -41,8 +41,8 @@ Reply DistanceReply(double distance) {
 }
 
 Reply PositionReply(const Position& position) {
-  return Reply::Array({Reply::Decimal(FormatLongDouble(position.longitude)),
-                       Reply::Decimal(FormatLongDouble(position.latitude))});
+  return Reply::Array({Reply::Decimal(Float80(position.longitude).ToText()),
+                       Reply::Decimal(Float80(position.latitude).ToText())});
 }
 
 // --- Places by name.

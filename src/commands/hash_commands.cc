@@ -1,5 +1,4 @@
 // Commands on hashes. Those on the TTLs of fields are in hash_field_ttl_commands.cc.
-#include <cmath>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -8,7 +7,7 @@
 
 #include "collections.h"
 #include "command_groups.h"
-#include "seshat/base/number_text.h"
+#include "seshat/base/float80.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/hash.h"
 
@@ -54,13 +53,13 @@ Reply HIncrBy(Transaction& txn, Arguments args) {
 }
 
 Reply HIncrByFloat(Transaction& txn, Arguments args) {
-  const long double increment = ToLongDouble(args[3]);
-  if (std::isinf(increment)) ThrowError("ERR value is NaN or Infinity");
+  const Float80 increment = ToFloat80(args[3]);
+  if (!increment.IsFinite()) ThrowError("ERR value is NaN or Infinity");
   Hash hash(txn, args[1]);
   const std::string_view old = hash.Get(args[2]).value_or("0");
-  const long double sum = ToLongDouble(old, "ERR hash value is not a float") + increment;
-  if (!std::isfinite(sum)) ThrowError("ERR increment would produce NaN or Infinity");
-  std::string text = FormatLongDouble(sum);
+  const Float80 sum = ToFloat80(old, "ERR hash value is not a float") + increment;
+  if (!sum.IsFinite()) ThrowError("ERR increment would produce NaN or Infinity");
+  std::string text = sum.ToText();
   hash.Set(args[2], text, hash.ExpiryOf(args[2]));
   return Reply::Bulk(std::move(text));
 }

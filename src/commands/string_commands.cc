@@ -1,7 +1,6 @@
 // Commands on strings as a whole, as ranges of bytes and as numbers.
 // Source: Redis 7.0, t_string.c.
 #include <algorithm>
-#include <cmath>
 #include <cstdint>
 #include <limits>
 #include <optional>
@@ -10,8 +9,8 @@
 #include <vector>
 
 #include "command_groups.h"
+#include "seshat/base/float80.h"
 #include "seshat/base/integer_text.h"
-#include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/string_value.h"
 #include "string_condition.h"
@@ -412,9 +411,10 @@ Reply DecrBy(Transaction& txn, Arguments args) {
 
 Reply IncrByFloat(Transaction& txn, Arguments args) {
   StringValue old(txn, args[1]);
-  const long double sum = ToLongDouble(ReadNumber(old)) + ToLongDouble(args[2]);
-  if (!std::isfinite(sum)) ThrowError("ERR increment would produce NaN or Infinity");
-  std::string text = FormatLongDouble(sum);
+  const Float80 number = ToFloat80(ReadNumber(old));
+  const Float80 sum = number + ToFloat80(args[2]);
+  if (!sum.IsFinite()) ThrowError("ERR increment would produce NaN or Infinity");
+  std::string text = sum.ToText();
   SetString(txn, args[1], text, old.expires_at());
   return Reply::Bulk(std::move(text));
 }

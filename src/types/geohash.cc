@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
-#include <limits>
 #include <numbers>
+
+#include "seshat/base/trigonometry.h"
 
 namespace seshat {
 namespace {
@@ -19,22 +20,6 @@ constexpr double kMapRadiusMeters = 20037726.37;
 
 // Each coordinate has so many bits.
 constexpr int kStepMax = 26;
-
-// STOREDIST keeps distances, so all replicas have to find the same. For doubles the C library
-// rounds in another way where the processor has fused multiply-add; for 80 bits it has one way.
-static_assert(std::numeric_limits<long double>::digits == 64, "replicas would differ");
-
-double Sine(double angle) {
-  return static_cast<double>(std::sin(static_cast<long double>(angle)));
-}
-
-double Cosine(double angle) {
-  return static_cast<double>(std::cos(static_cast<long double>(angle)));
-}
-
-double ArcSine(double sine) {
-  return static_cast<double>(std::asin(static_cast<long double>(sine)));
-}
 
 // Bits in groups of `width`, with as much room behind each.
 constexpr std::uint64_t GroupsOf(int width) {
@@ -177,7 +162,9 @@ std::vector<ScoreRange> GeoArea::Cells() const {
   const double height = half_height_m / kEarthRadiusMeters / kRadiansPerDegree;
   const double south = center.latitude - height;
   const double north = center.latitude + height;
-  const double narrowest = Cosine((center.latitude < 0 ? south : north) * kRadiansPerDegree);
+  const double farthest = std::abs(center.latitude < 0 ? south : north) * kRadiansPerDegree;
+  // An area that reaches beyond kAngleMax gets all cells of the coarsest grid, whatever its width.
+  const double narrowest = Cosine(std::min(farthest, kAngleMax));
   const double width = half_width_m / kEarthRadiusMeters / narrowest / kRadiansPerDegree;
   const double west = center.longitude - width;
   const double east = center.longitude + width;

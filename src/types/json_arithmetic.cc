@@ -3,12 +3,11 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
-#include <numbers>
+
+#include "seshat/base/float80.h"
 
 namespace seshat {
 namespace {
-
-static_assert(std::numeric_limits<long double>::digits == 64, "replicas would differ");
 
 // Returns whether the result is not a 64-bit integer.
 bool PowerOverflows(std::int64_t base, std::int64_t exponent, std::int64_t* result) {
@@ -24,26 +23,27 @@ bool PowerOverflows(std::int64_t base, std::int64_t exponent, std::int64_t* resu
 // exp, and only operations whose results IEEE 754 fixes.
 double PortablePower(double base, double exponent) {
   constexpr int kTerms = 20;
-  constexpr long double kLn2 = std::numbers::ln2_v<long double>;
+  static const Float80 kLn2 = Float80(0xb17217f7p-32) + 0xd1cf79acp-64;
   constexpr double kUndefined = std::numeric_limits<double>::quiet_NaN();
   if (exponent == 0) return 1;
   if (base == 0) return exponent > 0 ? 0 : kUndefined;
   if (base < 0 && std::trunc(exponent) != exponent) return kUndefined;
   int scale = 0;
-  long double mantissa = std::frexp(std::abs(base), &scale);
+  Float80 mantissa = std::frexp(std::abs(base), &scale);
   if (mantissa < 0.75) {
-    mantissa *= 2;
+    mantissa = mantissa * 2;
     --scale;
   }
-  const long double ratio = (mantissa - 1) / (mantissa + 1);
-  long double sum = 0;
-  for (int i = kTerms; i >= 0; --i) sum = sum * ratio * ratio + 1.0L / (2 * i + 1);
-  const long double bits =
-      std::clamp(exponent * (scale + 2 * ratio * sum / kLn2), -2000.0L, 2000.0L);
-  const long double whole = std::round(bits);
-  long double power = 1;
-  for (int i = kTerms; i > 0; --i) power = 1 + power * (bits - whole) * kLn2 / i;
-  const auto size = static_cast<double>(std::ldexp(power, static_cast<int>(whole)));
+  const Float80 ratio = (mantissa - 1) / (mantissa + 1);
+  Float80 sum = 0;
+  for (int i = kTerms; i >= 0; --i) sum = sum * ratio * ratio + Float80(1) / (2 * i + 1);
+  const Float80 bits =
+      std::clamp<Float80>(exponent * (scale + 2 * ratio * sum / kLn2), -2000, 2000);
+  const auto whole = static_cast<int>(bits.Round());
+  const Float80 fraction = bits - whole;
+  Float80 power = 1;
+  for (int i = kTerms; i > 0; --i) power = 1 + power * fraction * kLn2 / i;
+  const double size = power.TimesPowerOfTwo(whole).ToDouble();
   return base < 0 && std::trunc(exponent / 2) != exponent / 2 ? -size : size;
 }
 

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/float80.h"
 #include "seshat/base/slot_set.h"
 #include "seshat/base/time.h"
 #include "seshat/keyspace/command_stops.h"
@@ -77,8 +78,7 @@ class OptionCursor {
 
 // A double as C writes it, infinities included, but no NaN.
 double ToDouble(std::string_view text, std::string_view error = "ERR value is not a valid float");
-long double ToLongDouble(std::string_view text,
-                         std::string_view error = "ERR value is not a valid float");
+Float80 ToFloat80(std::string_view text, std::string_view error = "ERR value is not a valid float");
 
 // Of a command that waits: seconds, as Redis writes them. In ms; 0: for ever.
 std::int64_t ToTimeout(const Transaction& txn, std::string_view seconds);
