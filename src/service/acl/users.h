@@ -42,16 +42,16 @@ class User {
   const std::string identity;  // for CommandOrigin::user: the name, and the id if it has one
 
   // Asked before every command.
-  bool MayDoEverything() const { return may_do_everything_.load(std::memory_order_relaxed); }
+  bool MayDoEverything() const { return may_do_everything_.load(); }
   std::shared_ptr<const UserRules> rules() const { return rules_.Load(); }
   // Whether the cluster has changed or deleted this user, and this node has not applied that yet.
-  bool IsOutdated() const { return is_outdated_.load(std::memory_order_relaxed); }
+  bool IsOutdated() const { return is_outdated_.load(); }
 
  private:
   friend class Users;
 
   void Set(std::shared_ptr<const UserRules> rules) {
-    may_do_everything_.store(rules->AllowsEverything(), std::memory_order_relaxed);
+    may_do_everything_.store(rules->AllowsEverything());
     rules_.Store(std::move(rules));
   }
 
@@ -98,7 +98,7 @@ class Users {
 
   const std::shared_ptr<User>& default_user() const { return default_; }
   // Whether a client is `default` without a password.
-  bool IsOpen() const { return is_open_.load(std::memory_order_relaxed); }
+  bool IsOpen() const { return is_open_.load(); }
   // Null: there is none.
   std::shared_ptr<User> Find(std::string_view name) const SESHAT_EXCLUDES(mutex_);
   // Null: there is none, it is off, or the password is wrong.
