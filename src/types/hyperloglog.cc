@@ -7,6 +7,7 @@
 #include <cmath>
 #include <cstring>
 #include <limits>
+#include <numbers>
 
 namespace seshat {
 namespace {
@@ -208,8 +209,10 @@ std::uint64_t HyperLogLog::Estimate() const {
   double sum = kCount * Tau((kCount - counts[kRunMax]) / kCount);
   for (std::size_t value = kRunMax - 1; value >= 1; --value) sum = (sum + counts[value]) / 2;
   sum += kCount * Sigma(counts[0] / kCount);
-  const double half_of_inverse_log2 = 0.5 / std::log(2.0);
-  return static_cast<std::uint64_t>(std::llround(half_of_inverse_log2 * kCount * kCount / sum));
+  const double estimate = 0.5 / std::numbers::ln2 * kCount * kCount / sum;
+  // Crafted registers can exceed the range of llround, where its result depends on the CPU.
+  if (estimate >= 0x1p63) return std::uint64_t{1} << 63;
+  return static_cast<std::uint64_t>(std::llround(estimate));
 }
 
 }  // namespace seshat

@@ -34,6 +34,16 @@ TEST(HyperLogLogTest, EstimatesAndSizesAreThoseOfRedis) {
   }
 }
 
+TEST(HyperLogLogTest, AnEstimateBeyond63BitsIsTheSameOnEveryCpu) {
+  std::string bytes = "HYLL";
+  bytes.resize(HyperLogLog::kHeaderBytes);
+  bytes.resize(12304, '\xff');
+  HyperLogLog value = HyperLogLog::Decode(bytes).value();
+  value.ForgetEstimate();
+
+  EXPECT_EQ(value.Estimate(), std::uint64_t{1} << 63);
+}
+
 TEST(HyperLogLogTest, DamagedRegistersAreFound) {
   HyperLogLog value;
   value.Add("a");
