@@ -1,10 +1,12 @@
 // SORT and SORT_RO. Source: Redis 7.0, sort.c.
 #include <algorithm>
 #include <cerrno>
+#include <cfenv>
 #include <cmath>
 #include <cstdint>
 #include <cstdlib>
 #include <functional>
+#include <limits>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -115,6 +117,17 @@ void Visit(Source& source, std::uint64_t begin, std::uint64_t end, bool from_the
   }
 }
 
+// Whether `text`, which strtod read as `score`, rounds to the least normal double even with an
+// unbounded exponent. strtod may then report ERANGE on arm64, but does not on x86-64.
+bool RoundsToLeastNormal(const std::string& text, double score) {
+  if (std::abs(score) != std::numeric_limits<double>::min()) return false;
+  // Truncation makes the comparison exact, whatever the precision of long double.
+  std::fesetround(FE_TOWARDZERO);
+  const long double truncated = std::strtold(text.c_str(), nullptr);
+  std::fesetround(FE_TONEAREST);
+  return std::abs(truncated) >= 0x1.fffffffffffff8p-1023L;
+}
+
 void SortElements(Transaction& txn, const SortOptions& sort, std::vector<Element>& elements) {
   bool are_numbers = true;
   for (std::size_t i = 0; i < elements.size(); ++i) {
@@ -126,7 +139,8 @@ void SortElements(Transaction& txn, const SortOptions& sort, std::vector<Element
     char* end = nullptr;
     errno = 0;
     element.score = std::strtod(number.c_str(), &end);
-    are_numbers = are_numbers && *end == '\0' && errno != ERANGE && !std::isnan(element.score);
+    const bool is_in_range = errno != ERANGE || RoundsToLeastNormal(number, element.score);
+    are_numbers = are_numbers && *end == '\0' && is_in_range && !std::isnan(element.score);
   }
   if (!are_numbers) ThrowError("ERR One or more scores can't be converted into double");
   const auto is_less = [&](const Element& a, const Element& b) {
