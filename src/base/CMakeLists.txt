@@ -9,5 +9,5 @@ seshat_layer(base
     argument_text_test.cc error_test.cc hmac_test.cc mutex_test.cc number_text_test.cc
     random_test.cc slot_set_test.cc slot_test.cc strong_id_test.cc trace_context_test.cc
     wire_format_test.cc
-    fiber_test.cc float80_test.cc setting_text_test.cc
+    fiber_test.cc float80_test.cc setting_text_test.cc trigonometry_test.cc
   TEST_LIBRARIES rapidcheck_gtest)

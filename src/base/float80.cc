@@ -4,11 +4,25 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cmath>
 #include <cstdlib>
 
 #include "seshat/base/check.h"
 
 namespace seshat {
+namespace {
+
+// glibc 2.36 misrounds one magnitude, (1 + 2^-64) * 2^-16446, to zero, so the releases reject it.
+bool UnderflowsOnlyInGlibc(const std::string& hexadecimal) {
+  MPFR_DECL_INIT(number, 65);
+  if (mpfr_strtofr(number, hexadecimal.c_str(), nullptr, 16, MPFR_RNDN) != 0) return false;
+  MPFR_DECL_INIT(misrounded, 65);
+  mpfr_set_ui_2exp(misrounded, 1, -16446, MPFR_RNDN);
+  mpfr_nextabove(misrounded);
+  return mpfr_cmpabs(number, misrounded) == 0;
+}
+
+}  // namespace
 
 // An MPFR number that needs no allocation.
 class Float80::Register {
@@ -63,7 +77,14 @@ class Float80::Register {
   __mpfr_struct number_ = {};
 };
 
-Float80::Float80(double value) : Float80(Register::Compute(mpfr_set_d, value)) {}
+Float80::Float80(double value) {
+  if (std::isnormal(value)) {  // mpfr_set_d costs more than a multiplication.
+    significand_ = static_cast<std::uint64_t>(std::frexp(std::abs(value), &exponent_) * 0x1p64);
+    kind_ = value < 0 ? -MPFR_REGULAR_KIND : MPFR_REGULAR_KIND;
+  } else {
+    *this = Register::Compute(mpfr_set_d, value);
+  }
+}
 
 std::optional<Float80> Float80::Parse(std::string_view text) {
   // The largest number has 4933 digits before the point.
@@ -80,6 +101,7 @@ std::optional<Float80> Float80::Parse(std::string_view text) {
   const int kind = std::abs(value.kind_);
   if (end != terminated.c_str() + terminated.size() || kind == MPFR_NAN_KIND) return std::nullopt;
   if (kind != MPFR_REGULAR_KIND && mpfr_inexflag_p() != 0) return std::nullopt;
+  if (base == 16 && UnderflowsOnlyInGlibc(terminated)) return std::nullopt;
   return value;
 }
 

@@ -8,7 +8,7 @@ seshat_layer(types
   PRIVATE seshat::rdb fmt::fmt PkgConfig::xxhash
   TESTS
     hash_field_ttl_test.cc hash_test.cc hyperloglog_test.cc redis_dump_test.cc
-    sorted_set_test.cc stream_test.cc string_value_test.cc
+    sorted_set_test.cc stored_numbers_test.cc stream_test.cc string_value_test.cc
   TEST_LIBRARIES seshat_test_shard rapidcheck_gtest)
 
 seshat_fuzzer(restore_fuzz SOURCES restore_fuzz.cc LIBRARIES seshat::proto seshat_test_shard)
