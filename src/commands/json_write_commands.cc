@@ -212,7 +212,9 @@ Reply JsonCalculate(Transaction& txn, Arguments args) {
       UpdateMatches(call, {&JsonValue::is_number, "does not contains a number"},
                     [&](JsonValue old, std::string& out) {
                       if (!operand.value().is_number()) ThrowError("ERR bad input number");
-                      call.work.Spend(Operation == JsonOperation::kPower ? 64 : 4);
+                      const bool are_integers = old.is_int64() && operand.value().is_int64();
+                      const std::uint64_t power_units = are_integers ? 64 : 1024;
+                      call.work.Spend(Operation == JsonOperation::kPower ? power_units : 4);
                       const std::size_t begin = out.size();
                       CalculateJson(Operation, old, operand.value(), out);
                       return Reply::Bulk(out.substr(begin));

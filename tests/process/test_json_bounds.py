@@ -84,6 +84,12 @@ def test_the_strings_of_a_reply_count_as_work(link):
     assert "too many steps" in str(link.call("JSON.RESP", "a", path))[:100]
 
 
+def test_powers_of_doubles_count_as_more_work_than_those_of_integers(link):
+    link.call("JSON.SET", "a", "$", json.dumps([0] * 100_000))
+    assert link.call("JSON.NUMPOWBY", "a", "$[*]", "2").startswith(b"[0,0,")
+    assert "too many steps" in str(link.call("JSON.NUMPOWBY", "a", "$[*]", "2.5"))[:100]
+
+
 def test_slices_agree_with_python(link):
     array, most = list(range(7)), 2**63 - 1
     link.call("JSON.SET", "a", "$", json.dumps(array))
