@@ -1,9 +1,7 @@
 # Seshat's image: `docker build -t seshat .`. See docs/containers.md.
 ARG BASE_IMAGE=debian:12-slim
-# Seshat builds only for x86-64. Other machines need emulation.
-ARG PLATFORM=linux/amd64
 
-FROM --platform=${PLATFORM} ${BASE_IMAGE} AS build
+FROM ${BASE_IMAGE} AS build
 WORKDIR /src
 # The dependencies come first, so that a change of the sources does not install them again.
 COPY scripts/setup scripts/
@@ -12,9 +10,10 @@ RUN scripts/setup --yes run
 COPY . .
 RUN SESHAT_TESTS=OFF scripts/build release seshat \
  && cmake --install build/release --prefix /out --strip \
- && deploy/image/list-dependencies /out
+ && deploy/image/list-dependencies /out \
+ && packaging/write-licenses /out/bin/seshat /out/licenses
 
-FROM --platform=${PLATFORM} ${BASE_IMAGE}
+FROM ${BASE_IMAGE}
 LABEL org.opencontainers.image.title="Seshat" \
       org.opencontainers.image.description="A distributed key-value store that speaks the Redis protocol" \
       org.opencontainers.image.licenses="MIT"
@@ -30,6 +29,7 @@ RUN cp -r /usr/local/share/seshat/dependencies/sources.list.d /etc/apt/ \
  && install -d /etc/seshat \
  && install -d -o seshat -g seshat -m 0700 /var/lib/seshat /etc/seshat/secrets
 COPY --chmod=0644 LICENSE /usr/local/share/seshat/
+COPY --from=build /out/licenses /usr/local/share/seshat/licenses
 COPY --chmod=0644 deploy/image/seshat.toml /etc/seshat/
 COPY --from=build /out/bin/seshat /usr/local/bin/
 # Fails if a library is missing.

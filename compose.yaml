@@ -3,7 +3,6 @@ name: seshat
 
 x-container: &container
   image: seshat:local
-  platform: linux/amd64
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

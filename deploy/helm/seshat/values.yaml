@@ -8,15 +8,17 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# At least 3. Change it with `helm upgrade`, which drains nodes before their pods are deleted.
+# At least 3, and at most 7 for a new cluster.
+# Change it with `helm upgrade`, which drains nodes before their pods are deleted.
 # With `helm template`, drain them first (docs/containers.md).
 replicas: 3
 
 # Whether the pods create a new cluster if all their volumes are empty: true, false or auto.
-# auto turns to false at the first upgrade that finds a ready pod.
+# auto turns to false at the first upgrade that finds a ready pod, and a rollback leaves it so.
 bootstrap: auto
 
 # The contents of seshat.toml (docs/settings.md). The chart sets ids, addresses, secrets and TLS.
+# A change restarts the pods one by one.
 config: ""
 # More environment variables for the nodes.
 env: []
@@ -33,6 +35,7 @@ tls:
   # A Secret with tls.crt, tls.key and ca.crt. Naming one turns TLS on.
   secretName: ""
   # Takes the CAs from this key of another Secret, or of a ConfigMap, instead.
+  # An intermediate CA is enough.
   caSecretName: ""
   caConfigMapName: ""
   caKey: ca.crt
@@ -72,8 +75,8 @@ podAntiAffinity: preferred
 # These replace the chart's own affinity and constraints.
 affinity: {}
 topologySpreadConstraints: []
-nodeSelector:
-  kubernetes.io/arch: amd64
+# Set kubernetes.io/arch if the image is not built for the CPUs of all machines.
+nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
@@ -96,6 +99,7 @@ resources:
   limits:
     memory: 2Gi
 
+# The defaults pass the `restricted` Pod Security level.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -121,6 +125,7 @@ service:
   annotations: {}
 clusterDomain: cluster.local
 
+# Lets one pod be evicted at a time.
 podDisruptionBudget:
   enabled: true
 
