@@ -1,5 +1,13 @@
 cmake_minimum_required(VERSION 3.25)
-project(seshat VERSION 0.1.0 LANGUAGES CXX)
+
+# The version is written only in the chart, because Helm cannot read it from another file.
+set(chart ${CMAKE_CURRENT_SOURCE_DIR}/deploy/helm/seshat/Chart.yaml)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${chart})
+file(STRINGS ${chart} version_line REGEX "^version:")
+if(NOT version_line MATCHES "^version: &version ([0-9]+\\.[0-9]+\\.[0-9]+)$")
+  message(FATAL_ERROR "${chart} needs a line 'version: &version MAJOR.MINOR.PATCH'")
+endif()
+project(seshat VERSION ${CMAKE_MATCH_1} LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -1,6 +1,5 @@
 """Checks what the Helm chart renders and refuses. test_kubernetes.py runs it."""
 
-import re
 import subprocess
 
 import pytest
@@ -37,10 +36,13 @@ def test_the_api_server_accepts_every_option(api):
         stdin=yaml.safe_dump_all(objects))
 
 
-def test_the_app_version_is_that_of_the_program():
-    version = re.search(r"project\(\w+\s+VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())[1]
+def test_the_default_image_has_the_version_of_the_chart_and_runs_on_any_machine():
+    version = yaml.safe_load((CHART / "Chart.yaml").read_text())["version"]
 
-    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+    pod = pod_template("replicas=3")["spec"]
+
+    assert pod["containers"][0]["image"] == f"localhost/seshat:{version}"
+    assert "nodeSelector" not in pod
 
 
 @pytest.mark.parametrize("values, message", [

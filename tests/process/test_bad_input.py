@@ -313,4 +313,4 @@ def test_the_client_limit_is_enforced_and_room_comes_back(tmp_path):
 def test_binary_exists_and_tells_its_version():
     output = subprocess.run([BINARY, "--version"], capture_output=True, text=True, timeout=60)
     assert output.returncode == 0
-    assert "0.1.0" in output.stdout
+    assert output.stdout.startswith("seshat ")

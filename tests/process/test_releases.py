@@ -1,6 +1,7 @@
 """What the releases stored opens whole, and no public name of any release is lost."""
 
 import json
+import pathlib
 import re
 import tarfile
 
@@ -9,6 +10,7 @@ import pytest
 import releases
 from cluster import Cluster, Node, free_ports, seshat, wait_until
 
+CHART = pathlib.Path(__file__).parents[2] / "deploy/helm/seshat/Chart.yaml"
 COMPARE_OFTEN = {"SESHAT_STATE_COMPARISON_SECONDS": "1"}
 # Release 9e89103 needs a migration: see test_migrate.py.
 EACH_RELEASE = pytest.mark.parametrize("release", ["e162202", "66f91f9"])
@@ -88,6 +90,6 @@ def test_version_gives_commit_formats_and_levels():
     first, *others = seshat("--version").stdout.splitlines()
     fields = dict(line.split(": ") for line in others)
 
-    assert first == "seshat 0.1.0"
+    assert first == "seshat " + re.search(r"&version (.+)", CHART.read_text())[1]
     assert re.fullmatch(r"[0-9a-f]{7,}(-dirty)?|unknown", fields.pop("commit"))
     assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 4"}

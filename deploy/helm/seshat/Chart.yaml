@@ -2,6 +2,7 @@ apiVersion: v2
 name: seshat
 description: A distributed key-value store that speaks the Redis protocol
 type: application
-version: 0.1.0
-appVersion: "0.1.0"
+# Also the version of the program, the packages and the image: CMakeLists.txt reads this line.
+version: &version 0.1.0
+appVersion: *version
 kubeVersion: ">=1.27.0-0"

@@ -121,7 +121,7 @@ TEST(LolwutTest, ShowsADrawingAndTheVersion) {
   TestNode node;
   TestClient client(node);
 
-  EXPECT_THAT(client.Run({"LOLWUT"}), HasSubstr("\n\nSeshat ver. 0.1.0\n"));
+  EXPECT_THAT(client.Run({"LOLWUT"}), HasSubstr("\n\nSeshat ver. 9.8.7\n"));
   EXPECT_EQ(client.Run({"LOLWUT", "VERSION", "5"}), client.Run({"lolwut"}));
   EXPECT_THAT(client.Run({"LOLWUT", "VERSION", "x"}), StartsWith("-ERR value is not an integer"));
 }
@@ -263,7 +263,7 @@ TEST(InfoTest, HasRedisesFieldsAndOurs) {
   const std::string info = client.Run({"INFO", "everything"});
 
   for (const char* field :
-       {"# Server\r\nredis_version:7.4.0\r\n", "redis_mode:cluster\r\n", "seshat_version:0.1.0\r\n",
+       {"# Server\r\nredis_version:7.4.0\r\n", "redis_mode:cluster\r\n", "seshat_version:9.8.7\r\n",
         "tcp_port:6379\r\n", "connected_clients:1\r\n", "role:master\r\n", "loading:0\r\n",
         "cluster_enabled:1\r\n", "db0:keys=1,",
         "used_memory:", "mem_fragmentation_ratio:", "# Raft\r\nnode_id:1\r\n",

@@ -126,7 +126,7 @@ void TestGroup::RefuseReads(const Error& why) {
 
 TestNode::TestNode(ServiceOptions options, bool has_replica) {
   if (options.node == kNoNode) options.node = NodeId(1);
-  options.seshat_version = "0.1.0";
+  options.seshat_version = "9.8.7";
   options.run_id = std::string(40, 'a');
   group = std::make_shared<TestGroup>(loop, store);
   std::vector<ClusterMember> members;
