@@ -87,6 +87,7 @@ drainPodLabels: {}
 
 # These cannot be changed after the installation.
 persistence:
+  # For each node. See docs/production.md#sizing-disks.
   size: 10Gi
   # Default: the cluster's default class.
   storageClass: ""
