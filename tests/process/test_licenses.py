@@ -20,8 +20,10 @@ def test_each_form_of_library_is_listed_with_its_version_and_license_text(tmp_pa
     assert {rows[name][1] for name in ["asio", "cli11", "protozero"]} == {"compiled in"}
     copied = {path.name for path in (ROOT / "src/admin/console").iterdir() if path.is_dir()}
     assert {name for name, row in rows.items() if row[1] == "console"} == copied
-    for name, (version, _, _) in rows.items():
+    for name, (version, _, terms) in rows.items():
         assert version[0].isdigit()
+        # A plain GPL is usually that of the tools beside a library; see LICENSES in the script.
+        assert not re.fullmatch(r"GPL\S*", terms), name
         assert b"copyright" in (tmp_path / name).read_bytes().lower()
     assert (tmp_path / "common-licenses/Apache-2.0").is_file()
 
