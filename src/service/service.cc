@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <ranges>
@@ -416,8 +417,8 @@ void Service::RefreshMetrics() const {
   set("process_resident_memory_bytes", "Memory that the process has from the operating system.",
       usage.resident_bytes);
   set("memory_allocated_bytes", "Memory in use, which maxmemory limits.", usage.allocated_bytes);
-  set("memory_limit_bytes", "maxmemory; without it the memory of the machine or container.",
-      limit == 0 ? usage.memory_total_bytes : limit);
+  set("memory_limit_bytes", "The lesser of maxmemory and the memory of the machine or container.",
+      limit == 0 ? usage.memory_total_bytes : std::min(limit, usage.memory_total_bytes));
 
   std::uint64_t blocked = 0;
   for (const auto& client : node_->clients.registry.All()) {

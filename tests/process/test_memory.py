@@ -43,6 +43,21 @@ def test_rows_in_memory_make_room_for_maxmemory(node):
     wait_until(is_written, 30, "writes are accepted")
 
 
+def test_the_exported_limit_does_not_exceed_the_available_memory(node):
+    def limit():
+        return next(float(line.split()[1]) for line in node.metrics().splitlines()
+                    if line.startswith("memory_limit_bytes{"))
+    start(node)
+    available = limit()
+    node.client().config_set("maxmemory", MAXMEMORY)
+    wait_until(lambda: limit() == MAXMEMORY, 10, "the lower limit")
+
+    node.client().config_set("maxmemory", 2 * int(available))
+
+    wait_until(lambda: limit() != MAXMEMORY, 10, "the higher limit")
+    assert limit() == available
+
+
 def test_a_snapshot_needs_room_for_the_buffers_that_the_node_has_chosen(node):
     node.environment["SESHAT_LIMITS_FREE_DISK_BYTES_MIN"] = "0"
     with small_disk(node.directory):
