@@ -97,10 +97,10 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.node_id }} refuses writes: its disk is almost full"
+          summary: "The disk of node {{ $labels.node_id }} is almost full"
           description: >-
-            {{ $value | humanize1024 }}B are free. Reads still work. Free some space; writes resume
-            within 2 s.
+            {{ $value | humanize1024 }}B are free. Shards that need this node for a majority refuse
+            writes. Free some space; writes resume within 2 s.
           runbook: docs/monitoring.md#disk-full
 
       - alert: SeshatNodeUnfit
