@@ -1,15 +1,21 @@
-// A BullMQ queue and its worker for the chaos test: node bullmq_steps.js HOST PORT DATABASE QUEUE
+// A BullMQ queue and its worker for the chaos test:
+//   node bullmq_steps.js HOST PORT DATABASE QUEUE [CA CERT KEY]
 // Each input line is the number of a job to run, or "counts". Each answer is a line of JSON with
 // a "result" or an "error". The program ends with its input.
 'use strict';
+const fs = require('node:fs');
 const readline = require('node:readline');
 const {Queue, Worker} = require('bullmq');
 
 const POLL_MS = 500;  // for a job whose completion event was lost with a connection
 const TIMEOUT_MS = 30000;
 
-const [host, port, db, name] = process.argv.slice(2);
+const [host, port, db, name, ...tlsFiles] = process.argv.slice(2);
 const connection = {host, port: Number(port), db: Number(db), retryStrategy: () => 200};
+if (tlsFiles.length) {
+  const [ca, cert, key] = tlsFiles.map((file) => fs.readFileSync(file));
+  connection.tls = {ca, cert, key};
+}
 const queue = new Queue(name, {connection});
 // With the default timeouts, a job that a fault interrupts would wait for a minute.
 const worker = new Worker(name, async (job) => 2 * job.data, {

@@ -42,7 +42,8 @@ def chaos_that_ends_with_the_test(tmp_path):
 
 
 def test_clients_of_healthy_nodes_get_right_answers_during_each_fault(start_chaos):
-    chaos = start_chaos("--shards", "8", "--duration", "0", "--restores", "2", "--faults", *FAULTS)
+    chaos = start_chaos("--tls", "--shards", "8", "--duration", "0", "--restores", "2",
+                        "--faults", *FAULTS)
 
     assert chaos.wait(timeout=500) == 0  # its report is in the captured output
 

@@ -68,11 +68,14 @@ class Chaos(Harness):
 
     def __init__(self, options: argparse.Namespace, shard_count: int, network: Network) -> None:
         self.options = options
+        self.faults_took_s = 0.0  # without loading, verifying and restoring
         run = Run(options.seed, options.timeout)
         settings = {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)}
         if options.no_time_limits:
             settings["SESHAT_ARCHIVE_INTERVAL_MS"] = "1000"  # its faults are short
         nodes = FaultyNodeSet(run, create_directory(options.directory, "chaos-"), settings, network)
+        if options.tls:
+            nodes.require_tls()
         super().__init__(nodes, create_workloads(run), shard_count)
         self.faults = ChaosFaults(nodes, self.workloads, shard_count)
         self.restores = Restores(nodes, self.workloads, nodes.archive, self.faults.clock_jumps_ms)
@@ -81,13 +84,15 @@ class Chaos(Harness):
     def inject_faults(self) -> None:
         """In rounds, each of which has every fault once. The first round is always completed."""
         names, order = self.options.faults, random.Random(f"{self.run.seed} {self.shard_count}")
-        end_s = self.options.duration / len(self.options.shards)
+        duration_s = self.options.duration / len(self.options.shards)
         pending: list[str] = []
         self.faults.wait_for_progress()
         self.restores.begin()
-        while self.counts.total() < len(names) or self.run.elapsed_s() < end_s:
+        began_s = self.run.elapsed_s()
+        while self.counts.total() < len(names) or self.faults_took_s < duration_s:
             pending = pending or order.sample(names, len(names))
             self._inject(pending.pop())
+            self.faults_took_s = self.run.elapsed_s() - began_s
         self.restores.end()
 
     def after_stop(self) -> None:
@@ -136,13 +141,15 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--duration", type=float, default=3600, metavar="SECONDS",
-                        help="of all runs together; each run has every fault at least once")
+                        help="of the faults in all runs; each run has every fault at least once")
     parser.add_argument("--shards", type=int, nargs="+", default=[1, 8], metavar="COUNT",
                         help="one run for each count")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="NAME",
                         help="the faults to inject")
     parser.add_argument("--restores", type=int, default=100, metavar="COUNT",
                         help="to random moments, in all runs together")
+    parser.add_argument("--tls", action="store_true",
+                        help="require TLS of peers, clients and operators, also after a restore")
     parser.add_argument("--no-time-limits", action="store_true",
                         help="for busy machines and sanitizers: instead of the 3 s rule, a fault "
                              "lasts until all clients of healthy nodes have made progress")
@@ -164,6 +171,7 @@ def parse_options() -> argparse.Namespace:
 def main() -> int:
     options = parse_options()
     failed = []
+    seconds, faults = 0.0, 0
     for shard_count in options.shards:
         for number in signal.SIGINT, signal.SIGTERM:  # until execute() handles them
             signal.signal(number, lambda *_: sys.exit("interrupted"))
@@ -173,13 +181,18 @@ def main() -> int:
                 failed.append(str(shard_count))
         if chaos.is_interrupted:
             return 1
+        seconds += chaos.faults_took_s
+        faults += chaos.counts.total()
     if failed:
         print(f"FAILED: --seed {options.seed} --shards {' '.join(failed)}")
-    return 1 if failed else 0
+        return 1
+    print(f"result: seconds={int(seconds)} faults={faults}")
+    return 0
 
 
 if __name__ == "__main__":
     try:
         sys.exit(main())
     except pytest.skip.Exception as missing_right:
-        sys.exit(f"chaos: {missing_right}")
+        print(f"chaos: {missing_right}", file=sys.stderr)
+        sys.exit(2)

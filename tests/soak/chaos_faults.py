@@ -60,6 +60,9 @@ class FaultyNodeSet(NodeSet):
     def create(self, join: str | None = None) -> Node:
         node = super().create(join)
         self.network.place(node)
+        if self._certificates:
+            self._certificates.create("--node", f"{node.internal_host},{node.host}")
+            node.tls_flags = self._certificates.flags(node.internal_host)
         node.command = [*node.command, *DIES_WITH_PARENT]
         node.extra += ["--cluster-secret-file", str(self._secret), "--protected-mode", "no",
                        "--archive", str(self.archive)]

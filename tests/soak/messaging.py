@@ -1,5 +1,6 @@
 """Workloads that send a message or a job and wait for its delivery: pub/sub and BullMQ."""
 
+import dataclasses
 import json
 import os
 import pathlib
@@ -73,9 +74,10 @@ class BullMq(Workload):
 
     def load(self) -> None:
         endpoint = self.session().endpoint
+        tls_files = dataclasses.astuple(endpoint.tls) if endpoint.tls else ()
         self._process = subprocess.Popen(
             ["node", BULLMQ_PROGRAM, endpoint.host, str(endpoint.port), str(self.database),
-             self._queue], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+             self._queue, *tls_files], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             env=dict(os.environ, NODE_PATH=str(CACHE / "seshat/npm-clients/node_modules")))
         self.run.retry(self.step)
 

@@ -9,11 +9,12 @@ import subprocess
 import threading
 from typing import Any
 
-from sessions import TRANSIENT, Endpoint, Violation
+from sessions import TRANSIENT, Endpoint, TlsFiles, Violation
 from workload import Run
 
 from cluster import Node, free_ports
 from process_limits import MEMORY_CAP_BYTES, MIB, capped, memory_bytes
+from tls_cluster import Certificates, TlsNode
 
 DESCRIPTORS_MAX = 2000
 OTHER_DESCRIPTORS_MAX = 250  # all but table files; the driver has about 30 connections to a node
@@ -77,10 +78,19 @@ class NodeSet:
         self._created: list[Node] = []
         self._lock = threading.Lock()
         self._running: list[Node] = []  # those that must not exit; guarded by _lock
+        self._certificates: Certificates | None = None
+        self._client_tls: TlsFiles | None = None
+
+    def require_tls(self) -> None:
+        """On all ports of all nodes. Call it before the first node is created."""
+        self._certificates = Certificates(self.directory / "certificates")
+        self._client_tls = TlsFiles(self._certificates.ca, *self._certificates.pair("app"))
 
     def create(self, join: str | None = None) -> Node:
         node_id = len(self._created) + 1
-        node = Node(node_id, self.directory / f"node-{node_id}", free_ports(3), None, join=join)
+        node = TlsNode(node_id, self.directory / f"node-{node_id}", free_ports(3), None, join=join)
+        if self._certificates:
+            node.use_tls(self._certificates)
         node.command = capped(self._open_files)
         node.environment.update(self._environment)
         self._created.append(node)
@@ -106,7 +116,7 @@ class NodeSet:
         for node in nodes:
             self._wait_ready(node)
         return [Endpoint(node.id, node.host, node.client_port, node.process.pid,
-                         self.transient_errors) for node in nodes]
+                         self.transient_errors, self._client_tls) for node in nodes]
 
     def stop(self, nodes: list[Node], kill: bool = False) -> None:
         """Requests are in flight when the signal arrives."""

@@ -2,7 +2,9 @@
 
 import dataclasses
 import enum
+import functools
 import reprlib
+import ssl
 from collections.abc import Sequence
 
 from resp_connection import Command, Connection, ErrorReply, Reply, Word, first_error
@@ -52,6 +54,35 @@ def brief(value: object) -> str:
 
 
 @dataclasses.dataclass(frozen=True)
+class TlsFiles:
+    """What a client needs for mutual TLS."""
+
+    ca: str
+    certificate: str
+    key: str
+
+    @functools.cached_property
+    def context(self) -> ssl.SSLContext:
+        context = ssl.create_default_context(cafile=self.ca)
+        context.load_cert_chain(self.certificate, self.key)
+        return context
+
+
+class TlsConnection(Connection):
+    def __init__(self, port: int, timeout_s: float, host: str, tls: TlsFiles) -> None:
+        super().__init__(port, timeout_s, host)
+        self._input.close()
+        self._socket = tls.context.wrap_socket(self._socket, server_hostname=host)
+        self._input = self._socket.makefile("rb")
+
+    def exchange(self, requests: bytes, count: int) -> list[Reply]:
+        """Two threads cannot share a TLS session, so this sends everything before it reads.
+        Either the requests or the replies must fit in the socket buffers."""
+        self._socket.sendall(requests)
+        return [self.receive() for _ in range(count)]
+
+
+@dataclasses.dataclass(frozen=True)
 class Endpoint:
     """One process of a node. A restart gives a new endpoint."""
 
@@ -60,6 +91,12 @@ class Endpoint:
     port: int
     pid: int
     transient_errors: tuple[str, ...]
+    tls: TlsFiles | None = None
+
+    def connect(self) -> Connection:
+        if self.tls:
+            return TlsConnection(self.port, REPLY_TIMEOUT_S, self.host, self.tls)
+        return Connection(self.port, REPLY_TIMEOUT_S, self.host)
 
 
 class Session:
@@ -127,6 +164,6 @@ class Session:
                          f"  got:      {got}\n  expected: {wanted}")
 
     def _connect(self) -> Connection:
-        self._connection = Connection(self.endpoint.port, REPLY_TIMEOUT_S, self.endpoint.host)
+        self._connection = self.endpoint.connect()
         require_answers([self._connection.call("SELECT", self._database)])
         return self._connection
