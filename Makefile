@@ -1,6 +1,7 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
 .PHONY: run test check check-full lint bench bench-growth bench-import soak upgrade format docs
-.PHONY: chaos package check-packages check-containers check-import
+.PHONY: chaos qualify package check-packages check-containers check-import
+.PHONY: check-arm64 check-debian-13
 
 run:
 	./scripts/run
@@ -22,6 +23,12 @@ check-packages:
 
 check-containers:
 	./scripts/check-containers
+
+check-arm64:
+	./scripts/check-arm64
+
+check-debian-13:
+	./scripts/check-debian-13 $(ARGS)
 
 SEEDS ?= 1-200
 check-import:
@@ -46,6 +53,9 @@ soak:
 
 chaos:
 	./scripts/chaos $(ARGS)
+
+qualify:
+	./scripts/qualify $(ARGS)
 
 upgrade:
 	./scripts/check-upgrade

@@ -36,4 +36,7 @@ endif()
 
 if(SESHAT_TESTS)
   add_test(NAME tidy COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/scripts/tidy)
+  add_test(NAME qualify COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider
+                                ${CMAKE_CURRENT_SOURCE_DIR}/qualify)
+  set_tests_properties(qualify PROPERTIES TIMEOUT 300)
 endif()
