@@ -81,8 +81,8 @@ def simulation(jobs: int) -> list[Part]:
                  f"$BINARY --seeds $SEED..$(($SEED + {min(seeds_per_job * jobs, 25_000) - 1})) "
                  f"--mode {mode} --nodes {nodes} --seconds 8 --jobs {jobs}", read_simulator,
                  "scripts/build release seshat-sim", "build/release/bin/seshat-sim")
-            for mode, nodes, seeds_per_job in [("safety", 3, 4200), ("liveness", 5, 2520),
-                                               ("shards", 4, 630), ("archive", 4, 630)]]
+            for mode, nodes, seeds_per_job in [("safety", 3, 3150), ("liveness", 5, 1800),
+                                               ("shards", 4, 1260), ("archive", 4, 1260)]]
 
 
 def seeded_bugs(jobs: int) -> list[Part]:
