@@ -20,7 +20,7 @@ from workload import Attempt
 
 CHAOS = pathlib.Path(__file__).resolve().parents[1] / "soak/chaos.py"
 FAULTS = ["kill-leader", "freeze-leader", "loss-5", "hang-reads", "cut-link", "low-space",
-          "jump-clock", "split-merge", "archive-outage"]
+          "jump-clock", "move-slots", "split-merge", "archive-outage"]
 TIMES = Timeline(calm_began_s=1, calm_ended_s=9, fault_began_s=10, fault_ended_s=20)
 
 

@@ -109,10 +109,13 @@ def fuzzers() -> list[Part]:
 
 
 def chaos() -> list[Part]:
-    """A single shard gets fewer faults, because it waits for a minute after each merge."""
-    return [Part(f"shards-{shards}", {"seconds": 4 * HOUR_S, "faults": faults}, 30,
-                 soak("chaos", f"--tls --shards {shards} --duration 1440 --restores 10"))
-            for shards, faults in [(1, 500), (8, 1500)]]
+    """A fault under the 3 s rule takes 20 to 30 s. In `rapid`, the next one begins as soon as the
+    clients make progress, and so meets nodes that are still recovering."""
+    return [Part(name, {"seconds": hours * HOUR_S, "faults": faults}, 30,
+                 soak("chaos", f"--tls {options} --duration 1440 --restores 10"))
+            for name, options, hours, faults in [("shards-1", "--shards 1", 2, 250),
+                                                 ("shards-8", "--shards 8", 4, 700),
+                                                 ("rapid", "--shards 8 --no-time-limits", 2, 1050)]]
 
 
 def create_table(jobs: int) -> Table:
