@@ -11,6 +11,7 @@ test:
 
 check: test
 	./scripts/check
+	./scripts/check-sanitizers
 
 check-full: check
 	./scripts/check-full

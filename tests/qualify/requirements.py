@@ -46,6 +46,11 @@ def read_pytest(log: str) -> Amounts:
     return {"suites": 1, "tests": int(found[1])} if found else {}
 
 
+def read_ctest(log: str) -> Amounts:
+    found = re.search(r"^100% tests passed, 0 tests failed out of (\d+)", log, re.MULTILINE)
+    return {"suites": 1, "tests": int(found[1])} if found else {}
+
+
 @dataclasses.dataclass(frozen=True)
 class Part:
     """`command` and `build` are for bash. `command` may use $BINARY, $SEED, and $DIRECTORY, which
@@ -122,6 +127,8 @@ def create_table(jobs: int) -> Table:
     """In the order in which the rows run."""
     return {
         "releases": releases(),
+        "sanitizers": [Part("asan", {"suites": 1}, 15, "CI=true scripts/check-sanitizers",
+                            read_ctest, "scripts/build asan unit_tests", binary="")],
         "seeded-bugs": seeded_bugs(jobs),
         "fuzz": fuzzers(),
         "power-failures": [Part("ext4", {"power_failures": 500}, 15,
