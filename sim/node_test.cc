@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <gtest/gtest.h>
@@ -69,8 +71,8 @@ class NodesTest : public testing::Test {
   void Wait(Duration span) { scheduler.RunUntil(scheduler.now() + span); }
   SimNode& WaitForLeader() {
     for (int i = 0; i < 1000; ++i) {
-      const auto leader = std::ranges::find_if(
-          nodes, [](const auto& node) { return node->driver().view().is_leader.load(); });
+      const auto leader =
+          std::ranges::find_if(nodes, [](const auto& node) { return node->Leads(kSimGroup); });
       if (leader != nodes.end()) return **leader;
       Wait(milliseconds(10));
     }
@@ -84,6 +86,37 @@ class NodesTest : public testing::Test {
   SimNetwork network{scheduler};
   std::vector<std::unique_ptr<SimNode>> nodes;
 };
+
+TEST_F(NodesTest, AnOutageDoesNotShortenTheTtlThatAScriptSetsAfterIt) {
+  // A new connection would wait for a read index, so the client stays connected to a learner.
+  SimNode& learner = StartNode(NodeId(4), {});
+  SimNode& first_leader = WaitForLeader();
+  Write(first_leader, milliseconds(200));
+  ASSERT_EQ(ChangeMembers(first_leader, {NodeId(1), NodeId(2), NodeId(3)}, {learner.id()}), "done");
+  Write(learner, milliseconds(200));
+  std::vector<Reply> replies;
+  const auto connection =
+      learner.Connect({[&](Reply reply) { replies.push_back(std::move(reply)); }, [] {}});
+  const auto voters = std::span(nodes).first(3);
+  for (const auto& node : voters) node->TakeSnapshot();  // a replay would rerun the script
+  Wait(std::chrono::seconds(1));
+  for (const auto& node : voters) node->Crash(false);
+  Wait(std::chrono::minutes(1));
+  voters[0]->clock().JumpWall(std::chrono::seconds(5));  // the leader waits for a third wall clock
+  voters[0]->Start();
+  voters[1]->Start();
+  ASSERT_FALSE(WaitForLeader().driver().KnowsTime());
+
+  connection->Send(std::vector<CommandText>{
+      {"EVAL", "return redis.call('SET', 'lock', 'x', 'PX', 10000)", "0"}});
+  Wait(std::chrono::seconds(2));
+  connection->Send(std::vector<CommandText>{{"PTTL", "lock"}});
+  Wait(milliseconds(100));
+
+  ASSERT_EQ(replies.size(), 2U);
+  EXPECT_EQ(replies[0], Reply::Ok());
+  EXPECT_GT(replies[1].integer, 7900);
+}
 
 TEST_F(NodesTest, ATransferThatEndsAsTheNextOneBeginsIsToldSo) {
   SimNode& leader = WaitForLeader();

@@ -21,6 +21,7 @@ class DriverShardGroup final : public ShardGroup {
     return LogIndex(driver_->view().applied.load(std::memory_order_acquire));
   }
   UnixMillis CurrentStamp() const override { return driver_->CurrentStamp(); }
+  bool KnowsTime() const override { return driver_->KnowsTime(); }
   GroupStatus GetStatus() const override { return driver_->GetStatus(); }
   Impairment impairment() const override {
     return driver_->view().impairment.load(std::memory_order_relaxed);

@@ -104,6 +104,7 @@ class GroupDriverImpl final : public GroupDriver,
   }
   LogIndex AppliedAtOpen() const override { return applied_at_open_; }
   UnixMillis CurrentStamp() const override { return group_.time.AtLeast(group_.Now()); }
+  bool KnowsTime() const override { return group_.time.Current(group_.Now()).value != 0; }
   const GroupView& view() const override { return group_.view; }
   GroupStatus GetStatus() const override {
     const MutexLock lock(status_mutex_);

@@ -16,6 +16,8 @@
 namespace seshat {
 namespace {
 
+constexpr Duration kGroupTimePollInterval = std::chrono::milliseconds(2);
+
 // FUNCTION STATS, which tells of the script that everybody waits for.
 bool IsStatistics(std::string_view bytes) {
   DataCommand command;
@@ -255,6 +257,14 @@ ProposalGate::Batches ProposalGate::TakeScripts() {
 
 void ProposalGate::RunRound() {
   RefuseOverdue();
+  // The clock is about to jump by the downtime, which would shorten the TTLs that scripts set now.
+  const bool is_leader = group_->IsLeader();
+  if (is_leader && !group_->KnowsTime() && !routing_.env.stopping) {
+    return routing_.env.ports.scripts->PostAt(routing_.env.Now() + kGroupTimePollInterval,
+                                              [weak = weak_from_this()] {
+                                                if (const auto self = weak.lock()) self->RunRound();
+                                              });
+  }
   Batches round = TakeScripts();
   if (round.empty()) return EndRound();  // they were refused while they waited
   std::vector<RoundCommand> commands;
@@ -264,7 +274,7 @@ void ProposalGate::RunRound() {
       commands.push_back({batch.commands[i], batch.held_until, &batch.killed[i]});
     }
   }
-  if (!group_->IsLeader()) {
+  if (!is_leader) {
     OnRound(CommandOutcome::NotApplied(Error(ErrorCode::kUnavailable, "this node does not lead"),
                                        group_->Leader()),
             std::move(round), {});

@@ -287,6 +287,9 @@ class GroupDriver {
   virtual GroupStatus GetStatus() const = 0;
   // Calls `listener` on the raft executor when leadership or term changes. Set before Start.
   virtual void OnLeadershipChange(UniqueFunction<void(bool is_leader, Term term)> listener) = 0;
+  // False after a start, until a peer or the wall clocks have set the group's time. CurrentStamp
+  // may lag by the whole downtime until then.
+  virtual bool KnowsTime() const = 0;
 };
 
 }  // namespace seshat

@@ -38,6 +38,7 @@ class ShardGroup {
   virtual void WhenReplicated(LogIndex index, std::size_t wanted, MonotonicTime until,
                               UniqueFunction<void(Result<std::size_t>)> done) = 0;
   virtual void TransferLeadership(NodeId to, UniqueFunction<void(Status)> done) = 0;
+  virtual bool KnowsTime() const { return true; }
 };
 
 std::shared_ptr<ShardGroup> MakeShardGroup(std::shared_ptr<GroupDriver> driver);
