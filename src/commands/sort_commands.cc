@@ -1,12 +1,8 @@
 // SORT and SORT_RO. Source: Redis 7.0, sort.c.
 #include <algorithm>
-#include <cerrno>
-#include <cfenv>
 #include <cmath>
 #include <cstdint>
-#include <cstdlib>
 #include <functional>
-#include <limits>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -15,6 +11,7 @@
 #include <vector>
 
 #include "command_groups.h"
+#include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/hash.h"
 #include "seshat/types/list.h"
@@ -117,17 +114,6 @@ void Visit(Source& source, std::uint64_t begin, std::uint64_t end, bool from_the
   }
 }
 
-// Whether `text`, which strtod read as `score`, rounds to the least normal double even with an
-// unbounded exponent. strtod may then report ERANGE on arm64, but does not on x86-64.
-bool RoundsToLeastNormal(const std::string& text, double score) {
-  if (std::abs(score) != std::numeric_limits<double>::min()) return false;
-  // Truncation makes the comparison exact, whatever the precision of long double.
-  std::fesetround(FE_TOWARDZERO);
-  const long double truncated = std::strtold(text.c_str(), nullptr);
-  std::fesetround(FE_TONEAREST);
-  return std::abs(truncated) >= 0x1.fffffffffffff8p-1023L;
-}
-
 void SortElements(Transaction& txn, const SortOptions& sort, std::vector<Element>& elements) {
   bool are_numbers = true;
   for (std::size_t i = 0; i < elements.size(); ++i) {
@@ -136,11 +122,9 @@ void SortElements(Transaction& txn, const SortOptions& sort, std::vector<Element
     if (!sort.by.empty()) element.weight = LookUp(txn, sort.by, element.text);
     if (sort.is_alphabetic || (!sort.by.empty() && !element.weight)) continue;
     const std::string& number = element.weight ? *element.weight : element.text;
-    char* end = nullptr;
-    errno = 0;
-    element.score = std::strtod(number.c_str(), &end);
-    const bool is_in_range = errno != ERANGE || RoundsToLeastNormal(number, element.score);
-    are_numbers = are_numbers && *end == '\0' && is_in_range && !std::isnan(element.score);
+    const auto [score, size, is_out_of_range] = ScanDouble(number);
+    element.score = score;
+    are_numbers = are_numbers && number[size] == '\0' && !is_out_of_range && !std::isnan(score);
   }
   if (!are_numbers) ThrowError("ERR One or more scores can't be converted into double");
   const auto is_less = [&](const Element& a, const Element& b) {

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
-#include <cstdlib>
 #include <functional>
 #include <optional>
 #include <string>
@@ -248,10 +247,11 @@ struct Bound {
 Bound<double> ToScoreBound(std::string_view text, bool is_end) {
   const bool is_exclusive = text.starts_with('(');
   const std::string number(text.substr(is_exclusive ? 1 : 0));
-  char* end = nullptr;
-  const double score = std::strtod(number.c_str(), &end);
-  if (*end != '\0' || std::isnan(score)) ThrowError("ERR min or max is not a float");
-  return {score, is_exclusive != is_end};
+  const ScannedDouble score = ScanDouble(number);
+  if (number[score.size] != '\0' || std::isnan(score.value)) {
+    ThrowError("ERR min or max is not a float");
+  }
+  return {score.value, is_exclusive != is_end};
 }
 
 // No value: behind all members.

@@ -4,9 +4,9 @@
 #include <charconv>
 #include <cmath>
 #include <cstdint>
-#include <cstdlib>
 
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/number_text.h"
 #include "seshat/types/json_value.h"
 
 namespace seshat {
@@ -136,9 +136,9 @@ void JsonScanner::ReadNumber(std::string& out) {
     if (std::int64_t number = 0; FitsNumber(text, number)) return EncodeJsonInteger(number, out);
     if (std::uint64_t number = 0; FitsNumber(text, number)) return EncodeJsonUint64(number, out);
   }
-  // Both round correctly. Only the slower one tells an underflow from an overflow.
+  // Only the slower function tells an underflow from an overflow.
   double number = 0;
-  if (!FitsNumber(text, number)) number = std::strtod(std::string(text).c_str(), nullptr);
+  if (!FitsNumber(text, number)) number = ScanDouble(std::string(text)).value;
   if (std::isinf(number)) throw JsonSyntaxError{"number out of range", begin};
   EncodeJsonDouble(number, out);
 }
