@@ -28,6 +28,13 @@ STOP_DEADLINE_S = 30 * PATIENCE
 PEER_PORT_OFFSET = 10_000
 
 
+def error_text(error):
+    """An error reply with its code, which redis-py 6 removes from these."""
+    codes = {redis.exceptions.ClusterDownError: "CLUSTERDOWN ",
+             redis.exceptions.MovedError: "MOVED "}
+    return codes.get(type(error), "") + str(error)
+
+
 def reserve_port(port=0):
     """A free port, or `port`, that for a minute only those get who name it.
 
@@ -189,6 +196,7 @@ class Node:
 
     def client(self, **options):
         options.setdefault("socket_timeout", 15 * PATIENCE)
+        options.setdefault("retry", None)  # by default, redis-py 6 repeats a failed write
         return redis.Redis(host=self.host, port=self.client_port, **options)
 
     def admin(self, path):

@@ -86,7 +86,7 @@ def writing(names: Sequence[str], mode: str, nodes: Sequence[Node], directory: p
 
 def connect_redis_py(mode: str, password: str | None, nodes: list[tuple[str, int]]) -> Any:
     if mode == "standalone":
-        return redis.Redis(*nodes[0], password=password)
+        return redis.Redis(*nodes[0], password=password, retry=None)
     if mode == "sentinel":
         options = {"password": password, "socket_timeout": 1}
         sentinel = redis.sentinel.Sentinel(nodes, sentinel_kwargs=options)

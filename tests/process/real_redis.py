@@ -43,7 +43,7 @@ class RealRedis:
         return f"redis://127.0.0.1:{self.port}"
 
     def client(self, **options):
-        return redis.Redis("127.0.0.1", self.port, **options)
+        return redis.Redis("127.0.0.1", self.port, retry=None, **options)
 
     def start(self):
         """Returns when the server has loaded its files."""

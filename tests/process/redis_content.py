@@ -12,7 +12,7 @@ LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 en
 def raw(client):
     """The same server, with replies as they come."""
     client = redis.Redis(**{name: client.connection_pool.connection_kwargs[name]
-                            for name in ("host", "port", "db", "socket_timeout")})
+                            for name in ("host", "port", "db", "socket_timeout")}, retry=None)
     client.response_callbacks.clear()
     return client
 

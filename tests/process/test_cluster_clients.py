@@ -12,7 +12,7 @@ from redis.cluster import RedisCluster
 import test_blocking
 import test_javascript_clients
 import test_programs
-from cluster import Cluster, run, wait_until
+from cluster import Cluster, error_text, run, wait_until
 from test_messages import receive, subscribe
 
 KEYS = [b"key:%d" % i for i in range(100)]
@@ -83,8 +83,9 @@ def test_cluster_clients_follow_redirections(cluster):
         node.client().config_set("cluster-redirect", "yes")
     node = cluster.nodes[0]
     key = key_elsewhere(cluster, node)
-    with pytest.raises(redis.ResponseError, match=r"MOVED \d+ 127.0.0.1:\d+"):
+    with pytest.raises(redis.ResponseError, match=r"\d+ 127.0.0.1:\d+") as moved:
         node.client().get(key)
+    assert error_text(moved.value).startswith("MOVED")
     assert run(["redis-cli", "-c", "-p", str(node.client_port), "SET", key, "v"]).stdout == "OK\n"
 
     client = RedisCluster(host=node.host, port=node.client_port)

@@ -6,7 +6,7 @@ import time
 import pytest
 import redis
 
-from cluster import Cluster, connections_with_unread_bytes, wait_until
+from cluster import Cluster, connections_with_unread_bytes, error_text, wait_until
 from history import Load, let_it_run
 
 NEW_LEADER_DEADLINE_S = 2
@@ -144,7 +144,7 @@ def test_no_quorum_is_a_clear_error_and_loses_nothing(cluster):
     client = cluster.node(1).client(socket_timeout=40)
     with pytest.raises(redis.ResponseError) as refused:
         client.set("k", "lost")
-    message = str(refused.value)
+    message = error_text(refused.value)
     assert message.startswith("CLUSTERDOWN") or message.startswith("UNKNOWN outcome"), message
     assert client.ping()
     cluster.node(2).start()

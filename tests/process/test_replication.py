@@ -5,7 +5,7 @@ import time
 import pytest
 import redis
 
-from cluster import wait_until
+from cluster import error_text, wait_until
 
 
 def role_of(node):
@@ -83,8 +83,9 @@ def test_without_a_majority_wait_ends_with_an_error(cluster):
 
     wait_until(lambda: not leads(survivor), 20, "it leads no more")
 
-    with pytest.raises(redis.ResponseError, match="CLUSTERDOWN"):
+    with pytest.raises(redis.ResponseError) as refused:
         client.execute_command("WAIT", 1, 200)
+    assert error_text(refused.value).startswith("CLUSTERDOWN")
 
 
 def test_the_leader_lists_the_others_as_replicas_in_role_and_info(cluster):

@@ -64,7 +64,7 @@ def run_step(cluster, heading, number):
 
 
 def connect(node, options):
-    return redis.Redis(host=node.host, port=node.client_port, socket_timeout=15 * PATIENCE,
+    return redis.Redis(node.host, node.client_port, retry=None, socket_timeout=15 * PATIENCE,
                        **options)
 
 
