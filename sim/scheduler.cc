@@ -1,6 +1,7 @@
 #include "scheduler.h"
 
 #include <algorithm>
+#include <chrono>
 #include <string>
 #include <utility>
 
@@ -18,13 +19,16 @@ std::uint64_t Mix(std::uint64_t hash, std::uint64_t value) {
 SimScheduler::SimScheduler(std::uint64_t seed, bool prints_trace)
     : random_(seed), prints_trace_(prints_trace), trace_hash_(seed) {}
 
-bool SimScheduler::IsLater(const Event& a, const Event& b) {
-  return std::pair(a.when, a.number) > std::pair(b.when, b.number);
-}
-
 void SimScheduler::At(SimTime when, UniqueFunction<void()> task) {
-  events_.push_back({std::max(when, now_), next_number_++, std::move(task)});
-  std::push_heap(events_.begin(), events_.end(), IsLater);
+  if (free_tasks_.empty()) {
+    free_tasks_.push_back(tasks_.size());
+    tasks_.emplace_back();
+  }
+  const std::size_t place = free_tasks_.back();
+  free_tasks_.pop_back();
+  tasks_[place] = std::move(task);
+  EventQueue& queue = when < now_ + std::chrono::milliseconds(2) ? soon_ : later_;
+  queue.push({std::max(when, now_), next_number_++, place});
 }
 
 Duration SimScheduler::Between(Duration low, Duration high) {
@@ -33,13 +37,17 @@ Duration SimScheduler::Between(Duration low, Duration high) {
 }
 
 void SimScheduler::RunUntil(SimTime until) {
-  while (!is_halted_ && !events_.empty() && events_.front().when <= until) {
-    std::pop_heap(events_.begin(), events_.end(), IsLater);
-    Event event = std::move(events_.back());
-    events_.pop_back();
+  while (!is_halted_) {
+    const bool is_later_first = soon_.empty() || (!later_.empty() && soon_.top() > later_.top());
+    EventQueue& queue = is_later_first ? later_ : soon_;
+    if (queue.empty() || queue.top().when > until) break;
+    const Event event = queue.top();
+    queue.pop();
+    UniqueFunction<void()> task = std::move(tasks_[event.task]);
+    free_tasks_.push_back(event.task);
     now_ = event.when;
     ++events_run_;
-    event.task();
+    task();
   }
   if (!is_halted_) now_ = std::max(now_, until);
 }
@@ -62,7 +70,12 @@ void SimScheduler::Print(std::string_view what, NodeId node) const {
 
 void SimScheduler::Clear() {
   // What is dropped may schedule more.
-  while (!events_.empty()) std::exchange(events_, {}).clear();
+  while (!tasks_.empty()) {
+    soon_ = {};
+    later_ = {};
+    free_tasks_.clear();
+    std::exchange(tasks_, {}).clear();
+  }
 }
 
 }  // namespace seshat

@@ -5,7 +5,10 @@
 // seed must share, and as text for a person when asked.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <queue>
 #include <string_view>
 #include <vector>
 
@@ -55,9 +58,13 @@ class SimScheduler {
   struct Event {
     SimTime when;
     std::uint64_t number;
-    UniqueFunction<void()> task;
+    std::size_t task;  // in `tasks_`, so that the heaps move only plain data
+
+    bool operator>(const Event& other) const {
+      return when != other.when ? when > other.when : number > other.number;
+    }
   };
-  static bool IsLater(const Event& a, const Event& b);
+  using EventQueue = std::priority_queue<Event, std::vector<Event>, std::greater<>>;
 
   Random random_;
   const bool prints_trace_;
@@ -66,7 +73,11 @@ class SimScheduler {
   std::uint64_t events_run_ = 0;
   std::uint64_t next_number_ = 0;
   std::uint64_t trace_hash_;
-  std::vector<Event> events_;  // a heap, the earliest in front
+  // Most events are due within microseconds. Their own heap spares them the thousands of timeouts.
+  EventQueue soon_;
+  EventQueue later_;
+  std::vector<UniqueFunction<void()>> tasks_;
+  std::vector<std::size_t> free_tasks_;
 };
 
 }  // namespace seshat
