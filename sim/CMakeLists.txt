@@ -6,9 +6,12 @@ add_library(seshat_sim_lib STATIC
   archive_checks.cc
   archiver.cc
   clients.cc
+  clock_bounds.cc
   connection.cc
   disk.cc
   executor.cc
+  expiry_history.cc
+  expiry_story.cc
   function_story.cc
   group_time_check.cc
   invariants.cc
@@ -70,7 +73,7 @@ add_dependencies(unit_tests seshat-sim)
 if(SESHAT_TESTS)
   seshat_test(sim_test
     SOURCES append_history_test.cc checks_test.cc linearizability_test.cc node_test.cc script_test.cc
-      simulation_test.cc cuts_test.cc
+      simulation_test.cc cuts_test.cc expiry_history_test.cc
     LIBRARIES seshat_sim_lib seshat::base seshat::ports seshat::raft seshat::proto
       seshat::archive seshat::objects seshat::test_support fmt::fmt
     LABELS sim)
@@ -114,10 +117,10 @@ if(SESHAT_TESTS)
   set_tests_properties(sim.4_nodes_archive PROPERTIES TIMEOUT 1200 LABELS sim)
   # The target of a canceled split has a base, and ends during an outage of the store.
   add_test(NAME sim.canceled_split_leaves_no_gap
-    COMMAND seshat-sim --seed 202612290010 --nodes 4 --seconds 8 --mode archive)
+    COMMAND seshat-sim --seed 202612290010 --nodes 4 --seconds 8 --mode archive --ttl-clients 0)
   set_tests_properties(sim.canceled_split_leaves_no_gap PROPERTIES LABELS sim)
   # Its nodes are all restarted, with wall clocks that disagree, just before the faults end.
   add_test(NAME sim.late_agreement_on_time
-    COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards)
+    COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards --ttl-clients 0)
   set_tests_properties(sim.late_agreement_on_time PROPERTIES LABELS sim)
 endif()

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::string_view kUsage =
     "usage: seshat-sim --seed N | --seeds A..B [--nodes N] [--seconds N] "
-    "[--mode safety|liveness|shards|archive] [--shards N] [--jobs N] [--trace] "
+    "[--mode safety|liveness|shards|archive] [--shards N] [--ttl-clients N] [--jobs N] [--trace] "
     "[--without FAULT]... [--only FAULT[,FAULT]...]\n"
     "       seshat-sim --list-faults\n"
     "       seshat-sim --script FILE|-\n"
@@ -89,6 +89,9 @@ bool ParseOption(std::string_view name, std::string_view value, Arguments& argum
   } else if (name == "--shards") {
     arguments.options.shards = *number;
     return *number >= 1 && *number <= kSlotCount;
+  } else if (name == "--ttl-clients") {
+    arguments.options.ttl_clients = *number;
+    return *number <= 64;
   } else if (name == "--seconds") {
     arguments.options.faults_for = std::chrono::seconds(*number);
     return *number >= 1 && *number <= 3600;

@@ -13,6 +13,7 @@ namespace {
 
 // A few seconds' work. Few histories need more, and say so: many unknown writes that fit one reply.
 constexpr std::size_t kPossibilitiesMax = 10'000;
+constexpr Duration kTtlClientPauseMax = std::chrono::milliseconds(60);
 
 std::string ShortText(const std::vector<CommandText>& commands) {
   std::string text;
@@ -24,7 +25,7 @@ std::string ShortText(const std::vector<CommandText>& commands) {
 
 }  // namespace
 
-SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes,
+SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes, ClockBounds& clocks,
                        SimClientOptions options, std::function<void(std::string)> fail)
     : scheduler_(scheduler),
       nodes_(std::move(nodes)),
@@ -32,16 +33,19 @@ SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes,
       fail_(std::move(fail)),
       workload_(options.spreads_keys),
       append_workload_(options.spreads_keys) {
-  clients_.reserve(options.clients);  // they are referred to
-  for (std::size_t i = 0; i < options.clients; ++i) {
-    clients_.push_back({.number = i + 1,
-                        .node = nodes_[i % nodes_.size()],
-                        .probe = Probe(options.spreads_keys),
-                        .queue = QueueStory(queue_),
-                        .order = OrderStory(order_),
-                        .relay = RelayStory(relays_),
-                        .token = TokenStory(tokens_),
-                        .functions = FunctionStory(functions_)});
+  const std::size_t count = options.clients + options.ttl_clients;
+  clients_.reserve(count);  // they are referred to
+  for (std::size_t i = 0; i < count; ++i) {
+    clients_.push_back(
+        {.number = i + 1,
+         .node = nodes_[i % nodes_.size()],
+         .probe = Probe(options.spreads_keys),
+         .queue = QueueStory(queue_),
+         .order = OrderStory(order_),
+         .relay = RelayStory(relays_),
+         .token = TokenStory(tokens_),
+         .functions = FunctionStory(functions_),
+         .expiry = ExpiryStory(scheduler, clocks, expiry_histories_, options.spreads_keys)});
   }
 }
 
@@ -81,7 +85,8 @@ bool SimClients::IsAwaitingReplies() const {
 
 void SimClients::Next(Client& client) {
   const std::uint64_t pipeline = ++client.pipeline;
-  scheduler_.After(scheduler_.Between(Duration(0), options_.pause_max), [this, &client, pipeline] {
+  const Duration pause_max = UsesTtls(client) ? kTtlClientPauseMax : options_.pause_max;
+  scheduler_.After(scheduler_.Between(Duration(0), pause_max), [this, &client, pipeline] {
     if (!is_stopped_ && client.pipeline == pipeline) BeginPipeline(client);
   });
 }
@@ -123,6 +128,10 @@ Story* SimClients::ChooseStoryOfSlots(Client& client) {
 
 Story* SimClients::ChooseStory(Client& client) {
   Random& random = scheduler_.random();
+  if (UsesTtls(client)) {
+    client.expiry.AllowWrites(MayWrite(client));
+    return &client.expiry;
+  }
   // Some do nothing else, and so are not held up when shard 1 is out of reach.
   if (options_.calls_functions && client.number % 2 == 0) return &client.functions;
   if (favors_tokens_ && random.Chance(7, 8)) return &client.token;

@@ -14,6 +14,7 @@
 #include "append_history.h"
 #include "append_workload.h"
 #include "database_story.h"
+#include "expiry_story.h"
 #include "function_story.h"
 #include "linearizability.h"
 #include "mixed_story.h"
@@ -31,8 +32,9 @@ namespace seshat {
 
 struct SimClientOptions {
   std::size_t clients = 8;
-  std::uint64_t writes_permille = 1000;                // of the writes that the workload draws
-  bool lulls = false;                                  // now and then nobody writes for a while
+  std::size_t ttl_clients = 0;           // further clients, which only run ExpiryStory
+  std::uint64_t writes_permille = 1000;  // of the writes that the workload draws
+  bool lulls = false;                    // now and then nobody writes for a while
   Duration pause_max = std::chrono::milliseconds(20);  // between pipelines of a client
   Duration patience = std::chrono::seconds(1);         // then it hangs up
   bool spreads_keys = false;     // commands use keys of different slots together
@@ -47,8 +49,8 @@ struct SimClientOptions {
 // it.
 class SimClients {
  public:
-  SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes, SimClientOptions options,
-             std::function<void(std::string)> fail);
+  SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes, ClockBounds& clocks,
+             SimClientOptions options, std::function<void(std::string)> fail);
 
   // Called for each command that is sent, before it is.
   void OnSend(std::function<void(const CommandText&)> observer) { on_send_ = std::move(observer); }
@@ -70,6 +72,7 @@ class SimClients {
   LinearizabilityReport CheckHistory() const;
   // What no order of the transactions on lists explains.
   std::optional<std::string> FindAppendAnomaly() const { return FindAnomaly(append_history_); }
+  const ExpiryHistories& expiry_histories() const { return expiry_histories_; }
   std::uint64_t writes_acknowledged() const { return writes_acknowledged_; }
   std::uint64_t reads_answered() const { return reads_answered_; }
   std::uint64_t outcomes_unknown() const { return outcomes_unknown_; }
@@ -100,6 +103,7 @@ class SimClients {
     RelayStory relay;
     TokenStory token;
     FunctionStory functions;
+    ExpiryStory expiry;
     DatabaseStory database = {};
     PageStory pages = {};
     MixedStory mixed = {};
@@ -107,6 +111,7 @@ class SimClients {
     std::string demanded = {};  // the pipeline under way, if it must be answered
   };
 
+  bool UsesTtls(const Client& client) const { return client.number > options_.clients; }
   void EndOrBeginLull();
   void Next(Client& client);
   void BeginPipeline(Client& client);
@@ -141,6 +146,7 @@ class SimClients {
   Relays relays_;
   SharedTokens tokens_;
   SharedFunctions functions_;
+  ExpiryHistories expiry_histories_;
   std::vector<Client> clients_;
   std::vector<ClientOperation> history_;
   std::vector<AppendTransaction> append_history_;

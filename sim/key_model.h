@@ -1,7 +1,7 @@
 // The key model: what commands on string keys do and answer, written down a second time.
 //
 // It is what the checker of histories holds the product against, so it shares no code with
-// src/commands. It knows no expiry and no types but strings.
+// src/commands. It knows only strings; expiry_history.h has the model of TTLs.
 // Source: Redis 7.0's pages of each command.
 #pragma once
 

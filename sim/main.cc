@@ -1,7 +1,8 @@
 // seshat-sim: runs simulations by seed.
 //
 //   seshat-sim --seed N | --seeds A..B  [--nodes 3] [--seconds 20] [--mode safety|liveness|shards]
-//              [--shards 1] [--jobs 1] [--trace] [--without FAULT]... [--only FAULT[,FAULT]...]
+//              [--shards 1] [--ttl-clients 2] [--jobs 1] [--trace]
+//              [--without FAULT]... [--only FAULT[,FAULT]...]
 //   seshat-sim --list-faults
 //   seshat-sim --script FILE|-
 //   seshat-sim --check-appends FILE

@@ -560,6 +560,7 @@ void SimNode::OnCall(NodeId from, CallKind kind, std::string request, SimNetwork
 void SimNode::Crash(bool loses_unsynced) {
   if (!is_running()) return;
   scheduler_.Note(loses_unsynced ? "power failure" : "killed", id());
+  if (observer_.before_crash) observer_.before_crash();
   network_.Detach(id());
   process_.reset();
   is_paused_ = false;

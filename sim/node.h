@@ -78,6 +78,7 @@ struct SimNodeObserver {
   std::function<void(NodeId node, const AppliedFact& fact)> on_applied;
   std::function<void()> on_resumed;                  // goes on after a pause
   std::function<void(std::string what)> on_failure;  // a bug: the node could not go on
+  std::function<void()> before_crash = {};           // optional
 };
 
 // Must not be crashed from within its own tasks: use the scheduler.

@@ -180,6 +180,10 @@ class ShardSimulation final : public SimWorld {
       const std::optional<v1::ShardStep> step = StepIn(bytes);
       if (!step) continue;
       shard_checks_.OnStep(fact.group, *step);
+      if (step->has_correct_clock()) {
+        clock_bounds_.OnCorrection(step->correct_clock().offset_ms(),
+                                   step->correct_clock().shift_ms());
+      }
       const bool decides = step->decide().writes_size() > 1;
       if (aims_at_moves_ || (!decides && !step->has_lock()) ||
           !scheduler_.random().Chance(1, decides ? 20 : 200))

@@ -184,6 +184,9 @@ SimReport RunSimulation(const SimOptions& options) {
 
 std::string ReplayCommand(const SimOptions& options) {
   std::string more = options.shards > 1 ? fmt::format(" --shards {}", options.shards) : "";
+  if (options.ttl_clients != SimOptions().ttl_clients) {
+    more += fmt::format(" --ttl-clients {}", options.ttl_clients);
+  }
   for (const Fault fault : options.without) more += fmt::format(" --without {}", ToString(fault));
   return fmt::format("seshat-sim --seed {} --nodes {} --seconds {} --mode {}{}", options.seed,
                      options.nodes,

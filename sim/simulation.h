@@ -26,7 +26,8 @@ std::optional<SimMode> ParseMode(std::string_view name);
 struct SimOptions {
   std::uint64_t seed = 0;
   std::size_t nodes = 3;
-  std::size_t shards = 1;  // at the start; more only if HasShards()
+  std::size_t shards = 1;       // at the start; more only if HasShards()
+  std::size_t ttl_clients = 2;  // ExpiryStory
   Duration faults_for = std::chrono::seconds(20);
   // After healing: a leader, a write and on every healed node a read within this.
   Duration recovery_max = std::chrono::seconds(10);
@@ -60,6 +61,7 @@ struct SimReport {
   std::uint64_t reads_answered = 0;
   std::uint64_t not_applied = 0;
   std::uint64_t outcomes_unknown = 0;
+  std::uint64_t ttl_operations = 0;  // answered, and checked by the model of expiry
   std::uint64_t snapshots_installed = 0;
   ShardCounts shards;
   Duration simulated{0};                  // how long the run took on its own clock

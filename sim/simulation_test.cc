@@ -104,6 +104,7 @@ TEST(SimulationTest, ARunServesWritesAndBothKindsOfReads) {
   EXPECT_EQ(report.failure, std::nullopt);
   EXPECT_GT(report.writes_acknowledged, 100u);
   EXPECT_GT(report.reads_answered, 100u);
+  EXPECT_GT(report.ttl_operations, 100u);
 }
 
 TEST(SimulationTest, KeptSeedsHold) {
@@ -115,7 +116,8 @@ TEST(SimulationTest, KeptSeedsHold) {
     SimOptions options;
     std::int64_t seconds = 0;
     std::string mode;
-    ASSERT_TRUE(fields >> options.seed >> options.nodes >> seconds >> mode) << line;
+    ASSERT_TRUE(fields >> options.seed >> options.nodes >> seconds >> mode >> options.ttl_clients)
+        << line;
     options.faults_for = std::chrono::seconds(seconds);
     options.mode = ParseMode(mode).value_or(SimMode::kSafety);
 

@@ -48,6 +48,7 @@ void Totals::Add(const SimReport& report) {
   processor = ProcessorTime();
   operations += report.writes_acknowledged + report.reads_answered + report.outcomes_unknown +
                 report.not_applied;
+  ttl_operations += report.ttl_operations;
   snapshots_installed += report.snapshots_installed;
   AddShards(report.shards, shards);
   for (const auto& [fault, count] : report.faults) {
@@ -61,6 +62,7 @@ Totals& Totals::operator+=(const Totals& other) {
   simulated += other.simulated;
   processor += other.processor;
   operations += other.operations;
+  ttl_operations += other.ttl_operations;
   snapshots_installed += other.snapshots_installed;
   AddShards(other.shards, shards);
   for (std::size_t i = 0; i < faults.size(); ++i) faults[i] += other.faults[i];
@@ -70,9 +72,10 @@ Totals& Totals::operator+=(const Totals& other) {
 std::string Totals::Describe() const {
   std::string text = fmt::format(
       "{:.0f} simulated seconds, {:.0f} for each of {:.1f} s of processor time; {} "
-      "operations; {} snapshots installed; {} of {} histories undecided\nfaults:",
+      "operations; {} on keys with TTLs; {} snapshots installed; {} of {} histories "
+      "undecided\nfaults:",
       Seconds(simulated), Seconds(simulated) / Seconds(processor), Seconds(processor), operations,
-      snapshots_installed, undecided, runs);
+      ttl_operations, snapshots_installed, undecided, runs);
   for (const Fault fault : Faults()) {
     text += fmt::format(" {} {}", faults.at(static_cast<std::size_t>(fault)), ToString(fault));
   }

@@ -47,6 +47,7 @@ SimWorld::SimWorld(const SimOptions& options)
 
 SimReport SimWorld::Run() {
   for (SimNode* node : nodes_) node->Start();
+  if (options_.ttl_clients > 0) clock_bounds_.Start(nodes_);
   clients_->Start();
   Begin();
   nemesis_->Start();
@@ -61,6 +62,7 @@ SimReport SimWorld::Run() {
   report.reads_answered = clients_->reads_answered();
   report.not_applied = clients_->not_applied();
   report.outcomes_unknown = clients_->outcomes_unknown();
+  report.ttl_operations = clients_->expiry_histories().CountAnswered();
   report.simulated = scheduler_.now();
   report.faults = nemesis_->struck();
   for (SimNode* node : nodes_) node->Crash(false);
@@ -76,6 +78,7 @@ void SimWorld::CheckHistories() {
   } else {
     report_.failure = clients_->FindAppendAnomaly();
   }
+  if (!report_.failure) report_.failure = clients_->expiry_histories().FindAnomaly();
 }
 
 void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptions&)>& adjust) {
@@ -97,6 +100,7 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
     });
   }
   SimClientOptions clients;
+  clients.ttl_clients = options_.ttl_clients;
   clients.patience = personality_.patience;
   clients.replaces_pages = personality_.has_slow_apply;
   clients.spreads_keys = options_.HasShards();
@@ -107,7 +111,8 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
     clients.writes_permille = personality_.writes_permille;
     clients.lulls = personality_.lulls;
   }
-  clients_ = std::make_unique<SimClients>(scheduler_, nodes_, clients, failure_handler());
+  clients_ =
+      std::make_unique<SimClients>(scheduler_, nodes_, clock_bounds_, clients, failure_handler());
   nemesis_ = std::make_unique<Nemesis>(scheduler_, network_, nodes_, personality_);
 }
 
@@ -149,6 +154,7 @@ SimNodeObserver SimWorld::Observer() {
     checks.invariants.OnLeader(node, term, commit);
     checks.promises.OnLeader(node, term);
     checks.reads.OnLeader(term);
+    clock_bounds_.Sample();
     OnLeader();
     nemesis_->OnLeader(node, group);
   };
@@ -156,6 +162,7 @@ SimNodeObserver SimWorld::Observer() {
   observer.on_resumed = [this] {
     for (auto& [group, checks] : checks_) checks.reads.CheckLeases();
   };
+  observer.before_crash = [this] { clock_bounds_.Sample(); };
   observer.on_failure = failure_handler();
   return observer;
 }

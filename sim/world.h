@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "clients.h"
+#include "clock_bounds.h"
 #include "invariants.h"
 #include "memberships.h"
 #include "nemesis.h"
@@ -55,6 +56,7 @@ class SimWorld {
   const Personality personality_;
   std::vector<SimNode*> nodes_;  // ascending by id, from 1
   std::map<GroupId, GroupChecks> checks_;
+  ClockBounds clock_bounds_{scheduler_};
   std::unique_ptr<SimClients> clients_;
   std::unique_ptr<Nemesis> nemesis_;
   SimReport report_;
