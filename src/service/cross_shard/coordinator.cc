@@ -211,7 +211,10 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bo
 }
 
 void Coordinator::Forget(const TransactionId& decision) {
-  if (decision.term == Term()) return ForgetDecision(calls_, decision);
+  if (decision.term == Term()) {
+    ForgetDecision(calls_, decision);
+    return;
+  }
   delivered_.push_back(decision);  // with the next decision, if there is one soon
   ArmTimer();
 }

@@ -44,10 +44,10 @@ Future<CallStatus> DeliverDecision(ShardCalls calls, TransactionId id, v1::Decis
   co_return result;
 }
 
-void ForgetDecision(const ShardCalls& calls, const TransactionId& id) {
+Future<CallResult<Reply>> ForgetDecision(const ShardCalls& calls, const TransactionId& id) {
   v1::ShardStep forget = StepOf(id);
   forget.set_forget(true);
-  calls.Step(id.home, forget);
+  return calls.Step(id.home, forget);
 }
 
 Future<CallStatus> AwaitLocks(const ShardCalls& calls, GroupId group, const SlotSet& slots) {

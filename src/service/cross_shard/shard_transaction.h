@@ -20,8 +20,8 @@ inline bool IsAccepted(const Reply& reply) {
 }
 // Brings each write to its shard. Pre: none of them is the home's.
 Future<CallStatus> DeliverDecision(ShardCalls calls, TransactionId id, v1::Decision decision);
-// Once it is delivered. Nobody waits for this.
-void ForgetDecision(const ShardCalls& calls, const TransactionId& id);
+// Pre: it is delivered.
+Future<CallResult<Reply>> ForgetDecision(const ShardCalls& calls, const TransactionId& id);
 // Until the locks have ended that hold any of the slots now, for half a second at most.
 Future<CallStatus> AwaitLocks(const ShardCalls& calls, GroupId group, const SlotSet& slots);
 

@@ -79,8 +79,8 @@ void ShardUpkeep::Round() {
         leftovers_.try_emplace(leftover, calls_.Now() + kLeftoverAge).first->second;
     if (calls_.Now() < next) continue;
     next = kNever;
-    Resolve(leftover).Then([self = shared_from_this(), leftover](const CallStatus&) {
-      self->leftovers_.erase(leftover);
+    Resolve(leftover).Then([self = shared_from_this(), leftover](bool is_removed) {
+      if (!is_removed) self->leftovers_.erase(leftover);
     });
   }
 }
@@ -143,37 +143,47 @@ void ShardUpkeep::Track(GroupId group, Work kind, const Future<Reply>& work) {
   });
 }
 
-Future<bool> ShardUpkeep::IsOpen(const TransactionId& id) const {
+Future<ShardUpkeep::CoordinatorAnswer> ShardUpkeep::AskCoordinator(const TransactionId& id) const {
+  using enum CoordinatorAnswer;
   const TransactionQuestion question{id.home, OpenTransactions::NameOf(id)};
   if (id.node == calls_.env().options.node)
-    co_return calls_.routing().transactions.Has(question.name);
+    co_return calls_.routing().transactions.Has(question.name) ? kOpen : kClosed;
   // A former coordinator may be slow to notice, and its successor needs the locks.
   const GroupReplica home = calls_.routing().router.FindReplica(id.home);
   if (id.term != Term() && home.info != nullptr && id.term < home.info->changes.applied()->term) {
-    co_return false;
+    co_return kClosed;
   }
   const Future<ForwardReply> answer;
   calls_.routing().Forward(id.node, EncodePeerRequest(question),
                            calls_.Now() + kCoordinatorPatience,
                            calls_.lane().Bind(PromiseOf(answer)));
   const ForwardReply reply = co_await answer;
-  co_return reply.status == ForwardReply::Status::kDone;
+  if (reply.status == ForwardReply::Status::kDone) co_return kOpen;
+  co_return reply.status == ForwardReply::Status::kRefused ? kClosed : kNone;
 }
 
-Future<CallStatus> ShardUpkeep::Resolve(Leftover leftover) {
+bool ShardUpkeep::HasRemoteLeader(GroupId group) const {
+  const std::shared_ptr<ShardGroup> replica = calls_.routing().router.FindReplica(group).group;
+  return replica != nullptr && !replica->IsLeader() && replica->Leader() != kNoNode;
+}
+
+Future<bool> ShardUpkeep::Resolve(Leftover leftover) {
   const GroupId group = leftover.first;
   const TransactionId id = leftover.second;
-  const bool is_open = co_await IsOpen(id);
-  if (is_open) co_return CallStatus();
+  const CoordinatorAnswer answer = co_await AskCoordinator(id);
+  if (answer == CoordinatorAnswer::kOpen) co_return false;
   calls_.env().Count("cross_shard_recoveries_total",
                      "Attempts to end a transaction across shards whose coordinator has gone.");
   const Result<Lookup> row =
       calls_.env().ports.store->Get(group, DecisionRowKey(id), ReadTier::kAnywhere);
   v1::Decision decision;
   if (row && decision.ParseFromString(row->value) && !decision.writes().empty()) {
-    SESHAT_CO_TRY_RESULT(co_await DeliverDecision(calls_, id, decision));
-    ForgetDecision(calls_, id);
-    co_return CallStatus();
+    // Each delivery logs the rows again, so followers leave it to a leader that is only slow.
+    if (answer == CoordinatorAnswer::kClosed && HasRemoteLeader(group)) co_return false;
+    const CallStatus delivered = co_await DeliverDecision(calls_, id, decision);
+    if (!delivered) co_return false;
+    const CallResult<Reply> removed = co_await ForgetDecision(calls_, id);
+    co_return removed.has_value() && IsAccepted(*removed);
   }
   v1::ShardStep abort = StepOf(id);
   abort.set_abort(true);
@@ -181,11 +191,11 @@ Future<CallStatus> ShardUpkeep::Resolve(Leftover leftover) {
   // A shard ends only when it has delivered all its decisions.
   const bool is_aborted =
       (reply && IsAccepted(*reply)) || calls_.table()->state().HasEnded(id.home);
-  if (!is_aborted || group == id.home) co_return CallStatus();
+  if (!is_aborted || group == id.home) co_return false;
   v1::ShardStep unlock = StepOf(id);
   unlock.mutable_finish();
-  SESHAT_CO_TRY_RESULT(co_await calls_.Step(group, unlock));
-  co_return CallStatus();
+  co_await calls_.Step(group, unlock);
+  co_return false;
 }
 
 }  // namespace seshat

@@ -27,6 +27,7 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   using Leftover = std::pair<GroupId, TransactionId>;
   // Each kind runs beside the others, so that a stuck move holds up neither.
   enum class Work { kMove, kCancel, kClock, kGarbage };
+  enum class CoordinatorAnswer { kOpen, kClosed, kNone };
 
   void Round();
   void LookAfter(GroupId group, const GroupReplica& replica, const SlotMove* move,
@@ -36,12 +37,14 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   void WatchLeader(GroupId group, const GroupReplica& replica, std::set<Leftover>& seen);
   // The shard gets no other such work until `work` has ended.
   void Track(GroupId group, Work kind, const Future<Reply>& work);
-  // Ends the transaction unless its coordinator still has it.
-  Future<CallStatus> Resolve(Leftover leftover);
-  Future<bool> IsOpen(const TransactionId& id) const;
+  // Ends the transaction unless its coordinator still has it. Returns whether its decision has
+  // been delivered and removed, which this replica may apply much later.
+  Future<bool> Resolve(Leftover leftover);
+  Future<CoordinatorAnswer> AskCoordinator(const TransactionId& id) const;
+  bool HasRemoteLeader(GroupId group) const;
 
   const ShardCalls calls_;
-  // When each is to be looked at next; kNever: that is under way.
+  // When each is to be looked at next; kNever: that is under way, or no longer needed.
   std::map<Leftover, MonotonicTime> leftovers_;
   std::map<std::pair<GroupId, Work>, MonotonicTime> work_;
   ClockSkewMonitor skew_;
