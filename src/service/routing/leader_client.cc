@@ -15,6 +15,9 @@ constexpr std::size_t kHintsMax = 3;
 // A leader that has handed over answers sooner. The transport takes seconds to notice a pause or a
 // partition.
 constexpr Duration kSilentLeaderTimeout = std::chrono::milliseconds(300);
+// Each attempt sends the whole request, so a large one backs off from a leader that has no room.
+constexpr Duration kResendDelayPerByte = std::chrono::nanoseconds(250);
+constexpr Duration kResendDelayMax = std::chrono::milliseconds(500);
 
 }  // namespace
 
@@ -62,7 +65,9 @@ NodeId LeaderClient::ChooseNode() {
 void LeaderClient::Call(NodeId to) {
   called_ = to;
   call_overdue_at_ = routing_.env.Now() + call_timeout_factor_ * kSilentLeaderTimeout;
-  routing_.Forward(to, EncodePeerRequest(BeginForward(to)), deadline(),
+  std::string request = EncodePeerRequest(BeginForward(to));
+  forwarded_bytes_ = request.size();
+  routing_.Forward(to, std::move(request), deadline(),
                    lane_.Bind([self = self_.lock(), number = call_number_](ForwardReply reply) {
                      if (self->call_number_ == number) self->EndCall(std::move(reply));
                    }));
@@ -150,12 +155,16 @@ void LeaderClient::WaitForRoom(const Error& why) {
   if (!full_since_) full_since_ = now;
   if (now - *full_since_ >= options.leaderless_wait || now >= HoldDeadline(options, deadline()))
     return GiveUp(why);
+  const Duration for_size = static_cast<Duration::rep>(forwarded_bytes_) * kResendDelayPerByte;
+  retry_at_ = std::min(now + std::min({now - *full_since_, for_size, kResendDelayMax}),
+                       HoldDeadline(options, deadline()));
   RetrySoon();
 }
 
 void LeaderClient::Retry() {
   routing_.parked_commands.fetch_sub(std::exchange(parked_commands_, 0));
   if (has_ended_) return;
+  if (routing_.env.Now() < retry_at_) return RetrySoon();
   // A replica may have been opened or closed here.
   const std::shared_ptr<const RoutingTable>& newest = lane_.Table(routing_.router);
   if (const ShardRoute* const route = newest->FindGroup(route_->id)) {

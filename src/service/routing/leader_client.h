@@ -120,6 +120,8 @@ class LeaderClient {
   std::size_t parked_commands_ = 0;
   std::optional<MonotonicTime> leaderless_since_;
   std::optional<MonotonicTime> full_since_;
+  std::size_t forwarded_bytes_ = 0;  // in the last call
+  MonotonicTime retry_at_ = {};
 
   bool awaits_replica_ = false;
   NodeId called_;

@@ -241,6 +241,28 @@ TEST(WriteOutcomesTest, AFullWayToTheLeaderIsTriedAgainAndInTheEndNamed) {
   EXPECT_EQ(client.Received(), "-TRYAGAIN 64 MiB in flight; not applied\r\n");
 }
 
+TEST(WriteOutcomesTest, ALargeWriteBacksOffFromABusyLeader) {
+  TestNode node;
+  TestClient client(node);
+  node.group->leader = kSecond;
+  client.Run({"SET", "k", std::string(1 << 20, 'v')});
+
+  int attempts = 0;
+  for (int ms = 0; ms < 1000; ms += 10) {
+    node.loop.Advance(std::chrono::milliseconds(10));
+    if (node.transport.calls.empty()) continue;
+    ++attempts;
+    node.transport.TakeCall().done(EncodeForwardReply({.status = ForwardReply::Status::kBusy}));
+  }
+  node.loop.Advance(std::chrono::milliseconds(300));
+
+  EXPECT_LE(attempts, 12);
+  ASSERT_FALSE(node.transport.calls.empty());
+  node.transport.TakeCall().done(Replies({"+OK\r\n"}));
+  node.loop.Run();
+  EXPECT_EQ(client.Received(), "+OK\r\n");
+}
+
 TEST(WriteOutcomesTest, ABusyLeaderIsAskedAgainAndInTheEndNamed) {
   TestNode node;
   TestClient client(node);
