@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -25,6 +26,7 @@ using ::testing::StartsWith;
 class RemoteShardTest : public ::testing::Test {
  protected:
   static constexpr GroupId kShard{2};
+  static constexpr std::size_t kLargePageBytes = 1000;
 
   RemoteShardTest() {
     for (std::uint64_t id : {1, 2, 3}) StartNode(id);
@@ -101,12 +103,25 @@ class RemoteShardTest : public ::testing::Test {
       return cut_off_.contains(from) || cut_off_.contains(to) || (is_poll && loses_polls_);
     };
     if (is_lost()) return call.done(MakeError(ErrorCode::kUnavailable, "not connected"));
+    if (is_poll && page_transfer_time_ > 0s) call.done = Delay(*nodes_[from], call);
     nodes_[to]->service().OnCall(
         NodeId(from), call.request,
         [is_lost, done = std::move(call.done)](std::string bytes) mutable {
           if (is_lost()) return done(MakeError(ErrorCode::kOutcomeUnknown, "the stream broke"));
           done(std::move(bytes));
         });
+  }
+  // Wraps `call.done`, so that a large reply arrives late or times out.
+  UniqueFunction<void(Result<std::string>)> Delay(TestNode& caller,
+                                                  TestTransport::PendingCall& call) {
+    return [this, &caller, deadline = call.deadline,
+            done = std::move(call.done)](Result<std::string> reply) mutable {
+      if (!reply || reply->size() < kLargePageBytes) return done(std::move(reply));
+      const MonotonicTime arrival = caller.loop.Now() + page_transfer_time_;
+      if (arrival > deadline) reply = MakeError(ErrorCode::kOutcomeUnknown, "timeout");
+      caller.loop.PostAt(std::min(arrival, deadline),
+                         [done = std::move(done), reply]() mutable { done(std::move(reply)); });
+    };
   }
   void Pass(Duration time) {
     for (; time > 0ms; time -= 10ms) {
@@ -152,6 +167,7 @@ class RemoteShardTest : public ::testing::Test {
   std::set<std::uint64_t> cut_off_;
   std::uint64_t frozen_ = 0;  // this node never answers the polls that it holds
   bool loses_polls_ = false;
+  Duration page_transfer_time_ = 0s;  // from kLargePageBytes on
   std::uint64_t starts_ = 0;
   int calls_ = 0;
 };
@@ -206,6 +222,17 @@ TEST_F(RemoteShardTest, ABlockedClientDoesNotWaitForThePollOfAFormerLeader) {
   ASSERT_EQ(Ask(producer, {"RPUSH", "q", "a"}), ":1\r\n");
 
   EXPECT_EQ(Heard(consumer, 300ms), "*2\r\n$1\r\nq\r\n$1\r\na\r\n");
+}
+
+TEST_F(RemoteShardTest, ABlockedClientGetsALargeElementOverASlowLink) {
+  const std::string element(kLargePageBytes, 'e');
+  page_transfer_time_ = 5s;
+  TestClient consumer(*nodes_[1]);
+  Ask(consumer, {"BLPOP", "q", "0"});
+
+  Write({"RPUSH", "q", element});
+
+  EXPECT_THAT(Heard(consumer, 30s), HasSubstr(element));
 }
 
 TEST_F(RemoteShardTest, EventsComeOnceWhileAReplicaComesAndGoes) {

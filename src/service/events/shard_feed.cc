@@ -8,8 +8,9 @@
 namespace seshat {
 namespace {
 
-// A replica that lives answers within a second.
-constexpr Duration kPatienceWithPoll = std::chrono::seconds(2);
+// A live replica replies within a second, but a large page can take longer to arrive.
+constexpr Duration kPollTimeoutMin = std::chrono::seconds(2);
+constexpr Duration kPollTimeoutMax = std::chrono::seconds(32);
 constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
 // An answer without news tells the asker that this node lives, and who leads.
 constexpr Duration kPollHoldTime = std::chrono::milliseconds(600);
@@ -41,7 +42,8 @@ ShardFeed::ShardFeed(Routing& routing, std::shared_ptr<IoLane> lane, GroupId gro
       group_(group),
       blocked_(std::make_shared<BlockedClients>(routing, std::move(lane), group)),
       interest_(interest),
-      wanted_(interest) {}
+      wanted_(interest),
+      poll_timeout_(kPollTimeoutMin) {}
 
 void ShardFeed::Follow(const ShardRoute& route, Interest wanted) {
   MutexLock lock(mutex_);
@@ -83,6 +85,7 @@ void ShardFeed::Poll() {
   const NodeId leader = routing_.leaders.LeaderOf(group_);
   NodeId source;
   std::uint64_t number = 0;
+  MonotonicTime deadline;
   {
     MutexLock lock(mutex_);
     if (local_ != nullptr || others_.empty() || !IsWanted()) return;
@@ -95,12 +98,13 @@ void ShardFeed::Poll() {
     source = source_;
     number = ++last_poll_;
     polled_ = wanted_;
+    polled_at_ = routing_.env.Now();
+    deadline = polled_at_ + poll_timeout_;
     poll.after = delivered_;
     poll.interest = interest_;
     poll.next_interest = wanted_;
   }
-  routing_.env.ports.transport->Call(source, CallKind::kForward, EncodePeerRequest(poll),
-                                     routing_.env.Now() + kPatienceWithPoll,
+  routing_.env.ports.transport->Call(source, CallKind::kForward, EncodePeerRequest(poll), deadline,
                                      WhileAlive([this, number](const Result<std::string>& bytes) {
                                        OnPage(number, bytes ? DecodePage(*bytes) : std::nullopt);
                                      }));
@@ -112,6 +116,9 @@ void ShardFeed::OnPage(std::uint64_t number, const std::optional<PolledPage>& po
     if (!polled_ || number != last_poll_) return;
     const Interest next_interest = std::min(*polled_, wanted_);
     polled_.reset();
+    // With a fixed timeout, a page that takes longer would be requested again without end.
+    poll_timeout_ = std::clamp(2 * (routing_.env.Now() - polled_at_),
+                               polled ? kPollTimeoutMin : poll_timeout_, kPollTimeoutMax);
     if (polled) Deliver(polled->page);
     // The leader has events first. A replica that knows none may be cut off.
     const NodeId leader = polled ? polled->leader : kNoNode;

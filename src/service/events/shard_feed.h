@@ -100,6 +100,8 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   // Only the answer to the last poll counts. What that asks for, while it is on its way:
   std::optional<Interest> polled_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t last_poll_ SESHAT_GUARDED_BY(mutex_) = 0;
+  MonotonicTime polled_at_ SESHAT_GUARDED_BY(mutex_);
+  Duration poll_timeout_ SESHAT_GUARDED_BY(mutex_);
 };
 
 }  // namespace seshat

@@ -88,12 +88,13 @@ class TestTransport final : public Transport {
     CallKind kind = CallKind::kForward;
     std::string request;
     UniqueFunction<void(Result<std::string>)> done;
+    MonotonicTime deadline;
   };
   void Send(NodeId, Channel channel, std::string) override { channels_used.push_back(channel); }
-  void Call(NodeId to, CallKind kind, std::string request, MonotonicTime,
+  void Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
             UniqueFunction<void(Result<std::string>)> done) override {
     if (answers_at_once && answers_at_once(request)) return done(std::string());
-    calls.push_back({to, kind, std::move(request), std::move(done)});
+    calls.push_back({to, kind, std::move(request), std::move(done), deadline});
   }
   // The oldest call that nobody has answered.
   PendingCall TakeCall();
