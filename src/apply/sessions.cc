@@ -28,6 +28,9 @@ namespace {
 constexpr std::size_t kReplyBytesMax = 4 << 10;
 // Of one session. A node has at most some thousand commands on their way.
 constexpr std::size_t kSessionBytesMax = 4 << 20;
+constexpr std::size_t kTrimmedBytesMax = kSessionBytesMax / 2;
+// Replies of this size go first. They are mostly those of reads, which are safe to retry.
+constexpr std::size_t kLongReplyBytes = 64;
 // Far longer than a node tries to send a command.
 constexpr std::uint64_t kIdleMsMax = 10 * 60 * 1000;
 // A client may come back after its machine was restarted.
@@ -139,18 +142,24 @@ struct Run {
 
   std::uint64_t first = 0;
   std::uint64_t count = 0;
-  std::string_view reply = {};  // empty: it was too long
-  std::string_view bytes = {};  // all of it
+  std::string_view reply = {};  // empty: it was too long, or is forgotten
+  std::size_t bytes = 0;        // that it takes in the row
 };
 
 // Takes a run off the beginning of `rest`.
 Run ReadRun(std::string_view& rest) {
-  Run run{.bytes = rest};
+  Run run{.bytes = rest.size()};
   run.first = ReadNumber(rest);
   run.count = ReadNumber(rest);
   if (!TakeWithLength(rest, run.reply)) ThrowMalformed();
-  run.bytes.remove_suffix(rest.size());
+  run.bytes -= rest.size();
   return run;
+}
+
+void AppendRun(const Run& run, std::string& row) {
+  AppendVarint(row, run.first);
+  AppendVarint(row, run.count);
+  AppendWithLength(row, run.reply);
 }
 
 // Every command looks its session up, and the key is too long for a string's own buffer.
@@ -169,26 +178,51 @@ Reply NoLongerKept() {
   return Reply::Error("UNKNOWN outcome: the reply is no longer kept");
 }
 
+// Forgets the oldest replies of at least `reply_bytes_min`, until the runs' `bytes` fit. Their
+// numbers stay, so a lower number that was overtaken can still run. The order of a pipeline depends
+// on the replies that turned a command away.
+void ForgetReplies(std::size_t reply_bytes_min, std::vector<Run>& runs, std::size_t& bytes) {
+  if (bytes <= kTrimmedBytesMax) return;
+  for (Run run : std::exchange(runs, {})) {
+    if (bytes > kTrimmedBytesMax && run.reply.size() >= reply_bytes_min &&
+        !IsKeptAsTurnedAway(run.reply)) {
+      bytes -= run.reply.size();
+      run.bytes -= std::exchange(run.reply, {}).size();
+    }
+    if (run.reply.empty() && !runs.empty() && runs.back().reply.empty() &&
+        runs.back().end() == run.first) {
+      runs.back().count += run.count;
+      bytes -= run.bytes;
+    } else {
+      runs.push_back(run);
+    }
+  }
+}
+
 // Drops what is not wanted any more, and the oldest of the others where there are too many.
-void Trim(SessionHead& head, std::string& row) {
+void Trim(const Keyspace& rows, SessionHead& head, std::string& row) {
   std::vector<Run> wanted;
   std::size_t bytes = 0;
   for (std::string_view rest = std::string_view(row).substr(kHeadBytes); !rest.empty();) {
     const Run run = ReadRun(rest);
     if (run.end() <= head.done_below) continue;
     wanted.push_back(run);
-    bytes += run.bytes.size();
+    bytes += run.bytes;
+  }
+  if (rows.AtLevel(kFeatureLevelResilient)) {
+    ForgetReplies(kLongReplyBytes, wanted, bytes);
+    ForgetReplies(0, wanted, bytes);
   }
   std::string kept(kHeadBytes, '\0');
   head.last_run = kHeadBytes;
   for (const Run& run : wanted) {
-    if (bytes > kSessionBytesMax / 2) {
+    if (bytes > kTrimmedBytesMax) {
       head.done_below = std::max(head.done_below, run.end());
-      bytes -= run.bytes.size();
+      bytes -= run.bytes;
       continue;
     }
     head.last_run = kept.size();
-    kept += run.bytes;
+    AppendRun(run, kept);
   }
   row = std::move(kept);
   head.trim_at = std::max(kTrimBytesMin, 2 * row.size());
@@ -198,7 +232,7 @@ void Trim(SessionHead& head, std::string& row) {
 // copies it.
 bool ShouldTrimEarly(const SessionHead& head, std::string_view row, std::uint64_t number) {
   constexpr std::uint64_t kInterval = 61;  // prime, since a pipeline may alternate between shards
-  if (row.size() <= kReplyBytesMax || row.size() > kSessionBytesMax / 2) return false;
+  if (row.size() <= kReplyBytesMax || row.size() > kTrimmedBytesMax) return false;
   row.remove_prefix(kHeadBytes);
   return number % kInterval == 0 && ReadRun(row).end() <= head.done_below;
 }
@@ -290,7 +324,7 @@ bool KeptReplies::IsBehindTurnedAway(const CommandOrigin& origin) const {
 }
 
 bool KeptReplies::HasRoomFor(const CommandOrigin& origin, const Reply& reply) const {
-  constexpr std::size_t kWantedBytesMax = kSessionBytesMax / 4;  // half of what Trim keeps
+  constexpr std::size_t kWantedBytesMax = kTrimmedBytesMax / 2;
   if (EncodeKept(reply).empty()) return false;
   if (row_.bytes.size() <= kWantedBytesMax) return true;
   const std::uint64_t done_below =
@@ -333,16 +367,14 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
     run = {.first = origin.number};
   }
   row.resize(head.last_run);
-  AppendVarint(row, run.first);
-  AppendVarint(row, run.count + 1);
-  AppendWithLength(row, encoded);
+  AppendRun({.first = run.first, .count = run.count + 1, .reply = encoded}, row);
 
   head.done_below = std::max(head.done_below, origin.answered_below);
   head.highest = std::max(head.highest, origin.number);
   head.used_at = rows_.applied().steady_ms;
   if (row.size() > std::min(head.trim_at, kSessionBytesMax) ||
       (rows_.AtLevel(kFeatureLevelResilient) && ShouldTrimEarly(head, row, origin.number))) {
-    Trim(head, row);
+    Trim(rows_, head, row);
   }
   WriteSession(head, row);
 }

@@ -97,6 +97,27 @@ TEST_F(SessionsTest, RepliesAreBounded) {
   EXPECT_LE(batch.writes.ops[0].value->size(), std::size_t{4} << 20);
 }
 
+TEST_F(SessionsTest, AnOvertakenCommandRunsHoweverManyRepliesFollow) {
+  const std::unique_ptr<RowSource> source = MakeStoreRows(shard_.store(), kTestGroup);
+  for (const std::size_t reply_bytes : {4000, 40}) {
+    Keyspace rows(*source, {.feature_level = kFeatureLevelResilient});
+    KeptReplies replies(rows, kSession);
+    replies.Keep({kSession, 2}, EncodeKept(ReplyOf(TurnedAway::kBehind)));
+    replies.Keep({kSession, 4}, EncodeKept(Reply::Ok()));
+
+    for (std::uint64_t number = 5; number * reply_bytes < 6 << 20; ++number) {
+      const std::string text(reply_bytes, number % 2 == 0 ? 'e' : 'o');
+      replies.Keep({kSession, number}, EncodeKept(Reply::Bulk(text)));
+    }
+
+    EXPECT_FALSE(replies.Find(1).has_value());
+    EXPECT_TRUE(replies.IsBehindTurnedAway({.session = kSession, .number = 3, .follows = true}));
+    EXPECT_EQ(replies.Find(4) == Reply::Ok(), reply_bytes == 4000) << "long replies go first";
+    EXPECT_EQ(replies.Find(6), Reply::Error("UNKNOWN outcome: the reply is no longer kept"));
+    EXPECT_LE(rows.TakeBatch(LogIndex(1), Term(1)).writes.ops[0].value->size(), 4U << 20);
+  }
+}
+
 TEST_F(SessionsTest, AnsweredRepliesMakeRoom) {
   for (std::uint64_t number = 1; number < 1000; ++number) {
     Send("INCR n", {.session = kSession, .number = number, .answered_below = number});
