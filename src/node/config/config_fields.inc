@@ -163,7 +163,7 @@
   "the most bytes of log writes that wait for the disk, in all groups together"},
  SESHAT_BYTES(c.limits.log_memory_bytes_max, 16 * kMiB)},
 {{"limits.parked_commands_max", "SESHAT_LIMITS_PARKED_COMMANDS_MAX", "", false, "N",
-  "the most commands that wait for a leader"},
+  "the most new commands that wait for a leader; a pipeline counts as one"},
  SESHAT_NUMBER(c.limits.parked_commands_max, 0, 1'000'000)},
 {{"limits.leader_wait_ms_max", "SESHAT_LIMITS_LEADER_WAIT_MS_MAX", "", false, "MS",
   "how long a command waits for a leader"},

@@ -138,14 +138,14 @@ void LeaderClient::WaitForLeader() {
   if (now - *leaderless_since_ >= options.leaderless_wait) {
     return GiveUp(Error(ErrorCode::kUnavailable, WhyNoLeader()));
   }
-  const std::size_t commands = open_commands();
-  if (routing_.parked_commands.fetch_add(commands) + commands > options.parked_commands_max) {
-    routing_.parked_commands.fetch_sub(commands);
+  // Giving up a request that may have been applied would leave its outcome unknown.
+  if (routing_.parked_commands.fetch_add(1) >= options.parked_commands_max && !may_be_applied_) {
+    routing_.parked_commands.fetch_sub(1);
     return GiveUp(Error(ErrorCode::kUnavailable,
                         fmt::format("no leader for shard {}, and {} commands wait for one already",
                                     route_->id.value(), options.parked_commands_max)));
   }
-  parked_commands_ = commands;
+  is_parked_ = true;
   RetrySoon();
 }
 
@@ -162,7 +162,7 @@ void LeaderClient::WaitForRoom(const Error& why) {
 }
 
 void LeaderClient::Retry() {
-  routing_.parked_commands.fetch_sub(std::exchange(parked_commands_, 0));
+  if (std::exchange(is_parked_, false)) routing_.parked_commands.fetch_sub(1);
   if (has_ended_) return;
   if (routing_.env.Now() < retry_at_) return RetrySoon();
   // A replica may have been opened or closed here.

@@ -52,7 +52,6 @@ class LeaderClient {
   virtual void GiveUp(const Error& why) = 0;
   virtual MonotonicTime deadline() const = 0;
   virtual void OnDeadline() = 0;
-  virtual std::size_t open_commands() const { return 1; }
   virtual std::string WhyNoLeader() const;
   virtual void OnReplicaChanged() {}
 
@@ -117,7 +116,7 @@ class LeaderClient {
   NodeId hint_;
   std::size_t hints_followed_ = 0;  // since the last wait
   std::size_t guesses_ = 0;
-  std::size_t parked_commands_ = 0;
+  bool is_parked_ = false;  // counted in Routing::parked_commands
   std::optional<MonotonicTime> leaderless_since_;
   std::optional<MonotonicTime> full_since_;
   std::size_t forwarded_bytes_ = 0;  // in the last call

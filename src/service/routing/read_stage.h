@@ -96,7 +96,6 @@ class ReadStage final : public Stage, private LeaderClient {
   void GiveUp(const Error& why) override { SettleAll(UnreadableBecause(why)); }
   MonotonicTime deadline() const override;
   void OnDeadline() override;
-  std::size_t open_commands() const override { return open_.size(); }
   std::string WhyNoLeader() const override;
   void OnReplicaChanged() override { permit_.reset(); }
 

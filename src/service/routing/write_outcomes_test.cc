@@ -489,16 +489,37 @@ TEST(WriteOutcomesTest, OnlySoManyCommandsWaitForALeader) {
   TestNode node(options);
   TestClient one(node);
   TestClient two(node);
+  TestClient three(node);
   node.group->leader = kNoNode;
 
-  one.Pipeline({{"INCR", "k"}, {"INCR", "k"}});
+  one.Pipeline({{"INCR", "k"}, {"INCR", "k"}, {"GET", "k"}});
+  two.Run({"INCR", "other"});
 
-  EXPECT_EQ(two.Run({"INCR", "k"}),
+  EXPECT_EQ(three.Run({"INCR", "k"}),
             "-CLUSTERDOWN no leader for shard 1, and 2 commands wait for one already; not "
             "applied\r\n");
   node.group->leader = NodeId(1);
   node.loop.Advance(std::chrono::milliseconds(20));
-  EXPECT_EQ(one.Received(), ":1\r\n:2\r\n");
+  EXPECT_EQ(one.Received(), ":1\r\n:2\r\n$1\r\n2\r\n");
+  EXPECT_EQ(two.Received(), ":1\r\n");
+}
+
+TEST(WriteOutcomesTest, AWriteThatMayBeAppliedWaitsForALeaderBeyondTheLimit) {
+  ServiceOptions options;
+  options.parked_commands_max = 0;
+  TestNode node(options);
+  TestClient client(node);
+  node.group->applies_at_once = false;
+
+  client.Run({"INCR", "k"});
+  node.group->FailAll(/*outcome_known=*/false, kNoNode);
+  node.loop.Advance(std::chrono::milliseconds(100));
+  node.group->applies_at_once = true;
+  node.group->leader = node.group->self;
+  node.loop.Advance(std::chrono::milliseconds(20));
+
+  EXPECT_EQ(client.Received(), ":1\r\n");
+  EXPECT_EQ(node.service().subsystems().routing->parked_commands.load(), 0U);
 }
 
 TEST(WriteOutcomesTest, AResultThatDoesNotComeInTimeIsUnknownAndALateOneIsIgnored) {

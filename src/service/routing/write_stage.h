@@ -87,7 +87,6 @@ class WriteStage final : public Stage, private LeaderClient {
   void GiveUp(const Error& why) override { End(Refusal(why)); }
   MonotonicTime deadline() const override;
   void OnDeadline() override;
-  std::size_t open_commands() const override { return open_.size(); }
 
   // As ProposalGate::Propose means it.
   bool MaySkipLog() const;
