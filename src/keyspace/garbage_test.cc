@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/apply/data_command.h"
@@ -87,6 +88,23 @@ TEST_F(GarbageTest, AFlushWithoutAFreePlaceEmptiesTheSmallest) {
 
   EXPECT_EQ(garbage().databases.size(), 14U);
   EXPECT_EQ(garbage().databases.front().key_count, 3U);
+}
+
+TEST_F(GarbageTest, TheBudgetLimitsTheFlushesOfATransaction) {
+  KeepAnotherDatabase();
+  shard_.command_bytes_max = 1 << 20;
+  const auto set_and_flush = [&](int times) {
+    std::vector<std::string> commands;
+    for (int i = 0; i < times; ++i) {
+      const std::string key = std::to_string(i);
+      commands.push_back(EncodeClientCommand(0, std::vector<std::string_view>{"SET", key, "v"}));
+      commands.push_back(EncodeClientCommand(0, std::vector<std::string_view>{"FLUSHDB"}));
+    }
+    return shard_.Apply(EncodeTransaction({}, commands));
+  };
+
+  EXPECT_EQ(set_and_flush(300).items.size(), 600U);
+  EXPECT_TRUE(set_and_flush(1200).text.contains("steps"));
 }
 
 TEST_F(GarbageTest, FlushedKeysDoNotExpire) {

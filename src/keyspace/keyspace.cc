@@ -461,6 +461,8 @@ void Keyspace::EraseDatabase(int place) {
 
 void Keyspace::ReplaceDatabase(int place) {
   if (applied_.At(place).key_count == 0) return;
+  // This walks the changed rows. Those of earlier commands depend on the batch, so cannot count.
+  budget_.StepOver(budget_.bytes());
   detaches_database_ = true;
   const int next = DetachDatabase(*this, place);
   // This batch may have removed garbage there, whose TTLs are in no count.
