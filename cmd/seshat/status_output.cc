@@ -206,8 +206,8 @@ std::string ToTable(const v1::StatusReport& report) {
   if (!tolerance.empty()) out += "\n" + tolerance + "\n";
   if (report.expiry_held()) {
     out +=
-        "\nExpiry is held for an import: no key expires until the cutover.\nIf the import was "
-        "abandoned, send SESHAT.EXPIRY RELEASE with a Redis client.\n";
+        "\nAn import holds expiry: until the cutover, no key expires and other clients cannot "
+        "write.\nIf the import was abandoned, send SESHAT.EXPIRY RELEASE with a Redis client.\n";
   }
   std::vector<std::string> problems(report.problems().begin(), report.problems().end());
   for (const v1::MemberReport& member : report.nodes()) {
