@@ -11,11 +11,27 @@
 namespace seshat {
 namespace {
 
-constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
 // What a row costs beside its bytes. It also bounds the number of rows in a chunk.
 constexpr std::size_t kCopiedRowBytes = 96;
 // Only a root with very long keys is larger.
 constexpr std::size_t kUsualRootBytesMax = std::size_t{64} << 10;
+
+// Leaves page 0 in place of the pages of each tree. Returns the bytes of all keys that are left.
+std::size_t ReducePagesToTrees(std::set<std::string>& row_keys) {
+  std::size_t bytes = 0;
+  for (auto next = row_keys.begin(); next != row_keys.end();) {
+    bytes += kCopiedRowBytes + next->size();
+    if (KindOf(*next) != RowKind::kPage) {
+      ++next;
+      continue;
+    }
+    std::string first_page = SiblingPageKey(*next, 0);
+    const std::string end = PrefixEnd(TreePrefix(DatabaseOf(*next), TreeOfRow(*next)));
+    next = row_keys.erase(next, row_keys.lower_bound(end));
+    row_keys.insert(next, std::move(first_page));
+  }
+  return bytes;
+}
 
 }  // namespace
 
@@ -48,7 +64,9 @@ void ChangedRows::Add(std::vector<std::string> row_keys) {
     const std::size_t bytes = kCopiedRowBytes + row_key.size();
     if (row_keys_->insert(std::move(row_key)).second) bytes_ += bytes;
   }
-  if (bytes_ > kChangedBytesMax) row_keys_.reset();
+  if (bytes_ <= bytes_max_) return;
+  bytes_ = ReducePagesToTrees(*row_keys_);
+  if (bytes_ > bytes_max_ / 2) row_keys_.reset();
 }
 
 void ChangedRows::LoseTrack() {
@@ -63,8 +81,12 @@ std::optional<std::set<std::string>> ChangedRows::Take() {
   return std::exchange(*row_keys_, {});
 }
 
-SlotCopy::SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots)
-    : store_(store), group_(group), slots_(slots), changes_(std::make_shared<ChangedRows>(slots)) {}
+SlotCopy::SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots,
+                   std::size_t changed_bytes_max)
+    : store_(store),
+      group_(group),
+      slots_(slots),
+      changes_(std::make_shared<ChangedRows>(slots, changed_bytes_max)) {}
 
 Status SlotCopy::BeginPass(const DatabasePlaces& places) {
   const bool is_first = view_ == nullptr;
@@ -81,13 +103,17 @@ Status SlotCopy::BeginPass(const DatabasePlaces& places) {
   }
   changed_ = *std::move(changed);
   // A page may change while its root does not.
-  for (const auto& [row_key, tree] : trees_) {
+  for (auto& [row_key, tree] : trees_) {
     const std::string pages = TreePrefix(DatabaseOf(row_key), tree);
     const auto page = changed_.lower_bound(pages);
-    if (page != changed_.end() && page->starts_with(pages)) changed_.insert(row_key);
+    if (page == changed_.end() || !page->starts_with(pages)) continue;
+    changed_.insert(row_key);
+    if (PageOfRow(*page) == 0) tree = 0;  // the target's copy is replaced
   }
-  for (const std::string& row_key : changed_) {
-    if (KindOf(row_key) != RowKind::kPage) roots_.push_back({.row_key = row_key});
+  for (auto next = changed_.begin(); next != changed_.end();) {
+    const auto row_key = next++;
+    if (KindOf(*row_key) == RowKind::kPage) continue;
+    roots_.push_back({.row_key = std::move(changed_.extract(row_key).value())});
   }
   return {};
 }

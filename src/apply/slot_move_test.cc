@@ -49,7 +49,7 @@ class SlotMoveTest : public testing::Test {
   // Delivers the chunks as late as their copy allows, the newest first. Returns how often it had to
   // wait for them.
   int CopyBackwards(std::size_t chunk_bytes) {
-    SlotCopy copy(source_.store(), kTestGroup, SlotSet::All());
+    SlotCopy copy(source_.store(), kTestGroup, SlotSet::All(), SIZE_MAX);
     EXPECT_TRUE(copy.BeginPass(source_.applied().places));
     int waits = 0;
     for (std::vector<v1::ShardWrite> chunks; !copy.IsPassDone();) {

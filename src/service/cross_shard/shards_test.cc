@@ -339,8 +339,62 @@ TEST_F(ShardsTest, ALockedKeyDoesNotExpireEvenByWatch) {
   EXPECT_EQ(Applied(3).KeyCount(), 1U);
 }
 
+class SmallNodeMoveTest : public ShardsTest {
+ protected:
+  static constexpr const char* kRetries = "slot_move_retries_total{node_id=1}";
+
+  // Returns when the first keys in the slot of "a" have reached shard 2.
+  void BeginCopy() {
+    node_.memory->SetLimits(/*node_bytes=*/800'000, /*client_bytes=*/100'000);
+    Change({.kind = ShardChange::Kind::kMoveSlots,
+            .shard = GroupId(3),
+            .to = GroupId(2),
+            .slots = {SlotRange{SlotOf("a"), SlotOf("a")}}});
+    for (int i = 0; i < 1000 && Applied(2).KeyCount() == 0; ++i) Pass(1);
+    node_.metrics.values[kRetries] = 0;
+  }
+  // After the move. Its last attempt counts too, because there is no system group to report to.
+  double Restarts() { return node_.metrics.values[kRetries] - 1; }
+};
+
+TEST_F(SmallNodeMoveTest, AMoveRestartsWhenItsChangedKeysExceedTheirShareOfMemory) {
+  const auto set_keys = [&](const std::string& prefix) {
+    for (int i = 0; i < 200; ++i) client_.Run({"SET", prefix + std::to_string(i), "v"});
+  };
+  set_keys("{a}");
+  BeginCopy();
+
+  set_keys("{a}" + std::string(1000, 'k'));
+  FinishMove();
+
+  EXPECT_EQ(Restarts(), 1);
+  EXPECT_EQ(Applied(2).KeyCount(), 400U);
+}
+
+TEST_F(SmallNodeMoveTest, AMoveCopiesWholeTreesWhenTooManyPagesHaveChanged) {
+  Words push(500, std::string(100, 'e'));
+  push[0] = "RPUSH";
+  push[1] = "{a}0";
+  client_.Run(push);
+  for (int i = 1; i < 200; ++i) client_.Run({"SET", "{a}" + std::to_string(i), "v"});
+  BeginCopy();
+
+  client_.Run({"LSET", "{a}0", "1", "before"});
+  for (int i = 0; i < 10; ++i) {  // another slot of the source, and 245 pages each time
+    client_.Pipeline({{"SETBIT", "d", "32000000", "1"}, {"DEL", "d"}});
+  }
+  client_.Run({"LSET", "{a}0", "400", "after"});
+  const std::string elements = client_.Run({"LRANGE", "{a}0", "0", "-1"});
+  ASSERT_TRUE(IsMoving());
+  FinishMove();
+
+  EXPECT_EQ(Restarts(), 0);
+  EXPECT_EQ(client_.Run({"LRANGE", "{a}0", "0", "-1"}), elements);
+  EXPECT_EQ(InconsistencyOf(node_.store.Contents(GroupId(2))), "");
+}
+
 TEST_F(ShardsTest, ACopyOfSlotsEndsWhenDatabasesWereSwappedBeforeItsFirstPass) {
-  SlotCopy copy(node_.store, GroupId(3), SlotSet::All());
+  SlotCopy copy(node_.store, GroupId(3), SlotSet::All(), SIZE_MAX);
   const DatabasePlaces before = Applied(3).places;
 
   client_.Run({"SWAPDB", "0", "1"});

@@ -25,6 +25,8 @@ namespace {
 
 // Clients may write faster than it copies. Then they have to wait for the rest.
 constexpr std::size_t kPassesMax = 16;
+// For the keys that change during a pass. A small node allows only as much as for its clients.
+constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
 // Enough to overlap reading, sending, syncing and applying. More would only queue ahead of the
 // target's clients.
 constexpr std::size_t kChunksInFlightMax = 6;
@@ -63,7 +65,8 @@ class SlotMover {
         move_(std::move(move)),
         source_(std::move(source)),
         transaction_(std::in_place, calls_, move_.to, /*needs_room=*/false),
-        copy_(std::in_place, *calls_.env().ports.store, move_.from, move_.slots) {}
+        copy_(std::in_place, *calls_.env().ports.store, move_.from, move_.slots,
+              std::min(kChangedBytesMax, calls_.env().ports.memory->client_bytes_max())) {}
 
   Future<Reply> Run() {
     Reply reply = co_await CopyAndHandOver();

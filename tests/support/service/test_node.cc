@@ -149,6 +149,7 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
   ports.store = &store;
   ports.transport = &transport;
   ports.metrics = &metrics;
+  ports.memory = memory;
   ports.tracer = &tracer;
   ports.auditor = &auditor;
   ports.groups = &groups;

@@ -139,6 +139,7 @@ class TestNode {
   MemoryStateStore store;
   TestTransport transport;
   TestMetrics metrics;
+  const std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>();
   TestTracer tracer;
   TestAuditor auditor;
   RecordedFatal fatal;

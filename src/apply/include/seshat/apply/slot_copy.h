@@ -27,11 +27,13 @@ namespace v1 {
 class ShardWrite;
 }  // namespace v1
 
-// The keys of the rows that the applier has written: roots in some slots, and all pages.
+// The keys of the rows that the applier has written: roots in some slots, and all pages. When they
+// exceed `bytes_max`, page 0 of a tree stands for all its pages.
 // Threads: thread-safe.
 class ChangedRows {
  public:
-  explicit ChangedRows(SlotSet slots) : slots_(std::move(slots)) {}
+  ChangedRows(SlotSet slots, std::size_t bytes_max)
+      : slots_(std::move(slots)), bytes_max_(bytes_max) {}
 
   // The applier gives the result to Add once the batch is written. `before` is the state
   // without the batch.
@@ -45,6 +47,7 @@ class ChangedRows {
 
  private:
   const SlotSet slots_;
+  const std::size_t bytes_max_;
 
   Mutex mutex_;
   std::optional<std::set<std::string>> row_keys_ SESHAT_GUARDED_BY(mutex_){std::in_place};
@@ -56,7 +59,9 @@ class ChangedRows {
 // Threads: owned by its user; may block. Lifetime: must not outlive its store.
 class SlotCopy {
  public:
-  SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots);
+  // `changed_bytes_max` limits the memory for the keys of the rows that change during one pass.
+  SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots,
+           std::size_t changed_bytes_max);
 
   // The applier must tell it of every batch that is written after the first pass has begun.
   const std::shared_ptr<ChangedRows>& changes() const { return changes_; }
