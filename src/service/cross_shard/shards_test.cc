@@ -137,6 +137,23 @@ TEST_F(ShardsTest, AScriptCannotPretendThatItWasTurnedAway) {
   EXPECT_EQ(client_.Run({"GET", "b"}), "$1\r\n1\r\n");
 }
 
+TEST_F(ShardsTest, ATransactionThatIsTurnedAwayChangesNoLibrary) {
+  client_.Run(
+      {"FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 7 end)"});
+  TestClient first(node_);
+  node_.group->applies_at_once = false;
+  first.Run({"EVAL", "redis.call('set', KEYS[1], 1)", "1", "b"});  // the others share a round
+
+  other_.Pipeline(
+      {{"MULTI"}, {"EVAL", "redis.call('get', 'a')", "0"}, {"FUNCTION", "DELETE", "l"}, {"EXEC"}});
+  client_.Run({"FCALL", "f", "0"});
+  node_.group->applies_at_once = true;
+  node_.group->ApplyAll();
+  Pass(100);
+
+  EXPECT_EQ(client_.Received(), ":7\r\n");
+}
+
 TEST_F(ShardsTest, WatchSeesAKeyThatCameAndWentInATransactionAcrossShards) {
   EXPECT_EQ(client_.Run({"WATCH", "a", "c"}), "+OK\r\n");
   other_.Pipeline({{"MULTI"}, {"MSET", "a", "1", "b", "1"}, {"DEL", "a"}, {"EXEC"}});

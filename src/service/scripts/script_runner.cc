@@ -352,10 +352,8 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
       was_stopped_ = false;
       return std::nullopt;
     }
-    if (why == kTextsAreLeased) {
-      lease_->RevokeAll();
-      libraries_are_read_ = false;  // the command may have changed `libraries_`
-    }
+    if (why == kTextsAreLeased) lease_->RevokeAll();
+    if (why) libraries_are_read_ = false;  // the command may have changed `libraries_`
     const bool was_stopped = std::exchange(was_stopped_, false);
     if (was_stopped && was_killed_ && round_->is_early()) *commands[i].killed = reply;
     const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
