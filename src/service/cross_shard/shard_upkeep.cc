@@ -20,9 +20,10 @@ constexpr Duration kLeftoverAge = std::chrono::milliseconds(150);
 constexpr Duration kCoordinatorPatience = std::chrono::milliseconds(400);
 
 constexpr std::uint64_t kGarbageStepsInFlightMax = 1024;
+constexpr std::uint64_t kGarbageCatchUpRounds = 32;
 
-// Each round has one step, and as many more as it takes to remove what was written during the
-// previous round. So collection outpaces any writer, and delays clients only as their load does.
+// Each round has one step, plus a share of those that it takes to remove what was written since.
+// So collection outpaces any steady writer, but one large write does not fill the log with steps.
 Future<Reply> CollectAllGarbage(ShardCalls calls, GroupId group, GroupReplica replica) {
   v1::ShardStep step;
   step.set_collect_garbage(true);
@@ -30,7 +31,8 @@ Future<Reply> CollectAllGarbage(ShardCalls calls, GroupId group, GroupReplica re
   bool is_accepted = true;
   while (is_accepted && replica.info->garbage_objects.load() > 0 && replica.group->IsLeader()) {
     const std::uint64_t owed = (replica.info->written_weight.load() - covered) / kGarbageStepWeight;
-    const std::uint64_t extra = std::min(owed, kGarbageStepsInFlightMax - 1);
+    const std::uint64_t extra =
+        std::min(owed / kGarbageCatchUpRounds, kGarbageStepsInFlightMax - 1);
     covered += extra * kGarbageStepWeight;
     std::vector<Future<CallResult<Reply>>> steps;
     while (steps.size() <= extra) steps.push_back(calls.Step(group, step));

@@ -410,6 +410,22 @@ TEST_F(SmallNodeMoveTest, AMoveCopiesWholeTreesWhenTooManyPagesHaveChanged) {
   EXPECT_EQ(InconsistencyOf(node_.store.Contents(GroupId(2))), "");
 }
 
+TEST_F(ShardsTest, OneLargeWriteDoesNotFillTheLogWithGarbageSteps) {
+  client_.Run({"EVAL",
+               "for i = 1, 200 do redis.call('setrange', KEYS[1], 5000000, 'v') "
+               "redis.call('del', KEYS[1]) end",
+               "1", "b"});
+  node_.group->applies_at_once = false;
+  Pass(200);
+  ASSERT_EQ(node_.group->proposals.size(), 1U);
+
+  node_.group->machine->info()->written_weight += 64 << 20;  // 128 steps
+  node_.group->ApplyAll();
+  node_.loop.Run();
+
+  EXPECT_EQ(node_.group->proposals.size(), 5U);
+}
+
 TEST_F(ShardsTest, ACopyOfSlotsEndsWhenDatabasesWereSwappedBeforeItsFirstPass) {
   SlotCopy copy(node_.store, GroupId(3), SlotSet::All(), SIZE_MAX);
   const DatabasePlaces before = Applied(3).places;
