@@ -1,6 +1,6 @@
 """Measures Seshat with the network and disk delays of a deployment; see bench/README.md.
 
-Exits with 1 if a case misses its goal.
+Needs root. Exits with 1 if a case misses its goal.
 """
 
 import argparse
