@@ -1,17 +1,18 @@
 #include "seshat/rpc/operator_client.h"
 
 #include <fmt/format.h>
+#include <grpcpp/completion_queue.h>
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/security/credentials.h>
 
 #include <chrono>
-#include <future>
 #include <memory>
 #include <utility>
 
 #include "call_status.h"
 #include "chunk_checksum.h"
+#include "seshat/base/check.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
@@ -116,10 +117,15 @@ Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& r
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + timeout);
   Prove(method, context);
-  const auto word = std::make_shared<std::promise<grpc::Status>>();
-  stub.UnaryCall(&context, method, {}, &request, &response,
-                 [word](grpc::Status status) { word->set_value(std::move(status)); });
-  return AnswerOf(word->get_future().get(), context, address_);
+  grpc::CompletionQueue queue;
+  const auto call = stub.PrepareUnaryCall(&context, method, request, &queue);
+  grpc::Status status;
+  call->StartCall();
+  call->Finish(&response, &status, &status);
+  void* tag = nullptr;
+  bool is_ok = false;
+  SESHAT_CHECK(queue.Next(&tag, &is_ok) && is_ok);  // gRPC reports failures only in `status`
+  return AnswerOf(status, context, address_);
 }
 
 template <typename Response, typename Request>
