@@ -467,6 +467,15 @@ Result<Reply> ScriptRound::CheckReads() {
                    });
 }
 
+void ScriptRound::KeepReply(const CommandOrigin& origin, std::string_view kept) {
+  if (origin.session == 0) return;
+  rows_.ChargeLastEdit();
+  const std::size_t before = rows_.changed_bytes();
+  KeptReplies(rows_, origin.session).Keep(origin, kept);
+  rows_.ChargeLastEdit();
+  session_bytes_ += rows_.changed_bytes() - before;  // a trim makes this negative
+}
+
 Result<std::string> ScriptRound::EndGathered(const CommandOrigin& origin, const Reply& reply) {
   SignChanges(rows_, first_change_, origin);
   interruption_.reset();
@@ -474,7 +483,7 @@ Result<std::string> ScriptRound::EndGathered(const CommandOrigin& origin, const 
   rows_.SetBudget({});
   return Guarded([&] {
     std::string kept = EncodeKept(reply);
-    if (origin.session != 0) KeptReplies(rows_, origin.session).Keep(origin, kept);
+    KeepReply(origin, kept);
     return kept;
   });
 }
@@ -515,7 +524,7 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
   rows_.SetBudget({});
   return Guarded([&] {
     ServeWaitingClients(rows_, options_);
-    if (origin.session != 0) KeptReplies(rows_, origin.session).Keep(origin, kept);
+    KeepReply(origin, kept);
     BeginRun();
     return true;
   });

@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdlib>
+#include <deque>
 
 #include "random_commands.h"
 #include "seshat/apply/data_command_table.h"
@@ -119,6 +120,24 @@ TEST_F(ShardsTest, ALongPipelineAcrossShardsTakesAFewRounds) {
 
   EXPECT_EQ(client_.Pipeline(pipeline), replies);
   EXPECT_LT(groups_[1]->batches - before, 5U);
+}
+
+TEST_F(ShardsTest, PipelinesWithLargeRepliesTakeAFewRounds) {
+  const std::string value(4000, 'v');
+  client_.Run({"MSET", "a", value + "a", "c", value + "c"});
+  std::vector<Words> pipeline = {{"MSET", "b", "1", "d", "1"}};
+  for (int i = 0; i < 500; ++i) pipeline.push_back({"GET", i % 2 == 0 ? "a" : "c"});
+  const std::size_t before = groups_[1]->batches;
+
+  node_.group->applies_at_once = false;  // so that their replies are kept at the same time
+  std::deque<TestClient> clients;
+  while (clients.size() < 4) clients.emplace_back(node_).Pipeline(pipeline);
+  node_.group->applies_at_once = true;
+  node_.group->ApplyAll();
+  Pass(100);
+
+  for (TestClient& client : clients) EXPECT_GT(client.Received().size(), 2'000'000U);
+  EXPECT_LT(groups_[1]->batches - before, 20U);
 }
 
 TEST_F(ShardsTest, AScriptMayMakeUpKeysFromRandomNumbers) {

@@ -108,8 +108,11 @@ class ScriptRound {
   // All nodes' subscribers get it when the round is applied.
   Result<Reply> Publish(bool is_for_shard, std::string_view channel, std::string_view text);
 
-  // Of the rows that all runs have changed.
-  std::size_t changed_bytes() const { return rows_.changed_bytes(); }
+  // Of the rows that all runs have changed. Sessions count for a sixteenth, or one with many kept
+  // replies would end every round after its first command.
+  std::size_t changed_bytes() const {
+    return rows_.changed_bytes() - session_bytes_ + (session_bytes_ / 16);
+  }
   // False: no run has written, was turned away, or has taken a key as expired.
   bool needs_log() const { return needs_log_; }
   Revision begun_at() const { return begun_at_; }
@@ -146,6 +149,8 @@ class ScriptRound {
   Result<Reply> RunWithin(const Scope& scope, const Function& run);
   Result<Reply> RunBoundedRead(const CommandSpec& spec, const DataCommand& command);
   void BeginRun();
+  // Pre: no budget is set.
+  void KeepReply(const CommandOrigin& origin, std::string_view kept);
   void InterruptIfAbandoned();
   void ListReads(const CommandSpec& spec, Arguments arguments);
   const Reply& Refuse(OverBudget& over);
@@ -169,6 +174,7 @@ class ScriptRound {
   std::size_t first_change_ = 0;                  // likewise
   std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
+  std::size_t session_bytes_ = 0;  // among the changed rows
   bool needs_log_ = false;
   bool is_of_importer_ = false;  // this run
   const bool has_first_shard_;
