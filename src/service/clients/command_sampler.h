@@ -5,6 +5,7 @@
 // own, so that sampling changes nothing else in a simulation.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cmath>
@@ -22,7 +23,8 @@ class CommandSampler {
 
   // Call it for every command. Returns how many commands this one stands for; 0: it is skipped.
   std::uint64_t Next(MonotonicTime now, const std::atomic<std::uint64_t>& samples_per_second) {
-    if (now >= period_end_) BeginPeriod(now, samples_per_second.load(std::memory_order_relaxed));
+    const std::uint64_t rate = samples_per_second.load(std::memory_order_relaxed);
+    if (now >= period_end_ || rate != samples_per_second_) BeginPeriod(now, rate);
     return ++commands_ < next_sample_ ? 0 : Take();
   }
   Random& random() { return random_; }
@@ -32,8 +34,10 @@ class CommandSampler {
   static constexpr Duration kPeriod = std::chrono::milliseconds(1000 / kPeriodsPerSecond);
 
   void BeginPeriod(MonotonicTime now, std::uint64_t samples_per_second) {
-    const double seconds = std::chrono::duration<double>(now - period_end_ + kPeriod).count();
+    const Duration length = std::max(now - period_end_ + kPeriod, kPeriod);
+    const double seconds = std::chrono::duration<double>(length).count();
     const auto per_second = static_cast<std::uint64_t>(static_cast<double>(commands_) / seconds);
+    samples_per_second_ = samples_per_second;
     period_end_ = now + kPeriod;
     commands_ = samples_ = 0;
     next_sample_ = UINT64_MAX;
@@ -58,6 +62,7 @@ class CommandSampler {
                                                std::log1p(-1 / static_cast<double>(one_in_)));
   }
 
+  std::uint64_t samples_per_second_ = 0;
   MonotonicTime period_end_;
   std::uint64_t commands_ = 0;     // in this period
   std::uint64_t next_sample_ = 0;  // a value of commands_

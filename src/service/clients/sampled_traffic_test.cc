@@ -69,6 +69,18 @@ TEST_F(SampledTrafficTest, LightTrafficAfterHeavyTrafficIsCountedInFullUnlessSam
   for (int i = 0; i < 100'000; ++i) ASSERT_EQ(NextWeight(), 0U);
 }
 
+TEST_F(SampledTrafficTest, ANewRateHoldsFromTheNextCommand) {
+  const auto weight_at_rate = [&](std::uint64_t rate) {
+    samples_per_second_ = rate;
+    return sampler_.Next(now_, samples_per_second_);
+  };
+
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_EQ(weight_at_rate(0), 0U);
+    EXPECT_EQ(weight_at_rate(1000), 1U);
+  }
+}
+
 TEST_F(SampledTrafficTest, AKeyWithFivePercentReplacesOneThatHadEverything) {
   ReadFor(6, "before", 100);
   ReadFor(6, "now", 5);
