@@ -131,8 +131,9 @@ std::optional<std::string> PollChild(pid_t child) {
   return fmt::format("was killed by signal {} ({})", number, ::strsignal(number));
 }
 
-// The newest error in a log since the node started, or else its newest line.
-std::string LastLogMessage(const std::string& log_file) {
+// The newest error in a log since the node started, or else the last line if that is plain text, as
+// from a crash. Empty if there is neither.
+std::string LastLoggedError(const std::string& log_file) {
   std::ifstream file(log_file);
   file.seekg(0, std::ios::end);
   file.seekg(std::max<std::streamoff>(0, file.tellg() - kTailBytes));
@@ -146,6 +147,7 @@ std::string LastLogMessage(const std::string& log_file) {
     if (is_error && (!is_event || event["level"] != "error")) continue;
     last = is_event && event["message"].is_string() ? event["message"].get<std::string>() : line;
     is_error = is_event && event["level"] == "error";
+    if (is_event && !is_error) last.clear();
   }
   return last;
 }
@@ -373,10 +375,11 @@ void Supervisor::ReapChildren(bool is_stopping) {
     node.is_running = false;
     if (is_stopping && *end == "exited with status 0") continue;
     has_failed_ = true;
-    Complain(fmt::format("node {} {}; {} says: {}", node.id, *end, node.log_file,
-                         LastLogMessage(node.log_file)));
+    const std::string error = LastLoggedError(node.log_file);
+    Complain(fmt::format("node {} {}; {} {}", node.id, *end, node.log_file,
+                         error.empty() ? "shows no error" : "says: " + error));
     if (is_stopping || !AnyRunning()) continue;
-    Complain("the other nodes keep running; to restart all, press Ctrl-C and run this again");
+    Complain("it is not restarted; stop any remaining nodes with Ctrl-C, and run this again");
   }
 }
 

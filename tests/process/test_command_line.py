@@ -116,6 +116,21 @@ def test_cluster_names_the_port_its_owner_and_the_flag(supervisor):
     assert "--client-port" in output
 
 
+def test_cluster_quotes_a_node_log_only_for_an_error(supervisor, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv("SESHAT_LIMITS_REQUEST_BYTES_MAX", "plenty")
+        assert supervisor.start().process.wait(timeout=60) == 1
+    assert re.search(r"node-1.log says: .*plenty", supervisor.text())
+    assert "keep running" not in supervisor.text()
+
+    supervisor.start().wait_ready()
+    os.kill(node_pids(supervisor.text())[2], signal.SIGKILL)
+
+    report = wait_until(lambda: re.search(r"node 3 was killed.*\n", supervisor.text()), 20,
+                        "the report of the kill")
+    assert report[0].endswith("node-3.log shows no error\n")
+
+
 def test_nodes_use_the_archive_of_their_supervisor_and_die_with_it(supervisor, tmp_path):
     supervisor.start("--archive", tmp_path / "archive").wait_ready()
     wait_until(lambda: seshat("archive", "list", "--from", tmp_path / "archive").returncode == 0,
