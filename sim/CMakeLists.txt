@@ -123,4 +123,8 @@ if(SESHAT_TESTS)
   add_test(NAME sim.late_agreement_on_time
     COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards --ttl-clients 0)
   set_tests_properties(sim.late_agreement_on_time PROPERTIES LABELS sim)
+  # A TimeoutNow that was sent during the faults arrives after the cluster has recovered.
+  add_test(NAME sim.late_timeout_now
+    COMMAND seshat-sim --seed 1553427013 --nodes 4 --seconds 8 --mode shards)
+  set_tests_properties(sim.late_timeout_now PROPERTIES LABELS sim)
 endif()

@@ -55,6 +55,7 @@ void SimNetwork::Send(NodeId from, NodeId to, Channel channel, std::string paylo
 }
 
 void SimNetwork::Deliver(const Link& link, std::string payload, SimTime when) {
+  drained_at_ = std::max(drained_at_, when);
   scheduler_.At(when, [this, link, payload = std::move(payload)] {
     const auto receiver = receivers_.find(link.second);
     if (receiver == receivers_.end()) return;

@@ -77,6 +77,8 @@ class SimNetwork {
   // A cut in both directions that Heal leaves. It replaces the one before.
   void SetLastingCut(NodeId one, NodeId other) { lasting_cut_ = {one, other}; }
   void EndLastingCut() { lasting_cut_.reset(); }
+  // By then, all payloads that were sent so far have arrived or are lost.
+  SimTime drained_at() const { return drained_at_; }
 
  private:
   using Link = std::pair<NodeId, NodeId>;
@@ -90,6 +92,7 @@ class SimNetwork {
 
   SimScheduler& scheduler_;
   LinkQuality quality_;
+  SimTime drained_at_ = {};
   std::optional<Duration> silence_max_;
   std::function<void(NodeId, const std::string&)> observer_;
   std::map<NodeId, UniqueFunction<void()>> call_observers_;

@@ -290,6 +290,7 @@ class ShardSimulation final : public SimWorld {
     }
     scheduler_.Note("healing", kNoNode);
     const SimTime healed_at = scheduler_.now();
+    const SimTime drained_at = network_.drained_at();
     nemesis_->Heal(nodes_);
     if (archive_) archive_->Heal();
     Await([this] { return FindMove(); });
@@ -298,6 +299,11 @@ class ShardSimulation final : public SimWorld {
       committed_with_clients_[group] = checks.invariants.highest_committed();
     Await([this] { return FindUnrest(); });
     report_.recovery = scheduler_.now() - healed_at;
+    // A delayed message is still a fault: a late TimeoutNow can cost an election.
+    if (scheduler_.now() < drained_at) {
+      scheduler_.RunUntil(drained_at);
+      Await([this] { return FindUnrest(); });
+    }
     clients_->DemandReplies();
     scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(200));
     clients_->Stop();
