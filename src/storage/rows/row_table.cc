@@ -124,7 +124,7 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
     }
     if (view != nullptr) return view->Get(key, tier);
     if (long_row) return LookupOfLong(*long_row, tier);
-    Result<Lookup> read = stored_.Get(key, tier);
+    Result<Lookup> read = probes_.Get(stored_, key, tier);
     RowRef row = RowToCache(key, read);
     const MutexLock lock(mutex_);
     if (read && long_writes != long_writes_) continue;  // it may have seen an unfinished write
@@ -147,7 +147,7 @@ Result<Lookup> RowTable::GetFor(const TableView& view, std::string_view key, Rea
     }
   }
   if (long_row) return LookupOfLong(*long_row, tier);
-  Result<Lookup> read = view.Stored().Get(key, tier);
+  Result<Lookup> read = probes_.Get(view.Stored(), key, tier);
   RowRef row = RowToCache(key, read);
   const MutexLock lock(mutex_);
   Cache(hash, std::move(row), view.position_.written_version);

@@ -21,6 +21,7 @@
 #include <string_view>
 #include <vector>
 
+#include "rows/cache_probes.h"
 #include "rows/changed_keys.h"
 #include "rows/key_filter.h"
 #include "rows/row_index.h"
@@ -147,6 +148,7 @@ class RowTable {
 
   const StoredRows& stored_;
   const std::shared_ptr<RowMemory> memory_;
+  CacheProbes probes_;
   Mutex write_out_mutex_;
 
   mutable Mutex mutex_;

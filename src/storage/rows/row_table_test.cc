@@ -62,8 +62,11 @@ class MapView final : public OpenEndedView {
 // The two hooks run wherever another thread could do something.
 class MapFiles final : public StoredRows, public RowSink {
  public:
-  Result<Lookup> Get(std::string_view key, ReadTier /*tier*/) const override {
+  Result<Lookup> Get(std::string_view key, ReadTier tier) const override {
     ++reads;
+    if (is_cold && !MayWaitForDisk(tier)) {
+      return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
+    }
     during_read();
     Lookup row = LookUpIn(*rows(), key);
     during_read();
@@ -107,6 +110,7 @@ class MapFiles final : public StoredRows, public RowSink {
   std::function<void()> meanwhile = [] {};
   std::function<void()> during_read = [] {};
   bool fails = false;
+  bool is_cold = false;
   std::vector<StateOp> last_written;
   std::vector<std::string> file_ends;
   mutable std::atomic<int> reads = 0;
@@ -298,6 +302,41 @@ TEST_F(RowTableTest, AReadThatAWriteOutOvertakesIsNotCached) {
 
   EXPECT_EQ(Get("a"), "=old");
   EXPECT_EQ(Get("a"), "=new");
+}
+
+TEST_F(RowTableTest, ARowThatAnOldViewReadsIsNotCached) {
+  LimitCleanBytes(0);
+  files_.Store({{"a", "old"}});
+  const std::shared_ptr<const TableView> view = table_.View();
+  Put("a", "new");
+  WriteOut();
+  LimitCleanBytes(1 << 20);
+
+  EXPECT_EQ(Text(view->Get("a", ReadTier::kSmallRows)), "=old");
+  EXPECT_EQ(Get("a"), "=new");
+}
+
+TEST_F(RowTableTest, TheBlockCacheIsOnlySampledWhileItMisses) {
+  StoreRows(3000);
+  const auto count_hits = [&](int first, int end) {
+    int hits = 0;
+    for (int i = first; i < end; ++i) {
+      const Lookup row = table_.Get(std::to_string(i), ReadTier::kMemory).value();
+      EXPECT_NE(row.outcome, Lookup::Outcome::kNotFound);
+      if (row.outcome == Lookup::Outcome::kFound) ++hits;
+    }
+    return hits;
+  };
+
+  files_.is_cold = true;
+  EXPECT_EQ(count_hits(0, 1000), 0);
+  EXPECT_LT(files_.reads, 100);
+  for (int i = 0; i < 100; ++i) ASSERT_EQ(Get(std::to_string(i)), "=stored");
+  EXPECT_EQ(count_hits(0, 100), 100);
+
+  files_.is_cold = false;
+  EXPECT_GT(count_hits(1000, 2000), 800);
+  EXPECT_EQ(count_hits(2000, 3000), 1000);
 }
 
 TEST_F(RowTableTest, AFilterIsBuiltOnceAbsentRowsHaveCostAsMuchAsItsScan) {
