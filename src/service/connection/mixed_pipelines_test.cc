@@ -201,6 +201,26 @@ TEST_F(MixedPipelinesTest, AReadWhoseReplyIsLostFailsWithoutAnUnknownOutcome) {
   EXPECT_EQ(client_.Received(), "+OK\r\n-TRYAGAIN the reply is no longer kept\r\n+OK\r\n");
 }
 
+// The aborted transaction makes the round run again, and only then may the read exceed its bound.
+TEST_F(MixedPipelinesTest, ARoundThatRunsAgainShowsNoReadALaterWrite) {
+  client_.Run({"SET", "text", "x"});
+  for (int i = 0; i < 50; ++i) {
+    client_.Run({"SADD", "s", "small", large_});
+
+    const std::string replies = client_.Pipeline({{"EVAL", "return 1", "0"},
+                                                  {"SRANDMEMBER", "s"},
+                                                  {"MULTI"},
+                                                  {"SESHAT.ATOMIC"},
+                                                  {"INCR", "text"},
+                                                  {"EXEC"},
+                                                  {"DEL", "s"}});
+
+    ASSERT_THAT(replies, testing::AnyOf(StartsWith(":1\r\n" + BulkText("small")),
+                                        StartsWith(":1\r\n" + BulkText(large_))));
+    ASSERT_THAT(replies, EndsWith("\r\n:1\r\n"));
+  }
+}
+
 TEST_F(MixedPipelinesTest, ReadsLeaveRoomForTheKeptRepliesOfWrites) {
   for (const char* key : {"a", "b"}) client_.Run({"HSET", key, "f", key + large_.substr(1000)});
   std::vector<Words> commands = {{"INCR", "n"}};

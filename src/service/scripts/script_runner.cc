@@ -337,7 +337,8 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     continues_until_ = round_->is_early() ? MonotonicTime() : commands[i].deadline;
     was_killed_ = false;
     outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
-    if (known == stopped.end() && Take(round_->Admit(command, env_.commands))) {
+    // A stopped command is turned away too, or the later ones would overtake an earlier one.
+    if (Take(round_->Admit(command, env_.commands)) && known == stopped.end()) {
       outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
     }
     if (round_->refusal()) {
