@@ -52,7 +52,7 @@ def test_collection_survives_a_crash_a_split_and_a_merge(tmp_path):
         assert collected(node) == 2 * 600  # each key, and its tree
 
         for change in ("split", 1), ("merge", 1, 2):
-            flush(node, 300)
+            flush(node, 8000)  # enough to outlast the move
             succeeds(node.ask("shard", *change))
             collected(node)
         assert re.search(r'^storage_garbage_objects\S*shard="1"\S* 0$', node.metrics(), re.M)
