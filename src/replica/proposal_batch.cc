@@ -17,7 +17,7 @@ namespace {
 struct Batch {
   std::vector<CommandOutcome> outcomes;
   std::atomic<std::size_t> pending{0};
-  std::atomic<std::size_t> reply_bytes{0};
+  std::size_t reply_bytes = 0;  // only the group's apply thread brings replies
   std::size_t reply_bytes_max = 0;
   UniqueFunction<void(std::vector<CommandOutcome>)> done;
 };
@@ -69,18 +69,16 @@ class BatchWaiter final : public CommandWaiter {
 
 }  // namespace
 
-void DropIfOverLimit(Reply& reply, std::atomic<std::size_t>& pipeline_bytes,
-                     std::size_t bytes_max) {
+void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t bytes_max) {
   constexpr std::size_t kAlwaysKeptBytes = 4 << 10;
   const std::size_t bytes = WireBytesOf(reply);
   if (bytes <= kAlwaysKeptBytes) return;
-  const std::size_t before = pipeline_bytes.fetch_add(bytes);
+  const std::size_t before = std::exchange(pipeline_bytes, pipeline_bytes + bytes);
   if (before == 0 || before + bytes <= bytes_max) return;
   [[maybe_unused]] const Reply dropped = std::exchange(
-      reply, OutcomeUnknown(fmt::format(
-                 "the command was applied, but the replies of its pipeline exceed {} bytes "
-                 "(limits.client_output_hard_bytes_max)",
-                 bytes_max)));
+      reply, OutcomeUnknown(fmt::format("{}the replies of its pipeline exceed {} bytes "
+                                        "(limits.client_output_hard_bytes_max)",
+                                        kDroppedReplyPrefix, bytes_max)));
 }
 
 void ProposeBatch(ShardGroup& group, std::vector<std::string> commands, const TraceContext& trace,

@@ -118,18 +118,23 @@ def test_slow_subscribers_are_evicted(capped):
         assert small.publish("news", VALUE) == CLIENTS
 
 
-def test_replies_behind_a_write_are_bounded(node):
-    pipeline = node.client().pipeline(transaction=False).set("k", "v")
+@pytest.mark.parametrize("first", [("SET", "k", "v"), ("EVAL", "return 1", 0)], ids=["set", "eval"])
+@pytest.mark.parametrize(("command", "error"), [
+    ("GETEX", "UNKNOWN outcome: the command was applied, but the replies"),
+    ("GET", "the replies of its pipeline exceed")], ids=["write", "read"])
+def test_replies_behind_a_write_are_bounded(node, first, command, error):
+    pipeline = node.client().pipeline(transaction=False).execute_command(*first)
     for _ in range(20):
-        pipeline.getex("large")
+        pipeline.execute_command(command, "large")
 
     replies = pipeline.execute(raise_on_error=False)
 
     assert replies[:2] == [True, VALUE]
     dropped = [reply for reply in replies[1:] if reply != VALUE]
     assert dropped
-    assert all(isinstance(reply, redis.ResponseError) and "was applied" in str(reply)
-               for reply in dropped)
+    for reply in dropped:
+        assert isinstance(reply, redis.ResponseError)
+        assert str(reply).removeprefix("TRYAGAIN ").startswith(error)
 
 
 def test_slow_grpc_readers_are_evicted(capped):

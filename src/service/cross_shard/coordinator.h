@@ -37,7 +37,7 @@ class Coordinator final : public CommandCoordinator,
     bool awaits_delivery = false;
     bool has_scripts = false;
     std::vector<CommandOutcome> outcomes = {};  // of its first commands
-    std::atomic<std::size_t> reply_bytes{0};
+    std::size_t reply_bytes = 0;
     std::size_t in_batch = 0;  // so many of its next commands
   };
   using Requests = std::list<Request>;

@@ -371,6 +371,7 @@ void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
   auto batch = round.begin();
   for (; batch != round.end(); ++batch) {
     for (; run != runs.end() && batch->outcomes.size() < batch->commands.size(); ++run) {
+      DropIfOverLimit(run->reply, batch->reply_bytes, routing_.env.options.reply_bytes_max);
       batch->outcomes.push_back(std::move(*run));
     }
     if (is_applied && batch->outcomes.size() < batch->commands.size()) break;

@@ -92,6 +92,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     bool has_scripts = false;
     bool is_statistics = false;                     // FUNCTION STATS alone
     std::vector<CommandOutcome> outcomes = {};      // of its first commands, from earlier rounds
+    std::size_t reply_bytes = 0;                    // of `outcomes`, for DropIfOverLimit
     std::vector<std::optional<Reply>> killed = {};  // see RoundCommand
 
     // The remaining commands get `rest`.

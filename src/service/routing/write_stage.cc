@@ -19,6 +19,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/check.h"
 #include "seshat/replica/outcome_replies.h"
+#include "seshat/replica/proposal_batch.h"
 
 namespace seshat {
 namespace {
@@ -356,7 +357,9 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   // Running the read again could show it a later write of its pipeline.
   if (Stage::Answer& answer = answers_[open.index];
       open.role.only_reads && CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown) {
-    answer.reply = Reply::Error("TRYAGAIN " + ReasonOf(answer.Decoded()));
+    std::string reason = ReasonOf(answer.Decoded());
+    if (reason.starts_with(kDroppedReplyPrefix)) reason.erase(0, kDroppedReplyPrefix.size());
+    answer.reply = Reply::Error("TRYAGAIN " + reason);
     answer.encoded.clear();
   }
   if (const auto refusal = refusals_.find(open.index); refusal != refusals_.end()) {

@@ -2,10 +2,10 @@
 // known.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/base/trace_context.h"
@@ -17,7 +17,9 @@ namespace seshat {
 
 // The replies of a pipeline are sent together, so its client cannot receive more than `bytes_max`.
 // Counts the reply of an applied command, and replaces it with an error if it is too much.
-void DropIfOverLimit(Reply& reply, std::atomic<std::size_t>& pipeline_bytes, std::size_t bytes_max);
+void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t bytes_max);
+// The reason of that error begins with these words.
+inline constexpr std::string_view kDroppedReplyPrefix = "the command was applied, but ";
 
 // Proposes `commands` in order. `done` is called once, with an outcome for each, on the thread that
 // brings the last one, which may be this one before this function returns. `trace`: of all of them.
