@@ -17,12 +17,14 @@ constexpr std::uint64_t kBoundedReadStepsMax = 2048;
 Reply LogMessage(Transaction& txn, Arguments args) {
   const auto session = static_cast<std::uint64_t>(ToInteger(args[4]));
   const auto number = static_cast<std::uint64_t>(ToInteger(args[5]));
-  txn.rows().events().messages.push_back({.is_for_shard = args[1] == "1",
-                                          .channel = std::string(args[2]),
-                                          .text = std::string(args[3]),
-                                          .session = session,
-                                          .number = number,
-                                          .logged_at = txn.now()});
+  ClientEvents& events = txn.rows().events();
+  events.messages.push_back({.is_for_shard = args[1] == "1",
+                             .channel = std::string(args[2]),
+                             .text = std::string(args[3]),
+                             .session = session,
+                             .number = number,
+                             .logged_at = txn.now(),
+                             .changes_before = events.changes.size()});
   return Reply::Ok();
 }
 

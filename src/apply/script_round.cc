@@ -173,8 +173,12 @@ Reply ClearTextsCommand(Transaction& txn, Arguments args) {
 
 template <bool kIsForShard>
 Reply Publish(Transaction& txn, Arguments args) {
-  txn.rows().events().messages.push_back(
-      {.is_for_shard = kIsForShard, .channel = std::string(args[1]), .text = std::string(args[2])});
+  ClientEvents& events = txn.rows().events();
+  const bool is_ordered = txn.rows().AtLevel(kFeatureLevelResilient);
+  events.messages.push_back({.is_for_shard = kIsForShard,
+                             .channel = std::string(args[1]),
+                             .text = std::string(args[2]),
+                             .changes_before = is_ordered ? events.changes.size() : 0});
   return Reply::Ok();
 }
 

@@ -29,3 +29,22 @@ def test_a_mixed_pipeline_takes_few_entries_and_keeps_its_order(tmp_path, shards
                 heard = [int(subscriber.get_message(timeout=10)["data"]) for _ in range(200)]
                 assert [i for i in heard if i < 100] == list(range(100))
                 assert all(heard.index(i) < heard.index(100 + i) for i in range(100))
+
+
+def test_a_message_keeps_its_place_among_keyspace_events(cluster):
+    script = "redis.call('set', 'e', 1) redis.call('publish', 'news', 'f')"
+    for node in cluster.nodes:
+        node.client().get("j")  # waits until the node has applied the previous pipeline
+        node.client().config_set("notify-keyspace-events", "E$")
+        subscriber = node.client().pubsub()
+        subscriber.subscribe("news", "__keyevent@0__:set")
+        assert [subscriber.get_message(timeout=10)["data"] for _ in range(2)] == [1, 2]
+        pipeline = node.client().pipeline(transaction=False)
+        pipeline.publish("news", "a").set("b", 1).publish("news", "c").set("d", 1).eval(script, 0)
+        pipeline.execute_command("MULTI").set("g", 1).publish("news", "h").set("i", 1)
+        pipeline.execute_command("EXEC").set("j", 1)
+
+        pipeline.execute()
+
+        heard = [subscriber.get_message(timeout=10)["data"] for _ in range(10)]
+        assert b"".join(heard) == b"abcdefghij"

@@ -198,6 +198,20 @@ TEST_F(RemoteShardTest, ASubscriberHearsAllBehindItsReplyAndNothingOlder) {
   EXPECT_EQ(Heard(client), SetsOf("b"));
 }
 
+TEST_F(RemoteShardTest, AScriptsMessageKeepsItsPlaceAmongKeyspaceEvents) {
+  TestClient subscriber(*nodes_[1]);
+  TestClient writer(*nodes_[1]);
+  ListenToSets(subscriber);
+
+  EXPECT_EQ(Ask(writer, {"EVAL",
+                         "redis.call('set', 'a', 1) redis.call('publish', ARGV[1], 'm') "
+                         "return redis.call('set', 'a', 2)",
+                         "1", "a", "__keyevent@0__:set"}),
+            "+OK\r\n");
+
+  EXPECT_EQ(Heard(subscriber), SetsOf("ama"));
+}
+
 TEST_F(RemoteShardTest, EventsGoOnAtAnotherReplica) {
   TestClient client(*nodes_[1]);
   ListenToSets(client);

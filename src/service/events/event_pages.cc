@@ -63,6 +63,7 @@ void WriteEvents(const ClientEvents& events, const EventPoll& poll, v1::EventPag
     out.set_text(message.text);
     out.set_session(message.session);
     out.set_number(message.number);
+    out.set_changes_before(message.changes_before);
   }
   if (poll.interest < Interest::kKeys) return;
   for (const KeyChange& change : events.changes) {
@@ -91,8 +92,12 @@ bool ReadEvents(const v1::EventPage::Entry& entry, ClientEvents& events) {
     if (!ReadServedReply(in.reply(), events.served.back().reply)) return false;
   }
   for (const auto& in : entry.messages()) {
-    events.messages.push_back(
-        {in.is_for_shard(), in.channel(), in.text(), in.session(), in.number()});
+    events.messages.push_back({.is_for_shard = in.is_for_shard(),
+                               .channel = in.channel(),
+                               .text = in.text(),
+                               .session = in.session(),
+                               .number = in.number(),
+                               .changes_before = in.changes_before()});
   }
   for (const auto& in : entry.changes()) {
     events.changes.push_back({.database = static_cast<int>(in.database()),

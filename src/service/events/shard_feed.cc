@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <string>
 #include <utility>
 
@@ -152,25 +153,36 @@ std::uint64_t ShardFeed::PublishedEventKinds() const {
   return masters->OfShard(group_) == masters->OfNode(env.options.node) ? kinds : 0;
 }
 
+void ShardFeed::DeliverEntry(const ClientEvents& events, std::uint64_t event_kinds) {
+  LocalClients& clients = routing_.clients;
+  if (!events.users.empty()) clients.users.Change(events.users);
+  auto message = events.messages.begin();
+  const auto publish_messages = [&](std::size_t changes_done) {
+    for (; message != events.messages.end() && message->changes_before <= changes_done; ++message) {
+      if (!IsReplayed(routing_, group_, *message)) routing_.message_copies.Publish(*message);
+    }
+  };
+  publish_messages(0);
+  blocked_->OnServed(events.served);
+  concerns_others_ |= ConcernsOtherNodes(events, routing_.env.options.first_session);
+  clients.tracking.OnScriptsThatRead(events.reading_scripts,
+                                     routing_.env.settings.tracked_keys_max.load());
+  clients.tracking.OnChanges(events.changes);
+  // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
+  if (routing_.env.options.reads_are_stale &&
+      std::ranges::any_of(events.changes, &KeyChange::is_repeated)) {
+    InvalidateAllKeys();
+  }
+  for (std::size_t i = 0; event_kinds != 0 && i < events.changes.size(); ++i) {
+    publish_messages(i);
+    clients.subscriptions.PublishKeyEvents({&events.changes[i], 1}, event_kinds);
+  }
+  publish_messages(SIZE_MAX);
+}
+
 void ShardFeed::Deliver(const EventPage& page) {
   const std::uint64_t event_kinds = PublishedEventKinds();
-  for (const auto& events : page.entries) {
-    if (!events->users.empty()) routing_.clients.users.Change(events->users);
-    for (const PublishedMessage& message : events->messages) {
-      if (!IsReplayed(routing_, group_, message)) routing_.message_copies.Publish(message);
-    }
-    blocked_->OnServed(events->served);
-    concerns_others_ |= ConcernsOtherNodes(*events, routing_.env.options.first_session);
-    routing_.clients.tracking.OnScriptsThatRead(events->reading_scripts,
-                                                routing_.env.settings.tracked_keys_max.load());
-    routing_.clients.tracking.OnChanges(events->changes);
-    // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
-    if (routing_.env.options.reads_are_stale &&
-        std::ranges::any_of(events->changes, &KeyChange::is_repeated)) {
-      InvalidateAllKeys();
-    }
-    routing_.clients.subscriptions.PublishKeyEvents(events->changes, event_kinds);
-  }
+  for (const auto& events : page.entries) DeliverEntry(*events, event_kinds);
   if (page.lost_through) blocked_->OnRepliesLost(*page.lost_through);
   if (page.lacks_keys && interest_ == Interest::kKeys) InvalidateAllKeys();
   delivered_ = page.through;

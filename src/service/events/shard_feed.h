@@ -76,6 +76,7 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   void OnPage(std::uint64_t number, const std::optional<PolledPage>& polled)
       SESHAT_EXCLUDES(mutex_);
   void ChooseNextSource() SESHAT_REQUIRES(mutex_);
+  void DeliverEntry(const ClientEvents& events, std::uint64_t event_kinds) SESHAT_REQUIRES(mutex_);
   void Deliver(const EventPage& page) SESHAT_REQUIRES(mutex_);
 
   Routing& routing_;                                                // it has this object

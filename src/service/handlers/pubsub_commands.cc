@@ -58,6 +58,10 @@ Reply Subscribe(Session& session, Arguments arguments) {
     }
     replies.push_back(CountedReply(session, kKind, "subscribe", Reply::Bulk(std::string(name))));
   }
+  // From now on, a forwarded write waits for its keyspace events.
+  if (session.node->env.settings.keyspace_events.load() != 0 && !session.node->feeds.wants_keys()) {
+    session.node->feeds.Refresh();
+  }
   if (!session.holds_output) {
     session.holds_output = session.node->routing->subscribers.Announce(
         session.inbox->Later(ClientOrder::kReleaseOutput));

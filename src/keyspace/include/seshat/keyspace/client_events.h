@@ -29,6 +29,7 @@ struct PublishedMessage {
   std::uint64_t session = 0;
   std::uint64_t number = 0;
   UnixMillis logged_at = {};
+  std::size_t changes_before = 0;  // how many of ClientEvents::changes are delivered first
 };
 
 enum class KeyFate { kCreated, kWritten, kGivenLifetime, kMadeLasting, kRemoved, kExpired };
