@@ -7,12 +7,34 @@ from preload import Preload
 
 # The monotonic clocks stay as they are: no machine's goes wrong by much.
 SOURCE = r"""
+#include <linux/futex.h>
+#include <stdarg.h>
+#include <sys/syscall.h>
 #include <time.h>
+
+static __thread long last_shift __attribute__((tls_model("initial-exec")));
 
 int clock_gettime(clockid_t clock, struct timespec* time) {
   const int result = REAL(clock_gettime)(clock, time);
-  if (clock == CLOCK_REALTIME) time->tv_sec += control(0);
+  if (clock == CLOCK_REALTIME) time->tv_sec += last_shift = control(0);
   return result;
+}
+
+// gRPC waits until a wall-clock time. The kernel's clock is not shifted, so it needs the true
+// deadline; otherwise the threads of a node whose clock is behind would spin.
+long syscall(long number, ...) {
+  long args[6];
+  va_list list;
+  va_start(list, number);
+  for (int i = 0; i < 6; ++i) args[i] = va_arg(list, long);
+  va_end(list);
+  struct timespec deadline;
+  if (number == SYS_futex && (args[1] & FUTEX_CLOCK_REALTIME) && args[3]) {
+    deadline = *(const struct timespec*)args[3];
+    deadline.tv_sec -= last_shift;
+    args[3] = (long)&deadline;
+  }
+  return REAL(syscall)(number, args[0], args[1], args[2], args[3], args[4], args[5]);
 }
 """
 
