@@ -622,6 +622,7 @@ Status RunningNode::StartListeners() {
     const std::shared_ptr<const DataGroupInfo> first = service_->InfoOf(kFirstDataGroup);
     return first != nullptr && first->changes.applied()->holds_expiry;
   };
+  const auto is_out_of_memory = [this] { return service_->IsAboveMaxMemory(); };
   const auto archive_status = [this] { return archive_->archiver().GetStatus(); };
   health_ = std::make_unique<NodeHealth>(config_, identity_.store_id,
                                          NodeHealthPorts{.clock = &clock_,
@@ -633,6 +634,7 @@ Status RunningNode::StartListeners() {
                                                          .balancer = balancer_.get(),
                                                          .fitness = &groups_->fitness(),
                                                          .is_expiry_held = is_expiry_held,
+                                                         .is_out_of_memory = is_out_of_memory,
                                                          .archive_status = archive_status});
   metrics_.SetRefresh([this] { health_->ExportMetrics(metrics_); });
   requests_ = std::make_unique<OperatorRequests>(

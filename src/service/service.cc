@@ -453,6 +453,10 @@ void Service::StopAccepting() {
   }
 }
 
+bool Service::IsAboveMaxMemory() const {
+  return node_->env.settings.IsOutOfMemory();
+}
+
 bool Service::IsIdle() const {
   return node_->clients.metrics.in_flight() == 0 && forwards_->in_flight() == 0 &&
          !coordinator_->is_busy();

@@ -43,6 +43,16 @@ def test_rows_in_memory_make_room_for_maxmemory(node):
     wait_until(is_written, 30, "writes are accepted")
 
 
+def test_status_reports_a_node_above_maxmemory(node):
+    start(node)
+    node.client().config_set("maxmemory", 4)
+    wait_until(lambda: "node 1 is above maxmemory" in node.ask("status").stdout, 10, "the problem")
+    assert node.is_ready()
+
+    node.client().config_set("maxmemory", 0)
+    wait_until(lambda: "\nhealthy\n" in node.ask("status").stdout, 10, "a healthy status")
+
+
 def test_the_exported_limit_does_not_exceed_the_available_memory(node):
     def limit():
         return next(float(line.split()[1]) for line in node.metrics().splitlines()

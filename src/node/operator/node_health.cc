@@ -325,6 +325,10 @@ v1::StatusReport NodeHealth::GetStatus() const {
   for (const std::string& link : CutLinks(ports_.fitness->Reports())) report.add_problems(link);
   if (is_stopping_) report.add_problems("shutting down");
   if (const auto refusal = ports_.disk->Refusal()) report.add_problems(*refusal);
+  if (ports_.is_out_of_memory()) {
+    report.add_problems(fmt::format("node {} is above maxmemory, and refuses writes that add data",
+                                    config_.node_id.value()));
+  }
   if (config_.archive.IsEnabled()) {
     AddArchiveReport(config_.archive, ports_.archive_status(), report);
   }

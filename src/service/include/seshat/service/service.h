@@ -124,6 +124,7 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   // As ACL DRYRUN: it runs and logs nothing. Pre: `command` is not empty.
   Permission PermissionOf(std::string_view user, const std::vector<std::string>& command) const;
 
+  bool IsAboveMaxMemory() const;
   RequestTotals CountRequests() const;
   // The busiest keys, commands and clients of this node.
   v1::TrafficReport ReportTraffic() const;
