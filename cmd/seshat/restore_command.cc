@@ -99,6 +99,10 @@ class RestoreRun {
     if (!HasTarget()) SESHAT_TRY(ReserveForRestore(flags_.options));
     std::filesystem::path folder = flags_.source.store.url;
     std::error_code unknown;
+    if (is_regular_file(folder, unknown)) {
+      return Fail(kExitUsage,
+                  "--from is not a directory; for RDB and AOF files, use `seshat import`");
+    }
     std::shared_ptr<ObjectStore> store;
     if (!exists(folder / "METADATA", unknown) && !exists(folder / "CURRENT", unknown)) {
       SESHAT_TRY_ASSIGN(store, flags_.source.OpenStore());

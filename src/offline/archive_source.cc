@@ -73,6 +73,18 @@ Result<UnixMillis> MomentBeforeFlush(const ArchiveCatalog& catalog, UnixMillis a
                   MomentText(catalog, {flush.after_ms()}), cause));
 }
 
+std::unexpected<Error> NoArchive(ObjectStore& store, std::string_view id_prefix) {
+  std::string message = store.Location() + " holds no archive";
+  if (!id_prefix.empty()) {
+    message += fmt::format(" of cluster {}", id_prefix);
+  } else if (const auto backups = store.List("backup-", ""); backups && !backups->objects.empty()) {
+    const std::string& name = backups->objects.back().name;
+    message += fmt::format("; to restore a backup, append its name, such as {:?}",
+                           name.substr(0, name.find('/')));
+  }
+  return MakeError(ErrorCode::kNotFound, std::move(message));
+}
+
 }  // namespace
 
 Result<UnixMillis> ResolveRestoreTime(ArchiveCatalog& catalog, const RestoreTime& at,
@@ -102,11 +114,7 @@ std::string MomentText(const ArchiveCatalog& catalog, UnixMillis moment) {
 Result<ArchiveSource> OpenArchive(std::shared_ptr<ObjectStore> store, std::string_view id_prefix) {
   SESHAT_TRY_ASSIGN(std::vector<std::string> ids, ListArchivedClusters(*store));
   std::erase_if(ids, [&](const std::string& id) { return !id.starts_with(id_prefix); });
-  if (ids.empty()) {
-    return MakeError(ErrorCode::kNotFound,
-                     fmt::format("{} holds no archive{}{}", store->Location(),
-                                 id_prefix.empty() ? "" : " of cluster ", id_prefix));
-  }
+  if (ids.empty()) return NoArchive(*store, id_prefix);
   if (ids.size() > 1) {
     return MakeError(ErrorCode::kInvalidArgument,
                      fmt::format("{} holds several clusters: {}. Choose one with --source-cluster; "

@@ -31,8 +31,8 @@ Status WriteSelectedRecords(const ViewsByShard& shards, const KeyExtraction& ext
   for (const auto& [shard, view] : shards) SESHAT_TRY(WriteRdbRecords(shard, *view, options, sink));
   if (selected > 0) return {};
   return MakeError(ErrorCode::kNotFound,
-                   seen == 0 ? "there were no keys at that moment"
-                             : fmt::format("none of the {} keys of that moment matches", seen));
+                   seen == 0 ? "there were no keys at that moment; try one before an earlier flush"
+                             : fmt::format("no key of that moment matches ({} examined)", seen));
 }
 
 Status WriteSelectedKeys(const ViewsByShard& shards, const KeyExtraction& extraction) {

@@ -141,7 +141,11 @@ Result<std::optional<NodeIdentity>> CheckRestoreTarget(const fs::path& data_dir,
   if (!identity) return identity;
   if (identity->has_value()) {
     if ((*identity)->unfinished == command || IsOnlyReserved(**identity)) return identity;
-    return NotEmpty(data_dir, fmt::format("the data of node {}", (*identity)->node_id.value()));
+    return MakeError(
+        ErrorCode::kFailedPrecondition,
+        fmt::format("{} holds the data of node {}: {}restore to another directory",
+                    data_dir.string(), (*identity)->node_id.value(),
+                    (*identity)->unfinished.empty() ? "start it with `seshat serve`, or " : ""));
   }
   SESHAT_TRY(CheckUnused(data_dir));
   return identity;

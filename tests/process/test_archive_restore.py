@@ -173,7 +173,7 @@ def test_chosen_keys_overwrite_only_with_replace(old, target, kind):
     target.client(db=3).rpush("cart:3", "newer")
     assert "kept 3 existing keys" in succeeds(restore_keys(*arguments))
     assert client.hlen("cart:1") == 3 and target.client(db=3).llen("cart:3") == 5001
-    fails(restore_keys(*arguments, "--database", 5), "none of the")
+    fails(restore_keys(*arguments, "--database", 5), "no key of that moment matches")
 
     succeeds(restore_keys(*arguments, "--replace"))
 
@@ -226,6 +226,8 @@ def test_mistakes_are_refused_and_leave_no_empty_node(old, running, tmp_path):
     fails(restore(old.archive, "2001-01-01 UTC", node), "2001-01-01")
     fails(restore(old.archive, "2999-01-01", node), "in the future")
     fails(restore(tmp_path / "nowhere", "latest", node), "holds no archive")
+    fails(restore(old.backup.parent, "latest", node), f'such as "{old.backup.name}"')
+    fails(restore(old.backup / "METADATA", "latest", node), "seshat import")
     fails(restore(old.backup, "1 hour ago", node), "is a backup")
     fails(restore(old.archive, "latest", node, "--match", "cart:*"), "--to")
     fails(restore(old.archive, "latest", running), "holds the data of node 1")
@@ -337,5 +339,6 @@ def test_a_standby_follows_an_encrypted_archive_through_a_split_and_a_crash(tmp_
     with new:
         assert_has_transfers(new.node(2).client(), counts)
     fails(seshat("restore", "--follow", *standby, "--data-dir", "again"), "already promoted")
+    fails(seshat("restore", "--follow", *standby, *member_flags(new.node(1))), "`seshat serve`")
     for flags in ([], ["--archive-key-file", "wrong"]):
         fails(restore(archive, "latest", Cluster(tmp_path / "x", 1).node(1), *flags), " key")

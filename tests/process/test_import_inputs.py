@@ -116,7 +116,7 @@ def test_an_export_can_be_piped_but_a_backup_is_no_source(source, target, tmp_pa
         assert b"incomplete" in run(export, 1, stdout=full).stderr
     run(target.command_to_ask("backup", "--to", tmp_path / "backups"))
     for path in [tmp_path / "backups", *(tmp_path / "backups").glob("backup-*")]:
-        assert "seshat snapshot restore" in run_import(path, target, status=2)
+        assert "seshat restore --from" in run_import(path, target, status=2)
 
 
 def test_an_aof_that_gets_its_first_command_after_the_check_is_refused(target, tmp_path):

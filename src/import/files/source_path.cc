@@ -62,12 +62,9 @@ void RequireNoSeshatData(const std::filesystem::path& directory) {
     return std::filesystem::exists(directory / name, unreadable);
   };
   if (!has("METADATA") || !has("CURRENT")) return;
-  FailImport(
-      ErrorCode::kInvalidArgument,
-      "{} is a backup or snapshot of Seshat; use `seshat snapshot restore`. To copy its keys "
-      "into a running cluster, restore it on a spare node, and import the file that `seshat "
-      "export` writes from there",
-      NameOfFile(directory));
+  FailImport(ErrorCode::kInvalidArgument,
+             "{} is a backup or snapshot of Seshat; use `seshat restore --from DIR --to URL`",
+             NameOfFile(directory));
 }
 
 PathList SourcesIn(const std::filesystem::path& directory) {
