@@ -11,6 +11,7 @@ import pytest
 import redis
 
 from cluster import PATIENCE, Cluster, seshat, wait_until
+from resp_connection import Connection
 from snapshots import take
 
 SHORT_WAIT = {"SESHAT_LIMITS_LEADER_WAIT_MS_MAX": "300"}
@@ -134,8 +135,9 @@ def test_a_large_request_may_follow_auth_in_a_pipeline(tmp_path):
     flags = password_flags(tmp_path, "old")
     with Cluster(tmp_path, 2, extra=flags) as cluster:
         for node in cluster.nodes:
-            pipeline = node.client().pipeline(transaction=False).execute_command("AUTH", "old")
-            assert pipeline.set("k", "x" * 100_000).strlen("k").execute()[2] == 100_000
+            with contextlib.closing(Connection(node.client_port, 15 * PATIENCE)) as connection:
+                commands = [("AUTH", "old"), ("SET", "k", "x" * 100_000), ("STRLEN", "k")]
+                assert connection.pipeline(commands)[2] == 100_000
 
 
 def test_an_idempotency_id_belongs_to_its_user(shared_cluster):
