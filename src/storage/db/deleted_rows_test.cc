@@ -179,6 +179,42 @@ TEST_F(DeletedRowsTest, DeletionsThatNeverEndAreCompactedToo) {
   EXPECT_LT(TombstonesInAScan(), 20U);
 }
 
+// The time stands still in these tests, so the pause after a compaction never ends.
+class PausedCompactionTest : public DeletedRowsTest {
+ protected:
+  void CompactHalf() {
+    OpenWithGroup();
+    Fill("a", 20'000);
+    Delete("a", 0, 10'000);
+    Idle(6);
+    ASSERT_EQ(TombstonesInAScan(), 0U);
+  }
+};
+
+TEST_F(PausedCompactionTest, TheEndOfAMassDeletionEndsThePause) {
+  CompactHalf();
+  const std::uint64_t half_bytes = engine_->MeasureTables().live;
+  for (int first = 10'000; first < 20'000; first += 1000) {
+    Delete("a", first, first + 1000);
+    engine_->ReclaimSpace(now_);
+  }
+  EXPECT_EQ(engine_->MeasureTables().live, half_bytes);
+
+  engine_->ReclaimSpace(now_);
+
+  EXPECT_LT(engine_->MeasureTables().live, half_bytes / 4);
+}
+
+TEST_F(PausedCompactionTest, ANearlyFullDiskDoesNotWait) {
+  CompactHalf();
+  const std::uint64_t half_bytes = engine_->MeasureTables().live;
+  Delete("a", 10'000, 20'000);
+
+  EXPECT_TRUE(engine_->ReclaimUrgently(now_, kOneMebibyte));
+
+  EXPECT_LT(engine_->MeasureTables().live, half_bytes / 4);
+}
+
 TEST_F(DeletedRowsTest, AFewLargeRowsBesideManySmallOnesGiveTheirSpaceBack) {
   OpenWithGroup();
   for (int i = 0; i < 66; ++i) Put(KeyOf("a", i), Incompressible(kOneMebibyte));

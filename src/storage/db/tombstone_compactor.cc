@@ -212,7 +212,7 @@ bool TombstoneCompactor::RunUrgently(MonotonicTime now, std::uint64_t bytes_max)
   bool has_compacted = false;
   std::uint64_t bytes_left = bytes_max;
   VisitAll(now, [&](const Family& family, FamilyKind /*kind*/, Watched& watched, MonotonicTime at) {
-    if (at < watched.not_before || bytes_left <= bytes_max / 2) return;
+    if (at < watched.urgent_not_before || bytes_left <= bytes_max / 2) return;
     has_compacted |= CompactSlices(family, watched, at, bytes_left);
   });
   return has_compacted;
@@ -245,10 +245,11 @@ bool TombstoneCompactor::CompactSlices(const Family& family, Watched& watched, M
   bytes_left -= std::min<std::uint64_t>(bytes_left, limit->bytes);
   const bool has_compacted = watched.slices.size() < before;
   if (!has_compacted || watched.slices.empty()) {
-    watched.not_before = now + (1 + kPauseFactor) * (std::chrono::steady_clock::now() - start);
+    watched.urgent_not_before =
+        now + (1 + kPauseFactor) * (std::chrono::steady_clock::now() - start);
   }
   if (!has_compacted) {
-    watched.not_before = watched.not_before + kPauseAfterCancel;
+    watched.urgent_not_before = watched.urgent_not_before + kPauseAfterCancel;
     // Later deletions may be in other slices, and those may need less space.
     for (KeyRange& slice : FindDeadSlices(database_, family)) {
       if (std::ranges::count(watched.slices, slice.first, &KeyRange::first) == 0)
@@ -285,6 +286,7 @@ void TombstoneCompactor::Visit(const Family& family, FamilyKind kind, Watched& w
   const std::uint64_t changes =
       counts.tombstones + deleted.keys.size() * deleted.weight + (is_log ? counts.rows : 0);
   const bool is_quiet = std::exchange(watched.changes, changes) == changes;
+  const bool has_new_deletions = !deleted.keys.empty();
   std::optional<KeyRange> range;
   if (!IsWorthCompacting(counts.tombstones, counts.rows, counts.bytes, kRowsPerTombstoneInFamily)) {
     if (counts.tombstones > 0) {
@@ -299,8 +301,10 @@ void TombstoneCompactor::Visit(const Family& family, FamilyKind kind, Watched& w
   }
   watched.due_since = std::min(watched.due_since, now);
   const bool has_waited = now - watched.due_since >= (is_log ? kLogWaitMax : kStateWaitMax);
-  if ((!is_quiet && !has_waited) || now < watched.not_before ||
-      BytesToRewrite(counts, range) > spare_bytes_()) {
+  // A mass deletion can outlast a compaction, whose pause would hold its remainder for hours.
+  const bool is_remainder = is_quiet && has_new_deletions && !range;
+  const bool is_paused = now < watched.not_before && !is_remainder;
+  if ((!is_quiet && !has_waited) || is_paused || BytesToRewrite(counts, range) > spare_bytes_()) {
     return;
   }
   const auto start = std::chrono::steady_clock::now();

@@ -51,6 +51,7 @@ class TombstoneCompactor {
     std::uint64_t changes = 0;  // a number that differs after writes that postpone a compaction
     MonotonicTime due_since = kNever;
     MonotonicTime not_before;
+    MonotonicTime urgent_not_before;
     std::deque<KeyRange> slices;  // that RunUrgently has yet to compact
   };
 
