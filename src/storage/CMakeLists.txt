@@ -9,7 +9,8 @@ seshat_layer(storage
     rows/changed_keys.cc rows/key_filter.cc rows/new_range.cc rows/row_index.cc rows/row_table.cc
     rows/row_table_filter.cc rows/table_row.cc rows/table_view.cc
     db/compaction_delay.cc db/database.cc db/family_layout.cc db/family_view.cc db/ingestion_gate.cc
-    db/read_only_database.cc db/rocks_options.cc db/table_files.cc db/tombstone_compactor.cc
+    db/read_only_database.cc db/rocks_options.cc db/table_counts.cc db/table_files.cc
+    db/tombstone_compactor.cc
     db/family_reaper.cc db/sliced_compaction.cc db/write_out.cc db/write_throttle.cc
     stores/log_writer.cc stores/reader_threads.cc
     stores/rocks_incoming_state.cc stores/rocks_log_store.cc stores/rocks_snapshot.cc

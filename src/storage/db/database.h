@@ -23,6 +23,7 @@
 #include "db/family_view.h"
 #include "db/ingestion_gate.h"
 #include "db/rocks_options.h"
+#include "db/table_counts.h"
 #include "db/write_throttle.h"
 #include "files/rocks_status.h"
 #include "rows/row_table.h"
@@ -67,6 +68,7 @@ class Family {
   WriteThrottle& throttle() const { return throttle_; }
   // Of kv and log families.
   DeletedKeys& deleted_keys() const { return deleted_keys_; }
+  TableCounts& table_counts() const { return table_counts_; }  // only for the TombstoneCompactor
 
  private:
   const std::shared_ptr<rocksdb::DB> db_;
@@ -77,6 +79,7 @@ class Family {
   mutable std::chrono::nanoseconds redo_time_{0};
   mutable WriteThrottle throttle_;
   mutable DeletedKeys deleted_keys_;
+  mutable TableCounts table_counts_;
 };
 
 // The current families of one group.

@@ -107,6 +107,22 @@ TEST_F(DeletedRowsTest, TombstonesInTableFilesGoAlsoAfterARestart) {
   EXPECT_LT(engine_->MeasureTables().live, 20'000U);
 }
 
+TEST_F(DeletedRowsTest, LargeRowsInManyFilesGoAfterARestart) {
+  constexpr int kFiles = 60;  // one for each prefix; RocksDB counts the rows of 20
+  options_.open_tables_max = 20;
+  OpenWithGroup();
+  const auto prefix = [](int file) { return std::to_string(10 + file); };
+  for (int file = 0; file < kFiles; ++file) Fill(prefix(file), 4, 100'000);
+  engine_->CompactState(kFirstDataGroup);
+  Reopen();
+  ASSERT_GT(engine_->MeasureTables().live, 20 * kOneMebibyte);
+
+  for (int file = 0; file < kFiles; ++file) Delete(prefix(file), 0, 4);
+  Idle(60);
+
+  EXPECT_LT(engine_->MeasureTables().live, kOneMebibyte);
+}
+
 TEST_F(DeletedRowsTest, AFewDeletionsStartNoCompaction) {
   OpenWithGroup();
   Fill("a", 50'000);

@@ -22,7 +22,7 @@ constexpr std::uint64_t kRowsPerTombstoneIfUrgent = 64;
 // Fewer tombstones than this do not slow a scan, and fewer bytes are not worth a compaction.
 constexpr std::uint64_t kTombstonesMin = 1000;
 constexpr std::uint64_t kDeadBytesMin = std::uint64_t{4} << 20;
-// RocksDB loads the counts of a few files at a time; until then their rows are estimated.
+// For a file whose counts are not loaded yet.
 constexpr std::uint64_t kAssumedRowBytes = 64;
 // While deletions go on, a later compaction has less to copy. A log that is being written is
 // compacted by RocksDB anyway.
@@ -70,17 +70,16 @@ FamilyCounts CountFamily(rocksdb::DB& rocks, const Family& family) {
     counts.tombstones += dirty.deletions;
     counts.bytes += dirty.bytes;
   }
-  rocksdb::ColumnFamilyMetaData tables;
-  rocks.GetColumnFamilyMetaData(family.handle(), &tables);
-  counts.bytes += tables.size;
-  for (const rocksdb::LevelMetaData& level : tables.levels) {
-    for (const rocksdb::SstFileMetaData& file : level.files) {
+  std::vector<TableCounts::Level> levels = family.table_counts().ListLevels(rocks, family.handle());
+  for (const TableCounts::Level& level : levels) {
+    for (const rocksdb::SstFileMetaData& file : level) {
+      counts.bytes += file.size;
       counts.rows += RowsIn(file);
       counts.tombstones += file.num_deletions;
       counts.last_key = std::max(counts.last_key, file.largestkey);
     }
   }
-  counts.last_level = tables.levels.back().files;
+  counts.last_level = std::move(levels.back());
   return counts;
 }
 
