@@ -117,14 +117,17 @@ if(SESHAT_TESTS)
   set_tests_properties(sim.4_nodes_archive PROPERTIES TIMEOUT 1200 LABELS sim)
   # The target of a canceled split has a base, and ends during an outage of the store.
   add_test(NAME sim.canceled_split_leaves_no_gap
-    COMMAND seshat-sim --seed 202612290010 --nodes 4 --seconds 8 --mode archive --ttl-clients 0)
+    COMMAND seshat-sim --seed 202612290010 --nodes 4 --seconds 8 --mode archive --ttl-clients 0
+      --without deaf-coordinator)
   set_tests_properties(sim.canceled_split_leaves_no_gap PROPERTIES LABELS sim)
   # Its nodes are all restarted, with wall clocks that disagree, just before the faults end.
   add_test(NAME sim.late_agreement_on_time
-    COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards --ttl-clients 0)
+    COMMAND seshat-sim --seed 7103655 --nodes 4 --seconds 8 --mode shards --ttl-clients 0
+      --without deaf-coordinator)
   set_tests_properties(sim.late_agreement_on_time PROPERTIES LABELS sim)
   # A TimeoutNow that was sent during the faults arrives after the cluster has recovered.
   add_test(NAME sim.late_timeout_now
-    COMMAND seshat-sim --seed 1553427013 --nodes 4 --seconds 8 --mode shards)
+    COMMAND seshat-sim --seed 1553427013 --nodes 4 --seconds 8 --mode shards
+      --without deaf-coordinator)
   set_tests_properties(sim.late_timeout_now PROPERTIES LABELS sim)
 endif()

@@ -59,6 +59,7 @@ void Nemesis::Isolate(const SimNode& chosen) {
 void Nemesis::Start() {
   StrikeLater();
   if (personality_.has_slow_apply) ++struck_[Fault::kSlowApply];  // the nodes do it
+  if (personality_.deafens_after) deafens_at_ = scheduler_.now() + *personality_.deafens_after;
   if (personality_.has_lasting_cuts && nodes_.size() > 1) {
     CutOneLinkAfter(scheduler_.Between(Duration(0), seconds(3)));
   }
@@ -130,6 +131,7 @@ void Nemesis::StrikeAt(GroupId group) {
       return ChangeMembers();
     case Fault::kLastingCut:
     case Fault::kSlowApply:
+    case Fault::kDeafCoordinator:
       return;  // see Start
     case Fault::kHealNetwork:
       return HealNetwork();
@@ -148,6 +150,19 @@ void Nemesis::Interrupt(NodeId coordinator, NodeId leader) {
   network_.Cut(coordinator, other);
   network_.Cut(other, coordinator);
   scheduler_.After(scheduler_.Between(milliseconds(300), seconds(1)), [this] { HealNetwork(); });
+}
+
+void Nemesis::Deafen(NodeId coordinator) {
+  // Long enough to step down, and for the decision and then its commands to give up.
+  constexpr Duration kDeafFor = seconds(3);
+  deafens_at_ = SimTime::max();
+  deaf_until_ = scheduler_.now() + kDeafFor;
+  ++struck_[Fault::kDeafCoordinator];
+  scheduler_.Note("hears no other node", coordinator);
+  for (const SimNode* node : nodes_) {
+    if (node->id() != coordinator) network_.Cut(node->id(), coordinator);
+  }
+  scheduler_.After(kDeafFor, [this] { HealNetwork(); });
 }
 
 void Nemesis::BlinkAllBut(NodeId spared) {
@@ -170,7 +185,7 @@ void Nemesis::DeposeUnnoticed(SimNode& leader, GroupId group, NodeId witness) {
 }
 
 void Nemesis::HealNetwork() {
-  if (is_stopped_) return;
+  if (is_stopped_ || scheduler_.now() < deaf_until_) return;
   scheduler_.Note("links heal", kNoNode);
   network_.Heal();
   network_.SetQuality(personality_.links);

@@ -35,6 +35,9 @@ class Nemesis {
   void StrikeAt(GroupId group);
   // A coordinator dies, sleeps, or loses the leader that has just taken a step of its transaction.
   void Interrupt(NodeId coordinator, NodeId leader);
+  // Once in some runs, a coordinator that has just logged a decision stops hearing the others.
+  bool AwaitsDecision() const { return !is_stopped_ && scheduler_.now() >= deafens_at_; }
+  void Deafen(NodeId coordinator);
   // All other nodes crash and start again at once, if the run has that fault.
   void BlinkAllBut(NodeId spared);
   // The leader of `group` hands over, and then hears no node but `witness`.
@@ -100,6 +103,8 @@ class Nemesis {
   std::function<GroupId()> choose_group_ = [] { return kSimGroup; };
   GroupId group_ = kSimGroup;  // whose leader is meant
   bool is_stopped_ = false;
+  SimTime deafens_at_ = SimTime::max();
+  SimTime deaf_until_ = {};
   std::uint64_t ambushes_left_ = 0;    // of the next leaders
   SimNode* cut_off_leader_ = nullptr;  // that is to come back once it has a successor
 };

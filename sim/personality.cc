@@ -11,17 +11,18 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr Fault kFaults[] = {
-    Fault::kCrash,    Fault::kCrashAtWrite,  Fault::kCrashAtCall,    Fault::kAmbush,
-    Fault::kUsurp,    Fault::kBlink,         Fault::kGracefulStop,   Fault::kTransfer,
-    Fault::kPause,    Fault::kCutLinks,      Fault::kDegradeNetwork, Fault::kSlowDisk,
-    Fault::kFailSync, Fault::kJumpClock,     Fault::kTempt,          Fault::kCreepingCut,
-    Fault::kSnapshot, Fault::kChangeMembers, Fault::kLastingCut,     Fault::kSlowApply,
+    Fault::kCrash,           Fault::kCrashAtWrite,  Fault::kCrashAtCall,    Fault::kAmbush,
+    Fault::kUsurp,           Fault::kBlink,         Fault::kGracefulStop,   Fault::kTransfer,
+    Fault::kPause,           Fault::kCutLinks,      Fault::kDegradeNetwork, Fault::kSlowDisk,
+    Fault::kFailSync,        Fault::kJumpClock,     Fault::kTempt,          Fault::kCreepingCut,
+    Fault::kSnapshot,        Fault::kChangeMembers, Fault::kLastingCut,     Fault::kSlowApply,
+    Fault::kDeafCoordinator,
 };
 
 std::vector<Fault> DrawFaults(Random& random, std::span<const Fault> without) {
   std::vector<Fault> faults;
   for (const Fault fault : kFaults) {
-    if (fault == Fault::kLastingCut || fault == Fault::kSlowApply) continue;
+    if (fault >= Fault::kLastingCut) continue;  // see DrawLastingFaults
     const std::uint64_t weight = random.Chance(1, 3) ? 0 : 1 + random.Below(4);
     if (std::ranges::find(without, fault) != without.end()) continue;
     faults.insert(faults.end(), weight, fault);
@@ -66,6 +67,7 @@ void DrawLastingFaults(std::uint64_t seed, std::span<const Fault> without, Perso
   };
   drawn.has_lasting_cuts = draw(Fault::kLastingCut);
   drawn.has_slow_apply = draw(Fault::kSlowApply);
+  if (draw(Fault::kDeafCoordinator)) drawn.deafens_after = milliseconds(random.Below(5000));
 }
 
 }  // namespace
@@ -112,6 +114,8 @@ std::string_view ToString(Fault fault) {
       return "lasting-cut";
     case Fault::kSlowApply:
       return "slow-apply";
+    case Fault::kDeafCoordinator:
+      return "deaf-coordinator";
     case Fault::kHealNetwork:
       return "heal-network";
   }

@@ -34,11 +34,12 @@ enum class Fault : std::uint8_t {
   kSlowDisk,
   kFailSync,  // the node stops, and what was not synced may be lost
   kJumpClock,
-  kSnapshot,       // one or all take a snapshot
-  kChangeMembers,  // nodes join the group, leave it, gain a vote or lose it
-  kLastingCut,     // one link stays cut for many seconds, whatever else happens
-  kSlowApply,      // entries are applied late, and between two reads of a command
-  kHealNetwork,    // not quite a fault, but something that happens
+  kSnapshot,         // one or all take a snapshot
+  kChangeMembers,    // nodes join the group, leave it, gain a vote or lose it
+  kLastingCut,       // one link stays cut for many seconds, whatever else happens
+  kSlowApply,        // entries are applied late, and between two reads of a command
+  kDeafCoordinator,  // for seconds, it cannot learn whether its decision is committed
+  kHealNetwork,      // not quite a fault, but something that happens
 };
 
 // "crash", "slow-disk", ...
@@ -77,6 +78,7 @@ struct Personality {
   // Faults that last for the whole run, and are not among `faults`:
   bool has_lasting_cuts = false;
   bool has_slow_apply = false;
+  std::optional<Duration> deafens_after = {};
 };
 
 // `without`: these faults do not happen.

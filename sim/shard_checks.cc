@@ -90,7 +90,9 @@ bool ShardChecks::OnState(GroupId group, const Rows& rows) {
             .is_importing = applied_.has_importing()};
   for (const v1::SlotLock& lock : applied_.locks()) {
     now.locked.Add(SlotsIn(lock.slots()));
-    now.holders.insert(FromProto(lock.holder()));
+    const std::optional<SlotLock> decoded = FromProto(lock);
+    SESHAT_CHECK(decoded.has_value());
+    now.locks.emplace(decoded->holder, *decoded);
   }
   Shard& known = shards_[group];
   const SlotSet taken = now.served.Without(known.served);
@@ -113,6 +115,7 @@ bool ShardChecks::OnState(GroupId group, const Rows& rows) {
                       now.leaving.ToString()));
   }
   const bool is_step = now.served != known.served || now.is_importing != known.is_importing;
+  CheckExtensions(group, known, now);
   known = std::move(now);
   CheckRevisions(group, known, rows);
   CheckUndelivered();
@@ -130,9 +133,22 @@ void ShardChecks::OnDecided(const TransactionId& id, const Rows& rows) {
     undelivered_.emplace(id, GroupId(write.shard()));
 }
 
+// Two locks that were disjoint may both be held, so neither may grow into the other.
+void ShardChecks::CheckExtensions(GroupId group, const Shard& before, const Shard& now) const {
+  for (const auto& [id, lock] : before.locks) {
+    for (const auto& [other_id, other] : before.locks) {
+      if (id < other_id && now.locks.contains(id) && now.locks.contains(other_id) &&
+          now.locks.at(id).scope.Overlaps(now.locks.at(other_id).scope) &&
+          !lock.scope.Overlaps(other.scope)) {
+        fail_(fmt::format("a lock in shard {} has grown into another", group.value()));
+      }
+    }
+  }
+}
+
 void ShardChecks::CheckUndelivered() const {
   for (const auto& [id, group] : undelivered_) {
-    if (!shards_.at(group).holders.contains(id)) {
+    if (!shards_.at(group).locks.contains(id)) {
       fail_(fmt::format("shard {} has unlocked without its part of a decision", group.value()));
     } else if (!shards_.at(id.home).decisions.contains(id)) {
       fail_(fmt::format("a decision is forgotten before shard {} has its part", group.value()));
@@ -176,7 +192,7 @@ void ShardChecks::CheckCopy(const SlotSet& slots, const Rows& source, const Rows
 
 bool ShardChecks::IsIdle(GroupId group) const {
   const auto shard = shards_.find(group);
-  return shard != shards_.end() && shard->second.holders.empty() && shard->second.decisions.empty();
+  return shard != shards_.end() && shard->second.locks.empty() && shard->second.decisions.empty();
 }
 
 std::optional<std::string> ShardChecks::FindUnrest(const ShardPlacement& placement,

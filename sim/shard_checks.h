@@ -3,6 +3,7 @@
 //   - every slot is served, and by two shards only while the one that gives it away has it locked;
 //   - slots arrive with exactly the keys, revisions, expiries and pages that they had;
 //   - a decided transaction has its locks until each shard has its part, and is kept until then;
+//   - a lock never grows into another;
 //   - the revision of a key never goes back, wherever it moves;
 //   - at rest no lock, decision or foreign key is left, no key is overdue, no page is without its
 //     key, and the shard map agrees with the shards.
@@ -51,12 +52,13 @@ class ShardChecks {
     SlotSet served = {};
     SlotSet leaving = {};  // of these: another shard has taken them
     std::set<TransactionId> decisions = {};
-    std::set<TransactionId> holders = {};  // of locks
+    std::map<TransactionId, SlotLock> locks = {};  // of locks
     bool is_importing = false;
     SlotSet locked = {};
   };
 
   void OnDecided(const TransactionId& id, const Rows& rows);
+  void CheckExtensions(GroupId group, const Shard& before, const Shard& now) const;
   void CheckUndelivered() const;
   void OnTaken(GroupId group, const SlotSet& slots);
   void CheckRevisions(GroupId group, const Shard& shard, const Rows& rows);

@@ -63,14 +63,18 @@ BalanceOptions HastyBalance(std::size_t shards) {
           .remove_after = std::chrono::seconds(1)};
 }
 
-std::vector<std::string> CommandsOf(SimNode& node, const AppliedFact& fact) {
+std::vector<std::string> CommandsIn(const std::string& record) {
   v1::VersionedLogEntry entry;
   v1::ProposalBatch batch;
-  if (!entry.ParseFromString(node.disk().CurrentRecord(fact.group, fact.index).value_or("")) ||
-      entry.entry_type() != v1::LOG_ENTRY_TYPE_NORMAL || !batch.ParseFromString(entry.data())) {
+  if (!entry.ParseFromString(record) || entry.entry_type() != v1::LOG_ENTRY_TYPE_NORMAL ||
+      !batch.ParseFromString(entry.data())) {
     return {};
   }
   return {batch.commands().begin(), batch.commands().end()};
+}
+
+std::vector<std::string> CommandsOf(SimNode& node, const AppliedFact& fact) {
+  return CommandsIn(node.disk().CurrentRecord(fact.group, fact.index).value_or(""));
 }
 
 std::optional<v1::ShardStep> StepIn(const std::string& bytes) {
@@ -151,6 +155,8 @@ class ShardSimulation final : public SimWorld {
   }
 
   void OnLogWrite(const SimDisk& disk, const LogWrite& write) override {
+    if (write.group == kFirstDataGroup && nemesis_ && nemesis_->AwaitsDecision())
+      AimAtDecision(write);
     if (!archive_ || !write.start || write.install) return;
     archive_->OnCompaction(write.group, disk.CurrentFirst(write.group), write.start->first_index);
   }
@@ -234,6 +240,16 @@ class ShardSimulation final : public SimWorld {
     WatchMembers(*map);
     if (archive_) archive_->OnMap(*map);
     map_ = std::move(map);
+  }
+
+  void AimAtDecision(const LogWrite& write) {
+    for (const LogRecord& record : write.records) {
+      for (const std::string& bytes : CommandsIn(record.value)) {
+        const std::optional<v1::ShardStep> step = StepIn(bytes);
+        if (step && step->decide().writes_size() > 1)
+          return nemesis_->Deafen(NodeId(step->id().node()));
+      }
+    }
   }
 
   void AimAtPreload(const SlotMove& move) {
