@@ -51,7 +51,8 @@ class ReadAheadTest : public StorageFixture, Clock {
   void Write(StateBatch batch) { store().Write(kFirstDataGroup, std::move(batch)); }
   void WriteOutAndEvict() {
     engine_->SetMemory({.row_cache_bytes = 0});
-    StateBatch batch = Puts({{"last", "1"}});
+    // RocksDB 9 caches the first and last block of a file that it ingests.
+    StateBatch batch = Puts({{"!first", old_value_}, {"~last", old_value_}});
     batch.is_durable = true;
     Write(std::move(batch));
     engine_->SetMemory({});
@@ -134,7 +135,7 @@ TEST_F(ReadAheadTest, ALoadedRowDoesNotUndoAnErasure) {
 // A snapshot is installed in the same way.
 TEST_F(ReadAheadTest, ALoadedRowDoesNotEnterTheNextGeneration) {
   StateBatch flush;
-  flush.clear_all_but_prefix = "last";
+  flush.clear_all_but_prefix = "~last";
 
   OvertakeReadOf(KeyAt(0), [&] { Write(flush); });
 
