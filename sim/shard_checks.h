@@ -52,7 +52,7 @@ class ShardChecks {
     SlotSet served = {};
     SlotSet leaving = {};  // of these: another shard has taken them
     std::set<TransactionId> decisions = {};
-    std::map<TransactionId, SlotLock> locks = {};  // of locks
+    std::map<TransactionId, SlotLock> locks = {};
     bool is_importing = false;
     SlotSet locked = {};
   };
