@@ -229,6 +229,10 @@ def test_sentinel_promotes_the_replica_and_forbids_a_pause(source, target, tmp_p
         with contextlib.suppress(redis.ResponseError):  # it does not know the replica yet
             return run_all(sentinel.client(), ["SENTINEL FAILOVER main"])
 
+    def is_promoted():
+        with contextlib.suppress(redis.ConnectionError):  # the promotion includes CLIENT KILL
+            return replica.client().info()["role"] == "master"
+
     with Follower(source, target) as follower:
         follower.catch_up()
         with replica_of(source) as replica, sentinel:
@@ -238,7 +242,7 @@ def test_sentinel_promotes_the_replica_and_forbids_a_pause(source, target, tmp_p
                                                    status=2)
             follower.wait_for(lambda: b"replica" in target.client().get(CHECKPOINT), "it is noted")
             wait_until(begins_failover, 10, "the failover begins")
-            wait_until(lambda: replica.client().info()["role"] == "master", 10, "the promotion")
+            wait_until(is_promoted, 10, "the promotion")
             # The Sentinel leaves the old primary in its role for some seconds.
             assert "failover" in run_import(source, target, "--cutover", status=1)
 
