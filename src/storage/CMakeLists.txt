@@ -10,7 +10,7 @@ seshat_layer(storage
     rows/row_table_filter.cc rows/table_row.cc rows/table_view.cc
     db/compaction_delay.cc db/database.cc db/family_layout.cc db/family_view.cc db/ingestion_gate.cc
     db/read_only_database.cc db/rocks_options.cc db/table_counts.cc db/table_files.cc
-    db/tombstone_compactor.cc
+    db/small_files.cc db/tombstone_compactor.cc
     db/family_reaper.cc db/sliced_compaction.cc db/write_out.cc db/write_throttle.cc
     stores/log_writer.cc stores/reader_threads.cc
     stores/rocks_incoming_state.cc stores/rocks_log_store.cc stores/rocks_snapshot.cc
@@ -26,7 +26,7 @@ seshat_layer(storage
     recovery/wal_file_system_test.cc
     rows/row_table_test.cc
     db/cold_read_test.cc db/compaction_delay_test.cc db/deleted_rows_test.cc
-    db/ingestion_gate_test.cc db/write_out_test.cc db/write_throttle_test.cc
+    db/ingestion_gate_test.cc db/small_files_test.cc db/write_out_test.cc db/write_throttle_test.cc
     stores/log_compaction_test.cc stores/snapshot_crash_test.cc stores/snapshot_test.cc
     stores/read_ahead_test.cc stores/state_installation_test.cc
     offline/directory_reader_test.cc offline/new_beginning_test.cc

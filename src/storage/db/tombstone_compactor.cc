@@ -5,12 +5,14 @@
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "db/compaction_room.h"
 #include "db/file_deletion_pause.h"
 #include "db/sliced_compaction.h"
+#include "db/small_files.h"
 #include "db/write_out.h"
 
 namespace seshat {
@@ -43,6 +45,7 @@ struct FamilyCounts {
   std::uint64_t bytes = 0;
   std::string last_key;                              // in table files
   std::vector<rocksdb::SstFileMetaData> last_level;  // in the order of their keys
+  std::optional<KeyRange> small_files;
 };
 
 std::uint64_t RowsIn(const rocksdb::SstFileMetaData& file) {
@@ -77,6 +80,11 @@ FamilyCounts CountFamily(rocksdb::DB& rocks, const Family& family) {
       counts.rows += RowsIn(file);
       counts.tombstones += file.num_deletions;
       counts.last_key = std::max(counts.last_key, file.largestkey);
+    }
+  }
+  for (const TableCounts::Level& level : std::span(levels).subspan(1)) {
+    if (const auto run = FindSmallFiles(level); !run.empty()) {
+      counts.small_files = {.first = run.front().smallestkey, .last = run.back().largestkey};
     }
   }
   counts.last_level = std::move(levels.back());
@@ -280,6 +288,9 @@ void TombstoneCompactor::Visit(const Family& family, FamilyKind kind, Watched& w
                                MonotonicTime now) {
   const FamilyCounts counts = CountFamily(database_.rocks(), family);
   const bool is_log = kind == FamilyKind::kLog;
+  if (is_log && counts.small_files && kMergedBytesMax <= spare_bytes_()) {
+    CompactFamily(database_, family, counts.small_files);
+  }
   DeletedKeys::Sample deleted = family.deleted_keys().sample();
   // The sample grows while a large erasure is prepared, before its tombstones are there.
   const std::uint64_t changes =

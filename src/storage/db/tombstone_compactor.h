@@ -7,6 +7,7 @@
 //   - the range of the last level's files in which an eighth of the rows was deleted. This finds
 //     few large rows beside many small ones. It uses a sample that a restart forgets.
 // On a nearly full disk, far fewer deletions suffice, and it works in slices (sliced_compaction.h).
+// The same pass merges the small files of logs (small_files.h).
 #pragma once
 
 #include <atomic>

@@ -90,7 +90,7 @@ class StorageEngine {
   void CompactState(GroupId group);
   // Ends StorageOptions::compaction_delay_max early. So do a manual compaction and a write delay.
   void StartCompacting();
-  // Compacts the logs and states in which many rows were deleted, if the disk has room for that.
+  // Compacts where many rows were deleted, and merges small log files, if the disk has room.
   // Call it every few seconds, from one thread. Blocks like CompactState.
   void ReclaimSpace(MonotonicTime now);
   // In its place on a nearly full disk: compacts at once, after fewer deletions, and in parts. It
