@@ -91,7 +91,6 @@ TEST_F(GarbageTest, AFlushWithoutAFreePlaceEmptiesTheSmallest) {
 }
 
 TEST_F(GarbageTest, TheBudgetLimitsTheFlushesOfATransaction) {
-  KeepAnotherDatabase();
   shard_.command_bytes_max = 1 << 20;
   const auto set_and_flush = [&](int times) {
     std::vector<std::string> commands;
@@ -103,8 +102,11 @@ TEST_F(GarbageTest, TheBudgetLimitsTheFlushesOfATransaction) {
     return shard_.Apply(EncodeTransaction({}, commands));
   };
 
-  EXPECT_EQ(set_and_flush(300).items.size(), 600U);
-  EXPECT_TRUE(set_and_flush(1200).text.contains("steps"));
+  for (const bool is_only_database : {true, false}) {
+    if (!is_only_database) KeepAnotherDatabase();
+    EXPECT_EQ(set_and_flush(300).items.size(), 600U);
+    EXPECT_TRUE(set_and_flush(1200).text.contains("steps")) << is_only_database;
+  }
 }
 
 TEST_F(GarbageTest, FlushedKeysDoNotExpire) {

@@ -475,6 +475,7 @@ void Keyspace::ReplaceDatabase(int place) {
 }
 
 void Keyspace::EraseAll() {
+  if (AllowsGarbage()) budget_.StepOver(budget_.bytes());  // as in ReplaceDatabase
   has_changed_databases_ = true;
   if (reports_keys_) events_.changes.push_back({.is_flush = true});
   NoteWaitedFor({});

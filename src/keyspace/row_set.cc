@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include <algorithm>
+#include <bit>
 #include <new>
 
 namespace seshat {
@@ -27,7 +29,7 @@ Row* RowSet::Find(std::string_view key) const {
 }
 
 std::pair<Row*, bool> RowSet::FindOrAdd(std::string_view key) {
-  if (count_ == buckets_.size()) Grow();
+  if (count_ == buckets_.size()) Rehash(4 * buckets_.size());
   const std::size_t hash = HashOfRowKey(key);
   Node*& link = LinkTo(hash, key);
   if (link != nullptr) return {&link->row, false};
@@ -51,15 +53,20 @@ void RowSet::Unlink(Node*& link) {
   --count_;
 }
 
-void RowSet::Grow() {
-  std::vector<Node*> grown(4 * buckets_.size());
+void RowSet::ShrinkIfSparse() {
+  const std::size_t needed = std::max(std::bit_ceil(count_), first_buckets_.size());
+  if (16 * needed <= buckets_.size()) Rehash(needed);
+}
+
+void RowSet::Rehash(std::size_t bucket_count) {
+  std::vector<Node*> resized(bucket_count);
   for (Node*& bucket : buckets_) {
     while (bucket != nullptr) {
       Node* const node = std::exchange(bucket, bucket->next);
-      node->next = std::exchange(grown[node->hash & (grown.size() - 1)], node);
+      node->next = std::exchange(resized[node->hash & (bucket_count - 1)], node);
     }
   }
-  more_buckets_ = std::move(grown);
+  more_buckets_ = std::move(resized);
   buckets_ = more_buckets_;
 }
 

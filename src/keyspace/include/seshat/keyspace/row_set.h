@@ -66,6 +66,7 @@ class RowSet {
         }
       }
     }
+    ShrinkIfSparse();
   }
   void Clear();
 
@@ -80,7 +81,9 @@ class RowSet {
   // The link to the key's node, or the null that ends its bucket.
   Node*& LinkTo(std::size_t hash, std::string_view key) const;
   void Unlink(Node*& link);
-  void Grow();
+  void Rehash(std::size_t bucket_count);
+  // Keeps the cost of the next EraseIf in proportion to the rows.
+  void ShrinkIfSparse();
 
   std::pmr::memory_resource& memory_;
   std::array<Node*, 16> first_buckets_{};
