@@ -124,7 +124,8 @@ Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& r
   call->Finish(&response, &status, &status);
   void* tag = nullptr;
   bool is_ok = false;
-  SESHAT_CHECK(queue.Next(&tag, &is_ok) && is_ok);  // gRPC reports failures only in `status`
+  SESHAT_CHECK(queue.Next(&tag, &is_ok));
+  if (!is_ok && status.ok()) status = {grpc::StatusCode::INTERNAL, "the response does not parse"};
   return AnswerOf(status, context, address_);
 }
 

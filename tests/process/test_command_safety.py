@@ -212,3 +212,18 @@ def test_a_status_that_lacks_a_change_does_not_confirm_it(line, message):
     server.stop(0).wait()
 
     assert message in said and command.returncode != 0
+
+
+class GarbledNode(grpc.GenericRpcHandler):
+    def service(self, _):
+        return grpc.unary_unary_rpc_method_handler(lambda *_: b"\xff")
+
+
+def test_a_response_that_does_not_parse_is_an_error():
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(1), [GarbledNode()])
+    port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    done = execute("status", "--addr", f"127.0.0.1:{port}")
+    server.stop(0).wait()
+
+    assert done.returncode > 0 and "not as a Seshat node" in done.stderr
