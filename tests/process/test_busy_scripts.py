@@ -74,6 +74,22 @@ def test_busy_until_killed(node, keys, call, kind, other_kind):
     assert client.run(kind, "KILL").startswith("NOTBUSY")
 
 
+def test_a_killed_script_does_not_run_again_with_its_pipeline(node):
+    """The kill repeats the round, in which the read may then exceed its bound."""
+    runner, client = Connection(node), Connection(node)
+    members = ["small", "large" * 1000]
+    for _ in range(12):
+        runner.send_packed_command(runner.pack_commands([
+            ["SADD", "{k}s", *members], ["SRANDMEMBER", "{k}s"], ["EVAL", WRITE_FOREVER, 1, "k"],
+            ["DEL", "{k}s"]]))
+        client.wait_busy()
+        assert client.run("SCRIPT", "KILL") == "OK"
+
+        assert runner.read() == 2 and runner.read() in members
+        assert "killed by user" in runner.read()
+        assert runner.read() == 1
+
+
 def kill_in_transaction(node, script):
     runner, client = Connection(node), Connection(node)
     for command in (["MULTI"], ["INCR", "k"], ["EVAL", script, 1, "k"], ["INCR", "k"]):

@@ -32,7 +32,7 @@ namespace seshat {
 struct RoundCommand {
   std::string_view bytes;
   MonotonicTime deadline;                  // it does not start after this
-  std::optional<Reply>* killed = nullptr;  // its reply, once it was killed in an early round
+  std::optional<Reply>* killed = nullptr;  // its reply, once it was killed
 };
 // Without commands: an early round was abandoned.
 struct RoundOutcome {

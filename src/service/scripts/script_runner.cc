@@ -348,7 +348,9 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     }
     Reply& reply = outcomes.back().reply;
     const std::optional<TurnedAway> why = round_->interruption();
-    if (why) reply = ReplyOf(*why);
+    // A killed command keeps its error, because one that is turned away would be sent again.
+    std::optional<Reply>& killed = *commands[i].killed;
+    if (why && !killed) reply = ReplyOf(*why);
     if (why && round_->is_early()) {
       was_stopped_ = false;
       return std::nullopt;
@@ -356,12 +358,14 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     if (why == kTextsAreLeased) lease_->RevokeAll();
     if (why) libraries_are_read_ = false;  // the command may have changed `libraries_`
     const bool was_stopped = std::exchange(was_stopped_, false);
-    if (was_stopped && was_killed_ && round_->is_early()) *commands[i].killed = reply;
+    if (was_stopped && was_killed_) killed = reply;
     const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
     if (was_stopped || must_undo) stopped.emplace(i, reply);
     if (failure_ || must_undo) return std::nullopt;
     round_bytes += round_->written_bytes() + round_->read_key_bytes() + MemoryOf(reply);
-    Take(round_->EndRun(origin, reply));
+    // The shard must still turn away the commands behind it.
+    Take(why == TurnedAway::kBehind ? round_->EndRun(origin, ReplyOf(*why))
+                                    : round_->EndRun(origin, reply));
   }
   return outcomes;
 }
