@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -75,6 +76,11 @@ void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t byte
   if (bytes <= kAlwaysKeptBytes) return;
   const std::size_t before = std::exchange(pipeline_bytes, pipeline_bytes + bytes);
   if (before == 0 || before + bytes <= bytes_max) return;
+  if (reply.IsError()) {
+    reply.text.resize(std::min(reply.text.size(), kAlwaysKeptBytes));
+    reply.text.shrink_to_fit();
+    return;
+  }
   [[maybe_unused]] const Reply dropped = std::exchange(
       reply, OutcomeUnknown(fmt::format("{}the replies of its pipeline exceed {} bytes "
                                         "(limits.client_output_hard_bytes_max)",

@@ -330,6 +330,24 @@ TEST_F(MixedPipelinesTest, AnAbortedTransactionPublishesNothing) {
   EXPECT_TRUE(node_.transport.calls.empty());
 }
 
+TEST_F(MixedPipelinesTest, ATransactionOverTheReplyLimitPublishesUnlessItWasAborted) {
+  TestNode node({.reply_bytes_max = 8000});
+  TestClient client(node);
+  const auto publish_with = [&](const std::string& script) {
+    return client.Pipeline({{"EVAL", "return ARGV[1]", "0", large_},
+                            {"MULTI"},
+                            {"SESHAT.ATOMIC"},
+                            {"PUBLISH", "news", "1"},
+                            {"EVAL", script, "0", large_},
+                            {"EXEC"}});
+  };
+
+  EXPECT_THAT(publish_with("return {err = ARGV[1]}"), testing::HasSubstr("-EXECABORT"));
+  EXPECT_TRUE(node.transport.calls.empty());
+  EXPECT_THAT(publish_with("return ARGV[1]"), testing::HasSubstr("was applied"));
+  EXPECT_EQ(node.transport.calls.size(), 2U);
+}
+
 TEST_F(MixedPipelinesTest, AMessageIsPublishedAlthoughTheWritesFail) {
   group_.leader = kNoNode;
   client_.Pipeline({{"SET", "k", "1"}, {"PUBLISH", "news", "1"}, {"SET", "k", "2"}});

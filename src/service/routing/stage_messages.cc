@@ -6,6 +6,8 @@
 #include "routing/broadcast.h"
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"
+#include "seshat/replica/outcome_replies.h"
+#include "seshat/replica/proposal_batch.h"
 
 namespace seshat {
 namespace {
@@ -66,14 +68,20 @@ Future<Reply> StageMessages::Publish(const StageSetup& setup, std::vector<Stage:
     answer.encoded.clear();
     // PUBLISH does not depend on the log, but the writes of a client that has gone are given up.
     const bool is_skipped = answer.unsent != nullptr || (is_abandoned && answer.reply.IsError());
+    const bool is_dropped = CodeOf(answer.reply) == ReplyCode::kOutcomeUnknown &&
+                            ReasonOf(answer.reply).starts_with(kDroppedReplyPrefix);
     for (const Message& message : command.messages) {
-      if (!is_skipped && (!message.place || *message.place < answer.reply.items.size())) {
-        Reply& reply = message.place ? answer.reply.items[*message.place] : answer.reply;
-        reply = Reply::Integer(static_cast<std::int64_t>(copies.Publish(
+      const bool has_item = message.place && *message.place < answer.reply.items.size();
+      if (!is_skipped && (!message.place || has_item || is_dropped)) {
+        Reply receivers = Reply::Integer(static_cast<std::int64_t>(copies.Publish(
             MessageOf(*message.spec, message.arguments, {lane.session(), message.number}))));
         auto others = Broadcast(calls, *message.spec, message.arguments, message.number);
-        // In a transaction, PUBLISH counts the receivers of one node.
-        if (!message.place) counts.push_back({&reply, std::move(others)});
+        if (!message.place) {
+          answer.reply = std::move(receivers);
+          counts.push_back({&answer.reply, std::move(others)});
+        } else if (has_item) {  // in a transaction, PUBLISH counts the receivers of one node
+          answer.reply.items[*message.place] = std::move(receivers);
+        }
       }
       lane.message_numbers().Release(message.number);
     }
