@@ -22,6 +22,7 @@ seshat_layer(commands
     json_commands_test.cc json_model_test.cc
   TEST_LIBRARIES seshat_test_shard rapidcheck_gtest nlohmann_json::nlohmann_json)
 
+seshat_fuzzer(commands_fuzz SOURCES commands_fuzz.cc LIBRARIES seshat::proto seshat_test_shard)
 seshat_fuzzer(json_path_fuzz SOURCES json_path_fuzz.cc LIBRARIES seshat::proto seshat_test_shard)
 
 if(SESHAT_TESTS)
