@@ -18,7 +18,7 @@ seshat_layer(apply
 
 seshat_fuzzer(commands_decoders_fuzz
   SOURCES decoders_fuzz.cc
-  LIBRARIES seshat::apply seshat::test_support)
+  LIBRARIES seshat::proto seshat_test_shard)
 seshat_fuzzer(shard_messages_fuzz
   SOURCES shard_messages_fuzz.cc
   LIBRARIES seshat::proto seshat_test_shard)

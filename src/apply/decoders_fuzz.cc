@@ -13,6 +13,8 @@
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/types/redis_dump.h"
+#include "support/commands/test_shard.h"
+#include "support/fuzz_seeds.h"
 #include "support/memory_state_store.h"
 
 namespace seshat {
@@ -42,8 +44,34 @@ void Apply(std::string_view command, MemoryStateStore& store) {
   if (reply) store.Write(kFirstDataGroup, rows.TakeBatch(LogIndex(1), Term(1)).writes);
 }
 
+// Commands, and the keys and bytes of the rows that they write.
+std::vector<std::string> Seeds() {
+  TestShard shard;
+  std::vector<std::string> seeds;
+  for (const char* line : {"SET text v EX 9", "HSET hash f v g w", "HSETEX ttls EX 9 FIELDS 1 f v",
+                           "ZADD zset 1 m 2 n", "PFADD hll a b", "SADD set a", "RPUSH list a b",
+                           "XADD stream 1 f v", "XGROUP CREATE stream g 0"}) {
+    const std::vector<std::string> words = SplitLine(line);
+    std::string command =
+        EncodeClientCommand(0, std::vector<std::string_view>(words.begin(), words.end()));
+    seeds.push_back(EncodeTransaction({}, std::vector{command}));
+    AppendOrigin(command, {.session = 1, .number = seeds.size()});
+    SESHAT_CHECK(!shard.Apply(command).IsError());
+    seeds.push_back(command);
+  }
+  for (const auto& [key, bytes] : shard.store().Contents(kTestGroup)) {
+    seeds.insert(seeds.end(), {key, bytes});
+  }
+  return seeds;
+}
+
 }  // namespace
 }  // namespace seshat
+
+extern "C" int LLVMFuzzerInitialize(int* argc, char*** argv) {
+  seshat::WriteFuzzSeeds(*argc, *argv, seshat::Seeds());
+  return 0;
+}
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace seshat;

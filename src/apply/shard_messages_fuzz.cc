@@ -30,6 +30,7 @@ std::string SlotOfKeys() {
 
 v1::ShardStep NewStep(std::uint64_t number = 1) {
   v1::ShardStep step;
+  step.mutable_id()->set_session(1);
   step.mutable_id()->set_number(number);
   step.mutable_id()->set_home(kTestGroup.value());
   return step;
@@ -89,7 +90,7 @@ void AddSeedsOfKey(std::string_view key, std::vector<std::string>& seeds) {
 }
 
 std::vector<std::string> Seeds() {
-  std::vector<v1::ShardStep> steps(8, NewStep());
+  std::vector<v1::ShardStep> steps(12, NewStep());
   steps[0] = LockStep(2);
   *steps[1].mutable_extend() = LockStep(1).lock();
   steps[2].set_abort(true);
@@ -100,6 +101,11 @@ std::vector<std::string> Seeds() {
   hand_over.set_slots(SlotOfKeys());
   hand_over.mutable_key_counts()->Resize(kDatabaseCount, 0);
   steps[7].mutable_stage()->add_pages()->set_number(1);
+  steps[8].set_cancel_move(1);
+  steps[9].mutable_correct_clock()->set_number(1);
+  steps[9].mutable_correct_clock()->set_shift_ms(1000);
+  steps[10].set_shift_clock(true);
+  steps[11].set_collect_garbage(true);
   std::vector<std::string> seeds;
   for (const v1::ShardStep& step : steps) seeds.push_back(step.SerializeAsString());
   for (const std::string_view key : kKeys) AddSeedsOfKey(key, seeds);
