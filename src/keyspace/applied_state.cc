@@ -225,6 +225,10 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
                      fmt::format("the data has feature level {}: it was written by a newer Seshat",
                                  state.feature_level.value()));
   }
+  if (state.feature_level < kFeatureLevelBounded &&
+      (state.command_bytes_max != 0 || state.next_entry_commands != 0)) {
+    return MakeError(ErrorCode::kCorruption, "row \"applied\" has fields above its feature level");
+  }
   if (!message.places().empty()) {
     SESHAT_TRY_ASSIGN(state.places, DatabasePlaces::Decode(message.places()));
   }

@@ -116,6 +116,11 @@ TEST(RowFormatTest, PrintableKeysHideNothingAndStayShort) {
   EXPECT_EQ(PrintableKey(std::string(65, 'x')), std::string(64, 'x') + "... (65 bytes)");
 }
 
+TEST(AppliedStateTest, ABudgetWithoutItsFeatureLevelIsRefused) {
+  EXPECT_TRUE(DecodeAppliedState("\x08\x03"));
+  EXPECT_FALSE(DecodeAppliedState("\x08\x03\x88\x01\x01"));
+}
+
 TEST(AppliedStateTest, DataOfAnotherVersionIsRefused) {
   const auto error_of = [](std::string_view bytes) { return DecodeAppliedState(bytes).error(); };
 
