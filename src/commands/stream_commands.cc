@@ -11,6 +11,7 @@
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/consumer_group.h"
 #include "seshat/types/stream.h"
+#include "seshat/types/stream_counts.h"
 #include "stream_references.h"
 
 namespace seshat {
@@ -395,14 +396,15 @@ std::vector<Reply> FindHistory(const ConsumerGroup& group, const ReadingOptions&
   return entries;
 }
 
-GroupPosition PositionAfter(const StreamSummary& stream, GroupPosition position, StreamId id) {
+GroupPosition PositionAfter(Transaction& txn, const StreamSummary& stream, GroupPosition position,
+                            StreamId id) {
   // Redis 7.0 misses entries that were trimmed or deleted before the group came to them.
   const bool skips_none = stream.is_redis74 ? position.last_id >= stream.first_id &&
                                                   !stream.HasGapFrom(position.last_id)
                                             : !stream.HasGapFrom(id);
   position.last_id = id;
   if (position.entries_read != -1 && skips_none) {
-    ++position.entries_read;
+    position.entries_read = NextStreamCount(txn, position.entries_read);
   } else {
     position.entries_read = stream.AddedUpTo(id);
   }
@@ -418,7 +420,7 @@ void Deliver(Transaction& txn, const Delivery& delivery, const ReadingOptions& o
   if (delivery.is_new) {
     const StreamSummary summary = delivery.stream->Summary();
     GroupPosition position = group.position();
-    for (StreamId id : delivery.ids) position = PositionAfter(summary, position, id);
+    for (StreamId id : delivery.ids) position = PositionAfter(txn, summary, position, id);
     group.MoveTo(position);
     if (options.has_no_ack) return;
   }
@@ -426,7 +428,7 @@ void Deliver(Transaction& txn, const Delivery& delivery, const ReadingOptions& o
     const std::int64_t before = delivery.is_new ? 0 : group.FindPending(id)->deliveries;
     group.SetPending(
         id,
-        {.consumer = consumer, .delivered_at = now, .deliveries = NextDeliveryCount(txn, before)});
+        {.consumer = consumer, .delivered_at = now, .deliveries = NextStreamCount(txn, before)});
   }
 }
 

@@ -13,6 +13,7 @@
 #include "seshat/commands/command_inspection.h"
 #include "seshat/types/consumer_group.h"
 #include "seshat/types/stream.h"
+#include "seshat/types/stream_counts.h"
 #include "stream_references.h"
 
 namespace seshat {
@@ -167,7 +168,8 @@ Reply LagOf(const StreamSummary& stream, const GroupPosition& position) {
   const std::int64_t read = is_counted ? position.entries_read : stream.AddedUpTo(position.last_id);
   if (!is_counted && read == -1) return Reply::Null();
   // XSETID can lower the number of entries added below what a group has read.
-  const std::int64_t lag = static_cast<std::int64_t>(stream.state.added_count) - read;
+  const std::int64_t lag =
+      WrappingDifference(static_cast<std::int64_t>(stream.state.added_count), read);
   return Reply::Integer(stream.is_redis74 ? std::max<std::int64_t>(lag, 0) : lag);
 }
 
@@ -286,7 +288,8 @@ Reply XInfoConsumers(Transaction& txn, Arguments args) {
   std::vector<Reply> consumers;
   group.VisitConsumers([&](std::string_view name, const Consumer& consumer) {
     const auto since = [&](UnixMillis time) {
-      return Reply::Integer(std::max<std::int64_t>(txn.now().value - time.value, 0));
+      return Reply::Integer(
+          std::max<std::int64_t>(WrappingDifference(txn.now().value, time.value), 0));
     };
     Fields fields(txn);
     fields.AddName(name)
@@ -311,7 +314,7 @@ ConsumerGroup OpenPending(Stream& stream, Arguments args) {
 }
 
 std::int64_t IdleMs(const PendingEntry& entry, UnixMillis now) {
-  return now.value - entry.delivered_at.value;
+  return WrappingDifference(now.value, entry.delivered_at.value);
 }
 
 Reply XAck(Transaction& txn, Arguments args) {
@@ -468,7 +471,7 @@ Reply XClaim(Transaction& txn, Arguments args) {
     group.SetPending(id, {.consumer = *consumer,
                           .delivered_at = options.delivered_at,
                           .deliveries = options.deliveries.value_or(
-                              options.only_ids ? before : NextDeliveryCount(txn, before))});
+                              options.only_ids ? before : NextStreamCount(txn, before))});
     claimed.push_back(*std::move(answers[i]));
   }
   if (!consumer && txn.IsRedis74()) group.See(args[3], txn.now(), /*is_active=*/false);
@@ -530,11 +533,10 @@ Reply XAutoClaim(Transaction& txn, Arguments args) {
   const std::uint64_t consumer =
       claimed.empty() && !txn.IsRedis74() ? 0 : group.See(args[3], txn.now(), !claimed.empty());
   for (const auto& [id, entry] : claimed) {
-    group.SetPending(
-        id, {.consumer = consumer,
-             .delivered_at = txn.now(),
-             .deliveries =
-                 options.only_ids ? entry.deliveries : NextDeliveryCount(txn, entry.deliveries)});
+    group.SetPending(id, {.consumer = consumer,
+                          .delivered_at = txn.now(),
+                          .deliveries = options.only_ids ? entry.deliveries
+                                                         : NextStreamCount(txn, entry.deliveries)});
   }
   return Reply::Array({Reply::Bulk(TextOf(next)), Reply::Array(std::move(entries)),
                        Reply::Array(std::move(gone_ids))});

@@ -241,11 +241,6 @@ std::uint64_t TrimWithReferences(Transaction& txn, Stream& stream, ReferencePoli
   return leading + others.size();
 }
 
-std::int64_t NextDeliveryCount(Transaction& txn, std::int64_t count) {
-  if (count < INT64_MAX) return count + 1;
-  return txn.rows().AtLevel(kFeatureLevelResilient) ? count : INT64_MIN;
-}
-
 std::span<const CommandSpec> StreamReferenceCommands() {
   static constexpr CommandSpec kCommands[] = {
       ReferenceRow("xackdel", -6, XAckDel),

@@ -27,7 +27,4 @@ std::uint64_t TrimWithReferences(Transaction& txn, Stream& stream, ReferencePoli
                                  std::uint64_t count, std::optional<StreamId> end,
                                  std::uint64_t passed_max);
 
-// The delivery count after one more delivery. XNACK FATAL sets the highest, which then stays.
-std::int64_t NextDeliveryCount(Transaction& txn, std::int64_t count);
-
 }  // namespace seshat

@@ -5,6 +5,7 @@
 
 #include "seshat/base/big_endian.h"
 #include "seshat/keyspace/command_stops.h"
+#include "seshat/types/stream_counts.h"
 
 namespace seshat {
 namespace {
@@ -125,7 +126,7 @@ std::int64_t StreamSummary::AddedUpTo(StreamId id) const {
   if (id == state.last_id) return added;
   const bool has_gap = state.highest_deleted != StreamId() && state.highest_deleted >= first_id;
   if (id > state.last_id || id > first_id || has_gap) return -1;
-  return added - static_cast<std::int64_t>(length) + (id == first_id ? 1 : 0);
+  return static_cast<std::int64_t>(state.added_count - length + (id == first_id ? 1 : 0));
 }
 
 Stream::Stream(Transaction& txn, std::string_view key)
@@ -211,7 +212,8 @@ void Stream::Add(StreamId id, Arguments fields) {
   Elements(StreamPart::kEntries).Set(BytesOf(id), texts);
   StreamState changed = state();
   changed.last_id = id;
-  ++changed.added_count;
+  changed.added_count = static_cast<std::uint64_t>(
+      NextStreamCount(txn_, static_cast<std::int64_t>(changed.added_count)));
   SetState(changed);
 }
 
