@@ -331,7 +331,9 @@ TEST_F(MixedPipelinesTest, AnAbortedTransactionPublishesNothing) {
 }
 
 TEST_F(MixedPipelinesTest, ATransactionOverTheReplyLimitPublishesUnlessItWasAborted) {
-  TestNode node({.reply_bytes_max = 8000});
+  ServiceOptions options;
+  options.reply_bytes_max = 8000;
+  TestNode node(options);
   TestClient client(node);
   const auto publish_with = [&](const std::string& script) {
     return client.Pipeline({{"EVAL", "return ARGV[1]", "0", large_},
