@@ -32,11 +32,13 @@ void RebuildRowKey(std::string_view bytes) {
   }
 }
 
-void Apply(std::string_view command, MemoryStateStore& store) {
+void Apply(std::string_view command, FeatureLevel level, MemoryStateStore& store) {
   const std::unique_ptr<RowSource> source = MakeStoreRows(store, kFirstDataGroup);
   // As many keys as there can be, so that the damaged one can be deleted.
   AppliedState applied;
   applied.databases[0].key_count = 1;
+  applied.feature_level = level;
+  applied.command_bytes_max = 1 << 20;  // a row can claim gigabytes of pages
   Keyspace rows(*source, applied);
   DataCommand scratch;
   const Result<Reply> reply = ApplyDataCommand(
@@ -48,9 +50,10 @@ void Apply(std::string_view command, MemoryStateStore& store) {
 std::vector<std::string> Seeds() {
   TestShard shard;
   std::vector<std::string> seeds;
-  for (const char* line : {"SET text v EX 9", "HSET hash f v g w", "HSETEX ttls EX 9 FIELDS 1 f v",
-                           "ZADD zset 1 m 2 n", "PFADD hll a b", "SADD set a", "RPUSH list a b",
-                           "XADD stream 1 f v", "XGROUP CREATE stream g 0"}) {
+  for (const char* line :
+       {"SET text v EX 9", "HSET hash f v g w", "HSETEX ttls EX 9 FIELDS 1 f v",
+        "ZADD zset 1 m 2 n", "PFADD hll a b", "SADD set a", "RPUSH list a b", "XADD stream 1 f v",
+        "XGROUP CREATE stream g 0", R"(JSON.SET json $ {"a":[1,2.5,"b"]})"}) {
     const std::vector<std::string> words = SplitLine(line);
     std::string command =
         EncodeClientCommand(0, std::vector<std::string_view>(words.begin(), words.end()));
@@ -84,14 +87,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
 
   MemoryStateStore store;
   store.AddGroup(kFirstDataGroup);
-  Apply(bytes, store);
+  const FeatureLevel level = size % 2 == 0 ? kFeatureLevelMin : kFeatureLevelMax;
+  Apply(bytes, level, store);
 
   using Call = std::vector<std::string_view>;
   const auto apply_to = [&](const std::string& row_key, const std::string& command) {
     StateBatch batch;
     batch.ops.push_back({.key = row_key, .value = std::string(bytes)});
     store.Write(kFirstDataGroup, std::move(batch));
-    Apply(command, store);
+    Apply(command, level, store);
   };
   for (const Call& call : {Call{"GETRANGE", "k", "0", "99"},
                            {"SETRANGE", "k", "5", "x"},
@@ -112,7 +116,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   }
   std::string dump(bytes);
   SealDump(dump);
-  Apply(EncodeClientCommand(0, Call{"RESTORE", "k", "0", dump, "REPLACE"}), store);
+  Apply(EncodeClientCommand(0, Call{"RESTORE", "k", "0", dump, "REPLACE"}), level, store);
   std::string sent_again = EncodeClientCommand(0, Call{"GET", "k"});
   AppendOrigin(sent_again, {.session = 1, .number = 3, .answered_below = 2});
   apply_to(std::string(kSessionRowPrefix) + std::string("\0\0\0\0\0\0\0\1", 8), sent_again);
