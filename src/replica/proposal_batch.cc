@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -77,8 +76,8 @@ void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t byte
   const std::size_t before = std::exchange(pipeline_bytes, pipeline_bytes + bytes);
   if (before == 0 || before + bytes <= bytes_max) return;
   if (reply.IsError()) {
-    reply.text.resize(std::min(reply.text.size(), kAlwaysKeptBytes));
-    reply.text.shrink_to_fit();
+    constexpr std::size_t kEndBytes = kAlwaysKeptBytes / 4;  // both ends can state the outcome
+    reply.text.replace(kEndBytes, reply.text.size() - 2 * kEndBytes, "...").shrink_to_fit();
     return;
   }
   [[maybe_unused]] const Reply dropped = std::exchange(

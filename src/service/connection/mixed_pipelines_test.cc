@@ -338,15 +338,16 @@ TEST_F(MixedPipelinesTest, ATransactionOverTheReplyLimitPublishesUnlessItWasAbor
   const auto publish_with = [&](const std::string& script) {
     return client.Pipeline({{"EVAL", "return ARGV[1]", "0", large_},
                             {"MULTI"},
-                            {"SESHAT.ATOMIC"},
+                            {"EVAL", "return ARGV[1]", "0", large_},
                             {"PUBLISH", "news", "1"},
+                            {"SESHAT.ATOMIC"},
                             {"EVAL", script, "0", large_},
                             {"EXEC"}});
   };
 
-  EXPECT_THAT(publish_with("return {err = ARGV[1]}"), testing::HasSubstr("-EXECABORT"));
+  EXPECT_THAT(publish_with("return {err = ARGV[1]}"), EndsWith("; not applied\r\n"));
   EXPECT_TRUE(node.transport.calls.empty());
-  EXPECT_THAT(publish_with("return ARGV[1]"), testing::HasSubstr("was applied"));
+  EXPECT_THAT(publish_with("return 1"), testing::HasSubstr("was applied"));
   EXPECT_EQ(node.transport.calls.size(), 2U);
 }
 
