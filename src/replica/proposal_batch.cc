@@ -86,6 +86,11 @@ void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t byte
                                         kDroppedReplyPrefix, bytes_max)));
 }
 
+bool IsDroppedReply(const Reply& reply) {
+  return CodeOf(reply) == ReplyCode::kOutcomeUnknown &&
+         ReasonOf(reply).starts_with(kDroppedReplyPrefix);
+}
+
 void ProposeBatch(ShardGroup& group, std::vector<std::string> commands, const TraceContext& trace,
                   UniqueFunction<void(std::vector<CommandOutcome>)> done,
                   std::size_t reply_bytes_max) {

@@ -335,20 +335,26 @@ TEST_F(MixedPipelinesTest, ATransactionOverTheReplyLimitPublishesUnlessItWasAbor
   options.reply_bytes_max = 8000;
   TestNode node(options);
   TestClient client(node);
-  const auto publish_with = [&](const std::string& script) {
+  const auto publish_with = [&](const Words& command, const std::string& script) {
     return client.Pipeline({{"EVAL", "return ARGV[1]", "0", large_},
                             {"MULTI"},
                             {"EVAL", "return ARGV[1]", "0", large_},
                             {"PUBLISH", "news", "1"},
-                            {"SESHAT.ATOMIC"},
+                            command,
                             {"EVAL", script, "0", large_},
-                            {"EXEC"}});
+                            {"EXEC"},
+                            {"DEL", "none"}});
   };
 
-  EXPECT_THAT(publish_with("return {err = ARGV[1]}"), EndsWith("; not applied\r\n"));
+  EXPECT_THAT(publish_with({"SESHAT.ATOMIC"}, "return {err = ARGV[1]}"),
+              EndsWith("; not applied\r\n:0\r\n"));
   EXPECT_TRUE(node.transport.calls.empty());
-  EXPECT_THAT(publish_with("return 1"), testing::HasSubstr("was applied"));
-  EXPECT_EQ(node.transport.calls.size(), 2U);
+  // The later write puts the message into the log, unless the transaction has a PING.
+  for (const Words& command : {Words{"INCR", "n"}, Words{"PING"}}) {
+    EXPECT_THAT(publish_with(command, "return 1"), testing::HasSubstr("was applied"));
+    EXPECT_EQ(node.transport.calls.size(), 2U) << command[0];
+    AnswerBroadcasts(node);
+  }
 }
 
 TEST_F(MixedPipelinesTest, AMessageIsPublishedAlthoughTheWritesFail) {

@@ -7,6 +7,7 @@
 #include "routing/node_calls.h"
 #include "routing/stage_messages.h"
 #include "seshat/apply/data_command.h"
+#include "seshat/replica/proposal_batch.h"
 #include "seshat/scripting/script_text.h"
 
 namespace seshat {
@@ -77,6 +78,8 @@ std::optional<Reply> ExecCompletion::Advance(Session& session, const ShardCalls&
   } else if (reply.type == Reply::Type::kArray) {
     applied_ = std::move(reply.items);
     replies_.reserve(applied_.size() + own_commands_.size());
+  } else if (IsDroppedReply(reply)) {
+    dropped_ = std::move(reply);
   } else {
     return reply;  // not run, or nobody knows
   }
@@ -91,6 +94,7 @@ std::optional<Reply> ExecCompletion::Advance(Session& session, const ShardCalls&
     }
     replies_.push_back(std::move(last));
   }
+  if (dropped_) return dropped_;
   const std::size_t count = applied_.size() + own_commands_.size();
   TakeApplied(count);
   // SUBSCRIBE has a reply for each channel. As in Redis, the array still has one element for each

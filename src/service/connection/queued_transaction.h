@@ -51,6 +51,7 @@ class ExecCompletion {
   std::size_t next_own_ = 0;
   bool has_begun_ = false;
   std::vector<Reply> applied_;
+  std::optional<Reply> dropped_;  // the error in place of `applied_`, if that was too large
   std::size_t next_applied_ = 0;
   std::vector<Reply> replies_;
 };

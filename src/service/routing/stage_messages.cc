@@ -6,7 +6,6 @@
 #include "routing/broadcast.h"
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"
-#include "seshat/replica/outcome_replies.h"
 #include "seshat/replica/proposal_batch.h"
 
 namespace seshat {
@@ -68,11 +67,9 @@ Future<Reply> StageMessages::Publish(const StageSetup& setup, std::vector<Stage:
     answer.encoded.clear();
     // PUBLISH does not depend on the log, but the writes of a client that has gone are given up.
     const bool is_skipped = answer.unsent != nullptr || (is_abandoned && answer.reply.IsError());
-    const bool is_dropped = CodeOf(answer.reply) == ReplyCode::kOutcomeUnknown &&
-                            ReasonOf(answer.reply).starts_with(kDroppedReplyPrefix);
     for (const Message& message : command.messages) {
       const bool has_item = message.place && *message.place < answer.reply.items.size();
-      if (!is_skipped && (!message.place || has_item || is_dropped)) {
+      if (!is_skipped && (!message.place || has_item || IsDroppedReply(answer.reply))) {
         Reply receivers = Reply::Integer(static_cast<std::int64_t>(copies.Publish(
             MessageOf(*message.spec, message.arguments, {lane.session(), message.number}))));
         auto others = Broadcast(calls, *message.spec, message.arguments, message.number);

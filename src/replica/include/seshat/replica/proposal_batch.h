@@ -21,6 +21,7 @@ namespace seshat {
 void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t bytes_max);
 // The reason of that error begins with these words.
 inline constexpr std::string_view kDroppedReplyPrefix = "the command was applied, but ";
+bool IsDroppedReply(const Reply& reply);
 
 // Proposes `commands` in order. `done` is called once, with an outcome for each, on the thread that
 // brings the last one, which may be this one before this function returns. `trace`: of all of them.
