@@ -83,6 +83,15 @@ def run_row(row: str, parts: list[Part], deadline_s: float) -> None:
                   f"{entry.failure or entry.amounts}", flush=True)
 
 
+def select_parts(table: Table, names: list[str]) -> Table:
+    """All parts, if there are no names."""
+    known = [part.name for parts in table.values() for part in parts]
+    if unknown := [name for name in names if name not in known]:
+        raise CannotRun(f"unknown part {unknown[0]}; the parts are {', '.join(known)}")
+    return {row: selected for row, parts in table.items()
+            if (selected := [part for part in parts if part.name in (names or known)])}
+
+
 def run_rows(table: Table, minutes: float) -> bool:
     """Returns whether all rows could run. One that cannot does not stop the others."""
     require_sources_of(record.head())
@@ -124,6 +133,8 @@ def parse_options(rows: list[str]) -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, default=min(256, len(os.sched_getaffinity(0))),
                         help="processes for simulation and seeded-bugs; default: one per core")
     action = parser.add_mutually_exclusive_group()
+    action.add_argument("--part", action="append", default=[], metavar="NAME",
+                        help="run only this part, as --status names it; may be repeated")
     action.add_argument("--status", action="store_true", help="only print the results so far")
     action.add_argument("--reset", action="store_true",
                         help="discard all results of the named rows, and exit with 0")
@@ -154,7 +165,7 @@ def main(table_for_jobs: Callable[[int], Table]) -> int:
         if options.reset:
             reset_rows(table)
             return 0
-        could_run = options.status or run_rows(table, options.minutes)
+        could_run = options.status or run_rows(select_parts(table, options.part), options.minutes)
         return 0 if print_status(table) else 1 if could_run else 2
     except (CannotRun, OSError) as error:
         print(f"qualify: {error}", file=sys.stderr)

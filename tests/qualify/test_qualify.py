@@ -15,8 +15,8 @@ PASSES = "echo result: seconds=5 faults=2"
 RUNNER = """
 import qualify, requirements
 raise SystemExit(qualify.main(lambda jobs: {{
-    row: [requirements.Part("part", dict(seconds=10, faults=6), {minutes}, command,
-                            build={build!r}, binary="src/server")]
+    row: [requirements.Part(name, dict(seconds=10, faults=6), {minutes}, command,
+                            build={build!r}, binary="src/server") for name in {parts}]
     for row, command in {commands}.items()}}))
 """
 
@@ -39,8 +39,8 @@ def repository(tmp_path, monkeypatch):
     commit()
 
 
-def start(*arguments, minutes=10, build="true", **commands):
-    program = RUNNER.format(minutes=minutes, build=build, commands=commands)
+def start(*arguments, minutes=10, build="true", parts=("part",), **commands):
+    program = RUNNER.format(minutes=minutes, build=build, parts=parts, commands=commands)
     return subprocess.Popen([sys.executable, "-B", "-c", program, *arguments], text=True,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                             env={**os.environ, "PYTHONPATH": str(HERE)})
@@ -64,6 +64,16 @@ def test_pieces_with_fresh_seeds_run_until_every_amount_is_reached():
     seeds = [int(seed) for seed in pathlib.Path("build/seeds").read_text().split()]
     assert recorded("seed") == seeds and len(set(seeds)) == 3
     run(1, "--status", a="false", b="false")
+
+
+def test_a_selected_part_runs_alone_and_does_not_complete_its_row():
+    table = {"parts": ("x", "y"), "a": "echo result: seconds=10 faults=6"}
+    assert "the parts are x, y" in run(2, "--part", "z", **table)
+
+    assert "incomplete" in run(1, "--part", "y", **table)
+    run(0, "--part", "x", **table)
+
+    assert recorded("part") == ["y", "x"]
 
 
 def test_another_clone_resumes_and_tells_whether_the_product_changed(monkeypatch):
