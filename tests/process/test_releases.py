@@ -13,7 +13,8 @@ from cluster import Cluster, Node, free_ports, seshat, wait_until
 CHART = pathlib.Path(__file__).parents[2] / "deploy/helm/seshat/Chart.yaml"
 COMPARE_OFTEN = {"SESHAT_STATE_COMPARISON_SECONDS": "1"}
 # Release 9e89103 needs a migration: see test_migrate.py.
-EACH_RELEASE = pytest.mark.parametrize("release", ["e162202", "66f91f9"])
+EACH_RELEASE = pytest.mark.parametrize("release", sorted(
+    {path.parent.name for path in releases.RELEASES.glob("*/data.tar.xz")} - {"9e89103"}))
 
 
 @EACH_RELEASE
