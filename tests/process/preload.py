@@ -48,6 +48,10 @@ class Preload:
         subprocess.run([compiler, "-shared", "-fPIC", "-O1", "-Wall", "-o", self._library,
                         f'-DFILE_VARIABLE="{self._variable}"', "-x", "c", "-", "-ldl"],
                        input=PROLOGUE + source, text=True, check=True)
+        # The loader only warns of a library that it cannot load, as with a space in the path.
+        trial = subprocess.run(["true"], capture_output=True, text=True, check=True, env={
+            **os.environ, "LD_PRELOAD": str(self._library), self._variable: "/dev/zero"})
+        assert not trial.stderr, trial.stderr
 
     def environment(self, node: Node) -> dict[str, str]:
         """The variables that load this library and no other."""

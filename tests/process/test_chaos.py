@@ -11,6 +11,7 @@ import pytest
 
 from cluster import BINARY, Cluster, run
 from network import Network
+from slow_disk import SlowDisks
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
@@ -61,6 +62,13 @@ def test_a_signal_leaves_logs_but_no_process_or_namespace(start_chaos, tmp_path)
     assert not any(pathlib.Path(f"/proc/{pid}").exists() for pid in children)
     assert f"s{chaos.pid}x" not in run(["ip", "netns"]).stdout
     assert len(list(tmp_path.glob("*/node-*.log"))) == 5
+
+
+def test_a_fault_library_that_cannot_be_loaded_is_an_error(tmp_path):
+    (tmp_path / "a b").mkdir()
+
+    with pytest.raises(AssertionError, match="cannot be preloaded"):
+        SlowDisks(tmp_path / "a b")
 
 
 def test_the_network_of_a_killed_test_does_not_hide_the_next_one(tmp_path):

@@ -69,6 +69,7 @@ class Chaos(Harness):
     def __init__(self, options: argparse.Namespace, shard_count: int, network: Network) -> None:
         self.options = options
         self.faults_took_s = 0.0  # without loading, verifying and restoring
+        self._calm_s = 0.0, 0.0  # when the latest period without a fault began and ended
         run = Run(options.seed, options.timeout)
         settings = {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)}
         if options.no_time_limits:
@@ -89,11 +90,13 @@ class Chaos(Harness):
         self.faults.wait_for_progress()
         self.restores.begin()
         began_s = self.run.elapsed_s()
+        self._rest()
         while self.counts.total() < len(names) or self.faults_took_s < duration_s:
             pending = pending or order.sample(names, len(names))
             self._inject(pending.pop())
             self.faults_took_s = self.run.elapsed_s() - began_s
         self.restores.end()
+        self.nodes.wait_for_comparison()
 
     def after_stop(self) -> None:
         self._timed(self.restore)
@@ -102,26 +105,37 @@ class Chaos(Harness):
         self.restores.check(math.ceil(self.options.restores / len(self.options.shards)),
                             is_timed=not self.options.no_time_limits)
 
-    def _inject(self, name: str) -> None:
+    def _rest(self) -> None:
+        """The period between two faults, which gives the usual rates for the second."""
         run, is_timed = self.run, not self.options.no_time_limits
-        self.phase = name
         if is_timed and self.shard_count == 1:
             # A move leaves an empty shard for a minute, and nodes act differently with two shards.
             run.wait_until(lambda: len(self.nodes.shards(with_empty=True)) == 1,
                            lambda: "the removal of the empty shard")
-        calm_began_s, idle_s = time.monotonic(), idle_cpu_s()
+        began_s = time.monotonic()
         run.pause(CALM_S if is_timed else UNTIMED_CALM_S)
-        calm_ended_s = time.monotonic()
+        if is_timed:
+            self.faults.wait_for_progress()  # a step that hangs has no record until it ends
+        self._calm_s = began_s, time.monotonic()
 
+    def _inject(self, name: str) -> None:
+        """Judges the fault, and all that follows it until the next one."""
+        run, is_timed = self.run, not self.options.no_time_limits
+        self.phase = name
+        began_s, idle_s = time.monotonic(), idle_cpu_s()
         with contextlib.contextmanager(FAULTS[name])(self.faults) as fault:
             self.phase = f"{name} at {time.strftime('%T', time.gmtime())}, {fault.target}"
             healthy = [each for each in self.workloads if each.node_id != run.sick_node_id]
             run.pause(FAULT_S if is_timed else UNTIMED_FAULT_S)
             if not is_timed:
                 self.faults.wait_for_progress(healthy)
-            times = Timeline(calm_began_s, calm_ended_s, fault.began_s, time.monotonic())
-        busy = 1 - (idle_cpu_s() - idle_s) / (time.monotonic() - calm_began_s)
+            times = Timeline(*self._calm_s, fault.began_s, time.monotonic())
+        busy = 1 - (idle_cpu_s() - idle_s) / (time.monotonic() - began_s)
         self.faults.wait_for_progress()
+        self.faults.probe(self.faults.random.choice(
+            [each for each in run.endpoints if run.sick_node_id in (None, each.node_id)]))
+        run.sick_node_id = None
+        self._rest()
 
         holds, worst = judge([measure(each.name, each.attempts.copy(), times, each.blocked_s_max)
                               for each in healthy], fault.pause_s_max or math.inf)
@@ -130,10 +144,6 @@ class Chaos(Harness):
         run.say(line)
         if verdict == "FAIL":
             self.problems.append(line)
-
-        self.faults.probe(self.faults.random.choice(
-            [each for each in run.endpoints if run.sick_node_id in (None, each.node_id)]))
-        run.sick_node_id = None
         self.counts[name] += 1
 
 

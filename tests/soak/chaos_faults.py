@@ -23,6 +23,7 @@ from workload import Run, Workload
 from cluster import Node
 from network import Network
 from process_limits import DIES_WITH_PARENT, MIB
+from releases import counter
 from slow_disk import HANG_MS, SlowDisks
 from wall_clock import WallClocks
 
@@ -30,6 +31,7 @@ DISK_BYTES_MAX = 10 << 30
 FROZEN_LEADER_PAUSE_S_MAX = 1.5  # with one shard
 STORM_CLIENTS, STORM_TRANSFERS = 12, 10
 MOVED_SLOTS_MAX = 1000
+LOW_FREE_BYTES = 500 * MIB
 
 Shard = dict[str, Any]
 
@@ -113,6 +115,14 @@ class ChaosFaults(Faults):
         disks = self.nodes.disks
         leader = self._transfer(self._shard()) if is_new_leader else self._leader()
         return self._harm(leader, lambda node: harm(disks, node, amount), disks.heal)
+
+    def low_space(self) -> Iterator[Injection]:
+        def fill(disks: SlowDisks, node: Node, free_bytes: int) -> None:
+            disks.report_free(node, free_bytes)
+            self.run.wait_until(lambda: int(counter(node, "storage_disk_free_bytes")) == free_bytes,
+                                lambda: f"node {node.id} to notice the low space")
+
+        return self.harm_disk(fill, LOW_FREE_BYTES)
 
     def freeze_leader(self) -> Iterator[Injection]:
         return self._harm(self._leader(), self._freeze, Node.resume,
@@ -320,7 +330,7 @@ FAULTS: dict[str, Callable[[ChaosFaults], Iterator[Injection]]] = {
     "hang-syncs-new-leader":
         lambda faults: faults.harm_disk(SlowDisks.slow, HANG_MS, is_new_leader=True),
     "slow-syncs": lambda faults: faults.harm_disk(SlowDisks.slow, 300),
-    "low-space": lambda faults: faults.harm_disk(SlowDisks.report_free, 500 * MIB),
+    "low-space": ChaosFaults.low_space,
     "freeze-leader": ChaosFaults.freeze_leader,
     "freeze-repeatedly": ChaosFaults.freeze_repeatedly,
     "kill-leader": lambda faults: faults.kill(is_leader=True),

@@ -132,6 +132,7 @@ class Harness:
         self.inject_faults()
         self._timed(self.verify)
         self.nodes.stop(self.nodes.members)
+        self.nodes.check_logs()
         self.after_stop()
 
     def _timed(self, action: Callable[[], None]) -> None:

@@ -14,6 +14,7 @@ from workload import Run
 
 from cluster import Node, free_ports
 from process_limits import MEMORY_CAP_BYTES, MIB, capped, memory_bytes
+from releases import counter
 from tls_cluster import Certificates, TlsNode
 
 DESCRIPTORS_MAX = 2000
@@ -176,6 +177,21 @@ class NodeSet:
                 ("bytes of disk", usage.disk_bytes, self.disk_bytes_max)):
             if value > bound:
                 raise Violation(f"{value:,} {what} in use; the bound is {bound:,}")
+
+    def wait_for_comparison(self) -> None:
+        """Until some replicas compare their state again, which takes writes."""
+        def count() -> float:
+            return sum(counter(node, "state_comparisons_total") for node in self.members)
+
+        before = count()
+        self.run.wait_until(lambda: count() > before, lambda: "a comparison of replicas")
+
+    def check_logs(self) -> None:
+        """Nodes keep running if no majority of replicas agrees, and a restart resets metrics."""
+        for node in self._created:
+            for line in node.log_path.read_text(errors="replace").splitlines():
+                if "replicas differ in their state" in line:
+                    raise Violation(f"{node.log_path}: {line}")
 
     def _wait_ready(self, node: Node) -> None:
         self.run.wait_until(node.is_ready, lambda: f"node {node.id} ready: {node.admin('/ready')}")

@@ -17,6 +17,7 @@ from process_limits import DIES_WITH_PARENT
 
 # If the clock of the system group's leader is wrong, it estimates the time from the others.
 ESTIMATE_ERROR_MS_MAX = 1000
+UNLISTED_GAP_MS_MAX = 15_000  # the archive must list a longer period with writes and no moment
 GAP_SHARE_MAX = 0.1
 UNTIMED_GAP_SHARE_MAX = 0.5  # a slow failover leaves a gap, and the faults follow without a pause
 
@@ -50,6 +51,15 @@ class TimedWriter(Workload):
         self.writes.append(TimedWrite(keys, wall_ms()))
         require_answers([session.transact(commands)] if len(keys) > 1 else session.send(commands))
         self.writes[-1] = self.writes[-1]._replace(acknowledged_ms=wall_ms())
+
+    def verify(self) -> None:
+        with self.lock:
+            self.compare(self.session(), wall_ms() + 1, slack_ms=0)
+
+    def compare(self, session: Session, moment_ms: int, slack_ms: int) -> None:
+        values = [each or b"" for each in self.run.retry(session.call, "MGET", *self.names())]
+        if wrong := find_wrong_write(self.writes, values, moment_ms, slack_ms):
+            raise Violation(f"{self.name}: the data at {moment_ms} {wrong}")
 
 
 def find_wrong_write(writes: list[TimedWrite], values: list[bytes], moment_ms: int,
@@ -120,6 +130,7 @@ class Restores(Faults):
         endpoint, = self.nodes.start([node])
         with contextlib.closing(Session(endpoint, TimedWriter.database)) as session:
             self._compare(session, moment_ms)
+            self._compare(session, max(moment_ms, time_ms - UNLISTED_GAP_MS_MAX))
             self.nodes.shards()  # open moves must end,
             self._compare(session, moment_ms)
             self.run.retry(session.call, "FLUSHALL")  # and no lock may stay
@@ -132,12 +143,8 @@ class Restores(Faults):
         is_estimate = any(jump.start - error_ms <= moment_ms <= jump.stop + error_ms
                           for jump in self._clock_jumps_ms)
         for writer in self.workloads:
-            if not isinstance(writer, TimedWriter):
-                continue
-            values = [each or b"" for each in self.run.retry(session.call, "MGET", *writer.names())]
-            if wrong := find_wrong_write(writer.writes, values, moment_ms,
-                                         error_ms if is_estimate else 0):
-                raise Violation(f"{writer.name}: the restore of {moment_ms} {wrong}")
+            if isinstance(writer, TimedWriter):
+                writer.compare(session, moment_ms, error_ms if is_estimate else 0)
 
     def _ask(self, *arguments: object) -> Any:
         words = [cluster.BINARY, *map(str, arguments), "--from", str(self._archive), "--json"]
