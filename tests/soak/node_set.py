@@ -180,8 +180,8 @@ class NodeSet:
 
     def wait_for_comparison(self) -> None:
         """Until some replicas compare their state again, which takes writes."""
-        def count() -> float:
-            return sum(counter(node, "state_comparisons_total") for node in self.members)
+        def count() -> int:
+            return sum(int(counter(node, "state_comparisons_total")) for node in self.members)
 
         before = count()
         self.run.wait_until(lambda: count() > before, lambda: "a comparison of replicas")
