@@ -53,6 +53,14 @@ void Fuzz(std::string_view input) {
     SESHAT_CHECK(shard.applied().KeyCount() == 0);
     return;
   }
+  if (shard.applied().KeyCount() == 0) {
+    // Only a hash whose fields have all expired leaves no key.
+    TestShard earlier;
+    earlier.now = {};
+    SESHAT_CHECK(earlier.Run({"RESTORE", "k", "0", payload}) == Reply::Ok());
+    SESHAT_CHECK(earlier.RunLine("TYPE k").text == "hash");
+    return;
+  }
   const Reply dump = shard.RunLine("DUMP k");
   SESHAT_CHECK(shard.Run({"RESTORE", "copy", "0", dump.text}) == Reply::Ok());
   SESHAT_CHECK(shard.RunLine("DUMP copy") == dump);
