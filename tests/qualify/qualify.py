@@ -106,12 +106,14 @@ def run_rows(table: Table, minutes: float) -> bool:
     return could_run
 
 
-def reset_rows(table: Table) -> None:
+def reset_rows(table: Table, is_partial: bool) -> None:
     with contextlib.ExitStack() as locks:
         for row in table:
             locks.enter_context(locked(row))
-        for row in table:
-            record.append(Entry(row, "reset", str(datetime.date.today()), record.head()))
+        for row, parts in table.items():
+            for name in [part.name for part in parts] if is_partial else [""]:
+                record.append(Entry(row, "reset", str(datetime.date.today()), record.head(),
+                                    part=name))
 
 
 def print_status(table: Table) -> bool:
@@ -132,9 +134,9 @@ def parse_options(rows: list[str]) -> argparse.Namespace:
                              "that has started is not cut short")
     parser.add_argument("--jobs", type=int, default=min(256, len(os.sched_getaffinity(0))),
                         help="processes for simulation and seeded-bugs; default: one per core")
+    parser.add_argument("--part", action="append", default=[], metavar="NAME",
+                        help="run or reset only this part, as --status names it; may be repeated")
     action = parser.add_mutually_exclusive_group()
-    action.add_argument("--part", action="append", default=[], metavar="NAME",
-                        help="run only this part, as --status names it; may be repeated")
     action.add_argument("--status", action="store_true", help="only print the results so far")
     action.add_argument("--reset", action="store_true",
                         help="discard all results of the named rows, and exit with 0")
@@ -162,10 +164,11 @@ def main(table_for_jobs: Callable[[int], Table]) -> int:
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
             signal.signal(number, interrupt)
     try:
+        selected = select_parts(table, options.part)
         if options.reset:
-            reset_rows(table)
+            reset_rows(selected, is_partial=bool(options.part))
             return 0
-        could_run = options.status or run_rows(select_parts(table, options.part), options.minutes)
+        could_run = options.status or run_rows(selected, options.minutes)
         return 0 if print_status(table) else 1 if could_run else 2
     except (CannotRun, OSError) as error:
         print(f"qualify: {error}", file=sys.stderr)

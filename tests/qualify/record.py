@@ -44,7 +44,7 @@ def append(entry: Entry) -> None:
 
 
 def pieces_of(row: str) -> list[Entry]:
-    """The pieces since the row's last reset."""
+    """The pieces since the last reset of the row or of their part."""
     pieces: list[Entry] = []
     with RECORD.open() as file:
         fcntl.flock(file, fcntl.LOCK_SH)
@@ -56,7 +56,7 @@ def pieces_of(row: str) -> list[Entry]:
             if entry.row != row:
                 continue
             if entry.verdict == "reset":
-                pieces.clear()
+                pieces = [each for each in pieces if entry.part not in ("", each.part)]
             elif entry not in pieces:  # a merge can duplicate a line
                 pieces.append(entry)
     return pieces

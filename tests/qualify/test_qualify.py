@@ -76,6 +76,19 @@ def test_a_selected_part_runs_alone_and_does_not_complete_its_row():
     assert recorded("part") == ["y", "x"]
 
 
+def test_a_reset_of_one_part_keeps_the_passes_and_failures_of_the_others():
+    table = {"parts": ("x", "y", "z"), "a": "echo result: seconds=10 faults=6"}
+    run(1, "--part", "x", **table)
+    run(1, "--part", "y", **table | {"a": "false"})
+
+    run(0, "--reset", "a", "--part", "z", **table)
+    assert "FAILED" in run(1, **table)
+    run(0, "--reset", "a", "--part", "y", **table)
+    run(0, **table)
+
+    assert recorded("part").count("x") == 1
+
+
 def test_another_clone_resumes_and_tells_whether_the_product_changed(monkeypatch):
     run(2, a=f"mkdir build/once || exit 2; {PASSES} # $SEED")
     commit()
