@@ -65,6 +65,12 @@ def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
                   rate(settled_s, times.fault_ended_s) / usual if usual else 0)
 
 
+def longest_wait_s(attempts: Sequence[Attempt], since_s: float) -> float:
+    """For a success. `attempts` must have one after `since_s`."""
+    successes = [each.ended_s for each in attempts if each.ended_s > since_s and not each.error]
+    return max(last - first for first, last in itertools.pairwise([since_s, *successes]))
+
+
 def judge(impacts: Sequence[Impact], pause_s_max: float = PAUSE_S_MAX) -> tuple[bool, str]:
     """Returns whether the rule holds, and the worst client by each measure."""
     paused = max(impacts, key=lambda each: each.pause_s)

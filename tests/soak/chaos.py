@@ -20,7 +20,7 @@ import pytest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "process"))
 
 from applications import Consumer, Ledger, Producer
-from availability import Timeline, judge, measure
+from availability import Timeline, judge, longest_wait_s, measure
 from chaos_faults import FAULTS, ChaosFaults, FaultyNodeSet
 from contention import Grant, Locker, RegisterHistory, Rotation, SharedRegister, Turns
 from datasets import Datasets
@@ -34,6 +34,7 @@ from network import Network
 
 CALM_S, FAULT_S = 4, 12
 UNTIMED_CALM_S, UNTIMED_FAULT_S = 1, 1
+SLOW_RECOVERY_S = 6  # of a client of the faulty node; it is reported, and not a failure
 
 
 def create_workloads(run: Run) -> list[Workload]:
@@ -141,6 +142,10 @@ class Chaos(Harness):
                               for each in healthy], fault.pause_s_max or math.inf)
         verdict = "done" if not (is_timed and fault.pause_s_max) else "ok" if holds else "FAIL"
         line = f"{verdict:4} {self.phase}: {worst}, CPU {busy:.0%}"
+        for each in self.workloads:
+            wait_s = longest_wait_s(each.attempts.copy(), times.fault_ended_s)
+            if each not in healthy and wait_s > SLOW_RECOVERY_S:
+                line += f"\n{'':12}{each.name} then waited {wait_s:.0f} s: {each.last_error[:100]}"
         run.say(line)
         if verdict == "FAIL":
             self.problems.append(line)
