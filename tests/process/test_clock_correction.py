@@ -114,6 +114,19 @@ def wait_for_recorded_lags(cluster, shard_count):
     wait_until(lambda: all(count(node) == shard_count for node in cluster.nodes), 10, "the lags")
 
 
+@pytest.mark.parametrize("count", [1, 3])
+def test_idle_shards_keep_measuring_their_lag(tmp_path, count):
+    cluster, clocks = with_clocks(tmp_path, count, 0)
+    with cluster:
+        done(cluster.nodes[0], "shard", "split", 1)
+        take_locks(cluster.nodes[0])
+
+        for shift_s, lagging_shards in (ERROR_S, 2), (0, 0), (ERROR_S, 2), (0, 0):
+            for node in cluster.nodes:
+                clocks.shift(node, shift_s)
+            wait_for_recorded_lags(cluster, lagging_shards)
+
+
 @pytest.mark.parametrize("count, is_wall_fixed", [(3, False), (1, False), (1, True)])
 def test_an_outage_of_all_nodes_takes_only_the_downtime_from_ttls(tmp_path, count, is_wall_fixed):
     downtime_s = 900

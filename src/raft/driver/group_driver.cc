@@ -521,8 +521,13 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
 }
 
 MonotonicTime GroupDriverImpl::NextDeadline() const {
-  return std::min({core_.NextDeadline(), reads_.NextDeadline(), replication_waits_.NextDeadline(),
-                   status_due_, in_flight_.NextDeadline(), proposer_.NextDeadline(),
+  MonotonicTime tick = core_.NextDeadline();
+  // A leader without followers has no heartbeats, but must still measure and steer its clock.
+  if (tick == kNever && group_.IsLeader() && group_.id != kSystemGroup) {
+    tick = status_at_ + kIdleStatusInterval;
+  }
+  return std::min({tick, reads_.NextDeadline(), replication_waits_.NextDeadline(), status_due_,
+                   in_flight_.NextDeadline(), proposer_.NextDeadline(),
                    installer_.is_installing() ? kNever : applier_.NextDeadline()});
 }
 
