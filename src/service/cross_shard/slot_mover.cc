@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "cross_shard/chunk_window.h"
 #include "cross_shard/shard_preload.h"
 #include "cross_shard/shard_transaction.h"
 #include "seshat/apply/slot_copy.h"
@@ -27,9 +28,6 @@ namespace {
 constexpr std::size_t kPassesMax = 16;
 // For the keys that change during a pass. A small node allows only as much as for its clients.
 constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
-// Enough to overlap reading, sending, syncing and applying. More would only queue ahead of the
-// target's clients.
-constexpr std::size_t kChunksInFlightMax = 6;
 // A move that is throttled to this time per chunk gains nothing from overlap, and would report
 // its progress and its errors late.
 constexpr std::chrono::milliseconds kSlowChunk{200};
@@ -81,6 +79,11 @@ class SlotMover {
   }
 
  private:
+  struct SentChunk {
+    MonotonicTime at;
+    Future<CallResult<Reply>> reply;
+  };
+
   Future<Reply> CopyAndHandOver() {
     source_.info->changed_rows.Store(copy_->changes());
     // This step changes nothing. Once it is applied here, the applier reports every change.
@@ -175,8 +178,9 @@ class SlotMover {
       if (!bytes) co_return Reply::Error(bytes.error().message());
       // Chunks may overtake each other, and the reply to the last one must count all keys.
       const bool is_last = copy_->IsPassDone();
-      SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : kChunksInFlightMax - 1));
-      in_flight_.push_back(calls_.Step(move_.to, chunk, /*needs_room=*/true));
+      const std::size_t window = is_throttled ? window_.size() : ChunkWindow::kSizeMax;
+      SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : window - 1));
+      in_flight_.push_back({calls_.Now(), calls_.Step(move_.to, chunk, /*needs_room=*/true)});
       if (is_last) co_return co_await AwaitChunks(0);
       const std::chrono::microseconds duration(rate == 0 ? 0 : *bytes * 1'000'000 / rate);
       if (copy_->MustPrecedeNextChunk() || duration >= kSlowChunk) {
@@ -189,9 +193,10 @@ class SlotMover {
   // Until no more than `count` are in flight.
   Future<Reply> AwaitChunks(std::size_t count) {
     while (in_flight_.size() > count) {
-      const Future<CallResult<Reply>> oldest = std::move(in_flight_.front());
+      const SentChunk oldest = std::move(in_flight_.front());
       in_flight_.pop_front();
-      const Reply imported = Checked(co_await oldest);
+      const Reply imported = Checked(co_await oldest.reply);
+      window_.OnAcknowledged(calls_.Now() - oldest.at);
       SESHAT_CO_TRY(imported.IsError() ? imported : OnImported(imported));
     }
     co_return Reply::Ok();
@@ -299,7 +304,8 @@ class SlotMover {
   const GroupReplica source_;
   std::optional<ShardTransaction> transaction_;
   std::optional<SlotCopy> copy_;
-  std::deque<Future<CallResult<Reply>>> in_flight_;  // chunks, oldest first
+  std::deque<SentChunk> in_flight_;  // oldest first
+  ChunkWindow window_;
   v1::HandOver hand_over_;
   std::size_t chunks_ = 0;  // of the last pass
   UnixMillis target_time_;  // when it applied the last chunk
