@@ -118,6 +118,35 @@ TEST_F(NodesTest, AnOutageDoesNotShortenTheTtlThatAScriptSetsAfterIt) {
   EXPECT_GT(replies[1].integer, 7900);
 }
 
+TEST_F(NodesTest, AReadThroughALearnerWaitsUntilTheLeaderKnowsTheTime) {
+  SimNode& learner = StartNode(NodeId(4), {});
+  SimNode& first_leader = WaitForLeader();
+  Write(first_leader, milliseconds(200));
+  ASSERT_EQ(ChangeMembers(first_leader, {NodeId(1), NodeId(2), NodeId(3)}, {learner.id()}), "done");
+  std::vector<Reply> replies;
+  const auto connection =
+      learner.Connect({[&](Reply reply) { replies.push_back(std::move(reply)); }, [] {}});
+  connection->Send(std::vector<CommandText>{{"SET", "lock", "x", "EX", "600"}});
+  Wait(std::chrono::seconds(1));
+  for (const auto& node : std::span(nodes).first(3)) node->Crash(false);
+  Wait(std::chrono::minutes(1));
+  // These show less downtime than the learner has counted, and the leader waits for a third.
+  nodes[0]->clock().JumpWall(std::chrono::seconds(-30));
+  nodes[1]->clock().JumpWall(std::chrono::seconds(-35));
+  nodes[0]->Start();
+  nodes[1]->Start();
+  ASSERT_FALSE(WaitForLeader().driver().KnowsTime());
+
+  for (int i = 0; i < 2; ++i) {
+    connection->Send(std::vector<CommandText>{{"TTL", "lock"}});
+    Wait(std::chrono::seconds(3));
+  }
+
+  ASSERT_EQ(replies.size(), 3U);
+  EXPECT_GT(replies[1].integer, replies[2].integer);
+  EXPECT_GT(replies[2].integer, 500);
+}
+
 TEST_F(NodesTest, ATransferThatEndsAsTheNextOneBeginsIsToldSo) {
   SimNode& leader = WaitForLeader();
   Wait(milliseconds(500));

@@ -85,7 +85,9 @@ void ReadQueue::OnLeaderKnown() {
 void ReadQueue::OnReady(const Ready& ready, MonotonicTime now) {
   for (const ReadGrant& grant : ready.reads) {
     const UnixMillis leader_time = group_.time.OfGrant(grant.leader_time, now);
-    if (leader_time.value == 0) {
+    // A leader that does not know the time is about to set it, so a follower's clock may be wrong.
+    const bool leader_lacks_time = grant.leader_time.value <= 0 && !group_.IsLeader();
+    if (leader_time.value == 0 || leader_lacks_time) {
       OnFailed(grant.context, now);
     } else if (const auto round = FindRound(grant.context); round != rounds_.end()) {
       granted_.push_back({std::move(round->reads), grant.index, leader_time});
