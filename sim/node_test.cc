@@ -147,6 +147,18 @@ TEST_F(NodesTest, AReadThroughALearnerWaitsUntilTheLeaderKnowsTheTime) {
   EXPECT_GT(replies[2].integer, 500);
 }
 
+TEST_F(NodesTest, ALeaderThatLosesPacketsStepsDownIfItsTransferFails) {
+  SimNode& leader = WaitForLeader();
+  Wait(milliseconds(500));
+  const NodeId target = AnyBut(leader).id();
+  network.Cut(leader.id(), target);
+
+  leader.driver().TransferLeadership(target, [](const Status&) {}, TransferReason::kPacketLoss);
+  Wait(CoreOptions().election_timeout_min + milliseconds(10));
+
+  EXPECT_FALSE(leader.Leads(kSimGroup));
+}
+
 TEST_F(NodesTest, ATransferThatEndsAsTheNextOneBeginsIsToldSo) {
   SimNode& leader = WaitForLeader();
   Wait(milliseconds(500));

@@ -55,7 +55,10 @@ void Core::Tick(MonotonicTime now) {
     BecomeFollower(term_, kNoNode);
     return;
   }
-  if (now_ >= transfer_deadline_) transferee_ = kNoNode;
+  if (now_ >= transfer_deadline_) {
+    if (steps_down_at_deadline_) return BecomeFollower(term_, kNoNode);
+    transferee_ = kNoNode;
+  }
   if (now_ >= heartbeat_due_) heartbeats_due_ = true;
 }
 

@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "seshat/base/check.h"
 #include "seshat/raft/core.h"
 
 namespace seshat {
@@ -47,6 +48,12 @@ Status Core::TransferLeadership(NodeId to, MonotonicTime now) {
   return {};
 }
 
+void Core::StepDownIfTransferFails() {
+  SESHAT_CHECK(transferee_ != kNoNode);
+  steps_down_at_deadline_ = true;
+  transfer_deadline_ = now_ + options_.election_timeout_min;
+}
+
 // With less than the whole log it would lose the election, and the group a leader.
 void Core::TellTransfereeIfLevel() {
   if (transferee_ == kNoNode || has_told_transferee_) return;
@@ -59,6 +66,7 @@ void Core::TellTransfereeIfLevel() {
 
 void Core::ForgetTransfer() {
   transferee_ = kNoNode;
+  steps_down_at_deadline_ = false;
   gave_up_leases_ = false;
 }
 

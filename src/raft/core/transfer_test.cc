@@ -129,6 +129,34 @@ TEST_F(TransferTest, TheWordMayComeAfterTheTransferWasGivenUp) {
   EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{2});
 }
 
+TEST_F(TransferTest, AfterAStepDownTheOthersElectALeader) {
+  group.LoseIf([](const Message& message) {
+    return message.type == MessageType::kAppendRequest && message.from == NodeId(1);
+  });
+  group.Propose(1, "a");
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails();
+  group.core(1).DelayCampaigns(CoreOptions().election_timeout_max);
+
+  group.AdvanceMs(1600);
+
+  ASSERT_EQ(group.Leaders().size(), 1U);
+  EXPECT_NE(group.Leaders().front(), 1U);
+}
+
+TEST_F(TransferTest, ALaterTermDoesNotInheritTheStepDown) {
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails();
+  group.Settle();
+  ASSERT_TRUE(group.core(2).TransferLeadership(NodeId(1), group.Now(2)));
+  group.Pump(2);
+  group.Settle();
+
+  group.AdvanceMs(600);
+
+  EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{1});
+}
+
 TEST_F(TransferTest, ProposalsAreRefusedUntilItIsOver) {
   group.LoseIf(IsTimeoutNow);
   ASSERT_TRUE(Transfer(2));

@@ -216,7 +216,8 @@ void NodeFitnessMonitor::RepeatReports(const std::map<NodeId, PeerLink>& links, 
 void NodeFitnessMonitor::HandOver(GroupId group, GroupDriver& driver, MonotonicTime now) {
   Backoff& backoff = backoffs_[group];
   if (!driver.view().is_leader) {
-    backoff = {};
+    // A node that has stepped down is elected again if no other can win.
+    if (now >= backoff.until + options_.probation) backoff = {};
     return;
   }
   if (now < backoff.until) return;

@@ -70,7 +70,10 @@ Status LeaderTransfer::BeginInCore(const GroupEvents::Transfer& transfer, Monoto
   if (const FitnessMonitor* const fitness = group_.ports.fitness) {
     SESHAT_TRY_ASSIGN(to, fitness->ResolveTransferee(group_.id, group_.core.GetStatus(), to));
   }
-  return group_.core.TransferLeadership(to, now);
+  SESHAT_TRY(group_.core.TransferLeadership(to, now));
+  // Another attempt would use the same lossy connections, on which TCP backs off for seconds.
+  if (transfer.reason == TransferReason::kPacketLoss) group_.core.StepDownIfTransferFails();
+  return {};
 }
 
 void LeaderTransfer::Poll() {

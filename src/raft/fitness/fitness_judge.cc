@@ -243,9 +243,20 @@ NodeId FitnessJudge::ChooseFittest(GroupId group, const CoreStatus& status,
 
 NodeId FitnessJudge::ChooseSuccessor(GroupId group, const CoreStatus& status) const {
   if (!options_.hands_over || observed_ == Impairment::kNone) return kNoNode;
-  if (status.role != Role::kLeader || !OthersAreQuorum(status)) return kNoNode;
+  if (status.role != Role::kLeader) return kNoNode;
   if (!status.HasSettledMembers() && observed_ != Impairment::kDiskStall) return kNoNode;
-  return ChooseFittest(group, status, [this](NodeId peer) { return WouldLeadBetter(peer); });
+  const auto is_better = [this](NodeId peer) { return WouldLeadBetter(peer); };
+  const NodeId ready = OthersAreQuorum(status) ? ChooseFittest(group, status, is_better) : kNoNode;
+  if (ready != kNoNode || observed_ != Impairment::kPacketLoss) return ready;
+
+  // The loss itself makes followers lag and seem silent. If the transfer fails, this node steps
+  // down, so it suffices that the others can elect a leader.
+  const auto reports = [this](NodeId peer) { return peers_.contains(peer); };
+  if (!status.configuration.HasQuorum(reports)) return kNoNode;
+  for (const NodeId voter : status.configuration.voters) {
+    if (reports(voter) && is_better(voter)) return voter;
+  }
+  return kNoNode;
 }
 
 Result<NodeId> FitnessJudge::ResolveTransferee(GroupId group, const CoreStatus& status,

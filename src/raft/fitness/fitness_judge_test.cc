@@ -208,6 +208,20 @@ TEST_F(FitnessJudgeTest, PacketLossIsBlamedOnlyOnANodeWithSeveralBadLinks) {
   EXPECT_EQ(Of(2), Impairment::kNone);
 }
 
+TEST_F(FitnessJudgeTest, ALeaderThatLosesPacketsDoesNotWaitForItsFollowersToCatchUp) {
+  LoseBetween(1, 2);
+  LoseBetween(1, 3);
+  Pass(2s);
+
+  status.followers[0].match = LogIndex(9);
+  EXPECT_EQ(Successor(), NodeId(3));
+  status.followers[1].recently_active = false;
+  EXPECT_NE(Successor(), kNoNode);
+
+  status.configuration.voters.back() = status.followers[1].id = NodeId(4);  // it sends no reports
+  EXPECT_EQ(Successor(), kNoNode);
+}
+
 TEST_F(FitnessJudgeTest, PacketLossEverywhereMovesNothing) {
   LoseBetween(1, 2);
   LoseBetween(1, 3);

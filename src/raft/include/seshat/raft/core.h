@@ -111,6 +111,9 @@ class Core {
   // Errors: kUnavailable: not the leader, or no voter answers; kInvalidArgument: `to` leads already
   //         or is no voter; kFailedPrecondition: another transfer is under way.
   Status TransferLeadership(NodeId to, MonotonicTime now);
+  // If the transfer under way does not end within election_timeout_min, this node steps down, and
+  // the others hold an election. That needs no message from this node.
+  void StepDownIfTransferFails();
   // To whom leadership is being handed over; kNoNode: to nobody.
   NodeId transferee() const { return transferee_; }
 
@@ -346,6 +349,7 @@ class Core {
   std::uint64_t confirmed_round_ = 0;
   NodeId transferee_;  // leadership is being handed to it; kNoNode: to nobody
   bool has_told_transferee_ = false;
+  bool steps_down_at_deadline_ = false;
   MonotonicTime transfer_deadline_;
   bool gave_up_leases_ = false;  // for the rest of this term
 
