@@ -20,8 +20,9 @@ class ChunkWindow {
 
   std::size_t size() const { return size_; }
 
-  void OnAcknowledged(Duration latency) {
-    lowest_ = std::min(lowest_, latency);
+  // A chunk that was sent with no other in flight measures the distance anew, which may have grown.
+  void OnAcknowledged(Duration latency, bool was_alone) {
+    lowest_ = was_alone ? latency : std::min(lowest_, latency);
     const bool was_queued = latency - lowest_ > kQueueDelayMax;
     size_ = std::clamp<std::size_t>(was_queued ? size_ - 1 : size_ + 1, 1, kSizeMax);
   }
@@ -29,7 +30,7 @@ class ChunkWindow {
  private:
   static constexpr Duration kQueueDelayMax = std::chrono::milliseconds(25);
 
-  std::size_t size_ = 1;  // the first chunk measures the latency without a queue
+  std::size_t size_ = 1;
   Duration lowest_ = Duration::max();
 };
 

@@ -20,11 +20,11 @@ struct Copy {
 };
 
 // The target applies one chunk at a time, which takes `work`. Its reply takes `distance`.
-Copy CopyChunks(Duration work, Duration distance) {
+Copy CopyChunks(Duration work, Duration distance, ChunkWindow window = {}) {
   struct Chunk {
     Duration sent, acknowledged;
+    bool was_alone = false;
   };
-  ChunkWindow window;
   std::deque<Chunk> in_flight;
   Duration now{0};
   Duration busy_until{0};
@@ -32,11 +32,11 @@ Copy CopyChunks(Duration work, Duration distance) {
   for (int i = 0; i < kChunks; ++i) {
     for (const std::size_t size = window.size(); in_flight.size() >= size; in_flight.pop_front()) {
       now = in_flight.front().acknowledged;
-      window.OnAcknowledged(now - in_flight.front().sent);
+      window.OnAcknowledged(now - in_flight.front().sent, in_flight.front().was_alone);
     }
     busy_until = std::max(busy_until, now) + work;
     longest_queue = std::max(longest_queue, busy_until - now);
-    in_flight.push_back({now, busy_until + distance});
+    in_flight.push_back({now, busy_until + distance, in_flight.empty()});
   }
   return {in_flight.back().acknowledged, longest_queue};
 }
@@ -48,8 +48,11 @@ TEST(ChunkWindowTest, ASlowTargetStaysBusyWithAShortQueue) {
   EXPECT_LE(copy.took, kChunks * milliseconds(102));
 }
 
-TEST(ChunkWindowTest, ADistantTargetGetsTheFullWindow) {
-  const Copy copy = CopyChunks(milliseconds(2), milliseconds(120));
+TEST(ChunkWindowTest, ADistantTargetGetsTheFullWindowEvenIfItWasNear) {
+  ChunkWindow window;
+  window.OnAcknowledged(milliseconds(3), /*was_alone=*/true);
+
+  const Copy copy = CopyChunks(milliseconds(2), milliseconds(120), window);
 
   EXPECT_LE(copy.took, kChunks * milliseconds(21));
 }
