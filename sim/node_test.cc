@@ -137,10 +137,12 @@ TEST_F(NodesTest, AReadThroughALearnerWaitsUntilTheLeaderKnowsTheTime) {
   nodes[1]->Start();
   ASSERT_FALSE(WaitForLeader().driver().KnowsTime());
 
-  for (int i = 0; i < 2; ++i) {
-    connection->Send(std::vector<CommandText>{{"TTL", "lock"}});
-    Wait(std::chrono::seconds(3));
-  }
+  connection->Send(std::vector<CommandText>{{"TTL", "lock"}});
+  for (int ms = 0; ms < 3000 && replies.size() < 2; ++ms) Wait(milliseconds(1));
+  EXPECT_LE(learner.driver().CurrentStamp().value, WaitForLeader().driver().CurrentStamp().value);
+  Wait(std::chrono::seconds(3));
+  connection->Send(std::vector<CommandText>{{"TTL", "lock"}});
+  Wait(milliseconds(100));
 
   ASSERT_EQ(replies.size(), 3U);
   EXPECT_GT(replies[1].integer, replies[2].integer);

@@ -379,6 +379,8 @@ void GroupDriverImpl::Step(Message& message, MonotonicTime now) {
     if (is_heartbeat && has_time) group_.time.OnLeaderTime(time, now);
     known_commit_ = std::max(known_commit_, commit);
     if (commit_at_start_ == LogIndex{}) commit_at_start_ = commit;
+  } else if (type == MessageType::kReadIndexResponse && has_time && from == core_.leader()) {
+    group_.time.OnLeaderTime(time, now);  // a caller that has caught up may read the clock next
   } else if (type == MessageType::kVoteResponse && has_time && !is_late_vote) {
     group_.time.OnVoterTime(time, now);
   } else if (type == MessageType::kHeartbeatResponse && has_time && group_.IsLeader()) {

@@ -18,7 +18,8 @@ namespace {
 constexpr std::size_t kConflictsMax = 3;
 constexpr std::size_t kRoundReplyBytesTarget = 1 << 20;
 constexpr Duration kRetryPause = std::chrono::milliseconds(10);
-// By which a replica's estimate of its shard's time may be behind. It is far behind after a start.
+// By which a replica's estimate of its shard's time may be wrong. It is far behind after a start,
+// and can be far ahead after an outage of the voters.
 constexpr Duration kTimeErrorMax = std::chrono::milliseconds(100);
 
 using Permits = std::vector<Result<ReadPermit>>;
@@ -240,6 +241,7 @@ Validity SpanningReadStage::ValidateHere(Round& round, GroupId shard, const Read
   if (reads.expires_at != UnixMillis()) {  // replies may show TTLs
     const std::chrono::milliseconds behind(permit.leader_time.value -
                                            round.reader.TimeOf(shard).value);
+    if (behind < -kTimeErrorMax) return Validity::kChanged;
     if (behind > calls_.Now() - round.begun_at + kTimeErrorMax) return Validity::kChanged;
   }
   return info.changes.Validate(reads, info.changes.applied()->shard, permit.leader_time);

@@ -125,6 +125,20 @@ TEST_F(SpanningReadsTest, AKeyThatIsDueAtTheValidationIsNotReturned) {
   EXPECT_EQ(client_.Received(), ":0\r\n");
 }
 
+TEST_F(SpanningReadsTest, AClockAheadOfTheLeadersRepeatsTheReadOfATtl) {
+  client_.Run({"SET", "a", "1", "EX", "100"});
+  BeginRead({{"EXISTS", "a", "b"}});
+  TestGroup& group = *groups_[2];
+
+  for (auto& grant : std::exchange(group.reads, {})) {
+    grant(ReadPermit{UnixMillis{group.CurrentStamp().value - 30'000}, group.AppliedIndex()});
+  }
+  Pass(1);
+
+  EXPECT_EQ(client_.Received(), "");
+  EXPECT_EQ(EndRead(), ":1\r\n");
+}
+
 TEST_F(SpanningReadsTest, AFieldThatIsDueAtTheValidationIsNotReturned) {
   client_.Run({"HSETEX", "a", "PX", "10", "FIELDS", "1", "f", "v"});
   groups_[2]->applies_at_once = false;  // so that its expiration is not logged
