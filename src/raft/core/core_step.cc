@@ -83,7 +83,12 @@ bool Core::IsPlausible(const Message& message) const {
 bool Core::AdoptTerm(const Message& message) {
   // While a leader is heard of, a campaign is a disturbance: not even its term counts (trap 12).
   if (message.type == MessageType::kVoteRequest && IsSticky() && !message.transfer) return false;
+  // Candidates that cannot win would otherwise postpone a delayed campaign forever.
+  const bool keeps_deadline = message.type == MessageType::kVoteRequest &&
+                              campaign_delay_ > Duration(0) && leader_ == kNoNode;
+  const MonotonicTime deadline = election_deadline_;
   BecomeFollower(message.term, IsFromLeader(message.type) ? message.from : kNoNode);
+  if (keeps_deadline) election_deadline_ = deadline;
   return true;
 }
 

@@ -144,6 +144,22 @@ TEST_F(TransferTest, AfterAStepDownTheOthersElectALeader) {
   EXPECT_NE(group.Leaders().front(), 1U);
 }
 
+TEST_F(TransferTest, ANodeThatYieldsLeadsAgainIfNoOtherCanWin) {
+  group.HoldDisk(3);
+  group.LoseIf([](const Message& message) { return message.type == MessageType::kAppendRequest; });
+  group.Propose(1, "a");
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails();
+  group.core(1).DelayCampaigns(CoreOptions().election_timeout_max);
+  group.AdvanceMs(600);
+  ASSERT_TRUE(group.Leaders().empty());
+  group.LoseNothing();
+
+  group.AdvanceMs(10'000);
+
+  EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{1});
+}
+
 TEST_F(TransferTest, ALaterTermDoesNotInheritTheStepDown) {
   ASSERT_TRUE(Transfer(2));
   group.core(1).StepDownIfTransferFails();

@@ -247,16 +247,23 @@ NodeId FitnessJudge::ChooseSuccessor(GroupId group, const CoreStatus& status) co
   if (!status.HasSettledMembers() && observed_ != Impairment::kDiskStall) return kNoNode;
   const auto is_better = [this](NodeId peer) { return WouldLeadBetter(peer); };
   const NodeId ready = OthersAreQuorum(status) ? ChooseFittest(group, status, is_better) : kNoNode;
-  if (ready != kNoNode || observed_ != Impairment::kPacketLoss) return ready;
+  if (observed_ != Impairment::kPacketLoss) return ready;
 
-  // The loss itself makes followers lag and seem silent. If the transfer fails, this node steps
-  // down, so it suffices that the others can elect a leader.
-  const auto reports = [this](NodeId peer) { return peers_.contains(peer); };
-  if (!status.configuration.HasQuorum(reports)) return kNoNode;
-  for (const NodeId voter : status.configuration.voters) {
-    if (reports(voter) && is_better(voter)) return voter;
+  // If the transfer fails, this node steps down, so the others must be able to elect a leader.
+  const auto can_vote = [this](NodeId peer) {
+    return peers_.contains(peer) && ReportOf(peer).impairment != Impairment::kDiskStall;
+  };
+  if (!status.configuration.HasQuorum(can_vote)) return kNoNode;
+  if (ready != kNoNode) return ready;
+
+  // The loss itself makes followers lag and seem silent.
+  const FollowerStatus* furthest = nullptr;
+  for (const FollowerStatus& each : status.followers) {
+    if (!status.configuration.IsVoter(each.id) || !can_vote(each.id) || !is_better(each.id))
+      continue;
+    if (furthest == nullptr || each.match > furthest->match) furthest = &each;
   }
-  return kNoNode;
+  return furthest == nullptr ? kNoNode : furthest->id;
 }
 
 Result<NodeId> FitnessJudge::ResolveTransferee(GroupId group, const CoreStatus& status,

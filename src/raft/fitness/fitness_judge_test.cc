@@ -216,10 +216,20 @@ TEST_F(FitnessJudgeTest, ALeaderThatLosesPacketsDoesNotWaitForItsFollowersToCatc
   status.followers[0].match = LogIndex(9);
   EXPECT_EQ(Successor(), NodeId(3));
   status.followers[1].recently_active = false;
-  EXPECT_NE(Successor(), kNoNode);
+  EXPECT_EQ(Successor(), NodeId(3));
 
   status.configuration.voters.back() = status.followers[1].id = NodeId(4);  // it sends no reports
   EXPECT_EQ(Successor(), kNoNode);
+}
+
+TEST_F(FitnessJudgeTest, ALeaderThatLosesPacketsStaysIfTheOthersCannotVote) {
+  machines[3].hangs = true;
+  Pass(2s);
+  LoseBetween(1, 2);
+  LoseBetween(1, 3);
+
+  EXPECT_FALSE(Pass(5s));
+  EXPECT_EQ(Of(1), Impairment::kPacketLoss);
 }
 
 TEST_F(FitnessJudgeTest, PacketLossEverywhereMovesNothing) {
