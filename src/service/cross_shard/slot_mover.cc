@@ -81,7 +81,6 @@ class SlotMover {
  private:
   struct SentChunk {
     MonotonicTime at;
-    bool was_alone = false;
     Future<CallResult<Reply>> reply;
   };
 
@@ -181,8 +180,10 @@ class SlotMover {
       const bool is_last = copy_->IsPassDone();
       const std::size_t window = is_throttled ? window_.size() : ChunkWindow::kSizeMax;
       SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : window - 1));
-      in_flight_.push_back(
-          {calls_.Now(), in_flight_.empty(), calls_.Step(move_.to, chunk, /*needs_room=*/true)});
+      if (is_throttled && window_.pause() > Duration(0)) {
+        SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(calls_.Now() + window_.pause())));
+      }
+      in_flight_.push_back({calls_.Now(), calls_.Step(move_.to, chunk, /*needs_room=*/true)});
       if (is_last) co_return co_await AwaitChunks(0);
       const std::chrono::microseconds duration(rate == 0 ? 0 : *bytes * 1'000'000 / rate);
       if (copy_->MustPrecedeNextChunk() || duration >= kSlowChunk) {
@@ -198,7 +199,7 @@ class SlotMover {
       const SentChunk oldest = std::move(in_flight_.front());
       in_flight_.pop_front();
       const Reply imported = Checked(co_await oldest.reply);
-      window_.OnAcknowledged(calls_.Now() - oldest.at, oldest.was_alone);
+      window_.OnAcknowledged(calls_.Now() - oldest.at);
       SESHAT_CO_TRY(imported.IsError() ? imported : OnImported(imported));
     }
     co_return Reply::Ok();
