@@ -19,6 +19,9 @@ class Publisher(Workload):
 
     A message that PUBLISH counts must be the next to arrive. One that it does not count is a
     transient error, because a node that cannot be reached may miss messages.
+
+    A move takes two steps, so that the waits for a login, SUBSCRIBE and PUBLISH do not add up to
+    one pause. After an error, only a delivered message is a success.
     """
 
     MESSAGES_PER_SUBSCRIBER = 50
@@ -31,11 +34,17 @@ class Publisher(Workload):
 
     def step(self) -> None:
         self._number += 1
-        if self._subscriber and (self._subscriber.endpoint.node_id == self.run.sick_node_id
-                                 or self._number % self.MESSAGES_PER_SUBSCRIBER == 0):
-            self._unsubscribe()
         try:
-            self._publish(self.session(), self._subscriber or self._subscribe())
+            if not self._subscriber:
+                self._publish(self.session(), self._subscribe(self._connect()))
+            elif (self._subscriber.endpoint.node_id == self.run.sick_node_id
+                  or self._number % self.MESSAGES_PER_SUBSCRIBER == 0):
+                self._unsubscribe()
+                self._connect()
+            elif not self._channel:
+                self._subscribe(self._subscriber)
+            else:
+                self._publish(self.session(), self._subscriber)
         except Unavailable:
             self._unsubscribe()  # the message may still arrive
             raise
@@ -47,17 +56,21 @@ class Publisher(Workload):
         session.expect(command, receivers, 1)
         subscriber.expect(command, subscriber.receive(), [b"message", *command[1:]])
 
-    def _subscribe(self) -> Session:
+    def _connect(self) -> Session:
         healthy = [each for each in self.run.endpoints if each.node_id != self.run.sick_node_id]
         self._subscriber = Session(self.random.choice(healthy), self.database)
-        self._channel = f"channel:{self.node_id}:{self._number}".encode()
-        self._subscriber.call("SUBSCRIBE", self._channel)
+        self._subscriber.call("PING")
         return self._subscriber
+
+    def _subscribe(self, subscriber: Session) -> Session:
+        self._channel = f"channel:{self.node_id}:{self._number}".encode()
+        subscriber.call("SUBSCRIBE", self._channel)
+        return subscriber
 
     def _unsubscribe(self) -> None:
         if self._subscriber:
             self._subscriber.close()
-        self._subscriber = None
+        self._subscriber, self._channel = None, b""
 
 
 class BullMq(Workload):
