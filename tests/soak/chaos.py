@@ -7,6 +7,7 @@ archive, and checks each. Needs root. See docs/testing.md.
 
 import argparse
 import contextlib
+import gc
 import math
 import pathlib
 import random
@@ -35,6 +36,7 @@ from network import Network
 CALM_S, FAULT_S = 4, 12
 UNTIMED_CALM_S, UNTIMED_FAULT_S = 1, 1
 SLOW_RECOVERY_S = 6  # of a client of the faulty node; it is reported, and not a failure
+STALL_SAMPLE_S, REPORTED_STALL_S = 0.05, 0.5
 
 
 def create_workloads(run: Run) -> list[Workload]:
@@ -71,6 +73,7 @@ class Chaos(Harness):
         self.options = options
         self.faults_took_s = 0.0  # without loading, verifying and restoring
         self._calm_s = 0.0, 0.0  # when the latest period without a fault began and ended
+        self._stall_s = 0.0  # the longest for which this process did not run, in this fault
         run = Run(options.seed, options.timeout)
         settings = {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)}
         if options.no_time_limits:
@@ -90,6 +93,7 @@ class Chaos(Harness):
         pending: list[str] = []
         self.faults.wait_for_progress()
         self.restores.begin()
+        self._start_thread("stalls", self._measure_stalls)
         began_s = self.run.elapsed_s()
         self._rest()
         while self.counts.total() < len(names) or self.faults_took_s < duration_s:
@@ -105,6 +109,13 @@ class Chaos(Harness):
     def restore(self) -> None:
         self.restores.check(math.ceil(self.options.restores / len(self.options.shards)),
                             is_timed=not self.options.no_time_limits)
+
+    def _measure_stalls(self) -> None:
+        """All clients pause with this process, whatever the cluster does."""
+        while True:
+            due_s = time.monotonic() + STALL_SAMPLE_S
+            self.run.pause(STALL_SAMPLE_S)
+            self._stall_s = max(time.monotonic() - due_s, self._stall_s)
 
     def _rest(self) -> None:
         """The period between two faults, which gives the usual rates for the second."""
@@ -122,7 +133,8 @@ class Chaos(Harness):
     def _inject(self, name: str) -> None:
         """Judges the fault, and all that follows it until the next one."""
         run, is_timed = self.run, not self.options.no_time_limits
-        self.phase = name
+        self.phase, self._stall_s = name, 0.0
+        gc.freeze()  # a collection that walks all histories would stop every client
         began_s, idle_s = time.monotonic(), idle_cpu_s()
         with contextlib.contextmanager(FAULTS[name])(self.faults) as fault:
             self.phase = f"{name} at {time.strftime('%T', time.gmtime())}, {fault.target}"
@@ -142,6 +154,8 @@ class Chaos(Harness):
                               for each in healthy], fault.pause_s_max or math.inf)
         verdict = "done" if not (is_timed and fault.pause_s_max) else "ok" if holds else "FAIL"
         line = f"{verdict:4} {self.phase}: {worst}, CPU {busy:.0%}"
+        if self._stall_s > REPORTED_STALL_S:
+            line += f"; the test itself stalled for {self._stall_s:.1f} s"
         for each in self.workloads:
             wait_s = longest_wait_s(each.attempts.copy(), times.fault_ended_s)
             if each not in healthy and wait_s > SLOW_RECOVERY_S:
