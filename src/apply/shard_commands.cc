@@ -164,8 +164,9 @@ Reply RunShardStep(Transaction& txn, Arguments args) {
   if (step.has_stage()) return StagePages(txn, id, step.stage());
   if (step.has_begin_import()) return BeginImport(rows.applied().shard, id, step.begin_import());
   if (step.has_import()) return Import(txn, id, step.import());
-  RequireSound(step.has_purge());
-  return Purge(rows, id, step.purge());
+  const std::optional<SlotSet> slots = SlotSet::Decode(step.purge_slots());
+  RequireSound(step.has_purge() && slots);
+  return Purge(rows, id, step.purge(), *slots);
 }
 
 }  // namespace

@@ -97,6 +97,7 @@ std::vector<std::string> Seeds() {
   steps[3].set_forget(true);
   steps[4].set_begin_import(2);
   steps[5].set_purge("");
+  steps[5].set_purge_slots(SlotOfKeys());
   v1::HandOver& hand_over = *steps[6].mutable_finish()->mutable_hand_over();
   hand_over.set_slots(SlotOfKeys());
   hand_over.mutable_key_counts()->Resize(kDatabaseCount, 0);

@@ -210,11 +210,13 @@ std::string PurgeCursorAt(std::string_view row_key) {
   return std::string(row_key.substr(0, row_key.size() - UserKeyOf(row_key).size()));
 }
 
-Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group) {
+Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group, const SlotSet& slots) {
   SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view, store.View(group));
   SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(*view));
   std::optional<std::string> cursor;
-  for (const RowRange& range : RootRanges(applied.shard.foreign, applied.places)) {
+  const SlotSet& foreign = applied.shard.foreign;
+  const SlotSet purged = slots.empty() ? foreign : foreign.Intersection(slots);
+  for (const RowRange& range : RootRanges(purged, applied.places)) {
     SESHAT_TRY(view->Scan(range.first, range.end, [&](std::string_view row_key, std::string_view) {
       cursor = PurgeCursorAt(row_key);
       return false;

@@ -71,12 +71,16 @@ Reply Import(Transaction& txn, const TransactionId& id, const v1::ShardWrite& wr
   return Reply::Array(std::move(facts));
 }
 
-Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from) {
+Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from,
+            const SlotSet& slots) {
   if (rows.applied().shard.importing != id) return Accepted(false);
+  const bool is_limited = !slots.empty() && rows.AtLevel(kFeatureLevelResilient);
+  const SlotSet& foreign = rows.applied().shard.foreign;
+  const SlotSet purged = is_limited ? foreign.Intersection(slots) : foreign;
   const bool is_weighed = rows.AtLevel(kFeatureLevelBounded);
   std::size_t room = is_weighed ? kPurgedWeightMax : kPurgedRowsMax;
   std::vector<std::pair<std::string, std::string>> found;
-  for (const RowRange& range : RootRanges(rows.applied().shard.foreign, rows.applied().places)) {
+  for (const RowRange& range : RootRanges(purged, rows.applied().places)) {
     if (range.end <= from || room == 0) continue;
     rows.Scan(std::max(range.first, from), range.end,
               [&](std::string_view row_key, std::string_view row) {
@@ -86,8 +90,9 @@ Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from) {
               });
   }
   for (auto& [row_key, row] : found) PutRoot(rows, rows.FindScanned(row_key, std::move(row)), {});
-  if (room > 0) return Accepted(true);
-  return Reply::Bulk(PurgeCursorAt(found.back().first));
+  if (room == 0) return Reply::Bulk(PurgeCursorAt(found.back().first));
+  if (is_limited && rows.applied().HasForeignKeys()) return Reply::Integer(kForeignKeysRemain);
+  return Accepted(true);
 }
 
 }  // namespace seshat

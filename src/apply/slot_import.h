@@ -11,6 +11,8 @@ namespace seshat {
 
 Reply BeginImport(ShardState& shard, const TransactionId& id, std::uint64_t move);
 Reply Import(Transaction& txn, const TransactionId& id, const v1::ShardWrite& write);
-Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from);
+// `slots`: as ShardStep.purge_slots; empty for all.
+Reply Purge(Keyspace& rows, const TransactionId& id, const std::string& from,
+            const SlotSet& slots = {});
 
 }  // namespace seshat

@@ -203,5 +203,29 @@ TEST_F(SlotMoveTest, APurgeGoesOnAtTheFirstKeyThatIsLeft) {
   EXPECT_EQ(Purge(target_, kMove, *FindPurgeCursor(store_, kTestGroup)), Accepted(true));
 }
 
+TEST_F(SlotMoveTest, APurgeOfSomeSlotsReportsWhetherKeysRemainInOthers) {
+  const SlotSet slots{{SlotOf("0"), SlotOf("0")}};
+  SetKeys(10, 10);
+  CopyBackwards(1 << 20);
+  target_.AdoptRules({kFeatureLevelResilient, 1 << 30});
+
+  EXPECT_EQ(Purge(target_, kMove, "", slots), Reply::Integer(kForeignKeysRemain));
+  Flush();
+
+  EXPECT_EQ(target_.applied().KeyCount(), 9U);
+  EXPECT_EQ(*FindPurgeCursor(store_, kTestGroup, slots), kGroupRowPrefix);
+  EXPECT_EQ(Purge(target_, kMove, "", slots.Complement()), Accepted(true));
+}
+
+TEST_F(SlotMoveTest, APurgeCoversAllSlotsBelowLevel4) {
+  SetKeys(10, 10);
+  CopyBackwards(1 << 20);
+  RaiseLevel();
+
+  EXPECT_EQ(Purge(target_, kMove, "", {{SlotOf("0"), SlotOf("0")}}), Accepted(true));
+
+  EXPECT_EQ(target_.applied().KeyCount(), 0U);
+}
+
 }  // namespace
 }  // namespace seshat

@@ -109,6 +109,36 @@ TEST_F(ShardsTest, ReadsOfAllKeysSeeEachKeyOnceBeforeItsOldCopyIsRemoved) {
   EXPECT_EQ(client_.Run({"EVAL", "return #redis.call('keys', '*')", "0"}), ":2\r\n");
 }
 
+TEST_F(ShardsTest, AMoveRemovesForeignKeysOfOtherSlotsFromItsTarget) {
+  client_.Run({"MSET", "a", "1", "b", "2"});
+  MoveKey("a", 3, 2);
+  ASSERT_TRUE(Applied(3).HasForeignKeys());
+
+  MoveKey("b", 1, 3);
+
+  EXPECT_EQ(Applied(3).KeyCount(), 1U);
+  EXPECT_EQ(client_.Run({"DBSIZE"}), ":2\r\n");
+}
+
+TEST_F(ShardsTest, AMoveFromALargeShardPurgesItsTargetInSeveralSteps) {
+  const auto count_steps_of_move = [&](std::uint64_t from, std::uint64_t to) {
+    const std::size_t before = groups_[to - 1]->batches;
+    Change({.kind = ShardChange::Kind::kMoveSlots,
+            .shard = GroupId(from),
+            .to = GroupId(to),
+            .slots = {SlotRange{Slot(10000), Slot(15000)}}});
+    FinishMove();
+    Pass(1000);
+    return groups_[to - 1]->batches - before;
+  };
+  client_.Run({"EVAL", "for i = 1, 30000 do redis.call('set', '{a}' .. i, '') end", "1", "a"});
+
+  const std::size_t from_large = count_steps_of_move(3, 2);
+  const std::size_t from_empty = count_steps_of_move(2, 1);
+
+  EXPECT_EQ(from_large, from_empty + 2);
+}
+
 TEST_F(ShardsTest, ALongPipelineAcrossShardsTakesAFewRounds) {
   std::vector<Words> pipeline;
   std::string replies;

@@ -33,6 +33,8 @@ constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
 constexpr std::chrono::milliseconds kSlowChunk{200};
 // The copy is kept current while the archive takes its first base of the target.
 constexpr std::chrono::milliseconds kDelayedPassInterval{200};
+// A scan passes this many in some tens of milliseconds.
+constexpr std::uint64_t kTombstonesPerStep = 8192;
 // TTLs become shorter by as much as the target's clock is ahead.
 constexpr std::int64_t kClockAheadMsMax = 500;
 // For a clock that is further behind, the slots would stay locked too long.
@@ -104,7 +106,7 @@ class SlotMover {
     } else {
       step.set_begin_import(move_.id);
       SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
-      SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id())));
+      SESHAT_CO_TRY(co_await PurgeTarget(*applied));
       SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/true));
     }
     const auto& is_delayed = calls_.env().ports.delays_hand_over;
@@ -132,6 +134,28 @@ class SlotMover {
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
     SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time, applied->places));
     co_return Checked(co_await transaction_->Commit(HandOver(*locked)));
+  }
+
+  // A target that gave these slots away recently has a tombstone for about each key in them. Its
+  // clients wait while a step passes those, so each step covers only a part of the slots.
+  Future<Reply> PurgeTarget(const AppliedState& source) {
+    const std::size_t served_slots = kSlotCount - source.shard.foreign.Count();
+    const std::size_t slots_per_part =
+        source.feature_level >= kFeatureLevelResilient
+            ? 1 + served_slots * kTombstonesPerStep / (1 + source.KeyCount())
+            : kSlotCount;
+    Reply reply;
+    for (SlotSet rest = move_.slots; !rest.empty();) {
+      if (const Status current = CheckIsCurrent(); !current)
+        co_return Reply::Error(current.error().message());
+      const SlotSet part = rest.Highest(slots_per_part);
+      reply = Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id(), part));
+      if (reply.IsError()) co_return reply;
+      rest = rest.Without(part);
+    }
+    if (reply.integer != kForeignKeysRemain) co_return reply;
+    // A canceled move has left them, and the import would count them as its own.
+    co_return Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id(), SlotSet()));
   }
 
   // Scripts and scans pass over a key that is due but not yet deleted. It must be due in the target
@@ -223,7 +247,7 @@ class SlotMover {
       co_return Reply::Error("other shards still need the source's decisions");
     }
     const TransactionId no_import;
-    SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.from, no_import)));
+    SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.from, no_import, move_.slots)));
     co_return co_await Report(ShardChange::Kind::kFinishMove);
   }
 
@@ -238,14 +262,19 @@ class SlotMover {
     return Checked(ToReply(std::move(result)));
   }
 
-  // Returns its size.
-  Result<std::size_t> Fill(v1::ShardStep& chunk) {
-    const Environment& env = calls_.env();
+  Status CheckIsCurrent() const {
     if (!source_.group->IsLeader() || source_.info->hints.is_closed()) {
       return MakeError(ErrorCode::kUnavailable, "this node leads no more");
     }
-    if (!env.Cluster()->Wants(move_))
+    if (!calls_.env().Cluster()->Wants(move_))
       return MakeError(ErrorCode::kCancelled, "the move is canceled");
+    return {};
+  }
+
+  // Returns its size.
+  Result<std::size_t> Fill(v1::ShardStep& chunk) {
+    const Environment& env = calls_.env();
+    SESHAT_TRY(CheckIsCurrent());
     SESHAT_TRY(copy_->Fill(env.options.move_chunk_bytes, *chunk.mutable_import()));
     const std::size_t bytes = chunk.ByteSizeLong();
     SESHAT_TRY(CheckStepSize(env, bytes));
@@ -343,13 +372,16 @@ Future<Reply> AttemptCancel(ShardCalls calls, SlotMove move) {
   co_return co_await calls.ProposeToSystem(EncodeShardChange(report));
 }
 
-Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id) {
+Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id, SlotSet slots) {
   Reply reply = Reply::Bulk("");
   if (id == TransactionId()) {
-    const Result<std::string> cursor = FindPurgeCursor(*calls.env().ports.store, group);
+    const Result<std::string> cursor = FindPurgeCursor(*calls.env().ports.store, group, slots);
     reply = cursor ? Reply::Bulk(*cursor) : Reply::Error(cursor.error().message());
   }
   v1::ShardStep step = StepOf(id);
+  if (calls.env().Cluster()->feature_level >= kFeatureLevelResilient) {
+    step.set_purge_slots(slots.Encode());
+  }
   // Each step removes some keys, and answers where the next one goes on.
   while (reply.type == Reply::Type::kBulkString) {
     step.set_purge(reply.text);

@@ -19,7 +19,9 @@ Future<Reply> AttemptMove(const ShardCalls& calls, const SlotMove& move,
 Future<Reply> AttemptCancel(ShardCalls calls, SlotMove move);
 
 // Removes all keys in the shard's foreign slots. `id` is that of the import under way, if any.
+// `slots`, unless empty, limits the search (ShardStep.purge_slots).
 // Pre: without an import, this node has a replica.
-Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id);
+Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id,
+                               SlotSet slots = {});
 
 }  // namespace seshat

@@ -119,8 +119,12 @@ class SlotCopy {
 // Where a purge goes on that has come as far as this root: without the user's key, which may be
 // long.
 std::string PurgeCursorAt(std::string_view row_key);
-// At a replica's first foreign key, or behind all keys. A purge that begins there does not make the
-// applier step over what an earlier leader has deleted. May block. Errors: the store's.
-Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group);
+// At a replica's first foreign key in `slots` (empty: in any), or behind all keys. A purge that
+// begins there does not make the applier step over what an earlier leader has deleted. May block.
+// Errors: the store's.
+Result<std::string> FindPurgeCursor(const StateStore& store, GroupId group,
+                                    const SlotSet& slots = {});
+// The last reply of a purge of some slots, if there are foreign keys in others.
+inline constexpr std::int64_t kForeignKeysRemain = 2;
 
 }  // namespace seshat
