@@ -39,6 +39,7 @@ constexpr std::uint64_t kTombstonesPerStep = 8192;
 constexpr std::int64_t kClockAheadMsMax = 500;
 // For a clock that is further behind, the slots would stay locked too long.
 constexpr std::int64_t kClockWaitMsMax = 500;
+constexpr std::size_t kExpiryRowsPerScan = 64;
 // What a log entry and its message add to a step, at most.
 constexpr std::size_t kStepEnvelopeBytes = std::size_t{64} << 10;
 
@@ -183,12 +184,19 @@ class SlotMover {
     });
   }
 
+  // Foreign keys do not count: expiry never deletes them, so the move would wait forever.
   Result<bool> HasKeysDueAt(UnixMillis time) const {
     SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view,
                       calls_.env().ports.store->View(move_.from));
-    SESHAT_TRY_ASSIGN(const std::optional<UnixMillis> next,
-                      NextExpiry(*view, {}, UnixMillis{time.value + 1}));
-    return next && *next <= time;
+    SESHAT_TRY_ASSIGN(const std::vector<RowRange> ranges, ExpiryRanges(*view, {}, time));
+    for (RowRange rest : ranges) {
+      while (rest.first < rest.end) {
+        SESHAT_TRY_ASSIGN(const DueKeys due, CollectDueKeys(*view, rest, kExpiryRowsPerScan));
+        if (!due.keys.empty()) return true;
+        rest.first = due.end;
+      }
+    }
+    return false;
   }
 
   Future<Reply> CopyPass(const DatabasePlaces& places, bool is_throttled) {
