@@ -56,9 +56,9 @@ seshat_layer(service
 
 if(SESHAT_TESTS)
   seshat_test(shards_test
-    SOURCES cross_shard/batches_test.cc cross_shard/shards_test.cc cross_shard/spanning_reads_test.cc
-      cross_shard/chunk_window_test.cc cross_shard/script_leases_test.cc
-      connection/mixed_pipelines_test.cc
+    SOURCES cross_shard/batches_test.cc cross_shard/move_clocks_test.cc cross_shard/shards_test.cc
+      cross_shard/spanning_reads_test.cc cross_shard/chunk_window_test.cc
+      cross_shard/script_leases_test.cc connection/mixed_pipelines_test.cc
     LIBRARIES seshat_test_node seshat_test_shard)
 endif()
 

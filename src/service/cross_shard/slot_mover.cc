@@ -39,7 +39,6 @@ constexpr std::uint64_t kTombstonesPerStep = 8192;
 constexpr std::int64_t kClockAheadMsMax = 500;
 // For a clock that is further behind, the slots would stay locked too long.
 constexpr std::int64_t kClockWaitMsMax = 500;
-constexpr std::size_t kExpiryRowsPerScan = 64;
 // What a log entry and its message add to a step, at most.
 constexpr std::size_t kStepEnvelopeBytes = std::size_t{64} << 10;
 
@@ -100,6 +99,7 @@ class SlotMover {
 
     Log(fmt::format("copying slots {} to shard {}: {}", move_.slots.ToString(), move_.to.value(),
                     move_.reason));
+    if (applied->HasForeignKeys()) SESHAT_CO_TRY(co_await PurgeSource());
     if (move_.IsPreloading()) {
       if (const Status begun = copy_->BeginPass(applied->places); !begun)
         co_return Reply::Error(begun.error().message());
@@ -135,6 +135,15 @@ class SlotMover {
     SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
     SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time, applied->places));
     co_return Checked(co_await transaction_->Commit(HandOver(*locked)));
+  }
+
+  // A canceled move into the source leaves keys that never expire. The clock checks would count
+  // their TTLs.
+  Future<Reply> PurgeSource() {
+    const TransactionId no_import;
+    SESHAT_CO_TRY(Checked(co_await PurgeForeignKeys(calls_, move_.from, no_import, SlotSet())));
+    const Status current = CheckIsCurrent();
+    co_return current ? Reply::Ok() : Reply::Error(current.error().message());
   }
 
   // A target that gave these slots away recently has a tombstone for about each key in them. Its
@@ -184,19 +193,12 @@ class SlotMover {
     });
   }
 
-  // Foreign keys do not count: expiry never deletes them, so the move would wait forever.
   Result<bool> HasKeysDueAt(UnixMillis time) const {
     SESHAT_TRY_ASSIGN(const std::unique_ptr<StateView> view,
                       calls_.env().ports.store->View(move_.from));
-    SESHAT_TRY_ASSIGN(const std::vector<RowRange> ranges, ExpiryRanges(*view, {}, time));
-    for (RowRange rest : ranges) {
-      while (rest.first < rest.end) {
-        SESHAT_TRY_ASSIGN(const DueKeys due, CollectDueKeys(*view, rest, kExpiryRowsPerScan));
-        if (!due.keys.empty()) return true;
-        rest.first = due.end;
-      }
-    }
-    return false;
+    SESHAT_TRY_ASSIGN(const std::optional<UnixMillis> next,
+                      NextExpiry(*view, {}, UnixMillis{time.value + 1}));
+    return next && *next <= time;
   }
 
   Future<Reply> CopyPass(const DatabasePlaces& places, bool is_throttled) {

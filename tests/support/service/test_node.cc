@@ -98,7 +98,7 @@ void TestGroup::Apply(std::vector<std::string> commands,
   CommittedEntry entry;
   entry.term = term;
   entry.index = AppliedIndex().Next();
-  entry.stamp = loop_.WallNow();
+  entry.stamp = CurrentStamp();
   entry.commands.assign(commands.begin(), commands.end());
   entry.waiters = std::move(waiters);
   std::vector<CommittedEntry> entries;

@@ -37,7 +37,7 @@ class TestGroup final : public ShardGroup {
   bool IsLeader() const override { return leader == self; }
   NodeId Leader() const override { return leader; }
   LogIndex AppliedIndex() const override { return machine->AppliedIndex(); }
-  UnixMillis CurrentStamp() const override { return loop_.WallNow(); }
+  UnixMillis CurrentStamp() const override { return {loop_.WallNow().value + clock_offset_ms}; }
   GroupStatus GetStatus() const override;
   void Propose(std::vector<Proposal> proposals) override;
   void AnnounceCommit() override { ++commits_announced; }
@@ -75,6 +75,7 @@ class TestGroup final : public ShardGroup {
   NodeId self{1};
   NodeId leader{1};
   Term term{7};
+  std::int64_t clock_offset_ms = 0;
   bool has_lease = true;
   bool applies_at_once = true;
   bool grants_at_once = true;
