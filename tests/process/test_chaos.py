@@ -16,6 +16,7 @@ from slow_disk import SlowDisks
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
 from availability import Timeline, judge, measure
+from cpu_meter import CpuMeter
 from restores import TimedWrite, find_wrong_write
 from workload import Attempt
 
@@ -81,6 +82,16 @@ def test_the_network_of_a_killed_test_does_not_hide_the_next_one(tmp_path):
         with Cluster(tmp_path, count=1, network=network.__enter__(),
                      extra=["--insecure-internal", "--protected-mode", "no"]) as cluster:
             assert cluster.nodes[0].client().ping()
+
+
+def test_cpu_time_is_spare_if_idle_or_at_a_lowered_priority(tmp_path):
+    stat = tmp_path / "stat"
+    stat.write_text("cpu  900 0 0 100 0 0 0 0 0 0\n")
+    meter = CpuMeter(stat)
+
+    stat.write_text("cpu  940 13 20 107 5 2 4 9 0 0\n")
+
+    assert meter.busy_share() == 0.75
 
 
 def steps(began_s, ended_s, per_second=10, error=""):

@@ -2,7 +2,7 @@
 
 Exits with 1 if an answer is wrong, a node exits, or a client of a healthy node pauses for more than
 3 s, or then has errors or less than half of its rate. Finally restores random moments from the
-archive, and checks each. Needs root. See docs/testing.md.
+archive, and checks each. Exits with 2 without root, or without enough CPU. See docs/testing.md.
 """
 
 import argparse
@@ -24,12 +24,13 @@ from applications import Consumer, Ledger, Producer
 from availability import Timeline, judge, longest_wait_s, measure
 from chaos_faults import FAULTS, ChaosFaults, FaultyNodeSet
 from contention import Grant, Locker, RegisterHistory, Rotation, SharedRegister, Turns
+from cpu_meter import CpuMeter
 from datasets import Datasets
 from harness import SHRUNK_SETTINGS, Harness, create_directory, parse_arguments
 from messaging import BullMq, Publisher
 from registers import Registers
 from restores import Restores, TimedWriter
-from workload import Run, Workload
+from workload import Aborted, Run, Workload
 
 from network import Network
 
@@ -37,6 +38,10 @@ CALM_S, FAULT_S = 4, 12
 UNTIMED_CALM_S, UNTIMED_FAULT_S = 1, 1
 SLOW_RECOVERY_S = 6  # of a client of the faulty node; it is reported, and not a failure
 STALL_SAMPLE_S, REPORTED_STALL_S = 0.05, 0.5
+# A slot move needs about a fifth of two cores. Without it, the 3 s rule measures the run queue.
+CALM_CPU_SHARE_MAX, CPU_SAMPLES_MAX = 0.75, 5
+LACKS_CPU = (f"CPU use is over {CALM_CPU_SHARE_MAX:.0%} before the first fault; "
+             "use a faster or quieter machine, or --no-time-limits")
 
 
 def create_workloads(run: Run) -> list[Workload]:
@@ -57,13 +62,6 @@ def create_workloads(run: Run) -> list[Workload]:
             workload.pin(node_id)
             workloads.append(workload)
     return workloads
-
-
-def idle_cpu_s() -> float:
-    """The time that this machine's cores have been idle, on average."""
-    cores = [line.split() for line in pathlib.Path("/proc/stat").read_text().splitlines()[1:]
-             if line.startswith("cpu")]
-    return sum(int(each[4]) + int(each[5]) for each in cores) / 100 / len(cores)
 
 
 class Chaos(Harness):
@@ -93,6 +91,8 @@ class Chaos(Harness):
         pending: list[str] = []
         self.faults.wait_for_progress()
         self.restores.begin()
+        if not self.options.no_time_limits:
+            self._require_spare_cpu()
         self._start_thread("stalls", self._measure_stalls)
         began_s = self.run.elapsed_s()
         self._rest()
@@ -109,6 +109,18 @@ class Chaos(Harness):
     def restore(self) -> None:
         self.restores.check(math.ceil(self.options.restores / len(self.options.shards)),
                             is_timed=not self.options.no_time_limits)
+
+    def _require_spare_cpu(self) -> None:
+        """The first samples can include compactions of the loaded data."""
+        for _ in range(CPU_SAMPLES_MAX):
+            meter = CpuMeter()
+            self.run.pause(FAULT_S)
+            busy = meter.busy_share()
+            self.run.say(f"without a fault: CPU {busy:.0%}")
+            if busy <= CALM_CPU_SHARE_MAX:
+                return
+        self.run.fail(LACKS_CPU)
+        raise Aborted
 
     def _measure_stalls(self) -> None:
         """All clients pause with this process, whatever the cluster does."""
@@ -135,7 +147,7 @@ class Chaos(Harness):
         run, is_timed = self.run, not self.options.no_time_limits
         self.phase, self._stall_s = name, 0.0
         gc.freeze()  # a collection that walks all histories would stop every client
-        began_s, idle_s = time.monotonic(), idle_cpu_s()
+        meter = CpuMeter()
         with contextlib.contextmanager(FAULTS[name])(self.faults) as fault:
             self.phase = f"{name} at {time.strftime('%T', time.gmtime())}, {fault.target}"
             healthy = [each for each in self.workloads if each.node_id != run.sick_node_id]
@@ -143,7 +155,7 @@ class Chaos(Harness):
             if not is_timed:
                 self.faults.wait_for_progress(healthy)
             times = Timeline(*self._calm_s, fault.began_s, time.monotonic())
-        busy = 1 - (idle_cpu_s() - idle_s) / (time.monotonic() - began_s)
+        busy = meter.busy_share()
         self.faults.wait_for_progress()
         self.faults.probe(self.faults.random.choice(
             [each for each in run.endpoints if run.sick_node_id in (None, each.node_id)]))
@@ -210,6 +222,8 @@ def main() -> int:
                 failed.append(str(shard_count))
         if chaos.is_interrupted:
             return 1
+        if chaos.run.failure == LACKS_CPU and len(failed) == 1:
+            return 2
         seconds += chaos.faults_took_s
         faults += chaos.counts.total()
     if failed:
