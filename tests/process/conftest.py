@@ -1,8 +1,10 @@
 """Fixtures shared by the process tests, and their order."""
 
 import os
+import pathlib
 import random
 import shutil
+import time
 
 import pytest
 
@@ -12,6 +14,8 @@ from cluster import Cluster
 SHARDS = int(os.environ.get("SESHAT_TEST_SHARDS", "1"))
 SIZE = {"count": 5, "shards": SHARDS} if SHARDS > 1 else {}
 HAS_FAILED = pytest.StashKey[bool]()
+KEPT_LOGS = pytest.StashKey[pathlib.Path]()
+FAILED_LOGS = pathlib.Path(__file__).resolve().parents[2] / "build/failed-tests"
 
 
 def pytest_addoption(parser):
@@ -48,11 +52,28 @@ def pytest_runtest_makereport(item):
         shutil.rmtree(item.funcargs["tmp_path"], ignore_errors=True)
 
 
+def pytest_terminal_summary(terminalreporter, config):
+    if KEPT_LOGS in config.stash:
+        terminalreporter.write_line(f"The nodes' logs are kept in {config.stash[KEPT_LOGS]}")
+
+
+def keep_logs(directory, config):
+    """pytest removes `directory` once three more runs have begun, and CTest begins one per file."""
+    kept = FAILED_LOGS / f"{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
+    for log in directory.rglob("node-*.log"):
+        copy = kept / log.relative_to(directory)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(log, copy)
+        config.stash[KEPT_LOGS] = kept
+
+
 @pytest.fixture(scope="session", autouse=True)
 def remove_data_after_success(request, tmp_path_factory):
     """Each node sets hundreds of megabytes aside, and refuses writes on a disk that is nearly full."""
     yield
-    if not request.session.testsfailed:
+    if request.session.testsfailed:
+        keep_logs(tmp_path_factory.getbasetemp(), request.config)
+    else:
         shutil.rmtree(tmp_path_factory.getbasetemp(), ignore_errors=True)
 
 
