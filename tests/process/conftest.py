@@ -14,7 +14,7 @@ from cluster import Cluster
 SHARDS = int(os.environ.get("SESHAT_TEST_SHARDS", "1"))
 SIZE = {"count": 5, "shards": SHARDS} if SHARDS > 1 else {}
 HAS_FAILED = pytest.StashKey[bool]()
-KEPT_LOGS = pytest.StashKey[pathlib.Path]()
+DATA_DIRECTORY = pytest.StashKey[pathlib.Path]()
 FAILED_LOGS = pathlib.Path(__file__).resolve().parents[2] / "build/failed-tests"
 
 
@@ -52,29 +52,31 @@ def pytest_runtest_makereport(item):
         shutil.rmtree(item.funcargs["tmp_path"], ignore_errors=True)
 
 
-def pytest_terminal_summary(terminalreporter, config):
-    if KEPT_LOGS in config.stash:
-        terminalreporter.write_line(f"The nodes' logs are kept in {config.stash[KEPT_LOGS]}")
+@pytest.fixture(scope="session", autouse=True)
+def remember_data_directory(request, tmp_path_factory):
+    request.session.stash[DATA_DIRECTORY] = tmp_path_factory.getbasetemp()
 
 
-def keep_logs(directory, config):
+def keep_logs(directory):
     """pytest removes `directory` once three more runs have begun, and CTest begins one per file."""
     kept = FAILED_LOGS / f"{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
     for log in directory.rglob("node-*.log"):
         copy = kept / log.relative_to(directory)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(log, copy)
-        config.stash[KEPT_LOGS] = kept
+    if kept.exists():
+        print(f"\nThe nodes' logs are kept in {kept}")
 
 
-@pytest.fixture(scope="session", autouse=True)
-def remove_data_after_success(request, tmp_path_factory):
+@pytest.hookimpl(trylast=True)  # after the fixtures have stopped their nodes
+def pytest_sessionfinish(session):
     """Each node sets hundreds of megabytes aside, and refuses writes on a disk that is nearly full."""
-    yield
-    if request.session.testsfailed:
-        keep_logs(tmp_path_factory.getbasetemp(), request.config)
+    if DATA_DIRECTORY not in session.stash:
+        return
+    if session.testsfailed:
+        keep_logs(session.stash[DATA_DIRECTORY])
     else:
-        shutil.rmtree(tmp_path_factory.getbasetemp(), ignore_errors=True)
+        shutil.rmtree(session.stash[DATA_DIRECTORY], ignore_errors=True)
 
 
 @pytest.fixture
