@@ -1,5 +1,6 @@
 """The chaos test (tests/soak): a short run without time limits, and its own checks."""
 
+import collections
 import pathlib
 import re
 import signal
@@ -16,9 +17,10 @@ from slow_disk import SlowDisks
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
 from availability import Timeline, judge, measure
+from chaos import create_workloads
 from cpu_meter import CpuMeter
 from restores import TimedWrite, find_wrong_write
-from workload import Attempt
+from workload import Attempt, Run
 
 CHAOS = pathlib.Path(__file__).resolve().parents[1] / "soak/chaos.py"
 FAULTS = ["kill-leader", "freeze-leader", "loss-5", "hang-reads", "cut-link", "low-space",
@@ -92,6 +94,16 @@ def test_cpu_time_is_spare_if_idle_or_at_a_lowered_priority(tmp_path):
     stat.write_text("cpu  940 13 20 107 5 2 4 9 0 0\n")
 
     assert meter.busy_share() == 0.75
+
+
+@pytest.mark.parametrize("clients", [2, 3, 5])
+def test_every_kind_of_client_runs_and_every_node_has_its_share(clients):
+    workloads = create_workloads(Run(7, 1), clients)
+
+    kinds = collections.Counter(re.sub(r"[\d{}]", "", each.name) for each in workloads)
+    nodes = collections.Counter(each.node_id for each in workloads)
+    assert list(kinds.values()) == [clients] * 11
+    assert all(nodes[node_id] >= 2 * clients for node_id in range(1, 6))
 
 
 def steps(began_s, ended_s, per_second=10, error=""):

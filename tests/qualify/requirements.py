@@ -115,11 +115,12 @@ def fuzzers() -> list[Part]:
 
 def chaos() -> list[Part]:
     """A fault under the 3 s rule takes 20 to 30 s. In `rapid`, the next one begins as soon as the
-    clients make progress, and so meets nodes that are still recovering."""
+    clients make progress, and so meets nodes that are still recovering. The timed parts have fewer
+    clients, since five of each kind leave two 2 GHz cores no CPU for a slot move."""
     return [Part(name, {"seconds": hours * HOUR_S, "faults": faults}, 30,
                  soak("chaos", f"--tls {options} --duration 1440 --restores 10"))
-            for name, options, hours, faults in [("shards-1", "--shards 1", 2, 250),
-                                                 ("shards-8", "--shards 8", 4, 700),
+            for name, options, hours, faults in [("shards-1", "--shards 1 --clients 3", 2, 250),
+                                                 ("shards-8", "--shards 8 --clients 3", 4, 700),
                                                  ("rapid", "--shards 8 --no-time-limits", 2, 1050)]]
 
 

@@ -41,11 +41,11 @@ STALL_SAMPLE_S, REPORTED_STALL_S = 0.05, 0.5
 # A slot move needs about a fifth of two cores. Without it, the 3 s rule measures the run queue.
 CALM_CPU_SHARE_MAX, CPU_SAMPLES_MAX = 0.75, 5
 LACKS_CPU = (f"CPU use is over {CALM_CPU_SHARE_MAX:.0%} before the first fault; "
-             "use a faster or quieter machine, or --no-time-limits")
+             "use a faster or quieter machine, fewer --clients, or --no-time-limits")
 
 
-def create_workloads(run: Run) -> list[Workload]:
-    """One client of each kind for each node."""
+def create_workloads(run: Run, clients_per_kind: int) -> list[Workload]:
+    """The clients of a kind use different nodes, and all nodes have equally many kinds."""
     narrow, wide, turns = RegisterHistory(), RegisterHistory(), Turns()
     grants: list[Grant] = []
     workloads = []
@@ -53,14 +53,22 @@ def create_workloads(run: Run) -> list[Workload]:
         # A hash tag keeps a client's keys in one shard. The other clients work across shards.
         tag = f"{{{node_id}}}" if node_id % 2 else str(node_id)
         producer = Producer(run, f"queue-{node_id}", interval_s=0.4)
-        for workload in (Registers(run, Datasets(run, 1).uncached(f"document-{node_id}")),
-                         SharedRegister(run, narrow, width=1, interval_s=0.05),
-                         SharedRegister(run, wide, width=3, interval_s=0.1),
-                         Ledger(run, 2000, f"ledger-{tag}", interval_s=0.5), Rotation(run, turns),
-                         producer, Consumer(run, producer, 0), Locker(run, grants), Publisher(run),
-                         BullMq(run, f"jobs-{tag}"), TimedWriter(run)):
-            workload.pin(node_id)
-            workloads.append(workload)
+        kinds: list[list[Workload]] = [
+            [Registers(run, Datasets(run, 1).uncached(f"document-{node_id}"))],
+            [SharedRegister(run, narrow, width=1, interval_s=0.05)],
+            [SharedRegister(run, wide, width=3, interval_s=0.1)],
+            [Ledger(run, 2000, f"ledger-{tag}", interval_s=0.5)],
+            [Rotation(run, turns)],
+            [producer, Consumer(run, producer, 0)],
+            [Locker(run, grants)],
+            [Publisher(run)],
+            [BullMq(run, f"jobs-{tag}")],
+            [TimedWriter(run)]]
+        for index, kind in enumerate(kinds):
+            if (run.seed + node_id + index) % FaultyNodeSet.count < clients_per_kind:
+                for workload in kind:
+                    workload.pin(node_id)
+                workloads += kind
     return workloads
 
 
@@ -79,7 +87,7 @@ class Chaos(Harness):
         nodes = FaultyNodeSet(run, create_directory(options.directory, "chaos-"), settings, network)
         if options.tls:
             nodes.require_tls()
-        super().__init__(nodes, create_workloads(run), shard_count)
+        super().__init__(nodes, create_workloads(run, options.clients), shard_count)
         self.faults = ChaosFaults(nodes, self.workloads, shard_count)
         self.restores = Restores(nodes, self.workloads, nodes.archive, self.faults.clock_jumps_ms)
         run.say(f"seed {options.seed}, shards {shard_count}, in {nodes.directory}")
@@ -187,6 +195,8 @@ def parse_options() -> argparse.Namespace:
                         help="one run for each count")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="NAME",
                         help="the faults to inject")
+    parser.add_argument("--clients", type=int, choices=range(2, FaultyNodeSet.count + 1),
+                        default=FaultyNodeSet.count, help="of each kind, on different nodes")
     parser.add_argument("--restores", type=int, default=100, metavar="COUNT",
                         help="to random moments, in all runs together")
     parser.add_argument("--tls", action="store_true",
@@ -229,7 +239,7 @@ def main() -> int:
     if failed:
         print(f"FAILED: --seed {options.seed} --shards {' '.join(failed)}")
         return 1
-    print(f"result: seconds={int(seconds)} faults={faults}")
+    print(f"result: seconds={int(seconds)} faults={faults} clients={options.clients}")
     return 0
 
 
