@@ -35,7 +35,8 @@ void OutboundStream::Start(const std::string& address, NodeId relay) {
   PrepareHello(relay == kNoNode ? peer_ : relay);
   if (relay != kNoNode) hello_.set_relay_to(peer_.value());
   const std::shared_ptr<const TlsContext>& tls = context_->options.tls;
-  connection_->Dial(context_->names, address, tls && tls->DialsWithTls());
+  connection_->Dial(context_->names, address,
+                    tls && tls->DialsWithTls() ? &context_->tls_io.context() : nullptr);
 }
 
 void OutboundStream::PrepareHello(NodeId to) {

@@ -54,9 +54,10 @@ PeerConnection::PeerConnection(asio::io_context& io, const TransportOptions& opt
                                const Clock& clock, PeerConnectionHandler& handler)
     : io_(io), options_(options), clock_(clock), handler_(&handler), dialing_(io), tick_(io) {}
 
-void PeerConnection::Dial(NameResolver& names, const std::string& address, bool uses_tls) {
-  asio::post(io_, [self = shared_from_this(), &names, address, uses_tls] {
-    self->dials_with_tls_ = uses_tls;
+void PeerConnection::Dial(NameResolver& names, const std::string& address,
+                          asio::io_context* tls_io) {
+  asio::post(io_, [self = shared_from_this(), &names, address, tls_io] {
+    self->tls_io_ = tls_io;
     self->Resolve(names, address);
   });
 }
@@ -96,16 +97,21 @@ void PeerConnection::Connect(const Result<NameResolver::Addresses>& addresses, s
 void PeerConnection::OnDialed() {
   is_dialing_ = false;
   asio::error_code ignored;
-  socket_.emplace(io_, Connection(dialing_.release(ignored)));
-  if (!dials_with_tls_) return Begin();
-  socket_->connection().ConnectTls(*options_.tls, host_);
+  Connection connection(dialing_.release(ignored));
+  if (tls_io_ == nullptr) return Adopt(std::move(connection));
+  connection.ConnectTls(*options_.tls, host_);
+  socket_.emplace(*tls_io_, std::move(connection));
   is_reading_ = true;
-  socket_->Handshake([self = shared_from_this()](const Status& status) {
-    self->is_reading_ = false;
-    if (status && !self->why_broken_) return self->Begin();
-    // Not permanent: either side may get other certificates at any moment.
-    self->EndReading(Error(ErrorCode::kUnavailable, status ? "" : status.error().message()));
+  socket_->Handshake([&io = io_, self = shared_from_this()](const Status& status) mutable {
+    asio::post(io, [self = std::move(self), status] { self->OnTlsHandshakeEnd(status); });
   });
+}
+
+void PeerConnection::OnTlsHandshakeEnd(const Status& status) {
+  is_reading_ = false;
+  if (status && !why_broken_) return Adopt(socket_->Detach());
+  // Not permanent: either side may get other certificates at any moment.
+  EndReading(Error(ErrorCode::kUnavailable, status ? "" : status.error().message()));
 }
 
 void PeerConnection::Begin() {

@@ -57,8 +57,9 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   PeerConnection(asio::io_context& io, const TransportOptions& options, const Clock& clock,
                  PeerConnectionHandler& handler);
 
-  // One of the two, once. `address`: host:port, where the host may be a name.
-  void Dial(NameResolver& names, const std::string& address, bool uses_tls);
+  // One of the two, once. `address`: host:port, where the host may be a name. `tls_io`: the loop
+  // for the TLS handshake, or null for plain text.
+  void Dial(NameResolver& names, const std::string& address, asio::io_context* tls_io);
   void Adopt(Connection connection);
 
   // These four are for the transport's thread.
@@ -85,6 +86,7 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   void Resolve(NameResolver& names, const std::string& address);
   void Connect(const Result<NameResolver::Addresses>& addresses, std::uint16_t port);
   void OnDialed();
+  void OnTlsHandshakeEnd(const Status& status);
   void Begin();
   void AwaitBytes();
   void OnBytes(const IoResult& read);
@@ -108,10 +110,10 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   // open until Finish.
   PeerConnectionHandler* handler_;
   Duration idle_interval_ = options_.keepalive_interval;
-  bool dials_with_tls_ = false;
+  asio::io_context* tls_io_ = nullptr;
   std::string host_;               // that is dialled
   asio::ip::tcp::socket dialing_;  // becomes socket_
-  std::optional<Socket> socket_;
+  std::optional<Socket> socket_;   // on tls_io_ during the handshake, when only Shutdown is safe
   asio::steady_timer tick_;
   std::optional<Error> why_broken_;
   bool is_resolving_ = false;

@@ -19,7 +19,8 @@ StreamRelay::StreamRelay(TransportContext& context, const v1::Hello& request,
 void StreamRelay::Start(const std::string& target_address) {
   source_.connection->SetHandler(source_);
   // As the source has dialed, so that a relay weakens the TLS mode of neither end.
-  target_.connection->Dial(context_.names, target_address, source_.connection->IsTls());
+  target_.connection->Dial(context_.names, target_address,
+                           source_.connection->IsTls() ? &context_.tls_io.context() : nullptr);
 }
 
 void StreamRelay::Close() {

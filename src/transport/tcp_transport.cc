@@ -161,6 +161,7 @@ void TcpTransport::Stop() {
   state_->context->timers.Stop();
   state_->context->dialed_streams.WaitForNone();
   state_->acceptor.Stop();
+  state_->context->tls_io.Stop();
   state_->context->io.Stop();
 }
 

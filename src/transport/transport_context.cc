@@ -39,8 +39,9 @@ void LiveCount::WaitForNone() {
   while (count_ != 0) none_.Wait(mutex_);
 }
 
-IoThread::IoThread(const Clock& clock) : thread_([this, &clock] { RunInTurns(context_, clock); }) {
-  pthread_setname_np(thread_.native_handle(), "transport");
+IoThread::IoThread(const char* name, const Clock& clock)
+    : thread_([this, &clock] { RunInTurns(context_, clock); }) {
+  pthread_setname_np(thread_.native_handle(), name);
 }
 
 void IoThread::Stop() {
@@ -68,7 +69,8 @@ TransportContext::TransportContext(TransportOptions options_in, PeerIdentity ide
                                        "Streams that this node relays between other nodes",
                                        NodeLabels(options))),
       timers(clock),
-      io(clock),
+      io("transport", clock),
+      tls_io("transport-tls", clock),
       names(io.context(), options.look_up),
       identity_(std::move(identity)) {}
 

@@ -46,11 +46,11 @@ class LiveCount {
   std::size_t count_ SESHAT_GUARDED_BY(mutex_) = 0;
 };
 
-// The one thread that waits for sockets: every reaction of a connection runs on it. Runs from
-// construction on. Threads: context() is immutable; Stop once, not from a reaction.
+// An event loop on a thread of its own. Runs from construction on.
+// Threads: context() is immutable; Stop is not called from the loop.
 class IoThread {
  public:
-  explicit IoThread(const Clock& clock);
+  IoThread(const char* name, const Clock& clock);
   ~IoThread() { Stop(); }
   IoThread(const IoThread&) = delete;
   IoThread& operator=(const IoThread&) = delete;
@@ -91,7 +91,10 @@ class TransportContext {
   Counter& handshakes_refused;
   Gauge& relayed_streams;
   TimerQueue timers;
-  IoThread io;
+  IoThread io;  // runs every callback of a connection
+  // Runs the TLS handshakes of dialed connections. On `io` they would delay the beacons of the
+  // links that work, and peers answer a silent link with more handshakes.
+  IoThread tls_io;
   NameResolver names;
   LiveCount dialed_streams;
 
