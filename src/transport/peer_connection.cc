@@ -100,6 +100,7 @@ void PeerConnection::OnDialed() {
   Connection connection(dialing_.release(ignored));
   if (tls_io_ == nullptr) return Adopt(std::move(connection));
   connection.ConnectTls(*options_.tls, host_);
+  // Asio lets any thread attach or detach a socket while it has no operation in progress.
   socket_.emplace(*tls_io_, std::move(connection));
   is_reading_ = true;
   socket_->Handshake([&io = io_, self = shared_from_this()](const Status& status) mutable {

@@ -4,6 +4,7 @@
 
 #include <asio/executor_work_guard.hpp>
 #include <asio/io_context.hpp>
+#include <asio/steady_timer.hpp>
 #include <cstddef>
 #include <map>
 #include <memory>
@@ -62,6 +63,8 @@ class IoThread {
  private:
   asio::io_context context_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{context_.get_executor()};
+  // Asio opens the loop's descriptors for its first I/O object, and throws if none are left.
+  asio::steady_timer first_object_{context_};
   std::thread thread_;
 };
 
