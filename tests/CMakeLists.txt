@@ -32,6 +32,8 @@ if(SESHAT_TESTS AND TARGET seshat)
   set_tests_properties(process.test_client_memory PROPERTIES PROCESSORS 3)
   # Its nodes must copy an entry of 49 MiB within the default election timeout.
   set_tests_properties(process.test_large_elements PROPERTIES PROCESSORS 3)
+  # One of its RENAMEs takes up to 9 s of CPU, and must end within the request timeout of 30 s.
+  set_tests_properties(process.test_across_shards PROPERTIES PROCESSORS 3)
   # Its 55 paced clients and five nodes can fill two cores, and starve the tests beside them.
   set_tests_properties(process.test_chaos PROPERTIES PROCESSORS 4)
 endif()

@@ -134,7 +134,7 @@ def test_each_push_wakes_one_of_many_clients_that_wait_across_shards(cluster):
 
 
 def test_a_shard_without_a_quorum_fails_only_the_commands_that_need_it(tmp_path):
-    environment = {"SESHAT_LIMITS_LEADER_WAIT_MS_MAX": "1500"}
+    environment = {"SESHAT_LIMITS_LEADER_WAIT_MS_MAX": "20000"}
     with Cluster(tmp_path, count=5, shards=SHARDS, environment=environment) as cluster:
         keys = key_of_each_shard(cluster.nodes[0])
         replicas = {each["shard_id"]: set(each["replicas"]) for each in cluster.nodes[0].shards()}
@@ -155,14 +155,15 @@ def test_a_shard_without_a_quorum_fails_only_the_commands_that_need_it(tmp_path)
 
         commands = [["MGET", healthy[0], keys[down]],
                     ["MSET", healthy[0], "never", keys[down], 1]] * 4
+        waiting = [Connection(node.client_port, 60) for _ in commands]
+        for connection, command in zip(waiting, commands, strict=True):
+            connection.exchange(encode(command), 0)
         with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
-            failing = [pool.submit(Connection(node.client_port, 60).call, *each)
-                       for each in commands]
-            count = 0
-            while not any(each.done() for each in failing):
-                count += 1
+            failing = [pool.submit(each.receive) for each in waiting]
+            for count in range(1, 12):
                 client.mset(dict.fromkeys(healthy, count))
                 assert client.get(healthy[0]) == b"%d" % count
+            assert not any(each.done() for each in failing)
 
-        assert count > 10
         assert all("CLUSTERDOWN" in str(each.result()) for each in failing)
+        assert client.get(healthy[0]) == b"%d" % count
