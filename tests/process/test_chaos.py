@@ -16,7 +16,7 @@ from slow_disk import SlowDisks
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
-from availability import Timeline, judge, measure
+from availability import Timeline, judge, longest_wait_s, measure
 from chaos import create_workloads
 from cpu_meter import CpuMeter
 from restores import TimedWrite, find_wrong_write
@@ -128,6 +128,15 @@ def test_the_rule_judges_the_worst_client(during, holds, text):
     verdict = judge([measure("other", steps(0, 30), TIMES), measure("client", attempts, TIMES)])
 
     assert verdict[0] == holds and text in verdict[1]
+
+
+def test_the_rule_reads_back_only_to_the_last_success_before_the_calm():
+    unreadable = None
+    attempts = [unreadable, Attempt(-8, -7), Attempt(-7, 0, "TRYAGAIN"), Attempt(0, 9),
+                *steps(9, 30, per_second=1)]
+
+    assert measure("client", attempts, TIMES).rate_share == 16
+    assert longest_wait_s(attempts, TIMES.calm_began_s) == 8
 
 
 @pytest.mark.parametrize("values, moment_ms, wrong", [

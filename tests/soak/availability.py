@@ -32,9 +32,20 @@ class Impact:
     rate_share: float  # from 3 s into the fault until its end, relative to the calm before
 
 
+def recent_attempts(attempts: Sequence[Attempt], since_s: float) -> list[Attempt]:
+    """From the last success before `since_s`. Reading whole histories would delay each fault."""
+    recent = []
+    for attempt in reversed(attempts):
+        recent.append(attempt)
+        if attempt.ended_s < since_s and not attempt.error:
+            break
+    return recent[::-1]
+
+
 def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
             blocked_s_max: float = 0) -> Impact:
     """`attempts` must extend to a success after the fault. `blocked_s_max` is not a pause."""
+    attempts = recent_attempts(attempts, times.calm_began_s)
     successes = [each.ended_s for each in attempts if not each.error]
 
     def rate(began_s: float, ended_s: float) -> float:
@@ -67,6 +78,7 @@ def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
 
 def longest_wait_s(attempts: Sequence[Attempt], since_s: float) -> float:
     """For a success. `attempts` must have one after `since_s`."""
+    attempts = recent_attempts(attempts, since_s)
     successes = [each.ended_s for each in attempts if each.ended_s > since_s and not each.error]
     return max(last - first for first, last in itertools.pairwise([since_s, *successes]))
 
