@@ -159,6 +159,9 @@ TEST_F(NodesTest, ALeaderThatLosesPacketsStepsDownIfItsTransferFails) {
   Wait(CoreOptions().election_timeout_min + milliseconds(10));
 
   EXPECT_FALSE(leader.Leads(kSimGroup));
+  const SimTime stepped_down = scheduler.now();
+  EXPECT_NE(&WaitForLeader(), &leader);
+  EXPECT_LT(scheduler.now() - stepped_down, milliseconds(100));
 }
 
 TEST_F(NodesTest, ATransferThatEndsAsTheNextOneBeginsIsToldSo) {

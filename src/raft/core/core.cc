@@ -52,11 +52,11 @@ void Core::Tick(MonotonicTime now) {
   }
   if (QuorumContact() + options_.election_timeout_max <= now_) {
     // Check-quorum: a leader cut off from its followers must stop answering for them.
-    BecomeFollower(term_, kNoNode);
+    StepDown();
     return;
   }
   if (now_ >= transfer_deadline_) {
-    if (steps_down_at_deadline_) return BecomeFollower(term_, kNoNode);
+    if (steps_down_at_deadline_) return StepDown();
     transferee_ = kNoNode;
   }
   if (now_ >= heartbeat_due_) heartbeats_due_ = true;

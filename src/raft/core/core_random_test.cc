@@ -107,6 +107,8 @@ class RandomRun {
       if (const std::uint64_t id = AnyNode(); group_.node(id).core) group_.Compact(id);
     } else if (dice < 993) {
       ChangeMembers();
+    } else if (dice < 994) {
+      Transfer();
     } else {
       group_.LoseNothing();
     }
@@ -156,6 +158,15 @@ class RandomRun {
     }
     if (voters.empty()) return;
     (void)group_.ChangeMembers(id, EnterJoint(present, voters, learners));
+    group_.Pump(id);
+  }
+
+  void Transfer() {
+    if (group_.Leaders().empty()) return;
+    const std::uint64_t id = group_.Leaders().front();
+    Core& core = group_.core(id);
+    if (!core.TransferLeadership(NodeId(AnyNode()), group_.Now(id))) return;
+    if (random_.Chance(2, 3)) core.StepDownIfTransferFails({NodeId(AnyNode()), NodeId(AnyNode())});
     group_.Pump(id);
   }
 

@@ -4,6 +4,8 @@
 // leader may count on no promise any more: its leases end before the other is told (read rule 4),
 // and for the rest of its term, because the word may arrive late, when the transfer was given up.
 #include <algorithm>
+#include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 
@@ -48,9 +50,10 @@ Status Core::TransferLeadership(NodeId to, MonotonicTime now) {
   return {};
 }
 
-void Core::StepDownIfTransferFails() {
+void Core::StepDownIfTransferFails(std::vector<NodeId> candidates) {
   SESHAT_CHECK(transferee_ != kNoNode);
   steps_down_at_deadline_ = true;
+  step_down_candidates_ = std::move(candidates);
   transfer_deadline_ = now_ + options_.election_timeout_min;
 }
 
@@ -64,9 +67,27 @@ void Core::TellTransfereeIfLevel() {
   SendNow(NewMessage(MessageType::kTimeoutNow, transferee_));
 }
 
+// The candidate may lack entries and lose. Its new term still makes the voters ignore this node's
+// delayed messages, each of which would restart their election timeout. There are candidates only
+// during a transfer, so no lease holds.
+void Core::StepDown() {
+  const Progress* best = nullptr;
+  for (const NodeId candidate : step_down_candidates_) {
+    const Progress* const follower = FindProgress(candidate);
+    if (follower == nullptr || !configuration().IsVoter(candidate)) continue;
+    // A second message would queue behind the first, and a lost election would make it stale.
+    const bool is_behind = follower->match != log_.last_index();
+    if (has_told_transferee_ && (candidate == transferee_ || is_behind)) continue;
+    if (best == nullptr || follower->match > best->match) best = follower;
+  }
+  if (best != nullptr) SendNow(NewMessage(MessageType::kTimeoutNow, best->id));
+  BecomeFollower(term_, kNoNode);
+}
+
 void Core::ForgetTransfer() {
   transferee_ = kNoNode;
   steps_down_at_deadline_ = false;
+  step_down_candidates_.clear();
   gave_up_leases_ = false;
 }
 

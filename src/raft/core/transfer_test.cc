@@ -131,11 +131,12 @@ TEST_F(TransferTest, TheWordMayComeAfterTheTransferWasGivenUp) {
 
 TEST_F(TransferTest, AfterAStepDownTheOthersElectALeader) {
   group.LoseIf([](const Message& message) {
-    return message.type == MessageType::kAppendRequest && message.from == NodeId(1);
+    return IsTimeoutNow(message) ||
+           (message.type == MessageType::kAppendRequest && message.from == NodeId(1));
   });
   group.Propose(1, "a");
   ASSERT_TRUE(Transfer(2));
-  group.core(1).StepDownIfTransferFails();
+  group.core(1).StepDownIfTransferFails({NodeId(2), NodeId(3)});
   group.core(1).DelayCampaigns(CoreOptions().election_timeout_max);
 
   group.AdvanceMs(1600);
@@ -144,12 +145,77 @@ TEST_F(TransferTest, AfterAStepDownTheOthersElectALeader) {
   EXPECT_NE(group.Leaders().front(), 1U);
 }
 
+TEST_F(TransferTest, AtAStepDownTheCandidateWithTheLongestLogCampaigns) {
+  group.LoseIf(IsAppendToTwo);
+  group.Propose(1, "a");
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails({NodeId(2), NodeId(3)});
+
+  group.AdvanceMs(520);
+
+  EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{3});
+}
+
+TEST_F(TransferTest, AStepDownSkipsATransfereeThatWasTold) {
+  group.LoseIf(
+      [](const Message& message) { return IsTimeoutNow(message) && message.to == NodeId(2); });
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails({NodeId(2), NodeId(3)});
+
+  group.AdvanceMs(520);
+
+  EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{3});
+}
+
+TEST_F(TransferTest, ACandidateThatIsBehindDoesNotPreemptATransfereeThatWasTold) {
+  const Message delayed = TimeoutNowToTwo(1);
+  group.LoseIf([](const Message& message) {
+    return message.to == NodeId(2) ? IsTimeoutNow(message)
+                                   : message.type == MessageType::kAppendRequest;
+  });
+  group.Propose(1, "a");
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails({NodeId(2), NodeId(3)});
+  group.AdvanceMs(520);
+
+  group.LoseNothing();
+  group.Step(delayed);
+  group.Settle();
+
+  EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{2});
+}
+
+TEST_F(TransferTest, ACandidateAlsoCampaignsIfTheQuorumIsLostBeforeTheDeadline) {
+  group.LoseIf([](const Message& message) { return message.to == NodeId(1); });
+  group.Propose(1, "a");
+  group.AdvanceMs(800);
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails({NodeId(2)});
+
+  group.AdvanceMs(220);
+
+  EXPECT_EQ(group.Leaders(), std::vector<std::uint64_t>{2});
+}
+
+TEST_F(TransferTest, ACandidateThatLacksACommittedEntryLosesButEndsTheTerm) {
+  const Term term = group.core(1).term();
+  group.LoseIf(IsAppendToTwo);
+  group.Propose(1, "a");
+  ASSERT_TRUE(Transfer(2));
+  group.core(1).StepDownIfTransferFails({NodeId(2)});
+
+  group.AdvanceMs(520);
+
+  EXPECT_TRUE(group.Leaders().empty());
+  EXPECT_EQ(group.core(3).term(), term.Next());
+}
+
 TEST_F(TransferTest, ANodeThatYieldsLeadsAgainIfNoOtherCanWin) {
   group.HoldDisk(3);
   group.LoseIf([](const Message& message) { return message.type == MessageType::kAppendRequest; });
   group.Propose(1, "a");
   ASSERT_TRUE(Transfer(2));
-  group.core(1).StepDownIfTransferFails();
+  group.core(1).StepDownIfTransferFails({NodeId(2), NodeId(3)});
   group.core(1).DelayCampaigns(CoreOptions().election_timeout_max);
   group.AdvanceMs(600);
   ASSERT_TRUE(group.Leaders().empty());
@@ -162,7 +228,7 @@ TEST_F(TransferTest, ANodeThatYieldsLeadsAgainIfNoOtherCanWin) {
 
 TEST_F(TransferTest, ALaterTermDoesNotInheritTheStepDown) {
   ASSERT_TRUE(Transfer(2));
-  group.core(1).StepDownIfTransferFails();
+  group.core(1).StepDownIfTransferFails({NodeId(2), NodeId(3)});
   group.Settle();
   ASSERT_TRUE(group.core(2).TransferLeadership(NodeId(1), group.Now(2)));
   group.Pump(2);

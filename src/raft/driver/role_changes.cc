@@ -5,12 +5,25 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "codec/state_codec.h"
 #include "seshat/base/try.h"
 #include "seshat/raft/fitness_monitor.h"
 
 namespace seshat {
+namespace {
+
+std::vector<NodeId> FitNodes(const FitnessMonitor* fitness) {
+  if (fitness == nullptr) return {};
+  std::vector<NodeId> fit;
+  for (const auto& [node, report] : fitness->Reports()) {
+    if (report.impairment == Impairment::kNone) fit.push_back(node);
+  }
+  return fit;
+}
+
+}  // namespace
 
 void MemberChanger::Begin(GroupEvents::MemberChange& change, MonotonicTime now) {
   Poll();  // the previous change may have ended in this cycle
@@ -72,7 +85,9 @@ Status LeaderTransfer::BeginInCore(const GroupEvents::Transfer& transfer, Monoto
   }
   SESHAT_TRY(group_.core.TransferLeadership(to, now));
   // Another attempt would use the same lossy connections, on which TCP backs off for seconds.
-  if (transfer.reason == TransferReason::kPacketLoss) group_.core.StepDownIfTransferFails();
+  if (transfer.reason == TransferReason::kPacketLoss) {
+    group_.core.StepDownIfTransferFails(FitNodes(group_.ports.fitness));
+  }
   return {};
 }
 

@@ -112,8 +112,9 @@ class Core {
   //         or is no voter; kFailedPrecondition: another transfer is under way.
   Status TransferLeadership(NodeId to, MonotonicTime now);
   // If the transfer under way does not end within election_timeout_min, this node steps down, and
-  // the others hold an election. That needs no message from this node.
-  void StepDownIfTransferFails();
+  // the others hold an election. That needs no message from this node, but to save the election
+  // timeout it tells one of `candidates` to campaign.
+  void StepDownIfTransferFails(std::vector<NodeId> candidates);
   // To whom leadership is being handed over; kNoNode: to nobody.
   NodeId transferee() const { return transferee_; }
 
@@ -292,6 +293,7 @@ class Core {
   // transfer.cc
   NodeId ChooseTransferee() const;  // kNoNode: no voter answers
   void TellTransfereeIfLevel();
+  void StepDown();
   void ForgetTransfer();
   void OnTimeoutNow(const Message& message);
 
@@ -350,6 +352,7 @@ class Core {
   NodeId transferee_;  // leadership is being handed to it; kNoNode: to nobody
   bool has_told_transferee_ = false;
   bool steps_down_at_deadline_ = false;
+  std::vector<NodeId> step_down_candidates_;
   MonotonicTime transfer_deadline_;
   bool gave_up_leases_ = false;  // for the rest of this term
 
