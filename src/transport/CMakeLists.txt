@@ -1,5 +1,6 @@
 seshat_layer(transport
   SOURCES
+    congestion_control.cc
     framing.cc
     handshake.cc
     outbound_stream.cc
@@ -15,6 +16,7 @@ seshat_layer(transport
   PUBLIC seshat::base seshat::ports
   PRIVATE seshat::net seshat::proto fmt::fmt
   TESTS
+    congestion_control_test.cc
     framing_test.cc
     handshake_test.cc
     join_call_test.cc
@@ -23,4 +25,5 @@ seshat_layer(transport
     timer_queue_test.cc tls_transport_test.cc
     name_resolver_test.cc
   TEST_LIBRARIES rapidcheck seshat_asio)
-set_source_files_properties(segment_counts.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(congestion_control.cc congestion_control_test.cc segment_counts.cc
+  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "congestion_control.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/host_port.h"
 #include "seshat/v1/peer.pb.h"
@@ -264,6 +265,7 @@ void PeerConnection::Tick() {
     return Break(Error(ErrorCode::kUnavailable,
                        fmt::format("nothing was heard for {}", Millis(silence_max))));
   }
+  RestartBbrIfThrottled(socket_->connection().descriptor());
   if (!has_written_.load(std::memory_order_relaxed)) handler_->OnIdle();
   has_written_.store(false, std::memory_order_relaxed);
   ScheduleTick();
