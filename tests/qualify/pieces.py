@@ -23,6 +23,7 @@ HANG_FACTOR = 8  # a piece fails after this many times the estimate of its part
 CLEANUP_TIMEOUT_S = 120
 SEED_BLOCK = 1 << 15  # more than the seeds of any piece
 SEEDS_END = 1 << 31
+EXCERPT_LINES, EXCERPT_COLUMNS = 20, 250
 
 
 @contextlib.contextmanager
@@ -65,6 +66,13 @@ def fresh_seed(row: str) -> int:
     used = {each.seed for each in record.pieces_of(row)}
     return secrets.choice([seed for seed in range(SEED_BLOCK, SEEDS_END, SEED_BLOCK)
                            if seed not in used])
+
+
+def excerpt(log: str) -> str:
+    """The end of a log, for the record, which reaches clones that do not have the log."""
+    for directory, name in (pathlib.Path.cwd(), "."), (pathlib.Path.home(), "~"):
+        log = log.replace(f"{directory}/", f"{name}/")
+    return "".join(f"| {line[:EXCERPT_COLUMNS]}\n" for line in log.splitlines()[-EXCERPT_LINES:])
 
 
 class Piece:
@@ -113,7 +121,8 @@ class Piece:
             shutil.rmtree(self._directory, ignore_errors=True)
             return entry
         entry.verdict = "failed"
-        entry.failure = f"{reason}\nlog: {self._log}\nrepeat: {self._command(part.binary)}"
+        entry.failure = (f"{reason}\n{excerpt(output)}"
+                         f"log: {self._log}\nrepeat: {self._command(part.binary)}")
         return entry
 
     def _command(self, binary: str) -> str:

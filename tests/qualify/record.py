@@ -34,7 +34,7 @@ class Entry:
     seed: int = 0  # the first, if the piece has several; 0 if it takes none
     amounts: Amounts = dataclasses.field(default_factory=dict)  # as the tool reported them
     took_s: int = 0
-    failure: str = ""  # the reason, the log, and the command to repeat it
+    failure: str = ""  # the reason, the log's end and path, and the command to repeat it
 
 
 def append(entry: Entry) -> None:

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 
@@ -116,6 +117,16 @@ def test_a_failure_stays_until_its_row_is_reset():
     run(0, "--reset", "a", a="", b="")
     run(0, a=whole, b="false")
     assert recorded("verdict") == ["failed", "passed", "reset", "passed"]
+
+
+def test_a_failure_keeps_the_end_of_its_log_without_local_paths():
+    run(1, a="seq 1000; printf %09999d 0; echo; echo kept in $PWD/build and ~/cache; false")
+    shutil.rmtree("build")
+
+    output = run(1, "--status", a="")
+
+    assert "| 1000\n" in output and "| kept in ./build and ~/cache\n" in output
+    assert len(RECORD.read_text()) < 2000
 
 
 def test_a_piece_that_hangs_or_reports_nothing_fails():
