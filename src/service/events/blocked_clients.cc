@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "routing/proposal_gate.h"
 #include "routing/shard_calls.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
@@ -31,6 +32,11 @@ Future<Reply> WriteUntilApplied(ShardCalls calls, GroupId group, std::vector<std
     co_await calls.SleepUntil(calls.Now() + kPauseAfterFailure);
   }
   co_return Reply::Ok();
+}
+
+// Confirms the clients of one start of `node`, and removes its others. Session 0 removes all.
+std::vector<std::string> KeepWaitingCommand(NodeId node, std::uint64_t first_session) {
+  return {"seshat.keepwaiting", std::to_string(node.value()), std::to_string(first_session)};
 }
 
 bool IsActiveFollower(const CoreStatus& status, NodeId node) {
@@ -81,8 +87,25 @@ void BlockedClients::Send(std::vector<std::string> arguments) {
   });
 }
 
-void BlockedClients::KeepWaiting(NodeId node, std::uint64_t first_session) {
-  Send({"seshat.keepwaiting", std::to_string(node.value()), std::to_string(first_session)});
+// A leader that is cut off finds all nodes silent. Its command must not reach its successor.
+void BlockedClients::ProposeKeepWaiting(NodeId node, std::uint64_t first_session) {
+  auto done = [self = weak_from_this(), node, now = routing_.env.Now()](const CommandOutcome& end) {
+    if (end.kind == CommandOutcome::Kind::kApplied && !end.reply.IsError()) return;
+    if (const auto alive = self.lock()) alive->CheckAgain(node, now);
+  };
+  const std::vector<std::string> words = KeepWaitingCommand(node, first_session);
+  const std::vector<std::string_view> arguments(words.begin(), words.end());
+  lane_->Push([weak = alive_, group = group_, command = EncodeClientCommand(0, arguments), done] {
+    const std::shared_ptr<Routing> routing = weak.lock();
+    if (routing == nullptr) return;
+    const std::shared_ptr<ProposalGate> gate = routing->router.FindReplica(group).gate;
+    if (gate != nullptr) gate->ProposeInternal(command, done);
+  });
+}
+
+void BlockedClients::CheckAgain(NodeId node, MonotonicTime heard_at) {
+  MutexLock lock(mutex_);
+  nodes_.try_emplace(node, WaitingNode{.heard_at = heard_at}).first->second.kept_session.reset();
 }
 
 void BlockedClients::CheckWaiting(std::uint64_t number) {
@@ -151,7 +174,7 @@ void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {
   if (known == nodes_.end()) return;
   known->second.heard_at = now;
   if (std::exchange(known->second.kept_session, first_session) == first_session) return;
-  KeepWaiting(node, first_session);
+  ProposeKeepWaiting(node, first_session);
 }
 
 void BlockedClients::DropIfSilent(NodeId node, Duration timeout) {
@@ -161,11 +184,11 @@ void BlockedClients::DropIfSilent(NodeId node, Duration timeout) {
     return;
   }
   nodes_.erase(known);
-  KeepWaiting(node, 0);
+  ProposeKeepWaiting(node, 0);
 }
 
 void BlockedClients::OnNewTerm() {
-  KeepWaiting(node_, first_session_);
+  Send(KeepWaitingCommand(node_, first_session_));
 }
 
 void BlockedClients::OnServed(std::span<const ServedClient> clients) {

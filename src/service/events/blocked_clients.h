@@ -64,7 +64,9 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   void DropIfSilent(NodeId node, Duration timeout) SESHAT_EXCLUDES(mutex_);
   void CheckWaiting(std::uint64_t number);
   void Send(std::vector<std::string> arguments);
-  void KeepWaiting(NodeId node, std::uint64_t first_session);
+  // Only to this node's replica, and once. After a failure, CheckNodes decides again.
+  void ProposeKeepWaiting(NodeId node, std::uint64_t first_session);
+  void CheckAgain(NodeId node, MonotonicTime heard_at) SESHAT_EXCLUDES(mutex_);
 
   Routing& routing_;  // it has this object, and exists while a callback of its Ask runs
   const std::weak_ptr<Routing> alive_ = routing_.weak_from_this();  // other callbacks must lock it

@@ -362,6 +362,36 @@ TEST_F(RemoteShardTest, TheWaitingClientsOfASilentNodeAreForgotten) {
   EXPECT_EQ(Heard(client), "-CLUSTERDOWN this node was away; not applied\r\n");
 }
 
+TEST_F(RemoteShardTest, ALeaderThatWasCutOffRemovesNoWaitingClientsWhenItReturns) {
+  TestClient client(*nodes_[1]);
+  Ask(client, {"BLPOP", "q", "0"});
+  Pass(1s);
+  LoseLeader();
+  Pass(2s);
+  ASSERT_FALSE(lost_leader_->proposals.empty());
+
+  lost_leader_->leader = NodeId(3);
+  lost_leader_->FailAll(/*outcome_known=*/true, NodeId(3));
+  cut_off_.clear();
+  Pass(2s);
+
+  Write({"RPUSH", "q", "x"});
+  EXPECT_EQ(Heard(client), "*2\r\n$1\r\nq\r\n$1\r\nx\r\n");
+}
+
+TEST_F(RemoteShardTest, ARefusedRemovalOfWaitingClientsIsProposedAgain) {
+  TestClient client(*nodes_[1]);
+  Ask(client, {"BLPOP", "q", "0"});
+  Pass(1s);
+  replicas_[2]->refusals = 1;
+
+  cut_off_.insert(1);
+  Pass(2s);
+
+  EXPECT_EQ(replicas_[2]->refusals, 0U);
+  EXPECT_EQ(WaitingInShard(), 0U);
+}
+
 TEST_F(RemoteShardTest, TheWaitingClientsOfAnEarlierStartAreForgotten) {
   {
     TestClient client(*nodes_[1]);
