@@ -22,6 +22,7 @@ namespace {
 
 // A new leader is known everywhere after two rounds: its own report, and that of each other node.
 constexpr Duration kRoundInterval = std::chrono::milliseconds(250);
+static_assert(kRoundInterval < kOverdueAfter);
 // Between two measurements; and between two rounds while there is one shard, which every node has.
 constexpr Duration kSlowInterval = std::chrono::seconds(1);
 // A follower removes the keys of a move somewhat later than its leader.

@@ -436,7 +436,8 @@ void Plan::EvenLeaders() {
     const Shard& shard = shards_[shift.shard];
     const Host& to = hosts_[shift.to];
     return shard.IsFree() && !shard.condition.is_leader_held && !to.condition.is_unfit &&
-           !to.condition.is_full && Includes(shard.nodes, to.id);
+           !to.condition.is_full && to.condition.silence < kOverdueAfter &&
+           Includes(shard.nodes, to.id);
   };
   const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
                            const std::string& reason) {

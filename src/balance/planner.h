@@ -20,6 +20,9 @@ namespace seshat {
 
 // A node that has not reported for so long gets nothing new.
 inline constexpr Duration kSilentAfter = std::chrono::seconds(3);
+// A node that has missed a report gets no leadership. It may have just lost its shards by failing,
+// and writes would wait until the transfer times out.
+inline constexpr Duration kOverdueAfter = std::chrono::milliseconds(400);
 
 // Far below `split_load`, so that what has merged does not split again.
 inline std::uint64_t ColdLoadMax(const BalanceOptions& options) {

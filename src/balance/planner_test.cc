@@ -464,6 +464,17 @@ TEST(PlannerTest, GivesNoLeadershipToAnUnfitNode) {
   EXPECT_EQ(cluster.Shares()["leaders"], (std::vector<double>{4, 4, 0}));
 }
 
+TEST(PlannerTest, GivesNoLeadershipToANodeWhileItsReportIsOverdue) {
+  ModelCluster cluster(3, 9);
+  cluster.nodes[3].silence = std::chrono::milliseconds(400);
+  cluster.Settle();
+  EXPECT_EQ(cluster.Shares()["leaders"][2], 0);
+
+  cluster.nodes[3].silence = std::chrono::milliseconds(250);
+  cluster.Settle();
+  EXPECT_EQ(cluster.Shares()["leaders"], (std::vector<double>{3, 3, 3}));
+}
+
 TEST(PlannerTest, AShardWithoutSlotsEndsWhenNobodyCanAskItAnyMore) {
   ModelCluster cluster = Settled(1, 2);
   cluster.options.count_min = 1;
