@@ -19,6 +19,7 @@ namespace {
 // Long enough to give up on one replica. A shard that is down must not stop these commands.
 constexpr Duration kPreparationMax = std::chrono::seconds(3);
 constexpr Duration kPreparationPauseMin = std::chrono::milliseconds(1);
+constexpr Duration kPreparationPauseMax = std::chrono::milliseconds(100);
 
 Interest InterestOf(const Session& session, const CommandSpec& spec, Arguments arguments) {
   if (spec.node.listens_to != nullptr) return spec.node.listens_to(session, arguments);
@@ -78,8 +79,12 @@ bool IsPrepared(Session& session, IoLane& lane, const RoutingTable& table, const
   }
   if (is_prepared || now - since >= kPreparationMax) return true;
   if (!is_next) return false;
+  // SUBSCRIBE also waits for its announcement, and a silent node would delay one after the other.
+  if (!held_since && spec.node.listens_to != nullptr && Has(spec.flags, CommandFlag::kPubSub)) {
+    node.routing->subscribers.Announce([] {});
+  }
   session.held_since = since;
-  lane.PushAt(now + std::max(kPreparationPauseMin, (now - since) / 4),
+  lane.PushAt(now + std::clamp((now - since) / 4, kPreparationPauseMin, kPreparationPauseMax),
               session.inbox->Later(ClientOrder::kGoOn));
   return false;
 }

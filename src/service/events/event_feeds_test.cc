@@ -102,6 +102,11 @@ class RemoteShardTest : public ::testing::Test {
     const auto is_lost = [=, this] {
       return cut_off_.contains(from) || cut_off_.contains(to) || (is_poll && loses_polls_);
     };
+    if (to == silent_) {
+      return nodes_[from]->loop.PostAt(call.deadline, [done = std::move(call.done)]() mutable {
+        done(MakeError(ErrorCode::kOutcomeUnknown, "timeout"));
+      });
+    }
     if (is_lost()) return call.done(MakeError(ErrorCode::kUnavailable, "not connected"));
     if (is_poll && page_transfer_time_ > 0s) call.done = Delay(*nodes_[from], call);
     nodes_[to]->service().OnCall(
@@ -166,6 +171,7 @@ class RemoteShardTest : public ::testing::Test {
   std::vector<std::string> log_;
   std::set<std::uint64_t> cut_off_;
   std::uint64_t frozen_ = 0;  // this node never answers the polls that it holds
+  std::uint64_t silent_ = 0;  // calls to this node time out
   bool loses_polls_ = false;
   Duration page_transfer_time_ = 0s;  // from kLargePageBytes on
   std::uint64_t starts_ = 0;
@@ -236,6 +242,38 @@ TEST_F(RemoteShardTest, ABlockedClientDoesNotWaitForThePollOfAFormerLeader) {
   ASSERT_EQ(Ask(producer, {"RPUSH", "q", "a"}), ":1\r\n");
 
   EXPECT_EQ(Heard(consumer, 300ms), "*2\r\n$1\r\nq\r\n$1\r\na\r\n");
+}
+
+TEST_F(RemoteShardTest, PollsResumeAtTheLeaderAndNotAtTheirLastSource) {
+  TestClient consumer(*nodes_[1]);
+  Ask(consumer, {"BLPOP", "q", "0"});
+  replicas_[2]->leader = NodeId(3);
+  Write({"RPUSH", "q", "a"});
+  ASSERT_EQ(Heard(consumer, 300ms), "*2\r\n$1\r\nq\r\n$1\r\na\r\n");
+  replicas_[2]->leader = NodeId(2);
+  lost_leader_ = replicas_.extract(3).mapped();
+  frozen_ = 3;
+
+  Ask(consumer, {"BLPOP", "q", "0"});
+  Write({"RPUSH", "q", "b"});
+
+  EXPECT_EQ(Heard(consumer, 300ms), "*2\r\n$1\r\nq\r\n$1\r\nb\r\n");
+}
+
+TEST_F(RemoteShardTest, SubscribeWaitsForASilentNodeOnlyOnce) {
+  ClusterState state = *nodes_[1]->cluster.Get();
+  state.feature_level = kFeatureLevelMax;
+  nodes_[1]->cluster.Publish(state);
+  TestClient client(*nodes_[1]);
+  LoseLeader();
+  nodes_[1]->transport.answers_at_once = nullptr;
+  silent_ = 2;
+
+  ASSERT_EQ(client.Run({"SUBSCRIBE", "news"}), "");
+
+  // The poll of node 2 times out after 2 s, and the announcement to it after 1 s.
+  EXPECT_EQ(Heard(client, 1900ms), "");
+  EXPECT_THAT(Heard(client, 350ms), HasSubstr("subscribe"));
 }
 
 TEST_F(RemoteShardTest, ABlockedClientGetsALargeElementOverASlowLink) {

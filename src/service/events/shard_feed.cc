@@ -89,7 +89,10 @@ void ShardFeed::Poll() {
   MonotonicTime deadline;
   {
     MutexLock lock(mutex_);
-    if (local_ != nullptr || others_.empty() || !IsWanted()) return;
+    if (local_ != nullptr || others_.empty() || !IsWanted()) {
+      known_leader_ = kNoNode;  // so that polls resume at the leader: source_ may fail meanwhile
+      return;
+    }
     // A former leader may be unreachable, and its poll would take seconds to time out.
     const bool has_new_leader = std::exchange(known_leader_, leader) != leader &&
                                 leader != source_ && std::ranges::binary_search(others_, leader);

@@ -31,7 +31,7 @@ class SubscriberDirectory {
   void OnHeardFrom(NodeId node);
   void OnNotice(const SubscriberNotice& notice);
 
-  // A client of this node has subscribed. False: the other nodes expect that already. True: `told`
+  // A client of this node subscribes. False: the other nodes expect that already. True: `told`
   // runs, on any thread, when they all know or a second has passed.
   bool Announce(UniqueFunction<void()> told);
   // To be called a few times a second.
