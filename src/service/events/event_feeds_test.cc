@@ -276,6 +276,21 @@ TEST_F(RemoteShardTest, SubscribeWaitsForASilentNodeOnlyOnce) {
   EXPECT_THAT(Heard(client, 350ms), HasSubstr("subscribe"));
 }
 
+TEST_F(RemoteShardTest, SubscribeDoesNotWaitForThePollOfAnEarlierSubscriber) {
+  // Each subscriber outlasts the interest that its command announced, and leaves at another point
+  // of a held poll.
+  for (Duration stay = 6s; stay < 7s; stay += 100ms) {
+    TestClient client(*nodes_[1]);
+
+    const std::string at_once = client.Run({"SUBSCRIBE", "news"});
+
+    EXPECT_THAT(at_once + Heard(client, 50ms), HasSubstr("subscribe"));
+    Pass(stay);
+    client.Disconnect();
+    Pass(400ms);  // the node notices that nobody listens
+  }
+}
+
 TEST_F(RemoteShardTest, ABlockedClientGetsALargeElementOverASlowLink) {
   const std::string element(kLargePageBytes, 'e');
   page_transfer_time_ = 5s;

@@ -51,6 +51,8 @@ void ShardFeed::Follow(const ShardRoute& route, Interest wanted) {
   ReleaseWriters();
   wanted_ = wanted;
   interest_ = std::min(interest_, wanted);
+  // To raise the interest again takes a new poll: the replica may hold this one.
+  if (polled_) polled_ = std::min(*polled_, wanted);
   others_ = route.replicas;
   std::erase(others_, routing_.env.options.node);
   if (group_ == kFirstDataGroup) others_.clear();  // every node has it, or is about to
@@ -118,7 +120,7 @@ void ShardFeed::OnPage(std::uint64_t number, const std::optional<PolledPage>& po
   {
     MutexLock lock(mutex_);
     if (!polled_ || number != last_poll_) return;
-    const Interest next_interest = std::min(*polled_, wanted_);
+    const Interest next_interest = *polled_;
     polled_.reset();
     // With a fixed timeout, a page that takes longer would be requested again without end.
     poll_timeout_ = std::clamp(2 * (routing_.env.Now() - polled_at_),

@@ -98,7 +98,8 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   std::vector<NodeId> others_ SESHAT_GUARDED_BY(mutex_);            // with a replica; ascending
   NodeId source_ SESHAT_GUARDED_BY(mutex_);
   NodeId known_leader_ SESHAT_GUARDED_BY(mutex_);  // by the directory, at the last Poll
-  // Only the answer to the last poll counts. What that asks for, while it is on its way:
+  // Only the answer to the last poll counts. While that is on its way, the interest that it can
+  // establish; at most wanted_.
   std::optional<Interest> polled_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t last_poll_ SESHAT_GUARDED_BY(mutex_) = 0;
   MonotonicTime polled_at_ SESHAT_GUARDED_BY(mutex_);
