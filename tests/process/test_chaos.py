@@ -1,11 +1,14 @@
 """The chaos test (tests/soak): a short run without time limits, and its own checks."""
 
 import collections
+import contextlib
 import pathlib
 import re
 import signal
 import subprocess
 import sys
+import threading
+import time
 import types
 
 import pytest
@@ -20,7 +23,7 @@ from availability import Timeline, judge, longest_wait_s, measure
 from chaos import create_workloads
 from cpu_meter import CpuMeter
 from restores import TimedWrite, find_wrong_write
-from workload import Attempt, Run
+from workload import Aborted, Attempt, Run, Workload
 
 CHAOS = pathlib.Path(__file__).resolve().parents[1] / "soak/chaos.py"
 FAULTS = ["kill-leader", "freeze-leader", "loss-5", "hang-reads", "cut-link", "low-space",
@@ -104,6 +107,24 @@ def test_every_kind_of_client_runs_and_every_node_has_its_share(clients):
     nodes = collections.Counter(each.node_id for each in workloads)
     assert list(kinds.values()) == [clients] * 11
     assert all(nodes[node_id] >= 2 * clients for node_id in range(1, 6))
+
+
+def test_the_wait_for_a_probe_is_not_a_pause_of_the_client():
+    released_s = []
+
+    @contextlib.contextmanager
+    def lock_held_by_probe():
+        released_s.append(time.monotonic())
+        yield
+
+    client, is_enabled = Workload(Run(7, 1), "client", interval_s=0), threading.Event()
+    client.run.endpoints, client.lock, client.step = ["node"], lock_held_by_probe(), client.run.end
+    is_enabled.set()
+
+    with pytest.raises(Aborted):
+        client.work(is_enabled)
+
+    assert client.attempts[0].began_s >= released_s[0]
 
 
 def steps(began_s, ended_s, per_second=10, error=""):

@@ -177,9 +177,10 @@ class Workload:
         self.run.pause(self.interval_s * self.random.random())
         last_success = time.monotonic()
         while True:
-            began = time.monotonic()
             try:
                 with self.lock:
+                    # After the lock: a probe holds it while it waits for a recovering node.
+                    began = time.monotonic()
                     is_idle = not is_enabled.is_set() or not self.run.endpoints
                     if not is_idle:
                         self.step()
