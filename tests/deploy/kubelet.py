@@ -212,12 +212,19 @@ class Pod(threading.Thread):
     def _report(self, phase: str) -> None:
         ready = {"type": "Ready", "status": str(self.is_ready),
                  "lastTransitionTime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}
-        self._call("PATCH", "/status", {"status": {
+        self._call("PATCH", "/status", {"metadata": {"uid": self.uid}, "status": {
             "phase": phase, "conditions": [ready], "podIP": self.host.address,
             "podIPs": [{"ip": self.host.address}]}})
 
     def _call(self, method: str, subresource: str, body: object) -> None:
-        self.kubelet.api.call(method, f"{self.kubelet.prefix}/pods/{self.name}{subresource}", body)
+        """Ignores a refusal if the pod is gone, even if a successor has its name."""
+        path = f"{self.kubelet.prefix}/pods/{self.name}"
+        try:
+            self.kubelet.api.call(method, path + subresource, body)
+        except OSError:
+            present = self.kubelet.api.call("GET", path)
+            if present and present["metadata"]["uid"] == self.uid:
+                raise
 
     def kill(self) -> None:
         if self.container:

@@ -371,6 +371,19 @@ def test_a_backup_is_restored_into_waiting_pods(release):
     release.assert_data_is_on(0, 1, 2)
 
 
+def test_the_kubelet_does_not_take_a_successor_for_its_pod(release):
+    """A controller may replace a stopped pod before the kubelet has finished with it."""
+    bootstrap(release)
+    pod = release.pod(2)
+    release.kubelet.unschedulable.add(pod.name)
+    release.kubectl("delete", "pod", pod.name, "--force", "--wait=false")
+    release.wait_for("a successor", lambda: release.get(f"pods/{pod.name}"))
+    successor = release.get(f"pods/{pod.name}")
+    pod.deleted.set()
+    release.wait_for("the pod to stop", lambda: not pod.is_alive())
+    assert release.get(f"pods/{pod.name}") == successor
+
+
 def issue_certificates(release):
     """Creates or renews the Secret `certificate`. Returns the nodes' certificate."""
     directory = release.directory / "certificates"
