@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <string>
 #include <system_error>
 #include <vector>
@@ -101,6 +102,9 @@ int CheckOutput(int status) {
 int main(int argc, char** argv) {
   // Data, snapshots, backups and logs are private, including the files that RocksDB creates.
   ::umask(S_IRWXG | S_IRWXO);
+  // Resolves names with getaddrinfo, like all other connections. gRPC's default, c-ares, waits for
+  // a DNS server to answer about IPv6 even if /etc/hosts has the name. There is no API for this.
+  ::setenv("GRPC_DNS_RESOLVER", "native", /*replace=*/0);
   seshat::OccupyClosedStreams();
   return seshat::CheckOutput(seshat::Main({argv + 1, argv + argc}));
 }
