@@ -20,7 +20,7 @@ from slow_disk import SlowDisks
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
 from availability import Timeline, judge, longest_wait_s, measure
-from chaos import create_workloads
+from chaos import LACKS_CPU, Chaos, create_workloads
 from cpu_meter import CpuMeter
 from restores import TimedWrite, find_wrong_write
 from workload import Aborted, Attempt, Run, Workload
@@ -97,6 +97,18 @@ def test_cpu_time_is_spare_if_idle_or_at_a_lowered_priority(tmp_path):
     stat.write_text("cpu  940 13 20 107 5 2 4 9 0 0\n")
 
     assert meter.busy_share() == 0.75
+    assert meter.steal_share() == 0.09
+
+
+@pytest.mark.parametrize(("problems", "starved", "failure", "lacks_cpu"), [
+    (0, 0, "", False), (0, 0, LACKS_CPU, True), (2, 2, "", True), (1, 0, "", False),
+    (2, 1, "", False), (1, 1, "a wrong answer", False)])
+def test_steal_time_hides_no_other_failure(problems, starved, failure, lacks_cpu):
+    chaos = Chaos.__new__(Chaos)
+    chaos.run, chaos.problems, chaos._starved_faults = Run(7, 1), ["FAIL"] * problems, starved
+    chaos.run.failure = failure
+
+    assert chaos.failed_for_lack_of_cpu() == lacks_cpu
 
 
 @pytest.mark.parametrize("clients", [2, 3, 5])

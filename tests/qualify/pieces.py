@@ -105,7 +105,7 @@ class Piece:
                              HANG_FACTOR * 60 * part.minutes)
         output = self._log.read_text(errors="replace")
         if status == 2:
-            raise CannotRun(f"{self._row} could not start:\n{output[-1000:].strip()}")
+            raise CannotRun(f"{self._row} has no result:\n{output[-1000:].strip()}")
 
         entry = Entry(self._row, "passed", str(datetime.date.today()), self._commit,
                       record.product_digest(self._commit), part.name,

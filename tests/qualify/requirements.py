@@ -54,7 +54,7 @@ def read_ctest(log: str) -> Amounts:
 @dataclasses.dataclass(frozen=True)
 class Part:
     """`command` and `build` are for bash. `command` may use $BINARY, $SEED, and $DIRECTORY, which
-    is kept if it fails. It exits with 2 if it cannot begin to test."""
+    is kept if it fails. It exits with 2 if it cannot test on this machine."""
 
     name: str
     goal: Amounts

@@ -42,6 +42,7 @@ STALL_SAMPLE_S, REPORTED_STALL_S = 0.05, 0.5
 CALM_CPU_SHARE_MAX, CPU_SAMPLES_MAX = 0.75, 5
 LACKS_CPU = (f"CPU use is over {CALM_CPU_SHARE_MAX:.0%} before the first fault; "
              "use a faster or quieter machine, fewer --clients, or --no-time-limits")
+STEAL_SHARE_MAX = 1 - CALM_CPU_SHARE_MAX  # more takes all the spare time that the test requires
 
 
 def create_workloads(run: Run, clients_per_kind: int) -> list[Workload]:
@@ -79,6 +80,7 @@ class Chaos(Harness):
         self.options = options
         self.faults_took_s = 0.0  # without loading, verifying and restoring
         self._calm_s = 0.0, 0.0  # when the latest period without a fault began and ended
+        self._starved_faults = 0  # those that broke the 3 s rule with too much steal time
         self._stall_s = 0.0  # the longest for which this process did not run, in this fault
         run = Run(options.seed, options.timeout)
         settings = {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)}
@@ -110,6 +112,12 @@ class Chaos(Harness):
             self.faults_took_s = self.run.elapsed_s() - began_s
         self.restores.end()
         self.nodes.wait_for_comparison()
+
+    def failed_for_lack_of_cpu(self) -> bool:
+        """And for no other reason."""
+        if self.run.failure:
+            return self.run.failure == LACKS_CPU
+        return 0 < self._starved_faults == len(self.problems)
 
     def after_stop(self) -> None:
         self._timed(self.restore)
@@ -163,7 +171,7 @@ class Chaos(Harness):
             if not is_timed:
                 self.faults.wait_for_progress(healthy)
             times = Timeline(*self._calm_s, fault.began_s, time.monotonic())
-        busy = meter.busy_share()
+        busy, steal = meter.busy_share(), meter.steal_share()
         self.faults.wait_for_progress()
         self.faults.probe(self.faults.random.choice(
             [each for each in run.endpoints if run.sick_node_id in (None, each.node_id)]))
@@ -173,7 +181,7 @@ class Chaos(Harness):
         holds, worst = judge([measure(each.name, each.attempts.copy(), times, each.blocked_s_max)
                               for each in healthy], fault.pause_s_max or math.inf)
         verdict = "done" if not (is_timed and fault.pause_s_max) else "ok" if holds else "FAIL"
-        line = f"{verdict:4} {self.phase}: {worst}, CPU {busy:.0%}"
+        line = f"{verdict:4} {self.phase}: {worst}, CPU {busy:.0%} (steal {steal:.0%})"
         if self._stall_s > REPORTED_STALL_S:
             line += f"; the test itself stalled for {self._stall_s:.1f} s"
         for each in self.workloads:
@@ -183,6 +191,7 @@ class Chaos(Harness):
         run.say(line)
         if verdict == "FAIL":
             self.problems.append(line)
+            self._starved_faults += steal > STEAL_SHARE_MAX
         self.counts[name] += 1
 
 
@@ -232,7 +241,8 @@ def main() -> int:
                 failed.append(str(shard_count))
         if chaos.is_interrupted:
             return 1
-        if chaos.run.failure == LACKS_CPU and len(failed) == 1:
+        if chaos.failed_for_lack_of_cpu() and len(failed) == 1:
+            print("chaos: no result, because this machine lacked CPU time")
             return 2
         seconds += chaos.faults_took_s
         faults += chaos.counts.total()

@@ -1,8 +1,10 @@
 """Measures how busy this machine's cores are."""
 
+import collections
 import pathlib
 
 STAT = pathlib.Path("/proc/stat")
+STATES = "user", "nice", "system", "idle", "iowait", "irq", "softirq", "steal"
 
 
 class CpuMeter:
@@ -10,15 +12,20 @@ class CpuMeter:
 
     def __init__(self, stat: pathlib.Path = STAT) -> None:
         self._stat = stat
-        self._busy_ticks, self._spare_ticks = self._read()
+        self._initial_ticks = self._read()
 
     def busy_share(self) -> float:
         """Of all cores, since construction."""
-        busy, spare = self._read()
-        busy, spare = busy - self._busy_ticks, spare - self._spare_ticks
-        return busy / max(busy + spare, 1)
+        return self._share("user", "system", "irq", "softirq", "steal")
 
-    def _read(self) -> tuple[int, int]:
-        user, nice, system, idle, iowait, irq, softirq, steal = map(
-            int, self._stat.read_text().split()[1:9])
-        return user + system + irq + softirq + steal, nice + idle + iowait
+    def steal_share(self) -> float:
+        """The part of busy_share() in which the hypervisor did not run a core that had work."""
+        return self._share("steal")
+
+    def _share(self, *states: str) -> float:
+        ticks = self._read() - self._initial_ticks
+        return sum(ticks[state] for state in states) / max(ticks.total(), 1)
+
+    def _read(self) -> collections.Counter[str]:
+        ticks = map(int, self._stat.read_text().split()[1:1 + len(STATES)])
+        return collections.Counter(dict(zip(STATES, ticks, strict=True)))
