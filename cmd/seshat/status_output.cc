@@ -88,7 +88,6 @@ std::string ArchiveSection(const v1::ArchiveHealth& archive) {
   if (archive.gaps() > 0) {
     lines.push_back(fmt::format("gaps: {} (`seshat archive list` shows each)", archive.gaps()));
   }
-  if (!archive.problem().empty()) lines.push_back(archive.problem());
   return Section("archive " + archive.location(), lines);
 }
 

@@ -244,6 +244,8 @@ def test_a_node_with_another_archive_is_named(store, tmp_path, folder, problem):
         wait_until(lambda: problem in (text := health(leader)["problem"])
                    and f"node {odd.id}" in text, 20, "the problem")
         assert not (tmp_path / "own").exists()
+        wait_until(lambda: (status := leader.ask("status")).returncode == 1
+                   and problem in status.stdout.partition("problems:")[2], 5, "a failed status")
 
 
 def count_and_archive(node):

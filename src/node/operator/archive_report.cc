@@ -10,7 +10,7 @@
 namespace seshat {
 namespace {
 
-// A minute by default. A single failed upload or an election stays below it.
+// A minute by default, which is longer than an election.
 constexpr std::uint64_t kArchiveIntervalsMax = 12;
 
 // A path may have bytes that are not UTF-8, and a protobuf string may not.
@@ -36,7 +36,10 @@ void AddArchiveReport(const ArchiveSettings& settings, const ArchiveStatus& stat
       std::max<Duration>(std::chrono::milliseconds(kArchiveIntervalsMax * settings.interval_ms),
                          std::chrono::seconds(10));
   const bool is_empty = status.newest == UnixMillis();
-  if (status.age <= age_max && !(is_empty && status.failures > 0)) return;
+  if (status.age <= age_max && !(is_empty && status.failures > 0)) {
+    if (!status.problem.empty()) report.add_problems("archive: " + archive.problem());
+    return;
+  }
   report.add_problems((is_empty
                            ? "the archive has no known restorable moment"
                            : fmt::format("the archive is {} s behind", archive.age_ms() / 1000)) +
