@@ -68,7 +68,9 @@ ServerClient ConnectToTarget(std::vector<RedisEndpoint> nodes, ImportReport& rep
     const bool has_answered = failure.error.code() == ErrorCode::kPermissionDenied ||
                               failure.error.code() == ErrorCode::kIo;
     FailImport(ErrorCode::kFailedPrecondition, "{}{}", failure.error.message(),
-               has_answered ? "" : "\nIs a node running there? --to is its client address.");
+               has_answered ? ""
+                            : "\nIs a node running there? --to is its client address."
+                              "\nIf it uses TLS, give rediss:// and the --target-tls-* flags.");
   }
 }
 

@@ -233,6 +233,7 @@ def test_mistakes_are_refused_and_leave_no_empty_node(old, running, tmp_path):
     fails(restore(old.archive, "latest", running), "holds the data of node 1")
     fails(seshat("restore", "--from", old.archive, *member_flags(node)), "--at is required")
     fails(restore_keys(old.archive, node, "--at", "latest"), "Is a node running there?")
+    fails(restore_keys(old.archive, node, "--at", "latest"), "rediss:// and the --target-tls")
     fails(seshat("archive", "promote", "--from", old.archive), "no standby")
     assert list(tmp_path.iterdir()) == [node.directory]
     assert_refuses_to_start(node)
