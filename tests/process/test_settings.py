@@ -80,6 +80,38 @@ def test_another_port_alone_gets_a_warning_about_the_other_ports(tmp_path):
     assert "--internal-addr" in result.stderr and "--admin-addr" in result.stderr
 
 
+@pytest.mark.parametrize("name", ["data_dir", "dir", "archive.url"])
+def test_a_tilde_in_a_directory_gets_a_warning(tmp_path, name):
+    (tmp_path / "seshat.toml").write_text(f"{name} = '~/seshat'\n")
+
+    result = seshat("config", "check", tmp_path / "seshat.toml")
+
+    assert result.returncode == 0
+    assert '"~/seshat": ~ is not expanded' in result.stderr
+
+
+def test_a_file_as_data_directory_stops_the_node_with_status_2(tmp_path):
+    node = PlainNode(tmp_path / "data").with_redis_flags()
+    node.directory.write_text("a file")
+
+    assert node.start().process.wait(30) == 2
+    assert "is not a directory" in node.log_tail()
+    assert node.directory.read_text() == "a file"
+
+
+@pytest.mark.parametrize("name", ["key_bytes_max", "value_bytes_max"])
+def test_a_limit_that_differs_from_the_bootstrap_gets_one_warning(tmp_path, name):
+    node = PlainNode(tmp_path / "data").with_redis_flags()
+    for size in "1000", None, "1000", "2000":
+        node.environment = {f"SESHAT_LIMITS_{name.upper()}": size} if size else {}
+        with running(node):
+            assert node.client().set("key", "value")
+
+    assert [event["fields"] for event in map(json.loads, node.log_path.read_text().splitlines())
+            if "fixed at bootstrap" in event["message"]] == [
+        {"setting": f"limits.{name}", "given": 2000, "cluster": 1000}]
+
+
 @pytest.mark.parametrize("text, message", [
     ("[raft]\nheartbeat_ms = '1s'\n", "contradicts"),
     ("password_file = '/nonexistent'\n", "/nonexistent"),
@@ -88,6 +120,7 @@ def test_another_port_alone_gets_a_warning_about_the_other_ports(tmp_path):
     ("[redis]\nmaxmemroy = '1gb'\n", "maxmemroy"),
     ("[redis]\nmaxmemory-policy = 'allkeys-lru'\n", "noeviction"),
     ("[redis]\nnotify-keyspace-events = 'KEy'\n", "notify-keyspace-events"),
+    ('data_dir = "C:\\Users\\me"\n', "single quotes"),
     ("# Redis\nport 6379\n", "seshat config import"),
 ])
 def test_check_exits_with_2_and_names_the_fault(tmp_path, monkeypatch, text, message):

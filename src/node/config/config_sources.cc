@@ -132,6 +132,9 @@ std::string ExplainSyntaxError(const toml::parse_error& error, const std::string
       !error.description().contains("redefine")) {
     advice = "TOML needs quotes around all but numbers, true and false, as in \"1gb\"";
   }
+  if (advice.empty() && line.contains('\\') && line.contains('"')) {
+    advice = "in double quotes, a backslash begins an escape: use single quotes";
+  }
   return fmt::format("{}:{}: {}{}{}", file, number, error.description(), advice.empty() ? "" : "; ",
                      advice);
 }

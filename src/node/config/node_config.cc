@@ -97,6 +97,15 @@ void ChooseReachableHost(LoadedConfig& loaded) {
       config.AdvertisedClient().ToString()));
 }
 
+// Not an error, because such a directory may already hold data.
+void WarnOfTildes(LoadedConfig& loaded) {
+  for (const std::string& path : {loaded.config.data_dir, loaded.config.archive.store.url}) {
+    if (!path.starts_with('~')) continue;
+    loaded.warnings.push_back(
+        fmt::format("{:?}: ~ is not expanded, so this is inside the working directory", path));
+  }
+}
+
 // In Redis, another port is all that a second server needs.
 void ExplainOtherPorts(const GivenValues& values, LoadedConfig& loaded) {
   const NodeConfig& config = loaded.config;
@@ -183,6 +192,7 @@ Result<LoadedConfig> LoadNodeConfig(const ConfigSources& sources) {
   SESHAT_TRY(CheckNodeConfig(loaded.config));
   std::ranges::move(SecurityWarnings(loaded.config), std::back_inserter(loaded.warnings));
   ExplainOtherPorts(values, loaded);
+  WarnOfTildes(loaded);
   return loaded;
 }
 

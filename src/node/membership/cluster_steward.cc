@@ -27,6 +27,16 @@ std::uint64_t CommandBytesMax(const NodeLimits& limits) {
   return std::max<std::uint64_t>(kCommandBytesFloor, MemoryLimit() / 3);
 }
 
+void WarnOfIgnoredLimits(const NodeConfig& config, const ReplicatedLimits& fixed) {
+  const auto compare = [&](const char* name, std::uint64_t given, std::uint64_t cluster) {
+    if (given == cluster || !config.given_fields.contains(name)) return;
+    Log(LogLevel::kWarn, "node", "ignored a limit that was fixed at bootstrap",
+        {{"setting", name}, {"given", given}, {"cluster", cluster}});
+  };
+  compare("limits.key_bytes_max", config.limits.key_bytes_max, fixed.key_bytes_max);
+  compare("limits.value_bytes_max", config.limits.value_bytes_max, fixed.value_bytes_max);
+}
+
 // A call from this node has no connection that would break if it is dropped.
 struct OwedReply {
   ~OwedReply() {
@@ -161,6 +171,7 @@ Status ClusterSteward::Advance() {
   SESHAT_TRY(AdoptClusterId(state->cluster_id));
   SESHAT_TRY(CheckNotRemoved(*state));
   SESHAT_TRY(CheckLevel(*state));
+  if (!std::exchange(has_compared_limits_, true)) WarnOfIgnoredLimits(config_, state->limits);
   SESHAT_TRY(replicas_->Round());
   RegisterIfNeeded(*state);
   RaiseLevelIfSupported(*state);

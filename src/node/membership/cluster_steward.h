@@ -137,6 +137,7 @@ class ClusterSteward {
   std::set<NodeId> founders_met_;
   bool has_joined_ = false;
   bool has_compared_ = false;
+  bool has_compared_limits_ = false;
   std::optional<ReplicaSteward> replicas_;  // from Start on
   MonotonicTime propose_not_before_;        // kNever while a proposal is in flight
   MonotonicTime progress_logged_at_;

@@ -104,6 +104,9 @@ Status CheckDataDirectory(const std::filesystem::path& data_dir) {
                                                  data_dir.string(), made.error().message()));
   }
   std::error_code error;
+  if (!std::filesystem::is_directory(data_dir, error) && !error) {
+    return Refuse(fmt::format("data_dir = \"{}\" is not a directory", data_dir.string()));
+  }
   if (::access(data_dir.c_str(), R_OK | W_OK | X_OK) != 0) {
     return MakeError(ErrorCode::kIo, fmt::format("data_dir = \"{}\" cannot be written: {}",
                                                  data_dir.string(), std::strerror(errno)));
