@@ -6,14 +6,18 @@ asked of the binary and of a running cluster.
 
 import json
 import re
+import tarfile
 import urllib.error
 import urllib.request
 
 from cluster import PATIENCE, run, wait_until
-from releases import raw_client
+from releases import RELEASES, raw_client
 
 SETTINGS_TABLE = "src/node/config/config_fields.inc"
-RPC_FILES = [f"proto/seshat/v1/{name}.proto" for name in ("cluster", "key_value", "snapshots")]
+RPC_FILES = [f"proto/seshat/v1/{name}.proto" for name in
+             ("cluster", "key_value", "snapshots", "inquiry", "console", "top")]
+CONSOLE_ROUTES = ["activity", "nodes", "events", "slowlog", "clients", "cluster-slowlog", "audit",
+                  "top", "bigkeys", "keys?pattern=*", "key?key=key"]
 
 
 def names_of_command_line(binary, words=()):
@@ -58,6 +62,11 @@ def names_of_json(source, text):
     return {f"json {source} {path}" for path in json_paths(json.loads(text))}
 
 
+def outer_names_of_json(source, text):
+    """For reports whose lists may be empty, depending on timing."""
+    return {f"json {source} .{key}" for key in json.loads(text)}
+
+
 def request(node, method, path, headers=None):
     """(status, body) of a request to the admin address."""
     call = urllib.request.Request(f"http://{node.admin_address}{path}", method=method,
@@ -84,6 +93,15 @@ def names_of_routes(node):
             yield from names_of_json(route, body)
 
 
+def names_of_console_routes(node):
+    for path in CONSOLE_ROUTES:
+        status, body = request(node, "GET", f"/console/{path}")
+        if status == 200:
+            route = f"/console/{path.partition('?')[0]}"
+            yield f"route GET {route}"
+            yield from outer_names_of_json(route, body)
+
+
 def names_of_redis_protocol(node):
     call = raw_client(node).execute_command
     yield from (f"command {name.decode()}" for name in call("COMMAND", "LIST"))
@@ -108,9 +126,25 @@ def names_of_operator_commands(node, folder):
     for command, arguments in [("status", ""), ("node list", ""), ("node add", "1"),
                                ("node remove", "99"), ("node replace", "99 98"),
                                ("leader transfer", "--group 99"), ("snapshot create", ""),
-                               ("shard list", ""), ("backup", f"--to {folder}")]:
+                               ("shard list", ""), ("backup", f"--to {folder}"),
+                               ("config set", "timeout 0"), ("config get", ""),
+                               ("config unset", "timeout"), ("shard cancel", "99"), ("top", ""),
+                               ("export", f"--to {folder}.rdb"),
+                               ("diagnose", f"--to {folder}.tar.gz")]:
         flag = "--admin" if has_admin_flag_only and command != "status" else "--addr"
         output = run([node.binary, *command.split(), *arguments.split(), "--json", flag, address])
+        if output.stdout:
+            names = outer_names_of_json if command == "top" else names_of_json
+            yield from names(command, output.stdout)
+
+
+def names_of_archive_commands(binary, folder):
+    with tarfile.open(RELEASES / "archive-1/archive.tar.xz") as files:
+        files.extractall(folder)
+    for command, arguments in [("archive list", ""),
+                               ("restore", f"--at latest --data-dir {folder}/restored")]:
+        output = run([binary, *command.split(), "--from", folder / "archive", *arguments.split(),
+                      "--json"])
         if output.stdout:
             yield from names_of_json(command, output.stdout)
 
@@ -129,7 +163,7 @@ def collect(cluster, read, is_complete=lambda names: True):
         client = node.client()
         client.set("key", "value", ex=1000)
         client.get("key")
-    names.update(names_of_routes(first))
+    names.update(names_of_routes(first), names_of_console_routes(first))
     names.update(names_of_operator_commands(first, cluster.directory / "backups"))
 
     def add_names_of_nodes():
@@ -149,5 +183,6 @@ def collect(cluster, read, is_complete=lambda names: True):
         pass  # the caller names what is missing
     for node in cluster.nodes:
         node.stop()
-    names.update(names_of_offline_commands(first))
+    names.update(names_of_offline_commands(first),
+                 names_of_archive_commands(first.binary, cluster.directory / "archived"))
     return names

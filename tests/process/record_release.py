@@ -30,8 +30,8 @@ FORMAT_1_VALUE_BYTES_MAX = 200_000
 def file_of(release, path):
     """The text of a file in a release, which may keep it in another folder."""
     paths = run(["git", "ls-tree", "-r", "--name-only", release]).stdout.splitlines()
-    found = next(one for one in paths if one.endswith(path[path.rindex("/"):]))
-    return run(["git", "show", f"{release}:{found}"]).stdout
+    found = [one for one in paths if one.endswith(path[path.rindex("/"):])]
+    return run(["git", "show", f"{release}:{found[0]}"]).stdout if found else ""
 
 
 def record_names(release, binary, directory):
@@ -203,6 +203,36 @@ def writes_of_level_3(tag):
     ]
 
 
+def writes_of_level_4(tag):
+    stream = f"{tag}:released"
+    return [
+        ("JSON.SET", f"{tag}:document", "$", '{"text":"é","numbers":[1,2.5],"empty":null}'),
+        ("JSON.NUMINCRBY", f"{tag}:document", "$.numbers[*]", 0.1),
+        ("PEXPIREAT", f"{tag}:document", YEAR_2100_MS),
+        ("JSON.SET", "document", "$", json.dumps({f"field {i}": tag * 20 for i in range(700)})),
+        ("JSON.SET", "document", f"$.{tag}", "[true]"),
+        *[("XADD", stream, f"{i}-0", "n", i) for i in range(1, 6)],
+        ("XGROUP", "CREATE", stream, "group", 0),
+        ("XREADGROUP", "GROUP", "group", "consumer", "STREAMS", stream, ">"),
+        ("XNACK", stream, "group", "FAIL", "IDS", 1, "1-0"),
+        ("XACKDEL", stream, "group", "IDS", 1, "2-0"),
+        ("XDELEX", stream, "DELREF", "IDS", 1, "3-0"),
+    ]
+
+
+def write_all(node, tag):
+    """Writes what the cluster's feature level supports."""
+    level = node.client().info("everything").get("feature_level", 1)
+    commands = writes_of_all_types(tag)
+    if level >= 3:
+        commands += writes_of_level_3(tag)
+    if level >= 4:
+        commands += writes_of_level_4(tag)
+        assert node.ask("config", "set", *releases.CLUSTER_SETTING).returncode == 0
+    errors = [str(reply) for reply in write(node, commands) if isinstance(reply, Exception)]
+    assert errors == ["value is not an integer or out of range"], errors
+
+
 def record_all_types(cluster):
     """The nodes are killed before they flush what they have applied since the snapshot."""
     releases.start(cluster)
@@ -210,11 +240,7 @@ def record_all_types(cluster):
     expected = {}
 
     def write_and_read(tag):
-        replies = write(node, writes_of_all_types(tag))
-        if node.client().info("everything").get("feature_level", 1) >= 3:
-            replies += write(node, writes_of_level_3(tag))
-        errors = [str(reply) for reply in replies if isinstance(reply, Exception)]
-        assert errors == ["value is not an integer or out of range"], errors
+        write_all(node, tag)
         write(node, [("SET", tag, "in another database")], db=3)
         time.sleep(0.1)
         return releases.dump(node)
@@ -272,7 +298,7 @@ def record_archive(binary, directory, packed_path):
     with cluster:
         archived_moment(node, archive)
         for shard, tag in enumerate(["first", "second"], 1):
-            write(node, writes_of_all_types(tag) + writes_of_level_3(tag))
+            write_all(node, tag)
             moment = archived_moment(node, archive)
             expected[moment] = releases.dump(node)
             assert node.ask("shard", "split", shard).returncode == 0

@@ -17,6 +17,7 @@ RELEASES = ROOT / "tests/releases"
 # Release 9e89103 has no PEXPIRETIME, so its expiry times were computed from PTTL.
 FIELD_TTL_PREFIX = "field-ttls:"  # of the hashes that have them
 FORMAT_1_TTL_TOLERANCE_MS = 1000
+CLUSTER_SETTING = ("slowlog-max-len", "77")  # recorded from feature level 4
 
 
 def unpack(release, directory, preallocated=True):
@@ -95,12 +96,13 @@ def read_value(client, key, kind):
         info[5] = info[3]  # below feature level 4, radix-tree-nodes equals radix-tree-keys
         return without_active_times(info)
     return call(*{b"string": ("GET", key),
+                  b"ReJSON-RL": ("JSON.GET", key),
                   b"list": ("LRANGE", key, 0, -1),
                   b"zset": ("ZRANGE", key, 0, -1, "WITHSCORES")}[kind])
 
 
 def dump(node, databases=(0, 3), **options):
-    """All keys, users and functions. A key has its type, its value and its expiry time."""
+    """All keys with type, value and expiry time; users, functions and the recorded setting."""
     keys = {}
     for database in databases:
         client = raw_client(node, db=database, **options)
@@ -111,8 +113,12 @@ def dump(node, databases=(0, 3), **options):
     # Releases up to 66f91f9 do not show this default.
     users = [each.decode().replace(" sanitize-payload", "")
              for each in client.execute_command("ACL", "LIST")]
-    return {"keys": keys, "users": sorted(users),
-            "functions": summary(client.execute_command("FUNCTION", "LIST", "WITHCODE"))}
+    found = {"keys": keys, "users": sorted(users),
+             "functions": summary(client.execute_command("FUNCTION", "LIST", "WITHCODE"))}
+    name, value = CLUSTER_SETTING
+    if value.encode() in client.execute_command("CONFIG", "GET", name):
+        found["settings"] = {name: value}
+    return found
 
 
 def dump_format_1(node, candidates):
