@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
+import redis
 from beyond_memory import CACHE_SHARE, DATA_TO_MEMORY, VALUE_BYTES
 from cgroups import memory_cap
 from cloud_run import Run, median_ms, rate, repeating, send
@@ -33,6 +34,16 @@ def wait_for_compactions(pids: list[int]) -> None:
         wait_for_idle(pids)
         return bool(sum(disk_bytes(pid, "write") for pid in pids) - before < 1 << 18)
     wait_until(is_quiet, 300, "compactions have finished")
+
+
+def try_save(client: Any) -> bool:
+    """False while the node takes a snapshot of its own."""
+    try:
+        return bool(client.save())
+    except redis.ResponseError as error:
+        if "already in progress" not in str(error):
+            raise
+        return False
 
 
 def evict_tables(pids: list[int]) -> None:
@@ -78,7 +89,8 @@ def cold(run: Run) -> None:
                                      mapping={i: os.urandom(100) for i in range(fields)})
             write_keys(server.client_port, range(keys), VALUE_BYTES, seed=1, host=server.host,
                        uses_mset=True)
-            send(server.client(), [("FLUSHMEMTABLE" if server is kvrocks else "SAVE",)])
+        send(kvrocks.client(), [("FLUSHMEMTABLE",)])
+        wait_until(partial(try_save, servers[0].client()), 300, "the memtables are flushed")
         wait_for_compactions(pids)
         evict_tables(pids)
         with repeating(partial(evict_tables, pids), pause_s=0.5):

@@ -142,9 +142,19 @@ def measure_values(servers, rounds):
         ["-t", command, "-r", "100", "-d", str(size)], pipeline=16))
 
 
+def measure_bursts(servers: dict[str, Server], rounds: int) -> list[float]:
+    """SETs of 64 KiB from 10 clients. Later bursts compete with flushes and compactions."""
+    words = ["-t", "set", "-r", "100000", "-d", "65536"]
+    ratios = [in_turn(servers, 1, lambda server: server.run(2_000, words, clients=10))
+              ["seshat"]["ratio"] for _ in range(5 * rounds)]
+    print(f"\nSET of 64 KiB relative to Redis: {ratios[0]:.2f} in the first burst, "
+          f"median {statistics.median(ratios):.2f} of {len(ratios)}")
+    return ratios
+
+
 BEYOND_MEMORY = "beyond-memory"
 PARTS = {"list": measure_list, "collections": measure_collections, "values": measure_values,
-         "keys": measure_keys}
+         "keys": measure_keys, "bursts": measure_bursts}
 
 
 def measure_beside_redis(directory, arguments, parts):

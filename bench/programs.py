@@ -1,4 +1,4 @@
-"""What applications notice of shards: job queues, and pipelines in either order.
+"""What applications notice of shards: job queues, single commands, and pipelines in either order.
 
 Each case runs in turn on three nodes with one shard and on three with several. The median of the
 rounds' ratios counts.
@@ -24,7 +24,8 @@ from cluster import Cluster  # (servers.py has set the path)
 BENCH = pathlib.Path(__file__).parent
 NODE_MODULES = pathlib.Path(os.environ.get("XDG_CACHE_HOME", "~/.cache")).expanduser() \
     / "seshat/npm-clients/node_modules"
-PIPELINED_COMMANDS = 50_000
+COMMANDS_PER_RUN = 50_000
+TEN_KEYS = ["k:__rand_int__"] * 10
 
 Case = Callable[[Any], float]
 
@@ -53,18 +54,18 @@ def queue_case(*command: str) -> Case:
     return run
 
 
-def pipeline_case(order: str, *command: str) -> Case:
-    """Microseconds of CPU time for a command, with 50 clients and pipelines of 16."""
+def command_case(*command: str, pipeline: int = 1, order: str = "connection") -> Case:
+    """Microseconds of CPU time for a command, with 50 clients."""
     def run(cluster: Any) -> float:
         node = cluster.leader()
         node.client().config_set("pipeline-order", order)
         pids = [each.process.pid for each in cluster.nodes]
         before = processor_us(pids)
-        subprocess.run(["redis-benchmark", "-p", str(node.client_port), "-c", "50", "-P", "16",
-                        "-r", "100000", "-n", str(PIPELINED_COMMANDS), "-q", *command],
+        subprocess.run(["redis-benchmark", "-p", str(node.client_port), "-c", "50", "-r", "100000",
+                        "-P", str(pipeline), "-n", str(COMMANDS_PER_RUN), "-q", *command],
                        capture_output=True, timeout=300, check=True)
         node.client().config_set("pipeline-order", "connection")
-        return float(processor_us(pids) - before) / PIPELINED_COMMANDS
+        return float(processor_us(pids) - before) / COMMANDS_PER_RUN
     return run
 
 
@@ -91,9 +92,15 @@ CASES: dict[str, Case] = {
     "BullMQ, jobs/s": queue_case("node", str(BENCH / "queue_bullmq.js")),
     "Celery, jobs/s": queue_case(sys.executable, str(BENCH / "queue_python.py"), "celery"),
     "RQ, jobs/s": queue_case(sys.executable, str(BENCH / "queue_python.py"), "rq"),
-    "SET in the connection's order, us": pipeline_case("connection", "SET", "k:__rand_int__", "v"),
-    "SET in each key's order, us": pipeline_case("key", "SET", "k:__rand_int__", "v"),
-    "GET, us": pipeline_case("key", "GET", "k:__rand_int__"),
+    "SET, us": command_case("SET", "k:__rand_int__", "v"),
+    "GET, us": command_case("GET", "k:__rand_int__"),
+    "script, us": command_case("EVAL", "return redis.call('INCR', KEYS[1])", "1", "n:__rand_int__"),
+    "MSET of 10, us": command_case("MSET", *(word for key in TEN_KEYS for word in (key, "v"))),
+    "MGET of 10, us": command_case("MGET", *TEN_KEYS),
+    "pipelined SET, us": command_case("SET", "k:__rand_int__", "v", pipeline=16),
+    "pipelined SET in each key's order, us":
+        command_case("SET", "k:__rand_int__", "v", pipeline=16, order="key"),
+    "pipelined GET, us": command_case("GET", "k:__rand_int__", pipeline=16, order="key"),
     "index of 40,000, ms": index_case(40_000),
     "index of 400,000, ms": index_case(400_000),
 }
