@@ -1,4 +1,4 @@
-"""Writes tests/releases/COMMIT with the binary of that release; scripts/record-release runs it.
+"""Writes tests/releases/VERSION with the binary of that release; scripts/record-release runs it.
 
 names.txt has the release's public names. data.tar.xz has the directories of three killed nodes, a
 snapshot, a backup if the release makes them, and expected.json: what the release reads from each.
@@ -25,6 +25,7 @@ YEAR_2100_MS = 4_102_444_800_000
 DAY_MS = 86_400_000
 CENTURY_S = 100 * 365 * 86_400
 FORMAT_1_VALUE_BYTES_MAX = 200_000
+SHARED_VERSION = "0.1.0"  # its releases are named by their commits
 
 
 def file_of(release, path):
@@ -314,11 +315,15 @@ def pack(directory, expected, archive_path):
             archive.add(path, path.name, filter=without_local_traces)
 
 
-def main(release, binary):
+def main(commit, binary):
+    version = run([binary, "--version"]).stdout.split()[1]
+    release = commit if version == SHARED_VERSION else version
     folder = releases.RELEASES / release
-    folder.mkdir(parents=True, exist_ok=True)
+    if folder.exists():
+        sys.exit(f"{folder} exists. Set a new version, or delete an unfinished record.")
+    folder.mkdir()
     with tempfile.TemporaryDirectory() as directory:
-        (folder / "names.txt").write_text(record_names(release, binary, directory))
+        (folder / "names.txt").write_text(record_names(commit, binary, directory))
     with tempfile.TemporaryDirectory() as directory:
         record_data(release, binary, pathlib.Path(directory), folder / "data.tar.xz")
     if "--archive" in run([binary, "serve", "--help"]).stdout:

@@ -40,9 +40,11 @@ def recorded_cluster(release, directory):
 
     The addresses are fixed, so one test at a time may use them.
     """
+    is_version = "." in release  # otherwise a commit
+    digits = hashlib.sha256(release.encode()).hexdigest() if is_version else release
     cluster = Cluster(directory)
     for node in cluster.nodes:
-        node.internal_host = f"127.{int(release[:2], 16)}.{int(release[2:4], 16)}.{node.id}"
+        node.internal_host = f"127.{int(digits[:2], 16)}.{int(digits[2:4], 16)}.{node.id}"
         node.internal_port = 21379
     for node in cluster.nodes:
         node.members = ",".join(f"{each.id}={each.internal_address}" for each in cluster.nodes)

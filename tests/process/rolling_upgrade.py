@@ -1,4 +1,4 @@
-"""Rolling upgrades from the latest release under load, and downgrades. `make upgrade` runs them.
+"""Rolling upgrades from release 66f91f9 under load, and downgrades. `make upgrade` runs them.
 
 SESHAT_OLD_BINARY is the release, and SESHAT_BINARY the new version.
 """
