@@ -55,7 +55,7 @@ void DoHousekeeping(Subsystems& node) {
   if (node.sentinel != nullptr) node.sentinel->Tick();
   if (node.env.settings.memory_bytes_max.load() != 0) node.env.settings.MeasureMemory();
   if (node.env.snapshot_is_scheduled.exchange(false) &&
-      !node.env.ports.snapshots->TakeNow([](const Status&) {})) {
+      !node.env.ports.snapshots->CatchUpAndTake([](const Status&) {})) {
     node.env.snapshot_is_scheduled = true;
   }
 }

@@ -1,5 +1,6 @@
 """Snapshots of real nodes: BGSAVE, LASTSAVE, INFO, and `seshat snapshot create`."""
 
+import contextlib
 import json
 import os
 import resource
@@ -11,6 +12,7 @@ import pytest
 import redis
 
 from cluster import BINARY, Cluster, Node, free_ports, seshat, wait_until
+from resp_connection import Connection, first_error
 from snapshots import create, data_group, kept_snapshots, metric, take
 
 
@@ -107,6 +109,44 @@ def test_save_answers_when_the_snapshot_is_kept(fresh_node):
     assert fresh_node.client().save() is True
 
     assert len(kept_snapshots(fresh_node)) == len(before) + 1
+
+
+def keys_in_newest_snapshot(node, fetch_to):
+    fetched = node.ask("snapshot", "fetch", "--to", fetch_to)
+    assert fetched.returncode == 0, fetched.stderr
+    (folder,) = fetch_to.iterdir()
+    verified = seshat("snapshot", "verify", "--data-dir", folder, "--json")
+    assert verified.returncode == 0, verified.stderr
+    groups = json.loads(verified.stdout)["snapshots"][0]["groups"]
+    return next(group["key_count"] for group in groups if group["name"] == "data")
+
+
+@pytest.mark.parametrize("way", ["SAVE", "BGSAVE", "BGREWRITEAOF", "snapshot create"])
+def test_a_snapshot_of_a_follower_holds_every_acknowledged_write(cluster, way, tmp_path):
+    follower = cluster.others(cluster.leader())[0]
+    with contextlib.closing(Connection(follower.client_port, 60)) as connection:
+        for turn in range(1, 6):
+            writes = [("SET", f"{turn}:{i}", "v") for i in range(3)]
+            assert first_error([connection.call(*write) for write in writes]) is None
+
+            if way == "snapshot create":
+                take(follower)
+            else:
+                assert first_error(connection.call(way)) is None
+            wait_until(lambda: not persistence(follower)["rdb_bgsave_in_progress"], 20, "its end")
+
+            assert keys_in_newest_snapshot(follower, tmp_path / f"fetched-{turn}") == 3 * turn
+
+
+def test_a_node_without_a_majority_takes_a_snapshot_of_what_it_has(cluster, tmp_path):
+    node = cluster.others(cluster.leader())[0]
+    assert node.client().set("k", "v") and node.client().get("k") == b"v"
+    for other in cluster.others(node):
+        other.kill()
+
+    take(node)
+
+    assert keys_in_newest_snapshot(node, tmp_path / "fetched") == 1
 
 
 def test_shutdown_stops_one_node_in_order_and_loses_nothing(cluster):

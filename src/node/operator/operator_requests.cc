@@ -285,8 +285,8 @@ bool OperatorRequests::Await(const std::future<Word>& word, Duration max) const 
 SnapshotAnswer OperatorRequests::TakeSnapshot() {
   const auto word = std::make_shared<std::promise<SnapshotAnswer>>();
   std::future<SnapshotAnswer> taken = word->get_future();
-  const bool is_begun =
-      ports_.keeper->TakeNow([word, self = self_, keeper = ports_.keeper](const Status& status) {
+  const bool is_begun = ports_.keeper->CatchUpAndTake(
+      [word, self = self_, keeper = ports_.keeper](const Status& status) {
         word->set_value(AnswerFrom(self, status, keeper->status()));
       });
   if (!is_begun) {

@@ -60,12 +60,36 @@ SnapshotKeeperStatus SnapshotKeeper::status() const {
 }
 
 bool SnapshotKeeper::TakeNow(Done done) {
-  if (!Claim()) {
-    done(MakeError(ErrorCode::kFailedPrecondition, "a snapshot is being taken already"));
-    return false;
-  }
+  if (!ClaimOrRefuse(done)) return false;
   ports_.worker->Post([this, done = std::move(done)]() mutable { Take(std::move(done)); });
   return true;
+}
+
+bool SnapshotKeeper::CatchUpAndTake(Done done) {
+  if (!ClaimOrRefuse(done)) return false;
+  struct Waiting {  // owned by the worker
+    std::size_t arrivals_due;
+    Done done;
+  };
+  const auto groups = ports_.groups->All();
+  // One arrival for each group and one for this call, as there may be no group.
+  const auto arrive = [this,
+                       waiting = std::make_shared<Waiting>(groups.size() + 1, std::move(done))] {
+    ports_.worker->Post([this, waiting] {
+      if (--waiting->arrivals_due == 0) Take(std::move(waiting->done));
+    });
+  };
+  for (const auto& [group, driver] : groups) {
+    driver->RequestRead([arrive](const Result<ReadPermit>&) { arrive(); });
+  }
+  arrive();
+  return true;
+}
+
+bool SnapshotKeeper::ClaimOrRefuse(Done& done) {
+  if (Claim()) return true;
+  done(MakeError(ErrorCode::kFailedPrecondition, "a snapshot is being taken already"));
+  return false;
 }
 
 bool SnapshotKeeper::Claim() {

@@ -29,7 +29,7 @@ Future<Reply> Save(const AsyncCall& call) {
   if (snapshots == nullptr) co_return NoSnapshots();
   if (snapshots->status().is_taking) co_return AlreadySaving();
   const Future<Status> taken;
-  snapshots->TakeNow(call.calls.lane().Bind(PromiseOf(taken)));
+  snapshots->CatchUpAndTake(call.calls.lane().Bind(PromiseOf(taken)));
   const Status kept = co_await taken;
   co_return kept ? Reply::Ok() : Reply::Error("ERR " + kept.error().message());
 }
@@ -43,7 +43,7 @@ Reply BgSave(Session& session, Arguments arguments) {
   SnapshotKeeper* const snapshots = session.node->env.ports.snapshots;
   if (snapshots == nullptr) return NoSnapshots();
   // What becomes of it is in the log and in INFO.
-  if (!snapshots->TakeNow([](const Status&) {})) return AlreadySaving();
+  if (!snapshots->CatchUpAndTake([](const Status&) {})) return AlreadySaving();
   return Reply::Simple("Background saving started");
 }
 
@@ -51,7 +51,7 @@ Reply BgSave(Session& session, Arguments arguments) {
 Reply BgRewriteAof(Session& session, Arguments /*arguments*/) {
   Environment& env = session.node->env;
   if (env.ports.snapshots == nullptr) return NoSnapshots();
-  if (env.ports.snapshots->TakeNow([](const Status&) {})) {
+  if (env.ports.snapshots->CatchUpAndTake([](const Status&) {})) {
     return Reply::Simple("Background append only file rewriting started");
   }
   env.snapshot_is_scheduled = true;

@@ -78,6 +78,10 @@ class SnapshotKeeper {
   // Errors: kFailedPrecondition: one is being taken, or no group has applied anything;
   //         kCancelled: the node is stopping; those of `may_take` and SnapshotStore.
   bool TakeNow(Done done) SESHAT_EXCLUDES(mutex_);
+  // Like TakeNow, but first waits until every write acknowledged so far is applied here. A group
+  // that cannot grant a read within its timeout is taken as it is, so that the last node of a
+  // cluster can still be saved. Pre: that of GroupDriver::RequestRead.
+  bool CatchUpAndTake(Done done) SESHAT_EXCLUDES(mutex_);
   SnapshotKeeperStatus status() const SESHAT_EXCLUDES(mutex_);
   // Takes no more; what is under way ends on the worker.
   void Stop() SESHAT_EXCLUDES(mutex_);
@@ -99,6 +103,8 @@ class SnapshotKeeper {
   bool IsDue(MonotonicTime now) const;
   // The right to take the next one. False: somebody has it.
   bool Claim() SESHAT_EXCLUDES(mutex_);
+  // Like Claim, but tells `done` of a refusal.
+  bool ClaimOrRefuse(Done& done) SESHAT_EXCLUDES(mutex_);
   // Pre: claimed.
   void Take(Done done) SESHAT_EXCLUDES(mutex_);
   void DescribeNext(const std::shared_ptr<Taking>& taking);
