@@ -1,7 +1,16 @@
 """Pipelines that mix reads and messages with writes, through every node."""
 import pytest
 
-from cluster import Cluster
+from cluster import Cluster, wait_until
+
+
+def flush_and_read_commit(cluster):
+    """Flushes, and returns the first shard's commit index from a status made after the call."""
+    leader = cluster.leader()
+    shown = leader.group()["commit"]
+    leader.client().flushall()
+    return wait_until(lambda: (commit := leader.group()["commit"]) > shown and commit, 10,
+                      "a newer status")
 
 
 @pytest.mark.parametrize("shards", [1, 3])
@@ -13,18 +22,17 @@ def test_a_mixed_pipeline_takes_few_entries_and_keeps_its_order(tmp_path, shards
             assert subscriber.get_message(timeout=10)["type"] == "subscribe"
 
         for node in cluster.nodes:
-            node.client().flushall()
             pipeline, replies = node.client().pipeline(transaction=False), []
             for i in range(100):
                 key, value = "abc"[i % 3], b"%d" % i * (3000 if i == 90 else 1)
                 pipeline.rpush(key, value).lrange(key, -1, -1).publish("news", i)
                 pipeline.eval("redis.call('publish', 'news', ARGV[1])", 1, "b", 100 + i)
                 replies += [i // 3 + 1, [value], 3, None]
-            before = cluster.leader().group()["commit"]
+            before = flush_and_read_commit(cluster)
 
             assert pipeline.execute() == replies
 
-            assert cluster.leader().group()["commit"] - before < 40
+            assert flush_and_read_commit(cluster) - before < 40
             for subscriber in subscribers:
                 heard = [int(subscriber.get_message(timeout=10)["data"]) for _ in range(200)]
                 assert [i for i in heard if i < 100] == list(range(100))
