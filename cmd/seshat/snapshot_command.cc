@@ -42,6 +42,9 @@ Result<OperatorAnswer> TakeShowingProgress(const OperatorClient& node,
 CommandResult RunSnapshotCreate(const OperatorClient& node, bool as_json) {
   v1::TakeSnapshotResponse taken;
   const Result<OperatorAnswer> answer = TakeShowingProgress(node, taken);
+  if (taken.is_behind()) {
+    fmt::print(stderr, "warning: the node is behind; the snapshot may lack acknowledged writes\n");
+  }
   const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
     // A call that fails has no response.
     if (given.outcome != ControlOutcome::kDone) {

@@ -134,7 +134,8 @@ std::string ToJson(const SnapshotAnswer& answer) {
                 {{"node_id", answer.node.value()},
                  {"name", answer.name},
                  {"size_bytes", answer.size_bytes},
-                 {"took_ms", answer.took_ms}},
+                 {"took_ms", answer.took_ms},
+                 {"is_behind", answer.is_behind}},
                 answer.problem);
 }
 

@@ -301,6 +301,7 @@ grpc::Status SnapshotsService::TakeSnapshot(grpc::ServerContext* context,
   response->set_name(answer.name);
   response->set_size_bytes(answer.size_bytes);
   response->set_took_ms(answer.took_ms);
+  response->set_is_behind(answer.is_behind);
   return ToStatus(answer.outcome, answer.problem, *context);
 }
 

@@ -34,7 +34,7 @@ struct FakeNode final : HealthSource, NodeControl, Clock, SnapshotStore {
   }
   SnapshotAnswer TakeSnapshot() override {
     asked.emplace_back("snapshot");
-    return {outcome, NodeId(1), "snapshot-1", 4096, 17, problem};
+    return {outcome, NodeId(1), "snapshot-1", 4096, 17, /*is_behind=*/true, problem};
   }
   MemberAnswer AddMember(NodeId node, const std::string& internal_address) override {
     asked.push_back("add " + std::to_string(node.value()) + " " + internal_address);
@@ -139,6 +139,7 @@ TEST_F(OperatorServicesTest, TheNodeIsAskedAndItsAnswersComeBack) {
               ElementsAre("add 4 h:7", "replace 3 4", "remove 4", "transfer 1 2", "snapshot"));
   EXPECT_EQ(transferred.leader(), 2);
   EXPECT_EQ(taken.name(), "snapshot-1");
+  EXPECT_TRUE(taken.is_behind());
   EXPECT_EQ(taken.size_bytes(), 4096);
 }
 

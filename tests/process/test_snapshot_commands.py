@@ -138,14 +138,19 @@ def test_a_snapshot_of_a_follower_holds_every_acknowledged_write(cluster, way, t
             assert keys_in_newest_snapshot(follower, tmp_path / f"fetched-{turn}") == 3 * turn
 
 
-def test_a_node_without_a_majority_takes_a_snapshot_of_what_it_has(cluster, tmp_path):
+def test_a_node_without_a_majority_takes_a_snapshot_of_what_it_has_and_warns(cluster, tmp_path):
     node = cluster.others(cluster.leader())[0]
     assert node.client().set("k", "v") and node.client().get("k") == b"v"
     for other in cluster.others(node):
         other.kill()
 
-    take(node)
+    result = create(node, "--json")
 
+    assert result.returncode == 0, result.stderr
+    assert json.loads(result.stdout)["is_behind"] is True
+    assert "may lack acknowledged writes" in result.stderr
+    wait_until(lambda: "could not catch up before a snapshot" in node.log_path.read_text(), 10,
+               "the warning in the log")
     assert keys_in_newest_snapshot(node, tmp_path / "fetched") == 1
 
 
@@ -182,6 +187,7 @@ def test_snapshot_create_waits_and_names_what_it_made(shared_cluster):
     assert document["node_id"] == node.id
     assert document["name"] in kept_snapshots(node)
     assert document["size_bytes"] > 0
+    assert document["is_behind"] is False
     assert document["problem"] == ""
 
 

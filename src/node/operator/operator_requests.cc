@@ -131,7 +131,8 @@ SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeper
           .node = self,
           .name = status.last_name,
           .size_bytes = status.last_size_bytes,
-          .took_ms = static_cast<std::uint64_t>(took.count())};
+          .took_ms = static_cast<std::uint64_t>(took.count()),
+          .is_behind = status.is_last_behind};
 }
 
 }  // namespace

@@ -111,6 +111,11 @@ void LogSnapshot(const Status& taken, const std::string& name, Duration took) {
   }
 }
 
+void LogBehind(GroupId group, const Error& why) {
+  Log(LogLevel::kWarn, "node", "could not catch up before a snapshot", {{"why", why.message()}},
+      {.group = group});
+}
+
 }  // namespace
 
 void LogOfShard(LogLevel level, GroupId shard, std::string_view text) {
@@ -138,7 +143,8 @@ GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
                                                        .clock = ports_.clock,
                                                        .worker = snapshot_worker_.get(),
                                                        .may_take = ports_.may_take_snapshot,
-                                                       .on_taken = LogSnapshot});
+                                                       .on_taken = LogSnapshot,
+                                                       .on_behind = LogBehind});
   SnapshotSenderOptions sending;
   sending.node = config_.node_id;
   sending.bytes_per_second_max = config_.snapshots.send_bytes_per_second_max;

@@ -67,23 +67,26 @@ bool SnapshotKeeper::TakeNow(Done done) {
 
 bool SnapshotKeeper::CatchUpAndTake(Done done) {
   if (!ClaimOrRefuse(done)) return false;
-  struct Waiting {  // owned by the worker
-    std::size_t arrivals_due;
-    Done done;
-  };
   const auto groups = ports_.groups->All();
   // One arrival for each group and one for this call, as there may be no group.
-  const auto arrive = [this,
-                       waiting = std::make_shared<Waiting>(groups.size() + 1, std::move(done))] {
-    ports_.worker->Post([this, waiting] {
-      if (--waiting->arrivals_due == 0) Take(std::move(waiting->done));
-    });
-  };
+  const auto waiting = std::make_shared<CatchingUp>(groups.size() + 1, std::move(done));
   for (const auto& [group, driver] : groups) {
-    driver->RequestRead([arrive](const Result<ReadPermit>&) { arrive(); });
+    driver->RequestRead([this, waiting, group](Result<ReadPermit> permit) {
+      ports_.worker->Post([this, waiting, group, permit = std::move(permit)] {
+        if (!permit && !is_stopped()) {
+          waiting->is_behind = true;
+          if (ports_.on_behind) ports_.on_behind(group, permit.error());
+        }
+        Arrive(*waiting);
+      });
+    });
   }
-  arrive();
+  ports_.worker->Post([this, waiting] { Arrive(*waiting); });
   return true;
+}
+
+void SnapshotKeeper::Arrive(CatchingUp& waiting) {
+  if (--waiting.arrivals_due == 0) Take(std::move(waiting.done), waiting.is_behind);
 }
 
 bool SnapshotKeeper::ClaimOrRefuse(Done& done) {
@@ -114,7 +117,7 @@ bool SnapshotKeeper::IsDue(MonotonicTime now) const {
   });
 }
 
-void SnapshotKeeper::Take(Done done) {
+void SnapshotKeeper::Take(Done done, bool is_behind) {
   if (is_stopped()) {
     {
       const MutexLock lock(mutex_);
@@ -124,6 +127,7 @@ void SnapshotKeeper::Take(Done done) {
   }
   auto taking = std::make_shared<Taking>();
   taking->done = std::move(done);
+  taking->is_behind = is_behind;
   taking->begun_at = ports_.clock->Now();
   last_begun_at_ = taking->begun_at;
   // Before the picture: a group that comes meanwhile is in it, but nobody asks for it.
@@ -213,6 +217,7 @@ void SnapshotKeeper::Finish(Taking& taking, const Status& status,
       status_.last_kept_at = ports_.clock->WallNow();
       status_.last_name = kept->name();
       status_.last_size_bytes = kept->size_bytes();
+      status_.is_last_behind = taking.is_behind;
       ++status_.taken;
     }
   }

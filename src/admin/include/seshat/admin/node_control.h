@@ -35,6 +35,7 @@ struct SnapshotAnswer {
   std::string name = {};
   std::uint64_t size_bytes = 0;
   std::uint64_t took_ms = 0;
+  bool is_behind = false;    // the node could not catch up, so acknowledged writes may be missing
   std::string problem = {};  // in words; empty exactly when done
 };
 

@@ -46,6 +46,8 @@ struct SnapshotKeeperPorts {
   std::function<Status()> may_take = {};
   // Told of every snapshot taken or not, for the log. May be empty.
   std::function<void(const Status& taken, const std::string& name, Duration took)> on_taken = {};
+  // Told of a group that could not catch up before a snapshot, for the log. May be empty.
+  std::function<void(GroupId group, const Error& why)> on_behind = {};
 };
 
 struct SnapshotKeeperStatus {
@@ -55,6 +57,7 @@ struct SnapshotKeeperStatus {
   UnixMillis last_kept_at;  // 0: none since the data directory was made
   std::string last_name;
   std::uint64_t last_size_bytes = 0;
+  bool is_last_behind = false;  // a group could not catch up before it; false after a restart
   // Since start, of the last attempt.
   bool has_last_failed = false;
   std::optional<Duration> last_took;  // nothing: none has ended
@@ -78,8 +81,8 @@ class SnapshotKeeper {
   // Errors: kFailedPrecondition: one is being taken, or no group has applied anything;
   //         kCancelled: the node is stopping; those of `may_take` and SnapshotStore.
   bool TakeNow(Done done) SESHAT_EXCLUDES(mutex_);
-  // Like TakeNow, but first waits until every write acknowledged so far is applied here. A group
-  // that cannot grant a read within its timeout is taken as it is, so that the last node of a
+  // Like TakeNow, but first waits until each group has applied here all that it has committed. A
+  // group that cannot grant a read within its timeout is taken as it is, so that the last node of a
   // cluster can still be saved. Pre: that of GroupDriver::RequestRead.
   bool CatchUpAndTake(Done done) SESHAT_EXCLUDES(mutex_);
   SnapshotKeeperStatus status() const SESHAT_EXCLUDES(mutex_);
@@ -87,6 +90,13 @@ class SnapshotKeeper {
   void Stop() SESHAT_EXCLUDES(mutex_);
 
  private:
+  // One that waits for the groups to catch up. Owned by the worker.
+  struct CatchingUp {
+    std::size_t arrivals_due;
+    Done done;
+    bool is_behind = false;
+  };
+
   // One that is being taken, group after group.
   struct Taking {
     std::shared_ptr<Snapshot> snapshot;
@@ -97,6 +107,7 @@ class SnapshotKeeper {
     std::size_t next = 0;  // of `groups`, to be described
     std::vector<std::pair<GroupId, SnapshotDescriptor>> described;
     MonotonicTime begun_at;
+    bool is_behind = false;
     Done done;
   };
 
@@ -105,8 +116,9 @@ class SnapshotKeeper {
   bool Claim() SESHAT_EXCLUDES(mutex_);
   // Like Claim, but tells `done` of a refusal.
   bool ClaimOrRefuse(Done& done) SESHAT_EXCLUDES(mutex_);
+  void Arrive(CatchingUp& waiting);
   // Pre: claimed.
-  void Take(Done done) SESHAT_EXCLUDES(mutex_);
+  void Take(Done done, bool is_behind = false) SESHAT_EXCLUDES(mutex_);
   void DescribeNext(const std::shared_ptr<Taking>& taking);
   void Keep(const std::shared_ptr<Taking>& taking);
   // `kept`: null exactly when `status` is an error.
