@@ -3,9 +3,11 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <list>
 #include <memory>
+#include <vector>
 
 #include "seshat/base/random.h"
 
@@ -64,6 +66,21 @@ TEST_F(MemoryAccountTest, AtTheBoundLargeClientsTakeTurnsAndOthersProceed) {
 
   EXPECT_FALSE(third.memory.Admit(10 * kMiB));
   EXPECT_TRUE(second.memory.Admit(10 * kMiB));
+}
+
+TEST_F(MemoryAccountTest, EachAdmissionTrimsWithTheLimitOfTheNode) {
+  static std::vector<std::uint64_t> limits;
+  limits.clear();
+  const auto account =
+      std::make_shared<MemoryAccount>([](std::uint64_t limit) { limits.push_back(limit); });
+  ClientMemory client(account);
+
+  account->SetLimits(800 * kMiB, 100 * kMiB);
+  EXPECT_TRUE(client.Admit(kMiB));
+  account->SetLimits(400 * kMiB, 50 * kMiB);
+  EXPECT_TRUE(client.Admit(kMiB));
+
+  EXPECT_EQ(limits, (std::vector<std::uint64_t>{800 * kMiB, 400 * kMiB}));
 }
 
 TEST_F(MemoryAccountTest, MediumClientsWaitWhenTheirReserveIsUsed) {

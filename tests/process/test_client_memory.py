@@ -94,6 +94,20 @@ def test_slow_readers_wait_and_are_evicted(node):
     wait_until(lambda: re.search(r"client_evictions_total{.* [1-9]", node.metrics()), 30, "a count")
 
 
+def test_the_pages_that_a_burst_of_large_reads_frees_are_returned(node):
+    small = node.client()
+    clients = 400
+    for _ in range(3):
+        with contextlib.ExitStack() as stack:
+            connections = [stack.enter_context(connect(node)) for _ in range(clients)]
+            for connection in connections:
+                connection.sendall(encode(b"GET", b"large"))
+            wait_until(lambda: small.info()["throttled_clients"] > 0.8 * clients, 30, "most wait")
+        wait_until(lambda: small.info()["mem_clients_normal"] == 0, 30, "clients hold nothing")
+
+    assert status_bytes(node, "VmHWM") < MAXMEMORY
+
+
 def test_clients_that_read_all_get_their_replies(node):
     ask_all(node, encode(b"GET", b"large"), b"$%d\r\n%s\r\n" % (len(VALUE), VALUE), 60)
 

@@ -41,7 +41,11 @@ void SetThreadStackBytes(std::size_t bytes) {
 
 NodeMemory::NodeMemory(const NodeConfig& config, StorageEngine& engine, Clock& clock,
                        Metrics& metrics)
-    : config_(config), engine_(engine), metrics_(metrics), executor_("memory", clock) {
+    : config_(config),
+      engine_(engine),
+      metrics_(metrics),
+      account_(std::make_shared<MemoryAccount>(TrimMemoryInBurst)),
+      executor_("memory", clock) {
   FollowLimit();
   executor_.Post([this] { Tick(); });
   RunPeriodically(executor_, clock, MemoryAccount::kTickInterval, [this] { return Tick(); });

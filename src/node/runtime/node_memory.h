@@ -52,7 +52,7 @@ class NodeMemory {
   const NodeConfig& config_;
   StorageEngine& engine_;
   Metrics& metrics_;
-  const std::shared_ptr<MemoryAccount> account_ = std::make_shared<MemoryAccount>();
+  const std::shared_ptr<MemoryAccount> account_;
   std::atomic<std::size_t> log_cache_bytes_{0};
 
   // Owned by the executor.

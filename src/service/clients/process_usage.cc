@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <fstream>
 #include <optional>
@@ -15,6 +16,7 @@
 #include <thread>
 #include <vector>
 
+#include "seshat/base/mutex.h"
 #include "seshat/service/memory_limit.h"
 
 // jemalloc's; null where the program is not linked with it, as tests are.
@@ -40,6 +42,37 @@ std::uint64_t ReadFigure(const char* name) {
   std::size_t bytes = sizeof(figure);
   mallctl(name, &figure, &bytes, nullptr, 0);
   return figure;
+}
+
+// Less is not worth the page faults that follow a purge.
+constexpr std::uint64_t kTrimBytesMin = 64 << 20;
+
+// The free pages that jemalloc keeps, as of the last ReadAllocatedBytes. Pre: as ReadFigure.
+std::uint64_t ReadUnusedBytes() {
+  return ReadFigure("stats.arenas.4096.pdirty") * ReadFigure("arenas.page");
+}
+
+// Counts the bytes that the calling thread has freed. Null without jemalloc.
+const std::uint64_t* FindFreedBytesOfThread() {
+  std::uint64_t* counter = nullptr;
+  std::size_t bytes = sizeof(counter);
+  if (mallctl != nullptr) {
+    mallctl("thread.deallocatedp", static_cast<void*>(&counter), &bytes, nullptr, 0);
+  }
+  return counter;
+}
+
+// True once for each `bytes` that the threads which call this have freed together.
+bool HaveThreadsFreed(std::uint64_t bytes) {
+  constexpr std::uint64_t kReportBytesMin = 1 << 20;  // small requests touch nothing shared
+  static std::atomic<std::uint64_t> freed_by_all{0};
+  thread_local const std::uint64_t* const freed = FindFreedBytesOfThread();
+  thread_local std::uint64_t reported = 0;
+  if (freed == nullptr || *freed - reported < kReportBytesMin) return false;
+  const std::uint64_t more = *freed - reported;
+  reported += more;
+  const std::uint64_t before = freed_by_all.fetch_add(more, std::memory_order_relaxed);
+  return (before + more) / bytes != before / bytes;
 }
 
 struct CgroupMount {
@@ -128,6 +161,9 @@ void ReturnUnusedMemory() {
     malloc_trim(0);
     return;
   }
+  // jemalloc skips an arena that another thread is purging, so the caller would go on filling it.
+  static Mutex mutex;
+  const MutexLock lock(mutex);
   mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // 4096: all (MALLCTL_ARENAS_ALL)
 }
 
@@ -204,16 +240,22 @@ std::size_t CpuLimit(const std::filesystem::path& root) {
 }
 
 std::uint64_t MeasureAndTrimMemory(std::uint64_t limit_bytes) {
-  constexpr std::uint64_t kTrimBytesMin = 64 << 20;
   const std::uint64_t allocated = ReadAllocatedBytes();
   if (mallctl == nullptr) return allocated;
-  // Free pages that jemalloc keeps.
-  const std::uint64_t unused = ReadFigure("stats.arenas.4096.pdirty") * ReadFigure("arenas.page");
+  const std::uint64_t unused = ReadUnusedBytes();
   if (unused > std::max(kTrimBytesMin, limit_bytes / 16) &&
       allocated + unused > limit_bytes / 8 * 5) {
     ReturnUnusedMemory();
   }
   return allocated;
+}
+
+void TrimMemoryInBurst(std::uint64_t limit_bytes) {
+  const std::uint64_t unused_max = std::max(kTrimBytesMin, limit_bytes / 8);
+  if (!HaveThreadsFreed(unused_max / 4)) return;
+  const std::uint64_t allocated = ReadAllocatedBytes();
+  const std::uint64_t unused = ReadUnusedBytes();
+  if (unused > unused_max && allocated + unused > limit_bytes / 4 * 3) ReturnUnusedMemory();
 }
 
 }  // namespace seshat

@@ -60,6 +60,11 @@ class MemoryAccount {
     std::uint64_t evicted_clients = 0;
   };
 
+  // Makes the allocator return free pages if the process is near `node_bytes`.
+  using Trim = void (*)(std::uint64_t node_bytes);
+  // Each admission calls `trim` first, on the thread that asks.
+  explicit MemoryAccount(Trim trim = nullptr) : trim_(trim) {}
+
   // The node may use `node_bytes`, and `client_bytes` of them for clients. Initially unlimited.
   void SetLimits(std::size_t node_bytes, std::size_t client_bytes) SESHAT_EXCLUDES(mutex_);
   // Call it every kTickInterval with all that the process has allocated. It evicts clients.
@@ -82,12 +87,14 @@ class MemoryAccount {
   std::vector<ClientMemory*> ChooseVictims() const SESHAT_REQUIRES(mutex_);
   void MarkEvicted(ClientMemory& client) SESHAT_REQUIRES(mutex_);
 
+  const Trim trim_;
+
   // Written under the mutex.
+  std::atomic<std::size_t> node_bytes_{kUnlimited};
   std::atomic<bool> is_full_{false};
   std::atomic<std::size_t> share_{kUnlimited};
 
   mutable Mutex mutex_;
-  std::size_t node_bytes_ SESHAT_GUARDED_BY(mutex_) = kUnlimited;
   std::size_t bound_ SESHAT_GUARDED_BY(mutex_) = kUnlimited;
   MemoryUsage usage_ SESHAT_GUARDED_BY(mutex_);
   std::size_t medium_bytes_ SESHAT_GUARDED_BY(mutex_) = 0;  // held by medium-sized clients
@@ -122,6 +129,7 @@ class ClientMemory {
   // Whether the client may take `bytes` more now. If not, it keeps its place in the queue as long
   // as it asks again within a few ticks.
   bool Admit(std::size_t bytes) {
+    if (account_->trim_ != nullptr) account_->trim_(account_->node_bytes_);
     return (!account_->IsFull() && ticket_.load(std::memory_order_relaxed) == 0) || Queue(bytes);
   }
   // Messages and replies of writes cannot wait for admission. True: there is too much output, this

@@ -18,4 +18,9 @@ std::size_t CpuLimit(const std::filesystem::path& root = "/");
 // return its free pages to the system.
 std::uint64_t MeasureAndTrimMemory(std::uint64_t limit_bytes);
 
+// For the threads that serve clients, which can leave free pages behind faster than a timer returns
+// them. It is cheap enough for each request, since it measures only after much has been freed. Its
+// thresholds are above those of MeasureAndTrimMemory, so that clients rarely wait for a purge.
+void TrimMemoryInBurst(std::uint64_t limit_bytes);
+
 }  // namespace seshat
