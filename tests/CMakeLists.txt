@@ -28,8 +28,9 @@ if(SESHAT_TESTS AND TARGET seshat)
     endif()
   endforeach()
   set_tests_properties(process.test_console PROPERTIES RESOURCE_LOCK "${address_locks}")
-  # Its clients must get the CPU within the timeout for eviction.
-  set_tests_properties(process.test_client_memory PROPERTIES PROCESSORS 3)
+  # Their clients must get the CPU within the timeout for eviction.
+  set_tests_properties(process.test_client_memory process.test_client_memory_shards
+    PROPERTIES PROCESSORS 3)
   # Its nodes must copy an entry of 49 MiB within the default election timeout.
   set_tests_properties(process.test_large_elements PROPERTIES PROCESSORS 3)
   # One of its RENAMEs takes up to 9 s of CPU, and must end within the request timeout of 30 s.

@@ -585,6 +585,7 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
     keyspace.applied().clock_offset_ms = options.hints->clock_offset_ms();
   }
   if (!source.MayBlock()) keyspace.budget().KeepBrief();
+  if (options.command_budget != nullptr) *options.command_budget = &keyspace.budget();
   Transaction txn(keyspace, {.database = options.database,
                              .now = options.read_time,
                              .limits = options.limits,

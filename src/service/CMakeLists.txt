@@ -8,7 +8,7 @@ seshat_layer(service
     clients/key_frequencies.cc clients/sampled_traffic.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
-    routing/peer_messages.cc
+    routing/peer_messages.cc routing/gather_memory.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
     routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc

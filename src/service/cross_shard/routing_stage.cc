@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "cross_shard/scattered_reads.h"
+#include "routing/read_stage.h"
 #include "routing/write_stage.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
@@ -19,6 +20,7 @@ namespace {
 constexpr Duration kFirstPause = std::chrono::microseconds(500);
 constexpr std::size_t kDoublingsMax = 5;
 constexpr Duration kPauseWithoutShard = std::chrono::milliseconds(100);
+constexpr Duration kPauseWithoutMemory = std::chrono::milliseconds(10);
 // A command that takes over a line and is woken so soon has found what the one before left.
 constexpr Duration kBurstGapMax = std::chrono::milliseconds(10);
 constexpr std::size_t kBurstAttemptsMax = 256;
@@ -89,11 +91,7 @@ void RoutingStage::Retry() {
   const auto route = table->Find(ScopeOf(decoded, env().commands));
   if (!route) return OnReply(route.error());
   if (command().reads_own_slots || IsScan(spec()) || (*route == nullptr && IsScattered(spec()))) {
-    SlotSet slots = command().reads_own_slots
-                        ? calls_.routing().leaders.Masters()->SlotsOf(env().options.node)
-                        : SlotSet::All();
-    return Scatter(calls_, spec(), decoded, std::move(slots))
-        .Then(WhileRunning([this](Reply reply) { OnReply(std::move(reply)); }));
+    return Gather(decoded);
   }
   turn_.has_tried_to_wait |= *route == nullptr;
   if (!turn_.needs_coordinator && !turn_.has_waited &&
@@ -104,6 +102,25 @@ void RoutingStage::Retry() {
   coordinated.kind = ForwardKind::kCoordinated;
   AppendOrigin(coordinated.encoded, {.has_waited = turn_.has_waited});
   Send(kFirstDataGroup, coordinated);
+}
+
+void RoutingStage::Gather(const DataCommand& decoded) {
+  if (memory_ == nullptr) memory_ = std::make_shared<GatherMemory>(setup().client);
+  if (memory_->refused_bytes() > 0 && calls_.Now() >= turn_.until) {
+    return OnReply(NoRoomForReply(env(), memory_->refused_bytes()));
+  }
+  if (!memory_->BeginAttempt()) {
+    return lane().PushAt(calls_.Now() + kPauseWithoutMemory, WhileRunning([this] { Retry(); }));
+  }
+  SlotSet slots = command().reads_own_slots
+                      ? calls_.routing().leaders.Masters()->SlotsOf(env().options.node)
+                      : SlotSet::All();
+  Scatter(ShardCalls(setup(), memory_), spec(), decoded, std::move(slots))
+      .Then(WhileRunning([this](Reply reply) {
+        if (memory_->refused_bytes() > 0) return lane().Push(WhileRunning([this] { Retry(); }));
+        memory_->Keep(ReplyMemoryBytes(reply));
+        OnReply(std::move(reply));
+      }));
 }
 
 void RoutingStage::Send(GroupId group, const UnsentCommand& command) {

@@ -57,6 +57,8 @@ class RoutingStage final : public Stage {
   void TakeNext();
   // Routes the current command.
   void Retry();
+  // Runs a command that each shard answers by itself, once the client has room for the replies.
+  void Gather(const DataCommand& decoded);
   // Sends the next commands to the coordinator together. False: fewer than two may go.
   bool SendBundle();
   void Send(GroupId group, const UnsentCommand& command);
@@ -80,6 +82,7 @@ class RoutingStage final : public Stage {
   std::size_t next_ = 0;  // into answers_
   Turn turn_;
   std::weak_ptr<Stage> call_;
+  std::shared_ptr<GatherMemory> memory_;  // made by the first Gather
 
   // Of a blocking command on several shards.
   std::optional<MonotonicTime> waits_until_;

@@ -64,6 +64,7 @@ UnixMillis ShardReader::TimeOf(const SlotSet& slots, GatheredRows& rows) {
 
 bool ShardReader::Fetch(GroupId shard, const v1::FetchRequest& request, v1::FetchReply& reply) {
   if (task_ == nullptr) throw NotInMemory{};
+  if (may_fetch_ && !may_fetch_()) return false;
   const CallStatus fetched =
       task_->Await<void>([&] { return transaction_->Fetch({{shard, request}}); });
   if (!fetched) return false;

@@ -1,8 +1,10 @@
 // ShardReader: how a run on GatheredRows reaches the shards of one routing table, and their clocks.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
+#include <utility>
 
 #include "cross_shard/shard_transaction.h"
 #include "cross_shard/waiting_task.h"
@@ -31,6 +33,8 @@ class ShardReader final : public ShardAccess {
     transaction_ = transaction;
     task_ = task;
   }
+  // Fetch calls this first, and fails if it returns false.
+  void BeforeFetch(std::function<bool()> may_fetch) { may_fetch_ = std::move(may_fetch); }
 
   // A shard's time is sampled once, so that each run of a command sees the same.
   UnixMillis TimeOf(GroupId shard);
@@ -49,6 +53,7 @@ class ShardReader final : public ShardAccess {
   std::map<GroupId, UnixMillis> times_;
   ShardTransaction* transaction_ = nullptr;
   WaitingTask* task_ = nullptr;
+  std::function<bool()> may_fetch_;
 };
 
 }  // namespace seshat

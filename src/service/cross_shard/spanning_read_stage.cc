@@ -1,7 +1,5 @@
 #include "cross_shard/spanning_read_stage.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -53,9 +51,9 @@ Future<Permits> AwaitPermits(IoLane& lane, const std::vector<const GroupReplica*
 
 SpanningReadStage::SpanningReadStage(StageSetup its_setup)
     : Stage(std::move(its_setup), kFirstDataGroup),
-      calls_(setup()),
-      budget_{.bytes_max = env().options.reply_bytes_max},
-      reply_charge_(&client()->memory, MemoryUse::kReads) {}
+      memory_(std::make_shared<GatherMemory>(setup().client)),
+      calls_(setup(), memory_),
+      budget_{.bytes_max = env().options.reply_bytes_max} {}
 
 bool SpanningReadStage::Takes(const CommandSpec& spec) {
   return spec.data.slots == nullptr && spec.data.awaited_slots == nullptr &&
@@ -81,19 +79,19 @@ Future<Reply> SpanningReadStage::Serve() {
   for (std::size_t conflicts = 0; next_ < open_.size();) {
     if (std::exchange(must_pause_, false)) co_await calls_.SleepUntil(calls_.Now() + kRetryPause);
     if (abandoned() || env().stopping) co_return Unreadable("this node is stopping");
+    if (memory_->refused_bytes() > 0 && age() >= env().options.request_timeout) {
+      co_return NoRoomForReply(env(), memory_->refused_bytes());
+    }
+    must_pause_ = !memory_->BeginAttempt();
+    if (must_pause_) continue;
     Round round(calls_);
     const GroupReplica* const first_shard = round.reader.ReplicaOf(kFirstDataGroup);
     if (first_shard != nullptr && first_shard->group->ShouldBeBypassed()) break;
     SESHAT_CO_TRY(ToReply(co_await Read(round)));
+    if (memory_->refused_bytes() > 0) round.end = next_;
     if (round.end > next_) co_await Validate(round);
-    if (!SettleValid(round)) {
-      must_pause_ = true;
-      if (age() < env().options.request_timeout) continue;
-      co_return Reply::Error(
-          fmt::format("OOM no room for a reply of {} bytes within {} (mem_clients_limit)",
-                      round.reply_bytes, InSeconds(env().options.request_timeout)));
-    }
-    if (must_pause_ || round.pause == Pause::kNone) continue;
+    SettleValid(round);
+    if (must_pause_ || round.pause == Pause::kNone || memory_->refused_bytes() > 0) continue;
     if (round.pause == Pause::kNeedsLog && Has(answers_.front().spec->flags, CommandFlag::kAlone)) {
       answers_.front().needs_log = true;
       Settle(open_[next_++].index, {});
@@ -115,6 +113,10 @@ Future<CallStatus> SpanningReadStage::Read(Round& round) {
   const bool has_all_replicas = round.reader.HasAllReplicas();
   if (!has_all_replicas) {
     round.remote.emplace(calls_, kFirstDataGroup, /*needs_room=*/false);
+    // A read keeps its partial result while it waits for other nodes.
+    round.reader.BeforeFetch([this, &round] {
+      return Hold(round, round.running != nullptr ? round.running->bytes() : 0);
+    });
     co_await FetchAhead(round);
   }
   if (round.pause != Pause::kNone) co_return CallStatus();
@@ -179,8 +181,10 @@ void SpanningReadStage::Walk(Round& round) {
     open.options.read_time = round.reader.TimeOf(open.slots, round.rows);
     open.options.lookups = &first_shard->info->lookups;
     open.options.hints = &first_shard->info->hints;
+    open.options.command_budget = &round.running;
     Result<ReadOutcome> outcome = ExecuteRead(*answers_[open.index].spec, open.arguments.view(),
                                               round.rows, open.options, round.budget);
+    round.running = nullptr;
     if (!outcome)
       return env().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
     if (const std::optional<GatheringStop>& stop = round.rows.stop()) {
@@ -190,10 +194,16 @@ void SpanningReadStage::Walk(Round& round) {
     if (outcome->kind == ReadOutcome::Kind::kWouldBlock) round.pause = Pause::kWouldBlock;
     if (outcome->kind == ReadOutcome::Kind::kNeedsLog) round.pause = Pause::kNeedsLog;
     if (outcome->kind != ReadOutcome::Kind::kReply) return;
+    const std::size_t bytes = ReplyMemoryBytes(outcome->reply);
+    if (!Hold(round, bytes)) return;
     round.pause = Pause::kNone;
-    round.reply_bytes += ReplyMemoryBytes(outcome->reply);
+    round.reply_bytes += bytes;
     open.reply = std::move(outcome->reply);
   }
+}
+
+bool SpanningReadStage::Hold(const Round& round, std::size_t bytes) {
+  return memory_->Set(round.reply_bytes + round.rows.page_bytes() + bytes);
 }
 
 Future<CallStatus> SpanningReadStage::Validate(Round& round) {
@@ -269,10 +279,11 @@ void SpanningReadStage::OnShardFailed(const Round& round, GroupId shard,
   why_unreadable_ = failure.reply;
 }
 
-bool SpanningReadStage::SettleValid(Round& round) {
-  if (round.end == next_) return true;
-  if (!client()->memory.Admit(round.reply_bytes)) return false;
-  reply_charge_.Set(reply_bytes_ += round.reply_bytes);
+void SpanningReadStage::SettleValid(const Round& round) {
+  // An assignment would leave a string its buffer.
+  for (Open& open : std::span(open_).subspan(round.end)) std::exchange(open.reply, {});
+  if (round.end == next_) return;
+  memory_->Keep(round.reply_bytes);
   const Duration took = age();
   for (; next_ < round.end; ++next_) {
     Open& open = open_[next_];
@@ -285,7 +296,6 @@ bool SpanningReadStage::SettleValid(Round& round) {
       clients().NoteIfSlow(*client(), spec, open.arguments.view(), took);
     }
   }
-  return true;
 }
 
 void SpanningReadStage::TurnAwayRest() {

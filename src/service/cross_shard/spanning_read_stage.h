@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -54,6 +55,7 @@ class SpanningReadStage final : public Stage {
     ReplyBudget budget;
     std::size_t end = 0;  // into open_: those before it have a reply
     std::size_t reply_bytes = 0;
+    const CommandBudget* running = nullptr;  // of the read that runs
     Pause pause = Pause::kNone;
     std::map<GroupId, SlotSet> locked;  // what has failed the validation for this reason
   };
@@ -63,6 +65,8 @@ class SpanningReadStage final : public Stage {
   Future<CallStatus> Read(Round& round);
   Future<CallStatus> FetchAhead(Round& round);
   void Walk(Round& round);
+  // The round holds `bytes` besides its replies and rows. False: there is no room for that.
+  bool Hold(const Round& round, std::size_t bytes);
   // Lowers round.end to the first read that is not valid.
   Future<CallStatus> Validate(Round& round);
   Validity ValidateHere(Round& round, GroupId shard, const ReadSet& reads,
@@ -70,17 +74,16 @@ class SpanningReadStage final : public Stage {
   void Invalidate(Round& round, const SlotSet& slots);
   // The reads of this shard get an error, unless there is time to try again.
   void OnShardFailed(const Round& round, GroupId shard, const CallFailure& failure);
-  // False: the memory account has no room for the replies.
-  bool SettleValid(Round& round);
+  // Drops the round's other replies.
+  void SettleValid(const Round& round);
   void TurnAwayRest();
 
+  const std::shared_ptr<GatherMemory> memory_;
   const ShardCalls calls_;
   std::vector<Open> open_;
   std::size_t next_ = 0;  // into open_
   bool is_long_ = false;
   ReplyBudget budget_;
-  MemoryCharge reply_charge_;
-  std::size_t reply_bytes_ = 0;
   bool must_pause_ = false;  // before the next round
   SlotSet unreadable_;
   Reply why_unreadable_;

@@ -204,5 +204,69 @@ TEST_F(SpanningReadsTest, AReadOfOneKeyWaitsOnlyForTheLockThatItMeets) {
   EXPECT_EQ(client_.Received(), "$1\r\n1\r\n");
 }
 
+// Another client holds the clients' whole share, and has the turn.
+class ReadsWithoutMemoryTest : public ShardsTest {
+ protected:
+  static constexpr std::size_t kMiB = 1 << 20;
+  const std::vector<Words> large_reads_ = {
+      {"MGET", "a", "b"}, {"KEYS", "*"}, {"SCAN", "0", "COUNT", "10000"}};
+
+  void SetUp() override {
+    ShardsTest::SetUp();
+    client_.Run({"MSET", "a", std::string(2 * kMiB, 'v'), "b", "1", "c", "2"});
+    for (int i = 0; i < 1500; ++i) {
+      client_.Run({"SET", std::to_string(i) + std::string(1000, 'k'), ""});
+    }
+    node_.memory->SetLimits(800 * kMiB, 100 * kMiB);
+  }
+  void FillAccount() {
+    charge_.Set(100 * kMiB);
+    ASSERT_TRUE(holder_.Admit(10 * kMiB));
+  }
+  std::size_t ChargedForReads() const {
+    return node_.memory->GetStatistics().usage[MemoryUse::kReads];
+  }
+
+  ClientMemory holder_{node_.memory};
+  MemoryCharge charge_{&holder_, MemoryUse::kOutput};
+};
+
+TEST_F(ReadsWithoutMemoryTest, LargeOnesWaitForRoomWithoutHoldingAny) {
+  for (const Words& read : large_reads_) {
+    const std::string expected = client_.Run(read);
+    FillAccount();
+
+    ASSERT_EQ(client_.Run(read).size(), 0U) << read[0];
+    Pass(100);
+    EXPECT_EQ(ChargedForReads(), 0U) << read[0];
+    EXPECT_EQ(other_.Run({"MGET", "b", "c"}), "*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
+    EXPECT_EQ(other_.Run({"KEYS", "b"}), "*1\r\n$1\r\nb\r\n");
+    charge_.Set(0);
+    Pass(20);
+
+    EXPECT_TRUE(client_.Received() == expected) << read[0];
+    EXPECT_EQ(ChargedForReads(), 0U) << read[0];
+  }
+}
+
+TEST_F(ReadsWithoutMemoryTest, TheyFailAtTheirTimeout) {
+  FillAccount();
+  for (const Words& read : large_reads_) {
+    ASSERT_EQ(client_.Run(read).size(), 0U) << read[0];
+
+    Pass(60'000);
+
+    EXPECT_TRUE(client_.Received().starts_with("-OOM no room for a reply of ")) << read[0];
+  }
+}
+
+TEST_F(ReadsWithoutMemoryTest, AReplyIsChargedWhileItAwaitsItsValidation) {
+  groups_[2]->has_lease = groups_[2]->grants_at_once = false;
+
+  ASSERT_EQ(client_.Run({"MGET", "a", "b"}).size(), 0U);
+
+  EXPECT_GE(ChargedForReads(), 2 * kMiB);
+}
+
 }  // namespace
 }  // namespace seshat

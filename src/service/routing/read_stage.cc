@@ -26,6 +26,12 @@ std::string EncodeRead(int database, const CommandSpec& spec, Arguments argument
                                      : EncodeClientCommand(database, arguments);
 }
 
+Reply NoRoomForReply(const Environment& env, std::size_t bytes) {
+  return Reply::Error(
+      fmt::format("OOM no room for a reply of {} bytes within {} (mem_clients_limit)", bytes,
+                  InSeconds(env.options.request_timeout)));
+}
+
 ReadStage::ReadStage(StageSetup its_setup, std::shared_ptr<const RoutingTable> table,
                      const ShardRoute& to)
     : Stage(std::move(its_setup), to.id),
@@ -326,12 +332,8 @@ void ReadStage::OnDeadline() {
     }
     return Finish();
   }
+  if (expected_bytes_ > 0) return SettleAll(NoRoomForReply(env(), expected_bytes_));
   const std::string limit = InSeconds(env().options.request_timeout);
-  if (expected_bytes_ > 0) {
-    return SettleAll(Reply::Error(
-        fmt::format("OOM no room for a reply of {} bytes within {} (mem_clients_limit)",
-                    expected_bytes_, limit)));
-  }
   SettleAll(Unreadable(fmt::format("not possible within {}", limit)));
 }
 

@@ -31,6 +31,9 @@ inline std::size_t ReplyMemoryBytes(const Reply& reply) {
   return bytes;
 }
 
+// For a read that has waited in vain for the client memory account.
+Reply NoRoomForReply(const Environment& env, std::size_t bytes);
+
 // Of the values in it.
 inline std::size_t TextBytesOf(const Reply& reply) {
   std::size_t bytes = reply.text.size();

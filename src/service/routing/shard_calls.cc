@@ -45,8 +45,13 @@ Future<Reply> ShardCalls::Call(GroupId group, ForwardKind kind, Arguments argume
   SESHAT_CHECK(spec != nullptr);
   Future<Reply> reply;
   Send(group, *spec, {.encoded = EncodeClientCommand(database, arguments), .kind = kind}, nullptr,
-       [done = PromiseOf(reply)](Stage::Answer answer) mutable {
-         done(answer.encoded.empty() ? std::move(answer.reply) : answer.Decoded());
+       [done = PromiseOf(reply), kind, memory = memory_](Stage::Answer answer) mutable {
+         Reply part = answer.encoded.empty() ? std::move(answer.reply) : answer.Decoded();
+         if (const auto alive = memory.lock();
+             alive && kind == ForwardKind::kReads && !alive->Add(ReplyMemoryBytes(part))) {
+           part = ReplyOf(TurnedAway::kElsewhere);
+         }
+         done(std::move(part));
        });
   return reply;
 }

@@ -11,6 +11,7 @@
 
 #include "routing/call_result.h"
 #include "routing/future.h"
+#include "routing/gather_memory.h"
 #include "routing/stage.h"
 #include "seshat/apply/data_command_table.h"
 
@@ -28,12 +29,14 @@ class ShardCalls {
       : setup_{.routing = std::move(routing),
                .lane = std::move(lane),
                .version = RespVersion::kResp3} {}
-  // For the parts of a client's stage.
-  explicit ShardCalls(const StageSetup& stage)
+  // For the parts of a client's stage. The reply to a read is added to `memory`, if there is one,
+  // and becomes TurnedAway::kElsewhere if that refuses it.
+  explicit ShardCalls(const StageSetup& stage, std::weak_ptr<GatherMemory> memory = {})
       : setup_{.routing = stage.routing,
                .lane = stage.lane,
                .version = stage.version,
-               .noloop_client = stage.noloop_client} {}
+               .noloop_client = stage.noloop_client},
+        memory_(std::move(memory)) {}
 
   // A client's command, through the log or as a read. `done` is not called if the stage is
   // abandoned.
@@ -64,6 +67,7 @@ class ShardCalls {
 
  private:
   StageSetup setup_;
+  std::weak_ptr<GatherMemory> memory_;
 };
 
 // Awaits all calls, and gives the first failure among them.

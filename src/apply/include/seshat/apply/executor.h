@@ -114,6 +114,8 @@ struct ReadOptions {
   // Empty at first. The caller keeps it from one run of a read to the next. Null: it runs only
   // once.
   std::vector<TransactionId>* awaited_locks = nullptr;
+  // If set, receives the read's budget, which is valid until the read returns.
+  const CommandBudget** command_budget = nullptr;
 };
 
 // What EXEC's row runs: arguments[1] is from EncodeTransaction.

@@ -99,6 +99,8 @@ class GatheredRows final : public RowSource {
   bool MayBlock() const override { return options_.tier != ReadTier::kMemory; }
   // Interrupts a run whose reads are known to be invalid by now.
   void CheckReads();
+  // Of the pages that were fetched ahead.
+  std::size_t page_bytes() const { return page_bytes_; }
 
   // --- After it.
 
