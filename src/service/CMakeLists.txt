@@ -42,7 +42,7 @@ seshat_layer(service
     acl/access_test.cc acl/users_test.cc
     clients/memory_limit_test.cc clients/sampled_traffic_test.cc
     routing/forward_receiver_test.cc routing/future_test.cc routing/master_map_test.cc
-    routing/broadcast_test.cc routing/peer_messages_test.cc
+    routing/broadcast_test.cc routing/gather_memory_test.cc routing/peer_messages_test.cc
     routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc
     scripts/scripts_test.cc
     events/blocked_clients_test.cc events/event_feeds_test.cc

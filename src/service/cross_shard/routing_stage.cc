@@ -166,6 +166,7 @@ void RoutingStage::OnTurnedAway(TurnedAway why) {
 
 void RoutingStage::Conclude(Answer answer) {
   LeaveLine();
+  if (memory_ != nullptr) memory_->EndRead();
   // A client's own number stays valid when it is turned away. A copy may still be on its way.
   if (command().may_be_applied && IsNotApplied(answer.Decoded())) {
     answer = {.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated")};

@@ -11,7 +11,8 @@ bool GatherMemory::BeginAttempt() {
     charge_.Set(kept_bytes_);
     if (!client_->memory.Admit(gathered_bytes_)) return false;
     is_refused_ = false;
-    admitted_bytes_ = gathered_bytes_;
+    // A slow read outlasts its turn. With no more than it had, it would be refused there again.
+    admitted_bytes_ = 2 * gathered_bytes_;
     charge_.Set(kept_bytes_ + admitted_bytes_);
   }
   gathered_bytes_ = 0;
@@ -46,6 +47,13 @@ void GatherMemory::Keep(std::size_t bytes) {
   kept_bytes_ += bytes;
   admitted_bytes_ -= std::min(admitted_bytes_, bytes);
   charge_.Set(kept_bytes_ + admitted_bytes_);
+}
+
+void GatherMemory::EndRead() {
+  const MutexLock lock(mutex_);
+  is_refused_ = false;
+  admitted_bytes_ = gathered_bytes_ = 0;
+  charge_.Set(kept_bytes_);
 }
 
 std::size_t GatherMemory::refused_bytes() const {

@@ -1,6 +1,6 @@
 // GatherMemory: charges a client for what a read gathers from several shards. The size is not known
 // beforehand, but a read can be repeated. So an attempt that finds no room is dropped, and the next
-// one begins when the client is admitted for as much as that one had gathered.
+// one begins when the client is admitted, with room for twice what that one had gathered.
 #pragma once
 
 #include <cstddef>
@@ -27,6 +27,8 @@ class GatherMemory {
   bool Set(std::size_t bytes) SESHAT_EXCLUDES(mutex_);
   // Replies of this size outlive the attempt.
   void Keep(std::size_t bytes) SESHAT_EXCLUDES(mutex_);
+  // Prepares for another read: only what was kept stays charged, and a refusal is void.
+  void EndRead() SESHAT_EXCLUDES(mutex_);
   // What a refused attempt had gathered; 0: it is not refused.
   std::size_t refused_bytes() const SESHAT_EXCLUDES(mutex_);
 
