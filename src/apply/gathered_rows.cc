@@ -246,7 +246,9 @@ std::string GatheredRows::ReadPage(std::uint64_t tree, std::uint64_t number) {
     }
   }
   auto page = pages_.extract({tree, number});
-  return page.empty() ? std::string() : std::move(page.mapped());
+  if (page.empty()) return {};
+  page_bytes_ -= page.mapped().size();
+  return std::move(page.mapped());
 }
 
 void GatheredRows::ScanPages(std::uint64_t tree, std::uint64_t first_page, const VisitPage& visit) {
@@ -471,8 +473,9 @@ bool GatheredRows::FetchPages(std::uint64_t tree, std::uint64_t first, std::uint
   const Tree& source = TreeOf(tree);
   v1::FetchReply part = FetchPart(source.root_key, source.root_key, source.number, first, end);
   for (v1::TreePage& page : *part.mutable_roots(0)->mutable_pages()) {
-    page_bytes_ += page.row().size();
-    pages_.insert_or_assign({tree, page.number()}, std::move(*page.mutable_row()));
+    std::string& kept = pages_[{tree, page.number()}];
+    page_bytes_ = page_bytes_ - kept.size() + page.row().size();
+    kept = std::move(*page.mutable_row());
   }
   return part.next_page() == 0;
 }

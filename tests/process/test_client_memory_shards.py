@@ -28,6 +28,11 @@ def five_nodes(tmp_path_factory):
         yield running
 
 
+def has_no_large_clients(node):
+    info = node.client().info()
+    return info["mem_clients_normal"] == 0 and info["throttled_clients"] == 0
+
+
 @pytest.fixture(name="node")
 def node_that_gathers(cluster):
     """It has a replica of shard 1, so it reads across shards itself, but not of every shard."""
@@ -37,7 +42,7 @@ def node_that_gathers(cluster):
     node.client().memory_purge()
     pathlib.Path(f"/proc/{node.process.pid}/clear_refs").write_text("5")  # resets the peak
     yield node
-    wait_until(lambda: node.client().info()["mem_clients_normal"] == 0, 60, "clients hold nothing")
+    wait_until(lambda: has_no_large_clients(node), 60, "clients hold nothing and none waits")
     peak = status_bytes(node, "VmHWM")
     print("peak MiB:", peak >> 20)
     assert peak < 1.4 * MAXMEMORY
@@ -80,7 +85,8 @@ def test_rows_that_a_read_only_passes_over_are_not_charged(node):
     local, remote = choose_keys(node, 1, 1)
     client = node.client()
     pipeline = node.client().pipeline(transaction=False)
-    for key in 60 * [local] + 60 * [remote]:
+    # Local reads that came first could be answered at once, and the others forwarded.
+    for key in 60 * [remote, local]:
         pipeline.bitcount(key)
 
     with concurrent.futures.ThreadPoolExecutor(1) as pool:

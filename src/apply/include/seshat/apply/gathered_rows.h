@@ -99,7 +99,7 @@ class GatheredRows final : public RowSource {
   bool MayBlock() const override { return options_.tier != ReadTier::kMemory; }
   // Interrupts a run whose reads are known to be invalid by now.
   void CheckReads();
-  // Of the pages that were fetched ahead.
+  // Of the pages that were fetched ahead, and are not read yet.
   std::size_t page_bytes() const { return page_bytes_; }
 
   // --- After it.
