@@ -14,8 +14,8 @@
 namespace seshat {
 namespace {
 
-constexpr char kLatestReleaseNames[] = "tests/releases/66f91f9/names.txt";
-constexpr FeatureLevel kLatestReleaseLevel = kFeatureLevelBounded;
+constexpr char kLatestReleaseNames[] = "tests/releases/1.0.0/names.txt";
+constexpr FeatureLevel kLatestReleaseLevel = kFeatureLevelResilient;
 
 std::set<std::string> CommandsOfLatestRelease() {
   std::set<std::string> commands;
