@@ -10,8 +10,8 @@
 const {setTimeout: sleep} = require('node:timers/promises');
 const Redis = require('ioredis');
 
-// The cluster's own errors; others are about the command. A reply that is not kept never comes.
-const TRY_AGAIN = /CLUSTERDOWN|TRYAGAIN|UNKNOWN outcome(?!.*no longer kept)/;
+// The cluster's own errors; others are about the command.
+const TRY_AGAIN = /CLUSTERDOWN|TRYAGAIN|UNKNOWN outcome/;
 
 class Seshat {
   constructor(nodes, {patienceMs = 30000, ...options} = {}) {

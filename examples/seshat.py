@@ -13,8 +13,8 @@ import time
 
 import redis
 
-# The cluster's own errors; others are about the command. A reply that is not kept never comes.
-TRY_AGAIN = re.compile(r"CLUSTERDOWN|TRYAGAIN|UNKNOWN outcome(?!.*no longer kept)")
+# The cluster's own errors; others are about the command.
+TRY_AGAIN = re.compile(r"CLUSTERDOWN|TRYAGAIN|UNKNOWN outcome")
 
 
 class Seshat:

@@ -35,7 +35,9 @@ enum DataCommandField : std::uint32_t {
   kHasWaitedField = 16,
   kAwaitsDeliveryField = 17,
   kListsReadsField = 18,
-  kIsBoundedField = 19
+  kIsBoundedField = 19,
+  kReplyRoomField = 20,
+  kReplyBytesMaxField = 21
 };
 enum ClientCommandField : std::uint32_t { kArgumentsField = 1, kDatabaseField = 2 };
 enum TransactionField : std::uint32_t { kWatchedField = 1, kCommandsField = 2 };
@@ -57,7 +59,8 @@ enum FinishedRunField : std::uint32_t {
   kRunNumberField = 4,
   kRunAnsweredBelowField = 5,
   kReadsKeysField = 6,
-  kReadKeyField = 7
+  kReadKeyField = 7,
+  kRunFollowsField = 8
 };
 enum ExpireKeysField : std::uint32_t { kKeysField = 1 };
 enum ExpiringKeyField : std::uint32_t {
@@ -111,7 +114,7 @@ void ReadOriginField(const WireField& field, CommandOrigin& origin) {
       origin.runs_scripts = field.varint != 0;
       break;
     case kFollowsField:
-      origin.follows = field.varint != 0;
+      origin.follows = static_cast<std::uint32_t>(field.varint);
       break;
     case kIsMonitoredField:
       origin.is_monitored = field.varint != 0;
@@ -130,6 +133,12 @@ void ReadOriginField(const WireField& field, CommandOrigin& origin) {
       break;
     case kIsBoundedField:
       origin.is_bounded = field.varint != 0;
+      break;
+    case kReplyRoomField:
+      origin.reply_room = field.varint;
+      break;
+    case kReplyBytesMaxField:
+      origin.reply_bytes_max = field.varint;
       break;
     default:
       break;
@@ -194,6 +203,8 @@ Result<FinishedRun> DecodeFinishedRun(std::string_view body) {
     if (field.number == kRunSessionField) run.origin.session = field.varint;
     if (field.number == kRunNumberField) run.origin.number = field.varint;
     if (field.number == kRunAnsweredBelowField) run.origin.answered_below = field.varint;
+    if (field.number == kRunFollowsField)
+      run.origin.follows = static_cast<std::uint32_t>(field.varint);
     if (field.number == kReadsKeysField) run.reads_keys = field.varint != 0;
     if (field.number == kReadKeyField) run.read_keys.push_back(field.bytes);
   }
@@ -283,13 +294,15 @@ void AppendOrigin(std::string& command, const CommandOrigin& origin) {
   AppendVarintField(command, kAnsweredBelowField, origin.answered_below);
   AppendVarintField(command, kNodeField, origin.node);
   AppendBytesField(command, kUserField, origin.user);
-  AppendVarintField(command, kFollowsField, origin.follows ? 1 : 0);
+  AppendVarintField(command, kFollowsField, origin.follows);
   AppendVarintField(command, kIsMonitoredField, origin.is_monitored ? 1 : 0);
   AppendVarintField(command, kIsOutOfMemoryField, origin.is_out_of_memory ? 1 : 0);
   AppendVarintField(command, kHasWaitedField, origin.has_waited ? 1 : 0);
   AppendVarintField(command, kAwaitsDeliveryField, origin.awaits_delivery ? 1 : 0);
   AppendVarintField(command, kListsReadsField, origin.lists_reads ? 1 : 0);
   AppendVarintField(command, kIsBoundedField, origin.is_bounded ? 1 : 0);
+  AppendVarintField(command, kReplyRoomField, origin.reply_room);
+  AppendVarintField(command, kReplyBytesMaxField, origin.reply_bytes_max);
   AppendVarintField(command, kRunsScriptsField, origin.runs_scripts ? 1 : 0);
 }
 
@@ -310,6 +323,7 @@ std::string EncodeFinishedRun(const FinishedRun& run) {
   AppendVarintField(out, kRunAnsweredBelowField, run.origin.answered_below);
   AppendVarintField(out, kReadsKeysField, run.reads_keys ? 1 : 0);
   for (std::string_view key : run.read_keys) AppendBytesElement(out, kReadKeyField, key);
+  AppendVarintField(out, kRunFollowsField, run.origin.follows);
   return out;
 }
 

@@ -14,12 +14,16 @@
 
 #include "command_runs.h"
 #include "import_fence.h"
+#include "replies/kept_reply.h"
+#include "replies/served_replies.h"
+#include "replies/sessions.h"
 #include "rounds/round_reads.h"
 #include "seshat/apply/atomic_exec.h"
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
+#include "seshat/apply/reply_delivery.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/apply/user_digests.h"
@@ -31,7 +35,6 @@
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "seshat/keyspace/value.h"
-#include "sessions.h"
 #include "waiting/waiting_clients.h"
 
 namespace seshat {
@@ -184,8 +187,7 @@ bool HasBudget(const DataCommand& command) {
     return command.kind == DataCommand::Kind::kTransaction;
   }
   const CommandSpec* const spec = DataCommandTable().Find(command.arguments[0]);
-  // Every command of a client has an ACL category, or subcommands.
-  return spec != nullptr && (spec->categories != AclCategory::kNone || !spec->subcommands.empty());
+  return spec != nullptr && IsCommandOfClient(*spec);
 }
 
 void CountLookups(const CommandSpec& spec, const Transaction& txn, KeyLookups* lookups) {
@@ -269,7 +271,12 @@ std::optional<Reply> RunWaitingCommand(const DataCommand& command, Keyspace& row
     Reply reply = RunWithinBudget(rows, rows.applied().command_bytes_max, options, [&] {
       // One entry of a stream can go to any number of clients, so their replies share a budget.
       rows.budget().Hold(reply_bytes);
-      return RunBlockingCommand(command, rows, options, true);
+      Reply served = RunBlockingCommand(command, rows, options, true);
+      const std::uint64_t bytes_max = command.origin.reply_bytes_max;
+      if (bytes_max != 0 && RoomOf(served) > bytes_max) {
+        throw OverBudget{ReplyTooLarge(RoomOf(served), bytes_max)};
+      }
+      return served;
     });
     reply_bytes += MemoryOf(reply);
     return reply;
@@ -383,18 +390,33 @@ Reply RunBoundedRead(const DataCommand& command, Keyspace& rows, const ApplyOpti
       throw OverBudget{ReplyOf(TurnedAway::kOverBound)};
     }
   });
-  if (KeptReplies(rows, command.origin.session).HasRoomFor(command.origin, reply)) return reply;
-  return ReplyOf(TurnedAway::kOverBound);
+  const KeptReplies replies(rows, command.origin.session);
+  if (!replies.MayKeepBoundedRead(command.origin, reply)) return ReplyOf(TurnedAway::kOverBound);
+  return replies.RefusalOf(command.origin, reply).value_or(std::move(reply));
 }
 
-// What a client sent, which may have come before.
+// A command of a client is rolled back if it exceeds its budget, or its reply finds no room.
+Reply RunAdmitted(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                  const KeptReplies* replies) {
+  const std::uint64_t bytes_max = HasBudget(command) ? rows.applied().command_bytes_max : 0;
+  return RunWithinBudget(rows, bytes_max, options, [&] {
+    Reply reply = RunDataCommand(command, rows, options);
+    if (replies == nullptr || bytes_max == 0) return reply;
+    if (std::optional<Reply> refusal = replies->RefusalOf(command.origin, reply)) {
+      throw OverBudget{*std::move(refusal)};
+    }
+    return reply;
+  });
+}
+
+// What a client sent, which may have come before. `run` gets its session, if it has one.
 template <typename Run>
 Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
-  if (origin.session == 0) return run();
+  if (origin.session == 0) return run(nullptr);
   KeptReplies replies(rows, origin.session);
   if (std::optional<Reply> kept = replies.Find(origin.number)) return *std::move(kept);
-  Reply reply = replies.IsBehindTurnedAway(origin) ? ReplyOf(TurnedAway::kBehind) : run();
-  replies.Keep(origin, EncodeKept(reply));
+  Reply reply = replies.IsBehindTurnedAway(origin) ? ReplyOf(TurnedAway::kBehind) : run(&replies);
+  replies.Keep(origin, EncodeKept(reply, rows.applied().feature_level));
   return reply;
 }
 
@@ -413,7 +435,7 @@ const CommandTable& DataCommandTable() {
     rows.insert(rows.end(),
                 {ClusterPasswordCommands(), UserDigestCommands(), KeySubcommands(), RoundCommands(),
                  ScriptLeaseCommands(), SessionCommands(), ShardCommands(), ShardReadCommands(),
-                 WaitingCommands(), PipelinedCommands(), CensusCommands()});
+                 WaitingCommands(), PipelinedCommands(), CensusCommands(), ServedReplyCommands()});
     return rows;
   }());
   return table;
@@ -498,12 +520,11 @@ Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
   rows.BeginLogCommand();
   const std::size_t first_change = rows.events().changes.size();
   try {
-    Reply reply = RunOnce(command.origin, rows, [&] {
+    Reply reply = RunOnce(command.origin, rows, [&](const KeptReplies* replies) {
       if (const std::optional<TurnedAway> why = WhyNotRun(command, rows)) return ReplyOf(*why);
       if (command.origin.is_bounded) return RunBoundedRead(command, rows, options);
       if (IsFenced(command, rows)) return FencedReply();
-      return RunWithinBudget(rows, HasBudget(command) ? rows.applied().command_bytes_max : 0,
-                             options, [&] { return RunDataCommand(command, rows, options); });
+      return RunAdmitted(command, rows, options, replies);
     });
     if (command.origin.session != 0) SignChanges(rows, first_change, command.origin);
     ApplyOptions after = options;  // a ClockShift may just have raised the clock

@@ -3,10 +3,10 @@
 #include <array>
 #include <cstdint>
 
+#include "replies/kept_reply.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/transaction.h"
-#include "sessions.h"
 
 namespace seshat {
 namespace {
@@ -37,7 +37,7 @@ CommandBudget BoundedReadBudget() {
 }
 
 bool FitsBoundedRead(const Reply& reply) {
-  return !EncodeKept(reply).empty();
+  return !EncodeKept(reply, kFeatureLevelResilient).empty();
 }
 
 std::string EncodeLoggedMessage(const PublishedMessage& message) {

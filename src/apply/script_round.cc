@@ -5,17 +5,19 @@
 
 #include "command_runs.h"
 #include "import_fence.h"
+#include "replies/kept_reply.h"
+#include "replies/sessions.h"
 #include "rounds/round_reads.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
+#include "seshat/apply/reply_delivery.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "seshat/types/redis_dump.h"
-#include "sessions.h"
 #include "waiting/wait_conditions.h"
 #include "waiting/waiting_clients.h"
 
@@ -136,7 +138,10 @@ class RoundRows final : public RowSource {
                          row_key.starts_with(kLibraryRowPrefix) ||
                          row_key.starts_with(kUserRowPrefix) || row_key == kScriptLeasesRowKey;
     if (is_text) return texts_;
-    return row_key.starts_with(kSessionRowPrefix) ? stored_ : others_;
+    const bool is_reply = row_key.starts_with(kSessionRowPrefix) ||
+                          row_key.starts_with(kStageRepliesRowPrefix) ||
+                          row_key.starts_with(kServedRowPrefix);
+    return is_reply ? stored_ : others_;
   }
 
   PinnedRows stored_;
@@ -272,6 +277,13 @@ Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) 
   return Uncharged(rows_, [&] { return KeptReplies(rows_, origin.session).Find(origin.number); });
 }
 
+Result<std::optional<Reply>> ScriptRound::RefusalOfReply(const CommandOrigin& origin,
+                                                         const Reply& reply) {
+  if (origin.session == 0 || RoomOf(reply) <= kSmallReplyBytesMax) return std::nullopt;
+  return Uncharged(rows_,
+                   [&] { return KeptReplies(rows_, origin.session).RefusalOf(origin, reply); });
+}
+
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
   lists_reads_ = command.origin.lists_reads && gathered_ == nullptr;
   is_of_importer_ = IsOfImporter(command);
@@ -392,7 +404,7 @@ Result<Reply> ScriptRound::RunBoundedRead(const CommandSpec& spec, const DataCom
         rows_.DropReadRows();
         Reply reply = read();
         rows_.SetBudget({});
-        if (KeptReplies(rows_, command.origin.session).HasRoomFor(command.origin, reply))
+        if (KeptReplies(rows_, command.origin.session).MayKeepBoundedRead(command.origin, reply))
           return reply;
         return ReplyOf(TurnedAway::kOverBound);
       });
@@ -486,7 +498,7 @@ Result<std::string> ScriptRound::EndGathered(const CommandOrigin& origin, const 
   written_bytes_ = 0;
   rows_.SetBudget({});
   return Guarded([&] {
-    std::string kept = EncodeKept(reply);
+    std::string kept = EncodeKept(reply, level());
     KeepReply(origin, kept);
     return kept;
   });
@@ -514,8 +526,11 @@ Result<bool> ScriptRound::IsUnchanged(const WatchedKey& watched) {
 }
 
 Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply) {
-  const std::string kept = EncodeKept(reply);
+  const std::string kept = EncodeKept(reply, level());
   FinishedRun run{.origin = origin, .reply = kept, .reads_keys = std::exchange(reads_keys_, false)};
+  // Only a large reply needs its stage.
+  if (kept.size() <= kSmallReplyBytesMax || level() < kFeatureLevelKeptReplies)
+    run.origin.follows = 0;
   run.writes.assign(writes_.begin(), writes_.end());
   run.read_keys.assign(read_keys_.begin(), read_keys_.end());
   runs_.push_back(EncodeFinishedRun(run));

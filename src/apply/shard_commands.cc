@@ -7,10 +7,10 @@
 
 #include "clock_steps.h"
 #include "command_runs.h"
+#include "replies/sessions.h"
 #include "seshat/keyspace/garbage.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/shard_state.h"
-#include "sessions.h"
 #include "shard_writes.h"
 #include "slot_import.h"
 #include "staged_trees.h"
@@ -100,7 +100,11 @@ Reply Decide(Transaction& txn, const TransactionId& id, v1::Decision& decision) 
   }
   for (const v1::KeptReply& kept : decision.replies()) {
     KeptReplies(rows, kept.session())
-        .Keep({kept.session(), kept.number(), kept.answered_below()}, kept.reply());
+        .Keep({.session = kept.session(),
+               .number = kept.number(),
+               .answered_below = kept.answered_below(),
+               .follows = kept.follows()},
+              kept.reply());
   }
   for (const v1::TransactionId& earlier : decision.delivered()) {
     ForgetDecision(rows, FromProto(earlier));

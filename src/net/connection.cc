@@ -3,7 +3,9 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <linux/sockios.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <sys/un.h>
@@ -404,6 +406,11 @@ void Connection::Shutdown() const {
 void Connection::EndWriting() {
   if (tls_) tls_->SendCloseNotify();
   ::shutdown(descriptor_, SHUT_WR);
+}
+
+std::size_t Connection::UnsentBytes() const {
+  int bytes = 0;
+  return ::ioctl(descriptor_, SIOCOUTQ, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
 }
 
 void Connection::CloseGracefully() {

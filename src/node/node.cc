@@ -144,6 +144,10 @@ TcpServerOptions TcpServerOptionsOf(const NodeConfig& config,
         "trying to run commands",
         {{"client", client}});
   };
+  options.on_cut_off = [](const std::string& client, std::string_view reason) {
+    Log(LogLevel::kWarn, "protocol", "disconnected a client",
+        {{"client", client}, {"reason", LogText::Shareable(std::string(reason))}});
+  };
   return options;
 }
 

@@ -72,7 +72,8 @@ void CommandClient::CloseAfterFlush() {
   FinishIfComplete();
 }
 
-void CommandClient::Abort() {
+void CommandClient::CutOff(std::string_view reason) {
+  if (closed_because_.empty()) closed_because_ = CutOffError(reason);
   CloseAfterFlush();
   if (cancel_) cancel_();
 }

@@ -77,6 +77,13 @@ std::size_t OutputQueue::Gather(std::span<std::string_view> parts) const {
   return count;
 }
 
+void OutputQueue::Truncate(std::size_t bytes_min) {
+  while (chunks_.size() > head_ + 1 && bytes_ - chunks_.back().size() >= bytes_min) {
+    bytes_ -= chunks_.back().size();
+    chunks_.pop_back();
+  }
+}
+
 void OutputQueue::Consume(std::size_t bytes) {
   bytes_ -= bytes;
   while (bytes > 0) {

@@ -52,6 +52,8 @@ class OutputQueue {
   std::size_t Gather(std::span<std::string_view> parts) const;
   // The first `bytes` have been written.
   void Consume(std::size_t bytes);
+  // Drops all that was pushed after the first `bytes_min`, but cuts no piece in two.
+  void Truncate(std::size_t bytes_min);
 
   std::size_t bytes() const { return bytes_; }
   // A chunk stays in memory until all of it is written.

@@ -75,6 +75,7 @@ MemoryAccount::Statistics MemoryAccount::GetStatistics() const {
 }
 
 void MemoryAccount::UpdateFull() {
+  spare_.store(SaturatingMinus(bound_ / 2, usage_.total()), std::memory_order_relaxed);
   const bool is_full = usage_.total() >= bound_;
   if (is_full != IsFull()) is_full_.store(is_full, std::memory_order_relaxed);
 }
@@ -131,6 +132,7 @@ std::vector<ClientMemory*> MemoryAccount::ChooseVictims() const {
   for (ClientMemory* client : holders_) {
     const std::size_t bytes = client->usage_.total();
     if (client->is_evicted_ || !client->close_ || bytes <= kSmallClientBytes) continue;
+    if (client->holds_replies_of_writes_) continue;
     const bool is_stalled = client->idle_ticks_ >= timeout;
     if (client == turn_) {
       const bool is_overdue = ticks_ - turn_since_ >= kTurnTicksMax && !client->WaitsForNode();

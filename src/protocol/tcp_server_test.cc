@@ -225,7 +225,49 @@ TEST_F(TcpServerTest, ARefusedClientGetsTheReason) {
   EXPECT_EQ(client.ReceiveAll(), "-DENIED protected mode\r\n");
 }
 
-TEST_F(TcpServerTest, AClientThatDoesNotReadIsCutOffAtTheHardLimitAndOthersAreServed) {
+TEST_F(TcpServerTest, RepliesOverTheHardLimitAreDelivered) {
+  options_.output_soft_bytes = options_.output_hard_bytes = 1024 * 1024;
+  Start();
+  TestClient client = Connect();
+  const std::string replies = Repeat(Bulk(std::string(3'000'000, 'x')), 5);
+
+  client.Send(Repeat("FILL 3000000\r\n", 5));
+
+  EXPECT_TRUE(client.Receive(replies.size()) == replies);
+}
+
+TEST_F(TcpServerTest, AClientMayWriteALongPipelineBeforeItReads) {
+  options_.output_soft_bytes = 1024 * 1024;
+  Start();
+  TestClient client = Connect();
+  const std::string word(1000, 'x');
+
+  client.Send(Repeat("ECHO " + word + "\r\n", 40'000));
+  client.EndSending();
+
+  EXPECT_TRUE(client.ReceiveAll() == Repeat(Bulk(word), 40'000));
+}
+
+TEST_F(TcpServerTest, APipelineThatCannotBeHeldGetsTheRepliesSoFarAndTheReason) {
+  options_.output_soft_bytes = options_.request_bytes_max = 1024 * 1024;
+  options_.output_soft_duration = milliseconds(1000);
+  Start();
+  TestClient client = Connect();
+  const std::string word(1000, 'x');
+
+  client.Send(Repeat("ECHO " + word + "\r\n", 40'000));
+
+  const std::string received = client.ReceiveAll().value_or("");
+  EXPECT_TRUE(received.starts_with(Repeat(Bulk(word), 1000)));
+  EXPECT_TRUE(received.ends_with(
+      Bulk(word) +
+      "-UNKNOWN outcome: the node closed the connection, because it does not read its "
+      "replies, and its pipeline is too long to be held in memory (mem_clients_limit)\r\n"));
+}
+
+TEST_F(TcpServerTest, ASlowSubscriberIsCutOffWithAReasonAndOthersAreServed) {
+  std::atomic<int> reports = 0;
+  options_.on_cut_off = [&](const std::string&, std::string_view) { ++reports; };
   options_.output_soft_bytes = 4 * 1024 * 1024;
   options_.output_hard_bytes = 8 * 1024 * 1024;
   options_.io_threads = 1;
@@ -233,12 +275,16 @@ TEST_F(TcpServerTest, AClientThatDoesNotReadIsCutOffAtTheHardLimitAndOthersAreSe
   TestClient slow = Connect();
   TestClient other = Connect();
 
-  slow.Send(Repeat("FILL 1000000\r\n", 50));
+  slow.Send(Repeat("PUSH 1000000\r\n", 50));
 
   EXPECT_TRUE(Eventually([&] { return metrics_.Value("client_output_limit_closed_total") == 1; }));
   other.Send("PING\r\n");
   EXPECT_EQ(other.Receive(7), "+PONG\r\n");
   EXPECT_TRUE(Eventually([&] { return factory_.open() == 1; }));
+  EXPECT_EQ(reports, 1);
+  EXPECT_TRUE(slow.ReceiveAll().value_or("").ends_with(
+      "x\r\n-UNKNOWN outcome: the node closed the connection, because its unread messages exceed "
+      "8388608 bytes (limits.client_output_hard_bytes_max, client-output-buffer-limit)\r\n"));
 }
 
 TEST_F(TcpServerTest, AClientAboveTheSoftLimitForTooLongIsCutOff) {

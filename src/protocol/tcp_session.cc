@@ -1,5 +1,7 @@
 #include "tcp_session.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -25,6 +27,10 @@ constexpr std::size_t kTurnBytesMax = 64 * 1024;
 constexpr std::size_t kReadBytesMax = 1024 * 1024;
 // Pieces of one gathering write.
 constexpr std::size_t kWritePartsMax = 64;
+// TLS must be offered the bytes of an unfinished record again.
+constexpr std::size_t kOutputKeptBytesMin = 16 * 1024;
+// A client that reads nothing until the node has read all its requests would wait forever.
+constexpr Duration kDeadlockTimeout = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -151,21 +157,63 @@ void TcpSession::Start() {
 void TcpSession::Send(std::string bytes) {
   if (closed_ || aborted_ || close_after_flush_) return;
   output_.Push(std::move(bytes));
-  if (output_.bytes() > LimitsOfOutput().hard_bytes) {
+  if (output_.bytes() > kSmallClientBytes) ChargeBuffers();
+  Touch();
+}
+
+void TcpSession::NoteRepliesOfWrites() {
+  write_reply_bytes_ = output_.bytes();
+  if (memory_ != nullptr) memory_->SetHoldsRepliesOfWrites(true);
+}
+
+void TcpSession::SendMessage(std::string bytes) {
+  if (closed_ || aborted_ || close_after_flush_) return;
+  message_bytes_ += bytes.size();
+  // Before it is queued: one turn may send a large message to thousands of clients.
+  if (const std::size_t bytes_max = LimitsOfOutput().hard_bytes; message_bytes_ > bytes_max) {
     context_.metrics.output_limit_closed.Increment();
+    return CutOff(
+        fmt::format("its unread messages exceed {} bytes "
+                    "(limits.client_output_hard_bytes_max, client-output-buffer-limit)",
+                    bytes_max));
+  }
+  Send(std::move(bytes));
+  if (memory_ != nullptr && message_bytes_ > kSmallClientBytes &&
+      memory_->EvictIfOutputOverflows()) {
+    CutOff("it has too many unread messages while memory is short (mem_clients_limit)");
+  }
+}
+
+bool TcpSession::IsBackedUp() {
+  const bool is_over = IsOverSoftLimit();
+  is_backed_up_ = is_backed_up_ || is_over;
+  return is_over;
+}
+
+void TcpSession::CutOff(std::string_view reason) {
+  if (closed_ || aborted_ || is_cut_off_) return;
+  const bool is_short = memory_ != nullptr && memory_->account().IsFull();
+  output_.Truncate(std::max(kOutputKeptBytesMin, is_short ? 0 : write_reply_bytes_));
+  CutOffAfterOutput(reason);
+}
+
+void TcpSession::CutOffAfterOutput(std::string_view reason) {
+  if (const auto& report = context_.options.on_cut_off) {
+    report(socket_.connection().addresses().remote, reason);
+  }
+  std::string line;
+  EncodeError(CutOffError(reason), line);
+  output_.Push(std::move(line));
+  read_ahead_ = {};
+  is_cut_off_ = true;
+  stalled_since_.reset();
+  CloseAfterFlush();
+  if (memory_ != nullptr && memory_->account().IsFull() &&
+      output_.memory_bytes() > kSmallClientBytes) {
+    output_ = {};
     aborted_ = true;
   }
-  if (memory_ != nullptr && output_.bytes() > kSmallClientBytes) {
-    ChargeBuffers();
-    aborted_ = aborted_ || memory_->EvictIfOutputOverflows();
-  }
-  if (aborted_) {
-    // At once: one turn may send a large message to thousands of clients.
-    output_.Consume(output_.bytes());
-    ChargeBuffers();
-  }
-  NoteOutputSize();
-  Touch();
+  ChargeBuffers();
 }
 
 void TcpSession::SendRaw(std::string bytes, UniqueFunction<void()> sent) {
@@ -176,7 +224,6 @@ void TcpSession::SendRaw(std::string bytes, UniqueFunction<void()> sent) {
 
 void TcpSession::CloseAfterFlush() {
   close_after_flush_ = true;
-  NoteOutputSize();
   Touch();
 }
 
@@ -205,19 +252,65 @@ void TcpSession::EndTurn() {
   if (has_unparsed_ && MayTakeRequests()) HandleInput();
   if (!aborted_ && !waits_writable_ && !output_.empty()) Write();
   if (aborted_ || IsDone()) return Close();
+  if (is_cut_off_) {
+    if (handler_) ReleaseHandler();
+    ChargeBuffers();
+    return WaitReadable();
+  }
   if (on_sent_ && output_.empty()) std::exchange(on_sent_, nullptr)();
+  if (is_backed_up_ && !IsOverSoftLimit()) {
+    is_backed_up_ = false;
+    handler_->OnOutputTaken();
+  }
   // Parsing may have stopped for output that has now been written.
   if (has_unparsed_ && MayTakeRequests()) return Touch();
   input_.Trim();
   ChargeBuffers();
-  if (!has_unparsed_ && MayTakeRequests()) WaitReadable();
+  if (!MayTakeRequests()) {
+    if (MayReadAhead()) WaitReadable();
+  } else if (read_ahead_.empty()) {
+    WaitReadable();
+  } else if (!std::exchange(takes_read_ahead_, true)) {
+    worker_.executor().Post([self = shared_from_this()] { self->TakeReadAhead(); });
+  }
+}
+
+std::string TcpSession::WhyTooSlow(MonotonicTime now) {
+  const OutputLimits limits = LimitsOfOutput();
+  const auto has_lasted = [now](bool holds, std::optional<MonotonicTime>& since, Duration span) {
+    since = holds ? std::optional(since.value_or(now)) : std::nullopt;
+    return holds && now - *since >= span;
+  };
+  if (has_lasted(message_bytes_ > limits.soft_bytes && !is_cut_off_, behind_since_,
+                 limits.soft_duration)) {
+    return fmt::format(
+        "its unread messages have exceeded {} bytes for too long "
+        "(limits.client_output_soft_seconds, client-output-buffer-limit)",
+        limits.soft_bytes);
+  }
+  // The socket becomes writable only when much of its buffer is free, so ask it for progress.
+  const std::size_t unsent = waits_writable_ ? socket_.connection().UnsentBytes() : 0;
+  const bool has_progress = std::exchange(unsent_bytes_, unsent) > unsent || has_written_;
+  if (has_progress && memory_ != nullptr) memory_->NoteProgress();
+  const bool holds_scarce_memory =
+      memory_ != nullptr && memory_->account().IsFull() && output_.bytes() > kSmallClientBytes;
+  const bool is_stalled = waits_writable_ && !has_progress &&
+                          (IsOverSoftLimit() || close_after_flush_ || holds_scarce_memory);
+  const bool is_deadlocked = IsReadAheadFull();
+  const Duration timeout = is_cut_off_ && holds_scarce_memory ? Duration(0)
+                           : is_deadlocked ? std::min(kDeadlockTimeout, limits.soft_duration)
+                                           : limits.soft_duration;
+  if (!has_lasted(is_stalled, stalled_since_, timeout)) return "";
+  return is_deadlocked ? "it does not read its replies, and its pipeline is too long to be held in "
+                         "memory (mem_clients_limit)"
+                       : "it does not read its replies (limits.client_output_soft_seconds)";
 }
 
 void TcpSession::Tick(MonotonicTime now) {
-  NoteOutputSize();  // the limits may have changed
-  if (over_soft_since_ && now - *over_soft_since_ > LimitsOfOutput().soft_duration) {
+  if (const std::string reason = WhyTooSlow(now); !reason.empty()) {
+    if (is_cut_off_) return Abort();
     context_.metrics.output_limit_closed.Increment();
-    return Abort();
+    return stalled_since_ && message_bytes_ == 0 ? CutOffAfterOutput(reason) : CutOff(reason);
   }
   // A reply from this turn, as to a client that was blocked for long, is not written yet.
   const bool has_new_output = !output_.empty() && !waits_writable_;
@@ -228,7 +321,8 @@ void TcpSession::Tick(MonotonicTime now) {
   const Duration timeout = handler_ ? handler_->IdleTimeout() : Duration(0);
   if (timeout > Duration(0) && now - std::max(last_read_, last_served_) > timeout) return Abort();
   // A request may end without a reply, so what the client is still owed is looked at anew.
-  if (input_ended_ || draining_) Touch();
+  // The limits on its output may have changed, too.
+  if (input_ended_ || draining_ || is_backed_up_) Touch();
 }
 
 void TcpSession::WaitReadable() {
@@ -250,6 +344,10 @@ void TcpSession::OnReadable(const IoResult& read) {
     CloseAfterFlush();
     return worker_.EndTurn();
   }
+  if (is_cut_off_ || !read_ahead_.empty() || IsOverSoftLimit()) {
+    ReadAhead(read);
+    return worker_.EndTurnLater();
+  }
   if (got > 0) {
     std::copy_n(first_bytes_.data(), got, input_.Space(std::max(missing_, got)).data());
     has_unparsed_ = true;
@@ -266,11 +364,53 @@ void TcpSession::OnReadable(const IoResult& read) {
   output_.bytes() > kTurnBytesMax ? worker_.EndTurn() : worker_.EndTurnLater();
 }
 
+bool TcpSession::IsReadAheadFull() const {
+  if (read_ahead_.empty()) return false;
+  const std::size_t share = memory_ != nullptr ? memory_->account().client_bytes_max() : 0;
+  return read_ahead_.bytes() >= std::max(share, context_.options.request_bytes_max);
+}
+
+bool TcpSession::MayReadAhead() {
+  if (waits_readable_ || input_ended_ || !IsOverSoftLimit() || !IsOpen()) return false;
+  if (handler_->NeedsAuthentication() || IsReadAheadFull()) return false;
+  if (memory_ == nullptr || memory_->Admit(kTurnBytesMax)) return true;
+  if (!throttled_) worker_.Throttle(weak_from_this());
+  return false;
+}
+
+void TcpSession::ReadAhead(const IoResult& first) {
+  CountInput(first);
+  if (first.bytes == 0) return;
+  std::string bytes(first_bytes_.data(), first.bytes);
+  if (first.bytes == first_bytes_.size()) {
+    bytes.resize(kTurnBytesMax);
+    const IoResult rest = socket_.connection().Read(std::span(bytes).subspan(first.bytes));
+    CountInput(rest);
+    bytes.resize(first.bytes + rest.bytes);
+    bytes.shrink_to_fit();
+  }
+  if (!is_cut_off_) read_ahead_.Push(std::move(bytes));
+}
+
+void TcpSession::TakeReadAhead() {
+  takes_read_ahead_ = false;
+  std::array<std::string_view, 1> next;
+  if (closed_ || read_ahead_.Gather(next) == 0) return;
+  const std::span<char> space = input_.Space(missing_);
+  const std::size_t bytes = next.front().copy(space.data(), space.size());
+  read_ahead_.Consume(bytes);
+  input_.Commit(bytes);
+  missing_ -= std::min(missing_, bytes);
+  has_unparsed_ = true;
+  AdmitInput();
+  Touch();
+}
+
 void TcpSession::AdmitInput() {
   const std::size_t needed = input_.unread().size() + missing_;
   // The last read of an admitted request may bring the first bytes of the next one.
   const bool is_admitted = admitted_bytes_ > 0 && needed <= admitted_bytes_ + first_bytes_.size();
-  if (memory_ == nullptr || is_admitted) return;
+  if (memory_ == nullptr || is_admitted || is_cut_off_) return;
   throttled_ = !memory_->Admit(needed - admitted_bytes_);
   if (throttled_) return worker_.Throttle(weak_from_this());
   if (needed <= kSmallClientBytes) return;
@@ -286,7 +426,8 @@ void TcpSession::RetryAdmission() {
 void TcpSession::ChargeBuffers() {
   if (memory_ == nullptr) return;
   output_charge_->Set(output_.memory_bytes());
-  input_charge_->Set(std::max(input_.capacity(), kRequestCopies * admitted_bytes_));
+  input_charge_->Set(std::max(input_.capacity(), kRequestCopies * admitted_bytes_) +
+                     read_ahead_.memory_bytes());
 }
 
 void TcpSession::Read() {
@@ -301,6 +442,12 @@ void TcpSession::Read() {
 }
 
 void TcpSession::Received(const IoResult& read) {
+  input_.Commit(read.bytes);
+  missing_ -= std::min(missing_, read.bytes);
+  CountInput(read);
+}
+
+void TcpSession::CountInput(const IoResult& read) {
   const std::size_t bytes = read.bytes;
   if (read.IsEnd()) {
     input_ended_ = true;
@@ -308,9 +455,7 @@ void TcpSession::Received(const IoResult& read) {
     aborted_ = true;
   }
   if (bytes == 0) return;
-  input_.Commit(bytes);
   if (memory_ != nullptr) memory_->NoteProgress();
-  missing_ -= std::min(missing_, bytes);
   context_.metrics.bytes_in.Increment(static_cast<double>(bytes));
   context_.factory.CountTraffic(bytes, 0);
   last_read_ = context_.clock.Now();
@@ -350,9 +495,12 @@ void TcpSession::HandleInput() {
   }
 }
 
+bool TcpSession::IsOpen() const {
+  return handler_ && !aborted_ && !close_after_flush_ && !malformed_ && !draining_;
+}
+
 bool TcpSession::MayTakeRequests() const {
-  const bool open = !aborted_ && !close_after_flush_ && !malformed_ && !draining_;
-  return open && !throttled_ && handler_ && !IsOverSoftLimit() && handler_->WantsMore();
+  return IsOpen() && !throttled_ && !IsOverSoftLimit() && handler_->WantsMore();
 }
 
 RequestLimits TcpSession::Limits() const {
@@ -377,7 +525,9 @@ void TcpSession::Write() {
   if (memory_ != nullptr && written > 0) memory_->NoteProgress();
   context_.metrics.bytes_out.Increment(static_cast<double>(written));
   context_.factory.CountTraffic(0, written);
-  NoteOutputSize();
+  message_bytes_ = std::min(message_bytes_, output_.bytes());
+  write_reply_bytes_ -= std::min(write_reply_bytes_, written);
+  if (memory_ != nullptr) memory_->SetHoldsRepliesOfWrites(write_reply_bytes_ > 0);
   if (output_.empty()) return;
   waits_writable_ = true;
   socket_.AwaitWritable(
@@ -389,15 +539,6 @@ void TcpSession::OnWritable() {
   if (closed_) return;
   Touch();
   worker_.EndTurn();
-}
-
-void TcpSession::NoteOutputSize() {
-  // A client that is to be closed has as long to take the rest as one that takes too little.
-  if (!IsOverSoftLimit() && !close_after_flush_) {
-    over_soft_since_.reset();
-  } else if (!over_soft_since_) {
-    over_soft_since_ = context_.clock.Now();
-  }
 }
 
 OutputLimits TcpSession::LimitsOfOutput() const {
@@ -419,8 +560,23 @@ bool TcpSession::IsOverSoftLimit() const {
 bool TcpSession::IsDone() const {
   if (!output_.empty()) return false;
   if (close_after_flush_ || !handler_) return true;
-  const bool takes_no_more = draining_ || (input_ended_ && !has_unparsed_);
+  const bool takes_no_more = draining_ || (input_ended_ && !has_unparsed_ && read_ahead_.empty());
   return takes_no_more && handler_->InFlight() == 0;
+}
+
+// The output that is left stays charged.
+void TcpSession::ReleaseHandler() {
+  if (memory_ != nullptr) {
+    last_memory_ = std::make_unique<ClientMemory>(memory_->shared_account());
+    memory_ = last_memory_.get();
+    input_charge_.emplace(memory_, MemoryUse::kRequests);
+    output_charge_.emplace(memory_, MemoryUse::kOutput);
+  }
+  input_ = {};
+  admitted_bytes_ = 0;
+  on_sent_ = nullptr;
+  handler_->OnClosed();
+  handler_.reset();
 }
 
 void TcpSession::Close() {

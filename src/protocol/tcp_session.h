@@ -4,6 +4,9 @@
 // Reads and writes are tried at once and only then waited for, so an ordinary request costs one
 // read, one write and one wait. Nothing closes while a handler is being called: whatever happens
 // during a turn of the I/O thread is only noted, and acted upon in EndTurn().
+//
+// A client's commands wait while it has too much output. Many libraries write a whole pipeline
+// before they read, so the session meanwhile reads ahead, within the clients' share of memory.
 #pragma once
 
 #include <array>
@@ -123,6 +126,10 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void Start();
 
   void Send(std::string bytes) override;
+  void NoteRepliesOfWrites() override;
+  void SendMessage(std::string bytes) override;
+  bool IsBackedUp() override;
+  void CutOff(std::string_view reason) override;
   void SendRaw(std::string bytes, UniqueFunction<void()> sent) override;
   void CloseAfterFlush() override;
   void ResumeReading() override;
@@ -136,7 +143,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   // Takes no more requests and closes once everything taken has been answered.
   void Drain();
   // Closes at the end of this turn, whatever waits.
-  void Abort() override;
+  void Abort();
   // Enforces the limits that depend on time.
   void Tick(MonotonicTime now);
   // Resumes reading if the memory account allows it by now.
@@ -150,19 +157,33 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void Read();
   // The bytes of `read` have been put into the space of input_.
   void Received(const IoResult& read);
+  void CountInput(const IoResult& read);
   void HandleInput();
+  bool IsOpen() const;
   bool MayTakeRequests() const;
   RequestLimits Limits() const;
 
+  bool MayReadAhead();
+  bool IsReadAheadFull() const;
+  // Reads on after `first`, whose bytes are in first_bytes_. A client that is cut off may have to
+  // finish writing before it reads the reason, so its input is read too, and dropped.
+  void ReadAhead(const IoResult& first);
+  // Moves the next piece of what was read ahead into input_.
+  void TakeReadAhead();
+
   void Write();
   void OnWritable();
-  void NoteOutputSize();
+  // The reason to cut the client off for output that it does not take; empty if there is none.
+  std::string WhyTooSlow(MonotonicTime now);
+  // Runs no further command, and sends the reason after the output that is left.
+  void CutOffAfterOutput(std::string_view reason);
   OutputLimits LimitsOfOutput() const;
   bool IsOverSoftLimit() const;
 
   void ChargeBuffers();
 
   bool IsDone() const;
+  void ReleaseHandler();
   void Close();
 
   TcpWorker& worker_;
@@ -170,6 +191,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   Socket socket_;
   std::unique_ptr<RequestHandler> handler_;  // null: the client was refused, or is gone
   ClientMemory* memory_ = nullptr;  // the handler's; the charges exist while it is not null
+  std::unique_ptr<ClientMemory> last_memory_;  // in its place, for a client that is cut off
   std::optional<MemoryCharge> input_charge_;
   std::optional<MemoryCharge> output_charge_;
   std::size_t admitted_bytes_ = 0;  // of the large request that is arriving
@@ -178,9 +200,15 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   ReadBuffer input_;
   RequestParser parser_;
   std::size_t missing_ = 0;  // see ParseProgress::missing
+  OutputQueue read_ahead_;   // comes after input_
   OutputQueue output_;
-  UniqueFunction<void()> on_sent_;  // of SendRaw
-  std::optional<MonotonicTime> over_soft_since_;
+  // Upper bounds: the messages in output_, and its first bytes that have replies of writes.
+  std::size_t message_bytes_ = 0;
+  std::size_t write_reply_bytes_ = 0;
+  std::size_t unsent_bytes_ = 0;               // in the socket, at the last tick
+  UniqueFunction<void()> on_sent_;             // of SendRaw
+  std::optional<MonotonicTime> behind_since_;  // with its messages
+  std::optional<MonotonicTime> stalled_since_;
   MonotonicTime last_read_;
   MonotonicTime last_served_;  // the last tick that found output written, or a request waiting
 
@@ -190,9 +218,12 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   bool throttled_ = false;  // the memory account has no room for its input
   bool waits_readable_ = false;
   bool waits_writable_ = false;
-  bool has_unparsed_ = false;  // input_ may hold complete requests that were not taken
-  bool input_ended_ = false;   // the client has shut down its side
-  bool malformed_ = false;     // a protocol error: the handler answers it, then closes
+  bool has_unparsed_ = false;      // input_ may hold complete requests that were not taken
+  bool input_ended_ = false;       // the client has shut down its side
+  bool malformed_ = false;         // a protocol error: the handler answers it, then closes
+  bool is_backed_up_ = false;      // the handler has been told so
+  bool takes_read_ahead_ = false;  // TakeReadAhead is posted
+  bool is_cut_off_ = false;
   bool draining_ = false;
   bool close_after_flush_ = false;
   bool aborted_ = false;

@@ -17,6 +17,7 @@ class DriverShardGroup final : public ShardGroup {
   NodeId Leader() const override {
     return NodeId(driver_->view().leader.load(std::memory_order_acquire));
   }
+  Term term() const override { return Term(driver_->view().term.load(std::memory_order_acquire)); }
   LogIndex AppliedIndex() const override {
     return LogIndex(driver_->view().applied.load(std::memory_order_acquire));
   }

@@ -6,6 +6,7 @@ seshat_layer(service
     clients/running_script.cc clients/subscriptions.cc clients/message_copies.cc
     clients/parameter_layers.cc clients/parameters.cc
     clients/key_frequencies.cc clients/sampled_traffic.cc
+    flow/absent_nodes.cc flow/credit_queue.cc flow/number_window.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
     routing/peer_messages.cc routing/gather_memory.cc
@@ -26,7 +27,7 @@ seshat_layer(service
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
     connection/reply_writer.cc connection/session.cc connection/async_stage.cc
-    clients/client_audit.cc connection/connection_audit.cc
+    clients/client_audit.cc connection/connection_audit.cc connection/served_reply_stage.cc
     handlers/acl_commands.cc handlers/client_commands.cc handlers/cluster_report.cc
     handlers/config_report.cc handlers/connection_commands.cc handlers/debug_commands.cc
     handlers/info_report.cc handlers/leader_commands.cc handlers/memory_commands.cc
@@ -40,7 +41,7 @@ seshat_layer(service
   PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt PkgConfig::xxhash
   TESTS
     acl/access_test.cc acl/users_test.cc
-    clients/memory_limit_test.cc clients/sampled_traffic_test.cc
+    clients/memory_limit_test.cc clients/sampled_traffic_test.cc flow/credit_queue_test.cc
     routing/forward_receiver_test.cc routing/future_test.cc routing/master_map_test.cc
     routing/broadcast_test.cc routing/gather_memory_test.cc routing/peer_messages_test.cc
     routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc
@@ -59,6 +60,7 @@ if(SESHAT_TESTS)
     SOURCES cross_shard/batches_test.cc cross_shard/move_clocks_test.cc cross_shard/shards_test.cc
       cross_shard/spanning_reads_test.cc cross_shard/chunk_window_test.cc
       cross_shard/script_leases_test.cc connection/mixed_pipelines_test.cc
+      connection/reply_delivery_test.cc
     LIBRARIES seshat_test_node seshat_test_shard)
 endif()
 

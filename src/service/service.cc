@@ -44,8 +44,7 @@ constexpr std::string_view kProtectedMode =
 // Runs a few times a second, as long as the service lives.
 void DoHousekeeping(Subsystems& node) {
   node.clients.metrics.Sample(node.env.Now());
-  for (const auto& [group, replica] : node.routing->router.Replicas())
-    replica.gate->LookAfterScripts();
+  for (const auto& [group, replica] : node.routing->router.Replicas()) replica.gate->Tick();
   node.feeds.Tick();
   node.routing->leaders.ForgetEndedShards();
   // In these modes clients are told which nodes have failed.
@@ -132,6 +131,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
 
 Service::~Service() {
   for (const auto& [group, replica] : node_->routing->router.Replicas()) replica.gate->Clear();
+  node_->routing->windows.Clear();
   MutexLock lock(mutex_);
   for (auto& [executor, lane] : lanes_) lane->Clear();
 }

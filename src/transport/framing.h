@@ -42,7 +42,7 @@ std::optional<StreamKind> StreamKindOf(v1::PeerChannel channel);
 v1::PeerChannel WireChannel(StreamKind kind);
 // The label of the kind in metrics.
 std::string_view ToString(StreamKind kind);
-// What may wait in this node for one peer; of calls: requests at the dialer, and as much again for
+// What may wait in this node for one peer; of calls: requests at the dialer, and twice as much for
 // replies at the acceptor.
 std::size_t QueueBytesMax(const TransportOptions& options, StreamKind kind);
 

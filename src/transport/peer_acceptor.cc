@@ -88,7 +88,7 @@ bool InboundStream::IsOpen() {
 bool InboundStream::MayRead() const {
   // A peer that asks faster than we answer, or does not fetch its answers, waits.
   return calls_unanswered_ < context_->options.calls_in_flight_max &&
-         replies_.bytes() <= replies_.bytes_max() / 2;
+         replies_.bytes() <= QueueBytesMax(context_->options, kind_) / 2;
 }
 
 bool InboundStream::PrepareWrite() {
@@ -256,7 +256,9 @@ Status InboundStream::HandleProof(const v1::Proof& proof) {
     MutexLock lock(mutex_);
     if (closed_) return {};
     open_ = true;
-    replies_ = SendQueue(QueueBytesMax(context_->options, kind_));
+    // A peer reserves room for its replies, up to the size of its own queue. The second half is for
+    // the small replies that it does not count.
+    replies_ = SendQueue(2 * QueueBytesMax(context_->options, kind_));
   }
   number_ = owner_.OnStreamAdmitted(shared_from_this());
   v1::PeerMessage message;
@@ -326,6 +328,7 @@ void InboundStream::Deliver(Payload payload) {
   }
   switch (kind_) {
     case StreamKind::kControl:
+      heard_at_.store(context_->clock.Now(), std::memory_order_relaxed);
       return context_->handler.OnMessage(peer_, Channel::kControl, std::move(payload.bytes));
     case StreamKind::kAppend:
       return context_->handler.OnMessage(peer_, Channel::kAppend, std::move(payload.bytes));
@@ -485,6 +488,15 @@ void PeerAcceptor::ClosePeer(NodeId peer) {
       if (relay->Involves(peer)) relay->Close();
     }
   });
+}
+
+MonotonicTime PeerAcceptor::HeardAt(NodeId peer) {
+  MonotonicTime latest;
+  const MutexLock lock(mutex_);
+  for (const auto& [key, stream] : admitted_) {
+    if (stream->peer() == peer) latest = std::max(latest, stream->heard_at());
+  }
+  return latest;
 }
 
 void PeerAcceptor::Stop() {

@@ -41,6 +41,8 @@ class InboundStream final : public PeerConnectionHandler,
   NodeId peer() const { return peer_; }
   StreamKind kind() const { return kind_; }
   NodeId relay() const { return NodeId(hello_.relayed_by()); }
+  // When the last payload of a control stream arrived.
+  MonotonicTime heard_at() const { return heard_at_.load(std::memory_order_relaxed); }
 
   // The peer has begun to use `other`. If that was admitted later, a further payload closes this
   // stream, so that nothing arrives out of order. Replies still leave. On the transport's thread.
@@ -109,6 +111,7 @@ class InboundStream final : public PeerConnectionHandler,
   v1::PeerMessage write_message_;
 
   const std::shared_ptr<PeerConnection> connection_;
+  std::atomic<MonotonicTime> heard_at_ = MonotonicTime();
 
   Mutex mutex_;
   std::shared_ptr<InboundStream> self_ SESHAT_GUARDED_BY(mutex_);
@@ -137,6 +140,8 @@ class PeerAcceptor {
 
   // Closes what `peer` has open.
   void ClosePeer(NodeId peer);
+  // When `peer` last sent a control message on a stream that is still open.
+  MonotonicTime HeardAt(NodeId peer);
   // Closes everything and waits until it is closed. Called once at most, not from a reaction; the
   // transport's thread must be stopped before this goes.
   void Stop();

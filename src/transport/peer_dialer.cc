@@ -154,6 +154,7 @@ std::vector<LinkEvent> PeerDialer::ChoosePath(MonotonicTime now) {
 std::vector<LinkEvent> PeerDialer::Activate(LinkSlot& candidate) {
   using enum LinkEvent::Kind;
   const bool was_connected = active_ != nullptr;
+  if (std::exchange(has_lost_link_, false)) reconnected_at_ = context_->clock.Now();
   active_.swap(candidate);
   // The other candidate goes too: the peer accepts no return to streams that it admitted earlier.
   Drop(direct_, PathChanged());
@@ -200,6 +201,14 @@ void PeerDialer::Close() {
 bool PeerDialer::Connected() const {
   MutexLock lock(mutex_);
   return active_ != nullptr;
+}
+
+std::optional<MonotonicTime> PeerDialer::HeardAt() const {
+  const MutexLock lock(mutex_);
+  const bool is_new =
+      reconnected_at_ != MonotonicTime() &&
+      context_->clock.Now() - reconnected_at_ < 5 * context_->options.beacon_interval;
+  return active_ && !is_new ? std::optional(active_->heard_at) : std::nullopt;
 }
 
 std::optional<PeerLink> PeerDialer::DescribeLink() const {
@@ -301,6 +310,7 @@ void PeerDialer::OnStreamEnd(OutboundStream& stream, const Error& why) {
     if (slot == nullptr) return;
     const Link& link = **slot;
     was_active = slot == &active_;
+    has_lost_link_ = has_lost_link_ || was_active;
     if (link.relay == kNoNode) {
       detail = fmt::format("{}: {}", address_, why.message());
       const bool has_timed_out =

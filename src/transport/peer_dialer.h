@@ -36,6 +36,9 @@ class PeerDialer final : public OutboundStreamOwner,
   void Close();
 
   bool Connected() const;
+  // When the last beacon arrived. Nothing while no link is active, and for a moment after a link
+  // has come back: the peer may be a new process, which its old clients' shards have yet to learn.
+  std::optional<MonotonicTime> HeardAt() const;
   // Nothing while no link is active.
   std::optional<PeerLink> DescribeLink() const;
   std::optional<Neighbor> AsNeighbor() const;
@@ -94,6 +97,8 @@ class PeerDialer final : public OutboundStreamOwner,
   std::string last_error_ SESHAT_GUARDED_BY(mutex_) = "not dialled yet";
   LinkSlot active_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime last_heard_at_ SESHAT_GUARDED_BY(mutex_);  // while no link is active
+  bool has_lost_link_ SESHAT_GUARDED_BY(mutex_) = false;
+  MonotonicTime reconnected_at_ SESHAT_GUARDED_BY(mutex_);
   Streams draining_ SESHAT_GUARDED_BY(mutex_);  // of a link that was replaced while it worked
   Streams held_ SESHAT_GUARDED_BY(mutex_);      // of its successor, until the next check
 

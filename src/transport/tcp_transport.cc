@@ -193,6 +193,16 @@ bool TcpTransport::Connected(NodeId peer) const {
   return dialer && dialer->Connected();
 }
 
+bool TcpTransport::Hears(NodeId node) const {
+  const auto dialer = state_->Find(node);
+  const std::optional<MonotonicTime> beacon_at = dialer ? dialer->HeardAt() : std::nullopt;
+  if (!beacon_at) return false;
+  const TransportContext& context = *state_->context;
+  const Duration silence =
+      context.clock.Now() - std::max(*beacon_at, state_->acceptor.HeardAt(node));
+  return silence < context.options.beacon_interval * 5 / 4;
+}
+
 std::optional<PeerLink> TcpTransport::LinkTo(NodeId peer) const {
   const auto dialer = state_->Find(peer);
   return dialer ? dialer->DescribeLink() : std::nullopt;

@@ -287,6 +287,25 @@ TEST_F(TcpTransportTest, AFrozenPeerIsNoticedAndHurtsNoOther) {
   EXPECT_TRUE(a.Reaches(b));
 }
 
+TEST_F(TcpTransportTest, APeerIsNotHeardWhileItIsSilentOrGone) {
+  a.options.keepalive_timeout = b.options.keepalive_timeout = std::chrono::hours(1);
+  a.Start();
+  b.Start();
+  FreezableProxy proxy(b.port());
+  a.transport->SetPeer(b.id, proxy.address());
+  ASSERT_TRUE(Eventually([&] { return a.transport->Hears(b.id); }));
+
+  proxy.Freeze();
+  EXPECT_TRUE(Eventually([&] { return !a.transport->Hears(b.id); }));
+  EXPECT_TRUE(a.transport->Connected(b.id));
+  proxy.Thaw();
+  EXPECT_TRUE(Eventually([&] { return a.transport->Hears(b.id); }));
+
+  b.transport->Stop();
+  ASSERT_TRUE(Eventually([&] { return !a.transport->Connected(b.id); }));
+  EXPECT_FALSE(a.transport->Hears(b.id));
+}
+
 TEST_F(TcpTransportTest, WhatDoesNotFitTheQueueOfAFrozenPeerIsDropped) {
   a.options.append_queue_bytes_max = a.options.forward_queue_bytes_max = 1 << 20;
   a.options.keepalive_interval = a.options.keepalive_timeout = std::chrono::minutes(1);

@@ -1,4 +1,4 @@
-"""Rolling upgrades from release 66f91f9 under load, and downgrades. `make upgrade` runs them.
+"""Rolling upgrades from an earlier release under load, and downgrades. `make upgrade` runs them.
 
 SESHAT_OLD_BINARY is the release, and SESHAT_BINARY the new version.
 """
@@ -16,7 +16,7 @@ from history import is_not_applied
 
 OLD_BINARY = os.environ["SESHAT_OLD_BINARY"]
 PASSWORD = "the password of the cluster"
-NEW_LEVEL = 4
+NEW_LEVEL = 5
 YEAR_2100_MS = 4_102_444_800_000
 SCRIPT = "redis.call('HSET', KEYS[2], ARGV[1], 1) return redis.call('RPUSH', KEYS[1], ARGV[1])"
 
@@ -185,15 +185,16 @@ def hand_leadership_to(cluster, node):
         node.ask("leader", "transfer", "--group", group, "--to", node.id)
 
 
-def test_old_nodes_are_missing_from_diagnostics_and_unharmed(tmp_path):
+def test_diagnostics_do_not_harm_old_nodes(tmp_path):
     with old_cluster(tmp_path, 1) as cluster:
         new, old, _ = cluster.nodes
         assert new.stop() == 0
         new.binary = BINARY
         releases.start(cluster, [new])
         command = ("diagnose", "--to", tmp_path / "out", "--replace")
-        wait_until(lambda: new.ask(*command).stdout.count("missing (needs an upgrade") == 2, 20,
-                   "both old nodes as missing")
+        missing = 2 if level_of(old) < 4 else 0
+        wait_until(lambda: new.ask(*command).stdout.count("missing (needs an upgrade") == missing,
+                   20, f"{missing} old nodes as missing")
         assert "lost a peer" not in new.log_path.read_text().rpartition('"started"')[2]
         assert old.client(password=PASSWORD).set("key", "value")
 

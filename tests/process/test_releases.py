@@ -93,4 +93,4 @@ def test_version_gives_commit_formats_and_levels():
 
     assert first == "seshat " + re.search(r"&version (.+)", CHART.read_text())[1]
     assert re.fullmatch(r"[0-9a-f]{7,}(-dirty)?|unknown", fields.pop("commit"))
-    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 4"}
+    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 5"}

@@ -4,11 +4,11 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "replies/sessions.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/wire_format.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
-#include "sessions.h"
 
 namespace seshat {
 namespace {

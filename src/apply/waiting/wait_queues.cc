@@ -16,6 +16,7 @@ constexpr char kConditionLinkRow = 'c';
 constexpr char kQueueEndsRow = 'q';
 constexpr char kClientLinkRow = 'n';
 constexpr char kSessionsRow = 's';
+constexpr char kAbsentNodesRow = 'a';
 
 constexpr std::size_t kWaitingSessionBytes = 32;
 
@@ -184,6 +185,25 @@ void WriteWaitingSessions(Keyspace& rows, const std::vector<WaitingSession>& ses
 
 bool HasWaitingSessions(Keyspace& rows) {
   return rows.Find(BlockedRowKey(kSessionsRow)).exists();
+}
+
+void WriteAbsentNodes(Keyspace& rows, const std::vector<std::uint64_t>& nodes) {
+  std::string& row = rows.Edit(rows.Find(BlockedRowKey(kAbsentNodesRow)));
+  row.clear();
+  if (nodes.empty()) return;
+  AppendBigEndian64(row, rows.applied().term.value());
+  for (const std::uint64_t node : nodes) AppendBigEndian64(row, node);
+}
+
+bool IsAbsent(Keyspace& rows, std::uint64_t node) {
+  if (!rows.AtLevel(kFeatureLevelKeptReplies)) return false;
+  const std::string_view row = rows.Find(BlockedRowKey(kAbsentNodesRow)).bytes;
+  if (row.size() % sizeof node != 0) ThrowDamagedIndex();
+  if (row.empty() || ReadBigEndian64(row) != rows.applied().term.value()) return false;
+  for (std::size_t at = sizeof node; at < row.size(); at += sizeof node) {
+    if (ReadBigEndian64(row.substr(at)) == node) return true;
+  }
+  return false;
 }
 
 }  // namespace seshat

@@ -49,4 +49,8 @@ std::vector<WaitingSession> ReadWaitingSessions(Keyspace& rows);
 void WriteWaitingSessions(Keyspace& rows, const std::vector<WaitingSession>& sessions);
 bool HasWaitingSessions(Keyspace& rows);
 
+// The nodes that the leader of the current term does not hear.
+void WriteAbsentNodes(Keyspace& rows, const std::vector<std::uint64_t>& nodes);
+bool IsAbsent(Keyspace& rows, std::uint64_t node);
+
 }  // namespace seshat

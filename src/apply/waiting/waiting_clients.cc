@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "command_runs.h"
+#include "replies/served_replies.h"
 #include "seshat/apply/executor.h"
+#include "seshat/apply/reply_delivery.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
 #include "seshat/commands/argument_reading.h"
@@ -156,7 +158,8 @@ void Remove(Keyspace& rows, const StoredClient& client) {
 }
 
 void SendReply(Keyspace& rows, const StoredClient& client, Reply reply) {
-  rows.events().served.push_back(
+  SendServedReply(
+      rows,
       {.session = client.waiting.session, .number = client.number, .reply = std::move(reply)});
 }
 
@@ -201,12 +204,11 @@ bool IsConfirmed(Keyspace& rows, const Waiting& waiting) {
 }
 
 // False: nobody behind it is served now.
-bool Serve(Keyspace& rows, std::uint64_t number, const RunWaiting& run) {
-  const StoredClient client(rows, number);
+bool Serve(Keyspace& rows, const StoredClient& client, const RunWaiting& run) {
   const bool is_confirmed = IsConfirmed(rows, client.waiting);
   if (!is_confirmed && !rows.AtLevel(kFeatureLevelBounded)) return false;
   if (!is_confirmed || WhyNotRun(client.command, rows)) {
-    Defer(rows, number);
+    Defer(rows, client.number);
     return false;
   }
   std::optional<Reply> reply = run(client.command);
@@ -220,10 +222,16 @@ void ServeKey(Keyspace& rows, const std::string& row_key, const RunWaiting& run)
   for (const WaitCondition& condition : WaitQueue::ConditionsOn(rows, row_key)) {
     const WaitQueue queue(rows, condition);
     std::optional<std::uint64_t> next = queue.First();
+    bool has_skipped = false;
     while (next && IsMet(rows, condition)) {
-      const std::uint64_t number = *next;
-      next = queue.After(number);
-      if (!Serve(rows, number, run)) break;
+      const StoredClient client(rows, *next);
+      next = queue.After(client.number);
+      if (IsAbsent(rows, client.waiting.node)) {
+        // One deferred client is enough to bring the whole queue up again.
+        if (!std::exchange(has_skipped, true)) Defer(rows, client.number);
+      } else if (!Serve(rows, client, run)) {
+        break;
+      }
     }
   }
 }
@@ -235,14 +243,17 @@ void ServeKeyBeforeLevel3(Keyspace& rows, const std::string& row_key, const RunW
   for (std::string_view rest = queue; !rest.empty(); rest.remove_prefix(kNumberBytes)) {
     if (!was_removed && !ValueRow(rows, row_key).exists()) break;  // it has been emptied
     const std::uint64_t number = ReadBigEndian64(rest);
-    if (ClientRow(rows, number).exists() && !Serve(rows, number, run)) break;
+    if (ClientRow(rows, number).exists() && !Serve(rows, StoredClient(rows, number), run)) break;
   }
 }
 
 Reply EndWaiting(Transaction& txn, Arguments args) {
   const auto number = static_cast<std::uint64_t>(ToInteger(args[1]));
   Keyspace& rows = txn.rows();
-  if (!ClientRow(rows, number).exists()) return Reply::Integer(0);
+  if (!ClientRow(rows, number).exists()) {
+    if (args[2] == "GONE") ForgetServedReply(rows, number);
+    return Reply::Integer(0);
+  }
   UpgradeQueues(rows);
   const StoredClient client(rows, number);
   Remove(rows, client);
@@ -255,17 +266,28 @@ Reply EndWaiting(Transaction& txn, Arguments args) {
   return Reply::Integer(1);
 }
 
-// The client's node has missed events. If the true reply was not among them, it comes before this.
+// The client's node has missed events. Only replies from below level 5 can be lost with them.
 Reply CheckWaiting(Transaction& txn, Arguments args) {
   const auto number = static_cast<std::uint64_t>(ToInteger(args[1]));
   const auto session = static_cast<std::uint64_t>(ToInteger(args[2]));
   if (ClientRow(txn.rows(), number).exists()) return Reply::Integer(1);
+  if (RepeatServedReply(txn.rows(), session, number)) return Reply::Integer(0);
   txn.rows().events().served.push_back(
       {.session = session,
        .number = number,
        .reply =
            Reply::Error("UNKNOWN outcome: this node was so far behind that it missed the reply")});
   return Reply::Integer(0);
+}
+
+Reply SetAbsentNodes(Transaction& txn, Arguments args) {
+  std::vector<std::uint64_t> nodes;
+  for (const std::string_view node : args.subspan(1)) {
+    nodes.push_back(static_cast<std::uint64_t>(ToInteger(node)));
+  }
+  WriteAbsentNodes(txn.rows(), nodes);
+  ResumeWaiting(txn.rows());
+  return Reply::Ok();
 }
 
 // One start of a node.
@@ -348,11 +370,13 @@ DataCommand WaitingForm(const DataCommand& command, const MustWait& wait) {
 
 Reply BeginWaiting(Keyspace& rows, const CommandSpec& spec, const DataCommand& command,
                    const MustWait& wait) {
-  const std::string encoded =
-      EncodeClientCommand(command.database, WaitingForm(command, wait).arguments);
+  std::string encoded = EncodeClientCommand(command.database, WaitingForm(command, wait).arguments);
   if (encoded.size() > kCommandBytesMax) {
     return Reply::Error(
         fmt::format("ERR a command that waits may have at most {} bytes", kCommandBytesMax));
+  }
+  if (rows.AtLevel(kFeatureLevelKeptReplies)) {
+    AppendOrigin(encoded, {.reply_bytes_max = command.origin.reply_bytes_max});
   }
   UpgradeQueues(rows);
   const std::uint64_t number = rows.applied().revision.value();
@@ -437,6 +461,11 @@ std::span<const CommandSpec> WaitingCommands() {
       {"seshat.checkwaiting", 3, CommandFlag::kWrite, {}, {}, CheckWaiting},
       {"seshat.endwaiting", 3, CommandFlag::kWrite, {}, {}, EndWaiting},
       {"seshat.keepwaiting", 3, CommandFlag::kWrite, {}, {}, KeepWaiting},
+      {.full_name = kSetAbsentNodes,
+       .arity = -1,
+       .flags = CommandFlag::kWrite | CommandFlag::kBetweenNodes | CommandFlag::kFreesSpace,
+       .run = SetAbsentNodes,
+       .level = kFeatureLevelKeptReplies},
   };
   return kCommands;
 }

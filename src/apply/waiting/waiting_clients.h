@@ -6,7 +6,9 @@
 // events of that entry (client_events.h).
 //
 // A client whose node has died must not get an element. So after a change of leader each node first
-// says that its clients still wait, and until then who stands behind them waits too.
+// says that its clients still wait, and until then who stands behind them waits too. When the
+// leader does not hear a node, it logs that ahead of the next write. The clients of that node are
+// then skipped, but keep their places.
 // Source: docs/design.md#blocked-clients.
 #pragma once
 
@@ -46,8 +48,9 @@ void TurnAwayWaiting(Keyspace& rows);
 //   SESHAT.ENDWAITING number TIMEOUT|ERROR|GONE   -> 1, or 0 if it has been served
 //   SESHAT.KEEPWAITING node first_session         -> how many of the node's clients still wait:
 //                                                    those of this start; 0: of none
-//   SESHAT.CHECKWAITING number session            -> 1 if it waits; else it is told that its reply
-//                                                    was lost
+//   SESHAT.CHECKWAITING number session            -> 1 if it waits; else the event of its reply is
+//                                                    repeated
+//   SESHAT.ABSENTNODES: see reply_delivery.h
 std::span<const CommandSpec> WaitingCommands();
 
 }  // namespace seshat

@@ -89,6 +89,50 @@ TEST_F(WaitingClientsTest, FirstComeFirstServedWithinTheEntryThatBringsTheElemen
   EXPECT_EQ(shard_.applied().waiting_clients, 0u);
 }
 
+TEST_F(WaitingClientsTest, TheClientsOfAnAbsentNodeAreSkippedAndKeepTheirPlaces) {
+  const std::string first = Wait("BLPOP q 0", 2);
+  const std::string second = Wait("BLPOP q 0", 1);
+  const std::string third = Wait("BLPOP q 0", 2);
+  const std::string fourth = Wait("BLPOP q 0", 1);
+  Send("seshat.absentnodes 2 3");
+
+  Send("RPUSH q a");
+  EXPECT_THAT(Served(), ElementsAre(second + " *2 q a"));
+  Send("seshat.absentnodes 1 2");
+  Send("RPUSH q b c");
+  EXPECT_THAT(Served(), IsEmpty());
+
+  Send("seshat.absentnodes");
+  EXPECT_THAT(Served(), ElementsAre(first + " *2 q b", third + " *2 q c"));
+  Send("RPUSH q d");
+  EXPECT_THAT(Served(), ElementsAre(fourth + " *2 q d"));
+}
+
+TEST_F(WaitingClientsTest, AnAbsenceEndsWithItsTerm) {
+  const std::string waiting = Wait("BLPOP q 0", 2);
+  Send("seshat.absentnodes 2");
+  Send("RPUSH q a");
+
+  ++shard_.term;
+  Send("seshat.keepwaiting 2 20000");
+
+  EXPECT_THAT(Served(), ElementsAre(waiting + " *2 q a"));
+}
+
+TEST_F(WaitingClientsTest, AReplyIsRepeatedForANodeThatMissedItUntilItIsConfirmed) {
+  const std::string waiting = Wait("BLPOP q 0");
+  Send("RPUSH q a");
+  Served();
+
+  Send("seshat.checkwaiting " + waiting + " 10000");
+  EXPECT_THAT(Served(), ElementsAre(waiting + " *2 q a"));
+
+  Send("seshat.confirmserved " + waiting);
+  for (const auto& [key, row] : shard_.store().Contents(kTestGroup)) {
+    EXPECT_FALSE(key.starts_with(kServedRowPrefix));
+  }
+}
+
 TEST_F(WaitingClientsTest, OneServedClientMayServeTheNext) {
   const std::string last = Wait("BLMOVE b c LEFT RIGHT 0");
   const std::string first = Wait("BRPOPLPUSH a b 0");

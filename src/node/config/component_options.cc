@@ -64,6 +64,8 @@ static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   options.leaderless_wait = std::chrono::milliseconds(config.limits.leader_wait_ms_max);
   options.parked_commands_max = config.limits.parked_commands_max;
   options.request_timeout = std::chrono::milliseconds(config.limits.request_ms_max);
+  options.proposals_max = config.limits.proposals_max;
+  options.proposal_bytes_max = config.limits.proposal_bytes_max;
   options.forward_bytes_max = config.limits.forward_bytes_max;
   options.move_bytes_per_second_max = config.shards.move_bytes_per_second_max;
   std::error_code ignored;

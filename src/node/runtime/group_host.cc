@@ -38,11 +38,15 @@ GroupDriverOptions DriverOptions(const NodeConfig& config, std::uint64_t seed) {
   options.core.election_timeout_max = std::chrono::milliseconds(config.election_timeout_max_ms);
   options.core.stickiness = options.core.election_timeout_min;
   options.core.leases = config.read_mode != ReadMode::kQuorum;
-  options.core.uncommitted_bytes_max = config.limits.proposal_bytes_max;
   options.core.cached_bytes_max =
       std::min<std::size_t>(options.core.cached_bytes_max, config.limits.log_memory_bytes_max / 8);
-  options.proposals_max = config.limits.proposals_max;
-  options.proposal_bytes_max = config.limits.proposal_bytes_max;
+  // The service queues clients' writes at these limits. The driver refuses only far above them: it
+  // also takes the nodes' own commands, and counts a write for a moment after its reply.
+  constexpr std::uint64_t kHeadroom = 4;
+  options.proposals_max = kHeadroom * config.limits.proposals_max;
+  options.proposal_bytes_max =
+      kHeadroom * std::min(config.limits.proposal_bytes_max, UINT64_MAX / kHeadroom);
+  options.core.uncommitted_bytes_max = options.proposal_bytes_max;
   options.read_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
   options.log_tail_bytes = config.snapshots.log_tail_bytes;
   options.log_bytes_max = config.limits.log_bytes_max;

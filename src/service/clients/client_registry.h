@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "clients/inbox.h"
+#include "clients/reply_room.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
@@ -61,6 +62,9 @@ class ClientRecord {
   const std::uint64_t id;
   const PeerAddress address;
   const MonotonicTime connected_at;
+
+  // Threads: owned by the connection's executor.
+  mutable ReplyRoom reply_room;
 
   // Threads: thread-safe.
   mutable ClientMemory memory;

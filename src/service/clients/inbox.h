@@ -22,7 +22,7 @@ enum class ClientOrder {
   kStopWaiting,
   kStopWaitingWithError,
   kLeaveQueue,     // the node stops or departs
-  kGoOn,           // CLIENT PAUSE may have ended
+  kGoOn,           // CLIENT PAUSE may have ended, or the client has read its output
   kReleaseOutput,  // see Session::holds_output
 };
 

@@ -7,7 +7,7 @@ namespace seshat {
 void BlockedCommand::WaitInShard(const Stage& stage, const WaitingReply& reply, MonotonicTime now) {
   const auto wait = std::make_shared<InShard>(
       InShard{feeds_.BlockedIn(stage.group()), reply.number, stage.answers().back().spec,
-              stage.started_at(), now - stage.started_at()});
+              stage.started_at(), now - stage.started_at(), stage.group()});
   wait_ = wait;
   wait->queue->Wait(reply.number,
                     lane_.Bind([this, weak = std::weak_ptr(wait)](const Reply& result) {

@@ -24,6 +24,7 @@ class BlockedCommand {
     const CommandSpec* spec = nullptr;
     MonotonicTime started_at = {};
     Duration took = {};  // until the wait began
+    GroupId group = {};
   };
   using OnReply = std::function<void(const InShard& wait, const Reply& reply)>;
 

@@ -174,6 +174,7 @@ void ClientConnection::TakeBacklog() {
 bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> later,
                             AccessTimes::Batch& accesses) {
   if (dispatcher_.is_sealed()) return false;
+  if (dispatcher_.stage() == nullptr && replies_.IsBackedUp()) return false;
   const std::expected<const CommandSpec*, Reply> resolved = node_.env.commands.Resolve(arguments);
   if (!resolved) {
     const CommandSpec* const named = node_.env.commands.Find(arguments[0]);
@@ -298,7 +299,8 @@ void ClientConnection::OnStageWaits() {
 void ClientConnection::OnUnblocked(const BlockedCommand::InShard& wait, const Reply& reply) {
   Resume([&] {
     SetBlocked(false);
-    if (reply.IsError() && node_.feeds.is_leaving()) return false;
+    const std::size_t announced_bytes = reply.IsError() ? RoomNeededBy(reply.text) : 0;
+    if (reply.IsError() && announced_bytes == 0 && node_.feeds.is_leaving()) return false;
     if (reply.items.size() == 2 && WhyTurnedAway(reply.items[0])) {  // its slot has moved
       dispatcher_.Route(*wait.spec, {.encoded = reply.items[1].text}, blocked_.until);
     } else {
@@ -307,7 +309,8 @@ void ClientConnection::OnUnblocked(const BlockedCommand::InShard& wait, const Re
         node_.clients.NoteIfSlow(*session_.record, *wait.spec, last_blocking_->arguments.view(),
                                  wait.took);
       }
-      replies_.Write(wait.spec, reply, wait.started_at);
+      announced_bytes > 0 ? dispatcher_.ReadServedReply(wait, announced_bytes)
+                          : replies_.Write(wait.spec, reply, wait.started_at);
     }
     return true;
   });
@@ -316,8 +319,7 @@ void ClientConnection::OnUnblocked(const BlockedCommand::InShard& wait, const Re
 void ClientConnection::Obey(ClientOrder order) {
   switch (order) {
     case ClientOrder::kEvict:
-      closing_ = true;
-      return sink_.Abort();
+      return CutOff("it holds memory that other clients are waiting for (mem_clients_limit)");
     case ClientOrder::kNoteServed:
       return memory()->NoteServed();
     case ClientOrder::kCheckSubscriptions:
@@ -375,6 +377,11 @@ void ClientConnection::Close() {
   sink_.CloseAfterFlush();
 }
 
+void ClientConnection::CutOff(std::string_view reason) {
+  closing_ = true;
+  sink_.CutOff(reason);
+}
+
 void ClientConnection::Flush() {
   if (IsIdle() && backlog_.empty()) {
     last_blocking_.reset();
@@ -396,7 +403,9 @@ void ClientConnection::ChargeMemory() {
   // The account lets one client exceed its bound, so that client needs a limit of its own.
   if (retained > memory()->account().client_bytes_max() + node_.env.options.request_bytes_max) {
     memory()->NoteEviction();
-    Obey(ClientOrder::kEvict);
+    CutOff(
+        "its subscriptions, watched keys and queued commands take too much memory "
+        "(mem_clients_limit)");
   }
 }
 

@@ -33,6 +33,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   void OnProtocolError(std::string_view error) override;
   void OnClosed() override;
   bool WantsMore() const override;
+  void OnOutputTaken() override { session_.inbox->Put(ClientOrder::kGoOn); }
   std::size_t RequestBytesMax() const override;
   bool NeedsAuthentication() const override { return !session_.IsAuthenticated(); }
   std::size_t InFlight() const override;
@@ -70,6 +71,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   // After a change of its user: whether it may go on listening, monitoring or waiting.
   bool KeepsAccess() const;
   void Close();
+  void CutOff(std::string_view reason);
   // Sends what has been answered, and closes if that was the last.
   void Flush();
   // Tells the memory account what the connection holds between commands.

@@ -31,7 +31,8 @@ constexpr std::size_t kTravelingBytesMax = 64 << 10;
 // fewer after each further one. So a pipeline of large reads is not logged again for each of them.
 constexpr std::size_t kReadsPerSmallRead = 8;
 
-// It has no commands, and holds back postponed ones during CLIENT PAUSE. Threads: as Stage.
+// It has no commands, and holds back postponed ones during CLIENT PAUSE, or while the client has
+// too much output to read. Threads: as Stage.
 class PauseStage final : public Stage {
  public:
   using Stage::Stage;
@@ -395,7 +396,7 @@ bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
   // Behind a write, a read travels with it and runs at its place in the log: a pipeline that
   // mixes both costs one round of consensus, not one for each change.
   const bool is_long = arguments.size() > kInlineReadArgumentsMax;
-  // A reply from the log cannot wait for room.
+  // When memory is short, a read is cheaper outside the log, where its reply can wait for room.
   if ((writes_ != nullptr || fan_out_ != nullptr) && !session_.record->memory.account().IsFull()) {
     if (Has(spec.flags, CommandFlag::kFast) && !is_long)
       return TakeWrite(spec, arguments, {.only_reads = MixesCommands()});
@@ -504,6 +505,10 @@ void Dispatcher::Route(const CommandSpec& spec, UnsentCommand command,
   Route(std::move(answers), waits_until);
 }
 
+void Dispatcher::ReadServedReply(const BlockedCommand::InShard& wait, std::size_t bytes) {
+  BeginStage<ServedReplyStage>(wait, bytes);
+}
+
 void Dispatcher::Route(std::vector<Stage::Answer> answers,
                        std::optional<MonotonicTime> waits_until) {
   for (const Stage::Answer& answer : answers) {
@@ -525,7 +530,8 @@ bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
   }
   if (!HasUnsent(done)) return false;
   const auto next = std::ranges::find_if(done.answers(), IsUnsent);
-  if (next == done.answers().end() || IsOverBound(*next)) {
+  if (next == done.answers().end() || IsOverBound(*next) ||
+      next->WhyTurnedAway() == TurnedAway::kNoRoom) {
     TakePostponed(done);
   } else {
     Route(done.TakeAnswers(), waits_until);
@@ -548,7 +554,7 @@ void Dispatcher::TakePostponed(Stage& done) {
                                                        FitsBoundedRead(answer.Decoded());
     small_reads_ = is_small ? small_reads_ + 1 : 0;
   }
-  if (session_.node->clients.pause.IsOn(now_) && !env_.stopping) {
+  if ((session_.node->clients.pause.IsOn(now_) && !env_.stopping) || replies_.IsBackedUp()) {
     BeginStage<PauseStage>();
     return;
   }
@@ -556,7 +562,8 @@ void Dispatcher::TakePostponed(Stage& done) {
     small_reads_ = 0;
     ++large_reads_;
   }
-  for (std::size_t reads_left = kReadsPerSmallRead * small_reads_ / large_reads_;
+  for (std::size_t reads_left =
+           large_reads_ == 0 ? SIZE_MAX : kReadsPerSmallRead * small_reads_ / large_reads_;
        !postponed_.empty(); postponed_.pop_front()) {
     Stage::Answer& answer = postponed_.front();
     requests_left_ = postponed_.size();
@@ -578,8 +585,9 @@ bool Dispatcher::Retake(const CommandSpec& spec, UnsentCommand& command, std::si
       (command.role.only_reads && !spec.node.runs_queue && !is_behind_write)) {
     if (stage_ == nullptr && route != nullptr) reads_ = BeginStage<ReadStage>(table_, *route);
     const int selected = std::exchange(session_.database, decoded.database);
-    const bool is_taken = ReadFrom(route, spec, decoded.arguments,
-                                   decoded.arguments.size() > kInlineReadArgumentsMax);
+    if (spec.node.runs_queue) decoded.arguments = {spec.full_name, command.encoded};
+    const bool is_long = spec.node.runs_queue || decoded.arguments.size() > kInlineReadArgumentsMax;
+    const bool is_taken = ReadFrom(route, spec, decoded.arguments, is_long);
     session_.database = selected;
     return is_taken;
   }

@@ -13,6 +13,7 @@
 #include "connection/async_stage.h"
 #include "connection/queued_transaction.h"
 #include "connection/reply_writer.h"
+#include "connection/served_reply_stage.h"
 #include "cross_shard/fan_out_stage.h"
 #include "cross_shard/routing_stage.h"
 #include "cross_shard/spanning_read_stage.h"
@@ -65,6 +66,8 @@ class Dispatcher {
   // Builds a stage for one command that needs several shards, or whose slot has moved.
   void Route(const CommandSpec& spec, UnsentCommand command,
              std::optional<MonotonicTime> waits_until = {});
+  // Builds a stage for the reply that has ended `wait`, and that the shard has only announced.
+  void ReadServedReply(const BlockedCommand::InShard& wait, std::size_t bytes);
 
  private:
   struct MayBlock {};
@@ -84,8 +87,8 @@ class Dispatcher {
   bool MayLogMessage(Arguments arguments);
   bool MayLogQueuedMessages();
 
-  // After a read over its bound: writes the replies before the first unsent command, and builds the
-  // next stage from that command on.
+  // After a read over its bound, or a reply without room: writes the replies before the first
+  // unsent command, and builds the next stage from that command on.
   void TakePostponed(Stage& done);
   // `reads_left`: how many more bounded reads the stage may take.
   bool Retake(const CommandSpec& spec, UnsentCommand& command, std::size_t& reads_left);
@@ -142,7 +145,7 @@ class Dispatcher {
   std::size_t stage_bytes_ = 0;  // of its requests; kept for a stage that repeats them
   // What the stage's last command still needs. QueuedCommand: one with kAlone, such as WATCH.
   std::variant<std::monostate, QueuedCommand, MayBlock, ExecCompletion> last_;
-  // The rest of a stage that a read has stopped. The first one is unsent.
+  // The rest of a stage that was cut short. The first one is unsent.
   std::list<Stage::Answer> postponed_;
   std::size_t small_reads_ = 0;  // since the last one that was over its bound
   std::size_t large_reads_ = 0;  // that were over their bound, since the commands were taken

@@ -7,13 +7,18 @@
 namespace seshat {
 namespace {
 
-// Replies are handed on once they are this long: the sink drops what is over the client's limit, so
-// that a turn full of reads of large values does not gather them all here first.
+// Replies are handed on once they are this long, so that the sink can stop a turn full of reads of
+// large values.
 constexpr std::size_t kSendBytes = 1 << 20;
 // Held output is not charged to the client's memory, so more than this ends the hold.
 constexpr std::size_t kHeldOutputBytesMax = 64 << 10;
 constexpr std::size_t kFramingBytes = 8;
 constexpr std::size_t kReservedBytesMax = 4 << 10;
+
+bool MayHaveWritten(const CommandSpec* spec) {
+  return spec != nullptr && (Has(spec->flags, CommandFlag::kWrite | CommandFlag::kRunsScripts) ||
+                             spec->node.runs_queue);
+}
 
 }  // namespace
 
@@ -40,6 +45,7 @@ void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTi
   // The replies of a pipeline are mostly alike.
   const std::size_t expected = in_flight_ * (kFramingBytes + reply.text.size());
   if (out_.empty()) out_.reserve(std::min(expected, kReservedBytesMax));
+  has_replies_of_writes_ = has_replies_of_writes_ || MayHaveWritten(spec);
   EncodeReply(reply, session_.version, out_);
   write_all(session_.replies_after_exec);
   SendIfAbove(kSendBytes);
@@ -52,6 +58,7 @@ void ReplyWriter::Write(const Stage::Answer& answer, MonotonicTime started_at) {
   if (is_error) metrics_.RecordError(std::string_view(answer.encoded).substr(1));
   done_.push_back({.spec = answer.spec, .is_error = is_error, .started_at = started_at});
   if (DropsReply(answer.spec)) return;
+  has_replies_of_writes_ = has_replies_of_writes_ || MayHaveWritten(answer.spec);
   out_ += answer.encoded;
   SendIfAbove(kSendBytes);
 }
@@ -66,6 +73,7 @@ void ReplyWriter::SendIfAbove(std::size_t bytes) {
   if (out_.size() <= (session_.holds_output ? kHeldOutputBytesMax : bytes)) return;
   session_.holds_output = false;
   sink_.Send(std::exchange(out_, {}));
+  if (std::exchange(has_replies_of_writes_, false)) sink_.NoteRepliesOfWrites();
 }
 
 void ReplyWriter::ReleaseOutput() {
@@ -107,7 +115,7 @@ void ReplyWriter::Deliver(const Reply& message, bool awaits_reply) {
     out_ += bytes;
     return SendIfAbove(0);
   }
-  if (!bytes.empty()) sink_.Send(std::move(bytes));
+  if (!bytes.empty()) sink_.SendMessage(std::move(bytes));
 }
 
 void ReplyWriter::SendHeldMessages() {

@@ -28,6 +28,8 @@ class ReplyWriter {
   void Write(const CommandSpec* spec, const Reply& reply, MonotonicTime started_at);
   void Write(const Stage::Answer& answer, MonotonicTime started_at);
   void WriteProtocolError(std::string_view error) { EncodeError(error, out_); }
+  // Whether the client has to read some output before a further command runs.
+  bool IsBackedUp() { return sink_.IsBackedUp(); }
   std::size_t buffered_bytes() const { return out_.size(); }
   void Flush();
   // Ends Session::holds_output.
@@ -58,6 +60,7 @@ class ReplyWriter {
   RequestMetrics& metrics_ = session_.node->clients.metrics;
   std::size_t in_flight_ = 0;
   std::string out_;
+  bool has_replies_of_writes_ = false;  // in `out_`
   std::vector<Done> done_;
   std::vector<Reply> held_messages_;
 };

@@ -45,6 +45,8 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
   for (; i < count_; ++i) {
     rows_.Avoid(commands[i]->needs_space ? avoided.by_growth : avoided.by_all);
     SESHAT_TRY_ASSIGN(const End end, RunOne(*commands[i]));
+    // Each undone command repeats the run, so the batch ends with the first.
+    if (end == End::kRepeat && RoomNeededBy(commands[i]->verdict->text) > 0) count_ = i + 1;
     if (end != End::kComplete) return end;
     const bool is_full = round_->changed_bytes() + reply_bytes_ > kBatchBytesTarget;
     if (is_full || round_->has_changed_databases()) count_ = i + 1;
@@ -92,6 +94,12 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
     command.verdict = command.outcome.reply;
     if (round_->written_bytes() > 0) return End::kRepeat;
   }
+  SESHAT_TRY_ASSIGN(std::optional<Reply> refusal,
+                    round_->RefusalOfReply(command.decoded.origin, command.outcome.reply));
+  if (refusal) {
+    command.verdict = std::move(refusal);
+    return End::kRepeat;
+  }
   reply_bytes_ += MemoryOf(command.outcome.reply);
   SESHAT_TRY(Keep(command));
   return End::kComplete;
@@ -134,6 +142,7 @@ Status BatchRun::Keep(const BatchCommand& command) {
     kept.set_session(origin.session);
     kept.set_number(origin.number);
     kept.set_answered_below(origin.answered_below);
+    if (round_->level() >= kFeatureLevelKeptReplies) kept.set_follows(origin.follows);
     kept.set_reply(std::move(reply));
   } else if (is_of_client) {
     decision_.set_session(origin.session);

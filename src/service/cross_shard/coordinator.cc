@@ -75,7 +75,9 @@ void Coordinator::Submit(std::vector<std::string> commands, MonotonicTime deadli
     request.awaits_delivery |=
         command.decoded.origin.awaits_delivery || command.scope.slots.IsAll();
   }
-  // Reads may run twice, unless they would then see a later write of their request.
+  // Reads may run twice, unless they would then see a later write of their request. One that finds
+  // no room for its reply must stop those behind it, which may be in the next batch.
+  may_write = may_write || (commands.size() > 1 && env.KeepsAllReplies());
   for (BatchCommand& command : request.commands) {
     command.keeps_reply = may_write && command.decoded.origin.session != 0;
   }
@@ -225,7 +227,7 @@ Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
     for (std::size_t left = std::exchange(request->in_batch, 0); left > 0 && count > 0;
          --left, --count) {
       CommandOutcome& outcome = request->commands[request->outcomes.size()].outcome;
-      DropIfOverLimit(outcome.reply, request->reply_bytes, calls_.env().options.reply_bytes_max);
+      DropIfOverLimit(outcome.reply, request->reply_bytes, calls_.env().StageReplyBytesMax());
       request->outcomes.push_back(std::move(outcome));
     }
     if (request->outcomes.size() < request->commands.size()) {

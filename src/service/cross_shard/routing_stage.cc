@@ -45,7 +45,11 @@ void RoutingStage::TakeNext() {
   if (next_ == answers_.size()) return Finish();
   turn_ = {.until = calls_.Now() + env().options.request_timeout};
   const std::optional<TurnedAway> why = answers_[next_].WhyTurnedAway();
-  if (why == TurnedAway::kOverBound) return Finish();
+  if (why == TurnedAway::kOverBound || why == TurnedAway::kNoRoom) return Finish();
+  if (setup().owner != nullptr && reply_bytes_ >= kStageReplyBytesTarget) {
+    answers_[next_].Replace(ReplyOf(TurnedAway::kNoRoom));
+    return Finish();
+  }
   // The coordinator says kElsewhere of a command that is better run in its own shard.
   const bool prefers_shard = why == TurnedAway::kElsewhere && !command().runs_scripts;
   if (!prefers_shard && SendBundle()) return;
@@ -63,7 +67,8 @@ bool RoutingStage::SendBundle() {
       break;
     indexes.push_back(i);
   }
-  if (indexes.size() < 2 || calls_.is_stopping()) return false;
+  // Only a connection can go on from a reply that has found no room.
+  if (indexes.size() < 2 || calls_.is_stopping() || setup().owner == nullptr) return false;
   StageSetup bundle_setup = setup();
   bundle_setup.owner = nullptr;
   bundle_setup.started_at = calls_.Now();
@@ -76,7 +81,10 @@ bool RoutingStage::SendBundle() {
   }
   call_ = bundle;
   bundle->Launch(WhileRunning([this, indexes](std::vector<Answer> answers) {
-    for (std::size_t i = 0; i < indexes.size(); ++i) answers_[indexes[i]] = std::move(answers[i]);
+    for (std::size_t i = 0; i < indexes.size(); ++i) {
+      reply_bytes_ += answers[i].ReplyBytes();
+      answers_[indexes[i]] = std::move(answers[i]);
+    }
     TakeNext();
   }));
   return true;
@@ -148,10 +156,11 @@ void RoutingStage::OnReply(Reply reply) {
 
 void RoutingStage::OnTurnedAway(TurnedAway why) {
   if (why == TurnedAway::kOverBound) {
-    answers_[next_].reply = ReplyOf(why);
-    answers_[next_].encoded.clear();
+    answers_[next_].Replace(ReplyOf(why));
     return Finish();
   }
+  // The client's ReplyRoom has grown.
+  if (why == TurnedAway::kNoRoom && calls_.Now() < turn_.until) return Retry();
   env().Count("commands_turned_away_total",
               "Attempts that found a slot locked or in another shard, and were repeated.");
   if (calls_.Now() >= turn_.until) return Conclude({.reply = ReplyOf(why)});
@@ -171,6 +180,7 @@ void RoutingStage::Conclude(Answer answer) {
   if (command().may_be_applied && IsNotApplied(answer.Decoded())) {
     answer = {.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated")};
   }
+  reply_bytes_ += answer.ReplyBytes();
   answers_[next_] = {.spec = &spec(),
                      .settled = true,
                      .reply = std::move(answer.reply),

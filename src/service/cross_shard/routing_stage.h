@@ -3,7 +3,8 @@
 // reply.
 //
 // A command that meets a lock does not poll: it joins the coordinator's next batch, together with
-// the commands behind it. The stage ends early at a read that is over its bound.
+// the commands behind it. The stage ends early at a read that is over its bound, and when its
+// replies have become large.
 #pragma once
 
 #include <cstddef>
@@ -79,7 +80,8 @@ class RoutingStage final : public Stage {
   UnsentCommand& command() { return *answers_[next_].unsent; }
 
   const ShardCalls calls_;
-  std::size_t next_ = 0;  // into answers_
+  std::size_t next_ = 0;         // into answers_
+  std::size_t reply_bytes_ = 0;  // of the commands that it has routed
   Turn turn_;
   std::weak_ptr<Stage> call_;
   std::shared_ptr<GatherMemory> memory_;  // made by the first Gather

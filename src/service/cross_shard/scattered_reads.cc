@@ -23,6 +23,13 @@
 namespace seshat {
 namespace {
 
+// Of the values in it.
+std::size_t TextBytesOf(const Reply& reply) {
+  std::size_t bytes = reply.text.size();
+  for (const Reply& item : reply.items) bytes += TextBytesOf(item);
+  return bytes;
+}
+
 // As a read, which no lock turns away. Only absent keys need the log.
 Future<Reply> WatchInShard(const ShardCalls& calls, GroupId group, int database,
                            std::vector<std::string_view> watch) {

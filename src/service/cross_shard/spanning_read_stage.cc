@@ -52,8 +52,7 @@ Future<Permits> AwaitPermits(IoLane& lane, const std::vector<const GroupReplica*
 SpanningReadStage::SpanningReadStage(StageSetup its_setup)
     : Stage(std::move(its_setup), kFirstDataGroup),
       memory_(std::make_shared<GatherMemory>(setup().client)),
-      calls_(setup(), memory_),
-      budget_{.bytes_max = env().options.reply_bytes_max} {}
+      calls_(setup(), memory_) {}
 
 bool SpanningReadStage::Takes(const CommandSpec& spec) {
   return spec.data.slots == nullptr && spec.data.awaited_slots == nullptr &&
@@ -76,7 +75,7 @@ void SpanningReadStage::Start() {
 
 Future<Reply> SpanningReadStage::Serve() {
   const std::shared_ptr<Stage> self = shared_from_this();
-  for (std::size_t conflicts = 0; next_ < open_.size();) {
+  for (std::size_t conflicts = 0; next_ < open_.size() && reply_bytes_ < kStageReplyBytesTarget;) {
     if (std::exchange(must_pause_, false)) co_await calls_.SleepUntil(calls_.Now() + kRetryPause);
     if (abandoned() || env().stopping) co_return Unreadable("this node is stopping");
     if (memory_->refused_bytes() > 0 && age() >= env().options.request_timeout) {
@@ -109,7 +108,6 @@ Future<Reply> SpanningReadStage::Serve() {
 
 Future<CallStatus> SpanningReadStage::Read(Round& round) {
   round.end = next_;
-  round.budget = budget_;
   const bool has_all_replicas = round.reader.HasAllReplicas();
   if (!has_all_replicas) {
     round.remote.emplace(calls_, kFirstDataGroup, /*needs_room=*/false);
@@ -182,8 +180,9 @@ void SpanningReadStage::Walk(Round& round) {
     open.options.lookups = &first_shard->info->lookups;
     open.options.hints = &first_shard->info->hints;
     open.options.command_budget = &round.running;
+    ReplyBudget budget{.bytes_max = env().options.reply_bytes_max};
     Result<ReadOutcome> outcome = ExecuteRead(*answers_[open.index].spec, open.arguments.view(),
-                                              round.rows, open.options, round.budget);
+                                              round.rows, open.options, budget);
     round.running = nullptr;
     if (!outcome)
       return env().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
@@ -284,11 +283,11 @@ void SpanningReadStage::SettleValid(const Round& round) {
   for (Open& open : std::span(open_).subspan(round.end)) std::exchange(open.reply, {});
   if (round.end == next_) return;
   memory_->Keep(round.reply_bytes);
+  reply_bytes_ += round.reply_bytes;
   const Duration took = age();
   for (; next_ < round.end; ++next_) {
     Open& open = open_[next_];
     const CommandSpec& spec = *answers_[open.index].spec;
-    budget_.bytes += TextBytesOf(open.reply);
     Settle(open.index, std::move(open.reply));
     if (spec.node.runs_queue) {
       clients().NoteIfSlow(*client(), open.arguments.view()[1], took);
@@ -299,9 +298,11 @@ void SpanningReadStage::SettleValid(const Round& round) {
 }
 
 void SpanningReadStage::TurnAwayRest() {
+  const TurnedAway why =
+      reply_bytes_ < kStageReplyBytesTarget ? TurnedAway::kBehind : TurnedAway::kNoRoom;
   for (const Open& open : std::span(open_).subspan(next_)) {
     Answer& answer = answers_[open.index];
-    Settle(open.index, ReplyOf(TurnedAway::kBehind));
+    Settle(open.index, ReplyOf(why));
     answer.unsent = std::make_unique<UnsentCommand>(UnsentCommand{
         .encoded = EncodeRead(open.options.database, *answer.spec, open.arguments.view()),
         .kind = ForwardKind::kReads});

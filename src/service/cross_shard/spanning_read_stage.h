@@ -52,8 +52,7 @@ class SpanningReadStage final : public Stage {
     GatheredRows rows;
     const MonotonicTime begun_at;
     std::optional<ShardTransaction> remote;  // it locks nothing, and only fetches
-    ReplyBudget budget;
-    std::size_t end = 0;  // into open_: those before it have a reply
+    std::size_t end = 0;                     // into open_: those before it have a reply
     std::size_t reply_bytes = 0;
     const CommandBudget* running = nullptr;  // of the read that runs
     Pause pause = Pause::kNone;
@@ -83,8 +82,8 @@ class SpanningReadStage final : public Stage {
   std::vector<Open> open_;
   std::size_t next_ = 0;  // into open_
   bool is_long_ = false;
-  ReplyBudget budget_;
-  bool must_pause_ = false;  // before the next round
+  std::size_t reply_bytes_ = 0;  // of the reads that are settled
+  bool must_pause_ = false;      // before the next round
   SlotSet unreadable_;
   Reply why_unreadable_;
 };

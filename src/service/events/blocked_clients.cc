@@ -8,6 +8,7 @@
 #include "routing/shard_calls.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/executor.h"
+#include "seshat/apply/reply_delivery.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/replica/outcome_replies.h"
 
@@ -16,7 +17,10 @@ namespace {
 
 constexpr Duration kPauseAfterFailure = std::chrono::milliseconds(100);
 constexpr std::size_t kEarlyMax = 10'000;
-// A stream between two nodes that breaks is back sooner.
+// The replies of this period are confirmed together.
+constexpr Duration kServedConfirmationDelay = std::chrono::milliseconds(250);
+// A stream between two nodes that breaks is back sooner. From kFeatureLevelKeptReplies on, the
+// clients of a silent node are skipped meanwhile, so they can stay for as long as a write waits.
 constexpr Duration kPatienceWithSilence = std::chrono::milliseconds(700);
 
 Reply ReplyOfEndedShard() {
@@ -74,6 +78,28 @@ void BlockedClients::End(std::uint64_t number, WaitingEnd why) {
   Send({"seshat.endwaiting", std::to_string(number), why == WaitingEnd::kGone ? "GONE" : reply});
 }
 
+void BlockedClients::Confirm(std::uint64_t number) {
+  const Environment& env = routing_.env;
+  if (!env.KeepsAllReplies()) return;
+  {
+    const MutexLock lock(mutex_);
+    unconfirmed_.push_back(number);
+    if (unconfirmed_.size() > 1) return;
+  }
+  env.ports.background->PostAt(env.Now() + kServedConfirmationDelay, [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->SendConfirmations();
+  });
+}
+
+void BlockedClients::SendConfirmations() {
+  std::vector<std::string> words{std::string(kConfirmServed)};
+  const MutexLock lock(mutex_);
+  for (const std::uint64_t number : std::exchange(unconfirmed_, {})) {
+    words.push_back(std::to_string(number));
+  }
+  Send(std::move(words));
+}
+
 std::size_t BlockedClients::size() const {
   MutexLock lock(mutex_);
   return waiting_.size();
@@ -117,6 +143,10 @@ void BlockedClients::CheckNodes(ShardGroup& group) {
   if (!group.IsLeader()) return;
   const CoreStatus status = group.GetStatus().core;
   const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
+  const Duration timeout =
+      state->feature_level < kFeatureLevelKeptReplies
+          ? kPatienceWithSilence
+          : std::max(kPatienceWithSilence, routing_.env.options.leaderless_wait);
   for (const NodeId node : FindWaitingNodes(status.term)) {
     if (IsDeparting(*state, node)) {
       DropIfSilent(node, Duration::zero());
@@ -124,14 +154,14 @@ void BlockedClients::CheckNodes(ShardGroup& group) {
     }
     // The question may queue behind large commands. Heartbeats have a stream of their own.
     const bool is_active = IsActiveFollower(status, node);
-    routing_.Ask(
-        node, {},
-        [weak = weak_from_this(), node, is_active](const std::optional<NodeAnswer>& answer) {
-          const std::shared_ptr<BlockedClients> self = weak.lock();
-          if (self == nullptr) return;
-          if (answer) return self->OnNodeAnswer(node, answer->first_session);
-          if (!is_active) self->DropIfSilent(node, kPatienceWithSilence);
-        });
+    routing_.Ask(node, {},
+                 [weak = weak_from_this(), node, is_active,
+                  timeout](const std::optional<NodeAnswer>& answer) {
+                   const std::shared_ptr<BlockedClients> self = weak.lock();
+                   if (self == nullptr) return;
+                   if (answer) return self->OnNodeAnswer(node, answer->first_session);
+                   if (!is_active) self->DropIfSilent(node, timeout);
+                 });
   }
 }
 
@@ -194,6 +224,7 @@ void BlockedClients::OnNewTerm() {
 void BlockedClients::OnServed(std::span<const ServedClient> clients) {
   for (const ServedClient& served : clients) {
     if (served.session - first_session_ >= kSessionsOfANode) continue;
+    if (WhyTurnedAway(served.reply) != TurnedAway::kNoRoom) Confirm(served.number);
     OnReply done;
     {
       MutexLock lock(mutex_);

@@ -34,11 +34,14 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
       : routing_(routing), lane_(std::move(lane)), group_(group) {}
 
   // Calls `done` once: with the reply, on any thread, or before this returns if it
-  // has come already.
+  // has come already. A large reply is only announced (NoRoomFor): the caller reads it from the
+  // shard, and then calls Confirm.
   void Wait(std::uint64_t number, OnReply done) SESHAT_EXCLUDES(mutex_);
   // Tells the shard, as often as it takes. kGone: no reply comes any more, and the client takes
   // nothing from others.
   void End(std::uint64_t number, WaitingEnd why) SESHAT_EXCLUDES(mutex_);
+  // The shard need not keep the reply any longer.
+  void Confirm(std::uint64_t number) SESHAT_EXCLUDES(mutex_);
   std::size_t size() const SESHAT_EXCLUDES(mutex_);
 
   // Call it a few times a second. On the leader, it confirms the clients of nodes that are alive,
@@ -63,6 +66,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   // It removes the node's clients unless the node was heard from within `timeout`.
   void DropIfSilent(NodeId node, Duration timeout) SESHAT_EXCLUDES(mutex_);
   void CheckWaiting(std::uint64_t number);
+  void SendConfirmations() SESHAT_EXCLUDES(mutex_);
   void Send(std::vector<std::string> arguments);
   // Only to this node's replica, and once. After a failure, CheckNodes decides again.
   void ProposeKeepWaiting(NodeId node, std::uint64_t first_session);
@@ -80,6 +84,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
   // Served before the connection knew its number. The oldest go when there are too many:
   // their clients have gone.
   std::map<std::uint64_t, Reply> early_ SESHAT_GUARDED_BY(mutex_);
+  std::vector<std::uint64_t> unconfirmed_ SESHAT_GUARDED_BY(mutex_);
   Revision lost_through_ SESHAT_GUARDED_BY(mutex_);
   bool has_ended_ SESHAT_GUARDED_BY(mutex_) = false;
 

@@ -51,15 +51,15 @@ bool OnlyReads(std::string_view bytes) {
 }
 
 ForwardReply AnswerToReads(const std::vector<Stage::Answer>& answers, RespVersion version,
-                           NodeId leader) {
-  constexpr std::size_t kBytesMax = 64 << 20;  // what a transport takes at once
+                           NodeId leader, bool has_room) {
+  constexpr std::size_t kBytesMax = 64 << 20;  // for a node that has named no room
   ForwardReply reply{.status = ForwardReply::Status::kDone, .leader = leader};
   std::size_t bytes = 0;
   for (const Stage::Answer& answer : answers) {
     reply.replies.push_back(answer.needs_log ? "" : Encoded(answer.reply, version));
     bytes += reply.replies.back().size();
   }
-  if (bytes <= kBytesMax) return reply;
+  if (has_room || bytes <= kBytesMax) return reply;
   return Refusal(
       Reply::Error("ERR replies from another node may have 64 MiB together; ask a node "
                    "that has the shard (CLUSTER SHARDS)"));
@@ -202,9 +202,10 @@ void ForwardReceiver::Read(const ForwardRequest& request, Done done) {
                          .is_for_peer = true};
   const auto stage = std::make_shared<ReadStage>(setup, table, *route);
   for (const std::string& command : request.commands) stage->AddEncoded(command);
-  stage->Launch([version = request.version, leader,
+  stage->LimitReplies(request.reply_room);
+  stage->Launch([version = request.version, leader, has_room = request.reply_room != 0,
                  done = std::move(done)](const std::vector<Stage::Answer>& answers) mutable {
-    done(AnswerToReads(answers, version, leader));
+    done(AnswerToReads(answers, version, leader, has_room));
   });
 }
 

@@ -110,19 +110,6 @@ CommandOrigin IoLane::NextOrigin() {
           .answered_below = command_numbers_.released_below()};
 }
 
-std::uint64_t NumberWindow::Next() {
-  released_.push_back(false);
-  return first_ + released_.size() - 1;
-}
-
-void NumberWindow::Release(std::uint64_t number) {
-  released_[number - first_] = true;
-  while (!released_.empty() && released_.front()) {
-    released_.pop_front();
-    ++first_;
-  }
-}
-
 void IoLane::Clear() {
   table_ = nullptr;  // it has what has this lane
   watched_.clear();

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <list>
 #include <map>
 #include <memory>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "clients/command_sampler.h"
+#include "flow/number_window.h"
 #include "routing/router.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/row_prefetch.h"
@@ -30,18 +30,6 @@ class Broadcaster;
 // Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
 // arrival. Only the first of each line watches the keys.
 using WaitLines = std::map<std::string, std::list<Stage*>>;
-
-// Hands out ascending numbers from 1, which are released in any order. Threads: owned by its lane.
-class NumberWindow {
- public:
-  std::uint64_t Next();
-  void Release(std::uint64_t number);
-  std::uint64_t released_below() const { return first_; }
-
- private:
-  std::uint64_t first_ = 1;
-  std::deque<bool> released_;  // from `first_` on
-};
 
 // Threads: owned by its executor, except Push (thread-safe).
 class IoLane : public std::enable_shared_from_this<IoLane> {
@@ -90,6 +78,13 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   // waits for it any more.
   CommandOrigin NextOrigin();
   void Release(std::uint64_t number) { command_numbers_.Release(number); }
+  const NumberWindow& command_numbers() const { return command_numbers_; }
+  // The replies that `shard` has given since the lane last confirmed them (SESHAT.CONFIRM).
+  struct Unconfirmed {
+    std::size_t bytes = 0;
+    bool is_due = false;  // a confirmation is scheduled or in flight
+  };
+  Unconfirmed& unconfirmed(GroupId shard) { return unconfirmed_[shard]; }
   // Of the messages that go through the log. Each is released when it has been broadcast.
   NumberWindow& message_numbers() { return message_numbers_; }
 
@@ -119,6 +114,7 @@ class IoLane : public std::enable_shared_from_this<IoLane> {
   // Owned by the executor.
   NumberWindow command_numbers_;
   NumberWindow message_numbers_;
+  std::map<GroupId, Unconfirmed> unconfirmed_;
   std::vector<std::shared_ptr<LeaderClient>> watched_;
   std::vector<std::shared_ptr<LeaderClient>> parked_;
   std::vector<ReadsOfReplica> reads_;  // of this turn

@@ -25,6 +25,10 @@ MonotonicTime HoldDeadline(const ServiceOptions& options, MonotonicTime deadline
   return deadline - std::min<Duration>(std::chrono::seconds(1), options.request_timeout / 4);
 }
 
+MonotonicTime QueueDeadline(const ServiceOptions& options, MonotonicTime deadline) {
+  return deadline - options.request_timeout / 4;
+}
+
 std::string InSeconds(Duration span) {
   return fmt::format("{} s", std::chrono::duration<double>(span).count());
 }
@@ -40,10 +44,11 @@ void LeaderClient::EndRequest() {
   lane_.Unwatch(*this);
 }
 
-void LeaderClient::Attempt() {
+void LeaderClient::Attempt(Credit credit) {
+  if (leaderless_since_) attempted_at_ = routing_.env.Now();
   if (ServeHere()) return;
   const NodeId to = ChooseNode();
-  to == kNoNode ? WaitForLeader() : Call(to);
+  to == kNoNode ? WaitForLeader() : Call(to, std::move(credit));
 }
 
 // The hint, else whom this node's replica follows. Without a current replica the last known leader,
@@ -62,15 +67,43 @@ NodeId LeaderClient::ChooseNode() {
   return leader == self ? kNoNode : leader;
 }
 
-void LeaderClient::Call(NodeId to) {
+void LeaderClient::Call(NodeId to, Credit credit) {
   called_ = to;
   call_overdue_at_ = routing_.env.Now() + call_timeout_factor_ * kSilentLeaderTimeout;
+  const CreditAmount amount{.bytes = WindowBytes()};
+  if (amount.bytes > 0 && !credit) credit = routing_.windows.Of(to).TryAcquire(amount);
+  if (amount.bytes > 0 && !credit) {
+    awaits_credit_ = true;
+    return routing_.windows.Of(to).Acquire(
+        amount, kNever, lane_.Bind([weak = self_, number = call_number_](Credit granted) {
+          const std::shared_ptr<LeaderClient> self = weak.lock();
+          if (self != nullptr && self->call_number_ == number) self->OnCredit(std::move(granted));
+        }));
+  }
   std::string request = EncodePeerRequest(BeginForward(to));
   forwarded_bytes_ = request.size();
   routing_.Forward(to, std::move(request), deadline(),
-                   lane_.Bind([self = self_.lock(), number = call_number_](ForwardReply reply) {
+                   lane_.Bind([self = self_.lock(), number = call_number_,
+                               credit = std::move(credit)](ForwardReply reply) {
                      if (self->call_number_ == number) self->EndCall(std::move(reply));
                    }));
+}
+
+// Without a credit, the wait was given up for a new leader.
+void LeaderClient::OnCredit(Credit credit) {
+  ++call_number_;
+  call_overdue_at_ = kNever;
+  awaits_credit_ = false;
+  if (has_ended_) return;
+  if (!may_be_applied_ && routing_.env.Now() >= QueueDeadline(routing_.env.options, deadline())) {
+    return GiveUp(
+        Error(ErrorCode::kResourceExhausted,
+              fmt::format("timed out behind other requests to node {} (limits.request_ms_max)",
+                          called_.value())));
+  }
+  hint_ = credit ? called_ : kNoNode;
+  leaderless_since_.reset();
+  Attempt(std::move(credit));
 }
 
 void LeaderClient::EndCall(ForwardReply reply) {
@@ -116,6 +149,7 @@ void LeaderClient::OnCallOverdue() {
   if (leader == kNoNode || leader == called_) return;
   call_timeout_factor_ *= 2;  // if the directory is wrong, a long command must still finish
   guesses_ = 0;
+  if (awaits_credit_) return OnCredit({});
   EndCall({.status = ForwardReply::Status::kOutcomeUnknown});
 }
 
@@ -134,7 +168,9 @@ void LeaderClient::WaitForLeader() {
   const ServiceOptions& options = routing_.env.options;
   const MonotonicTime now = routing_.env.Now();
   hints_followed_ = 0;
-  if (!leaderless_since_) leaderless_since_ = now;
+  // An attempt that has lasted has had a leader, so this is the beginning of another wait.
+  if (!leaderless_since_ || now - attempted_at_ >= options.leaderless_wait / 2)
+    leaderless_since_ = now;
   if (now - *leaderless_since_ >= options.leaderless_wait) {
     return GiveUp(Error(ErrorCode::kUnavailable, WhyNoLeader()));
   }
@@ -153,7 +189,10 @@ void LeaderClient::WaitForRoom(const Error& why) {
   const ServiceOptions& options = routing_.env.options;
   const MonotonicTime now = routing_.env.Now();
   if (!full_since_) full_since_ = now;
-  if (now - *full_since_ >= options.leaderless_wait || now >= HoldDeadline(options, deadline()))
+  leaderless_since_.reset();
+  // Giving up a request that may have been applied would leave its outcome unknown.
+  if ((now - *full_since_ >= options.leaderless_wait && !may_be_applied_) ||
+      now >= HoldDeadline(options, deadline()))
     return GiveUp(why);
   const Duration for_size = static_cast<Duration::rep>(forwarded_bytes_) * kResendDelayPerByte;
   retry_at_ = std::min(now + std::min({now - *full_since_, for_size, kResendDelayMax}),

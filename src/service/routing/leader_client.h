@@ -5,7 +5,8 @@
 //   - A hint is followed at once, up to three times in a row.
 //   - Without a leader, the request is parked and tried every few milliseconds. The time
 //     (leaderless_wait) and the number of parked commands on the node are bounded.
-//   - After a full queue it is tried in the same way, and does not count as parked.
+//   - A client's request waits in order while too much is in flight to the leader (PeerWindows).
+//   - After a refusal for want of room it is tried in the same way, and does not count as parked.
 //   - A call to a silent node is given up as soon as another node is known to lead.
 //   - So is a wait for this node's replica, if its disk is slow or stalled.
 // A request may be sent again when its outcome is unknown, so it must be safe to repeat.
@@ -27,6 +28,9 @@ namespace seshat {
 // that the client hears "not applied" instead of an unknown outcome.
 MonotonicTime HoldDeadline(const ServiceOptions& options, MonotonicTime deadline);
 
+// The same for one that waits behind others. It is earlier, because the log is slow then.
+MonotonicTime QueueDeadline(const ServiceOptions& options, MonotonicTime deadline);
+
 // For error messages: "5 s".
 std::string InSeconds(Duration span);
 
@@ -43,6 +47,8 @@ class LeaderClient {
 
   // False: another node has to serve it.
   virtual bool ServeHere() = 0;
+  // Of the request and the room for its replies. 0: it does not wait for the peer's window.
+  virtual std::size_t WindowBytes() const { return 0; }
   virtual ForwardRequest BeginForward(NodeId to) = 0;
   // Once for each BeginForward, also after EndRequest.
   virtual void EndForward(NodeId /*to*/) {}
@@ -99,9 +105,11 @@ class LeaderClient {
   void OnLate(MonotonicTime now);
   void Retry();
 
-  void Attempt();
+  // `credit` is from the window of the node that `hint_` names.
+  void Attempt(Credit credit = {});
   NodeId ChooseNode();
-  void Call(NodeId to);
+  void Call(NodeId to, Credit credit);
+  void OnCredit(Credit credit);
   void EndCall(ForwardReply reply);
   void OnCallOverdue();
 
@@ -123,8 +131,10 @@ class LeaderClient {
   MonotonicTime retry_at_ = {};
 
   bool awaits_replica_ = false;
+  bool awaits_credit_ = false;
   NodeId called_;
-  std::uint64_t call_number_ = 0;  // the replies to earlier calls are ignored
+  MonotonicTime attempted_at_ = {};  // set while leaderless_since_ is
+  std::uint64_t call_number_ = 0;    // the replies to earlier calls are ignored
   MonotonicTime call_overdue_at_ = kNever;
   int call_timeout_factor_ = 1;
 };

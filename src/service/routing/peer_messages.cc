@@ -94,6 +94,7 @@ std::string EncodePeerRequest(const ForwardRequest& request) {
   message.set_deadline_ms(static_cast<std::uint64_t>(std::max<std::int64_t>(0, left.count())));
   message.set_kind(static_cast<std::uint32_t>(request.kind));
   message.set_may_skip_log(request.may_skip_log);
+  message.set_reply_room(request.reply_room);
   if (request.trace.IsSet()) message.set_trace_parent(ToTraceParent(request.trace));
   return message.SerializeAsString();
 }
@@ -170,7 +171,8 @@ Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
       .time_left = std::chrono::milliseconds(std::min(message.deadline_ms(), kTimeLeftMsMax)),
       .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext()),
       .kind = static_cast<ForwardKind>(message.kind()),
-      .may_skip_log = message.may_skip_log()};
+      .may_skip_log = message.may_skip_log(),
+      .reply_room = message.reply_room()};
 }
 
 Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {

@@ -36,7 +36,8 @@ struct ForwardRequest {
   Duration time_left{0};
   TraceContext trace = {};
   ForwardKind kind = ForwardKind::kWrites;
-  bool may_skip_log = false;  // see ProposalGate::Propose
+  bool may_skip_log = false;   // see ProposalGate::Propose
+  std::size_t reply_room = 0;  // of reads: see ReadStage::LimitReplies
 };
 
 struct ForwardReply {

@@ -8,6 +8,7 @@
 
 #include "routing/leader_client.h"
 #include "seshat/apply/data_command.h"
+#include "seshat/apply/data_command_table.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/ports/completion_batch.h"
 #include "seshat/ports/fatal.h"
@@ -24,6 +25,22 @@ bool IsStatistics(std::string_view bytes) {
   return DecodeDataCommand(bytes, command) && command.arguments.size() == 2 &&
          EqualsIgnoringCase(command.arguments[0], "function") &&
          EqualsIgnoringCase(command.arguments[1], "stats");
+}
+
+// The steps of transactions hold locks, and confirmations free memory, so they do not queue.
+bool IsCommandOfNode(const std::vector<std::string>& commands) {
+  DataCommand command;
+  if (commands.size() != 1 || !DecodeDataCommand(commands.front(), command) ||
+      command.arguments.empty())
+    return false;
+  const CommandSpec* const spec = DataCommandTable().Find(command.arguments.front());
+  return spec != nullptr && !IsCommandOfClient(*spec);
+}
+
+std::size_t TotalBytesOf(const std::vector<std::string>& commands) {
+  std::size_t bytes = 0;
+  for (const std::string& command : commands) bytes += command.size();
+  return bytes;
 }
 
 // No reply: an earlier attempt may have been applied, which only the command's own node knows.
@@ -59,16 +76,32 @@ void ProposalGate::Batch::Finish(const CommandOutcome& rest) {
 
 void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext& trace,
                            MonotonicTime deadline, Done done, bool may_skip_log) {
-  if (const std::optional<Reply> busy = routing_.clients.BusyReply()) {
-    std::vector<CommandOutcome> outcomes;
-    AnswerWhileBusy(routing_, *busy, commands, outcomes);
-    return done(std::move(outcomes));
-  }
+  const CreditAmount amount{commands.size(), TotalBytesOf(commands)};
   Batch batch{.commands = std::move(commands),
               .done = std::move(done),
               .trace = trace,
               .held_until = HoldDeadline(routing_.env.options, deadline),
-              .may_skip_log = may_skip_log};
+              .may_skip_log = may_skip_log,
+              .credit = admissions_->TryAcquire(amount)};
+  if (batch.credit || IsCommandOfNode(batch.commands)) return Admit(std::move(batch));
+  auto start = [self = shared_from_this(), batch = std::move(batch)](Credit credit) mutable {
+    batch.credit = std::move(credit);
+    if (batch.credit) return self->Admit(std::move(batch));
+    const Error why = self->group_->IsLeader()
+                          ? Error(ErrorCode::kResourceExhausted,
+                                  "timed out behind other writes (limits.request_ms_max)")
+                          : Error(ErrorCode::kUnavailable, "this node does not lead");
+    batch.Finish(CommandOutcome::NotApplied(why, self->group_->Leader()));
+  };
+  admissions_->Acquire(amount, QueueDeadline(routing_.env.options, deadline), std::move(start));
+}
+
+void ProposalGate::Admit(Batch batch) {
+  if (const std::optional<Reply> busy = routing_.clients.BusyReply()) {
+    AnswerWhileBusy(routing_, *busy, batch.commands, batch.outcomes);
+    return batch.Finish({});
+  }
+  absences_.Update(routing_.absent_nodes, *group_);
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
   batch.is_statistics =
       batch.has_scripts && batch.commands.size() == 1 && IsStatistics(batch.commands.front());
@@ -117,7 +150,7 @@ bool ProposalGate::PassOrHold(Batch& batch) {
   return false;
 }
 
-void ProposalGate::LookAfterScripts() {
+void ProposalGate::Tick() {
   constexpr Duration kLoadingMax = std::chrono::milliseconds(500);  // as in Redis
   RunningScript& script = routing_.clients.running_script;
   script.KillLoading(routing_.env.Now(), kLoadingMax);
@@ -126,6 +159,9 @@ void ProposalGate::LookAfterScripts() {
     script.Kill(ScriptKind::kFunction);
   }
   RefuseOverdue();
+  // The writes in flight at a former leader may take long to learn their outcomes.
+  admissions_->Expire(group_->IsLeader() ? routing_.env.Now() : kNever);
+  if (absences_.names_nodes()) absences_.Update(routing_.absent_nodes, *group_);
 }
 
 void ProposalGate::RefuseOverdue() {
@@ -147,27 +183,27 @@ void ProposalGate::RefuseOverdue() {
 }
 
 void ProposalGate::Clear() {
+  admissions_->Clear();
   std::deque<Batch> dropped;  // destroyed outside of the lock
   const MutexLock lock(mutex_);
   dropped.swap(held_);
 }
 
 void ProposalGate::Send(Batch batch) {
-  std::size_t bytes = 0;
-  for (const std::string& command : batch.commands) bytes += command.size();
+  const std::size_t bytes = TotalBytesOf(batch.commands);
   bytes_in_flight_.fetch_add(bytes, std::memory_order_relaxed);
   ProposeBatch(
       *group_, std::move(batch.commands), batch.trace,
-      [self = shared_from_this(), bytes,
+      [self = shared_from_this(), bytes, credit = std::move(batch.credit),
        done = std::move(batch.done)](std::vector<CommandOutcome> outcomes) mutable {
-        CompletionBatch::Add([self = std::move(self), bytes, done = std::move(done),
-                              outcomes = std::move(outcomes)]() mutable {
+        CompletionBatch::Add([self = std::move(self), bytes, credit = std::move(credit),
+                              done = std::move(done), outcomes = std::move(outcomes)]() mutable {
           self->bytes_in_flight_.fetch_sub(bytes, std::memory_order_relaxed);
           self->OnSent(/*is_round=*/false);
           done(std::move(outcomes));
         });
       },
-      routing_.env.options.reply_bytes_max);
+      routing_.env.StageReplyBytesMax());
 }
 
 void ProposalGate::OnSent(bool is_round) {
@@ -371,7 +407,7 @@ void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
   auto batch = round.begin();
   for (; batch != round.end(); ++batch) {
     for (; run != runs.end() && batch->outcomes.size() < batch->commands.size(); ++run) {
-      DropIfOverLimit(run->reply, batch->reply_bytes, routing_.env.options.reply_bytes_max);
+      DropIfOverLimit(run->reply, batch->reply_bytes, routing_.env.StageReplyBytesMax());
       batch->outcomes.push_back(std::move(*run));
     }
     if (is_applied && batch->outcomes.size() < batch->commands.size()) break;

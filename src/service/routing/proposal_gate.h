@@ -5,6 +5,8 @@
 // early, beside the writes in flight. If that fails it drains them, and holds new ones meanwhile.
 // Everything goes through here, expiry too: a write that overtook such a round would make it run
 // again.
+//
+// Before that, clients' writes wait in order of arrival while too many are in flight.
 #pragma once
 
 #include <atomic>
@@ -63,18 +65,19 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
         lease_(std::move(lease)) {}
 
   // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
-  // if they still wait at its HoldDeadline, or a script on this node is busy (the message is BUSY).
-  // `may_skip_log`: scripts that write nothing are answered as reads, and their replies not kept.
-  // Pre: then no earlier copy of the commands can still run; it might write after the reply.
+  // if they still wait at its QueueDeadline or HoldDeadline, or a script on this node is busy (the
+  // message is BUSY). `may_skip_log`: scripts that write nothing are answered as reads, and their
+  // replies not kept. Pre: then no earlier copy of the commands can still run; it might write after
+  // the reply.
   void Propose(std::vector<std::string> commands, const TraceContext& trace, MonotonicTime deadline,
                Done done, bool may_skip_log = false) SESHAT_EXCLUDES(mutex_);
   // A command of the leader itself. Only scripts of this shard delay it.
   void ProposeInternal(std::string command, UniqueFunction<void(CommandOutcome)> done)
       SESHAT_EXCLUDES(mutex_);
 
-  // Now and then: who waits for a script that runs for long gets an error, and it is stopped when
-  // its own client has given up.
-  void LookAfterScripts() SESHAT_EXCLUDES(mutex_);
+  // Call it a few times a second. Commands that have waited too long get an error, and a script is
+  // stopped when its own client has given up.
+  void Tick() SESHAT_EXCLUDES(mutex_);
 
   // The service ends. Drops the commands that wait: their stages keep this gate alive.
   void Clear() SESHAT_EXCLUDES(mutex_);
@@ -94,6 +97,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     std::vector<CommandOutcome> outcomes = {};      // of its first commands, from earlier rounds
     std::size_t reply_bytes = 0;                    // of `outcomes`, for DropIfOverLimit
     std::vector<std::optional<Reply>> killed = {};  // see RoundCommand
+    Credit credit = {};
 
     // The remaining commands get `rest`.
     void Finish(const CommandOutcome& rest);
@@ -108,6 +112,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   static constexpr std::size_t kRoundCommandsMax = 1000;
   static constexpr int kDrainedRoundsMax = 63;
 
+  void Admit(Batch batch) SESHAT_EXCLUDES(mutex_);
   // True: the caller is to send it now.
   bool PassOrHold(Batch& batch) SESHAT_EXCLUDES(mutex_);
   void RefuseOverdue() SESHAT_EXCLUDES(mutex_);
@@ -138,6 +143,9 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   const GroupId id_;
   const RunScripts run_scripts_;
   const std::shared_ptr<ScriptLease> lease_;
+  const std::shared_ptr<CreditQueue> admissions_ = std::make_shared<CreditQueue>(
+      CreditAmount{routing_.env.options.proposals_max, routing_.env.options.proposal_bytes_max});
+  AbsenceReport absences_;
   std::atomic<std::size_t> bytes_in_flight_{0};
 
   Mutex mutex_;

@@ -19,6 +19,11 @@ constexpr std::size_t kShortBytesMax = 4 << 10;
 // Then its caller asks again: it may have gone, or this replica may have lost its leader.
 constexpr Duration kAwaitingMax = std::chrono::milliseconds(500);
 
+std::size_t RoomToTake(const Reply& reply) {
+  const std::size_t bytes = RoomOf(reply);
+  return bytes > kSmallReplyBytesMax ? bytes : 0;
+}
+
 }  // namespace
 
 std::string EncodeRead(int database, const CommandSpec& spec, Arguments arguments) {
@@ -158,8 +163,16 @@ std::string ReadStage::WhyNoLeader() const {
   return fmt::format("no replica of shard {} can serve reads", group().value());
 }
 
+std::size_t ReadStage::ForwardedRoom() const {
+  if (client() == nullptr || table().state().feature_level < kFeatureLevelKeptReplies) return 0;
+  return std::max(client()->reply_room.bytes(), first_reply_bytes_);
+}
+
 ForwardRequest ReadStage::BeginForward(NodeId /*to*/) {
-  ForwardRequest request{.group = group(), .version = setup().version, .kind = ForwardKind::kReads};
+  ForwardRequest request{.group = group(),
+                         .version = setup().version,
+                         .kind = ForwardKind::kReads,
+                         .reply_room = ForwardedRoom()};
   for (const Open& open : std::span(open_).subspan(next_)) request.commands.push_back(Encode(open));
   return request;
 }
@@ -170,14 +183,36 @@ void ReadStage::OnForwarded(NodeId /*from*/, ForwardReply reply) {
   std::size_t bytes = 0;
   for (const std::string& encoded : reply.replies) bytes += encoded.size();
   if (!AdmitReply(bytes)) return RetrySoon();
+  const std::size_t room = ForwardedRoom();
+  if (room != 0) client()->reply_room.OnFit(bytes);
   for (std::string& encoded : reply.replies) {
     const Open& open = open_[next_++];
     answers_[open.index].needs_log =
         encoded.empty() && Has(answers_[open.index].spec->flags, CommandFlag::kAlone);
     SettleEncoded(open.index, std::move(encoded));
+    if (const std::size_t needed = RoomNeededBy(answers_[open.index].ErrorText());
+        needed > 0 && room != 0) {
+      client()->reply_room.OnShortage(room, needed, open.index, answers_.size());
+    }
     OnSettled(open);
   }
   Finish();
+}
+
+Result<ReadOutcome> ReadStage::ExecuteNext(const ReadableRows& rows) {
+  if (is_turned_away_) return ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)};
+  if (client() != nullptr && reply_bytes_ >= kStageReplyBytesTarget) {
+    return ReadOutcome{.reply = ReplyOf(TurnedAway::kNoRoom)};
+  }
+  // Only the replies for a node that has named no room share one limit.
+  if (client() != nullptr || peer_room_ != 0) budget_.bytes = 0;
+  const Open& open = open_[next_];
+  Result<ReadOutcome> outcome =
+      ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows, open.options, budget_);
+  if (outcome && peer_room_ != 0 && RoomToTake(outcome->reply) > peer_room_ - used_room_) {
+    outcome->reply = NoRoomFor(RoomOf(outcome->reply));
+  }
+  return outcome;
 }
 
 ReadStage::Walk ReadStage::Execute(ReadTier tier) {
@@ -193,10 +228,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     open.options.awaited_locks = &open.awaited_locks;
     const LogIndex applied_before = replica()->AppliedIndex();
     const ReplyBudget budget_before = budget_;
-    Result<ReadOutcome> outcome =
-        is_turned_away_ ? ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)}
-                        : ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows,
-                                      open.options, budget_);
+    Result<ReadOutcome> outcome = ExecuteNext(rows);
     if (!outcome) {
       env().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
       return {.pause = Pause::kFailed};
@@ -207,6 +239,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
           budget_ = budget_before;
           return {.pause = Pause::kNoMemory};
         }
+        if (peer_room_ != 0) used_room_ += RoomToTake(outcome->reply);
         Settle(open.index, std::move(outcome->reply));
         OnSettled(open);
         break;
@@ -236,6 +269,7 @@ void ReadStage::OnSettled(const Open& open) {
   }
   if (is_turned_away_ || client() == nullptr) return;
   const CommandSpec& spec = *answers_[open.index].spec;
+  if (Has(spec.flags, CommandFlag::kBetweenNodes)) return;
   if (spec.node.runs_queue) {
     clients().NoteIfSlow(*client(), open.arguments.view()[1], age());
   } else {

@@ -4,6 +4,7 @@
 //
 // One permit serves them all. They are executed in order, so a connection never sees time go back.
 // A reply that the memory account has no room for is dropped, and read again when there is room.
+// The stage ends once its replies are large, and turns the remaining reads away (kNoRoom).
 #pragma once
 
 #include <cstddef>
@@ -34,13 +35,6 @@ inline std::size_t ReplyMemoryBytes(const Reply& reply) {
 // For a read that has waited in vain for the client memory account.
 Reply NoRoomForReply(const Environment& env, std::size_t bytes);
 
-// Of the values in it.
-inline std::size_t TextBytesOf(const Reply& reply) {
-  std::size_t bytes = reply.text.size();
-  for (const Reply& item : reply.items) bytes += TextBytesOf(item);
-  return bytes;
-}
-
 // Threads: as Stage, but for a walk on the read pool: until it returns the stage is the pool's.
 class ReadStage final : public Stage, private LeaderClient {
  public:
@@ -57,6 +51,13 @@ class ReadStage final : public Stage, private LeaderClient {
   void UsePermit(const ReadPermit& permit) { permit_ = permit; }
   // Before Launch: it starts when the memory account has room for so many bytes.
   void ExpectReply(std::size_t bytes) { expected_bytes_ = bytes; }
+  // Before Launch: the caller has charged the client for a first reply of so many bytes.
+  void AssumeRoomFor(std::size_t bytes) {
+    first_reply_bytes_ = bytes;
+    has_reserved_ = true;
+  }
+  // Before Launch: another node has so much room for the replies; 0: it has named none.
+  void LimitReplies(std::size_t room) { peer_room_ = room; }
   // Before Launch: the first read has just missed in memory.
   void ExpectDiskRead() { has_missed_ = true; }
   // In the place of Launch: gives its commands to a stage that can take more kinds.
@@ -94,6 +95,7 @@ class ReadStage final : public Stage, private LeaderClient {
   void OnFinished() override { EndRequest(); }
 
   bool ServeHere() override;
+  std::size_t WindowBytes() const override { return ForwardedRoom(); }
   ForwardRequest BeginForward(NodeId to) override;
   void OnForwarded(NodeId from, ForwardReply reply) override;
   void GiveUp(const Error& why) override { SettleAll(UnreadableBecause(why)); }
@@ -102,6 +104,9 @@ class ReadStage final : public Stage, private LeaderClient {
   std::string WhyNoLeader() const override;
   void OnReplicaChanged() override { permit_.reset(); }
 
+  // For the replies of a forwarded request; 0: there is no limit.
+  std::size_t ForwardedRoom() const;
+  Result<ReadOutcome> ExecuteNext(const ReadableRows& rows);
   // False: the reply must be dropped, and the stage retried.
   bool AdmitReply(std::size_t bytes);
   // False: there is no room yet for the reply that was dropped.
@@ -129,6 +134,9 @@ class ReadStage final : public Stage, private LeaderClient {
   ClientMemory* const memory_;                       // null: the node's own reads
   MemoryCharge reply_charge_{memory_, MemoryUse::kReads};
   std::size_t reply_bytes_ = 0;
+  std::size_t first_reply_bytes_ = 0;  // if that is known
+  std::size_t peer_room_ = 0;
+  std::size_t used_room_ = 0;
   std::size_t expected_bytes_ = 0;  // it waits for room for them
   bool has_reserved_ = false;       // for the next reply
   std::optional<ReadPermit> permit_;

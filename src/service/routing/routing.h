@@ -13,6 +13,8 @@
 #include "clients/environment.h"
 #include "clients/local_clients.h"
 #include "clients/message_copies.h"
+#include "flow/absent_nodes.h"
+#include "flow/credit_queue.h"
 #include "routing/leader_directory.h"
 #include "routing/open_transactions.h"
 #include "routing/peer_messages.h"
@@ -100,6 +102,8 @@ struct Routing : std::enable_shared_from_this<Routing> {
   MessageCopies message_copies{clients.subscriptions};
   RemoteScripts remote_scripts{*this};
   OpenTransactions transactions{env.options.node, env.options.first_session};
+  AbsentNodes absent_nodes{env};
+  PeerWindows windows{env.options.forward_bytes_max};
   std::atomic<std::size_t> parked_commands{0};
   std::shared_ptr<ShardEvents> events;        // set before the first request
   CommandCoordinator* coordinator = nullptr;  // likewise; the Service owns it

@@ -14,6 +14,7 @@
 
 #include "routing/io_lane.h"
 #include "routing/routing.h"
+#include "seshat/apply/reply_delivery.h"
 #include "seshat/base/time.h"
 #include "seshat/base/trace_context.h"
 #include "seshat/commands/command_spec.h"
@@ -89,6 +90,11 @@ class Stage : public std::enable_shared_from_this<Stage> {
     std::unique_ptr<UnsentCommand> unsent = {};  // it was turned away: the reply only says why
 
     Reply Decoded() const;
+    std::size_t ReplyBytes() const { return encoded.empty() ? RoomOf(reply) : encoded.size(); }
+    void Replace(Reply other) {
+      reply = std::move(other);
+      encoded.clear();
+    }
     // The text of an error reply; empty for others.
     std::string_view ErrorText() const;
     std::optional<TurnedAway> WhyTurnedAway() const { return seshat::WhyTurnedAway(ErrorText()); }

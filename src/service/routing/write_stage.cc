@@ -27,6 +27,33 @@ namespace {
 constexpr Duration kPauseBeforeCancel = std::chrono::milliseconds(50);
 constexpr std::array<std::string_view, 3> kNoOp = {"seshat.endwaiting", "0", "GONE"};
 
+// A reply is copied between the shard and the client's output.
+constexpr std::size_t kReplyCopies = 2;
+constexpr std::size_t kUnconfirmedBytesMax = 64 << 10;
+constexpr Duration kConfirmationDelay = std::chrono::milliseconds(250);
+
+// Each command confirms the replies below the lane's oldest open number. That is not enough when no
+// further command goes to the shard, or while one stage is stuck and others go on.
+Future<Reply> ConfirmReplies(ShardCalls calls, GroupId shard) {
+  IoLane::Unconfirmed& unconfirmed = calls.lane().unconfirmed(shard);
+  unconfirmed.is_due = true;
+  while (unconfirmed.bytes > kUnconfirmedBytesMax) {
+    co_await calls.SleepUntil(calls.Now() + kConfirmationDelay);
+    if (calls.is_stopping()) break;
+    unconfirmed.bytes = 0;
+    const NumberWindow& numbers = calls.lane().command_numbers();
+    std::vector<std::string> words{
+        std::string(kConfirmReplies),
+        std::to_string(static_cast<std::int64_t>(calls.lane().session())),
+        std::to_string(numbers.end())};
+    for (const std::uint64_t bound : numbers.OpenRanges()) words.push_back(std::to_string(bound));
+    const std::vector<std::string_view> arguments(words.begin(), words.end());
+    co_await calls.Call(shard, ForwardKind::kUpkeep, arguments);
+  }
+  unconfirmed.is_due = false;
+  co_return Reply::Ok();
+}
+
 // Whether somebody else may still take the command.
 bool MayTryElsewhere(const Error& error) {
   return error.code() == ErrorCode::kUnavailable || error.code() == ErrorCode::kCancelled ||
@@ -64,7 +91,14 @@ void WriteStage::Add(const CommandSpec& spec, UnsentCommand unsent) {
   if (user != nullptr && !user->MayDoEverything()) origin.user = user->identity;
   if (Has(spec.flags, CommandFlag::kBlocking) && !unsent.role.never_blocks && retry.session == 0)
     origin.node = env().options.node.value();
-  origin.follows = !open_.empty();
+  origin.follows = static_cast<std::uint32_t>(
+      std::min<std::size_t>(open_.size(), keeps_all_replies_ ? UINT32_MAX : 1));
+  if (keeps_all_replies_ && origin.node != 0)
+    origin.reply_bytes_max = env().options.reply_bytes_max;
+  // A part of another command, whose caller has charged the client for the reply.
+  if (keeps_all_replies_ && client() == nullptr && IsCommandOfClient(spec))
+    origin.reply_room = env().options.reply_bytes_max;
+  may_be_applied_ = may_be_applied_ || unsent.may_be_applied;
   origin.is_bounded = unsent.role.is_bounded;
   ++unanswered_;
   const std::size_t origin_at = command.size();
@@ -107,16 +141,44 @@ void WriteStage::Start() {
   AfterBroadcastMessages(lane(), [this, self = Share<LeaderClient>(this)] { BeginRequest(self); });
 }
 
+bool WriteStage::ReserveRoom() {
+  if (room_ != 0) return true;
+  std::size_t bytes = kDefaultReplyRoom;
+  if (client() != nullptr && client()->reply_room.bytes() > bytes) {
+    const ReplyRoom& wanted = client()->reply_room;
+    const std::size_t charge = kReplyCopies * wanted.bytes();
+    if (wanted.is_needed() && !client()->memory.Admit(charge)) return false;
+    if (wanted.is_needed() || client()->memory.account().HasSpare(charge)) {
+      bytes = std::max(bytes, std::min(wanted.bytes(), env().options.reply_bytes_max));
+    }
+  }
+  room_ = bytes;
+  if (room_ == kDefaultReplyRoom) return true;
+  room_charge_.Set(kReplyCopies * room_);
+  for (Open& open : open_) {
+    AppendOrigin(open.command, {.runs_scripts = open.runs_scripts, .reply_room = room_});
+  }
+  return true;
+}
+
 bool WriteStage::ServeHere() {
   if (abandoned()) {
     // Its client may have written the same key again by another way: late, this would undo that.
     End(OutcomeUnknown("the client has gone"));
     return true;
   }
+  if (!ReserveRoom()) {
+    if (env().Now() < QueueDeadline(env().options, deadline())) {
+      RetrySoon();
+    } else {
+      GiveUp(Error(ErrorCode::kResourceExhausted, "no memory for the reply (mem_clients_limit)"));
+    }
+    return true;
+  }
   // Below feature level 3 each node coordinates for its own clients.
   if (!LeadsHere() && (!is_coordinated() || env().IsUpgraded())) return false;
   if (const auto refusal = kind_ == ForwardKind::kWrites ? SpaceRefusal(env()) : std::nullopt) {
-    RefuseGrowth(RefusedBy(env().options.node, *refusal));
+    RefuseGrowth(env().options.node, *refusal);
     if (open_.empty()) {
       Conclude();
       return true;
@@ -146,9 +208,14 @@ Reply WriteStage::RefusedBy(NodeId leader, Reply error) const {
       fmt::format("the leader was lost, and node {} refuses writes", leader.value()));
 }
 
-bool WriteStage::RefuseGrowth(const Reply& refusal) {
+bool WriteStage::RefuseGrowth(NodeId leader, const Reply& error) {
+  const Reply refusal = RefusedBy(leader, error);
+  // The shard knows whether an earlier copy was applied. A client's own number must stay usable.
+  const bool asks_for_reply =
+      may_be_applied_ && keeps_all_replies_ && first().session == lane().session();
   bool has_refused = false;
-  for (; !open_.empty() && NeedsSpace(open_.back().command, env().commands); open_.pop_back()) {
+  for (; !asks_for_reply && !open_.empty() && NeedsSpace(open_.back().command, env().commands);
+       open_.pop_back()) {
     Fail(open_.back(), refusal);
     has_refused = true;
   }
@@ -161,10 +228,13 @@ bool WriteStage::RefuseGrowth(const Reply& refusal) {
                                .number = open.number.number,
                                .answered_below = refused.origin.answered_below,
                                .follows = refused.origin.follows};
-    open.command = EncodeClientCommand(0, kNoOp);
+    open.command = asks_for_reply ? EncodeClientCommand(
+                                        0, std::array{kRefuseCommand, std::string_view(error.text)})
+                                  : EncodeClientCommand(0, kNoOp);
+    open.asks_for_reply = asks_for_reply;
     AppendOrigin(open.command, origin);
     open.runs_scripts = false;
-    refusals_.emplace(open.index, refusal);
+    refusals_.emplace(open.index, asks_for_reply ? error : refusal);
     has_refused = true;
   }
   return has_refused;
@@ -236,8 +306,9 @@ void WriteStage::EndForward(NodeId leader) {
 void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
   if (reply.status == ForwardReply::Status::kRefused) {
     const bool is_full = CodeOf(reply.message) == ReplyCode::kWritesRefused;
-    const Reply refusal = RefusedBy(leader, Reply::Error(std::move(reply.message)));
-    if (!is_full || !RefuseGrowth(refusal) || open_.empty()) return End(refusal);
+    const Reply error = Reply::Error(std::move(reply.message));
+    if (!is_full || !RefuseGrowth(leader, error) || open_.empty())
+      return End(RefusedBy(leader, error));
     return FollowHint(kNoNode, leader);
   }
   if (reply.replies.size() != open_.size()) {
@@ -298,6 +369,14 @@ UniqueFunction<void()> WriteStage::FinishLater() {
 void WriteStage::Conclude() {
   const std::shared_ptr<WriteStage> self = Share(this);  // the lane may have the last one
   EndRequest();
+  if (client() != nullptr && !had_shortage_) client()->reply_room.OnFit(reply_bytes_);
+  if (keeps_all_replies_) {
+    IoLane::Unconfirmed& unconfirmed = lane().unconfirmed(group());
+    unconfirmed.bytes += reply_bytes_;
+    if (unconfirmed.bytes > kUnconfirmedBytesMax && !unconfirmed.is_due) {
+      ConfirmReplies(ShardCalls(setup().routing, setup().lane), group());
+    }
+  }
   if (messages_.empty()) return Finish();
   messages_.Publish(setup(), answers_, abandoned()).Then([self](const Reply&) { self->Finish(); });
 }
@@ -339,45 +418,60 @@ void WriteStage::CancelWait(const CommandNumber& number) {
   });
 }
 
+void WriteStage::OnShortage(const Open& open, std::size_t bytes) {
+  const std::size_t bytes_max = env().options.reply_bytes_max;
+  if (bytes > bytes_max) {
+    answers_[open.index].Replace(ReplyTooLarge(bytes, bytes_max));
+    has_refused_reply_ = true;
+  } else if (client() != nullptr) {
+    client()->reply_room.OnShortage(room_, bytes, open.index, answers_.size());
+    had_shortage_ = true;
+  }
+}
+
 void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   const bool is_of_lane = open.number.session == lane().session();
+  Stage::Answer& answer = answers_[open.index];
+  const bool was_turned_away = answer.WhyTurnedAway().has_value();
+  reply_bytes_ += answer.ReplyBytes();
+  // The commands behind a refused one are sent again like those that have found no room.
+  if (has_refused_reply_ && was_turned_away) answer.Replace(ReplyOf(TurnedAway::kNoRoom));
+  if (const std::size_t bytes = RoomNeededBy(answer.ErrorText()); bytes > 0)
+    OnShortage(open, bytes);
   // The stored reply that a repeated command gets does not list the calls of its scripts.
-  if (const Stage::Answer& answer = answers_[open.index];
-      open.runs_scripts && client() != nullptr &&
+  if (open.runs_scripts && client() != nullptr &&
       (may_be_applied_ || CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown)) {
     AuditLostScriptCalls(env(), *client(), *answer.spec);
   }
-  // The coordinator keeps no refusal under a client's own number, so an earlier copy may still run.
-  if (Stage::Answer& answer = answers_[open.index]; is_coordinated() && !is_of_lane &&
-                                                    may_be_applied_ && !answer.WhyTurnedAway() &&
-                                                    IsNotApplied(answer.Decoded())) {
-    answer.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated");
-    answer.encoded.clear();
+  // These refusals are not kept under a client's own number, so an earlier copy may still run.
+  if ((is_coordinated() || has_refused_reply_) && !is_of_lane && may_be_applied_ &&
+      !answer.WhyTurnedAway() && IsNotApplied(answer.Decoded())) {
+    answer.Replace(OutcomeUnknown("a leader was lost, and the command could not be repeated"));
   }
   // Running the read again could show it a later write of its pipeline.
-  if (Stage::Answer& answer = answers_[open.index];
-      open.role.only_reads && CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown) {
+  if (open.role.only_reads && CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown) {
     std::string reason = ReasonOf(answer.Decoded());
     if (reason.starts_with(kDroppedReplyPrefix)) reason.erase(0, kDroppedReplyPrefix.size());
-    answer.reply = Reply::Error("TRYAGAIN " + reason);
-    answer.encoded.clear();
+    answer.Replace(Reply::Error("TRYAGAIN " + reason));
   }
-  if (const auto refusal = refusals_.find(open.index); refusal != refusals_.end()) {
-    answers_[open.index].reply = std::move(refusal->second);
-    answers_[open.index].encoded.clear();
+  const auto refusal = refusals_.find(open.index);
+  if (refusal != refusals_.end() && (!open.asks_for_reply || was_turned_away)) {
+    answer.Replace(std::move(refusal->second));
     turned_away_.push_back(open.number.number);  // the no-op may have been
-  } else if (answers_[open.index].WhyTurnedAway()) {
-    answers_[open.index].unsent = std::make_unique<UnsentCommand>(
+  } else if (answer.WhyTurnedAway()) {
+    answer.unsent = std::make_unique<UnsentCommand>(
         UnsentCommand{.encoded = open.command.substr(0, open.origin_at),
                       .runs_scripts = open.runs_scripts,
                       .retry = is_of_lane ? CommandNumber() : open.number,
                       .may_be_applied = !is_of_lane && may_be_applied_,
                       .role = open.role});
     if (is_of_lane) turned_away_.push_back(open.number.number);
+  } else if (was_turned_away) {
+    if (is_of_lane) turned_away_.push_back(open.number.number);
   } else {
     if (is_of_lane && !keeps_number) lane().Release(open.number.number);
     // A command that waits is noted when it ends.
-    const bool waits = open.may_wait && answers_[open.index].Waiting();
+    const bool waits = open.may_wait && answer.Waiting();
     if (client() != nullptr && !waits) clients().NoteIfSlow(*client(), open.command, age());
   }
   // The shard needs these replies as long as a command behind them may come again.

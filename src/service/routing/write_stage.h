@@ -4,7 +4,9 @@
 // log.
 //
 // A write whose outcome is not known is sent again: its session and number make it count once, and
-// bring back the reply of the first time. Source: docs/design.md#retries.
+// bring back the reply of the first time. The stage reserves room for its replies first, and the
+// shard turns away the commands whose replies do not fit (reply_delivery.h).
+// Source: docs/design.md#retries.
 #pragma once
 
 #include <algorithm>
@@ -45,7 +47,7 @@ class WriteStage final : public Stage, private LeaderClient {
   // Only a command that is alone may be larger than the bound: together with others the largest
   // would no longer fit into what a transport takes at once.
   bool HasRoomFor(std::size_t command_bytes) const {
-    return open_.empty() || (first().session == lane().session() && open_.size() < kCommandsMax &&
+    return open_.empty() || (first().session == lane().session() && open_.size() < commands_max_ &&
                              open_bytes_ + command_bytes <= kBytesMax);
   }
 
@@ -61,7 +63,6 @@ class WriteStage final : public Stage, private LeaderClient {
   const CommandNumber& last() const { return open_.back().number; }
 
  private:
-  static constexpr std::size_t kCommandsMax = 512;
   static constexpr std::size_t kBytesMax = 4 << 20;
 
   // A command without its result.
@@ -73,6 +74,7 @@ class WriteStage final : public Stage, private LeaderClient {
     bool runs_scripts = false;
     bool may_wait = false;  // its number may belong to a client in one of the shard's queues
     PipelineRole role;
+    bool asks_for_reply = false;  // it has been replaced by SESHAT.REFUSE
   };
 
   void Start() override;
@@ -80,6 +82,7 @@ class WriteStage final : public Stage, private LeaderClient {
   void OnUnclaimed() override;
 
   bool ServeHere() override;
+  std::size_t WindowBytes() const override { return client() != nullptr ? open_bytes_ + room_ : 0; }
   ForwardRequest BeginForward(NodeId leader) override;
   void EndForward(NodeId leader) override;
   void OnForwarded(NodeId leader, ForwardReply reply) override;
@@ -88,12 +91,16 @@ class WriteStage final : public Stage, private LeaderClient {
   MonotonicTime deadline() const override;
   void OnDeadline() override;
 
+  // Sets `room_`, and tells the commands. False: the client has to wait for memory.
+  bool ReserveRoom();
+  // The shard has turned the command away, because its reply of `bytes` did not fit.
+  void OnShortage(const Open& open, std::size_t bytes);
   // As ProposalGate::Propose means it.
   bool MaySkipLog() const;
   // The reply to a command that `leader` has refused with `error`.
   Reply RefusedBy(NodeId leader, Reply error) const;
-  // Gives `refusal` to the commands that need disk space. False: there is none.
-  bool RefuseGrowth(const Reply& refusal);
+  // Refuses the commands that need disk space, of which `leader` has none. False: there are none.
+  bool RefuseGrowth(NodeId leader, const Reply& error);
   void OnOutcomes(std::vector<CommandOutcome> outcomes);
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);
@@ -117,6 +124,15 @@ class WriteStage final : public Stage, private LeaderClient {
   Reply Refusal(const Error& why) const;
 
   ForwardKind kind_;
+  const bool keeps_all_replies_ = table().state().feature_level >= kFeatureLevelKeptReplies;
+  const std::size_t commands_max_ =
+      std::min(client() != nullptr ? client()->reply_room.commands_max() : ReplyRoom::kCommandsMax,
+               env().options.proposals_max);
+  std::size_t room_ = 0;  // for its replies; 0: it is not reserved yet
+  MemoryCharge room_charge_{client() != nullptr ? &client()->memory : nullptr, MemoryUse::kReads};
+  std::size_t reply_bytes_ = 0;
+  bool had_shortage_ = false;
+  bool has_refused_reply_ = false;  // one that could never be delivered
   std::vector<Open> open_;
   StageMessages messages_;
   std::map<std::size_t, Reply> refusals_;  // by Open::index, of commands that a no-op has replaced

@@ -359,13 +359,17 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     if (why) libraries_are_read_ = false;  // the command may have changed `libraries_`
     const bool was_stopped = std::exchange(was_stopped_, false);
     if (was_stopped && was_killed_) killed = reply;
-    const bool must_undo = (was_stopped || why) && round_->written_bytes() > 0;
-    if (was_stopped || must_undo) stopped.emplace(i, reply);
+    const std::optional<Reply> no_room = Take(round_->RefusalOfReply(origin, reply));
+    if (no_room) outcomes.back() = CommandOutcome::Applied(*no_room);
+    const bool must_undo = (was_stopped || why || no_room) && round_->written_bytes() > 0;
+    if (was_stopped || must_undo) stopped.insert_or_assign(i, reply);
     if (failure_ || must_undo) return std::nullopt;
     round_bytes += round_->written_bytes() + round_->read_key_bytes() + MemoryOf(reply);
     // The shard must still turn away the commands behind it.
     Take(why == TurnedAway::kBehind ? round_->EndRun(origin, ReplyOf(*why))
                                     : round_->EndRun(origin, reply));
+    // Each undone command repeats the round, so it ends with the first that has found no room.
+    if (known != stopped.end() && RoomNeededBy(reply.text) > 0) break;
   }
   return outcomes;
 }

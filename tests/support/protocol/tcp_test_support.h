@@ -194,8 +194,8 @@ class TestClient {
 
 class TestHandlerFactory;
 
-// PING, ECHO text, FILL n (a bulk of n bytes), HOLD (answered when the test says so), AUTH, QUIT.
-// Threads: owned by the connection's executor.
+// PING, ECHO text, FILL n (a bulk of n bytes), PUSH n (the same as a message), HOLD (answered when
+// the test says so), AUTH, QUIT. Threads: owned by the connection's executor.
 class TestHandler final : public RequestHandler {
  public:
   TestHandler(TestHandlerFactory& factory, ReplySink& sink, Executor& executor)
@@ -323,6 +323,9 @@ inline void TestHandler::OnRequest(const Arguments& arguments) {
     EncodeBulk(arguments[1], reply);
   } else if (arguments[0] == "FILL" && arguments.size() == 2) {
     EncodeBulk(std::string(std::stoul(std::string(arguments[1])), 'x'), reply);
+  } else if (arguments[0] == "PUSH" && arguments.size() == 2) {
+    EncodeBulk(std::string(std::stoul(std::string(arguments[1])), 'x'), reply);
+    return sink_.SendMessage(std::move(reply));
   } else if (arguments[0] == "HOLD") {
     ++held_;
     factory_.CountHeld();

@@ -47,6 +47,9 @@ inline constexpr std::uint64_t kClientSession = std::uint64_t{1} << 63;
 // The command that begins one. Its reply is the id that the client gives.
 inline constexpr std::string_view kBeginSession = "seshat.beginsession";
 
+// The room for the replies of a stage, unless its commands name another.
+inline constexpr std::size_t kDefaultReplyRoom = 32 << 10;
+
 // What makes a command one that may be sent again (docs/design.md#retries).
 struct CommandOrigin {
   std::uint64_t session = 0;         // 0: none; it is sent once
@@ -55,7 +58,9 @@ struct CommandOrigin {
   std::uint64_t node = 0;            // whose client may wait; 0: it cannot
   bool runs_scripts = false;         // it must run at the leader before it is in the log
   std::string_view user = {};        // with runs_scripts: whose rights it has; empty: all rights
-  bool follows = false;           // it is turned away if the command with the number before it was
+  // How many commands of its stage come before it; below kFeatureLevelKeptReplies, at most 1. It is
+  // turned away if the command with the number before it was.
+  std::uint32_t follows = 0;
   bool is_monitored = false;      // with runs_scripts: a client of its node has sent MONITOR
   bool is_out_of_memory = false;  // with runs_scripts: its node is over maxmemory
   bool lists_reads = false;       // with runs_scripts: its node wants FinishedRun::read_keys
@@ -63,6 +68,9 @@ struct CommandOrigin {
   // For the coordinator of commands across shards.
   bool has_waited = false;       // a blocking command: one of its keys has changed
   bool awaits_delivery = false;  // it is answered when all shards have its writes
+  // Since kFeatureLevelKeptReplies.
+  std::uint64_t reply_room = 0;       // for its whole stage; 0: kDefaultReplyRoom
+  std::uint64_t reply_bytes_max = 0;  // with `node`: for the reply that ends its wait; 0: no limit
 
   bool operator==(const CommandOrigin&) const = default;
 };

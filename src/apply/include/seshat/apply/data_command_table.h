@@ -13,4 +13,9 @@ inline constexpr std::string_view kReadCensus = "seshat.census";
 
 const CommandTable& DataCommandTable();
 
+// False for the commands that only nodes send. All others have an ACL category, or subcommands.
+inline bool IsCommandOfClient(const CommandSpec& spec) {
+  return spec.categories != AclCategory::kNone || !spec.subcommands.empty();
+}
+
 }  // namespace seshat

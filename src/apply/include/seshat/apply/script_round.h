@@ -79,6 +79,9 @@ class ScriptRound {
 
   // The reply that the command had when it ran before.
   Result<std::optional<Reply>> FindKept(const CommandOrigin& origin);
+  // Set if the reply of the run does not fit into the room of its stage. The command gets this one
+  // instead, and what it has written must be undone.
+  Result<std::optional<Reply>> RefusalOfReply(const CommandOrigin& origin, const Reply& reply);
   // Whether the shard takes the command. If not, the run is interrupted.
   Result<bool> Admit(const DataCommand& command, const CommandTable& table);
   // Set: the run has needed what is not here, and must not count. Nothing more runs until EndRun.

@@ -32,6 +32,7 @@ inline constexpr FeatureLevel kFeatureLevelMin{1};
 inline constexpr FeatureLevel kFeatureLevelShards{2};
 inline constexpr FeatureLevel kFeatureLevelBounded{3};
 inline constexpr FeatureLevel kFeatureLevelResilient{4};
-inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelResilient;
+inline constexpr FeatureLevel kFeatureLevelKeptReplies{5};
+inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelKeptReplies;
 
 }  // namespace seshat

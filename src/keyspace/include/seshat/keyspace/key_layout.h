@@ -52,6 +52,15 @@ inline constexpr std::string_view kWatchedRowKey{
 inline constexpr std::string_view kSessionRowPrefix{
     "\xff\xff"
     "session"};
+// Followed by a session and a number: the large replies of the stage that begins with that number.
+// The row with this key alone holds the total size of those that belong to clients' sessions.
+inline constexpr std::string_view kStageRepliesRowPrefix{
+    "\xff\xff"
+    "replies"};
+// Followed by the number of a blocked client: its reply, until its node has confirmed it.
+inline constexpr std::string_view kServedRowPrefix{
+    "\xff\xff"
+    "served"};
 
 // Behind it a number: a client that waits (waiting_clients.h).
 inline constexpr std::string_view kWaitingRowPrefix{

@@ -71,6 +71,7 @@ enum class TurnedAway {
   kBehind,       // the command before it was turned away
   kNotYet,       // a read has waited for a while for a lock or a change
   kOverBound,    // a bounded read has to run outside the log
+  kNoRoom,       // its reply does not fit into the room that its node has reserved
 };
 
 // An error reply that no command and no script can give.
@@ -80,6 +81,10 @@ std::optional<TurnedAway> WhyTurnedAway(std::string_view error);
 inline std::optional<TurnedAway> WhyTurnedAway(const Reply& reply) {
   return reply.IsError() ? WhyTurnedAway(reply.text) : std::nullopt;
 }
+// TurnedAway::kNoRoom, with the size of the reply.
+Reply NoRoomFor(std::size_t reply_bytes);
+// That size, from the text of the error; 0 if it gives none.
+std::size_t RoomNeededBy(std::string_view error);
 
 // A part of the row `applied`.
 // Threads: a value type.

@@ -89,6 +89,9 @@ class Connection {
   // Read may have a result although the socket is not readable.
   bool HasBufferedInput() const;
 
+  // What was written, and the peer's system has not accepted yet.
+  std::size_t UnsentBytes() const;
+
   // Makes reads and writes fail, and wakes whoever waits for the socket.
   void Shutdown() const;
   // The peer reads the end of the stream, and may still write.

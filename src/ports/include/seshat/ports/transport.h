@@ -35,6 +35,10 @@ class Transport {
   //         stream broke or the deadline passed after sending.
   virtual void Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
                     UniqueFunction<void(Result<std::string>)> done) = 0;
+
+  // False as soon as the link to `node` has closed, or when it has been silent for 250 ms. A node
+  // that is only busy may be silent too, so nothing irreversible may depend on the answer.
+  virtual bool Hears(NodeId /*node*/) const { return true; }
 };
 
 // What a node does with what its peers send. Called on transport threads; must not block.

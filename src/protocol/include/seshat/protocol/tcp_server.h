@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "seshat/base/error.h"
@@ -40,10 +41,10 @@ struct TcpServerOptions {
 
   std::size_t request_bytes_max = 64 * 1024 * 1024;  // less where the handler says so
   // The defaults for RequestHandler::LimitsOfOutput.
-  // More replies waiting than this: the client is cut off at once.
+  // A client with more unread messages than this is cut off at once. Replies do not count.
   std::size_t output_hard_bytes = 64 * 1024 * 1024;
-  // More than this: nothing more is read from the client until it has taken replies; and for
-  // output_soft_duration on end: it is cut off.
+  // With more output than this, the client's commands wait. It is cut off if it then takes nothing
+  // for output_soft_duration, or has as many unread messages for that long.
   std::size_t output_soft_bytes = 16 * 1024 * 1024;
   Duration output_soft_duration = std::chrono::seconds(60);
 
@@ -52,6 +53,8 @@ struct TcpServerOptions {
   // `client` sent an HTTP request and was cut off, as may others that it is not called for: once a
   // minute at most. Threads: called on I/O threads.
   std::function<void(const std::string& client)> on_http = {};
+  // A limit has disconnected `client`. Threads: called on I/O threads.
+  std::function<void(const std::string& client, std::string_view reason)> on_cut_off = {};
 };
 
 // Threads: thread-safe but for Start and Stop, which one thread calls.

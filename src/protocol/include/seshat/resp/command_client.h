@@ -45,7 +45,7 @@ class CommandClient final : public std::enable_shared_from_this<CommandClient>, 
 
   void Send(std::string bytes) override;
   void CloseAfterFlush() override;
-  void Abort() override;
+  void CutOff(std::string_view reason) override;
   void ResumeReading() override {}
 
   void Begin(const std::vector<Command>& commands, Done done);

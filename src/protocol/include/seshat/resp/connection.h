@@ -7,6 +7,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
@@ -17,21 +18,35 @@ namespace seshat {
 
 class ClientMemory;
 
+// The last reply of a client that is cut off. It stands for all those that the client is owed.
+inline std::string CutOffError(std::string_view reason) {
+  return std::string("UNKNOWN outcome: the node closed the connection, because ").append(reason);
+}
+
 // The connection's side: where replies go. Calls after the connection has closed do nothing.
 // Threads: owned by the connection's I/O executor.
 class ReplySink {
  public:
   virtual ~ReplySink() = default;
 
-  // Queues encoded replies. What is queued in one turn of the I/O thread leaves in one write.
+  // Queues encoded replies, whatever their size. What is queued in one turn of the I/O thread
+  // leaves in one write.
   virtual void Send(std::string bytes) = 0;
+  // What has been queued includes replies of writes, which the client could not ask for again.
+  virtual void NoteRepliesOfWrites() {}
+  // Queues a message that the client has not asked for. Its sender cannot be made to wait, so a
+  // client that falls too far behind is cut off.
+  virtual void SendMessage(std::string bytes) { Send(std::move(bytes)); }
+  // True: the client has so much output to take that no further command should run.
+  // RequestHandler::OnOutputTaken follows.
+  virtual bool IsBackedUp() { return false; }
   // Queues bytes that are no reply, and calls `sent` when everything queued has left. `sent` is
   // destroyed without a call if the connection closes first, or cannot carry such bytes.
   virtual void SendRaw(std::string /*bytes*/, UniqueFunction<void()> /*sent*/) {}
   // Closes once everything queued has left.
   virtual void CloseAfterFlush() = 0;
-  // Closes without waiting for what is queued.
-  virtual void Abort() { CloseAfterFlush(); }
+  // Drops what is queued and closes. `reason` goes to the log, and to the client if possible.
+  virtual void CutOff(std::string_view /*reason*/) { CloseAfterFlush(); }
   // Reading pauses while RequestHandler::WantsMore() is false; call this when it is true again.
   virtual void ResumeReading() = 0;
   // RequestHandler::InFlight() has fallen without a reply. A client that has hung up is closed now.
@@ -40,7 +55,7 @@ class ReplySink {
   virtual MonotonicTime LastRead() const { return {}; }
 };
 
-// Of the replies that wait for one client. A size of 0 selects the server's (TcpServerOptions).
+// Of the output that waits for one client. A size of 0 selects the server's (TcpServerOptions).
 struct OutputLimits {
   std::size_t hard_bytes = 0;
   std::size_t soft_bytes = 0;
@@ -63,6 +78,8 @@ class RequestHandler {
   virtual void OnClosed() = 0;
   // False to stop reading from this client for a while (too much in flight).
   virtual bool WantsMore() const = 0;
+  // ReplySink::IsBackedUp is no longer true.
+  virtual void OnOutputTaken() {}
   // Largest request the client may send now, bytes: small before authentication.
   virtual std::size_t RequestBytesMax() const = 0;
   // True while the client has yet to authenticate: requests are then parsed one at a time and under

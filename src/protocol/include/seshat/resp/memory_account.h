@@ -71,6 +71,8 @@ class MemoryAccount {
   void Tick(std::size_t allocated_bytes) SESHAT_EXCLUDES(mutex_);
 
   bool IsFull() const { return is_full_.load(std::memory_order_relaxed); }
+  // Whether `bytes` fit into the first half of the bound, so that holding them delays nobody.
+  bool HasSpare(std::size_t bytes) const { return bytes <= spare_.load(std::memory_order_relaxed); }
   std::size_t client_bytes_max() const { return share_.load(std::memory_order_relaxed); }
   Statistics GetStatistics() const SESHAT_EXCLUDES(mutex_);
 
@@ -92,6 +94,7 @@ class MemoryAccount {
   // Written under the mutex.
   std::atomic<std::size_t> node_bytes_{kUnlimited};
   std::atomic<bool> is_full_{false};
+  std::atomic<std::size_t> spare_{kUnlimited};
   std::atomic<std::size_t> share_{kUnlimited};
 
   mutable Mutex mutex_;
@@ -132,7 +135,7 @@ class ClientMemory {
     if (account_->trim_ != nullptr) account_->trim_(account_->node_bytes_);
     return (!account_->IsFull() && ticket_.load(std::memory_order_relaxed) == 0) || Queue(bytes);
   }
-  // Messages and replies of writes cannot wait for admission. True: there is too much output, this
+  // Messages cannot wait for admission. True: there is too much output, this
   // client is among the largest, and the caller must disconnect it now.
   bool EvictIfOutputOverflows();
   // The caller disconnects the client for its use of memory.
@@ -143,7 +146,13 @@ class ClientMemory {
   // The node owes the client a reply, so the client is not to blame for its silence.
   void SetAwaitsReply(bool awaits) { awaits_reply_.store(awaits, std::memory_order_relaxed); }
 
+  // Its output has replies of writes. Evicting it would lose them, so the account does not.
+  void SetHoldsRepliesOfWrites(bool holds) {
+    holds_replies_of_writes_.store(holds, std::memory_order_relaxed);
+  }
+
   const MemoryAccount& account() const { return *account_; }
+  const std::shared_ptr<MemoryAccount>& shared_account() const { return account_; }
   MemoryUsage usage() const;
 
  private:
@@ -160,6 +169,7 @@ class ClientMemory {
   std::atomic<bool> awaits_probe_{false};
   std::atomic<std::uint64_t> idle_ticks_{0};
   std::atomic<bool> awaits_reply_{false};
+  std::atomic<bool> holds_replies_of_writes_{false};
   std::atomic<std::uint64_t> ticket_{0};  // 0: it does not wait
 
   // Guarded by the account's mutex.

@@ -15,7 +15,7 @@
 
 namespace seshat {
 
-// The replies of a pipeline are sent together, so its client cannot receive more than `bytes_max`.
+// Below kFeatureLevelKeptReplies, nothing else bounds the memory that the replies of a stage take.
 // Counts the reply of an applied command, and replaces it with an error if it is too much.
 // An error is shortened instead: it may say that a transaction was aborted.
 void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t bytes_max);

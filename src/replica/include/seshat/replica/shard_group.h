@@ -23,6 +23,7 @@ class ShardGroup {
 
   virtual bool IsLeader() const = 0;
   virtual NodeId Leader() const = 0;  // kNoNode: unknown
+  virtual Term term() const { return GetStatus().core.term; }
   virtual LogIndex AppliedIndex() const = 0;
   virtual UnixMillis CurrentStamp() const = 0;
   virtual GroupStatus GetStatus() const = 0;

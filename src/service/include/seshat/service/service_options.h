@@ -71,7 +71,10 @@ struct ServiceOptions {
   std::size_t parked_commands_max = 1024;
   Duration request_timeout = std::chrono::seconds(30);
   Duration state_comparison_interval = std::chrono::seconds(60);
-  std::size_t forward_bytes_max = 64 << 20;  // received from one peer and not yet answered
+  // In flight to one peer, and through the log of one shard. Further stages wait in order.
+  std::size_t forward_bytes_max = 64 << 20;
+  std::size_t proposals_max = 10'000;
+  std::size_t proposal_bytes_max = 64 << 20;
   // A move of slots: the rows in one log command, and how fast they are copied; 0: no limit.
   std::size_t move_chunk_bytes = 256 << 10;
   std::uint64_t move_bytes_per_second_max = 0;

@@ -77,6 +77,7 @@ class TcpTransport final : public Transport {
   // After Stop, `done` runs on the caller's thread with kUnavailable.
   void Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
             UniqueFunction<void(Result<std::string>)> done) override;
+  bool Hears(NodeId node) const override;
 
  private:
   struct State;

@@ -46,8 +46,8 @@ struct TransportOptions {
   // One payload, sent or reassembled.
   std::size_t payload_bytes_max = PeerPayloadBytesMax(kDefaultRequestBytesMax);
 
-  // Waiting in this node for one peer; past it, Send drops and Call is refused. For calls: as much
-  // again for replies, and one that does not fit breaks its call.
+  // Waiting in this node for one peer; past it, Send drops and Call is refused. For calls: twice as
+  // much for replies, and one that does not fit breaks its call.
   std::size_t control_queue_bytes_max = std::size_t{4} << 20;
   std::size_t append_queue_bytes_max = std::size_t{64} << 20;
   std::size_t forward_queue_bytes_max = std::size_t{64} << 20;
