@@ -33,6 +33,8 @@ if(SESHAT_TESTS AND TARGET seshat)
     PROPERTIES PROCESSORS 3)
   # Its nodes must copy an entry of 49 MiB within the default election timeout.
   set_tests_properties(process.test_large_elements PROPERTIES PROCESSORS 3)
+  # They move gigabytes, each request of which must end within the request timeout.
+  set_tests_properties(process.test_job_delivery process.test_long_pipelines PROPERTIES PROCESSORS 3)
   # One of its RENAMEs takes up to 9 s of CPU, and must end within the request timeout of 30 s.
   set_tests_properties(process.test_across_shards PROPERTIES PROCESSORS 3)
   # Its 55 paced clients and five nodes can fill two cores, and starve the tests beside them.

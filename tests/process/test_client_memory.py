@@ -133,22 +133,15 @@ def test_slow_subscribers_are_evicted(capped):
 
 
 @pytest.mark.parametrize("first", [("SET", "k", "v"), ("EVAL", "return 1", 0)], ids=["set", "eval"])
-@pytest.mark.parametrize(("command", "error"), [
-    ("GETEX", "UNKNOWN outcome: the command was applied, but the replies"),
-    ("GET", "the replies of its pipeline exceed")], ids=["write", "read"])
-def test_replies_behind_a_write_are_bounded(node, first, command, error):
+@pytest.mark.parametrize("command", ["GETEX", "GET"])
+def test_large_replies_behind_a_write_all_arrive(node, first, command):
     pipeline = node.client().pipeline(transaction=False).execute_command(*first)
     for _ in range(20):
         pipeline.execute_command(command, "large")
 
     replies = pipeline.execute(raise_on_error=False)
 
-    assert replies[:2] == [True, VALUE]
-    dropped = [reply for reply in replies[1:] if reply != VALUE]
-    assert dropped
-    for reply in dropped:
-        assert isinstance(reply, redis.ResponseError)
-        assert str(reply).removeprefix("TRYAGAIN ").startswith(error)
+    assert [reply == VALUE for reply in replies[1:]] == [True] * 20
 
 
 def test_slow_grpc_readers_are_evicted(capped):

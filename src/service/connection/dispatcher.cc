@@ -158,7 +158,10 @@ bool Dispatcher::Take(const CommandSpec& spec, Arguments arguments,
                       std::span<const Arguments> later) {
   later_ = later;
   requests_left_ = later.size() + 1;
-  if (stage_ == nullptr) stage_bytes_ = large_reads_ = 0;
+  if (stage_ == nullptr) {
+    stage_bytes_ = large_reads_ = 0;
+    had_large_fast_read_ = false;
+  }
   const bool is_taken = Dispatch(spec, arguments);
   if (is_taken && stage_ != nullptr) stage_bytes_ += BytesOf(arguments);
   return is_taken;
@@ -546,9 +549,7 @@ void Dispatcher::TakePostponed(Stage& done) {
   for (; !IsUnsent(postponed_.front()); postponed_.pop_front()) {
     const Stage::Answer& answer = postponed_.front();
     replies_.Write(answer, done.started_at());
-    if (answer.spec == nullptr || !Has(answer.spec->flags, CommandFlag::kReadOnly) ||
-        Has(answer.spec->flags, CommandFlag::kFast))
-      continue;
+    if (answer.spec == nullptr || !CountsAsBounded(*answer.spec)) continue;
     const bool is_small = answer.encoded.empty() ? FitsBoundedRead(answer.reply)
                                                  : answer.encoded.size() <= kTravelingBytesMax &&
                                                        FitsBoundedRead(answer.Decoded());
@@ -561,6 +562,7 @@ void Dispatcher::TakePostponed(Stage& done) {
   if (IsOverBound(postponed_.front())) {
     small_reads_ = 0;
     ++large_reads_;
+    had_large_fast_read_ = had_large_fast_read_ || !postponed_.front().unsent->role.is_bounded;
   }
   for (std::size_t reads_left =
            large_reads_ == 0 ? SIZE_MAX : kReadsPerSmallRead * small_reads_ / large_reads_;
@@ -591,10 +593,12 @@ bool Dispatcher::Retake(const CommandSpec& spec, UnsentCommand& command, std::si
     session_.database = selected;
     return is_taken;
   }
-  if (command.role.is_bounded && reads_left == 0) return false;
+  const bool is_counted =
+      command.role.is_bounded || (command.role.only_reads && CountsAsBounded(spec));
+  if (is_counted && reads_left == 0) return false;
   if (IsPublish(spec) && writes_ != nullptr) route = table_->FindGroup(writes_->group());
   if (!MakeRoomFor(route, spec, command.retry, command.encoded.size(), command.role)) return false;
-  if (command.role.is_bounded) --reads_left;
+  if (is_counted) --reads_left;
   session_.TrackScripts(command);
   AddWrite(route, spec, std::move(command));
   return true;

@@ -90,6 +90,10 @@ class Dispatcher {
   // After a read over its bound, or a reply without room: writes the replies before the first
   // unsent command, and builds the next stage from that command on.
   void TakePostponed(Stage& done);
+  bool CountsAsBounded(const CommandSpec& spec) const {
+    return Has(spec.flags, CommandFlag::kReadOnly) &&
+           (had_large_fast_read_ || !Has(spec.flags, CommandFlag::kFast));
+  }
   // `reads_left`: how many more bounded reads the stage may take.
   bool Retake(const CommandSpec& spec, UnsentCommand& command, std::size_t& reads_left);
 
@@ -147,8 +151,9 @@ class Dispatcher {
   std::variant<std::monostate, QueuedCommand, MayBlock, ExecCompletion> last_;
   // The rest of a stage that was cut short. The first one is unsent.
   std::list<Stage::Answer> postponed_;
-  std::size_t small_reads_ = 0;  // since the last one that was over its bound
-  std::size_t large_reads_ = 0;  // that were over their bound, since the commands were taken
+  std::size_t small_reads_ = 0;       // since the last one that was over its bound
+  std::size_t large_reads_ = 0;       // that were over their bound, since the commands were taken
+  bool had_large_fast_read_ = false;  // then reads with CommandFlag::kFast count as bounded
 };
 
 }  // namespace seshat

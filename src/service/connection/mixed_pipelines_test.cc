@@ -192,13 +192,13 @@ TEST_F(MixedPipelinesTest, ALeaderChangeShowsNoReadALaterWriteAndRepeatsNothing)
   }
 }
 
-TEST_F(MixedPipelinesTest, AReadWhoseReplyIsLostFailsWithoutAnUnknownOutcome) {
+TEST_F(MixedPipelinesTest, AReadThatIsSentAgainDoesNotSeeALaterWrite) {
   group_.applies_at_once = false;
   client_.Pipeline({{"SET", "k", large_}, {"GET", "k"}, {"SET", "k", "later"}});
 
   ChangeLeader(3);
 
-  EXPECT_EQ(client_.Received(), "+OK\r\n-TRYAGAIN the reply is no longer kept\r\n+OK\r\n");
+  EXPECT_EQ(client_.Received(), "+OK\r\n" + BulkText(large_) + "+OK\r\n");
 }
 
 // The aborted transaction makes the round run again, and only then may the read exceed its bound.
@@ -253,13 +253,33 @@ TEST_F(MixedPipelinesTest, LargeReadsDoNotLogTheRestAgainAndAgain) {
   EXPECT_LE(group_.machine->info()->commands_applied.load(), 150U);
 }
 
+TEST_F(MixedPipelinesTest, LargeValuesAreReadOutsideTheLog) {
+  const std::string value(100'000, 'v');
+  client_.Run({"SET", "k", value});
+  std::vector<Words> commands;
+  std::string replies;
+  for (int i = 0; i < 50; ++i) {
+    commands.insert(commands.end(), {{"EXPIRE", "k", "100"}, {"GET", "k"}});
+    replies += ":1\r\n" + BulkText(value);
+  }
+  const Revision before = ReadAppliedState(node_.store, kFirstDataGroup)->revision;
+
+  EXPECT_TRUE(client_.Pipeline(commands) == replies);
+
+  EXPECT_LT(ReadAppliedState(node_.store, kFirstDataGroup)->revision.value() - before.value(),
+            200U);
+  for (const auto& [key, row] : node_.store.Contents(kFirstDataGroup)) {
+    EXPECT_FALSE(key.starts_with(kStageRepliesRowPrefix));
+  }
+}
+
 TEST_F(MixedPipelinesTest, TheRepliesOfReadsAreNotKeptForLong) {
   client_.Run({"HSET", "h", "f", large_.substr(1000)});
   std::vector<Words> commands(101, Words{"HVALS", "h"});
   for (std::size_t i = 0; i < commands.size(); i += 2) commands[i] = {"SET", "k", "v"};
   client_.Pipeline(commands);
 
-  for (int i = 0; i < 100; ++i) client_.Run({"SET", "k", "v"});
+  node_.loop.Advance(std::chrono::seconds(1));
 
   for (const auto& [key, row] : node_.store.Contents(kFirstDataGroup)) EXPECT_LT(row.size(), 5000U);
 }
@@ -330,10 +350,13 @@ TEST_F(MixedPipelinesTest, AnAbortedTransactionPublishesNothing) {
   EXPECT_TRUE(node_.transport.calls.empty());
 }
 
-TEST_F(MixedPipelinesTest, ATransactionOverTheReplyLimitPublishesUnlessItWasAborted) {
+TEST_F(MixedPipelinesTest, BelowLevel5ATransactionOverTheReplyLimitPublishesUnlessItWasAborted) {
   ServiceOptions options;
   options.reply_bytes_max = 8000;
   TestNode node(options);
+  ClusterState state = *node.cluster.Get();
+  state.feature_level = kFeatureLevelResilient;
+  node.cluster.Publish(state);
   TestClient client(node);
   const auto publish_with = [&](const Words& command, const std::string& script) {
     return client.Pipeline({{"EVAL", "return ARGV[1]", "0", large_},

@@ -97,8 +97,9 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
   SESHAT_TRY_ASSIGN(std::optional<Reply> refusal,
                     round_->RefusalOfReply(command.decoded.origin, command.outcome.reply));
   if (refusal) {
-    command.verdict = std::move(refusal);
-    return End::kRepeat;
+    command.verdict = refusal;
+    if (round_->written_bytes() > 0) return End::kRepeat;
+    command.outcome = CommandOutcome::Applied(*std::move(refusal));
   }
   reply_bytes_ += MemoryOf(command.outcome.reply);
   SESHAT_TRY(Keep(command));

@@ -20,7 +20,7 @@ constexpr std::size_t kEarlyMax = 10'000;
 // The replies of this period are confirmed together.
 constexpr Duration kServedConfirmationDelay = std::chrono::milliseconds(250);
 // A stream between two nodes that breaks is back sooner. From kFeatureLevelKeptReplies on, the
-// clients of a silent node are skipped meanwhile, so they can stay for as long as a write waits.
+// clients of a silent member are skipped meanwhile, so they can stay for as long as a write waits.
 constexpr Duration kPatienceWithSilence = std::chrono::milliseconds(700);
 
 Reply ReplyOfEndedShard() {
@@ -143,10 +143,6 @@ void BlockedClients::CheckNodes(ShardGroup& group) {
   if (!group.IsLeader()) return;
   const CoreStatus status = group.GetStatus().core;
   const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
-  const Duration timeout =
-      state->feature_level < kFeatureLevelKeptReplies
-          ? kPatienceWithSilence
-          : std::max(kPatienceWithSilence, routing_.env.options.leaderless_wait);
   for (const NodeId node : FindWaitingNodes(status.term)) {
     if (IsDeparting(*state, node)) {
       DropIfSilent(node, Duration::zero());
@@ -154,6 +150,9 @@ void BlockedClients::CheckNodes(ShardGroup& group) {
     }
     // The question may queue behind large commands. Heartbeats have a stream of their own.
     const bool is_active = IsActiveFollower(status, node);
+    const bool is_skipped = routing_.env.KeepsAllReplies() && state->FindMember(node) != nullptr;
+    const Duration timeout = std::max(
+        kPatienceWithSilence, is_skipped ? routing_.env.options.leaderless_wait : Duration::zero());
     routing_.Ask(node, {},
                  [weak = weak_from_this(), node, is_active,
                   timeout](const std::optional<NodeAnswer>& answer) {

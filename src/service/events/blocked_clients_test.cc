@@ -75,6 +75,20 @@ TEST_F(BlockedClientsTest, ThoseOfANodeThatRaftDoesNotKnowAreDropped) {
   ExpectThatAnElementStays();
 }
 
+TEST_F(BlockedClientsTest, ThoseOfANodeThatIsNotHeardAreSkippedUntilItIs) {
+  BlockAClientOf(2, 20'000);
+  node_.transport.unheard = {NodeId(2)};
+  node_.loop.Advance(10ms);
+
+  client_.Run({"RPUSH", "q", "job"});
+  EXPECT_EQ(Queued(), 1U);
+
+  node_.transport.unheard.clear();
+  Pass(500ms);
+  EXPECT_EQ(Queued(), 0U);
+  EXPECT_EQ(client_.Run({"LLEN", "q"}), ":0\r\n");
+}
+
 TEST_F(BlockedClientsTest, ThoseOfAnEarlierStartOfTheLeaderAreDropped) {
   client_.Run({"SET", "k", "v"});  // so the term is not new any more
   BlockAClientOf(1, 90'000'000);

@@ -385,7 +385,7 @@ TEST_F(RemoteShardTest, AWaitingClientIsServedByTheNextLeader) {
   EXPECT_EQ(Heard(client), "*3\r\n$1\r\nq\r\n$1\r\nx\r\n$3\r\n1.5\r\n");
 }
 
-TEST_F(RemoteShardTest, AfterAGapOnlyTheClientWhoseReplyWasLostIsToldSo) {
+TEST_F(RemoteShardTest, AClientGetsItsElementAlthoughItsNodeMissedTheEvent) {
   TestClient first(*nodes_[1]);
   TestClient second(*nodes_[1]);
   Ask(first, {"BLPOP", "q", "0"});
@@ -396,7 +396,7 @@ TEST_F(RemoteShardTest, AfterAGapOnlyTheClientWhoseReplyWasLostIsToldSo) {
   Pass(25s);
   loses_polls_ = false;
 
-  EXPECT_THAT(Heard(first), StartsWith("-UNKNOWN outcome"));
+  EXPECT_EQ(Heard(first), "*2\r\n$1\r\nq\r\n$1\r\nx\r\n");
   Write({"RPUSH", "q", "y"});
   EXPECT_EQ(Heard(second), "*2\r\n$1\r\nq\r\n$1\r\ny\r\n");
 }
@@ -408,7 +408,9 @@ TEST_F(RemoteShardTest, TheWaitingClientsOfASilentNodeAreForgotten) {
   ASSERT_EQ(WaitingInShard(), 1U);
 
   cut_off_.insert(1);
-  Pass(2s);
+  Pass(4s);
+  EXPECT_EQ(WaitingInShard(), 1U);
+  Pass(3s);
 
   EXPECT_EQ(WaitingInShard(), 0U);
   cut_off_.clear();
@@ -420,7 +422,7 @@ TEST_F(RemoteShardTest, ALeaderThatWasCutOffRemovesNoWaitingClientsWhenItReturns
   Ask(client, {"BLPOP", "q", "0"});
   Pass(1s);
   LoseLeader();
-  Pass(2s);
+  Pass(7s);
   ASSERT_FALSE(lost_leader_->proposals.empty());
 
   lost_leader_->leader = NodeId(3);
@@ -439,7 +441,7 @@ TEST_F(RemoteShardTest, ARefusedRemovalOfWaitingClientsIsProposedAgain) {
   replicas_[2]->refusals = 1;
 
   cut_off_.insert(1);
-  Pass(2s);
+  Pass(13s);
 
   EXPECT_EQ(replicas_[2]->refusals, 0U);
   EXPECT_EQ(WaitingInShard(), 0U);

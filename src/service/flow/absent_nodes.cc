@@ -29,7 +29,9 @@ std::uint64_t AbsentNodes::Version() {
   if (now < valid_until_.load()) return version_.load();
   const MutexLock lock(mutex_);
   const std::shared_ptr<const ClusterState> cluster = env_.Cluster();
-  std::vector<NodeId> nodes;
+  std::vector<NodeId> nodes = nodes_;
+  // The removal of a dead node must not bring its clients back.
+  std::erase_if(nodes, [&](NodeId node) { return !cluster->WasRemoved(node); });
   for (const ClusterMember& member : cluster->members) {
     if (cluster->feature_level >= kFeatureLevelKeptReplies && member.id != env_.options.node &&
         !env_.ports.transport->Hears(member.id)) {

@@ -126,6 +126,7 @@ void ProposalGate::ProposeInternal(std::string command, UniqueFunction<void(Comm
               .trace = {},
               .held_until = routing_.env.Now() + routing_.env.options.request_timeout};
   batch.commands.push_back(std::move(command));
+  absences_.Update(routing_.absent_nodes, *group_);
   if (PassOrHold(batch)) Send(std::move(batch));
 }
 

@@ -189,9 +189,13 @@ TEST(WriteOutcomesTest, ARefusalOfWhatMayBeAppliedIsNoProofThatItWasNot) {
                           .replies = {},
                           .message = "MISCONF the disk is full; not applied"}));
   node.loop.Run();
+  TestTransport::PendingCall question = node.transport.TakeCall();
+  EXPECT_THAT(WordsOf(DecodeForwardRequest(question.request)->commands.at(0)),
+              ElementsAre("seshat.refuse", "MISCONF the disk is full; not applied"));
+  question.done(Replies({":1\r\n"}));
+  node.loop.Run();
 
-  EXPECT_EQ(client.Received(),
-            "-UNKNOWN outcome: the leader was lost, and node 2 refuses writes\r\n");
+  EXPECT_EQ(client.Received(), ":1\r\n");
 }
 
 TEST(WriteOutcomesTest, WhatDidNotFitIntoTheLeadersQueueGoesNext) {
@@ -562,7 +566,7 @@ TEST(WriteOutcomesTest, AFullLeaderAcceptsTheRemovalsOfAPipeline) {
   EXPECT_EQ(replies, refused + "$1\r\n1\r\n" + refused + "$1\r\n2\r\n" + refused);
 }
 
-TEST(WriteOutcomesTest, ALostWriteStaysUnknownWhenAFullNodeBecomesTheLeader) {
+TEST(WriteOutcomesTest, ALostWriteIsRefusedForGoodWhenAFullNodeBecomesTheLeader) {
   TestNode node;
   TestClient client(node);
   node.write_refusal = "full";
@@ -570,11 +574,13 @@ TEST(WriteOutcomesTest, ALostWriteStaysUnknownWhenAFullNodeBecomesTheLeader) {
   client.Pipeline({{"INCR", "a"}, {"DEL", "b"}});
 
   node.group->leader = NodeId(1);
-  node.transport.TakeCall().done(MakeError(ErrorCode::kOutcomeUnknown, "the stream broke"));
+  TestTransport::PendingCall lost = node.transport.TakeCall();
+  lost.done(MakeError(ErrorCode::kOutcomeUnknown, "the stream broke"));
   node.loop.Advance(std::chrono::milliseconds(20));
+  node.group->ApplyFromElsewhere(DecodeForwardRequest(lost.request)->commands.at(0));
 
-  EXPECT_EQ(client.Received(),
-            "-UNKNOWN outcome: the leader was lost, and node 1 refuses writes\r\n:0\r\n");
+  EXPECT_EQ(client.Received(), "-MISCONF full; not applied\r\n:0\r\n");
+  EXPECT_EQ(client.Run({"EXISTS", "a"}), ":0\r\n");
 }
 
 TEST(WriteOutcomesTest, AStoppingNodeAppliesNothingMoreOfItsClients) {

@@ -29,6 +29,8 @@ constexpr std::array<std::string_view, 3> kNoOp = {"seshat.endwaiting", "0", "GO
 
 // A reply is copied between the shard and the client's output.
 constexpr std::size_t kReplyCopies = 2;
+// Every replica would keep the reply of a larger read, which costs more than a round of its own.
+constexpr std::size_t kLoggedReadBytesMax = 64 << 10;
 constexpr std::size_t kUnconfirmedBytesMax = 64 << 10;
 constexpr Duration kConfirmationDelay = std::chrono::milliseconds(250);
 
@@ -420,7 +422,10 @@ void WriteStage::CancelWait(const CommandNumber& number) {
 
 void WriteStage::OnShortage(const Open& open, std::size_t bytes) {
   const std::size_t bytes_max = env().options.reply_bytes_max;
-  if (bytes > bytes_max) {
+  if (open.role.only_reads && !answers_[open.index].spec->node.runs_queue &&
+      bytes > kLoggedReadBytesMax) {
+    answers_[open.index].Replace(ReplyOf(TurnedAway::kOverBound));
+  } else if (bytes > bytes_max) {
     answers_[open.index].Replace(ReplyTooLarge(bytes, bytes_max));
     has_refused_reply_ = true;
   } else if (client() != nullptr) {

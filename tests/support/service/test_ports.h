@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -96,12 +97,14 @@ class TestTransport final : public Transport {
     if (answers_at_once && answers_at_once(request)) return done(std::string());
     calls.push_back({to, kind, std::move(request), std::move(done), deadline});
   }
+  bool Hears(NodeId node) const override { return !unheard.contains(node); }
   // The oldest call that nobody has answered.
   PendingCall TakeCall();
 
   // Optional: the requests that get an empty answer instead of a place in `calls`.
   bool (*answers_at_once)(const std::string& request) = nullptr;
   std::deque<PendingCall> calls;
+  std::set<NodeId> unheard;
   std::vector<Channel> channels_used;  // by each Send
 };
 
