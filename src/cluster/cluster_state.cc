@@ -219,7 +219,7 @@ void ClusterStateSource::Publish(ClusterState state) {
 bool IsDeparting(const ClusterState& state, NodeId node) {
   const ClusterMember* const member = state.FindMember(node);
   if (member == nullptr) return state.WasRemoved(node);
-  return member->is_leaving && !state.HasShardsToGiveAway(node);
+  return member->is_leaving && !state.HasReplica(node);
 }
 
 }  // namespace seshat

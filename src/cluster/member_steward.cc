@@ -35,8 +35,6 @@ constexpr std::uint64_t kLagMax = 1000;  // entries
 constexpr Duration kStewardPause = std::chrono::milliseconds(200);
 // For new leaderships of shards, while the map asks for no change.
 constexpr Duration kSettledScanInterval = std::chrono::seconds(1);
-// A node that is alive notices within this time that it is departing, and empties its queues.
-constexpr Duration kDepartureGrace = std::chrono::milliseconds(1500);
 
 // Who comes first when voters are chosen.
 enum class VoterRank { kVoter, kLearner, kSilentVoter, kUnfit };
@@ -107,6 +105,17 @@ WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const 
     Insert(rank == VoterRank::kVoter && !may_demote ? wanted.voters : wanted.learners, node);
   }
   return wanted;
+}
+
+bool IsSettledWithoutVoter(const CoreStatus& status, NodeId node) {
+  return status.HasSettledMembers() && !status.configuration.IsVoter(node);
+}
+
+bool IsReadyToStop(NodeId node, const ClusterState& state, const GroupRegistry& groups) {
+  const ClusterMember* const member = state.FindMember(node);
+  if (member == nullptr || !member->is_leaving || state.HasShardsToGiveAway(node)) return false;
+  if (Has(state.FindShard(kFirstDataGroup)->replicas, node)) return false;
+  return IsSettledWithoutVoter(groups.Find(kSystemGroup)->GetStatus().core, node);
 }
 
 bool MemberReconciler::HasCaughtUp(const FollowerStatus& learner, const CoreStatus& status,
@@ -229,14 +238,11 @@ void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const Clu
                                         .learners = present.learners}));
   }
   const bool is_everywhere = shard == nullptr || shard->IsOnEveryNode();
-  const WantedMembers wanted =
+  WantedMembers wanted =
       is_everywhere ? WantedOnEveryNode(group, state, status, now - options_.voter_silence_max)
                     : WantedMembers{.voters = shard->wanted, .zones = ZoneMap(state)};
+  if (group == kFirstDataGroup) KeepUntilStopped(led, state, status, wanted);
   const MembersStep step = led.reconciler.Next(wanted, status, now);
-  if (group == kFirstDataGroup && step.kind == MembersStep::Kind::kChange &&
-      AwaitsDeparture(led, state, status, now)) {
-    return;
-  }
   if (step.kind != MembersStep::Kind::kNone) return Take(group, led, driver, step);
   if (group == kSystemGroup) return ForgetWhoHasLeft(led, state);
   if (!is_everywhere && present.voters == wanted.voters) {
@@ -244,15 +250,19 @@ void MemberSteward::Lead(GroupId group, Led& led, GroupDriver& driver, const Clu
   }
 }
 
-bool MemberSteward::AwaitsDeparture(Led& led, const ClusterState& state, const CoreStatus& status,
-                                    MonotonicTime now) {
-  bool awaits = false;
+void MemberSteward::KeepUntilStopped(Led& led, const ClusterState& state, const CoreStatus& status,
+                                     WantedMembers& wanted) const {
+  const MonotonicTime now = ports_.clock->Now();
   for (const FollowerStatus& follower : status.followers) {
-    if (!follower.recently_active || !IsDeparting(state, follower.id)) continue;
-    const MonotonicTime since = led.departing_since.try_emplace(follower.id, now).first->second;
-    awaits = awaits || now - since < kDepartureGrace;
+    const ClusterMember* const member = state.FindMember(follower.id);
+    if (member == nullptr || !member->is_leaving || !follower.recently_active) continue;
+    if (IsReadyToStop(follower.id, state, *ports_.groups)) {
+      const MonotonicTime since =
+          led.ready_to_stop_since.try_emplace(follower.id, now).first->second;
+      if (now - since >= options_.stop_wait_max) continue;
+    }
+    if (!Has(wanted.learners, follower.id)) Insert(wanted.learners, follower.id);
   }
-  return awaits;
 }
 
 void MemberSteward::Take(GroupId group, Led& led, GroupDriver& driver, const MembersStep& step) {

@@ -5,6 +5,11 @@
 // there (MemberReconciler) and reports who its members are now; once nobody has a replica on a
 // leaving member, the system group's leader has it forgotten. Each step is one that may be
 // repeated, and whoever leads next goes on from what it finds.
+//
+// The other nodes hang up on a member that is forgotten, which would lose the replies on their way
+// to it. So a leaving member stays a learner of shard 1, and hence a member, until it has answered
+// its clients and stopped. It does that by itself once it is IsReadyToStop, and the leader of
+// shard 1 sees it fall silent. A member that is dead is silent already.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +41,11 @@ struct WantedMembers {
 // and of the system group until the end, because it needs the map to hand over.
 WantedMembers WantedOnEveryNode(GroupId group, const ClusterState& state, const CoreStatus& status,
                                 MonotonicTime silent_since);
+
+// Whether the group's configuration is committed, and `node` has no vote in it.
+bool IsSettledWithoutVoter(const CoreStatus& status, NodeId node);
+// Whether `node` is leaving, votes in no group, and has no shards left to give away.
+bool IsReadyToStop(NodeId node, const ClusterState& state, const GroupRegistry& groups);
 
 struct MembersStep {
   enum class Kind {
@@ -105,15 +115,15 @@ class MemberSteward : public std::enable_shared_from_this<MemberSteward> {
     MonotonicTime not_before;           // kNever while a step or a command is in flight
     LogIndex committed;                 // after the last step: a status with less is too old
     std::uint64_t settled_version = 0;  // of a shard map that leaves nothing to do
-    std::map<NodeId, MonotonicTime> departing_since;
+    std::map<NodeId, MonotonicTime> ready_to_stop_since;
   };
 
   // `driver` is null if the group is not open.
   void Visit(GroupId group, GroupDriver* driver, const ClusterState& state);
   void Lead(GroupId group, Led& led, GroupDriver& driver, const ClusterState& state);
-  // Whether a departing member still needs shard 1 to answer its blocked clients.
-  static bool AwaitsDeparture(Led& led, const ClusterState& state, const CoreStatus& status,
-                              MonotonicTime now);
+  // Adds to the learners of shard 1 the leaving members that may still have clients.
+  void KeepUntilStopped(Led& led, const ClusterState& state, const CoreStatus& status,
+                        WantedMembers& wanted) const;
   void Take(GroupId group, Led& led, GroupDriver& driver, const MembersStep& step);
   void Propose(GroupId group, Led& led, std::string command);
   // Marks `led` as busy until what this gives is called, on any thread.

@@ -28,6 +28,7 @@ Status ReplicaSteward::Round() {
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
   if (!state->IsBootstrapped()) return {};
   members_->Round(*state);
+  WatchOwnRemoval(*state);
   if (state == settled_) return {};
   settled_ = state;  // unless a replica has more to do
   preloads_->DropOutdated(*state);
@@ -44,6 +45,27 @@ Status ReplicaSteward::Round() {
     if (!belongs_here(state->FindShard(group))) SESHAT_TRY(Release(group));
   }
   return {};
+}
+
+bool ReplicaSteward::MayStopForRemoval() const {
+  return unneeded_since_ && ports_.clock->Now() - *unneeded_since_ >= options_.catch_up_max;
+}
+
+// A leader that has yet to hear of the removal may be promoting this node, and could then have no
+// quorum without it. So the groups themselves must confirm the map for a while.
+void ReplicaSteward::WatchOwnRemoval(const ClusterState& state) {
+  const auto is_led_without_us = [this](GroupId group) {
+    const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(group);
+    if (driver == nullptr) return false;
+    const CoreStatus status = driver->GetStatus().core;
+    return status.leader != kNoNode && IsSettledWithoutVoter(status, options_.node);
+  };
+  if (!IsReadyToStop(options_.node, state, *ports_.groups) || !is_led_without_us(kSystemGroup) ||
+      !is_led_without_us(kFirstDataGroup)) {
+    unneeded_since_.reset();
+  } else if (!unneeded_since_) {
+    unneeded_since_ = ports_.clock->Now();
+  }
 }
 
 void ReplicaSteward::OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply) {

@@ -44,7 +44,8 @@ struct StewardedNode final : Transport {
     steward = std::make_unique<ReplicaSteward>(
         ReplicaStewardOptions{.node = id,
                               .drop_delay = std::chrono::milliseconds(100),
-                              .voter_silence_max = std::chrono::seconds(3)},
+                              .voter_silence_max = std::chrono::seconds(3),
+                              .stop_wait_max = std::chrono::seconds(3)},
         ReplicaStewardPorts{
             .clock = &loop,
             .executor = &loop,
@@ -314,12 +315,48 @@ TEST_F(ReplicaStewardTest, ALeavingNodeStaysUntilItsShardsHaveMoved) {
   Propose(EncodeRemoveNode(NodeId(2)));
   RunMs(4000);
   EXPECT_EQ(State().shards[0].learners, Of({2}));
+  EXPECT_FALSE(At(2).steward->MayStopForRemoval());
 
   Want({3});
-  RunMs(5000);
+  RunMs(8000);
 
   EXPECT_TRUE(State().WasRemoved(NodeId(2)));
   EXPECT_EQ(State().shards[1].replicas, Of({3}));
+}
+
+TEST_F(ReplicaStewardTest, ALeavingNodeIsFedUntilItHasStopped) {
+  Found({1}, 0);
+  RunMs(3000);
+  Propose(EncodeRemoveNode(NodeId(2)));
+  for (int round = 0; round < 100 && !At(2).steward->MayStopForRemoval(); ++round) RunMs(50);
+  ASSERT_TRUE(At(2).steward->MayStopForRemoval());
+
+  RunMs(2000);
+  for (const GroupId group : {kSystemGroup, kFirstDataGroup}) {
+    EXPECT_EQ(At(1).groups.Find(group)->GetStatus().core.configuration.learners, Of({2}));
+  }
+  EXPECT_FALSE(IsDeparting(State(), NodeId(2)));
+  At(2).is_cut_off = true;
+  RunMs(2500);
+
+  EXPECT_TRUE(State().WasRemoved(NodeId(2)));
+}
+
+TEST_F(ReplicaStewardTest, ALeavingNodeDoesNotStopWhileAGroupNeedsItsVote) {
+  Found({1}, 0);
+  RunMs(3000);
+  At(4).is_cut_off = true;
+  RunMs(3000);
+  Propose(EncodeRemoveNode(NodeId(2)));
+  while (!At(2).cluster.Get()->FindMember(NodeId(2))->is_leaving) {
+    loop.Advance(std::chrono::milliseconds(10));
+  }
+  At(3).is_cut_off = true;
+
+  for (int round = 0; round < 100; ++round) {
+    RunMs(50);
+    ASSERT_FALSE(At(2).steward->MayStopForRemoval());
+  }
 }
 
 TEST_F(ReplicaStewardTest, IdleShardsShareTheirHeartbeatsAndKeepTheirLeases) {

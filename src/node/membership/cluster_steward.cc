@@ -21,6 +21,9 @@ constexpr Duration kRoundInterval = std::chrono::milliseconds(50);
 constexpr Duration kProgressInterval = std::chrono::seconds(5);
 constexpr Duration kHousekeepingInterval = std::chrono::seconds(2);
 constexpr Duration kProposeRetry = std::chrono::milliseconds(500);
+// Longer than a stopping node waits for its clients. A node of an older release does not stop by
+// itself, so its removal takes this long.
+constexpr Duration kStopWaitMax = std::chrono::seconds(15);
 
 std::uint64_t CommandBytesMax(const NodeLimits& limits) {
   if (limits.command_bytes_max != 0) return limits.command_bytes_max;
@@ -92,7 +95,8 @@ void ClusterSteward::Start() {
   replicas_.emplace(
       ReplicaStewardOptions{
           .node = config_.node_id,
-          .catch_up_max = std::chrono::milliseconds(config_.election_timeout_min_ms)},
+          .catch_up_max = std::chrono::milliseconds(config_.election_timeout_min_ms),
+          .stop_wait_max = kStopWaitMax},
       ReplicaStewardPorts{.clock = ports_.clock,
                           .executor = &executor_,
                           .log = &ports_.engine->log(),
@@ -306,12 +310,14 @@ Status ClusterSteward::AdoptClusterId(const std::string& cluster_id) {
   return {};
 }
 
-// A removed node gets no more log entries, so it may learn of its removal only from a handshake.
+// A node that was down or cut off during its removal gets no more log entries, so it may learn of
+// the removal only from a handshake.
 Status ClusterSteward::CheckNotRemoved(const ClusterState& state) const {
   const auto says_removed = [this](const ClusterMember& member) {
     return ClassifyPeerRefusal(ports_.transport->LastError(member.id)) == PeerRefusal::kRemoved;
   };
-  if (!state.WasRemoved(config_.node_id) && std::ranges::none_of(state.members, says_removed)) {
+  if (!replicas_->MayStopForRemoval() && !state.WasRemoved(config_.node_id) &&
+      std::ranges::none_of(state.members, says_removed)) {
     return {};
   }
   return MakeError(

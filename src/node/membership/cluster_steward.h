@@ -113,7 +113,7 @@ class ClusterSteward {
   // Errors: the cluster's level is above the configured feature_level_max.
   Status CheckLevel(const ClusterState& state) const;
   void RaiseLevelIfSupported(const ClusterState& state);
-  // Errors: the cluster has removed this node.
+  // Errors: the cluster has removed this node, or only waits for it to stop.
   Status CheckNotRemoved(const ClusterState& state) const;
   void Propose(std::string what, std::string command);
   // For operators to see; if this node's replica is the odd one, its end.

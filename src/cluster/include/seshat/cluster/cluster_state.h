@@ -164,8 +164,8 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
 ClusterState RefoundedClusterState(const ClusterState& former, std::string cluster_id,
                                    std::vector<ClusterMember> members);
 
-// Whether `node` is being removed and has no replicas left but those that every node has. It is
-// about to stop hearing of events, so none of its clients may wait in a shard any longer.
+// Whether `node` is being removed and no shard names it any more. It hears of no further events, so
+// none of its clients may wait in a shard.
 bool IsDeparting(const ClusterState& state, NodeId node);
 
 // Where the newest ClusterState is to be had.

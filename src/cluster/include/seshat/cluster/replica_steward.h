@@ -46,6 +46,8 @@ struct ReplicaStewardOptions {
   Duration drop_delay = std::chrono::seconds(2);
   // In a group that is on every node, a learner takes the place of a voter that is silent so long.
   Duration voter_silence_max = std::chrono::seconds(30);
+  // How long the removal of a node that still answers waits for it to stop (MayStopForRemoval).
+  Duration stop_wait_max = std::chrono::milliseconds(1500);
 };
 
 // Lifetime: all of it outlives the steward.
@@ -78,6 +80,9 @@ class ReplicaSteward {
   // Pre:    the system group is in `groups`.
   // Errors: those of `open` and of the log store. The node cannot go on.
   Status Round();
+  // Whether this node is being removed and no group needs it any more. It should then answer its
+  // clients and stop. Its removal ends once it is silent, or after `stop_wait_max`.
+  bool MayStopForRemoval() const;
   // A request of the node that splits a shard (IsPreloadRequest). `reply` runs on any thread.
   void OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply);
 
@@ -95,6 +100,7 @@ class ReplicaSteward {
     MonotonicTime closed_at = {};
   };
 
+  void WatchOwnRemoval(const ClusterState& state);
   Status Create(GroupId group, const std::vector<NodeId>& founders);
   Status CreatePreloaded(const ClusterState& state);
   Status Keep(const ShardPlacement& shard, const ReplicatedLimits& limits);
@@ -112,6 +118,7 @@ class ReplicaSteward {
   const std::shared_ptr<PreloadReceiver> preloads_;
   std::map<GroupId, Replica> replicas_;
   std::shared_ptr<const ClusterState> settled_;  // with this state nothing is left to do
+  std::optional<MonotonicTime> unneeded_since_;  // while this node is being removed
 };
 
 }  // namespace seshat
