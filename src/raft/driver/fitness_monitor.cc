@@ -76,6 +76,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
   };
 
   void Round(MonotonicTime due);
+  void SampleCpuWaits(MonotonicTime now);
   void SendReports(const std::map<NodeId, PeerLink>& links, bool to_all);
   void RepeatReports(const std::map<NodeId, PeerLink>& links, MonotonicTime now);
   void HandOver(GroupId group, GroupDriver& driver, MonotonicTime now);
@@ -93,6 +94,7 @@ class NodeFitnessMonitor final : public FitnessMonitor,
 
   std::uint64_t rounds_ = 0;
   ShardSkew skew_;
+  LatencyMean cpu_waits_;  // since the last round
   std::map<GroupId, Backoff> backoffs_;
 
   mutable Mutex mutex_;
@@ -119,6 +121,7 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
   const FitnessSample sample{.disk = ports_.disk->TakeSample(),
                              .is_low_on_space = ports_.is_low_on_space(),
                              .was_paused = now - due >= options_.stall_min,
+                             .cpu_waits = std::exchange(cpu_waits_, {}),
                              .links = ports_.links(),
                              .skew = skew_};
   FitnessReport own;
@@ -140,6 +143,7 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
   FindGroupsWithoutSpace();
   ++rounds_;
   if (wants_probe && rounds_ % 2 == 0) ports_.probe_disk();
+  if (wants_probe) SampleCpuWaits(now);
   SendReports(sample.links, has_changed || wants_probe);
   if (wants_traffic) RepeatReports(sample.links, now);
   if (has_changed) backoffs_.clear();
@@ -147,6 +151,21 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
     for (const auto& [group, driver] : ports_.groups->All()) HandOver(group, *driver, now);
   }
   if (has_changed) LogChange(own);
+}
+
+// At several moments of the interval, because a CPU quota may stop the process at the same point of
+// each one. A pause of the whole process is not counted: Round has restarted the disk meter then.
+void NodeFitnessMonitor::SampleCpuWaits(MonotonicTime now) {
+  constexpr std::int64_t kSamples = 4;
+  for (std::int64_t i = 1; i <= kSamples; ++i) {
+    const MonotonicTime due = now + options_.interval * i / kSamples;
+    ports_.executor->PostAt(due, [weak = weak_from_this(), due] {
+      const auto self = weak.lock();
+      if (!self) return;
+      const Duration wait = self->ports_.clock->Now() - due;
+      if (wait < self->options_.stall_min / 2) self->cpu_waits_.Add(wait);
+    });
+  }
 }
 
 ShardSkew NodeFitnessMonitor::LargestSkew() const {

@@ -13,6 +13,8 @@ namespace {
 constexpr std::size_t kPeriodsMax = 9;
 constexpr std::int64_t kSustainedPeriods = 5;
 constexpr std::size_t kPessimisticRank = 3;
+// The time of a disk operation includes the waits of its thread for a CPU, as under a quota.
+constexpr std::int64_t kCpuWaitsPerOperation = 4;
 // Congestion loses less. A node recovers only below a quarter of this rate.
 constexpr double kLossRateMin = 0.02;
 constexpr double kLossFactor = 4;
@@ -79,11 +81,13 @@ void FitnessJudge::Update(const FitnessSample& sample, MonotonicTime now) {
   UpdateLinks(sample.links);
   syncs_.Add(sample.disk.log_syncs);
   reads_.Add(sample.disk.reads);
+  cpu_waits_.Add(sample.cpu_waits);
   if (now >= period_end_) {
     const Duration period = options_.sustained / kSustainedPeriods;
     period_end_ = now + period - (now - period_end_) % period;
     syncs_.EndPeriod();
     reads_.EndPeriod();
+    cpu_waits_.EndPeriod();
   }
   own_.skew = sample.skew;
   own_.is_low_on_space = sample.is_low_on_space;
@@ -133,7 +137,8 @@ Impairment FitnessJudge::Observe(const FitnessSample& sample) const {
 }
 
 bool FitnessJudge::IsSlow(Impairment kind, const LatencyHistory& history) const {
-  if (history.sustained() < options_.latency_min) return false;
+  const Duration cpu_wait = kCpuWaitsPerOperation * cpu_waits_.pessimistic();
+  if (history.sustained() - cpu_wait < options_.latency_min) return false;
   const auto is_faster = [&](const auto& peer) { return IsFreeOf(kind, peer.second); };
   return 2 * std::ranges::count_if(peers_, is_faster) > std::ssize(peers_);
 }

@@ -40,6 +40,7 @@ struct FitnessSample {
   DiskSample disk = {};
   bool is_low_on_space = false;
   bool was_paused = false;
+  LatencyMean cpu_waits = {};  // how late timers have run
   std::map<NodeId, PeerLink> links = {};
   ShardSkew skew = {};
 };
@@ -95,6 +96,7 @@ class FitnessJudge {
   MonotonicTime period_end_;
   LatencyHistory syncs_;
   LatencyHistory reads_;
+  LatencyHistory cpu_waits_;
   std::map<NodeId, LinkHistory> links_;
   FitnessReports peers_;
   std::map<NodeId, MonotonicTime> heard_at_;

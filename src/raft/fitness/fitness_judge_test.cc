@@ -109,6 +109,15 @@ TEST_F(FitnessJudgeTest, SlownessActsOnlyIfItLasts) {
   }
 }
 
+TEST_F(FitnessJudgeTest, WaitingForTheCpuIsNoSlownessOfTheDisk) {
+  machines[1].sample.cpu_waits.Add(70ms);
+  machines[1].sync = machines[1].read = 200ms;
+  EXPECT_FALSE(Pass(5s));
+
+  machines[1].sync = 500ms;
+  EXPECT_TRUE(Pass(2s));
+}
+
 TEST_F(FitnessJudgeTest, SlownessInEveryOtherPeriodCounts) {
   for (int period = 0; period < 9; ++period) {
     machines[1].sync = period % 2 == 0 ? 200ms : 1ms;
