@@ -42,3 +42,21 @@ def memory_cap(name: str, limit_bytes: int) -> Iterator[tuple[str, ...]]:
         except OSError as error:
             print(f"note: no memory cgroup for {name}: {error}", file=sys.stderr)
         yield prefix
+
+
+@contextlib.contextmanager
+def cpu_group(name: str) -> Iterator[pathlib.Path]:
+    """Yields a new cgroup for `limit_cpu`. Its processes must end before the context does."""
+    group = own_cgroup("cpu")[0] / f"seshat-bench-{os.getpid()}-{name}"
+    group.mkdir()
+    try:
+        yield group
+    finally:
+        group.rmdir()
+
+
+def limit_cpu(group: pathlib.Path, pid: int, cores: float) -> None:
+    """Moves a process into `group`, which may use `cores` in each period of 100 ms."""
+    quota_file = "cpu.cfs_quota_us" if own_cgroup("cpu")[1] else "cpu.max"
+    (group / quota_file).write_text(str(round(cores * 100_000)))
+    (group / "cgroup.procs").write_text(str(pid))
