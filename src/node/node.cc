@@ -95,7 +95,7 @@ constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
 constexpr std::chrono::seconds kCompactionDelayMax{15};
 
-TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch& dispatch,
+TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch,
                                     const SharedSecrets& secrets,
                                     std::shared_ptr<const TlsContext> tls) {
   TransportOptions options;
@@ -111,6 +111,8 @@ TransportOptions TransportOptionsOf(const NodeConfig& config, const PeerDispatch
   options.forward_queue_bytes_max =
       std::max<std::size_t>(config.limits.forward_bytes_max, largest_request);
   options.handshake_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
+  options.input_current_until = &dispatch.input_current_until();
+  options.input_check_interval = std::chrono::milliseconds(config.heartbeat_ms);
   options.on_link_event = [&dispatch](const LinkEvent& event) {
     LogLinkEvent(event);
     if (event.kind == LinkEvent::Kind::kDisconnected) dispatch.OnPeerLost();
@@ -425,6 +427,7 @@ void RunningNode::MakeGroups() {
                 return CheckRoomForSnapshot(*engine_, disk_, memory.write_buffer_bytes);
               },
           .write_delay = [this](GroupId group) { return engine_->WriteDelay(group, clock_.Now()); },
+          .input_current_until = &dispatch_.input_current_until(),
           .disk = &disk_meter_,
           .links = [this] { return PeerLinks(); },
           .is_low_on_space = [this] { return disk_.Refusal().has_value(); },

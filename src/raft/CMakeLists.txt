@@ -6,7 +6,7 @@ seshat_layer(raft
     codec/entry_codec.cc codec/message_codec.cc codec/record.cc codec/snapshot_chunk.cc
     codec/fitness_codec.cc codec/state_codec.cc
     driver/control_batcher.cc driver/driver_telemetry.cc driver/entry_applier.cc
-    driver/group_audit.cc driver/group_preload.cc
+    driver/group_audit.cc driver/group_preload.cc driver/heartbeat_repeater.cc
     driver/group_beginning.cc driver/group_driver.cc driver/group_registry.cc driver/group_time.cc
     driver/peer_outbox.cc driver/proposal_gatherer.cc driver/proposals.cc
     driver/proposer.cc driver/ready_writer.cc driver/role_changes.cc
@@ -23,7 +23,7 @@ seshat_layer(raft
     codec/codec_test.cc codec/snapshot_chunk_test.cc
     driver/group_audit_test.cc driver/group_batching_test.cc driver/group_beginning_test.cc
     driver/group_driver_parts_test.cc driver/group_time_test.cc driver/log_sizes_test.cc
-    driver/group_preload_test.cc driver/proposal_gatherer_test.cc
+    driver/group_preload_test.cc driver/group_stall_test.cc driver/proposal_gatherer_test.cc
     driver/snapshot_keeper_test.cc driver/snapshot_transfer_test.cc
     fitness/fitness_judge_test.cc
     ${SESHAT_SUPPORT}/raft/core_harness.cc

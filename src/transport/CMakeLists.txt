@@ -21,7 +21,7 @@ seshat_layer(transport
     handshake_test.cc
     join_call_test.cc
     strange_peer_test.cc stream_relay_test.cc
-    tcp_transport_test.cc transport_calls_test.cc
+    tcp_transport_test.cc transport_calls_test.cc transport_context_test.cc
     timer_queue_test.cc tls_transport_test.cc
     name_resolver_test.cc
   TEST_LIBRARIES rapidcheck seshat_asio)

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <pthread.h>
 
+#include <algorithm>
+#include <asio/post.hpp>
 #include <utility>
 
 #include "seshat/ports/turn.h"
@@ -40,12 +42,33 @@ void LiveCount::WaitForNone() {
 }
 
 IoThread::IoThread(const char* name, const Clock& clock)
-    : thread_([this, &clock] { RunInTurns(context_, clock); }) {
+    : clock_(clock), thread_([this] { RunInTurns(context_, clock_); }) {
   pthread_setname_np(thread_.native_handle(), name);
+}
+
+void IoThread::ReportProgress(std::atomic<MonotonicTime>& current_until, Duration interval) {
+  asio::post(context_, [this, &current_until, interval] {
+    AwaitProgress(current_until, interval, clock_.Now());
+  });
+}
+
+// Asio runs the handler of a timer after those of the sockets that were ready when it expired.
+void IoThread::AwaitProgress(std::atomic<MonotonicTime>& current_until, Duration interval,
+                             MonotonicTime due) {
+  if (is_stopping_) return;
+  progress_timer_.expires_after(due - clock_.Now());
+  progress_timer_.async_wait([this, &current_until, interval, due](const asio::error_code&) {
+    current_until = due + interval;
+    AwaitProgress(current_until, interval, std::max(due + interval, clock_.Now()));
+  });
 }
 
 void IoThread::Stop() {
   if (!thread_.joinable()) return;
+  asio::post(context_, [this] {
+    is_stopping_ = true;
+    progress_timer_.cancel();
+  });
   work_.reset();
   thread_.join();
 }
@@ -72,7 +95,10 @@ TransportContext::TransportContext(TransportOptions options_in, PeerIdentity ide
       io("transport", clock),
       tls_io("transport-tls", clock),
       names(io.context(), options.look_up),
-      identity_(std::move(identity)) {}
+      identity_(std::move(identity)) {
+  if (options.input_current_until == nullptr) return;
+  io.ReportProgress(*options.input_current_until, options.input_check_interval);
+}
 
 LocalEnd TransportContext::Local() const {
   MutexLock lock(mutex_);

@@ -5,6 +5,7 @@
 #include <asio/executor_work_guard.hpp>
 #include <asio/io_context.hpp>
 #include <asio/steady_timer.hpp>
+#include <atomic>
 #include <cstddef>
 #include <map>
 #include <memory>
@@ -57,14 +58,22 @@ class IoThread {
   IoThread& operator=(const IoThread&) = delete;
 
   asio::io_context& context() { return context_; }
+  // Keeps `current_until` as TransportOptions::input_current_until describes, until Stop.
+  void ReportProgress(std::atomic<MonotonicTime>& current_until, Duration interval);
   // Waits until every operation that is under way has ended. Idempotent.
   void Stop();
 
  private:
+  void AwaitProgress(std::atomic<MonotonicTime>& current_until, Duration interval,
+                     MonotonicTime due);
+
+  const Clock& clock_;
+  bool is_stopping_ = false;  // owned by the loop
   asio::io_context context_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{context_.get_executor()};
-  // Asio opens the loop's descriptors for its first I/O object, and throws if none are left.
-  asio::steady_timer first_object_{context_};
+  // Made even if it is not used: Asio opens the loop's descriptors for its first I/O object, and
+  // throws if none are left.
+  asio::steady_timer progress_timer_{context_};
   std::thread thread_;
 };
 

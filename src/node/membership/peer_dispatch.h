@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "membership/joining.h"
+#include "seshat/base/time.h"
 #include "seshat/base/unique_function.h"
 #include "seshat/ports/transport.h"
 
@@ -54,11 +55,14 @@ class PeerDispatch final : public PeerHandler {
   void OnPeerLost() const;
   // As TransportOptions::on_join.
   void OnJoin(const PeerHello& from, const std::string& request, Reply reply) const;
+  // The transport writes it, and the groups read it: see TransportOptions.
+  std::atomic<MonotonicTime>& input_current_until() { return input_current_until_; }
 
  private:
   PeerServices services_;  // immutable once is_connected_
   std::atomic<bool> is_connected_{false};
   std::atomic<ClusterSteward*> steward_{nullptr};
+  std::atomic<MonotonicTime> input_current_until_;
 };
 
 }  // namespace seshat

@@ -11,6 +11,7 @@
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
+#include "seshat/ports/periodic_task.h"
 #include "seshat/ports/state_store.h"
 #include "seshat/service/memory_limit.h"
 #include "seshat/storage/disk_probe.h"
@@ -26,6 +27,10 @@ constexpr Duration kHandOverMax = std::chrono::seconds(5);
 // transport and log threads need the other cores.
 std::size_t DataLaneCount() {
   return std::clamp<std::size_t>(CpuLimit() / 2, 1, 4);
+}
+
+Duration StallMax(const NodeConfig& config) {
+  return 10 * std::chrono::milliseconds(config.election_timeout_max_ms);
 }
 
 GroupDriverOptions DriverOptions(const NodeConfig& config, std::uint64_t seed) {
@@ -48,6 +53,7 @@ GroupDriverOptions DriverOptions(const NodeConfig& config, std::uint64_t seed) {
       kHeadroom * std::min(config.limits.proposal_bytes_max, UINT64_MAX / kHeadroom);
   options.core.uncommitted_bytes_max = options.proposal_bytes_max;
   options.read_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
+  options.stall_max = StallMax(config);
   options.log_tail_bytes = config.snapshots.log_tail_bytes;
   options.log_bytes_max = config.limits.log_bytes_max;
   return options;
@@ -127,7 +133,9 @@ void LogOfShard(LogLevel level, GroupId shard, std::string_view text) {
 }
 
 GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
-    : config_(config), ports_(ports) {
+    : config_(config),
+      ports_(ports),
+      repeater_(control_, std::chrono::milliseconds(config.heartbeat_ms), StallMax(config)) {
   for (std::size_t i = 0, count = 1 + DataLaneCount(); i < count; ++i) {
     raft_lanes_.push_back(std::make_unique<ThreadExecutor>(
         fmt::format("raft-{}", i), *ports_.clock, ThreadPriority::kNormal, TaskBatching::kTurn));
@@ -160,6 +168,22 @@ GroupHost::GroupHost(const NodeConfig& config, const GroupHostPorts& ports)
                                                                  .on_unreadable = LogUnreadable});
   keeper_->Start();
   StartFitnessMonitor();
+  heartbeats_ = std::make_unique<ThreadExecutor>("heartbeats", *ports_.clock);
+  RunPeriodically(*heartbeats_, *ports_.clock, std::chrono::milliseconds(config_.heartbeat_ms),
+                  [this] {
+                    RepeatHeartbeatsIfBehind();
+                    return true;
+                  });
+}
+
+void GroupHost::RepeatHeartbeatsIfBehind() {
+  // The raft threads of an unfit node may be waiting for its disk, and then it must be replaced.
+  if (fitness_->impairment() != Impairment::kNone) return;
+  const MonotonicTime now = ports_.clock->Now();
+  Duration delay{0};
+  if (ports_.input_current_until != nullptr) delay = now - ports_.input_current_until->load();
+  for (const auto& lane : raft_lanes_) delay = std::max(delay, lane->BusyFor());
+  if (4 * delay >= std::chrono::milliseconds(config_.heartbeat_ms)) repeater_.RepeatOverdue(now);
 }
 
 void GroupHost::StartFitnessMonitor() {
@@ -272,6 +296,7 @@ void GroupHost::HandOverLeadership() {
 void GroupHost::Stop() {
   // A driver stops on its executors: once those have ended it would wait for ever.
   if (std::exchange(is_stopped_, true)) return;
+  heartbeats_->Stop();
   keeper_->Stop();
   for (auto& [group, applier] : appliers_) applier.StopThrottling();
   registry_.StopAll();
@@ -308,6 +333,8 @@ Result<std::shared_ptr<GroupDriver>> GroupHost::OpenDriver(
   ports.fitness = fitness_.get();
   ports.transport = ports_.transport;
   ports.control = &control_;
+  ports.repeater = &repeater_;
+  ports.input_current_until = ports_.input_current_until;
   ports.gatherer = gatherer_;
   if (group != kSystemGroup) {
     ports.retention = ports_.retention;

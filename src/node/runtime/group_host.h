@@ -23,6 +23,7 @@
 #include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_driver.h"
 #include "seshat/raft/group_registry.h"
+#include "seshat/raft/heartbeat_repeater.h"
 #include "seshat/raft/proposal_gatherer.h"
 #include "seshat/raft/snapshot_keeper.h"
 #include "seshat/raft/snapshot_sender.h"
@@ -48,6 +49,7 @@ struct GroupHostPorts {
   Tracer* tracer = nullptr;                      // null: nothing is traced
   std::function<Status()> may_take_snapshot;     // as SnapshotKeeperPorts::may_take
   std::function<Duration(GroupId)> write_delay;  // as StorageEngine::WriteDelay
+  const std::atomic<MonotonicTime>* input_current_until = nullptr;  // as in GroupPorts
   // As in FitnessPorts.
   DiskMeter* disk = nullptr;
   std::function<std::map<NodeId, PeerLink>()> links;
@@ -95,6 +97,7 @@ class GroupHost {
 
  private:
   void StartFitnessMonitor();
+  void RepeatHeartbeatsIfBehind();
   void Start(GroupId group, const std::shared_ptr<GroupDriver>& driver);
   Status CreateIfMissing(GroupId group, const std::vector<NodeId>& voters);
   Result<std::shared_ptr<GroupDriver>> OpenDriver(GroupId group,
@@ -122,6 +125,8 @@ class GroupHost {
   std::atomic<bool> is_probing_{false};
   std::shared_ptr<FitnessMonitor> fitness_;
   ControlBatcher control_{*ports_.transport};
+  HeartbeatRepeater repeater_;
+  std::unique_ptr<ThreadExecutor> heartbeats_;  // runs `repeater_`
   std::shared_ptr<ProposalGatherer> gatherer_;
   GroupRegistry registry_;
   std::unique_ptr<SnapshotKeeper> keeper_;

@@ -108,6 +108,7 @@ bool ThreadExecutor::BeginDispatch() {
   // Asleep: the thread runs nothing.
   if (!is_asleep_ || is_dispatching_ || is_stopping_ || !posted_.empty()) return false;
   is_dispatching_ = true;
+  busy_since_ = clock_.Now();
   return true;
 }
 
@@ -133,6 +134,11 @@ void ThreadExecutor::PostAt(MonotonicTime when, UniqueFunction<void()> task) {
     if (is_dispatching_ || !is_asleep_) return;
   }
   WakeAfterTurn();
+}
+
+Duration ThreadExecutor::BusyFor() {
+  MutexLock lock(mutex_);
+  return is_asleep_ && !is_dispatching_ ? Duration(0) : clock_.Now() - busy_since_;
 }
 
 void ThreadExecutor::Stop() {
@@ -169,7 +175,8 @@ bool ThreadExecutor::TakeBatch(std::vector<UniqueFunction<void()>>& batch) {
     if (is_dispatching_) {
       wakes_after_dispatch_ = true;
     } else {
-      MoveDueTimers(batch);
+      busy_since_ = clock_.Now();
+      MoveDueTimers(batch, busy_since_);
       std::ranges::move(posted_, std::back_inserter(batch));
       posted_.clear();
       if (!batch.empty()) return true;
@@ -186,9 +193,7 @@ bool ThreadExecutor::TakeBatch(std::vector<UniqueFunction<void()>>& batch) {
   }
 }
 
-void ThreadExecutor::MoveDueTimers(std::vector<UniqueFunction<void()>>& batch) {
-  if (timers_.empty()) return;
-  const MonotonicTime now = clock_.Now();
+void ThreadExecutor::MoveDueTimers(std::vector<UniqueFunction<void()>>& batch, MonotonicTime now) {
   while (!timers_.empty() && timers_.front().when <= now) {
     std::pop_heap(timers_.begin(), timers_.end(), kLater);
     batch.push_back(std::move(timers_.back().task));

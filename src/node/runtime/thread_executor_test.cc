@@ -49,6 +49,21 @@ class ThreadExecutorTest : public ::testing::Test {
   ThreadExecutor executor_{"test", clock_};
 };
 
+TEST_F(ThreadExecutorTest, ItIsBusyDuringOwnAndDispatchedTasksOnly) {
+  const auto expect_busy = [&] {
+    const MonotonicTime began = clock_.Now();
+    while (clock_.Now() - began < std::chrono::milliseconds(1)) continue;
+    EXPECT_GE(executor_.BusyFor(), std::chrono::milliseconds(1));
+  };
+
+  executor_.Post(expect_busy);
+  Settle();
+  DispatchInside(expect_busy);
+
+  const MonotonicTime deadline = clock_.Now() + kTaskDeadline;
+  while (executor_.BusyFor() != Duration(0)) ASSERT_LT(clock_.Now(), deadline);
+}
+
 TEST_F(ThreadExecutorTest, ATurnThatHasDeferredItsWakeUpDelaysNoOtherThread) {
   DispatchInside([] {});
   const Turn turn;

@@ -44,13 +44,14 @@ void Core::AdvanceTime(MonotonicTime now) {
   }
 }
 
-void Core::Tick(MonotonicTime now) {
+void Core::Tick(MonotonicTime now, MonotonicTime heard_until) {
   AdvanceTime(now);
+  heard_until = std::min(heard_until, now_);
   if (role_ != Role::kLeader) {
-    if (now_ >= NextDeadline()) StartPreVote();
+    if (heard_until >= NextDeadline()) StartPreVote();
     return;
   }
-  if (QuorumContact() + options_.election_timeout_max <= now_) {
+  if (QuorumContact() + options_.election_timeout_max <= heard_until) {
     // Check-quorum: a leader cut off from its followers must stop answering for them.
     StepDown();
     return;

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "codec/message_codec.h"
 #include "seshat/ports/turn.h"
@@ -31,6 +32,15 @@ void ControlBatcher::Add(GroupId group, const Message& message) {
   }
   if (is_full) return Flush(message.to);
   Turn::Defer(Turn::Step::kOutput, queue, [this, peer = message.to] { Flush(peer); });
+}
+
+void ControlBatcher::FlushAll() {
+  std::vector<NodeId> peers;
+  {
+    const MutexLock lock(mutex_);
+    for (const auto& [peer, batch] : batches_) peers.push_back(peer);
+  }
+  for (const NodeId peer : peers) Flush(peer);
 }
 
 void ControlBatcher::Flush(NodeId peer) {

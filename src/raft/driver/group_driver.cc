@@ -19,6 +19,7 @@
 #include "seshat/ports/completion_batch.h"
 #include "seshat/ports/turn.h"
 #include "seshat/raft/fitness_monitor.h"
+#include "seshat/raft/heartbeat_repeater.h"
 
 namespace seshat {
 namespace {
@@ -119,6 +120,7 @@ class GroupDriverImpl final : public GroupDriver,
 
   void ScheduleCycle(Urgency urgency);  // any thread
   void Cycle();
+  void Tick(MonotonicTime now, MonotonicTime heard_until);
   void FollowFitness();
   void HandleCompletions(GroupEvents& events, MonotonicTime now);
   void Step(Message& message, MonotonicTime now);
@@ -144,7 +146,7 @@ class GroupDriverImpl final : public GroupDriver,
   ReadQueue reads_{group_};
   ReplicationWaits replication_waits_;
   PeerOutbox outbox_{group_, in_flight_};
-  Proposer proposer_{group_, budget_, in_flight_, outbox_};
+  Proposer proposer_{group_, budget_, in_flight_};
   EntryApplier applier_;
   ReadyWriter writer_;
   SnapshotInstaller installer_{group_, applier_};
@@ -153,6 +155,7 @@ class GroupDriverImpl final : public GroupDriver,
 
   bool is_halted_ = false;
   MonotonicTime timer_at_ = kNever;
+  MonotonicTime tick_not_before_;  // a timeout that waits for unread messages is checked again then
   UniqueFunction<void(bool, Term)> leadership_listener_;
   // See GroupStatus.
   MonotonicTime leader_since_ = kNever;
@@ -252,6 +255,7 @@ void GroupDriverImpl::BeginStop(UniqueFunction<void()> done) {
 
 void GroupDriverImpl::Halt() {
   is_halted_ = true;
+  if (group_.ports.repeater != nullptr) group_.ports.repeater->Forget(group_.id);
   const std::unexpected<Error> stopping = MakeError(ErrorCode::kCancelled, "the node is stopping");
   GroupEvents events = group_.inbox.Take();
   installer_.Cancel();
@@ -299,6 +303,9 @@ void GroupDriverImpl::ScheduleCycle(Urgency urgency) {
 }
 
 void GroupDriverImpl::Cycle() {
+  // Read first, so that the events include every message that it vouches for.
+  const std::atomic<MonotonicTime>* const input = group_.ports.input_current_until;
+  const MonotonicTime heard_until = input != nullptr ? input->load() : kNever;
   GroupEvents events = group_.inbox.Take();
   if (is_halted_) return;
 
@@ -307,7 +314,7 @@ void GroupDriverImpl::Cycle() {
   FollowFitness();
   HandleCompletions(events, now);
   for (Message& message : events.messages) Step(message, now);
-  if (now >= core_.NextDeadline()) core_.Tick(now);
+  if (now >= core_.NextDeadline()) Tick(now, heard_until);
   HandleRequests(events, now);
   installer_.Advance(events, now);
   HandleReadys(now);
@@ -330,6 +337,12 @@ void GroupDriverImpl::Cycle() {
   replication_waits_.Poll(core_, now);
   PublishStatus(events.news > events.holds.size(), now);
   ArmTimer();
+}
+
+void GroupDriverImpl::Tick(MonotonicTime now, MonotonicTime heard_until) {
+  const GroupDriverOptions& options = group_.options;
+  core_.Tick(now, std::max(heard_until, now - options.stall_max));
+  if (heard_until < now) tick_not_before_ = now + options.core.heartbeat_interval / 4;
 }
 
 void GroupDriverImpl::FollowFitness() {
@@ -467,6 +480,7 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
   in_flight_.OnQuorum(core_.commit_index(), now);
 
   if (has_leader_changed || has_term_changed) {
+    if (group_.ports.repeater != nullptr) group_.ports.repeater->Forget(group_.id);
     leader_since_ = leader == kNoNode ? kNever : now;
     status_at_ = kLongAgo;
     if (leader != kNoNode) reads_.OnLeaderKnown();
@@ -523,7 +537,7 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
 }
 
 MonotonicTime GroupDriverImpl::NextDeadline() const {
-  MonotonicTime tick = core_.NextDeadline();
+  MonotonicTime tick = std::max(core_.NextDeadline(), tick_not_before_);
   // A leader without followers has no heartbeats, but must still measure and steer its clock.
   if (tick == kNever && group_.IsLeader() && group_.id != kSystemGroup) {
     tick = status_at_ + kIdleStatusInterval;

@@ -5,6 +5,7 @@
 #include "seshat/ports/turn.h"
 #include "seshat/raft/control_batcher.h"
 #include "seshat/raft/fitness_monitor.h"
+#include "seshat/raft/heartbeat_repeater.h"
 
 namespace seshat {
 namespace {
@@ -54,9 +55,11 @@ void PeerOutbox::AddDriverFields(Message& message) {
 void PeerOutbox::Send(std::vector<Message>& messages) {
   for (Message& message : messages) {
     AddDriverFields(message);
-    if (message.type == MessageType::kHeartbeatRequest) last_heartbeats_[message.to] = message;
-    RepeatHeartbeatsBeforeCopying(SizeOfEntries(message.entries));
+    FlushTurnBeforeCopying(SizeOfEntries(message.entries));
     const Channel channel = ChannelOf(message.type);
+    if (channel == Channel::kControl && group_.ports.repeater != nullptr) {
+      group_.ports.repeater->Remember(group_.id, message, group_.Now());
+    }
     if (channel == Channel::kControl && group_.ports.control != nullptr) {
       group_.ports.control->Add(group_.id, message);
       continue;
@@ -78,26 +81,8 @@ void PeerOutbox::Flush() {
   }
 }
 
-void PeerOutbox::RepeatHeartbeatsBeforeCopying(std::size_t bytes) {
-  if (bytes < kLargeCopyBytes) return;
-  if (group_.IsLeader()) RepeatHeartbeats();
-  Turn::FlushOutput();
-}
-
-void PeerOutbox::RepeatHeartbeats() {
-  const MonotonicTime now = group_.Now();
-  if (now < repeat_heartbeats_at_) return;
-  repeat_heartbeats_at_ = now + group_.options.core.heartbeat_interval;
-  std::erase_if(last_heartbeats_, [&](const auto& last) {
-    return last.second.term != group_.core.term() ||
-           last.second.sent_at + group_.options.core.election_timeout_max < now;
-  });
-  for (auto& [follower, heartbeat] : last_heartbeats_) {
-    heartbeat.leader_time = group_.time.Current(now);
-    MessageBatchWriter writer;
-    writer.Add(group_.id, heartbeat);
-    group_.ports.transport->Send(follower, Channel::kControl, writer.Take());
-  }
+void PeerOutbox::FlushTurnBeforeCopying(std::size_t bytes) {
+  if (bytes >= kLargeCopyBytes) Turn::FlushOutput();
 }
 
 }  // namespace seshat

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstddef>
-#include <map>
 #include <span>
 #include <vector>
 
@@ -27,10 +26,8 @@ class PeerOutbox {
   void Send(std::vector<Message>& messages);
   void Flush();
 
-  // One cycle copies a large entry for the proposal, the log and each follower. On a busy CPU that
-  // can outlast the election timeout. A repeated heartbeat is a duplicate like any that the network
-  // makes: it delays elections, and extends no lease.
-  void RepeatHeartbeatsBeforeCopying(std::size_t bytes);
+  // Sends the output of this thread's turn first, if copying so many bytes would delay it.
+  static void FlushTurnBeforeCopying(std::size_t bytes);
 
  private:
   struct Outgoing {
@@ -40,13 +37,10 @@ class PeerOutbox {
   };
 
   void AddDriverFields(Message& message);
-  void RepeatHeartbeats();
 
   GroupContext& group_;
   const ProposalsInFlight& in_flight_;
   std::vector<Outgoing> outgoing_;
-  std::map<NodeId, Message> last_heartbeats_;  // by follower
-  MonotonicTime repeat_heartbeats_at_;         // at the earliest
 };
 
 }  // namespace seshat

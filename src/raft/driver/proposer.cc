@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "codec/entry_codec.h"
+#include "driver/peer_outbox.h"
 
 namespace seshat {
 namespace {
@@ -89,7 +90,7 @@ void Proposer::Append(std::span<Proposal> proposals, MonotonicTime since, Monoto
       bytes += size;
     }
 
-    outbox_.RepeatHeartbeatsBeforeCopying(bytes);
+    PeerOutbox::FlushTurnBeforeCopying(bytes);
     const EntryRules rules = group_.ports.entry_rules ? group_.ports.entry_rules() : EntryRules();
     const Result<ProposalPosition> position = group_.core.Propose(
         EncodeProposalBatch(group_.time.Current(now), commands, rules.command_bytes_max), now,

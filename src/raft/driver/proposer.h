@@ -5,16 +5,13 @@
 #include <span>
 #include <vector>
 
-#include "driver/peer_outbox.h"
-
 namespace seshat {
 
 // Threads: owned by the group's raft executor, except Submit.
 class Proposer {
  public:
-  Proposer(GroupContext& group, ProposalBudget& budget, ProposalsInFlight& in_flight,
-           PeerOutbox& outbox)
-      : group_(group), budget_(budget), in_flight_(in_flight), outbox_(outbox) {}
+  Proposer(GroupContext& group, ProposalBudget& budget, ProposalsInFlight& in_flight)
+      : group_(group), budget_(budget), in_flight_(in_flight) {}
 
   // See GroupDriver::Propose.
   void Submit(std::vector<Proposal> proposals);
@@ -35,7 +32,6 @@ class Proposer {
   GroupContext& group_;
   ProposalBudget& budget_;
   ProposalsInFlight& in_flight_;
-  PeerOutbox& outbox_;
   MonotonicTime retry_at_ = kNever;
   MonotonicTime held_until_;
 };

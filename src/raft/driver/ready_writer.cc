@@ -58,7 +58,7 @@ LogWrite ReadyWriter::Encode(const Ready& ready) {
                  .snapshot_row = EncodeSnapshotMetadata(*start, group_.ports.clock->WallNow())};
   }
   write.truncate_from = ready.truncate_from;
-  outbox_.RepeatHeartbeatsBeforeCopying(SizeOfEntries(ready.entries));
+  PeerOutbox::FlushTurnBeforeCopying(SizeOfEntries(ready.entries));
   write.records.reserve(ready.entries.size());
   for (const Entry& entry : ready.entries) {
     write.records.push_back({entry.index, EncodeEntry(entry)});

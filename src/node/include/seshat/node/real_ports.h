@@ -67,6 +67,8 @@ class ThreadExecutor final : public Executor {
   void Dispatch(UniqueFunction<void()> task) override;
   void PostAt(MonotonicTime when, UniqueFunction<void()> task) override;
 
+  // How long the tasks that it last took have been running. Zero if it is idle.
+  Duration BusyFor() SESHAT_EXCLUDES(mutex_);
   // Runs what has been posted, drops timers that are not due, and ends the thread. What is posted
   // later is dropped. May be called twice. Pre: called from no task.
   void Stop();
@@ -85,7 +87,8 @@ class ThreadExecutor final : public Executor {
   void EndDispatch() SESHAT_EXCLUDES(mutex_);
   // Waits for work; false when there will be none.
   bool TakeBatch(std::vector<UniqueFunction<void()>>& batch) SESHAT_EXCLUDES(mutex_);
-  void MoveDueTimers(std::vector<UniqueFunction<void()>>& batch) SESHAT_REQUIRES(mutex_);
+  void MoveDueTimers(std::vector<UniqueFunction<void()>>& batch, MonotonicTime now)
+      SESHAT_REQUIRES(mutex_);
 
   const std::string name_;
   const Clock& clock_;
@@ -97,6 +100,7 @@ class ThreadExecutor final : public Executor {
   std::vector<UniqueFunction<void()>> posted_ SESHAT_GUARDED_BY(mutex_);
   std::vector<Timer> timers_ SESHAT_GUARDED_BY(mutex_);  // a heap, the earliest first
   std::uint64_t timers_posted_ SESHAT_GUARDED_BY(mutex_) = 0;
+  MonotonicTime busy_since_ SESHAT_GUARDED_BY(mutex_);
   bool is_asleep_ SESHAT_GUARDED_BY(mutex_) = false;
   bool is_dispatching_ SESHAT_GUARDED_BY(mutex_) = false;
   bool wakes_after_dispatch_ SESHAT_GUARDED_BY(mutex_) = false;

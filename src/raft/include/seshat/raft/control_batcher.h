@@ -23,6 +23,8 @@ class ControlBatcher {
   ~ControlBatcher();
 
   void Add(GroupId group, const Message& message) SESHAT_EXCLUDES(mutex_);
+  // Sends at once what all threads have added.
+  void FlushAll() SESHAT_EXCLUDES(mutex_);
 
  private:
   void Flush(NodeId peer) SESHAT_EXCLUDES(mutex_);

@@ -65,8 +65,9 @@ class Core {
   Core& operator=(const Core&) = delete;
 
   // Acts on whatever is due at `now`: elections, heartbeats, check-quorum. `now` never goes back
-  // between calls of any method; if it does, the earlier value counts.
-  void Tick(MonotonicTime now);
+  // between calls of any method; if it does, the earlier value counts. Messages that arrived after
+  // `heard_until` may not have been passed to Step yet, so that time does not count as silence.
+  void Tick(MonotonicTime now, MonotonicTime heard_until = kNever);
   // When Tick has something to do next; kNever for a learner without a leader's deadline.
   MonotonicTime NextDeadline() const;
 

@@ -34,6 +34,7 @@ namespace seshat {
 
 class ControlBatcher;
 class FitnessMonitor;
+class HeartbeatRepeater;
 class LogRetention;
 class ProposalGatherer;
 
@@ -75,6 +76,9 @@ struct GroupDriverOptions {
   // How long a leader that was deposed waits to learn what became of its proposals before it calls
   // their outcome unknown.
   Duration outcome_wait = std::chrono::seconds(1);
+  // A thread that is behind by more than this counts as hung instead of busy, and no longer keeps
+  // timeouts from expiring.
+  Duration stall_max = std::chrono::seconds(10);
 };
 
 // What the read fast path and the router need, readable from any thread without a lock.
@@ -155,6 +159,9 @@ struct GroupPorts {
   Transport* transport = nullptr;
   // Takes the messages of Channel::kControl. Null: `transport` does.
   ControlBatcher* control = nullptr;
+  HeartbeatRepeater* repeater = nullptr;  // may be null
+  // While this time is in the past, messages of peers may wait unread. Null: they never do.
+  const std::atomic<MonotonicTime>* input_current_until = nullptr;
   // Of all groups of the node. Null: this group has its own.
   std::shared_ptr<ProposalGatherer> gatherer = {};
   // How many groups share cached_bytes_max and log_tail_bytes evenly. Null: they are this group's.

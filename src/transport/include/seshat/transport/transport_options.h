@@ -3,6 +3,7 @@
 // Whether listening beyond loopback without a secret is allowed is decided above (node/).
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -71,6 +72,11 @@ struct TransportOptions {
   Duration beacon_interval = std::chrono::milliseconds(200);
   // How long the direct path must work before it replaces a relay that works too.
   Duration direct_path_probation = std::chrono::seconds(5);
+
+  // Once in each interval the transport thread reads what has arrived, and then moves this time an
+  // interval ahead. So it is in the past while the thread is behind. Null: nobody needs to know.
+  std::atomic<MonotonicTime>* input_current_until = nullptr;
+  Duration input_check_interval = std::chrono::milliseconds(100);
 
   // The numeric addresses of a host name. May block, on a thread of its own that can outlive the
   // transport. Empty: the system's resolver.
