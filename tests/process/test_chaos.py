@@ -5,6 +5,7 @@ import contextlib
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -21,12 +22,16 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "soak"))
 
 from availability import Timeline, judge, longest_wait_s, measure
 from chaos import LACKS_CPU, Chaos, create_workloads
+from chaos_faults import keeps_quorums
 from cpu_meter import CpuMeter
+from job_count import JobCount
+from reply_rule import ReplyRule
 from restores import TimedWrite, find_wrong_write
+from sessions import TRANSIENT, Endpoint, Outcome, Session, Violation, outcome_of
 from workload import Aborted, Attempt, Run, Workload
 
 CHAOS = pathlib.Path(__file__).resolve().parents[1] / "soak/chaos.py"
-FAULTS = ["kill-leader", "freeze-leader", "loss-5", "hang-reads", "cut-link", "low-space",
+FAULTS = ["saturate-kill-leader", "freeze-leader", "loss-5", "hang-reads", "cut-link", "low-space",
           "jump-clock", "move-slots", "split-merge", "archive-outage"]
 TIMES = Timeline(calm_began_s=1, calm_ended_s=9, fault_began_s=10, fault_ended_s=20)
 
@@ -112,13 +117,129 @@ def test_steal_time_hides_no_other_failure(problems, starved, failure, lacks_cpu
 
 
 @pytest.mark.parametrize("clients", [2, 3, 5])
-def test_every_kind_of_client_runs_and_every_node_has_its_share(clients):
-    workloads = create_workloads(Run(7, 1), clients)
+def test_every_kind_of_client_runs_and_every_node_has_its_share(jobs, clients):
+    workloads = create_workloads(jobs.run, jobs, clients)
 
     kinds = collections.Counter(re.sub(r"[\d{}]", "", each.name) for each in workloads)
     nodes = collections.Counter(each.node_id for each in workloads)
-    assert list(kinds.values()) == [clients] * 11
+    assert list(kinds.values()) == [clients] * 13
     assert all(nodes[node_id] >= 2 * clients for node_id in range(1, 6))
+
+
+@pytest.fixture(name="jobs")
+def job_count():
+    return JobCount(Run(7, 10))
+
+
+def push(jobs, count, queue="q", outcome=Outcome.APPLIED):
+    pushed = []
+    for _ in range(count):
+        pushed.append(jobs.begin_push(queue, 100))
+        jobs.end_push(pushed[-1], outcome)
+    return pushed
+
+
+def deliver(jobs, job):
+    jobs.end_take(jobs.begin_take([job.queue], ReplyRule()), [jobs.content(job)], unanswered=0)
+
+
+def lose_reply(jobs, wanted, queues=("q",), is_outage=True):
+    rule = ReplyRule()
+    take = jobs.begin_take(queues, rule)
+    if is_outage:
+        rule.begin_outage()
+    jobs.end_take(take, [], unanswered=wanted)
+    rule.end_outage()
+
+
+def test_a_job_that_is_neither_delivered_nor_queued_is_lost(jobs):
+    delivered, missing, queued = push(jobs, 3)
+    push(jobs, 1, outcome=Outcome.UNKNOWN)
+    push(jobs, 1, outcome=Outcome.NOT_APPLIED)
+    deliver(jobs, delivered)
+
+    assert jobs.count(lambda: {queued.id}) == [missing]
+    assert jobs.count(lambda: {queued.id}) == []
+
+
+def test_a_job_with_an_unknown_push_counts_once_it_was_seen(jobs):
+    job, = push(jobs, 1, outcome=Outcome.UNKNOWN)
+
+    assert jobs.count(lambda: {job.id}) == []
+    assert jobs.count(set) == [job]
+
+
+@pytest.mark.parametrize(("wanted", "queues", "is_outage", "lost"), [
+    (3, ["q"], True, 0), (2, ["q"], True, 1), (3, ["other"], True, 3), (3, ["q"], False, 3)])
+def test_an_outage_excuses_only_the_jobs_asked_for(jobs, wanted, queues, is_outage, lost):
+    push(jobs, 3)
+
+    lose_reply(jobs, wanted, queues, is_outage)
+
+    assert len(jobs.count(set)) == lost
+
+
+def test_an_excuse_covers_no_earlier_and_no_later_loss(jobs):
+    earlier, delivered = push(jobs, 2)
+    deliver(jobs, delivered)
+    lose_reply(jobs, 10)
+
+    assert jobs.count(set) == [earlier]
+
+    later = push(jobs, 1)
+
+    assert jobs.count(set) == later
+
+
+def test_a_count_waits_for_jobs_that_are_on_their_way(jobs):
+    job, = push(jobs, 1)
+    take = jobs.begin_take(["q"], ReplyRule())
+    jobs.run.pause = lambda _: jobs.end_take(take, [jobs.content(job)], unanswered=0)
+
+    assert jobs.count(set) == [] and jobs.delivered == 1
+
+
+def test_a_job_must_not_be_delivered_twice_or_after_its_refusal(jobs):
+    delivered, = push(jobs, 1)
+    refused, = push(jobs, 1, outcome=Outcome.NOT_APPLIED)
+    deliver(jobs, delivered)
+
+    for job in delivered, refused:
+        with pytest.raises(Violation, match="was delivered, but"):
+            deliver(jobs, job)
+
+
+@pytest.mark.parametrize(("replies", "state", "breaches"), [
+    (b":2\r\n", "healthy", 0),
+    (b"-UNKNOWN outcome: lost\r\n", "healthy", 1), (b"", "healthy", 1),
+    (b"-UNKNOWN outcome: lost\r\n", "outage", 0), (b"", "outage", 0),
+    (b"-UNKNOWN outcome: lost\r\n", "recovered", 1), (b"", "recovered", 1),
+    (b"-UNKNOWN outcome: lost\r\n", "leaving", 1), (b"", "leaving", 0)])
+def test_only_an_outage_excuses_an_unknown_outcome(replies, state, breaches):
+    with socket.create_server(("127.0.0.1", 0)) as server, contextlib.ExitStack() as stack:
+        def answer():
+            connection = stack.enter_context(server.accept()[0])
+            connection.sendall(b"+OK\r\n:1\r\n" + replies)  # the first is that of SELECT
+            connection.shutdown(socket.SHUT_WR)
+
+        endpoint = Endpoint(1, *server.getsockname(), 0, TRANSIENT)
+        endpoint.reply_rule.may_disconnect = state == "leaving"
+        if state in ("outage", "recovered"):
+            endpoint.reply_rule.begin_outage()
+        if state == "recovered":
+            endpoint.reply_rule.end_outage()
+        threading.Thread(target=answer).start()
+
+        first, second = Session(endpoint, database=0).send([("INCR", "key")] * 2)
+
+    assert first == 1 and (second == 2 or outcome_of(second) is Outcome.UNKNOWN)
+    assert len(endpoint.reply_rule.take_breaches()) == breaches
+
+
+def test_two_nodes_may_stop_only_if_every_shard_keeps_a_quorum():
+    shards = [{"replicas": [1, 2, 3, 4, 5]}, {"replicas": [1, 2, 3]}]
+
+    assert keeps_quorums(shards, {1, 4}) and not keeps_quorums(shards, {1, 2})
 
 
 def test_the_wait_for_a_probe_is_not_a_pause_of_the_client():

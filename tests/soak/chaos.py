@@ -1,8 +1,9 @@
-"""Runs five nodes under load through random faults of nodes, disks and links, one at a time.
+"""Runs five nodes under load through random faults of nodes, disks and links.
 
-Exits with 1 if an answer is wrong, a node exits, or a client of a healthy node pauses for more than
-3 s, or then has errors or less than half of its rate. Finally restores random moments from the
-archive, and checks each. Exits with 2 without root, or without enough CPU. See docs/testing.md.
+Exits with 1 if an answer is wrong, a job or a reply is lost, a node exits, or a client of a healthy
+node pauses for more than 3 s, or then has errors or less than half of its rate. Finally restores
+random moments from the archive, and checks each. Exits with 2 without root, or without enough CPU.
+See docs/testing.md.
 """
 
 import argparse
@@ -22,20 +23,27 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "process"))
 
 from applications import Consumer, Ledger, Producer
 from availability import Timeline, judge, longest_wait_s, measure
-from chaos_faults import FAULTS, ChaosFaults, FaultyNodeSet
+from chaos_faults import FAULTS, ChaosFaults, in_effect
+from chaos_nodes import FaultyNodeSet
 from contention import Grant, Locker, RegisterHistory, Rotation, SharedRegister, Turns
 from cpu_meter import CpuMeter
 from datasets import Datasets
 from harness import SHRUNK_SETTINGS, Harness, create_directory, parse_arguments
+from job_count import JobCount
+from jobs import DATABASE as JOBS_DATABASE
+from jobs import BlockedWorker, PollingWorker, queued_ids
 from messaging import BullMq, Publisher
 from registers import Registers
 from restores import Restores, TimedWriter
+from sessions import Session
 from workload import Aborted, Run, Workload
 
 from network import Network
 
 CALM_S, FAULT_S = 4, 12
 UNTIMED_CALM_S, UNTIMED_FAULT_S = 1, 1
+UNTIMED_LEADER_WAIT_MS = 30_000  # the reply rule holds only within it, even on a busy machine
+EXAMPLES_MAX = 3  # of lost jobs and replies, for each fault
 SLOW_RECOVERY_S = 6  # of a client of the faulty node; it is reported, and not a failure
 STALL_SAMPLE_S, REPORTED_STALL_S = 0.05, 0.5
 # A slot move needs about a fifth of two cores. Without it, the 3 s rule measures the run queue.
@@ -45,7 +53,7 @@ LACKS_CPU = (f"CPU use is over {CALM_CPU_SHARE_MAX:.0%} before the first fault; 
 STEAL_SHARE_MAX = 1 - CALM_CPU_SHARE_MAX  # more takes all the spare time that the test requires
 
 
-def create_workloads(run: Run, clients_per_kind: int) -> list[Workload]:
+def create_workloads(run: Run, jobs: JobCount, clients_per_kind: int) -> list[Workload]:
     """The clients of a kind use different nodes, and all nodes have equally many kinds."""
     narrow, wide, turns = RegisterHistory(), RegisterHistory(), Turns()
     grants: list[Grant] = []
@@ -60,11 +68,12 @@ def create_workloads(run: Run, clients_per_kind: int) -> list[Workload]:
             [SharedRegister(run, wide, width=3, interval_s=0.1)],
             [Ledger(run, 2000, f"ledger-{tag}", interval_s=0.5)],
             [Rotation(run, turns)],
-            [producer, Consumer(run, producer, 0)],
+            [producer, Consumer(run, producer, 0), PollingWorker(run, jobs),
+             BlockedWorker(run, jobs)],
             [Locker(run, grants)],
             [Publisher(run)],
             [BullMq(run, f"jobs-{tag}")],
-            [TimedWriter(run)]]
+            [TimedWriter(run, f"timed:{node_id}")]]
         for index, kind in enumerate(kinds):
             if (run.seed + node_id + index) % FaultyNodeSet.count < clients_per_kind:
                 for workload in kind:
@@ -86,11 +95,13 @@ class Chaos(Harness):
         settings = {**SHRUNK_SETTINGS, "SESHAT_SHARDS_COUNT_MIN": str(shard_count)}
         if options.no_time_limits:
             settings["SESHAT_ARCHIVE_INTERVAL_MS"] = "1000"  # its faults are short
+            settings["SESHAT_LIMITS_LEADER_WAIT_MS_MAX"] = str(UNTIMED_LEADER_WAIT_MS)
         nodes = FaultyNodeSet(run, create_directory(options.directory, "chaos-"), settings, network)
         if options.tls:
             nodes.require_tls()
-        super().__init__(nodes, create_workloads(run, options.clients), shard_count)
-        self.faults = ChaosFaults(nodes, self.workloads, shard_count)
+        self.jobs = JobCount(run)
+        super().__init__(nodes, create_workloads(run, self.jobs, options.clients), shard_count)
+        self.faults = ChaosFaults(nodes, self.workloads, self.jobs, shard_count)
         self.restores = Restores(nodes, self.workloads, nodes.archive, self.faults.clock_jumps_ms)
         run.say(f"seed {options.seed}, shards {shard_count}, in {nodes.directory}")
 
@@ -100,6 +111,8 @@ class Chaos(Harness):
         duration_s = self.options.duration / len(self.options.shards)
         pending: list[str] = []
         self.faults.wait_for_progress()
+        self.run.say("  replicas: " + "; ".join(
+            ",".join(map(str, each["replicas"])) for each in self.nodes.shards()))
         self.restores.begin()
         if not self.options.no_time_limits:
             self._require_spare_cpu()
@@ -113,6 +126,11 @@ class Chaos(Harness):
         self.restores.end()
         self.nodes.wait_for_comparison()
 
+    def verify(self) -> None:
+        super().verify()
+        self._count_losses()
+        self.run.say(f"  jobs: {self.jobs}")
+
     def failed_for_lack_of_cpu(self) -> bool:
         """And for no other reason."""
         if self.run.failure:
@@ -125,6 +143,20 @@ class Chaos(Harness):
     def restore(self) -> None:
         self.restores.check(math.ceil(self.options.restores / len(self.options.shards)),
                             is_timed=not self.options.no_time_limits)
+
+    def _count_losses(self) -> None:
+        """Of jobs and replies, since the previous call. All nodes are healthy."""
+        with contextlib.closing(Session(self.run.endpoints[0], JOBS_DATABASE)) as session:
+            lost = self.jobs.count(lambda: self.run.retry(queued_ids, session))
+        losses = {
+            "lost jobs": [f"job {job.id} of {job.size:,} bytes in {job.queue}" for job in lost],
+            "lost replies": [breach for rule in self.faults.nodes.reply_rules
+                             for breach in rule.take_breaches()]}
+        for kind, cases in losses.items():
+            if cases:
+                self.problems.append(f"\n{'':12}".join(
+                    [f"FAIL {self.phase}: {kind}: {len(cases):,}", *cases[:EXAMPLES_MAX]]))
+                self.run.say(self.problems[-1])
 
     def _require_spare_cpu(self) -> None:
         """The first samples can include compactions of the loaded data."""
@@ -164,18 +196,16 @@ class Chaos(Harness):
         self.phase, self._stall_s = name, 0.0
         gc.freeze()  # a collection that walks all histories would stop every client
         meter = CpuMeter()
-        with contextlib.contextmanager(FAULTS[name])(self.faults) as fault:
+        with in_effect(FAULTS[name](self.faults)) as fault:
             self.phase = f"{name} at {time.strftime('%T', time.gmtime())}, {fault.target}"
-            healthy = [each for each in self.workloads if each.node_id != run.sick_node_id]
+            healthy = [each for each in self.workloads if each.node_id not in run.sick_node_ids]
             run.pause(FAULT_S if is_timed else UNTIMED_FAULT_S)
             if not is_timed:
                 self.faults.wait_for_progress(healthy)
             times = Timeline(*self._calm_s, fault.began_s, time.monotonic())
         busy, steal = meter.busy_share(), meter.steal_share()
-        self.faults.wait_for_progress()
-        self.faults.probe(self.faults.random.choice(
-            [each for each in run.endpoints if run.sick_node_id in (None, each.node_id)]))
-        run.sick_node_id = None
+        self.faults.recover()
+        self._count_losses()
         self._rest()
 
         holds, worst = judge([measure(each.name, each.attempts.copy(), times, each.blocked_s_max)
@@ -231,7 +261,7 @@ def parse_options() -> argparse.Namespace:
 def main() -> int:
     options = parse_options()
     failed = []
-    seconds, faults = 0.0, 0
+    seconds, faults, jobs = 0.0, 0, 0
     for shard_count in options.shards:
         for number in signal.SIGINT, signal.SIGTERM:  # until execute() handles them
             signal.signal(number, lambda *_: sys.exit("interrupted"))
@@ -246,10 +276,11 @@ def main() -> int:
             return 2
         seconds += chaos.faults_took_s
         faults += chaos.counts.total()
+        jobs += chaos.jobs.delivered
     if failed:
         print(f"FAILED: --seed {options.seed} --shards {' '.join(failed)}")
         return 1
-    print(f"result: seconds={int(seconds)} faults={faults} clients={options.clients}")
+    print(f"result: seconds={int(seconds)} faults={faults} jobs={jobs} clients={options.clients}")
     return 0
 
 

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import subprocess
+import time
 
 from resp_connection import Reply
 from sessions import Session, Unavailable, Violation
@@ -37,7 +38,7 @@ class Publisher(Workload):
         try:
             if not self._subscriber:
                 self._publish(self.session(), self._subscribe(self._connect()))
-            elif (self._subscriber.endpoint.node_id == self.run.sick_node_id
+            elif (self._subscriber.endpoint.node_id in self.run.sick_node_ids
                   or self._number % self.MESSAGES_PER_SUBSCRIBER == 0):
                 self._unsubscribe()
                 self._connect()
@@ -57,7 +58,8 @@ class Publisher(Workload):
         subscriber.expect(command, subscriber.receive(), [b"message", *command[1:]])
 
     def _connect(self) -> Session:
-        healthy = [each for each in self.run.endpoints if each.node_id != self.run.sick_node_id]
+        healthy = [each for each in self.run.endpoints
+                   if each.node_id not in self.run.sick_node_ids]
         self._subscriber = Session(self.random.choice(healthy), self.database)
         self._subscriber.call("PING")
         return self._subscriber
@@ -78,6 +80,7 @@ class BullMq(Workload):
     In the end the queue must hold every job once, as completed."""
 
     database = 4
+    REQUEST_S_MAX = 30  # its worker sends requests of its own, whose errors a later step reports
 
     def __init__(self, run: Run, queue: str) -> None:
         super().__init__(run, "BullMQ", 0.5)
@@ -114,10 +117,14 @@ class BullMq(Workload):
 
     def _ask(self, request: str) -> Reply:
         assert self._process and self._process.stdin and self._process.stdout
+        sent_s = time.monotonic() - self.REQUEST_S_MAX
         os.write(self._process.stdin.fileno(), f"{request}\n".encode())
         if not (line := self._process.stdout.readline()):
             raise Violation(f"Node.js exited with status {self._process.wait()}")
         answer = json.loads(line)
         if "error" in answer:
+            if "UNKNOWN outcome" in answer["error"]:
+                self.session().endpoint.reply_rule.note_unknown(sent_s,
+                                                                f"{self.name}: {answer['error']}")
             raise Unavailable(answer["error"])
         return answer["result"]

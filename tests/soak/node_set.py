@@ -139,6 +139,11 @@ class NodeSet:
             if status != (-9 if kill else 0):
                 raise self._failure(node, f"stopped with status {status}")
 
+    def expect_exit(self, node: Node) -> None:
+        """From now on check() ignores the node."""
+        with self._lock:
+            self._running.remove(node)
+
     def kill_all(self) -> None:
         with self._lock:
             self._running = []

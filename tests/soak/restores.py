@@ -37,15 +37,13 @@ class TimedWriter(Workload):
 
     database = 5
 
-    def __init__(self, run: Run) -> None:
-        super().__init__(run, "timed writer", interval_s=0.05)
+    def __init__(self, run: Run, prefix: str) -> None:
+        super().__init__(run, "timed writer", interval_s=0.1)
         self.writes: list[TimedWrite] = []
-
-    def names(self) -> list[str]:
-        return [f"timed:{self.node_id}:{i}" for i in range(16)]
+        self._names = [f"{prefix}:{i}" for i in range(16)]
 
     def step(self) -> None:
-        session, names = self.session(), self.names()
+        session, names = self.session(), self._names
         keys = self.random.sample(range(len(names)), self.random.choice([1, 3]))
         commands = [("SETBIT", names[key], len(self.writes), 1) for key in keys]
         self.writes.append(TimedWrite(keys, wall_ms()))
@@ -57,7 +55,7 @@ class TimedWriter(Workload):
             self.compare(self.session(), wall_ms() + 1, slack_ms=0)
 
     def compare(self, session: Session, moment_ms: int, slack_ms: int) -> None:
-        values = [each or b"" for each in self.run.retry(session.call, "MGET", *self.names())]
+        values = [each or b"" for each in self.run.retry(session.call, "MGET", *self._names)]
         if wrong := find_wrong_write(self.writes, values, moment_ms, slack_ms):
             raise Violation(f"{self.name}: the data at {moment_ms} {wrong}")
 

@@ -5,9 +5,12 @@ import enum
 import functools
 import reprlib
 import ssl
+import time
 from collections.abc import Sequence
 
-from resp_connection import Command, Connection, ErrorReply, Reply, Word, first_error
+from reply_rule import ReplyRule
+
+from resp_connection import Command, Connection, ErrorReply, Reply, Word, encode, first_error
 
 REPLY_TIMEOUT_S = 120
 # The errors that a fault or an overload may cause. Any other error is a wrong answer.
@@ -92,6 +95,7 @@ class Endpoint:
     pid: int
     transient_errors: tuple[str, ...]
     tls: TlsFiles | None = None
+    reply_rule: ReplyRule = dataclasses.field(default_factory=ReplyRule, compare=False)
 
     def connect(self) -> Connection:
         if self.tls:
@@ -119,11 +123,7 @@ class Session:
         except (OSError, Unavailable) as error:
             self.close()
             return [ErrorReply(f"cannot connect: {error}; not applied")] * len(commands)
-        try:
-            replies = connection.pipeline(commands)
-        except OSError as error:
-            self.close()
-            return [ErrorReply(f"UNKNOWN outcome: {error}")] * len(commands)
+        replies = self._exchange(connection, commands)
         for command, reply in zip(commands, replies, strict=True):
             if error_reply := first_error(reply):
                 self.close()
@@ -162,6 +162,27 @@ class Session:
     def wrong(self, command: Command, got: str, wanted: str) -> Violation:
         return Violation(f"wrong answer from node {self.endpoint.node_id} to {brief(command)}\n"
                          f"  got:      {got}\n  expected: {wanted}")
+
+    def _exchange(self, connection: Connection, commands: Sequence[Command]) -> list[Reply]:
+        """Keeps the replies that arrive before the connection breaks."""
+        rule, sent_s = self.endpoint.reply_rule, time.monotonic()
+        replies: list[Reply] = []
+
+        def describe(command: Command, problem: object) -> str:
+            return (f"node {self.endpoint.node_id}, {time.monotonic() - sent_s:.1f} s after "
+                    f"{brief(command)}: {problem}")
+
+        try:
+            connection.exchange(b"".join(map(encode, commands)), count=0)
+            for command in commands:
+                replies.append(reply := connection.receive())
+                if isinstance(reply, ErrorReply) and reply.text.startswith("UNKNOWN"):
+                    rule.note_unknown(sent_s, describe(command, reply.text))
+        except OSError as error:
+            self.close()
+            rule.note_disconnection(sent_s, describe(commands[len(replies)], error))
+            replies += [ErrorReply(f"UNKNOWN outcome: {error}")] * (len(commands) - len(replies))
+        return replies
 
     def _connect(self) -> Connection:
         self._connection = self.endpoint.connect()

@@ -38,7 +38,7 @@ class Run:
     def __init__(self, seed: int, timeout_s: float) -> None:
         self.seed, self.timeout_s = seed, timeout_s
         self.endpoints: list[Endpoint] = []  # open to workers; replaced, never changed in place
-        self.sick_node_id: int | None = None  # has a fault, or is about to get one
+        self.sick_node_ids: frozenset[int] = frozenset()  # have a fault, or are about to get one
         self.failure = ""
         self.last_error = ""  # a transient one, for the progress report
         self._ended = threading.Event()
@@ -128,6 +128,10 @@ class Workload:
         self.node_id, self.name = node_id, f"{self.name} on {node_id}"
         self.random.seed(f"{self.run.seed} {self.name}")
 
+    def move(self, node_id: int) -> None:
+        """Makes a pinned workload a client of the node that has replaced its own."""
+        self.node_id, self.name = node_id, f"{self.name.rpartition(' on ')[0]} on {node_id}"
+
     def load(self) -> None:
         """Writes the initial data. No worker runs yet."""
 
@@ -172,8 +176,13 @@ class Workload:
     def call(self, *command: Word) -> Reply:
         return self.session().call(*command)
 
+    def rest_s(self, busy_s: float) -> float:
+        """After a step. It rests at least as long as it works, to leave CPU to the nodes."""
+        interval_s = self.interval_s * self.random.uniform(1 - self.jitter, 1 + self.jitter)
+        return max(interval_s, min(busy_s, REST_S_MAX))
+
     def work(self, is_enabled: threading.Event) -> None:
-        """The worker thread. It rests at least as long as it works, to leave CPU to the nodes."""
+        """The worker thread."""
         self.run.pause(self.interval_s * self.random.random())
         last_success = time.monotonic()
         while True:
@@ -196,7 +205,5 @@ class Workload:
                                     f"the last error: {error}") from None
                 self.run.pause(max(RETRY_PAUSE_S, self.interval_s / 4))
                 continue
-            busy_s = min(time.monotonic() - began, REST_S_MAX)
-            interval_s = self.interval_s * self.random.uniform(1 - self.jitter, 1 + self.jitter)
-            self.run.pause(RETRY_PAUSE_S if is_idle else max(interval_s, busy_s))
+            self.run.pause(RETRY_PAUSE_S if is_idle else self.rest_s(time.monotonic() - began))
             last_success = time.monotonic()
