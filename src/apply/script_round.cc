@@ -456,7 +456,9 @@ Result<Reply> ScriptRound::RunOrWait(const DataCommand& command) {
   const auto run = [&] {
     MustWait wait;
     try {
-      return RunBlockingCommand(command, rows_, options_, command.origin.has_waited);
+      Reply reply = RunBlockingCommand(command, rows_, options_, command.origin.has_waited);
+      for (const std::string_view argument : command.arguments) written_bytes_ += argument.size();
+      return reply;
     } catch (MustWait& must) {
       wait = std::move(must);
     }

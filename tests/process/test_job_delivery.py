@@ -433,6 +433,28 @@ def test_a_pop_above_the_output_limit_is_delivered_or_not_applied(cluster, role,
         assert client.llen(queue) == 0
 
 
+@pytest.mark.parametrize("layout", ["four shards"])
+def test_blocking_pops_across_shards_take_each_large_job_once(cluster):
+    placement = place(cluster)
+    node, client = placement.node("no replica"), placement.leader.client()
+    queue, other = f"{placement.tag}large", f"{placement.other_tag}large"
+    jobs = [make_job(i, 50_000) for i in range(3)]
+    push(placement.leader, queue, jobs[:2])
+
+    # Each has a new connection, which has reserved no room for large replies yet.
+    with connect(node) as connection:
+        expect(connection.call("BLPOP", queue, other, 0), [queue.encode(), jobs[0]])
+    with connect(node) as connection:
+        expect(connection.call("BLMOVE", queue, other, "LEFT", "RIGHT", 0), jobs[1])
+    expect(client.lpop(other, 2), [jobs[1]])
+    with connect(node) as connection:
+        connection.exchange(encode(["BRPOP", queue, other, 0]), 0)
+        wait_blocked(node, 1)
+        client.rpush(queue, jobs[2])
+        expect(connection.receive(), [queue.encode(), jobs[2]])
+    assert client.exists(queue, other) == 0
+
+
 def start_waiting(stack, node, queues):
     """Blocks a new client of `node` on each of `queues`, in that order."""
     connections, client = [], node.client()
