@@ -283,6 +283,11 @@ void ForgetIdleSessions(Keyspace& rows, std::size_t clients_max) {
   for (const std::uint64_t session : idle) EraseSession(rows, session);
 }
 
+void ForgetDeadNodes(Keyspace& rows) {
+  ForgetIdleSessions(rows, SIZE_MAX);
+  ForgetOldServedReplies(rows);
+}
+
 // Expires the least recently used of the clients' sessions that have a large reply, other than
 // `current`. It frees a quarter of the bound, so that the sessions are rarely scanned.
 void BoundRepliesOfClients(Keyspace& rows, std::uint64_t current) {
@@ -444,10 +449,7 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
     if (is_client()) return;  // it comes again with the same number
     rows_.BeginCommand();     // a round of scripts that has run a copy of it must not count
   }
-  if (!row_.exists()) {
-    ForgetIdleSessions(rows_, SIZE_MAX);
-    ForgetOldServedReplies(rows_);
-  }
+  if (!row_.exists()) ForgetDeadNodes(rows_);
   const bool keeps_all = rows_.AtLevel(kFeatureLevelKeptReplies);
   const bool is_large = keeps_all && encoded.size() > kSmallReplyBytesMax;
   const std::string reference = is_large ? RepliesOfStage(origin).Add(origin.number, encoded) : "";
@@ -461,7 +463,7 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
   const bool has_large_reply = is_client() && StageReplies::ReferredToBy(LastRun(head, row).reply);
   AppendReplyTo(head, row, origin.number, is_large ? reference : encoded, keeps_all);
   head.done_below = std::max(head.done_below, origin.answered_below);
-  head.used_at = rows_.applied().steady_ms;
+  const std::uint64_t used_before = std::exchange(head.used_at, rows_.applied().steady_ms);
   // A large reply pays for an earlier trim, which frees those that have been confirmed.
   if (is_large) head.trim_at -= std::min<std::uint64_t>(head.trim_at, encoded.size() / 16);
   const bool is_due =
@@ -476,6 +478,9 @@ void KeptReplies::Keep(const CommandOrigin& origin, std::string_view encoded) {
   }
   WriteSession(head, row);
   if (is_large && is_client()) BoundRepliesOfClients(rows_, session_);
+  // A node that restarts at once begins its new sessions before its old ones are idle.
+  const bool begins_period = used_before / kNodeIdleMsMax != head.used_at / kNodeIdleMsMax;
+  if (keeps_all && !is_client() && begins_period) ForgetDeadNodes(rows_);
 }
 
 std::span<const CommandSpec> SessionCommands() {

@@ -324,6 +324,20 @@ TEST_F(SessionsTest, AnIdleSessionIsForgotten) {
   EXPECT_NE(RowOf(3), "");
 }
 
+TEST_F(SessionsTest, TheRepliesOfADeadNodeAreFreedThoughNoSessionBegins) {
+  PushJobs(1, 10'000);
+  Send("LPOP q", {1, 1});
+  Send("INCR n", {2, 1});
+  ASSERT_GT(BytesOfLargeReplies(), 0U);
+
+  for (std::uint64_t number = 2; number < 6 * 21; ++number) {
+    shard_.now.value += 10'000;
+    Send("INCR n", {2, number});
+  }
+
+  EXPECT_EQ(BytesOfLargeReplies(), 0U);
+}
+
 // The group's clock jumps after an outage. Who has waited meanwhile sends its command again.
 TEST_F(SessionsTest, AJumpOfTheClockForgetsNobody) {
   Send("INCR n", {1, 1});

@@ -17,6 +17,7 @@ constexpr char kQueueEndsRow = 'q';
 constexpr char kClientLinkRow = 'n';
 constexpr char kSessionsRow = 's';
 constexpr char kAbsentNodesRow = 'a';
+constexpr char kLastSkippedRow = 'k';
 
 constexpr std::size_t kWaitingSessionBytes = 32;
 
@@ -108,8 +109,12 @@ LinkedRows ConditionList(Keyspace& rows, std::string_view row_key) {
           BlockedRowKey(kConditionLinkRow) + WithLength(row_key)};
 }
 
+std::string NameOf(const WaitCondition& condition) {
+  return WithLength(condition.row_key) + WithLength(condition.test);
+}
+
 LinkedRows ClientList(Keyspace& rows, const WaitCondition& condition) {
-  const std::string name = WithLength(condition.row_key) + WithLength(condition.test);
+  const std::string name = NameOf(condition);
   return {rows, BlockedRowKey(kQueueEndsRow) + name, BlockedRowKey(kClientLinkRow) + name};
 }
 
@@ -159,6 +164,15 @@ void WaitQueue::Erase(std::uint64_t number) {
   if (clients.First().empty()) ConditionList(rows_, condition_.row_key).Erase(condition_.test);
 }
 
+std::optional<std::uint64_t> WaitQueue::LastSkipped() const {
+  return NumberOfMember(rows_.Find(BlockedRowKey(kLastSkippedRow) + NameOf(condition_)).bytes);
+}
+
+void WaitQueue::SetLastSkipped(std::uint64_t number) {
+  rows_.Edit(rows_.Find(BlockedRowKey(kLastSkippedRow) + NameOf(condition_))) =
+      MemberOfNumber(number);
+}
+
 std::vector<WaitingSession> ReadWaitingSessions(Keyspace& rows) {
   std::string_view rest = rows.Find(BlockedRowKey(kSessionsRow)).bytes;
   if (rest.size() % kWaitingSessionBytes != 0) ThrowDamagedIndex();
@@ -188,6 +202,14 @@ bool HasWaitingSessions(Keyspace& rows) {
 }
 
 void WriteAbsentNodes(Keyspace& rows, const std::vector<std::uint64_t>& nodes) {
+  const std::string prefix = BlockedRowKey(kLastSkippedRow);
+  std::vector<std::string> marks;
+  rows.Scan(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view) {
+    marks.emplace_back(row_key);
+    return true;
+  });
+  for (const std::string& row_key : marks) rows.Edit(rows.Find(row_key)).clear();
+
   std::string& row = rows.Edit(rows.Find(BlockedRowKey(kAbsentNodesRow)));
   row.clear();
   if (nodes.empty()) return;

@@ -31,6 +31,11 @@ class WaitQueue {
   void Append(std::uint64_t number);                               // Pre: it is not in the queue
   void Erase(std::uint64_t number);                                // Pre: it is in the queue
 
+  // A client that was skipped for its node's absence, as were all before it. It may have left the
+  // queue since. WriteAbsentNodes removes the mark.
+  std::optional<std::uint64_t> LastSkipped() const;
+  void SetLastSkipped(std::uint64_t number);
+
  private:
   Keyspace& rows_;
   const WaitCondition& condition_;

@@ -218,18 +218,35 @@ bool Serve(Keyspace& rows, const StoredClient& client, const RunWaiting& run) {
   return true;
 }
 
+// Returns the first client whose node is not absent. The queue remembers how far it got, so that a
+// write does not pay for all the clients of a dead node.
+std::optional<std::uint64_t> FirstPresent(Keyspace& rows, WaitQueue& queue) {
+  const auto is_absent = [&](std::uint64_t number) {
+    const Row& row = ClientRow(rows, number);
+    return row.exists() && IsAbsent(rows, ReadWaiting(row.bytes).node);
+  };
+  const std::optional<std::uint64_t> first = queue.First();
+  if (!first || !is_absent(*first)) return first;
+  Defer(rows, *first);  // one deferred client is enough to bring the whole queue up again
+  const std::optional<std::uint64_t> marked = queue.LastSkipped();
+  std::uint64_t last = marked && is_absent(*marked) ? *marked : *first;
+  std::optional<std::uint64_t> next = queue.After(last);
+  for (; next && is_absent(*next); next = queue.After(last)) last = *next;
+  if (last != marked.value_or(*first)) queue.SetLastSkipped(last);
+  return next;
+}
+
 void ServeKey(Keyspace& rows, const std::string& row_key, const RunWaiting& run) {
   for (const WaitCondition& condition : WaitQueue::ConditionsOn(rows, row_key)) {
-    const WaitQueue queue(rows, condition);
-    std::optional<std::uint64_t> next = queue.First();
+    if (!IsMet(rows, condition)) continue;
+    WaitQueue queue(rows, condition);
     bool has_skipped = false;
-    while (next && IsMet(rows, condition)) {
+    for (std::optional<std::uint64_t> next = FirstPresent(rows, queue); next;) {
       const StoredClient client(rows, *next);
       next = queue.After(client.number);
       if (IsAbsent(rows, client.waiting.node)) {
-        // One deferred client is enough to bring the whole queue up again.
         if (!std::exchange(has_skipped, true)) Defer(rows, client.number);
-      } else if (!Serve(rows, client, run)) {
+      } else if (!Serve(rows, client, run) || !next || !IsMet(rows, condition)) {
         break;
       }
     }

@@ -108,6 +108,28 @@ TEST_F(WaitingClientsTest, TheClientsOfAnAbsentNodeAreSkippedAndKeepTheirPlaces)
   EXPECT_THAT(Served(), ElementsAre(fourth + " *2 q d"));
 }
 
+TEST_F(WaitingClientsTest, OnlyTheFirstPushReadsAllTheClientsOfAnAbsentNode) {
+  std::vector<std::string> absent(500);
+  for (std::string& number : absent) number = Wait("BLPOP q 0", 2);
+  Send("seshat.absentnodes 2");
+  const auto bytes_read_by_push = [&] {
+    const std::string present = Wait("BLPOP q 0", 1);
+    const std::size_t before = shard_.store().BytesRead();
+    Send("RPUSH q a");
+    EXPECT_THAT(Served(), ElementsAre(present + " *2 q a"));
+    return shard_.store().BytesRead() - before;
+  };
+
+  const std::size_t first = bytes_read_by_push();
+  EXPECT_LT(bytes_read_by_push(), first / 20);
+  Send("seshat.endwaiting " + absent.back() + " GONE", 2);
+  bytes_read_by_push();
+
+  Send("seshat.absentnodes");
+  Send("RPUSH q b");
+  EXPECT_THAT(Served(), ElementsAre(absent.front() + " *2 q b"));
+}
+
 TEST_F(WaitingClientsTest, AnAbsenceEndsWithItsTerm) {
   const std::string waiting = Wait("BLPOP q 0", 2);
   Send("seshat.absentnodes 2");
