@@ -45,18 +45,28 @@ def memory_cap(name: str, limit_bytes: int) -> Iterator[tuple[str, ...]]:
 
 
 @contextlib.contextmanager
-def cpu_group(name: str) -> Iterator[pathlib.Path]:
-    """Yields a new cgroup for `limit_cpu`. Its processes must end before the context does."""
-    group = own_cgroup("cpu")[0] / f"seshat-bench-{os.getpid()}-{name}"
-    group.mkdir()
-    try:
-        yield group
-    finally:
-        group.rmdir()
+def quotas(pids: list[int], cores: float, period_us: int = 20_000) -> Iterator[bool]:
+    """Holds each process to `cores`. Gives whether that was possible.
 
-
-def limit_cpu(group: pathlib.Path, pid: int, cores: float) -> None:
-    """Moves a process into `group`, which may use `cores` in each period of 100 ms."""
-    quota_file = "cpu.cfs_quota_us" if own_cgroup("cpu")[1] else "cpu.max"
-    (group / quota_file).write_text(str(round(cores * 100_000)))
-    (group / "cgroup.procs").write_text(str(pid))
+    The default period is short, so that a throttled node does not miss heartbeats.
+    """
+    parent, is_version_1 = own_cgroup("cpu")
+    quota_us = int(cores * period_us)
+    limits = ({"cpu.cfs_period_us": str(period_us), "cpu.cfs_quota_us": str(quota_us)}
+              if is_version_1 else {"cpu.max": f"{quota_us} {period_us}"})
+    with contextlib.ExitStack() as undo:
+        is_limited = True
+        try:
+            for pid in pids:
+                group = parent / f"seshat-bench-{pid}"
+                group.mkdir()
+                undo.callback(group.rmdir)
+                for name, limit in limits.items():
+                    (group / name).write_text(limit)
+                (group / "cgroup.procs").write_text(str(pid))
+                undo.callback((parent / "cgroup.procs").write_text, str(pid))
+        except OSError as error:
+            print(f"no CPU quota, so the rate is an estimate: {error}", file=sys.stderr)
+            undo.close()
+            is_limited = False
+        yield is_limited

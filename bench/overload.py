@@ -17,8 +17,8 @@ import sys
 import tempfile
 import time
 
+from cgroups import quotas
 from compare import machine
-from scaling import quotas
 from servers import ROOT
 
 from cluster import Cluster  # servers.py has set the path

@@ -5,7 +5,6 @@ can be made, the rate is estimated from the busiest node's processor time per re
 """
 
 import argparse
-import contextlib
 import csv
 import io
 import json
@@ -16,7 +15,7 @@ import tempfile
 from collections.abc import Iterator
 from typing import Any
 
-from cgroups import own_cgroup
+from cgroups import quotas
 from compare import machine
 from delays import started_cluster
 from plots import draw_scaling
@@ -25,8 +24,6 @@ from servers import KEYS, ROOT, VALUE, processor_us
 from cluster import Cluster, run  # noqa: E402 (servers.py has set the path)
 
 CLIENTS_PER_NODE = 50
-# Short, so that a throttled node does not miss heartbeats.
-PERIOD_US = 20_000
 # (nodes, shards). Three nodes are compared at the better of their two layouts.
 LAYOUTS = [(3, 1), (3, 3), (6, 6), (9, 9)]
 # redis-benchmark replaces {tag} so that the client's node leads the key.
@@ -38,31 +35,6 @@ CASES = {"set": (1, ["SET", *LOCAL_PAIR]),
          "pipeline": (16, ["SET", *LOCAL_PAIR]),
          "mset-across": (1, ["MSET", *RANDOM_PAIR * 4]),
          "pipeline-across": (16, ["SET", *RANDOM_PAIR])}
-
-
-@contextlib.contextmanager
-def quotas(pids: list[int], cores: float) -> Iterator[bool]:
-    """Holds each process to `cores`. Gives whether that was possible."""
-    parent, is_version_1 = own_cgroup("cpu")
-    quota_us = int(cores * PERIOD_US)
-    limits = ({"cpu.cfs_period_us": str(PERIOD_US), "cpu.cfs_quota_us": str(quota_us)}
-              if is_version_1 else {"cpu.max": f"{quota_us} {PERIOD_US}"})
-    with contextlib.ExitStack() as undo:
-        is_limited = True
-        try:
-            for pid in pids:
-                group = parent / f"seshat-bench-{pid}"
-                group.mkdir()
-                undo.callback(group.rmdir)
-                for name, limit in limits.items():
-                    (group / name).write_text(limit)
-                (group / "cgroup.procs").write_text(str(pid))
-                undo.callback((parent / "cgroup.procs").write_text, str(pid))
-        except OSError as error:
-            print(f"no CPU quota, so the rate is an estimate: {error}", file=sys.stderr)
-            undo.close()
-            is_limited = False
-        yield is_limited
 
 
 def commands_a_second(cluster: Cluster, case: str, requests: int) -> float:

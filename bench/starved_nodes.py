@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 
-from cgroups import cpu_group, limit_cpu
+from cgroups import quotas
 from servers import ROOT, resp
 
 from cluster import Cluster  # servers.py has set the path
@@ -90,10 +90,10 @@ def main() -> int:
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(
             tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build"))
-        groups = [stack.enter_context(cpu_group(f"node-{number}")) for number in range(3)]
         cluster = stack.enter_context(Cluster(pathlib.Path(directory), shards=arguments.shards))
-        for group, node in zip(groups, cluster.nodes, strict=True):
-            limit_cpu(group, node.process.pid, arguments.cores)
+        pids = [node.process.pid for node in cluster.nodes]
+        if not stack.enter_context(quotas(pids, arguments.cores, period_us=100_000)):
+            sys.exit("this benchmark needs the right to create CPU cgroups")
         before = count_terms(cluster) - count_requested_handovers(cluster)
         run_load(cluster, arguments.clients, value, arguments.seconds)
         elections = count_terms(cluster) - count_requested_handovers(cluster) - before

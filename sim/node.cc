@@ -371,6 +371,7 @@ Status SimNode::Process::StartSystemGroup(SimNode& node) {
 void SimNode::Process::PlaceReplicas(SimNode& node) {
   if (!steward_) return;
   if (const Status placed = steward_->Round(); !placed) return node.StopNode(placed.error());
+  if (steward_->MayStopForRemoval()) service_->ReleaseBlockedClients();
   background_.PostAt(node.clock_.Now() + std::chrono::milliseconds(50),
                      [this, &node] { PlaceReplicas(node); });
 }

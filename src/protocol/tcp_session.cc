@@ -31,6 +31,8 @@ constexpr std::size_t kWritePartsMax = 64;
 constexpr std::size_t kOutputKeptBytesMin = 16 * 1024;
 // A client that reads nothing until the node has read all its requests would wait forever.
 constexpr Duration kDeadlockTimeout = std::chrono::seconds(5);
+// Well below the time for which the requests of other clients wait for memory.
+constexpr Duration kScarceMemoryTimeout = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -297,13 +299,19 @@ std::string TcpSession::WhyTooSlow(MonotonicTime now) {
   const bool is_stalled = waits_writable_ && !has_progress &&
                           (IsOverSoftLimit() || close_after_flush_ || holds_scarce_memory);
   const bool is_deadlocked = IsReadAheadFull();
-  const Duration timeout = is_cut_off_ && holds_scarce_memory ? Duration(0)
-                           : is_deadlocked ? std::min(kDeadlockTimeout, limits.soft_duration)
-                                           : limits.soft_duration;
+  Duration timeout = limits.soft_duration;
+  if (holds_scarce_memory) {
+    timeout = std::min(timeout, is_cut_off_ ? Duration(0) : kScarceMemoryTimeout);
+  }
+  if (is_deadlocked) timeout = std::min(timeout, kDeadlockTimeout);
   if (!has_lasted(is_stalled, stalled_since_, timeout)) return "";
-  return is_deadlocked ? "it does not read its replies, and its pipeline is too long to be held in "
-                         "memory (mem_clients_limit)"
-                       : "it does not read its replies (limits.client_output_soft_seconds)";
+  if (is_deadlocked) {
+    return "it does not read its replies, and its pipeline is too long to be held in memory "
+           "(mem_clients_limit)";
+  }
+  return holds_scarce_memory && timeout < limits.soft_duration
+             ? "it does not read its replies, and others need their memory (mem_clients_limit)"
+             : "it does not read its replies (limits.client_output_soft_seconds)";
 }
 
 void TcpSession::Tick(MonotonicTime now) {

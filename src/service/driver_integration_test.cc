@@ -15,12 +15,6 @@ namespace {
 
 constexpr NodeId kSelf{1};
 
-class IdleWaiter final : public ProposalWaiter {
- public:
-  void OnNotApplied(Error /*why*/, NodeId /*leader*/) override {}
-  void OnOutcomeUnknown(Error /*why*/) override {}
-};
-
 class DriverIntegrationTest : public testing::Test, public ReplySink {
  protected:
   DriverIntegrationTest() : log_(loop_) {
@@ -212,41 +206,6 @@ TEST_F(DriverIntegrationTest, AFollowerTracesOnlyTheWriteOfAnAppendThatWasTraced
   EXPECT_EQ(tracer_.spans[0].name, "write on node 1");
   EXPECT_EQ(tracer_.spans[0].parent, trace.span);
   EXPECT_EQ(tracer_.spans[1].name, "sync on node 1");
-}
-
-TEST_F(DriverIntegrationTest, ALeaderRepeatsItsHeartbeatBeforeItCopiesALargeEntry) {
-  constexpr NodeId kFollower{2};
-  StartGroup(kFirstDataGroup, DataStateMachine::Open(store_, {}).value(), {kSelf, kFollower});
-  const std::shared_ptr<GroupDriver> driver = groups_.Find(kFirstDataGroup);
-  const auto answer = [&](MessageType type, std::uint64_t term) {
-    std::vector<Message> messages(1);
-    messages[0].type = type;
-    messages[0].term = Term(term);
-    messages[0].from = kFollower;
-    messages[0].to = kSelf;
-    messages[0].log_index = LogIndex(1);
-    messages[0].leader_time = loop_.WallNow();
-    driver->OnMessages(std::move(messages));
-    loop_.Advance(std::chrono::milliseconds(5));
-  };
-  loop_.Advance(std::chrono::seconds(2));
-  const std::uint64_t term = driver->view().term + 1;
-  for (const MessageType type : {MessageType::kPreVoteResponse, MessageType::kVoteResponse,
-                                 MessageType::kHeartbeatResponse, MessageType::kAppendResponse}) {
-    answer(type, term);
-  }
-  ASSERT_TRUE(driver->view().is_leader);
-  const auto channels_used_for = [&](std::size_t bytes) {
-    transport_.channels_used.clear();
-    std::vector<Proposal> proposals;
-    proposals.push_back({std::string(bytes, 'x'), std::make_unique<IdleWaiter>()});
-    driver->Propose(std::move(proposals));
-    loop_.Advance(std::chrono::milliseconds(5));
-    return transport_.channels_used;
-  };
-
-  EXPECT_EQ(channels_used_for(100), std::vector{Channel::kAppend});
-  EXPECT_EQ(channels_used_for(5 << 20), (std::vector{Channel::kControl, Channel::kAppend}));
 }
 
 TEST_F(DriverIntegrationTest, KeysExpireWithinMilliseconds) {

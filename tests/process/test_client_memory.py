@@ -94,6 +94,11 @@ def test_slow_readers_wait_and_are_evicted(node):
     wait_until(lambda: re.search(r"client_evictions_total{.* [1-9]", node.metrics()), 30, "a count")
 
 
+def test_an_unread_status_of_a_write_does_not_protect_a_slow_reader(capped):
+    with silent_clients(capped.leader(), encode(b"SET", b"a", b"1") + encode(b"GET", b"large")):
+        pass
+
+
 def test_the_pages_that_a_burst_of_large_reads_frees_are_returned(node):
     small = node.client()
     clients = 400

@@ -319,9 +319,6 @@ bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments, Pipelin
   if (env_.stopping) return Refuse(&spec, NotApplied("this node is stopping"));
   role.never_blocks = NeverBlocks(spec, arguments);
   const bool may_wait = Has(spec.flags, CommandFlag::kBlocking) && !role.never_blocks;
-  if (may_wait && session_.node->feeds.is_departing()) {
-    return Refuse(&spec, NotApplied("this node is leaving the cluster"));
-  }
   const bool may_retry = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
   const CommandNumber retry = may_retry ? session_.retry : CommandNumber();
   if (!MakeRoomFor(*route, spec, retry, BytesOf(arguments), role)) return false;

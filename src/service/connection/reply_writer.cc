@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string_view>
 #include <utility>
+
+#include "seshat/keyspace/command_budget.h"
 
 namespace seshat {
 namespace {
@@ -14,10 +17,14 @@ constexpr std::size_t kSendBytes = 1 << 20;
 constexpr std::size_t kHeldOutputBytesMax = 64 << 10;
 constexpr std::size_t kFramingBytes = 8;
 constexpr std::size_t kReservedBytesMax = 4 << 10;
+// More invalidations than this are replaced by one that invalidates everything.
+constexpr std::size_t kHeldMessageBytesMax = 1 << 20;
 
-bool MayHaveWritten(const CommandSpec* spec) {
-  return spec != nullptr && (Has(spec->flags, CommandFlag::kWrite | CommandFlag::kRunsScripts) ||
-                             spec->node.runs_queue);
+// Whether the reply may hold the only copy of data that its command has removed.
+bool MayHoldRemovedData(const CommandSpec* spec, std::string_view encoded) {
+  if (spec == nullptr) return false;
+  if (Has(spec->flags, CommandFlag::kRunsScripts) || spec->node.runs_queue) return true;
+  return spec->IsWrite() && !std::string_view("+-:").contains(encoded.substr(0, 1));
 }
 
 }  // namespace
@@ -45,8 +52,9 @@ void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTi
   // The replies of a pipeline are mostly alike.
   const std::size_t expected = in_flight_ * (kFramingBytes + reply.text.size());
   if (out_.empty()) out_.reserve(std::min(expected, kReservedBytesMax));
-  has_replies_of_writes_ = has_replies_of_writes_ || MayHaveWritten(spec);
+  const std::size_t begin = out_.size();
   EncodeReply(reply, session_.version, out_);
+  has_replies_of_writes_ |= MayHoldRemovedData(spec, std::string_view(out_).substr(begin));
   write_all(session_.replies_after_exec);
   SendIfAbove(kSendBytes);
 }
@@ -58,7 +66,7 @@ void ReplyWriter::Write(const Stage::Answer& answer, MonotonicTime started_at) {
   if (is_error) metrics_.RecordError(std::string_view(answer.encoded).substr(1));
   done_.push_back({.spec = answer.spec, .is_error = is_error, .started_at = started_at});
   if (DropsReply(answer.spec)) return;
-  has_replies_of_writes_ = has_replies_of_writes_ || MayHaveWritten(answer.spec);
+  has_replies_of_writes_ |= MayHoldRemovedData(answer.spec, answer.encoded);
   out_ += answer.encoded;
   SendIfAbove(kSendBytes);
 }
@@ -101,7 +109,7 @@ void ReplyWriter::Deliver(const Reply& message, bool awaits_reply) {
   std::string_view kind;
   if (!message.items.empty()) kind = message.items.front().text;
   const bool is_invalidation = kind == "invalidate";
-  if (is_invalidation && awaits_reply) return held_messages_.push_back(message);
+  if (is_invalidation && awaits_reply) return Hold(message);
   std::string bytes;
   if (session_.version == RespVersion::kResp3 ||
       (!is_invalidation && kind != "tracking-redir-broken")) {
@@ -118,8 +126,16 @@ void ReplyWriter::Deliver(const Reply& message, bool awaits_reply) {
   if (!bytes.empty()) sink_.SendMessage(std::move(bytes));
 }
 
+void ReplyWriter::Hold(const Reply& invalidation) {
+  if (held_bytes_ > kHeldMessageBytesMax) return;
+  held_bytes_ += MemoryOf(invalidation);
+  if (held_bytes_ <= kHeldMessageBytesMax) return held_messages_.push_back(invalidation);
+  held_messages_ = {Reply::Push({Reply::Bulk("invalidate"), Reply::Null()})};
+}
+
 void ReplyWriter::SendHeldMessages() {
   if (held_messages_.empty()) return;
+  held_bytes_ = 0;
   SendIfAbove(0);
   for (const Reply& message : std::exchange(held_messages_, {})) Deliver(message, false);
 }

@@ -53,6 +53,7 @@ class ReplyWriter {
   // CLIENT REPLY.
   bool DropsReply(const CommandSpec* spec);
   void SendIfAbove(std::size_t bytes);
+  void Hold(const Reply& invalidation);
 
   Session& session_;
   ReplySink& sink_;
@@ -63,6 +64,7 @@ class ReplyWriter {
   bool has_replies_of_writes_ = false;  // in `out_`
   std::vector<Done> done_;
   std::vector<Reply> held_messages_;
+  std::size_t held_bytes_ = 0;
 };
 
 }  // namespace seshat

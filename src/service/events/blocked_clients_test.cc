@@ -50,6 +50,7 @@ class BlockedClientsTest : public ::testing::Test {
   void BeginToRemove(NodeId node) {
     ClusterState state = *node_.cluster.Get();
     for (ClusterMember& member : state.members) member.is_leaving = member.id == node;
+    for (ShardPlacement& shard : state.shards) std::erase(shard.replicas, node);
     node_.cluster.Publish(std::move(state));
   }
 
@@ -128,8 +129,10 @@ TEST_F(BlockedClientsTest, ADepartingNodeDisconnectsItsOwnAndTakesNoMore) {
 
   EXPECT_TRUE(client_.closed);
   EXPECT_EQ(client_.Received(), "");
-  EXPECT_EQ(TestClient(node_).Run({"BLPOP", "q", "0"}),
-            "-CLUSTERDOWN this node is leaving the cluster; not applied\r\n");
+  TestClient late(node_);
+  EXPECT_EQ(late.Run({"BLPOP", "q", "0"}), "");
+  Pass(500ms);
+  EXPECT_TRUE(late.closed);
   ExpectThatAnElementStays();
 }
 

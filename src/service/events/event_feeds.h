@@ -48,10 +48,9 @@ class EventFeeds final : public ShardEvents {
   void Tick() SESHAT_EXCLUDES(mutex_);
   // The node stops: its blocked clients leave their queues and are disconnected.
   void Leave();
-  // Whether the node is about to be removed from the cluster (IsDeparting).
-  bool is_departing() const { return is_departing_.load(); }
-  // Whether it is departing or stops. No client may stay blocked then.
-  bool is_leaving() const { return is_departing() || is_stopping_.load(); }
+  // Whether the node stops or is about to be removed (IsDeparting). No client may stay blocked
+  // then.
+  bool is_leaving() const { return is_departing_.load() || is_stopping_.load(); }
 
   // Another node polls a replica here, or wants all of them to record changes of keys for a while.
   void OnPoll(NodeId from, const EventPoll& poll, UniqueFunction<void(std::string)> reply)

@@ -141,6 +141,18 @@ TEST(TrackingTest, WhoHasReadAKeyHearsOnceThatItChanged) {
   EXPECT_THAT(reader.Received(), IsEmpty());
 }
 
+TEST(TrackingTest, TooManyInvalidationsBehindAReplyBecomeOneOfEverything) {
+  TestNode node;
+  TestClient client(node);
+  client.Run({"HELLO", "3"});
+  client.Run({"CLIENT", "TRACKING", "ON", "BCAST"});
+
+  const std::string replies = client.Run({"SET", std::string(2 << 20, 'k'), "v"});
+
+  EXPECT_TRUE(replies == std::string("+OK\r\n") + kInvalidAll) << replies.size();
+  EXPECT_EQ(client.Run({"SET", "k", "v"}), std::string("+OK\r\n") + kInvalidK);
+}
+
 TEST(TrackingTest, AnOwnChangeIsToldBehindItsReplyOrNotAtAll) {
   TestNode node;
   TestClient client(node);

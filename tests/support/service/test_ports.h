@@ -91,7 +91,7 @@ class TestTransport final : public Transport {
     UniqueFunction<void(Result<std::string>)> done;
     MonotonicTime deadline;
   };
-  void Send(NodeId, Channel channel, std::string) override { channels_used.push_back(channel); }
+  void Send(NodeId, Channel, std::string) override {}
   void Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
             UniqueFunction<void(Result<std::string>)> done) override {
     if (answers_at_once && answers_at_once(request)) return done(std::string());
@@ -105,7 +105,6 @@ class TestTransport final : public Transport {
   bool (*answers_at_once)(const std::string& request) = nullptr;
   std::deque<PendingCall> calls;
   std::set<NodeId> unheard;
-  std::vector<Channel> channels_used;  // by each Send
 };
 
 // Threads: owned by the test.
