@@ -15,6 +15,9 @@ add_library(seshat_sim_lib STATIC
   function_story.cc
   group_time_check.cc
   invariants.cc
+  job_clients.cc
+  job_ledger.cc
+  job_story.cc
   key_group.cc
   key_model.cc
   linearizability.cc
@@ -30,7 +33,7 @@ add_library(seshat_sim_lib STATIC
   precedence_graph.cc
   probe.cc
   promise_checks.cc
-  queue_story.cc
+  quorum_reach.cc
   read_audit.cc
   retry_story.cc
   scheduler.cc
@@ -46,6 +49,7 @@ add_library(seshat_sim_lib STATIC
   timed_writes.cc
   token_story.cc
   totals.cc
+  waiter_drill.cc
   workload.cc
   write_census.cc
   world.cc
@@ -73,7 +77,7 @@ add_dependencies(unit_tests seshat-sim)
 if(SESHAT_TESTS)
   seshat_test(sim_test
     SOURCES append_history_test.cc checks_test.cc linearizability_test.cc node_test.cc script_test.cc
-      simulation_test.cc cuts_test.cc expiry_history_test.cc
+      simulation_test.cc cuts_test.cc expiry_history_test.cc jobs_test.cc
     LIBRARIES seshat_sim_lib seshat::base seshat::ports seshat::raft seshat::proto
       seshat::archive seshat::objects seshat::test_support fmt::fmt
     LABELS sim)

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 namespace seshat {
 namespace {
@@ -14,14 +13,6 @@ namespace {
 // A few seconds' work. Few histories need more, and say so: many unknown writes that fit one reply.
 constexpr std::size_t kPossibilitiesMax = 10'000;
 constexpr Duration kTtlClientPauseMax = std::chrono::milliseconds(60);
-
-std::string ShortText(const std::vector<CommandText>& commands) {
-  std::string text;
-  for (const CommandText& command : commands) {
-    text += fmt::format("{}{:.24}", text.empty() ? "" : "; ", fmt::join(command, " "));
-  }
-  return text;
-}
 
 }  // namespace
 
@@ -40,7 +31,6 @@ SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes, Clo
         {.number = i + 1,
          .node = nodes_[i % nodes_.size()],
          .probe = Probe(options.spreads_keys),
-         .queue = QueueStory(queue_),
          .order = OrderStory(order_),
          .relay = RelayStory(relays_),
          .token = TokenStory(tokens_),
@@ -106,8 +96,11 @@ bool SimClients::Connect(Client& client) {
 // nobody sees what others do.
 bool SimClients::MayWrite(const Client& client) {
   constexpr std::size_t kReaders = 2;
-  return client.number > kReaders && !is_lull_ &&
-         scheduler_.random().Chance(options_.writes_permille, 1000);
+  return client.number > kReaders && AllowsWrite();
+}
+
+bool SimClients::AllowsWrite() {
+  return !is_lull_ && scheduler_.random().Chance(options_.writes_permille, 1000);
 }
 
 KeyCommand SimClients::ChooseCommand(const Client& client) {
@@ -142,14 +135,8 @@ Story* SimClients::ChooseStory(Client& client) {
   if (client.probe.IsUnderWay()) return is_lull_ ? nullptr : &client.probe;
   if (!random.Chance(1, 12) || !MayWrite(client)) return nullptr;
   if (random.Chance(1, 4)) return &client.mixed;
-  switch (random.Below(4)) {
-    case 0:
-      return &client.retries;
-    case 1:
-      return &client.queue;
-    default:
-      return &client.probe;
-  }
+  if (random.Chance(1, 3)) return &client.retries;
+  return &client.probe;
 }
 
 std::vector<CommandText> SimClients::ChooseCommands(Client& client) {
@@ -210,9 +197,7 @@ void SimClients::OnReply(Client& client, Reply reply) {
     scheduler_.Print(fmt::format("client {} gets {:.200}", client.number, ToString(reply)),
                      client.node->id());
   }
-  // Shards that have restarted by wrong wall clocks stay apart until an operator corrects them.
-  const bool needs_operator = reply.text.ends_with("run `seshat clock correct`");
-  if (!client.demanded.empty() && IsOfCluster(reply) && !needs_operator) {
+  if (!client.demanded.empty() && IsOfCluster(reply) && !NeedsOperator(reply)) {
     fail_(fmt::format("a healed cluster answers {} to {}", reply.text, client.demanded));
   }
   if (client.story != nullptr) {

@@ -22,7 +22,6 @@
 #include "order_story.h"
 #include "page_story.h"
 #include "probe.h"
-#include "queue_story.h"
 #include "relay_story.h"
 #include "retry_story.h"
 #include "token_story.h"
@@ -65,6 +64,8 @@ class SimClients {
   // Pre: !IsAwaitingReplies().
   void DemandReplies();
   bool IsAwaitingReplies() const;
+  // Draws whether a write may be sent now. Some runs have few writes, or lulls without any.
+  bool AllowsWrite();
   // Commands under way go on; no new ones begin.
   void Stop() { is_stopped_ = true; }
 
@@ -98,7 +99,6 @@ class SimClients {
     std::uint64_t pipeline = 0;          // counts them
     Probe probe;
     RetryStory retries = {};
-    QueueStory queue;
     OrderStory order;
     RelayStory relay;
     TokenStory token;
@@ -141,7 +141,6 @@ class SimClients {
   bool demands_replies_ = false;
   Workload workload_;
   AppendWorkload append_workload_;
-  SharedQueue queue_;
   SharedOrder order_;
   Relays relays_;
   SharedTokens tokens_;

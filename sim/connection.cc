@@ -6,9 +6,20 @@
 #include <string_view>
 #include <utility>
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include "seshat/base/check.h"
 
 namespace seshat {
+
+std::string ShortText(const std::vector<CommandText>& commands) {
+  std::string text;
+  for (const CommandText& command : commands) {
+    text += fmt::format("{}{:.24}", text.empty() ? "" : "; ", fmt::join(command, " "));
+  }
+  return text;
+}
 
 SimTime SimConnection::NextArrival(SimTime& last) {
   const Duration delay =

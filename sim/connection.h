@@ -17,6 +17,9 @@ namespace seshat {
 
 using CommandText = std::vector<std::string>;  // the name first
 
+// The beginning of each command, for traces and failures.
+std::string ShortText(const std::vector<CommandText>& commands);
+
 // What a client hears. Threads: owned by the simulation's thread.
 struct ConnectionListener {
   std::function<void(Reply reply)> on_reply;  // in the order of the commands

@@ -229,16 +229,16 @@ void SimDisk::StartSync() {
     Append(std::move(queued.write));
     callbacks.push_back(std::move(queued.on_durable));
   }
-  scheduler_.After(scheduler_.Between(sync_low_, sync_high_),
-                   [this, incarnation = incarnation_, operations = unsynced_.size(),
-                    callbacks = std::move(callbacks)]() mutable {
-                     if (incarnation != incarnation_) return;  // died with its process
-                     if (failure_observer_) {
-                       scheduler_.Note("sync fails", node_);
-                       return std::exchange(failure_observer_, nullptr)();
-                     }
-                     FinishSync(operations, std::move(callbacks));
-                   });
+  sync_latency_ = scheduler_.Between(sync_low_, sync_high_);
+  scheduler_.After(sync_latency_, [this, incarnation = incarnation_, operations = unsynced_.size(),
+                                   callbacks = std::move(callbacks)]() mutable {
+    if (incarnation != incarnation_) return;  // died with its process
+    if (failure_observer_) {
+      scheduler_.Note("sync fails", node_);
+      return std::exchange(failure_observer_, nullptr)();
+    }
+    FinishSync(operations, std::move(callbacks));
+  });
 }
 
 void SimDisk::FinishSync(std::size_t operations, std::vector<UniqueFunction<void()>> callbacks) {

@@ -51,6 +51,10 @@ class SimDisk : public LogStore, public StateStore {
   void SetPaused(bool is_paused);
   // How long a sync takes.
   void SetSyncLatency(Duration low, Duration high);
+  // Whether the sync under way, if any, and those that begin now take at most `latency`.
+  bool SyncsWithin(Duration latency) const {
+    return sync_high_ <= latency && (!is_syncing_ || sync_latency_ <= latency);
+  }
   // Times the syncs from now on. The meter lasts until the next call.
   DiskMeter& StartMeter(const Clock& clock) { return meter_.emplace(clock); }
 
@@ -127,6 +131,7 @@ class SimDisk : public LogStore, public StateStore {
   bool is_syncing_ = false;
   bool is_paused_ = false;
   std::uint64_t incarnation_ = 0;  // of the process that uses the disk
+  Duration sync_latency_{0};       // of the last sync that began
   Duration sync_low_ = std::chrono::microseconds(150);
   Duration sync_high_ = std::chrono::microseconds(400);
 };

@@ -22,10 +22,46 @@ void SimNetwork::Attach(NodeId node, Receiver receiver) {
     const Link& link = last.first.first;
     return link.first == node || link.second == node;
   });
+  std::erase_if(hearings_, [node](const auto& hearing) { return hearing.first.second == node; });
 }
 
 void SimNetwork::Detach(NodeId node) {
   if (receivers_.erase(node) > 0) ++lives_[node];
+}
+
+void SimNetwork::CloseLinks(NodeId node) {
+  for (auto& [link, hearing] : hearings_) {
+    if (link.first != node || IsCut(link)) continue;
+    hearing.closed_at =
+        scheduler_.now() + scheduler_.Between(quality_.delay_low, quality_.delay_high);
+  }
+}
+
+void SimNetwork::SendBeacon(NodeId from) {
+  scheduler_.After(scheduler_.Between(quality_.delay_low, quality_.delay_high), [this, from] {
+    for (const auto& [to, receiver] : receivers_) {
+      if (to != from && !IsLost({from, to})) NoteHeard({from, to});
+    }
+  });
+}
+
+// What a dead process has sent may still arrive, but does not open its link again.
+void SimNetwork::NoteHeard(const Link& link) {
+  if (receivers_.contains(link.first)) hearings_[link] = {.heard_at = scheduler_.now()};
+}
+
+bool SimNetwork::Hears(NodeId listener, NodeId node) const {
+  constexpr Duration kSilenceMax = std::chrono::milliseconds(250);
+  if (listener == node) return true;
+  const auto hearing = hearings_.find({node, listener});
+  return hearing != hearings_.end() && scheduler_.now() < hearing->second.closed_at &&
+         scheduler_.now() < hearing->second.heard_at + kSilenceMax;
+}
+
+bool SimNetwork::IsSound(NodeId one, NodeId other) const {
+  const auto broken = broken_until_.find(std::minmax(one, other));
+  return !IsCut({one, other}) && !IsCut({other, one}) &&
+         (broken == broken_until_.end() || broken->second < scheduler_.now());
 }
 
 void SimNetwork::Heal() {
@@ -60,6 +96,7 @@ void SimNetwork::Deliver(const Link& link, std::string payload, SimTime when) {
     const auto receiver = receivers_.find(link.second);
     if (receiver == receivers_.end()) return;
     if (quality_.cut_loses_payloads && IsCut(link)) return;
+    NoteHeard(link);
     receiver->second.on_message(link.first, payload);
   });
 }
@@ -70,12 +107,14 @@ SimTime SimNetwork::NextArrival(const Link& link, CallKind kind) {
              last, scheduler_.now() + scheduler_.Between(quality_.delay_low, quality_.delay_high));
 }
 
-void SimNetwork::Lose(CallDone done) {
+void SimNetwork::Lose(const Link& link, CallDone done) {
   if (!silence_max_) return;
-  scheduler_.After(scheduler_.Between(Duration(0), *silence_max_),
-                   [done = std::move(done)]() mutable {
-                     done(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
-                   });
+  const SimTime when = scheduler_.now() + scheduler_.Between(Duration(0), *silence_max_);
+  SimTime& broken_until = broken_until_[std::minmax(link.first, link.second)];
+  broken_until = std::max(broken_until, when + std::chrono::milliseconds(1));
+  scheduler_.At(when, [done = std::move(done)]() mutable {
+    done(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
+  });
 }
 
 // The acceptor's end of a call: brings the answer back, or, dropped without one, that there is
@@ -108,7 +147,7 @@ class SimNetwork::CallInFlight {
   void Answer(Result<std::string> result) {
     CallDone done = std::exchange(done_, nullptr);
     if (!done) return;
-    if (network_.IsLost(back_)) return network_.Lose(std::move(done));
+    if (network_.IsLost(back_)) return network_.Lose(back_, std::move(done));
     network_.scheduler_.At(network_.NextArrival(back_, kind_),
                            [done = std::move(done), result = std::move(result)]() mutable {
                              done(std::move(result));
@@ -132,15 +171,16 @@ void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request
   }
   if (IsLost(link)) {
     scheduler_.Note("drop call to", from, to.value());
-    return Lose(std::move(done));
+    return Lose(link, std::move(done));
   }
   scheduler_.At(NextArrival(link, kind), [this, link, back, kind, request = std::move(request),
                                           done = std::move(done)]() mutable {
     const auto receiver = receivers_.find(link.second);
-    if (IsCut(link)) return Lose(std::move(done));
+    if (IsCut(link)) return Lose(link, std::move(done));
     if (receiver == receivers_.end()) {
       return done(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
     }
+    NoteHeard(link);
     if (auto observer = call_observers_.extract(link.second)) observer.mapped()();
     receiver->second.on_call(link.first, kind, std::move(request),
                              CallInFlight(*this, back, kind, std::move(done)));

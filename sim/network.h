@@ -19,6 +19,8 @@
 
 namespace seshat {
 
+inline constexpr Duration kBeaconInterval = std::chrono::milliseconds(200);
+
 struct LinkQuality {
   Duration delay_low = std::chrono::microseconds(50);
   Duration delay_high = std::chrono::microseconds(500);
@@ -51,6 +53,13 @@ class SimNetwork {
   void Attach(NodeId node, Receiver receiver);
   void Detach(NodeId node);
 
+  // The process has died on a machine that still runs, so its peers soon see its links close.
+  void CloseLinks(NodeId node);
+  // Tells all peers that the process lives. Each does so every kBeaconInterval.
+  void SendBeacon(NodeId from);
+  // As Transport::Hears, on the node `listener`.
+  bool Hears(NodeId listener, NodeId node) const;
+
   void Send(NodeId from, NodeId to, Channel channel, std::string payload);
   // Called for each payload that is sent, whatever becomes of it.
   void OnSend(std::function<void(NodeId from, const std::string& payload)> observer) {
@@ -77,17 +86,27 @@ class SimNetwork {
   // A cut in both directions that Heal leaves. It replaces the one before.
   void SetLastingCut(NodeId one, NodeId other) { lasting_cut_ = {one, other}; }
   void EndLastingCut() { lasting_cut_.reset(); }
+  // Neither direction is cut, and no caller still waits for a call that was lost between the two.
+  bool IsSound(NodeId one, NodeId other) const;
+  // The longest that a call or its reply takes now.
+  Duration delay_max() const { return quality_.delay_high; }
   // By then, all payloads that were sent so far have arrived or are lost.
   SimTime drained_at() const { return drained_at_; }
 
  private:
   using Link = std::pair<NodeId, NodeId>;
   class CallInFlight;
+  // What the second node of a link knows of the first.
+  struct Hearing {
+    SimTime heard_at{0};
+    SimTime closed_at = SimTime::max();
+  };
 
   void Deliver(const Link& link, std::string payload, SimTime when);
   bool IsCut(const Link& link) const;
   bool IsLost(const Link& link);
-  void Lose(CallDone done);
+  void Lose(const Link& link, CallDone done);
+  void NoteHeard(const Link& link);
   SimTime NextArrival(const Link& link, CallKind kind);
 
   SimScheduler& scheduler_;
@@ -98,6 +117,8 @@ class SimNetwork {
   std::map<NodeId, UniqueFunction<void()>> call_observers_;
   std::map<NodeId, Receiver> receivers_;
   std::map<NodeId, std::uint64_t> lives_;  // of the node's processes; odd while one is attached
+  std::map<Link, Hearing> hearings_;
+  std::map<Link, SimTime> broken_until_;  // when the last lost call ends; the lower id is first
   std::map<Link, bool> cuts_;
   std::optional<Link> lasting_cut_;
   std::map<std::pair<Link, Channel>, SimTime> last_delivery_;
@@ -115,6 +136,7 @@ class SimTransport : public Transport {
   void Send(NodeId to, Channel channel, std::string payload) override;
   void Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
             UniqueFunction<void(Result<std::string>)> done) override;
+  bool Hears(NodeId node) const { return network_.Hears(node_, node); }
 
  private:
   struct Calls;

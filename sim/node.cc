@@ -80,6 +80,12 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   const bool is_hasty = Random(node.seed - start).Chance(1, 2);
   options.leaderless_wait = std::chrono::milliseconds(is_hasty ? 300 : 2000);
   options.leases = node.leases;
+  if (node.has_small_limits) {
+    options.connection_commands_max = 16;
+    options.connection_bytes_max = 32 << 10;
+    options.parked_commands_max = 8;
+    options.forward_bytes_max = 64 << 10;
+  }
   options.move_chunk_bytes = node.move_chunk_bytes;
   options.move_bytes_per_second_max = node.move_bytes_per_second_max;
   return options;
@@ -160,6 +166,15 @@ class SimNode::Process {
   const ClusterStateSource& cluster() const { return cluster_; }
   void OnCall(NodeId from, CallKind kind, std::string request, SimNetwork::Replier reply);
   Status OnMessage(NodeId from, const std::string& payload);
+  void SendBeacons(SimNode& node) {
+    node.network_.SendBeacon(node.id());
+    io_.PostAt(node.clock_.Now() + kBeaconInterval, [this, &node] { SendBeacons(node); });
+  }
+  void PublishFixedCluster(const SimNodeOptions& options) {
+    ClusterState state = FoundedCluster(options.nodes);
+    state.feature_level = options.feature_level;
+    cluster_.Publish(std::move(state));
+  }
   void StopBalancing() { balancer_.reset(); }
   void StopPlacing() { steward_.reset(); }
   GroupRegistry& registry() { return registry_; }
@@ -271,7 +286,7 @@ ServicePorts SimNode::Process::PortsOfService(SimNode& node) {
 }
 
 Status SimNode::Process::Start(SimNode& node) {
-  if (!node.options_.founded) cluster_.Publish(FoundedCluster(node.options_.nodes));
+  if (!node.options_.founded) PublishFixedCluster(node.options_);
   service_ = std::make_unique<Service>(OptionsOfService(node.options_, node.starts_),
                                        PortsOfService(node));
   PrepareSnapshots(node);
@@ -492,6 +507,12 @@ void SimNode::StopBalancing() {
   if (is_running()) process_->StopBalancing();
 }
 
+void SimNode::RaiseFeatureLevel() {
+  options_.feature_level = kFeatureLevelMax;
+  if (!is_running()) return;
+  process_->io().Post([this] { process_->PublishFixedCluster(options_); });
+}
+
 void SimNode::Retire() {
   is_retired_ = true;
   Crash(false);
@@ -506,6 +527,7 @@ void SimNode::Start() {
   scheduler_.Note("start", id(), starts_);
   process_ = std::make_unique<Process>(*this);
   is_paused_ = false;
+  is_stopping_ = false;
   if (const Status started = process_->Start(*this); !started) {
     return observer_.on_failure(fmt::format("node {} does not start from its own disk: {}",
                                             id().value(), started.error().message()));
@@ -521,6 +543,11 @@ void SimNode::Start() {
   };
   receiver.on_call = std::bind_front(&SimNode::OnCall, this);
   network_.Attach(id(), std::move(receiver));
+  process->SendBeacons(*this);
+}
+
+Duration SimNode::leader_wait() const {
+  return OptionsOfService(options_, starts_).leaderless_wait;
 }
 
 void SimNode::OnCall(NodeId from, CallKind kind, std::string request, SimNetwork::Replier reply) {
@@ -563,6 +590,7 @@ void SimNode::Crash(bool loses_unsynced) {
   scheduler_.Note(loses_unsynced ? "power failure" : "killed", id());
   if (observer_.before_crash) observer_.before_crash();
   network_.Detach(id());
+  if (!loses_unsynced) network_.CloseLinks(id());
   process_.reset();
   is_paused_ = false;
   disk_.Crash(loses_unsynced);
@@ -571,6 +599,7 @@ void SimNode::Crash(bool loses_unsynced) {
 void SimNode::StopGracefully() {
   if (!is_running()) return;
   scheduler_.Note("stops", id());
+  is_stopping_ = true;
   network_.Detach(id());
   process_->service().StopAccepting();
   process_->StopPlacing();
@@ -608,6 +637,12 @@ GroupDriver* SimNode::FindDriver(GroupId group) {
 bool SimNode::Leads(GroupId group) {
   const GroupDriver* const found = FindDriver(group);
   return found != nullptr && found->view().is_leader.load();
+}
+
+bool SimNode::MayBeHandingOver(GroupId group) const {
+  const auto began = hand_overs_.find(group);
+  return began != hand_overs_.end() &&
+         scheduler_.now() < began->second + CoreOptions().election_timeout_max;
 }
 
 const Archiver& SimNode::archiver() {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -51,9 +52,11 @@ struct SimNodeOptions {
   Duration stickiness_min = CoreOptions().stickiness;
   Duration stickiness_max = CoreOptions().stickiness;
   FitnessOptions fitness;
+  bool has_small_limits = false;  // a burst of commands fills the queues of the service
   // What the system group begins with; `configuration` is then that group's. Null: there is no
   // system group, and kSimGroup is the only one.
   std::shared_ptr<const ClusterState> founded;
+  FeatureLevel feature_level = kFeatureLevelMax;  // without a system group
   std::size_t move_chunk_bytes = ServiceOptions().move_chunk_bytes;
   std::uint64_t move_bytes_per_second_max = 0;
   // Calls arrive in order, and a step overtakes another only when that has to be sent again. This
@@ -99,12 +102,22 @@ class SimNode : public FatalHandler {
   void SetPaused(bool is_paused);
   // For good, so that the shards come to rest.
   void StopBalancing();
+  // Only without a system group, which would otherwise tell the node.
+  void RaiseFeatureLevel();
   void StopLagging() { options_.lag_max = {}; }
   // It was removed from the cluster: the process ends, and Start does nothing from now on.
   void Retire();
 
   bool is_running() const { return process_ != nullptr; }
   bool is_paused() const { return is_paused_; }
+  // Whether the process of that start runs, and has not been asked to stop.
+  bool StillRuns(std::uint64_t start) const {
+    return start == starts_ && is_running() && !is_stopping_;
+  }
+  bool is_serving() const { return StillRuns(starts_) && !is_paused_; }
+  std::uint64_t starts() const { return starts_; }
+  // How long the commands of the latest process wait for a leader.
+  Duration leader_wait() const;
   NodeId id() const { return options_.id; }
   SimDisk& disk() { return disk_; }
   // Takes a snapshot, if the process runs and takes none already.
@@ -118,6 +131,9 @@ class SimNode : public FatalHandler {
   // Null: no replica of it runs here.
   GroupDriver* FindDriver(GroupId group);
   bool Leads(GroupId group);
+  // A leader that hands over takes no writes until it has succeeded, or has given up.
+  void NoteHandOver(GroupId group) { hand_overs_[group] = scheduler_.now(); }
+  bool MayBeHandingOver(GroupId group) const;
   // A client's connection; null when no process listens, or the node has not joined yet. It breaks
   // when the process dies.
   std::shared_ptr<SimConnection> Connect(ConnectionListener listener);
@@ -138,7 +154,9 @@ class SimNode : public FatalHandler {
   SimDisk disk_;
   SimSnapshots snapshots_;
   bool is_paused_ = false;
+  bool is_stopping_ = false;
   std::uint64_t starts_ = 0;
+  std::map<GroupId, SimTime> hand_overs_;  // when the last one began
   std::unique_ptr<Process> process_;
 };
 

@@ -70,6 +70,14 @@ void DrawLastingFaults(std::uint64_t seed, std::span<const Fault> without, Perso
   if (draw(Fault::kDeafCoordinator)) drawn.deafens_after = milliseconds(random.Below(5000));
 }
 
+// Large jobs make a run slow, so few runs have them.
+void DrawJobs(Random& random, Personality& drawn) {
+  const std::uint64_t lot = random.Below(10);
+  drawn.job_bytes_max = lot == 0 ? 1 << 20 : lot < 5 ? 100'000 : 10'000;
+  drawn.has_bursts = random.Chance(1, 5);
+  drawn.drills_waiters = random.Chance(1, 3);
+}
+
 }  // namespace
 
 std::string_view ToString(Fault fault) {
@@ -164,6 +172,7 @@ Personality DrawPersonality(SimScheduler& scheduler, std::uint64_t seed,
   if (std::ranges::count(drawn.faults, Fault::kChangeMembers) > 0) {
     drawn.spare_nodes = random.Below(3);
   }
+  DrawJobs(random, drawn);
   DrawLastingFaults(seed, without, drawn);
   return drawn;
 }

@@ -75,10 +75,17 @@ struct Personality {
   std::uint64_t disk_full_one_in = 0;  // 0: never
   std::size_t spare_nodes = 0;         // that are no members at first
   bool drifts_at_bound = false;        // every clock runs as fast or as slow as is allowed
+  // Of the jobs:
+  std::size_t job_bytes_max = 0;
+  bool has_bursts = false;      // of jobs, against small limits
+  bool drills_waiters = false;  // the run ends with a WaiterDrill
   // Faults that last for the whole run, and are not among `faults`:
   bool has_lasting_cuts = false;
   bool has_slow_apply = false;
   std::optional<Duration> deafens_after = {};
+
+  // Sizes of chunks and rates of copying are multiplied by this, so that large jobs arrive in time.
+  std::size_t CopyScale() const { return job_bytes_max / 2500 + (has_bursts ? 16 : 0); }
 };
 
 // `without`: these faults do not happen.

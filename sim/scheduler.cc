@@ -52,6 +52,14 @@ void SimScheduler::RunUntil(SimTime until) {
   if (!is_halted_) now_ = std::max(now_, until);
 }
 
+bool SimScheduler::RunUntil(const std::function<bool()>& is_done, SimTime deadline) {
+  while (!is_halted_ && now_ < deadline) {
+    RunUntil(now_ + std::chrono::milliseconds(1));
+    if (is_done()) return true;
+  }
+  return false;
+}
+
 void SimScheduler::Note(std::string_view what, NodeId node, std::uint64_t a, std::uint64_t b,
                         GroupId group) {
   for (const char c : what) trace_hash_ = Mix(trace_hash_, static_cast<unsigned char>(c));

@@ -39,6 +39,8 @@ class SimScheduler {
 
   // Runs events up to `until`, or until Halt(); time then stands at `until`.
   void RunUntil(SimTime until);
+  // Runs events a millisecond at a time until `is_done`. False: `deadline` or Halt() came first.
+  bool RunUntil(const std::function<bool()>& is_done, SimTime deadline);
   // Stops RunUntil after the present event.
   void Halt() { is_halted_ = true; }
   // Drops every event, for the end of the world.

@@ -31,7 +31,8 @@ ClusterState FoundedWithShards(const SimOptions& options, Random& random) {
   ClusterState state = FoundedCluster(nodes);
   const bool archives = options.mode == SimMode::kArchive;
   if (archives) state.limits.key_bytes_max = TimedWrites::kKeyBytesMax;
-  if (random.Chance(1, archives ? 21 : 5)) state.feature_level = kFeatureLevelShards;
+  if (random.Chance(1, 6)) state.feature_level = kFeatureLevelResilient;
+  if (random.Chance(1, archives ? 21 : 6)) state.feature_level = kFeatureLevelShards;
   state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
   for (std::size_t i = 1; i < shards; ++i) {
     std::set<NodeId> chosen;
@@ -123,14 +124,13 @@ class ShardSimulation final : public SimWorld {
       node.founded = map_;
       if (archive_) node.archive = &archive_->options();
       if (balances) node.balance = HastyBalance(options.shards);
-      node.move_chunk_bytes = chunk_bytes;
-      node.move_bytes_per_second_max = bytes_per_second;
+      node.move_chunk_bytes = chunk_bytes * personality_.CopyScale();
+      node.move_bytes_per_second_max = bytes_per_second * personality_.CopyScale();
       node.step_delay_max = step_delay_max;
       node.lag_max = lag_max;
       node.snapshot_chunk_bytes *= 16;
     });
     if (lag_max > Duration(0) && random.Chance(1, 2)) clients_->FavorTokens();
-    network_.BreakLostCalls(std::chrono::milliseconds(random.Chance(1, 4) ? 3000 : 200));
     Watch(kSystemGroup, voters);
     OnMap(map_);
     operator_ = std::make_unique<ShardOperator>(scheduler_, nodes_, options.shards,
@@ -146,6 +146,23 @@ class ShardSimulation final : public SimWorld {
   void Begin() override {
     operator_->Start();
     if (archive_) archive_->Start(nodes_);
+  }
+
+  // Shard 1 coordinates, and the system group tells the nodes where slots have moved.
+  std::vector<GroupId> GroupsOf(const std::vector<std::string>& keys) const override {
+    std::vector<GroupId> groups;
+    for (const std::string& key : keys) {
+      const Slot slot = SlotOf(key);
+      for (const ShardPlacement& shard : map_->shards) {
+        if (shard.slots.Contains(slot)) groups.push_back(shard.group);
+      }
+      for (const SlotMove& move : map_->moves) {
+        if (move.IsPreloading() || !move.slots.Contains(slot)) continue;
+        groups.insert(groups.end(), {move.from, move.to, kSystemGroup});
+      }
+    }
+    groups.push_back(kFirstDataGroup);
+    return groups;
   }
 
   bool MayRemove(GroupId group) const {
@@ -372,6 +389,7 @@ class ShardSimulation final : public SimWorld {
 
   std::optional<std::string> FindUnrest() const {
     if (clients_->IsAwaitingReplies()) return "clients wait";
+    if (jobs_->IsAwaitingReplies()) return "a client of jobs has no reply";
     if (auto move = FindMove()) return move;
     if (auto lag = FindLag(kSystemGroup, map_->DesiredVoters())) return "the system group " + *lag;
     for (const ShardPlacement& shard : map_->shards) {

@@ -28,6 +28,7 @@ class Simulation final : public SimWorld {
     for (std::size_t i = 1; i <= options_.nodes; ++i) founders.push_back(NodeId(i));
     Populate(founders.size() + personality_.spare_nodes, [&](SimNodeOptions& node) {
       if (node.id <= founders.back()) node.configuration.voters = founders;
+      if (is_upgraded_late_) node.feature_level = kFeatureLevelResilient;
     });
     group_ = &Watch(kSimGroup, founders);
     clients_->OnSend([this](const CommandText& command) { write_census_.OnSent(command); });
@@ -37,6 +38,17 @@ class Simulation final : public SimWorld {
   void Begin() override {
     if (personality_.audits_reads) group_->reads.Start();
     WatchTime();
+    if (!is_upgraded_late_) return;
+    // The nodes do not learn of the new level at the same moment.
+    const SimTime rise = scheduler_.Between(Duration(0), options_.faults_for / 2);
+    for (SimNode* node : nodes_) {
+      scheduler_.At(rise + scheduler_.Between(Duration(0), std::chrono::milliseconds(200)),
+                    [node] { node->RaiseFeatureLevel(); });
+    }
+  }
+
+  std::vector<GroupId> GroupsOf(const std::vector<std::string>& /*keys*/) const override {
+    return {kSimGroup};
   }
 
   void OnLeader() override {
@@ -102,6 +114,7 @@ class Simulation final : public SimWorld {
     nemesis_->Heal(core);
     if (options_.mode == SimMode::kLiveness) nemesis_->IsolateAllBut(core);
     clients_->UseOnly(MembersOf(core));  // who has left cannot know it, and parks writes
+    jobs_->UseOnly(MembersOf(core));
 
     const SimTime deadline = healed_at + options_.recovery_max;
     while (scheduler_.now() < deadline && !scheduler_.is_halted()) {
@@ -143,6 +156,7 @@ class Simulation final : public SimWorld {
   void Settle(const std::vector<SimNode*>& core) {
     clients_->Stop();
     AwaitQuiet();
+    jobs_->UseOnly(MembersOf(core));  // a change of members may have ended only now
     if (scheduler_.is_halted()) return;
     if (!group_->memberships.present().outgoing.empty())
       Fail("a joint configuration is never left");
@@ -162,6 +176,7 @@ class Simulation final : public SimWorld {
     }
   }
 
+  const bool is_upgraded_late_ = scheduler_.random().Chance(1, 6);
   GroupChecks* group_ = nullptr;
   WriteCensus write_census_{failure_handler()};
   ScriptLeaseCheck script_leases_{[this] { return group_->invariants.highest_committed(); },

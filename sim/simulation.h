@@ -62,6 +62,9 @@ struct SimReport {
   std::uint64_t not_applied = 0;
   std::uint64_t outcomes_unknown = 0;
   std::uint64_t ttl_operations = 0;  // answered, and checked by the model of expiry
+  std::uint64_t jobs = 0;            // whose push was acknowledged
+  std::uint64_t jobs_excused = 0;    // of these: gone with a take that was never answered
+  std::uint64_t drills = 0;          // of blocked clients
   std::uint64_t snapshots_installed = 0;
   ShardCounts shards;
   Duration simulated{0};                  // how long the run took on its own clock

@@ -105,6 +105,7 @@ TEST(SimulationTest, ARunServesWritesAndBothKindsOfReads) {
   EXPECT_GT(report.writes_acknowledged, 100u);
   EXPECT_GT(report.reads_answered, 100u);
   EXPECT_GT(report.ttl_operations, 100u);
+  EXPECT_GT(report.jobs, 100u);
 }
 
 TEST(SimulationTest, KeptSeedsHold) {

@@ -12,4 +12,8 @@ bool SaysNotApplied(const Reply& reply) {
           reply.text.starts_with("EXECABORT "));
 }
 
+bool NeedsOperator(const Reply& reply) {
+  return reply.IsError() && reply.text.ends_with("run `seshat clock correct`");
+}
+
 }  // namespace seshat

@@ -33,6 +33,8 @@ class Story {
 // Replies of the cluster, not of the command.
 bool SaysUnknown(const Reply& reply);
 bool SaysNotApplied(const Reply& reply);
+// Shards that have restarted by wrong wall clocks stay apart until an operator corrects them.
+bool NeedsOperator(const Reply& reply);
 inline bool IsOfCluster(const Reply& reply) {
   return SaysUnknown(reply) || SaysNotApplied(reply);
 }

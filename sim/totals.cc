@@ -49,6 +49,9 @@ void Totals::Add(const SimReport& report) {
   operations += report.writes_acknowledged + report.reads_answered + report.outcomes_unknown +
                 report.not_applied;
   ttl_operations += report.ttl_operations;
+  jobs += report.jobs;
+  jobs_excused += report.jobs_excused;
+  drills += report.drills;
   snapshots_installed += report.snapshots_installed;
   AddShards(report.shards, shards);
   for (const auto& [fault, count] : report.faults) {
@@ -63,6 +66,9 @@ Totals& Totals::operator+=(const Totals& other) {
   processor += other.processor;
   operations += other.operations;
   ttl_operations += other.ttl_operations;
+  jobs += other.jobs;
+  jobs_excused += other.jobs_excused;
+  drills += other.drills;
   snapshots_installed += other.snapshots_installed;
   AddShards(other.shards, shards);
   for (std::size_t i = 0; i < faults.size(); ++i) faults[i] += other.faults[i];
@@ -73,9 +79,10 @@ std::string Totals::Describe() const {
   std::string text = fmt::format(
       "{:.0f} simulated seconds, {:.0f} for each of {:.1f} s of processor time; {} "
       "operations; {} on keys with TTLs; {} snapshots installed; {} of {} histories "
-      "undecided\nfaults:",
+      "undecided\njobs: {} pushed, {} of them gone with an unanswered take; {} drills of blocked "
+      "clients\nfaults:",
       Seconds(simulated), Seconds(simulated) / Seconds(processor), Seconds(processor), operations,
-      ttl_operations, snapshots_installed, undecided, runs);
+      ttl_operations, snapshots_installed, undecided, runs, jobs, jobs_excused, drills);
   for (const Fault fault : Faults()) {
     text += fmt::format(" {} {}", faults.at(static_cast<std::size_t>(fault)), ToString(fault));
   }

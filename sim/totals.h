@@ -17,7 +17,7 @@ std::string DescribeShards(const ShardCounts& counts);
 struct Totals {
   void Add(const SimReport& report);
   Totals& operator+=(const Totals& other);
-  // A line each: simulated time and operations, by the processor's time; faults by kind; shards.
+  // A line each: simulated time and operations, by the processor's time; jobs; faults; shards.
   std::string Describe() const;
 
   std::uint64_t runs = 0;
@@ -26,6 +26,9 @@ struct Totals {
   Duration processor{0};  // of this process until the last Add
   std::uint64_t operations = 0;
   std::uint64_t ttl_operations = 0;
+  std::uint64_t jobs = 0;
+  std::uint64_t jobs_excused = 0;
+  std::uint64_t drills = 0;
   std::uint64_t snapshots_installed = 0;
   ShardCounts shards;
   std::array<std::uint64_t, 32> faults{};  // by Fault

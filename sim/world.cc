@@ -1,12 +1,15 @@
 #include "world.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <utility>
 
 #include <fmt/format.h>
 
+#include "quorum_reach.h"
 #include "seshat/archive/cut_collector.h"
+#include "waiter_drill.h"
 
 namespace seshat {
 namespace {
@@ -49,11 +52,15 @@ SimReport SimWorld::Run() {
   for (SimNode* node : nodes_) node->Start();
   if (options_.ttl_clients > 0) clock_bounds_.Start(nodes_);
   clients_->Start();
+  jobs_->Start();
   Begin();
   nemesis_->Start();
   scheduler_.RunUntil(options_.faults_for);
   nemesis_->Stop();
+  jobs_->Stop();
   if (!report_.failure) Recover();
+  if (!report_.failure) jobs_->CountJobs(options_.recovery_max);
+  if (!report_.failure && personality_.drills_waiters) DrillWaiters();
   if (!report_.failure) CheckHistories();
   SimReport report = report_;
   report.trace_hash = scheduler_.trace_hash();
@@ -63,11 +70,45 @@ SimReport SimWorld::Run() {
   report.not_applied = clients_->not_applied();
   report.outcomes_unknown = clients_->outcomes_unknown();
   report.ttl_operations = clients_->expiry_histories().CountAnswered();
+  report.jobs = jobs_->ledger().CountAcknowledged();
+  report.jobs_excused = report.failure ? 0 : jobs_->ledger().CountMissing();
   report.simulated = scheduler_.now();
   report.faults = nemesis_->struck();
   for (SimNode* node : nodes_) node->Crash(false);
   scheduler_.Clear();
   return report;
+}
+
+void SimWorld::DrillWaiters() {
+  if (options_.mode != SimMode::kSafety && options_.mode != SimMode::kShards) return;
+  // The last faults may have left timers that restart or resume a node.
+  scheduler_.RunUntil(
+      std::max(options_.faults_for + std::chrono::seconds(4), network_.drained_at()));
+  const GroupId group = GroupsOf({kDrillQueue}).front();
+  const MemberLists& members = checks_.at(group).memberships.present();
+  std::vector<SimNode*> usable;
+  for (SimNode* node : nodes_) {
+    if (node->is_serving() && node->cluster()->FindMember(node->id()) != nullptr &&
+        (options_.HasShards() || members.Everyone().contains(node->id()))) {
+      usable.push_back(node);
+    }
+  }
+  Random& random = scheduler_.random();
+  SimNode& absent = *usable[random.Below(usable.size())];
+  std::erase(usable, &absent);
+  if (absent.Leads(group) || (members.voters.contains(absent.id()) && members.voters.size() < 3))
+    return;
+  constexpr std::pair<Absence, Fault> kAbsences[] = {{Absence::kKilled, Fault::kCrash},
+                                                     {Absence::kRestarted, Fault::kBlink},
+                                                     {Absence::kPowerless, Fault::kCrash},
+                                                     {Absence::kPaused, Fault::kPause},
+                                                     {Absence::kCutOff, Fault::kCutLinks}};
+  const auto [absence, fault] = kAbsences[random.Below(std::size(kAbsences))];
+  if (absent.cluster()->feature_level < kLevelOfKeptReplies) return;
+  if (usable.empty() || std::ranges::count(options_.without, fault) > 0) return;
+  ++report_.drills;
+  WaiterDrill drill(scheduler_, network_, nodes_, absent, *usable[random.Below(usable.size())]);
+  if (const auto wrong = drill.Run(absence)) Fail(*wrong);
 }
 
 void SimWorld::CheckHistories() {
@@ -113,7 +154,25 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
   }
   clients_ =
       std::make_unique<SimClients>(scheduler_, nodes_, clock_bounds_, clients, failure_handler());
+  jobs_ = std::make_unique<JobClients>(scheduler_, network_, nodes_, OptionsOfJobs(),
+                                       failure_handler());
   nemesis_ = std::make_unique<Nemesis>(scheduler_, network_, nodes_, personality_);
+  network_.BreakLostCalls(std::chrono::milliseconds(scheduler_.random().Chance(1, 4) ? 3000 : 200));
+}
+
+JobClientOptions SimWorld::OptionsOfJobs() {
+  JobClientOptions jobs;
+  jobs.job_bytes_max = personality_.job_bytes_max;
+  jobs.has_bursts = personality_.has_bursts;
+  jobs.spreads_keys = options_.HasShards();
+  if (options_.mode == SimMode::kArchive) jobs.pause_max *= 4;
+  jobs.may_write = [this] { return clients_->AllowsWrite(); };
+  jobs.reaches_quorum = [this](SimNode& node, const std::vector<std::string>& keys) {
+    return std::ranges::all_of(GroupsOf(keys), [&](GroupId group) {
+      return ReachesQuorum(node, group, checks_.at(group).memberships.present(), nodes_, network_);
+    });
+  };
+  return jobs;
 }
 
 SimNodeOptions SimWorld::DrawNode(NodeId id) {
@@ -136,7 +195,8 @@ SimNodeOptions SimWorld::DrawNode(NodeId id) {
   node.snapshots.check_interval = std::chrono::milliseconds(100);
   node.snapshots.retry_delay = std::chrono::milliseconds(200);
   node.log_tail_bytes = personality_.log_tail_bytes;
-  node.snapshot_chunk_bytes = personality_.snapshot_chunk_bytes;
+  node.snapshot_chunk_bytes = personality_.snapshot_chunk_bytes * personality_.CopyScale();
+  node.has_small_limits = personality_.has_bursts;
   node.disk_full_one_in = personality_.disk_full_one_in;
   node.stickiness_min = personality_.stickiness_min;
   node.stickiness_max = personality_.stickiness_max;
@@ -187,7 +247,9 @@ void SimWorld::OnSend(NodeId from, const std::string& payload) {
     return Fail(fmt::format("node {} sends what does not decode", from.value()));
   }
   for (const v1::RaftMessage& message : sent_.messages()) {
-    checks_.at(GroupId(message.group_id())).promises.OnMessage(from, message);
+    const GroupId group(message.group_id());
+    checks_.at(group).promises.OnMessage(from, message);
+    if (message.type() == v1::TIMEOUT_NOW) nodes_[from.value() - 1]->NoteHandOver(group);
   }
 }
 

@@ -12,6 +12,7 @@
 #include "clients.h"
 #include "clock_bounds.h"
 #include "invariants.h"
+#include "job_clients.h"
 #include "memberships.h"
 #include "nemesis.h"
 #include "network.h"
@@ -58,6 +59,7 @@ class SimWorld {
   std::map<GroupId, GroupChecks> checks_;
   ClockBounds clock_bounds_{scheduler_};
   std::unique_ptr<SimClients> clients_;
+  std::unique_ptr<JobClients> jobs_;
   std::unique_ptr<Nemesis> nemesis_;
   SimReport report_;
 
@@ -66,6 +68,8 @@ class SimWorld {
   virtual void Begin() = 0;
   // The faults have ended: heals, and demands progress.
   virtual void Recover() = 0;
+  // The groups that a write of these keys may need. The first has the first key.
+  virtual std::vector<GroupId> GroupsOf(const std::vector<std::string>& keys) const = 0;
   virtual void OnLeader() {}
   // Before it takes effect.
   virtual void OnLogWrite(const SimDisk& /*disk*/, const LogWrite& /*write*/) {}
@@ -76,6 +80,8 @@ class SimWorld {
   SimNodeObserver Observer();
   void OnApplied(NodeId node, const AppliedFact& fact);
   void OnSend(NodeId from, const std::string& payload);
+  JobClientOptions OptionsOfJobs();
+  void DrillWaiters();
   void CheckHistories();
   std::function<void(std::string)> FailureHandlerOf(GroupId group);
 

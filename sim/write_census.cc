@@ -1,7 +1,11 @@
 #include "write_census.h"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+
+#include "job_ledger.h"
 
 namespace seshat {
 
@@ -37,6 +41,10 @@ void WriteCensus::OnCommitted(std::string_view record) {
 
 void WriteCensus::CountApplied(const v1::DataCommand& command, const v1::VersionedLogEntry& entry) {
   if (!command.has_client()) return;
+  const auto is_job_queue = [](const std::string& word) {
+    return word.starts_with(kJobQueuePrefix);
+  };
+  if (std::ranges::any_of(command.client().arguments(), is_job_queue)) return;  // see JobLedger
   const CommandText text(command.client().arguments().begin(), command.client().arguments().end());
   if (text.front().starts_with("seshat.")) return;  // a node's own
   const std::uint64_t applied = ++applied_[text];

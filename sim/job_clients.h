@@ -1,0 +1,102 @@
+// JobClients: the producers and workers of an application, each with a JobStory and a connection to
+// any node.
+//
+// Unlike other clients, they wait for a reply however long it takes. They watch their node
+// meanwhile, and accept an unknown outcome only if it has stopped, or has been without a quorum for
+// about as long as it waits for a leader.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "job_ledger.h"
+#include "job_story.h"
+#include "node.h"
+
+namespace seshat {
+
+// From this level on, a shard keeps every reply until the client's node has it.
+inline constexpr FeatureLevel kLevelOfKeptReplies = kFeatureLevelMax;
+
+struct JobClientOptions {
+  std::size_t job_bytes_max = 0;
+  bool has_bursts = false;  // now and then, more clients send long pipelines without a pause
+  bool spreads_keys = false;
+  Duration pause_max = std::chrono::milliseconds(100);  // between the pipelines of a client
+  // Whether a client may begin something new now.
+  std::function<bool()> may_write;
+  // Whether a node reaches a quorum of every group that a write of these keys needs.
+  std::function<bool(SimNode&, const std::vector<std::string>& keys)> reaches_quorum;
+};
+
+// Threads: owned by the simulation's thread. Lifetime: processes on the nodes must be down before
+// it, and it must not outlive the network.
+class JobClients {
+ public:
+  JobClients(SimScheduler& scheduler, const SimNetwork& network, std::vector<SimNode*> nodes,
+             JobClientOptions options, std::function<void(std::string)> fail);
+
+  void Start();
+  // Commands under way go on, and numbered writes are still repeated.
+  void Stop() { is_stopped_ = true; }
+  // The clients of other nodes hang up, and none connects to those again.
+  void UseOnly(const std::vector<SimNode*>& nodes);
+  bool IsAwaitingReplies() const;
+  // Reads what is left in the queues, and fails if a job is lost. It runs the scheduler.
+  // Pre: stopped, and the cluster has healed.
+  void CountJobs(Duration patience);
+
+  const JobLedger& ledger() const { return ledger_; }
+
+ private:
+  // What has happened to a client's node since the client sent its pipeline.
+  struct Wait {
+    SimTime sent_at{0};
+    std::optional<SimTime> first_outage = {};
+    SimTime last_outage{0};
+    bool has_old_level = false;
+  };
+  struct Client {
+    std::size_t number = 0;
+    JobStory story;
+    bool only_bursts = false;
+    SimNode* node = nullptr;
+    std::uint64_t node_start = 0;  // the process that it is connected to
+    std::shared_ptr<SimConnection> connection = {};
+    std::uint64_t pipeline = 0;  // counts them
+    Wait wait = {};
+  };
+
+  void BurstLater();
+  void Next(Client& client);
+  void BeginPipeline(Client& client);
+  bool Connect(Client& client);
+  void Watch(Client& client);
+  void Observe(Client& client);
+  JobExcuse ExcuseOf(const Client& client) const;
+  void OnReply(Client& client, const Reply& reply);
+  void OnBroken(Client& client);
+  void HangUp(Client& client);
+  // Nothing if the node does not answer by `deadline`, or with an error.
+  std::optional<Reply> ReadQueue(SimNode& node, const std::string& queue, SimTime deadline);
+
+  SimScheduler& scheduler_;
+  const SimNetwork& network_;
+  const std::vector<SimNode*> all_nodes_;
+  std::vector<SimNode*> nodes_;
+  const JobClientOptions options_;
+  const std::function<void(std::string)> fail_;
+  JobLedger ledger_;
+  JobQueues queues_;
+  std::deque<Client> clients_;
+  bool is_stopped_ = false;
+  std::size_t burst_commands_left_ = 0;
+};
+
+}  // namespace seshat
