@@ -56,8 +56,25 @@ void SimConnection::Deliver(const std::vector<CommandText>& commands) {
 
 void SimConnection::Send(std::string bytes) {
   if (is_closing_) return;
+  unread_bytes_ += bytes.size();
   scheduler_.At(NextArrival(last_to_client_), [weak = weak_from_this(), bytes = std::move(bytes)] {
     if (const auto self = weak.lock()) self->Receive(bytes);
+  });
+}
+
+bool SimConnection::IsBackedUp() {
+  constexpr std::size_t kUnreadBytesMax = 8 << 10;
+  is_backed_up_ = is_backed_up_ || unread_bytes_ > kUnreadBytesMax;
+  return is_backed_up_;
+}
+
+void SimConnection::OnOutputTaken(std::size_t bytes) {
+  unread_bytes_ -= bytes;
+  if (unread_bytes_ > 0 || !is_backed_up_ || executor_ == nullptr) return;
+  executor_->Post([weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (self && self->handler_ && std::exchange(self->is_backed_up_, false))
+      self->handler_->OnOutputTaken();
   });
 }
 
@@ -70,6 +87,7 @@ void SimConnection::CloseAfterFlush() {
 }
 
 void SimConnection::Receive(const std::string& bytes) {
+  OnOutputTaken(bytes.size());
   decoder_.Feed(bytes);
   for (;;) {
     Result<std::optional<Reply>> reply = decoder_.Next();

@@ -45,12 +45,14 @@ class SimConnection final : public ReplySink, public std::enable_shared_from_thi
 
   // ReplySink.
   void Send(std::string bytes) override;
+  bool IsBackedUp() override;
   void CloseAfterFlush() override;
   void ResumeReading() override {}
 
  private:
   SimTime NextArrival(SimTime& last);
   void Deliver(const std::vector<CommandText>& commands);
+  void OnOutputTaken(std::size_t bytes);
   void Receive(const std::string& bytes);
   void Close();
 
@@ -59,6 +61,8 @@ class SimConnection final : public ReplySink, public std::enable_shared_from_thi
   RespDecoder decoder_;
   SimTime last_to_node_{0};
   SimTime last_to_client_{0};
+  std::size_t unread_bytes_ = 0;  // on their way to the client
+  bool is_backed_up_ = false;     // the handler has been told so
   bool is_closing_ = false;
   Executor* executor_ = nullptr;
   std::unique_ptr<RequestHandler> handler_;

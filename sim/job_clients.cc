@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "key_model.h"
+#include "story.h"
 
 namespace seshat {
 namespace {
@@ -129,7 +130,7 @@ void JobClients::Observe(Client& client) {
   Wait& wait = client.wait;
   wait.has_old_level |= std::ranges::any_of(all_nodes_, [](const SimNode* node) {
     return node->is_running() && node->cluster()->FindMember(node->id()) != nullptr &&
-           node->cluster()->feature_level < kLevelOfKeptReplies;
+           node->cluster()->feature_level < kFeatureLevelKeptReplies;
   });
   if (options_.reaches_quorum(*client.node, client.story.QueuesInUse())) return;
   if (!wait.first_outage) wait.first_outage = scheduler_.now();
@@ -140,6 +141,8 @@ JobExcuse JobClients::ExcuseOf(const Client& client) const {
   const Wait& wait = client.wait;
   if (wait.has_old_level) return JobExcuse::kOldLevel;
   if (!client.node->StillRuns(client.node_start)) return JobExcuse::kOutage;
+  // The node may hear of the removal late.
+  if (shard_removed_at_ >= wait.sent_at - std::chrono::seconds(1)) return JobExcuse::kOutage;
   const Duration leader_wait = client.node->leader_wait() * 99 / 100;  // its clock may be fast
   if (!wait.first_outage || scheduler_.now() - wait.sent_at < leader_wait) return JobExcuse::kNone;
   // The node waits 300 ms for a former leader, and needs a few round trips to find the next.
@@ -179,14 +182,14 @@ void JobClients::HangUp(Client& client) {
   Next(client);
 }
 
-std::optional<Reply> JobClients::ReadQueue(SimNode& node, const std::string& queue,
-                                           SimTime deadline) {
-  std::optional<Reply> jobs;
-  const auto connection = node.Connect({[&](Reply reply) { jobs = std::move(reply); }, [] {}});
-  if (connection) connection->Send(std::vector<CommandText>{{"LRANGE", queue, "0", "-1"}});
-  scheduler_.RunUntil([&] { return !connection || jobs; }, deadline);
+Reply JobClients::PopNow(const std::string& queue, SimTime deadline) {
+  std::optional<Reply> job;
+  SimNode& node = *nodes_[scheduler_.random().Below(nodes_.size())];
+  const auto connection = node.Connect({[&](Reply reply) { job = std::move(reply); }, [] {}});
+  if (connection) connection->Send(std::vector<CommandText>{{"LPOP", queue}});
+  scheduler_.RunUntil([&] { return !connection || job; }, deadline);
   if (connection) connection->HangUp();
-  return jobs && !jobs->IsError() ? jobs : std::nullopt;
+  return job.value_or(Reply::Error("no reply"));
 }
 
 void JobClients::CountJobs(Duration patience) {
@@ -194,12 +197,16 @@ void JobClients::CountJobs(Duration patience) {
     return fail_("long after healing a client of jobs has no reply");
   const SimTime deadline = scheduler_.now() + patience;
   for (const std::string& queue : ledger_.Queues()) {
-    std::optional<Reply> jobs;
-    while (!jobs && scheduler_.now() < deadline && !scheduler_.is_halted())
-      jobs = ReadQueue(*nodes_[scheduler_.random().Below(nodes_.size())], queue, deadline);
-    if (!jobs) return fail_("long after healing nobody can read " + queue);
-    for (const Reply& job : jobs->items) {
-      if (const auto wrong = ledger_.OnFound(job.text)) return fail_(*wrong);
+    for (;;) {
+      const Reply job = PopNow(queue, deadline);
+      if (job.text.empty()) break;
+      if (!job.IsError()) {
+        if (const auto wrong = ledger_.OnFound(job.text)) return fail_(*wrong);
+      } else if (scheduler_.now() >= deadline || scheduler_.is_halted()) {
+        return fail_(fmt::format("long after healing LPOP {} answers {}", queue, job.text));
+      }
+      // A message that was delayed during the faults can still cause an election.
+      if (SaysUnknown(job)) ledger_.Excuse({queue}, 1);
     }
   }
   if (const auto loss = ledger_.FindLoss()) fail_(*loss);

@@ -21,9 +21,6 @@
 
 namespace seshat {
 
-// From this level on, a shard keeps every reply until the client's node has it.
-inline constexpr FeatureLevel kLevelOfKeptReplies = kFeatureLevelMax;
-
 struct JobClientOptions {
   std::size_t job_bytes_max = 0;
   bool has_bursts = false;  // now and then, more clients send long pipelines without a pause
@@ -48,7 +45,10 @@ class JobClients {
   // The clients of other nodes hang up, and none connects to those again.
   void UseOnly(const std::vector<SimNode*>& nodes);
   bool IsAwaitingReplies() const;
-  // Reads what is left in the queues, and fails if a job is lost. It runs the scheduler.
+  // The replies that a removed shard kept are gone. A real cluster removes an empty shard only
+  // after every request has timed out, but a simulated one does so at once.
+  void OnShardRemoved() { shard_removed_at_ = scheduler_.now(); }
+  // Takes what is left in the queues, and fails if a job is lost. It runs the scheduler.
   // Pre: stopped, and the cluster has healed.
   void CountJobs(Duration patience);
 
@@ -83,8 +83,8 @@ class JobClients {
   void OnReply(Client& client, const Reply& reply);
   void OnBroken(Client& client);
   void HangUp(Client& client);
-  // Nothing if the node does not answer by `deadline`, or with an error.
-  std::optional<Reply> ReadQueue(SimNode& node, const std::string& queue, SimTime deadline);
+  // Pops through any node. Returns an error if that does not answer by `deadline`.
+  Reply PopNow(const std::string& queue, SimTime deadline);
 
   SimScheduler& scheduler_;
   const SimNetwork& network_;
@@ -96,6 +96,7 @@ class JobClients {
   JobQueues queues_;
   std::deque<Client> clients_;
   bool is_stopped_ = false;
+  SimTime shard_removed_at_ = SimTime::min();
   std::size_t burst_commands_left_ = 0;
 };
 

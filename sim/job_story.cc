@@ -217,13 +217,15 @@ std::optional<std::string> JobStory::OnReply(const Reply& reply, JobExcuse excus
 
 std::optional<std::string> JobStory::Judge(Request request, const Reply& reply, JobExcuse excuse) {
   const bool is_unknown = SaysUnknown(reply);
-  if (reply.IsError() && (is_unknown ? excuse == JobExcuse::kNone : !SaysNotApplied(reply))) {
+  const bool is_too_large = reply.text.ends_with("client_output_hard_bytes_max); not applied");
+  const bool is_refused = SaysNotApplied(reply) || is_too_large;
+  if (reply.IsError() && (is_unknown ? excuse == JobExcuse::kNone : !is_refused)) {
     return fmt::format("{} of a job answers {}", request.commands.back().front(), reply.text);
   }
   // A refusal says nothing about the earlier attempts of a numbered write.
   if (is_unknown || (reply.IsError() && request.is_numbered)) {
     // Repeating these would bring the same error.
-    if ((is_unknown && excuse == JobExcuse::kOldLevel) || NeedsOperator(reply))
+    if ((is_unknown && excuse == JobExcuse::kOldLevel) || is_too_large || NeedsOperator(reply))
       request.is_numbered = false;
     OnUnanswered(std::move(request));
     return std::nullopt;

@@ -156,5 +156,17 @@ TEST_F(SimHearingTest, AClosedLinkIsNoticedAtOnce) {
   EXPECT_FALSE(HearsAfter(1));
 }
 
+TEST_F(SimHearingTest, ARestartedNodeIsHeardOnlyAfterASecond) {
+  ASSERT_TRUE(HearsAfter(1));
+
+  network.Detach(NodeId(1));
+  network.Attach(NodeId(1), {});
+
+  for (int beacon = 1; beacon <= 6; ++beacon) {
+    network.SendBeacon(NodeId(1));
+    EXPECT_EQ(HearsAfter(200), beacon == 6);
+  }
+}
+
 }  // namespace
 }  // namespace seshat

@@ -23,6 +23,7 @@ void SimNetwork::Attach(NodeId node, Receiver receiver) {
     return link.first == node || link.second == node;
   });
   std::erase_if(hearings_, [node](const auto& hearing) { return hearing.first.second == node; });
+  CloseLinks(node);  // those that a power failure has left open
 }
 
 void SimNetwork::Detach(NodeId node) {
@@ -32,8 +33,8 @@ void SimNetwork::Detach(NodeId node) {
 void SimNetwork::CloseLinks(NodeId node) {
   for (auto& [link, hearing] : hearings_) {
     if (link.first != node || IsCut(link)) continue;
-    hearing.closed_at =
-        scheduler_.now() + scheduler_.Between(quality_.delay_low, quality_.delay_high);
+    const Duration delay = scheduler_.Between(quality_.delay_low, quality_.delay_high);
+    hearing.closed_at = std::min(hearing.closed_at, scheduler_.now() + delay);
   }
 }
 
@@ -47,15 +48,21 @@ void SimNetwork::SendBeacon(NodeId from) {
 
 // What a dead process has sent may still arrive, but does not open its link again.
 void SimNetwork::NoteHeard(const Link& link) {
-  if (receivers_.contains(link.first)) hearings_[link] = {.heard_at = scheduler_.now()};
+  if (!receivers_.contains(link.first)) return;
+  Hearing& hearing = hearings_[link];
+  hearing.heard_at = scheduler_.now();
+  if (std::exchange(hearing.closed_at, SimTime::max()) != SimTime::max())
+    hearing.trusted_at = scheduler_.now() + std::chrono::seconds(1);
 }
 
 bool SimNetwork::Hears(NodeId listener, NodeId node) const {
   constexpr Duration kSilenceMax = std::chrono::milliseconds(250);
   if (listener == node) return true;
-  const auto hearing = hearings_.find({node, listener});
-  return hearing != hearings_.end() && scheduler_.now() < hearing->second.closed_at &&
-         scheduler_.now() < hearing->second.heard_at + kSilenceMax;
+  const auto found = hearings_.find({node, listener});
+  if (found == hearings_.end()) return false;
+  const Hearing& hearing = found->second;
+  return scheduler_.now() >= hearing.trusted_at &&
+         scheduler_.now() < std::min(hearing.closed_at, hearing.heard_at + kSilenceMax);
 }
 
 bool SimNetwork::IsSound(NodeId one, NodeId other) const {

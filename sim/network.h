@@ -100,6 +100,7 @@ class SimNetwork {
   struct Hearing {
     SimTime heard_at{0};
     SimTime closed_at = SimTime::max();
+    SimTime trusted_at{0};  // a link that has opened again counts only after a while
   };
 
   void Deliver(const Link& link, std::string payload, SimTime when);
@@ -136,7 +137,7 @@ class SimTransport : public Transport {
   void Send(NodeId to, Channel channel, std::string payload) override;
   void Call(NodeId to, CallKind kind, std::string request, MonotonicTime deadline,
             UniqueFunction<void(Result<std::string>)> done) override;
-  bool Hears(NodeId node) const { return network_.Hears(node_, node); }
+  bool Hears(NodeId node) const override { return network_.Hears(node_, node); }
 
  private:
   struct Calls;

@@ -11,6 +11,7 @@
 
 #include "archiver.h"
 #include "executor.h"
+#include "seshat/apply/data_command.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/check.h"
 #include "seshat/base/random.h"
@@ -43,6 +44,14 @@ Duration DrawStickiness(const SimNodeOptions& node, std::uint64_t seed) {
          Duration(random.Below(static_cast<std::uint64_t>(spread.count()) + 1));
 }
 
+std::size_t ProposalsMax(const SimNodeOptions& node) {
+  return node.has_small_limits ? 32 : ServiceOptions().proposals_max;
+}
+
+std::size_t ProposalBytesMax(const SimNodeOptions& node) {
+  return std::max<std::size_t>(node.founded ? 256 << 10 : 16 << 10, node.job_bytes_max);
+}
+
 GroupDriverOptions DriverOptions(const SimNodeOptions& node, std::uint64_t start,
                                  std::uint64_t opened) {
   GroupDriverOptions options;
@@ -56,7 +65,11 @@ GroupDriverOptions DriverOptions(const SimNodeOptions& node, std::uint64_t start
   options.core.append_bytes_max = node.append_bytes_max;
   options.core.inflight_messages_max = node.inflight_messages_max;
   options.core.inflight_bytes_max = 16 << 10;
-  options.core.uncommitted_bytes_max = node.founded ? 1 << 20 : 64 << 10;
+  // As in a real node, the service queues writes well before the driver would refuse them.
+  constexpr std::size_t kHeadroom = 4;
+  options.proposals_max = kHeadroom * ProposalsMax(node);
+  options.proposal_bytes_max = kHeadroom * ProposalBytesMax(node);
+  options.core.uncommitted_bytes_max = options.proposal_bytes_max;
   options.core.cached_bytes_max = node.cached_bytes_max;
   options.outcome_wait = std::chrono::milliseconds(options.core.seed % 2 == 0 ? 300 : 1000);
   options.entry_bytes_max = 256;
@@ -80,7 +93,10 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   const bool is_hasty = Random(node.seed - start).Chance(1, 2);
   options.leaderless_wait = std::chrono::milliseconds(is_hasty ? 300 : 2000);
   options.leases = node.leases;
+  options.proposals_max = ProposalsMax(node);
+  options.proposal_bytes_max = ProposalBytesMax(node);
   if (node.has_small_limits) {
+    options.reply_bytes_max = std::max(kDefaultReplyRoom, node.job_bytes_max + 1000);
     options.connection_commands_max = 16;
     options.connection_bytes_max = 32 << 10;
     options.parked_commands_max = 8;

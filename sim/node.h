@@ -52,6 +52,7 @@ struct SimNodeOptions {
   Duration stickiness_min = CoreOptions().stickiness;
   Duration stickiness_max = CoreOptions().stickiness;
   FitnessOptions fitness;
+  std::size_t job_bytes_max = 0;  // the limits leave room for one such job
   bool has_small_limits = false;  // a burst of commands fills the queues of the service
   // What the system group begins with; `configuration` is then that group's. Null: there is no
   // system group, and kSimGroup is the only one.

@@ -148,13 +148,16 @@ class ShardSimulation final : public SimWorld {
     if (archive_) archive_->Start(nodes_);
   }
 
-  // Shard 1 coordinates, and the system group tells the nodes where slots have moved.
+  // Shard 1 coordinates, and the system group tells the nodes where slots and replicas have moved.
   std::vector<GroupId> GroupsOf(const std::vector<std::string>& keys) const override {
     std::vector<GroupId> groups;
     for (const std::string& key : keys) {
       const Slot slot = SlotOf(key);
       for (const ShardPlacement& shard : map_->shards) {
-        if (shard.slots.Contains(slot)) groups.push_back(shard.group);
+        if (!shard.slots.Contains(slot)) continue;
+        groups.push_back(shard.group);
+        const std::set<NodeId>& voters = checks_.at(shard.group).memberships.present().voters;
+        if (!std::ranges::equal(voters, shard.replicas)) groups.push_back(kSystemGroup);
       }
       for (const SlotMove& move : map_->moves) {
         if (move.IsPreloading() || !move.slots.Contains(slot)) continue;
@@ -251,6 +254,7 @@ class ShardSimulation final : public SimWorld {
     for (const ShardPlacement& shard : map_->shards) {
       if (!map->HasEnded(shard.group)) continue;
       checks_.at(shard.group).invariants.OnEnded();
+      jobs_->OnShardRemoved();
       ++report_.shards.removals;
     }
     for (const SlotMove& move : map->moves) AimAtPreload(move);

@@ -104,7 +104,7 @@ void SimWorld::DrillWaiters() {
                                                      {Absence::kPaused, Fault::kPause},
                                                      {Absence::kCutOff, Fault::kCutLinks}};
   const auto [absence, fault] = kAbsences[random.Below(std::size(kAbsences))];
-  if (absent.cluster()->feature_level < kLevelOfKeptReplies) return;
+  if (absent.cluster()->feature_level < kFeatureLevelKeptReplies) return;
   if (usable.empty() || std::ranges::count(options_.without, fault) > 0) return;
   ++report_.drills;
   WaiterDrill drill(scheduler_, network_, nodes_, absent, *usable[random.Below(usable.size())]);
@@ -196,6 +196,7 @@ SimNodeOptions SimWorld::DrawNode(NodeId id) {
   node.snapshots.retry_delay = std::chrono::milliseconds(200);
   node.log_tail_bytes = personality_.log_tail_bytes;
   node.snapshot_chunk_bytes = personality_.snapshot_chunk_bytes * personality_.CopyScale();
+  node.job_bytes_max = personality_.job_bytes_max;
   node.has_small_limits = personality_.has_bursts;
   node.disk_full_one_in = personality_.disk_full_one_in;
   node.stickiness_min = personality_.stickiness_min;
