@@ -168,7 +168,11 @@ void JobClients::OnReply(Client& client, const Reply& reply) {
 
 void JobClients::OnBroken(Client& client) {
   if (client.node->StillRuns(client.node_start)) {
-    fail_(fmt::format("node {} disconnects a client of jobs", client.node->id().value()));
+    // A node that leaves the cluster disconnects its blocked clients.
+    const std::shared_ptr<const ClusterState> cluster = client.node->cluster();
+    const ClusterMember* const member = cluster->FindMember(client.node->id());
+    if (member != nullptr && !member->is_leaving)
+      fail_(fmt::format("node {} disconnects a client of jobs", client.node->id().value()));
   }
   client.connection = nullptr;
   HangUp(client);

@@ -28,6 +28,26 @@ void SimNetwork::Attach(NodeId node, Receiver receiver) {
 
 void SimNetwork::Detach(NodeId node) {
   if (receivers_.erase(node) > 0) ++lives_[node];
+  auto calls = std::exchange(accepted_calls_[node], {});
+  if (!silence_max_) return;
+  scheduler_.After(*silence_max_, [calls = std::move(calls)] {
+    for (const std::weak_ptr<CallDone>& weak : calls) {
+      const auto done = weak.lock();
+      if (!done || !*done) continue;
+      std::exchange(*done, nullptr)(MakeError(ErrorCode::kOutcomeUnknown, "the connection broke"));
+    }
+  });
+}
+
+// A connection breaks when its process dies, even if that never destroys the call's Replier.
+SimNetwork::CallDone SimNetwork::EndWithProcess(NodeId node, CallDone done) {
+  auto shared = std::make_shared<CallDone>(std::move(done));
+  std::vector<std::weak_ptr<CallDone>>& calls = accepted_calls_[node];
+  std::erase_if(calls, [](const auto& weak) { return weak.expired(); });
+  calls.push_back(shared);
+  return [shared = std::move(shared)](Result<std::string> result) {
+    if (*shared) std::exchange(*shared, nullptr)(std::move(result));
+  };
 }
 
 void SimNetwork::CloseLinks(NodeId node) {
@@ -189,8 +209,9 @@ void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request
     }
     NoteHeard(link);
     if (auto observer = call_observers_.extract(link.second)) observer.mapped()();
-    receiver->second.on_call(link.first, kind, std::move(request),
-                             CallInFlight(*this, back, kind, std::move(done)));
+    receiver->second.on_call(
+        link.first, kind, std::move(request),
+        CallInFlight(*this, back, kind, EndWithProcess(link.second, std::move(done))));
   });
 }
 

@@ -107,6 +107,7 @@ class SimNetwork {
   bool IsCut(const Link& link) const;
   bool IsLost(const Link& link);
   void Lose(const Link& link, CallDone done);
+  CallDone EndWithProcess(NodeId node, CallDone done);
   void NoteHeard(const Link& link);
   SimTime NextArrival(const Link& link, CallKind kind);
 
@@ -118,6 +119,7 @@ class SimNetwork {
   std::map<NodeId, UniqueFunction<void()>> call_observers_;
   std::map<NodeId, Receiver> receivers_;
   std::map<NodeId, std::uint64_t> lives_;  // of the node's processes; odd while one is attached
+  std::map<NodeId, std::vector<std::weak_ptr<CallDone>>> accepted_calls_;
   std::map<Link, Hearing> hearings_;
   std::map<Link, SimTime> broken_until_;  // when the last lost call ends; the lower id is first
   std::map<Link, bool> cuts_;
