@@ -251,6 +251,7 @@ class SimNode::Process {
 SimNode::Process::~Process() {
   // Death: what waits in the queues is gone before anything else is, as no task may run any more.
   for (SimExecutor* executor : Executors()) executor->Die();
+  if (service_ != nullptr) service_->DropQueuedWrites();
   for (const auto& weak : connections_) {
     if (const auto connection = weak.lock()) connection->Break();
   }

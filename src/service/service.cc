@@ -129,9 +129,13 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   upkeep_->Start();
 }
 
-Service::~Service() {
+void Service::DropQueuedWrites() {
   for (const auto& [group, replica] : node_->routing->router.Replicas()) replica.gate->Clear();
   node_->routing->windows.Clear();
+}
+
+Service::~Service() {
+  DropQueuedWrites();
   MutexLock lock(mutex_);
   for (auto& [executor, lane] : lanes_) lane->Clear();
 }

@@ -449,9 +449,14 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
     AuditLostScriptCalls(env(), *client(), *answer.spec);
   }
   // These refusals are not kept under a client's own number, so an earlier copy may still run.
+  // Only another attempt can tell.
   if ((is_coordinated() || has_refused_reply_) && !is_of_lane && may_be_applied_ &&
       !answer.WhyTurnedAway() && IsNotApplied(answer.Decoded())) {
-    answer.Replace(OutcomeUnknown("a leader was lost, and the command could not be repeated"));
+    const Reply refusal = answer.Decoded();
+    const bool may_pass = CodeOf(refusal) == ReplyCode::kNotApplied && !IsPermanent(refusal);
+    answer.Replace(
+        may_pass ? ReplyOf(TurnedAway::kBehind)
+                 : OutcomeUnknown("a leader was lost, and the command could not be repeated"));
   }
   // Running the read again could show it a later write of its pipeline.
   if (open.role.only_reads && CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown) {

@@ -143,6 +143,9 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   // Takes this node's blocked clients out of their queues and disconnects them. Call it before
   // their connections are drained: they count as in flight until they are out.
   void ReleaseBlockedClients();
+  // Drops the writes that wait for their turn, without a reply. Call it before a group's driver is
+  // destroyed while the service still refers to it.
+  void DropQueuedWrites();
   // From now on commands that need a group are answered with "CLUSTERDOWN ...; not applied", and
   // expiry stops. Call before the groups are stopped; IsIdle() tells when what was in flight has
   // been answered.
