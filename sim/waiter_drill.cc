@@ -117,12 +117,13 @@ std::optional<std::string> WaiterDrill::CheckReturn() {
 }
 
 std::optional<std::string> WaiterDrill::CheckQueue() {
-  const Reply queued = Ask(producer_, {"LRANGE", kDrillQueue, "0", "-1"});
-  if (queued.IsError()) return "the queue of blocked clients answers " + queued.text;
-  for (const Reply& job : queued.items) {
+  // One at a time, since the jobs together may exceed the node's limit on a reply.
+  while (true) {
+    const Reply job = Ask(producer_, {"LPOP", kDrillQueue});
+    if (job.IsError()) return "the queue of blocked clients answers " + job.text;
+    if (job.IsNull()) return ledger_.FindLoss();
     if (auto wrong = ledger_.OnFound(job.text)) return wrong;
   }
-  return ledger_.FindLoss();
 }
 
 std::optional<std::string> WaiterDrill::Run(Absence absence) {

@@ -265,4 +265,7 @@ def test_the_release_connects_to_a_node_with_two_secrets(tmp_path):
             listed = run([binary, "node", "list", "--addr", node.internal_address, *node.extra])
             assert listed.returncode == 0, listed.stderr
         check = new.ask("secret", "check", "--timeout", 0)
-        assert check.returncode == 1 and "node 1: missing" in check.stdout
+        if new.client().info("everything")["feature_level"] < 4:  # It knows only one secret.
+            assert check.returncode == 1 and "node 1: missing" in check.stdout
+        else:
+            assert check.returncode == 0 and "node 1: ok, two secrets" in check.stdout

@@ -9,7 +9,6 @@ import socket
 
 import grpc
 import pytest
-import redis
 
 from cluster import PATIENCE, Cluster, wait_until
 

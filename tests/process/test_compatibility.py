@@ -321,9 +321,10 @@ def test_imported_limits_and_a_new_password_hold_after_a_restart(tmp_path, conne
         assert "sesame" not in config.read_text()
         assert as_map(client.call("CONFIG", "GET", "timeout", OUTPUT_LIMIT)) == {
             "timeout": b"70", OUTPUT_LIMIT: b"normal 50000 0 0 slave 6 5 4 pubsub 3 2 1"}
-        client.call("RPUSH", "q", "x" * 100_000)
-        assert "limits.client_output_hard_bytes_max" in client.call("LPOP", "q").text
-        assert client.call("LLEN", "q") == 1
+        subscriber = connect(node.client_port)
+        subscriber.pipeline([["AUTH", "sesame"], ["CLIENT", "SETNAME", "slow"], ["SUBSCRIBE", "c"]])
+        client.call("PUBLISH", "c", "x" * 100_000)
+        wait_until(lambda: not is_connected(client, "slow"), 20, "the subscriber is closed")
 
 
 def test_requirepass_replaces_the_password_everywhere(ports, client, connect):

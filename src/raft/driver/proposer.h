@@ -5,6 +5,9 @@
 #include <span>
 #include <vector>
 
+#include "driver/group_context.h"
+#include "driver/proposals.h"
+
 namespace seshat {
 
 // Threads: owned by the group's raft executor, except Submit.

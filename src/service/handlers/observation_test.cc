@@ -146,8 +146,10 @@ TEST(TrackingTest, TooManyInvalidationsBehindAReplyBecomeOneOfEverything) {
   TestClient client(node);
   client.Run({"HELLO", "3"});
   client.Run({"CLIENT", "TRACKING", "ON", "BCAST"});
+  TestClient::Command mset = {"MSET"};
+  for (int i = 0; i < 2000; ++i) mset.insert(mset.end(), {fmt::format("{:01000}", i), "v"});
 
-  const std::string replies = client.Run({"SET", std::string(2 << 20, 'k'), "v"});
+  const std::string replies = client.Run(mset);
 
   EXPECT_TRUE(replies == std::string("+OK\r\n") + kInvalidAll) << replies.size();
   EXPECT_EQ(client.Run({"SET", "k", "v"}), std::string("+OK\r\n") + kInvalidK);
