@@ -92,6 +92,7 @@ class Workers:
         """A command without a reply was not applied, so the counts are exact."""
         with self.fallback.client() as client:
             queued = [job for queue in QUEUES for job in client.lrange(queue, 0, -1)]
+            client.delete(*QUEUES)  # The next workers begin with empty queues.
         pushed = collections.Counter(self.pushed)
         found = collections.Counter(self.delivered + queued)
         print(f"{len(self.pushed)} jobs; the longest pause was {max(self.pauses):.2f} s")
