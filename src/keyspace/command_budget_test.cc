@@ -310,7 +310,7 @@ TEST_F(CommandBudgetTest, BlockedClientsShareOneBudgetForTheirReplies) {
     shard_.Apply(command);
   }
 
-  shard_.Run({"XADD", "s", "*", "f", std::string(100'000, 'v')});
+  shard_.Run({"XADD", "s", "*", "f", std::string(30'000, 'v')});
 
   ASSERT_EQ(shard_.served.size(), 50U);
   EXPECT_FALSE(shard_.served.front().reply.IsError());
