@@ -91,3 +91,15 @@ def shared_cluster(tmp_path_factory):
     """Three nodes for all the tests of a file that only read, or use keys of their own."""
     with Cluster(tmp_path_factory.mktemp("cluster"), **SIZE) as running:
         yield running
+
+
+@pytest.fixture(scope="module", name="one shard")
+def one_shard(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("one-shard")) as running:
+        yield running
+
+
+@pytest.fixture(scope="module", name="four shards")
+def four_shards(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("four-shards"), count=5, shards=4) as running:
+        yield running

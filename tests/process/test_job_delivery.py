@@ -25,18 +25,6 @@ MIB = 1 << 20
 DETECTION_S = 0.3
 
 
-@pytest.fixture(scope="module", name="one shard")
-def one_shard(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("one-shard")) as running:
-        yield running
-
-
-@pytest.fixture(scope="module", name="four shards")
-def four_shards(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("four-shards"), count=5, shards=4) as running:
-        yield running
-
-
 @pytest.fixture(name="cluster")
 def empty_cluster(request, layout):
     """The shared cluster that the test's parameter `layout` names, with all nodes running."""

@@ -17,18 +17,6 @@ from resp_connection import encode
 SOFT_LIMIT_S = 2
 
 
-@pytest.fixture(scope="module", name="one shard")
-def one_shard(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("one-shard")) as running:
-        yield running
-
-
-@pytest.fixture(scope="module", name="four shards")
-def four_shards(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("four-shards"), count=5, shards=4) as running:
-        yield running
-
-
 @pytest.fixture(scope="module")
 def low_limits(tmp_path_factory):
     settings = {"SESHAT_LIMITS_PROPOSALS_MAX": "100",

@@ -5,8 +5,8 @@
 //   - A hint is followed at once, up to three times in a row.
 //   - Without a leader, the request is parked and tried every few milliseconds. The time
 //     (leaderless_wait) and the number of parked commands on the node are bounded.
-//   - A client's request waits in order while too much is in flight to the leader (PeerWindows).
 //   - After a refusal for want of room it is tried in the same way, and does not count as parked.
+//   - A client's request waits in order while too much is in flight to the leader (PeerWindows).
 //   - A call to a silent node is given up as soon as another node is known to lead.
 //   - So is a wait for this node's replica, if its disk is slow or stalled.
 // A request may be sent again when its outcome is unknown, so it must be safe to repeat.
