@@ -284,6 +284,12 @@ def test_the_rule_judges_the_worst_client(during, holds, text):
     assert verdict[0] == holds and text in verdict[1]
 
 
+def test_draining_a_backlog_does_not_raise_the_usual_rate():
+    attempts = [*steps(0, 10, per_second=40), *steps(10, 30)]
+
+    assert measure("consumer", attempts, TIMES, usual_rate_max=10).rate_share == pytest.approx(1)
+
+
 def test_the_rule_reads_back_only_to_the_last_success_before_the_calm():
     unreadable = None
     attempts = [unreadable, Attempt(-8, -7), Attempt(-7, 0, "TRYAGAIN"), Attempt(0, 9),

@@ -313,6 +313,7 @@ class Consumer(Workload):
         super().__init__(run, f"consumer with timeout {timeout_s}", 0.01)
         self._producer, self._timeout_s = producer, timeout_s
         self.blocked_s_max = max(1.5 * producer.interval_s, REST_S_MAX)
+        self.usual_rate_max = 1 / producer.interval_s
 
     def step(self) -> None:
         session, producer = self.session(), self._producer

@@ -3,6 +3,7 @@ no errors and at least half of its rate."""
 
 import dataclasses
 import itertools
+import math
 from collections.abc import Sequence
 
 from workload import Attempt
@@ -43,8 +44,11 @@ def recent_attempts(attempts: Sequence[Attempt], since_s: float) -> list[Attempt
 
 
 def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
-            blocked_s_max: float = 0) -> Impact:
-    """`attempts` must extend to a success after the fault. `blocked_s_max` is not a pause."""
+            blocked_s_max: float = 0, usual_rate_max: float = math.inf) -> Impact:
+    """`attempts` must extend to a success after the fault. `blocked_s_max` is not a pause.
+
+    A consumer that exceeds `usual_rate_max` before the fault is draining an earlier backlog.
+    """
     attempts = recent_attempts(attempts, times.calm_began_s)
     successes = [each.ended_s for each in attempts if not each.error]
 
@@ -68,7 +72,7 @@ def measure(client: str, attempts: Sequence[Attempt], times: Timeline,
                      for change_s in (times.fault_began_s, times.fault_ended_s)):
             errors.append(attempt.error)
 
-    usual = rate(times.calm_began_s, times.calm_ended_s)
+    usual = min(rate(times.calm_began_s, times.calm_ended_s), usual_rate_max)
     settled_s = times.fault_began_s + PAUSE_S_MAX
     if times.fault_ended_s < settled_s + 1:  # too short for the rule: report the whole fault
         settled_s = times.fault_began_s

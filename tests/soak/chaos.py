@@ -208,8 +208,9 @@ class Chaos(Harness):
         self._count_losses()
         self._rest()
 
-        holds, worst = judge([measure(each.name, each.attempts.copy(), times, each.blocked_s_max)
-                              for each in healthy], fault.pause_s_max or math.inf)
+        holds, worst = judge([measure(each.name, each.attempts.copy(), times, each.blocked_s_max,
+                                      each.usual_rate_max) for each in healthy],
+                             fault.pause_s_max or math.inf)
         verdict = "done" if not (is_timed and fault.pause_s_max) else "ok" if holds else "FAIL"
         line = f"{verdict:4} {self.phase}: {worst}, CPU {busy:.0%} (steal {steal:.0%})"
         if self._stall_s > REPORTED_STALL_S:

@@ -1,6 +1,7 @@
 """What all workloads share: the state of the run, generated values, and the worker thread."""
 
 import collections
+import math
 import random
 import threading
 import time
@@ -111,6 +112,7 @@ class Workload:
     node_id: int | None = None  # the only node that it connects to
     jitter = 0.5  # the share by which the interval varies
     blocked_s_max = 0.0  # how long a step may wait for another workload on a healthy cluster
+    usual_rate_max = math.inf  # steps per second, if another workload sets the pace
 
     def __init__(self, run: Run, name: str, interval_s: float) -> None:
         self.run, self.name, self.interval_s = run, name, interval_s
