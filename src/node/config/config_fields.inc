@@ -169,7 +169,7 @@
   "how long a command waits for a leader"},
  SESHAT_MILLISECONDS(c.limits.leader_wait_ms_max, 0, kDayMs)},
 {{"limits.request_ms_max", "SESHAT_LIMITS_REQUEST_MS_MAX", "", false, "MS",
-  "the timeout of a request"},
+  "the timeout of a read, and of a write that has not reached the log"},
  SESHAT_MILLISECONDS(c.limits.request_ms_max, 1, kDayMs)},
 {{"limits.free_disk_bytes_min", "SESHAT_LIMITS_FREE_DISK_BYTES_MIN", "", false, "BYTES",
   "writes are refused when less disk space is free"},

@@ -84,7 +84,7 @@ TEST_F(ConnectionAuditTest, TheCallsOfAScriptAreThoseOfItsClient) {
               ElementsAre("bob script flushdb [database 2] ok", "bob script flushall [] denied"));
 }
 
-TEST_F(ConnectionAuditTest, AScriptThatTimesOutIsUnknownOnlyIfItMayFlush) {
+TEST_F(ConnectionAuditTest, AScriptWhoseLeaderIsLostIsUnknownOnlyIfItMayFlush) {
   client_.Run({"ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-@dangerous"});
   TestClient restricted(node_);
   TestClient reader(node_);
@@ -95,6 +95,7 @@ TEST_F(ConnectionAuditTest, AScriptThatTimesOutIsUnknownOnlyIfItMayFlush) {
   restricted.Run({"EVAL", "redis.call('flushall')", "0"});
   reader.Run({"EVAL_RO", "redis.call('flushall')", "0"});
 
+  node_.group->FailAll(/*outcome_known=*/false, kNoNode);
   node_.loop.Advance(std::chrono::minutes(1));
 
   EXPECT_THAT(Audited(), ElementsAre("default script eval [unreported calls] unknown"));

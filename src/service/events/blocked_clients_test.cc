@@ -167,16 +167,19 @@ TEST_F(BlockedClientsTest, AShutdownDoesNotWaitLongForAShardWithoutAMajority) {
   EXPECT_TRUE(client_.closed);
 }
 
-TEST_F(BlockedClientsTest, ACommandThatCommitsAfterItsTimeoutDoesNotStayInTheQueue) {
+TEST_F(BlockedClientsTest, ACommandThatCommitsAfterItsOutcomeWasUnknownDoesNotStayInTheQueue) {
   TestClient other(node_);
   other.Run({"BLPOP", "other", "0"});
   node_.group->applies_at_once = false;
   client_.Run({"BLPOP", "q", "0"});
-  Pass(100s);
+  std::string command = node_.group->proposals.back().command;
+  node_.group->FailAll(/*outcome_known=*/false, kNoNode);
+  Pass(6s);
   ASSERT_THAT(client_.Received(), ::testing::StartsWith("-UNKNOWN outcome"));
 
+  node_.group->ApplyFromElsewhere(std::move(command));
+  node_.group->leader = node_.group->self;
   node_.group->applies_at_once = true;
-  node_.group->ApplyAll();
   Pass(1s);
 
   client_.Run({"RPUSH", "other", "x"});

@@ -191,12 +191,14 @@ void LeaderClient::WaitForRoom(const Error& why) {
   if (!full_since_) full_since_ = now;
   leaderless_since_.reset();
   // Giving up a request that may have been applied would leave its outcome unknown.
-  if ((now - *full_since_ >= options.leaderless_wait && !may_be_applied_) ||
-      now >= HoldDeadline(options, deadline()))
-    return GiveUp(why);
+  const MonotonicTime gives_up_at =
+      may_be_applied_
+          ? kNever
+          : std::min(*full_since_ + options.leaderless_wait, HoldDeadline(options, deadline()));
+  if (now >= gives_up_at) return GiveUp(why);
   const Duration for_size = static_cast<Duration::rep>(forwarded_bytes_) * kResendDelayPerByte;
-  retry_at_ = std::min(now + std::min({now - *full_since_, for_size, kResendDelayMax}),
-                       HoldDeadline(options, deadline()));
+  retry_at_ =
+      std::min(now + std::min({now - *full_since_, for_size, kResendDelayMax}), gives_up_at);
   RetrySoon();
 }
 

@@ -82,15 +82,15 @@ TEST_F(ProposalGateTest, CommandsThatAreHeldUntilTheirDeadlineAreNeverApplied) {
 
   node_.loop.Advance(seconds(31));
 
-  EXPECT_THAT(stuck.Received(), StartsWith("-UNKNOWN outcome"));
   EXPECT_THAT(client_.Received(), EndsWith("; not applied\r\n"));
   EXPECT_THAT(other_.Received(), EndsWith("; not applied\r\n"));
   node_.group->applies_at_once = true;
   Commit();
+  EXPECT_EQ(stuck.Received(), "+OK\r\n");
   EXPECT_EQ(client_.Run(increment_), ":1\r\n");
 }
 
-TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeStaysUnknown) {
+TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeIsNotRefused) {
   node_.group->applies_at_once = false;
   client_.Run(draining_);
   node_.group->FailAll(/*outcome_known=*/false, NodeId(1));
@@ -98,7 +98,11 @@ TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeStaysUnknown) {
 
   node_.loop.Advance(seconds(31));
 
-  EXPECT_THAT(client_.Received(), StartsWith("-UNKNOWN outcome"));
+  EXPECT_EQ(client_.Received(), "");
+  node_.group->applies_at_once = true;
+  Commit();
+  node_.loop.Advance(seconds(1));
+  EXPECT_THAT(client_.Received(), StartsWith(":"));
 }
 
 TEST_F(ProposalGateTest, ClientsThatSendScriptsInALoopShareEachSlowCommit) {

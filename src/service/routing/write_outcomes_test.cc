@@ -88,6 +88,7 @@ TEST(WriteOutcomesTest, EachAttemptAtALeaderIsASpanOfItsOwnAlsoWhenTheAnswerCome
   first.done(LeaderIs(kThird));
   node.loop.Run();
   TestTransport::PendingCall second = node.transport.TakeCall();
+  client.Disconnect();
   node.loop.Advance(std::chrono::seconds(31));
   second.done(Replies({"+OK\r\n"}));
   node.loop.Run();
@@ -526,19 +527,53 @@ TEST(WriteOutcomesTest, AWriteThatMayBeAppliedWaitsForALeaderBeyondTheLimit) {
   EXPECT_EQ(node.service().subsystems().routing->parked_commands.load(), 0U);
 }
 
-TEST(WriteOutcomesTest, AResultThatDoesNotComeInTimeIsUnknownAndALateOneIsIgnored) {
+TEST(WriteOutcomesTest, AWriteInTheLogIsAnsweredAfterTheRequestTimeout) {
   TestNode node;
   TestClient client(node);
   node.group->applies_at_once = false;
 
-  client.Run({"SET", "k", "v"});
-  node.loop.Advance(std::chrono::seconds(31));
-  EXPECT_EQ(client.Received(), "-UNKNOWN outcome: no result within 30 s\r\n");
+  client.Run({"INCR", "k"});
+  node.loop.Advance(std::chrono::seconds(100));
+  EXPECT_EQ(client.Received(), "");
   node.group->ApplyAll();
   node.loop.Run();
 
-  EXPECT_EQ(client.Received(), "");
-  EXPECT_EQ(client.Run({"GET", "k"}), "$1\r\nv\r\n");
+  EXPECT_EQ(client.Received(), ":1\r\n");
+}
+
+TEST(WriteOutcomesTest, AForwardedWriteThatTimesOutIsRepeatedUntilTheLeaderHasRoom) {
+  TestNode node;
+  TestClient client(node);
+  node.group->leader = kSecond;
+  const std::string busy = EncodeForwardReply({.status = ForwardReply::Status::kBusy});
+
+  client.Run({"INCR", "k"});
+  TestTransport::PendingCall call = node.transport.TakeCall();
+  node.loop.Advance(std::chrono::seconds(31));
+  call.done(MakeError(ErrorCode::kOutcomeUnknown, "timed out"));
+  for (int second = 0; second < 100; ++second) {
+    node.loop.Advance(std::chrono::seconds(1));
+    ASSERT_EQ(client.Received(), "");
+    node.transport.TakeCall().done(busy);
+  }
+  node.loop.Advance(std::chrono::seconds(1));
+  node.transport.TakeCall().done(Replies({":1\r\n"}));
+  node.loop.Run();
+
+  EXPECT_EQ(client.Received(), ":1\r\n");
+}
+
+TEST(WriteOutcomesTest, ASlowWriteIsUnknownWhenItsShardLosesItsLeader) {
+  TestNode node;
+  TestClient client(node);
+  node.group->applies_at_once = false;
+
+  client.Run({"INCR", "k"});
+  node.loop.Advance(std::chrono::seconds(100));
+  node.group->FailAll(/*outcome_known=*/false, kNoNode);
+  node.loop.Advance(std::chrono::seconds(6));
+
+  EXPECT_EQ(client.Received(), "-UNKNOWN outcome: no leader for shard 1 within 5 s\r\n");
 }
 
 TEST(WriteOutcomesTest, ARefusalOfWritesIsAnsweredAndReadsGoOn) {

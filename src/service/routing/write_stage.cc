@@ -170,7 +170,7 @@ bool WriteStage::ServeHere() {
     return true;
   }
   if (!ReserveRoom()) {
-    if (env().Now() < QueueDeadline(env().options, deadline())) {
+    if (may_be_applied_ || env().Now() < QueueDeadline(env().options, deadline())) {
       RetrySoon();
     } else {
       GiveUp(Error(ErrorCode::kResourceExhausted, "no memory for the reply (mem_clients_limit)"));
@@ -342,13 +342,13 @@ void WriteStage::FinishForwarded(LogIndex last_change) {
   const bool changes_users =
       answers_.back().spec != nullptr && answers_.back().spec->node.changes_users;
   if (!changes_users && !routing().events->wants_keys()) return Conclude();
-  if (!changes_users) replies_due_at_ = env().Now() + kWaitForChangesMax;
+  if (!changes_users) deadline_ = std::min(deadline_, env().Now() + kWaitForChangesMax);
   routing().events->AwaitChanges(group(), last_change, FinishLater());
 }
 
 void WriteStage::FinishCoordinated() {
   if (!awaits_delivery_) return Conclude();
-  replies_due_at_ = env().Now() + kWaitForChangesMax;
+  deadline_ = std::min(deadline_, env().Now() + kWaitForChangesMax);
   const ShardCalls calls(setup());
   std::vector<Future<CallStatus>> replicas;
   for (const ShardRoute& shard : table().shards()) {
@@ -516,11 +516,13 @@ void WriteStage::OnUnclaimed() {
   }
 }
 
-MonotonicTime WriteStage::deadline() const {
-  return std::min(started_at() + env().options.request_timeout, replies_due_at_);
-}
-
 void WriteStage::OnDeadline() {
+  // A client waits for the reply of a write that may be applied as long as the shard has a leader.
+  // The time doubles, so that a slow shard eventually answers within one call.
+  if (client() != nullptr && !abandoned() && !open_.empty() && (is_in_flight_ || may_be_applied_)) {
+    deadline_ = env().Now() + age();
+    return;
+  }
   const std::string limit = InSeconds(env().options.request_timeout);
   if (is_in_flight_) return End(OutcomeUnknown(fmt::format("no result within {}", limit)));
   End(Refusal(Error(ErrorCode::kUnavailable, fmt::format("not possible within {}", limit))));

@@ -88,7 +88,7 @@ class WriteStage final : public Stage, private LeaderClient {
   void OnForwarded(NodeId leader, ForwardReply reply) override;
   void WaitForRoom(const Error& why) override;
   void GiveUp(const Error& why) override { End(Refusal(why)); }
-  MonotonicTime deadline() const override;
+  MonotonicTime deadline() const override { return deadline_; }
   void OnDeadline() override;
 
   // Sets `room_`, and tells the commands. False: the client has to wait for memory.
@@ -139,8 +139,8 @@ class WriteStage final : public Stage, private LeaderClient {
   std::size_t unanswered_ = 0;
   std::vector<std::uint64_t> turned_away_;  // numbers that are not released yet
   std::size_t open_bytes_ = 0;
-  MonotonicTime replies_due_at_ = kNever;  // all are there, and wait for their events
-  bool is_in_flight_ = false;              // proposed or forwarded
+  MonotonicTime deadline_ = started_at() + env().options.request_timeout;
+  bool is_in_flight_ = false;  // proposed or forwarded
   bool has_forwarded_scripts_ = false;
   bool awaits_delivery_ = false;
   MonotonicTime forwarded_at_;
