@@ -168,9 +168,10 @@ void LeaderClient::WaitForLeader() {
   const ServiceOptions& options = routing_.env.options;
   const MonotonicTime now = routing_.env.Now();
   hints_followed_ = 0;
-  // An attempt that has lasted has had a leader, so this is the beginning of another wait.
-  if (!leaderless_since_ || now - attempted_at_ >= options.leaderless_wait / 2)
-    leaderless_since_ = now;
+  // A write whose attempt has lasted has had a leader, so this is the beginning of another wait.
+  // The attempt of a read may itself have been a wait for one.
+  const bool has_had_leader = may_be_applied_ && now - attempted_at_ >= options.leaderless_wait / 2;
+  if (!leaderless_since_ || has_had_leader) leaderless_since_ = now;
   if (now - *leaderless_since_ >= options.leaderless_wait) {
     return GiveUp(Error(ErrorCode::kUnavailable, WhyNoLeader()));
   }
