@@ -299,7 +299,7 @@ RequestParser::Step RequestParser::ParseBulkLength(std::string_view request,
   }
   if (line_end_ + 2 + bytes + 2 > limits.request_bytes_max) {
     return Fail("request exceeds the limit of " + std::to_string(limits.request_bytes_max) +
-                " bytes");
+                (limits.unauthenticated ? " bytes" : " bytes (limits.request_bytes_max)"));
   }
   position_ = line_end_ + 2;
   bulk_bytes_ = bytes;

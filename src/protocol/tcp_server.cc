@@ -135,12 +135,17 @@ void TcpServer::Stop(Duration drain) {
   if (std::exchange(stopped_, true) || workers_.empty()) return;
   // In this order nothing is accepted once the workers have been told to drain.
   listeners_.clear();
-  for (const auto& worker : workers_) RunOn(*worker, [](TcpWorker& w) { w.Drain(); });
-  const MonotonicTime deadline = context_->clock.Now() + drain;
-  while (context_->connections.load() > 0 && context_->clock.Now() < deadline) {
-    std::this_thread::sleep_for(kDrainLook);
-    for (const auto& worker : workers_) RunOn(*worker, [](TcpWorker& w) { w.Look(); });
-  }
+  const auto run_and_wait = [&](void (*step)(TcpWorker&), bool waits_for_readers) {
+    for (const auto& worker : workers_) RunOn(*worker, step);
+    MonotonicTime since = context_->clock.Now();
+    while (context_->connections.load() > 0 && context_->clock.Now() < since + drain) {
+      std::this_thread::sleep_for(kDrainLook);
+      for (const auto& worker : workers_) RunOn(*worker, [](TcpWorker& w) { w.Look(); });
+      if (waits_for_readers) since = std::max(since, context_->write_replies_read_at.load());
+    }
+  };
+  run_and_wait([](TcpWorker& w) { w.CloseWhenIdle(); }, /*waits_for_readers=*/false);
+  run_and_wait([](TcpWorker& w) { w.Drain(); }, /*waits_for_readers=*/true);
   for (const auto& worker : workers_) RunOn(*worker, [](TcpWorker& w) { w.CloseAll(); });
   for (const auto& worker : workers_) worker->Stop();
 }

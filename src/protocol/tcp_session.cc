@@ -1,6 +1,7 @@
 #include "tcp_session.h"
 
 #include <fmt/format.h>
+#include <sys/ioctl.h>
 
 #include <algorithm>
 #include <array>
@@ -33,6 +34,9 @@ constexpr std::size_t kOutputKeptBytesMin = 16 * 1024;
 constexpr Duration kDeadlockTimeout = std::chrono::seconds(5);
 // Well below the time for which the requests of other clients wait for memory.
 constexpr Duration kScarceMemoryTimeout = std::chrono::seconds(10);
+// A connection that is to be closed lingers until its client has sent nothing for this long.
+constexpr Duration kLingerSilence = std::chrono::seconds(1);
+constexpr Duration kLingerMax = std::chrono::seconds(30);
 
 }  // namespace
 
@@ -72,7 +76,7 @@ void TcpWorker::Adopt(Connection connection) {
   auto session = std::make_shared<TcpSession>(std::move(connection), *this);
   sessions_.insert(session);
   session->Start();
-  if (draining_) session->Drain();
+  if (is_stopping_) session->CloseWhenIdle();
 }
 
 void TcpWorker::EndTurn() {
@@ -104,8 +108,12 @@ void TcpWorker::Remove(const std::shared_ptr<TcpSession>& session) {
   context_.metrics.connections.Add(-1);
 }
 
+void TcpWorker::CloseWhenIdle() {
+  is_stopping_ = true;
+  for (const auto& session : sessions_) session->CloseWhenIdle();
+}
+
 void TcpWorker::Drain() {
-  draining_ = true;
   for (const auto& session : sessions_) session->Drain();
 }
 
@@ -114,7 +122,7 @@ void TcpWorker::Look() {
 }
 
 void TcpWorker::CloseAll() {
-  for (const auto& session : sessions_) session->Abort();
+  for (const auto& session : sessions_) session->AbortForStop();
 }
 
 void TcpWorker::ScheduleTick() {
@@ -199,10 +207,14 @@ void TcpSession::CutOff(std::string_view reason) {
   CutOffAfterOutput(reason);
 }
 
-void TcpSession::CutOffAfterOutput(std::string_view reason) {
+void TcpSession::ReportCutOff(std::string_view reason) {
   if (const auto& report = context_.options.on_cut_off) {
     report(socket_.connection().addresses().remote, reason);
   }
+}
+
+void TcpSession::CutOffAfterOutput(std::string_view reason) {
+  ReportCutOff(reason);
   std::string line;
   EncodeError(CutOffError(reason), line);
   output_.Push(std::move(line));
@@ -233,6 +245,17 @@ void TcpSession::ResumeReading() {
   Touch();
 }
 
+void TcpSession::CloseWhenIdle() {
+  closes_when_idle_ = true;
+  Touch();
+}
+
+void TcpSession::AbortForStop() {
+  const bool owes_replies = write_reply_bytes_ > 0 || (handler_ && handler_->InFlight() > 0);
+  if (owes_replies) ReportCutOff("the node stops, and could not deliver its replies in time");
+  Abort();
+}
+
 void TcpSession::Drain() {
   draining_ = true;
   Touch();
@@ -253,8 +276,8 @@ void TcpSession::EndTurn() {
   if (closed_) return;
   if (has_unparsed_ && MayTakeRequests()) HandleInput();
   if (!aborted_ && !waits_writable_ && !output_.empty()) Write();
-  if (aborted_ || IsDone()) return Close();
-  if (is_cut_off_) {
+  if (aborted_ || (closes_when_idle_ && IsIdle()) || (IsDone() && !Linger())) return Close();
+  if (is_cut_off_ || lingers_until_) {
     if (handler_) ReleaseHandler();
     ChargeBuffers();
     return WaitReadable();
@@ -269,7 +292,7 @@ void TcpSession::EndTurn() {
   input_.Trim();
   ChargeBuffers();
   if (!MayTakeRequests()) {
-    if (MayReadAhead()) WaitReadable();
+    if (DropsInput() || MayReadAhead()) WaitReadable();
   } else if (read_ahead_.empty()) {
     WaitReadable();
   } else if (!std::exchange(takes_read_ahead_, true)) {
@@ -294,6 +317,7 @@ std::string TcpSession::WhyTooSlow(MonotonicTime now) {
   const std::size_t unsent = waits_writable_ ? socket_.connection().UnsentBytes() : 0;
   const bool has_progress = std::exchange(unsent_bytes_, unsent) > unsent || has_written_;
   if (has_progress && memory_ != nullptr) memory_->NoteProgress();
+  if (has_progress && write_reply_bytes_ > 0) context_.write_replies_read_at = now;
   const bool holds_scarce_memory =
       memory_ != nullptr && memory_->account().IsFull() && output_.bytes() > kSmallClientBytes;
   const bool is_stalled = waits_writable_ && !has_progress &&
@@ -330,7 +354,7 @@ void TcpSession::Tick(MonotonicTime now) {
   if (timeout > Duration(0) && now - std::max(last_read_, last_served_) > timeout) return Abort();
   // A request may end without a reply, so what the client is still owed is looked at anew.
   // The limits on its output may have changed, too.
-  if (input_ended_ || draining_ || is_backed_up_) Touch();
+  if (input_ended_ || DropsInput() || is_backed_up_) Touch();
 }
 
 void TcpSession::WaitReadable() {
@@ -352,7 +376,7 @@ void TcpSession::OnReadable(const IoResult& read) {
     CloseAfterFlush();
     return worker_.EndTurn();
   }
-  if (is_cut_off_ || !read_ahead_.empty() || IsOverSoftLimit()) {
+  if (DropsInput() || !read_ahead_.empty() || IsOverSoftLimit()) {
     ReadAhead(read);
     return worker_.EndTurnLater();
   }
@@ -397,7 +421,7 @@ void TcpSession::ReadAhead(const IoResult& first) {
     bytes.resize(first.bytes + rest.bytes);
     bytes.shrink_to_fit();
   }
-  if (!is_cut_off_) read_ahead_.Push(std::move(bytes));
+  if (!DropsInput()) read_ahead_.Push(std::move(bytes));
 }
 
 void TcpSession::TakeReadAhead() {
@@ -488,6 +512,7 @@ void TcpSession::HandleInput() {
       context_.metrics.protocol_errors.Increment();
       malformed_ = true;
       has_unparsed_ = false;
+      if (progress.error.ends_with("(limits.request_bytes_max)")) ReportCutOff(progress.error);
       handler_->OnProtocolError(progress.error);
       return;
     }
@@ -570,6 +595,28 @@ bool TcpSession::IsDone() const {
   if (close_after_flush_ || !handler_) return true;
   const bool takes_no_more = draining_ || (input_ended_ && !has_unparsed_ && read_ahead_.empty());
   return takes_no_more && handler_->InFlight() == 0;
+}
+
+bool TcpSession::IsIdle() {
+  if (DropsInput() || has_unparsed_ || !input_.unread().empty() || !read_ahead_.empty() ||
+      !output_.empty() || (handler_ && handler_->InFlight() > 0)) {
+    return false;
+  }
+  int arrived = 0;
+  ::ioctl(socket_.connection().descriptor(), FIONREAD, &arrived);
+  return arrived == 0;
+}
+
+// Input that meets a closed socket resets the connection, and the client loses its unread replies.
+bool TcpSession::Linger() {
+  if (!DropsInput() || input_ended_) return false;
+  const MonotonicTime now = context_.clock.Now();
+  if (now - last_read_ >= kLingerSilence) return false;
+  if (!lingers_until_) {
+    lingers_until_ = now + kLingerMax;
+    socket_.connection().EndWriting();
+  }
+  return now < *lingers_until_;
 }
 
 // The output that is left stays charged.

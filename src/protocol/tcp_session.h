@@ -69,6 +69,8 @@ struct TcpServerContext {
   std::atomic<std::size_t> connections{0};
   std::atomic<std::size_t> next_worker{0};
   std::atomic<Duration::rep> http_reported_at{0};  // 0: never
+  // When a client that has more replies of writes to read last took some output.
+  std::atomic<MonotonicTime> write_replies_read_at{};
 };
 
 // One I/O thread and its sessions.
@@ -96,6 +98,8 @@ class TcpWorker {
   // Called by a session that has closed.
   void Remove(const std::shared_ptr<TcpSession>& session);
 
+  // Sessions finish the pipelines that they have begun, and close.
+  void CloseWhenIdle();
   // Takes no more requests; sessions close once they owe nothing.
   void Drain();
   // Lets draining sessions look again whether they still owe something.
@@ -109,7 +113,7 @@ class TcpWorker {
   void Tick();
 
   TcpServerContext& context_;
-  bool draining_ = false;
+  bool is_stopping_ = false;
   RequestBatch batch_;  // one for all sessions: they parse one after another
   std::unordered_set<std::shared_ptr<TcpSession>> sessions_;
   std::vector<std::shared_ptr<TcpSession>> touched_;
@@ -140,10 +144,15 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void Touch();
   // Writes what was sent in this turn, parses on if it may, closes if it is time to.
   void EndTurn();
+  // Closes as soon as all that has arrived is answered. Some clients, such as redis-py, discard the
+  // replies of a pipeline that is answered only in part.
+  void CloseWhenIdle();
   // Takes no more requests and closes once everything taken has been answered.
   void Drain();
   // Closes at the end of this turn, whatever waits.
   void Abort();
+  // The same, and reports it if the client is still owed replies.
+  void AbortForStop();
   // Enforces the limits that depend on time.
   void Tick(MonotonicTime now);
   // Resumes reading if the memory account allows it by now.
@@ -165,8 +174,9 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
 
   bool MayReadAhead();
   bool IsReadAheadFull() const;
-  // Reads on after `first`, whose bytes are in first_bytes_. A client that is cut off may have to
-  // finish writing before it reads the reason, so its input is read too, and dropped.
+  // It takes no more requests. Its client may have to finish writing before it reads its replies.
+  bool DropsInput() const { return is_cut_off_ || malformed_ || draining_; }
+  // Reads on after `first`, whose bytes are in first_bytes_, and keeps or drops the input.
   void ReadAhead(const IoResult& first);
   // Moves the next piece of what was read ahead into input_.
   void TakeReadAhead();
@@ -175,6 +185,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void OnWritable();
   // The reason to cut the client off for output that it does not take; empty if there is none.
   std::string WhyTooSlow(MonotonicTime now);
+  void ReportCutOff(std::string_view reason);
   // Runs no further command, and sends the reason after the output that is left.
   void CutOffAfterOutput(std::string_view reason);
   OutputLimits LimitsOfOutput() const;
@@ -183,6 +194,9 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   void ChargeBuffers();
 
   bool IsDone() const;
+  bool IsIdle();
+  // Ends the output. False: the client is not writing, so the socket may be closed. Pre: IsDone.
+  bool Linger();
   void ReleaseHandler();
   void Close();
 
@@ -209,6 +223,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   UniqueFunction<void()> on_sent_;             // of SendRaw
   std::optional<MonotonicTime> behind_since_;  // with its messages
   std::optional<MonotonicTime> stalled_since_;
+  std::optional<MonotonicTime> lingers_until_;
   MonotonicTime last_read_;
   MonotonicTime last_served_;  // the last tick that found output written, or a request waiting
 
@@ -224,6 +239,7 @@ class TcpSession final : public ReplySink, public std::enable_shared_from_this<T
   bool is_backed_up_ = false;      // the handler has been told so
   bool takes_read_ahead_ = false;  // TakeReadAhead is posted
   bool is_cut_off_ = false;
+  bool closes_when_idle_ = false;
   bool draining_ = false;
   bool close_after_flush_ = false;
   bool aborted_ = false;

@@ -86,6 +86,7 @@ void ClientConnection::OnRequests(std::span<const Arguments> requests) {
   dispatcher_.set_received_at(sink_.LastRead());
   session_.record->last_active_ns.store(dispatcher_.now().since_boot.count(),
                                         std::memory_order_relaxed);
+  is_pipelining_ = requests.size() > 1 || replies_.in_flight() > 0 || blocked_.is_waiting();
   replies_.AddInFlight(requests.size());
   const bool is_delayed = delay_.IsActive(dispatcher_.now());
   if (!IsIdle()) delay_.OnLateRequests(requests.size());
@@ -356,7 +357,7 @@ void ClientConnection::SetBlocked(bool is_blocked) {
 void ClientConnection::LeaveQueueIfLeaving() {
   if (!node_.feeds.is_leaving()) return;
   blocked_.IfStillInShard(node_.env.Now() + kLeaveQueueTimeout, [this] { Close(); });
-  blocked_.Stop(WaitingEnd::kError);
+  blocked_.Stop(is_pipelining_ ? WaitingEnd::kTimeout : WaitingEnd::kError);
 }
 
 bool ClientConnection::KeepsAccess() const {

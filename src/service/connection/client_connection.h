@@ -67,6 +67,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   void SetBlocked(bool is_blocked);
   // If the node is leaving, ends the wait through the log, so that an element that was popped
   // meanwhile still reaches the client. If there is none, the connection closes without a reply.
+  // In a pipeline the command times out instead, so that the client keeps the other replies.
   void LeaveQueueIfLeaving();
   // After a change of its user: whether it may go on listening, monitoring or waiting.
   bool KeepsAccess() const;
@@ -96,6 +97,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   MonotonicTime taken_at_;  // when the last command that was answered on the spot ended
   bool closing_ = false;    // nothing is taken any more
   bool closed_ = false;
+  bool is_pipelining_ = false;  // the latest request came before the reply to an earlier one
 };
 
 }  // namespace seshat

@@ -72,8 +72,9 @@ class TcpServer {
   // Errors: kInvalidArgument names the option; those of Listener::Open. Nothing runs then.
   Status Start();
 
-  // Stops accepting and reading, waits up to `drain` until every request in flight is answered and
-  // its reply has left, closes what remains and joins the threads. May be called twice.
+  // Stops accepting, and serves each connection until it is idle, for up to `drain`. Then takes no
+  // more requests, and waits as long again for the replies, or while those of writes are being
+  // read. Closes what remains and joins the threads. May be called twice.
   void Stop(Duration drain);
 
   // Where it listens, ports resolved, in the order of TcpServerOptions::listen.
