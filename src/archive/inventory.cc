@@ -94,7 +94,7 @@ Status ArchiveInventory::ListNextPage() {
   ++listings_;
   SESHAT_TRY_ASSIGN(const ObjectPage page, store_.List(folder_, after_));
   for (const ListedObject& object : page.objects) {
-    unseen_.erase(object.name.substr(folder_.size()));
+    if (!object.is_offline) unseen_.erase(object.name.substr(folder_.size()));
     after_ = object.name;
   }
   while (!unseen_.empty() && (!page.has_more || folder_ + *unseen_.begin() < after_)) {

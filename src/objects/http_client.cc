@@ -2,6 +2,7 @@
 
 #include <curl/curl.h>
 #include <fmt/format.h>
+#include <openssl/ssl.h>
 
 #include <optional>
 
@@ -13,6 +14,11 @@ constexpr long kConnectSecondsMax = 10;
 constexpr long kStallSeconds = 15;
 constexpr long kStallBytesPerSecond = 1024;
 constexpr int kCancelCheckMs = 50;
+
+CURLcode TrustSystemCas(CURL* /*easy*/, void* context, void* /*argument*/) {
+  const int loaded = SSL_CTX_set_default_verify_paths(static_cast<SSL_CTX*>(context));
+  return loaded == 1 ? CURLE_OK : CURLE_SSL_CACERT_BADFILE;
+}
 
 // One request, attached to a multi handle for its lifetime. Threads: owned by its caller.
 class CurlTransfer {
@@ -37,7 +43,11 @@ class CurlTransfer {
     Set(CURLOPT_ERRORBUFFER, problem_);
     Set(CURLOPT_WRITEFUNCTION, &CurlTransfer::Receive);
     Set(CURLOPT_WRITEDATA, this);
-    if (!ca_cert_file.empty()) Set(CURLOPT_CAINFO, ca_cert_file.c_str());
+    // libcurl's built-in locations of CAs are those of the distribution that built it.
+    Set(CURLOPT_CAPATH, nullptr);
+    Set(CURLOPT_CAINFO, ca_cert_file.empty() ? nullptr : ca_cert_file.c_str());
+    if (ca_cert_file.empty()) Set(CURLOPT_SSL_CTX_FUNCTION, &TrustSystemCas);
+    if (call.is_direct) Set(CURLOPT_NOPROXY, "*");
     if (call.method == "PUT" || call.method == "POST") {
       Set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(call.body.size()));
       Set(CURLOPT_POSTFIELDS, call.body.empty() ? "" : call.body.data());
@@ -99,6 +109,16 @@ class CurlTransfer {
 };
 
 }  // namespace
+
+std::string HostOfUrl(const std::string& url) {
+  const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
+  char* host = nullptr;
+  if (curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK ||
+      curl_url_get(parsed.get(), CURLUPART_HOST, &host, 0) != CURLUE_OK) {
+    return "";
+  }
+  return std::unique_ptr<char, decltype(&curl_free)>(host, curl_free).get();
+}
 
 HttpClient::HttpClient(std::string ca_cert_file) : ca_cert_file_(std::move(ca_cert_file)) {
   [[maybe_unused]] static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);

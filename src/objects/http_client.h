@@ -20,6 +20,7 @@ struct HttpCall {
   std::vector<std::string> headers = {};  // "name: value"
   std::string_view body = {};             // of PUT and POST
   std::size_t reply_bytes_max = 16 << 20;
+  bool is_direct = false;  // it does not use the proxy that the environment names
 };
 
 struct HttpCallReply {
@@ -28,10 +29,13 @@ struct HttpCallReply {
   std::string body = {};
 };
 
+// An IPv6 address keeps its brackets. Empty if the URL is malformed.
+std::string HostOfUrl(const std::string& url);
+
 // It follows no redirects. Threads: thread-safe.
 class HttpClient {
  public:
-  // `ca_cert_file` empty: the system's CAs.
+  // `ca_cert_file` empty: OpenSSL's default CAs, which SSL_CERT_FILE and SSL_CERT_DIR override.
   explicit HttpClient(std::string ca_cert_file);
 
   // Errors: kUnavailable: no complete reply; kPermissionDenied: the server's certificate is not

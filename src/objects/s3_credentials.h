@@ -2,6 +2,7 @@
 #pragma once
 
 #include <ctime>
+#include <string>
 #include <utility>
 
 #include "http_client.h"
@@ -21,9 +22,9 @@ class S3CredentialProvider {
   S3CredentialProvider(S3CredentialSource source, HttpClient& http)
       : source_(std::move(source)), http_(http) {}
 
-  // May ask STS. Errors: those of the file or of STS; never kNotFound.
+  // May ask STS or the container's agent. Errors: those of the source; never kNotFound.
   Result<S3Credentials> Get(std::time_t now);
-  // Drops credentials from STS that S3 has refused. False if there were none.
+  // Drops temporary credentials that S3 has refused. False if there were none.
   bool Forget();
 
  private:
@@ -33,7 +34,10 @@ class S3CredentialProvider {
     std::time_t expires_at = 0;
   };
 
+  static Result<Session> MakeSession(S3Credentials credentials, const std::string& expiration,
+                                     std::time_t now);
   Result<Session> AssumeRole(const WebIdentity& identity, std::time_t now);
+  Result<Session> AskAgent(const ContainerAgent& agent, std::time_t now);
 
   const S3CredentialSource source_;
   HttpClient& http_;

@@ -33,6 +33,10 @@ Error ErrorOfS3Reply(const HttpCallReply& reply) {
   const std::string_view code = error.child_value("Code");
   // A bare 404 may come from a proxy, and says nothing about the object.
   if (code == "NoSuchKey") return {ErrorCode::kNotFound, "the object is missing"};
+  if (code == "InvalidObjectState") {
+    return {ErrorCode::kCorruption,
+            "the object is in an archive storage class, such as Glacier; restore it in S3 first"};
+  }
   std::string message = fmt::format("HTTP {}", reply.status);
   if (!code.empty()) {
     message += fmt::format(" {}: {}", code.substr(0, 100),

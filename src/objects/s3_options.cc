@@ -9,6 +9,7 @@
 #include <ranges>
 #include <utility>
 
+#include "http_client.h"
 #include "secret_texts.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/setting_text.h"
@@ -64,6 +65,22 @@ Status SetEndpoint(std::string_view endpoint, S3Options& options) {
       "http://HOST[:PORT], without a bucket or a password");
 }
 
+// The token and the credentials travel in plain text only within this machine.
+Status CheckAgentUrl(const std::string& url) {
+  constexpr std::string_view kLocalHosts[] = {"localhost", "[::1]", "169.254.170.2",
+                                              "169.254.170.23", "[fd00:ec2::23]"};
+  const std::string host = HostOfUrl(url);
+  const bool is_local =
+      std::ranges::count(kLocalHosts, host) > 0 ||
+      (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);
+  if (url.starts_with("https://") ? !host.empty() : url.starts_with("http://") && is_local) {
+    return {};
+  }
+  return InvalidOption(
+      "the URL in AWS_CONTAINER_CREDENTIALS_FULL_URI or AWS_CONTAINER_CREDENTIALS_RELATIVE_URI "
+      "must use https://, or http:// with a loopback address or that of the ECS or EKS agent");
+}
+
 Result<S3CredentialSource> ChooseCredentials(const std::string& file, const std::string& region,
                                              const ReadVariable& variable) {
   const std::string profile = FirstGiven({variable("AWS_PROFILE"), "default"});
@@ -95,9 +112,19 @@ Result<S3CredentialSource> ChooseCredentials(const std::string& file, const std:
   if (!shared.empty()) return CredentialsFile{shared, profile};
   const std::string usual = variable("HOME") + "/.aws/credentials";
   if (::access(usual.c_str(), F_OK) == 0) return CredentialsFile{usual, profile};
+
+  const std::string path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+  const ContainerAgent agent{.url = path.empty() ? variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+                                                 : "http://169.254.170.2" + path,
+                             .token_file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+                             .token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN")};
+  if (!agent.url.empty()) {
+    SESHAT_TRY(CheckAgentUrl(agent.url));
+    return agent;
+  }
   return InvalidOption(
-      "no S3 credentials: use --s3-credentials-file, or set AWS_ACCESS_KEY_ID and "
-      "AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN");
+      "no S3 credentials: use --s3-credentials-file, set AWS_ACCESS_KEY_ID and "
+      "AWS_SECRET_ACCESS_KEY, or give the container a role (docs/object-storage.md)");
 }
 
 }  // namespace

@@ -29,8 +29,16 @@ struct WebIdentity {
   std::string sts_url = {};
 };
 
+// The agent of ECS or of EKS Pod Identity.
+struct ContainerAgent {
+  std::string url = {};
+  std::string token_file = {};  // empty: `token` counts
+  std::string token = {};       // empty: none
+};
+
 // Chosen once: a source that fails is never replaced by another.
-using S3CredentialSource = std::variant<S3Credentials, CredentialsFile, WebIdentity>;
+using S3CredentialSource =
+    std::variant<S3Credentials, CredentialsFile, WebIdentity, ContainerAgent>;
 
 struct S3Options {
   S3Url url = {};

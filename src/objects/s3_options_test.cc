@@ -56,6 +56,26 @@ TEST(S3OptionsTest, AnIncompleteSourceOfCredentialsDoesNotFallThrough) {
   }
 }
 
+TEST(S3OptionsTest, AContainersAgentIsAskedInPlainTextOnlyOnThisMachine) {
+  const auto url_of = [](const std::string& form, const std::string& value) -> std::string {
+    const auto options = ResolveS3Options({.url = "s3://b"}, [&](const char* name) {
+      return name == "AWS_CONTAINER_CREDENTIALS_" + form + "_URI" ? value : "";
+    });
+    return options ? std::get<ContainerAgent>(options->credentials).url : "refused";
+  };
+
+  EXPECT_EQ(url_of("RELATIVE", "/v2/credentials/1"), "http://169.254.170.2/v2/credentials/1");
+  EXPECT_EQ(url_of("RELATIVE", "@example.com/"), "refused");
+  for (const char* url : {"http://169.254.170.23/v1/credentials", "http://[fd00:ec2::23]/v1",
+                          "http://127.0.0.2:9/", "https://example.com/"}) {
+    EXPECT_EQ(url_of("FULL", url), url);
+  }
+  for (const char* url : {"http://example.com/", "http://127.0.0.1.example.com/",
+                          "http://127.0.0.1@example.com/", "127.0.0.1", "https://"}) {
+    EXPECT_EQ(url_of("FULL", url), "refused") << url;
+  }
+}
+
 TEST(S3CredentialsFileTest, CommonFormatsGiveTheSameCredentials) {
   for (const char* text :
        {("[a]\naws_access_key_id=x\n[default] # b\r\n; c\n aws_access_key_id = id # "

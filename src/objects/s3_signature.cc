@@ -2,6 +2,7 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 
 #include <cctype>
@@ -15,6 +16,15 @@ std::string Sha256InHex(std::string_view bytes) {
   unsigned char digest[SHA256_DIGEST_LENGTH];
   SHA256(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), digest);
   return LowerHex({reinterpret_cast<const char*>(digest), sizeof digest});
+}
+
+std::string Md5InBase64(std::string_view bytes) {
+  unsigned char digest[EVP_MAX_MD_SIZE];
+  std::size_t size = 0;
+  // The property lets a system in FIPS mode compute this checksum, which protects no secret.
+  EVP_Q_digest(nullptr, "MD5", "-fips", bytes.data(), bytes.size(), digest, &size);
+  unsigned char text[2 * EVP_MAX_MD_SIZE];
+  return {text, text + EVP_EncodeBlock(text, digest, static_cast<int>(size))};
 }
 
 std::string PercentEncode(std::string_view text, std::string_view kept) {
@@ -56,6 +66,8 @@ std::vector<std::string> SignS3Request(const S3Request& request, const S3Credent
   const std::string body_hash = Sha256InHex(request.body);
   std::map<std::string, std::string> signed_headers = {
       {"host", request.host}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
+  // A bucket with Object Lock requires a checksum, and this is the one that every server knows.
+  if (request.method == "PUT") signed_headers["content-md5"] = Md5InBase64(request.body);
   if (!credentials.session_token.empty()) {
     signed_headers["x-amz-security-token"] = credentials.session_token;
   }

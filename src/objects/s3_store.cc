@@ -22,14 +22,15 @@
 namespace seshat {
 namespace {
 
+// Except while the server asks for fewer requests.
 constexpr int kS3AttemptsMax = 5;
 constexpr Duration kFirstBackoff = std::chrono::milliseconds(100);
 // No further attempt begins after this long.
 constexpr std::chrono::seconds kS3RetryTimeMax{30};
 
-// Doubles with each attempt. The jitter keeps nodes from retrying in step.
+// Doubles with each of the first attempts. The jitter keeps nodes from retrying in step.
 Duration BackoffAfter(int attempt) {
-  const Duration least = kFirstBackoff * (1 << (attempt - 1));
+  const Duration least = kFirstBackoff * (1 << (std::min(attempt, kS3AttemptsMax) - 1));
   return least + least * static_cast<unsigned char>(UnpredictableBytes(1)[0]) / 256;
 }
 
@@ -65,10 +66,10 @@ class S3Store final : public ObjectStore {
     return fmt::format("s3://{}/{}", options_.url.bucket, KeyOf(name));
   }
 
-  // Each returns the body of the reply.
+  // These two return the body of the reply.
   Result<std::string> SendFor(std::string_view name, const char* method, std::string_view body);
   Result<std::string> SendWithRetries(std::string_view name, const S3Request& request);
-  Result<std::string> SendOnce(const S3Request& request);
+  Result<HttpCallReply> SendOnce(const S3Request& request);
 
   const S3Options options_;
   HttpClient http_;
@@ -99,7 +100,11 @@ Result<ObjectPage> S3Store::List(std::string_view prefix, std::string_view after
       if (!key.starts_with(query["prefix"])) continue;
       const std::string_view name = key.substr(options_.url.prefix.size());
       if (!IsObjectName(name) || name <= after) continue;
-      page.objects.push_back({std::string(name), entry.child("Size").text().as_ullong()});
+      const std::string_view storage_class = entry.child_value("StorageClass");
+      page.objects.push_back(
+          {.name = std::string(name),
+           .stored_bytes = entry.child("Size").text().as_ullong(),
+           .is_offline = storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE"});
     }
     page.has_more = listing.child("IsTruncated").text().as_bool();
     if (!page.has_more || !page.objects.empty()) break;
@@ -124,34 +129,36 @@ Result<std::string> S3Store::SendFor(std::string_view name, const char* method,
 Result<std::string> S3Store::SendWithRetries(std::string_view name, const S3Request& request) {
   const auto deadline = std::chrono::steady_clock::now() + kS3RetryTimeMax;
   for (int attempt = 1;; ++attempt) {
-    Result<std::string> body = SendOnce(request);
-    if (body) return body;
-    const ErrorCode code = body.error().code();
+    Result<HttpCallReply> reply = SendOnce(request);
+    // A web server at a wrong endpoint may answer 200 to everything, and store nothing.
+    if (reply && reply->status / 100 == 2 && (request.method != "PUT" || reply->has_etag)) {
+      return std::move(reply->body);
+    }
+    Error error = reply ? ErrorOfS3Reply(*reply) : reply.error();
+    const ErrorCode code = error.code();
     // Temporary credentials can be revoked, or expire early by our clock.
     if (code == ErrorCode::kPermissionDenied && attempt == 1 && credentials_.Forget()) continue;
+    const bool is_throttled = reply && (reply->status == 503 || reply->status == 429);
     const bool is_late = attempt > 1 && std::chrono::steady_clock::now() > deadline;
-    if (code != ErrorCode::kUnavailable || attempt == kS3AttemptsMax || is_late) {
-      return std::unexpected(std::move(body).error().WithContext(UrlOf(name)));
+    if (code != ErrorCode::kUnavailable || is_late ||
+        (attempt >= kS3AttemptsMax && !is_throttled)) {
+      return std::unexpected(std::move(error).WithContext(UrlOf(name)));
     }
     http_.Pause(BackoffAfter(attempt));
   }
 }
 
-Result<std::string> S3Store::SendOnce(const S3Request& request) {
+Result<HttpCallReply> S3Store::SendOnce(const S3Request& request) {
   const std::time_t now = std::time(nullptr);
   SESHAT_TRY_ASSIGN(const S3Credentials credentials, credentials_.Get(now));
   HttpCall call{.method = request.method,
                 .url = options_.scheme + request.host + request.path,
                 .headers = SignS3Request(request, credentials, options_.region, now),
                 .body = request.body};
-  const bool is_put = request.method == "PUT";
-  if (is_put) call.headers.emplace_back("content-type: application/octet-stream");
+  if (request.method == "PUT") call.headers.emplace_back("content-type: application/octet-stream");
   if (!request.query.empty()) call.url += "?" + request.query;
   if (request.method == "GET" && request.query.empty()) call.reply_bytes_max = kStoredBytesMax;
-  SESHAT_TRY_ASSIGN(HttpCallReply reply, http_.Send(call));
-  // A web server at a wrong endpoint may answer 200 to everything, and store nothing.
-  if (reply.status / 100 == 2 && (!is_put || reply.has_etag)) return std::move(reply.body);
-  return std::unexpected(ErrorOfS3Reply(reply));
+  return http_.Send(call);
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 """S3 servers on loopback, each with the bucket "bucket": MinIO, SeaweedFS, and a mock with STS."""
 
+import base64
 import contextlib
 import hashlib
 import http.server
@@ -98,7 +99,7 @@ class MockHandler(http.server.BaseHTTPRequestHandler):
         if fault in ("hang", "close"):
             self.close_connection = True
             return
-        status, reply = fault or self.server.answer(self.command, self.path, body)
+        status, reply = fault or self.server.answer(self.command, self.path, self.headers, body)
         self.send_response(status)
         self.send_header("Content-Length", str(len(reply)))
         if not fault:
@@ -113,7 +114,10 @@ class MockHandler(http.server.BaseHTTPRequestHandler):
 
 
 class MockS3(http.server.ThreadingHTTPServer):
-    """Checks no signatures. `fault(method)` gives None, "close", "hang" or (status, body)."""
+    """A bucket with Object Lock, STS, and a container's agent at /agent. Checks no signatures.
+
+    `fault(method)` gives None, "close", "hang" or (status, body).
+    """
 
     def __init__(self, tls=None):
         super().__init__(("127.0.0.1", 0), MockHandler)
@@ -121,6 +125,7 @@ class MockS3(http.server.ThreadingHTTPServer):
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.endpoint = f"http{'s' if tls else ''}://127.0.0.1:{self.server_port}"
         self.objects, self.requests = {}, []
+        self.in_glacier = set()
         self.fault = lambda _method: None
         self.page_size, self.session_seconds = 1000, 3600
         self.has_ended = threading.Event()
@@ -134,19 +139,27 @@ class MockS3(http.server.ThreadingHTTPServer):
         self.shutdown()
         self.server_close()
 
-    def answer(self, method, target, body):
+    def answer(self, method, target, headers, body):
         path, _, query = target.partition("?")
         key = urllib.parse.unquote(path.removeprefix("/bucket/"))
+        if path == "/agent":
+            return 200, json.dumps({"AccessKeyId": "temporary", "SecretAccessKey": "secret",
+                                    "Token": headers["Authorization"],
+                                    "Expiration": self.end_of_session()}).encode()
         if method == "POST":
             return 200, self.assume_role(dict(urllib.parse.parse_qsl(body.decode()))).encode()
         if query:
             return 200, self.listing(dict(urllib.parse.parse_qsl(query))).encode()
         if method == "PUT":
+            if headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+                return error_reply(400, "InvalidRequest")
             self.objects[key] = body
             return 200, b""
         if method == "DELETE":
             self.objects.pop(key, None)
             return 204, b""
+        if key in self.in_glacier:
+            return error_reply(403, "InvalidObjectState")
         content = self.objects.get(key)
         return error_reply(404, "NoSuchKey") if content is None else (200, content)
 
@@ -155,18 +168,23 @@ class MockS3(http.server.ThreadingHTTPServer):
         found = sorted((key, len(content)) for key, content in self.objects.copy().items()
                        if key > after and key.startswith(query.get("prefix", "")))
         page = found[:self.page_size]
-        text = "".join(f"<Contents><Key>{key}</Key><Size>{size}</Size></Contents>"
+        text = "".join(f"<Contents><Key>{key}</Key><Size>{size}</Size><StorageClass>"
+                       f"{'GLACIER' if key in self.in_glacier else 'STANDARD'}"
+                       "</StorageClass></Contents>"
                        for key, size in page)
         if page != found:
             text += f"<NextContinuationToken>{page[-1][0]}</NextContinuationToken>"
         return (f"<ListBucketResult><IsTruncated>{json.dumps(page != found)}</IsTruncated>{text}"
                 "</ListBucketResult>")
 
+    def end_of_session(self):
+        return time.strftime("%FT%TZ", time.gmtime(time.time() + self.session_seconds))
+
     def assume_role(self, form):
         """The session token repeats the role and the web identity token."""
-        action, end = form["Action"], time.gmtime(time.time() + self.session_seconds)
+        action = form["Action"]
         return (f"<{action}Response><{action}Result><Credentials>"
                 "<AccessKeyId>temporary</AccessKeyId><SecretAccessKey>secret</SecretAccessKey>"
                 f"<SessionToken>{form['RoleArn']}/{form['WebIdentityToken']}</SessionToken>"
-                f"<Expiration>{time.strftime('%FT%TZ', end)}</Expiration>"
+                f"<Expiration>{self.end_of_session()}</Expiration>"
                 f"</Credentials></{action}Result></{action}Response>")

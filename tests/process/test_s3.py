@@ -204,6 +204,60 @@ def test_https_needs_a_trusted_certificate(node, tmp_path, monkeypatch):
         assert url_of(back_up(node, tmp_path, "--s3-ca-cert-file", certificates.ca))
 
 
+def test_the_cas_of_the_system_are_trusted_unless_a_file_replaces_them(node, tmp_path, monkeypatch):
+    certificates, other = Certificates(tmp_path / "certs"), Certificates(tmp_path / "other")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*certificates.pair("localhost"))
+    monkeypatch.setenv("SSL_CERT_FILE", str(certificates.ca))
+    with MockS3(tls) as server:
+        point_at(server.endpoint, monkeypatch)
+
+        assert url_of(back_up(node, tmp_path))
+        assert "certificate" in failure_of(back_up(node, tmp_path, "--s3-ca-cert-file", other.ca))
+
+
+def test_a_backup_outlasts_many_requests_to_slow_down(mock, node, tmp_path):
+    refusals = [error_reply(503, "SlowDown")] * 6
+    mock.fault = lambda method: method == "PUT" and refusals and refusals.pop()
+
+    assert url_of(back_up(node, tmp_path))
+
+
+def test_a_base_in_glacier_is_reported_and_replaced(mock, tmp_path):
+    settings = {**FAST, "SESHAT_ARCHIVE_INTERVAL_MS": "50"}
+    with Cluster(tmp_path, count=1, environment=settings) as cluster:
+        node = cluster.node(1)
+        write_and_wait(node, "old")
+        mock.in_glacier = {name for name in mock.objects.copy() if "/bases/" in name}
+        assert "Glacier" in failure_of(restore(URL, tmp_path / "a", "--at", "latest"))
+
+        def is_reported():
+            write_and_wait(node, "old")
+            return "was lost" in node.status()["archive"]["problem"]
+        wait_until(is_reported, 15, "the problem")
+        write_and_wait(node, "new")
+
+    assert restored_keys(URL, tmp_path / "b", "--at", "latest") == {b"key": b"new"}
+
+
+def test_container_credentials_are_renewed_with_the_current_token(mock, tmp_path, monkeypatch):
+    token = tmp_path / "token"
+    token.write_text("first\n")
+    for name in "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SHARED_CREDENTIALS_FILE":
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", f"{mock.endpoint}/agent")
+    monkeypatch.setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", str(token))
+    mock.session_seconds = 2
+    with Cluster(tmp_path, count=1, environment=FAST) as cluster:
+        def uses(expected):
+            write_and_wait(cluster.node(1), 1)
+            return any(headers["x-amz-security-token"] == expected for _, headers in mock.requests)
+        assert uses("first")
+        token.write_text("second")
+        wait_until(lambda: uses("second"), 15, "new credentials")
+
+
 def test_a_credentials_file_is_read_again_and_never_falls_through(mock, tmp_path):
     path = tmp_path / "credentials"
     text = "[default]\r\naws_access_key_id = {}\r\naws_secret_access_key = secret\r\n"

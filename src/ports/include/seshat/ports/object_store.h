@@ -19,6 +19,7 @@ inline constexpr std::size_t kObjectBytesMax = std::size_t{1} << 30;
 struct ListedObject {
   std::string name;
   std::uint64_t stored_bytes = 0;
+  bool is_offline = false;  // in a storage class that cannot be read until it is restored
 
   bool operator==(const ListedObject&) const = default;
 };
@@ -42,7 +43,8 @@ class ObjectStore {
 
   // Creates or replaces the object atomically. Durability: durable at return.
   virtual Status Put(std::string_view name, std::string_view content) = 0;
-  // Errors: kNotFound only if the store answered that the object does not exist.
+  // Errors: kNotFound only if the store answered that the object does not exist; kCorruption if it
+  //         is damaged or offline.
   virtual Result<std::string> Get(std::string_view name) = 0;
   // The first objects whose names begin with `prefix` and are greater than `after`.
   virtual Result<ObjectPage> List(std::string_view prefix, std::string_view after) = 0;
