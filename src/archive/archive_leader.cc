@@ -96,7 +96,22 @@ void ArchiveLeader::Tick() {
   SendNotices();
 }
 
+// A mistake in one node's setting must not delete history, whichever node leads.
+void ArchiveLeader::ChooseRetention() {
+  const std::shared_ptr<const ClusterState> cluster = ports_.cluster->Get();
+  if (cluster->feature_level < kFeatureLevelKeptReplies) return;
+  Duration longest = options_.retention;
+  bool knows_all = true;
+  for (const ClusterMember& member : cluster->members) {
+    const auto known = retentions_.find(member.id);
+    if (known != retentions_.end()) longest = std::max(longest, known->second);
+    knows_all = knows_all && known != retentions_.end();
+  }
+  ledger_->SetRetention(longest, /*may_expire=*/knows_all);
+}
+
 void ArchiveLeader::Advance() {
+  if (ledger_) ChooseRetention();
   if (has_diverged_ && ledger_ && !is_storing_) Unload(OtherRun());
   if (!is_storing_ && Now() >= retry_at_) ledger_ ? WriteManifest() : Load();
   // Uploads that no manifest can list would only pile up.
@@ -378,6 +393,9 @@ void ArchiveLeader::SendNotices() {
   for (const ClusterMember& member : cluster->members) {
     Send(member.id, call, [this, node = member.id](const Result<v1::ArchiveAnswer>& answer) {
       node_problems_[node] = answer ? answer->error() : "";
+      if (answer && answer->retention_ms() > 0) {
+        retentions_[node] = std::chrono::milliseconds(answer->retention_ms());
+      }
       if (answer && answer->is_stopping()) segments_at_ = retry_at_ = Now();
     });
   }

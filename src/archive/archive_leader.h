@@ -49,6 +49,7 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   auto Bind(Task task);
   MonotonicTime Now() const { return ports_.clock->Now(); }
   void PassCutsToLedger();
+  void ChooseRetention();
   void Advance();
   void Load();
   void OnLoaded(const Result<std::string>& last_name, const ArchiveCatalog& catalog);
@@ -103,6 +104,7 @@ class ArchiveLeader : public std::enable_shared_from_this<ArchiveLeader> {
   std::optional<ManifestWrite> published_;
   MonotonicTime published_at_;
   std::shared_ptr<Pruning> pruning_;
+  std::map<NodeId, Duration> retentions_;  // of the members that have answered in this term
 
   std::vector<std::string> manifests_;  // of the open volume
   std::shared_ptr<ArchiveInventory> inventory_;

@@ -137,6 +137,9 @@ std::string NodeArchiver::OnNotice(const v1::ArchiveCall& call) {
   v1::ArchiveAnswer answer;
   answer.set_error(failure_);
   answer.set_is_stopping(is_stopping_);
+  if (ports_.cluster->Get()->feature_level >= kFeatureLevelKeptReplies) {
+    answer.set_retention_ms(WholeMs(options_.retention));
+  }
   const std::pair id(call.term(), call.number());
   if (id < notice_id_) return EncodeArchiveAnswer(answer);
   notice_id_ = id;

@@ -412,7 +412,7 @@ void ArchiveLedger::CloseVolume(ManifestWrite& write) {
 KeptObjects ArchiveLedger::Expire(std::uint64_t uploading_from) {
   KeptObjects kept{.first_volume = std::min(uploading_from, needs_from_)};
   for (v1::ArchiveVolume& volume : *head_.mutable_volumes()) {
-    if (head_.elapsed_ms() - volume.closed_at_ms() > WholeMs(options_.retention)) {
+    if (may_expire_ && head_.elapsed_ms() - volume.closed_at_ms() > WholeMs(options_.retention)) {
       volume.set_is_expired(true);
     }
     if (volume.is_expired()) continue;

@@ -48,6 +48,12 @@ class ArchiveLedger {
   // Makes later cuts independent of the lost objects. False: they already are.
   bool Repair(const ArchiveLoss& loss);
 
+  // Replaces that of the options. Unless `may_expire`, no further moment expires.
+  void SetRetention(Duration retention, bool may_expire) {
+    options_.retention = retention;
+    may_expire_ = may_expire;
+  }
+
   // How far each shard's log is needed.
   const std::map<GroupId, LogIndex>& targets() const { return targets_; }
   // The entries to upload. An empty range asks only for the replica's state.
@@ -91,7 +97,8 @@ class ArchiveLedger {
   void CloseVolume(ManifestWrite& write);
   KeptObjects Expire(std::uint64_t uploading_from);
 
-  const ArchiverOptions options_;
+  ArchiverOptions options_;
+  bool may_expire_ = true;
   const Term term_;
   v1::ArchiveManifest head_;  // as of the last manifest taken
   v1::ArchiveManifest news_;  // since then

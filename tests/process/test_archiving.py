@@ -200,7 +200,7 @@ def test_a_split_and_then_a_merge_during_an_outage_leave_no_gap(store, target, t
 
 
 def test_retention_deletes_old_objects_but_not_the_base_of_an_idle_shard(store, target, tmp_path):
-    settings = archiving(store.url, SESHAT_ARCHIVE_RETENTION_SECONDS="2")
+    settings = archiving(store.url, SESHAT_ARCHIVE_RETENTION_SECONDS="2s")
     with Cluster(tmp_path, 1, shards=2, environment=settings) as cluster:
         node = cluster.node(1)
         client = node.client()
@@ -215,6 +215,26 @@ def test_retention_deletes_old_objects_but_not_the_base_of_an_idle_shard(store, 
     assert counter_at(store, store.listing()["oldest_ms"], target) == 1
     fails(restore_keys(store.folder, target, "--at", first, "--match", "*"), "outside the archive")
     store.verify()
+
+
+def test_the_leader_does_not_apply_a_retention_that_only_it_has(store, tmp_path):
+    with Cluster(tmp_path, environment=archiving(store.url)) as cluster:
+        short = cluster.node(1)
+        short.stop()
+        short.environment["SESHAT_ARCHIVE_RETENTION_SECONDS"] = "1s"
+        cluster.wait_ready([short.start()])
+        client = short.client()
+        client.incr("counter")
+        first = caught_up(short)
+        succeeds(short.ask("leader", "transfer", "--to", 1, "--group", "system"))
+        led_ms = now_ms()
+
+        def has_led_for_long():
+            client.incr("counter")
+            return health(short)["newest_ms"] > led_ms + 4000
+        wait_until(has_led_for_long, 30, "four times its retention has passed")
+
+    assert store.listing()["oldest_ms"] <= first
 
 
 def test_an_idle_cluster_makes_no_requests_and_stays_current(store, target, tmp_path):
