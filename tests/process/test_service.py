@@ -72,6 +72,16 @@ def exit_status(node):
     return node.start().process.wait(timeout=30 * PATIENCE)
 
 
+def test_sighup_applies_a_removal(node, config):
+    config.write_text("[redis]\nmaxmemory = '1gb'\nhz = 50\n")
+    start(node)
+
+    config.write_text("")
+    reload(node, "reloaded the configuration")
+
+    assert node.client().config_get("maxmemory", "hz") == {"maxmemory": "0", "hz": "10"}
+
+
 def test_sighup_applies_a_good_file_and_survives_bad_ones(node, config):
     start(node)
 

@@ -45,12 +45,8 @@ void ParameterLayers::SetConfig(ParameterValues values, LogLevel log_level) {
   {
     MutexLock lock(mutex_);
     // The configuration always decides the log level, if only by its default.
-    config_.erase(kLogLevelParameter);
     local_.erase(kLogLevelParameter);
     for (const auto& [key, text] : values) local_.erase(key);
-    for (const auto& [key, text] : config_) {
-      if (Resolve(key).first == ParameterSource::kConfig) values.emplace(key, text);
-    }
     config_ = std::move(values);
   }
   Store();
@@ -110,6 +106,14 @@ void ParameterLayers::NoteSaved(const std::map<std::string, std::string>& change
     }
   }
   Store();
+}
+
+ParameterValues ParameterLayers::WithoutEffect() const {
+  MutexLock lock(mutex_);
+  ParameterValues values = local_;
+  values.insert(config_.begin(), config_.end());
+  std::erase_if(values, [this](const auto& value) { return defaults_.contains(value.first); });
+  return values;
 }
 
 std::vector<ParameterState> ParameterLayers::Describe() const {

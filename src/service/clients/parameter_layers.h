@@ -22,8 +22,7 @@ class ParameterLayers {
   ParameterLayers(RuntimeSettings& settings, const ServiceOptions& options,
                   const ServicePorts& ports);
 
-  // From the node's configuration. It replaces local values of the same keys. A value that is no
-  // longer named stays only if it is in use.
+  // From the node's configuration. It replaces the earlier one, and local values of the same keys.
   void SetConfig(ParameterValues values, LogLevel log_level) SESHAT_EXCLUDES(mutex_);
   // Each entry that is new replaces the local value. False if `settings` are not newer.
   bool SetCluster(const ClusterSettings& settings) SESHAT_EXCLUDES(mutex_);
@@ -37,6 +36,8 @@ class ParameterLayers {
   // The configuration file now has these results of Changes.
   void NoteSaved(const std::map<std::string, std::string>& changes) SESHAT_EXCLUDES(mutex_);
 
+  // What was set of Redis's parameters that change nothing here.
+  ParameterValues WithoutEffect() const SESHAT_EXCLUDES(mutex_);
   // Ascending by name.
   std::vector<ParameterState> Describe() const SESHAT_EXCLUDES(mutex_);
 

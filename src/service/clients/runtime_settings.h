@@ -7,14 +7,11 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <map>
-#include <string>
 #include <string_view>
 #include <utility>
 
 #include "clients/process_usage.h"
 #include "seshat/base/log_level.h"
-#include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/keyspace/encoding_limits.h"
 #include "seshat/resp/connection.h"
@@ -46,16 +43,17 @@ class RuntimeSettings {
 
   bool IsLate(Duration took) const {
     const std::uint64_t above = latency_above_ms.load(std::memory_order_relaxed);
-    return above != 0 && took >= std::chrono::milliseconds(above);
+    return above != 0 && std::cmp_greater_equal(took / std::chrono::milliseconds(1), above);
   }
   bool IsSlow(Duration took) const {
     const auto above = static_cast<std::int64_t>(slow_above_us.load(std::memory_order_relaxed));
-    return above >= 0 && took >= std::chrono::microseconds(above);
+    return above >= 0 && took / std::chrono::microseconds(1) >= above;
   }
 
   Duration BusyThreshold() const {
     constexpr std::uint64_t kMsMax = std::uint64_t{1} << 40;  // fits in nanoseconds
-    return std::chrono::milliseconds(std::min(busy_after_ms.load(), kMsMax));
+    const std::uint64_t ms = busy_after_ms.load();
+    return std::chrono::milliseconds(ms == 0 ? kMsMax : std::min(ms, kMsMax));
   }
 
   EncodingLimits Encodings() const {
@@ -90,7 +88,7 @@ class RuntimeSettings {
   Value idle_timeout_seconds{0};  // 0: never
 
   Value memory_bytes_max{0};  // 0: no limit
-  Value busy_after_ms{5000};  // so long a script may run before others are told
+  Value busy_after_ms{5000};  // a longer script makes others get BUSY; 0: never
   Value keyspace_events{0};   // ParseEventKinds
   Value latency_above_ms{0};  // LATENCY knows of what takes so long; 0: of nothing
   // SLOWLOG. Here a command's time includes the disks of a majority, so Redis's 10 ms would be too
@@ -104,16 +102,6 @@ class RuntimeSettings {
   Value orders_by_key{0};          // likewise for CLIENT PIPELINE-ORDER
   Value log_level{0};              // of kLogLevelsOfRedis
 
-  // What was set of Redis's parameters that change nothing here, by name.
-  std::map<std::string, std::string> WithoutEffect() const SESHAT_EXCLUDES(mutex_) {
-    MutexLock lock(mutex_);
-    return without_effect_;
-  }
-  void SetWithoutEffect(const std::string& name, std::string value) SESHAT_EXCLUDES(mutex_) {
-    MutexLock lock(mutex_);
-    without_effect_.insert_or_assign(name, std::move(value));
-  }
-
   Value list_blocks_not_compressed{0};  // changes nothing here
   Value list_block_size{static_cast<std::uint64_t>(EncodingLimits{}.list_listpack_size)};
   Value hash_entries{EncodingLimits{}.hash_entries};
@@ -126,9 +114,6 @@ class RuntimeSettings {
 
  private:
   Value memory_bytes_used_{0};
-
-  mutable Mutex mutex_;
-  std::map<std::string, std::string> without_effect_ SESHAT_GUARDED_BY(mutex_);
 };
 
 }  // namespace seshat

@@ -8,7 +8,6 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <ranges>
 #include <set>
 #include <string>
 #include <string_view>
@@ -113,21 +112,21 @@ std::map<std::string, std::string> Parameters(const ServiceOptions& options,
   };
   parameters.merge(ShowParameters(settings));
   parameters.insert(std::begin(kWithoutEffect), std::end(kWithoutEffect));
-  const auto more = {settings.WithoutEffect(),
-                     std::map<std::string, std::string>(options.config_parameters.begin(),
-                                                        options.config_parameters.end())};
-  for (const auto& [name, value] : more | std::views::join)
-    parameters.insert_or_assign(name, value);
+  for (const auto& [name, value] : options.config_parameters) parameters[name] = value;
   return parameters;
 }
 
 std::map<std::string, std::string> Parameters(const Subsystems& node) {
-  return Parameters(node.env.options, node.env.Cluster()->limits, node.env.settings,
-                    !node.clients.users.default_user()->rules()->needs_no_password());
+  std::map<std::string, std::string> parameters =
+      Parameters(node.env.options, node.env.Cluster()->limits, node.env.settings,
+                 !node.clients.users.default_user()->rules()->needs_no_password());
+  for (const auto& [name, value] : node.env.parameters.WithoutEffect()) parameters[name] = value;
+  return parameters;
 }
 
 // A value of the same kind as the usual one, as Redis shows it, or what is wrong with `text`.
-std::expected<std::string, std::string_view> ParseLike(std::string_view usual,
+std::expected<std::string, std::string_view> ParseLike(std::string_view name,
+                                                       std::string_view usual,
                                                        std::string_view text) {
   if (usual == "yes" || usual == "no") {
     if (EqualsIgnoringCase(text, "yes")) return "yes";
@@ -135,7 +134,13 @@ std::expected<std::string, std::string_view> ParseLike(std::string_view usual,
     return std::unexpected("argument must be 'yes' or 'no'");
   }
   if (usual.empty()) return std::string(text);
-  if (text.ends_with('%')) {
+  const bool takes_percent = name == "maxmemory-clients";
+  if (!takes_percent && !name.ends_with("bytes") && !name.ends_with("size") &&
+      !name.ends_with("limit")) {
+    if (ParseInteger(text) >= 0) return std::string(text);
+    return std::unexpected("argument couldn't be parsed into an integer");
+  }
+  if (takes_percent && text.ends_with('%')) {
     const std::optional<std::int64_t> percent = ParseInteger(text.substr(0, text.size() - 1));
     if (!percent) return std::unexpected("argument must be a memory or percent value");
     if (*percent > 100) {
@@ -229,8 +234,7 @@ Reply ResetStatistics(Session& session, Arguments /*arguments*/) {
 }
 
 struct ConfigPlan {
-  ParameterValues values = {};  // as given, including those without effect, for CONFIG REWRITE
-  std::map<std::string, std::string> without_effect = {};  // as CONFIG GET shows them
+  ParameterValues values = {};  // including those without effect, for CONFIG REWRITE
 };
 
 // Validates a CONFIG SET against the current `parameters`, and changes nothing.
@@ -261,10 +265,9 @@ std::expected<ConfigPlan, Reply> PlanConfigSet(
       if (!values) return std::unexpected(SetFailed(name, values.error()));
       for (const auto& [key, value] : *values) plan.values[key] = value;
     } else if (ignored != std::end(kWithoutEffect)) {
-      const auto value = ParseLike(ignored->second, text);
+      const auto value = ParseLike(name, ignored->second, text);
       if (!value) return std::unexpected(SetFailed(name, value.error()));
-      plan.without_effect[name] = *value;
-      plan.values[name] = text;
+      plan.values[name] = *value;
     } else if (name == kPassword ? !allows_password(text) : parameters.at(name) != text) {
       return std::unexpected(SetFailed(name, WhyFixed(name)));
     }
@@ -277,20 +280,12 @@ std::expected<ConfigPlan, Reply> PlanWithSamePassword(const Subsystems& node, Ar
                        [&](std::string_view text) { return IsCurrentPassword(node, text); });
 }
 
-// Pre: the node's ParameterLayers have the plan's values.
-Reply FinishConfigPlan(Subsystems& node, const ConfigPlan& plan) {
-  for (const auto& [name, value] : plan.without_effect) {
-    node.env.settings.SetWithoutEffect(name, value);
-  }
-  OnParametersChanged(node);
-  return Reply::Ok();
-}
-
 Reply ConfigSet(Session& session, Arguments arguments) {
   const auto plan = PlanWithSamePassword(*session.node, arguments);
   if (!plan) return plan.error();
   session.node->env.parameters.SetLocal(plan->values);
-  return FinishConfigPlan(*session.node, *plan);
+  OnParametersChanged(*session.node);
+  return Reply::Ok();
 }
 
 // --- Server-wide parameters become cluster settings, so they go through the system group.
@@ -381,7 +376,8 @@ Future<Reply> SetThroughLog(const AsyncCall& call) {
     if (replaced.IsError()) co_return replaced;
   }
   node.env.parameters.SetLocal(plan->values);
-  co_return FinishConfigPlan(node, *plan);
+  OnParametersChanged(node);
+  co_return Reply::Ok();
 }
 
 std::string AuditedParameters(const AuditedCall& call) {
@@ -412,7 +408,8 @@ Reply SetConfig(Subsystems& node, Arguments arguments, LogLevel log_level) {
   const auto plan = PlanWithSamePassword(node, arguments);
   if (!plan) return plan.error();
   node.env.parameters.SetConfig(plan->values, log_level);
-  return FinishConfigPlan(node, *plan);
+  OnParametersChanged(node);
+  return Reply::Ok();
 }
 
 std::span<const CommandSpec> ConfigCommands() {

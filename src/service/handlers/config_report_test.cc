@@ -227,6 +227,17 @@ TEST(EncodingSettingsTest, DecideWhatObjectEncodingTells) {
   EXPECT_EQ(encoding_with("zset", "zset-max-listpack-value", "2"), "listpack\r\n");
 }
 
+TEST(RuntimeSettingsTest, ThresholdsHoldAtTheEndsOfTheirRanges) {
+  RuntimeSettings settings;
+  settings.busy_after_ms = 0;
+  settings.slow_above_us = INT64_MAX;
+  settings.latency_above_ms = INT64_MAX;
+
+  EXPECT_GT(settings.BusyThreshold(), std::chrono::years(1));
+  EXPECT_FALSE(settings.IsSlow(std::chrono::hours(1)));
+  EXPECT_FALSE(settings.IsLate(std::chrono::hours(1)));
+}
+
 TEST(ConfigRewriteTest, PassesOnWhatClientsHaveChanged) {
   TestNode node;
   TestClient client(node);
