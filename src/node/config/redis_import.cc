@@ -1,6 +1,7 @@
 #include "seshat/node/redis_import.h"
 
 #include <fmt/format.h>
+#include <openssl/sha.h>
 #include <toml++/toml.h>
 
 #include <algorithm>
@@ -8,6 +9,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <sstream>
 #include <string_view>
@@ -50,16 +52,6 @@ struct DirectiveAdvice {
 };
 
 constexpr DirectiveAdvice kDirectiveAdvice[] = {
-    {"user", "",
-     "users are not imported. They are stored in the cluster: run ACL SETUSER once for each `user` "
-     "line, including default, before clients connect"},
-    {"aclfile", "",
-     "users are not imported. They are stored in the cluster: run ACL SETUSER once for each line "
-     "of "
-     "that file, including default, before clients connect"},
-    {"rename-command", "",
-     "commands cannot be renamed, so these stay available under their own names. Deny them with "
-     "ACL SETUSER default -COMMAND"},
     {"maxmemory-policy", "noeviction",
      "Seshat never evicts keys: they stay on disk until they expire or are deleted. Give cached "
      "keys a TTL"},
@@ -136,7 +128,9 @@ class RedisImporter {
   Status SetPath(std::string_view key, const RedisDirective* directive);
   void Advise(const RedisDirective& directive, std::string_view text);
 
-  Status ImportPassword(const std::string& password_file);
+  // Sets the password if the rules have it in plain text.
+  Status ImportDefaultUser(const RedisDirective& user);
+  Status ImportAccess(const std::string& password_file);
   Status ImportBind();
   Status ImportPorts();
   Status ImportTls(const RedisDirective& tls_port);
@@ -219,7 +213,47 @@ void RedisImporter::Advise(const RedisDirective& directive, std::string_view tex
   result_.advice.push_back(fmt::format("{} ({}): {}.", directive.name, directive.origin, text));
 }
 
-Status RedisImporter::ImportPassword(const std::string& password_file) {
+// Users are stored in the cluster, so a file cannot restrict them.
+std::unexpected<Error> RefuseRestriction(const RedisDirective& directive, std::string_view remedy) {
+  return InvalidValue(
+      fmt::format("{}: {} cannot be imported, and without it the node would be more open than this "
+                  "server. Import a copy of the file without that line; before clients connect, {}",
+                  directive.origin, directive.name, remedy));
+}
+
+// As CONFIG REWRITE writes a password.
+std::string HashRuleOf(std::string_view password) {
+  unsigned char digest[SHA256_DIGEST_LENGTH];
+  SHA256(reinterpret_cast<const unsigned char*>(password.data()), password.size(), digest);
+  return fmt::format("#{:02x}", fmt::join(digest, ""));
+}
+
+Status RedisImporter::ImportDefaultUser(const RedisDirective& user) {
+  std::set<std::string> rules;
+  std::set<std::string> passwords;
+  for (std::string rule : user.arguments | std::views::drop(1)) {
+    const bool is_password = rule.starts_with('>') || rule.starts_with('#') || rule == "nopass";
+    if (!is_password) std::ranges::transform(rule, rule.begin(), ToLower);
+    (is_password ? passwords : rules).insert(rule);
+  }
+  for (const auto& [name, sign] :
+       {std::pair("allkeys", "~*"), {"allchannels", "&*"}, {"allcommands", "+@all"}}) {
+    if (rules.erase(name) > 0) rules.insert(sign);
+  }
+  for (const char* const inert : {"sanitize-payload", "skip-sanitize-payload"}) rules.erase(inert);
+  const std::string password = passwords.size() == 1 ? *passwords.begin() : "";
+  if (password.starts_with('>')) result_.password = password.substr(1);
+  const bool has_known_password =
+      !TrimBlanks(result_.password).empty() &&
+      (password.starts_with('>') || password == HashRuleOf(result_.password));
+  if (rules == std::set<std::string>{"on", "~*", "&*", "+@all"} &&
+      (password == "nopass" || has_known_password)) {
+    return {};
+  }
+  return RefuseRestriction(user, "give its rules to ACL SETUSER default");
+}
+
+Status RedisImporter::ImportAccess(const std::string& password_file) {
   if (const RedisDirective* const password = Take("requirepass")) {
     const std::string& text = password->arguments[0];
     if (password->arguments.size() > 1) return RefuseDirective(*password, "one value");
@@ -231,19 +265,24 @@ Status RedisImporter::ImportPassword(const std::string& password_file) {
       Advise(*password, "the password has typographic characters; as in Redis they are part of it");
     }
     result_.password = text;
-    if (!text.empty()) settings_.insert("password_file", password_file);
   }
-  const RedisDirective* const protection = Take("protected-mode");
-  const bool had_users = std::ranges::any_of(conf_.directives, [](const RedisDirective& each) {
-    return each.name == "user" || each.name == "aclfile";
-  });
-  // Until the users are created again, the default user would be open to the network.
-  if (protection != nullptr && ParseYesNo(protection->arguments[0]) == false && had_users &&
-      result_.password.empty()) {
-    Advise(*protection, "stays on, because the users that protected this server are not imported");
-    return {};
+  if (const auto* const file = Take("aclfile"); file != nullptr && !file->arguments[0].empty()) {
+    return RefuseRestriction(*file, "run ACL SETUSER for each user in that file");
   }
-  return Set("protected_mode", protection);
+  if (const RedisDirective* const renamed = Take("rename-command")) {
+    return RefuseRestriction(*renamed, "deny each such command with ACL SETUSER default -COMMAND");
+  }
+  Take("user");
+  for (const RedisDirective& each : conf_.directives) {
+    if (each.name != "user") continue;
+    if (each.arguments[0] == "default") {
+      SESHAT_TRY(ImportDefaultUser(each));
+    } else {
+      Advise(each, "not imported, because users are stored in the cluster: run ACL SETUSER once");
+    }
+  }
+  if (!result_.password.empty()) settings_.insert("password_file", password_file);
+  return Set("protected_mode", Take("protected-mode"));
 }
 
 Status RedisImporter::ImportBind() {
@@ -283,11 +322,8 @@ Status RedisImporter::ImportPorts() {
     }
     return ImportTls(*tls_port);
   }
-  if (!has_plain) {
-    Take("bind");
-    Advise(*port, "TCP cannot be turned off; the node listens on 127.0.0.1:6379");
-    return {};
-  }
+  // Any local user could connect, whatever the permissions of the socket are.
+  if (!has_plain) return RefuseRestriction(*port, "set a password, because a node always has TCP");
   SESHAT_TRY(ImportBind());
   return Set("port", port);
 }
@@ -389,7 +425,7 @@ void RedisImporter::ListTheRest() {
 }
 
 Result<RedisImport> RedisImporter::Run(const std::string& password_file) && {
-  SESHAT_TRY(ImportPassword(password_file));
+  SESHAT_TRY(ImportAccess(password_file));
   SESHAT_TRY(ImportPorts());
   SESHAT_TRY(ImportGeneral());
   SESHAT_TRY(ImportOutputLimits());

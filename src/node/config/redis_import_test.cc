@@ -63,14 +63,32 @@ TEST_F(RedisImportTest, TheTlsPortBecomesThePort) {
 }
 
 TEST_F(RedisImportTest, NeverOpensMoreThanRedisDid) {
-  EXPECT_EQ(TomlOf("port 1\nprotected-mode no\naclfile users.acl\n"), "port = 1\n");
-  EXPECT_EQ(TomlOf("port 0\nbind 0.0.0.0\nunixsocket /s\n"), "unix_socket = \"/s\"\n");
+  for (const std::string line :
+       {"aclfile users.acl", "rename-command CONFIG hidden", "port 0", "user default off",
+        "user default on >hidden ~* &* +@all -flushall", "user default on >hidden ~app:* &* +@all",
+        "user default on ~* &* +@all", "user default on #0123 ~* &* +@all"}) {
+    const Result<RedisImport> imported = ImportRedisConf(Save(".conf", line), "password");
+
+    ASSERT_FALSE(imported.has_value()) << line;
+    EXPECT_THAT(imported.error().message(), testing::HasSubstr("more open"));
+    EXPECT_THAT(imported.error().message(), testing::Not(testing::HasSubstr("hidden")));
+  }
+}
+
+TEST_F(RedisImportTest, ADefaultUserWithAllPermissionsIsImported) {
+  EXPECT_EQ(Import("user default on >abc allkeys allchannels +@ALL").password, "abc");
+  // As CONFIG REWRITE writes it.
+  EXPECT_EQ(Import("user default on nopass sanitize-payload ~* &* +@all").password, "");
+  EXPECT_EQ(Import("requirepass abc\nuser default on ~* &* +@all "
+                   "#ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad")
+                .toml,
+            Import("requirepass abc").toml);
 }
 
 TEST_F(RedisImportTest, ImportantDifferencesGetAdviceWithoutAnyPassword) {
   for (const std::string line :
-       {"maxmemory-policy allkeys-lru", "replicaof h 6379", "appendonly no", "aclfile f",
-        "rename-command CONFIG hidden", "user ada on >hidden", "tls-key-file-pass hidden"}) {
+       {"maxmemory-policy allkeys-lru", "replicaof h 6379", "appendonly no", "user ada on >hidden",
+        "tls-key-file-pass hidden"}) {
     const RedisImport imported = Import("bind ::1\nrequirepass hidden\nmasterauth hidden\n" + line);
 
     EXPECT_THAT(imported.advice,
