@@ -99,6 +99,12 @@ std::optional<std::uint64_t> ParseByteSize(std::string_view text) {
 std::optional<std::uint64_t> ParseDurationIn(std::chrono::microseconds unit,
                                              std::string_view text) {
   text = TrimBlanks(text);
+  // A capital M by itself often means months.
+  for (std::size_t at = text.find('M'); at != std::string_view::npos; at = text.find('M', at + 1)) {
+    if (at + 1 == text.size() || std::isalpha(static_cast<unsigned char>(text[at + 1])) == 0) {
+      return std::nullopt;
+    }
+  }
   std::optional<Quantity> part = TakeQuantity(text, kDurationSuffixes);
   if (part && part->factor == 0) return Narrowed(part->count);
   WideCount total_us = 0;

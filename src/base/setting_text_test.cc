@@ -53,6 +53,13 @@ TEST(SettingTextTest, ADurationIsNeverRounded) {
   }
 }
 
+TEST(SettingTextTest, ACapitalMIsNotTakenForMinutes) {
+  for (const char* text : {"6M", "6 M", "1M30s"}) {
+    EXPECT_FALSE(ParseDurationIn(std::chrono::seconds(1), text).has_value()) << text;
+  }
+  EXPECT_EQ(ParseDurationIn(std::chrono::seconds(1), "1MIN 2000MS"), 62U);
+}
+
 TEST(SettingTextTest, ASwitchHasSeveralSpellings) {
   for (const char* text : {"yes", "ON", "True", "1", " yes\r"}) EXPECT_EQ(ParseYesNo(text), true);
   for (const char* text : {"No", "off", "FALSE", "0"}) EXPECT_EQ(ParseYesNo(text), false);

@@ -107,6 +107,7 @@ def test_bad_input_changes_nothing_and_no_secret_is_repeated(shared_cluster):
                             ("get", "nope*", "no run-time setting matches"),
                             ("set", "maxmemory", "much", "invalid value"),
                             ("set", "maxmemory", "", "it is empty"),
+                            ("set", "maxmemory", "512", "would stop all writes"),
                             ("set", EVENTS, "Ey", "Invalid event class"),
                             ("set", EVENTS, "\x1b[2J", "printable"),
                             ("set", EVENTS, "required")]:

@@ -102,7 +102,7 @@ def test_a_file_as_data_directory_stops_the_node_with_status_2(tmp_path):
 @pytest.mark.parametrize("name", ["key_bytes_max", "value_bytes_max"])
 def test_a_limit_that_differs_from_the_bootstrap_gets_one_warning(tmp_path, name):
     node = PlainNode(tmp_path / "data").with_redis_flags()
-    for size in "1000", None, "1000", "2000":
+    for size in "1000b", None, "1000b", "2000b":
         node.environment = {f"SESHAT_LIMITS_{name.upper()}": size} if size else {}
         with running(node):
             assert node.client().set("key", "value")
@@ -117,6 +117,14 @@ def test_a_limit_that_differs_from_the_bootstrap_gets_one_warning(tmp_path, name
     ("password_file = '/nonexistent'\n", "/nonexistent"),
     ("data_dir = '/dev/null'\n", "not a directory"),
     ("[redis]\nmaxmemory = 'lots'\n", "maxmemory"),
+    ("[redis]\nmaxmemory = 512\n", "would stop all writes"),
+    ("[limits]\nvalue_bytes_max = 512\n", "such as 512mb"),
+    ("[limits]\ncommand_bytes_max = '512b'\n", "command_bytes_max"),
+    ("[limits]\nrequest_ms_max = 30\n", "request_ms_max"),
+    ("[archive]\nheld_log_bytes_max = 4\n", "such as 4mb"),
+    ("[archive]\nretention_seconds = 7\n", "such as 7d"),
+    ("[archive]\nretention_seconds = '6M'\n", "such as 7d"),
+    ("[archive]\nretention_seconds = '6m'\n", "such as 7d"),
     ("[redis]\nmaxmemroy = '1gb'\n", "maxmemroy"),
     ("[redis]\nmaxmemory-policy = 'allkeys-lru'\n", "noeviction"),
     ("[redis]\nnotify-keyspace-events = 'KEy'\n", "notify-keyspace-events"),
@@ -162,6 +170,23 @@ def test_the_file_of_a_debian_package_is_imported_and_starts_a_node(tmp_path, se
         assert client.set("key", "value")
         assert client.config_get("maxmemory") == {"maxmemory": str(2 << 30)}
     assert any(node.directory.iterdir())
+
+
+def test_a_rewritten_file_is_one_that_the_node_starts_with(tmp_path):
+    config = tmp_path / "seshat.toml"
+    config.write_text("")
+    node = PlainNode(tmp_path / "data", "--config", config).with_redis_flags()
+    with running(node):
+        client = node.client()
+        for name, usual in client.config_get("*").items():
+            for value in "1k", "mb", "50%", str(2**63 + 1):
+                with contextlib.suppress(redis.ResponseError):
+                    client.config_set(name if name != "requirepass" else "unknown", value)
+                    try:
+                        client.config_rewrite()
+                        assert seshat("config", "check", config).returncode == 0, (name, value)
+                    finally:
+                        client.config_set(name, usual)
 
 
 def test_import_neither_overwrites_a_file_nor_drops_a_password(tmp_path):

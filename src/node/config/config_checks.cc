@@ -78,6 +78,7 @@ Status CheckLimits(const NodeLimits& limits, const SnapshotSettings& snapshots) 
 
 Status CheckMemory(const NodeConfig& config) {
   const std::tuple<const char*, std::uint64_t, std::uint64_t> buffers[] = {
+      {"limits.command_bytes_max", config.limits.command_bytes_max, std::uint64_t{1} << 20},
       {"storage.block_cache_bytes", config.block_cache_bytes, std::uint64_t{1} << 20},
       {"storage.write_buffer_bytes", config.write_buffer_bytes, std::uint64_t{8} << 20}};
   for (const auto& [name, bytes, min] : buffers) {

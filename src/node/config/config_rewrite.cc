@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "config/redis_parameters.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/text_files.h"
 #include "seshat/base/try.h"
@@ -133,6 +134,13 @@ Result<std::string> WithRedisParameters(const std::string& text, const RedisPara
 }
 
 Status RewriteConfigFile(const std::string& file, const RedisParameters& changed) {
+  for (const auto& [name, value] : changed) {
+    const Result<std::string> read = ToConfigSetValue(name, value);
+    if (read) continue;
+    return MakeError(ErrorCode::kInvalidArgument,
+                     fmt::format("the node could not start with {} = \"{}\": allowed: {}", name,
+                                 value, read.error().message()));
+  }
   SESHAT_TRY_ASSIGN(const std::string text, ReadTextFile(file));
   SESHAT_TRY_ASSIGN(const std::string edited, WithRedisParameters(text, changed));
   std::error_code ignored;

@@ -135,6 +135,24 @@ Result<std::string> ParseBindHost(std::string_view text) {
 constexpr std::uint64_t kKiB = 1 << 10;
 constexpr std::uint64_t kMiB = 1 << 20;
 
+// For a size that stops the service or loses data if "512" was meant as megabytes.
+Result<std::uint64_t> ParseClearBytes(std::string_view text, std::uint64_t min) {
+  if (ParseNumber(text, 1, 9'999)) {
+    return InvalidValue(fmt::format("a size with a unit, such as {}mb", TrimBlanks(text)));
+  }
+  return ParseBytes(text, min);
+}
+
+// For a duration that loses data if "7" was meant as days, or "6m" as months.
+Result<std::uint64_t> ParseClearSeconds(std::string_view text, std::uint64_t min,
+                                        std::uint64_t max) {
+  text = TrimBlanks(text);
+  if (ParseNumber(text, 0, 86'399) || text.ends_with('m') || text.ends_with('M')) {
+    return InvalidValue("a duration with the unit s, min, h or d, such as 7d");
+  }
+  return ParseDuration(text, kSettingInSeconds, min, max);
+}
+
 }  // namespace
 
 std::unexpected<Error> InvalidValue(std::string message) {
@@ -265,6 +283,9 @@ Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text,
 #define SESHAT_SECONDS(target, min, max) \
   SESHAT_SETTER(return Store(ParseDuration(t, kSettingInSeconds, min, max), target))
 #define SESHAT_BYTES(target, min) SESHAT_SETTER(return Store(ParseBytes(t, min), target))
+#define SESHAT_CLEAR_SECONDS(target, min, max) \
+  SESHAT_SETTER(return Store(ParseClearSeconds(t, min, max), target))
+#define SESHAT_CLEAR_BYTES(target, min) SESHAT_SETTER(return Store(ParseClearBytes(t, min), target))
 
 std::span<const FieldReader> FieldReaders() {
   static constexpr std::uint64_t kDayMs = 24 * 3600 * 1000;
@@ -274,6 +295,8 @@ std::span<const FieldReader> FieldReaders() {
   return kFields;
 }
 
+#undef SESHAT_CLEAR_BYTES
+#undef SESHAT_CLEAR_SECONDS
 #undef SESHAT_BYTES
 #undef SESHAT_SECONDS
 #undef SESHAT_MILLISECONDS

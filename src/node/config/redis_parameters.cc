@@ -13,7 +13,7 @@
 namespace seshat {
 namespace {
 
-enum class RedisValueKind { kText, kCount, kSize, kDuration, kSwitch, kLevel };
+enum class RedisValueKind { kText, kCount, kSize, kMemoryLimit, kDuration, kSwitch, kLevel };
 
 struct RedisParameterKind {
   std::string_view name;
@@ -36,7 +36,7 @@ constexpr RedisParameterKind kEffectiveParameters[] = {
     {"latency-monitor-threshold", RedisValueKind::kDuration, kSettingInMs},
     {"loglevel", RedisValueKind::kLevel},
     {"lua-time-limit", RedisValueKind::kDuration, kSettingInMs},
-    {"maxmemory", RedisValueKind::kSize},
+    {"maxmemory", RedisValueKind::kMemoryLimit},
     {"notify-keyspace-events", RedisValueKind::kText},
     {"pipeline-order", RedisValueKind::kText},
     {"set-max-intset-entries", RedisValueKind::kCount},
@@ -96,8 +96,16 @@ Result<std::string> RedisLevelName(const std::string& text) {
   return InvalidValue("debug, verbose, notice, warning; for error use level in [log]");
 }
 
+constexpr std::uint64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
+
+// A node needs memory before it has any data, and above this limit it refuses writes.
+Result<std::uint64_t> ParseMemoryLimit(const std::string& text) {
+  SESHAT_TRY_ASSIGN(const std::uint64_t bytes, ParseBytes(text, 0, kNumberMax));
+  if (bytes == 0 || bytes >= std::uint64_t{64} << 20) return bytes;
+  return InvalidValue("0, or at least 64mb, because a lower limit would stop all writes");
+}
+
 Result<std::string> InRedisSyntax(const RedisParameterKind& parameter, const std::string& text) {
-  constexpr std::uint64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
   const auto decimal = [](const Result<std::uint64_t>& number) -> Result<std::string> {
     if (!number) return std::unexpected(number.error());
     return std::to_string(*number);
@@ -112,6 +120,8 @@ Result<std::string> InRedisSyntax(const RedisParameterKind& parameter, const std
         return text;
       }
       return decimal(ParseBytes(text, 0, kNumberMax));
+    case RedisValueKind::kMemoryLimit:
+      return text.empty() ? text : decimal(ParseMemoryLimit(text));
     case RedisValueKind::kDuration:
       // A negative time turns the slow log off.
       if (parameter.name == "slowlog-log-slower-than" && ParseInteger(text)) return text;
