@@ -10,7 +10,11 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <cstdlib>
+#include <ctime>
 #include <optional>
+#include <regex>
+#include <set>
 #include <vector>
 
 #include "seshat/base/integer_text.h"
@@ -33,7 +37,8 @@ std::unexpected<Error> NotATime() {
 std::optional<std::uint64_t> ParseAgeMs(const TimeWords& words) {
   std::string compact;
   for (const std::string& each : words) {
-    std::string word = absl::AsciiStrToLower(each);
+    // ParseDurationIn refuses a capital M, which may mean months.
+    std::string word = each.ends_with('M') ? each : absl::AsciiStrToLower(each);
     if (word == "a" || word == "an") word = "1";
     const std::size_t digits = std::min(word.find_first_not_of("0123456789."), word.size());
     if (digits > 0 && !compact.empty() && absl::ascii_isdigit(compact.back())) return std::nullopt;
@@ -53,13 +58,48 @@ std::optional<UnixMillis> ParseUnixTime(std::string_view word) {
   return UnixMillis{word.size() == 10 ? *number * 1000 : *number};
 }
 
+// By the C library, as `date` does it. Unlike Abseil, it also takes rules such as TZ=JST-9.
+std::tm LocalTimeAt(absl::Time time) {
+  ::tzset();
+  const std::time_t seconds = absl::ToTimeT(time);
+  std::tm local = {};
+  ::localtime_r(&seconds, &local);
+  return local;
+}
+
+// The C library takes a zone that it does not know for UTC.
+Status CheckLocalZone() {
+  const char* const variable = std::getenv("TZ");
+  const std::string name = variable == nullptr ? "" : variable;
+  const std::regex rule(R"(:?$|:?(<[^>]{3,}>|[A-Za-z]{3,})[-+]?\d[^ ]*)");
+  absl::TimeZone zone;
+  if (std::regex_match(name, rule) ||
+      absl::LoadTimeZone(name.substr(name.starts_with(':') ? 1 : 0), &zone)) {
+    return {};
+  }
+  return MakeError(ErrorCode::kInvalidArgument,
+                   fmt::format("TZ={:?} names no time zone; correct it, or give the time with a "
+                               "zone such as UTC, +01:00 or Europe/Berlin",
+                               name));
+}
+
+// Empty `zone`: the local one.
+absl::Duration OffsetAt(absl::Time time, const std::optional<absl::TimeZone>& zone) {
+  return absl::Seconds(zone ? zone->At(time).offset : LocalTimeAt(time).tm_gmtoff);
+}
+
+absl::TimeZone FixedZone(absl::Duration offset) {
+  return absl::FixedTimeZone(static_cast<int>(absl::ToInt64Seconds(offset)));
+}
+
 // Abbreviations such as CST are ambiguous, so only those of the local zone count.
 std::optional<absl::TimeZone> ZoneNamed(const std::string& word, absl::Time now) {
   const std::string upper = absl::AsciiStrToUpper(word);
   if (upper == "UTC" || upper == "GMT") return absl::UTCTimeZone();
   for (const int days : {0, 91, 182, 273}) {
-    const auto local = absl::LocalTimeZone().At(now - absl::Hours(24 * days));
-    if (upper == local.zone_abbr) return absl::FixedTimeZone(local.offset);
+    const std::tm local = LocalTimeAt(now - absl::Hours(24 * days));
+    if (upper == local.tm_zone && CheckLocalZone())
+      return FixedZone(absl::Seconds(local.tm_gmtoff));
   }
   absl::TimeZone zone;
   const bool is_name = absl::ascii_isalpha(word.front()) && word.contains('/');
@@ -83,10 +123,22 @@ std::optional<absl::Time> ParseDateAndTime(const std::string& text, const char* 
   return std::nullopt;
 }
 
-Result<absl::Time> InZone(absl::Time as_utc, const absl::TimeZone& zone) {
-  const auto civil = absl::UTCTimeZone().At(as_utc);
-  const auto found = zone.At(civil.cs);
-  if (found.kind == absl::TimeZone::TimeInfo::UNIQUE) return found.pre + civil.subsecond;
+// The zone of an offset at the end of a time, as in "04:02:59 +14:00".
+std::optional<absl::TimeZone> ZoneOfOffset(const std::string& text) {
+  const std::size_t begin = std::min(text.find_last_of("+-Zz"), text.size());
+  absl::Time epoch;
+  if (!absl::ParseTime("%Ez", text.substr(begin), &epoch, nullptr)) return std::nullopt;
+  return FixedZone(absl::UnixEpoch() - epoch);
+}
+
+Result<absl::Time> InZone(absl::Time as_utc, const std::optional<absl::TimeZone>& zone) {
+  if (!zone) SESHAT_TRY(CheckLocalZone());
+  std::set<absl::Time> found;
+  for (const int days : {-1, 0, 1}) {
+    const absl::Duration offset = OffsetAt(as_utc + absl::Hours(24 * days), zone);
+    if (OffsetAt(as_utc - offset, zone) == offset) found.insert(as_utc - offset);
+  }
+  if (found.size() == 1) return *found.begin();
   return MakeError(ErrorCode::kInvalidArgument,
                    "a clock change skips or repeats this time; give an offset such as +01:00");
 }
@@ -106,13 +158,13 @@ Result<absl::Time> ParseCalendarTime(const TimeWords& words, absl::Time now) {
       rest.push_back(word);
     }
   }
-  const absl::TimeZone zone = named.value_or(absl::LocalTimeZone());
-  const absl::CivilDay day = absl::ToCivilDay(now, zone) - days_ago.value_or(0);
   const std::string text = absl::StrJoin(rest, " ");
+  const absl::Duration offset = OffsetAt(now, named ? named : ZoneOfOffset(text));
+  const absl::CivilDay day = absl::ToCivilDay(now, FixedZone(offset)) - days_ago.value_or(0);
   TimeWords readings{absl::FormatCivilTime(day) + " " + text};
   if (!days_ago) readings.insert(readings.end(), {text, text + " 00:00"});
   for (const std::string& reading : readings) {
-    if (const auto time = ParseDateAndTime(reading, "")) return InZone(*time, zone);
+    if (const auto time = ParseDateAndTime(reading, "")) return InZone(*time, named);
     if (const auto time = ParseDateAndTime(reading, " %Ez"); time && !named) return *time;
   }
   return NotATime();
@@ -147,9 +199,10 @@ Result<RestoreTime> ParseRestoreTime(std::string_view text, UnixMillis now) {
 
 std::string LocalTimeText(UnixMillis time) {
   const absl::Time moment = absl::FromUnixMillis(time.value);
-  const absl::TimeZone zone = absl::LocalTimeZone();
-  const bool is_utc = zone.At(moment).offset == 0;
-  return absl::FormatTime(is_utc ? "%F %H:%M:%E3S UTC" : "%F %H:%M:%E3S %Ez", moment, zone);
+  const absl::Duration offset = OffsetAt(moment, std::nullopt);
+  const bool is_utc = offset == absl::ZeroDuration();
+  return absl::FormatTime(is_utc ? "%F %H:%M:%E3S UTC" : "%F %H:%M:%E3S %Ez", moment,
+                          FixedZone(offset));
 }
 
 }  // namespace seshat

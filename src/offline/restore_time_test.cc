@@ -56,9 +56,31 @@ TEST_F(RestoreTimeTest, RefusesWhatItWouldHaveToGuess) {
   for (const char* const text :
        {"", "ago", "10 ago", "1 2 minutes ago", "-5m ago", "2 months ago", "99999 days ago", "10",
         "yesterday", "01/02/2026", "2026-02-30 10:00", "25:00", "14:30 PST", "14:30 Mars/Olympus",
-        "14:30 +02:00 UTC", "yesterday 2026-12-29 10:00", "infinite-past"}) {
+        "14:30 +02:00 UTC", "yesterday 2026-12-29 10:00", "infinite-past", "1M ago", "1 M ago"}) {
     EXPECT_THAT(Read(text), testing::StartsWith("allowed: ")) << text;
   }
+}
+
+TEST_F(RestoreTimeTest, TheLocalZoneIsThatOfTheCLibrary) {
+  ::setenv("TZ", "JST-9", 1);
+  EXPECT_EQ(Read("13:30 UTC"), "2026-12-29 22:30:00.000 +09:00");
+  EXPECT_EQ(Read("22:30"), "2026-12-29 22:30:00.000 +09:00");
+
+  ::setenv("TZ", "EST5EDT,M3.2.0,M11.1.0", 1);
+  EXPECT_EQ(Read("2026-07-01 8:30"), "2026-07-01 08:30:00.000 -04:00");
+  EXPECT_THAT(Read("2026-11-01 01:30"), testing::HasSubstr("clock change"));
+}
+
+TEST_F(RestoreTimeTest, AMisspelledLocalZoneIsRefusedWhereItMatters) {
+  ::setenv("TZ", "Europe/Berln", 1);
+
+  EXPECT_THAT(Read("14:30"), testing::HasSubstr("names no time zone"));
+  EXPECT_EQ(Read("14:30 +01:00"), "2026-12-29 13:30:00.000 UTC");
+}
+
+TEST_F(RestoreTimeTest, TodayIsThatOfTheGivenOffset) {
+  EXPECT_EQ(Read("03:30 +14:00"), "2026-12-29 14:30:00.000 +01:00");
+  EXPECT_EQ(Read("yesterday 03:30+14"), "2026-12-28 14:30:00.000 +01:00");
 }
 
 TEST_F(RestoreTimeTest, ATimeDuringAClockChangeNeedsAnOffset) {
