@@ -112,7 +112,12 @@ CommandResult RunArchiveVerify(const ArchiveCommandFlags& flags) {
 
 CommandResult RunArchivePromote(const ArchiveCommandFlags& flags) {
   SESHAT_TRY_ASSIGN(const RestoreTime at, ParseTimeFlag("--at", flags.at));
-  SESHAT_TRY_ASSIGN(ArchiveSource source, flags.source.Open());
+  SESHAT_TRY_ASSIGN(const auto store, flags.source.OpenStore());
+  std::string id = flags.source.cluster;
+  if (id.empty()) {
+    SESHAT_TRY_ASSIGN(id, SourceOfStandby(*store, flags.cluster_name));
+  }
+  SESHAT_TRY_ASSIGN(ArchiveSource source, OpenArchive(store, id));
   SESHAT_TRY_ASSIGN(const UnixMillis moment,
                     PromoteStandby(source, flags.cluster_name, at, RestoreOutputToTerminal()));
   fmt::print("Promoting the standby at {}\n", MomentText(source.catalog, moment));

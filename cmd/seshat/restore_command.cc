@@ -176,7 +176,11 @@ class RestoreRun {
   }
 
   CommandResult FromArchive(std::shared_ptr<ObjectStore> store) {
-    SESHAT_TRY_ASSIGN(ArchiveSource source, OpenArchive(std::move(store), flags_.source.cluster));
+    std::string id = flags_.source.cluster;
+    if (id.empty() && !HasTarget()) {
+      SESHAT_TRY_ASSIGN(id, SourceOfDirectory(*store, flags_.options.data_dir));
+    }
+    SESHAT_TRY_ASSIGN(ArchiveSource source, OpenArchive(std::move(store), id));
     if (flags_.follows) return Report(source, FollowArchive(source, flags_.options, output_));
     if (flags_.at.empty()) {
       return Fail(kExitUsage,

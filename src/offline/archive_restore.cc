@@ -64,15 +64,14 @@ Status CheckHasNotRun(ObjectStore& store, const ClusterState& cluster) {
                                ToHex(cluster.cluster_id)));
 }
 
-std::string StandbyObject(const ArchiveSource& source, const std::string& cluster_name,
+std::string StandbyObject(const std::string& source_id, const std::string& cluster_name,
                           std::string_view kind) {
-  return fmt::format("{}/standby/{}.{}", source.cluster, ToHex(Sha256(cluster_name).substr(0, 8)),
-                     kind);
+  return fmt::format("{}/standby/{}.{}", source_id, ToHex(Sha256(cluster_name).substr(0, 8)), kind);
 }
 
 Result<std::optional<UnixMillis>> ReadPromotion(const ArchiveSource& source,
                                                 const std::string& cluster_name) {
-  const std::string name = StandbyObject(source, cluster_name, "promoted");
+  const std::string name = StandbyObject(source.cluster, cluster_name, "promoted");
   const Result<std::string> text = source.store->Get(name);
   if (!text && text.error().code() == ErrorCode::kNotFound) return std::nullopt;
   SESHAT_TRY(text);
@@ -121,6 +120,25 @@ Result<RestoredMember> RestoreFromArchive(const ArchiveSource& source, const Res
   return FinishMember(*directory, point, options);
 }
 
+Result<std::string> SourceOfDirectory(ObjectStore& store, const std::filesystem::path& data_dir) {
+  const Result<std::optional<NodeIdentity>> identity = ReadIdentity(data_dir);
+  if (!identity || !*identity) return "";  // the restore reports what is wrong with it
+  SESHAT_TRY_ASSIGN(const std::vector<std::string> ids, ListArchivedClusters(store));
+  const auto source = std::ranges::find(ids, (*identity)->bootstrap_hash, ReplayOriginHash);
+  return source == ids.end() ? "" : *source;
+}
+
+Result<std::string> SourceOfStandby(ObjectStore& store, const std::string& cluster_name) {
+  SESHAT_TRY_ASSIGN(const std::vector<std::string> ids, ListArchivedClusters(store));
+  std::vector<std::string> followed;
+  for (const std::string& id : ids) {
+    SESHAT_TRY_ASSIGN(const ObjectPage page,
+                      store.List(StandbyObject(id, cluster_name, "following"), ""));
+    if (!page.objects.empty()) followed.push_back(id);
+  }
+  return followed.size() == 1 ? followed.front() : "";
+}
+
 Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions& options,
                                      const RestoreOutput& output) {
   SESHAT_TRY(CheckIsMember(options));
@@ -130,7 +148,7 @@ Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions
   if (promoted && !resumed) return AlreadyPromoted(source, options.cluster_name, *promoted);
   SESHAT_TRY_ASSIGN(const auto directory,
                     ReplayDirectory::Open(options.data_dir, options.node, source, output));
-  SESHAT_TRY(source.store->Put(StandbyObject(source, options.cluster_name, "following"),
+  SESHAT_TRY(source.store->Put(StandbyObject(source.cluster, options.cluster_name, "following"),
                                options.cluster_name));
   RestorePoint reached;
   std::string shown;
@@ -149,7 +167,8 @@ Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions
 
 Result<UnixMillis> PromoteStandby(ArchiveSource& source, const std::string& cluster_name,
                                   const RestoreTime& at, const RestoreOutput& output) {
-  const auto following = source.store->Get(StandbyObject(source, cluster_name, "following"));
+  const auto following =
+      source.store->Get(StandbyObject(source.cluster, cluster_name, "following"));
   if (!following && following.error().code() == ErrorCode::kNotFound) {
     return MakeError(ErrorCode::kNotFound,
                      fmt::format("no standby \"{}\" follows this archive: give the --cluster-name "
@@ -167,7 +186,7 @@ Result<UnixMillis> PromoteStandby(ArchiveSource& source, const std::string& clus
   SESHAT_TRY_ASSIGN(const auto promoted, ReadPromotion(source, cluster_name));
   if (promoted && *promoted != point.moment)
     return AlreadyPromoted(source, cluster_name, *promoted);
-  SESHAT_TRY(source.store->Put(StandbyObject(source, cluster_name, "promoted"),
+  SESHAT_TRY(source.store->Put(StandbyObject(source.cluster, cluster_name, "promoted"),
                                std::to_string(point.moment.value)));
   return point.moment;
 }

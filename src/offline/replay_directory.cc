@@ -23,6 +23,10 @@ constexpr std::uint64_t kRestoredRevisionGap = std::uint64_t{1} << 40;
 
 }  // namespace
 
+std::string ReplayOriginHash(const std::string& source_id) {
+  return Sha256("seshat-replay-1\n" + source_id);
+}
+
 void PacedProgress::Show(const std::string& text) {
   const MonotonicTime now = SystemClock().Now();
   if (now - shown_at_ < std::chrono::seconds(1)) return;
@@ -35,7 +39,7 @@ Result<std::unique_ptr<ReplayDirectory>> ReplayDirectory::Open(const std::filesy
                                                                const ArchiveSource& source,
                                                                const RestoreOutput& output) {
   SESHAT_TRY_ASSIGN(const auto found, CheckRestoreTarget(path, kReplayCommand));
-  const std::string origin = Sha256("seshat-replay-1\n" + source.cluster);
+  const std::string origin = ReplayOriginHash(source.cluster);
   if (found && !IsOnlyReserved(*found) && found->bootstrap_hash != origin) {
     return MakeError(
         ErrorCode::kFailedPrecondition,

@@ -15,6 +15,9 @@
 
 namespace seshat {
 
+// What the IDENTITY of an unfinished replay of that cluster has as its bootstrap hash.
+std::string ReplayOriginHash(const std::string& source_id);
+
 // Passes on one line of progress a second. Threads: owned by its user.
 class PacedProgress {
  public:

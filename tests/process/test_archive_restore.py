@@ -311,6 +311,7 @@ def test_a_standby_follows_an_encrypted_archive_through_a_split_and_a_crash(tmp_
     standby = ["--from", archive, "--cluster-name", "west", *key]
     new = Cluster(tmp_path / "new", 2, environment=STILL)
     new.directory.mkdir()
+    (tmp_path / "drill").mkdir()
 
     with contextlib.ExitStack() as stack:
         def follow(node):
@@ -332,10 +333,15 @@ def test_a_standby_follows_an_encrypted_archive_through_a_split_and_a_crash(tmp_
                 archived_moment(node, archive, *key)
                 followers[0].kill()
                 followers[0].wait()
+                # As in a drill, another cluster now writes to the same URL.
+                with Cluster(tmp_path / "drill", 1, key, environment=archiving(archive)) as drill:
+                    wait_until(lambda: drill.node(1).status()["archive"]["newest_ms"], 30, "a cut")
+                    drill_id = drill.node(1).status()["cluster_id"]
                 followers[0] = follow(new.node(1))
             promoted = succeeds(seshat("archive", "promote", *standby))
         assert succeeds(seshat("archive", "promote", *standby)) == promoted
         assert [each.wait(timeout=30 * PATIENCE) for each in followers] == [0, 0]
+    shutil.rmtree(archive / drill_id)
 
     with new:
         assert_has_transfers(new.node(2).client(), counts)

@@ -28,6 +28,12 @@ Result<RestoredMember> RestoreFromArchive(const ArchiveSource& source, const Res
                                           const RestoreOptions& options,
                                           const RestoreOutput& output);
 
+// A store may have several clusters, such as a restored copy. These return the id of the one whose
+// unfinished restore `data_dir` holds, or that a standby of this name follows. Empty unless there
+// is exactly one. Errors: those of the store.
+Result<std::string> SourceOfDirectory(ObjectStore& store, const std::filesystem::path& data_dir);
+Result<std::string> SourceOfStandby(ObjectStore& store, const std::string& cluster_name);
+
 // Keeps replaying until the standby `options.cluster_name` is promoted, and then finishes the
 // restore. It reports outages of the store and missing objects, and retries.
 Result<RestoredMember> FollowArchive(ArchiveSource& source, const RestoreOptions& options,
