@@ -41,9 +41,11 @@ Result<OperatorAnswer> TakeShowingProgress(const OperatorClient& node,
 
 CommandResult RunSnapshotCreate(const OperatorClient& node, bool as_json) {
   v1::TakeSnapshotResponse taken;
-  const Result<OperatorAnswer> answer = TakeShowingProgress(node, taken);
-  if (taken.is_behind()) {
-    fmt::print(stderr, "warning: the node is behind; the snapshot may lack acknowledged writes\n");
+  Result<OperatorAnswer> answer = TakeShowingProgress(node, taken);
+  // A node of release 1.0.0 reports this as a success.
+  if (answer && taken.is_behind()) {
+    answer->outcome = ControlOutcome::kFailed;
+    answer->problem = "the node is behind, so its snapshot may lack acknowledged writes";
   }
   const AnswerAsJson to_json = [&](const OperatorAnswer& given) {
     // A call that fails has no response.

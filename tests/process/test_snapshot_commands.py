@@ -138,17 +138,19 @@ def test_a_snapshot_of_a_follower_holds_every_acknowledged_write(cluster, way, t
             assert keys_in_newest_snapshot(follower, tmp_path / f"fetched-{turn}") == 3 * turn
 
 
-def test_a_node_without_a_majority_takes_a_snapshot_of_what_it_has_and_warns(cluster, tmp_path):
+def test_a_node_without_a_majority_fails_to_save_but_keeps_what_it_has(cluster, tmp_path):
     node = cluster.others(cluster.leader())[0]
-    assert node.client().set("k", "v") and node.client().get("k") == b"v"
+    client = node.client(socket_timeout=30)
+    assert client.set("k", "v") and client.get("k") == b"v"
     for other in cluster.others(node):
         other.kill()
 
+    with pytest.raises(redis.ResponseError, match="may lack acknowledged writes"):
+        client.save()
     result = create(node, "--json")
 
-    assert result.returncode == 0, result.stderr
-    assert json.loads(result.stdout)["is_behind"] is True
-    assert "may lack acknowledged writes" in result.stderr
+    assert result.returncode == 1
+    assert "may lack acknowledged writes" in json.loads(result.stdout)["problem"]
     wait_until(lambda: "could not catch up before a snapshot" in node.log_path.read_text(), 10,
                "the warning in the log")
     assert keys_in_newest_snapshot(node, tmp_path / "fetched") == 1

@@ -125,14 +125,16 @@ MemberAnswer NeedsUpgrade() {
 }
 
 SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeperStatus& status) {
-  if (!taken) return {.node = self, .problem = taken.error().message()};
+  if (!taken) {
+    const bool is_behind = taken.error().code() == ErrorCode::kUnavailable;
+    return {.node = self, .is_behind = is_behind, .problem = taken.error().message()};
+  }
   const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(*status.last_took);
   return {.outcome = ControlOutcome::kDone,
           .node = self,
           .name = status.last_name,
           .size_bytes = status.last_size_bytes,
-          .took_ms = static_cast<std::uint64_t>(took.count()),
-          .is_behind = status.is_last_behind};
+          .took_ms = static_cast<std::uint64_t>(took.count())};
 }
 
 }  // namespace

@@ -211,13 +211,12 @@ void SnapshotKeeper::Finish(Taking& taking, const Status& status,
   {
     const MutexLock lock(mutex_);
     status_.is_taking = false;
-    status_.has_last_failed = !status.has_value();
+    status_.has_last_failed = !status || taking.is_behind;
     status_.last_took = now - taking.begun_at;
     if (status) {
       status_.last_kept_at = ports_.clock->WallNow();
       status_.last_name = kept->name();
       status_.last_size_bytes = kept->size_bytes();
-      status_.is_last_behind = taking.is_behind;
       ++status_.taken;
     }
   }
@@ -226,7 +225,10 @@ void SnapshotKeeper::Finish(Taking& taking, const Status& status,
   if (ports_.on_taken) {
     ports_.on_taken(status, kept == nullptr ? "" : kept->name(), now - taking.begun_at);
   }
-  taking.done(status);
+  if (!status || !taking.is_behind) return taking.done(status);
+  taking.done(MakeError(ErrorCode::kUnavailable,
+                        "the node could not catch up with a majority, so its snapshot " +
+                            kept->name() + " may lack acknowledged writes"));
 }
 
 }  // namespace seshat

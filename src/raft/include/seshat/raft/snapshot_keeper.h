@@ -57,7 +57,6 @@ struct SnapshotKeeperStatus {
   UnixMillis last_kept_at;  // 0: none since the data directory was made
   std::string last_name;
   std::uint64_t last_size_bytes = 0;
-  bool is_last_behind = false;  // a group could not catch up before it; false after a restart
   // Since start, of the last attempt.
   bool has_last_failed = false;
   std::optional<Duration> last_took;  // nothing: none has ended
@@ -84,6 +83,7 @@ class SnapshotKeeper {
   // Like TakeNow, but first waits until each group has applied here all that it has committed. A
   // group that cannot grant a read within its timeout is taken as it is, so that the last node of a
   // cluster can still be saved. Pre: that of GroupDriver::RequestRead.
+  // Errors: also kUnavailable: the snapshot is kept, but may lack acknowledged writes.
   bool CatchUpAndTake(Done done) SESHAT_EXCLUDES(mutex_);
   SnapshotKeeperStatus status() const SESHAT_EXCLUDES(mutex_);
   // Takes no more; what is under way ends on the worker.
