@@ -171,6 +171,37 @@ TEST_F(JsonCommandsTest, PowersAreCloseToThoseOfTheCLibrary) {
   }
 }
 
+TEST_F(JsonCommandsTest, ArithmeticLosesNoDigits) {
+  Put("$", "[9223372036854775808,10.0]");
+
+  shard_.Run({"JSON.NUMPOWBY", "k", "$[1]", "23"});
+  shard_.Run({"JSON.NUMINCRBY", "k", "$[0]", "1"});
+  EXPECT_EQ(shard_.Run({"JSON.NUMMULTBY", "k", "$[0]", "2"}).text, "ERR numeric overflow");
+  EXPECT_EQ(Get(), "[9223372036854775809,1e23]");
+  shard_.Run({"JSON.NUMINCRBY", "k", "$[0]", "-2"});
+  EXPECT_EQ(Get(), "[9223372036854775807,1e23]");
+}
+
+TEST_F(JsonCommandsTest, AnMSetThatCannotSetEveryPathSetsNone) {
+  Put("$", R"({"x":1})");
+
+  EXPECT_THAT(shard_.Run({"JSON.MSET", "k", "$.x", "2", "k", "$.no.such", "2"}).text,
+              HasSubstr("'$.no.such' does not exist"));
+  EXPECT_EQ(Get(), R"({"x":1})");
+}
+
+TEST_F(JsonCommandsTest, EntriesOfLevel4KeepTheirResults) {
+  shard_.level = kFeatureLevelResilient;
+  Put("$", R"({"x":10.0})");
+
+  EXPECT_EQ(
+      shard_.Run({"JSON.MSET", "k", "$.y", "9223372036854775808", "k", "$.no.such", "2"}).text,
+      "OK");
+  shard_.Run({"JSON.NUMPOWBY", "k", "$.x", "23"});
+  shard_.Run({"JSON.NUMINCRBY", "k", "$.y", "1"});
+  EXPECT_EQ(Get(), R"({"x":1.0000000000000001e23,"y":9.223372036854776e18})");
+}
+
 TEST_F(JsonCommandsTest, RegularExpressionsAgreeWithTheStandardLibrary) {
   for (int i = 0; i < 1000; ++i) {
     const std::string pattern = (i % 2 == 0 ? "^" : "") + Pattern(1) + (i % 3 == 0 ? "$" : "");

@@ -101,17 +101,20 @@ Reply JsonMSet(Transaction& txn, Arguments args) {
   if (args.size() % 3 != 1) return WrongArity("json.mset");
   JsonWork work(txn.budget());
   txn.Hold(0, args.size() / 3);
+  const bool sets_all = txn.rows().AtLevel(kFeatureLevelKeptReplies);
   std::map<std::string_view, JsonDocument> documents;
   for (std::size_t i = 1; i < args.size(); i += 3) {
     const auto [place, is_first] = documents.try_emplace(args[i], txn, args[i], work);
     const JsonPath path = ParseJsonPath(args[i + 1], work);
     JsonPut mode = JsonPut::kAlways;
-    if (!is_first && !CanCreateJson(path)) {
-      // As in Redis, it is no error if an earlier change has removed the matches.
+    if (!sets_all && !is_first && !CanCreateJson(path)) {
+      // Below level 5 it is no error if an earlier change has removed the matches.
       JsonDocument stored(txn, args[i], work);
       if (stored.exists() && !stored.Select(path).empty()) mode = JsonPut::kIfPresent;
     }
-    PutJson(place->second, path, args[i + 2], mode, work);
+    if (!PutJson(place->second, path, args[i + 2], mode, work) && sets_all) {
+      ThrowNoJsonPath(path.ToModernText(), "has no parent object");
+    }
   }
   for (std::size_t i = 1; i < args.size(); i += 3) documents.at(args[i]).Save();
   return Reply::Ok();
@@ -208,6 +211,8 @@ template <JsonOperation Operation>
 Reply JsonCalculate(Transaction& txn, Arguments args) {
   JsonCall call(txn, args[1], args[2]);
   const EncodedJson operand = EncodeJsonText(args[3], call.work);
+  const auto calculate =
+      txn.rows().AtLevel(kFeatureLevelKeptReplies) ? CalculateJson : CalculateJsonAtLevel4;
   JsonResults encoded =
       UpdateMatches(call, {&JsonValue::is_number, "does not contains a number"},
                     [&](JsonValue old, std::string& out) {
@@ -216,7 +221,7 @@ Reply JsonCalculate(Transaction& txn, Arguments args) {
                       const std::uint64_t power_units = are_integers ? 64 : 1024;
                       call.work.Spend(Operation == JsonOperation::kPower ? power_units : 4);
                       const std::size_t begin = out.size();
-                      CalculateJson(Operation, old, operand.value(), out);
+                      calculate(Operation, old, operand.value(), out);
                       return Reply::Bulk(out.substr(begin));
                     });
   std::vector<JsonValue> numbers;

@@ -311,7 +311,13 @@ bool CommandReplay::TranslateJson(const std::string& name) {
     if (can_create && (Is(i + 1, "$") || Is(i + 1, "."))) continue;
     out_.Add({"JSON.SET", words_[i], "$", name.starts_with("json.arr") ? "[]" : "{}", "NX"});
   }
-  return true;
+  if (name != "json.mset") return true;
+  if (!CheckSizes()) return false;
+  // Redis skips a path without a parent, as JSON.SET does. Seshat's JSON.MSET would set nothing.
+  for (std::size_t i = 1; i + 2 < words_.size(); i += 3) {
+    out_.Add({"JSON.SET", words_[i], words_[i + 1], words_[i + 2]});
+  }
+  return false;
 }
 
 bool CommandReplay::CheckSizes() {

@@ -1,7 +1,10 @@
 #include "seshat/types/json_arithmetic.h"
 
+#include <mpfr.h>
+
 #include <algorithm>
 #include <cmath>
+#include <cstdint>
 #include <limits>
 
 #include "seshat/base/float80.h"
@@ -9,8 +12,14 @@
 namespace seshat {
 namespace {
 
-// Returns whether the result is not a 64-bit integer.
-bool PowerOverflows(std::int64_t base, std::int64_t exponent, std::int64_t* result) {
+__extension__ using JsonInteger = __int128;
+
+JsonInteger IntegerOfJson(JsonValue number) {
+  return number.is_int64() ? JsonInteger{number.int64()} : JsonInteger{number.uint64()};
+}
+
+// Returns whether the result is not such an integer.
+bool PowerOverflows(JsonInteger base, JsonInteger exponent, JsonInteger* result) {
   *result = 1;
   for (; exponent > 0; exponent /= 2) {
     if (exponent % 2 == 1 && __builtin_mul_overflow(*result, base, result)) return true;
@@ -19,9 +28,20 @@ bool PowerOverflows(std::int64_t base, std::int64_t exponent, std::int64_t* resu
   return exponent < 0;
 }
 
-// The last bit of std::pow depends on the C library and the CPU. This uses the series of atanh and
-// exp, and only operations whose results IEEE 754 fixes.
-double PortablePower(double base, double exponent) {
+// The last bit of std::pow depends on the C library and the CPU.
+double NearestPower(double base, double exponent) {
+  MPFR_DECL_INIT(left, 53);
+  MPFR_DECL_INIT(right, 53);
+  mpfr_set_d(left, base, MPFR_RNDN);
+  mpfr_set_d(right, exponent, MPFR_RNDN);
+  mpfr_pow(left, left, right, MPFR_RNDN);
+  // MPFR caches constants for each thread, and would leak them when the thread ends.
+  mpfr_free_cache2(MPFR_FREE_LOCAL_CACHE);
+  return mpfr_get_d(left, MPFR_RNDN);
+}
+
+// By the series of atanh and exp, with only operations whose results IEEE 754 fixes.
+double PowerAtLevel4(double base, double exponent) {
   constexpr int kTerms = 20;
   static const Float80 kLn2 = Float80(0xb17217f7p-32) + 0xd1cf79acp-64;
   constexpr double kUndefined = std::numeric_limits<double>::quiet_NaN();
@@ -47,26 +67,41 @@ double PortablePower(double base, double exponent) {
   return base < 0 && std::trunc(exponent / 2) != exponent / 2 ? -size : size;
 }
 
+void CalculateIntegers(JsonOperation operation, JsonValue left, JsonValue right, std::string& out) {
+  const JsonInteger a = IntegerOfJson(left);
+  const JsonInteger b = IntegerOfJson(right);
+  JsonInteger result = 0;
+  const bool overflows = operation == JsonOperation::kAdd ? __builtin_add_overflow(a, b, &result)
+                         : operation == JsonOperation::kMultiply
+                             ? __builtin_mul_overflow(a, b, &result)
+                             : PowerOverflows(a, b, &result);
+  const JsonInteger max = left.is_int64() && right.is_int64() ? INT64_MAX : UINT64_MAX;
+  if (overflows || result < INT64_MIN || result > max) ThrowError("ERR numeric overflow");
+  if (result > INT64_MAX) return EncodeJsonUint64(static_cast<std::uint64_t>(result), out);
+  EncodeJsonInteger(static_cast<std::int64_t>(result), out);
+}
+
+void CalculateDoubles(JsonOperation operation, double a, double b, double (*power)(double, double),
+                      std::string& out) {
+  const double result = operation == JsonOperation::kAdd        ? a + b
+                        : operation == JsonOperation::kMultiply ? a * b
+                                                                : power(a, b);
+  if (!std::isfinite(result)) ThrowError("ERR result is not a number");
+  EncodeJsonDouble(result, out);
+}
+
 }  // namespace
 
 void CalculateJson(JsonOperation operation, JsonValue left, JsonValue right, std::string& out) {
-  const bool adds = operation == JsonOperation::kAdd;
-  const bool multiplies = operation == JsonOperation::kMultiply;
-  if (left.is_int64() && right.is_int64()) {
-    const std::int64_t a = left.int64();
-    const std::int64_t b = right.int64();
-    std::int64_t result = 0;
-    const bool overflows = adds         ? __builtin_add_overflow(a, b, &result)
-                           : multiplies ? __builtin_mul_overflow(a, b, &result)
-                                        : PowerOverflows(a, b, &result);
-    if (overflows) ThrowError("ERR numeric overflow");
-    return EncodeJsonInteger(result, out);
-  }
-  const double a = left.ToDouble();
-  const double b = right.ToDouble();
-  const double result = adds ? a + b : multiplies ? a * b : PortablePower(a, b);
-  if (!std::isfinite(result)) ThrowError("ERR result is not a number");
-  EncodeJsonDouble(result, out);
+  if (!left.is_double() && !right.is_double())
+    return CalculateIntegers(operation, left, right, out);
+  CalculateDoubles(operation, left.ToDouble(), right.ToDouble(), NearestPower, out);
+}
+
+void CalculateJsonAtLevel4(JsonOperation operation, JsonValue left, JsonValue right,
+                           std::string& out) {
+  if (left.is_int64() && right.is_int64()) return CalculateIntegers(operation, left, right, out);
+  CalculateDoubles(operation, left.ToDouble(), right.ToDouble(), PowerAtLevel4, out);
 }
 
 }  // namespace seshat

@@ -77,7 +77,7 @@ TEST_F(StoredNumbersTest, JsonPowersAreUnchanged) {
     // Half of the cases reach down to subnormal results and zero.
     EncodeJsonDouble(i % 2 == 0 ? Magnitude(-15, 30) : Magnitude(0, 1000), base);
     EncodeJsonDouble(i % 2 == 0 ? Magnitude(-4, 10) : -Magnitude(0, 2), exponent);
-    CalculateJson(JsonOperation::kPower, JsonValue(base), JsonValue(exponent), power);
+    CalculateJsonAtLevel4(JsonOperation::kPower, JsonValue(base), JsonValue(exponent), power);
     Record(JsonValue(power).ToDouble());
   }
 

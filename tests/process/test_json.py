@@ -81,7 +81,9 @@ def test_transactions_scripts_and_mset_span_shards(connect):
 def test_mset_skips_only_a_path_that_it_has_removed(connect):
     link = connect()
     assert "out of range" in link.call("JSON.MSET", "a", "$", "{}", "a", "$.list[9]", 5).text
-    assert link.call("JSON.MSET", "a", "$", "{}", "a", "$.list[1]", 5, "a", "$.z", 2) == b"OK"
+    assert "out of range" in link.call("JSON.MSET", "a", "$", "{}", "a", "$.list[1]", 5).text
+    assert "no parent" in link.call("JSON.MSET", "a", "$.z", 1, "b", "$.no.such", 2).text
+    assert link.call("JSON.MSET", "a", "$", "{}", "a", "$.z", 2) == b"OK"
     assert link.call("JSON.GET", "a") == b'{"z":2}'
 
 

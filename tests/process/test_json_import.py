@@ -152,7 +152,8 @@ def test_what_cannot_be_stored_is_named_before_anything_is_written(target):
 
 def test_an_aof_is_replayed_on_the_selected_keys(target):
     payload = run_all(target.client(), ["JSON.SET a $ [7]", "DUMP a", "DEL a"])[1]
-    file = aof('JSON.SET a . {"n":1}', "JSON.MSET out $ 1 b $ [] a $.m 2", "JSON.NUMINCRBY out $ 1",
+    file = aof('JSON.SET a . {"n":1}', "JSON.MSET out $ 1 b $ [] a $.m 2 a $.no.such 3",
+               "JSON.NUMINCRBY out $ 1",
                "MULTI", "JSON.NUMINCRBY a $.* 2", "JSON.ARRAPPEND b $ 1 2", "EXEC",
                "JSON.SET a $.n 9 NX", ("RESTORE", "c", 0, payload), "JSON.ARRINSERT c $ 0 6")
     run_import(file, target, "--exclude", "out", "--skip-unsupported")
