@@ -7,7 +7,7 @@ seshat_layer(import
     follow/primary_follower.cc follow/source_pause.cc follow/source_statistics.cc
     follow/source_watch.cc held_expiry.cc import.cc import_batch.cc import_report.cc import_run.cc
     import_target.cc key_digest.cc key_reader.cc key_writer.cc redis_endpoint.cc replica_link.cc
-    server_client.cc server_link.cc source_primaries.cc source_state.cc verify.cc
+    checks/scan_check.cc server_client.cc server_link.cc source_primaries.cc source_state.cc verify.cc
     restore/key_publisher.cc restore/key_restore.cc staging_key.cc checks/source_document.cc
   PUBLIC seshat::base
   PRIVATE seshat::net seshat::rdb seshat::resp seshat::types fmt::fmt PkgConfig::xxhash

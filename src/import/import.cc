@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "batch_queue.h"
+#include "checks/scan_check.h"
 #include "checks/server_identity.h"
 #include "command_replay.h"
 #include "files/source_files.h"
@@ -40,6 +41,8 @@ class SourcePass {
   // `verb` is for the progress.
   PassTotals Run(const WriteRules& rules, std::string_view verb,
                  const std::function<void(const ImportBatch&)>& take);
+  // After a Run that has filled the target.
+  void RequireUnchangedSource() const { scans_.RequireUnchanged(run_); }
 
  private:
   std::uint64_t ReadFiles(const WriteRules& rules, BatchQueue& queue);
@@ -49,6 +52,7 @@ class SourcePass {
 
   ImportRun& run_;
   std::optional<SourceFiles> files_;
+  ScanCheck scans_;
   bool had_no_commands_ = false;  // in an earlier Run, so the target is not set up for a replay
 };
 
@@ -107,6 +111,7 @@ void SourcePass::ReadPrimary(const RedisEndpoint& endpoint, const WriteRules& ru
   BatchBuilder out([&](ImportBatch batch) { queue.Push(std::move(batch)); });
   KeyWriter writer(rules, out, run_.report);
   if (run_.options.scans || !ReadByPsync(endpoint, writer, queue)) {
+    scans_.Begin(endpoint);
     // Without retries: a server that has restarted would misread the cursor.
     ServerClient source({endpoint}, run_.report);
     ReadServer(source, rules.filter, run_.report, writer);
@@ -182,8 +187,10 @@ void RequireRunningExpiry(ImportRun& run) {
 PassTotals CopySource(ImportRun& run, SourcePass& source) {
   try {
     if (run.options.server) RequireSourceWithoutCheckpoint(run.target, *run.options.server);
-    return source.Run(run.rules, "copying",
-                      [&](const ImportBatch& batch) { run.target.Commit(batch); });
+    const PassTotals totals = source.Run(
+        run.rules, "copying", [&](const ImportBatch& batch) { run.target.Commit(batch); });
+    source.RequireUnchangedSource();
+    return totals;
   } catch (const ImportFailure&) {
     if (const std::uint64_t count = run.target.checkpoint()->key_count; count > 0) {
       run.report.Notice("the target keeps the part that was copied: " + Counted(count, "key"));

@@ -73,6 +73,16 @@ SourceState ReadSourceState(ServerLink& link) {
   return StateOfInfo(link.Call({"INFO"}));
 }
 
+std::optional<SourceState> ReadStateWithWriteCount(const RedisEndpoint& server) {
+  const Reply info = ServerLink(server).Try({"INFO"});
+  // Seshat counts log entries, and a replica counts the expired keys that its primary deletes.
+  if (InfoField(info, "rdb_changes_since_last_save").empty() ||
+      !InfoField(info, "seshat_version").empty() || InfoField(info, "role") == "slave") {
+    return std::nullopt;
+  }
+  return StateOfInfo(info);
+}
+
 std::optional<RedisEndpoint> FindOrigin(const RedisEndpoint& server) {
   RedisEndpoint endpoint = server;
   Reply info = ServerLink(endpoint).Call({"INFO", "replication"});

@@ -33,6 +33,8 @@ struct SourceState {
 };
 
 SourceState ReadSourceState(ServerLink& link);
+// None if the server forbids INFO, or its `write_count` also changes without a client's write.
+std::optional<SourceState> ReadStateWithWriteCount(const RedisEndpoint& server);
 
 // The primary whose writes `server` has: itself, or the head of its chain of replicas. Fails if a
 // link of the chain is down. None if a server further up cannot be asked with the same login.

@@ -61,6 +61,13 @@ std::uint64_t Verification::Run() {
   return seen_.size();
 }
 
+void Verification::CompareKeysOfSource() {
+  KeyDigester digester(began_at_, false, [&](KeyDigest digest) { Add(std::move(digest)); });
+  ReadSource(digester);
+  ComparePage();
+  SettleSuspects();
+}
+
 void Verification::Begin(std::function<void()> keep_up, std::function<void()> catch_up) {
   rereads_ = kCutoverRereads;
   keep_up_ = std::move(keep_up);

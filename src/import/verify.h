@@ -27,6 +27,8 @@ class Verification {
 
   // Returns the number of the source's keys.
   std::uint64_t Run();
+  // Instead of Run, for a target that may have keys and libraries of its own.
+  void CompareKeysOfSource();
 
   // Instead of Run, for a cutover. Begin reads all keys while the source takes writes. `keep_up` is
   // called between pages, and `catch_up` brings the target to where the source is.

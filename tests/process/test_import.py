@@ -1,6 +1,8 @@
 """`seshat import` from real Redis and Valkey and their files, and RESTORE of their dumps."""
 
+import concurrent.futures
 import contextlib
+import itertools
 import os
 import re
 import select
@@ -155,6 +157,28 @@ def test_every_type_arrives_and_verifies(release, way, target, tmp_path):
         assert ("read with SCAN" in output) == (way == "scan")
         assert_same(source, target)
         assert "no difference" in run_import(origin, target, "--verify")
+
+
+@pytest.mark.parametrize("renamed, flags, status", [
+    ("{}", [], 1), ("{}", ["--match", "*"], 1), ("other:{}", ["--match", "[ab]*"], 0)])
+def test_scan_fails_if_the_selected_keys_change(source, target, renamed, flags, status):
+    client, is_done = source.client(), threading.Event()
+    client.mset({name: 1 for i in range(5000) for name in (f"a{i}", f"other:a{i}")})
+
+    def rename():
+        for turn, i in enumerate(itertools.cycle(range(5000))):
+            if is_done.is_set():
+                return
+            client.rename(*(renamed.format(f"{'ab'[(turn // 5000 + k) % 2]}{i}") for k in (0, 1)))
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        renaming = pool.submit(rename)
+        try:
+            output = run_import(source, target, "--scan", *flags, status=status)
+        finally:
+            is_done.set()
+    renaming.result()
+    assert ("changed while it was read" in output) == bool(status)
 
 
 def test_scan_needs_neither_dump_nor_memory(source, target):
