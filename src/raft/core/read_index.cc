@@ -30,7 +30,8 @@ MonotonicTime Core::LeaseUntil() const {
   return configuration().QuorumTime([this](NodeId node) {
     if (node == options_.id) return kNever;
     const Progress* follower = FindProgress(node);
-    return follower ? follower->vouched_until : MonotonicTime{};
+    if (follower == nullptr) return MonotonicTime{};
+    return std::max(follower->vouched_until - missed_time_, MonotonicTime{});
   });
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -220,8 +221,9 @@ struct GroupContext {
   Core core;
   GroupInbox inbox;
   GroupView view = {};
-  std::unique_ptr<DriverGauges> gauges = {};  // null without metrics
-  std::weak_ptr<void> driver = {};            // set before the inbox is opened
+  std::atomic<std::int64_t> lease_until_wall_ms{0};  // published with the view's lease
+  std::unique_ptr<DriverGauges> gauges = {};         // null without metrics
+  std::weak_ptr<void> driver = {};                   // set before the inbox is opened
 };
 
 }  // namespace seshat

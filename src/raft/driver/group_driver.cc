@@ -9,6 +9,7 @@
 #include <chrono>
 #include <utility>
 
+#include "driver/clock_lead.h"
 #include "driver/proposer.h"
 #include "driver/ready_writer.h"
 #include "driver/role_changes.h"
@@ -138,6 +139,7 @@ class GroupDriverImpl final : public GroupDriver,
   const LogIndex applied_at_open_;
   GroupContext group_;
   Core& core_ = group_.core;
+  ClockLead clock_lead_{group_.options.core.stickiness};
 
   // The parts. Each uses only those above it.
   ProposalBudget budget_{group_.options.proposals_max, group_.options.proposal_bytes_max,
@@ -311,6 +313,8 @@ void GroupDriverImpl::Cycle() {
 
   // Messages come before deadlines: after a pause the leader's heartbeat may already be here.
   const MonotonicTime now = group_.Now();
+  clock_lead_.Observe(now, group_.ports.clock->WallNow());
+  core_.SetMissedTime(clock_lead_.MissedTime());
   FollowFitness();
   HandleCompletions(events, now);
   for (Message& message : events.messages) Step(message, now);
@@ -472,7 +476,10 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
   const bool has_leader_changed = view.leader.load(std::memory_order_relaxed) != leader.value();
   // Commit before lease: see TryLeaseRead. Both before any entry goes to the state machine.
   view.commit.store(core_.commit_index().value(), std::memory_order_release);
-  view.lease_until_ns.store(core_.LeaseUntil().since_boot.count(), std::memory_order_release);
+  const MonotonicTime lease_until = core_.LeaseUntil();
+  view.lease_until_ns.store(lease_until.since_boot.count(), std::memory_order_release);
+  group_.lease_until_wall_ms.store(clock_lead_.WallTimeAt(lease_until).value,
+                                   std::memory_order_release);
   view.term.store(term.value(), std::memory_order_release);
   view.leader.store(leader.value(), std::memory_order_release);
   view.is_leader.store(is_leader, std::memory_order_release);

@@ -50,11 +50,13 @@ bool ReadQueue::TryLeaseRead(ReadPermit& permit) const {
   // lease holds is the only one that can have acknowledged anything since.
   const std::int64_t lease_ns = group_.view.lease_until_ns.load(std::memory_order_acquire);
   if (lease_ns == 0) return false;
+  const UnixMillis lease_by_wall{group_.lease_until_wall_ms.load(std::memory_order_acquire)};
   const std::uint64_t commit = group_.view.commit.load(std::memory_order_acquire);
   const std::uint64_t applied = group_.view.applied.load(std::memory_order_acquire);
   if (applied < commit) return false;
   const MonotonicTime now = group_.Now();
   if (now >= MonotonicTime{Duration(lease_ns)}) return false;
+  if (group_.ports.clock->WallNow() >= lease_by_wall) return false;  // see ClockLead
   permit = {group_.time.Current(now), LogIndex(applied)};
   return permit.leader_time.value > 0;
 }

@@ -177,6 +177,8 @@ class Core {
   // The lease holds strictly before this time; kZero when there is none. Meaningful only together
   // with the commit index of the same moment (read rules 1 to 4).
   MonotonicTime LeaseUntil() const;
+  // The caller's clock may have missed this much time since the heartbeats of the lease were sent.
+  void SetMissedTime(Duration missed) { missed_time_ = missed; }
   Role role() const { return role_; }
   Term term() const { return term_; }
   NodeId leader() const { return leader_; }
@@ -356,6 +358,7 @@ class Core {
   std::vector<NodeId> step_down_candidates_;
   MonotonicTime transfer_deadline_;
   bool gave_up_leases_ = false;  // for the rest of this term
+  Duration missed_time_{0};
 
   // The next Ready.
   std::uint64_t last_ready_ = 0;
