@@ -40,6 +40,25 @@ void WarnOfIgnoredLimits(const NodeConfig& config, const ReplicatedLimits& fixed
   compare("limits.value_bytes_max", config.limits.value_bytes_max, fixed.value_bytes_max);
 }
 
+Error OtherCluster(const NodeConfig& config, std::string_view setting, std::string_view why) {
+  return {ErrorCode::kFailedPrecondition,
+          fmt::format("data_dir = \"{0}\" belongs to another cluster than {1} describes: {2}. To "
+                      "keep this data, remove {1}. To become a member of the other cluster, use an "
+                      "empty data_dir; `seshat export` and `seshat import` can copy the keys",
+                      config.data_dir, setting, why)};
+}
+
+// Addresses may change, and a restored cluster has another bootstrap hash, so only ids can tell.
+Status CompareWithSettings(const NodeConfig& config, const ClusterState& state) {
+  for (const FoundingMember& member : config.initial_members) {
+    if (state.FindMember(member.node) != nullptr || state.WasRemoved(member.node)) continue;
+    return std::unexpected(OtherCluster(
+        config, "initial_members", fmt::format("it has never had node {}", member.node.value())));
+  }
+  if (!config.join || state.members.size() > 1 || !state.removed.empty()) return {};
+  return std::unexpected(OtherCluster(config, "join", "it has never had a second node"));
+}
+
 // A call from this node has no connection that would break if it is dropped.
 struct OwedReply {
   ~OwedReply() {
@@ -175,12 +194,31 @@ Status ClusterSteward::Advance() {
   SESHAT_TRY(AdoptClusterId(state->cluster_id));
   SESHAT_TRY(CheckNotRemoved(*state));
   SESHAT_TRY(CheckLevel(*state));
+  SESHAT_TRY_ASSIGN(const bool matches, MatchesSettings(*state));
+  if (!matches) return {};
   if (!std::exchange(has_compared_limits_, true)) WarnOfIgnoredLimits(config_, state->limits);
   SESHAT_TRY(replicas_->Round());
   RegisterIfNeeded(*state);
   RaiseLevelIfSupported(*state);
-  CompareWithJoin();
-  return {};
+  return CompareWithJoin();
+}
+
+Result<bool> ClusterSteward::MatchesSettings(const ClusterState& state) {
+  if (has_matched_) return true;
+  const Status compared = CompareWithSettings(config_, state);
+  has_matched_ = compared.has_value();
+  if (has_matched_) return true;
+  if (has_caught_up_) return std::unexpected(compared.error());
+  // The entries that add the other members may not be applied yet.
+  Report({"waiting for a majority, to compare the members with initial_members or join"});
+  if (std::exchange(is_catching_up_, true)) return false;
+  ports_.groups->registry().Find(kSystemGroup)->RequestRead([this](const Result<ReadPermit>& read) {
+    executor_.Post([this, has_caught_up = read.has_value()] {
+      is_catching_up_ = false;
+      has_caught_up_ = has_caught_up;
+    });
+  });
+  return false;
 }
 
 Result<bool> ClusterSteward::MayOpenSystemGroup() {
@@ -246,14 +284,18 @@ Result<bool> ClusterSteward::HasJoined() {
   return true;
 }
 
-void ClusterSteward::CompareWithJoin() {
-  if (!joining_ || has_joined_ || has_compared_) return;
+Status ClusterSteward::CompareWithJoin() {
+  if (!joining_ || has_joined_ || has_compared_) return {};
   const Result<std::optional<JoinReply>> reply = joining_->Round(OwnEntry());
   has_compared_ = !reply || *reply || !joining_->problem().empty();
-  if (reply) return;
+  if (reply) return {};
+  if (ClassifyPeerRefusal(reply.error().message()) == PeerRefusal::kOtherCluster) {
+    return std::unexpected(OtherCluster(config_, "join", joining_->problem()));
+  }
   Log(LogLevel::kWarn, "node",
       "the node given by --join rejected the request; this node stays in its present cluster",
       {{"why", reply.error().message()}});
+  return {};
 }
 
 Result<bool> ClusterSteward::HasMetFounders() {

@@ -102,8 +102,11 @@ class ClusterSteward {
   bool WasAboutToJoin();
   // Whether a member has let this node in. Errors: as above.
   Result<bool> HasJoined();
-  // Says so when join names another cluster than this node's: somebody forgot the flag at first.
-  void CompareWithJoin();
+  // Whether the cluster is known to be the one that initial_members or join describes. No shard
+  // opens before. Errors: it is another one, as when the node first ran alone.
+  Result<bool> MatchesSettings(const ClusterState& state);
+  // Errors: the node that join names belongs to another cluster.
+  Status CompareWithJoin();
   Status OpenSystemGroup();
   // Until the system group's first entry is applied here.
   Status AwaitState();
@@ -138,6 +141,9 @@ class ClusterSteward {
   bool has_joined_ = false;
   bool has_compared_ = false;
   bool has_compared_limits_ = false;
+  bool has_matched_ = false;
+  bool is_catching_up_ = false;  // with the system group, for MatchesSettings
+  bool has_caught_up_ = false;
   std::optional<ReplicaSteward> replicas_;  // from Start on
   MonotonicTime propose_not_before_;        // kNever while a proposal is in flight
   MonotonicTime progress_logged_at_;

@@ -19,6 +19,7 @@ constexpr std::size_t kNewcomersMax = 1024;
 // Part of the peer protocol: released versions recognize a refusal by these words.
 constexpr std::string_view kWipedDisk = "is known with another store id";
 constexpr std::string_view kRemoved = "was removed from this cluster";
+constexpr std::string_view kOtherCluster = "belongs to another cluster";
 
 Error WipedDisk(NodeId node) {
   return Error(ErrorCode::kPermissionDenied,
@@ -32,6 +33,7 @@ Error WipedDisk(NodeId node) {
 
 PeerRefusal ClassifyPeerRefusal(std::string_view text) {
   if (text.contains(kWipedDisk)) return PeerRefusal::kWipedDisk;
+  if (text.contains(kOtherCluster)) return PeerRefusal::kOtherCluster;
   return text.contains(kRemoved) ? PeerRefusal::kRemoved : PeerRefusal::kOther;
 }
 
