@@ -89,6 +89,7 @@ class Pod(threading.Thread):
         self.directory.mkdir()
         self.log = self.directory / "log"
         self.log.touch()
+        self.log.chmod(0o666)  # a hook opens it as /proc/1/fd/2
         self.host = Host(self.directory)
         self.machine = list(ZONES)[int(self.spec.get("hostname", "0").split("-")[-1]) % len(ZONES)]
         self.container: Container | None = None
@@ -122,7 +123,8 @@ class Pod(threading.Thread):
             self._report("Running")
             self._watch(spec, container)
             if self.deleted.is_set() and "lifecycle" in spec and container.process.poll() is None:
-                hook = container.execute(*spec["lifecycle"]["preStop"]["exec"]["command"])
+                hook = container.execute(*spec["lifecycle"]["preStop"]["exec"]["command"],
+                                         timeout_s=self.spec["terminationGracePeriodSeconds"])
                 self.hook_status = hook.returncode
             self.exit_status = container.stop(self.spec["terminationGracePeriodSeconds"])
             self.is_ready = False
@@ -272,7 +274,7 @@ class Kubelet(threading.Thread):
 
     def _publish_names(self) -> None:
         """As in DNS, a pod has a name only while its endpoint counts as ready."""
-        names = {}
+        names = {"kubernetes.default.svc": API_HOST}
         path = f"/apis/discovery.k8s.io/v1/namespaces/{self.namespace}/endpointslices"
         for part in self.api.call("GET", path)["items"]:
             service = part["metadata"]["labels"]["kubernetes.io/service-name"]

@@ -1,14 +1,15 @@
 """Checks what the Helm chart renders and refuses. test_kubernetes.py runs it."""
 
+import re
 import subprocess
 
 import pytest
 import yaml
-from containers import ROOT, run
+from containers import ROOT, run, wait_for
 
 CHART = ROOT / "deploy/helm/seshat"
 EVERYTHING = ("tls.secretName=certificate,zones.enabled=true,serviceMonitor.enabled=true,"
-              "podAntiAffinity=required,nodeSelector.disk=ssd,priorityClassName=high,"
+              "podAntiAffinity=preferred,nodeSelector.disk=ssd,priorityClassName=high,"
               "podLabels.team=a,podAnnotations.note=b,persistence.storageClass=fast,"
               "archive.existingClaim=shared,archive.keySecretName=k,"
               "archive.credentialsSecretName=c,"
@@ -55,6 +56,7 @@ def test_the_default_image_has_the_version_of_the_chart_and_runs_on_any_machine(
     ("archive.url=s3://a,archive.existingClaim=b", "only one"),
     ("tls.caSecretName=a", "tls.secretName"),
     ("tls.secretName=a,tls.caSecretName=b,tls.caConfigMapName=c", "only one"),
+    ("terminationGracePeriodSeconds=30", "terminationGracePeriodSeconds"),
     ("persistence.size=10GB", "size"),
     ("fullnameOverride=1st", "fullnameOverride"),
 ])
@@ -69,6 +71,43 @@ def test_bad_values_are_refused(values, message):
 def test_scaling_restarts_no_pod_and_a_new_configuration_does():
     assert pod_template("replicas=3") == pod_template("replicas=9,bootstrap=false")
     assert pod_template("replicas=3") != pod_template("config=read_mode='quorum'")
+
+
+@pytest.mark.parametrize("values, rule", [
+    ("replicas=3", "required"),
+    ("affinity.nodeAffinity.note=own", "required"),
+    ("podAntiAffinity=preferred", "preferred")])
+def test_pods_share_a_machine_only_if_one_value_allows_it(values, rule):
+    affinity = pod_template(values)["spec"]["affinity"]
+
+    assert list(affinity["podAntiAffinity"]) == [f"{rule}DuringSchedulingIgnoredDuringExecution"]
+    assert ("nodeAffinity" in affinity) == ("nodeAffinity" in values)
+
+
+def test_an_upgrade_is_refused_while_a_pod_is_not_ready_unless_it_is_a_repair(api):
+    def upgrade(values):
+        return subprocess.run(
+            ["helm", "upgrade", "--install", "--create-namespace", "--namespace=refusal", "seshat",
+             CHART, "--no-hooks", "--reuse-values", "--set", values],
+            capture_output=True, text=True, check=False)
+
+    def make_ready(ordinal):
+        path = f"/api/v1/namespaces/refusal/pods/seshat-{ordinal}/status"
+        wait_for("the pod", lambda: api.call("PATCH", path, {"status": {
+            "phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}))
+
+    assert upgrade("replicas=4").returncode == 0
+    assert upgrade("service.annotations.note=no pod is ready").returncode == 0
+    make_ready(1)
+    make_ready(2)
+
+    refused = upgrade("config=redis.slowlog-max-len = 77")
+    assert refused.returncode != 0 and "not ready: seshat-0, seshat-3" in refused.stderr
+    override = re.search(r"--set (\S+)", refused.stderr)[1]
+    assert upgrade(override).returncode == 0
+    assert upgrade("service.annotations.note=the override has expired").returncode != 0
+    make_ready(0)
+    assert upgrade("replicas=3").returncode == 0
 
 
 def test_existing_secrets_replace_the_generated_ones():

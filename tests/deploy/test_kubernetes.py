@@ -10,6 +10,7 @@ import socket
 import ssl
 import stat
 import threading
+import time
 
 import pytest
 import redis
@@ -272,8 +273,11 @@ def test_a_lost_majority_returns_and_blocks_only_a_scale_down(release):
         release.api.call("POST", f"{release.kubelet.prefix}/pods/seshat-0/eviction", {
             "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "seshat-0"}})
     with pytest.raises(AssertionError, match="pre-upgrade hooks failed"):
-        release.upgrade("replicas=3")
-    release.stop_pods(2)
+        release.upgrade("replicas=3,repairRevision=2")
+    release.kubelet.unschedulable.add("seshat-2")
+    release.kubectl("delete", "pod", "seshat-2", "--wait=false")
+    release.wait_for_log(2, "waiting to stop")
+    release.pod(2).kill()
     release.wait_for("no endpoints", lambda: not release.service_endpoints())
     release.upgrade("replicas=4,service.annotations.note=repaired")
     release.start_pods(1, 2)
@@ -282,6 +286,24 @@ def test_a_lost_majority_returns_and_blocks_only_a_scale_down(release):
     release.wait_for("all endpoints", lambda: len(release.service_endpoints()) == 4)
     assert release.pod(0).restarts == release.pod(3).restarts == 0
     release.assert_data_is_on(0, 1, 2, 3)
+
+
+def test_a_rollout_waits_for_a_pod_that_is_down_and_an_uninstallation_does_not(release):
+    bootstrap(release)
+    release.stop_pods(0)
+    with pytest.raises(AssertionError, match="not ready: seshat-0"):
+        release.upgrade("config=redis.slowlog-max-len = 77")
+
+    release.kubectl("rollout", "restart", "statefulset/seshat")
+    release.wait_for_log(2, "waiting to stop")
+    assert release.client(1).set("majority", "kept")
+    release.start_pods(0)
+    release.wait_for_members(1, 2, 3)
+    release.assert_data_is_on(0, 1, 2)
+
+    release.stop_pods(0)
+    release.helm("uninstall", "seshat")
+    release.wait_for("no pods", lambda: not release.get("pods")["items"])
 
 
 def test_a_removed_node_joins_again_only_in_a_new_pod(release):
@@ -347,11 +369,17 @@ def test_empty_initial_members_start_no_second_cluster(release, may_bootstrap):
     release.assert_data_is_on(0)
 
 
-def test_a_backup_is_restored_into_waiting_pods(release):
-    bootstrap(release)
+@pytest.mark.parametrize("source", ["backup", "archive"])
+def test_waiting_pods_are_restored(release, source):
+    bootstrap(release, "archive.existingClaim=shared")
+    written_ms = time.time() * 1000
+    release.wait_for("an upload", lambda: release.client(0).set("an idle archive", "lags")
+                     and release.status()["archive"]["newest_ms"] > written_ms)
     taken = release.pod(0).container.execute("seshat", "backup", "--to", "/tmp/backups")
     assert taken.returncode == 0, taken.stderr
     (backup,) = (release.pod(0).directory / "tmp/backups").glob("backup-*")
+    arguments = {"backup": ["/var/lib/seshat/backup", "restored-1"],
+                 "archive": ["/var/lib/seshat-archive/data", "restored-1", "--at", "latest"]}
     release.upgrade("bootstrap=false")
     release.stop_pods(0, 1, 2)
     for ordinal in range(3):
@@ -362,7 +390,7 @@ def test_a_backup_is_restored_into_waiting_pods(release):
         release.wait_for_log(ordinal, "no member answers")
         run("cp", "-a", backup, release.volume(ordinal) / "backup")
         restored = release.pod(ordinal).container.execute(
-            "bash", "/etc/seshat/chart/node.sh", "restore", "/var/lib/seshat/backup", "restored-1")
+            "bash", "/etc/seshat/chart/node.sh", "restore", *arguments[source])
         assert restored.returncode == 0, restored.stderr
     release.stop_pods(0, 1, 2)
     release.start_pods(0, 1, 2)

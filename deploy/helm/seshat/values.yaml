@@ -70,10 +70,12 @@ zones:
   enabled: false
   topologyKey: topology.kubernetes.io/zone
 
-# Whether two pods may share a machine: never (required), or only if there is no other (preferred).
-podAntiAffinity: preferred
-# These replace the chart's own affinity and constraints.
+# required gives each pod a machine of its own. preferred allows fewer machines than pods, so the
+# loss of one machine can cost the majority.
+podAntiAffinity: required
+# This is merged with the rule above. A list of the same name replaces the chart's.
 affinity: {}
+# These replace the chart's own constraints.
 topologySpreadConstraints: []
 # Set kubernetes.io/arch if the image is not built for the CPUs of all machines.
 nodeSelector: {}
@@ -120,6 +122,10 @@ securityContext:
 startupSeconds: 3600
 # How long a pod must be ready before a rolling update goes on to the next.
 minReadySeconds: 10
+# A pod that a majority needs delays its stop for all but the last 30 s of this.
+terminationGracePeriodSeconds: 300
+# The one revision of the release that may be installed while a pod is not ready.
+repairRevision: 0
 
 service:
   type: ClusterIP

@@ -3,8 +3,9 @@
 #
 #   node.sh serve                 runs this pod's node: restarts it, joins, or bootstraps a cluster
 #   node.sh drain [COUNT]         removes the nodes whose pods a scale-down to COUNT will delete
+#   node.sh prestop SECONDS       waits, at most so long, while a majority needs this pod's node
 #   node.sh zone                  looks up the zone of this pod's machine
-#   node.sh restore BACKUP NAME   restores a backup into this pod's empty volume, as cluster NAME
+#   node.sh restore SOURCE NAME   restores an archive or a backup into this pod, as cluster NAME
 #
 # Node ids are never reused, but pod names are. Pod N is node N+1 if it is an initial member. If it
 # joins later, it takes the first id of 1000+N+1, 2000+N+1, ... that the cluster has not seen.
@@ -14,7 +15,8 @@ volume=/var/lib/seshat
 data=$volume/data
 deleting=$volume/.deleting
 pod_state=/run/seshat # outlives the container, but not the pod
-readonly id_step=1000
+leaving=$pod_state/leaving
+readonly id_step=1000 stop_port=9091
 
 # Bash is process 1, which gets only the signals that it handles.
 trap 'exit 0' TERM INT
@@ -81,8 +83,14 @@ read_identity() {
   local alone identity
   alone=$(mktemp -d)
   ln -s "$data/IDENTITY" "$alone/"
-  identity=$(inspect "$alone" '(.identity | values | "\(.node_id):\(.cluster_id)") // .damage[0]')
+  identity=$(inspect "$alone" 'if any(.damage[]; test("restore` was interrupted")) then "unfinished"
+    else (.identity | values | "\(.node_id):\(.cluster_id)") // .damage[0] end')
   rm -r "$alone"
+  # The node would exit, and `kubectl exec` needs a running container.
+  while [ "$identity" = unfinished ]; do
+    say "the restore is unfinished: repeat it, and then delete this pod"
+    interruptibly sleep 3600
+  done
   [[ $identity =~ ^([0-9]+):([0-9a-f]*)$ ]] ||
     stop "cannot identify the volume, and leaving it as it is: ${identity//"$alone"/$data}"
   id=${BASH_REMATCH[1]} cluster=${BASH_REMATCH[2]}
@@ -102,12 +110,11 @@ discard_data() {
   mv -T "$data" "$deleting"
   sync "$volume"
   rm -r "$deleting"
-  id=
+  id='' cluster=''
 }
 
-# Sets `id` to that of the volume's node, or to nothing if the cluster has removed that node.
+# Sets `id` and `cluster` to the volume's, or to nothing if the cluster has removed its node.
 resume_node() {
-  local cluster
   read_identity
   # Without an answer the node must start all the same: the others may need it for a majority.
   ask_pods 3 || true
@@ -177,7 +184,7 @@ initial_members() {
 }
 
 serve() {
-  local ordinal=${POD_NAME##*-} id='' any=0.0.0.0 membership
+  local ordinal=${POD_NAME##*-} id='' cluster='' any=0.0.0.0 membership=()
   umask 077
   check_access "$volume"
   rm -rf "$deleting"
@@ -188,10 +195,11 @@ serve() {
   # After a rollback, an earlier chart would prefer an outdated node-id to IDENTITY.
   rm -f "$volume/node-id"
   if [ -z "$id" ]; then new_node; fi
-  if ((id < id_step)); then
-    membership=(--bootstrap --initial-members "$(initial_members)")
-  else
+  if ((id >= id_step)); then
     membership=(--join "${seed:-$(host_of $((ordinal == 0 ? 1 : 0))):7379}")
+  elif [ -z "$cluster" ]; then
+    # A member would refuse this list after a scale-up, because it names ids that never existed.
+    membership=(--bootstrap --initial-members "$(initial_members)")
   fi
   if [ -e "$pod_state/zone" ]; then
     SESHAT_ZONE=$(cat "$pod_state/zone")
@@ -232,6 +240,93 @@ drain() {
   return 1
 }
 
+fetch() { curl --fail --silent --max-time 2 --noproxy '*' "$@" </dev/null; }
+
+# probe HOST PATH: like the kubelet, verifies no certificate. A rollout may be turning TLS on or off.
+probe() { fetch "http://$1:9090/$2" >/dev/null || fetch --insecure "https://$1:9090/$2" >/dev/null; }
+
+# Until the container ends, tells whoever connects that this pod is `waiting` to stop, or `leaving`.
+announce_stop() {
+  perl -MIO::Socket::IP -e '
+    my ($host, $port, $leaving) = @ARGV;
+    my $server = IO::Socket::IP->new(
+      LocalHost => $host, LocalPort => $port, Listen => 128, ReuseAddr => 1) or die "$@\n";
+    exit if fork;
+    open STDOUT, ">", "/dev/null"; open STDERR, ">", "/dev/null"; $SIG{PIPE} = "IGNORE";
+    while (1) { my $peer = $server->accept or next; print $peer -e $leaving ? "leaving" : "waiting" }
+  ' "$POD_IP" "$stop_port" "$leaving" </dev/null
+}
+
+# An uninstallation deletes the Service, and with it the pods' names. The first lookup rules out a
+# failure of the DNS.
+is_uninstalled() {
+  local host
+  getent ahosts kubernetes.default.svc >/dev/null || return 1
+  for host in $(query '.nodes[] | select(.is_self | not) | .internal_address | rtrimstr(":7379")'); do
+    if getent ahosts "$host" >/dev/null; then return 1; fi
+  done
+}
+
+# Sets `verdict` to what a stop of this pod's node would do:
+#   safe      every group keeps a majority of ready nodes that are not leaving
+#   harmful   a group that has a quorum would lose it
+#   moot      the node is broken, or the groups that need it have no quorum anyway
+#   shutdown  all members are stopping
+judge_stop() {
+  local self node host intent staying='' stopping=1
+  self=$(host_of "${POD_NAME##*-}") verdict=moot
+  probe "$self" live || return 0
+  status=$(timeout 10 seshat status --json --addr "$self:7379" 2>/dev/null) || true
+  [ -n "$status" ] || return 0
+  if holds '.cluster_id == ""' || is_uninstalled; then verdict=safe; return; fi
+  while read -r node host; do
+    # After a timeout, which is status 28, the pod may be leaving for all we know.
+    intent=$(fetch "telnet://$host:$stop_port") || (($? != 28)) || continue
+    case $intent in waiting | leaving) stopping=$((stopping + 1)) ;; esac
+    if [ "$intent" != leaving ] && probe "$host" ready; then staying+=${staying:+,}$node; fi
+  done < <(query '.nodes[] | select(.is_connected and (.is_self | not)) |
+    "\(.node_id) \(.internal_address | rtrimstr(":7379"))"')
+  # No wait helps a shard that is meant to have fewer than three replicas.
+  # shellcheck disable=SC2016  # the variables are those of jq
+  verdict=$(query "[$staying] as \$staying | $stopping as \$stopping | "'.node_id as $self |
+    [.shards[] | select(.shard_id > 1 and (.wanted | length) < 3) | .shard_id] as $fragile |
+    [.groups[] | select(any(.voters[]; . == $self) and (.group_id | IN($fragile[]) | not)) |
+      select(2 * (.voters - (.voters - $staying) | length) <= (.voters | length))] as $needy |
+    if $stopping == (.nodes | length) then "shutdown" elif $needy == [] then "safe"
+    elif any($needy[]; .has_quorum) then "harmful" else "moot" end')
+}
+
+# A pod declares that it is leaving before its last look at the others. So of two pods that stop
+# together, at least one sees the other leave, and steps back.
+prestop() {
+  local verdict moot_count=0
+  rm -f "$leaving"
+  announce_stop || say "cannot tell the other pods that this one is stopping"
+  # New connections arrive until every proxy has seen that the pod is going.
+  sleep 3
+  while ((SECONDS < $1)); do
+    judge_stop
+    case $verdict in
+      safe)
+        [ ! -e "$leaving" ] || return 0
+        touch "$leaving"
+        continue ;;
+      shutdown)
+        sleep 3 # for the others to see it too
+        return 0 ;;
+      harmful)
+        moot_count=0
+        say "waiting to stop: a majority needs this node until the other pods are ready" ;;
+      # An election looks the same for a moment.
+      moot) ((++moot_count < 5)) || break ;;
+    esac
+    rm -f "$leaving"
+    sleep "1.$((RANDOM % 10))"
+  done
+  touch "$leaving"
+  ((SECONDS < $1)) || say "stopping all the same: the grace period is ending"
+}
+
 zone() {
   local account=/var/run/secrets/kubernetes.io/serviceaccount host=$KUBERNETES_SERVICE_HOST node zone
   if [[ $host == *:* ]]; then host="[$host]"; fi
@@ -245,11 +340,14 @@ zone() {
 
 restore() {
   local ordinal=${POD_NAME##*-}
-  exec seshat snapshot restore --from "$1" --cluster-name "$2" "${@:3}" --data-dir "$data" \
+  exec seshat restore --from "$1" --cluster-name "$2" "${@:3}" --data-dir "$data" \
     --node-id $((ordinal + 1)) --initial-members "$(initial_members)"
 }
 
 case "${1:-}:$#" in
-  serve:1 | drain:[12] | zone:1 | restore:[3-9]) "$@" ;;
-  *) echo "usage: node.sh serve | drain [COUNT] | zone | restore BACKUP NAME [FLAG ...]" >&2; exit 2 ;;
+  serve:1 | drain:[12] | prestop:2 | zone:1 | restore:[3-9] | restore:??) "$@" ;;
+  *)
+    echo "usage: node.sh serve | drain [COUNT] | prestop SECONDS | zone |" \
+      "restore SOURCE NAME [FLAG ...]" >&2
+    exit 2 ;;
 esac

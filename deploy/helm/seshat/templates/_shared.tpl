@@ -50,6 +50,46 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end }}
 
+{{/*
+Fails while some pods serve and one that will stay is not ready. The override names a revision,
+because `--reuse-values` would keep a switch on for all later upgrades.
+*/}}
+{{- define "seshat.checkUpgrade" -}}
+{{- $name := include "seshat.name" . }}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if and $present .Release.IsUpgrade (ne (int .Values.repairRevision) .Release.Revision) }}
+{{- $down := list }}
+{{- $serves := false }}
+{{- range $ordinal := until (int $present.spec.replicas) }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $ordinal) }}
+{{- $ready := false }}
+{{- range dig "status" "conditions" list $pod }}
+{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- $ready = not $pod.metadata.deletionTimestamp }}
+{{- $serves = true }}
+{{- end }}
+{{- end }}
+{{- if and (not $ready) (lt $ordinal (int $.Values.replicas)) }}
+{{- $down = append $down (printf "%s-%d" $name $ordinal) }}
+{{- end }}
+{{- end }}
+{{- if and $serves $down }}
+{{- fail (printf "an upgrade could cost the majority, because these pods are not ready: %s. If this upgrade repairs them, add --set repairRevision=%d and then delete them" (join ", " $down) .Release.Revision) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "seshat.antiAffinity" -}}
+{{- $labels := include "seshat.selector" . | fromYaml }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) }}
+podAntiAffinity:
+  {{- if eq .Values.podAntiAffinity "preferred" }}
+  preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $term }}}]
+  {{- else }}
+  requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
+  {{- end }}
+{{- end }}
+
 {{- define "seshat.podSettings" -}}
 automountServiceAccountToken: false
 # A Service called seshat would add variables such as SESHAT_PORT=tcp://...

@@ -1,8 +1,10 @@
 {{- $name := include "seshat.name" . }}
 {{- $host := printf "$(POD_NAME).%s" (include "seshat.podDomain" .) }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tls.secretName) }}
-{{- /* `helm upgrade --reuse-values` from an older chart leaves it unset. */}}
+{{- /* `helm upgrade --reuse-values` from an older chart leaves these unset. */}}
 {{- $archive := .Values.archive | default dict }}
+{{- $grace := int (.Values.terminationGracePeriodSeconds | default 300) }}
+{{- include "seshat.checkUpgrade" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -12,7 +14,8 @@ metadata:
 spec:
   serviceName: {{ $name }}-headless
   replicas: {{ int .Values.replicas }}
-  # No pod becomes ready alone, so they must start together. Updates still go one pod at a time.
+  # No pod becomes ready alone, so they must start together. With this policy, an update deletes the
+  # highest outdated pod even if another is down: seshat.checkUpgrade and preStop guard the majority.
   podManagementPolicy: Parallel
   minReadySeconds: {{ int .Values.minReadySeconds }}
   selector:
@@ -27,26 +30,9 @@ spec:
         {{- end }}
     spec:
       {{- include "seshat.podSettings" . | nindent 6 }}
-      # The preStop hook, and up to 20 s for the node.
-      terminationGracePeriodSeconds: 30
-      affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
-        {{- else if eq .Values.podAntiAffinity "required" }}
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "seshat.selector" . | nindent 18 }}
-        {{- else }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "seshat.selector" . | nindent 20 }}
-        {{- end }}
+      terminationGracePeriodSeconds: {{ $grace }}
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
+      affinity: {{- merge $affinity (include "seshat.antiAffinity" . | fromYaml) | toYaml | nindent 8 }}
       topologySpreadConstraints:
         {{- if .Values.topologySpreadConstraints }}
         {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
@@ -117,17 +103,20 @@ spec:
             - {name: grpc, containerPort: 7379}
             - {name: peer, containerPort: 17379}
             - {name: admin, containerPort: 9090}
+            - {name: stopping, containerPort: 9091}
           # /live needs no majority, so a cluster that has lost its own is not restarted.
           startupProbe:
             httpGet: {path: /live, port: admin, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: {{ div (int .Values.startupSeconds) 2 }}
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: {path: /live, port: admin, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 30
           # An election must not take a pod out of the Service.
           readinessProbe:
             httpGet: {path: /ready, port: admin, scheme: {{ $scheme }}}
@@ -135,10 +124,13 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 4
           lifecycle:
-            # New connections arrive until every proxy has seen that the pod is going.
+            # Writes to the container's log, and leaves the node 30 s to stop.
             preStop:
               exec:
-                command: [sleep, "3"]
+                command:
+                  - bash
+                  - -c
+                  - exec 2>>/proc/1/fd/2; exec bash /etc/seshat/chart/node.sh prestop {{ sub $grace 30 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/seshat}
