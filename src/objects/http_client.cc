@@ -47,6 +47,7 @@ class CurlTransfer {
     Set(CURLOPT_CAPATH, nullptr);
     Set(CURLOPT_CAINFO, ca_cert_file.empty() ? nullptr : ca_cert_file.c_str());
     if (ca_cert_file.empty()) Set(CURLOPT_SSL_CTX_FUNCTION, &TrustSystemCas);
+    if (call.method == "HEAD") Set(CURLOPT_NOBODY, 1L);
     if (call.is_direct) Set(CURLOPT_NOPROXY, "*");
     if (call.method == "PUT" || call.method == "POST") {
       Set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(call.body.size()));
@@ -95,8 +96,12 @@ class CurlTransfer {
     }
     if (code != CURLE_OK) return MakeError(ErrorCode::kUnavailable, problem);
     curl_easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &reply_.status);
-    curl_header* etag = nullptr;
-    reply_.has_etag = curl_easy_header(easy_, "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK;
+    const auto has_header = [this](const char* name) {
+      curl_header* header = nullptr;
+      return curl_easy_header(easy_, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK;
+    };
+    reply_.has_etag = has_header("ETag");
+    reply_.has_archive_status = has_header("x-amz-archive-status");
     return std::move(reply_);
   }
 

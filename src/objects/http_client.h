@@ -26,6 +26,7 @@ struct HttpCall {
 struct HttpCallReply {
   long status = 0;
   bool has_etag = false;
+  bool has_archive_status = false;  // the header x-amz-archive-status
   std::string body = {};
 };
 

@@ -34,6 +34,18 @@ Duration BackoffAfter(int attempt) {
   return least + least * static_cast<unsigned char>(UnpredictableBytes(1)[0]) / 256;
 }
 
+// Intelligent-Tiering archives an object only if it is this large, and has not been read this long.
+constexpr std::uint64_t kTieredBytesMin = 128 << 10;
+constexpr std::time_t kUnreadSecondsMin = std::time_t{90} * 24 * 60 * 60;
+
+bool MayBeInArchiveTier(const pugi::xml_node& entry) {
+  std::tm modified = {};
+  return std::string_view(entry.child_value("StorageClass")) == "INTELLIGENT_TIERING" &&
+         entry.child("Size").text().as_ullong() >= kTieredBytesMin &&
+         strptime(entry.child_value("LastModified"), "%Y-%m-%dT%H:%M:%S", &modified) != nullptr &&
+         std::time(nullptr) - timegm(&modified) >= kUnreadSecondsMin;
+}
+
 // Threads: thread-safe.
 class S3Store final : public ObjectStore {
  public:
@@ -46,10 +58,13 @@ class S3Store final : public ObjectStore {
     SESHAT_TRY(SendFor(name, "PUT", content));
     return {};
   }
-  Result<std::string> Get(std::string_view name) override { return SendFor(name, "GET", ""); }
+  Result<std::string> Get(std::string_view name) override {
+    SESHAT_TRY_ASSIGN(HttpCallReply reply, SendFor(name, "GET", ""));
+    return std::move(reply.body);
+  }
   Result<ObjectPage> List(std::string_view prefix, std::string_view after) override;
   Status Delete(std::string_view name) override {
-    const Result<std::string> reply = SendFor(name, "DELETE", "");
+    const Result<HttpCallReply> reply = SendFor(name, "DELETE", "");
     if (reply || reply.error().code() == ErrorCode::kNotFound) return {};
     return std::unexpected(reply.error());
   }
@@ -66,9 +81,9 @@ class S3Store final : public ObjectStore {
     return fmt::format("s3://{}/{}", options_.url.bucket, KeyOf(name));
   }
 
-  // These two return the body of the reply.
-  Result<std::string> SendFor(std::string_view name, const char* method, std::string_view body);
-  Result<std::string> SendWithRetries(std::string_view name, const S3Request& request);
+  Result<bool> IsOffline(std::string_view name, const pugi::xml_node& entry);
+  Result<HttpCallReply> SendFor(std::string_view name, const char* method, std::string_view body);
+  Result<HttpCallReply> SendWithRetries(std::string_view name, const S3Request& request);
   Result<HttpCallReply> SendOnce(const S3Request& request);
 
   const S3Options options_;
@@ -90,9 +105,9 @@ Result<ObjectPage> S3Store::List(std::string_view prefix, std::string_view after
   // S3 may return an empty page before the end, and a page may hold only foreign names.
   while (true) {
     request.query = EncodeUrlQuery(query);
-    SESHAT_TRY_ASSIGN(const std::string body, SendWithRetries(prefix, request));
+    SESHAT_TRY_ASSIGN(const HttpCallReply reply, SendWithRetries(prefix, request));
     pugi::xml_document document;
-    if (!document.load_buffer(body.data(), body.size())) return invalid();
+    if (!document.load_buffer(reply.body.data(), reply.body.size())) return invalid();
     const pugi::xml_node listing = document.child("ListBucketResult");
     if (listing.child("IsTruncated").empty()) return invalid();
     for (const pugi::xml_node entry : listing.children("Contents")) {
@@ -100,11 +115,10 @@ Result<ObjectPage> S3Store::List(std::string_view prefix, std::string_view after
       if (!key.starts_with(query["prefix"])) continue;
       const std::string_view name = key.substr(options_.url.prefix.size());
       if (!IsObjectName(name) || name <= after) continue;
-      const std::string_view storage_class = entry.child_value("StorageClass");
-      page.objects.push_back(
-          {.name = std::string(name),
-           .stored_bytes = entry.child("Size").text().as_ullong(),
-           .is_offline = storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE"});
+      SESHAT_TRY_ASSIGN(const bool is_offline, IsOffline(name, entry));
+      page.objects.push_back({.name = std::string(name),
+                              .stored_bytes = entry.child("Size").text().as_ullong(),
+                              .is_offline = is_offline});
     }
     page.has_more = listing.child("IsTruncated").text().as_bool();
     if (!page.has_more || !page.objects.empty()) break;
@@ -117,8 +131,21 @@ Result<ObjectPage> S3Store::List(std::string_view prefix, std::string_view after
   return page;
 }
 
-Result<std::string> S3Store::SendFor(std::string_view name, const char* method,
-                                     std::string_view body) {
+// A listing does not show the tier. HEAD does, and does not move the object to a costlier one.
+Result<bool> S3Store::IsOffline(std::string_view name, const pugi::xml_node& entry) {
+  const std::string_view storage_class = entry.child_value("StorageClass");
+  if (storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE") return true;
+  if (!MayBeInArchiveTier(entry)) return false;
+  const Result<HttpCallReply> reply = SendFor(name, "HEAD", "");
+  // Without a body, the reply for an object that was deleted meanwhile is like any other refusal.
+  if (!reply && reply.error().code() == ErrorCode::kUnavailable) {
+    return std::unexpected(reply.error());
+  }
+  return !reply || reply->has_archive_status;
+}
+
+Result<HttpCallReply> S3Store::SendFor(std::string_view name, const char* method,
+                                       std::string_view body) {
   SESHAT_TRY(CheckObjectName(name));
   return SendWithRetries(name, {.method = method,
                                 .host = options_.host,
@@ -126,13 +153,13 @@ Result<std::string> S3Store::SendFor(std::string_view name, const char* method,
                                 .body = body});
 }
 
-Result<std::string> S3Store::SendWithRetries(std::string_view name, const S3Request& request) {
+Result<HttpCallReply> S3Store::SendWithRetries(std::string_view name, const S3Request& request) {
   const auto deadline = std::chrono::steady_clock::now() + kS3RetryTimeMax;
   for (int attempt = 1;; ++attempt) {
     Result<HttpCallReply> reply = SendOnce(request);
     // A web server at a wrong endpoint may answer 200 to everything, and store nothing.
     if (reply && reply->status / 100 == 2 && (request.method != "PUT" || reply->has_etag)) {
-      return std::move(reply->body);
+      return reply;
     }
     Error error = reply ? ErrorOfS3Reply(*reply) : reply.error();
     const ErrorCode code = error.code();

@@ -104,10 +104,13 @@ class MockHandler(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(reply)))
         if not fault:
             self.send_header("ETag", '"0"')
+        if self.server.is_in_archive_tier(self.path):
+            self.send_header("x-amz-archive-status", "ARCHIVE_ACCESS")
         self.end_headers()
-        self.wfile.write(reply)
+        if self.command != "HEAD":
+            self.wfile.write(reply)
 
-    do_GET = do_PUT = do_POST = do_DELETE = respond
+    do_HEAD = do_GET = do_PUT = do_POST = do_DELETE = respond
 
     def log_message(self, *_):
         pass
@@ -125,7 +128,7 @@ class MockS3(http.server.ThreadingHTTPServer):
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.endpoint = f"http{'s' if tls else ''}://127.0.0.1:{self.server_port}"
         self.objects, self.requests = {}, []
-        self.in_glacier = set()
+        self.archived, self.archive_class = set(), "GLACIER"
         self.fault = lambda _method: None
         self.page_size, self.session_seconds = 1000, 3600
         self.has_ended = threading.Event()
@@ -138,6 +141,10 @@ class MockS3(http.server.ThreadingHTTPServer):
         self.has_ended.set()
         self.shutdown()
         self.server_close()
+
+    def is_in_archive_tier(self, path):
+        return (self.archive_class == "INTELLIGENT_TIERING"
+                and path.removeprefix("/bucket/") in self.archived)
 
     def answer(self, method, target, headers, body):
         path, _, query = target.partition("?")
@@ -158,7 +165,7 @@ class MockS3(http.server.ThreadingHTTPServer):
         if method == "DELETE":
             self.objects.pop(key, None)
             return 204, b""
-        if key in self.in_glacier:
+        if key in self.archived and method == "GET":
             return error_reply(403, "InvalidObjectState")
         content = self.objects.get(key)
         return error_reply(404, "NoSuchKey") if content is None else (200, content)
@@ -168,9 +175,10 @@ class MockS3(http.server.ThreadingHTTPServer):
         found = sorted((key, len(content)) for key, content in self.objects.copy().items()
                        if key > after and key.startswith(query.get("prefix", "")))
         page = found[:self.page_size]
-        text = "".join(f"<Contents><Key>{key}</Key><Size>{size}</Size><StorageClass>"
-                       f"{'GLACIER' if key in self.in_glacier else 'STANDARD'}"
-                       "</StorageClass></Contents>"
+        archived = (f"<Size>{1 << 20}</Size><StorageClass>{self.archive_class}</StorageClass>"
+                    "<LastModified>2020-01-01T00:00:00.000Z</LastModified>")
+        text = "".join(f"<Contents><Key>{key}</Key>"
+                       f"{archived if key in self.archived else f'<Size>{size}</Size>'}</Contents>"
                        for key, size in page)
         if page != found:
             text += f"<NextContinuationToken>{page[-1][0]}</NextContinuationToken>"

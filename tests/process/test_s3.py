@@ -223,12 +223,14 @@ def test_a_backup_outlasts_many_requests_to_slow_down(mock, node, tmp_path):
     assert url_of(back_up(node, tmp_path))
 
 
-def test_a_base_in_glacier_is_reported_and_replaced(mock, tmp_path):
+@pytest.mark.parametrize("storage_class", ["GLACIER", "INTELLIGENT_TIERING"])
+def test_a_base_in_an_archive_class_is_reported_and_replaced(mock, tmp_path, storage_class):
+    mock.archive_class = storage_class
     settings = {**FAST, "SESHAT_ARCHIVE_INTERVAL_MS": "50"}
     with Cluster(tmp_path, count=1, environment=settings) as cluster:
         node = cluster.node(1)
         write_and_wait(node, "old")
-        mock.in_glacier = {name for name in mock.objects.copy() if "/bases/" in name}
+        mock.archived = {name for name in mock.objects.copy() if "/bases/" in name}
         assert "Glacier" in failure_of(restore(URL, tmp_path / "a", "--at", "latest"))
 
         def is_reported():
