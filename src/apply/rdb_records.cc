@@ -1,5 +1,7 @@
 #include "seshat/apply/rdb_records.h"
 
+#include <fmt/format.h>
+
 #include <cstddef>
 #include <limits>
 #include <string>
@@ -12,6 +14,7 @@
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
 #include "seshat/rdb/crc64.h"
+#include "seshat/rdb/quoted_text.h"
 #include "seshat/types/redis_dump.h"
 #include "seshat/types/value_dump.h"
 
@@ -19,6 +22,7 @@ namespace seshat {
 namespace {
 
 constexpr std::size_t kRdbChunkBytes = 256 << 10;
+constexpr int kRedisJsonDepthMax = 127;
 constexpr char kExpiryRecord = '\xfc';
 constexpr char kDatabaseRecord = '\xfe';
 constexpr char kEndRecord = '\xff';
@@ -121,6 +125,14 @@ class RdbRecords {
     }
     ++keys_;
     DumpValue(txn, key, *row, output_);
+    if (output_.json_depth_max > kRedisJsonDepthMax && !options_.is_for_valkey &&
+        !options_.selects) {
+      throw StoreFailure{Error(
+          ErrorCode::kFailedPrecondition,
+          fmt::format("key {} of database {} has a JSON document of {} levels, and Redis loads no "
+                      "file with more than {}: flatten or delete it",
+                      QuotedText(key), database, output_.json_depth_max, kRedisJsonDepthMax))};
+    }
   }
 
   void SendIfFull() {

@@ -11,6 +11,7 @@
 #include "seshat/commands/argument_reading.h"
 #include "seshat/types/json_arithmetic.h"
 #include "seshat/types/json_parser.h"
+#include "seshat/types/string_value.h"
 
 namespace seshat {
 namespace {
@@ -335,6 +336,21 @@ Reply JsonArrTrim(Transaction& txn, Arguments args) {
   });
 }
 
+// SESHAT.TOJSON key: for a document whose text does not fit into one request.
+Reply StringToJson(Transaction& txn, Arguments args) {
+  Row* const row = txn.Find(args[1], ValueType::kString);
+  if (row == nullptr) ThrowError("ERR no such key");
+  JsonWork work(txn.budget(), JsonWork::kUnitsOfDump);
+  StringValue text(txn, args[1]);
+  work.Hold(text.size());
+  EncodedJson value = EncodeJsonText(text.Read(0, text.size()), work);
+  work.Release(text.size());
+  JsonDocument document(txn, args[1], row, work);
+  document.Replace(std::move(value.bytes));
+  document.Save();
+  return Reply::Ok();
+}
+
 }  // namespace
 
 std::span<const CommandSpec> JsonWriteCommands() {
@@ -354,6 +370,14 @@ std::span<const CommandSpec> JsonWriteCommands() {
       JsonRow("json.set", -4, kGrows, JsonSet<JsonPut::kAlways>),
       JsonRow("json.strappend", -3, kGrows, JsonStrAppend),
       JsonRow("json.toggle", 3, kGrows, JsonToggle),
+      {.full_name = "seshat.tojson",
+       .arity = 2,
+       .flags = kGrows,
+       .categories = AclCategory::kJson,
+       .keys = {1, 1, 1},
+       .run = StringToJson,
+       .data = {.event = "json.set"},
+       .level = kFeatureLevelKeptReplies},
   };
   return kCommands;
 }

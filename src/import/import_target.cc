@@ -95,13 +95,21 @@ TargetFacts ImportTarget::ReadFacts() {
   const Reply names = client_.Try(0, {"COMMAND", "LIST"});
   for (const Reply& name : names.items) facts.commands.insert(LowerCaseName(name.text));
   // The list also has the commands of a feature level that the cluster has not reached.
-  client_.Retry([&](ServerLink& link) {
-    if (link.Try({"MULTI"}).IsError()) return;
-    const Reply queued = link.Try({"XDELEX", kCheckpointKey, "IDS", "1", "0"});
-    if (link.Try({"DISCARD"}).IsError()) link.Try({"EXEC"});  // aborts, after that error
-    if (!queued.text.starts_with("ERR unknown command")) return;
+  const auto is_unknown = [&](std::initializer_list<std::string_view> words) {
+    Reply queued;
+    client_.Retry([&](ServerLink& link) {
+      if (link.Try({"MULTI"}).IsError()) return;
+      queued = link.Try(words);
+      if (link.Try({"DISCARD"}).IsError()) link.Try({"EXEC"});  // aborts, after that error
+    });
+    return queued.text.starts_with("ERR unknown command");
+  };
+  if (is_unknown({"XDELEX", kCheckpointKey, "IDS", "1", "0"})) {
     for (const char* const name : {"xackdel", "xdelex", "xnack"}) facts.commands.erase(name);
-  });
+  }
+  if (facts.commands.contains("seshat.tojson") && is_unknown({"SESHAT.TOJSON", kCheckpointKey})) {
+    facts.commands.erase("seshat.tojson");
+  }
   if (client_.Try(0, {"JSON.TYPE", kCheckpointKey}).text.starts_with("ERR unknown command")) {
     std::erase_if(facts.commands, IsJsonCommand);
   }

@@ -7,6 +7,7 @@
 
 #include "held_expiry.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/base/size_limits.h"
 #include "seshat/rdb/quoted_text.h"
 #include "staging_key.h"
 
@@ -15,6 +16,8 @@ namespace {
 
 constexpr std::size_t kChunkWords = 512;
 constexpr std::size_t kChunkBytes = std::size_t{512} << 10;
+// One request carries a payload, with its key and the checkpoint.
+constexpr std::size_t kPayloadBytesMax = kDefaultRequestBytesMax - (std::size_t{1} << 20);
 
 std::string TextOfId(RdbStreamId id) {
   return fmt::format("{}-{}", id.ms, id.sequence);
@@ -206,9 +209,22 @@ void KeyWriter::EndDocument() {
   if (const Result<std::uint64_t> digest = document_.Digest(); !digest) {
     return Refuse(digest.error().message());
   }
+  const std::string_view text = document_.text();
+  const bool takes_pieces = rules_.target.Has("seshat.tojson");
+  if (text.size() > kPayloadBytesMax && !takes_pieces) {
+    return Refuse(
+        "a JSON document of more than 63 MiB, for which the target needs feature level 5");
+  }
   Begin();
-  if (document_.text().size() <= std::min(kChunkBytes, rules_.target.value_bytes_max)) {
-    out_.Add({"JSON.SET", key_.name, "$", document_.text()});
+  const std::size_t part = std::min(kChunkBytes, rules_.target.value_bytes_max);
+  if (text.size() <= part) {
+    out_.Add({"JSON.SET", key_.name, "$", text});
+  } else if (text.size() > kPayloadBytesMax / 2 && takes_pieces) {
+    for (std::size_t at = 0; at < text.size(); at += part) {
+      out_.Add({"APPEND", key_.name, text.substr(at, part)});
+      AllowCutWithinKey();
+    }
+    out_.Add({"SESHAT.TOJSON", key_.name});
   } else {  // a payload may exceed the limits on an argument and on the steps of JSON.SET
     out_.Add({"RESTORE", key_.name, "0", document_.Payload()});
   }

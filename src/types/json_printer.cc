@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <cmath>
@@ -37,7 +38,7 @@ void JsonPrinter::BreakLine() {
 
 void JsonPrinter::Open(char bracket) {
   out_.push_back(bracket);
-  ++depth_;
+  depth_max_ = std::max(depth_max_, ++depth_);
   has_children_ = false;
 }
 

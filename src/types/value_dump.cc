@@ -78,8 +78,9 @@ class ValueDump {
 
   void WriteJson(Row& row) {
     JsonWork work(txn_.budget(), JsonWork::kUnitsOfDump);
-    const std::string text =
-        JsonPrinter(txn_, work).Print(JsonDocument(txn_, key_, &row, work).Root()).Finish();
+    JsonPrinter printer(txn_, work);
+    const std::string text = printer.Print(JsonDocument(txn_, key_, &row, work).Root()).Finish();
+    output_.json_depth_max = std::max(output_.json_depth_max, printer.depth_max());
     Begin(ValueType::kJson, 0);
     AppendDumpedNumber(text.size(), out_);
     for (std::size_t offset = 0; offset < text.size(); offset += kStringPieceBytes) {

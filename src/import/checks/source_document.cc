@@ -5,7 +5,6 @@
 #include <cmath>
 #include <cstddef>
 
-#include "seshat/base/size_limits.h"
 #include "seshat/rdb/quoted_text.h"
 #include "seshat/types/json_parser.h"
 #include "seshat/types/redis_dump.h"
@@ -13,8 +12,8 @@
 namespace seshat {
 namespace {
 
-// One request carries the document, with its key and the checkpoint.
-constexpr std::size_t kDocumentTextBytesMax = kDefaultRequestBytesMax - (std::size_t{1} << 20);
+// That of a string. It is more than the text of any document that can be stored.
+constexpr std::size_t kDocumentTextBytesMax = std::size_t{512} << 20;
 
 std::uint64_t HashOfJson(JsonValue value, std::uint64_t seed) {
   const auto hash_of = [&](std::string_view bytes) {

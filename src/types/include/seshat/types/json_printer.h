@@ -32,6 +32,7 @@ class JsonPrinter {
   void BeginMember(std::string_view name);
   void Close(char bracket);
   std::string Finish();
+  int depth_max() const { return depth_max_; }  // of the containers so far
 
  private:
   void BeginChild();
@@ -47,6 +48,7 @@ class JsonPrinter {
   std::string out_;
   std::size_t counted_bytes_ = 0;
   int depth_ = 0;
+  int depth_max_ = 0;
   bool has_children_ = false;  // the innermost open container
 };
 

@@ -17,6 +17,7 @@ struct DumpOutput {
   bool has_keys = false;
   // Valkey 9 and Redis 7.4 differ in how they store a hash with field TTLs.
   bool is_for_valkey = false;
+  int json_depth_max = 0;  // of the documents written so far
 };
 
 // Appends the value, without the version and checksum of a payload. It counts as a reply of `txn`.
