@@ -63,6 +63,17 @@ std::string HowToJoin(const OperatorClient& asked, std::uint64_t node) {
                      asked.has_secret() ? " --cluster-secret-file FILE" : "");
 }
 
+// Empty if the node that was asked does not tell.
+std::string WhatANodeAdds(const v1::StatusReport& status) {
+  const std::uint64_t replicas = status.fault_tolerance().replicas();
+  const auto members = static_cast<std::uint64_t>(status.nodes_size());
+  if (replicas == 0) return "";
+  if (members <= replicas) return fmt::format("It adds a copy: all data will have {}.\n", members);
+  return fmt::format(
+      "It adds room, and no fault tolerance: a new shard has {} {} (shards.replicas).\n", replicas,
+      replicas == 1 ? "copy" : "copies");
+}
+
 // Call it before the change, which may stop the asked node.
 AnswerAsJson MemberJson(const OperatorClient& asked, bool as_json) {
   if (!as_json) return nullptr;
@@ -98,6 +109,9 @@ CommandResult RunNodeAdd(const OperatorClient& asked, const NodeFlags& flags, bo
       status && IsVoter(*status, flags.node)
           ? fmt::format("node {} is already a member", flags.node)
           : fmt::format("node {} may join: {}", flags.node, HowToJoin(asked, flags.node));
+  if (IsDone(answer) && status && !IsVoter(*status, flags.node) && !as_json) {
+    fmt::print(stderr, "{}", WhatANodeAdds(*status));
+  }
   if (IsDone(answer) && flags.waits) {
     answer = AwaitMember(asked, flags.node, IsVoter);
     good = fmt::format("node {} has joined", flags.node);

@@ -259,7 +259,7 @@ void AddMemberFlags(CLI::App& restore, RestoreFlags& flags) {
   AddOption(restore, "--cluster-name", options.cluster_name, "NAME",
             "equal on all nodes; use a new name to restore to the same nodes again");
   AddOption(restore, "--replicas", options.replicas, "N",
-            "replicas of each shard, equal on all nodes; default: 3")
+            "replicas of each shard, equal on all nodes; default: as shards.replicas")
       ->check(CLI::Range(1, 7));
 }
 

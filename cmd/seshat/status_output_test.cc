@@ -72,7 +72,7 @@ TEST(StatusCommandTest, ShowsZonesAndFaultToleranceIfTheNodeReportsThem) {
   EXPECT_THAT(ToTable(report), AllOf(HasSubstr("  ZONE\n"), HasSubstr("not connected  east\n"),
                                      HasSubstr("\nSurvives.\n\nhealthy\n")));
   EXPECT_THAT(ToJson(report), HasSubstr("\"fault_tolerance\": {\n    \"summary\": \"Survives.\",\n"
-                                        "    \"nodes\": 1,\n    \"zones\": 0\n  }"));
+                                        "    \"nodes\": 1,\n    \"zones\": 0,"));
 }
 
 TEST(StatusCommandTest, TableShowsTheSnapshotAndWhichOneIsBeingFetched) {

@@ -198,7 +198,7 @@ NodeReport NodeBalancer::MakeReport() {
                     .is_full = ports_.is_full && ports_.is_full(),
                     .known_term = known_.first,
                     .known_version = known_.second,
-                    .replicas = options_.replicas,
+                    .replicas = ports_.cluster->Get()->ReplicasOfAShard(options_.replicas),
                     .count_min = options_.count_min};
   for (const auto& [group, driver] : ports_.groups->All()) {
     const Term term(driver->view().term);

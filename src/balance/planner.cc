@@ -581,6 +581,7 @@ std::vector<BalanceStep> PlanSteps(const ClusterState& state, const ClusterCondi
                condition.shards.size() == state.shards.size());
   // One node with a lower setting must not take copies from all shards when it comes to lead.
   BalanceOptions agreed = options;
+  agreed.replicas = state.ReplicasOfAShard(options.replicas);
   for (const NodeCondition& node : condition.nodes) {
     agreed.replicas = std::max(agreed.replicas, std::min<std::size_t>(node.replicas, kMembersMax));
   }

@@ -102,6 +102,18 @@ std::size_t ClusterState::VotersMax() const {
   return kMembersMax;
 }
 
+std::size_t ClusterState::ReplicasOfAShard(std::size_t configured) const {
+  constexpr std::size_t kUsual = 3;
+  if (configured != 0) return configured;
+  std::size_t most = 0;
+  for (const ShardPlacement& shard : shards) most = std::max(most, shard.wanted.size());
+  const ShardPlacement* const first = FindShard(kFirstDataGroup);
+  if (first == nullptr || (most > 0 && most <= kUsual)) return kUsual;
+  // An even number survives no more than the odd number below it.
+  const std::size_t founders = first->Founders().size();
+  return std::max({kUsual, most, founders - (founders > 0 && founders % 2 == 0 ? 1 : 0)});
+}
+
 bool ClusterState::IsPlaced(NodeId node) const {
   const ShardPlacement* const first = FindShard(kFirstDataGroup);
   if (first == nullptr) return false;

@@ -68,8 +68,10 @@ void AppendVoterSets(GroupId group, const Configuration& configuration,
   }
 }
 
-v1::FaultTolerance FaultToleranceOf(const std::vector<VoterSet>& sets, const ZoneMap& zones) {
+v1::FaultTolerance FaultToleranceOf(const std::vector<VoterSet>& sets, const ZoneMap& zones,
+                                    std::size_t replicas) {
   v1::FaultTolerance tolerance;
+  tolerance.set_replicas(replicas);
   if (sets.empty()) {
     tolerance.set_summary("This node is not part of a cluster yet.");
     return tolerance;
@@ -81,11 +83,14 @@ v1::FaultTolerance FaultToleranceOf(const std::vector<VoterSet>& sets, const Zon
   }
   const VoterSet& most_crowded = *std::ranges::min_element(
       sets, {}, [&](const VoterSet& set) { return ZoneMargin(set, zones); });
-  tolerance.set_nodes(static_cast<std::uint64_t>(weakest.Margin()));
-  tolerance.set_zones(std::min(ZoneMargin(most_crowded, zones), zones.CountZones()));
+  const std::size_t after_split = (replicas - 1) / 2;
+  tolerance.set_nodes(std::min(static_cast<std::size_t>(weakest.Margin()), after_split));
+  tolerance.set_zones(std::min({ZoneMargin(most_crowded, zones), zones.CountZones(), after_split}));
   if (tolerance.nodes() == 0) {
-    tolerance.set_summary(
-        fmt::format("Cannot afford to lose a node: {}.", LiveVotersText(weakest)));
+    tolerance.set_summary(fmt::format("Cannot afford to lose a node: {}.",
+                                      weakest.Margin() == 0
+                                          ? LiveVotersText(weakest)
+                                          : fmt::format("shards.replicas is {}", replicas)));
     return tolerance;
   }
   std::string summary = "Survives the loss of " + AnyText(tolerance.nodes(), "node");

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "seshat/base/ids.h"
+#include "seshat/cluster/cluster_state.h"
 #include "seshat/cluster/zone_map.h"
 #include "seshat/raft/configuration.h"
 #include "seshat/v1/cluster.pb.h"
@@ -29,7 +30,9 @@ struct VoterSet {
 void AppendVoterSets(GroupId group, const Configuration& configuration,
                      const std::function<bool(NodeId)>& is_live, std::vector<VoterSet>& sets);
 
-// The summary names the first of `sets` that sets the limit.
-v1::FaultTolerance FaultToleranceOf(const std::vector<VoterSet>& sets, const ZoneMap& zones);
+// The summary names the first of `sets` that sets the limit. It promises no more than a shard of
+// `replicas` survives, because any split may create one.
+v1::FaultTolerance FaultToleranceOf(const std::vector<VoterSet>& sets, const ZoneMap& zones,
+                                    std::size_t replicas = kMembersMax);
 
 }  // namespace seshat

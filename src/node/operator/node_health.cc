@@ -207,7 +207,8 @@ void NodeHealth::ExportVoters(MetricRegistry& metrics) {
         .Set(static_cast<double>(set->live.size()));
   }
   const ZoneMap zones(*state);
-  const v1::FaultTolerance tolerance = FaultToleranceOf(sets, zones);
+  const v1::FaultTolerance tolerance =
+      FaultToleranceOf(sets, zones, state->ReplicasOfAShard(config_.shards.replicas));
   metrics.GetGauge("cluster_zones", "Zones that have a member.", {})
       .Set(static_cast<double>(zones.CountZones()));
   const std::string help = "Further nodes, or zones, whose loss leaves every group a majority.";
@@ -319,7 +320,8 @@ v1::StatusReport NodeHealth::GetStatus() const {
   }
   report.set_expiry_held(ports_.is_expiry_held());
   AddShards(*state, report);
-  *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state));
+  *report.mutable_fault_tolerance() = FaultToleranceOf(
+      VoterSets(*state), ZoneMap(*state), state->ReplicasOfAShard(config_.shards.replicas));
   for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
   for (const std::string& obstacle : ports_.steward->Obstacles()) report.add_problems(obstacle);
   for (const std::string& link : CutLinks(ports_.fitness->Reports())) report.add_problems(link);

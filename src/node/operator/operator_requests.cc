@@ -194,7 +194,8 @@ Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const Clust
     change.slots = shard->slots;
   } else {
     change.slots = shard->slots.Highest(shard->slots.Count() / 2);
-    SESHAT_TRY_ASSIGN(change.replicas, EmptiestNodes(state, replicas, is_reachable));
+    SESHAT_TRY_ASSIGN(change.replicas,
+                      EmptiestNodes(state, state.ReplicasOfAShard(replicas), is_reachable));
   }
   if (!request.slots.empty()) {
     SESHAT_TRY_ASSIGN(change.slots, ParseSlots(request.slots));

@@ -15,7 +15,7 @@ inline constexpr std::string_view kByOperator = "an operator asked for it";
 
 // Threads: a value type.
 struct BalanceOptions {
-  std::size_t replicas = 3;
+  std::size_t replicas = 3;   // see ClusterState::ReplicasOfAShard
   std::size_t count_min = 1;  // of shards that have slots
   // Off: it only keeps `replicas`, `count_min` and the spread over zones, and ends shards without
   // slots.

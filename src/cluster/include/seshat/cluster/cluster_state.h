@@ -142,6 +142,9 @@ struct ClusterState {
   // The most voters of a group that is on every node. It is kMembersMax, unless only a smaller
   // number of voters can keep a majority through the loss of any zone.
   std::size_t VotersMax() const;
+  // The replicas that a shard is to have: `configured`, or if that is 0 enough to survive what the
+  // initial members do, and at least three. Shards that exist keep their number.
+  std::size_t ReplicasOfAShard(std::size_t configured) const;
   // Whether `node` has joined: it votes in shard 1, or learns there because that has enough voters.
   bool IsPlaced(NodeId node) const;
   // Whether any shard or split names `node`; and any that is not on every node.
