@@ -154,6 +154,11 @@ std::string EncodeAppliedState(const AppliedState& state) {
     message.set_command_bytes_max(state.command_bytes_max);
     message.set_next_entry_commands(state.next_entry_commands);
   }
+  if (state.is_restored) {
+    message.set_version(kDataFormatMax);
+    message.set_feature_level(kFeatureLevelKeptReplies.value());
+    message.set_restored_level(state.feature_level.value());
+  }
   message.set_index(state.index.value());
   message.set_term(state.term.value());
   message.set_clock_ms(state.clock.value);
@@ -202,6 +207,8 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
                     message.version() > kDataFormatMax ? "it was written by a newer Seshat"
                                                        : "convert it with `seshat migrate`"));
   }
+  const bool is_restored = message.restored_level() != 0;
+  if (is_restored) message.set_feature_level(message.restored_level());
   AppliedState state{
       .index = LogIndex(message.index()),
       .term = Term(message.term()),
@@ -215,7 +222,8 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
       .next_entry_commands = message.next_entry_commands(),
       .clock_offset_ms = message.clock_offset_ms(),
       .clock_correction = message.clock_correction(),
-      .holds_expiry = message.holds_expiry()};
+      .holds_expiry = message.holds_expiry(),
+      .is_restored = is_restored};
   if (message.has_clock_shift()) {
     const v1::ClockShift& shift = message.clock_shift();
     state.clock_shift = {shift.by_ms(), shift.offset_ms(), shift.next_row(), shift.next_element()};

@@ -54,11 +54,14 @@ void ChangeTable::BeforeWrite(const Keyspace& rows, LogIndex index) {
   if (has_changes) mark(any_row_);
   const bool has_moved = rows.applied().shard.last_move != last_move_;
   const bool has_new_clock = rows.applied().clock_correction != clock_correction_;
-  if (rows.has_changed_databases() || has_moved || has_new_clock) mark(all_rows_);
+  // A script that ran before RaiseRevisionToClock would give its keys a revision from below it.
+  const bool has_leaped = rows.applied().revision.value() - revision_.value() > UINT32_MAX;
+  if (rows.has_changed_databases() || has_moved || has_new_clock || has_leaped) mark(all_rows_);
 }
 
 void ChangeTable::AfterWrite(const AppliedState& applied) {
   last_move_ = applied.shard.last_move;
+  revision_ = applied.revision;
   clock_correction_ = applied.clock_shift ? 0 : applied.clock_correction;
   applied_.Store(std::make_shared<const AppliedState>(applied));
 }

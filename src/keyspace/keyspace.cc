@@ -537,6 +537,15 @@ UnixMillis Keyspace::BeginEntry(UnixMillis stamp, Term term) {
   return applied_.clock;
 }
 
+void Keyspace::RaiseRevisionToClock() {
+  // The year 2220. It leaves room below 2^53, up to which Lua and JavaScript count exactly.
+  constexpr std::int64_t kWallMsMax = 7'900'000'000'000;
+  const std::int64_t wall_ms = ShiftTime(applied_.clock, applied_.clock_offset_ms).value;
+  const auto micros = static_cast<std::uint64_t>(std::min(wall_ms, kWallMsMax)) * 1000;
+  applied_.revision = std::max(applied_.revision, Revision(micros));
+  applied_.is_restored = false;
+}
+
 Revision Keyspace::BeginCommand() {
   applied_.revision = applied_.revision.Next();
   return applied_.revision;

@@ -35,6 +35,7 @@ NewBeginning BeginningOf(MovingGroup group, const ClusterState& cluster, UnixMil
     group.applied.shard.canceled_move = 0;
     group.applied.clock_correction = 0;
   }
+  group.applied.is_restored = group.group != kSystemGroup;
   group.applied.index = beginning.index;
   group.applied.term = beginning.term;
   written.rows.push_back(
@@ -68,6 +69,7 @@ ClusterState RefoundWithShards(ClusterState former, const SlotsByShard& shards,
   }
   ClusterState cluster = RefoundedClusterState(former, std::move(cluster_id), std::move(members));
   cluster.last_group = std::max(former.last_group, cluster.shards.back().group);
+  replicas = cluster.ReplicasOfAShard(replicas);
   std::size_t turn = 0;
   for (ShardPlacement& shard : cluster.shards) {
     if (shard.group == kFirstDataGroup) continue;

@@ -16,12 +16,6 @@
 #include "seshat/service/memory_limit.h"
 
 namespace seshat {
-namespace {
-
-// More than the source can have used after the cut, so that fencing tokens keep rising.
-constexpr std::uint64_t kRestoredRevisionGap = std::uint64_t{1} << 40;
-
-}  // namespace
 
 std::string ReplayOriginHash(const std::string& source_id) {
   return Sha256("seshat-replay-1\n" + source_id);
@@ -105,8 +99,7 @@ Status ReplayDirectory::Finish(const ClusterState& cluster) {
   std::vector<MovingGroup> groups{
       {.group = kSystemGroup, .applied = {.feature_level = cluster.feature_level}, .highest = {}}};
   for (const GroupId shard : engine().log().Groups()) {
-    SESHAT_TRY_ASSIGN(AppliedState applied, ReadAppliedState(engine().state(), shard));
-    applied.revision = Revision(applied.revision.value() + kRestoredRevisionGap);
+    SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(engine().state(), shard));
     groups.push_back(
         {.group = shard, .applied = applied, .highest = applied.term, .keeps_moves = true});
   }

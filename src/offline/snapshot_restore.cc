@@ -196,7 +196,7 @@ Result<VerifiedSnapshot> VerifyForRestore(const SnapshotSource& source) {
 std::string RestoredClusterHash(const RestoreOptions& options, const std::string& former_cluster_id,
                                 const std::vector<InspectedSnapshotGroup>& groups) {
   std::string text =
-      fmt::format("seshat-restore-1\n{}\n{}\n", options.cluster_name, ToHex(former_cluster_id));
+      fmt::format("seshat-restore-2\n{}\n{}\n", options.cluster_name, ToHex(former_cluster_id));
   for (const FoundingMember& member : options.members) {
     text += fmt::format("{}={}\n", member.node.value(), member.internal_address.ToString());
   }

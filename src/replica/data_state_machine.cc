@@ -146,8 +146,11 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry) {
   // A restored snapshot is followed by another entry than the one it has a part of: a no-op.
   const std::size_t first = std::exchange(keyspace_->applied().next_entry_commands, 0);
   if (entry.type != EntryType::kNormal) return {};
+  const bool is_new =
+      applied().revision == Revision() && entry.feature_level >= kFeatureLevelKeptReplies;
   keyspace_->AdoptRules({entry.feature_level, entry.command_bytes_max});
   keyspace_->BeginEntry(entry.stamp, entry.term);
+  if (is_new || applied().is_restored) keyspace_->RaiseRevisionToClock();
   for (std::size_t i = first; i < entry.commands.size();) {
     SESHAT_TRY_ASSIGN(const std::size_t count, DecodeAhead(std::span(entry.commands).subspan(i)));
     for (const DataCommand& command : std::span(decoded_).first(count)) {

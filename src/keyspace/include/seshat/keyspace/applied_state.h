@@ -129,6 +129,8 @@ struct AppliedState {
   // No key or field expires. Source: docs/design.md#held-expiry.
   bool holds_expiry = false;
   Garbage garbage = {};
+  // No entry has been applied since a restore. Source: docs/design.md#restore.
+  bool is_restored = false;
 
   DatabaseState& At(int place) { return databases[static_cast<std::size_t>(BaseOfPlace(place))]; }
   const DatabaseState& At(int place) const {

@@ -69,7 +69,8 @@ class ChangeTable {
   std::atomic<bool> expects_snapshot_{false};
   LockedPointer<std::shared_ptr<const AppliedState>> applied_{
       std::make_shared<const AppliedState>()};
-  std::uint64_t last_move_ = 0;         // the applier's
+  std::uint64_t last_move_ = 0;  // the applier's
+  Revision revision_;
   std::uint64_t clock_correction_ = 0;  // the applier's; 0 until it is finished
 };
 

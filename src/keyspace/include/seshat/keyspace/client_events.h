@@ -84,8 +84,7 @@ struct ClientEvents {
   std::vector<ServedClient> served = {};
   std::vector<PublishedMessage> messages = {};
   std::vector<KeyChange> changes = {};
-  // Those that have read keys. Look at them before `changes`: what changed later must not be
-  // missed.
+  // Below kFeatureLevelKeptReplies, for the nodes of release 1.0.0 that poll for events.
   std::vector<ReadingScript> reading_scripts = {};
   std::vector<UserChange> users = {};
 

@@ -182,6 +182,9 @@ class Keyspace {
   // Starts an entry that the leader of `term` stamped with `stamp`. Returns the entry's time: the
   // stamp, or the group clock when that is ahead, for it never goes back.
   UnixMillis BeginEntry(UnixMillis stamp, Term term);
+  // After BeginEntry. Raises the revision to the wall time in microseconds, which is above all that
+  // an earlier cluster with this data can have issued. Source: docs/design.md#restore.
+  void RaiseRevisionToClock();
   // Starts one of the entry's own commands, which may hold many others, as EXEC does.
   void BeginLogCommand() { pages_erased_ = 0; }
   // Starts a command, and counts it: the revision that its writes carry.

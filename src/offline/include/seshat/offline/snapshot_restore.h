@@ -23,7 +23,7 @@ struct RestoreOptions {
   // same for each of them: the new cluster's id follows from all three.
   std::vector<FoundingMember> members;
   std::string cluster_name;
-  std::size_t replicas = 3;  // of each shard but shard 1; 1 or more, and the same for each member
+  std::size_t replicas = 0;  // as shards.replicas, and the same for each member
 };
 
 struct RestoredDirectory {
