@@ -247,6 +247,7 @@ Status OutboundStream::HandleMessage(v1::PeerMessage& message) {
 
 Status OutboundStream::HandleChallenge(const v1::Challenge& challenge) {
   SESHAT_TRY(CheckChallenge(local_, hello_, challenge));
+  SESHAT_TRY(connection_->CheckUser());
   // Whoever is asked to let this node in is a stranger still.
   if (kind_ != StreamKind::kJoin) SESHAT_TRY(context_->policy.Admit(DescribePeer(challenge)));
   phase_ = Phase::kAwaitWelcome;

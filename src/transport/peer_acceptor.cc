@@ -219,6 +219,7 @@ Status InboundStream::HandleHello(const v1::Hello& hello) {
   hello_ = hello;
   SESHAT_TRY(CheckHello(local_, hello_));
   SESHAT_TRY(CheckCertificate());
+  SESHAT_TRY(connection_->CheckUser());
   FillChallenge(local_, hello_, UnpredictableBytes(kNonceBytes), challenge_);
   phase_ = Phase::kAwaitProof;
   v1::PeerMessage message;

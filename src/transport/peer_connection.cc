@@ -17,6 +17,7 @@
 #include "congestion_control.h"
 #include "seshat/base/big_endian.h"
 #include "seshat/base/host_port.h"
+#include "seshat/net/local_user.h"
 #include "seshat/v1/peer.pb.h"
 
 namespace seshat {
@@ -188,6 +189,18 @@ void PeerConnection::ReadOn() {
 void PeerConnection::EndReading(Error why) {
   if (std::exchange(has_read_end_, true)) return;
   handler_->OnReadEnd(why_broken_ ? *why_broken_ : why);
+}
+
+Status PeerConnection::CheckUser() const {
+  if (!options_.requires_same_user) return {};
+  const ConnectionAddresses& addresses = connection().addresses();
+  const Status checked = CheckSameUser(
+      addresses.remote, static_cast<std::uint16_t>(SplitHostPort(addresses.local).port));
+  if (checked) return {};
+  // A node must not give up its cluster because a stranger has taken the port of a peer.
+  return MakeError(ErrorCode::kUnavailable,
+                   checked.error().message() +
+                       ": nodes of different users or machines need a cluster_secret_file");
 }
 
 void PeerConnection::ResumeReading() {

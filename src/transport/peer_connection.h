@@ -73,6 +73,8 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   // Pre: connected.
   int descriptor() const { return socket_->connection().descriptor(); }
   const Connection& connection() const { return socket_->connection(); }
+  // TransportOptions::requires_same_user. Pre: the other end has sent a message.
+  Status CheckUser() const;
 
   void ResumeReading();
   // Pre: connected. True: the kernel has taken the whole message. False: OnWriteDone follows.

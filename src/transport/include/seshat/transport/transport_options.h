@@ -41,6 +41,7 @@ struct TransportOptions {
   std::string listen_address;             // host:port or [v6]:port; port 0 takes a free one
   SharedSecrets cluster_secret;           // empty: no proofs, and peers must have none either
   std::shared_ptr<const TlsContext> tls;  // null: plain text
+  bool requires_same_user = false;        // the other end of each connection passes CheckSameUser
 
   // Payload bytes in one message, for one payload's piece or many payloads.
   std::size_t frame_bytes_max = std::size_t{1} << 20;
