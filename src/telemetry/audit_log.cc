@@ -16,7 +16,7 @@ constexpr std::array kAuditTexts{&AuditEvent::user,   &AuditEvent::address, &Aud
                                  &AuditEvent::action, &AuditEvent::object,  &AuditEvent::reason};
 
 std::string_view OutcomeName(AuditOutcome outcome) {
-  constexpr std::string_view kNames[] = {"ok", "denied", "failed", "unknown"};
+  constexpr std::string_view kNames[] = {"ok", "denied", "failed", "unknown", "started"};
   return kNames[static_cast<std::size_t>(outcome)];
 }
 
@@ -107,6 +107,7 @@ void AuditLog::Write(const AuditEvent& event) {
              {"outcome", OutcomeName(event.outcome)},
              {"reason", event.reason},
              {"count", event.count}});
+  if (event.outcome == AuditOutcome::kStarted) return;
   timeline_.Add(TimelineKind::kAudit, TimelineText(event), IsAuditedFailure(event));
 }
 

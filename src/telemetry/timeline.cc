@@ -1,6 +1,9 @@
 #include "seshat/telemetry/timeline.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <sstream>
 
 namespace seshat {
 
@@ -10,14 +13,18 @@ std::string_view ToString(TimelineKind kind) {
 }
 
 void Timeline::Add(TimelineKind kind, std::string_view text, bool is_failure) {
-  TimelineEvent event{.time = clock_.WallNow(),
-                      .kind = kind,
-                      .is_failure = is_failure,
-                      .text = std::string(text.substr(0, kTextBytesMax))};
-  if (text.size() > kTextBytesMax) std::fill_n(event.text.rbegin(), 3, '.');
+  Insert({.time = clock_.WallNow(),
+          .kind = kind,
+          .is_failure = is_failure,
+          .text = std::string(text)});
+}
+
+void Timeline::Insert(TimelineEvent event) {
+  if (event.text.size() > kTextBytesMax)
+    event.text.replace(kTextBytesMax - 3, std::string::npos, "...");
   const MutexLock lock(mutex_);
   event.number = ++last_number_;
-  std::deque<TimelineEvent>& ring = rings_[{kind, is_failure}];
+  std::deque<TimelineEvent>& ring = rings_[{event.kind, event.is_failure}];
   if (ring.size() == kRingEventsMax) ring.pop_front();
   ring.push_back(std::move(event));
 }
@@ -30,6 +37,37 @@ std::vector<TimelineEvent> Timeline::Recent() const {
   }
   std::ranges::sort(events, {}, &TimelineEvent::number);
   return events;
+}
+
+std::uint64_t Timeline::last_number() const {
+  const MutexLock lock(mutex_);
+  return last_number_;
+}
+
+std::string Timeline::ToText() const {
+  std::string text;
+  for (const TimelineEvent& event : Recent()) {
+    text += fmt::format("{} {} {:d} {}\n", event.time.value, static_cast<int>(event.kind),
+                        event.is_failure, event.text);
+  }
+  return text;
+}
+
+void Timeline::Restore(const std::string& text) {
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream fields(line);
+    TimelineEvent event;
+    unsigned kind = 0;
+    fields >> event.time.value >> kind >> event.is_failure >> std::ws;
+    const auto is_printable = [](char c) { return c >= ' ' && c <= '~'; };
+    if (!std::getline(fields, event.text) || !std::ranges::all_of(event.text, is_printable) ||
+        kind > static_cast<unsigned>(TimelineKind::kMembership)) {
+      continue;
+    }
+    event.kind = static_cast<TimelineKind>(kind);
+    Insert(std::move(event));
+  }
 }
 
 }  // namespace seshat

@@ -6,7 +6,8 @@
 
 namespace seshat {
 
-enum class AuditOutcome { kOk, kDenied, kFailed, kUnknown };
+// kStarted precedes the outcome of an action, which may take effect although this node fails.
+enum class AuditOutcome { kOk, kDenied, kFailed, kUnknown, kStarted };
 
 // No ACL user can have one of these names, because they contain a space.
 inline constexpr char kAuditedOperator[] = "(cluster operator)";

@@ -1,4 +1,4 @@
-// Timeline: a node's recent events, in memory. Each event is recorded by one node, so the cluster's
+// Timeline: a node's recent events. Each event is recorded by one node, so the cluster's
 // timeline is the union of those of its nodes.
 #pragma once
 
@@ -45,8 +45,16 @@ class Timeline {
       SESHAT_EXCLUDES(mutex_);
   // Oldest first.
   std::vector<TimelineEvent> Recent() const SESHAT_EXCLUDES(mutex_);
+  std::uint64_t last_number() const SESHAT_EXCLUDES(mutex_);
+
+  // One line for each event, with which Restore puts them back after a restart. Restore skips lines
+  // that it cannot read.
+  std::string ToText() const SESHAT_EXCLUDES(mutex_);
+  void Restore(const std::string& text) SESHAT_EXCLUDES(mutex_);
 
  private:
+  void Insert(TimelineEvent event) SESHAT_EXCLUDES(mutex_);
+
   const Clock& clock_;
 
   mutable Mutex mutex_;
