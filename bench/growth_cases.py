@@ -406,6 +406,7 @@ DOCUMENTS = (
         "NUMMULTBY tmp $.list.* 2", "NUMPOWBY tmp $.number 2", "SET tmp $.number 3",
         "SET tmp $..id null", 'STRAPPEND tmp $.text "y"', "TOGGLE tmp $.flag")),
     linear("RESTORE out 0 @reply", "DUMP doc"),
+    linear("SESHAT.TOJSON tmp", "SET tmp @document"),
 )
 
 TRANSACTIONS_AND_SCRIPTS = (

@@ -54,7 +54,7 @@ def commands_a_second(cluster: Cluster, case: str, requests: int) -> float:
 def measure(nodes: int, shards: int, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     with (tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory,
           started_cluster(pathlib.Path(directory), nodes, shards,
-                          has_delays=options.delays) as cluster):
+                          has_delays=options.delays, flags=["--redis-mode", "hybrid"]) as cluster):
         serving = cluster.wait_shards(shards)
         pids = [node.process.pid for node in cluster.nodes]
         with quotas(pids, options.cores) as is_limited:

@@ -29,7 +29,8 @@ CLIENTS = 50
 SLOTS = 16_384
 MOVED_VALUE_BYTES = 1000
 # Nothing moves unless it is told to.
-SETTINGS = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_MOVES_MAX": "16"}
+SETTINGS = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_MOVES_MAX": "16",
+            "SESHAT_REDIS_MODE": "hybrid"}
 
 
 @contextlib.contextmanager

@@ -127,15 +127,18 @@ HttpResponse ServeChange(const HttpRequest& request, const AdminHandlers& handle
   if (request.Header("Origin")) {
     return ErrorResponse(403, "requests from web pages are not allowed");
   }
-  const std::string refusal = handlers.refuse_operator(
-      request.path, request.Header("Authorization").value_or(""), request.is_loopback);
+  const std::string refusal =
+      handlers.refuse_operator(request.path, request.Header("Authorization").value_or(""),
+                               request.client_address, request.is_loopback);
   if (!refusal.empty()) return ErrorResponse(403, refusal);
+  if (handlers.auditor != nullptr) AuditStart(request, *handlers.auditor);
   const Result<AdminResponse> answer = RunChangeRoute(request.path, request, handlers);
   if (!answer) return ErrorResponse(400, answer.error().message());
   return {.status = answer->status, .body = answer->body};
 }
 
 std::optional<ConsoleList> ListAt(std::string_view path) {
+  if (path == "/console/login") return ConsoleList::kLogin;
   if (path == "/console/slowlog") return ConsoleList::kSlowLog;
   if (path == "/console/clients") return ConsoleList::kClients;
   if (path == "/console/cluster-slowlog") return ConsoleList::kClusterSlowLog;

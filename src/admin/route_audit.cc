@@ -38,15 +38,24 @@ void SetAuditedResponse(const HttpResponse& response, AuditEvent& event) {
   }
 }
 
+AuditEvent AuditEventOf(const HttpRequest& request) {
+  return {.user = kAuditedOperator,
+          .address = request.client_address,
+          .via = "http",
+          .action = fmt::format("{} {}", request.method, request.path),
+          .object = AuditedQuery(request)};
+}
+
 }  // namespace
 
+void AuditStart(const HttpRequest& request, Auditor& auditor) {
+  AuditEvent event = AuditEventOf(request);
+  event.outcome = AuditOutcome::kStarted;
+  auditor.Record(std::move(event));
+}
+
 HttpResponder WithAudit(const HttpRequest& request, Auditor& auditor, HttpResponder respond) {
-  AuditEvent event{.user = kAuditedOperator,
-                   .address = request.client_address,
-                   .via = "http",
-                   .action = fmt::format("{} {}", request.method, request.path),
-                   .object = AuditedQuery(request)};
-  return [&auditor, event = std::move(event),
+  return [&auditor, event = AuditEventOf(request),
           respond = std::move(respond)](HttpResponse response) mutable {
     SetAuditedResponse(response, event);
     auditor.Record(event);

@@ -11,4 +11,7 @@ namespace seshat {
 // Pre: its path is that of a route. Lifetime: `auditor` outlives the result.
 HttpResponder WithAudit(const HttpRequest& request, Auditor& auditor, HttpResponder respond);
 
+// Records that an operator's request is about to run.
+void AuditStart(const HttpRequest& request, Auditor& auditor);
+
 }  // namespace seshat

@@ -8,6 +8,7 @@
 #include "replies/kept_reply.h"
 #include "replies/sessions.h"
 #include "rounds/round_reads.h"
+#include "seshat/apply/cluster_password.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
@@ -158,6 +159,7 @@ Reply SetTextCommand(Transaction& txn, Arguments args) {
 }
 
 Reply SetUserCommand(Transaction& txn, Arguments args) {
+  NoteChangeOfPassword(txn, args[1], args[2]);
   Keyspace& rows = txn.rows();
   rows.Edit(rows.Find(std::string(kUserRowPrefix).append(args[1]))) = args[2];
   rows.events().users.push_back({.name = std::string(args[1]), .rules = std::string(args[2])});
@@ -285,7 +287,9 @@ Result<std::optional<Reply>> ScriptRound::RefusalOfReply(const CommandOrigin& or
 }
 
 Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& table) {
-  lists_reads_ = command.origin.lists_reads && gathered_ == nullptr;
+  read_keys_.reset();
+  read_key_bytes_ = 0;
+  if (command.origin.lists_reads) read_keys_.emplace();
   is_of_importer_ = IsOfImporter(command);
   if (is_early() && (!command.watched.empty() || ScopeOf(command, table).texts)) reads_->Abandon();
   InterruptIfAbandoned();
@@ -412,19 +416,18 @@ Result<Reply> ScriptRound::RunBoundedRead(const CommandSpec& spec, const DataCom
 
 void ScriptRound::ListReads(const CommandSpec& spec, Arguments arguments) {
   for (const std::string_view key : KeysOf(spec, arguments)) {
-    if (read_keys_.emplace(key).second) read_key_bytes_ += key.size() + kReadKeyOverheadBytes;
+    if (read_keys_->emplace(key).second) read_key_bytes_ += key.size() + kReadKeyOverheadBytes;
   }
   if (read_key_bytes_ <= kReadKeyBytesMax) return;
-  lists_reads_ = false;
-  read_keys_.clear();
+  read_keys_.reset();
   read_key_bytes_ = 0;
 }
 
 Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
   if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
   if (is_early()) reads_->AddCommand(spec);
-  reads_keys_ = true;
-  if (lists_reads_) ListReads(spec, arguments);
+  reads_keys_ = level() < kFeatureLevelKeptReplies;
+  if (read_keys_) ListReads(spec, arguments);
   // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.
   const TransactionOptions options{.database = database,
                                    .now = now(),
@@ -534,10 +537,8 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
   if (kept.size() <= kSmallReplyBytesMax || level() < kFeatureLevelKeptReplies)
     run.origin.follows = 0;
   run.writes.assign(writes_.begin(), writes_.end());
-  run.read_keys.assign(read_keys_.begin(), read_keys_.end());
+  if (run.reads_keys && read_keys_) run.read_keys.assign(read_keys_->begin(), read_keys_->end());
   runs_.push_back(EncodeFinishedRun(run));
-  read_keys_.clear();
-  read_key_bytes_ = 0;
   needs_log_ = needs_log_ || !writes_.empty() || interruption_ || rows_.has_hidden_due_key();
   interruption_.reset();
   writes_.clear();

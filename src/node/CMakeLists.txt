@@ -10,6 +10,7 @@ seshat_layer(node
     runtime/file_reloader.cc runtime/secret_monitor.cc operator/credential_report.cc
     membership/cluster_steward.cc membership/data_directory.cc membership/peer_dispatch.cc
     membership/joining.cc membership/member_dialer.cc membership/peer_admission.cc
+    membership/listener_options.cc
     operator/backup_requests.cc operator/node_health.cc operator/operator_requests.cc
     operator/archive_report.cc operator/export_requests.cc operator/fault_tolerance.cc
     operator/cluster_inquiry.cc operator/node_diagnostics.cc

@@ -18,6 +18,7 @@
 #include "config/config_rewrite.h"
 #include "membership/cluster_steward.h"
 #include "membership/joining.h"
+#include "membership/listener_options.h"
 #include "membership/peer_admission.h"
 #include "membership/peer_dispatch.h"
 #include "operator/backup_requests.h"
@@ -38,6 +39,7 @@
 #include "runtime/open_files.h"
 #include "runtime/secret_monitor.h"
 #include "runtime/server_calls.h"
+#include "runtime/timeline_file.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/check.h"
@@ -67,91 +69,9 @@
 namespace seshat {
 namespace {
 
-LogText TextOf(LinkEvent::Kind kind) {
-  switch (kind) {
-    case LinkEvent::Kind::kConnected:
-      return "connected to a peer";
-    case LinkEvent::Kind::kDisconnected:
-      return "lost a peer";
-    case LinkEvent::Kind::kDialFailed:
-      return "cannot reach a peer";
-    case LinkEvent::Kind::kRefusedInbound:
-      return "refused a peer";
-  }
-  return "";
-}
-
-// Logs what happens on the links between nodes.
-void LogLinkEvent(const LinkEvent& event) {
-  const bool is_good = event.kind == LinkEvent::Kind::kConnected;
-  // What a refused caller has sent may be anything.
-  const bool is_refusal = event.kind == LinkEvent::Kind::kRefusedInbound;
-  const LogText detail = is_refusal ? LogText(event.detail) : LogText::Shareable(event.detail);
-  Log(is_good ? LogLevel::kInfo : LogLevel::kWarn, "transport", TextOf(event.kind),
-      {{"peer", event.peer.value()}, {"detail", detail}});
-}
-
 constexpr Duration kDrainMax = std::chrono::seconds(5);
 constexpr Duration kIdleMax = std::chrono::seconds(2);
 constexpr std::chrono::seconds kCompactionDelayMax{15};
-
-TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch,
-                                    const SharedSecrets& secrets,
-                                    std::shared_ptr<const TlsContext> tls) {
-  TransportOptions options;
-  options.tls = std::move(tls);
-  options.node_id = config.node_id;
-  options.listen_address = config.PeerAddressOf(config.internal_addr).ToString();
-  options.cluster_secret = secrets;
-  // Peers may have a higher request limit, and the log may be from a time when this node had.
-  options.payload_bytes_max = kMessageBytesMax;
-  const std::size_t largest_request =
-      PeerPayloadBytesMax(std::max(RequestBytesMax(config), kDefaultRequestBytesMax));
-  options.append_queue_bytes_max = std::max(options.append_queue_bytes_max, largest_request);
-  options.forward_queue_bytes_max =
-      std::max<std::size_t>(config.limits.forward_bytes_max, largest_request);
-  options.handshake_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
-  options.input_current_until = &dispatch.input_current_until();
-  options.input_check_interval = std::chrono::milliseconds(config.heartbeat_ms);
-  options.on_link_event = [&dispatch](const LinkEvent& event) {
-    LogLinkEvent(event);
-    if (event.kind == LinkEvent::Kind::kDisconnected) dispatch.OnPeerLost();
-  };
-  options.on_join = [&dispatch](const PeerHello& from, const std::string& request,
-                                PeerDispatch::Reply reply) {
-    dispatch.OnJoin(from, request, std::move(reply));
-  };
-  return options;
-}
-
-TcpServerOptions TcpServerOptionsOf(const NodeConfig& config,
-                                    std::shared_ptr<const TlsContext> tls) {
-  TcpServerOptions options;
-  options.listen = {config.client_addr.ToString()};
-  options.tls = std::move(tls);
-  options.unix_socket = config.unix_socket;
-  options.unix_socket_mode = static_cast<int>(config.unix_socket_mode);
-  options.node_id = config.node_id;
-  // The Raft, apply and transport threads want the other cores.
-  options.io_threads =
-      config.io_threads > 0 ? config.io_threads : std::clamp<std::size_t>(CpuLimit() / 2, 1, 8);
-  options.connections_max = config.limits.clients_max;
-  options.request_bytes_max = RequestBytesMax(config);
-  options.output_hard_bytes = config.limits.client_output_hard_bytes_max;
-  options.output_soft_bytes = config.limits.client_output_soft_bytes_max;
-  options.output_soft_duration = std::chrono::seconds(config.limits.client_output_soft_seconds);
-  options.on_http = [](const std::string& client) {
-    Log(LogLevel::kWarn, "protocol",
-        "cut off a client that sent an HTTP request to the Redis port: a page in a browser may be "
-        "trying to run commands",
-        {{"client", client}});
-  };
-  options.on_cut_off = [](const std::string& client, std::string_view reason) {
-    Log(LogLevel::kWarn, "protocol", "disconnected a client",
-        {{"client", client}, {"reason", LogText::Shareable(std::string(reason))}});
-  };
-  return options;
-}
 
 void LogOpenReport(const OpenReport& report) {
   for (const std::optional<TornTail>& torn : {report.torn_manifest, report.torn_tail}) {
@@ -240,6 +160,7 @@ class RunningNode final : public Node {
   ProcessFatalHandler fatal_;
   MetricRegistry metrics_;
   Timeline timeline_{clock_};
+  std::optional<TimelineFile> timeline_file_;  // once the directory is this node's
   AuditLog audit_{timeline_};
   ClusterTimeline cluster_timeline_{config_.node_id, timeline_};
   std::shared_ptr<OtlpExporter> exporter_;            // null: none is configured
@@ -298,6 +219,7 @@ Status RunningNode::Open() {
   SESHAT_TRY_ASSIGN(archive_, NodeArchive::Open(config_.archive, clock_));
   SESHAT_TRY(OpenStorage());
   SESHAT_TRY(OpenIdentity());
+  timeline_file_.emplace(config_.data_dir, timeline_);
   SESHAT_TRY(OpenTransport());
   MakeGroups();
   MakeService();
@@ -370,6 +292,8 @@ Status RunningNode::OpenStorage() {
   SESHAT_TRY_ASSIGN(engine_, StorageEngine::Open(options, fatal_, metrics_, config_.node_id));
   memory_ = std::make_unique<NodeMemory>(config_, *engine_, clock_, metrics_);
   LogOpenReport(engine_->open_report());
+  SESHAT_TRY_ASSIGN(const DiskSpace space, engine_->MeasureDisk());
+  SESHAT_TRY(disk_.CheckAttainable(space));
   const Result<std::unique_ptr<StateView>> system = engine_->state().View(kSystemGroup);
   return system ? CheckDirectoryFormat(**system, config_.data_dir) : Status();
 }
@@ -565,6 +489,7 @@ void RunningNode::StartStorageMaintenance() {
                        std::chrono::seconds(config_.snapshots.interval_seconds));
   RunPeriodically(*compactions_, clock_, std::chrono::seconds(2), [this] {
     engine_->MaintainKeyFilters();
+    timeline_file_->Save();
     return true;
   });
 }
@@ -676,7 +601,8 @@ Status RunningNode::StartOperatorListeners() {
                         .exports = exports_.get(),
                         .inquiries = inquiry_.get(),
                         .auditor = &audit_,
-                        .is_setting_name = IsSettingName});
+                        .is_setting_name = IsSettingName,
+                        .is_open_to_all = [this] { return service_->IsOpenToAll(); }});
   if (!rpc) return std::unexpected(std::move(rpc).error().WithContext("internal_addr"));
   rpc_ = *std::move(rpc);
   config_.internal_addr.port = rpc_->port();
@@ -697,10 +623,11 @@ void RunningNode::ServeAdminPort() {
                                                             .engine = engine_.get(),
                                                             .timeline = &timeline_,
                                                             .inquiry = inquiry_.get()});
-  const auto refuse_operator = [this, secrets = secrets_->secrets()](std::string_view path,
-                                                                     std::string_view proof,
-                                                                     bool is_loopback) {
-    return RefuseOperator(secrets.Get(), path, proof, is_loopback, clock_.WallNow());
+  const auto refuse_operator = [this, secrets = secrets_->secrets(), port = admin_->port()](
+                                   std::string_view path, std::string_view proof,
+                                   const std::string& remote, bool is_loopback) {
+    return RefuseOperator(secrets.Get(), {path, proof, remote, port, is_loopback},
+                          service_->IsOpenToAll(), clock_.WallNow());
   };
   admin_->Serve({.health = *health_,
                  .render_metrics = [this] { return metrics_.Render(); },
@@ -773,6 +700,7 @@ void RunningNode::Stop() {
   if (calls_) calls_->Stop();
   if (engine_) engine_->StopCompacting();
   if (compactions_) compactions_->Stop();
+  if (timeline_file_) timeline_file_->Save();
   if (engine_) engine_->Stop();
   admin_.reset();
   certificates_.reset();

@@ -40,7 +40,8 @@ void EventLog::Append(std::vector<EntryEvents> entries, LogIndex applied, bool l
   while (!entries.empty() && bytes_ > bytes_max_) DropFirst();
   for (EntryEvents& entry : entries) {
     const std::size_t bytes = MemoryOf(*entry.events);
-    if (!entry.events->changes.empty()) last_change_ = entry.index;
+    if (!entry.events->changes.empty() || !entry.events->messages.empty())
+      last_change_ = entry.index;
     kept_.push_back({std::move(entry), bytes});
     bytes_ += bytes;
   }

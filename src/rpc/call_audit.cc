@@ -77,11 +77,15 @@ AuditOutcome AuditOutcomeOf(grpc::StatusCode code) {
 // Threads: owned by its call.
 class AuditInterceptor final : public grpc::experimental::Interceptor {
  public:
-  AuditInterceptor(const RpcServerPorts& ports, const grpc::ServerContextBase& context,
-                   std::string_view name)
+  AuditInterceptor(const RpcServerPorts& ports, const OperatorPorts& operators,
+                   const grpc::ServerContextBase& context, std::string_view method)
       : ports_(ports),
+        operators_(operators),
         context_(context),
-        event_{.user = kAuditedAnonymous, .via = "grpc", .action = std::string(name)} {}
+        method_(method),
+        event_{.user = kAuditedAnonymous,
+               .via = "grpc",
+               .action = std::string(method.substr(method.rfind('/') + 1))} {}
 
   void Intercept(grpc::experimental::InterceptorBatchMethods* step) override {
     using Hook = grpc::experimental::InterceptionHookPoints;
@@ -106,6 +110,10 @@ class AuditInterceptor final : public grpc::experimental::Interceptor {
     event_.user = kAuditedOperator;
     event_.object = AuditedFields(ports_, *request, /*is_valid=*/false);
     object_if_ok_ = AuditedFields(ports_, *request, /*is_valid=*/true);
+    if (IsRoutineMethod(event_.action) || !RefusalOfCaller(context_, method_, operators_).empty())
+      return;
+    event_.outcome = AuditOutcome::kStarted;
+    ports_.auditor->Record(event_);
   }
 
   void OnStatus(grpc::StatusCode code) {
@@ -124,14 +132,17 @@ class AuditInterceptor final : public grpc::experimental::Interceptor {
   }
 
   const RpcServerPorts& ports_;
+  const OperatorPorts& operators_;
   const grpc::ServerContextBase& context_;
+  const std::string method_;
   AuditEvent event_;
   std::string object_if_ok_;
 };
 
 class CallAudit final : public grpc::experimental::ServerInterceptorFactoryInterface {
  public:
-  explicit CallAudit(const RpcServerPorts& ports) : ports_(ports) {}
+  CallAudit(const RpcServerPorts& ports, const OperatorPorts& operators)
+      : ports_(ports), operators_(operators) {}
 
   grpc::experimental::Interceptor* CreateServerInterceptor(
       grpc::experimental::ServerRpcInfo* call) override {
@@ -140,19 +151,19 @@ class CallAudit final : public grpc::experimental::ServerInterceptorFactoryInter
     if (!method.starts_with("/seshat.") || method.starts_with("/seshat.v1.KeyValue/")) {
       return nullptr;
     }
-    return new AuditInterceptor(ports_, *call->server_context(),
-                                method.substr(method.rfind('/') + 1));
+    return new AuditInterceptor(ports_, operators_, *call->server_context(), method);
   }
 
  private:
   const RpcServerPorts ports_;
+  const OperatorPorts& operators_;
 };
 
 }  // namespace
 
 std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> MakeCallAudit(
-    const RpcServerPorts& ports) {
-  return std::make_unique<CallAudit>(ports);
+    const RpcServerPorts& ports, const OperatorPorts& operators) {
+  return std::make_unique<CallAudit>(ports, operators);
 }
 
 }  // namespace seshat

@@ -5,12 +5,13 @@
 
 #include <memory>
 
+#include "operator_services.h"
 #include "seshat/rpc/rpc_server.h"
 
 namespace seshat {
 
-// Pre: `ports` has an auditor.
+// Pre: `ports` has an auditor. Lifetime: `operators` outlives the result.
 std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface> MakeCallAudit(
-    const RpcServerPorts& ports);
+    const RpcServerPorts& ports, const OperatorPorts& operators);
 
 }  // namespace seshat

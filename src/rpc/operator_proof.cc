@@ -9,6 +9,7 @@
 #include <cstdlib>
 
 #include "seshat/base/hmac.h"
+#include "seshat/net/local_user.h"
 
 namespace seshat {
 namespace {
@@ -54,12 +55,17 @@ std::string RefuseOperatorProof(const ClusterSecrets& secrets, std::string_view 
       std::abs(off), off > 0 ? "ago" : "from now", kClockSecondsMax);
 }
 
-std::string RefuseOperator(const ClusterSecrets& secrets, std::string_view method,
-                           std::string_view proof, bool is_loopback, UnixMillis now) {
-  if (!secrets.current.empty()) return RefuseOperatorProof(secrets, method, proof, now);
-  if (is_loopback) return "";
-  return "without a cluster secret this node serves operators on its own machine only: call from "
-         "there, by a loopback address, or give every node a cluster_secret_file";
+std::string RefuseOperator(const ClusterSecrets& secrets, const OperatorCall& call,
+                           bool is_open_to_all, UnixMillis now) {
+  if (!secrets.current.empty()) return RefuseOperatorProof(secrets, call.method, call.proof, now);
+  if (!call.is_loopback) {
+    return "without a cluster secret this node serves operators on its own machine only: call from "
+           "there, by a loopback address, or give every node a cluster_secret_file";
+  }
+  const Status is_owner = is_open_to_all ? Status() : CheckSameUser(call.remote, call.local_port);
+  if (is_owner) return "";
+  return is_owner.error().message() +
+         ": run the command with sudo, or give every node a cluster_secret_file";
 }
 
 }  // namespace seshat

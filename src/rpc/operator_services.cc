@@ -26,15 +26,7 @@ grpc::Status Refuse(grpc::ServerContext& context, grpc::StatusCode code, const s
 // OK where the caller may have the node do things.
 grpc::Status Admit(grpc::ServerContext& context, std::string_view method,
                    const OperatorPorts& ports) {
-  const auto refuse = [&](const char* key) {
-    const auto proof = context.client_metadata().find(key);
-    const bool has_proof = proof != context.client_metadata().end();
-    return RefuseOperator(
-        ports.cluster_secret.Get(), method,
-        has_proof ? std::string_view(proof->second.data(), proof->second.size()) : "",
-        PeerOf(context).is_loopback, ports.clock.WallNow());
-  };
-  const std::string why = refuse(kNextProofKey).empty() ? "" : refuse(kProofKey);
+  const std::string why = RefusalOfCaller(context, method, ports);
   if (why.empty()) return grpc::Status::OK;
   return Refuse(context, grpc::StatusCode::UNAUTHENTICATED, why);
 }
@@ -286,6 +278,24 @@ class ClusterService final : public v1::Cluster::Service {
 };
 
 }  // namespace
+
+std::string RefusalOfCaller(const grpc::ServerContextBase& context, std::string_view method,
+                            const OperatorPorts& ports) {
+  const PeerAddress peer = PeerOf(context);
+  // The admin port shows these reports to anyone.
+  const bool is_public = method.ends_with("/Status") || method.ends_with("/ListMembers") ||
+                         method.ends_with("/ListShards");
+  const auto refuse = [&](const char* key) {
+    OperatorCall call{method, {}, peer.remote, ports.port, peer.is_loopback};
+    const auto proof = context.client_metadata().find(key);
+    if (proof != context.client_metadata().end()) {
+      call.proof = {proof->second.data(), proof->second.size()};
+    }
+    return RefuseOperator(ports.cluster_secret.Get(), call, is_public || ports.is_open_to_all(),
+                          ports.clock.WallNow());
+  };
+  return refuse(kNextProofKey).empty() ? "" : refuse(kProofKey);
+}
 
 std::unique_ptr<grpc::Service> MakeClusterService(const OperatorPorts& ports) {
   return std::make_unique<ClusterService>(ports);

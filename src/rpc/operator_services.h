@@ -37,7 +37,13 @@ struct OperatorPorts {
   BackupSource* backups = nullptr;      // null: the node has no part in backups
   ExportSource* exports = nullptr;      // likewise
   InquirySource* inquiries = nullptr;   // likewise
+  std::function<bool()> is_open_to_all;
+  const std::atomic<std::uint16_t>& port;  // on which the server listens
 };
+
+// Why the caller may not use `method`; empty if it may.
+std::string RefusalOfCaller(const grpc::ServerContextBase& context, std::string_view method,
+                            const OperatorPorts& ports);
 
 // Threads: thread-safe.
 std::unique_ptr<grpc::Service> MakeClusterService(const OperatorPorts& ports);

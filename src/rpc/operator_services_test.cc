@@ -83,7 +83,12 @@ class OperatorServicesTest : public ::testing::Test {
   // Gives the address.
   std::string Serve(const std::string& secret = "", const std::string& address = "127.0.0.1:0") {
     secret_ = secret;
-    const OperatorPorts ports{node_, node_, node_, secret_, node_, testing::TempDir()};
+    const OperatorPorts ports{node_,   node_,
+                              node_,   secret_,
+                              node_,   testing::TempDir(),
+                              nullptr, nullptr,
+                              nullptr, [] { return false; },
+                              port_};
     cluster_ = MakeClusterService(ports);
     snapshots_ = std::make_unique<SnapshotsService>(ports);
     int port = 0;
@@ -92,11 +97,13 @@ class OperatorServicesTest : public ::testing::Test {
     builder.RegisterService(cluster_.get());
     builder.RegisterService(snapshots_.get());
     server_ = builder.BuildAndStart();
+    port_ = static_cast<std::uint16_t>(port);
     return address.starts_with("unix:") ? address : "127.0.0.1:" + std::to_string(port);
   }
 
   FakeNode node_;
   std::string secret_;
+  std::atomic<std::uint16_t> port_ = 0;
   std::unique_ptr<grpc::Service> cluster_;
   std::unique_ptr<SnapshotsService> snapshots_;
   std::unique_ptr<grpc::Server> server_;

@@ -69,20 +69,20 @@ class RpcServer::Impl {
   // Publishes the readiness, and releases the snapshots of readers that have not come back.
   void Refresh();
   void Stop(Duration drain_max);
-  std::uint16_t port() const { return static_cast<std::uint16_t>(port_); }
+  std::uint16_t port() const { return port_; }
 
  private:
   const RpcServerOptions options_;
   const RpcServerPorts ports_;
   const std::unique_ptr<grpc::Service> key_values_ =
       MakeKeyValueService(ports_.node, ports_.executor);
+  std::atomic<std::uint16_t> port_{0};
   const OperatorPorts for_operators_{
-      ports_.health,           ports_.control,   ports_.clock,
-      options_.cluster_secret, ports_.snapshots, options_.snapshots_dir,
-      ports_.backups,          ports_.exports,   ports_.inquiries};
+      ports_.health,    ports_.control,         ports_.clock,   options_.cluster_secret,
+      ports_.snapshots, options_.snapshots_dir, ports_.backups, ports_.exports,
+      ports_.inquiries, ports_.is_open_to_all,  port_};
   const std::unique_ptr<grpc::Service> cluster_ = MakeClusterService(for_operators_);
   SnapshotsService snapshots_{for_operators_};
-  int port_ = 0;
   std::atomic<int> open_calls_{0};
   std::unique_ptr<grpc::Server> server_;
   std::optional<TlsAcceptor> tls_;
@@ -101,26 +101,28 @@ Status RpcServer::Impl::Listen() {
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   builder.SetMaxReceiveMessageSize(static_cast<int>(options_.request_bytes_max));
+  int port = 0;
   if (options_.tls) {
     tls_.emplace(builder);
   } else {
-    builder.AddListeningPort(options_.address, grpc::InsecureServerCredentials(), &port_);
+    builder.AddListeningPort(options_.address, grpc::InsecureServerCredentials(), &port);
   }
   std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> interceptors;
   interceptors.push_back(std::make_unique<CallCounter>(open_calls_));
-  if (ports_.auditor != nullptr) interceptors.push_back(MakeCallAudit(ports_));
+  if (ports_.auditor != nullptr) interceptors.push_back(MakeCallAudit(ports_, for_operators_));
   builder.experimental().SetInterceptorCreators(std::move(interceptors));
   builder.RegisterService(key_values_.get());
   builder.RegisterService(cluster_.get());
   builder.RegisterService(&snapshots_);
   server_ = builder.BuildAndStart();
-  if (server_ == nullptr || (!tls_ && port_ == 0)) {
+  if (server_ == nullptr || (!tls_ && port == 0)) {
     return MakeError(
         ErrorCode::kIo,
         fmt::format("cannot listen for gRPC on {}: the port is in use, or the address is "
                     "not one of this machine",
                     options_.address));
   }
+  port_ = static_cast<std::uint16_t>(port);
   // gRPC takes a new server for a serving one. Health checks may name the service they care for.
   grpc::HealthCheckServiceInterface& health = *server_->GetHealthCheckService();
   health.SetServingStatus(false);

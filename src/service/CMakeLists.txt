@@ -6,14 +6,15 @@ seshat_layer(service
     clients/running_script.cc clients/subscriptions.cc clients/message_copies.cc
     clients/parameter_layers.cc clients/parameters.cc
     clients/key_frequencies.cc clients/sampled_traffic.cc
-    flow/absent_nodes.cc flow/credit_queue.cc flow/number_window.cc
+    flow/absent_nodes.cc flow/credit_queue.cc flow/number_window.cc flow/space_check.cc
     routing/broadcast.cc routing/forward_receiver.cc routing/io_lane.cc routing/leader_client.cc
     routing/leader_directory.cc routing/master_map.cc routing/node_calls.cc
     routing/peer_messages.cc routing/gather_memory.cc
     routing/proposal_gate.cc routing/read_stage.cc routing/remote_scripts.cc
     routing/request_traces.cc routing/router.cc routing/routing.cc routing/shard_calls.cc
-    routing/call_result.cc routing/space_check.cc routing/script_lease.cc routing/stage.cc
+    routing/call_result.cc routing/script_lease.cc routing/stage.cc
     routing/subscriber_directory.cc routing/write_stage.cc routing/stage_messages.cc
+    routing/pinned_views.cc routing/redirected_invalidations.cc
     scripts/script_runner.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/shard_feed.cc
     events/sentinel_watch.cc
@@ -23,6 +24,7 @@ seshat_layer(service
     cross_shard/shard_upkeep.cc cross_shard/slot_mover.cc cross_shard/spanning_read_stage.cc
     cross_shard/gathered_writes.cc cross_shard/shard_preload.cc cross_shard/waiting_task.cc
     cross_shard/clock_upkeep.cc cross_shard/census_walk.cc cross_shard/key_scanner.cc
+    cross_shard/shard_views.cc
     connection/admission.cc connection/blocked_command.cc connection/client_connection.cc
     connection/dispatcher.cc connection/login_gate.cc connection/multi_state.cc
     connection/preparation.cc connection/queued_transaction.cc connection/redirection.cc
@@ -34,7 +36,7 @@ seshat_layer(service
     handlers/observation_commands.cc handlers/pubsub_commands.cc handlers/script_commands.cc
     handlers/replication_report.cc handlers/sentinel_commands.cc handlers/server_commands.cc
     handlers/migrate_command.cc handlers/object_commands.cc handlers/sync_commands.cc
-    handlers/slot_stats.cc
+    handlers/slot_stats.cc handlers/client_control.cc
     handlers/shared_settings.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
@@ -42,7 +44,7 @@ seshat_layer(service
   TESTS
     acl/access_test.cc acl/users_test.cc
     clients/memory_limit_test.cc clients/sampled_traffic_test.cc flow/credit_queue_test.cc
-    routing/forward_receiver_test.cc routing/future_test.cc routing/master_map_test.cc
+    routing/forward_receiver_test.cc flow/future_test.cc routing/master_map_test.cc
     routing/broadcast_test.cc routing/gather_memory_test.cc routing/peer_messages_test.cc
     routing/proposal_gate_test.cc routing/reads_test.cc routing/write_outcomes_test.cc
     scripts/scripts_test.cc

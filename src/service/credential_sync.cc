@@ -5,6 +5,7 @@
 #include <chrono>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "seshat/apply/cluster_password.h"
 #include "seshat/apply/data_command_table.h"
@@ -49,7 +50,19 @@ void CredentialSync::CatchUp() {
   routing.router.CatchUp(kFirstDataGroup, [weak = weak_from_this()](const Status& status) {
     const auto self = weak.lock();
     if (self == nullptr) return;
-    status ? self->OnCaughtUp() : self->RunLater(&CredentialSync::CatchUp);
+    status ? self->AskForPause() : self->RunLater(&CredentialSync::CatchUp);
+  });
+}
+
+// Every answer tells of a CLIENT PAUSE that this node has missed.
+void CredentialSync::AskForPause() {
+  Routing& routing = calls_.routing();
+  const NodeId leader = routing.leaders.LeaderOf(kFirstDataGroup);
+  if (routing.env.Cluster()->feature_level < kFeatureLevelKeptReplies || leader == kNoNode) {
+    return OnCaughtUp();
+  }
+  routing.Ask(leader, {}, [weak = weak_from_this()](const std::optional<NodeAnswer>& /*answer*/) {
+    if (const auto self = weak.lock()) self->OnCaughtUp();
   });
 }
 
@@ -61,12 +74,19 @@ void CredentialSync::OnCaughtUp() {
     return routing.clients.users.MarkLoaded();
 
   const std::shared_ptr<const ClusterState> state = routing.env.Cluster();
-  if (state->feature_level < kFeatureLevelBounded) {
-    routing.clients.users.MarkLoaded();  // each node uses its own file until the level rises
-    return RunLater(&CredentialSync::OnCaughtUp);
-  }
   const std::shared_ptr<const UserRules> rules = routing.clients.users.default_user()->rules();
   const bool is_in_use = !rules->needs_no_password() && rules->Accepts(options.password);
+  const bool has_row = routing.clients.users.DefaultHasRow();
+  // Until the level rises, a node uses its own file, or the row that a command has written.
+  if (state->feature_level < (has_row ? kFeatureLevelKeptReplies : kFeatureLevelBounded)) {
+    if (!is_in_use && !routing.clients.users.IsLoaded()) {
+      routing.env.LogOfShard(LogLevel::kWarn, kFirstDataGroup,
+                             "password_file does not match the cluster's user default, and can "
+                             "change it only from feature level 5");
+    }
+    routing.clients.users.MarkLoaded();
+    return RunLater(&CredentialSync::OnCaughtUp);
+  }
   if (!routing.clients.users.IsFileReported(state->cluster_id, options.node)) {
     has_new_password_ = !is_in_use;
     return calls_.lane().Push([weak = weak_from_this()] {
@@ -96,8 +116,10 @@ void CredentialSync::ReportFile() {
       std::ranges::count(state->FindShard(kFirstDataGroup)->Founders(), node) > 0;
   const std::string node_text = std::to_string(node.value());
   const std::string rules = routing.clients.users.configured_default().Encode();
-  const std::array<std::string_view, 5> report{kReportPasswordFile, state->cluster_id, node_text,
-                                               rules, is_founder ? "founder" : "joined"};
+  const std::string edited_at = std::to_string(routing.env.options.password_edited_at.value);
+  std::vector<std::string_view> report{kReportPasswordFile, state->cluster_id, node_text, rules,
+                                       is_founder ? "founder" : "joined"};
+  if (state->feature_level >= kFeatureLevelKeptReplies) report.push_back(edited_at);
   // As upkeep, so that a nearly full disk does not lock clients out.
   calls_.Send(kFirstDataGroup, *DataCommandTable().Find(kReportPasswordFile),
               {.encoded = EncodeClientCommand(0, report), .kind = ForwardKind::kUpkeep}, nullptr,

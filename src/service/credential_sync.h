@@ -22,6 +22,7 @@ class CredentialSync : public std::enable_shared_from_this<CredentialSync> {
 
  private:
   void CatchUp();
+  void AskForPause();
   void OnCaughtUp();
   void ReportFile();
   void CheckUsers();

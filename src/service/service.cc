@@ -22,6 +22,7 @@
 #include "handlers/shared_settings.h"
 #include "routing/forward_receiver.h"
 #include "routing/io_lane.h"
+#include "routing/redirected_invalidations.h"
 #include "routing/script_lease.h"
 #include "seshat/base/check.h"
 #include "seshat/cluster/system_state_machine.h"
@@ -93,6 +94,16 @@ Future<Reply> HoldAllShards(ShardCalls calls, OnHeld held) {
   co_return reply;
 }
 
+void AnswerPinnedRead(const ShardCalls& calls, PinnedRead read,
+                      UniqueFunction<void(std::string)> reply) {
+  ServePinnedRead(calls, std::move(read))
+      .Then([reply = std::move(reply)](const Reply& part) mutable {
+        ForwardReply answer{.status = ForwardReply::Status::kDone};
+        EncodeReply(part, RespVersion::kResp3, answer.replies.emplace_back());
+        reply(EncodeForwardReply(answer));
+      });
+}
+
 }  // namespace
 
 Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
@@ -122,6 +133,16 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   scanner_ = std::make_shared<KeyScanner>(ShardCalls(routing, background));
   credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, peers));
 
+  peer_lane_ = peers;
+  redirects_ = std::make_shared<RedirectedInvalidations>(ShardCalls(routing, peers));
+  clients->tracking.SetRedirect([lane = peers.get(), weak = std::weak_ptr(redirects_)](
+                                    std::uint64_t tracker, Invalidation invalidation) {
+    const std::shared_ptr<RedirectedInvalidations> redirects = weak.lock();
+    if (redirects == nullptr) return;
+    lane->Bind(std::bind_front(&RedirectedInvalidations::Add, redirects))(tracker,
+                                                                          std::move(invalidation));
+  });
+
   FollowClusterSettings(node_);
   DoHousekeeping(*node_);
   RunPeriodically(*ports.background, *ports.clock, RequestMetrics::kSampleInterval,
@@ -136,6 +157,7 @@ void Service::DropQueuedWrites() {
 
 Service::~Service() {
   DropQueuedWrites();
+  node_->routing->pinned_views.Clear();
   MutexLock lock(mutex_);
   for (auto& [executor, lane] : lanes_) lane->Clear();
 }
@@ -274,6 +296,12 @@ bool Service::HasLoadedUsers() const {
   return node_->clients.users.IsLoaded();
 }
 
+bool Service::IsOpenToAll() const {
+  const Users& users = node_->clients.users;
+  const User& anyone = *users.default_user();
+  return users.IsLoaded() && users.IsOpen() && anyone.MayDoEverything() && !anyone.IsOutdated();
+}
+
 bool Service::NeedsPassword(std::string_view user) const {
   const auto found = node_->clients.users.Find(user);
   return found != nullptr && !found->rules()->needs_no_password();
@@ -386,7 +414,16 @@ void Service::OnCall(NodeId from, std::string request, UniqueFunction<void(std::
     NodeAnswer answer = node_->routing->Answer(*question);
     answer.is_adopting_settings =
         !question->settings.empty() && !AdoptSettings(*node_, question->settings);
-    reply(EncodeNodeAnswer(answer));
+    auto send = [bytes = EncodeNodeAnswer(answer), reply = std::move(reply)]() mutable {
+      reply(std::move(bytes));
+    };
+    if (question->awaited_index == LogIndex()) return send();
+    // The feed calls back under its lock.
+    node_->feeds.AwaitMessages(question->awaited_group, question->awaited_index,
+                               peer_lane_->Bind(std::move(send)));
+  } else if (auto* const read = std::get_if<PinnedRead>(&*decoded)) {
+    peer_lane_->Bind(AnswerPinnedRead)(ShardCalls(node_->routing, peer_lane_), std::move(*read),
+                                       std::move(reply));
   } else if (const auto* const transaction = std::get_if<TransactionQuestion>(&*decoded)) {
     // Aborting is always safe, and better than holding locks while this node waits for its disk.
     const auto first = node_->routing->router.FindReplica(kFirstDataGroup).group;

@@ -16,6 +16,7 @@ import urllib.error
 import urllib.request
 
 import redis
+import redis.crc
 
 BINARY = os.environ.get("SESHAT_BINARY", "build/release/bin/seshat")
 START_DEADLINE_S = 30
@@ -86,6 +87,16 @@ def connections_with_unread_bytes(port):
         if local_port == port and fields[3] == "01" and receive_queue > 0:
             count += 1
     return count
+
+
+def slot_of(key):
+    return redis.crc.key_slot(key if isinstance(key, bytes) else str(key).encode())
+
+
+def has_slot(shard, slot):
+    """`shard` is one of Node.shards."""
+    ranges = (part.partition("-") for part in shard["slots"].split(",") if shard["slot_count"])
+    return any(int(first) <= slot <= int(last or first) for first, _, last in ranges)
 
 
 def run(command, deadline_s=120):
@@ -246,11 +257,15 @@ class Node:
 class Cluster:
     """Several nodes that bootstrap together. A context manager: leaves no process behind."""
 
-    def __init__(self, directory, count=3, extra=(), network=None, shards=1, environment=()):
+    def __init__(self, directory, count=3, extra=(), network=None, shards=1, environment=(),
+                 replicas=3):
+        """With fewer `replicas` than nodes, some nodes lack each shard. None leaves the default."""
         self.directory = pathlib.Path(directory)
         self.extra = [*extra, "--shards", str(shards)] if shards > 1 else extra
         self.shard_count = shards
-        self.environment = environment  # of every node
+        self.environment = dict(environment)  # of every node
+        if replicas and count > 4:
+            self.environment.setdefault("SESHAT_SHARDS_REPLICAS", str(replicas))
         self.network = network
         ports = free_ports(3 * count)
         self.nodes = [self._make_node(i + 1, ports[3 * i:3 * i + 3]) for i in range(count)]
@@ -337,14 +352,19 @@ class Cluster:
 
     def replicas_of(self, key):
         """The nodes that have the key's shard, its leader first."""
-        client = next(node for node in self.nodes if node.is_running()).client()
-        wait_until(lambda: b"cluster_state:ok" in client.execute_command("CLUSTER", "INFO"), 10,
-                   "a leader of every shard")
-        slot = client.execute_command("CLUSTER", "KEYSLOT", key)
-        by_port = {node.client_port: node for node in self.nodes}
-        return next([by_port[replica[1]] for replica in replicas]
-                    for first, last, *replicas in client.execute_command("CLUSTER", "SLOTS")
-                    if first <= slot <= last)
+        def find():
+            shards = next(node for node in self.nodes if node.is_running()).shards()
+            if not all(shard["leader"] for shard in shards):
+                return None
+            shard = next((each for each in shards if has_slot(each, slot_of(key))), None)
+            # The report of a new leader takes a moment to reach the other nodes.
+            leader = shard and self.node(shard["leader"])
+            groups = leader and leader.is_running() and (leader.status() or {}).get("groups")
+            if not any((group["group_id"], group["role"]) == (shard["shard_id"], "leader")
+                       for group in groups or []):
+                return None
+            return [leader, *(self.node(each) for each in shard["replicas"] if each != leader.id)]
+        return wait_until(find, 10, "a leader of every shard")
 
     def leader_of(self, key):
         return self.replicas_of(key)[0]

@@ -79,6 +79,14 @@ def pytest_sessionfinish(session):
         shutil.rmtree(session.stash[DATA_DIRECTORY], ignore_errors=True)
 
 
+@pytest.fixture(scope="module")
+def hybrid_mode():
+    """The nodes that a file starts answer CLUSTER, unless a flag says otherwise."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("SESHAT_REDIS_MODE", "hybrid")
+        yield
+
+
 @pytest.fixture
 def cluster(tmp_path):
     """Three fresh nodes, ready."""

@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import itertools
 
-from cluster import PATIENCE, Node, wait_until
+from cluster import PATIENCE, Node, slot_of, wait_until
 from resp_connection import Connection
 
 TIMEOUT_S = 15 * PATIENCE
@@ -60,12 +60,12 @@ class Placement:
 def tag_of_each_shard(cluster):
     """A hash tag for each shard, by the shard's id."""
     node = cluster.nodes[0]
-    client, tags = node.client(), {}
+    tags = {}
     ranges = [(int(first), int(last or first), shard["shard_id"]) for shard in node.shards()
               if shard["slot_count"]
               for first, _, last in (part.partition("-") for part in shard["slots"].split(","))]
     for number in itertools.count():
-        slot = client.execute_command("CLUSTER KEYSLOT", number)
+        slot = slot_of(number)
         tags.setdefault(next(shard for first, last, shard in ranges if first <= slot <= last),
                         f"{{{number}}}")
         if len(tags) == len({shard for _, _, shard in ranges}):

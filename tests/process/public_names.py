@@ -16,8 +16,8 @@ from releases import RELEASES, raw_client
 SETTINGS_TABLE = "src/node/config/config_fields.inc"
 RPC_FILES = [f"proto/seshat/v1/{name}.proto" for name in
              ("cluster", "key_value", "snapshots", "inquiry", "console", "top")]
-CONSOLE_ROUTES = ["activity", "nodes", "events", "slowlog", "clients", "cluster-slowlog", "audit",
-                  "top", "bigkeys", "keys?pattern=*", "key?key=key"]
+CONSOLE_ROUTES = ["activity", "login", "nodes", "events", "slowlog", "clients", "cluster-slowlog",
+                  "audit", "top", "bigkeys", "keys?pattern=*", "key?key=key"]
 
 
 def names_of_command_line(binary, words=()):

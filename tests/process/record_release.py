@@ -36,7 +36,7 @@ def file_of(release, path):
 
 
 def record_names(release, binary, directory):
-    cluster = Cluster(directory)
+    cluster = Cluster(directory, environment={"SESHAT_REDIS_MODE": "hybrid"})
     for node in cluster.nodes:
         node.binary = binary
     with cluster:

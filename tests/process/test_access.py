@@ -13,6 +13,7 @@ import redis
 from cluster import PATIENCE, Cluster, seshat, wait_until
 from resp_connection import Connection
 from snapshots import take
+from test_backup import back_up, restore, succeeds
 
 SHORT_WAIT = {"SESHAT_LIMITS_LEADER_WAIT_MS_MAX": "300"}
 
@@ -82,6 +83,47 @@ def test_the_password_file_belongs_to_the_cluster(tmp_path):
         wait_until(lambda: "password_file is ignored" in third.log_path.read_text(), 10, "warning")
         assert verdict(restart(cluster.node(1), []), "PING") == "-NOAUTH"
         assert [verdict(node, "AUTH new") for node in cluster.nodes] == ["+OK"] * 3
+
+
+def test_a_password_file_applies_after_another_change_of_the_default_user(tmp_path):
+    with Cluster(tmp_path, 1) as cluster:
+        node = cluster.node(1)
+        node.client().execute_command("ACL", "SETUSER", "default", "-flushall")
+
+        restart(node, password_flags(tmp_path, "first"))
+        assert verdict(node, "PING") == "-NOAUTH"
+        restart(node, password_flags(tmp_path, "second"))
+        assert [verdict(node, f"AUTH {each}") for each in ("first", "second")] == [
+            "-WRONGPASS", "+OK"]
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            node.client(password="second").flushall()
+
+
+def test_a_password_file_does_not_undo_a_later_change_or_a_revocation(tmp_path):
+    with Cluster(tmp_path, 1, password_flags(tmp_path, "first")) as cluster:
+        node = cluster.node(1)
+        earlier = password_flags(tmp_path, "earlier")
+        client = node.client(password="first", single_connection_client=True)
+        for password in ("revoked", "current"):
+            client.execute_command("ACL", "SETUSER", "default", "resetpass", ">" + password)
+
+        for flags in (earlier, password_flags(tmp_path, "revoked")):
+            restart(node, flags)
+            assert verdict(node, "AUTH current") == "+OK"
+
+
+def test_a_restored_cluster_takes_the_password_of_a_later_rotation(tmp_path):
+    with Cluster(tmp_path, 1, password_flags(tmp_path, "first")) as cluster:
+        client = cluster.node(1).client(password="first")
+        client.execute_command("ACL", "SETUSER", "default", "resetpass", ">second")
+        folder = back_up(cluster.node(1), tmp_path / "backups")
+
+    for name, works in [("third", "third"), ("first", "second")]:
+        copy = Cluster(tmp_path / name, 1, password_flags(tmp_path, name))
+        succeeds(restore(folder, copy.node(1)))
+        with copy:
+            assert [each for each in ("first", "second", "third")
+                    if verdict(copy.node(1), f"AUTH {each}") == "+OK"] == [works]
 
 
 def test_without_a_quorum_only_recovery_mode_logs_in(tmp_path):

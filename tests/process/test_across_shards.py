@@ -8,7 +8,7 @@ import re
 import pytest
 import redis
 
-from cluster import Cluster, wait_until
+from cluster import Cluster, slot_of, wait_until
 from resp_connection import Connection, ErrorReply, encode
 
 SHARDS = 8
@@ -32,12 +32,12 @@ def counted(cluster, name):
 
 
 def key_of_each_shard(node):
-    client, keys = node.client(), {}
+    keys = {}
     ranges = [(int(first), int(last or first), shard["shard_id"]) for shard in node.shards()
               if shard["slot_count"]
               for first, _, last in (part.partition("-") for part in shard["slots"].split(","))]
     for number in itertools.count():
-        slot = client.execute_command("CLUSTER KEYSLOT", f"key{number}")
+        slot = slot_of(f"key{number}")
         keys.setdefault(next(shard for first, last, shard in ranges if first <= slot <= last),
                         f"key{number}")
         if len(keys) == len({shard for _, _, shard in ranges}):

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from cluster import Cluster, seshat, wait_until
+from cluster import Cluster, seshat, slot_of, wait_until
 from snapshots import log_bytes, take
 from test_archive_restore import archiving, fails, now_ms, restore_keys
 from test_backup import back_up, restore, succeeds
@@ -176,7 +176,7 @@ def test_a_split_and_then_a_merge_during_an_outage_leave_no_gap(store, target, t
         client = node.client()
         client.incr("counter")
         caught_up(node)
-        slot = client.execute_command("CLUSTER", "KEYSLOT", "counter")
+        slot = slot_of("counter")
         succeeds(node.ask("shard", "split", 1, "--slots", slot))
         assert len(list(store.folder.glob("*/bases/*"))) == 2
         client.incr("counter")

@@ -19,10 +19,11 @@ HASH = hashlib.sha256(PLANTED.encode()).hexdigest()
 OPERATOR, ANONYMOUS, UNKNOWN = "(cluster operator)", "(not authenticated)", "(unknown user)"
 
 
-def audit_lines(node):
+def audit_lines(node, started=False):
     events = [json.loads(line) for line in node.log_path.read_text().split("\n")[:-1]]
     return [{"action": event["message"], **event["fields"]}
-            for event in events if event["target"] == "audit"]
+            for event in events if event["target"] == "audit"
+            and (event["fields"]["outcome"] == "started") == started]
 
 
 @contextlib.contextmanager
@@ -216,6 +217,43 @@ def test_operator_commands_show_their_numbers(node):
     with audited([node], ("default", "resp", "shutdown", "", "ok")):
         node.client().shutdown()
         node.process.wait(timeout=30 * PATIENCE)
+
+
+@pytest.mark.parametrize("commands", [["FLUSHALL"], ["MULTI", "FLUSHALL", "EXEC"],
+                                      ["EVAL redis.call('FLUSHALL') 0"]])
+def test_a_flush_is_audited_before_it_can_commit(tmp_path, commands):
+    with Cluster(tmp_path) as cluster:
+        leader = cluster.leader()
+        with contextlib.closing(Connection(leader.client_port, 30 * PATIENCE)) as connection:
+            assert connection.call("SET", "key", "value") == b"OK"
+            for node in cluster.others(leader):
+                node.pause()
+            connection.exchange(b"".join(encode(each.split()) for each in commands), 0)
+
+            started = wait_until(lambda: audit_lines(leader, started=True), 2, "a line")
+
+        assert [line["action"] for line in started] == ["flushall"]
+        assert audit_lines(leader) == []
+
+
+def test_an_operator_is_audited_before_a_change_and_a_stranger_only_after(nodes):
+    node = nodes[0]
+    before = len(audit_lines(node, started=True))
+
+    seshat("node", "remove", 98, "--addr", node.internal_address)
+    node.ask("node", "remove", 99)
+
+    assert [(line["action"], line["object"]) for line in audit_lines(node, started=True)[before:]
+            ] == [("RemoveMember", "node_id 99")]
+
+
+def test_the_console_keeps_the_events_of_a_node_that_restarts(node):
+    send(node, "FLUSHALL")
+    node.stop()
+    node.start()
+    wait_until(node.is_ready, 30, "the restart")
+
+    assert "flushall ok" in node.admin("/console/audit")[1]
 
 
 def test_signals_name_their_sender(node, tmp_path):

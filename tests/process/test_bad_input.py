@@ -53,10 +53,21 @@ def test_malformed_frames_get_redis_text_then_close(shared_cluster, payload, err
     assert bystander.ping()
 
 
+def test_a_free_space_limit_above_the_size_of_the_disk_is_refused(tmp_path):
+    node = single_node(tmp_path)
+    node.environment["SESHAT_LIMITS_FREE_DISK_BYTES_MIN"] = str(shutil.disk_usage(tmp_path).total)
+
+    try:
+        assert node.start().process.wait(30) == 2
+    finally:
+        node.kill()
+    assert "limits.free_disk_bytes_min" in node.log_tail()
+
+
 def test_an_almost_full_disk_refuses_writes_and_goes_on_reading(tmp_path):
     config = tmp_path / "config.toml"
-    more_than_free = shutil.disk_usage(tmp_path).free // 2**30 + 100
-    config.write_text(f"[limits]\nfree_disk_bytes_min = '{more_than_free} GiB'\n")
+    nearly_all = shutil.disk_usage(tmp_path).total // 2**20 - 1
+    config.write_text(f"[limits]\nfree_disk_bytes_min = '{nearly_all} MiB'\n")
     node = single_node(tmp_path, "--config", str(config)).start()
     try:
         wait_until(lambda: node.admin("/status")[0] == 200, 20, "the node has started")

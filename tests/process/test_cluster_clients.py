@@ -15,6 +15,8 @@ import test_programs
 from cluster import Cluster, error_text, run, wait_until
 from test_messages import receive, subscribe
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 KEYS = [b"key:%d" % i for i in range(100)]
 
 

@@ -13,6 +13,8 @@ from cluster import PATIENCE, Cluster, free_ports, seshat, wait_until
 from real_redis import REDIS_7_4, RealRedis
 from resp_connection import Connection, ErrorReply, encode, first_error
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 LARGE = "x" * 5000
 DISCARDED = "EXECABORT Transaction discarded because of: "
 OUTPUT_LIMIT = "client-output-buffer-limit"

@@ -128,6 +128,21 @@ def test_plots_have_history_and_follow_the_color_scheme(page, node, tmp_path):
     assert "GET" in page.text("#clients").upper()
 
 
+def test_a_password_that_cannot_be_checked_is_no_login(page, tmp_path):
+    with Cluster(tmp_path, environment={"SESHAT_LIMITS_LEADER_WAIT_MS_MAX": "300"}) as three:
+        node = three.node(1)
+        node.client().execute_command("ACL", "SETUSER", "default", ">admin")
+        for other in three.others(node):
+            other.kill()
+        wait_until(lambda: not node.is_ready(), 10, "the loss of the quorum")
+        page.open(node)
+
+        page.log_in("default", "wrong")
+
+        page.wait_for("#login-error", "CLUSTERDOWN")
+        assert not page.find("#session").is_displayed()
+
+
 def test_the_lists_need_a_login_with_the_right(page, node):
     call = node.client().execute_command
     call("ACL", "SETUSER", "team:ops", "on", ">pässword", "+slowlog|get")

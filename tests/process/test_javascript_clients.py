@@ -8,6 +8,8 @@ import pytest
 
 from cluster import PATIENCE
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 CLIENTS = pathlib.Path(__file__).parent.parent / "clients"
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"))
 

@@ -11,7 +11,7 @@ import random
 
 import pytest
 
-from cluster import Cluster
+from cluster import Cluster, slot_of
 from real_redis import REDIS_7_4, RealRedis
 from resp_connection import Connection, ErrorReply
 
@@ -63,10 +63,10 @@ def connections(running):
 
 
 @pytest.fixture
-def tags(running, connections):
+def tags(running):
     """Hash tags of three shards. The coordinator lacks the first, and has the last."""
     coordinator = running.leader()
-    slots = {f"{{{i}}}": connections[0].call("CLUSTER", "KEYSLOT", i) for i in range(200)}
+    slots = {f"{{{i}}}": slot_of(i) for i in range(200)}
     shards = sorted((each for each in coordinator.shards() if each["slot_count"]),
                     key=lambda each: coordinator.id in each["replicas"])
     assert coordinator.id not in shards[0]["replicas"]

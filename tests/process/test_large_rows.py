@@ -9,7 +9,7 @@ import random
 
 import pytest
 
-from cluster import Cluster, wait_until
+from cluster import Cluster, slot_of, wait_until
 from snapshots import snapshot_and_cut
 from test_backup import back_up, restored, succeeds
 
@@ -49,7 +49,7 @@ def test_the_largest_row_is_transferred_moved_backed_up_and_restored(tmp_path, l
 
         wait_until(lambda: "installed a snapshot" in away.log_path.read_text(), 15, "the snapshot")
         cluster.wait_ready()
-        slot = away.client().execute_command("CLUSTER", "KEYSLOT", "stream")
+        slot = slot_of("stream")
         succeeds(away.ask("shard", "split", 1, "--slots", slot))
         backup = back_up(away, tmp_path / "backups")
 

@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import re
+import shutil
 import socket
 
 import pytest
@@ -213,7 +214,8 @@ def harm_what_runs(prometheus, cluster, disks, clocks):
 
 def run_out_of_disk(prometheus, node, disks):
     """Starts it below its limit, and then leaves it no room for a snapshot."""
-    node.environment["SESHAT_LIMITS_FREE_DISK_BYTES_MIN"] = "1024 GiB"
+    nearly_all = shutil.disk_usage(node.directory.parent).total - 1
+    node.environment["SESHAT_LIMITS_FREE_DISK_BYTES_MIN"] = str(nearly_all)
     node.start()
     wait_until(node.is_ready, 30, f"node {node.id} ready")
     disks.report_free(node, 1 << 20)

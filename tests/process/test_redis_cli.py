@@ -2,6 +2,10 @@
 
 import subprocess
 
+import pytest
+
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 
 def cli(node, *arguments, stdin=None):
     return subprocess.run(["redis-cli", "-p", str(node.client_port), *arguments], input=stdin,

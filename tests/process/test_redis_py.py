@@ -10,6 +10,8 @@ from redis.cluster import ClusterNode, RedisCluster
 
 from cluster import wait_until
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 
 @pytest.fixture
 def clients(shared_cluster):

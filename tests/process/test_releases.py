@@ -79,7 +79,7 @@ def test_every_public_name_of_every_release_is_still_there(tmp_path):
                 for name in path.read_text().splitlines() if not name.startswith("internal-")}
     assert {"flag seshat node add --admin", "rpc Cluster/Status"} <= released
 
-    with Cluster(tmp_path) as cluster:
+    with Cluster(tmp_path, extra=["--redis-mode", "hybrid"]) as cluster:
         names = public_names.collect(cluster, lambda path: (releases.ROOT / path).read_text(),
                                      lambda names: not any(
                                          name.startswith("metric") for name in released - names))

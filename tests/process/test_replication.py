@@ -7,6 +7,8 @@ import redis
 
 from cluster import error_text, wait_until
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 
 def role_of(node):
     return node.client().execute_command("ROLE")

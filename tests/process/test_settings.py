@@ -51,7 +51,7 @@ def test_a_node_takes_the_flags_of_redis_and_units_in_its_file(tmp_path):
                       "lua-time-limit = '2s'\nslowlog-log-slower-than = '5ms'\n"
                       "cluster-redirect = 'OFF'\n", encoding="utf-16")
     node = PlainNode(tmp_path / "données 数据", "--bind", "0.0.0.0", "--config", config,
-                     "--log-level", "Notice").with_redis_flags()
+                     "--log-level", "Notice", "--redis-mode", "hybrid").with_redis_flags()
     node.environment["SESHAT_PORT"] = "tcp://10.0.0.1:6379"
 
     with running(node):

@@ -17,6 +17,8 @@ from small_disk import make_room, small_disk, use_up
 from snapshots import (assert_all_agree, assert_holds_all, create, data_group, kept_snapshots,
                        leave_behind, snapshot_and_cut, take, values, write_all)
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 DISK_FAILED = 70  # the exit status
 PAUSE_AFTER_FAILURE_S = 5  # before another snapshot is fetched
 

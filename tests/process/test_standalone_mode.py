@@ -1,11 +1,13 @@
 """--redis-mode standalone, and the server commands of Redis 7.4, compared with that server."""
 
 import pytest
+import redis
 
 from cluster import Cluster
 from failover_clients import check_nothing_is_lost, wait_for_writes, writing
+from load_balancer import LoadBalancer
 from real_redis import REDIS_7_4, RealRedis
-from resp_connection import Connection
+from resp_connection import Connection, ErrorReply
 
 COMMANDS = [
     "CLUSTER INFO", "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER MYID",
@@ -25,13 +27,15 @@ COMMANDS = [
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("cluster"), extra=["--redis-mode", "standalone"]) as nodes:
+    with Cluster(tmp_path_factory.mktemp("cluster")) as nodes:
         yield nodes
 
 
 def what_clients_see(port):
     connection = Connection(port, 60)
     seen = {command: connection.call(*command.split()) for command in COMMANDS}
+    seen = {command: reply.text.partition(";")[0] if isinstance(reply, ErrorReply) else reply
+            for command, reply in seen.items()}  # without the advice that Seshat adds
     client = dict(field.split(b"=") for field in connection.call("CLIENT", "INFO").split())
     seen.update(fields=list(client), flags=client[b"flags"], watch=client[b"watch"])
     seen["HELLO"] = connection.call("HELLO")[8:]  # behind the version and the id
@@ -49,6 +53,24 @@ def test_every_node_answers_as_a_single_redis_does(cluster, tmp_path):
         expected = what_clients_see(real.port)
     for node in cluster.nodes:
         assert what_clients_see(node.client_port) == expected
+
+
+def test_a_cluster_client_is_told_the_setting_that_it_needs(cluster):
+    with pytest.raises(redis.ResponseError, match="cluster support disabled.*redis_mode"):
+        cluster.node(1).client().execute_command("CLUSTER", "SLOTS")
+
+
+def test_clients_fail_over_behind_a_load_balancer(cluster, tmp_path):
+    with LoadBalancer(cluster.nodes) as balancer, writing(
+            ["ioredis", "node-redis", "glide", "redis-py"], "standalone", [balancer],
+            tmp_path) as writers:
+        for node in cluster.nodes:
+            node.kill()
+            wait_for_writes(writers)
+            node.start()
+            cluster.wait_ready()
+        wait_for_writes(writers)
+        check_nothing_is_lost(writers, cluster.node(1).client())
 
 
 def test_waitaof_counts_the_replicas_on_every_node(cluster):

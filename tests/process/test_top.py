@@ -15,6 +15,8 @@ from real_redis import RealRedis
 from resp_connection import Connection, first_error
 from test_shards import done, settings
 
+pytestmark = pytest.mark.usefixtures("hybrid_mode")
+
 SAMPLES = "traffic-samples-per-second"
 
 

@@ -21,7 +21,7 @@ from restores import wall_ms
 from sessions import Endpoint, Session, Unavailable, Violation
 from workload import RETRY_PAUSE_S, Workload
 
-from cluster import Node
+from cluster import Node, slot_of
 from process_limits import MIB
 from releases import counter
 from slow_disk import HANG_MS, SlowDisks
@@ -309,9 +309,7 @@ class ChaosFaults(Faults):
         return self.random.choice(self.nodes.shards())
 
     def _shard_of(self, key: str) -> Shard:
-        with contextlib.closing(Session(self.run.endpoints[0], database=0)) as session:
-            slot = self.run.retry(session.call, "CLUSTER", "KEYSLOT", key)
-        return next(each for each in self.nodes.shards() if slot in slots_of(each))
+        return next(each for each in self.nodes.shards() if slot_of(key) in slots_of(each))
 
     def _endpoint(self, node: Node) -> Endpoint:
         return next(each for each in self.run.endpoints if each.node_id == node.id)

@@ -93,7 +93,8 @@ class NodeSet:
         if self._certificates:
             node.use_tls(self._certificates)
         node.command = capped(self._open_files)
-        node.environment.update(self._environment)
+        # With fewer replicas than nodes, some nodes lack each shard.
+        node.environment.update({"SESHAT_SHARDS_REPLICAS": "3", **self._environment})
         self._created.append(node)
         self.members.append(node)
         return node

@@ -92,12 +92,19 @@ export function startPanel({ id, path, rights, view, clear }) {
 export function startLogin() {
   const name = /** @type {HTMLInputElement} */ (byId("user"));
   const password = /** @type {HTMLInputElement} */ (byId("password"));
-  byId("login").addEventListener("submit", (event) => {
+  let attempts = 0;
+  byId("login").addEventListener("submit", async (event) => {
     event.preventDefault();
     const user = name.value.trim() || "default";
     const pair = new TextEncoder().encode(`${encodeURIComponent(user)}:${password.value}`);
-    switchTo({ user, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...pair))}` } });
+    const headers = { Authorization: `Basic ${btoa(String.fromCharCode(...pair))}` };
     password.value = "";
+    show(byId("login-error"), "Logging in…");
+    const attempt = ++attempts;
+    const result = await getJson("console/login", TIMEOUT_MS, headers).catch((error) => error);
+    if (attempt !== attempts) return;
+    if (!(result instanceof Error)) return switchTo({ user, headers });
+    show(byId("login-error"), result instanceof HttpError ? result.message : "The node is not answering.");
   });
   byId("logout").addEventListener("click", () => switchTo({ user: null, headers: {} }));
 }

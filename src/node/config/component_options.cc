@@ -46,6 +46,7 @@ static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   options.seshat_commit = config.commit;
   options.log_level = config.log_level;
   options.password = config.password;
+  options.password_edited_at = config.password_edited_at;
   options.raw_password = config.raw_password;
   options.idempotency_key = UnpredictableBytes(32);
   options.default_user_recovery = config.default_user_recovery;

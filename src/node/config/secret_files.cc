@@ -1,6 +1,7 @@
 #include "config/secret_files.h"
 
 #include <fmt/format.h>
+#include <sys/stat.h>
 
 #include <cstddef>
 #include <filesystem>
@@ -65,6 +66,13 @@ Result<SecretFile> ReadSecretFile(std::string_view field, const std::string& fil
   return secret;
 }
 
+// Unlike the time of modification, this one is also set when a file is moved into place.
+UnixMillis LastChangeOf(const std::string& file) {
+  struct stat status{};
+  ::stat(file.c_str(), &status);  // it has just been read
+  return {status.st_ctim.tv_sec * 1000 + status.st_ctim.tv_nsec / 1'000'000};
+}
+
 Result<std::string> ReadClusterSecret(const std::string& file, std::vector<std::string>& warnings) {
   SESHAT_TRY_ASSIGN(const SecretFile secret,
                     ReadSecretFile("cluster_secret_file", file, 32, warnings));
@@ -116,6 +124,7 @@ Status ReadSecretFiles(LoadedConfig& loaded) {
     SESHAT_TRY_ASSIGN(const SecretFile password,
                       ReadSecretFile("password_file", config.password_file, 1, loaded.warnings));
     config.password = password.text;
+    config.password_edited_at = LastChangeOf(config.password_file);
     if (password.bytes != password.text) config.raw_password = password.bytes;
     if (!password.invisible.empty()) {
       loaded.warnings.push_back(

@@ -31,7 +31,8 @@ std::unexpected<Error> Refuse(std::string message) {
 bool MayPrecedeIdentity(const std::string& name) {
   constexpr std::string_view kNames[] = {
       "LOCK", "rocksdb", "snapshots", "incoming", "rocksdb-torn-tail", "lost+found", "RESERVE"};
-  return name.starts_with("IDENTITY") || std::ranges::count(kNames, name) > 0;
+  return name.starts_with("IDENTITY") || name.starts_with("EVENTS") ||
+         std::ranges::count(kNames, name) > 0;
 }
 
 bool IsUnusedDirectory(const std::filesystem::path& path) {

@@ -164,6 +164,8 @@ ConsoleResult<nlohmann::json> NodeConsole::ReadList(ConsoleList list, const Cons
   ConsoleSession session(*ports_.service, *ports_.clock, is_stopping_);
   SESHAT_TRY(session.LogIn(caller, *ports_.commands));
   switch (list) {
+    case ConsoleList::kLogin:
+      return nlohmann::json::object();
     case ConsoleList::kSlowLog: {
       SESHAT_TRY_ASSIGN(const Reply reply, session.Run({"SLOWLOG", "GET", "128"}));
       return SlowLogJson(reply);

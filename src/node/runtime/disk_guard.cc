@@ -108,6 +108,15 @@ std::uint64_t DiskGuard::Needed(const DiskSpace& space) const {
   return std::max(free_bytes_min_, space.total_bytes / 100 * free_percent_min_);
 }
 
+Status DiskGuard::CheckAttainable(const DiskSpace& space) const {
+  if (free_bytes_min_ < space.total_bytes) return {};
+  return MakeError(ErrorCode::kInvalidArgument,
+                   fmt::format("limits.free_disk_bytes_min is {} MiB, but the disk of the data "
+                               "directory has only {} MiB, so every write would be refused; "
+                               "lower the setting, or use a larger disk",
+                               free_bytes_min_ >> 20, space.total_bytes >> 20));
+}
+
 bool DiskGuard::Update(const DiskSpace& space) {
   const std::uint64_t needed = Needed(space);
   const bool is_low = space.free_bytes < needed;

@@ -30,6 +30,9 @@ class DiskGuard {
   // Free bytes below which writes are refused.
   std::uint64_t Needed(const DiskSpace& space) const;
 
+  // Errors: kInvalidArgument if writes would be refused even on an empty disk.
+  Status CheckAttainable(const DiskSpace& space) const;
+
   // Whether writes would go on if `bytes` more were in use.
   bool CanSpare(std::uint64_t bytes, const DiskSpace& space) const {
     return space.free_bytes >= Needed(space) + bytes;

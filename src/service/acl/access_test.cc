@@ -250,8 +250,9 @@ TEST_F(AccessTest, ClientsAndScriptsCannotCallInternalCommands) {
       callable.push_back(name);
     }
   }
-  EXPECT_THAT(callable, testing::ElementsAre("seshat.atomic", "seshat.cas", "seshat.expiry",
-                                             "seshat.getv", "seshat.range", "seshat.transact"));
+  EXPECT_THAT(callable,
+              testing::ElementsAre("seshat.atomic", "seshat.cas", "seshat.expiry", "seshat.getv",
+                                   "seshat.range", "seshat.tojson", "seshat.transact"));
 }
 
 TEST_F(AccessTest, ATraceHasNoArgumentThatAnErrorQuotes) {

@@ -125,9 +125,19 @@ Status Users::SetClusterPassword(std::string_view row) {
 
 bool Users::IsFileReported(std::string_view cluster_id, NodeId node) const {
   MutexLock lock(mutex_);
+  // Below kFeatureLevelKeptReplies a report did not reach the row of `default`.
+  if (default_has_row_ && default_->rules()->needs_no_password() &&
+      cluster_password_.changed_at == UnixMillis()) {
+    return false;
+  }
   const auto file = cluster_password_.files.find(std::to_string(node.value()));
   return cluster_password_.cluster_id == cluster_id && file != cluster_password_.files.end() &&
          file->second == configured_default_.Encode();
+}
+
+bool Users::DefaultHasRow() const {
+  MutexLock lock(mutex_);
+  return default_has_row_;
 }
 
 Status Users::Read(const StateStore& store, GroupId group) {

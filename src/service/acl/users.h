@@ -95,6 +95,7 @@ class Users {
   void MarkLoaded() { is_loaded_.store(true); }
   // Whether the ClusterPassword has configured_default() as the last file of `node`.
   bool IsFileReported(std::string_view cluster_id, NodeId node) const SESHAT_EXCLUDES(mutex_);
+  bool DefaultHasRow() const SESHAT_EXCLUDES(mutex_);
 
   const std::shared_ptr<User>& default_user() const { return default_; }
   // Whether a client is `default` without a password.

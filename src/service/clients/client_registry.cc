@@ -67,13 +67,21 @@ void ClientRecord::Give(ClientOrder order) const {
   if (const std::shared_ptr<Inbox> inbox = GetInbox()) inbox->Put(order);
 }
 
+// Ids stay below 2^53, which JavaScript and Lua represent exactly, for 10^11 connections.
+ClientRegistry::ClientRegistry(std::size_t clients_max, std::shared_ptr<MemoryAccount> memory,
+                               NodeId node, std::uint64_t seed)
+    : first_id_((1 + (seed >> 8) % (1 << 30)) * kIdStep + node.value() % kIdStep),
+      clients_max_(clients_max),
+      memory_(std::move(memory)) {}
+
 std::shared_ptr<ClientRecord> ClientRegistry::Add(const PeerAddress& peer, MonotonicTime now) {
   MutexLock lock(mutex_);
   if (records_.size() >= clients_max_) {
     ++refused_;
     return nullptr;
   }
-  auto record = std::make_shared<ClientRecord>(++last_id_, peer, now, memory_);
+  auto record =
+      std::make_shared<ClientRecord>(first_id_ + kIdStep * accepted_++, peer, now, memory_);
   records_.emplace(record->id, record);
   return record;
 }
@@ -90,7 +98,7 @@ std::size_t ClientRegistry::size() const {
 
 std::uint64_t ClientRegistry::accepted() const {
   MutexLock lock(mutex_);
-  return last_id_;
+  return accepted_;
 }
 
 std::uint64_t ClientRegistry::refused() const {

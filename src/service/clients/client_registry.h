@@ -15,6 +15,7 @@
 
 #include "clients/inbox.h"
 #include "clients/reply_room.h"
+#include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
 #include "seshat/commands/command_spec.h"
@@ -65,6 +66,7 @@ class ClientRecord {
 
   // Threads: owned by the connection's executor.
   mutable ReplyRoom reply_room;
+  mutable bool may_have_unsent_messages = false;  // EXEC does not wait for its broadcasts
 
   // Threads: thread-safe.
   mutable ClientMemory memory;
@@ -76,6 +78,7 @@ class ClientRecord {
   std::atomic<bool> no_evict{false};
   std::atomic<bool> no_touch{false};
   std::array<std::atomic<std::size_t>, 3> subscriptions{};  // by ChannelKind
+  std::atomic<MonotonicTime> subscribed_at{};  // since then it has had some subscription
   std::atomic<std::size_t> watched_keys{0};
   std::atomic<int> database{0};
   std::atomic<int> commands_queued{-1};  // after MULTI; -1: outside of it
@@ -91,9 +94,15 @@ class ClientRecord {
 // Threads: thread-safe.
 class ClientRegistry {
  public:
-  explicit ClientRegistry(std::size_t clients_max,
-                          std::shared_ptr<MemoryAccount> memory = std::make_shared<MemoryAccount>())
-      : clients_max_(clients_max), memory_(std::move(memory)) {}
+  // `seed` is new at each start, so that ids do not come again.
+  ClientRegistry(std::size_t clients_max, std::shared_ptr<MemoryAccount> memory, NodeId node,
+                 std::uint64_t seed);
+
+  // Whether `node` has issued the client id. Ids rise on a node, and are unique in the cluster.
+  static bool IsOfNode(std::uint64_t id, NodeId node) {
+    return id % kIdStep == node.value() % kIdStep;
+  }
+  bool IsOwn(std::uint64_t id) const { return id % kIdStep == first_id_ % kIdStep; }
 
   // Null when there are clients_max already.
   std::shared_ptr<ClientRecord> Add(const PeerAddress& peer, MonotonicTime now)
@@ -107,12 +116,16 @@ class ClientRegistry {
   std::vector<std::shared_ptr<const ClientRecord>> All() const SESHAT_EXCLUDES(mutex_);
 
  private:
+  // A prime, so that no pattern in the ids of nodes gives two of them the same remainder.
+  static constexpr std::uint64_t kIdStep = 65521;
+
+  const std::uint64_t first_id_;
   const std::size_t clients_max_;
   const std::shared_ptr<MemoryAccount> memory_;
 
   mutable Mutex mutex_;
   std::map<std::uint64_t, std::shared_ptr<ClientRecord>> records_ SESHAT_GUARDED_BY(mutex_);
-  std::uint64_t last_id_ SESHAT_GUARDED_BY(mutex_) = 0;
+  std::uint64_t accepted_ SESHAT_GUARDED_BY(mutex_) = 0;
   std::uint64_t refused_ SESHAT_GUARDED_BY(mutex_) = 0;
 };
 

@@ -15,9 +15,10 @@ namespace seshat {
 // What a client may ask of another one's connection.
 enum class ClientOrder {
   kClose,
-  kEvict,               // closes and drops its output, to free memory
-  kNoteServed,          // tells the memory account that the connection's thread runs
-  kCloseAfterReply,     // its user was deleted
+  kEvict,            // closes and drops its output, to free memory
+  kNoteServed,       // tells the memory account that the connection's thread runs
+  kCloseAfterReply,  // its user was deleted
+  kCloseForLostMessages,
   kCheckSubscriptions,  // its user may have lost channels
   kStopWaiting,
   kStopWaitingWithError,

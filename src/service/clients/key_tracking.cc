@@ -4,6 +4,7 @@
 #include <iterator>
 #include <map>
 #include <memory>
+#include <unordered_set>
 #include <utility>
 
 #include "clients/command_text.h"
@@ -11,8 +12,14 @@
 namespace seshat {
 namespace {
 
-// Of a client's own writes and scripts, the last so many are known. Older ones have been applied.
+// Of a client's own writes, the last so many are known. Older ones have been applied.
 constexpr std::size_t kOwnCommandsMax = 64;
+// If more keys change while a script is on its way, all that it has read count as changed.
+constexpr std::size_t kRecentChangesMax = 1 << 16;
+
+std::size_t HashOfTrackedKey(std::string_view key) {
+  return std::hash<std::string_view>()(key);
+}
 
 void Send(const ClientRecord* client, std::vector<Reply> message) {
   if (client == nullptr) return;
@@ -33,6 +40,7 @@ void KeyTracking::End(std::uint64_t client) {
   MutexLock lock(mutex_);
   clients_.erase(client);
   if (!clients_.empty()) return;
+  recent_.clear();
   readers_.clear();  // nobody tells us any more when they change
   items_ = 0;
 }
@@ -60,32 +68,58 @@ void KeyTracking::AddReader(std::string key, std::uint64_t client) {
   ++items_;
 }
 
-void KeyTracking::RememberIfRead(std::uint64_t client, CommandNumber script,
-                                 std::span<const std::string_view> keys) {
+std::uint64_t KeyTracking::Mark() const {
   MutexLock lock(mutex_);
-  const auto found = clients_.find(client);
-  if (found == clients_.end()) return;
-  std::deque<Script>& scripts = found->second.scripts;
-  scripts.push_back({script, {keys.begin(), keys.end()}});
-  if (scripts.size() > kOwnCommandsMax) scripts.pop_front();
+  return change_count_;
 }
 
-void KeyTracking::OnScriptsThatRead(std::span<const ReadingScript> scripts, std::size_t keys_max) {
+void KeyTracking::RememberSince(std::uint64_t mark, std::uint64_t client,
+                                std::span<const std::string> keys, std::size_t keys_max) {
   MutexLock lock(mutex_);
-  for (auto& [id, client] : clients_) {
-    for (const ReadingScript& read : scripts) {
-      const CommandNumber& number = read.number;
-      const auto script = std::ranges::find_if(client.scripts, [&](const Script& candidate) {
-        return candidate.number.session == number.session &&
-               candidate.number.number == number.number;
-      });
-      if (script == client.scripts.end()) continue;
-      for (const std::string& key : read.keys.empty() ? script->keys : read.keys)
-        AddReader(key, id);
-      client.scripts.erase(script);
+  const auto found = clients_.find(client);
+  if (found == clients_.end() || keys.empty()) return;
+  Client& reader = found->second;
+  const bool is_known = change_count_ - mark <= recent_.size();
+  std::unordered_set<std::size_t> changed;
+  for (std::size_t i = 1; is_known && i <= change_count_ - mark; ++i) {
+    const RecentChange& change = recent_[recent_.size() - i];
+    if (!reader.options.skips_own || !IsOwn(reader, change.command))
+      changed.insert(change.key_hash);
+  }
+  for (const std::string_view key : std::set<std::string_view>(keys.begin(), keys.end())) {
+    if (is_known && !changed.contains(HashOfTrackedKey(key))) {
+      AddReader(std::string(key), client);
+    } else {
+      Tell(client, reader, Reply::Array({Reply::Bulk(std::string(key))}));
     }
   }
   ForgetKeysBeyond(keys_max);
+}
+
+void KeyTracking::InvalidateAllOf(std::uint64_t client) {
+  MutexLock lock(mutex_);
+  const auto found = clients_.find(client);
+  if (found != clients_.end()) Tell(client, found->second, Reply::Null());
+}
+
+bool KeyTracking::Receive(const Invalidation& invalidation) const {
+  const std::shared_ptr<const ClientRecord> receiver = registry_.Find(invalidation.client);
+  if (invalidation.is_of_all_keys || !invalidation.keys.empty()) {
+    Send(
+        receiver.get(),
+        {Reply::Bulk("invalidate"),
+         invalidation.is_of_all_keys ? Reply::Null() : Reply::Array(BulkItems(invalidation.keys))});
+  }
+  return receiver != nullptr;
+}
+
+void KeyTracking::Break(std::uint64_t tracker, std::uint64_t redirect) {
+  MutexLock lock(mutex_);
+  const auto found = clients_.find(tracker);
+  if (found == clients_.end() || found->second.options.redirect != redirect) return;
+  found->second.is_broken = true;
+  Send(registry_.Find(tracker).get(),
+       {Reply::Bulk("tracking-redir-broken"), IntegerReply(redirect)});
 }
 
 void KeyTracking::LimitKeys(std::size_t keys_max) {
@@ -109,11 +143,11 @@ void KeyTracking::NoteWrites(std::uint64_t client, const CommandNumber& first,
   if (found->second.own_writes.size() > kOwnCommandsMax) found->second.own_writes.pop_front();
 }
 
-bool KeyTracking::IsOwn(const Client& client, const KeyChange& change) {
-  return change.session != 0 && std::ranges::any_of(client.own_writes, [&](const auto& writes) {
+bool KeyTracking::IsOwn(const Client& client, const CommandNumber& command) {
+  return command.session != 0 && std::ranges::any_of(client.own_writes, [&](const auto& writes) {
            const auto& [first, last] = writes;
-           return first.session == change.session && first.number <= change.number &&
-                  change.number <= last.number;
+           return first.session == command.session && first.number <= command.number &&
+                  command.number <= last.number;
          });
 }
 
@@ -123,12 +157,21 @@ void KeyTracking::OnChanges(std::span<const KeyChange> changes) {
   for (const KeyChange& change : changes) {
     if (change.is_repeated) continue;
     change.is_flush ? InvalidateAll() : Invalidate(change.key, &change);
+    ++change_count_;
+    recent_.push_back({HashOfTrackedKey(change.key), {change.session, change.number}});
+    if (recent_.size() > kRecentChangesMax) recent_.pop_front();
+    if (change.is_flush) recent_.clear();
   }
   Broadcast(changes);
 }
 
 void KeyTracking::Tell(std::uint64_t id, Client& client, Reply keys) {
   const std::uint64_t redirect = client.options.redirect;
+  if (redirect != 0 && !registry_.IsOwn(redirect)) {
+    Invalidation invalidation{.client = redirect, .is_of_all_keys = keys.IsNull()};
+    for (Reply& key : keys.items) invalidation.keys.insert(std::move(key.text));
+    return redirect_(id, std::move(invalidation));
+  }
   const std::shared_ptr<const ClientRecord> receiver =
       registry_.Find(redirect == 0 ? id : redirect);
   if (receiver != nullptr) {
@@ -147,7 +190,8 @@ void KeyTracking::Invalidate(std::string_view key, const KeyChange* change) {
   for (std::uint64_t id : readers) {
     const auto client = clients_.find(id);
     if (client == clients_.end() || client->second.options.broadcasts) continue;
-    if (change != nullptr && client->second.options.skips_own && IsOwn(client->second, *change)) {
+    if (change != nullptr && client->second.options.skips_own &&
+        IsOwn(client->second, {change->session, change->number})) {
       AddReader(std::string(key), id);  // its read may stand behind its write in a pipeline
       continue;
     }
@@ -173,7 +217,8 @@ void KeyTracking::Broadcast(std::span<const KeyChange> changes) {
       if (change.is_flush || after == prefixes.begin()) continue;
       const std::string& prefix = *std::prev(after);
       if (!change.key.starts_with(prefix)) continue;
-      if (!client.options.skips_own || !IsOwn(client, change)) by_prefix[prefix].insert(change.key);
+      if (!client.options.skips_own || !IsOwn(client, {change.session, change.number}))
+        by_prefix[prefix].insert(change.key);
     }
     for (const auto& [prefix, keys] : by_prefix) Tell(id, client, Reply::Array(BulkItems(keys)));
   }

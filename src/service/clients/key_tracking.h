@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -33,6 +34,13 @@ struct TrackingOptions {
   std::set<std::string, std::less<>> prefixes = {};
 };
 
+// On its way to a client of another node. With no keys at all it only asks for that client.
+struct Invalidation {
+  std::uint64_t client = 0;
+  std::set<std::string> keys = {};
+  bool is_of_all_keys = false;
+};
+
 // Threads: thread-safe.
 class KeyTracking {
  public:
@@ -44,6 +52,15 @@ class KeyTracking {
   };
 
   explicit KeyTracking(const ClientRegistry& clients) : registry_(clients) {}
+
+  // Takes what `tracker` redirects to a client of another node. It is called under the lock.
+  using Redirect = std::function<void(std::uint64_t tracker, Invalidation)>;
+  // Before the first client.
+  void SetRedirect(Redirect redirect) { redirect_ = std::move(redirect); }
+  // The other end. False: this node has no such client.
+  bool Receive(const Invalidation& invalidation) const;
+  // The client to which `tracker` redirects has gone.
+  void Break(std::uint64_t tracker, std::uint64_t redirect) SESHAT_EXCLUDES(mutex_);
 
   // Also changes the options of a client that has begun before.
   void Begin(std::uint64_t client, TrackingOptions options) SESHAT_EXCLUDES(mutex_);
@@ -57,33 +74,34 @@ class KeyTracking {
   void Remember(std::uint64_t client, std::span<const std::string_view> keys, std::size_t keys_max)
       SESHAT_EXCLUDES(mutex_);
   void LimitKeys(std::size_t keys_max) SESHAT_EXCLUDES(mutex_);
-  // The same for a script, before it is sent: what it reads is known only when it is applied.
-  void RememberIfRead(std::uint64_t client, CommandNumber script,
-                      std::span<const std::string_view> keys) SESHAT_EXCLUDES(mutex_);
+  // What a script reads is known only afterwards. Take a mark before it is sent: the client is told
+  // at once of those keys that have changed since.
+  std::uint64_t Mark() const SESHAT_EXCLUDES(mutex_);
+  void RememberSince(std::uint64_t mark, std::uint64_t client, std::span<const std::string> keys,
+                     std::size_t keys_max) SESHAT_EXCLUDES(mutex_);
+  // For a script whose reads are unknown.
+  void InvalidateAllOf(std::uint64_t client) SESHAT_EXCLUDES(mutex_);
   // The client's next writes, before they are sent: for NOLOOP.
   void NoteWrites(std::uint64_t client, const CommandNumber& first, const CommandNumber& last)
       SESHAT_EXCLUDES(mutex_);
 
-  void OnScriptsThatRead(std::span<const ReadingScript> scripts, std::size_t keys_max)
-      SESHAT_EXCLUDES(mutex_);
   void OnChanges(std::span<const KeyChange> changes) SESHAT_EXCLUDES(mutex_);
 
   bool HasClients() const SESHAT_EXCLUDES(mutex_);
   Counts GetCounts() const SESHAT_EXCLUDES(mutex_);
 
  private:
-  struct Script {
-    CommandNumber number;
-    std::vector<std::string> keys;
+  struct RecentChange {
+    std::size_t key_hash = 0;
+    CommandNumber command = {};
   };
   struct Client {
     TrackingOptions options;
     bool is_broken = false;
     std::deque<std::pair<CommandNumber, CommandNumber>> own_writes;  // the first and the last
-    std::deque<Script> scripts;  // not applied yet, or without a read
   };
 
-  static bool IsOwn(const Client& client, const KeyChange& change);
+  static bool IsOwn(const Client& client, const CommandNumber& command);
   // `keys`: an array, or null for all.
   void Tell(std::uint64_t id, Client& client, Reply keys) SESHAT_REQUIRES(mutex_);
   void Invalidate(std::string_view key, const KeyChange* change) SESHAT_REQUIRES(mutex_);
@@ -93,12 +111,16 @@ class KeyTracking {
   void ForgetKeysBeyond(std::size_t keys_max) SESHAT_REQUIRES(mutex_);
 
   const ClientRegistry& registry_;
+  Redirect redirect_;
 
   mutable Mutex mutex_;
   std::map<std::uint64_t, Client> clients_ SESHAT_GUARDED_BY(mutex_);
   // Who has read a key, by id; some may have gone.
   std::unordered_map<std::string, std::vector<std::uint64_t>> readers_ SESHAT_GUARDED_BY(mutex_);
   std::size_t items_ SESHAT_GUARDED_BY(mutex_) = 0;
+  // The last of the `change_count_` changes so far, back to a flush at most.
+  std::deque<RecentChange> recent_ SESHAT_GUARDED_BY(mutex_);
+  std::uint64_t change_count_ SESHAT_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace seshat

@@ -14,7 +14,8 @@ namespace seshat {
 
 LocalClients::LocalClients(const Environment& env)
     : metrics(*env.ports.metrics, env.options.node, env.commands),
-      registry(env.options.clients_max, env.ports.memory),
+      registry(env.options.clients_max, env.ports.memory, env.options.node,
+               env.options.first_session),
       users(env.commands, env.options.password, env.options.raw_password,
             env.options.default_user_recovery, std::bind_front(&LocalClients::OnUserChanged, this)),
       access_times(env.started_at),
@@ -69,7 +70,8 @@ void LocalClients::NoteRefusal(RefusedAccess refused) {
   access_log.Add(std::move(refused), env_.settings.access_log_entries.load());
 }
 
-void LocalClients::ReportScriptCalls(const std::string& encoded, const ClientRecord* client) {
+void LocalClients::ReportScriptCalls(const std::string& encoded, const ClientRecord* client,
+                                     ScriptEffects& effects) {
   if (encoded.empty()) return;
   v1::ScriptCalls calls;
   if (!calls.ParseFromString(encoded)) return;
@@ -78,6 +80,7 @@ void LocalClients::ReportScriptCalls(const std::string& encoded, const ClientRec
     const CommandSpec* const spec = env_.commands.FindByFullName(total.command());
     metrics.Record(spec, total.is_error(), Duration(total.nanoseconds()) / total.calls(),
                    total.calls());
+    effects.publishes |= spec != nullptr && Has(spec->flags, CommandFlag::kPubSub);
     if (spec == nullptr || !Has(spec->flags, CommandFlag::kAudited) || client == nullptr) continue;
     AuditEvent event = AuditEventOf(*client, spec->full_name);
     event.via = "script";
@@ -87,6 +90,23 @@ void LocalClients::ReportScriptCalls(const std::string& encoded, const ClientRec
     env_.Audit(std::move(event));
   }
   for (const std::string& line : calls.lines()) monitors.Tell(line);
+  effects.lists_reads |= calls.lists_reads();
+  effects.omits_reads |= calls.omits_reads();
+  effects.read_keys.insert(effects.read_keys.end(), calls.read_keys().begin(),
+                           calls.read_keys().end());
+}
+
+void LocalClients::ResumeClients() const {
+  for (const auto& client : registry.All()) client->Give(ClientOrder::kGoOn);
+}
+
+void LocalClients::DisconnectSubscribers(MonotonicTime time) const {
+  if (subscriptions.empty()) return;
+  for (const auto& client : registry.All()) {
+    if (client->IsSubscribed() && client->subscribed_at.load() <= time) {
+      client->Give(ClientOrder::kCloseForLostMessages);
+    }
+  }
 }
 
 std::optional<Reply> LocalClients::BusyReply() const {

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "acl/users.h"
 #include "clients/access_times.h"
@@ -20,6 +21,7 @@
 #include "clients/running_script.h"
 #include "clients/sampled_traffic.h"
 #include "clients/subscriptions.h"
+#include "clients/traffic_pause.h"
 
 namespace seshat {
 
@@ -27,30 +29,12 @@ namespace seshat {
 inline constexpr std::array<std::pair<std::string_view, std::string_view>, 4> kRefusalReasons = {
     {{"auth", "auth"}, {"command", "cmd"}, {"key", "key"}, {"channel", "channel"}}};
 
-// CLIENT PAUSE: until when this node's clients wait.
-// Threads: thread-safe.
-class TrafficPause {
- public:
-  // A second one never makes the first one shorter, nor does it let anybody through.
-  void Begin(MonotonicTime now, Duration time, bool only_writes) {
-    pauses_reads_.store(!only_writes || (IsOn(now) && pauses_reads_.load()));
-    until_ns_.store(std::max(until_ns_.load(), (now + time).since_boot.count()));
-  }
-  void End() {
-    until_ns_.store(0);
-    pauses_reads_.store(false);
-  }
-  // When it ends. In the past: there is none.
-  MonotonicTime until() const { return MonotonicTime{Duration(until_ns_.load())}; }
-  bool IsOn(MonotonicTime now) const {
-    const std::int64_t until = until_ns_.load(std::memory_order_relaxed);
-    return until != 0 && now.since_boot.count() < until;
-  }
-  bool pauses_reads() const { return pauses_reads_.load(); }
-
- private:
-  std::atomic<std::int64_t> until_ns_{0};
-  std::atomic<bool> pauses_reads_{false};
+// What the scripts of a stage have done that their client's node has to follow up.
+struct ScriptEffects {
+  bool publishes = false;
+  bool lists_reads = false;  // as in v1::ScriptCalls
+  bool omits_reads = false;
+  std::vector<std::string> read_keys = {};
 };
 
 // Threads: thread-safe.
@@ -69,7 +53,12 @@ struct LocalClients {
   void NoteRefusal(RefusedAccess refused);
   // Adds v1::ScriptCalls to the statistics and tells the monitors. Ignores what does not decode.
   // The calls are audited as those of `client`, unless it is null.
-  void ReportScriptCalls(const std::string& encoded, const ClientRecord* client);
+  void ReportScriptCalls(const std::string& encoded, const ClientRecord* client,
+                         ScriptEffects& effects);
+  // Gives all clients that are paused the order to look again.
+  void ResumeClients() const;
+  // Disconnects the clients that were subscribed at `time`, when a message may have been lost.
+  void DisconnectSubscribers(MonotonicTime time) const;
   // BUSY, while a script on this node has run for longer than busy-reply-threshold.
   std::optional<Reply> BusyReply() const;
 

@@ -202,6 +202,7 @@ bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> late
     return dispatcher_.Refuse(&spec, *moved);
 
   if (!dispatcher_.Take(spec, arguments, later)) return false;
+  audit_.OnAdmitted();
   if (Has(spec.flags, CommandFlag::kBlocking) && !session_.multi.is_open())
     last_blocking_ = std::make_shared<QueuedCommand>(&spec, OwnedArguments(arguments));
   if (spec.node.logs_out) login_.Reset();
@@ -321,6 +322,8 @@ void ClientConnection::Obey(ClientOrder order) {
   switch (order) {
     case ClientOrder::kEvict:
       return CutOff("it holds memory that other clients are waiting for (mem_clients_limit)");
+    case ClientOrder::kCloseForLostMessages:
+      return CutOff("it may have missed messages, because its node was cut off or too slow");
     case ClientOrder::kNoteServed:
       return memory()->NoteServed();
     case ClientOrder::kCheckSubscriptions:

@@ -15,7 +15,7 @@
 #include "connection/blocked_command.h"
 #include "connection/dispatcher.h"
 #include "connection/login_gate.h"
-#include "routing/batch_delay.h"
+#include "flow/batch_delay.h"
 #include "seshat/resp/connection.h"
 
 namespace seshat {

@@ -1,5 +1,6 @@
 #include "connection/connection_audit.h"
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -41,6 +42,17 @@ void ConnectionAudit::ExpectTransaction() {
       Expect(*spec, arguments.view(), database).place = place;
     }
     ++place;
+  }
+}
+
+void ConnectionAudit::RecordStarts() const {
+  const auto is_earlier = [&](const PendingAudit& pending) { return pending.request != requests_; };
+  const auto first = std::find_if(pending_.rbegin(), pending_.rend(), is_earlier).base();
+  for (auto pending = first; pending != pending_.end(); ++pending) {
+    if (pending->is_queued) continue;
+    AuditEvent event = pending->event;
+    event.outcome = AuditOutcome::kStarted;
+    session_.node->env.Audit(std::move(event));
   }
 }
 

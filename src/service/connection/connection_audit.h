@@ -26,6 +26,10 @@ class ConnectionAudit {
     if (Has(spec.flags, CommandFlag::kAudited)) return ExpectCommand(spec, arguments);
     if (may_have_queued_ && spec.node.runs_queue) ExpectTransaction();
   }
+  // The command is admitted, and its stage has not been launched.
+  void OnAdmitted() {
+    if (!pending_.empty()) RecordStarts();
+  }
   // After each request that will get a reply, including one that names no command.
   void OnTaken() { ++requests_; }
   // The next request has to wait, and will come again.
@@ -56,6 +60,7 @@ class ConnectionAudit {
   PendingAudit& Expect(const CommandSpec& spec, Arguments arguments, int database);
   void ExpectCommand(const CommandSpec& spec, Arguments arguments);
   void ExpectTransaction();
+  void RecordStarts() const;
   // `reply` is null if it is unknown.
   void Conclude(const Reply* reply);
   void Record(PendingAudit& pending, const Reply* reply) const;

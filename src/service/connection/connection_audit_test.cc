@@ -21,6 +21,7 @@ class ConnectionAuditTest : public testing::Test {
     constexpr const char* kOutcomes[] = {"ok", "denied", "failed", "unknown"};
     std::vector<std::string> lines;
     for (const AuditEvent& event : std::exchange(node_.auditor.events, {})) {
+      if (event.outcome == AuditOutcome::kStarted) continue;
       lines.push_back(fmt::format("{} {} {} [{}] {}", event.user, event.via, event.action,
                                   event.object, kOutcomes[static_cast<int>(event.outcome)]));
     }

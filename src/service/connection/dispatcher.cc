@@ -202,6 +202,7 @@ bool Dispatcher::TakeAsync(const CommandSpec& spec, Arguments arguments) {
   auto* const async = BeginStage<AsyncStage>();
   async->Add(session_, spec, arguments);
   if (IsPublish(spec) && MixesCommands()) messages_ = async;
+  if (spec.node.amend != nullptr) last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   return true;
 }
 
@@ -257,11 +258,17 @@ bool Dispatcher::MayLogMessage(Arguments arguments) {
 }
 
 bool Dispatcher::MayLogQueuedMessages() {
+  // A message that is sent after the transaction would follow those of its later scripts.
   bool publishes = false;
+  for (const auto& [spec, arguments] : session_.multi.commands()) {
+    if (publishes && Has(spec->flags, CommandFlag::kRunsScripts)) return MixesCommands();
+    if (!IsPublish(*spec)) continue;
+    if (RefusalToPublish(env_.options.redis_mode, arguments.view()[1])) return false;
+    publishes = true;
+  }
   for (const auto& [spec, arguments] : session_.multi.commands()) {
     if (spec->run != nullptr || Has(spec->flags, CommandFlag::kRunsScripts)) continue;
     if (!IsPublish(*spec) || !MayLogMessage(arguments.view())) return false;
-    publishes = true;
   }
   // The stage would wait for the late node, which EXEC need not do.
   return publishes && session_.retry.session == 0 && !AreBroadcastsLate(*lane_);
@@ -287,6 +294,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
   PipelineRole role{.publishes = MayLogQueuedMessages()};
   QueuedTransaction transaction = EncodeQueued(session_, role.publishes);
   role.only_reads = transaction.only_reads && MixesCommands();
+  role.is_tracked = transaction.runs_scripts && session_.TracksReads();
   if (auto denial = DenialInAtomic(multi, transaction)) return end(*std::move(denial));
   const auto route = RouteOf(transaction, *table_, env_.commands);
   if (!route) return end(route.error());
@@ -296,16 +304,13 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
   } else {
     if (env_.stopping) return end(NotApplied("this node is stopping"));
     if (!MakeRoomFor(*route, spec, session_.retry, multi.argument_bytes(), role)) return false;
-    const std::optional<CommandNumber> number = AddWrite(*route, spec,
-                                                         {.encoded = std::move(transaction.encoded),
-                                                          .runs_scripts = transaction.runs_scripts,
-                                                          .retry = session_.retry,
-                                                          .role = role});
+    AddWrite(*route, spec,
+             {.encoded = std::move(transaction.encoded),
+              .runs_scripts = transaction.runs_scripts,
+              .retry = session_.retry,
+              .role = role});
     if (!transaction.own_commands.empty()) {
       last_ = ExecCompletion(spec, now_, std::move(transaction.own_commands));
-    }
-    for (const QueuedCommand& queued : multi.commands()) {
-      if (number) session_.TrackScript(*queued.spec, queued.arguments.view(), *number);
     }
   }
   if (stage_ != nullptr) stage_bytes_ += multi.argument_bytes();
@@ -324,13 +329,12 @@ bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments, Pipelin
   if (!MakeRoomFor(*route, spec, retry, BytesOf(arguments), role)) return false;
   if (may_retry) session_.retry = {};
   const bool runs_scripts = Has(spec.flags, CommandFlag::kRunsScripts);
-  const std::optional<CommandNumber> number =
-      AddWrite(*route, spec,
-               {.encoded = EncodeForShard(session_, session_.database, spec, arguments),
-                .runs_scripts = runs_scripts,
-                .retry = retry,
-                .role = role});
-  if (number) session_.TrackScript(spec, arguments, *number);
+  role.is_tracked = runs_scripts && session_.TracksReads();
+  AddWrite(*route, spec,
+           {.encoded = EncodeForShard(session_, session_.database, spec, arguments),
+            .runs_scripts = runs_scripts,
+            .retry = retry,
+            .role = role});
   if (runs_scripts && Has(spec.flags, CommandFlag::kAlone))
     last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   if (may_wait) last_ = MayBlock();
@@ -352,19 +356,16 @@ bool Dispatcher::MakeRoomFor(const ShardRoute* route, const CommandSpec& spec,
   if (!writes_->is_coordinated() && route != nullptr && route->id == writes_->group()) return true;
   if (!WriteStage::MayShareCoordinator(spec, role)) return false;
   if (writes_->is_coordinated()) return true;
-  // A batch takes two rounds of consensus, and so does one more stage. Tracking has noted the
-  // stage's scripts as those of one shard.
+  // A batch takes two rounds of consensus, and so does one more stage.
   const bool is_worth_it = route == nullptr || requests_left_ > 1;
-  return is_worth_it && writes_->SendToCoordinator(/*with_scripts=*/!session_.tracking);
+  return is_worth_it && writes_->SendToCoordinator();
 }
 
-std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec,
-                                                  UnsentCommand command) {
+void Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command) {
   const bool needs_coordinator = table_->NeedsCoordinator(route, command.retry);
   if (needs_coordinator && !command.role.never_blocks &&
       Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone)) {
-    Route(spec, std::move(command));
-    return std::nullopt;
+    return Route(spec, std::move(command));
   }
   if (stage_ == nullptr && needs_coordinator) {
     writes_ = BeginStage<WriteStage>(table_, table_->shards().front(), ForwardKind::kCoordinated);
@@ -375,13 +376,8 @@ std::optional<CommandNumber> Dispatcher::AddWrite(const ShardRoute* route, const
     writes_ = BeginStage<WriteStage>(table_, *route);
     writes_->Reserve(requests_left_);
   }
-  if (fan_out_ != nullptr) {
-    fan_out_->Add(spec, *route, std::move(command));
-    return std::nullopt;
-  }
-  if (writes_->is_coordinated()) session_.TrackScripts(command);
+  if (fan_out_ != nullptr) return fan_out_->Add(spec, *route, std::move(command));
   writes_->Add(spec, std::move(command));
-  return writes_->is_coordinated() ? std::nullopt : std::optional(writes_->last());
 }
 
 bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
@@ -511,9 +507,6 @@ void Dispatcher::ReadServedReply(const BlockedCommand::InShard& wait, std::size_
 
 void Dispatcher::Route(std::vector<Stage::Answer> answers,
                        std::optional<MonotonicTime> waits_until) {
-  for (const Stage::Answer& answer : answers) {
-    if (IsUnsent(answer)) session_.TrackScripts(*answer.unsent);
-  }
   const Stage::Answer& last = answers.back();
   if (IsUnsent(last) && postponed_.empty() && Has(last.spec->flags, CommandFlag::kBlocking))
     last_ = MayBlock();
@@ -596,7 +589,6 @@ bool Dispatcher::Retake(const CommandSpec& spec, UnsentCommand& command, std::si
   if (IsPublish(spec) && writes_ != nullptr) route = table_->FindGroup(writes_->group());
   if (!MakeRoomFor(route, spec, command.retry, command.encoded.size(), command.role)) return false;
   if (is_counted) --reads_left;
-  session_.TrackScripts(command);
   AddWrite(route, spec, std::move(command));
   return true;
 }

@@ -101,9 +101,7 @@ class Dispatcher {
   // For a write to another shard it may hand the whole stage to the coordinator.
   bool MakeRoomFor(const ShardRoute* route, const CommandSpec& spec, const CommandNumber& retry,
                    std::size_t command_bytes, const PipelineRole& role);
-  // Returns the number of the command if it goes straight to its shard.
-  std::optional<CommandNumber> AddWrite(const ShardRoute* route, const CommandSpec& spec,
-                                        UnsentCommand command);
+  void AddWrite(const ShardRoute* route, const CommandSpec& spec, UnsentCommand command);
   bool AddSpanningRead(const CommandSpec& spec, Arguments arguments, bool is_long);
   bool ReadFrom(const ShardRoute* route, const CommandSpec& spec, Arguments arguments,
                 bool is_long);

@@ -161,8 +161,9 @@ TEST_F(MixedPipelinesTest, FewCommandsEndARound) {
   EXPECT_EQ(
       names,
       "acl|deluser acl|setuser auth bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax "
-      "bzpopmin client|caching client|idempotency client|pause client|pipeline-order client|reply "
-      "client|tracking cluster|failover cluster|slot-stats config|rewrite config|set debug "
+      "bzpopmin client|caching client|idempotency client|kill client|list client|pause "
+      "client|pipeline-order client|reply client|tracking client|unblock client|unpause "
+      "cluster|failover cluster|slot-stats config|rewrite config|set debug "
       "function|kill hello migrate monitor object|encoding object|freq object|idletime psubscribe "
       "pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub "
       "punsubscribe quit reset save script|exists script|kill sentinel|failover shutdown "
@@ -290,7 +291,8 @@ TEST_F(MixedPipelinesTest, APauseHoldsTheWritesBehindALargeRead) {
   subscriber_.Run({"CLIENT", "PAUSE", "60000", "WRITE"});
 
   ChangeLeader(3);
-  EXPECT_EQ(subscriber_.Run({"EXISTS", "n"}), ":0\r\n");
+  node_.FailCalls();
+  EXPECT_EQ(subscriber_.Run({"EXISTS", "n"}), "+OK\r\n:0\r\n");
   subscriber_.Run({"CLIENT", "UNPAUSE"});
   node_.loop.Advance(std::chrono::milliseconds(50));
 

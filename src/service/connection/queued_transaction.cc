@@ -22,6 +22,7 @@ constexpr CommandSpec kDenied{.full_name = "denied",
 Reply RunOwn(Session& session, const ShardCalls& calls, const QueuedCommand& command) {
   const CommandSpec& spec = *command.spec;
   if (spec.node.on_each_node == nullptr) return spec.serve(session, command.arguments.view());
+  session.record->may_have_unsent_messages = true;
   Reply reply;
   AskAllNodes(calls, spec, command.arguments.view(), /*awaits_others=*/false).Then([&](Reply here) {
     reply = std::move(here);

@@ -116,6 +116,7 @@ TEST_F(ReplyDeliveryTest, ALargeReplySurvivesItsLeaderAndIsFreedAfterwards) {
     client_.Run(pop);
 
     LoseOutcomes();
+    node_.FailCalls();
 
     EXPECT_TRUE(client_.Received() == AsBulk(job_)) << pop[0];
     node_.loop.Advance(std::chrono::seconds(1));

@@ -61,21 +61,6 @@ void Session::TrackRead(const CommandSpec& spec, Arguments arguments) const {
   node->clients.tracking.Remember(record->id, keys, node->env.settings.tracked_keys_max.load());
 }
 
-void Session::TrackScript(const CommandSpec& spec, Arguments arguments,
-                          const CommandNumber& number) const {
-  if (!TracksReads() || !Has(spec.flags, CommandFlag::kRunsScripts)) return;
-  node->clients.tracking.RememberIfRead(record->id, number, KeysOf(spec, arguments));
-}
-
-void Session::TrackScripts(const UnsentCommand& unsent) const {
-  DataCommand command;
-  if (!TracksReads() || !unsent.runs_scripts || !DecodeDataCommand(unsent.encoded, command)) return;
-  ForEachCommand(command, node->env.commands, [&](const CommandSpec& spec, const DataCommand& one) {
-    node->clients.tracking.Remember(record->id, KeysOf(spec, one.arguments),
-                                    node->env.settings.tracked_keys_max.load());
-  });
-}
-
 std::expected<int, Reply> ParseDatabase(std::string_view number) {
   const std::optional<std::int64_t> parsed = ParseInteger(number);
   if (!parsed) return std::unexpected(NotAnInteger());

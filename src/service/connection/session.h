@@ -142,11 +142,8 @@ struct Session {
   // Whether its user may still listen to all that it has subscribed to.
   bool MayListen() const;
 
-  // CLIENT TRACKING, before a command runs. A script that goes to one shard as `number` is tracked
-  // if it turns out to only read; across shards, every script is.
+  // CLIENT TRACKING, before a command runs. WriteStage tracks what scripts read.
   void TrackRead(const CommandSpec& spec, Arguments arguments) const;
-  void TrackScript(const CommandSpec& spec, Arguments arguments, const CommandNumber& number) const;
-  void TrackScripts(const UnsentCommand& unsent) const;
   bool TracksReads() const;
 };
 

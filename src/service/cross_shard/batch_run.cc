@@ -101,7 +101,7 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
     if (round_->written_bytes() > 0) return End::kRepeat;
     command.outcome = CommandOutcome::Applied(*std::move(refusal));
   }
-  reply_bytes_ += MemoryOf(command.outcome.reply);
+  reply_bytes_ += MemoryOf(command.outcome.reply) + round_->read_key_bytes();
   SESHAT_TRY(Keep(command));
   return End::kComplete;
 }

@@ -4,8 +4,8 @@
 #include <chrono>
 #include <utility>
 
+#include "flow/space_check.h"
 #include "routing/leader_client.h"
-#include "routing/space_check.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"

@@ -12,7 +12,7 @@
 
 #include "cross_shard/batch.h"
 #include "cross_shard/obstacles.h"
-#include "routing/batch_delay.h"
+#include "flow/batch_delay.h"
 
 namespace seshat {
 

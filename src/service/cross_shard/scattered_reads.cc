@@ -14,6 +14,7 @@
 
 #include "clients/owned_arguments.h"
 #include "cross_shard/shard_transaction.h"
+#include "cross_shard/shard_views.h"
 #include "routing/read_stage.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
@@ -81,6 +82,10 @@ class ReadParts {
     for (const auto& [group, scope] : calls_.table()->Split({.slots = wanted_})) {
       parts.push_back(calls_.Call(group, ForwardKind::kReads, call, database));
     }
+    return Join(std::move(parts));
+  }
+
+  Future<Reply> Join(std::vector<Future<Reply>> parts) {
     for (const Future<Reply>& part : parts) SESHAT_CO_TRY(Add(co_await part));
     co_return Whole();
   }
@@ -236,7 +241,16 @@ Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataComma
   if (spec.data.merge == Merge::kPerKey)
     co_return co_await WatchInEachShard(calls, database, arguments.view());
   if (IsScan(spec)) co_return co_await ScanSlots(calls, spec, database, arguments.view(), slots);
+  const bool needs_views = spec.data.merge == Merge::kConcatenate && slots.IsAll() &&
+                           !calls.env().options.reads_are_stale &&
+                           calls.table()->state().feature_level >= kFeatureLevelKeptReplies;
   ReadParts parts(calls, spec, arguments.view(), std::move(slots));
+  if (needs_views) {
+    ShardViews views(calls);
+    SESHAT_CO_TRY(ToReply(co_await views.Pin()));
+    const Future<Reply> keys = parts.Join(views.ListKeys(database, arguments.view()[1]));
+    co_return co_await keys;
+  }
   if (spec.data.merge != Merge::kSortByKey) co_return co_await parts.Read(database);
 
   ShardTransaction locks(calls, kFirstDataGroup, /*needs_room=*/false);

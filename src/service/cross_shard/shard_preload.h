@@ -2,7 +2,7 @@
 // pass through no log. Source: docs/design.md#moving-slots.
 #pragma once
 
-#include "routing/future.h"
+#include "flow/future.h"
 #include "routing/shard_calls.h"
 #include "seshat/apply/slot_copy.h"
 

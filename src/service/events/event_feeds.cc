@@ -59,6 +59,12 @@ void EventFeeds::AwaitChanges(GroupId group, LogIndex through, UniqueFunction<vo
   feed->AwaitChanges(through, std::move(done));
 }
 
+void EventFeeds::AwaitMessages(GroupId group, LogIndex through, UniqueFunction<void()> done) {
+  const std::shared_ptr<ShardFeed> feed = Find(group);
+  if (feed == nullptr || routing_.clients.subscriptions.empty()) return done();
+  feed->AwaitMessages(through, std::move(done));
+}
+
 bool EventFeeds::PrepareFor(Interest interest) {
   bool is_new = false;
   {
@@ -123,6 +129,7 @@ void EventFeeds::Tick() {
   Refresh();
   routing_.subscribers.Tick();
   const MonotonicTime now = routing_.env.Now();
+  CheckForIsolation(now);
   const bool drops = now >= next_drop_;
   if (drops) next_drop_ = now + kEventLifetime;
   for (const auto& [group, replica] : routing_.router.Replicas()) {
@@ -141,6 +148,17 @@ void EventFeeds::Tick() {
     MutexLock lock(mutex_);
     feeds_.erase(group);
   }
+}
+
+// A node that is cut off cannot tell what its clients miss, and may never be told.
+void EventFeeds::CheckForIsolation(MonotonicTime now) {
+  const std::shared_ptr<ShardGroup> first = routing_.router.FindReplica(kFirstDataGroup).group;
+  if (first == nullptr || first->Leader() != kNoNode) return isolated_at_.reset();
+  if (!isolated_at_) isolated_at_ = now + kEventLifetime;
+  if (now < *isolated_at_) return;
+  isolated_at_ = kNever;
+  routing_.clients.DisconnectSubscribers(now);
+  routing_.clients.tracking.OnChanges({{{.is_flush = true}}});
 }
 
 void EventFeeds::Leave() {

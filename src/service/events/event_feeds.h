@@ -5,6 +5,7 @@
 #include <atomic>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -38,6 +39,8 @@ class EventFeeds final : public ShardEvents {
   bool wants_keys() const override { return wants_keys_.load(std::memory_order_relaxed); }
   void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) override
       SESHAT_EXCLUDES(mutex_);
+  void AwaitMessages(GroupId group, LogIndex through, UniqueFunction<void()> done) override
+      SESHAT_EXCLUDES(mutex_);
   void EndWaiting(GroupId group, std::uint64_t number, WaitingEnd why) override {
     BlockedIn(group)->End(number, why);
   }
@@ -66,6 +69,7 @@ class EventFeeds final : public ShardEvents {
   std::shared_ptr<ShardFeed> Find(GroupId group) const SESHAT_EXCLUDES(mutex_);
   void FollowShards(MonotonicTime now) SESHAT_REQUIRES(mutex_);
   void ReleaseBlockedClients();
+  void CheckForIsolation(MonotonicTime now);
 
   Routing& routing_;  // it has this object
   const std::shared_ptr<IoLane> lane_;
@@ -79,7 +83,9 @@ class EventFeeds final : public ShardEvents {
   std::map<Interest, MonotonicTime> prepared_until_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime others_want_keys_until_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime next_request_for_keys_ SESHAT_GUARDED_BY(mutex_);
-  MonotonicTime next_drop_;  // only Tick uses it
+  // Only Tick uses these.
+  MonotonicTime next_drop_;
+  std::optional<MonotonicTime> isolated_at_;  // when this node counts as cut off; kNever: it has
 };
 
 }  // namespace seshat

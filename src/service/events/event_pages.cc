@@ -111,10 +111,6 @@ bool ReadEvents(const v1::EventPage::Entry& entry, ClientEvents& events) {
       events.changes.back().events.push_back({event.front(), std::string(event.substr(1))});
     }
   }
-  for (const auto& in : entry.reading_scripts()) {
-    events.reading_scripts.push_back(
-        {{in.session(), in.number()}, {in.read_keys().begin(), in.read_keys().end()}});
-  }
   return true;
 }
 

@@ -15,6 +15,8 @@ constexpr Duration kPollTimeoutMax = std::chrono::seconds(32);
 constexpr Duration kPauseAfterFailedPoll = std::chrono::milliseconds(50);
 // An answer without news tells the asker that this node lives, and who leads.
 constexpr Duration kPollHoldTime = std::chrono::milliseconds(600);
+// Less than the time that another node waits for the answer.
+constexpr Duration kWaitForMessagesMax = std::chrono::milliseconds(800);
 constexpr std::size_t kEventPageBytes = 1 << 20;
 
 bool ConcernsOtherNodes(const ClientEvents& events, std::uint64_t first_session) {
@@ -170,8 +172,6 @@ void ShardFeed::DeliverEntry(const ClientEvents& events, std::uint64_t event_kin
   publish_messages(0);
   blocked_->OnServed(events.served);
   concerns_others_ |= ConcernsOtherNodes(events, routing_.env.options.first_session);
-  clients.tracking.OnScriptsThatRead(events.reading_scripts,
-                                     routing_.env.settings.tracked_keys_max.load());
   clients.tracking.OnChanges(events.changes);
   // The locks of a flush keep readers out until it is done everywhere, but not stale readers.
   if (routing_.env.options.reads_are_stale &&
@@ -186,6 +186,10 @@ void ShardFeed::DeliverEntry(const ClientEvents& events, std::uint64_t event_kin
 }
 
 void ShardFeed::Deliver(const EventPage& page) {
+  // A new shard begins with a snapshot, which skips no event.
+  if (page.lost_through && interest_ >= Interest::kMessages && delivered_ != LogIndex()) {
+    routing_.clients.DisconnectSubscribers(routing_.env.Now());
+  }
   const std::uint64_t event_kinds = PublishedEventKinds();
   for (const auto& events : page.entries) DeliverEntry(*events, event_kinds);
   if (page.lost_through) blocked_->OnRepliesLost(*page.lost_through);
@@ -205,9 +209,17 @@ void ShardFeed::AwaitChanges(LogIndex through, UniqueFunction<void()> done) {
   routing_.router.CatchUp(group_, [done = std::move(done)](const Status&) mutable { done(); });
 }
 
+void ShardFeed::AwaitMessages(LogIndex through, UniqueFunction<void()> done) {
+  MutexLock lock(mutex_);
+  // A stalled replica delays one writer, and not all that follow.
+  if (through <= delivered_ || delivered_ < overdue_) return done();
+  writers_.push_back({through, routing_.env.Now() + kWaitForMessagesMax, std::move(done)});
+}
+
 void ShardFeed::ReleaseWriters() {
   while (!writers_.empty() &&
          (writers_.front().through <= delivered_ || writers_.front().until <= routing_.env.Now())) {
+    overdue_ = std::max(overdue_, writers_.front().through);
     writers_.front().done();
     writers_.pop_front();
   }

@@ -34,6 +34,7 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   Interest interest() const SESHAT_EXCLUDES(mutex_);
   // As EventFeeds::AwaitChanges.
   void AwaitChanges(LogIndex through, UniqueFunction<void()> done) SESHAT_EXCLUDES(mutex_);
+  void AwaitMessages(LogIndex through, UniqueFunction<void()> done) SESHAT_EXCLUDES(mutex_);
 
   // The other end: a node polls this node's replica. A node has one poll here; its earlier one is
   // refused.
@@ -92,6 +93,7 @@ class ShardFeed final : public ClientEventListener, public std::enable_shared_fr
   bool concerns_others_ SESHAT_GUARDED_BY(mutex_) = false;
   LogIndex delivered_ SESHAT_GUARDED_BY(mutex_);
   std::deque<Writer> writers_ SESHAT_GUARDED_BY(mutex_);  // the oldest first
+  LogIndex overdue_ SESHAT_GUARDED_BY(mutex_);            // a writer has waited for it in vain
   Interest interest_ SESHAT_GUARDED_BY(mutex_);
   Interest wanted_ SESHAT_GUARDED_BY(mutex_);                       // at least interest_
   std::shared_ptr<DataGroupInfo> local_ SESHAT_GUARDED_BY(mutex_);  // null: others are polled

@@ -3,17 +3,17 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "handlers/client_control.h"
 #include "handlers/node_commands.h"
+#include "routing/redirected_invalidations.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/big_endian.h"
@@ -43,133 +43,8 @@ Reply ClientSetInfo(Session& session, Arguments arguments) {
   return Reply::Ok();
 }
 
-// As it came over the connection.
-std::size_t RequestBytes(Arguments arguments) {
-  std::size_t bytes = fmt::formatted_size("*{}\r\n", arguments.size());
-  for (std::string_view argument : arguments) {
-    bytes += fmt::formatted_size("${}\r\n\r\n", argument.size()) + argument.size();
-  }
-  return bytes;
-}
-
-Reply ClientLines(const std::vector<std::shared_ptr<const ClientRecord>>& records,
-                  const Session& session, Arguments arguments) {
-  const MonotonicTime now = session.node->env.Now();
-  std::string lines;
-  for (const auto& record : records) {
-    lines += ClientInfoLine(*record, record == session.record ? RequestBytes(arguments) : 0, now);
-    lines += '\n';
-  }
-  return Reply::Verbatim(std::move(lines));
-}
-
-std::string_view ToClientType(std::string_view type) {
-  for (std::string_view known : {"normal", "master", "replica", "slave", "pubsub"}) {
-    if (EqualsIgnoringCase(known, type)) return known;
-  }
-  throw CommandError{ErrorQuoting(fmt::format("ERR Unknown client type '{}'", type))};
-}
-
-// No other nodes are clients here.
-bool IsOfType(const ClientRecord& record, std::string_view type) {
-  return type == (record.IsSubscribed() ? "pubsub" : "normal");
-}
-
 bool IsOn(std::string_view word, std::string_view error = kSyntaxErrorText) {
   return ToChoice<bool>(word, {{"on", true}, {"off", false}}, error);
-}
-
-// The optional fourth and last argument: true for `yes`, false for `no` or none.
-bool LastOption(Arguments arguments, std::string_view yes, std::string_view no,
-                std::string_view error) {
-  if (arguments.size() > 4) ThrowError(error);
-  return arguments.size() == 4 && ToChoice<bool>(arguments[3], {{yes, true}, {no, false}}, error);
-}
-
-// CLIENT LIST [TYPE normal|master|replica|pubsub] [ID client-id ...]
-Reply ClientList(Session& session, Arguments arguments) {
-  std::vector<std::shared_ptr<const ClientRecord>> records = session.node->clients.registry.All();
-  OptionCursor cursor(arguments, 2);
-  if (arguments.size() == 4 && cursor.Take("type")) {
-    const std::string_view type = ToClientType(cursor.Next());
-    std::erase_if(records, [&](const auto& record) { return !IsOfType(*record, type); });
-  } else if (cursor.Take("id", 1)) {
-    std::set<std::uint64_t> ids;
-    while (!cursor.empty()) ids.emplace(ToIntegerFrom(1, cursor.Next(), "ERR Invalid client ID"));
-    std::erase_if(records, [&](const auto& record) { return !ids.contains(record->id); });
-  }
-  return cursor.empty() ? ClientLines(records, session, arguments) : SyntaxError();
-}
-
-std::size_t KillClients(Session& session, bool skips_itself,
-                        const std::function<bool(const ClientRecord&)>& is_meant) {
-  std::size_t killed = 0;
-  for (const auto& record : session.node->clients.registry.All()) {
-    const bool is_own = record == session.record;
-    if ((is_own && skips_itself) || !is_meant(*record)) continue;
-    ++killed;
-    if (is_own) {
-      session.close_after_reply = true;
-    } else {
-      record->Give(ClientOrder::kClose);
-    }
-  }
-  return killed;
-}
-
-// CLIENT KILL addr, or CLIENT KILL filter value [filter value ...]
-Reply ClientKill(Session& session, Arguments arguments) {
-  if (arguments.size() == 3) {
-    const auto is_meant = [&](const auto& record) { return record.address.remote == arguments[2]; };
-    return KillClients(session, false, is_meant) > 0 ? Reply::Ok()
-                                                     : Reply::Error("ERR No such client");
-  }
-  if (arguments.size() % 2 != 0) return SyntaxError();
-  bool skips_itself = true;
-  std::vector<std::function<bool(const ClientRecord&)>> filters;
-  for (OptionCursor cursor(arguments, 2); !cursor.empty(); cursor.Next()) {
-    const std::string_view value = cursor.rest()[1];
-    if (cursor.Take("id")) {
-      const std::int64_t id = ToIntegerFrom(1, value, "ERR client-id should be greater than 0");
-      filters.emplace_back([=](const auto& record) { return std::cmp_equal(record.id, id); });
-    } else if (cursor.Take("type")) {
-      const std::string_view type = ToClientType(value);
-      filters.emplace_back([=](const auto& record) { return IsOfType(record, type); });
-    } else if (cursor.Take("addr")) {
-      filters.emplace_back([=](const auto& record) { return record.address.remote == value; });
-    } else if (cursor.Take("laddr")) {
-      filters.emplace_back([=](const auto& record) { return record.address.local == value; });
-    } else if (cursor.Take("maxage")) {
-      const std::int64_t age = ToInteger(value, "ERR maxage is not an integer or out of range");
-      if (age < 1) ThrowError("ERR maxage should be greater than 0");
-      filters.emplace_back([age, now = session.node->env.Now()](const auto& record) {
-        return (now - record.connected_at) / std::chrono::seconds(1) >= age;
-      });
-    } else if (cursor.Take("user")) {
-      if (!session.node->clients.users.Find(value)) ThrowQuoting("ERR No such user '{}'", value);
-      filters.emplace_back([=](const ClientRecord& record) {
-        const std::shared_ptr<const User> user = record.GetUser();
-        return user != nullptr && user->name == value;
-      });
-    } else {
-      cursor.Expect("skipme");
-      skips_itself = ToChoice<bool>(value, {{"yes", true}, {"no", false}});
-    }
-  }
-  return IntegerReply(KillClients(session, skips_itself, [&](const ClientRecord& record) {
-    return std::ranges::all_of(filters, [&](const auto& filter) { return filter(record); });
-  }));
-}
-
-// CLIENT UNBLOCK client-id [TIMEOUT|ERROR]
-Reply ClientUnblock(Session& session, Arguments arguments) {
-  const bool with_error = LastOption(arguments, "error", "timeout",
-                                     "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-  const auto id = static_cast<std::uint64_t>(ToInteger(arguments[2]));
-  const std::shared_ptr<const ClientRecord> record = session.node->clients.registry.Find(id);
-  if (!record || record->GetBlockedCommand() == nullptr) return Reply::Integer(0);
-  record->Give(with_error ? ClientOrder::kStopWaitingWithError : ClientOrder::kStopWaiting);
-  return Reply::Integer(1);
 }
 
 // NO-EVICT changes only what CLIENT LIST shows. A client that cannot be evicted could make others
@@ -198,10 +73,6 @@ Reply ClientId(Session& session, Arguments /*arguments*/) {
   return IntegerReply(session.record->id);
 }
 
-Reply ClientInfo(Session& session, Arguments arguments) {
-  return ClientLines({session.record}, session, arguments);
-}
-
 // --- What a client gets, and when.
 
 // CLIENT REPLY ON|OFF|SKIP
@@ -211,26 +82,6 @@ Reply ClientReply(Session& session, Arguments arguments) {
   } else if (session.replies_to_drop != Session::kAllReplies) {
     session.replies_to_drop = 2;  // this one, and the next
   }
-  return Reply::Ok();
-}
-
-// CLIENT PAUSE timeout [WRITE|ALL]: for the clients of this node.
-Reply ClientPause(Session& session, Arguments arguments) {
-  const bool only_writes =
-      LastOption(arguments, "write", "all", "ERR CLIENT PAUSE mode must be WRITE or ALL");
-  const std::int64_t timeout_ms =
-      ToInteger(arguments[2], "ERR timeout is not an integer or out of range");
-  if (timeout_ms < 0) return Reply::Error("ERR timeout is negative");
-  constexpr std::int64_t kLongest = std::int64_t{100} * 365 * 24 * 3600 * 1000;
-  session.node->clients.pause.Begin(session.node->env.Now(),
-                                    std::chrono::milliseconds(std::min(timeout_ms, kLongest)),
-                                    only_writes);
-  return Reply::Ok();
-}
-
-Reply ClientUnpause(Session& session, Arguments /*arguments*/) {
-  session.node->clients.pause.End();
-  for (const auto& record : session.node->clients.registry.All()) record->Give(ClientOrder::kGoOn);
   return Reply::Ok();
 }
 
@@ -271,6 +122,8 @@ std::optional<Reply> CheckPrefixes(const std::vector<std::string_view>& prefixes
   return std::nullopt;
 }
 
+constexpr char kNoSuchRedirect[] = "ERR The client ID you want redirect to does not exist";
+
 struct TrackingWords {
   TrackingOptions options = {};
   std::vector<std::string_view> prefixes = {};
@@ -286,8 +139,9 @@ TrackingWords ReadTrackingWords(const ClientRegistry& clients, OptionCursor curs
         ThrowError("ERR A client can only redirect to a single other client");
       options.redirect =
           static_cast<std::uint64_t>(ToInteger(cursor.Next(), "ERR Invalid client ID"));
-      if (clients.Find(options.redirect) == nullptr) {
-        ThrowError("ERR The client ID you want redirect to does not exist");
+      if (options.redirect == 0 ||
+          (clients.IsOwn(options.redirect) && clients.Find(options.redirect) == nullptr)) {
+        ThrowError(kNoSuchRedirect);
       }
     } else if (cursor.Take("prefix", 1)) {
       read.prefixes.push_back(cursor.Next());
@@ -342,6 +196,44 @@ Reply ClientTracking(Session& session, Arguments arguments) {
   session.node->clients.tracking.Begin(session.record->id, std::move(options));
   session.node->feeds.Refresh();
   return Reply::Ok();
+}
+
+// `kServe` may throw CommandError, as argument_reading.h does.
+template <SessionFunction kServe>
+Reply ServeOrFail(Session& session, Arguments arguments) {
+  try {
+    return kServe(session, arguments);
+  } catch (CommandError& error) {
+    return std::move(error.reply);
+  }
+}
+
+// The client of another node that CLIENT TRACKING redirects to, or 0.
+std::uint64_t RemoteRedirectOf(const ClientRegistry& clients, Arguments arguments) {
+  try {
+    const std::uint64_t id = ReadTrackingWords(clients, {arguments, 3}).options.redirect;
+    return clients.IsOwn(id) ? 0 : id;
+  } catch (const CommandError&) {
+    return 0;
+  }
+}
+
+std::optional<Reply> TrackUnlessRemote(Session& session, Arguments arguments) {
+  if (RemoteRedirectOf(session.node->clients.registry, arguments) != 0) return std::nullopt;
+  return ServeOrFail<ClientTracking>(session, arguments);
+}
+
+Future<Reply> FindRemoteRedirect(const AsyncCall& call) {
+  Invalidation none;
+  none.client = RemoteRedirectOf(call.node->clients.registry, call.command.arguments.view());
+  const auto asked = SendInvalidation(call.calls, std::move(none));
+  const std::optional<bool> exists = co_await asked;
+  if (!exists) co_return Reply::Error("TRYAGAIN the node of that client does not answer");
+  co_return *exists ? Reply::Ok() : Reply::Error(kNoSuchRedirect);
+}
+
+Reply TrackWithRemoteRedirect(Session& session, Arguments arguments, Reply /*found*/) {
+  return ServeOrFail<ClientTracking>(session, arguments);
 }
 
 // CLIENT CACHING YES|NO
@@ -452,19 +344,21 @@ Interest InterestOfTracking(const Session& /*session*/, Arguments arguments) {
   return EqualsIgnoringCase(arguments[2], "on") ? Interest::kKeys : Interest::kReplies;
 }
 
-// `kServe` may throw CommandError, as argument_reading.h does.
 template <SessionFunction kServe>
 constexpr CommandSpec ClientCommand(std::string_view full_name, int arity, CommandFlag flags,
                                     NodePolicy policy = {}) {
-  const auto serve = [](Session& session, Arguments arguments) {
-    try {
-      return kServe(session, arguments);
-    } catch (CommandError& error) {
-      return std::move(error.reply);
-    }
-  };
   policy.keeps_caching = true;
-  return NodeCommand(full_name, arity, flags, AclCategory::kConnection, serve, policy);
+  return NodeCommand(full_name, arity, flags, AclCategory::kConnection, ServeOrFail<kServe>,
+                     policy);
+}
+
+// One of client_control.h.
+constexpr CommandSpec ControlCommand(std::string_view full_name, int arity, CommandFlag flags,
+                                     NodePolicy policy) {
+  policy.keeps_caching = true;
+  policy.is_async_in_exec = [](const Session&, Arguments) { return true; };
+  return NodeCommand(full_name, arity, flags | CommandFlag::kAlone, AclCategory::kConnection,
+                     nullptr, policy);
 }
 
 }  // namespace
@@ -501,24 +395,30 @@ std::span<const CommandSpec> ClientCommands() {
                    .is_secret = IsSessionId,
                    .answer_locally = SetRetry,
                    .encode = EncodeBegin}),
-      ClientCommand<ClientInfo>("client|info", 2, kClient),
-      ClientCommand<ClientKill>("client|kill", -3, kAdmin | CommandFlag::kAudited),
-      ClientCommand<ClientList>("client|list", -2, kAdmin),
+      ClientCommand<DescribeOwnClient>("client|info", 2, kClient),
+      ControlCommand("client|kill", -3, kAdmin | CommandFlag::kAudited,
+                     {.serve_async = KillClients, .on_each_node = KillClientsHere}),
+      ControlCommand("client|list", -2, kAdmin,
+                     {.serve_async = ListClients, .on_each_node = ListClientsHere}),
       ClientCommand<SetClientFlag<&ClientRecord::no_evict>>("client|no-evict", 3, kAdmin),
       ClientCommand<SetClientFlag<&ClientRecord::no_touch>>("client|no-touch", 3, kClient),
-      ClientCommand<ClientPause>("client|pause", -3,
-                                 kAdmin | CommandFlag::kAudited | CommandFlag::kAlone),
+      ControlCommand("client|pause", -3, kAdmin | CommandFlag::kAudited,
+                     {.serve_async = PauseClients}),
       ClientCommand<ClientPipelineOrder>("client|pipeline-order", 3, kOrdered),
       ClientCommand<ClientRedirect>("client|redirect", 3, kClient),
       ClientCommand<ClientReply>("client|reply", 3, kOrdered),
       ClientCommand<ClientSetInfo>("client|setinfo", 4, kClient),
       ClientCommand<ClientSetName>("client|setname", 3, kClient),
       ClientCommand<ClientTracking>("client|tracking", -3, kOrdered,
-                                    {.listens_to = InterestOfTracking}),
+                                    {.listens_to = InterestOfTracking,
+                                     .answer_locally = TrackUnlessRemote,
+                                     .amend = TrackWithRemoteRedirect,
+                                     .serve_async = FindRemoteRedirect}),
       ClientCommand<ClientTrackingInfo>("client|trackinginfo", 2, kClient),
-      ClientCommand<ClientUnblock>("client|unblock", -3, kAdmin),
-      ClientCommand<ClientUnpause>("client|unpause", 2, kAdmin | CommandFlag::kAudited,
-                                   {.ignores_pause = true}),
+      ControlCommand("client|unblock", -3, kAdmin,
+                     {.serve_async = UnblockClient, .on_each_node = UnblockClientHere}),
+      ControlCommand("client|unpause", 2, kAdmin | CommandFlag::kAudited,
+                     {.ignores_pause = true, .serve_async = UnpauseClients}),
   };
   static constexpr CommandSpec kCommands[] = {
       {.full_name = "client", .arity = -2, .subcommands = kClientCommands},

@@ -344,7 +344,9 @@ std::span<const CommandSpec> ClusterCommands() {
 
 std::optional<Reply> RefusalOutsideCluster(const Environment& env) {
   if (IsCluster(env.options.redis_mode)) return std::nullopt;
-  return Reply::Error("ERR This instance has cluster support disabled");
+  return Reply::Error(
+      "ERR This instance has cluster support disabled; for cluster clients, set redis_mode to "
+      "hybrid or cluster");
 }
 
 std::string ClusterNodeName(const std::string& cluster_id, NodeId node) {

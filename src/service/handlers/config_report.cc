@@ -291,13 +291,15 @@ Reply ConfigSet(Session& session, Arguments arguments) {
 // --- Server-wide parameters become cluster settings, so they go through the system group.
 
 SettingsChange SharedPartOf(const Environment& env, const ConfigPlan& plan) {
-  // Clients of Redis Cluster expect each node to have its own parameters.
-  if (IsCluster(env.options.redis_mode)) return {};
   const std::shared_ptr<const ClusterState> state = env.Cluster();
   if (state->IsBootstrapped() && state->feature_level < kFeatureLevelResilient) return {};
   SettingsChange change;
   for (const auto& [key, text] : plan.values) {
-    if (IsServerWideParameter(key)) change[key] = CanonicalParameterValue(key, text);
+    // Clients of Redis Cluster expect each node to have its own parameters, but any node may have
+    // the subscribers of an event.
+    const bool is_shared =
+        IsCluster(env.options.redis_mode) ? key == kEventsParameter : IsServerWideParameter(key);
+    if (is_shared) change[key] = CanonicalParameterValue(key, text);
   }
   return change;
 }
@@ -367,7 +369,6 @@ Future<Reply> SetThroughLog(const AsyncCall& call) {
   }
   const std::size_t planned = plan->values.size();
   SESHAT_CO_TRY(co_await SharePlan(call, *plan));
-  // An unchanged password is not written, because password files would be ignored from then on.
   if (password && !IsOnlyPassword(node, *password)) {
     const Reply replaced = co_await ReplacePassword(call, *password);
     if (replaced.IsError() && plan->values.size() < planned) {

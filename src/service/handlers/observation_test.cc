@@ -219,17 +219,18 @@ TEST(PauseTest, HoldsWritesBackUntilItEnds) {
   TestClient admin(node);
   TestClient client(node);
 
-  EXPECT_EQ(admin.Run({"CLIENT", "PAUSE", "1000", "WRITE"}), "+OK\r\n");
+  const std::string id = client.Run({"CLIENT", "ID"});
+  EXPECT_EQ(admin.RunAlone({"CLIENT", "PAUSE", "1000", "WRITE"}), "+OK\r\n");
   EXPECT_EQ(client.Pipeline({{"GET", "k"}, {"SET", "k", "v"}, {"GET", "k"}}), "$-1\r\n");
   EXPECT_THAT(admin.Run({"INFO", "clients"}), HasSubstr("blocked_clients:1\r\n"));
   EXPECT_EQ(client.Run({"PING"}), "") << "it keeps its place";
   EXPECT_EQ(admin.Run({"FUNCTION", "LIST"}), "*0\r\n");
-  EXPECT_EQ(admin.Run({"CLIENT", "UNBLOCK", "2"}), ":0\r\n");
-  EXPECT_EQ(admin.Run({"CLIENT", "UNPAUSE"}), "+OK\r\n");
+  EXPECT_EQ(admin.Run({"CLIENT", "UNBLOCK", id.substr(1, id.size() - 3)}), ":0\r\n");
+  EXPECT_EQ(admin.RunAlone({"CLIENT", "UNPAUSE"}), "+OK\r\n");
   node.loop.Run();
   EXPECT_EQ(client.Received(), "+OK\r\n$1\r\nv\r\n+PONG\r\n");
 
-  admin.Run({"CLIENT", "PAUSE", "1000"});
+  admin.RunAlone({"CLIENT", "PAUSE", "1000"});
   EXPECT_EQ(client.Run({"GET", "k"}), "");
   node.loop.Advance(std::chrono::milliseconds(1001));
   EXPECT_EQ(client.Received(), "$1\r\nv\r\n");

@@ -45,6 +45,7 @@ Reply LastOf(Session& session, std::vector<Reply> replies) {
 template <ChannelKind kKind>
 Reply Subscribe(Session& session, Arguments arguments) {
   auto& names = session.subscriptions[static_cast<std::size_t>(kKind)];
+  if (!session.IsSubscribed()) session.record->subscribed_at = session.node->env.Now();
   std::vector<Reply> replies;
   for (std::string_view name : arguments.subspan(1)) {
     if (names.size() == kSubscriptionsMax && !names.contains(name)) {

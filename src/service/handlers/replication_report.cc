@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "clients/command_text.h"
 
@@ -28,6 +29,22 @@ NodeId MasterOfNode(const Subsystems& node, NodeId id) {
   return id;
 }
 
+// Clients such as Redisson pass the number of listed replicas to WAIT, which counts in the shard
+// with the fewest. `followers` are those of shard 1, which is on every node.
+std::size_t CountForWait(const ClusterState& state, NodeId self,
+                         const std::vector<FollowerStatus>& followers) {
+  const auto is_up = [&](NodeId node) {
+    const auto follower = std::ranges::find(followers, node, &FollowerStatus::id);
+    return node == self || (follower != followers.end() && follower->recently_active);
+  };
+  std::ptrdiff_t copies = std::ssize(followers) + 1;
+  for (const ShardPlacement& shard : state.shards) {
+    if (!shard.slots.empty())
+      copies = std::min(copies, std::ranges::count_if(shard.replicas, is_up));
+  }
+  return static_cast<std::size_t>(std::max<std::ptrdiff_t>(copies - 1, 0));
+}
+
 }  // namespace
 
 ReplicationPicture TakeReplicationPicture(const Subsystems& node) {
@@ -44,7 +61,9 @@ ReplicationPicture TakeReplicationPicture(const Subsystems& node) {
   const GroupStatus status = route->replica.group->GetStatus();
   picture.offset = status.applied_index.value();
   const MonotonicTime now = node.env.Now();
+  const std::size_t count_max = CountForWait(table->state(), self, status.core.followers);
   for (const FollowerStatus& follower : status.core.followers) {
+    if (picture.replicas.size() == count_max) break;
     const ClusterMember* const member = table->state().FindMember(follower.id);
     if (member == nullptr || !follower.recently_active) continue;
     if (MasterOfNode(node, follower.id) != self) continue;

@@ -107,7 +107,7 @@ TEST_F(SentinelCommandsTest, NoClientCanAnnounceAMaster) {
   TestClient listener(node);
   listener.Run({"SUBSCRIBE", "+switch-master"});
 
-  EXPECT_THAT(client.Run({"EVAL", "return redis.call('publish', '+switch-master', 'x')", "0"}),
+  EXPECT_THAT(client.RunAlone({"EVAL", "return redis.call('publish', '+switch-master', 'x')", "0"}),
               StartsWith("-ERR this channel is reserved"));
   client.Run({"PUBLISH", "+switch-master", "x"});
   node.loop.Advance(std::chrono::seconds(2));

@@ -95,7 +95,7 @@ TEST(HelloTest, SwitchesTheProtocolAndDescribesTheServer) {
 
   EXPECT_EQ(client.Run({"HELLO", "3", "SETNAME", "me"}),
             "%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n"
-            "$5\r\nproto\r\n:3\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$7\r\ncluster\r\n"
+            "$5\r\nproto\r\n:3\r\n$2\r\nid\r\n:65522\r\n$4\r\nmode\r\n$7\r\ncluster\r\n"
             "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n");
   EXPECT_EQ(client.Run({"CLIENT", "GETNAME"}), "$2\r\nme\r\n");
   EXPECT_EQ(client.Run({"GET", "k"}), "_\r\n");
@@ -149,16 +149,17 @@ TEST(ClientCommandsTest, ListAndInfoHaveRedisesFormat) {
                    {"CLIENT", "SETINFO", "LIB-NAME", "lib"},
                    {"CLIENT", "SETINFO", "lib-ver", "1.2"}});
 
-  EXPECT_THAT(client.Run({"CLIENT", "INFO"}),
-              HasSubstr("id=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=0 idle=0 "
-                        "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=26 qbuf-free=0 "
-                        "argv-mem=26 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=26 "
-                        "events=r cmd=client|info "
-                        "user=default redir=-1 resp=2 lib-name=lib lib-ver=1.2\n"));
+  EXPECT_THAT(
+      client.Run({"CLIENT", "INFO"}),
+      HasSubstr("id=65522 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=0 "
+                "idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=26 qbuf-free=0 "
+                "argv-mem=26 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=26 "
+                "events=r cmd=client|info "
+                "user=default redir=-1 resp=2 lib-name=lib lib-ver=1.2\n"));
   EXPECT_THAT(client.Run({"CLIENT", "LIST"}), HasSubstr("cmd=client|list"));
   EXPECT_EQ(client.Run({"CLIENT", "LIST", "TYPE", "pubsub"}), "$0\r\n\r\n");
-  EXPECT_EQ(client.Run({"CLIENT", "LIST", "ID", "7"}), "$0\r\n\r\n");
-  EXPECT_EQ(client.Run({"CLIENT", "ID"}), ":1\r\n");
+  EXPECT_EQ(client.RunAlone({"CLIENT", "LIST", "ID", "7"}), "$0\r\n\r\n");
+  EXPECT_EQ(client.Run({"CLIENT", "ID"}), ":65522\r\n");
 }
 
 TEST(ClientCommandsTest, ListAndInfoCountSubscriptionsAndWatchedKeys) {

@@ -58,6 +58,7 @@ class Broadcaster : public std::enable_shared_from_this<Broadcaster> {
     std::vector<UniqueFunction<void()>> followers;              // at most one for each connection
     std::size_t bytes = 0;
     bool is_pubsub = false;
+    bool publishes = false;
     std::size_t awaited = 1;  // nodes, and Send itself
   };
   struct Unanswered {
@@ -108,6 +109,7 @@ Future<std::vector<Reply>> Broadcaster::Add(const CommandSpec& spec, Arguments a
   if (!next_) next_ = std::make_shared<SharedCommands>();
   Future<std::vector<Reply>> replies;
   next_->is_pubsub = Has(spec.flags, CommandFlag::kPubSub);
+  next_->publishes = IsPublish(spec);
   next_->bytes += command.size();
   next_->commands.push_back(std::move(command));
   next_->promises.push_back(PromiseOf(replies));
@@ -138,15 +140,19 @@ bool Broadcaster::IsLate() const {
 void Broadcaster::Send() {
   const std::shared_ptr<SharedCommands> batch = std::exchange(next_, nullptr);
   if (!batch) return;
+  const std::shared_ptr<const RoutingTable> table = calls_.table();
+  MissedMessages& counts = calls_.routing().missed_messages;
+  const auto count = batch->publishes ? counts.Sent(table->state().feature_level) : std::nullopt;
   const std::string request =
       EncodePeerRequest(ForwardRequest{.group = kFirstDataGroup,
                                        .commands = std::move(batch->commands),
                                        .version = RespVersion::kResp3,
-                                       .time_left = kNodeTimeout});
-  const std::shared_ptr<const RoutingTable> table = calls_.table();
+                                       .time_left = kNodeTimeout,
+                                       .broadcasts = count});
   for (const ClusterMember& member : table->state().members) {
     if (member.id != calls_.env().options.node) SendTo(member.id, request, batch);
   }
+  if (count) counts.OnSent();
   batch->CountDown();
 }
 
@@ -219,6 +225,28 @@ Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec&
   std::shared_ptr<Broadcaster> broadcaster = calls.lane().broadcaster().lock();
   if (!broadcaster) calls.lane().broadcaster() = broadcaster = std::make_shared<Broadcaster>(calls);
   return broadcaster->Add(spec, arguments, message_number);
+}
+
+Future<CallStatus> AwaitLoggedMessages(const ShardCalls& calls, GroupId group, LogIndex through) {
+  Routing& routing = calls.routing();
+  std::vector<Future<CallStatus>> nodes;
+  const std::shared_ptr<const RoutingTable> table = calls.table();
+  for (const ClusterMember& member : table->state().members) {
+    const bool is_own = member.id == routing.env.options.node;
+    if (is_own ? routing.clients.subscriptions.empty()
+               : !routing.subscribers.MayHaveSubscribers(member.id) ||
+                     routing.subscribers.IsUnresponsive(member.id)) {
+      continue;
+    }
+    auto done = [tell = calls.lane().Bind(PromiseOf(nodes.emplace_back()))](
+                    const auto&... /*answer*/) mutable { tell(CallStatus()); };
+    if (is_own) {
+      routing.events->AwaitMessages(group, through, std::move(done));
+    } else {
+      routing.Ask(member.id, {.awaited_group = group, .awaited_index = through}, std::move(done));
+    }
+  }
+  return AwaitAll(std::move(nodes));
 }
 
 bool AreBroadcastsLate(IoLane& lane) {

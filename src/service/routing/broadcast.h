@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "routing/future.h"
+#include "flow/future.h"
 #include "routing/shard_calls.h"
 
 namespace seshat {
@@ -18,6 +18,9 @@ Future<std::vector<Reply>> Broadcast(const ShardCalls& calls, const CommandSpec&
 
 // Calls `done` when the messages that the lane has broadcast so far are no longer awaited.
 void AfterBroadcastMessages(IoLane& lane, UniqueFunction<void()> done);
+// Until the subscribers of all nodes have the messages in the log of `group`, `through` that index,
+// so that no later message of the same client overtakes them. Waits a second at most.
+Future<CallStatus> AwaitLoggedMessages(const ShardCalls& calls, GroupId group, LogIndex through);
 // Whether a node that may have subscribers is behind with its answers.
 bool AreBroadcastsLate(IoLane& lane);
 

@@ -7,10 +7,10 @@
 #include <optional>
 #include <utility>
 
+#include "flow/space_check.h"
 #include "routing/node_calls.h"
 #include "routing/proposal_gate.h"
 #include "routing/read_stage.h"
-#include "routing/space_check.h"
 #include "routing/stage_messages.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
@@ -107,8 +107,11 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
                                       : Resolve(request.commands.front(), command);
   // To older nodes OBJECT FREQ is a plain read, which a lock may send to the coordinator.
   if (spec != nullptr && spec->node.on_each_node != nullptr &&
-      request.kind != ForwardKind::kCoordinated)
+      request.kind != ForwardKind::kCoordinated) {
+    if (request.broadcasts)
+      routing_.missed_messages.OnCount(from, *request.broadcasts, /*is_broadcast=*/true);
     return done(AnswerBroadcast(request));
+  }
   const GroupReplica replica = request.group == kSystemGroup
                                    ? GroupReplica{.group = routing_.SystemGroup()}
                                    : routing_.router.FindReplica(request.group);

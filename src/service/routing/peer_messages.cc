@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "seshat/base/try.h"
+#include "seshat/keyspace/key_layout.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/resp/reply_decoder.h"
 #include "seshat/types/json_value.h"
@@ -48,6 +49,35 @@ ScriptStatus ReadScriptStatus(const v1::NodeAnswer::Script& in) {
           .counts = {in.library_count(), in.function_count()}};
 }
 
+void WriteBroadcasts(const BroadcastCount& count, v1::BroadcastCount& out) {
+  out.set_first_session(count.first_session);
+  out.set_count(count.count);
+  out.set_age_us(static_cast<std::uint64_t>(count.age / std::chrono::microseconds(1)));
+}
+
+template <typename Message>
+std::optional<BroadcastCount> BroadcastsOf(const Message& message) {
+  if (!message.has_broadcasts()) return std::nullopt;
+  const v1::BroadcastCount& in = message.broadcasts();
+  return BroadcastCount{in.first_session(), in.count(),
+                        std::chrono::microseconds(std::min(in.age_us(), 1000 * kTimeLeftMsMax))};
+}
+
+template <typename Message>
+void WritePause(const PauseState& pause, Message& message) {
+  if (pause.version == 0) return;
+  v1::ClientPause& out = *message.mutable_pause();
+  out.set_version(pause.version);
+  out.set_left_ms(
+      static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(pause.left).count()));
+  out.set_pauses_reads(pause.pauses_reads);
+}
+
+PauseState ReadPause(const v1::ClientPause& in) {
+  return {in.version(), std::chrono::milliseconds(std::min(in.left_ms(), kTimeLeftMsMax)),
+          in.pauses_reads()};
+}
+
 // No protobuf message begins with a zero byte, so a question cannot be taken for a ForwardRequest.
 std::string BehindZeroByte(const v1::PeerQuestion& message) {
   std::string bytes(1, '\0');
@@ -68,10 +98,28 @@ PeerRequest DecodeQuestion(std::string_view request) {
     question.settings = message.node().settings();
     if (message.node().has_subscribers()) {
       const v1::SubscriberNotice& notice = message.node().subscribers();
-      question.subscribers = SubscriberNotice{NodeId(notice.node_id()), notice.first_session(),
-                                              notice.sequence(), notice.has_subscribers()};
+      question.subscribers =
+          SubscriberNotice{NodeId(notice.node_id()), notice.first_session(), notice.sequence(),
+                           notice.has_subscribers(), BroadcastsOf(notice)};
     }
+    question.pause = ReadPause(message.node().pause());
+    if (message.node().has_invalidation()) {
+      const v1::Invalidation& in = message.node().invalidation();
+      question.invalidation = {
+          in.client_id(), {in.keys().begin(), in.keys().end()}, in.is_of_all_keys()};
+    }
+    question.awaited_group = GroupId(message.node().awaited_group_id());
+    question.awaited_index = LogIndex(message.node().awaited_index());
     return question;
+  }
+  if (const v1::PinnedRead& in = message.pinned();
+      message.has_pinned() && in.database() < kDatabaseCount) {
+    return PinnedRead{.id = in.id(),
+                      .group = GroupId(in.group_id()),
+                      .index = LogIndex(in.index()),
+                      .pattern = in.has_pattern() ? std::optional(in.pattern()) : std::nullopt,
+                      .database = static_cast<int>(in.database()),
+                      .time = {in.time_ms()}};
   }
   if (!message.has_poll()) return {};
   const v1::EventPoll& in = message.poll();
@@ -95,6 +143,7 @@ std::string EncodePeerRequest(const ForwardRequest& request) {
   message.set_kind(static_cast<std::uint32_t>(request.kind));
   message.set_may_skip_log(request.may_skip_log);
   message.set_reply_room(request.reply_room);
+  if (request.broadcasts) WriteBroadcasts(*request.broadcasts, *message.mutable_broadcasts());
   if (request.trace.IsSet()) message.set_trace_parent(ToTraceParent(request.trace));
   return message.SerializeAsString();
 }
@@ -129,7 +178,30 @@ std::string EncodePeerRequest(const NodeQuestion& question) {
     notice.set_first_session(question.subscribers->first_session);
     notice.set_sequence(question.subscribers->sequence);
     notice.set_has_subscribers(question.subscribers->has_subscribers);
+    if (const auto& count = question.subscribers->broadcasts)
+      WriteBroadcasts(*count, *notice.mutable_broadcasts());
   }
+  WritePause(question.pause, *message.mutable_node());
+  if (question.invalidation) {
+    v1::Invalidation& out = *message.mutable_node()->mutable_invalidation();
+    out.set_client_id(question.invalidation->client);
+    for (const std::string& key : question.invalidation->keys) out.add_keys(key);
+    out.set_is_of_all_keys(question.invalidation->is_of_all_keys);
+  }
+  message.mutable_node()->set_awaited_group_id(question.awaited_group.value());
+  message.mutable_node()->set_awaited_index(question.awaited_index.value());
+  return BehindZeroByte(message);
+}
+
+std::string EncodePeerRequest(const PinnedRead& read) {
+  v1::PeerQuestion message;
+  v1::PinnedRead& out = *message.mutable_pinned();
+  out.set_id(read.id);
+  out.set_group_id(read.group.value());
+  out.set_index(read.index.value());
+  if (read.pattern) out.set_pattern(*read.pattern);
+  out.set_database(static_cast<std::uint32_t>(read.database));
+  out.set_time_ms(read.time.value);
   return BehindZeroByte(message);
 }
 
@@ -172,7 +244,8 @@ Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
       .trace = ParseTraceParent(message.trace_parent()).value_or(TraceContext()),
       .kind = static_cast<ForwardKind>(message.kind()),
       .may_skip_log = message.may_skip_log(),
-      .reply_room = message.reply_room()};
+      .reply_room = message.reply_room(),
+      .broadcasts = BroadcastsOf(message)};
 }
 
 Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
@@ -195,6 +268,9 @@ std::string EncodeNodeAnswer(const NodeAnswer& answer) {
   v1::NodeAnswer message;
   message.set_first_session(answer.first_session);
   message.set_is_adopting_settings(answer.is_adopting_settings);
+  WritePause(answer.pause, message);
+  message.set_has_client(answer.has_client);
+  message.set_has_writes_in_flight(answer.has_writes_in_flight);
   if (answer.script) WriteScriptStatus(*answer.script, *message.mutable_script());
   for (const auto& [group, shard] : answer.led) {
     auto& out = *message.add_led();
@@ -216,6 +292,9 @@ std::optional<NodeAnswer> DecodeNodeAnswer(const std::string& bytes) {
   if (!message.ParseFromString(bytes) || message.first_session() == 0) return std::nullopt;
   NodeAnswer answer{.first_session = message.first_session()};
   answer.is_adopting_settings = message.is_adopting_settings();
+  answer.pause = ReadPause(message.pause());
+  answer.has_client = message.has_client();
+  answer.has_writes_in_flight = message.has_writes_in_flight();
   if (message.has_script()) answer.script = ReadScriptStatus(message.script());
   for (const auto& in : message.led()) {
     LedShard& shard = answer.led[GroupId(in.group_id())];

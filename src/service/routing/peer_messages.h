@@ -10,7 +10,9 @@
 #include <variant>
 #include <vector>
 
+#include "clients/key_tracking.h"
 #include "clients/running_script.h"
+#include "clients/traffic_pause.h"
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
@@ -28,6 +30,13 @@ enum class ForwardKind {
   kCoordinated = 4,  // to shard 1, for its leader's Coordinator. Needs kFeatureLevelBounded
 };
 
+// The requests with messages that a node has broadcast (MissedMessages).
+struct BroadcastCount {
+  std::uint64_t first_session = 0;
+  std::uint64_t count = 0;
+  Duration age{0};  // of the last one
+};
+
 // Commands for the node that leads their group.
 struct ForwardRequest {
   GroupId group = {};
@@ -36,8 +45,9 @@ struct ForwardRequest {
   Duration time_left{0};
   TraceContext trace = {};
   ForwardKind kind = ForwardKind::kWrites;
-  bool may_skip_log = false;   // see ProposalGate::Propose
-  std::size_t reply_room = 0;  // of reads: see ReadStage::LimitReplies
+  bool may_skip_log = false;                      // see ProposalGate::Propose
+  std::size_t reply_room = 0;                     // of reads: see ReadStage::LimitReplies
+  std::optional<BroadcastCount> broadcasts = {};  // before this one
 };
 
 struct ForwardReply {
@@ -79,6 +89,17 @@ struct SubscriberNotice {
   std::uint64_t first_session = 0;
   std::uint64_t sequence = 0;  // rises while first_session stays
   bool has_subscribers = true;
+  std::optional<BroadcastCount> broadcasts = {};
+};
+
+// See pinned_views.h. Needs kFeatureLevelKeptReplies.
+struct PinnedRead {
+  std::uint64_t id = 0;
+  GroupId group = {};
+  LogIndex index = {};
+  std::optional<std::string> pattern = {};
+  int database = 0;
+  UnixMillis time = {};
 };
 
 struct NodeQuestion {
@@ -87,6 +108,12 @@ struct NodeQuestion {
   bool wants_script = false;
   std::optional<SubscriberNotice> subscribers = {};
   std::string settings = {};  // for AdoptSettings; needs kFeatureLevelResilient
+  // These need kFeatureLevelKeptReplies.
+  PauseState pause = {};  // Routing::Ask sets it
+  std::optional<Invalidation> invalidation = {};
+  // The answer waits for ShardEvents::AwaitMessages.
+  GroupId awaited_group = {};
+  LogIndex awaited_index = {};
 };
 
 struct KeyCounts {
@@ -106,16 +133,20 @@ struct NodeAnswer {
   std::map<GroupId, LedShard> led = {};
   std::optional<ScriptStatus> script = {};
   bool is_adopting_settings = false;
+  PauseState pause = {};
+  bool has_client = false;  // of the invalidation
+  bool has_writes_in_flight = false;
 };
 
 // std::monostate: a question that does not decode. Its reply is empty.
-using PeerRequest =
-    std::variant<std::monostate, ForwardRequest, TransactionQuestion, EventPoll, NodeQuestion>;
+using PeerRequest = std::variant<std::monostate, ForwardRequest, TransactionQuestion, EventPoll,
+                                 NodeQuestion, PinnedRead>;
 
 std::string EncodePeerRequest(const ForwardRequest& request);
 std::string EncodePeerRequest(const TransactionQuestion& question);
 std::string EncodePeerRequest(const EventPoll& poll);
 std::string EncodePeerRequest(const NodeQuestion& question);
+std::string EncodePeerRequest(const PinnedRead& read);
 std::string EncodeForwardReply(const ForwardReply& reply);
 std::string EncodeNodeAnswer(const NodeAnswer& answer);
 

@@ -20,7 +20,7 @@
 #include <string_view>
 #include <vector>
 
-#include "routing/round_delay.h"
+#include "flow/round_delay.h"
 #include "routing/routing.h"
 #include "routing/script_lease.h"
 #include "seshat/base/mutex.h"

@@ -102,6 +102,7 @@ TEST_F(ProposalGateTest, AHeldRetryOfAnUnknownOutcomeIsNotRefused) {
   node_.group->applies_at_once = true;
   Commit();
   node_.loop.Advance(seconds(1));
+  node_.FailCalls();
   EXPECT_THAT(client_.Received(), StartsWith(":"));
 }
 

@@ -53,24 +53,40 @@ void Routing::Forward(NodeId to, std::string request, MonotonicTime deadline,
       });
 }
 
-void Routing::Ask(NodeId node, const NodeQuestion& question,
+void Routing::Ask(NodeId node, NodeQuestion question,
                   UniqueFunction<void(std::optional<NodeAnswer>)> done) {
   if (node == env.options.node) return done(Answer(question));
+  question.pause = DescribePause();
   env.ports.transport->Call(
       node, CallKind::kForward, EncodePeerRequest(question), env.Now() + kQuestionTimeout,
       [weak = weak_from_this(), done = std::move(done)](const Result<std::string>& bytes) mutable {
-        if (const auto alive = weak.lock()) done(bytes ? DecodeNodeAnswer(*bytes) : std::nullopt);
+        const std::shared_ptr<Routing> self = weak.lock();
+        if (self == nullptr) return;
+        std::optional<NodeAnswer> answer = bytes ? DecodeNodeAnswer(*bytes) : std::nullopt;
+        if (answer) self->AdoptPause(answer->pause);
+        done(std::move(answer));
       });
 }
 
 NodeAnswer Routing::Answer(const NodeQuestion& question) {
   constexpr std::size_t kCommandBytesMax = 64 << 10;
   if (question.subscribers) subscribers.OnNotice(*question.subscribers);
-  NodeAnswer answer{.first_session = env.options.first_session};
+  AdoptPause(question.pause);
+  NodeAnswer answer{.first_session = env.options.first_session, .pause = DescribePause()};
+  answer.has_writes_in_flight = answer.pause.version != 0 && writes_in_flight > 0;
+  if (question.invalidation) answer.has_client = clients.tracking.Receive(*question.invalidation);
   if (question.wants_script)
     answer.script = clients.running_script.Describe(env.Now(), kCommandBytesMax);
   if (question.wants_shards) answer.led = leaders.LedHere();
   return answer;
+}
+
+PauseState Routing::DescribePause() const {
+  return clients.pause.Describe(env.Now());
+}
+
+void Routing::AdoptPause(const PauseState& pause) {
+  if (clients.pause.Adopt(pause, env.Now())) clients.ResumeClients();
 }
 
 std::shared_ptr<ShardGroup> Routing::SystemGroup() const {

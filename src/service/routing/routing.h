@@ -16,8 +16,10 @@
 #include "flow/absent_nodes.h"
 #include "flow/credit_queue.h"
 #include "routing/leader_directory.h"
+#include "routing/missed_messages.h"
 #include "routing/open_transactions.h"
 #include "routing/peer_messages.h"
+#include "routing/pinned_views.h"
 #include "routing/remote_scripts.h"
 #include "routing/router.h"
 #include "routing/subscriber_directory.h"
@@ -43,6 +45,9 @@ class ShardEvents {
   // shard's changes `through` that index, or the shard is out of reach. `done` runs on any thread,
   // maybe under a lock: it must only hand work on.
   virtual void AwaitChanges(GroupId group, LogIndex through, UniqueFunction<void()> done) = 0;
+  // Likewise once this node's subscribers have the shard's messages `through` that index, within a
+  // second.
+  virtual void AwaitMessages(GroupId group, LogIndex through, UniqueFunction<void()> done) = 0;
   // As BlockedClients::End.
   virtual void EndWaiting(GroupId group, std::uint64_t number, WaitingEnd why) = 0;
 };
@@ -73,7 +78,7 @@ struct Routing : std::enable_shared_from_this<Routing> {
   void Forward(NodeId to, std::string request, MonotonicTime deadline,
                UniqueFunction<void(ForwardReply)> done) const;
   // `done` runs within a second, and only while this exists. Nothing: the node did not answer.
-  void Ask(NodeId node, const NodeQuestion& question,
+  void Ask(NodeId node, NodeQuestion question,
            UniqueFunction<void(std::optional<NodeAnswer>)> done);
   NodeAnswer Answer(const NodeQuestion& question);
 
@@ -91,6 +96,9 @@ struct Routing : std::enable_shared_from_this<Routing> {
   LocalClients& clients;
 
  private:
+  PauseState DescribePause() const;
+  void AdoptPause(const PauseState& pause);
+
   // Declared before what refers to them.
   const std::shared_ptr<Environment> env_;
   const std::shared_ptr<LocalClients> clients_;
@@ -99,14 +107,17 @@ struct Routing : std::enable_shared_from_this<Routing> {
   Router router{*env.ports.cluster, env.options.node};
   LeaderDirectory leaders{*this};
   SubscriberDirectory subscribers{*this};
+  MissedMessages missed_messages{env, clients};
+  PinnedViews pinned_views;
   MessageCopies message_copies{clients.subscriptions};
   RemoteScripts remote_scripts{*this};
   OpenTransactions transactions{env.options.node, env.options.first_session};
   AbsentNodes absent_nodes{env};
   PeerWindows windows{env.options.forward_bytes_max};
   std::atomic<std::size_t> parked_commands{0};
-  std::shared_ptr<ShardEvents> events;        // set before the first request
-  CommandCoordinator* coordinator = nullptr;  // likewise; the Service owns it
+  std::atomic<std::size_t> writes_in_flight{0};  // stages of clients
+  std::shared_ptr<ShardEvents> events;           // set before the first request
+  CommandCoordinator* coordinator = nullptr;     // likewise; the Service owns it
 };
 
 }  // namespace seshat

@@ -12,7 +12,7 @@
 #include <string>
 #include <utility>
 
-#include "routing/future.h"
+#include "flow/future.h"
 #include "seshat/base/time.h"
 
 namespace seshat {

@@ -8,6 +8,16 @@
 #include "seshat/v1/shard.pb.h"
 
 namespace seshat {
+namespace {
+
+Reply ChargeTo(const std::weak_ptr<GatherMemory>& memory, Reply part) {
+  const std::shared_ptr<GatherMemory> alive = memory.lock();
+  if (alive != nullptr && !alive->Add(ReplyMemoryBytes(part)))
+    return ReplyOf(TurnedAway::kElsewhere);
+  return part;
+}
+
+}  // namespace
 
 std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
                                       const UnsentCommand& command,
@@ -47,11 +57,7 @@ Future<Reply> ShardCalls::Call(GroupId group, ForwardKind kind, Arguments argume
   Send(group, *spec, {.encoded = EncodeClientCommand(database, arguments), .kind = kind}, nullptr,
        [done = PromiseOf(reply), kind, memory = memory_](Stage::Answer answer) mutable {
          Reply part = answer.encoded.empty() ? std::move(answer.reply) : answer.Decoded();
-         if (const auto alive = memory.lock();
-             alive && kind == ForwardKind::kReads && !alive->Add(ReplyMemoryBytes(part))) {
-           part = ReplyOf(TurnedAway::kElsewhere);
-         }
-         done(std::move(part));
+         done(kind == ForwardKind::kReads ? ChargeTo(memory, std::move(part)) : std::move(part));
        });
   return reply;
 }
@@ -70,6 +76,10 @@ Future<CallResult<Reply>> ShardCalls::Step(GroupId group, const v1::ShardStep& s
   const std::string bytes = step.SerializeAsString();
   return Request(group, needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep,
                  std::array{kShardStep, std::string_view(bytes)});
+}
+
+Reply ShardCalls::Charged(Reply part) const {
+  return ChargeTo(memory_, std::move(part));
 }
 
 Future<Reply> ShardCalls::ProposeToSystem(std::string command) const {

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "flow/future.h"
 #include "routing/call_result.h"
-#include "routing/future.h"
 #include "routing/gather_memory.h"
 #include "routing/stage.h"
 #include "seshat/apply/data_command_table.h"
@@ -51,6 +51,8 @@ class ShardCalls {
   // A leader whose disk is nearly full refuses it only if it `needs_room`.
   Future<CallResult<Reply>> Step(GroupId group, const v1::ShardStep& step,
                                  bool needs_room = false) const;
+  // Adds the reply to a read to `memory`, as Call does.
+  Reply Charged(Reply part) const;
   Future<Reply> ProposeToSystem(std::string command) const;
   // Until this node's replica has applied all that was acknowledged before.
   Future<CallStatus> CatchUp(GroupId group) const;

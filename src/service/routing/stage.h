@@ -35,12 +35,15 @@ class StageOwner {
   virtual void OnStageWaits() {}
 };
 
-// How a command travels with the writes of its pipeline. None is set below kFeatureLevelResilient.
+// How a command travels with the writes of its pipeline.
 struct PipelineRole {
+  // These four are not set below kFeatureLevelResilient.
   bool only_reads = false;
   bool is_bounded = false;    // as in CommandOrigin
   bool never_blocks = false;  // it has no BLOCK option, so kBlocking and kAlone do not apply
   bool publishes = false;     // PUBLISH, or a transaction with one (StageMessages)
+
+  bool is_tracked = false;  // its client tracks the keys that its scripts read
 };
 
 // A command that has yet to be routed.

@@ -72,6 +72,7 @@ Future<Reply> StageMessages::Publish(const StageSetup& setup, std::vector<Stage:
       if (!is_skipped && (!message.place || has_item || IsDroppedReply(answer.reply))) {
         Reply receivers = Reply::Integer(static_cast<std::int64_t>(copies.Publish(
             MessageOf(*message.spec, message.arguments, {lane.session(), message.number}))));
+        if (message.place && setup.client != nullptr) setup.client->may_have_unsent_messages = true;
         auto others = Broadcast(calls, *message.spec, message.arguments, message.number);
         if (!message.place) {
           answer.reply = std::move(receivers);

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "routing/future.h"
+#include "flow/future.h"
 #include "routing/stage.h"
 #include "seshat/keyspace/client_events.h"
 

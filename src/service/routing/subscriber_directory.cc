@@ -37,6 +37,9 @@ void SubscriberDirectory::OnHeardFrom(NodeId node) {
 void SubscriberDirectory::OnNotice(const SubscriberNotice& notice) {
   if (routing_.env.Cluster()->FindMember(notice.node) == nullptr) return;
   OnHeardFrom(notice.node);
+  if (notice.broadcasts) {
+    routing_.missed_messages.OnCount(notice.node, *notice.broadcasts, /*is_broadcast=*/false);
+  }
   MutexLock lock(mutex_);
   SubscriberNotice& known = notices_[notice.node];
   if (notice.first_session != known.first_session || notice.sequence > known.sequence)
@@ -117,7 +120,8 @@ SubscriberNotice SubscriberDirectory::NextNotice() {
   return {.node = routing_.env.options.node,
           .first_session = routing_.env.options.first_session,
           .sequence = ++sequence_,
-          .has_subscribers = is_announced_};
+          .has_subscribers = is_announced_,
+          .broadcasts = routing_.missed_messages.Sent(routing_.env.Cluster()->feature_level)};
 }
 
 }  // namespace seshat

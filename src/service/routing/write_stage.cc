@@ -10,11 +10,11 @@
 #include <utility>
 
 #include "clients/client_audit.h"
+#include "flow/space_check.h"
 #include "routing/broadcast.h"
 #include "routing/proposal_gate.h"
 #include "routing/request_traces.h"
 #include "routing/shard_calls.h"
-#include "routing/space_check.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/check.h"
@@ -85,8 +85,9 @@ void WriteStage::Add(const CommandSpec& spec, UnsentCommand unsent) {
   }
   origin.runs_scripts = runs_scripts;
   origin.is_monitored = runs_scripts && clients().monitors.any();
-  origin.lists_reads = runs_scripts && routing().events->wants_keys() &&
-                       clients().tracking.HasClients() && env().IsUpgraded();
+  origin.lists_reads = unsent.role.is_tracked && env().IsUpgraded();
+  if (unsent.role.is_tracked && !tracking_mark_) tracking_mark_ = clients().tracking.Mark();
+  runs_scripts_ = runs_scripts_ || runs_scripts;
   origin.is_out_of_memory = runs_scripts && env().settings.IsOutOfMemory();
   const std::shared_ptr<const User> user =
       runs_scripts && client() != nullptr ? client()->GetUser() : nullptr;
@@ -121,10 +122,9 @@ bool WriteStage::MayShareCoordinator(const CommandSpec& spec, const PipelineRole
   return has_keys && !Has(spec.flags, CommandFlag::kBlocking | CommandFlag::kAlone);
 }
 
-bool WriteStage::SendToCoordinator(bool with_scripts) {
+bool WriteStage::SendToCoordinator() {
   const auto may_go = [&](const Open& open) {
-    return MayShareCoordinator(*answers_[open.index].spec, open.role) &&
-           (with_scripts || !open.runs_scripts);
+    return MayShareCoordinator(*answers_[open.index].spec, open.role);
   };
   if (!std::ranges::all_of(open_, may_go)) return false;
   kind_ = ForwardKind::kCoordinated;
@@ -138,7 +138,10 @@ void WriteStage::Start() {
   if (awaits_delivery_) AppendOrigin(open_.back().command, {.awaits_delivery = true});
   if (setup().noloop_client != 0)
     clients().tracking.NoteWrites(setup().noloop_client, first(), last());
-  if (messages_.empty()) return BeginRequest(Share<LeaderClient>(this));
+  if (client() != nullptr) ++routing().writes_in_flight;
+  const bool follows_messages = runs_scripts_ && client() != nullptr &&
+                                std::exchange(client()->may_have_unsent_messages, false);
+  if (messages_.empty() && !follows_messages) return BeginRequest(Share<LeaderClient>(this));
   // EXEC does not wait for its broadcast, which the messages in the log must not overtake.
   AfterBroadcastMessages(lane(), [this, self = Share<LeaderClient>(this)] { BeginRequest(self); });
 }
@@ -243,9 +246,8 @@ bool WriteStage::RefuseGrowth(NodeId leader, const Reply& error) {
 }
 
 bool WriteStage::MaySkipLog() const {
-  // Tracking learns from the log which scripts have read.
   return open_.front().runs_scripts && !may_be_applied_ && first().session == lane().session() &&
-         !routing().events->wants_keys() && env().IsUpgraded();
+         env().IsUpgraded();
 }
 
 void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
@@ -260,7 +262,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
     CommandOutcome& outcome = outcomes[i];
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
-      clients().ReportScriptCalls(outcome.script_calls, client());
+      clients().ReportScriptCalls(outcome.script_calls, client(), script_effects_);
       Answer(open_[i], std::move(outcome.reply));
       continue;
     }
@@ -317,7 +319,8 @@ void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
     return End(OutcomeUnknown(fmt::format("node {} answered {} of {} commands", leader.value(),
                                           reply.replies.size(), open_.size())));
   }
-  clients().ReportScriptCalls(reply.script_calls, client());
+  clients().ReportScriptCalls(reply.script_calls, client(), script_effects_);
+  last_change_ = reply.last_change;
   if (has_forwarded_scripts_) routing().remote_scripts.OnRan(leader);
   // What the leader did not take is the end of the batch: it goes next.
   const Error why(ErrorCode::kResourceExhausted, std::move(reply.message));
@@ -379,8 +382,35 @@ void WriteStage::Conclude() {
       ConfirmReplies(ShardCalls(setup().routing, setup().lane), group());
     }
   }
+  if (client() == nullptr) return PublishAndFinish();
+  --routing().writes_in_flight;
+  if (tracking_mark_) TrackReadsOfScripts();
+  // The kept reply of a repeated script does not list its calls.
+  const bool may_have_published = script_effects_.publishes || (runs_scripts_ && may_be_applied_);
+  if (!may_have_published || !keeps_all_replies_ || abandoned()) return PublishAndFinish();
+  if (const auto& info = route().replica.info) {
+    last_change_ = std::max(last_change_, info->events.last_change());
+  }
+  AwaitLoggedMessages(ShardCalls(setup()), group(), last_change_).Then([self](const CallStatus&) {
+    self->PublishAndFinish();
+  });
+}
+
+void WriteStage::TrackReadsOfScripts() {
+  KeyTracking& tracking = clients().tracking;
+  const bool is_old_leader = !keeps_all_replies_ && !script_effects_.lists_reads;
+  if (script_effects_.omits_reads || may_be_applied_ || is_old_leader) {
+    return tracking.InvalidateAllOf(client()->id);
+  }
+  tracking.RememberSince(*tracking_mark_, client()->id, script_effects_.read_keys,
+                         env().settings.tracked_keys_max.load());
+}
+
+void WriteStage::PublishAndFinish() {
   if (messages_.empty()) return Finish();
-  messages_.Publish(setup(), answers_, abandoned()).Then([self](const Reply&) { self->Finish(); });
+  messages_.Publish(setup(), answers_, abandoned()).Then([self = Share(this)](const Reply&) {
+    self->Finish();
+  });
 }
 
 void WriteStage::OnFinished() {

@@ -56,7 +56,7 @@ class WriteStage final : public Stage, private LeaderClient {
   bool has_messages() const { return !messages_.empty(); }
   bool is_coordinated() const override { return kind_ == ForwardKind::kCoordinated; }
   // Before Launch: all its commands go to the coordinator. False: one of them may not.
-  bool SendToCoordinator(bool with_scripts);
+  bool SendToCoordinator();
 
   // Of its first and its last command. Pre: it has not been launched.
   const CommandNumber& first() const { return open_.front().number; }
@@ -106,8 +106,10 @@ class WriteStage final : public Stage, private LeaderClient {
   void FinishForwarded(LogIndex last_change);
   // The same by the coordinator.
   void FinishCoordinated();
-  // Every command has its reply from the shard. Publishes the messages, and finishes.
+  // Every command has its reply from the shard. Follows up the scripts, and finishes.
   void Conclude();
+  void TrackReadsOfScripts();
+  void PublishAndFinish();
   // A callback for any thread, which finishes the stage unless something else has.
   UniqueFunction<void()> FinishLater();
   void Answer(const Open& open, Reply reply);
@@ -143,6 +145,10 @@ class WriteStage final : public Stage, private LeaderClient {
   bool is_in_flight_ = false;  // proposed or forwarded
   bool has_forwarded_scripts_ = false;
   bool awaits_delivery_ = false;
+  bool runs_scripts_ = false;
+  ScriptEffects script_effects_;
+  std::optional<std::uint64_t> tracking_mark_;  // set if a script is tracked
+  LogIndex last_change_;                        // of the EventLog of the node that answered
   MonotonicTime forwarded_at_;
   std::uint64_t forwards_ = 0;  // that were traced
 };

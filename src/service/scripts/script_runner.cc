@@ -183,6 +183,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
       return Reply::Error(fmt::format(
           "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
     }
+    if (Has(spec.flags, CommandFlag::kAudited)) AuditStart(spec);
     Reply reply = runner_.Take(runner_.round_->Call(spec, database_, arguments));
     if (runner_.round_->interruption() || runner_.round_->refusal()) {
       runner_.stop().store(true, std::memory_order_relaxed);
@@ -218,6 +219,16 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     return Reply::Error("ERR This Redis command is not allowed from script");
   }
 
+  // The client's node records the outcome, but may fail before it learns of the call.
+  void AuditStart(const CommandSpec& spec) {
+    if (std::exchange(last_audited_, &spec) == &spec) return;
+    runner_.env_.Audit(
+        {.user = runner_.user_ != nullptr ? runner_.user_->name : kAuditedUnknownUser,
+         .via = "script",
+         .action = std::string(spec.full_name),
+         .outcome = AuditOutcome::kStarted});
+  }
+
   bool FitsInEntry(Arguments arguments) const {
     const std::size_t bytes = runner_.round_->written_bytes();
     return bytes <= kWrittenBytesMax && bytes + BytesOf(arguments) <= kWrittenWithLastCallBytesMax;
@@ -235,6 +246,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
   int database_;
   const bool may_write_;
   const bool may_use_memory_;
+  const CommandSpec* last_audited_ = nullptr;
   std::uint64_t progress_ = 0;
   std::uint64_t next_check_ = 4096;  // some milliseconds
 };
@@ -252,7 +264,11 @@ void ScriptRunner::SetRound(ScriptRound* round) {
   monitor_bytes_ = 0;
 }
 
-CommandOutcome ScriptRunner::WithCalls(Reply reply) {
+CommandOutcome ScriptRunner::WithCalls(const CommandOrigin& origin, Reply reply) {
+  calls_.set_lists_reads(origin.lists_reads);
+  calls_.set_omits_reads(origin.lists_reads && !round_->read_keys());
+  if (const auto& keys = round_->read_keys())
+    calls_.mutable_read_keys()->Add(keys->begin(), keys->end());
   CommandOutcome outcome = CommandOutcome::Applied(std::move(reply));
   // An interrupted command will run again.
   if (!round_->interruption()) outcome.script_calls = calls_.SerializeAsString();
@@ -264,7 +280,7 @@ Result<CommandOutcome> ScriptRunner::RunGathered(const DataCommand& command, std
                                                  bool& was_stopped) {
   user_ = clients_.users.CallerOf(command.origin);
   continues_until_ = {};  // the batch may run again, and the killed script with it
-  CommandOutcome outcome = WithCalls(RunCommand(command, bytes));
+  CommandOutcome outcome = WithCalls(command.origin, RunCommand(command, bytes));
   was_stopped = std::exchange(was_stopped_, false);
   if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
   return outcome;
@@ -339,7 +355,7 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     outcomes.push_back(CommandOutcome::Applied(known == stopped.end() ? Reply() : known->second));
     // A stopped command is turned away too, or the later ones would overtake an earlier one.
     if (Take(round_->Admit(command, env_.commands)) && known == stopped.end()) {
-      outcomes.back() = WithCalls(RunCommand(command, commands[i].bytes));
+      outcomes.back() = WithCalls(command.origin, RunCommand(command, commands[i].bytes));
     }
     if (round_->refusal()) {
       was_stopped_ = false;

@@ -111,7 +111,7 @@ class ScriptRunner {
   std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<RoundCommand>& commands,
                                                     Replies& stopped);
   bool IsLinearizableRead(const ScriptRound& round, GroupId group, const ShardGroup& replica) const;
-  CommandOutcome WithCalls(Reply reply);
+  CommandOutcome WithCalls(const CommandOrigin& origin, Reply reply);
   Reply RunCommand(const DataCommand& command, std::string_view bytes);
   Reply RunClientCommand(const DataCommand& command, std::string_view bytes);
   // If the command was told to stop, sets `was_stopped_` and makes sure that `reply` is an error.

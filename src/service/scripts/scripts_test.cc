@@ -220,6 +220,8 @@ TEST_F(ScriptsTest, WhatIsPublishedLeavesWhenItIsApplied) {
   EXPECT_EQ(listener.Received(), "");
   node_.group->ApplyAll();
   node_.loop.Run();
+  EXPECT_EQ(client_.Received(), "") << "a later message must not overtake it on another node";
+  node_.FailCalls();
 
   EXPECT_EQ(client_.Received(), ":1\r\n");
   EXPECT_EQ(listener.Received(), "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$5\r\nhello\r\n");

@@ -187,6 +187,18 @@ TestClient::TestClient(TestNode& node, const PeerAddress& peer) : node_(node) {
   handler = node.service().Accept(peer, *this, node.loop, refusal);
 }
 
+void TestNode::FailCalls() {
+  for (loop.Run(); !transport.calls.empty(); loop.Run()) {
+    transport.TakeCall().done(MakeError(ErrorCode::kUnavailable, "the node is down"));
+  }
+}
+
+std::string TestClient::RunAlone(Command command) {
+  const std::string at_once = Run(std::move(command));
+  node_.FailCalls();
+  return at_once + Received();
+}
+
 std::string TestClient::Pipeline(const std::vector<Command>& commands) {
   std::vector<std::vector<std::string_view>> views;
   for (const Command& command : commands) views.emplace_back(command.begin(), command.end());

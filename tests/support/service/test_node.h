@@ -132,6 +132,8 @@ class TestNode {
   ~TestNode();
 
   void AddReplica();
+  // Fails the calls to other nodes, until it makes no more.
+  void FailCalls();
 
   Service& service() { return *service_; }
 
@@ -173,6 +175,8 @@ class TestClient final : public ReplySink {
   // Sends commands in one go and lets the node run until it has nothing to do.
   std::string Pipeline(const std::vector<Command>& commands);
   std::string Run(Command command) { return Pipeline({std::move(command)}); }
+  // Like Run, for a command that asks the other nodes: their calls fail.
+  std::string RunAlone(Command command);
   // What came since the last look.
   std::string Received() { return std::exchange(received_, {}); }
   void Disconnect() { handler.reset(); }

@@ -12,6 +12,7 @@ namespace seshat {
 
 // The lists that name keys, clients or users.
 enum class ConsoleList {
+  kLogin,  // lists nothing, and only checks the password
   kSlowLog,
   kClusterSlowLog,
   kClients,

@@ -97,6 +97,8 @@ class ScriptRound {
   Result<bool> IsUnchanged(const WatchedKey& watched);
   std::size_t written_bytes() const { return written_bytes_; }    // of this run
   std::size_t read_key_bytes() const { return read_key_bytes_; }  // of those that this run lists
+  // For CLIENT TRACKING, with CommandOrigin::lists_reads. Nothing: they are too many.
+  const std::optional<std::set<std::string, std::less<>>>& read_keys() const { return read_keys_; }
   Result<bool> EndRun(const CommandOrigin& origin, const Reply& reply);
 
   // --- Texts. What is set is part of the run.
@@ -169,12 +171,11 @@ class ScriptRound {
   std::uint64_t random_seed_;
   std::vector<std::string> writes_;  // of this run
   std::size_t written_bytes_ = 0;
-  bool reads_keys_ = false;                       // likewise
-  bool lists_reads_ = false;                      // likewise
-  std::set<std::string, std::less<>> read_keys_;  // likewise
-  std::size_t read_key_bytes_ = 0;                // likewise
-  std::optional<TurnedAway> interruption_;        // likewise
-  std::size_t first_change_ = 0;                  // likewise
+  bool reads_keys_ = false;                                      // likewise
+  std::optional<std::set<std::string, std::less<>>> read_keys_;  // likewise
+  std::size_t read_key_bytes_ = 0;                               // likewise
+  std::optional<TurnedAway> interruption_;                       // likewise
+  std::size_t first_change_ = 0;                                 // likewise
   std::optional<Reply> refusal_;
   std::vector<std::string> runs_;
   std::size_t session_bytes_ = 0;  // among the changed rows

@@ -73,7 +73,8 @@ struct NodePolicy {
   // The DataCommand that goes to a shard in its place.
   std::string (*encode)(const Session&, int database, Arguments) = nullptr;
 
-  // Afterwards: what the client's node makes of the shard's reply. It needs CommandFlag::kAlone.
+  // Afterwards: what the client's node makes of the reply of the shard or of serve_async. It needs
+  // CommandFlag::kAlone.
   Reply (*amend)(Session&, Arguments, Reply) = nullptr;
 
   // Ways to run it, besides CommandSpec::run and CommandSpec::serve.

@@ -95,7 +95,7 @@ struct SlowDiskSettings {
 
 // What the balancer aims at. Source: docs/design.md#balancing.
 struct ShardSettings {
-  std::uint64_t replicas = 3;
+  std::uint64_t replicas = 0;
   std::uint64_t count_min = 1;
   bool balance = true;
   std::uint64_t split_bytes = std::uint64_t{8} << 30;
@@ -144,7 +144,7 @@ struct NodeConfig {
   bool default_user_recovery = false;
   bool protected_mode = true;
   DebugAccess enable_debug_command = DebugAccess::kNo;
-  RedisMode redis_mode = RedisMode::kHybrid;
+  RedisMode redis_mode = RedisMode::kStandalone;
   std::string sentinel_name = "mymaster";
   ReadMode read_mode = ReadMode::kLease;
   std::uint64_t state_comparison_seconds = 60;
@@ -181,6 +181,7 @@ struct NodeConfig {
   std::string cluster_secret;
   std::string next_cluster_secret;
   std::string password;
+  UnixMillis password_edited_at = {};
   // With the file's byte order mark and spaces, for clients that read the file; empty: the same.
   std::string raw_password;
   // Advertised instead of a wildcard in client_addr or admin_addr; empty: none is known.

@@ -49,7 +49,7 @@ class EventLog {
 
   // The page ends with the entry that takes it past `bytes_max`.
   EventPage Read(LogIndex after, std::size_t bytes_max = SIZE_MAX) const SESHAT_EXCLUDES(mutex_);
-  // The newest entry with recorded changes of keys; 0: none.
+  // The newest entry with messages or recorded changes of keys; 0: none.
   LogIndex last_change() const SESHAT_EXCLUDES(mutex_);
   // No recent entry had events.
   bool empty() const SESHAT_EXCLUDES(mutex_);

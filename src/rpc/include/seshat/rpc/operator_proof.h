@@ -5,6 +5,7 @@
 // since nothing is encrypted yet.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -25,9 +26,17 @@ std::string MakeOperatorProof(std::string_view secret, std::string_view method, 
 std::string RefuseOperatorProof(const ClusterSecrets& secrets, std::string_view method,
                                 std::string_view proof, UnixMillis now);
 
-// Why a caller may not operate the node; empty if it may. With a secret it needs the proof, without
-// one it must have connected from a loopback address.
-std::string RefuseOperator(const ClusterSecrets& secrets, std::string_view method,
-                           std::string_view proof, bool is_loopback, UnixMillis now);
+struct OperatorCall {
+  std::string_view method = {};
+  std::string_view proof = {};
+  std::string remote = {};  // "host:port"
+  std::uint16_t local_port = 0;
+  bool is_loopback = false;
+};
+
+// Why a caller may not operate the node; empty if it may. With a secret it needs the proof. Without
+// one it must be on this machine and, unless the call `is_open_to_all`, be the node's user or root.
+std::string RefuseOperator(const ClusterSecrets& secrets, const OperatorCall& call,
+                           bool is_open_to_all, UnixMillis now);
 
 }  // namespace seshat

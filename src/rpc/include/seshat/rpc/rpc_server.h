@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -55,6 +56,8 @@ struct RpcServerPorts {
   InquirySource* inquiries = nullptr;                     // likewise
   Auditor* auditor = nullptr;                             // null: nothing is audited
   bool (*is_setting_name)(const std::string&) = nullptr;  // for the audit of a failed call
+  // Whether any local client may do everything, so that operators need not be the node's user.
+  std::function<bool()> is_open_to_all = [] { return false; };
 };
 
 // Threads: thread-safe. gRPC brings its own threads.

@@ -34,6 +34,7 @@ struct Environment;
 class ForwardReceiver;
 class IoLane;
 class KeyScanner;
+class RedirectedInvalidations;
 class ShardGroup;
 class ShardUpkeep;
 struct Subsystems;
@@ -119,6 +120,8 @@ class Service final : public RequestHandlerFactory, public ShardHost {
 
   // Until then it serves no client.
   bool HasLoadedUsers() const;
+  // Whether a client may do everything without a password. False until the users are loaded.
+  bool IsOpenToAll() const;
   // Whether the user exists and needs a password, as far as this node has applied.
   bool NeedsPassword(std::string_view user) const;
   // As ACL DRYRUN: it runs and logs nothing. Pre: `command` is not empty.
@@ -159,11 +162,13 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   std::shared_ptr<IoLane> LaneOf(Executor& executor, const Environment& env)
       SESHAT_EXCLUDES(mutex_);
 
-  std::shared_ptr<Subsystems> node_;             // immutable after the constructor
-  std::shared_ptr<ForwardReceiver> forwards_;    // likewise
-  std::shared_ptr<Coordinator> coordinator_;     // likewise
-  std::shared_ptr<ShardUpkeep> upkeep_;          // likewise
-  std::shared_ptr<KeyScanner> scanner_;          // likewise
+  std::shared_ptr<Subsystems> node_;           // immutable after the constructor
+  std::shared_ptr<ForwardReceiver> forwards_;  // likewise
+  std::shared_ptr<Coordinator> coordinator_;   // likewise
+  std::shared_ptr<ShardUpkeep> upkeep_;        // likewise
+  std::shared_ptr<KeyScanner> scanner_;        // likewise
+  std::shared_ptr<IoLane> peer_lane_;
+  std::shared_ptr<RedirectedInvalidations> redirects_;
   std::shared_ptr<CredentialSync> credentials_;  // likewise
 
   Mutex mutex_;

@@ -44,6 +44,7 @@ struct ServiceOptions {
   std::string idempotency_key;  // secret and random: makes idempotency ids unpredictable
   // From this node's password file (apply/cluster_password.h); empty: it has none.
   std::string password;
+  UnixMillis password_edited_at = {};
   std::string raw_password;            // accepted too, unless it is empty
   bool default_user_recovery = false;  // this node ignores what ACL SETUSER made of `default`
   bool protected_mode = true;

@@ -1,4 +1,4 @@
-#include "routing/space_check.h"
+#include "flow/space_check.h"
 
 #include <string>
 

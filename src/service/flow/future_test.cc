@@ -3,7 +3,7 @@
 #include <memory>
 #include <optional>
 
-#include "routing/future.h"
+#include "flow/future.h"
 
 namespace seshat {
 namespace {
