@@ -64,9 +64,12 @@ std::string HowToJoin(const OperatorClient& asked, std::uint64_t node) {
 }
 
 // Empty if the node that was asked does not tell.
-std::string WhatANodeAdds(const v1::StatusReport& status) {
+std::string WhatANodeAdds(const v1::StatusReport& status, std::uint64_t node) {
   const std::uint64_t replicas = status.fault_tolerance().replicas();
-  const auto members = static_cast<std::uint64_t>(status.nodes_size());
+  // A follower may not list the new node yet.
+  const auto is_other = [&](const auto& member) { return member.node_id() != node; };
+  const auto members =
+      static_cast<std::uint64_t>(std::ranges::count_if(status.nodes(), is_other)) + 1;
   if (replicas == 0) return "";
   if (members <= replicas) return fmt::format("It adds a copy: all data will have {}.\n", members);
   return fmt::format(
@@ -110,7 +113,7 @@ CommandResult RunNodeAdd(const OperatorClient& asked, const NodeFlags& flags, bo
           ? fmt::format("node {} is already a member", flags.node)
           : fmt::format("node {} may join: {}", flags.node, HowToJoin(asked, flags.node));
   if (IsDone(answer) && status && !IsVoter(*status, flags.node) && !as_json) {
-    fmt::print(stderr, "{}", WhatANodeAdds(*status));
+    fmt::print(stderr, "{}", WhatANodeAdds(*status, flags.node));
   }
   if (IsDone(answer) && flags.waits) {
     answer = AwaitMember(asked, flags.node, IsVoter);

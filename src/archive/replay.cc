@@ -226,6 +226,7 @@ ClusterState RestoredClusterState(const RestorableCut& cut, std::string cluster_
   cluster.last_group = cut.cluster.last_group;
   cluster.moves = cut.cluster.moves;
   cluster.correction = cut.cluster.correction;
+  replicas = cluster.ReplicasOfAShard(replicas);
   for (ShardPlacement& shard : cluster.shards) {
     if (shard.group == kFirstDataGroup) continue;
     shard.replicas.resize(std::min(replicas, cluster.members.size()));

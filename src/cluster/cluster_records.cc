@@ -89,6 +89,7 @@ v1::ShardMap ShardMapToProto(const ClusterState& state) {
     for (NodeId learner : shard.learners) out.add_learners(learner.value());
     out.set_canceled_move(shard.canceled_move);
   }
+  map.set_replicas_to_regain(state.replicas_to_regain);
   map.set_splits(state.last_group.value() - kFirstDataGroup.value());
   for (const SlotMove& move : state.moves) {
     v1::SlotMove& out = *map.add_moves();
@@ -183,6 +184,7 @@ Status TakeShardMap(const v1::ShardMap& map, ClusterState& state) {
     state.shards.push_back(std::move(shard));
   }
   state.last_group = GroupId(kFirstDataGroup.value() + map.splits());
+  state.replicas_to_regain = std::min<std::size_t>(map.replicas_to_regain(), kMembersMax);
   state.moves.clear();
   for (const v1::SlotMove& in : map.moves()) {
     const std::optional<SlotSet> slots = SlotSet::Decode(in.slots());

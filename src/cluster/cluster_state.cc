@@ -105,7 +105,7 @@ std::size_t ClusterState::VotersMax() const {
 std::size_t ClusterState::ReplicasOfAShard(std::size_t configured) const {
   constexpr std::size_t kUsual = 3;
   if (configured != 0) return configured;
-  std::size_t most = 0;
+  std::size_t most = replicas_to_regain;
   for (const ShardPlacement& shard : shards) most = std::max(most, shard.wanted.size());
   const ShardPlacement* const first = FindShard(kFirstDataGroup);
   if (first == nullptr || (most > 0 && most <= kUsual)) return kUsual;
@@ -151,8 +151,8 @@ bool ClusterState::operator==(const ClusterState& other) const {
          members == other.members && removed == other.removed &&
          shard_map_version == other.shard_map_version && shards == other.shards &&
          last_group == other.last_group && moves == other.moves && correction == other.correction &&
-         feature_level == other.feature_level && settings == other.settings &&
-         limits.key_bytes_max == other.limits.key_bytes_max &&
+         replicas_to_regain == other.replicas_to_regain && feature_level == other.feature_level &&
+         settings == other.settings && limits.key_bytes_max == other.limits.key_bytes_max &&
          limits.value_bytes_max == other.limits.value_bytes_max;
 }
 

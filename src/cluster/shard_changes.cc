@@ -185,6 +185,10 @@ Reply MoveReplicas(const ShardChange& change, ClusterState& state) {
   }
   if (auto refusal = RefusalOfReplicas(change.replicas, state)) return *refusal;
   ShardPlacement& shard = ShardToChange(change.shard, state);
+  if (state.feature_level >= kFeatureLevelKeptReplies &&
+      state.DesiredVoters().size() < shard.wanted.size()) {
+    state.replicas_to_regain = std::max(state.replicas_to_regain, shard.wanted.size());
+  }
   shard.wanted = change.replicas;
   shard.reason = change.reason;
   ++state.shard_map_version;

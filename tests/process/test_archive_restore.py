@@ -127,7 +127,7 @@ def test_a_moment_during_transfers_restores_to_a_cluster_of_any_size(old, tmp_pa
     for node in new.nodes:
         succeeds(restore(old.archive, moment, node))
         node.members = None
-    assert sum(2 in shards_in(node) for node in new.nodes) == min(3, count)
+    assert sum(2 in shards_in(node) for node in new.nodes) == min(7, count)
 
     with new:
         client = new.nodes[-1].client(username="alice", password="secret")

@@ -34,15 +34,15 @@ def back_up(node, to):
     return pathlib.Path(json.loads(succeeds(node.ask("backup", "--to", to, "--json")))["folder"])
 
 
-def restore(folder, node):
+def restore(folder, node, *flags):
     return seshat("snapshot", "restore", "--from", folder, "--data-dir", node.directory,
-                  "--node-id", node.id, "--initial-members", node.members)
+                  "--node-id", node.id, "--initial-members", node.members, *flags)
 
 
 def restored(folder, directory, count):
     cluster = Cluster(directory, count, environment=STILL)
     for node in cluster.nodes:
-        succeeds(restore(folder, node))
+        succeeds(restore(folder, node, "--replicas", 3))
     return cluster
 
 

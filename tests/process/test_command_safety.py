@@ -184,6 +184,7 @@ def start(command):
 
 def test_a_wait_for_a_new_node_ends_if_it_is_removed(node):
     with start(node.command_to_ask("node", "add", 2, "--wait")) as adding:
+        assert "adds a copy" in adding.stderr.readline()
         assert "node 2" in adding.stderr.readline()
 
         assert node.ask("node", "remove", 2).returncode == 0

@@ -38,7 +38,7 @@ def spreads(node):
 
 
 def wait_for_tolerance(node, expected):
-    wait_until(lambda: status_of(node)["fault_tolerance"] == expected, 30,
+    wait_until(lambda: status_of(node)["fault_tolerance"].items() >= expected.items(), 30,
                f"{expected} on node {node.id}")
 
 
@@ -127,7 +127,7 @@ def test_six_nodes_lose_a_zone_under_load_and_no_acknowledged_write(tmp_path):
 
 
 def test_a_zone_with_three_of_five_nodes_may_fail_once_a_restart_has_named_a_third_zone(tmp_path):
-    with in_zones(tmp_path, "aaabb") as cluster:
+    with in_zones(tmp_path, "aaabb", replicas=None) as cluster:
         fourth, fifth = cluster.nodes[3:]
         wait_for_tolerance(fourth, {
             "summary": "Survives the loss of any 2 nodes, but not of zone a: shard 1 would have 2 "

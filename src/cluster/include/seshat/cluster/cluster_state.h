@@ -116,6 +116,8 @@ struct ClusterState {
   std::vector<ShardPlacement> shards;    // ascending by group
   GroupId last_group = kFirstDataGroup;  // the highest id that a shard ever had
   std::vector<SlotMove> moves = {};      // ascending by id
+  // The most replicas that a shard had when it lost one because too few members were left.
+  std::size_t replicas_to_regain = 0;
   FeatureLevel feature_level = kFeatureLevelMin;
   ReplicatedLimits limits;
   ClockCorrection correction = {};
