@@ -76,9 +76,10 @@ CommandResult RunExport(const OperatorClient& node, const ExportFlags& flags, bo
                                                      code == ErrorCode::kPermissionDenied);
     return Fail(is_unanswered ? kExitUsage : kExitFailure,
                 exported.error().message() +
-                    (is_unanswered ? "\nIs a node running there? --addr is its internal address."
-                     : is_piped    ? "\nThe output is incomplete."
-                                   : "\nNo file was written."));
+                    (is_unanswered && code == ErrorCode::kUnavailable
+                         ? "\nIs a node running there? --addr is its internal address."
+                     : is_piped ? "\nThe output is incomplete."
+                                : "\nNo file was written."));
   }
   std::FILE* const summary = is_piped ? stderr : stdout;
   if (as_json) {

@@ -129,7 +129,7 @@ HttpResponse ServeChange(const HttpRequest& request, const AdminHandlers& handle
   }
   const std::string refusal =
       handlers.refuse_operator(request.path, request.Header("Authorization").value_or(""),
-                               request.client_address, request.is_loopback);
+                               request.client_address, request.server_address, request.is_loopback);
   if (!refusal.empty()) return ErrorResponse(403, refusal);
   if (handlers.auditor != nullptr) AuditStart(request, *handlers.auditor);
   const Result<AdminResponse> answer = RunChangeRoute(request.path, request, handlers);

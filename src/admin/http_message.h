@@ -23,6 +23,7 @@ struct HttpRequest {
   bool has_body = false;  // it is never read, so the connection cannot be reused
   bool keeps_alive = false;
   std::string client_address = {};  // "host:port"
+  std::string server_address = {};  // likewise
   bool is_loopback = false;
   bool lacks_certificate = false;  // the Redis and gRPC ports would have refused this client
 

@@ -132,6 +132,7 @@ void HttpConnection::Handle() {
   parser_.reset();
   const Connection& connection = socket_.connection();
   request_.client_address = connection.addresses().remote;
+  request_.server_address = connection.addresses().local;
   request_.is_loopback = connection.addresses().is_loopback;
   request_.lacks_certificate =
       connection.IsTls() && !connection.HasPeerCertificate() &&

@@ -9,15 +9,15 @@
 #include <unistd.h>
 
 #include <absl/cleanup/cleanup.h>
+#include <algorithm>
 #include <array>
 #include <asio/ip/address.hpp>
 #include <cerrno>
 #include <cstring>
-#include <optional>
 #include <string>
 #include <system_error>
+#include <vector>
 
-#include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
 
 namespace seshat {
@@ -33,18 +33,28 @@ asio::ip::address_v6 AsIpV6(const asio::ip::address& address) {
                          : asio::ip::make_address_v6(asio::ip::v4_mapped, address.to_v4());
 }
 
-asio::ip::address_v6 SourceOf(const inet_diag_msg& socket) {
-  if (socket.idiag_family == AF_INET) {
-    return AsIpV6(asio::ip::address_v4(ntohl(socket.id.idiag_src[0])));
-  }
+// Text that is no address gives the unspecified one.
+asio::ip::address_v6 AddressOf(const HostPort& end) {
+  asio::error_code ignored;
+  const asio::ip::address address = asio::ip::make_address(end.host, ignored);
+  return address.is_unspecified() ? asio::ip::address_v6() : AsIpV6(address);
+}
+
+asio::ip::address_v6 AddressOf(const inet_diag_msg& socket, const __be32* words) {
+  if (socket.idiag_family == AF_INET) return AsIpV6(asio::ip::address_v4(ntohl(words[0])));
   asio::ip::address_v6::bytes_type bytes;
-  std::memcpy(bytes.data(), socket.id.idiag_src, bytes.size());
+  std::memcpy(bytes.data(), words, bytes.size());
   return asio::ip::address_v6(bytes);
 }
 
 // A socket that its process has closed has no inode, and the kernel reports root as its owner.
-Result<std::optional<uid_t>> FindOpenSocket(std::uint8_t family, const asio::ip::address_v6& source,
-                                            const inet_diag_sockid& ports) {
+Status AddOwners(std::uint8_t family, const HostPort& from, const HostPort& to,
+                 std::vector<uid_t>& owners) {
+  const asio::ip::address_v6 source = AddressOf(from);
+  const asio::ip::address_v6 destination = AddressOf(to);
+  inet_diag_sockid ports{};
+  ports.idiag_sport = htons(static_cast<std::uint16_t>(from.port));
+  ports.idiag_dport = htons(static_cast<std::uint16_t>(to.port));
   const int kernel = ::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
   if (kernel < 0) return SocketListFailure(errno);
   const absl::Cleanup close_socket = [kernel] { ::close(kernel); };
@@ -71,12 +81,14 @@ Result<std::optional<uid_t>> FindOpenSocket(std::uint8_t family, const asio::ip:
       if (header.nlmsg_type == NLMSG_DONE || header.nlmsg_type == NLMSG_ERROR) {
         const int error = -*reinterpret_cast<const int*>(body);
         if (error != 0) return SocketListFailure(error);
-        return std::nullopt;
+        return {};
       }
       const auto& socket = *reinterpret_cast<const inet_diag_msg*>(body);
       if (socket.idiag_inode != 0 && socket.id.idiag_sport == ports.idiag_sport &&
-          socket.id.idiag_dport == ports.idiag_dport && SourceOf(socket) == source) {
-        return socket.idiag_uid;
+          socket.id.idiag_dport == ports.idiag_dport &&
+          AddressOf(socket, socket.id.idiag_src) == source &&
+          (destination.is_unspecified() || AddressOf(socket, socket.id.idiag_dst) == destination)) {
+        owners.push_back(socket.idiag_uid);
       }
       at += NLMSG_ALIGN(header.nlmsg_len);
     }
@@ -85,28 +97,22 @@ Result<std::optional<uid_t>> FindOpenSocket(std::uint8_t family, const asio::ip:
 
 }  // namespace
 
-Status CheckSameUser(std::string_view remote, std::uint16_t local_port) {
-  const HostPort parts = SplitHostPort(remote);
-  asio::error_code ignored;  // no socket has the unspecified address that results
-  const asio::ip::address_v6 source = AsIpV6(asio::ip::make_address(parts.host, ignored));
-  inet_diag_sockid ports{};
-  ports.idiag_sport = htons(static_cast<std::uint16_t>(parts.port));
-  ports.idiag_dport = htons(local_port);
-  std::optional<uid_t> owner;
-  if (source.is_v4_mapped()) {
-    SESHAT_TRY_ASSIGN(owner, FindOpenSocket(AF_INET, source, ports));
-  }
-  if (!owner) {  // an IPv6 socket can have an IPv4 address too
-    SESHAT_TRY_ASSIGN(owner, FindOpenSocket(AF_INET6, source, ports));
-  }
-  if (!owner) {
+Status CheckSameUser(std::string_view remote, const HostPort& local) {
+  const HostPort from = SplitHostPort(remote);
+  std::vector<uid_t> owners;
+  if (AddressOf(from).is_v4_mapped()) SESHAT_TRY(AddOwners(AF_INET, from, local, owners));
+  // An IPv6 socket can have an IPv4 address too.
+  if (owners.empty()) SESHAT_TRY(AddOwners(AF_INET6, from, local, owners));
+  if (owners.empty()) {
     return MakeError(ErrorCode::kUnavailable,
                      fmt::format("no process of this machine has the connection of {}", remote));
   }
-  if (*owner == 0 || *owner == ::geteuid()) return {};
-  return MakeError(ErrorCode::kPermissionDenied,
-                   fmt::format("user {} is neither root nor the node's own user, {}", *owner,
-                               ::geteuid()));
+  const auto owner =
+      std::ranges::find_if(owners, [](uid_t user) { return user != 0 && user != ::geteuid(); });
+  if (owner == owners.end()) return {};
+  return MakeError(
+      ErrorCode::kPermissionDenied,
+      fmt::format("user {} is neither root nor the node's own user, {}", *owner, ::geteuid()));
 }
 
 }  // namespace seshat

@@ -623,10 +623,11 @@ void RunningNode::ServeAdminPort() {
                                                             .engine = engine_.get(),
                                                             .timeline = &timeline_,
                                                             .inquiry = inquiry_.get()});
-  const auto refuse_operator = [this, secrets = secrets_->secrets(), port = admin_->port()](
+  const auto refuse_operator = [this, secrets = secrets_->secrets()](
                                    std::string_view path, std::string_view proof,
-                                   const std::string& remote, bool is_loopback) {
-    return RefuseOperator(secrets.Get(), {path, proof, remote, port, is_loopback},
+                                   const std::string& remote, std::string_view local,
+                                   bool is_loopback) {
+    return RefuseOperator(secrets.Get(), {path, proof, remote, SplitHostPort(local), is_loopback},
                           service_->IsOpenToAll(), clock_.WallNow());
   };
   admin_->Serve({.health = *health_,

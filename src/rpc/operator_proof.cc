@@ -62,7 +62,7 @@ std::string RefuseOperator(const ClusterSecrets& secrets, const OperatorCall& ca
     return "without a cluster secret this node serves operators on its own machine only: call from "
            "there, by a loopback address, or give every node a cluster_secret_file";
   }
-  const Status is_owner = is_open_to_all ? Status() : CheckSameUser(call.remote, call.local_port);
+  const Status is_owner = is_open_to_all ? Status() : CheckSameUser(call.remote, call.local);
   if (is_owner) return "";
   return is_owner.error().message() +
          ": run the command with sudo, or give every node a cluster_secret_file";

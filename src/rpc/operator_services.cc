@@ -286,7 +286,7 @@ std::string RefusalOfCaller(const grpc::ServerContextBase& context, std::string_
   const bool is_public = method.ends_with("/Status") || method.ends_with("/ListMembers") ||
                          method.ends_with("/ListShards");
   const auto refuse = [&](const char* key) {
-    OperatorCall call{method, {}, peer.remote, ports.port, peer.is_loopback};
+    OperatorCall call{method, {}, peer.remote, {ports.host, ports.port}, peer.is_loopback};
     const auto proof = context.client_metadata().find(key);
     if (proof != context.client_metadata().end()) {
       call.proof = {proof->second.data(), proof->second.size()};

@@ -38,7 +38,8 @@ struct OperatorPorts {
   ExportSource* exports = nullptr;      // likewise
   InquirySource* inquiries = nullptr;   // likewise
   std::function<bool()> is_open_to_all;
-  const std::atomic<std::uint16_t>& port;  // on which the server listens
+  std::string host;                        // on which the server listens
+  const std::atomic<std::uint16_t>& port;  // likewise
 };
 
 // Why the caller may not use `method`; empty if it may.

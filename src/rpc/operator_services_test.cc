@@ -83,12 +83,12 @@ class OperatorServicesTest : public ::testing::Test {
   // Gives the address.
   std::string Serve(const std::string& secret = "", const std::string& address = "127.0.0.1:0") {
     secret_ = secret;
-    const OperatorPorts ports{node_,   node_,
-                              node_,   secret_,
-                              node_,   testing::TempDir(),
-                              nullptr, nullptr,
-                              nullptr, [] { return false; },
-                              port_};
+    const OperatorPorts ports{node_,       node_,
+                              node_,       secret_,
+                              node_,       testing::TempDir(),
+                              nullptr,     nullptr,
+                              nullptr,     [] { return false; },
+                              "127.0.0.1", port_};
     cluster_ = MakeClusterService(ports);
     snapshots_ = std::make_unique<SnapshotsService>(ports);
     int port = 0;

@@ -77,10 +77,18 @@ class RpcServer::Impl {
   const std::unique_ptr<grpc::Service> key_values_ =
       MakeKeyValueService(ports_.node, ports_.executor);
   std::atomic<std::uint16_t> port_{0};
-  const OperatorPorts for_operators_{
-      ports_.health,    ports_.control,         ports_.clock,   options_.cluster_secret,
-      ports_.snapshots, options_.snapshots_dir, ports_.backups, ports_.exports,
-      ports_.inquiries, ports_.is_open_to_all,  port_};
+  const OperatorPorts for_operators_{ports_.health,
+                                     ports_.control,
+                                     ports_.clock,
+                                     options_.cluster_secret,
+                                     ports_.snapshots,
+                                     options_.snapshots_dir,
+                                     ports_.backups,
+                                     ports_.exports,
+                                     ports_.inquiries,
+                                     ports_.is_open_to_all,
+                                     SplitHostPort(options_.address).host,
+                                     port_};
   const std::unique_ptr<grpc::Service> cluster_ = MakeClusterService(for_operators_);
   SnapshotsService snapshots_{for_operators_};
   std::atomic<int> open_calls_{0};

@@ -194,8 +194,7 @@ void PeerConnection::EndReading(Error why) {
 Status PeerConnection::CheckUser() const {
   if (!options_.requires_same_user) return {};
   const ConnectionAddresses& addresses = connection().addresses();
-  const Status checked = CheckSameUser(
-      addresses.remote, static_cast<std::uint16_t>(SplitHostPort(addresses.local).port));
+  const Status checked = CheckSameUser(addresses.remote, SplitHostPort(addresses.local));
   if (checked) return {};
   // A node must not give up its cluster because a stranger has taken the port of a peer.
   return MakeError(ErrorCode::kUnavailable,

@@ -15,6 +15,7 @@ namespace seshat {
 TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch,
                                     const SharedSecrets& secrets,
                                     std::shared_ptr<const TlsContext> tls);
-TcpServerOptions TcpServerOptionsOf(const NodeConfig& config, std::shared_ptr<const TlsContext> tls);
+TcpServerOptions TcpServerOptionsOf(const NodeConfig& config,
+                                    std::shared_ptr<const TlsContext> tls);
 
 }  // namespace seshat

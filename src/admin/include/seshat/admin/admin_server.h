@@ -49,7 +49,7 @@ struct AdminHandlers {
   // With `control`: why the caller may not use the route; empty if it may. `proof` is the header
   // Authorization.
   std::function<std::string(std::string_view path, std::string_view proof,
-                            const std::string& remote, bool is_loopback)>
+                            const std::string& remote, std::string_view local, bool is_loopback)>
       refuse_operator = {};
   ConsoleSource* console = nullptr;  // null: no data for the console
   Auditor* auditor = nullptr;        // null: nothing is audited

@@ -5,11 +5,11 @@
 // since nothing is encrypted yet.
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
 #include "seshat/base/cluster_secrets.h"
+#include "seshat/base/host_port.h"
 #include "seshat/base/time.h"
 
 namespace seshat {
@@ -30,7 +30,7 @@ struct OperatorCall {
   std::string_view method = {};
   std::string_view proof = {};
   std::string remote = {};  // "host:port"
-  std::uint16_t local_port = 0;
+  HostPort local = {};
   bool is_loopback = false;
 };
 
