@@ -145,6 +145,7 @@ KEYS = (
     n_log_n("SORT_RO set ALPHA LIMIT 0 10"),
     # Redis documents O(N) for N clients that watch or block.
     constant("SESHAT.EXPIRY HOLD; SESHAT.EXPIRY RELEASE", calls=20),
+    constant("SESHAT.RAISEREVISIONS", calls=20),
     constant("SWAPDB 0 1; SWAPDB 0 1", calls=20),
     constant("TOUCH hash"),
     constant("TYPE hash"),

@@ -32,7 +32,7 @@ CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments) {
   }
   scope.texts =
       scope.slots.empty() && Has(spec.flags, CommandFlag::kRunsScripts) && spec.keys.count_at == 0;
-  if (spec.run == ControlExpiry) scope.texts = true;
+  if (spec.run == ControlExpiry || spec.run == RaiseRevisions) scope.texts = true;
   return scope;
 }
 

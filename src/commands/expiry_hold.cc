@@ -17,6 +17,13 @@ Reply ControlExpiry(Transaction& txn, Arguments args) {
   return Reply::Ok();
 }
 
+Reply RaiseRevisions(Transaction& txn, Arguments /*args*/) {
+  Keyspace& rows = txn.rows();
+  rows.RaiseRevisionToClock(txn.ToWall(txn.now()));
+  rows.NoteChangeOfAllDatabases();
+  return Reply::Ok();
+}
+
 std::span<const CommandSpec> ExpiryHoldCommands() {
   constexpr DataPolicy kPolicy{.slots = [](Arguments) { return SlotSet::All(); }};
   static constexpr CommandSpec kCommands[] = {
@@ -27,6 +34,13 @@ std::span<const CommandSpec> ExpiryHoldCommands() {
        .run = ControlExpiry,
        .data = kPolicy,
        .level = kFeatureLevelResilient},
+      {.full_name = "seshat.raiserevisions",
+       .arity = 1,
+       .flags = CommandFlag::kWrite | CommandFlag::kNoScript,
+       .categories = AclCategory::kKeyspace,
+       .run = RaiseRevisions,
+       .data = kPolicy,
+       .level = kFeatureLevelKeptReplies},
   };
   return kCommands;
 }

@@ -213,6 +213,7 @@ Result<std::string> Import(const ImportOptions& options) {
     } else {
       RequireNoEarlierReplay(run);
       RequireRunningExpiry(run);
+      run.RaiseRevisions();
       run.target.Store({});
       if (!options.replaces && run.target.EnableConditions()) {
         run.rules.existing_keys = ExistingKeys::kRefuseAtomically;

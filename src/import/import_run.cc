@@ -59,6 +59,14 @@ ImportRun::ImportRun(const ImportOptions& given, Duration patience)
   target.Load();
 }
 
+void ImportRun::RaiseRevisions() {
+  if (!rules.target.Has("seshat.raiserevisions")) return;
+  const Reply reply = target.client().Try(0, {"SESHAT.RAISEREVISIONS"});
+  if (reply.IsError() && !reply.text.starts_with("ERR unknown command")) {
+    report.Notice("the target's revisions may be lower than the source's: " + reply.text);
+  }
+}
+
 void ImportRun::RequireEmptyTarget() {
   const auto fail = [this](const std::string& what) {
     std::string name;

@@ -33,6 +33,8 @@ struct ImportRun {
   void EndReplay();
   // After a failure: removes a checkpoint of this run that says nothing. Does not throw.
   void Withdraw();
+  // Makes the target's fencing tokens higher than those of any cluster that the keys come from.
+  void RaiseRevisions();
   // Fails unless the target has no key and no library.
   void RequireEmptyTarget();
   // Fails unless the loaded checkpoint is of a copy of the same keys.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ranges>
 #include <set>
 #include <thread>
 #include <unordered_set>
@@ -60,14 +61,12 @@ void ServerClient::Connect() {
 
 void ServerClient::FailOver(Duration patience) {
   patience_ = patience;
-  const Reply ranges = Try(0, {"CLUSTER", "SLOTS"});
-  for (const Reply& range : ranges.items) {
-    for (std::size_t i = 2; i < range.items.size(); ++i) {
-      RedisEndpoint node = nodes_[0];
-      node.address = {ItemOf(range.items[i], 0).text, ItemOf(range.items[i], 1).integer};
-      if (std::ranges::count(nodes_, node.Name(), &RedisEndpoint::Name) == 0) {
-        nodes_.push_back(std::move(node));
-      }
+  const std::string members = InfoField(Try(0, {"INFO", "server"}), "seshat_members");
+  for (const auto address : std::views::split(members, ',')) {
+    RedisEndpoint node = nodes_[0];
+    node.address = SplitHostPort(std::string_view(address));
+    if (!address.empty() && std::ranges::count(nodes_, node.Name(), &RedisEndpoint::Name) == 0) {
+      nodes_.push_back(std::move(node));
     }
   }
 }

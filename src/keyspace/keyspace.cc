@@ -537,13 +537,16 @@ UnixMillis Keyspace::BeginEntry(UnixMillis stamp, Term term) {
   return applied_.clock;
 }
 
-void Keyspace::RaiseRevisionToClock() {
+void Keyspace::RaiseRevisionToClock(UnixMillis wall) {
   // The year 2220. It leaves room below 2^53, up to which Lua and JavaScript count exactly.
   constexpr std::int64_t kWallMsMax = 7'900'000'000'000;
-  const std::int64_t wall_ms = ShiftTime(applied_.clock, applied_.clock_offset_ms).value;
-  const auto micros = static_cast<std::uint64_t>(std::min(wall_ms, kWallMsMax)) * 1000;
-  applied_.revision = std::max(applied_.revision, Revision(micros));
-  applied_.is_restored = false;
+  // More than a source can have issued after the copy, if its revisions were ahead of the clock.
+  constexpr std::uint64_t kRestoredGap = std::uint64_t{1} << 40;
+  const Revision floor(static_cast<std::uint64_t>(std::min(wall.value, kWallMsMax)) * 1000);
+  if (std::exchange(applied_.is_restored, false) && applied_.revision > floor) {
+    applied_.revision = Revision(applied_.revision.value() + kRestoredGap);
+  }
+  applied_.revision = std::max(applied_.revision, floor);
 }
 
 Revision Keyspace::BeginCommand() {

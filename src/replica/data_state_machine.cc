@@ -150,7 +150,9 @@ Status DataStateMachine::ApplyEntry(CommittedEntry& entry) {
       applied().revision == Revision() && entry.feature_level >= kFeatureLevelKeptReplies;
   keyspace_->AdoptRules({entry.feature_level, entry.command_bytes_max});
   keyspace_->BeginEntry(entry.stamp, entry.term);
-  if (is_new || applied().is_restored) keyspace_->RaiseRevisionToClock();
+  if (is_new || applied().is_restored) {
+    keyspace_->RaiseRevisionToClock(ShiftTime(applied().clock, applied().clock_offset_ms));
+  }
   for (std::size_t i = first; i < entry.commands.size();) {
     SESHAT_TRY_ASSIGN(const std::size_t count, DecodeAhead(std::span(entry.commands).subspan(i)));
     for (const DataCommand& command : std::span(decoded_).first(count)) {

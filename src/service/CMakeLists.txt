@@ -40,7 +40,7 @@ seshat_layer(service
     handlers/shared_settings.cc
     credential_sync.cc service.cc
   PUBLIC seshat::cluster
-  PRIVATE seshat::proto seshat::scripting OpenSSL::Crypto fmt::fmt PkgConfig::xxhash
+  PRIVATE seshat::proto seshat::scripting absl::strings OpenSSL::Crypto fmt::fmt PkgConfig::xxhash
   TESTS
     acl/access_test.cc acl/users_test.cc
     clients/memory_limit_test.cc clients/sampled_traffic_test.cc flow/credit_queue_test.cc

@@ -10,9 +10,9 @@ from test_backup import back_up, restored, succeeds
 ACROSS_SHARDS = "redis.call('SET', 'a', 1) redis.call('SET', 'b', 1) return 1"
 
 
-def next_token(client):
-    client.set("lock", "owner")
-    return client.execute_command("SESHAT.GETV", "lock")[1]
+def next_token(client, lock="lock"):
+    client.set(lock, "owner")
+    return client.execute_command("SESHAT.GETV", lock)[1]
 
 
 @pytest.fixture(scope="module")
@@ -53,11 +53,17 @@ def test_after_the_recovery_of_a_node_that_was_behind(lost, tmp_path):
         node.stop()
 
 
-def test_after_a_restore_of_keys_into_a_new_cluster(lost, tmp_path):
-    backup, _, last = lost
-    with Cluster(tmp_path, 1) as cluster:
+@pytest.mark.parametrize("shards", [1, 3])
+def test_after_a_restore_of_keys_into_an_older_cluster(tmp_path, tmp_path_factory, shards):
+    with Cluster(tmp_path, 1, shards=shards) as cluster:
         node = cluster.node(1)
+        locks = [f"lock{i}" for i in range(20)]
+        node.client().delete(*locks)
+        with Cluster(tmp_path_factory.mktemp("source"), 1) as source:
+            source.node(1).client().set("data", 1)
+            backup = back_up(source.node(1), tmp_path / "backups")
+            last = next_token(source.node(1).client())
         succeeds(seshat("restore", "--from", backup, "--work-dir", tmp_path / "work",
                         "--to", f"redis://{node.host}:{node.client_port}"))
 
-        assert next_token(node.client()) > last
+        assert min(next_token(node.client(), lock) for lock in locks) > last

@@ -1,7 +1,6 @@
 #include "checks/server_identity.h"
 
 #include <algorithm>
-#include <cstddef>
 #include <set>
 #include <string>
 
@@ -9,9 +8,6 @@
 
 namespace seshat {
 namespace {
-
-// A Seshat node's id begins with that of its cluster.
-constexpr std::size_t kClusterIdDigits = 24;
 
 struct ServerIdentity {
   std::string name = {};
@@ -29,9 +25,7 @@ ServerIdentity ReadServerIdentity(ServerLink& link) {
     if (id.find_first_not_of('0') != std::string::npos) identity.group_ids.insert(id);
   };
   if (identity.is_seshat) {
-    Reply id = link.Try({"CLUSTER", "MYID"});
-    if (id.IsError()) id = link.Try({"SENTINEL", "MYID"});
-    if (!id.IsError()) add(id.text.substr(0, kClusterIdDigits));
+    add(InfoField(info, "seshat_cluster_id"));
   } else if (!info.IsError()) {
     add(InfoField(link.Try({"INFO", "replication"}), "master_replid"));
     if (!info.text.contains("_mode:cluster")) return identity;

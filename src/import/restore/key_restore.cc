@@ -118,7 +118,10 @@ Result<std::string> RestoreKeys(const ImportOptions& options, bool is_dry_run,
     if (const Status written = write_file(); !written) throw ImportFailure{written.error()};
     SourceFiles files(options.path, run.report);
     PublishedKeys totals = CheckKeys(run, files, /*lists_existing=*/is_dry_run);
-    if (!is_dry_run) totals = PublishKeys(run, files);
+    if (!is_dry_run) {
+      run.RaiseRevisions();
+      totals = PublishKeys(run, files);
+    }
     std::string text =
         (is_dry_run ? "Would restore " : "Restored ") + Counted(totals.written, "key");
     if (totals.kept > 0) {

@@ -72,6 +72,9 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     const DatabasePlaces& places = changed.applied().places;
     if (places.AreSwapped()) writes_[shard].set_places(places.Encode());
     if (sets_hold) writes_[shard].set_holds_expiry(changed.applied().holds_expiry);
+    if (sets_hold && changed.AtLevel(kFeatureLevelKeptReplies)) {
+      writes_[shard].set_revision(changed.applied().revision.value());
+    }
   }
   for (const std::string& command : commands) writes_[kFirstDataGroup].add_commands(command);
 }

@@ -1,7 +1,9 @@
 // INFO: Redis's sections and fields, as far as they mean something here, and our own `# Raft`. A
 // field whose value would be invented is left out. LASTSAVE shows a part of the same.
 // Source: Redis 7.0.15, genRedisInfoString.
+#include <absl/strings/escaping.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -10,6 +12,7 @@
 #include <cstdint>
 #include <iterator>
 #include <memory>
+#include <ranges>
 #include <set>
 #include <string>
 #include <string_view>
@@ -83,6 +86,10 @@ class InfoReport {
     Field("redis_mode", session_.ModeName());
     Field("seshat_version", node_.env.options.seshat_version);
     Field("seshat_commit", node_.env.options.seshat_commit);
+    Field("seshat_cluster_id", absl::BytesToHexString(cluster->cluster_id));
+    Field("seshat_members",
+          fmt::to_string(fmt::join(
+              cluster->members | std::views::transform(&ClusterMember::client_address), ",")));
     Field("os", usage_.os);
     Field("arch_bits", 64);
     Field("process_id", usage_.process_id);

@@ -1,5 +1,4 @@
-// SESHAT.EXPIRY HOLD | RELEASE | STATUS: while expiry is held, no key or hash field expires.
-// Source: docs/design.md#held-expiry.
+// The commands with which an import prepares all shards of its target.
 #pragma once
 
 #include <span>
@@ -8,8 +7,13 @@
 
 namespace seshat {
 
-// Its scope is all slots, and shard 1 even if that has none (ScopeOf).
+// The scope of both is all slots, and shard 1 even if that has none (ScopeOf).
+
+// SESHAT.EXPIRY HOLD | RELEASE | STATUS: while expiry is held, no key or hash field expires.
+// Source: docs/design.md#held-expiry.
 Reply ControlExpiry(Transaction& txn, Arguments args);
+// SESHAT.RAISEREVISIONS. Source: docs/design.md#restore.
+Reply RaiseRevisions(Transaction& txn, Arguments args);
 
 std::span<const CommandSpec> ExpiryHoldCommands();
 

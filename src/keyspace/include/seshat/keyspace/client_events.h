@@ -76,7 +76,8 @@ struct ReadingScript {
 // ACL SETUSER and DELUSER.
 struct UserChange {
   std::string name = {};
-  std::string rules = {};  // as in the user's row; empty: there is no such user any more
+  std::string rules = {};         // as in the user's row; empty: there is no such user any more
+  bool ends_connections = false;  // a password file has closed a user that needed no password
 };
 
 // Threads: a value type.

@@ -138,6 +138,7 @@ class Keyspace {
   void EraseAll();
   // Gives each of two databases the other's keys, and changes no row of a key.
   void SwapDatabases(int one, int other);
+  void NoteChangeOfAllDatabases() { has_changed_databases_ = true; }
   // Sets AppliedState::holds_expiry, which counts as a change of all databases.
   void HoldExpiry(bool holds);
 
@@ -182,9 +183,9 @@ class Keyspace {
   // Starts an entry that the leader of `term` stamped with `stamp`. Returns the entry's time: the
   // stamp, or the group clock when that is ahead, for it never goes back.
   UnixMillis BeginEntry(UnixMillis stamp, Term term);
-  // After BeginEntry. Raises the revision to the wall time in microseconds, which is above all that
+  // Raises the revision to `wall` in microseconds, which is above all that
   // an earlier cluster with this data can have issued. Source: docs/design.md#restore.
-  void RaiseRevisionToClock();
+  void RaiseRevisionToClock(UnixMillis wall);
   // Starts one of the entry's own commands, which may hold many others, as EXEC does.
   void BeginLogCommand() { pages_erased_ = 0; }
   // Starts a command, and counts it: the revision that its writes carry.
