@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
+#include <ranges>
 #include <set>
 #include <utility>
 #include <vector>
@@ -74,6 +75,9 @@ Reply ReportPasswordFile(Transaction& txn, Arguments args) {
   }
   ClusterPassword password = ReadClusterPassword(rows);
   const bool is_new_cluster = password.cluster_id != cluster_id;
+  // A change below kFeatureLevelKeptReplies has left no record of the password that it revoked.
+  const bool is_file_of_source =
+      is_new_cluster && std::ranges::count(std::views::values(password.files), rules) > 0;
   if (is_new_cluster) password.files.clear();
   password.cluster_id = cluster_id;
   std::string& last_file = password.files[std::string(args[2])];
@@ -86,15 +90,19 @@ Reply ReportPasswordFile(Transaction& txn, Arguments args) {
     const SplitRules user(stored);
     const SplitRules file(rules);
     const bool is_open = user.passwords.contains("nopass");
-    // The first file of a node that has joined does not replace a password.
-    applies = (applies && (was_edited || is_founder || is_open)) ||
-              (is_open && password.changed_at == UnixMillis());
-    applies = applies && !IsOutdatedFile(password, file, {ParseInteger(args[5]).value_or(0)});
+    const UnixMillis edited_at{ParseInteger(args[5]).value_or(0)};
+    if (is_open) {
+      applies = is_new_cluster || edited_at >= password.changed_at;
+    } else {  // the first file of a node that has joined does not replace a password
+      applies = applies && (was_edited || (is_founder && !is_file_of_source)) &&
+                !IsOutdatedFile(password, file, edited_at);
+    }
     // During a rotation, the user has a second password.
     if (applies && !std::ranges::includes(user.passwords, file.passwords)) {
       std::string changed;
       for (const std::string& hash : file.passwords) changed.append(hash) += '\0';
       WriteUserRow(rows, kUserOfPasswordFile, changed + user.others);
+      rows.events().users.back().ends_connections = is_open;
     }
   }
   if (applies) password.rules = rules;

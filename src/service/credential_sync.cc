@@ -87,7 +87,8 @@ void CredentialSync::OnCaughtUp() {
     routing.clients.users.MarkLoaded();
     return RunLater(&CredentialSync::OnCaughtUp);
   }
-  if (!routing.clients.users.IsFileReported(state->cluster_id, options.node)) {
+  if (!routing.clients.users.IsFileReported(state->cluster_id, options.node,
+                                            options.password_edited_at)) {
     has_new_password_ = !is_in_use;
     return calls_.lane().Push([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->ReportFile();

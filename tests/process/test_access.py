@@ -126,6 +126,56 @@ def test_a_restored_cluster_takes_the_password_of_a_later_rotation(tmp_path):
                     if verdict(copy.node(1), f"AUTH {each}") == "+OK"] == [works]
 
 
+def test_a_restore_does_not_bring_back_a_password_that_was_revoked_at_level_4(tmp_path):
+    flags = password_flags(tmp_path, "leaked")
+    with Cluster(tmp_path, 1, [*flags, "--feature-level-max", "4"]) as cluster:
+        client = cluster.node(1).client(password="leaked")
+        client.execute_command("ACL", "SETUSER", "default", "resetpass", ">fresh")
+        node = restart(cluster.node(1), flags)
+        wait_until(lambda: "password_file is ignored" in node.log_path.read_text(), 10, "level 5")
+        folder = back_up(node, tmp_path / "backups")
+
+    copy = Cluster(tmp_path / "copy", 1, flags)
+    succeeds(restore(folder, copy.node(1)))
+    with copy:
+        assert [verdict(copy.node(1), f"AUTH {each}") for each in ("leaked", "fresh")] == [
+            "-WRONGPASS", "+OK"]
+
+
+def test_a_password_file_closes_an_opened_cluster_when_rewritten_or_after_a_restore(tmp_path):
+    older = password_flags(tmp_path, "older")
+    with Cluster(tmp_path, 1, password_flags(tmp_path, "first")) as cluster:
+        node = cluster.node(1)
+        node.client(password="first").config_set("requirepass", "")
+        folder = back_up(node, tmp_path / "backups")
+
+        assert verdict(restart(node, password_flags(tmp_path, "first")), "PING") == "-NOAUTH"
+
+    copy = Cluster(tmp_path / "copy", 1, older)
+    succeeds(restore(folder, copy.node(1)))
+    with copy:
+        assert verdict(copy.node(1), "PING") == "-NOAUTH"
+
+
+def test_a_first_password_file_disconnects_the_clients_that_needed_none(tmp_path):
+    with Cluster(tmp_path) as cluster, \
+            contextlib.closing(Connection(cluster.node(2).client_port, 5 * PATIENCE)) as anonymous:
+        anonymous.call("ACL", "SETUSER", "default", "-flushall")
+
+        restart(cluster.node(1), password_flags(tmp_path, "first"))
+
+        with pytest.raises(ConnectionError):
+            anonymous.receive()
+
+
+def test_an_administrator_can_log_in_to_end_a_pause(tmp_path):
+    with Cluster(tmp_path, 1, password_flags(tmp_path, "secret")) as cluster:
+        node = cluster.node(1)
+        node.client(password="secret").client_pause(3_600_000)
+
+        assert node.client(password="secret").client_unpause()
+
+
 def test_without_a_quorum_only_recovery_mode_logs_in(tmp_path):
     flags = password_flags(tmp_path, "old")
     with Cluster(tmp_path, 2, extra=flags, environment=SHORT_WAIT) as cluster:

@@ -62,7 +62,7 @@
   "allow a non-loopback internal_addr without a secret; anyone who reaches it can act as a node"},
  SESHAT_SETTER(return Store(ParseSwitch(t), c.insecure_internal))},
 {{"password_file", "SESHAT_PASSWORD_FILE", "--password-file", false, "F",
-  "a file with the password of the default user, until ACL SETUSER changes that user"},
+  "a file with the password of the default user, unless a command has changed it since"},
  SESHAT_SETTER(return StorePath(t, "a file", c.password_file))},
 {{"default_user_recovery", "SESHAT_DEFAULT_USER_RECOVERY", "--default-user-recovery", true, "yes|no",
   "on this node, give the default user all permissions and the password of password_file, "

@@ -185,7 +185,7 @@ TEST_F(AccessTest, TheFileIsNotStoredUntilTheFeatureLevelRises) {
   node.loop.Advance(std::chrono::seconds(1));
 
   EXPECT_TRUE(node.service().subsystems().clients.users.IsFileReported(
-      node.cluster.Get()->cluster_id, NodeId(1)));
+      node.cluster.Get()->cluster_id, NodeId(1), {}));
 }
 
 TEST_F(AccessTest, ADamagedPasswordRowIsAnError) {
@@ -250,9 +250,9 @@ TEST_F(AccessTest, ClientsAndScriptsCannotCallInternalCommands) {
       callable.push_back(name);
     }
   }
-  EXPECT_THAT(callable,
-              testing::ElementsAre("seshat.atomic", "seshat.cas", "seshat.expiry", "seshat.getv",
-                                   "seshat.range", "seshat.tojson", "seshat.transact"));
+  EXPECT_THAT(callable, testing::ElementsAre("seshat.atomic", "seshat.cas", "seshat.expiry",
+                                             "seshat.getv", "seshat.raiserevisions", "seshat.range",
+                                             "seshat.tojson", "seshat.transact"));
 }
 
 TEST_F(AccessTest, ATraceHasNoArgumentThatAnErrorQuotes) {

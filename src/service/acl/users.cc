@@ -108,7 +108,11 @@ void Users::Change(const std::vector<UserChange>& changes) {
       const Status set = SetClusterPassword(change.rules);
       SESHAT_CHECK_MSG(set, "this node has just encoded it");
     } else {
+      const bool was_open = IsLoaded() && IsOpen();
       Set(change.name, change.rules);
+      if (change.ends_connections && was_open && !IsOpen()) {
+        on_change_(*default_, /*must_disconnect=*/true);
+      }
     }
   }
 }
@@ -123,11 +127,11 @@ Status Users::SetClusterPassword(std::string_view row) {
   return {};
 }
 
-bool Users::IsFileReported(std::string_view cluster_id, NodeId node) const {
+bool Users::IsFileReported(std::string_view cluster_id, NodeId node, UnixMillis edited_at) const {
   MutexLock lock(mutex_);
-  // Below kFeatureLevelKeptReplies a report did not reach the row of `default`.
+  // Also a file with the same password closes a user that was opened before it was written.
   if (default_has_row_ && default_->rules()->needs_no_password() &&
-      cluster_password_.changed_at == UnixMillis()) {
+      cluster_password_.changed_at <= edited_at) {
     return false;
   }
   const auto file = cluster_password_.files.find(std::to_string(node.value()));

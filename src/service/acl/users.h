@@ -94,7 +94,8 @@ class Users {
   bool IsLoaded() const { return is_loaded_.load(); }
   void MarkLoaded() { is_loaded_.store(true); }
   // Whether the ClusterPassword has configured_default() as the last file of `node`.
-  bool IsFileReported(std::string_view cluster_id, NodeId node) const SESHAT_EXCLUDES(mutex_);
+  bool IsFileReported(std::string_view cluster_id, NodeId node, UnixMillis edited_at) const
+      SESHAT_EXCLUDES(mutex_);
   bool DefaultHasRow() const SESHAT_EXCLUDES(mutex_);
 
   const std::shared_ptr<User>& default_user() const { return default_; }

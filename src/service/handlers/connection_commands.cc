@@ -203,7 +203,7 @@ std::span<const CommandSpec> ConnectionCommands() {
   static constexpr CommandSpec kCommands[] = {
       NodeCommand("asking", 1, CommandFlag::kFast, kConnection, OnlyInCluster<Asking>),
       NodeCommand("auth", -2, kGreeting, kConnection, Auth,
-                  {.is_secret = SecretFrom<1>, .logs_in_as = UserOfAuth}),
+                  {.ignores_pause = true, .is_secret = SecretFrom<1>, .logs_in_as = UserOfAuth}),
       NodeCommand("discard", 1, kTransactionFlags, kTransaction, Discard,
                   {.runs_in_multi = true, .ends_multi = true}),
       NodeCommand("echo", 2, kFast, kConnection, Echo, {.in_script = Echo}),
@@ -214,8 +214,9 @@ std::span<const CommandSpec> ConnectionCommands() {
        .categories = kTransaction,
        .run = ReadTransaction,
        .node = {.runs_in_multi = true, .ends_multi = true, .runs_queue = true}},
-      NodeCommand("hello", -1, kGreeting, kConnection, Hello,
-                  {.is_secret = IsSecretOfHello, .logs_in_as = UsersOfHello}),
+      NodeCommand(
+          "hello", -1, kGreeting, kConnection, Hello,
+          {.ignores_pause = true, .is_secret = IsSecretOfHello, .logs_in_as = UsersOfHello}),
       NodeCommand("multi", 1, kTransactionFlags, kTransaction, Multi, {.runs_in_multi = true}),
       NodeCommand("ping", -1, CommandFlag::kFast, kConnection, Ping,
                   {.runs_while_subscribed = true, .in_script = Pong}),
