@@ -107,6 +107,7 @@ def test_all_clients_are_served_while_the_leaders_disk_is_bad(tmp_path, shards):
             assert own_client.get("a") == name.encode()
             assert own_client.mget("a", "b") == [name.encode()] * 2
             assert own_client.keys("a") == [b"a"]
+            assert own_client.dbsize() > COLD_KEYS
             if "hang" in name:
                 assert "the disk does not respond" in sick.admin("/ready")[1]
             disks.heal(sick)

@@ -147,7 +147,12 @@ def test_the_messages_of_a_connection_keep_their_order(servers, connect):
         assert [int(subscriber.receive()[2]) for _ in range(count)] == list(range(count))
 
 
-def test_keys_shows_one_instant(servers, connect):
+@pytest.mark.parametrize("count_keys", [
+    lambda client: len(client.call("KEYS", "moving*")),
+    lambda client: client.call("DBSIZE"),
+    lambda client: int(client.call("RANDOMKEY") is not None)], ids=["KEYS", "DBSIZE", "RANDOMKEY"])
+def test_a_read_of_all_keys_shows_one_instant(servers, connect, count_keys):
+    connect(servers.ports[0]).call("FLUSHALL")
     names = [f"moving{tag}" for tag in servers.tags]
     connect(servers.ports[0]).call("SET", names[0], 1)
 
@@ -160,7 +165,7 @@ def test_keys_shows_one_instant(servers, connect):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         renaming, counts = pool.submit(rename), set()
         while not renaming.done():
-            counts |= {len(reader.call("KEYS", "moving*")) for reader in readers}
+            counts |= {count_keys(reader) for reader in readers}
         renaming.result()
 
     assert counts == {1}
@@ -217,6 +222,53 @@ def test_a_node_that_was_away_catches_up_with_orders_and_drops_its_subscribers(t
         away.kill()
         cluster.wait_ready([away.start()])
         assert not is_writable(away.client_port)
+
+
+def test_a_subscriber_is_dropped_if_the_sender_of_a_lost_message_has_died(tmp_path, connect):
+    with Cluster(tmp_path) as cluster:
+        away, sender = cluster.others(cluster.leader())
+        subscriber = connect(away.client_port)
+        subscriber.call("SUBSCRIBE", "news")
+        away.pause()
+        wait_until(lambda: not all(each["is_connected"] for each in sender.status()["nodes"]), 10,
+                   "the link breaks")
+        connect(sender.client_port).call("PUBLISH", "news", "lost")
+
+        sender.kill()
+        away.resume()
+
+        assert "missed messages" in subscriber.receive().text
+
+
+def test_a_tracker_is_dropped_if_its_invalidations_cannot_be_redirected(tmp_path, connect):
+    with Cluster(tmp_path) as cluster:
+        leader = cluster.leader()
+        away = cluster.others(leader)[0]
+        reader, _ = tracking_pair(connect, leader.client_port, away.client_port)
+        reader.call("GET", "tracked")
+
+        away.pause()
+        leader.client().set("tracked", 1)
+
+        wait_until(lambda: is_closed(reader), 15, "the tracker is disconnected")
+
+
+def test_messages_keep_their_order_while_shards_split(tmp_path, connect):
+    with Cluster(tmp_path, 4, shards=2) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        subscribers = [connect(node.client_port) for node in cluster.nodes]
+        for subscriber in subscribers:
+            subscriber.call("SUBSCRIBE", "order")
+        publisher, sent = connect(cluster.node(1).client_port), 0
+
+        splits = pool.submit(lambda: [cluster.node(1).ask("shard", "split", shard).returncode
+                                      for shard in (2, 3, 4, 5)])
+        while not splits.done():
+            publisher.call("EVAL", PUBLISH, 1, sent, sent)
+            publisher.call("PUBLISH", "order", sent + 1)
+            for subscriber in subscribers:
+                assert [int(subscriber.receive()[2]) for _ in range(2)] == [sent, sent + 1]
+            sent += 2
+        assert splits.result() == [0] * 4
 
 
 def test_a_node_that_is_cut_off_drops_its_subscribers(tmp_path):

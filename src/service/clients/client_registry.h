@@ -98,11 +98,16 @@ class ClientRegistry {
   ClientRegistry(std::size_t clients_max, std::shared_ptr<MemoryAccount> memory, NodeId node,
                  std::uint64_t seed);
 
-  // Whether `node` has issued the client id. Ids rise on a node, and are unique in the cluster.
+  // Whether `node` may have issued the client id. Ids rise on a node, and are unique in the
+  // cluster.
   static bool IsOfNode(std::uint64_t id, NodeId node) {
     return id % kIdStep == node.value() % kIdStep;
   }
-  bool IsOwn(std::uint64_t id) const { return id % kIdStep == first_id_ % kIdStep; }
+  // Whether this node has, since it started.
+  bool IsOwn(std::uint64_t id) const {
+    return id >= first_id_ && (id - first_id_) % kIdStep == 0 &&
+           (id - first_id_) / kIdStep < accepted();
+  }
 
   // Null when there are clients_max already.
   std::shared_ptr<ClientRecord> Add(const PeerAddress& peer, MonotonicTime now)

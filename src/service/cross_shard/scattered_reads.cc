@@ -217,6 +217,15 @@ Future<Reply> ScanSlots(const ShardCalls& calls, const CommandSpec& spec, int da
   co_return page;
 }
 
+Future<Reply> ReadFromViews(const ShardCalls& calls, const CommandSpec& spec, Arguments arguments,
+                            int database) {
+  ShardViews views(calls);
+  SESHAT_CO_TRY(ToReply(co_await views.Pin()));
+  ReadParts parts(calls, spec, arguments, SlotSet::All());
+  const Future<Reply> whole = parts.Join(views.Read(database, arguments));
+  co_return co_await whole;
+}
+
 }  // namespace
 
 bool IsScan(const CommandSpec& spec) {
@@ -241,19 +250,21 @@ Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataComma
   if (spec.data.merge == Merge::kPerKey)
     co_return co_await WatchInEachShard(calls, database, arguments.view());
   if (IsScan(spec)) co_return co_await ScanSlots(calls, spec, database, arguments.view(), slots);
-  const bool needs_views = spec.data.merge == Merge::kConcatenate && slots.IsAll() &&
-                           !calls.env().options.reads_are_stale &&
-                           calls.table()->state().feature_level >= kFeatureLevelKeptReplies;
+  const Merge merge = spec.data.merge;
+  const bool may_pin = slots.IsAll() && !calls.env().options.reads_are_stale &&
+                       calls.table()->state().feature_level >= kFeatureLevelKeptReplies;
   ReadParts parts(calls, spec, arguments.view(), std::move(slots));
-  if (needs_views) {
-    ShardViews views(calls);
-    SESHAT_CO_TRY(ToReply(co_await views.Pin()));
-    const Future<Reply> keys = parts.Join(views.ListKeys(database, arguments.view()[1]));
-    co_return co_await keys;
+  if (merge != Merge::kSortByKey) {
+    if (!may_pin || merge == Merge::kPickOne) {
+      Reply whole = co_await parts.Read(database);
+      // A key that RANDOMKEY has found existed at that instant, but it may miss one that moves.
+      if (!may_pin || !whole.IsNull()) co_return whole;
+    }
+    const Future<Reply> whole = ReadFromViews(calls, spec, arguments.view(), database);
+    co_return co_await whole;
   }
-  if (spec.data.merge != Merge::kSortByKey) co_return co_await parts.Read(database);
 
-  ShardTransaction locks(calls, kFirstDataGroup, /*needs_room=*/false);
+  ShardTransaction locks(calls.Bypassing(), kFirstDataGroup, /*needs_room=*/false);
   SESHAT_CO_TRY(ToReply(co_await locks.LockAll()));
   Reply whole = co_await parts.Read(database);
   Reply end = ToReply(co_await locks.Commit());

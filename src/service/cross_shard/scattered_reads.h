@@ -17,7 +17,7 @@ bool ListsAllKeys(const CommandSpec& spec);
 // SCAN with a cursor other than 0.
 bool ContinuesScan(const CommandSpec& spec, Arguments arguments);
 
-// Each of `slots` is read exactly once, also while slots move. Only KEYS and SESHAT.RANGE
+// Each of `slots` is read exactly once, also while slots move. All but SCAN and WATCH
 // show one moment. After a reply that WhyTurnedAway knows, another attempt may succeed. Pre:
 // ListsAllKeys(spec), and `slots` are those of whole shards; or IsScattered(spec), and they are
 // all. Threads: on the lane.

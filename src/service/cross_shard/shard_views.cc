@@ -10,7 +10,7 @@ namespace seshat {
 
 Future<CallStatus> ShardViews::Pin() {
   // This also shows that all shards answer, so that none is locked while another is awaited.
-  ShardTransaction reader(calls_, kFirstDataGroup, /*needs_room=*/false);
+  ShardTransaction reader(calls_.Bypassing(), kFirstDataGroup, /*needs_room=*/false);
   CallStatus status = co_await FetchFromAll(reader);
   if (status) status = co_await PinAt(reader);
   if (status) status = co_await FetchFromAll(reader);
@@ -22,7 +22,7 @@ Future<CallStatus> ShardViews::Pin() {
   };
   if (!status || std::ranges::all_of(reader.fetched(), is_unchanged)) co_return status;
 
-  ShardTransaction locks(calls_, kFirstDataGroup, /*needs_room=*/false);
+  ShardTransaction locks(calls_.Bypassing(), kFirstDataGroup, /*needs_room=*/false);
   status = co_await locks.LockAll();
   if (!status) co_return status;
   status = co_await PinAt(locks);
@@ -47,7 +47,8 @@ Future<CallStatus> ShardViews::PinAt(ShardTransaction& reader) {
   views_.clear();
   for (const auto& [group, fetched] : reader.fetched()) {
     const ShardRoute* const route = table->FindGroup(group);
-    const bool is_here = route != nullptr && HasCurrentReplica(*route, self);
+    const bool is_here = route != nullptr && HasCurrentReplica(*route, self) &&
+                         !route->replica.group->ShouldBeBypassed();
     const NodeId node = is_here ? self : calls_.routing().leaders.LeaderOf(group);
     views_[group] = {.node = node, .time = {fetched.time_ms()}};
     pins.emplace(group, Send(node, {.id = id_, .group = group, .index = LogIndex(fetched.index())},
@@ -62,12 +63,12 @@ Future<CallStatus> ShardViews::PinAt(ShardTransaction& reader) {
   co_return status;
 }
 
-std::vector<Future<Reply>> ShardViews::ListKeys(int database, std::string_view pattern) const {
+std::vector<Future<Reply>> ShardViews::Read(int database, Arguments command) const {
   std::vector<Future<Reply>> parts;
   for (const auto& [group, view] : views_) {
     const PinnedRead read{.id = id_,
                           .group = group,
-                          .pattern = std::string(pattern),
+                          .command = {command.begin(), command.end()},
                           .database = database,
                           .time = view.time};
     Send(view.node, read, calls_.env().options.request_timeout)

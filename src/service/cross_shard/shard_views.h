@@ -1,10 +1,9 @@
-// ShardViews: views of all shards as of one instant, for KEYS.
+// ShardViews: views of all shards as of one instant, for KEYS, DBSIZE and RANDOMKEY.
 // Source: docs/design.md#reads-across-shards.
 #pragma once
 
 #include <cstdint>
 #include <map>
-#include <string_view>
 #include <vector>
 
 #include "cross_shard/shard_transaction.h"
@@ -20,7 +19,7 @@ class ShardViews {
   // Locks all slots for the moment of pinning, unless no shard is changing.
   Future<CallStatus> Pin();
   // The reply of kReadPart from each view. Once, after Pin has succeeded.
-  std::vector<Future<Reply>> ListKeys(int database, std::string_view pattern) const;
+  std::vector<Future<Reply>> Read(int database, Arguments command) const;
 
  private:
   struct View {

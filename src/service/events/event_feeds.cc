@@ -60,8 +60,15 @@ void EventFeeds::AwaitChanges(GroupId group, LogIndex through, UniqueFunction<vo
 }
 
 void EventFeeds::AwaitMessages(GroupId group, LogIndex through, UniqueFunction<void()> done) {
-  const std::shared_ptr<ShardFeed> feed = Find(group);
-  if (feed == nullptr || routing_.clients.subscriptions.empty()) return done();
+  if (routing_.clients.subscriptions.empty()) return done();
+  std::shared_ptr<ShardFeed> feed = Find(group);
+  if (feed == nullptr) {  // the shard is new
+    {
+      MutexLock lock(mutex_);
+      feed = FeedOf(group);
+    }
+    Refresh();
+  }
   feed->AwaitMessages(through, std::move(done));
 }
 

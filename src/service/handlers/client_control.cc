@@ -23,7 +23,7 @@
 namespace seshat {
 namespace {
 
-// A node that has missed the killing of a user's clients gets the order when it is back.
+// A node that has missed CLIENT KILL USER or ID gets the order when it is back.
 constexpr Duration kKillRetryDelay = std::chrono::milliseconds(100);
 constexpr Duration kKillRetriesMax = std::chrono::hours(1);
 // How long CLIENT PAUSE waits for the writes that were under way.
@@ -82,8 +82,8 @@ std::vector<NodeId> OtherNodes(const Environment& env) {
 // clients, and so does the console.
 std::vector<NodeId> NodesOfFilters(const AsyncCall& call) {
   const Arguments arguments = call.command.arguments.view();
-  const bool is_local = IsCluster(call.node->env.options.redis_mode) ||
-                        call.client->address.local == kConsoleAddress;
+  const bool is_local =
+      IsCluster(call.node->env.options.redis_mode) || call.client->address.local == kConsoleAddress;
   if (is_local && !HasFilter(arguments, "id") && !HasFilter(arguments, "user")) return {};
   return OtherNodes(call.node->env);
 }
@@ -141,7 +141,9 @@ Reply ListLocalClients(const Routing& routing, Arguments arguments, const Client
   } else if (cursor.Take("id", 1)) {
     std::set<std::uint64_t> ids;
     while (!cursor.empty()) ids.emplace(ToIntegerFrom(1, cursor.Next(), "ERR Invalid client ID"));
-    is_listed = [ids = std::move(ids)](const ClientRecord& record) { return ids.contains(record.id); };
+    is_listed = [ids = std::move(ids)](const ClientRecord& record) {
+      return ids.contains(record.id);
+    };
   }
   if (!cursor.empty()) return SyntaxError();
   const MonotonicTime now = routing.env.Now();
@@ -200,7 +202,8 @@ Reply KillLocalClients(const Routing& routing, Arguments arguments, const Client
   const std::vector<ClientFilter> filters = ReadKillFilters(routing, arguments, caller);
   std::size_t killed = 0;
   for (const auto& record : routing.clients.registry.All()) {
-    if (!std::ranges::all_of(filters, [&](const auto& filter) { return filter(*record); })) continue;
+    if (!std::ranges::all_of(filters, [&](const auto& filter) { return filter(*record); }))
+      continue;
     ++killed;
     record->Give(record.get() == caller ? ClientOrder::kCloseAfterReply : ClientOrder::kClose);
   }
@@ -208,7 +211,8 @@ Reply KillLocalClients(const Routing& routing, Arguments arguments, const Client
 }
 
 // Spares the connections that are younger than the command.
-Future<Reply> RepeatKill(ShardCalls calls, NodeId node, OwnedArguments command, MonotonicTime asked_at) {
+Future<Reply> RepeatKill(ShardCalls calls, NodeId node, OwnedArguments command,
+                         MonotonicTime asked_at) {
   Reply reply = Reply::Null();
   while (reply.IsNull() && !calls.is_stopping() && calls.Now() - asked_at < kKillRetriesMax &&
          calls.env().Cluster()->FindMember(node) != nullptr) {
@@ -229,7 +233,7 @@ Future<Reply> KillOnNode(const AsyncCall& call, NodeId node) {
   const Arguments arguments = call.command.arguments.view();
   const MonotonicTime asked_at = call.calls.Now();
   Reply reply = co_await RunOnNode(call.calls, node, arguments);
-  if (reply.IsNull() && HasFilter(arguments, "user")) {
+  if (reply.IsNull() && (HasFilter(arguments, "user") || HasFilter(arguments, "id"))) {
     RepeatKill(call.calls, node, OwnedArguments(arguments), asked_at);
   }
   co_return reply;
@@ -237,7 +241,8 @@ Future<Reply> KillOnNode(const AsyncCall& call, NodeId node) {
 
 // --- PAUSE.
 
-// The question carries the pause. With `drains`, it is repeated while the node has writes under way.
+// The question carries the pause. With `drains`, it is repeated while the node has writes under
+// way.
 Future<CallStatus> TellOfPause(ShardCalls calls, NodeId node, bool drains) {
   const MonotonicTime until = calls.Now() + kPauseDrainMax;
   for (;;) {
@@ -246,7 +251,13 @@ Future<CallStatus> TellOfPause(ShardCalls calls, NodeId node, bool drains) {
     const std::optional<NodeAnswer> answer = co_await asked;
     const bool is_draining =
         drains && answer && answer->has_writes_in_flight && answer->pause.left > Duration(0);
-    if (!is_draining || calls.Now() >= until) co_return CallStatus();
+    if (!is_draining) co_return CallStatus();
+    if (calls.Now() >= until) {
+      CallFailure failure;
+      failure.reply = Reply::Error(fmt::format(
+          "TRYAGAIN the pause has begun, but node {} still has writes in flight", node.value()));
+      co_return std::unexpected(std::move(failure));
+    }
     const MonotonicTime again = calls.Now() + kPauseDrainPoll;
     co_await calls.SleepUntil(again);
   }

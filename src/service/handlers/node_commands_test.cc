@@ -29,7 +29,9 @@ TEST(NodeCommandsTest, EveryRowSaysHowItRuns) {
     EXPECT_TRUE(spec->run != nullptr || spec->serve != nullptr || is_async ||
                 node.before_log != nullptr || node.encode != nullptr);
     EXPECT_EQ(node.before_log != nullptr, Has(spec->flags, CommandFlag::kRunsScripts));
-    EXPECT_EQ(node.on_each_node != nullptr && node.serve_async == nullptr, node.combine != nullptr);
+    EXPECT_TRUE(node.combine == nullptr || node.on_each_node != nullptr);
+    EXPECT_TRUE(node.on_each_node == nullptr || node.combine != nullptr ||
+                node.serve_async != nullptr);
     EXPECT_TRUE(!is_async || Has(spec->flags, CommandFlag::kAlone));
     EXPECT_TRUE(node.on_leader == nullptr || node.check != nullptr);
   }

@@ -109,7 +109,7 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   if (spec != nullptr && spec->node.on_each_node != nullptr &&
       request.kind != ForwardKind::kCoordinated) {
     if (request.broadcasts)
-      routing_.missed_messages.OnCount(from, *request.broadcasts, /*is_broadcast=*/true);
+      routing_.missed_messages.OnCount(*request.broadcasts, /*is_broadcast=*/true);
     return done(AnswerBroadcast(request));
   }
   const GroupReplica replica = request.group == kSystemGroup

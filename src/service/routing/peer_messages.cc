@@ -55,10 +55,7 @@ void WriteBroadcasts(const BroadcastCount& count, v1::BroadcastCount& out) {
   out.set_age_us(static_cast<std::uint64_t>(count.age / std::chrono::microseconds(1)));
 }
 
-template <typename Message>
-std::optional<BroadcastCount> BroadcastsOf(const Message& message) {
-  if (!message.has_broadcasts()) return std::nullopt;
-  const v1::BroadcastCount& in = message.broadcasts();
+BroadcastCount ReadBroadcasts(const v1::BroadcastCount& in) {
   return BroadcastCount{in.first_session(), in.count(),
                         std::chrono::microseconds(std::min(in.age_us(), 1000 * kTimeLeftMsMax))};
 }
@@ -98,9 +95,11 @@ PeerRequest DecodeQuestion(std::string_view request) {
     question.settings = message.node().settings();
     if (message.node().has_subscribers()) {
       const v1::SubscriberNotice& notice = message.node().subscribers();
-      question.subscribers =
-          SubscriberNotice{NodeId(notice.node_id()), notice.first_session(), notice.sequence(),
-                           notice.has_subscribers(), BroadcastsOf(notice)};
+      question.subscribers = SubscriberNotice{NodeId(notice.node_id()), notice.first_session(),
+                                              notice.sequence(), notice.has_subscribers()};
+      for (const v1::BroadcastCount& count : notice.broadcasts()) {
+        question.subscribers->broadcasts.push_back(ReadBroadcasts(count));
+      }
     }
     question.pause = ReadPause(message.node().pause());
     if (message.node().has_invalidation()) {
@@ -117,7 +116,7 @@ PeerRequest DecodeQuestion(std::string_view request) {
     return PinnedRead{.id = in.id(),
                       .group = GroupId(in.group_id()),
                       .index = LogIndex(in.index()),
-                      .pattern = in.has_pattern() ? std::optional(in.pattern()) : std::nullopt,
+                      .command = {in.command().begin(), in.command().end()},
                       .database = static_cast<int>(in.database()),
                       .time = {in.time_ms()}};
   }
@@ -178,8 +177,9 @@ std::string EncodePeerRequest(const NodeQuestion& question) {
     notice.set_first_session(question.subscribers->first_session);
     notice.set_sequence(question.subscribers->sequence);
     notice.set_has_subscribers(question.subscribers->has_subscribers);
-    if (const auto& count = question.subscribers->broadcasts)
-      WriteBroadcasts(*count, *notice.mutable_broadcasts());
+    for (const BroadcastCount& count : question.subscribers->broadcasts) {
+      WriteBroadcasts(count, *notice.add_broadcasts());
+    }
   }
   WritePause(question.pause, *message.mutable_node());
   if (question.invalidation) {
@@ -199,7 +199,7 @@ std::string EncodePeerRequest(const PinnedRead& read) {
   out.set_id(read.id);
   out.set_group_id(read.group.value());
   out.set_index(read.index.value());
-  if (read.pattern) out.set_pattern(*read.pattern);
+  for (const std::string& word : read.command) out.add_command(word);
   out.set_database(static_cast<std::uint32_t>(read.database));
   out.set_time_ms(read.time.value);
   return BehindZeroByte(message);
@@ -245,7 +245,8 @@ Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
       .kind = static_cast<ForwardKind>(message.kind()),
       .may_skip_log = message.may_skip_log(),
       .reply_room = message.reply_room(),
-      .broadcasts = BroadcastsOf(message)};
+      .broadcasts = message.has_broadcasts() ? std::optional(ReadBroadcasts(message.broadcasts()))
+                                             : std::nullopt};
 }
 
 Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {

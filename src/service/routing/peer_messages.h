@@ -89,7 +89,7 @@ struct SubscriberNotice {
   std::uint64_t first_session = 0;
   std::uint64_t sequence = 0;  // rises while first_session stays
   bool has_subscribers = true;
-  std::optional<BroadcastCount> broadcasts = {};
+  std::vector<BroadcastCount> broadcasts = {};  // its own, and those that it passes on
 };
 
 // See pinned_views.h. Needs kFeatureLevelKeptReplies.
@@ -97,7 +97,7 @@ struct PinnedRead {
   std::uint64_t id = 0;
   GroupId group = {};
   LogIndex index = {};
-  std::optional<std::string> pattern = {};
+  std::vector<std::string> command = {};
   int database = 0;
   UnixMillis time = {};
 };

@@ -1,8 +1,8 @@
 #include "routing/pinned_views.h"
 
-#include <array>
 #include <chrono>
 #include <string_view>
+#include <vector>
 
 #include "routing/shard_calls.h"
 #include "seshat/apply/executor.h"
@@ -38,10 +38,11 @@ Future<Reply> PinView(const ShardCalls& calls, const PinnedRead& read) {
   co_return ReplyOf(TurnedAway::kElsewhere);
 }
 
-Reply ListPinnedKeys(const Environment& env, const PinnedRead& read, const StateView& view) {
+Reply RunOnView(const Environment& env, const PinnedRead& read, const StateView& view) {
   CommandSpec part = *DataCommandTable().Find(kReadPart);
-  part.data.awaited_slots = nullptr;  // the only locks in the view are those of this KEYS
-  const std::array<std::string_view, 3> arguments{kReadPart, "keys", *read.pattern};
+  part.data.awaited_slots = nullptr;  // the only locks in the view are those of this command
+  std::vector<std::string_view> arguments{kReadPart};
+  arguments.insert(arguments.end(), read.command.begin(), read.command.end());
   ReplyBudget budget{.bytes_max = env.options.reply_bytes_max};
   Result<ReadOutcome> outcome = ExecuteRead(
       part, arguments,
@@ -62,10 +63,10 @@ Future<Reply> ReadPinnedView(const ShardCalls& calls, const PinnedRead& read) {
     PromiseOf(reply)(ReplyOf(TurnedAway::kElsewhere));
     return reply;
   }
-  calls.env().NextReader().Post([calls, read, view = std::move(view),
-                                 done = calls.lane().Bind(PromiseOf(reply))]() mutable {
-    done(ListPinnedKeys(calls.env(), read, *view));
-  });
+  calls.env().NextReader().Post(
+      [calls, read, view = std::move(view), done = calls.lane().Bind(PromiseOf(reply))]() mutable {
+        done(RunOnView(calls.env(), read, *view));
+      });
   return reply;
 }
 
@@ -88,7 +89,8 @@ void PinnedViews::Clear() {
 }
 
 Future<Reply> ServePinnedRead(ShardCalls calls, PinnedRead read) {
-  const Future<Reply> reply = read.pattern ? ReadPinnedView(calls, read) : PinView(calls, read);
+  const Future<Reply> reply =
+      read.command.empty() ? PinView(calls, read) : ReadPinnedView(calls, read);
   co_return co_await reply;
 }
 

@@ -1,4 +1,4 @@
-// PinnedViews: views of this node's replicas that a KEYS on several shards is about to read. The
+// PinnedViews: views of this node's replicas that a read of all shards is about to read. The
 // views of all shards are taken at one instant, and read afterwards without a lock.
 #pragma once
 
@@ -30,8 +30,8 @@ class PinnedViews {
       SESHAT_GUARDED_BY(mutex_);
 };
 
-// Without a pattern, pins a view for a few seconds, and gives a revision that the view has reached.
-// With one, gives the reply of kReadPart for KEYS on that view. Either gives
+// Without a command, pins a view for a few seconds, and gives a revision that the view has reached.
+// With one, gives the reply of kReadPart on that view. Either gives
 // TurnedAway::kElsewhere if the replica is gone or lags. Threads: on the lane.
 Future<Reply> ServePinnedRead(ShardCalls calls, PinnedRead read);
 

@@ -119,7 +119,7 @@ bool ReadStage::ServeHere() {
 bool ReadStage::MayBeForwarded() const {
   // After the other reads between nodes, their caller relies on the local replica being current.
   const CommandSpec& spec = *answers_[open_.front().index].spec;
-  if (spec.full_name == kReadUserDigests) return !setup().is_for_peer;
+  if (spec.full_name == kReadUserDigests || setup().may_bypass_replica) return !setup().is_for_peer;
   const bool is_of_client =
       !Has(spec.flags, CommandFlag::kBetweenNodes) || spec.full_name == kReadPart;
   return is_of_client && !setup().is_for_peer && !is_turned_away_ && !env().options.reads_are_stale;

@@ -13,9 +13,9 @@
 
 namespace seshat {
 
-// Sends `invalidation` to the node of its client, and gives whether that client exists. Nothing: the
-// node did not answer.
-Future<std::optional<bool>> SendInvalidation(const ShardCalls& calls, Invalidation invalidation);
+// Sends `invalidation` to the node of its client, and gives whether that client exists. Nothing:
+// the node did not answer.
+Future<std::optional<bool>> SendInvalidation(ShardCalls calls, Invalidation invalidation);
 
 // Threads: owned by the lane's executor.
 class RedirectedInvalidations : public std::enable_shared_from_this<RedirectedInvalidations> {

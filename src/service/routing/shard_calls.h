@@ -58,6 +58,13 @@ class ShardCalls {
   Future<CallStatus> CatchUp(GroupId group) const;
   Future<Reply> SleepUntil(MonotonicTime when) const;
 
+  // A copy whose reads all go to another node while this node's disk is bad.
+  ShardCalls Bypassing() const {
+    ShardCalls calls = *this;
+    calls.setup_.may_bypass_replica = true;
+    return calls;
+  }
+
   const StageSetup& setup() const { return setup_; }
   Routing& routing() const { return *setup_.routing; }
   Environment& env() const { return routing().env; }

@@ -78,6 +78,7 @@ struct StageSetup {
   TraceContext trace = {};
   bool is_for_peer = false;         // another node has forwarded it, so it goes no further
   std::uint64_t noloop_client = 0;  // it tracks keys, but is not told of these writes; 0: none
+  bool may_bypass_replica = false;  // the caller does not rely on a read to catch it up
 };
 
 // Threads: owned by the lane's executor.

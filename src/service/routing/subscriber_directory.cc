@@ -37,8 +37,8 @@ void SubscriberDirectory::OnHeardFrom(NodeId node) {
 void SubscriberDirectory::OnNotice(const SubscriberNotice& notice) {
   if (routing_.env.Cluster()->FindMember(notice.node) == nullptr) return;
   OnHeardFrom(notice.node);
-  if (notice.broadcasts) {
-    routing_.missed_messages.OnCount(notice.node, *notice.broadcasts, /*is_broadcast=*/false);
+  for (const BroadcastCount& count : notice.broadcasts) {
+    routing_.missed_messages.OnCount(count, /*is_broadcast=*/false);
   }
   MutexLock lock(mutex_);
   SubscriberNotice& known = notices_[notice.node];
@@ -117,11 +117,15 @@ std::vector<NodeId> SubscriberDirectory::Recipients() const {
 }
 
 SubscriberNotice SubscriberDirectory::NextNotice() {
+  std::vector<BroadcastCount> counts = routing_.missed_messages.OfQuietSenders();
+  if (const auto own = routing_.missed_messages.Sent(routing_.env.Cluster()->feature_level)) {
+    counts.push_back(*own);
+  }
   return {.node = routing_.env.options.node,
           .first_session = routing_.env.options.first_session,
           .sequence = ++sequence_,
           .has_subscribers = is_announced_,
-          .broadcasts = routing_.missed_messages.Sent(routing_.env.Cluster()->feature_level)};
+          .broadcasts = std::move(counts)};
 }
 
 }  // namespace seshat
