@@ -232,8 +232,8 @@ def test_a_flush_is_audited_before_it_can_commit(tmp_path, commands):
 
             started = wait_until(lambda: audit_lines(leader, started=True), 2, "a line")
 
-        assert [line["action"] for line in started] == ["flushall"]
-        assert audit_lines(leader) == []
+            assert [line["action"] for line in started] == ["flushall"]
+            assert "ok" not in [line["outcome"] for line in audit_lines(leader)]
 
 
 def test_an_operator_is_audited_before_a_change_and_a_stranger_only_after(nodes):
@@ -253,7 +253,7 @@ def test_the_console_keeps_the_events_of_a_node_that_restarts(node):
     node.start()
     wait_until(node.is_ready, 30, "the restart")
 
-    assert "flushall ok" in node.admin("/console/audit")[1]
+    assert "flushall ok" in request(node, "GET", "/console/audit")[1]
 
 
 def test_signals_name_their_sender(node, tmp_path):

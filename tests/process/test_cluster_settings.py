@@ -60,12 +60,13 @@ def test_one_config_set_enables_events_everywhere_despite_a_failover(tmp_path, m
         assert_all_hear_expirations(cluster.leader(), subscribers.values())
 
 
-def test_in_the_default_mode_config_set_stays_local(shared_cluster):
-    node = shared_cluster.node(1)
+def test_in_hybrid_mode_config_set_stays_local(tmp_path):
+    with Cluster(tmp_path, extra=["--redis-mode", "hybrid"]) as cluster:
+        node = cluster.node(1)
 
-    node.client().config_set("timeout", 999)
+        node.client().config_set("timeout", 999)
 
-    assert shown(node, "timeout") == [("999", "local"), ("0", "default"), ("0", "default")]
+        assert shown(node, "timeout") == [("999", "local"), ("0", "default"), ("0", "default")]
 
 
 def test_a_transaction_shares_only_server_wide_parameters(tmp_path):

@@ -180,7 +180,7 @@ def test_under_another_name_a_node_without_a_password_shows_no_lists(page, node)
 
     page.log_in("default", "anything")
 
-    page.wait_for("#clients", "DENIED")
+    page.wait_for("#login-error", "DENIED")
     assert page.texts(".lists table") == []
 
 

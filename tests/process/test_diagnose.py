@@ -101,7 +101,8 @@ def test_without_a_quorum_dead_and_hung_nodes_are_missing(tmp_path):
 
         survivor.kill()
         survivor.start()
-        wait_until(lambda: survivor.log_path.read_text().count('"started"') == 2, 30, "the start")
+        wait_until(lambda: survivor.log_path.read_text().count('"message":"started"') == 2, 30,
+                   "the start")
         files, missing = diagnose(survivor, tmp_path / "out", [1])
         assert missing == {1: "", 2: "not connected", 3: "not connected"}
         assert not json.loads(files["node-1/status.json"])["healthy"]

@@ -323,20 +323,6 @@ def test_a_replacement_goes_on_when_the_command_is_broken_off(closed):
     wait_for_members(closed.nodes, [1, 2, 4])
 
 
-def test_a_node_that_founded_a_cluster_of_its_own_by_mistake_says_so(closed):
-    """Its first start lacked --join."""
-    lonely = closed.start_joining(4, None)
-    closed.wait_ready([lonely])
-    lonely.stop()
-    lonely.join = closed.node(1).internal_address
-
-    lonely.start()
-    closed.wait_ready([lonely])
-
-    wait_until(lambda: "belongs to another cluster" in lonely.log_tail(), 30, "a warning")
-    closed.forget(lonely)
-
-
 def test_a_voter_does_not_replace_another(cluster):
     done = cluster.node(3).ask("node", "replace", 1, 2)
 

@@ -175,6 +175,7 @@ def test_old_nodes_that_come_back_are_refused(lost, tmp_path):
         shutil.copytree(node.directory, copy.directory)
         back.append(copy)
     assert recover(back[0].directory, "--accept-data-loss").returncode == 0
+    back[0].members = None
     try:
         back[0].start()
         wait_until(back[0].is_ready, 30, "ready")

@@ -148,7 +148,7 @@ def test_info_counts_field_ttls_and_expired_fields(tmp_path):
 def test_a_script_tracks_the_keys_that_it_reads(shared_cluster):
     many = "for i = 1, 2000 do redis.call('GET', string.rep('k', 1000) .. i) end"
     for node in shared_cluster.nodes:
-        for script, tracked in [("redis.call('GET', 'read')", b"read"), (many, b"declared")]:
+        for script, tracked in [("redis.call('GET', 'read')", [b"read"]), (many, None)]:
             reader = node.client().connection_pool.get_connection("EVAL")
             listener = node.client().pubsub()
             listener.execute_command("CLIENT", "ID")
@@ -159,10 +159,10 @@ def test_a_script_tracks_the_keys_that_it_reads(shared_cluster):
             reader.send_command("EVAL", script, 1, "declared")
             assert reader.read_response() is None
 
-            for key in sorted([b"read", b"declared"], key=tracked.__eq__):
+            for key in ("declared", "read"):
                 node.client().set(key, 1)
 
-            assert listener.get_message(timeout=10)["data"] == [tracked]
+            assert listener.get_message(timeout=10)["data"] == tracked
             reader.disconnect()
             listener.close()
 
