@@ -114,10 +114,10 @@ Result<S3CredentialSource> ChooseCredentials(const std::string& file, const std:
   if (::access(usual.c_str(), F_OK) == 0) return CredentialsFile{usual, profile};
 
   const std::string path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
-  const ContainerAgent agent{.url = path.empty() ? variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-                                                 : "http://169.254.170.2" + path,
-                             .token_file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
-                             .token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN")};
+  ContainerAgent agent{.url = path.empty() ? variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+                                           : "http://169.254.170.2" + path,
+                       .token_file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+                       .token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN")};
   if (!agent.url.empty()) {
     SESHAT_TRY(CheckAgentUrl(agent.url));
     return agent;

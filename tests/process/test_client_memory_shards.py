@@ -6,7 +6,7 @@ import pathlib
 
 import pytest
 
-from cluster import Cluster, wait_until
+from cluster import Cluster, has_slot, slot_of, wait_until
 from test_client_memory import MAXMEMORY, ask_all, connect, encode, status_bytes
 
 CLIENTS = 100
@@ -50,13 +50,10 @@ def node_that_gathers(cluster):
 
 def choose_keys(node, local, remote):
     """So many keys of which the node has a replica, and then so many of which it has none."""
-    client = node.client()
-    ranges = [(first, last) for first, last, *holders in client.execute_command("cluster", "slots")
-              if any(holder[1] == node.client_port for holder in holders)]
+    shards = [shard for shard in node.shards() if node.id in shard["replicas"]]
     found = {True: [], False: []}
     for key in KEYS:
-        slot = client.execute_command("cluster", "keyslot", key)
-        found[any(first <= slot <= last for first, last in ranges)].append(key)
+        found[any(has_slot(shard, slot_of(key)) for shard in shards)].append(key)
     keys = found[True][:local] + found[False][:remote]
     assert len(keys) == local + remote
     return keys

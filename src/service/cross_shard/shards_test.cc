@@ -354,11 +354,11 @@ TEST_F(ShardsTest, ScanWaitsAtALockedSlotBehindItsCursor) {
   EXPECT_EQ(client_.Received(), "*2\r\n$1\r\n0\r\n*0\r\n");
 }
 
-TEST_F(ShardsTest, DbsizeAndWatchDoNotWaitForTheLocksThatFollow) {
+TEST_F(ShardsTest, RandomkeyAndWatchDoNotWaitForTheLocksThatFollow) {
   client_.Run({"SET", "a", "1"});
   Lock(3, "a", lost_);
   Lock(3, "a", {NodeId(1), 99, 2, GroupId(2)});
-  EXPECT_EQ(client_.Run({"DBSIZE"}), "");
+  EXPECT_EQ(client_.Run({"RANDOMKEY"}), "");
   EXPECT_EQ(other_.Run({"WATCH", "a"}), "");
 
   v1::ShardStep unlock = StepOf(lost_);
@@ -366,7 +366,7 @@ TEST_F(ShardsTest, DbsizeAndWatchDoNotWaitForTheLocksThatFollow) {
   Step(3, unlock);
   Pass(1);
 
-  EXPECT_EQ(client_.Received(), ":1\r\n");
+  EXPECT_EQ(client_.Received(), "$1\r\na\r\n");
   EXPECT_EQ(other_.Received(), "+OK\r\n");
 }
 
