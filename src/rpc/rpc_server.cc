@@ -1,4 +1,5 @@
 #include "seshat/rpc/rpc_server.h"
+#include "seshat/base/host_port.h"
 
 #include <fmt/format.h>
 #include <grpc/support/log.h>
