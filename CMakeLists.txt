@@ -31,7 +31,7 @@ enable_testing()
 add_subdirectory(proto)
 add_subdirectory(src/base)
 add_subdirectory(src/ports)
-foreach(layer telemetry objects net protocol scripting transport storage raft rdb keyspace types
+foreach(layer telemetry net objects protocol scripting transport storage raft rdb keyspace types
               commands apply replica cluster service balance archive admin rpc node offline import)
   if(EXISTS ${CMAKE_SOURCE_DIR}/src/${layer}/CMakeLists.txt)
     add_subdirectory(src/${layer})

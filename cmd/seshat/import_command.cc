@@ -95,7 +95,7 @@ Status SelectDatabaseOfUrls(ImportOptions& options) {
 CommandResult RunImportCommand(const DataImportFlags& flags) {
   ImportOptions options = flags.options;
   options.output = OutputToTerminal();
-  if (IsUrl(flags.source)) {
+  if (flags.source.contains("://")) {
     SESHAT_TRY_ASSIGN(options.server, EndpointOf(flags.source, flags.source_login));
   } else if (IsAddressWithoutScheme(flags.source)) {
     return Fail(kExitUsage, "the source is no file; name a server as redis://HOST:PORT");

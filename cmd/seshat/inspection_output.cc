@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "seshat/admin/operator_output.h"
+#include "seshat/base/byte_text.h"
 #include "status_output.h"
 
 namespace seshat {
@@ -46,7 +47,7 @@ std::string MembersText(const Configuration& members) {
 
 std::string KeysText(const std::vector<std::string>& keys) {
   std::string text;
-  for (const std::string& key : keys) text += " " + Printable(key);
+  for (const std::string& key : keys) text += " " + EscapeToAscii(key);
   return text;
 }
 
@@ -60,7 +61,7 @@ void AddIdentity(const std::optional<InspectedIdentity>& identity, Lines out) {
   fmt::format_to(out, "store        {}\n", OrDash(identity->store_id));
   fmt::format_to(out, "IDENTITY     file version {}\n", identity->format_version);
   fmt::format_to(out, "quarantine   {}\n",
-                 identity->quarantine.empty() ? "no" : Printable(identity->quarantine));
+                 identity->quarantine.empty() ? "no" : EscapeToAscii(identity->quarantine));
 }
 
 void AddEntry(const InspectedEntry& entry, Lines out) {
@@ -73,7 +74,7 @@ void AddEntry(const InspectedEntry& entry, Lines out) {
   fmt::format_to(out, "\n");
   for (const InspectedCommand& command : entry.commands) {
     const bool has_arguments = !command.arguments.empty();
-    fmt::format_to(out, "              {}{}\n", Printable(command.name),
+    fmt::format_to(out, "              {}{}\n", EscapeToAscii(command.name),
                    has_arguments
                        ? KeysText({command.arguments.begin() + 1, command.arguments.end()})
                        : KeysText(command.keys));
@@ -121,7 +122,7 @@ void AddSnapshots(const std::vector<InspectedSnapshot>& snapshots, Lines out) {
 
 void AddVerdict(const std::vector<std::string>& damage, std::string_view sound, Lines out) {
   for (const std::string& finding : damage)
-    fmt::format_to(out, "DAMAGED: {}\n", Printable(finding));
+    fmt::format_to(out, "DAMAGED: {}\n", EscapeToAscii(finding));
   if (damage.empty()) fmt::format_to(out, "{}\n", sound);
 }
 
@@ -139,7 +140,7 @@ Json MembersJson(const Configuration& members) {
 
 Json TextsJson(const std::vector<std::string>& texts) {
   Json list = Json::array();
-  for (const std::string& text : texts) list.push_back(Printable(text));
+  for (const std::string& text : texts) list.push_back(EscapeToAscii(text));
   return list;
 }
 
@@ -150,7 +151,7 @@ Json EntryJson(const InspectedEntry& entry) {
   json["stamp_ms"] = entry.stamp->value;
   Json commands = Json::array();
   for (const InspectedCommand& command : entry.commands) {
-    Json one{{"name", Printable(command.name)}, {"keys", TextsJson(command.keys)}};
+    Json one{{"name", EscapeToAscii(command.name)}, {"keys", TextsJson(command.keys)}};
     if (!command.arguments.empty()) one["arguments"] = TextsJson(command.arguments);
     commands.push_back(std::move(one));
   }
@@ -230,20 +231,6 @@ std::string InitialMembersText(const std::vector<FoundingMember>& members) {
   return list;
 }
 
-std::string Printable(std::string_view bytes) {
-  std::string text;
-  for (const char byte : bytes) {
-    if (byte == '\\') {
-      text += "\\\\";
-    } else if (byte >= ' ' && byte <= '~') {
-      text += byte;
-    } else {
-      text += fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
-    }
-  }
-  return text;
-}
-
 std::string ToTable(const DirectoryInspection& inspection) {
   std::string text;
   const Lines out(text);
@@ -253,7 +240,7 @@ std::string ToTable(const DirectoryInspection& inspection) {
   AddSnapshots(inspection.snapshots, out);
   fmt::format_to(out, "\n");
   for (const std::string& note : inspection.notes) {
-    fmt::format_to(out, "note: {}\n", Printable(note));
+    fmt::format_to(out, "note: {}\n", EscapeToAscii(note));
   }
   AddVerdict(inspection.damage, "No damage found: all files were read and checked.", out);
   return text;
@@ -268,7 +255,7 @@ std::string ToJson(const DirectoryInspection& inspection) {
                         {"node_id", identity->node.value()},
                         {"cluster_id", identity->cluster_id},
                         {"store_id", identity->store_id},
-                        {"quarantine", Printable(identity->quarantine)}};
+                        {"quarantine", EscapeToAscii(identity->quarantine)}};
   }
   json["groups"] = Json::array();
   for (const InspectedGroup& group : inspection.groups) json["groups"].push_back(GroupJson(group));

@@ -20,7 +20,4 @@ std::string ToJson(const SnapshotsInspection& inspection, bool is_verified);
 // As the flag --initial-members takes them.
 std::string InitialMembersText(const std::vector<FoundingMember>& members);
 
-// Printable ASCII as it is, but for the backslash, which is doubled; others as \xNN.
-std::string Printable(std::string_view bytes);
-
 }  // namespace seshat

@@ -11,6 +11,7 @@
 #include <string>
 #include <system_error>
 
+#include "seshat/base/byte_text.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -21,15 +22,7 @@ constexpr std::size_t kNotifyStatusBytesMax = 900;
 
 // A line break would start another assignment, and systemd ignores a status that is not UTF-8.
 std::string EscapeNotifyStatus(std::string_view status) {
-  std::string escaped;
-  for (const unsigned char byte : status.substr(0, kNotifyStatusBytesMax)) {
-    if (byte >= ' ' && byte <= '~') {
-      escaped += static_cast<char>(byte);
-    } else {
-      escaped += fmt::format("\\x{:02x}", byte);
-    }
-  }
-  return escaped;
+  return EscapeToAscii(status.substr(0, kNotifyStatusBytesMax), "");
 }
 
 void LogNotifyFailure(std::string_view why) {

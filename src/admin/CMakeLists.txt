@@ -18,15 +18,15 @@ foreach(file ${files})
 endforeach()
 file(GENERATE OUTPUT console_files.inc CONTENT "${rows}")
 set_source_files_properties(console_files.cc PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})
-# These two are compiled alone: one changes with the console, and the other includes Asio.
-set_source_files_properties(console_files.cc http_server.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+# It is compiled alone, because it changes with the console.
+set_source_files_properties(console_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 seshat_layer(admin
   SOURCES
     admin_client.cc admin_server.cc console_access.cc console_files.cc http_message.cc
-    http_server.cc operator_output.cc request_pool.cc top_output.cc route_audit.cc user_text.cc
+    http_server.cc operator_output.cc request_pool.cc top_output.cc route_audit.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE
-    seshat::net seshat::service_proto seshat_http_parser fmt::fmt nlohmann_json::nlohmann_json
-    OpenSSL::Crypto
+    seshat::net seshat::service_proto absl::strings Boost::headers fmt::fmt
+    nlohmann_json::nlohmann_json
   TESTS admin_server_test.cc console_access_test.cc group_names_test.cc http_message_test.cc)

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <charconv>
 #include <chrono>
 
+#include "http_message.h"
 #include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
 #include "seshat/net/blocking_connection.h"
@@ -32,28 +32,15 @@ Result<std::string> ReceiveAll(BlockingConnection& socket, Deadline deadline) {
   return MakeError(ErrorCode::kCorruption, "the answer is larger than 16 MiB");
 }
 
-Result<AdminResponse> ParseResponse(const std::string& text) {
-  constexpr std::string_view kPrefix = "HTTP/1.";
-  const std::size_t body = text.find("\r\n\r\n");
-  AdminResponse response;
-  if (!text.starts_with(kPrefix) || text.size() < 12 || body == std::string::npos) {
-    return MakeError(ErrorCode::kCorruption, "the answer is not HTTP");
-  }
-  const char* const code = text.data() + 9;
-  if (std::from_chars(code, code + 3, response.status).ptr != code + 3) {
-    return MakeError(ErrorCode::kCorruption, "the answer has no HTTP status code");
-  }
-  response.body = text.substr(body + 4);
-  return response;
-}
-
 Result<AdminResponse> Exchange(const std::string& host, const std::string& port,
                                std::string_view request, Deadline deadline, const TlsContext* tls) {
   SESHAT_TRY_ASSIGN(BlockingConnection socket,
                     BlockingConnection::Dial(host, port, tls, TimeLeft(deadline)));
   SESHAT_TRY(socket.Send(request, TimeLeft(deadline)));
   SESHAT_TRY_ASSIGN(const std::string text, ReceiveAll(socket, deadline));
-  return ParseResponse(text);
+  std::optional<HttpResponse> response = DecodeResponse(text);
+  if (!response) return MakeError(ErrorCode::kCorruption, "the answer is not HTTP");
+  return AdminResponse{response->status, std::move(response->body)};
 }
 
 }  // namespace

@@ -1,8 +1,8 @@
 #include "console_access.h"
 
+#include <absl/strings/escaping.h>
 #include <arpa/inet.h>
 #include <netinet/in.h>
-#include <openssl/evp.h>
 
 #include <cstddef>
 #include <optional>
@@ -11,6 +11,7 @@
 
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/host_port.h"
+#include "seshat/net/url.h"
 
 namespace seshat {
 namespace {
@@ -24,23 +25,12 @@ bool NamesLoopback(const std::string& authority) {
          (host.starts_with("127.") && inet_pton(AF_INET, host.c_str(), &address) == 1);
 }
 
-std::optional<std::string> DecodeBase64(std::string_view text) {
-  std::string bytes(text.size(), '\0');
-  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                   reinterpret_cast<const unsigned char*>(text.data()),
-                                   static_cast<int>(text.size()));
-  // OpenSSL counts the padding as bytes.
-  const int padding = text.ends_with("==") ? 2 : static_cast<int>(text.ends_with('='));
-  if (size < padding) return std::nullopt;
-  bytes.resize(static_cast<std::size_t>(size - padding));
-  return bytes;
-}
-
 // The user is percent-encoded, because an ACL user's name may contain a colon.
 std::optional<ConsoleLogin> ParseBasicLogin(std::string_view header) {
   constexpr std::string_view kScheme = "Basic ";
   if (!EqualsIgnoringCase(header.substr(0, kScheme.size()), kScheme)) return std::nullopt;
-  const std::string pair = DecodeBase64(header.substr(kScheme.size())).value_or("");
+  std::string pair;
+  if (!absl::Base64Unescape(std::string(header.substr(kScheme.size())), &pair)) return std::nullopt;
   const std::size_t colon = pair.find(':');
   if (colon == std::string::npos) return std::nullopt;
   return ConsoleLogin{PercentDecode(pair.substr(0, colon)), pair.substr(colon + 1)};

@@ -3,14 +3,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
+#include <boost/beast/http/empty_body.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "seshat/base/ascii_case.h"
+#include "seshat/net/url.h"
 
 namespace seshat {
 namespace {
+
+namespace http = boost::beast::http;
 
 // The console runs only its own files, cannot turn text into markup, and cannot be framed.
 constexpr std::string_view kBrowserPolicy =
@@ -22,15 +27,11 @@ constexpr std::string_view kBrowserPolicy =
     "Cross-Origin-Resource-Policy: same-origin\r\n"
     "Referrer-Policy: no-referrer\r\n";
 
-HttpRequestParser& OwnerOf(const http_parser* parser) {
-  return *static_cast<HttpRequestParser*>(parser->data);
-}
-
 }  // namespace
 
 std::optional<std::string> HttpRequest::Header(std::string_view name) const {
   for (const auto& [key, value] : headers) {
-    if (EqualsIgnoringCase(key, name)) return value.substr(0, value.find_last_not_of(" \t") + 1);
+    if (EqualsIgnoringCase(key, name)) return value;
   }
   return std::nullopt;
 }
@@ -62,107 +63,73 @@ std::string EncodeResponse(const HttpResponse& response, const HttpRequest& requ
   return fmt::format(
       "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n"
       "{}{}Connection: {}\r\n\r\n{}",
-      response.status, http_status_str(static_cast<http_status>(response.status)),
+      response.status,
+      std::string(http::obsolete_reason(static_cast<http::status>(response.status))),
       response.content_type, response.body.size(), kBrowserPolicy,
       response.allow.empty() ? "" : fmt::format("Allow: {}\r\n", response.allow),
       request.keeps_alive ? "keep-alive" : "close",
       request.method == "HEAD" ? std::string_view() : std::string_view(response.body));
 }
 
-std::string PercentDecode(std::string_view text) {
-  std::string decoded;
-  while (!text.empty()) {
-    unsigned char byte = 0;
-    const bool is_escape =
-        text.size() >= 3 && text[0] == '%' &&
-        std::from_chars(text.data() + 1, text.data() + 3, byte, 16).ptr == text.data() + 3;
-    decoded += is_escape ? static_cast<char>(byte) : text[0];
-    text.remove_prefix(is_escape ? 3 : 1);
+std::optional<HttpResponse> DecodeResponse(std::string_view bytes) {
+  http::response_parser<http::string_body> parser;
+  parser.body_limit(bytes.size());
+  parser.eager(true);
+  boost::beast::error_code error;
+  parser.put(boost::asio::buffer(bytes.data(), bytes.size()), error);
+  if (!error && !parser.is_done()) parser.put_eof(error);
+  if (error) return std::nullopt;
+  return HttpResponse{.status = static_cast<int>(parser.get().result_int()),
+                      .body = std::move(parser.get().body())};
+}
+
+struct HttpRequestParser::Library : http::request_parser<http::empty_body> {};
+
+HttpRequestParser::HttpRequestParser(std::size_t bytes_max)
+    : bytes_left_(bytes_max), library_(std::make_unique<Library>()) {
+  // Feed applies our own limit.
+  library_->header_limit(UINT32_MAX);
+  library_->body_limit(UINT64_MAX);
+}
+
+HttpRequestParser::~HttpRequestParser() = default;
+
+bool HttpRequestParser::TakeHeader() {
+  const auto& header = library_->get();
+  request_.method = std::string(header.method_string());
+  for (const auto& field : header) {
+    request_.headers.emplace_back(std::string(field.name_string()), std::string(field.value()));
   }
-  return decoded;
-}
-
-HttpRequestParser::HttpRequestParser(std::size_t bytes_max) : bytes_left_(bytes_max) {
-  http_parser_init(&parser_, HTTP_REQUEST);
-  parser_.data = this;
-}
-
-const http_parser_settings& HttpRequestParser::Callbacks() {
-  static const http_parser_settings callbacks = [] {
-    http_parser_settings settings = {};
-    settings.on_url = [](http_parser* parser, const char* at, std::size_t size) {
-      OwnerOf(parser).target_.append(at, size);
-      return 0;
-    };
-    settings.on_header_field = [](http_parser* parser, const char* at, std::size_t size) {
-      OwnerOf(parser).AddToHeader({at, size}, /*is_value=*/false);
-      return 0;
-    };
-    settings.on_header_value = [](http_parser* parser, const char* at, std::size_t size) {
-      OwnerOf(parser).AddToHeader({at, size}, /*is_value=*/true);
-      return 0;
-    };
-    settings.on_headers_complete = [](http_parser* parser) {
-      OwnerOf(parser).EndHeaders();
-      return 0;
-    };
-    settings.on_body = [](http_parser* parser, const char* /*at*/, std::size_t /*size*/) {
-      OwnerOf(parser).End(/*has_body=*/true);
-      return 0;
-    };
-    settings.on_message_complete = [](http_parser* parser) {
-      OwnerOf(parser).End(/*has_body=*/false);
-      return 0;
-    };
-    return settings;
-  }();
-  return callbacks;
-}
-
-// Names and values arrive in pieces. Trailers of a chunked request are not headers.
-void HttpRequestParser::AddToHeader(std::string_view text, bool is_value) {
-  if (has_all_headers_) return;
-  if (request_.headers.empty() || (!is_value && !is_in_name_)) request_.headers.emplace_back();
-  is_in_name_ = !is_value;
-  (is_value ? request_.headers.back().second : request_.headers.back().first).append(text);
-}
-
-void HttpRequestParser::EndHeaders() {
-  has_all_headers_ = true;
+  const std::string target(header.target());
+  const std::optional<Url> url =
+      ParseUrl(target.starts_with('/') ? "http://node" + target : target);
+  if (!url) return false;
+  request_.path = std::filesystem::path(PercentDecode(url->path)).lexically_normal().string();
+  request_.query = url->query;
   // The client may wait for "100 Continue", so the body is not awaited.
-  if ((parser_.flags & F_CONTENTLENGTH) != 0 && parser_.content_length > 0) End(/*has_body=*/true);
-}
-
-void HttpRequestParser::End(bool has_body) {
-  request_.method = http_method_str(static_cast<http_method>(parser_.method));
-  request_.has_body = has_body;
-  request_.keeps_alive = !has_body && http_should_keep_alive(&parser_) != 0;
-  http_parser_pause(&parser_, 1);
-}
-
-bool HttpRequestParser::SplitTarget() {
-  http_parser_url url;
-  http_parser_url_init(&url);
-  if (http_parser_parse_url(target_.data(), target_.size(), 0, &url) != 0) return false;
-  const auto part = [&](http_parser_url_fields field) {
-    return target_.substr(url.field_data[field].off, url.field_data[field].len);
-  };
-  const std::string path = PercentDecode(part(UF_PATH));
-  request_.path = path.empty() ? "/" : std::filesystem::path(path).lexically_normal().string();
-  request_.query = part(UF_QUERY);
+  request_.has_body = library_->content_length().value_or(0) > 0;
   return true;
 }
 
 HttpRequestParser::State HttpRequestParser::Feed(std::string& input) {
-  // To the library, no bytes mean the end of the stream.
-  if (input.empty()) return State::kIncomplete;
-  const std::size_t used = http_parser_execute(&parser_, &Callbacks(), input.data(),
-                                               std::min(input.size(), bytes_left_));
-  input.erase(0, used);
-  bytes_left_ -= used;
-  if (parser_.http_errno == HPE_PAUSED) return SplitTarget() ? State::kComplete : State::kMalformed;
-  if (parser_.http_errno != HPE_OK) return State::kMalformed;
-  return bytes_left_ == 0 ? State::kTooLarge : State::kIncomplete;
+  while (!library_->is_done() && !request_.has_body) {
+    const bool had_header = library_->is_header_done();
+    const std::size_t offered = std::min(input.size(), bytes_left_);
+    boost::beast::error_code error;
+    const std::size_t used =
+        offered == 0 ? 0 : library_->put(boost::asio::buffer(input.data(), offered), error);
+    const bool is_at_limit = offered == bytes_left_;
+    input.erase(0, used);
+    bytes_left_ -= used;
+    if (offered == 0 || error == http::error::need_more)
+      return is_at_limit ? State::kTooLarge : State::kIncomplete;
+    request_.has_body = error == http::error::unexpected_body;
+    if (error && !request_.has_body) return State::kMalformed;
+    // This precedes the trailers of a chunked request, which Beast adds to the headers.
+    if (!had_header && !TakeHeader()) return State::kMalformed;
+  }
+  request_.keeps_alive = !request_.has_body && library_->keep_alive();
+  return State::kComplete;
 }
 
 }  // namespace seshat

@@ -1,9 +1,8 @@
-// HTTP/1 requests and responses of the admin port, without sockets. http-parser does the parsing.
+// HTTP/1 requests and responses of the admin port, without sockets. Boost.Beast does the parsing.
 #pragma once
 
-#include <http_parser.h>
-
 #include <cstddef>
+#include <memory>
 #include <nlohmann/json_fwd.hpp>
 #include <optional>
 #include <string>
@@ -45,8 +44,8 @@ HttpResponse ErrorResponse(int status, std::string_view text);
 // The bytes to send, with the headers that restrict what a browser may do with them.
 std::string EncodeResponse(const HttpResponse& response, const HttpRequest& request);
 
-// Replaces %XX. An incomplete escape stays as it is.
-std::string PercentDecode(std::string_view text);
+// The status and the body of a response that ends with `bytes`. None: it is not HTTP.
+std::optional<HttpResponse> DecodeResponse(std::string_view bytes);
 
 // Parses one request. Threads: owned by its user.
 class HttpRequestParser {
@@ -54,8 +53,7 @@ class HttpRequestParser {
   enum class State { kIncomplete, kComplete, kMalformed, kTooLarge };
 
   explicit HttpRequestParser(std::size_t bytes_max);
-  HttpRequestParser(const HttpRequestParser&) = delete;
-  HttpRequestParser& operator=(const HttpRequestParser&) = delete;
+  ~HttpRequestParser();
 
   // Removes the bytes that belong to the request from the front of `input`.
   // Pre: all earlier calls returned kIncomplete.
@@ -64,18 +62,14 @@ class HttpRequestParser {
   HttpRequest Take() { return std::move(request_); }
 
  private:
-  static const http_parser_settings& Callbacks();
-  void AddToHeader(std::string_view text, bool is_value);
-  void EndHeaders();
-  void End(bool has_body);
-  bool SplitTarget();
+  struct Library;
+
+  // False: the target is malformed.
+  bool TakeHeader();
 
   std::size_t bytes_left_;
-  http_parser parser_ = {};
-  std::string target_;
+  const std::unique_ptr<Library> library_;
   HttpRequest request_;
-  bool is_in_name_ = false;
-  bool has_all_headers_ = false;
 };
 
 }  // namespace seshat

@@ -18,10 +18,11 @@ HttpRequest ParseWhole(std::string bytes) {
 TEST(HttpRequestParserTest, ParsesARequestThatArrivesByteByByte) {
   HttpRequestParser parser(8192);
   ParserState state = ParserState::kIncomplete;
+  std::string input;
 
   for (const char byte : std::string("GET /live?a=1 HTTP/1.1\r\nEmpty:\r\nHOST: x y \r\n\r\n")) {
     ASSERT_EQ(state, ParserState::kIncomplete);
-    std::string input(1, byte);
+    input += byte;
     state = parser.Feed(input);
   }
 
@@ -75,6 +76,12 @@ TEST(HttpRequestParserTest, AnEmptyBodyIsNoneAndTrailersAreNotHeaders) {
     EXPECT_FALSE(request.has_body) << rest;
     EXPECT_EQ(request.Header("A"), std::nullopt);
   }
+}
+
+TEST(HttpRequestParserTest, RefusesATlsHandshakeAtOnce) {
+  std::string input = "\x16\x03\x01\x02";
+
+  EXPECT_EQ(HttpRequestParser(8192).Feed(input), ParserState::kMalformed);
 }
 
 TEST(HttpRequestParserTest, IgnoresAnOfferToUpgrade) {

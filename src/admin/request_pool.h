@@ -2,14 +2,16 @@
 #pragma once
 
 #include <cstddef>
-#include <deque>
 #include <functional>
-#include <thread>
-#include <vector>
+#include <memory>
 
 #include "http_message.h"
 #include "http_server.h"
 #include "seshat/base/mutex.h"
+
+namespace asio {
+class thread_pool;
+}  // namespace asio
 
 namespace seshat {
 
@@ -18,7 +20,7 @@ class RequestPool {
  public:
   // `name`: a literal of at most 15 characters.
   RequestPool(const char* name, std::size_t threads);
-  ~RequestPool() { Stop(); }
+  ~RequestPool();
 
   // Responds with the result of `work`, or with 503 if the queue is full or the pool has stopped.
   void Submit(std::function<HttpResponse()> work, HttpResponder respond) SESHAT_EXCLUDES(mutex_);
@@ -26,19 +28,14 @@ class RequestPool {
   void Stop() SESHAT_EXCLUDES(mutex_);
 
  private:
-  struct Job {
-    std::function<HttpResponse()> work = {};
-    HttpResponder respond = {};
-  };
+  // False: the request must not run any more.
+  bool Dequeue() SESHAT_EXCLUDES(mutex_);
 
-  void Run() SESHAT_EXCLUDES(mutex_);
-
+  const char* const name_;
   Mutex mutex_;
-  CondVar wake_;
-  std::deque<Job> queue_ SESHAT_GUARDED_BY(mutex_);
+  std::size_t queued_ SESHAT_GUARDED_BY(mutex_) = 0;
   bool is_stopped_ SESHAT_GUARDED_BY(mutex_) = false;
-
-  std::vector<std::thread> threads_;
+  const std::unique_ptr<asio::thread_pool> threads_;
 };
 
 }  // namespace seshat

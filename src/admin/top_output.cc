@@ -7,7 +7,7 @@
 #include <tuple>
 #include <utility>
 
-#include "seshat/admin/user_text.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/heavy_hitters.h"
 #include "seshat/v1/inquiry.pb.h"
 

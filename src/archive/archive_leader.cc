@@ -9,6 +9,7 @@
 #include "archive_format.h"
 #include "owned_task.h"
 #include "seshat/archive/catalog.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/try.h"
 #include "seshat/raft/group_registry.h"
 
@@ -21,14 +22,6 @@ constexpr int kProbeIntervals = 3;
 constexpr int kInventoryIntervals = 60;
 // The repair is quick, but history is lost. This is long enough for the alert.
 constexpr Duration kLossShownFor = std::chrono::hours(1);
-
-std::string ClusterIdText(const ClusterState& cluster) {
-  std::string text;
-  for (const char byte : cluster.cluster_id) {
-    text += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  }
-  return text;
-}
 
 Result<v1::ArchiveAnswer> DecodeArchiveAnswer(const Result<std::string>& bytes) {
   if (!bytes) return std::unexpected(bytes.error());
@@ -73,7 +66,7 @@ ArchiveLeader::ArchiveLeader(NodeId self, Term term, const ArchiverOptions& opti
       ports_(std::move(ports)),
       local_(local),
       on_store_failure_(std::move(on_store_failure)),
-      cluster_(ClusterIdText(*ports_.cluster->Get())) {}
+      cluster_(ToHex(ports_.cluster->Get()->cluster_id)) {}
 
 void ArchiveLeader::OnCut(CollectedCut cut) {
   if (early_cuts_.size() * cut.positions.size() > options_.waiting_positions_max) {

@@ -17,7 +17,24 @@ const unsigned char* Bytes(std::string_view text) {
   return reinterpret_cast<const unsigned char*>(text.data());
 }
 
+std::string DigestBy(const EVP_MD* algorithm, std::string_view bytes) {
+  std::string digest(static_cast<std::size_t>(EVP_MD_get_size(algorithm)), '\0');
+  SESHAT_CHECK(EVP_Digest(bytes.data(), bytes.size(), Bytes(digest), nullptr, algorithm, nullptr) ==
+               1);
+  return digest;
+}
+
 }  // namespace
+
+std::string Sha1(std::string_view bytes) {
+  // EVP_sha1() would look the algorithm up in each call, which takes longer than a short script.
+  static const EVP_MD* const algorithm = EVP_MD_fetch(nullptr, "SHA1", nullptr);
+  return DigestBy(algorithm, bytes);
+}
+
+std::string Sha256(std::string_view bytes) {
+  return DigestBy(EVP_sha256(), bytes);
+}
 
 std::string HmacSha256(std::string_view key, std::string_view message) {
   std::string digest(EVP_MAX_MD_SIZE, '\0');

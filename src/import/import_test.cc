@@ -30,12 +30,12 @@ std::string Parsed(std::string_view url) {
 TEST(RedisEndpointTest, ParsesUrls) {
   EXPECT_EQ(Parsed("redis://host"), "||host:6379");
   EXPECT_EQ(Parsed("rediss://ann@[::1]:7/0"), "ann||[::1]:7");
-  EXPECT_EQ(Parsed("redis://:a:b@c%2F@[::1]"), "|a:b@c/|[::1]:6379");
+  EXPECT_EQ(Parsed("redis://:a:b%40c%2F@[::1]"), "|a:b@c/|[::1]:6379");
   EXPECT_EQ(ParseRedisUrl("valkey://h/3")->database, 3U);
   EXPECT_TRUE(ParseRedisUrl("VALKEYS://h")->uses_tls);
-  for (const char* url :
-       {"redis://", "redis://h:", "redis://h:65536", "redis://h:1x", "unix:///s", "redis://h/x",
-        "redis://h/-1", "redis://::1", "redis://:%4@h", "redis://h?db=1"}) {
+  for (const char* url : {"redis://", "redis://h:65536", "redis://h:1x", "unix:///s", "redis://h/x",
+                          "redis://h/-1", "redis://::1", "redis://:a@b@h", "redis://u:1/2@h",
+                          "redis://u:1#2@h", "redis://h:0", "redis://h?db=1"}) {
     EXPECT_EQ(Parsed(url), "invalid") << url;
   }
 }

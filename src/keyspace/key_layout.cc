@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include "seshat/base/big_endian.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/check.h"
 
 namespace seshat {
@@ -162,17 +163,7 @@ Result<RowKeyParts> ParseRowKey(std::string_view row_key) {
 }
 
 std::string PrintableKey(std::string_view key) {
-  constexpr std::size_t kShownBytesMax = 64;
-  std::string printable;
-  for (char c : key.substr(0, kShownBytesMax)) {
-    if (c >= 0x20 && c < 0x7f && c != '\\' && c != '"') {
-      printable.push_back(c);
-    } else {
-      printable += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
-    }
-  }
-  if (key.size() > kShownBytesMax) printable += fmt::format("... ({} bytes)", key.size());
-  return printable;
+  return AsciiExcerpt(key, 64);
 }
 
 }  // namespace seshat

@@ -23,7 +23,7 @@ seshat_layer(node
   PUBLIC seshat::base seshat::ports seshat::storage seshat::telemetry
   PRIVATE
     seshat::admin seshat::balance seshat::net seshat::proto seshat::protocol seshat::rpc seshat::service
-    seshat::archive seshat::service_proto seshat::objects seshat::transport fmt::fmt OpenSSL::Crypto
+    seshat::archive seshat::service_proto seshat::objects seshat::transport absl::strings fmt::fmt
     nlohmann_json::nlohmann_json tomlplusplus::tomlplusplus
   TESTS
     config/node_config_test.cc config/redis_import_test.cc

@@ -42,6 +42,7 @@
 #include "runtime/timeline_file.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/check.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/size_limits.h"

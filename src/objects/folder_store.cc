@@ -18,7 +18,7 @@
 #include <utility>
 
 #include "object_names.h"
-#include "s3_signature.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/try.h"
@@ -96,7 +96,7 @@ Status WriteThrough(const fs::path& partial, const fs::path& path, std::string_v
 Status WriteObjectFile(const fs::path& root, const std::string& name, std::string_view content) {
   SESHAT_TRY(CreateFolders(root / kPartialFolder));
   RemoveOldPartials(root / kPartialFolder);
-  const fs::path partial = root / kPartialFolder / LowerHex(UnpredictableBytes(16));
+  const fs::path partial = root / kPartialFolder / ToHex(UnpredictableBytes(16));
   if (Status written = WriteThrough(partial, root / name, content); !written) {
     ::unlink(partial.c_str());
     return written;

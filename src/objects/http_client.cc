@@ -115,16 +115,6 @@ class CurlTransfer {
 
 }  // namespace
 
-std::string HostOfUrl(const std::string& url) {
-  const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
-  char* host = nullptr;
-  if (curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK ||
-      curl_url_get(parsed.get(), CURLUPART_HOST, &host, 0) != CURLUE_OK) {
-    return "";
-  }
-  return std::unique_ptr<char, decltype(&curl_free)>(host, curl_free).get();
-}
-
 HttpClient::HttpClient(std::string ca_cert_file) : ca_cert_file_(std::move(ca_cert_file)) {
   [[maybe_unused]] static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
 }

@@ -30,9 +30,6 @@ struct HttpCallReply {
   std::string body = {};
 };
 
-// An IPv6 address keeps its brackets. Empty if the URL is malformed.
-std::string HostOfUrl(const std::string& url);
-
 // It follows no redirects. Threads: thread-safe.
 class HttpClient {
  public:

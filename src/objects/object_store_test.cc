@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "s3_signature.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/hmac.h"
 #include "seshat/objects/memory_object_store.h"
 #include "seshat/objects/open_store.h"
@@ -39,7 +40,7 @@ class FolderStoreTest : public testing::Test {
     return names;
   }
 
-  const std::string id_ = LowerHex(UnpredictableBytes(8));
+  const std::string id_ = ToHex(UnpredictableBytes(8));
   const std::filesystem::path root_ = std::filesystem::temp_directory_path() / id_;
   std::shared_ptr<ObjectStore> store_ = *OpenObjectStore({.url = root_ / ""});
 };

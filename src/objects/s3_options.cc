@@ -9,11 +9,10 @@
 #include <ranges>
 #include <utility>
 
-#include "http_client.h"
 #include "secret_texts.h"
-#include "seshat/base/ascii_case.h"
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
+#include "seshat/net/url.h"
 
 namespace seshat {
 namespace {
@@ -53,13 +52,11 @@ Status SetEndpoint(std::string_view endpoint, S3Options& options) {
     }
     return {};
   }
-  while (endpoint.ends_with('/')) endpoint.remove_suffix(1);
-  for (const std::string_view scheme : {"http://", "https://"}) {
-    if (!EqualsIgnoringCase(scheme, endpoint.substr(0, scheme.size()))) continue;
-    options.scheme = scheme;
-    options.host = endpoint.substr(scheme.size());
-  }
-  if (IsWordWith("-_.:[]", options.host)) return {};
+  const Url url = ParseUrl(endpoint).value_or(Url());
+  options.scheme = url.scheme + "://";
+  options.host = url.port.empty() ? url.host : url.host + ":" + url.port;
+  const bool has_path = url.path.find_first_not_of('/') != std::string::npos;
+  if (url.IsHttp() && !url.HasLogin() && !has_path && (url.query + url.fragment).empty()) return {};
   return InvalidOption(
       "the S3 endpoint (--s3-endpoint, AWS_ENDPOINT_URL) must be https://HOST[:PORT] or "
       "http://HOST[:PORT], without a bucket or a password");
@@ -69,7 +66,7 @@ Status SetEndpoint(std::string_view endpoint, S3Options& options) {
 Status CheckAgentUrl(const std::string& url) {
   constexpr std::string_view kLocalHosts[] = {"localhost", "[::1]", "169.254.170.2",
                                               "169.254.170.23", "[fd00:ec2::23]"};
-  const std::string host = HostOfUrl(url);
+  const std::string host = ParseUrl(url).value_or(Url()).host;
   const bool is_local =
       std::ranges::count(kLocalHosts, host) > 0 ||
       (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);

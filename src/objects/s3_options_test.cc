@@ -76,22 +76,33 @@ TEST(S3OptionsTest, AContainersAgentIsAskedInPlainTextOnlyOnThisMachine) {
   }
 }
 
-TEST(S3CredentialsFileTest, CommonFormatsGiveTheSameCredentials) {
-  for (const char* text :
-       {("[a]\naws_access_key_id=x\n[default] # b\r\n; c\n aws_access_key_id = id # "
-         "d\r\naws_secret_access_key=s/+#="),
-        "export AWS_ACCESS_KEY_ID='id'\nexport AWS_SECRET_ACCESS_KEY=\"s/+#=\"\n",
-        "Access key ID,Secret access key\r\nid,s/+#=\r\n,\r\n",
-        "Access key ID\tSecret access key\nid\ts/+#=",
-        "User name;Access key ID;Secret access key\nu;\"id\";s/+#=\n\n"}) {
-    EXPECT_EQ(ParseS3Credentials(text, "default"), (S3Credentials{"id", "s/+#="})) << text;
+TEST(S3CredentialsFileTest, TheProfileIsRead) {
+  const std::string token(5000, 't');
+  const std::string text =
+      "[a]\naws_access_key_id=x\n[my.profile] # b\r\n; c\n AWS_ACCESS_KEY_ID = id \r\n"
+      "aws_secret_access_key=s/+#=\naws_session_token=" +
+      token;
+
+  EXPECT_EQ(ParseS3Credentials(text, "my.profile"), (S3Credentials{"id", "s/+#=", token}));
+}
+
+TEST(S3CredentialsFileTest, OtherFormatsAreToldTheRightOne) {
+  for (const char* text : {"export AWS_ACCESS_KEY_ID=id\nexport AWS_SECRET_ACCESS_KEY=hidden\n",
+                           "Access key ID,Secret access key\r\nid,hidden\r\n",
+                           "[default]\naws_access_key_id=id\naws_secret_access_key='hidden'",
+                           "[default]\naws_access_key_id=id\naws_secret_access_key=hidden # new"}) {
+    const auto credentials = ParseS3Credentials(text, "default");
+    ASSERT_FALSE(credentials) << text;
+    EXPECT_TRUE(credentials.error().message().contains("needs the line [default]")) << text;
+    EXPECT_FALSE(credentials.error().message().contains("hidden"));
   }
 }
 
 TEST(S3CredentialsFileTest, MistakesAreRefusedWithoutQuotingTheFile) {
-  for (const char* text : {"", "hidden", "aws_secret_access_key=hidden",
-                           "[a]\naws_access_key_id=id\naws_secret_access_key=hidden",
-                           "aws_access_key_id=id\naws_secret_access_key=\u201chidden\u201d"}) {
+  for (const char* text :
+       {"", "hidden", "aws_secret_access_key=hidden",
+        "[a]\naws_access_key_id=id\naws_secret_access_key=hidden",
+        "[default]\naws_access_key_id=id\naws_secret_access_key=\u201chidden\u201d"}) {
     const auto credentials = ParseS3Credentials(text, "default");
     ASSERT_FALSE(credentials) << text;
     EXPECT_FALSE(credentials.error().message().contains("hidden"));

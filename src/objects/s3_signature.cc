@@ -1,22 +1,18 @@
 #include "s3_signature.h"
 
+#include <absl/strings/str_replace.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <openssl/evp.h>
-#include <openssl/sha.h>
 
 #include <cctype>
 
+#include "seshat/base/byte_text.h"
 #include "seshat/base/hmac.h"
+#include "seshat/net/url.h"
 
 namespace seshat {
 namespace {
-
-std::string Sha256InHex(std::string_view bytes) {
-  unsigned char digest[SHA256_DIGEST_LENGTH];
-  SHA256(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), digest);
-  return LowerHex({reinterpret_cast<const char*>(digest), sizeof digest});
-}
 
 std::string Md5InBase64(std::string_view bytes) {
   unsigned char digest[EVP_MAX_MD_SIZE];
@@ -27,35 +23,16 @@ std::string Md5InBase64(std::string_view bytes) {
   return {text, text + EVP_EncodeBlock(text, digest, static_cast<int>(size))};
 }
 
-std::string PercentEncode(std::string_view text, std::string_view kept) {
-  std::string encoded;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (std::isalnum(byte) != 0 || kept.contains(c)) {
-      encoded += c;
-    } else {
-      encoded += fmt::format("%{:02X}", byte);
-    }
-  }
-  return encoded;
-}
-
 }  // namespace
 
-std::string LowerHex(std::string_view bytes) {
-  std::string hex;
-  for (const char c : bytes) hex += fmt::format("{:02x}", static_cast<unsigned char>(c));
-  return hex;
-}
-
 std::string EncodeUrlPath(std::string_view path) {
-  return PercentEncode(path, "-_.~/");
+  return absl::StrReplaceAll(PercentEncode(path), {{"%2F", "/"}});
 }
 
 std::string EncodeUrlQuery(const std::map<std::string, std::string>& parameters) {
   std::string query;
   for (const auto& [name, value] : parameters) {
-    query += fmt::format("{}{}={}", query.empty() ? "" : "&", name, PercentEncode(value, "-_.~"));
+    query += fmt::format("{}{}={}", query.empty() ? "" : "&", name, PercentEncode(value));
   }
   return query;
 }
@@ -63,7 +40,7 @@ std::string EncodeUrlQuery(const std::map<std::string, std::string>& parameters)
 std::vector<std::string> SignS3Request(const S3Request& request, const S3Credentials& credentials,
                                        std::string_view region, std::time_t now) {
   const std::string time = fmt::format("{:%Y%m%dT%H%M%SZ}", fmt::gmtime(now));
-  const std::string body_hash = Sha256InHex(request.body);
+  const std::string body_hash = ToHex(Sha256(request.body));
   std::map<std::string, std::string> signed_headers = {
       {"host", request.host}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
   // A bucket with Object Lock requires a checksum, and this is the one that every server knows.
@@ -88,10 +65,10 @@ std::vector<std::string> SignS3Request(const S3Request& request, const S3Credent
   std::string key = "AWS4" + credentials.secret_key;
   for (const std::string_view part : parts) key = HmacSha256(key, part);
   const std::string signature = HmacSha256(
-      key, fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, scope, Sha256InHex(canonical)));
+      key, fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, scope, ToHex(Sha256(canonical))));
   headers.push_back(fmt::format(
       "authorization: AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, Signature={}",
-      credentials.access_key, scope, names, LowerHex(signature)));
+      credentials.access_key, scope, names, ToHex(signature)));
   return headers;
 }
 

@@ -25,7 +25,6 @@ struct S3Request {
   std::string_view body = {};
 };
 
-std::string LowerHex(std::string_view bytes);
 std::string EncodeUrlPath(std::string_view path);
 std::string EncodeUrlQuery(const std::map<std::string, std::string>& parameters);
 

@@ -1,4 +1,4 @@
-// The key file and the credentials file, however they were saved. No message quotes their content.
+// The key file and the credentials file. No message quotes their content.
 #pragma once
 
 #include <string>
@@ -13,8 +13,7 @@ namespace seshat {
 // Existing archives depend on this rule. Errors: kInvalidArgument.
 Result<std::string> ParseEncryptionKey(const std::string& bytes);
 
-// Reads AWS's shared credentials file, a file of AWS_ variables, or the CSV of AWS's console.
-// Errors: kInvalidArgument.
+// Reads AWS's shared credentials file. Errors: kInvalidArgument.
 Result<S3Credentials> ParseS3Credentials(const std::string& text, std::string_view profile);
 
 // Errors: kInvalidArgument if a part is missing or has characters that no credential has.

@@ -7,7 +7,7 @@ seshat_layer(offline
     tarball.cc
   PUBLIC seshat::archive seshat::cluster seshat::node
   PRIVATE seshat::proto seshat::rpc seshat::service seshat::service_proto seshat::storage
-          absl::strings absl::time fmt::fmt ZLIB::ZLIB
+          absl::strings absl::time fmt::fmt PkgConfig::libarchive
   TESTS
     directory_inspection_test.cc offline_commands_test.cc restore_time_test.cc
     state_inspection_test.cc

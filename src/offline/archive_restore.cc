@@ -11,6 +11,8 @@
 #include <utility>
 
 #include "replay_directory.h"
+#include "seshat/base/byte_text.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
 #include "seshat/node/data_directory.h"

@@ -13,6 +13,7 @@
 #include <system_error>
 #include <vector>
 
+#include "seshat/base/byte_text.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
 #include "seshat/node/data_directory.h"

@@ -8,6 +8,7 @@
 #include <system_error>
 #include <utility>
 
+#include "seshat/base/byte_text.h"
 #include "seshat/base/try.h"
 #include "seshat/node/data_directory.h"
 #include "seshat/offline/state_inspection.h"

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "directory_rewrite.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/node/data_directory.h"

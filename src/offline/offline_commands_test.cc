@@ -14,6 +14,7 @@
 #include "directory_rewrite.h"
 #include "faulty_disk.h"
 #include "seshat/admin/admin_client.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/node/data_directory.h"
 #include "seshat/node/node.h"
 #include "seshat/node/real_ports.h"

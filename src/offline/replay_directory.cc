@@ -10,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
 #include "seshat/node/data_directory.h"
 #include "seshat/raft/group_registry.h"

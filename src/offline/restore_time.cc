@@ -28,7 +28,8 @@ using TimeWords = std::vector<std::string>;
 
 std::unexpected<Error> NotATime() {
   return MakeError(ErrorCode::kInvalidArgument,
-                   "allowed: latest, before-flush, \"10 minutes ago\", \"yesterday 14:30\", or "
+                   "allowed: latest, now, before-flush, \"10 minutes ago\", \"yesterday 2:30pm\", "
+                   "a Unix time, or "
                    "\"2026-12-29 14:30:05\" with an optional zone such as UTC, +01:00 or "
                    "Europe/Berlin");
 }
@@ -92,15 +93,8 @@ absl::TimeZone FixedZone(absl::Duration offset) {
   return absl::FixedTimeZone(static_cast<int>(absl::ToInt64Seconds(offset)));
 }
 
-// Abbreviations such as CST are ambiguous, so only those of the local zone count.
-std::optional<absl::TimeZone> ZoneNamed(const std::string& word, absl::Time now) {
-  const std::string upper = absl::AsciiStrToUpper(word);
-  if (upper == "UTC" || upper == "GMT") return absl::UTCTimeZone();
-  for (const int days : {0, 91, 182, 273}) {
-    const std::tm local = LocalTimeAt(now - absl::Hours(24 * days));
-    if (upper == local.tm_zone && CheckLocalZone())
-      return FixedZone(absl::Seconds(local.tm_gmtoff));
-  }
+std::optional<absl::TimeZone> ZoneNamed(const std::string& word) {
+  if (absl::AsciiStrToUpper(word) == "UTC") return absl::UTCTimeZone();
   absl::TimeZone zone;
   const bool is_name = absl::ascii_isalpha(word.front()) && word.contains('/');
   if (is_name && absl::LoadTimeZone(word, &zone)) return zone;
@@ -109,16 +103,11 @@ std::optional<absl::TimeZone> ZoneNamed(const std::string& word, absl::Time now)
 
 // Reads a time without an offset as UTC. `suffix` is the format of the offset, if any.
 std::optional<absl::Time> ParseDateAndTime(const std::string& text, const char* suffix) {
-  for (const char* const date : {"%E4Y-%m-%d {}", "%E4Y-%m-%d%ET{}", "%E4Y/%m/%d {}",
-                                 "%d %b %E4Y {}", "%b %d %E4Y {}", "%b %d {} %E4Y"}) {
-    for (const char* const clock : {"%H:%M:%E*S", "%H:%M", "%I:%M:%E*S %p", "%I:%M %p", "%I %p"}) {
-      const std::string format = fmt::format(fmt::runtime(date), clock) + suffix;
-      absl::Time time;
-      if (absl::ParseTime(format, text, &time, nullptr) ||
-          absl::ParseTime("%a " + format, text, &time, nullptr)) {
-        return time;
-      }
-    }
+  for (const char* const clock :
+       {"%ET%H:%M:%E*S", "%ET%H:%M", " %H:%M:%E*S", " %H:%M", " %I:%M %p", " %I %p"}) {
+    absl::Time time;
+    if (absl::ParseTime(fmt::format("%E4Y-%m-%d{}{}", clock, suffix), text, &time, nullptr))
+      return time;
   }
   return std::nullopt;
 }
@@ -150,7 +139,7 @@ Result<absl::Time> ParseCalendarTime(const TimeWords& words, absl::Time now) {
   for (const std::string& word : words) {
     const std::string lower = absl::AsciiStrToLower(word);
     if (lower.starts_with("infinite")) return NotATime();  // Abseil accepts it in any format
-    if (const auto zone = ZoneNamed(word, now); zone && !named) {
+    if (const auto zone = ZoneNamed(word); zone && !named) {
       named = zone;
     } else if (!days_ago && (lower == "today" || lower == "yesterday")) {
       days_ago = lower == "today" ? 0 : 1;

@@ -22,28 +22,11 @@ class RestoreTimeTest : public testing::Test {
 };
 
 TEST_F(RestoreTimeTest, ReadsWhatPeopleAndProgramsWrite) {
-  for (const char* const text : {"30 minutes ago",
-                                 "30min ago",
-                                 "0.5h ago",
-                                 "29 Minutes and 60 seconds AGO",
-                                 "14:30",
-                                 " today at 2:30pm ",
-                                 "13:30 utc",
-                                 "14:30 CET",
-                                 "8:30 America/New_York",
-                                 "2026-12-29 14:30",
-                                 "2026/12/29 14:30:00",
-                                 "2026-12-29T13:30:00Z",
-                                 "2026-12-29T19:00+05:30",
-                                 "2026-12-29 14:30:00.000 +01:00",
-                                 "2026-12-29 05:30:00-08",
-                                 "29 December 2026 14:30",
-                                 "Dec 29, 2026 2:30 PM",
-                                 "Tue Dec 29 14:30:00 CET 2026",
-                                 "Tue Dec 29 01:30:00 PM UTC 2026",
-                                 "Tue, 29 Dec 2026 13:30:00 +0000",
-                                 "@1798551000",
-                                 "1798551000000"}) {
+  for (const char* const text :
+       {"30 minutes ago", "30min ago", "0.5h ago", "29 Minutes and 60 seconds AGO", "14:30",
+        " today at 2:30pm ", "13:30 utc", "8:30 America/New_York", "2026-12-29 14:30",
+        "2026-12-29T13:30:00Z", "2026-12-29T19:00+05:30", "2026-12-29 14:30:00.000 +01:00",
+        "2026-12-29 05:30:00-08", "@1798551000", "1798551000000"}) {
     EXPECT_EQ(Read(text), "2026-12-29 14:30:00.000 +01:00") << text;
   }
   EXPECT_EQ(Read("an hour ago"), "2026-12-29 14:00:00.000 +01:00");
@@ -53,10 +36,27 @@ TEST_F(RestoreTimeTest, ReadsWhatPeopleAndProgramsWrite) {
 }
 
 TEST_F(RestoreTimeTest, RefusesWhatItWouldHaveToGuess) {
-  for (const char* const text :
-       {"", "ago", "10 ago", "1 2 minutes ago", "-5m ago", "2 months ago", "99999 days ago", "10",
-        "yesterday", "01/02/2026", "2026-02-30 10:00", "25:00", "14:30 PST", "14:30 Mars/Olympus",
-        "14:30 +02:00 UTC", "yesterday 2026-12-29 10:00", "infinite-past", "1M ago", "1 M ago"}) {
+  for (const char* const text : {"",
+                                 "ago",
+                                 "10 ago",
+                                 "1 2 minutes ago",
+                                 "-5m ago",
+                                 "2 months ago",
+                                 "99999 days ago",
+                                 "10",
+                                 "yesterday",
+                                 "01/02/2026",
+                                 "2026-02-30 10:00",
+                                 "25:00",
+                                 "14:30 PST",
+                                 "14:30 Mars/Olympus",
+                                 "14:30 +02:00 UTC",
+                                 "yesterday 2026-12-29 10:00",
+                                 "infinite-past",
+                                 "1M ago",
+                                 "1 M ago",
+                                 "14:30 CET",
+                                 "29 December 2026 14:30"}) {
     EXPECT_THAT(Read(text), testing::StartsWith("allowed: ")) << text;
   }
 }
@@ -86,7 +86,7 @@ TEST_F(RestoreTimeTest, TodayIsThatOfTheGivenOffset) {
 TEST_F(RestoreTimeTest, ATimeDuringAClockChangeNeedsAnOffset) {
   EXPECT_THAT(Read("2026-10-25 02:30"), testing::HasSubstr("clock change"));
   EXPECT_THAT(Read("2026-03-29 02:30"), testing::HasSubstr("clock change"));
-  EXPECT_EQ(Read("2026-10-25 02:30 CEST"), "2026-10-25 02:30:00.000 +02:00");
+  EXPECT_EQ(Read("2026-10-25 02:30 +02:00"), "2026-10-25 02:30:00.000 +02:00");
 }
 
 }  // namespace

@@ -9,6 +9,8 @@
 #include <utility>
 
 #include "directory_rewrite.h"
+#include "seshat/base/byte_text.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/keyspace/key_layout.h"

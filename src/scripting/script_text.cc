@@ -1,15 +1,13 @@
 #include "seshat/scripting/script_text.h"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
-#include <array>
 #include <deque>
 #include <utility>
 #include <vector>
 
 #include "seshat/base/ascii_case.h"
-#include "seshat/base/check.h"
+#include "seshat/base/byte_text.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
 #include "seshat/resp/request_parser.h"
 
@@ -45,19 +43,7 @@ Status ReadFlags(std::string_view names, ScriptFlags& flags) {
 }  // namespace
 
 std::string Sha1Hex(std::string_view bytes) {
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
-  unsigned int size = 0;
-  // EVP_sha1() would look the algorithm up in each call, which takes longer than a short script.
-  static const EVP_MD* const sha1 = EVP_MD_fetch(nullptr, "SHA1", nullptr);
-  SESHAT_CHECK(EVP_Digest(bytes.data(), bytes.size(), digest.data(), &size, sha1, nullptr) == 1);
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  text.reserve(2 * std::size_t{size});
-  for (unsigned int i = 0; i < size; ++i) {
-    text.push_back(kDigits[digest[i] >> 4]);
-    text.push_back(kDigits[digest[i] & 15]);
-  }
-  return text;
+  return ToHex(Sha1(bytes));
 }
 
 bool ScriptFlags::Set(std::string_view name) {

@@ -19,7 +19,8 @@ seshat_layer(storage
     offline/snapshot_source.cc
     storage_engine.cc
   PUBLIC seshat::base seshat::ports
-  PRIVATE seshat::proto RocksDB::rocksdb-shared fmt::fmt PkgConfig::xxhash Threads::Threads
+  PRIVATE seshat::proto RocksDB::rocksdb-shared fmt::fmt PkgConfig::isal PkgConfig::xxhash
+          Threads::Threads
   TESTS
     files/disk_reserve_test.cc files/info_log_test.cc
     recovery/manifest_check_test.cc recovery/manifest_growth_test.cc recovery/wal_check_test.cc

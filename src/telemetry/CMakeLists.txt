@@ -3,7 +3,7 @@ seshat_layer(telemetry
     recent_log.cc repeat_limiter.cc audit_log.cc timeline.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE
-    fmt::fmt opentelemetry-cpp::otlp_grpc_exporter opentelemetry-cpp::otlp_grpc_log_record_exporter
+    seshat_utf8 fmt::fmt opentelemetry-cpp::otlp_grpc_exporter opentelemetry-cpp::otlp_grpc_log_record_exporter
     opentelemetry-cpp::otlp_grpc_metrics_exporter opentelemetry-cpp::otlp_http_exporter
     opentelemetry-cpp::otlp_http_log_record_exporter opentelemetry-cpp::otlp_http_metric_exporter
     prometheus-cpp::core spdlog::spdlog

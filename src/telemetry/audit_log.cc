@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "seshat/base/byte_text.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
@@ -28,16 +29,9 @@ bool IsAuditedFailure(const AuditEvent& event) {
 
 // The text format does not quote fields, so "=" could forge one.
 std::string EscapeAuditText(std::string_view text) {
-  std::string escaped;
-  for (const char c : text) {
-    if (escaped.size() >= kAuditTextBytesMax) return escaped + "...";
-    if (c >= ' ' && c <= '~' && c != '=' && c != '\\') {
-      escaped += c;
-    } else {
-      escaped += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
-    }
-  }
-  return escaped;
+  const std::string escaped = EscapeToAscii(text.substr(0, kAuditTextBytesMax + 1), "=\\");
+  return escaped.size() <= kAuditTextBytesMax ? escaped
+                                              : escaped.substr(0, kAuditTextBytesMax) + "...";
 }
 
 void AddToSummary(const AuditEvent& event, AuditEvent& summary) {

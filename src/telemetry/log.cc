@@ -8,9 +8,9 @@
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
+#include <utf8cpp/utf8/unchecked.h>
 
 #include <algorithm>
-#include <bit>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -118,28 +118,6 @@ std::string_view FileName(std::string_view path) {
   return path.substr(path.find_last_of('/') + 1);
 }
 
-struct Utf8Character {
-  std::uint32_t code = 0;
-  std::size_t bytes = 0;  // 0: not valid
-};
-
-// The character of several bytes at the front of `text`. Source: RFC 3629, section 3.
-Utf8Character DecodeUtf8(std::string_view text) {
-  constexpr std::uint32_t kCodeMinByLength[] = {0, 0, 0x80, 0x800, 0x10000};
-  const auto first = static_cast<unsigned char>(text.front());
-  const auto length = static_cast<std::size_t>(std::countl_one(first));
-  if (length < 2 || length > 4 || length > text.size()) return {};
-  std::uint32_t code = first & (0x7fU >> length);
-  for (const char c : text.substr(1, length - 1)) {
-    const auto next = static_cast<unsigned char>(c);
-    if ((next & 0xc0) != 0x80) return {};
-    code = (code << 6) | (next & 0x3fU);
-  }
-  const bool is_surrogate = code >= 0xd800 && code <= 0xdfff;
-  if (code < kCodeMinByLength[length] || code > 0x10ffff || is_surrogate) return {};
-  return {code, length};
-}
-
 // Some terminals obey the C1 controls, and some readers split lines at U+2028 and U+2029.
 bool IsControlCharacter(std::uint32_t code) {
   return code < 0x20 || (code >= 0x7f && code < 0xa0) || code == 0x2028 || code == 0x2029;
@@ -148,20 +126,22 @@ bool IsControlCharacter(std::uint32_t code) {
 void AppendJsonText(std::string_view text, std::string& out) {
   out += '"';
   while (!text.empty()) {
-    const auto first = static_cast<unsigned char>(text.front());
-    const Utf8Character character = first < 0x80 ? Utf8Character{first, 1} : DecodeUtf8(text);
-    if (first == '"' || first == '\\') {
-      out += {'\\', text.front()};
-    } else if (first == '\n') {
-      out += "\\n";
-    } else if (character.bytes == 0) {
-      out += fmt::format("\\u{:04x}", first);  // as Latin-1, which is valid JSON
-    } else if (IsControlCharacter(character.code)) {
-      out += fmt::format("\\u{:04x}", character.code);
-    } else {
-      out += text.substr(0, character.bytes);
+    const char* const valid_end = utf8::find_invalid(text.begin(), text.end());
+    for (const char* at = text.begin(); at != valid_end;) {
+      const char* const begin = at;
+      const std::uint32_t code = utf8::unchecked::next(at);
+      if (code == '"' || code == '\\' || code == '\n') {
+        out += {'\\', code == '\n' ? 'n' : *begin};
+      } else if (IsControlCharacter(code)) {
+        out += fmt::format("\\u{:04x}", code);
+      } else {
+        out.append(begin, at);
+      }
     }
-    text.remove_prefix(std::max<std::size_t>(character.bytes, 1));
+    if (valid_end == text.end()) break;
+    // As Latin-1, which is valid JSON.
+    out += fmt::format("\\u{:04x}", static_cast<unsigned char>(*valid_end));
+    text = {valid_end + 1, text.end()};
   }
   out += '"';
 }

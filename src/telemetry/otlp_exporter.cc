@@ -45,6 +45,7 @@
 
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/big_endian.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/random.h"
 #include "seshat/telemetry/metric_registry.h"
 
@@ -155,8 +156,7 @@ std::string Readable(std::string_view text) {
   if (std::ranges::all_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x80; })) {
     return std::string(text);
   }
-  const std::string quoted = fmt::format("{:?}", text);
-  return quoted.substr(1, quoted.size() - 2);
+  return EscapeUserText(text);
 }
 
 // The SDK wants the timeout below the interval, or ignores both.

@@ -5,7 +5,7 @@ seshat_layer(types
     json_arithmetic.cc json_document.cc json_edit.cc json_parser.cc json_path.cc json_printer.cc
     json_regex.cc json_scanner.cc json_selection.cc json_value.cc
   PUBLIC seshat::keyspace
-  PRIVATE seshat::rdb fmt::fmt PkgConfig::mpfr PkgConfig::xxhash
+  PRIVATE seshat::rdb fmt::fmt PkgConfig::mpfr PkgConfig::xxhash seshat_utf8
   TESTS
     hash_field_ttl_test.cc hash_test.cc hyperloglog_test.cc redis_dump_test.cc
     sorted_set_test.cc stored_numbers_test.cc stream_test.cc string_value_test.cc

@@ -1,9 +1,12 @@
 #include "json_scanner.h"
 
+#include <utf8cpp/utf8/unchecked.h>
+
 #include <bit>
 #include <charconv>
 #include <cmath>
 #include <cstdint>
+#include <iterator>
 
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/number_text.h"
@@ -16,17 +19,6 @@ bool IsSurrogate(char32_t code) {
   return code >= 0xd800 && code <= 0xdfff;
 }
 
-int Utf8Size(char32_t code) {
-  return code < 0x80 ? 1 : code < 0x800 ? 2 : code < 0x10000 ? 3 : 4;
-}
-
-void AppendUtf8(char32_t code, std::string& out) {
-  constexpr char32_t kLeads[] = {0, 0xc0, 0xe0, 0xf0};
-  int following = Utf8Size(code) - 1;
-  out.push_back(static_cast<char>(kLeads[following] | code >> 6 * following));
-  while (following-- > 0) out.push_back(static_cast<char>(0x80 | (code >> 6 * following & 0x3f)));
-}
-
 template <typename T>
 bool FitsNumber(std::string_view text, T& number) {
   return std::from_chars(text.data(), text.data() + text.size(), number).ec == std::errc();
@@ -35,20 +27,11 @@ bool FitsNumber(std::string_view text, T& number) {
 }  // namespace
 
 char32_t JsonScanner::ReadMultibyte() {
-  const auto lead = static_cast<unsigned char>(Peek());
-  const int size = std::countl_one(lead);
+  const int size = std::countl_one(static_cast<unsigned char>(Peek()));
   const std::string_view bytes = text_.substr(at_, static_cast<std::size_t>(size));
-  bool is_valid = size > 1 && std::ssize(bytes) == size;
-  char32_t code = lead & (0x7fU >> size);
-  for (const char byte : bytes.substr(1)) {
-    is_valid &= (byte & 0xc0) == 0x80;
-    code = code << 6 | (byte & 0x3f);
-  }
-  if (!is_valid || Utf8Size(code) != size || IsSurrogate(code) || code > 0x10ffff) {
-    Fail("invalid UTF-8");
-  }
+  if (bytes.empty() || !utf8::is_valid(bytes.begin(), bytes.end())) Fail("invalid UTF-8");
   at_ += bytes.size();
-  return code;
+  return utf8::unchecked::peek_next(bytes.begin());
 }
 
 char32_t JsonScanner::ReadHex(int digits) {
@@ -81,7 +64,7 @@ void JsonScanner::ReadEscape(Escapes escapes, std::string& out) {
       if (low < 0xdc00 || low > 0xdfff) Fail("lone surrogate in hex escape");
       code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
     }
-    AppendUtf8(code, out);
+    utf8::unchecked::append(code, std::back_inserter(out));
   } else if (escapes == Escapes::kPath) {
     out.push_back(Take("'") ? '\'' : '\\');
   } else {

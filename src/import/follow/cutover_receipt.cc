@@ -1,26 +1,20 @@
 #include "follow/cutover_receipt.h"
 
 #include <fmt/format.h>
-#include <openssl/sha.h>
 
-#include <array>
 #include <chrono>
 #include <thread>
 
 #include "held_expiry.h"
 #include "import_failure.h"
+#include "seshat/base/byte_text.h"
+#include "seshat/base/hmac.h"
 
 namespace seshat {
 namespace {
 
 std::string ReceiptFor(std::uint64_t follower) {
   return fmt::format("-- seshat import: a cutover has replaced follower {}\n", follower);
-}
-
-std::string DigestOfScript(const std::string& script) {
-  std::array<unsigned char, SHA_DIGEST_LENGTH> digest{};
-  ::SHA1(reinterpret_cast<const unsigned char*>(script.data()), script.size(), digest.data());
-  return fmt::format("{:02x}", fmt::join(digest, ""));
 }
 
 }  // namespace
@@ -34,7 +28,7 @@ std::string ExplainLostCheckpoint(ImportRun& run) {
   const std::string receipt = ReceiptFor(run.target.checkpoint().value().owner);
   if (run.target.Load()) return "Stopped following: a cutover or another import has taken over.";
   ServerClient& target = run.target.client();
-  const Reply found = target.Try(0, {"SCRIPT", "EXISTS", DigestOfScript(receipt)});
+  const Reply found = target.Try(0, {"SCRIPT", "EXISTS", ToHex(Sha1(receipt))});
   if (ItemOf(found, 0).integer == 1) return "Stopped following: a cutover has taken over.";
   if (found.IsError() && !IsExpiryHeld(target) && !target.KeyCounts().empty()) {
     return "Stopped following: the checkpoint is gone. Only the exit status of --cutover tells "

@@ -14,6 +14,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
+#include "seshat/net/url.h"
 #include "seshat/objects/open_store.h"
 
 namespace seshat {
@@ -211,14 +212,8 @@ Result<std::string> ParseRedisHost(std::string_view text) {
 }
 
 bool IsHttpUrl(std::string_view text) {
-  for (const std::string_view scheme : {"http://", "https://"}) {
-    if (!text.starts_with(scheme)) continue;
-    std::string address(text.substr(scheme.size()));
-    address.resize(std::min(address.find('/'), address.size()));
-    const bool has_port = address.find(':', address.rfind(']') + 1) != std::string::npos;
-    return ParseEndpoint(has_port ? address : address + ":0").has_value();
-  }
-  return false;
+  const std::optional<Url> url = ParseUrl(text);
+  return url && url->IsHttp() && !url->HasLogin() && text.starts_with(url->scheme);
 }
 
 Result<Endpoint> ParseEndpoint(std::string_view text) {

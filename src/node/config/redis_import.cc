@@ -1,7 +1,6 @@
 #include "seshat/node/redis_import.h"
 
 #include <fmt/format.h>
-#include <openssl/sha.h>
 #include <toml++/toml.h>
 
 #include <algorithm>
@@ -20,7 +19,9 @@
 #include "config/redis_conf.h"
 #include "config/redis_parameters.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/glob_pattern.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
@@ -223,9 +224,7 @@ std::unexpected<Error> RefuseRestriction(const RedisDirective& directive, std::s
 
 // As CONFIG REWRITE writes a password.
 std::string HashRuleOf(std::string_view password) {
-  unsigned char digest[SHA256_DIGEST_LENGTH];
-  SHA256(reinterpret_cast<const unsigned char*>(password.data()), password.size(), digest);
-  return fmt::format("#{:02x}", fmt::join(digest, ""));
+  return "#" + ToHex(Sha256(password));
 }
 
 Status RedisImporter::ImportDefaultUser(const RedisDirective& user) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "seshat/base/byte_text.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"

@@ -1,7 +1,6 @@
 #include "seshat/node/data_directory.h"
 
 #include <fmt/format.h>
-#include <openssl/evp.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,6 +13,7 @@
 
 #include "seshat/base/big_endian.h"
 #include "seshat/base/check.h"
+#include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/key_layout.h"
@@ -70,13 +70,6 @@ std::string BootstrapHash(const std::string& cluster_name,
   return Sha256(text);
 }
 
-std::string Sha256(std::string_view text) {
-  unsigned char digest[EVP_MAX_MD_SIZE];
-  unsigned int size = 0;
-  SESHAT_CHECK(EVP_Digest(text.data(), text.size(), digest, &size, EVP_sha256(), nullptr) == 1);
-  return std::string(digest, digest + size);
-}
-
 std::string RandomBytes(Rng& rng, std::size_t count) {
   std::string bytes;
   while (bytes.size() < count) AppendBigEndian64(bytes, rng.Next());
@@ -91,12 +84,6 @@ std::string NewStoreId(Rng& rng) {
 
 std::string NewClusterId(Rng& rng) {
   return RandomBytes(rng, kClusterIdBytes);
-}
-
-std::string ToHex(std::string_view bytes) {
-  std::string hex;
-  for (const char byte : bytes) hex += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  return hex;
 }
 
 Status CheckDataDirectory(const std::filesystem::path& data_dir) {

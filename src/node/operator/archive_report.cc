@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstdint>
 #include <string>
+#include "seshat/base/byte_text.h"
 
 namespace seshat {
 namespace {
@@ -13,24 +14,19 @@ namespace {
 // A minute by default, which is longer than an election.
 constexpr std::uint64_t kArchiveIntervalsMax = 12;
 
-// A path may have bytes that are not UTF-8, and a protobuf string may not.
-std::string WithEscapes(const std::string& text) {
-  const std::string quoted = fmt::format("{:?}", text);
-  return quoted.substr(1, quoted.size() - 2);
-}
-
 }  // namespace
 
 void AddArchiveReport(const ArchiveSettings& settings, const ArchiveStatus& status,
                       v1::StatusReport& report) {
   v1::ArchiveHealth& archive = *report.mutable_archive();
-  archive.set_location(WithEscapes(settings.store.url));
+  // A path may have bytes that are not UTF-8, and a protobuf string may not.
+  archive.set_location(EscapeUserText(settings.store.url));
   archive.set_oldest_ms(status.oldest.value);
   archive.set_newest_ms(status.newest.value);
   archive.set_age_ms(status.age / std::chrono::milliseconds(1));
   archive.set_gaps(status.gaps);
   archive.set_held_log_bytes(status.held_log_bytes);
-  archive.set_problem(WithEscapes(status.problem));
+  archive.set_problem(EscapeUserText(status.problem));
 
   const Duration age_max =
       std::max<Duration>(std::chrono::milliseconds(kArchiveIntervalsMax * settings.interval_ms),

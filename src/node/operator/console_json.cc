@@ -1,9 +1,10 @@
 #include "operator/console_json.h"
 
-#include <fmt/format.h>
+#include <absl/strings/str_replace.h>
 
 #include <cctype>
 #include <nlohmann/json.hpp>
+#include "seshat/net/url.h"
 
 namespace seshat {
 namespace {
@@ -20,14 +21,10 @@ int HttpStatusOfError(std::string_view error) {
 }
 
 nlohmann::json KeyIdJson(std::string_view key) {
-  std::string id;
-  for (const char each : key) {
-    const auto byte = static_cast<unsigned char>(each);
-    const bool is_plain = std::isalnum(byte) != 0 || std::string_view("-._:").contains(each);
-    id += is_plain ? std::string(1, each) : fmt::format("%{:02X}", byte);
-    if (id.size() > kKeyIdBytesMax) return nullptr;
-  }
-  return id;
+  // Colons are common in keys, and need no escape in a query.
+  const std::string id =
+      absl::StrReplaceAll(PercentEncode(key.substr(0, kKeyIdBytesMax + 1)), {{"%3A", ":"}});
+  return id.size() > kKeyIdBytesMax ? nlohmann::json() : nlohmann::json(id);
 }
 
 }  // namespace

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "seshat/admin/admin_client.h"
-#include "seshat/admin/user_text.h"
+#include "seshat/base/byte_text.h"
 
 namespace seshat {
 

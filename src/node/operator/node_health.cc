@@ -13,6 +13,7 @@
 #include "operator/archive_report.h"
 #include "operator/operator_requests.h"
 #include "seshat/admin/operator_output.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/cluster/clock_skew.h"
 #include "seshat/node/data_directory.h"
 
@@ -37,8 +38,7 @@ MetricLabels::value_type GroupLabel(GroupId group) {
 std::string AbsolutePath(const std::string& path) {
   std::error_code error;
   const std::filesystem::path absolute = std::filesystem::weakly_canonical(path, error);
-  const std::string quoted = fmt::format("{:?}", error ? path : absolute.string());
-  return quoted.substr(1, quoted.size() - 2);
+  return EscapeUserText(error ? path : absolute.string());
 }
 
 std::string ProblemOf(const GroupStatus& status, const v1::GroupReport& report) {

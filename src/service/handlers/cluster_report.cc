@@ -16,6 +16,7 @@
 
 #include "handlers/node_commands.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/host_port.h"
 #include "seshat/keyspace/error_replies.h"
 
@@ -350,12 +351,7 @@ std::optional<Reply> RefusalOutsideCluster(const Environment& env) {
 }
 
 std::string ClusterNodeName(const std::string& cluster_id, NodeId node) {
-  std::string name;
-  for (std::size_t i = 0; i < 12; ++i) {
-    const auto byte = i < cluster_id.size() ? static_cast<unsigned char>(cluster_id[i]) : 0;
-    name += fmt::format("{:02x}", byte);
-  }
-  return name + fmt::format("{:016x}", node.value());
+  return fmt::format("{:0<24}{:016x}", ToHex(cluster_id.substr(0, 12)), node.value());
 }
 
 }  // namespace seshat

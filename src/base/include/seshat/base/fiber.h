@@ -26,9 +26,7 @@ class Fiber {
  private:
   struct Contexts;
 
-  Fiber(std::unique_ptr<Contexts> contexts, UniqueFunction<void()> body);
-  static void Enter(unsigned int high, unsigned int low);
-  void Leave();
+  Fiber(std::size_t stack_bytes, UniqueFunction<void()> body);
 
   const std::unique_ptr<Contexts> contexts_;
   UniqueFunction<void()> body_;

@@ -1,4 +1,4 @@
-// HMAC-SHA256, constant-time comparison and unpredictable bytes, over OpenSSL.
+// Digests, HMAC-SHA256, constant-time comparison and unpredictable bytes, over OpenSSL.
 #pragma once
 
 #include <cstddef>
@@ -6,6 +6,10 @@
 #include <string_view>
 
 namespace seshat {
+
+// 20 and 32 bytes.
+std::string Sha1(std::string_view bytes);
+std::string Sha256(std::string_view bytes);
 
 // 32 bytes. Source: RFC 2104.
 std::string HmacSha256(std::string_view key, std::string_view message);

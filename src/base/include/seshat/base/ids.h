@@ -34,5 +34,8 @@ inline constexpr FeatureLevel kFeatureLevelBounded{3};
 inline constexpr FeatureLevel kFeatureLevelResilient{4};
 inline constexpr FeatureLevel kFeatureLevelKeptReplies{5};
 inline constexpr FeatureLevel kFeatureLevelMax = kFeatureLevelKeptReplies;
+// The level of the previous release, which a running node requires of its peers and of its cluster.
+// Lower ones occur only in stored entries.
+inline constexpr FeatureLevel kFeatureLevelLiveMin = kFeatureLevelResilient;
 
 }  // namespace seshat

@@ -30,9 +30,6 @@ struct RedisEndpoint {
   std::string Name() const;
 };
 
-// Whether `text` is meant as a URL, and not as a path.
-bool IsUrl(std::string_view text);
-
 // redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE], or the same with valkey[s]. %HH stands for a
 // special character; USER@ alone is a user.
 // Errors: kInvalidArgument. The message does not repeat the URL, which may hold a password.

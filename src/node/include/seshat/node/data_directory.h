@@ -29,12 +29,6 @@ inline constexpr std::size_t kClusterIdBytes = 16;
 std::string NewStoreId(Rng& rng);
 std::string NewClusterId(Rng& rng);
 
-// 32 bytes.
-std::string Sha256(std::string_view text);
-
-// "0a1b..." of any bytes.
-std::string ToHex(std::string_view bytes);
-
 // Makes `data_dir` when it is missing, else looks whether it is Seshat's.
 // Errors: kFailedPrecondition: it holds something foreign (named); kIo: it cannot be made, read or
 //         written.

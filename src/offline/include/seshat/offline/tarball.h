@@ -10,9 +10,7 @@
 namespace seshat {
 
 // `files`: contents by path. They are readable by their owner only.
-// Pre:    paths are shorter than 100 bytes.
-// Errors: kResourceExhausted.
-// Source: POSIX pax, "ustar Interchange Format".
+// Errors: kIo.
 Result<std::string> MakeTarball(const std::map<std::string, std::string>& files,
                                 std::int64_t modified_unix_seconds);
 

@@ -1,10 +1,30 @@
-#include "seshat/admin/user_text.h"
+#include "seshat/base/byte_text.h"
 
+#include <absl/strings/escaping.h>
 #include <fmt/format.h>
 
-#include <cstddef>
-
 namespace seshat {
+
+std::string ToHex(std::string_view bytes) {
+  return absl::BytesToHexString({bytes.data(), bytes.size()});
+}
+
+std::string EscapeToAscii(std::string_view bytes, std::string_view reserved) {
+  std::string text;
+  for (const char byte : bytes) {
+    if (byte >= ' ' && byte <= '~' && !reserved.contains(byte)) {
+      text += byte;
+    } else {
+      text += fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
+    }
+  }
+  return text;
+}
+
+std::string AsciiExcerpt(std::string_view bytes, std::size_t bytes_max) {
+  const std::string text = EscapeToAscii(bytes.substr(0, bytes_max), "\\\"");
+  return bytes.size() <= bytes_max ? text : fmt::format("{}... ({} bytes)", text, bytes.size());
+}
 
 std::string EscapeUserText(std::string_view bytes, std::string_view kept) {
   std::string text;
