@@ -104,6 +104,9 @@ class CutReplay {
     const std::map<LogIndex, std::uint64_t>& digests = recipes_.at(shard).digests;
     const auto archived = digests.find(applied.index);
     if (archived == digests.end() || archived->second == applied.Digest()) return {};
+    constexpr std::string_view kOtherCpuAdvice =
+        "; if this machine is not x86-64, restore on one that is, because STOREDIST entries of "
+        "release 1.0.0 depend on the CPU";
     // Otherwise the next call would continue behind this check.
     StateBatch discard;
     discard.ops.push_back({std::string(kAppliedRowKey), std::nullopt});
@@ -112,8 +115,9 @@ class CutReplay {
     return MakeError(
         ErrorCode::kCorruption,
         fmt::format("shard {}: the replay has digest {:016x} at entry {}, but the cluster had "
-                    "{:016x}",
-                    shard.value(), applied.Digest(), applied.index.value(), archived->second));
+                    "{:016x}{}",
+                    shard.value(), applied.Digest(), applied.index.value(), archived->second,
+                    applied.feature_level < kFeatureLevelKeptReplies ? kOtherCpuAdvice : ""));
   }
 
   Status CheckPosition(GroupId shard) const {

@@ -42,15 +42,6 @@ class Float80::Register {
     return {result.limb_, result.Exponent(), (mpfr_custom_get_kind)(result.get())};
   }
 
-  static std::pair<Float80, Float80> ComputeWithRemainder(auto function, Float80 operand) {
-    MPFR_DECL_INIT(precise, 4 * kBits);
-    function(precise, Register(operand).get(), MPFR_RNDN);
-    // MPFR caches pi for each thread, and would leak it when the thread ends.
-    mpfr_free_cache2(MPFR_FREE_LOCAL_CACHE);
-    const Float80 rounded = Compute(mpfr_set, precise);
-    return {rounded, Compute(mpfr_sub, precise, Register(rounded).get())};
-  }
-
  private:
   static constexpr mpfr_prec_t kBits = 64;
   static_assert(GMP_NUMB_BITS == kBits);
@@ -148,20 +139,8 @@ bool Float80::IsFinite() const {
   return mpfr_number_p(Register(*this).get()) != 0;
 }
 
-Float80 Float80::SquareRoot() const {
-  return Register::Compute(mpfr_sqrt, Register(*this).get());
-}
-
 Float80 Float80::TimesPowerOfTwo(int exponent) const {
   return Register::Compute(mpfr_mul_2si, Register(*this).get(), exponent);
-}
-
-std::pair<Float80, Float80> Float80::PreciseSine() const {
-  return Register::ComputeWithRemainder(mpfr_sin, *this);
-}
-
-std::pair<Float80, Float80> Float80::PreciseCosine() const {
-  return Register::ComputeWithRemainder(mpfr_cos, *this);
 }
 
 Float80 Float80::operator-() const {

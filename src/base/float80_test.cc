@@ -106,7 +106,6 @@ TEST(Float80Test, ArithmeticAndPrintingAreThoseOfX87) {
     ASSERT_EQ(x - y, FromHardware(a - b));
     ASSERT_EQ(x * y, FromHardware(a * b));
     ASSERT_TRUE(b == 0 || x / y == FromHardware(a / b));
-    ASSERT_TRUE(a < 0 || x.SquareRoot() == FromHardware(std::sqrt(a)));
     ASSERT_EQ(x < y, a < b);
     ASSERT_EQ(x.ToDouble(), static_cast<double>(a));
     ASSERT_EQ(x.ToText(), text == "-0" ? "0" : text);

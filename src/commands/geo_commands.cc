@@ -34,6 +34,12 @@ double ToUnit(std::string_view name) {
                           "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
+// All replicas must get the same result from an entry. That includes its replies, which are stored.
+const Trigonometry& TrigonometryOf(Transaction& txn) {
+  if (!txn.may_write()) return kFastTrigonometry;
+  return txn.rows().AtLevel(kFeatureLevelKeptReplies) ? kExactTrigonometry : kTrigonometryAtLevel4;
+}
+
 // Four digits behind the point.
 Reply DistanceReply(double distance) {
   const long long scaled = std::llrint(distance * 10'000);
@@ -80,7 +86,8 @@ Reply GeoDist(Transaction& txn, Arguments args) {
   const std::optional<double> from = set.Score(args[2]);
   const std::optional<double> to = set.Score(args[3]);
   if (!from || !to) return Reply::Null();
-  return DistanceReply(DistanceMeters(ToPosition(*from), ToPosition(*to)) / unit);
+  return DistanceReply(DistanceMeters(ToPosition(*from), ToPosition(*to), TrigonometryOf(txn)) /
+                       unit);
 }
 
 Reply GeoHash(Transaction& txn, Arguments args) {
@@ -289,7 +296,8 @@ Reply ShowPlace(const Search& search, std::string_view member, double score, dou
 template <Form kForm, bool kMayStore = false>
 Reply GeoSearch(Transaction& txn, Arguments args) {
   SortedSet set(txn, args[kForm == Form::kSearchStore ? 2 : 1]);
-  const Search search = ToSearch(args, kForm, kMayStore, set);
+  Search search = ToSearch(args, kForm, kMayStore, set);
+  search.area.math = &TrigonometryOf(txn);
   std::vector<Reply> shown;
   std::vector<ScoredMember> stored;
   const std::vector<Found> places =

@@ -1,6 +1,6 @@
 seshat_layer(types
   SOURCES
-    consumer_group.cc geohash.cc hash.cc hyperloglog.cc list.cc redis_dump.cc sorted_set.cc
+    consumer_group.cc geohash.cc trigonometry.cc hash.cc hyperloglog.cc list.cc redis_dump.cc sorted_set.cc
     redis_dump_reading.cc stream.cc stream_id.cc string_value.cc value_dump.cc value_size.cc
     json_arithmetic.cc json_document.cc json_edit.cc json_parser.cc json_path.cc json_printer.cc
     json_regex.cc json_scanner.cc json_selection.cc json_value.cc

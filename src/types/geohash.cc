@@ -4,8 +4,7 @@
 #include <cmath>
 #include <cstdint>
 #include <numbers>
-
-#include "seshat/base/trigonometry.h"
+#include <utility>
 
 namespace seshat {
 namespace {
@@ -57,46 +56,51 @@ double MiddleOf(std::uint32_t part, double max) {
   return std::clamp(middle, -max, max);
 }
 
-// Of the grid that has 2^step columns and as many rows.
-struct Cell {
-  std::uint32_t column = 0;
-  std::uint32_t row = 0;
-  int step = kStepMax;
+// The scores of a cell of the grid that has 2^step columns and as many rows.
+ScoreRange ScoresOfCell(std::uint32_t column, std::uint32_t row, int step) {
+  const std::uint64_t bits = Spread(row) | (Spread(column) << 1);
+  const int room = 2 * (kStepMax - step);
+  return {static_cast<double>(bits << room), static_cast<double>((bits + 1) << room)};
+}
 
-  std::uint64_t Bits() const { return Spread(row) | (Spread(column) << 1); }
-  double West() const { return EdgeOf(column, kLongitudeMax, step); }
-  double East() const { return EdgeOf(column + 1, kLongitudeMax, step); }
-  double South() const { return EdgeOf(row, kLatitudeMax, step); }
-  double North() const { return EdgeOf(row + 1, kLatitudeMax, step); }
+// The score on a map whose latitudes end at `latitude_max`.
+double ScoreOnMap(const Position& position, double latitude_max) {
+  return ScoresOfCell(ToPart(position.longitude, kLongitudeMax, kStepMax),
+                      ToPart(position.latitude, latitude_max, kStepMax), kStepMax)
+      .begin;
+}
 
-  // The grid has no edges: behind the last column comes the first one.
-  Cell Neighbor(int columns, int rows) const {
-    const std::uint32_t last = (std::uint32_t{1} << step) - 1;
-    const auto move = [&](std::uint32_t part, int by) {
-      return by == 0 ? part : (part + static_cast<std::uint32_t>(by)) & last;
-    };
-    return {move(column, columns), move(row, rows), step};
+// The extent of an area in longitude or in latitude. A search reads up to three parts along each.
+struct GeoAxis {
+  double center = 0;
+  double reach = 0;  // from the center to either end
+  double max = 0;
+
+  // The part that is `offset` away from the center's. Behind the last part comes the first.
+  std::uint32_t Part(int offset, int step) const {
+    const std::uint32_t own = ToPart(center, max, step);
+    return offset == 0 ? own : (own + static_cast<std::uint32_t>(offset)) % (1U << step);
   }
-  ScoreRange Scores() const {
-    const int room = 2 * (kStepMax - step);
-    return {static_cast<double>(Bits() << room), static_cast<double>((Bits() + 1) << room)};
+  // How far that part reaches beyond the area's end on `side`, which is -1 or 1.
+  double Margin(int offset, int side, int step) const {
+    const double edge = EdgeOf(Part(offset, step) + (side > 0 ? 1 : 0), max, step);
+    return side * (edge - (center + side * reach));
+  }
+  bool ExceedsThreeParts(int step) const {
+    return Margin(-1, -1, step) < 0 || Margin(1, 1, step) < 0;
+  }
+  bool Needs(int offset, int step) const {
+    return offset == 0 || step == 1 || !(Margin(0, offset, step) > 0);
   }
 };
 
-Cell CellAt(const Position& position, int step) {
-  return {ToPart(position.longitude, kLongitudeMax, step),
-          ToPart(position.latitude, kLatitudeMax, step), step};
-}
-
 // Of a grid in which nine cells usually cover a circle around the middle one.
 int StepFor(double radius_m, double latitude) {
-  if (radius_m == 0) return kStepMax;
-  int step = -1;
-  for (; radius_m < kMapRadiusMeters; radius_m *= 2) ++step;
   // Columns are narrow near the poles.
-  if (std::abs(latitude) > 66) --step;
-  if (std::abs(latitude) > 80) --step;
-  return std::clamp(step, 1, kStepMax);
+  const int spare_steps = std::abs(latitude) > 80 ? 2 : std::abs(latitude) > 66 ? 1 : 0;
+  int step = kStepMax;
+  while (step > 1 && std::ldexp(radius_m, step + spare_steps) >= kMapRadiusMeters) --step;
+  return step;
 }
 
 double LatitudeDistance(double from, double to) {
@@ -110,7 +114,7 @@ bool Position::IsOnMap() const {
 }
 
 double ToScore(const Position& position) {
-  return CellAt(position, kStepMax).Scores().begin;
+  return ScoreOnMap(position, kLatitudeMax);
 }
 
 Position ToPosition(double score) {
@@ -125,80 +129,66 @@ Position ToPosition(double score) {
 
 std::string ToGeohashText(const Position& position) {
   // Elsewhere the latitudes go up to the poles.
-  const Cell cell{ToPart(position.longitude, kLongitudeMax, kStepMax),
-                  ToPart(position.latitude, kPoleLatitude, kStepMax)};
+  const auto bits = static_cast<std::uint64_t>(ScoreOnMap(position, kPoleLatitude));
   std::string text;
   for (int room = 2 * kStepMax - 5; room > 0; room -= 5) {
-    text.push_back("0123456789bcdefghjkmnpqrstuvwxyz"[(cell.Bits() >> room) & 31]);
+    text.push_back("0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> room) & 31]);
   }
   return text + '0';  // the 11th letter would need 55 bits
 }
 
-double DistanceMeters(const Position& from, const Position& to) {
-  const double longitudes =
-      Sine((to.longitude * kRadiansPerDegree - from.longitude * kRadiansPerDegree) / 2);
-  if (longitudes == 0) return LatitudeDistance(from.latitude, to.latitude);
-  const double from_latitude = from.latitude * kRadiansPerDegree;
-  const double to_latitude = to.latitude * kRadiansPerDegree;
-  const double latitudes = Sine((to_latitude - from_latitude) / 2);
-  const double haversine =
-      latitudes * latitudes + Cosine(from_latitude) * Cosine(to_latitude) * longitudes * longitudes;
+double DistanceMeters(const Position& from, const Position& to, const Trigonometry& math) {
+  const auto sine_of_half = [&](double begin, double end) {
+    return math.sine((end * kRadiansPerDegree - begin * kRadiansPerDegree) / 2);
+  };
+  const double across = sine_of_half(from.longitude, to.longitude);
+  if (across == 0) return LatitudeDistance(from.latitude, to.latitude);
+  const double along = sine_of_half(from.latitude, to.latitude);
+  const double narrowing =
+      math.cosine(from.latitude * kRadiansPerDegree) * math.cosine(to.latitude * kRadiansPerDegree);
+  const double haversine = along * along + narrowing * across * across;
   // Rounding may put opposite sides of the earth a little too far apart.
-  return 2 * kEarthRadiusMeters * ArcSine(std::min(std::sqrt(haversine), 1.0));
+  return 2 * kEarthRadiusMeters * math.arcsine(std::min(std::sqrt(haversine), 1.0));
 }
 
 std::optional<double> GeoArea::DistanceTo(const Position& place) const {
-  if (is_box) {
-    const Position beside_place{center.longitude, place.latitude};
-    if (LatitudeDistance(place.latitude, center.latitude) > half_height_m) return std::nullopt;
-    if (DistanceMeters(place, beside_place) > half_width_m) return std::nullopt;
-    return DistanceMeters(center, place);
+  if (is_box && LatitudeDistance(place.latitude, center.latitude) > half_height_m) {
+    return std::nullopt;
   }
-  const double distance = DistanceMeters(center, place);
-  return distance > half_width_m ? std::nullopt : std::optional(distance);
+  // A box bounds the distance to its meridian.
+  const Position origin{center.longitude, is_box ? place.latitude : center.latitude};
+  double distance = DistanceMeters(origin, place, kFastTrigonometry);
+  // All implementations agree to within 0.3 m, even between opposite sides of the earth.
+  if (math != &kFastTrigonometry && distance <= half_width_m + 10) {
+    distance = DistanceMeters(origin, place, *math);
+  }
+  if (distance > half_width_m) return std::nullopt;
+  return is_box ? DistanceMeters(center, place, *math) : distance;
 }
 
 std::vector<ScoreRange> GeoArea::Cells() const {
-  const double height = half_height_m / kEarthRadiusMeters / kRadiansPerDegree;
-  const double south = center.latitude - height;
-  const double north = center.latitude + height;
-  const double farthest = std::abs(center.latitude < 0 ? south : north) * kRadiansPerDegree;
-  // An area that reaches beyond kAngleMax gets all cells of the coarsest grid, whatever its width.
-  const double narrowest = Cosine(std::min(farthest, kAngleMax));
-  const double width = half_width_m / kEarthRadiusMeters / narrowest / kRadiansPerDegree;
-  const double west = center.longitude - width;
-  const double east = center.longitude + width;
+  const GeoAxis rows{center.latitude, half_height_m / kEarthRadiusMeters / kRadiansPerDegree,
+                     kLatitudeMax};
+  // An area that reaches beyond 6 radians gets all cells of the coarsest grid, whatever its width.
+  const double farthest = std::min((std::abs(rows.center) + rows.reach) * kRadiansPerDegree, 6.0);
+  const GeoAxis columns{
+      center.longitude,
+      half_width_m / kEarthRadiusMeters / math->cosine(farthest) / kRadiansPerDegree,
+      kLongitudeMax};
 
-  const double radius = is_box
-                            ? std::sqrt(half_width_m * half_width_m + half_height_m * half_height_m)
-                            : half_width_m;
-  Cell middle = CellAt(center, StepFor(radius, center.latitude));
-  const bool is_too_fine =
-      middle.Neighbor(0, 1).North() < north || middle.Neighbor(0, -1).South() > south ||
-      middle.Neighbor(1, 0).East() < east || middle.Neighbor(-1, 0).West() > west;
-  if (is_too_fine && middle.step > 1) middle = CellAt(center, middle.step - 1);
+  const double diagonal = std::sqrt(half_width_m * half_width_m + half_height_m * half_height_m);
+  int step = StepFor(is_box ? diagonal : half_width_m, center.latitude);
+  if (step > 1 && (rows.ExceedsThreeParts(step) || columns.ExceedsThreeParts(step))) --step;
 
-  // Where the middle cell goes beyond the area, its neighbors have nothing.
-  const bool is_coarse = middle.step == 1;
-  const bool needs_south = is_coarse || !(middle.South() < south);
-  const bool needs_north = is_coarse || !(middle.North() > north);
-  const bool needs_west = is_coarse || !(middle.West() < west);
-  const bool needs_east = is_coarse || !(middle.East() > east);
+  constexpr std::pair<int, int> kOffsets[] = {{0, 0}, {0, 1},  {0, -1}, {1, 0},  {-1, 0},
+                                              {1, 1}, {-1, 1}, {1, -1}, {-1, -1}};
   std::vector<ScoreRange> cells;
-  const auto add = [&](bool is_needed, int columns, int rows) {
-    const ScoreRange scores = middle.Neighbor(columns, rows).Scores();
+  for (const auto& [east, north] : kOffsets) {
+    if (!columns.Needs(east, step) || !rows.Needs(north, step)) continue;
+    const ScoreRange cell = ScoresOfCell(columns.Part(east, step), rows.Part(north, step), step);
     // In a grid of four cells some neighbors are the same.
-    if (is_needed && std::ranges::find(cells, scores) == cells.end()) cells.push_back(scores);
-  };
-  add(true, 0, 0);
-  add(needs_north, 0, 1);
-  add(needs_south, 0, -1);
-  add(needs_east, 1, 0);
-  add(needs_west, -1, 0);
-  add(needs_north && needs_east, 1, 1);
-  add(needs_north && needs_west, -1, 1);
-  add(needs_south && needs_east, 1, -1);
-  add(needs_south && needs_west, -1, -1);
+    if (std::ranges::find(cells, cell) == cells.end()) cells.push_back(cell);
+  }
   return cells;
 }
 

@@ -1,5 +1,4 @@
-// Floating-point results that replicas store. The digests were recorded with the x87 hardware and
-// glibc 2.36, which the releases use. They are part of the data format, and hold on every CPU.
+// Floating-point results that replicas store. The digests are part of the data format.
 #include <gtest/gtest.h>
 
 #include <bit>
@@ -27,6 +26,13 @@ class StoredNumbersTest : public testing::Test {
   static Position PlaceOf(std::uint64_t bits) {
     return ToPosition(static_cast<double>(bits >> 12));
   }
+  void RecordDistances(const Trigonometry& math) {
+    for (int i = 0; i < 100'000; ++i) {
+      const std::uint64_t from = random_.Next();
+      const std::uint64_t difference = random_.Next() >> (i % 2 == 0 ? 0 : i % 52);
+      Record(DistanceMeters(PlaceOf(from), PlaceOf(from ^ difference), math));
+    }
+  }
 
   Random random_{1};
   std::uint64_t digest_ = 0;
@@ -46,20 +52,35 @@ TEST_F(StoredNumbersTest, SumsOfDecimalsAreUnchanged) {
 }
 
 TEST_F(StoredNumbersTest, DistancesAreUnchanged) {
-  for (int i = 0; i < 100'000; ++i) {
-    const std::uint64_t from = random_.Next();
-    const std::uint64_t difference = random_.Next() >> (i % 2 == 0 ? 0 : i % 52);
-    Record(DistanceMeters(PlaceOf(from), PlaceOf(from ^ difference)));
-  }
+  RecordDistances(kExactTrigonometry);
+
+  EXPECT_EQ(digest_, 777917538426880065U);
+}
+
+#ifdef __x86_64__
+TEST_F(StoredNumbersTest, DistancesBelowLevel5AreUnchanged) {
+  RecordDistances(kTrigonometryAtLevel4);
 
   EXPECT_EQ(digest_, 6377390061547296958U);
+}
+#endif
+
+TEST_F(StoredNumbersTest, TheFastDistanceIsWithinAMeterEvenAtTheAntipode) {
+  for (int i = 0; i < 10'000; ++i) {
+    const Position from = PlaceOf(random_.Next());
+    const Position to{from.longitude + 180 + Magnitude(-50, 50), -from.latitude};
+
+    ASSERT_NEAR(DistanceMeters(from, to, kFastTrigonometry),
+                DistanceMeters(from, to, kExactTrigonometry), 1);
+  }
 }
 
 TEST_F(StoredNumbersTest, SearchedCellsAreUnchanged) {
   for (int i = 0; i < 10'000; ++i) {
     const bool is_box = random_.Chance(1, 2);
     const double height = i % 100 == 0 ? HUGE_VAL : Magnitude(0, 32);
-    const GeoArea area{PlaceOf(random_.Next()), is_box, is_box ? Magnitude(0, 32) : height, height};
+    const GeoArea area{PlaceOf(random_.Next()), is_box, is_box ? Magnitude(0, 32) : height, height,
+                       &kExactTrigonometry};
     for (const ScoreRange& cell : area.Cells()) {
       Record(cell.begin);
       Record(cell.end);

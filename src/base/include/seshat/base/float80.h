@@ -9,7 +9,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 
 namespace seshat {
 
@@ -36,11 +35,7 @@ class Float80 {
   std::int64_t Round() const;
 
   bool IsFinite() const;
-  Float80 SquareRoot() const;
   Float80 TimesPowerOfTwo(int exponent) const;
-  // The correctly rounded result, and the rounded remainder. These are slow: use them for tables.
-  std::pair<Float80, Float80> PreciseSine() const;
-  std::pair<Float80, Float80> PreciseCosine() const;
 
   Float80 operator-() const;
   friend Float80 operator+(Float80 left, Float80 right);

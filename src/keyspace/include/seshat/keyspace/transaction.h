@@ -93,6 +93,7 @@ class Transaction {
   void NoteDue(const Row& row);
   // Whether a key that a client waits for has come to be of another type. It then waits on.
   bool IsPassedOver(std::string_view key, ValueType type);
+  bool may_write() const { return options_.may_write; }
   bool has_waited() const { return options_.has_waited; }
   // How many of these calls found a key, and how many none.
   std::uint64_t hits() const { return hits_; }

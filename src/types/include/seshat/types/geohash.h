@@ -3,12 +3,15 @@
 // A place's number is its score in a sorted set. The bits of latitude and longitude take turns in
 // it, the highest first. So all places in one cell of a grid, however fine, have scores that follow
 // each other, and whoever looks around a place reads the cells there and not the whole set.
-// Source: Redis 7.0, geohash.c and geohash_helper.c: the same numbers, and the same cells.
+// The numbers, and the cells that a search reads, are those of Redis 7.0. The order of the cells
+// decides what COUNT ANY stores.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <vector>
+
+#include "seshat/types/trigonometry.h"
 
 namespace seshat {
 
@@ -27,8 +30,8 @@ double ToScore(const Position& position);
 Position ToPosition(double score);
 // 11 letters, as other systems write geohashes. Pre: position.IsOnMap().
 std::string ToGeohashText(const Position& position);
-// Along the surface of a sphere. The same on every machine.
-double DistanceMeters(const Position& from, const Position& to);
+// Along the surface of a sphere, by the haversine formula.
+double DistanceMeters(const Position& from, const Position& to, const Trigonometry& math);
 
 // Scores from `begin` up to, but without, `end`.
 struct ScoreRange {
@@ -44,6 +47,7 @@ struct GeoArea {
   bool is_box = false;
   double half_width_m = 0;  // a circle's radius is here and in half_height_m
   double half_height_m = 0;
+  const Trigonometry* math = &kFastTrigonometry;
 
   // From the center to `place`, in meters. None: it is outside.
   std::optional<double> DistanceTo(const Position& place) const;
