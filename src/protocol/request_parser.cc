@@ -228,32 +228,33 @@ ParseProgress RequestParser::Parse(std::string_view buffer, const RequestLimits&
 RequestParser::Step RequestParser::ParseMultibulk(std::string_view request,
                                                   const RequestLimits& limits,
                                                   RequestBatch& batch) {
-  if (arguments_left_ == 0) {
+  if (position_ == 0) {
     position_ = TakeCommonRequest(request, limits, batch.arguments_);
     if (position_ > 0) {
       batch.ends_.push_back(batch.arguments_.size());
       return Step::kDone;
     }
-    const Step step = ParseCount(request, limits);
-    // A count of zero or less is a request of nothing: skipped.
-    if (step != Step::kDone || arguments_left_ == 0) return step;
   }
-  while (arguments_left_ > 0) {
-    if (bulk_bytes_ == kUnknown) {
-      const Step step = ParseBulkLength(request, limits);
-      if (step != Step::kDone) return step;
+  // Only the lines with a count or a length are read. Each says where the next one begins.
+  while (position_ <= request.size() && (position_ == 0 || pieces_.size() < argument_count_)) {
+    const Line line = FindLine(request, '\r', limits.inline_bytes_max);
+    if (line == Line::kPartial) return Step::kNeedMore;
+    const bool is_first = position_ == 0;
+    if (line == Line::kTooLong) {
+      return Fail(is_first ? "too big mbulk count string" : "too big bulk count string");
     }
-    // The two bytes after an argument are taken to be its CRLF and not looked at, as in Redis.
-    const std::size_t wanted = bulk_bytes_ + 2;
-    if (request.size() - position_ < wanted) {
-      missing_ = wanted - (request.size() - position_);
-      return Step::kNeedMore;
+    const std::string_view text = request.substr(position_, line_end_ - position_);
+    position_ = line_end_ + 2;
+    if ((is_first ? TakeCount(text, limits) : TakeLength(text, limits)) == Step::kError) {
+      return Step::kError;
     }
-    pieces_.push_back({position_, bulk_bytes_});
-    position_ += wanted;
-    bulk_bytes_ = kUnknown;
-    --arguments_left_;
   }
+  if (position_ > request.size()) {
+    missing_ = position_ - request.size();
+    return Step::kNeedMore;
+  }
+  // A count of zero or less is a request of nothing: skipped.
+  if (pieces_.empty()) return Step::kDone;
   for (const Piece& piece : pieces_) {
     batch.arguments_.push_back(request.substr(piece.offset, piece.bytes));
   }
@@ -261,49 +262,33 @@ RequestParser::Step RequestParser::ParseMultibulk(std::string_view request,
   return Step::kDone;
 }
 
-RequestParser::Step RequestParser::ParseCount(std::string_view request,
-                                              const RequestLimits& limits) {
-  const Line line = FindLine(request, '\r', limits.inline_bytes_max);
-  if (line == Line::kTooLong) return Fail("too big mbulk count string");
-  if (line == Line::kPartial) return Step::kNeedMore;
-  const std::optional<std::int64_t> count = ParseStrictInteger(request.substr(1, line_end_ - 1));
-  if (!count || *count > static_cast<std::int64_t>(limits.arguments_max)) {
-    return Fail("invalid multibulk length");
-  }
-  if (limits.unauthenticated && *count > std::int64_t{kUnauthenticatedArgumentsMax}) {
+RequestParser::Step RequestParser::TakeCount(std::string_view line, const RequestLimits& limits) {
+  const std::int64_t count = ParseStrictInteger(line.substr(1)).value_or(INT64_MAX);
+  argument_count_ = static_cast<std::size_t>(std::max<std::int64_t>(count, 0));
+  if (argument_count_ > limits.arguments_max) return Fail("invalid multibulk length");
+  if (limits.unauthenticated && argument_count_ > kUnauthenticatedArgumentsMax) {
     return Fail("unauthenticated multibulk length");
   }
-  position_ = line_end_ + 2;
-  if (*count > 0) arguments_left_ = static_cast<std::size_t>(*count);
   return Step::kDone;
 }
 
-RequestParser::Step RequestParser::ParseBulkLength(std::string_view request,
-                                                   const RequestLimits& limits) {
-  const Line line = FindLine(request, '\r', limits.inline_bytes_max);
-  if (line == Line::kTooLong) return Fail("too big bulk count string");
-  if (line == Line::kPartial) return Step::kNeedMore;
-  const char type = request[position_];
-  if (type != '$') {
-    const char shown = type == '\r' || type == '\n' ? ' ' : type;
+RequestParser::Step RequestParser::TakeLength(std::string_view line, const RequestLimits& limits) {
+  if (!line.starts_with('$')) {
+    const char shown = line.empty() || line[0] == '\n' ? ' ' : line[0];
     return Fail(std::string("expected '$', got '") + shown + "'");
   }
-  const std::optional<std::int64_t> length =
-      ParseStrictInteger(request.substr(position_ + 1, line_end_ - position_ - 1));
-  if (!length || *length < 0 || *length > static_cast<std::int64_t>(limits.bulk_bytes_max)) {
-    return Fail("invalid bulk length");
-  }
-  const auto bytes = static_cast<std::size_t>(*length);
+  // A negative length is above every limit.
+  const auto bytes = static_cast<std::size_t>(ParseStrictInteger(line.substr(1)).value_or(-1));
+  if (bytes > limits.bulk_bytes_max) return Fail("invalid bulk length");
   if (limits.unauthenticated && bytes > kUnauthenticatedBulkBytesMax) {
     return Fail("unauthenticated bulk length");
   }
-  if (line_end_ + 2 + bytes + 2 > limits.request_bytes_max) {
-    return Fail("request exceeds the limit of " + std::to_string(limits.request_bytes_max) +
-                (limits.unauthenticated ? " bytes" : " bytes (limits.request_bytes_max)"));
-  }
-  position_ = line_end_ + 2;
-  bulk_bytes_ = bytes;
-  return Step::kDone;
+  pieces_.push_back({position_, bytes});
+  // The two bytes after an argument are taken to be its CRLF and not looked at, as in Redis.
+  position_ += bytes + 2;
+  if (position_ <= limits.request_bytes_max) return Step::kDone;
+  return Fail("request exceeds the limit of " + std::to_string(limits.request_bytes_max) +
+              (limits.unauthenticated ? " bytes" : " bytes (limits.request_bytes_max)"));
 }
 
 RequestParser::Step RequestParser::ParseInline(std::string_view request,
@@ -350,8 +335,6 @@ RequestParser::Step RequestParser::Fail(std::string_view what) {
 void RequestParser::StartNext() {
   position_ = 0;
   scanned_ = 0;
-  arguments_left_ = 0;
-  bulk_bytes_ = kUnknown;
   if (pieces_.capacity() > kPiecesKept) pieces_ = std::vector<Piece>();
   pieces_.clear();
 }

@@ -10,10 +10,11 @@ seshat_layer(scripting
     sandbox.cc
     script_engine.cc
     script_text.cc
+    string_pattern.cc
     struct_library.cc
     table_library.cc
   PUBLIC seshat::base seshat::resp
-  PRIVATE PkgConfig::lua OpenSSL::Crypto
+  PRIVATE absl::inlined_vector absl::strings fmt::fmt PkgConfig::lua seshat_utf8
   TESTS garbage_test.cc script_engine_test.cc script_golden_test.cc sandbox_test.cc
   TEST_LIBRARIES seshat_test_support)
 

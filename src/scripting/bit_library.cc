@@ -1,21 +1,23 @@
 // `bit`: operations on 32-bit integers, as Lua BitOp 1.0.2 defines them.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <cstdlib>
+#include <string>
 
 #include "lua_libraries.h"
+#include "lua_state.h"
 
 namespace seshat {
 namespace {
 
 // The lowest 32 bits of the number, rounded to an integer.
 std::uint32_t BitsAt(lua_State* lua, int index) {
-  const double number = lua_tonumber(lua, index);
-  // Adding 2^52 + 2^51 moves the integer into the lowest bits of the double.
-  const auto bits = static_cast<std::uint32_t>(std::bit_cast<std::uint64_t>(number + 0x1.8p52));
-  if (bits == 0 && !lua_isnumber(lua, index)) luaL_typerror(lua, index, "number");
-  return bits;
+  // The sum has the integer in its lowest bits. Beyond 2^51 it gives what scripts get in Redis.
+  const double shifted = luaL_checknumber(lua, index) + 0x1.8p52;
+  return static_cast<std::uint32_t>(std::bit_cast<std::uint64_t>(shifted));
 }
 
 int Return(lua_State* lua, std::uint32_t bits) {
@@ -36,14 +38,13 @@ int Shift(lua_State* lua, Operation operation) {
   return Return(lua, operation(bits, static_cast<int>(BitsAt(lua, 2) & 31)));
 }
 
-int ToHex(lua_State* lua) {
-  std::uint32_t bits = BitsAt(lua, 1);
+// The second argument is the number of digits. A negative one asks for capitals.
+int FormatBits(lua_State* lua) {
+  const std::uint32_t bits = BitsAt(lua, 1);
   const std::int64_t digits = lua_isnone(lua, 2) ? 8 : static_cast<std::int32_t>(BitsAt(lua, 2));
-  const char* const alphabet = digits < 0 ? "0123456789ABCDEF" : "0123456789abcdef";
-  char text[8];
-  const auto size = static_cast<std::size_t>(std::min<std::int64_t>(std::abs(digits), 8));
-  for (std::size_t i = size; i > 0; --i, bits >>= 4) text[i - 1] = alphabet[bits & 15];
-  lua_pushlstring(lua, text, size);
+  const std::string all = digits < 0 ? fmt::format("{:08X}", bits) : fmt::format("{:08x}", bits);
+  PushText(lua,
+           all.substr(8 - std::min<std::size_t>(static_cast<std::size_t>(std::abs(digits)), 8)));
   return 1;
 }
 
@@ -64,7 +65,7 @@ constexpr luaL_Reg kBitFunctions[] = {
     {"rol", [](lua_State* lua) { return Shift(lua, std::rotl<std::uint32_t>); }},
     {"ror", [](lua_State* lua) { return Shift(lua, std::rotr<std::uint32_t>); }},
     {"bswap", [](lua_State* lua) { return Return(lua, __builtin_bswap32(BitsAt(lua, 1))); }},
-    {"tohex", ToHex},
+    {"tohex", FormatBits},
     {nullptr, nullptr}};
 
 }  // namespace

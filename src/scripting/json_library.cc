@@ -1,22 +1,38 @@
-// `cjson`: JSON as Lua CJSON 2.1.0 writes and reads it, with its settings and its errors.
+// `cjson`: JSON with the results, settings and errors of Lua CJSON 2.1.0.
+//
+// Neither direction recurses. The open tables are on Lua's stack, and the reader follows the
+// grammar as a table of states.
+// Source: RFC 8259; the manual of Lua CJSON.
+#include <absl/container/inlined_vector.h>
+#include <fmt/format.h>
 #include <strings.h>
+#include <utf8cpp/utf8/unchecked.h>
+
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <climits>
 #include <cmath>
 #include <cstddef>
-#include <cstdio>
+#include <cstdint>
 #include <cstdlib>
+#include <cstring>
+#include <iterator>
 #include <new>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "lua_libraries.h"
 #include "lua_state.h"
 
 namespace seshat {
 namespace {
+
+// The bytes that have a short escape, and the letters of those escapes.
+constexpr std::string_view kEscapedBytes = "\"\\/\b\t\n\f\r";
+constexpr std::string_view kEscapeLetters = "\"\\/btnfr";
 
 // Those of the table that cjson.new gave, or else of the script.
 JsonSettings& SettingsOf(lua_State* lua) {
@@ -26,510 +42,371 @@ JsonSettings& SettingsOf(lua_State* lua) {
 
 class JsonWriter {
  public:
-  JsonWriter(lua_State* lua, const JsonSettings& settings)
-      : lua_(lua), settings_(settings), out_(lua) {}
+  explicit JsonWriter(lua_State* lua) : lua_(lua), settings_(SettingsOf(lua)), out_(lua) {}
 
-  // The value on top of the stack, which stays there.
-  void Write(int depth) {
-    switch (lua_type(lua_, -1)) {
-      case LUA_TSTRING:
-        return WriteString(TextAt(lua_, -1));
-      case LUA_TNUMBER:
-        return WriteNumber(-1);
-      case LUA_TBOOLEAN:
-        return out_.Append(lua_toboolean(lua_, -1) ? "true" : "false");
-      case LUA_TNIL:
-        return out_.Append("null");
-      case LUA_TTABLE:
-        return WriteTable(depth + 1);
-      case LUA_TLIGHTUSERDATA:
-        if (lua_touserdata(lua_, -1) == nullptr) return out_.Append("null");
-        [[fallthrough]];
-      default:
-        Fail(-1, "type not supported");
-    }
+  // Replaces the value on top of the stack by its text.
+  void Run() {
+    do {
+      lua_istable(lua_, -1) ? Open() : TakeScalar();
+      while (!open_.empty() && !PushNextItem(open_.back())) Close();
+    } while (!open_.empty());
+    out_.Push();
   }
 
-  const LuaText& out() const { return out_; }
-
  private:
-  void Fail(int index, const char* reason) {
+  // On the stack, an object is followed by the key of its current item.
+  struct OpenTable {
+    int length = 0;  // 0: an object
+    int written = 0;
+  };
+
+  void Refuse(int index, const char* reason) {
     luaL_error(lua_, "Cannot serialise %s: %s", luaL_typename(lua_, index), reason);
   }
 
-  void WriteString(std::string_view text) {
-    constexpr std::string_view kEscaped = "\"\\/\b\t\n\f\r";
-    constexpr std::string_view kLetters = "\"\\/btnfr";
-    out_.Append('"');
-    for (const char c : text) {
-      const std::size_t place = kEscaped.find(c);
-      if (place != std::string_view::npos) {
-        out_.Append('\\');
-        out_.Append(kLetters[place]);
-      } else if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
-        std::array<char, 8> code;
-        std::snprintf(code.data(), code.size(), "\\u%04x", static_cast<unsigned>(c));
-        out_.Append(std::string_view(code.data(), 6));
-      } else {
-        out_.Append(c);
-      }
+  void Open() {
+    const auto depth = static_cast<int>(open_.size() + 1);
+    if (depth > settings_.encode_depth_max || !lua_checkstack(lua_, 4)) {
+      luaL_error(lua_, "Cannot serialise, excessive nesting (%d)", depth);
     }
+    const TableKeys keys = SurveyKeys(lua_, lua_gettop(lua_));
+    const bool is_sparse = keys.has_only_positions && settings_.sparse_ratio > 0 &&
+                           keys.position_max > std::max<std::int64_t>(std::int64_t{keys.count} *
+                                                                          settings_.sparse_ratio,
+                                                                      settings_.sparse_safe);
+    if (is_sparse && settings_.sparse_convert == 0) Refuse(-1, "excessively sparse array");
+    open_.push_back({.length = keys.has_only_positions && !is_sparse ? keys.position_max : 0});
+    out_.Append(open_.back().length > 0 ? '[' : '{');
+    if (open_.back().length == 0) lua_pushnil(lua_);
+  }
+
+  void Close() {
+    out_.Append(open_.back().length > 0 ? ']' : '}');
+    open_.pop_back();
+    lua_pop(lua_, 1);
+  }
+
+  // Pushes the table's next value, and writes what precedes it. False: there is none.
+  bool PushNextItem(OpenTable& table) {
+    if (table.length > 0 ? table.written == table.length : lua_next(lua_, -2) == 0) return false;
+    if (table.written++ > 0) out_.Append(',');
+    if (table.length > 0) {
+      lua_rawgeti(lua_, -1, table.written);
+      return true;
+    }
+    if (!lua_isstring(lua_, -2)) Refuse(-2, "table key must be a number or string");
+    WriteQuoted(-2);
+    out_.Append(':');
+    return true;
+  }
+
+  void TakeScalar() {
+    const int type = lua_type(lua_, -1);
+    if (type == LUA_TSTRING) {
+      WriteQuoted(-1);
+    } else if (type == LUA_TNUMBER) {
+      WriteNumber(-1);
+    } else if (type == LUA_TBOOLEAN) {
+      out_.Append(lua_toboolean(lua_, -1) ? "true" : "false");
+    } else if (type == LUA_TNIL || (type == LUA_TLIGHTUSERDATA && !lua_touserdata(lua_, -1))) {
+      out_.Append("null");
+    } else {
+      Refuse(-1, "type not supported");
+    }
+    lua_pop(lua_, 1);
+  }
+
+  // Of a string or a number.
+  void WriteQuoted(int index) {
     out_.Append('"');
+    lua_type(lua_, index) == LUA_TNUMBER ? WriteNumber(index) : WriteEscaped(TextAt(lua_, index));
+    out_.Append('"');
+  }
+
+  void WriteEscaped(std::string_view text) {
+    while (true) {
+      const auto* const special = std::ranges::find_if(text, [](unsigned char byte) {
+        return byte < ' ' || byte == 0x7f || byte == '"' || byte == '\\' || byte == '/';
+      });
+      out_.Append({text.begin(), special});
+      if (special == text.end()) return;
+      const std::size_t known = kEscapedBytes.find(*special);
+      out_.Append(known == std::string_view::npos ? fmt::format("\\u{:04x}", int{*special})
+                                                  : std::string{'\\', kEscapeLetters[known]});
+      text = {special + 1, text.end()};
+    }
   }
 
   void WriteNumber(int index) {
     const double number = lua_tonumber(lua_, index);
-    if (!std::isfinite(number)) {
-      if (settings_.encode_invalid_numbers == 0) Fail(index, "must not be NaN or Inf");
-      if (settings_.encode_invalid_numbers == 2) return out_.Append("null");
-      if (std::isnan(number)) return out_.Append("nan");
-    }
+    const int invalid =
+        std::isfinite(number) ? JsonSettings::kOn : settings_.encode_invalid_numbers;
+    if (invalid == JsonSettings::kOff) Refuse(index, "must not be NaN or Inf");
+    if (invalid == JsonSettings::kNull) return out_.Append("null");
+    if (std::isnan(number)) return out_.Append("nan");
     std::array<char, 32> text;
-    const int size =
-        std::snprintf(text.data(), text.size(), "%.*g", settings_.number_precision, number);
-    out_.Append(std::string_view(text.data(), static_cast<std::size_t>(size)));
-  }
-
-  void WriteTable(int depth) {
-    if (depth > settings_.encode_depth_max || !lua_checkstack(lua_, 4)) {
-      luaL_error(lua_, "Cannot serialise, excessive nesting (%d)", depth);
-    }
-    const double length = ArrayLength();
-    if (length <= 0) return WriteObject(depth);
-    out_.Append('[');
-    for (int i = 1; i <= length; ++i) {
-      if (i > 1) out_.Append(',');
-      lua_rawgeti(lua_, -1, i);
-      Write(depth);
-      lua_pop(lua_, 1);
-    }
-    out_.Append(']');
-  }
-
-  void WriteObject(int depth) {
-    out_.Append('{');
-    lua_pushnil(lua_);
-    for (bool first = true; lua_next(lua_, -2); first = false) {
-      if (!first) out_.Append(',');
-      if (lua_type(lua_, -2) == LUA_TNUMBER) {
-        out_.Append('"');
-        WriteNumber(-2);
-        out_.Append('"');
-      } else if (lua_type(lua_, -2) == LUA_TSTRING) {
-        WriteString(TextAt(lua_, -2));
-      } else {
-        Fail(-2, "table key must be a number or string");
-      }
-      out_.Append(':');
-      Write(depth);
-      lua_pop(lua_, 1);
-    }
-    out_.Append('}');
-  }
-
-  // Its highest position; -1 for a table that has other keys, or few for its length.
-  double ArrayLength() {
-    double highest = 0;
-    double items = 0;
-    lua_pushnil(lua_);
-    while (lua_next(lua_, -2)) {
-      const double key = lua_type(lua_, -2) == LUA_TNUMBER ? lua_tonumber(lua_, -2) : 0;
-      lua_pop(lua_, 1);
-      if (!(key >= 1) || std::floor(key) != key || key > INT_MAX) {
-        lua_pop(lua_, 1);
-        return -1;
-      }
-      highest = std::max(highest, key);
-      ++items;
-    }
-    if (settings_.sparse_ratio > 0 && highest > items * settings_.sparse_ratio &&
-        highest > settings_.sparse_safe) {
-      if (!settings_.sparse_convert) Fail(-1, "excessively sparse array");
-      return -1;
-    }
-    return highest;
+    out_.Append({text.data(), std::to_chars(text.data(), text.data() + text.size(), number,
+                                            std::chars_format::general, settings_.number_precision)
+                                  .ptr});
   }
 
   lua_State* const lua_;
   const JsonSettings& settings_;
   LuaText out_;
+  absl::InlinedVector<OpenTable, 16> open_;
+};
+
+// The tokens are named by one byte each: punctuation by itself, s for a string, n for a number,
+// b for a boolean, 0 for null, $ for the end of the text, and ? for a mistake.
+constexpr std::string_view kJsonTokens = "{}[]:,snb0$";
+constexpr const char* kJsonTokenNames[] = {"T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END",
+                                           "T_COLON",     "T_COMMA",   "T_STRING",    "T_NUMBER",
+                                           "T_BOOLEAN",   "T_NULL",    "T_END"};
+
+struct JsonState {
+  std::string_view tokens = {};  // those that may come next
+  const char* description = "";
+};
+constexpr JsonState kBeforeValue{"snb0{[", "value"};
+constexpr JsonState kBeforeFirstElement{"snb0{[]", "value"};
+constexpr JsonState kAfterElement{",]", "comma or array end"};
+constexpr JsonState kBeforeKey{"s", "object key string"};
+constexpr JsonState kBeforeFirstKey{"s}", "object key string"};
+constexpr JsonState kAfterKey{":", "colon"};
+constexpr JsonState kAfterMember{",}", "comma or object end"};
+constexpr JsonState kAfterDocument{"$", "the end"};
+
+class JsonReader {
+ public:
+  // Pre: a zero byte follows `text`, as in every string of Lua. The first one ends the document.
+  JsonReader(lua_State* lua, const char* text)
+      : lua_(lua), settings_(SettingsOf(lua)), begin_(text), at_(text) {}
+
+  // Pushes what the whole text means.
+  void Run() {
+    LuaState& lua_state = LuaState::Of(lua_);
+    for (const JsonState* state = &kBeforeValue; state != nullptr;) {
+      lua_state.CheckStop(lua_);
+      while (*at_ == ' ' || *at_ == '\t' || *at_ == '\n' || *at_ == '\r') ++at_;
+      const char* const start = at_;
+      const char token = ReadToken();
+      if (std::ranges::find(state->tokens, token) == state->tokens.end()) {
+        luaL_error(lua_, "Expected %s but found %s at character %d", state->description,
+                   token == '?' ? mistake_ : kJsonTokenNames[kJsonTokens.find(token)],
+                   static_cast<int>((token == '?' ? at_ : start) - begin_ + 1));
+      }
+      state = StateAfter(state, token);
+    }
+  }
+
+ private:
+  static constexpr int kObject = -1;
+
+  const JsonState* StateAfter(const JsonState* state, char token) {
+    if (token == '$') return nullptr;
+    if (token == ':') return &kBeforeValue;
+    if (token == ',') return open_.back() == kObject ? &kBeforeKey : &kBeforeValue;
+    if (token == 's' && (state == &kBeforeKey || state == &kBeforeFirstKey)) return &kAfterKey;
+    if (token == '{' || token == '[') {
+      open_.push_back(token == '{' ? kObject : 0);
+      if (std::ssize(open_) > settings_.decode_depth_max || !lua_checkstack(lua_, 4)) {
+        luaL_error(lua_, "Found too many nested data structures (%d) at character %d",
+                   static_cast<int>(open_.size()), static_cast<int>(at_ - begin_));
+      }
+      lua_newtable(lua_);
+      return token == '{' ? &kBeforeFirstKey : &kBeforeFirstElement;
+    }
+    if (token == '}' || token == ']') open_.pop_back();
+    // A complete value is on top of the stack.
+    if (open_.empty()) return &kAfterDocument;
+    if (open_.back() == kObject) {
+      lua_rawset(lua_, -3);
+      return &kAfterMember;
+    }
+    lua_rawseti(lua_, -2, ++open_.back());
+    return &kAfterElement;
+  }
+
+  char Mistake(const char* description) {
+    mistake_ = description;
+    return '?';
+  }
+
+  bool Take(std::string_view word) {
+    if (std::strncmp(at_, word.data(), word.size()) != 0) return false;
+    at_ += word.size();
+    return true;
+  }
+
+  // Pushes the token's value, if it has one.
+  char ReadToken() {
+    const char first = *at_;
+    if (first == '\0') return '$';
+    if (first == '"') return ReadString();
+    if (std::ranges::count(kJsonTokens.substr(0, 6), first) > 0) return *at_++;
+    if (first == 'n' && Take("null")) {
+      lua_pushlightuserdata(lua_, nullptr);
+      return '0';
+    }
+    if ((first == 't' && Take("true")) || (first == 'f' && Take("false"))) {
+      lua_pushboolean(lua_, first == 't');
+      return 'b';
+    }
+    return ReadNumber();
+  }
+
+  // By default the forms of strtod are allowed that JSON lacks: +1, 0x10, 007, inf and nan.
+  char ReadNumber() {
+    const auto is_digit = [](char byte) { return byte >= '0' && byte <= '9'; };
+    const bool begins_as_json = *at_ == '-' || is_digit(*at_);
+    const char* const digits = *at_ == '-' ? at_ + 1 : at_;
+    const bool is_extension =
+        *digits == '0' ? is_digit(digits[1]) || digits[1] == 'x' || digits[1] == 'X'
+                       : *at_ == '+' || (*digits > '9' && (strncasecmp(digits, "inf", 3) == 0 ||
+                                                           strncasecmp(digits, "nan", 3) == 0));
+    if (is_extension ? settings_.decode_invalid_numbers == JsonSettings::kOff : !begins_as_json) {
+      return Mistake(begins_as_json ? "invalid number" : "invalid token");
+    }
+    char* end = nullptr;
+    lua_pushnumber(lua_, std::strtod(at_, &end));
+    return std::exchange(at_, end) == end ? Mistake("invalid number") : 'n';
+  }
+
+  char ReadString() {
+    unescaped_.clear();
+    for (++at_;;) {
+      const std::string_view plain(at_, std::strcspn(at_, "\"\\"));
+      at_ += plain.size();
+      if (*at_ == '\0') return Mistake("unexpected end of string");
+      if (*at_ == '"') {
+        ++at_;
+        PushText(lua_, unescaped_.empty() ? plain : std::string_view(unescaped_.append(plain)));
+        return 's';
+      }
+      unescaped_.append(plain);
+      if (const std::size_t known = kEscapeLetters.find(at_[1]); known != std::string_view::npos) {
+        unescaped_.push_back(kEscapedBytes[known]);
+        at_ += 2;
+      } else if (!ReadUnicodeEscape()) {
+        return Mistake(at_[1] == 'u' ? "invalid unicode escape code" : "invalid escape code");
+      }
+    }
+  }
+
+  // The UTF-16 code unit of the \uXXXX at `text`.
+  static std::optional<std::uint16_t> CodeUnitAt(const char* text) {
+    std::uint16_t unit = 0;
+    const bool is_valid = strnlen(text, 6) == 6 && text[0] == '\\' && text[1] == 'u' &&
+                          std::from_chars(text + 2, text + 6, unit, 16).ptr == text + 6;
+    return is_valid ? std::optional(unit) : std::nullopt;
+  }
+
+  bool ReadUnicodeEscape() {
+    const auto is_in_half = [](std::uint16_t unit, int half) { return (unit & 0xfc00) == half; };
+    const std::optional<std::uint16_t> first = CodeUnitAt(at_);
+    if (!first || is_in_half(*first, 0xdc00)) return false;
+    const std::size_t count = is_in_half(*first, 0xd800) ? 2 : 1;
+    const std::uint16_t units[] = {*first, CodeUnitAt(at_ + 6).value_or(0)};
+    if (count == 2 && !is_in_half(units[1], 0xdc00)) return false;
+    utf8::unchecked::utf16to8(units, units + count, std::back_inserter(unescaped_));
+    at_ += 6 * count;
+    return true;
+  }
+
+  lua_State* const lua_;
+  const JsonSettings& settings_;
+  const char* const begin_;
+  const char* at_;
+  // For each open table: kObject, or the number of elements that the array has so far.
+  absl::InlinedVector<int, 16> open_;
+  std::string unescaped_;
+  const char* mistake_ = "";
 };
 
 int Encode(lua_State* lua) {
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
-  JsonWriter writer(lua, SettingsOf(lua));
-  writer.Write(0);
-  writer.out().Push();
+  JsonWriter(lua).Run();
   return 1;
 }
-
-std::optional<unsigned> HexDigits(std::string_view digits) {
-  if (digits.size() != 4) return std::nullopt;
-  unsigned code = 0;
-  for (const char c : digits) {
-    const char lower = static_cast<char>(c | 0x20);
-    if (c >= '0' && c <= '9') {
-      code = code * 16 + static_cast<unsigned>(c - '0');
-    } else if (lower >= 'a' && lower <= 'f') {
-      code = code * 16 + static_cast<unsigned>(lower - 'a' + 10);
-    } else {
-      return std::nullopt;
-    }
-  }
-  return code;
-}
-
-void AppendUtf8(unsigned code, std::string& out) {
-  const auto trail = [&](int shift) {
-    out.push_back(static_cast<char>(0x80 | (code >> shift & 0x3f)));
-  };
-  if (code <= 0x7f) {
-    out.push_back(static_cast<char>(code));
-  } else if (code <= 0x7ff) {
-    out.push_back(static_cast<char>(0xc0 | code >> 6));
-    trail(0);
-  } else if (code <= 0xffff) {
-    out.push_back(static_cast<char>(0xe0 | code >> 12));
-    trail(6);
-    trail(0);
-  } else {
-    out.push_back(static_cast<char>(0xf0 | code >> 18));
-    trail(12);
-    trail(6);
-    trail(0);
-  }
-}
-
-class JsonReader {
- public:
-  // Pre: a zero byte follows `text`, as in every string of Lua.
-  JsonReader(lua_State* lua, std::string_view text, const JsonSettings& settings)
-      : lua_(lua), text_(text), settings_(settings) {}
-
-  // Pushes what the whole text means.
-  void Read() {
-    Next();
-    PushValue();
-    Next();
-    if (token_ != kEnd) Unexpected("the end");
-  }
-
- private:
-  enum class Token {
-    kObjectBegin,
-    kObjectEnd,
-    kArrayBegin,
-    kArrayEnd,
-    kString,
-    kNumber,
-    kBoolean,
-    kNull,
-    kColon,
-    kComma,
-    kEnd,
-    kWrong,
-  };
-  using enum Token;
-  // As they stand in errors.
-  static constexpr std::array<const char*, 11> kNames = {
-      "T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END", "T_STRING", "T_NUMBER",
-      "T_BOOLEAN",   "T_NULL",    "T_COLON",     "T_COMMA",   "T_END"};
-
-  char At(std::size_t place) const { return place < text_.size() ? text_[place] : '\0'; }
-
-  void Unexpected(const char* expected) {
-    const char* const found = token_ == kWrong ? wrong_ : kNames[static_cast<std::size_t>(token_)];
-    luaL_error(lua_, "Expected %s but found %s at character %d", expected, found,
-               static_cast<int>(token_at_) + 1);
-  }
-  void SetWrong(const char* what) {
-    token_ = kWrong;
-    wrong_ = what;
-    token_at_ = at_;
-  }
-
-  void Next() {
-    while (at_ < text_.size() && std::string_view(" \t\n\r").contains(text_[at_])) ++at_;
-    token_at_ = at_;
-    switch (At(at_)) {
-      case '\0':
-        token_ = kEnd;
-        return;
-      case '{':
-        return Take(kObjectBegin, 1);
-      case '}':
-        return Take(kObjectEnd, 1);
-      case '[':
-        return Take(kArrayBegin, 1);
-      case ']':
-        return Take(kArrayEnd, 1);
-      case ':':
-        return Take(kColon, 1);
-      case ',':
-        return Take(kComma, 1);
-      case '"':
-        return NextString();
-      default:
-        return NextWord();
-    }
-  }
-  void Take(Token token, std::size_t size) {
-    token_ = token;
-    at_ += size;
-  }
-
-  void NextWord() {
-    const std::string_view rest = text_.substr(at_);
-    const char first = rest[0];
-    if (first == '-' || (first >= '0' && first <= '9')) {
-      if (!settings_.decode_invalid_numbers && IsInvalidNumber()) return SetWrong("invalid number");
-      return NextNumber();
-    }
-    if (rest.starts_with("true") || rest.starts_with("false")) {
-      boolean_ = first == 't';
-      return Take(kBoolean, boolean_ ? 4 : 5);
-    }
-    if (rest.starts_with("null")) return Take(kNull, 4);
-    if (settings_.decode_invalid_numbers && IsInvalidNumber()) return NextNumber();
-    SetWrong("invalid token");
-  }
-
-  void NextNumber() {
-    char* end = nullptr;
-    number_ = std::strtod(text_.data() + at_, &end);
-    const auto size = static_cast<std::size_t>(end - (text_.data() + at_));
-    if (size == 0) return SetWrong("invalid number");
-    Take(kNumber, size);
-  }
-
-  // What strtod takes and JSON does not: +1, 0x10, 007, inf, nan.
-  bool IsInvalidNumber() const {
-    if (At(at_) == '+') return true;
-    const std::size_t begin = at_ + (At(at_) == '-' ? 1 : 0);
-    const char first = At(begin);
-    const char second = At(begin + 1);
-    if (first == '0') return (second | 0x20) == 'x' || (second >= '0' && second <= '9');
-    if (first <= '9') return false;
-    return strncasecmp(text_.data() + begin, "inf", 3) == 0 ||
-           strncasecmp(text_.data() + begin, "nan", 3) == 0;
-  }
-
-  void NextString() {
-    string_.clear();
-    for (++at_; At(at_) != '"';) {
-      if (At(at_) == '\0') return SetWrong("unexpected end of string");
-      if (At(at_) != '\\') {
-        string_.push_back(text_[at_++]);
-        continue;
-      }
-      const char escape = At(at_ + 1);
-      if (escape == 'u') {
-        if (!ReadUnicode()) return SetWrong("invalid unicode escape code");
-        continue;
-      }
-      constexpr std::string_view kLetters = "\"\\/btnfr";
-      const std::size_t place = kLetters.find(escape);
-      if (place == std::string_view::npos) return SetWrong("invalid escape code");
-      string_.push_back("\"\\/\b\t\n\f\r"[place]);
-      at_ += 2;
-    }
-    ++at_;
-    token_ = kString;
-  }
-
-  // \uXXXX, or two of them for what UTF-16 writes as a pair.
-  bool ReadUnicode() {
-    std::optional<unsigned> code = HexDigits(text_.substr(at_ + 2, 4));
-    if (!code) return false;
-    std::size_t size = 6;
-    if ((*code & 0xf800) == 0xd800) {
-      if ((*code & 0x400) != 0 || At(at_ + 6) != '\\' || At(at_ + 7) != 'u') return false;
-      const std::optional<unsigned> low = HexDigits(text_.substr(at_ + 8, 4));
-      if (!low || (*low & 0xfc00) != 0xdc00) return false;
-      code = ((*code & 0x3ff) << 10 | (*low & 0x3ff)) + 0x10000;
-      size = 12;
-    }
-    AppendUtf8(*code, string_);
-    at_ += size;
-    return true;
-  }
-
-  void PushValue() {
-    LuaState::Of(lua_).CheckStop(lua_);
-    if (token_ == kString) {
-      lua_pushlstring(lua_, string_.data(), string_.size());
-    } else if (token_ == kNumber) {
-      lua_pushnumber(lua_, number_);
-    } else if (token_ == kBoolean) {
-      lua_pushboolean(lua_, boolean_);
-    } else if (token_ == kNull) {
-      lua_pushlightuserdata(lua_, nullptr);
-    } else if (token_ == kObjectBegin) {
-      PushObject();
-    } else if (token_ == kArrayBegin) {
-      PushArray();
-    } else {
-      Unexpected("value");
-    }
-  }
-
-  void Descend() {
-    if (++depth_ <= settings_.decode_depth_max && lua_checkstack(lua_, 4)) return;
-    luaL_error(lua_, "Found too many nested data structures (%d) at character %d", depth_,
-               static_cast<int>(at_));
-  }
-
-  void PushObject() {
-    Descend();
-    lua_newtable(lua_);
-    Next();
-    while (token_ != kObjectEnd) {
-      if (token_ != kString) Unexpected("object key string");
-      lua_pushlstring(lua_, string_.data(), string_.size());
-      Next();
-      if (token_ != kColon) Unexpected("colon");
-      Next();
-      PushValue();
-      lua_rawset(lua_, -3);
-      Next();
-      if (token_ == kObjectEnd) break;
-      if (token_ != kComma) Unexpected("comma or object end");
-      Next();
-      if (token_ == kObjectEnd) Unexpected("object key string");
-    }
-    --depth_;
-  }
-
-  void PushArray() {
-    Descend();
-    lua_newtable(lua_);
-    Next();
-    for (int i = 1; token_ != kArrayEnd; ++i) {
-      PushValue();
-      lua_rawseti(lua_, -2, i);
-      Next();
-      if (token_ == kArrayEnd) break;
-      if (token_ != kComma) Unexpected("comma or array end");
-      Next();
-      if (token_ == kArrayEnd) Unexpected("value");
-    }
-    --depth_;
-  }
-
-  lua_State* const lua_;
-  const std::string_view text_;
-  const JsonSettings& settings_;
-  std::size_t at_ = 0;
-  int depth_ = 0;
-  Token token_ = kEnd;
-  const char* wrong_ = "";
-  std::size_t token_at_ = 0;
-  std::string string_;
-  double number_ = 0;
-  bool boolean_ = false;
-};
 
 int Decode(lua_State* lua) {
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
-  luaL_checkstring(lua, 1);
-  const std::string_view text = TextAt(lua, 1);
-  if (text.size() >= 2 && (text[0] == '\0' || text[1] == '\0')) {
+  const std::string_view text = CheckText(lua, 1);
+  if (text.size() >= 2 && text.substr(0, 2).contains('\0')) {
     return luaL_error(lua, "JSON parser does not support UTF-16 or UTF-32");
   }
-  JsonReader(lua, text, SettingsOf(lua)).Read();
+  JsonReader(lua, text.data()).Run();
   return 1;
 }
 
-// Settings: a function gives the value, after changing it when it has an argument.
+// An argument of a function that shows settings, and changes those that it is given.
+struct JsonSetting {
+  std::string_view function = {};
+  int JsonSettings::* value = nullptr;
+  int min = 0;
+  int max = JsonSettings::kOn;
+  bool is_switch = false;
+};
 
-void FillArguments(lua_State* lua, int count) {
+constexpr JsonSetting kJsonSettings[] = {
+    {.function = "encode_sparse_array", .value = &JsonSettings::sparse_convert, .is_switch = true},
+    {"encode_sparse_array", &JsonSettings::sparse_ratio, 0, INT_MAX},
+    {"encode_sparse_array", &JsonSettings::sparse_safe, 0, INT_MAX},
+    {"encode_max_depth", &JsonSettings::encode_depth_max, 1, INT_MAX},
+    {"decode_max_depth", &JsonSettings::decode_depth_max, 1, INT_MAX},
+    {"encode_number_precision", &JsonSettings::number_precision, 1, 14},
+    {.function = "encode_keep_buffer", .value = &JsonSettings::keep_buffer, .is_switch = true},
+    {"encode_invalid_numbers", &JsonSettings::encode_invalid_numbers, 0, JsonSettings::kNull, true},
+    {"decode_invalid_numbers", &JsonSettings::decode_invalid_numbers, 0, JsonSettings::kOn, true}};
+
+int ReadSetting(lua_State* lua, int argument, const JsonSetting& setting) {
+  if (setting.is_switch) {
+    const char* const names[] = {"off", "on", setting.max == JsonSettings::kNull ? "null" : nullptr,
+                                 nullptr};
+    return lua_isboolean(lua, argument) ? lua_toboolean(lua, argument)
+                                        : luaL_checkoption(lua, argument, nullptr, names);
+  }
+  const int value = luaL_checkint(lua, argument);
+  if (value >= setting.min && value <= setting.max) return value;
+  return luaL_argerror(
+      lua, 1, lua_pushfstring(lua, "expected integer between %d and %d", setting.min, setting.max));
+}
+
+// The second upvalue is the function's name.
+int ExchangeSettings(lua_State* lua) {
+  const std::string_view name = TextAt(lua, lua_upvalueindex(2));
+  const auto count =
+      static_cast<int>(std::ranges::count(kJsonSettings, name, &JsonSetting::function));
   luaL_argcheck(lua, lua_gettop(lua) <= count, count + 1, "found too many arguments");
   lua_settop(lua, count);
-}
-
-void IntegerSetting(lua_State* lua, int index, int& setting, int min, int max) {
-  if (!lua_isnil(lua, index)) {
-    const auto value = static_cast<int>(luaL_checkinteger(lua, index));
-    std::array<char, 64> expected;
-    std::snprintf(expected.data(), expected.size(), "expected integer between %d and %d", min, max);
-    luaL_argcheck(lua, min <= value && value <= max, 1, expected.data());
-    setting = value;
+  const JsonSetting* setting = std::ranges::find(kJsonSettings, name, &JsonSetting::function);
+  for (int argument = 1; argument <= count; ++argument, ++setting) {
+    int& value = SettingsOf(lua).*setting->value;
+    if (!lua_isnil(lua, argument)) value = ReadSetting(lua, argument, *setting);
+    if (!setting->is_switch) {
+      lua_pushinteger(lua, value);
+    } else {
+      value == JsonSettings::kNull ? PushText(lua, "null") : lua_pushboolean(lua, value);
+    }
   }
-  lua_pushinteger(lua, setting);
-}
-
-void BooleanSetting(lua_State* lua, int index, bool& setting) {
-  static constexpr const char* kOptions[] = {"off", "on", nullptr};
-  if (lua_isboolean(lua, index)) {
-    setting = lua_toboolean(lua, index) != 0;
-  } else if (!lua_isnil(lua, index)) {
-    setting = luaL_checkoption(lua, index, nullptr, kOptions) == 1;
-  }
-  lua_pushboolean(lua, setting);
-}
-
-int EncodeSparseArray(lua_State* lua) {
-  FillArguments(lua, 3);
-  JsonSettings& settings = SettingsOf(lua);
-  BooleanSetting(lua, 1, settings.sparse_convert);
-  IntegerSetting(lua, 2, settings.sparse_ratio, 0, INT_MAX);
-  IntegerSetting(lua, 3, settings.sparse_safe, 0, INT_MAX);
-  return 3;
-}
-
-template <int JsonSettings::* kSetting, int kMax>
-int IntegerFunction(lua_State* lua) {
-  FillArguments(lua, 1);
-  IntegerSetting(lua, 1, SettingsOf(lua).*kSetting, 1, kMax);
-  return 1;
-}
-
-template <bool JsonSettings::* kSetting>
-int BooleanFunction(lua_State* lua) {
-  FillArguments(lua, 1);
-  BooleanSetting(lua, 1, SettingsOf(lua).*kSetting);
-  return 1;
-}
-
-int EncodeInvalidNumbers(lua_State* lua) {
-  static constexpr const char* kOptions[] = {"off", "on", "null", nullptr};
-  FillArguments(lua, 1);
-  int& setting = SettingsOf(lua).encode_invalid_numbers;
-  if (lua_isboolean(lua, 1)) {
-    setting = lua_toboolean(lua, 1);
-  } else if (!lua_isnil(lua, 1)) {
-    setting = luaL_checkoption(lua, 1, nullptr, kOptions);
-  }
-  if (setting == 2) {
-    lua_pushliteral(lua, "null");
-  } else {
-    lua_pushboolean(lua, setting);
-  }
-  return 1;
+  return count;
 }
 
 int New(lua_State* lua);
 
-constexpr luaL_Reg kJsonFunctions[] = {
-    {"encode", Encode},
-    {"decode", Decode},
-    {"encode_sparse_array", EncodeSparseArray},
-    {"encode_max_depth", IntegerFunction<&JsonSettings::encode_depth_max, INT_MAX>},
-    {"decode_max_depth", IntegerFunction<&JsonSettings::decode_depth_max, INT_MAX>},
-    {"encode_number_precision", IntegerFunction<&JsonSettings::number_precision, 14>},
-    {"encode_keep_buffer", BooleanFunction<&JsonSettings::keep_buffer>},
-    {"encode_invalid_numbers", EncodeInvalidNumbers},
-    {"decode_invalid_numbers", BooleanFunction<&JsonSettings::decode_invalid_numbers>},
-    {"new", New}};
-
 // Takes the settings on top of the stack, or a nil for the script's.
 void PushTable(lua_State* lua) {
   lua_newtable(lua);
-  for (const luaL_Reg& entry : kJsonFunctions) {
+  const auto add = [lua](const char* name, lua_CFunction function) {
     lua_pushvalue(lua, -2);
-    lua_pushcclosure(lua, entry.func, 1);
-    lua_setfield(lua, -2, entry.name);
-  }
+    lua_pushstring(lua, name);
+    lua_pushcclosure(lua, function, 2);
+    lua_setfield(lua, -2, name);
+  };
+  add("encode", Encode);
+  add("decode", Decode);
+  for (const JsonSetting& setting : kJsonSettings) add(setting.function.data(), ExchangeSettings);
+  add("new", New);
   lua_pushlightuserdata(lua, nullptr);
   lua_setfield(lua, -2, "null");
   lua_pushliteral(lua, "cjson");

@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include <climits>
 #include "seshat/base/check.h"
 
 namespace seshat {
@@ -125,6 +126,24 @@ std::string_view TextAt(lua_State* lua, int index) {
   std::size_t size = 0;
   const char* const text = lua_tolstring(lua, index, &size);
   return text == nullptr ? std::string_view() : std::string_view(text, size);
+}
+
+std::string_view CheckText(lua_State* lua, int argument) {
+  std::size_t size = 0;
+  const char* const text = luaL_checklstring(lua, argument, &size);
+  return {text, size};
+}
+
+TableKeys SurveyKeys(lua_State* lua, int index) {
+  TableKeys keys;
+  for (lua_pushnil(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) {
+    ++keys.count;
+    const double key = lua_type(lua, -2) == LUA_TNUMBER ? lua_tonumber(lua, -2) : 0;
+    const int position = key >= 1 && key <= INT_MAX ? static_cast<int>(key) : 0;
+    keys.has_only_positions &= position > 0 && position == key;
+    keys.position_max = std::max(keys.position_max, position);
+  }
+  return keys;
 }
 
 void PushErrorReply(lua_State* lua, std::string_view text) {

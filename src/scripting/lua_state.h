@@ -37,15 +37,20 @@ struct ScriptRun {
 
 // cjson's settings; a script may change them for itself.
 struct JsonSettings {
-  bool sparse_convert = false;
+  // The values of a switch.
+  static constexpr int kOff = 0;
+  static constexpr int kOn = 1;
+  static constexpr int kNull = 2;
+
+  int sparse_convert = kOff;
   int sparse_ratio = 2;
   int sparse_safe = 10;
   int encode_depth_max = 1000;
   int decode_depth_max = 1000;
   int number_precision = 14;
-  int encode_invalid_numbers = 0;  // 0: an error, 1: as they are, 2: null
-  bool decode_invalid_numbers = true;
-  bool keep_buffer = true;  // kept for scripts that ask; no buffer is
+  int encode_invalid_numbers = kOff;
+  int decode_invalid_numbers = kOn;
+  int keep_buffer = kOn;  // kept for scripts that ask; no buffer is
 };
 
 // Thrown when Lua cannot allocate for a coroutine that it is about to resume. Lua has no error
@@ -139,6 +144,20 @@ class LuaText {
 // The string at `index`, or a number as one; empty for anything else. Lives while it is on the
 // stack.
 std::string_view TextAt(lua_State* lua, int index);
+// TextAt for an argument, which must be a string or a number.
+std::string_view CheckText(lua_State* lua, int argument);
+inline void PushText(lua_State* lua, std::string_view text) {
+  lua_pushlstring(lua, text.data(), text.size());
+}
+
+// What decides whether a table is encoded as an array.
+struct TableKeys {
+  int count = 0;
+  bool has_only_positions = true;  // integers from 1 to INT_MAX
+  int position_max = 0;
+};
+// Pre: `index` is positive, and the stack has room for two values.
+TableKeys SurveyKeys(lua_State* lua, int index);
 
 // Pushes what redis.pcall gives for an error: {err = "CODE text"}. Without a code, `text` is one
 // word or none, it gets "ERR".

@@ -1,8 +1,13 @@
-// `cmsgpack`: MessagePack as lua-cmsgpack 0.4.0 writes and reads it. It knows neither binary nor
-// extension types.
+// `cmsgpack`: MessagePack without its binary and extension types, with the results and errors of
+// lua-cmsgpack 0.4.0.
+//
+// Every value begins with a header: a type and one number, which is the value itself or a size. One
+// table describes the encodings of headers, and serves both directions.
+// Source: the MessagePack specification, "Formats".
 #include <algorithm>
+#include <array>
 #include <bit>
-#include <climits>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -13,284 +18,190 @@
 namespace seshat {
 namespace {
 
-constexpr int kPackDepthMax =
-    16;  // tables deeper than that are packed as nil: they may be circular
+enum class PackedType { kNil, kBoolean, kNatural, kSigned, kFloat, kDouble, kString, kArray, kMap };
 
-class Packer {
- public:
-  explicit Packer(lua_State* lua) : lua_(lua), out_(lua) {}
-
-  // Takes the value on top of the stack.
-  void Take(int depth) {
-    luaL_checkstack(lua_, 4, "in cmsgpack.pack");
-    switch (lua_type(lua_, -1)) {
-      case LUA_TSTRING:
-        PackString(TextAt(lua_, -1));
-        break;
-      case LUA_TBOOLEAN:
-        Byte(lua_toboolean(lua_, -1) ? 0xc3 : 0xc2);
-        break;
-      case LUA_TNUMBER:
-        PackNumber(lua_tonumber(lua_, -1));
-        break;
-      case LUA_TTABLE:
-        depth == kPackDepthMax ? Byte(0xc0) : PackTable(depth);
-        break;
-      default:
-        Byte(0xc0);
-    }
-    lua_pop(lua_, 1);
-  }
-
-  const LuaText& out() const { return out_; }
-
- private:
-  void Byte(unsigned byte) { out_.Append(static_cast<char>(byte)); }
-  // A byte that says what follows, and `size` bytes of `value`, the highest first.
-  void Tagged(unsigned tag, std::uint64_t value, int size) {
-    Byte(tag);
-    for (int shift = 8 * (size - 1); shift >= 0; shift -= 8) Byte(value >> shift & 0xff);
-  }
-
-  void PackString(std::string_view text) {
-    if (text.size() < 32) {
-      Byte(0xa0 | static_cast<unsigned>(text.size()));
-    } else if (text.size() <= 0xff) {
-      Tagged(0xd9, text.size(), 1);
-    } else {
-      text.size() <= 0xffff ? Tagged(0xda, text.size(), 2) : Tagged(0xdb, text.size(), 4);
-    }
-    out_.Append(text);
-  }
-
-  void PackNumber(double number) {
-    constexpr double kEnd = 9223372036854775808.0;  // 2^63
-    if (number >= -kEnd && number < kEnd &&
-        static_cast<double>(static_cast<std::int64_t>(number)) == number) {
-      return PackInteger(static_cast<std::int64_t>(number));
-    }
-    const auto single = static_cast<float>(number);
-    if (static_cast<double>(single) == number) {
-      Tagged(0xca, std::bit_cast<std::uint32_t>(single), 4);
-    } else {
-      Tagged(0xcb, std::bit_cast<std::uint64_t>(number), 8);
-    }
-  }
-
-  void PackInteger(std::int64_t number) {
-    const auto bits = static_cast<std::uint64_t>(number);
-    if (number >= -32 && number <= 127) return Byte(bits & 0xff);
-    if (number >= 0) {
-      if (number <= 0xff) return Tagged(0xcc, bits, 1);
-      if (number <= 0xffff) return Tagged(0xcd, bits, 2);
-      if (number <= 0xffffffff) return Tagged(0xce, bits, 4);
-      return Tagged(0xcf, bits, 8);
-    }
-    if (number >= INT8_MIN) return Tagged(0xd0, bits, 1);
-    if (number >= INT16_MIN) return Tagged(0xd1, bits, 2);
-    if (number >= INT32_MIN) return Tagged(0xd2, bits, 4);
-    Tagged(0xd3, bits, 8);
-  }
-
-  // `small`: the byte for up to 15 items; `large`: the byte before a size of 16 bits.
-  void PackCount(unsigned small, unsigned large, std::size_t count) {
-    if (count <= 15) return Byte(small | static_cast<unsigned>(count));
-    if (count <= 0xffff) return Tagged(large, count, 2);
-    Tagged(large + 1, count, 4);
-  }
-
-  void PackTable(int depth) {
-    std::size_t count = 0;
-    if (IsArray(count)) {
-      PackCount(0x90, 0xdc, count);
-      for (std::size_t i = 1; i <= count; ++i) {
-        lua_rawgeti(lua_, -1, static_cast<int>(i));
-        Take(depth + 1);
-      }
-      return;
-    }
-    PackCount(0x80, 0xde, count);
-    lua_pushnil(lua_);
-    while (lua_next(lua_, -2)) {
-      lua_pushvalue(lua_, -2);
-      Take(depth + 1);
-      Take(depth + 1);
-    }
-  }
-
-  // Whether its keys are 1 to `count`, which is how many there are.
-  bool IsArray(std::size_t& count) {
-    double highest = 0;
-    bool only_positions = true;
-    lua_pushnil(lua_);
-    for (count = 0; lua_next(lua_, -2); ++count) {
-      lua_pop(lua_, 1);
-      if (!only_positions) continue;
-      const double key = lua_type(lua_, -1) == LUA_TNUMBER ? lua_tonumber(lua_, -1) : 0;
-      only_positions = key >= 1 && key <= INT_MAX && static_cast<int>(key) == key;
-      highest = std::max(highest, key);
-    }
-    return only_positions && highest == static_cast<double>(count);
-  }
-
-  lua_State* const lua_;
-  LuaText out_;
+struct HeaderForm {
+  PackedType type = PackedType::kNil;
+  unsigned tag = 0;
+  // Of the number. Fewer than 8 are the low bits of the tag; more follow it, the highest first.
+  unsigned bits = 0;
 };
 
-int PackMessages(lua_State* lua) {
-  const int count = lua_gettop(lua);
-  if (count == 0) return luaL_argerror(lua, 0, "MessagePack pack needs input.");
-  Packer packer(lua);
-  for (int i = 1; i <= count; ++i) {
-    lua_pushvalue(lua, i);
-    packer.Take(0);
+// The forms of each type, the shortest first. The tag 0xe0 is itself a negative number.
+constexpr auto kHeaderForms = [] {
+  using enum PackedType;
+  return std::to_array<HeaderForm>(
+      {{kNil, 0xc0, 0},      {kBoolean, 0xc2, 1}, {kFloat, 0xca, 32},   {kDouble, 0xcb, 64},
+       {kNatural, 0x00, 7},  {kNatural, 0xcc, 8}, {kNatural, 0xcd, 16}, {kNatural, 0xce, 32},
+       {kNatural, 0xcf, 64}, {kSigned, 0xe0, 5},  {kSigned, 0xd0, 8},   {kSigned, 0xd1, 16},
+       {kSigned, 0xd2, 32},  {kSigned, 0xd3, 64}, {kString, 0xa0, 5},   {kString, 0xd9, 8},
+       {kString, 0xda, 16},  {kString, 0xdb, 32}, {kArray, 0x90, 4},    {kArray, 0xdc, 16},
+       {kArray, 0xdd, 32},   {kMap, 0x80, 4},     {kMap, 0xde, 16},     {kMap, 0xdf, 32}});
+}();
+
+// Null for the tags that are not supported.
+constexpr auto kFormOfTag = [] {
+  std::array<const HeaderForm*, 256> forms{};
+  for (const HeaderForm& form : kHeaderForms) {
+    std::fill_n(&forms[form.tag], form.bits < 8 ? 1U << form.bits : 1, &form);
   }
-  packer.out().Push();
+  return forms;
+}();
+
+// Pre: a kSigned number is negative.
+void WriteHeader(PackedType type, std::uint64_t number, LuaText& out) {
+  const bool is_negative = type == PackedType::kSigned;
+  const auto bits = static_cast<unsigned>(std::bit_width(is_negative ? ~number : number));
+  const HeaderForm& form = *std::ranges::find_if(kHeaderForms, [&](const HeaderForm& each) {
+    const unsigned sign_bits = is_negative && each.bits >= 8 ? 1 : 0;
+    return each.type == type && bits + sign_bits <= each.bits;
+  });
+  std::array<char, 9> header = {static_cast<char>(form.bits < 8 ? form.tag | number : form.tag)};
+  const std::size_t size = form.bits / 8;
+  for (std::size_t i = size; i > 0; --i, number >>= 8) header[i] = static_cast<char>(number);
+  out.Append({header.data(), 1 + size});
+}
+
+void WritePackedNumber(double number, LuaText& out) {
+  if (number >= -0x1p63 && number < 0x1p63 && std::trunc(number) == number) {
+    return WriteHeader(number < 0 ? PackedType::kSigned : PackedType::kNatural,
+                       static_cast<std::uint64_t>(static_cast<std::int64_t>(number)), out);
+  }
+  const auto single = static_cast<float>(number);
+  if (static_cast<double>(single) == number) {
+    return WriteHeader(PackedType::kFloat, std::bit_cast<std::uint32_t>(single), out);
+  }
+  WriteHeader(PackedType::kDouble, std::bit_cast<std::uint64_t>(number), out);
+}
+
+// `index` is positive. A table that is `tables_left` deep becomes nil, because it may be circular.
+void WritePacked(lua_State* lua, int index, int tables_left, LuaText& out) {
+  const int type = lua_type(lua, index);
+  if (type == LUA_TNUMBER) return WritePackedNumber(lua_tonumber(lua, index), out);
+  if (type == LUA_TBOOLEAN) {
+    return WriteHeader(PackedType::kBoolean, lua_toboolean(lua, index) ? 1 : 0, out);
+  }
+  if (type == LUA_TSTRING) {
+    const std::string_view text = TextAt(lua, index);
+    WriteHeader(PackedType::kString, text.size(), out);
+    return out.Append(text);
+  }
+  if (type != LUA_TTABLE || tables_left == 0) return WriteHeader(PackedType::kNil, 0, out);
+
+  luaL_checkstack(lua, 4, "in cmsgpack.pack");
+  const TableKeys keys = SurveyKeys(lua, index);
+  const bool is_array = keys.has_only_positions && keys.position_max == keys.count;
+  WriteHeader(is_array ? PackedType::kArray : PackedType::kMap,
+              static_cast<std::uint64_t>(keys.count), out);
+  const int item = lua_gettop(lua) + 1;
+  if (is_array) {
+    for (int i = 1; i <= keys.count; ++i, lua_pop(lua, 1)) {
+      lua_rawgeti(lua, index, i);
+      WritePacked(lua, item, tables_left - 1, out);
+    }
+    return;
+  }
+  for (lua_pushnil(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) {
+    WritePacked(lua, item, tables_left - 1, out);
+    WritePacked(lua, item + 1, tables_left - 1, out);
+  }
+}
+
+int PackMessages(lua_State* lua) {
+  constexpr int kTableDepthMax = 16;
+  const int count = lua_gettop(lua);
+  luaL_argcheck(lua, count > 0, 0, "MessagePack pack needs input.");
+  LuaText out(lua);
+  for (int i = 1; i <= count; ++i) WritePacked(lua, i, kTableDepthMax, out);
+  out.Push();
   return 1;
 }
 
-class Unpacker {
- public:
-  Unpacker(lua_State* lua, std::string_view bytes) : lua_(lua), rest_(bytes) {}
+std::string_view TakePackedBytes(lua_State* lua, std::string_view& rest, std::uint64_t count) {
+  if (count > rest.size()) luaL_error(lua, "Missing bytes in input.");
+  const std::string_view bytes = rest.substr(0, count);
+  rest.remove_prefix(count);
+  return bytes;
+}
 
-  std::size_t bytes_left() const { return rest_.size(); }
-
-  // Pushes the next value.
-  void Push() {
-    LuaState::Of(lua_).CheckStop(lua_);
-    luaL_checkstack(lua_, 4,
-                    "too many return values at once; use unpack_one or unpack_limit instead.");
-    const auto tag = static_cast<unsigned char>(Bytes(1)[0]);
-    if (tag < 0x80) return lua_pushnumber(lua_, tag);
-    if (tag < 0x90) return PushMap(tag & 15);
-    if (tag < 0xa0) return PushArray(tag & 15);
-    if (tag < 0xc0) return PushString(tag & 31);
-    if (tag >= 0xe0) return lua_pushnumber(lua_, static_cast<std::int8_t>(tag));
-    PushTagged(tag);
+// Pushes the value that `rest` begins with, and removes it from there.
+void PushPacked(lua_State* lua, std::string_view& rest) {
+  LuaState::Of(lua).CheckStop(lua);
+  luaL_checkstack(lua, 4,
+                  "too many return values at once; use unpack_one or unpack_limit instead.");
+  const auto tag = static_cast<unsigned char>(TakePackedBytes(lua, rest, 1)[0]);
+  if (kFormOfTag[tag] == nullptr) luaL_error(lua, "Bad data format in input.");
+  const HeaderForm& form = *kFormOfTag[tag];
+  std::uint64_t number = tag - form.tag;
+  for (const char byte : TakePackedBytes(lua, rest, form.bits / 8)) {
+    number = number << 8 | static_cast<unsigned char>(byte);
   }
 
- private:
-  std::string_view Bytes(std::size_t count) {
-    if (count > rest_.size()) luaL_error(lua_, "Missing bytes in input.");
-    const std::string_view bytes = rest_.substr(0, count);
-    rest_.remove_prefix(count);
-    return bytes;
-  }
-  std::uint64_t Number(std::size_t size) {
-    std::uint64_t number = 0;
-    for (const char byte : Bytes(size)) number = number << 8 | static_cast<unsigned char>(byte);
-    return number;
-  }
-  template <typename Integer>
-  void PushInteger() {
-    lua_pushnumber(lua_, static_cast<lua_Number>(static_cast<Integer>(Number(sizeof(Integer)))));
-  }
-
-  void PushTagged(unsigned char tag) {
-    switch (tag) {
-      case 0xc0:
-        return lua_pushnil(lua_);
-      case 0xc2:
-      case 0xc3:
-        return lua_pushboolean(lua_, tag == 0xc3);
-      case 0xca:
-        return lua_pushnumber(lua_, std::bit_cast<float>(static_cast<std::uint32_t>(Number(4))));
-      case 0xcb:
-        return lua_pushnumber(lua_, std::bit_cast<double>(Number(8)));
-      case 0xcc:
-        return PushInteger<std::uint8_t>();
-      case 0xcd:
-        return PushInteger<std::uint16_t>();
-      case 0xce:
-        return PushInteger<std::uint32_t>();
-      case 0xcf:  // from 2^63 on it is negative, as in Redis
-      case 0xd3:
-        return PushInteger<std::int64_t>();
-      case 0xd0:
-        return PushInteger<std::int8_t>();
-      case 0xd1:
-        return PushInteger<std::int16_t>();
-      case 0xd2:
-        return PushInteger<std::int32_t>();
-      case 0xd9:
-        return PushString(Number(1));
-      case 0xda:
-        return PushString(Number(2));
-      case 0xdb:
-        return PushString(Number(4));
-      case 0xdc:
-        return PushArray(Number(2));
-      case 0xdd:
-        return PushArray(Number(4));
-      case 0xde:
-        return PushMap(Number(2));
-      case 0xdf:
-        return PushMap(Number(4));
-      default:
-        luaL_error(lua_, "Bad data format in input.");
+  switch (form.type) {
+    case PackedType::kNil:
+      return lua_pushnil(lua);
+    case PackedType::kBoolean:
+      return lua_pushboolean(lua, number != 0);
+    case PackedType::kNatural:  // From 2^63 on it is negative, as in Redis.
+      return lua_pushnumber(lua, static_cast<lua_Number>(static_cast<std::int64_t>(number)));
+    case PackedType::kSigned: {
+      const unsigned unused = 64 - std::max(form.bits, 8U);
+      const auto high = static_cast<std::int64_t>((form.bits < 8 ? tag : number) << unused);
+      return lua_pushnumber(lua, static_cast<lua_Number>(high >> unused));
     }
+    case PackedType::kFloat:
+      return lua_pushnumber(lua, std::bit_cast<float>(static_cast<std::uint32_t>(number)));
+    case PackedType::kDouble:
+      return lua_pushnumber(lua, std::bit_cast<double>(number));
+    case PackedType::kString:
+      return PushText(lua, TakePackedBytes(lua, rest, number));
+    case PackedType::kArray:
+    case PackedType::kMap:
+      // The count comes from the input, so nothing is allocated for it in advance.
+      lua_newtable(lua);
+      for (std::uint64_t i = 1; i <= number; ++i) {
+        form.type == PackedType::kMap ? PushPacked(lua, rest)
+                                      : lua_pushnumber(lua, static_cast<lua_Number>(i));
+        PushPacked(lua, rest);
+        lua_rawset(lua, -3);
+      }
   }
+}
 
-  void PushString(std::size_t size) {
-    const std::string_view text = Bytes(size);
-    lua_pushlstring(lua_, text.data(), text.size());
-  }
-  // Counts come from the input: nothing is allocated for them before their items are there.
-  void PushArray(std::size_t count) {
-    lua_newtable(lua_);
-    for (std::size_t i = 1; i <= count; ++i) {
-      Push();
-      lua_rawseti(lua_, -2, static_cast<int>(i));
-    }
-  }
-  void PushMap(std::size_t count) {
-    lua_newtable(lua_);
-    for (; count > 0; --count) {
-      Push();
-      Push();
-      lua_rawset(lua_, -3);
-    }
-  }
-
-  lua_State* const lua_;
-  std::string_view rest_;
-};
-
-// Without a limit and an offset it gives all values, otherwise the next offset, or -1, and them.
-int UnpackSome(lua_State* lua, lua_Integer limit, lua_Integer offset) {
-  luaL_checkstring(lua, 1);
+int UnpackAll(lua_State* lua) {
+  std::string_view rest = CheckText(lua, 1);
   lua_settop(lua, 1);
-  const std::string_view bytes = TextAt(lua, 1);
-  const auto size = static_cast<lua_Integer>(bytes.size());
-  if (offset < 0 || limit < 0) {
-    return luaL_error(lua, "Invalid request to unpack with offset of %d and limit of %d.",
-                      static_cast<int>(offset), static_cast<int>(size));
+  while (!rest.empty()) PushPacked(lua, rest);
+  return lua_gettop(lua) - 1;
+}
+
+// Returns the offset of the next value, or -1 at the end, followed by up to `limit` values.
+int UnpackPage(lua_State* lua, lua_Integer limit, lua_Integer offset) {
+  if (limit == 0 && offset == 0) return UnpackAll(lua);
+  const std::string_view bytes = CheckText(lua, 1);
+  const bool is_negative = offset < 0 || limit < 0;
+  if (is_negative || offset > std::ssize(bytes)) {
+    return luaL_error(lua,
+                      is_negative ? "Invalid request to unpack with offset of %d and limit of %d."
+                                  : "Start offset %d greater than input length %d.",
+                      static_cast<int>(offset), static_cast<int>(bytes.size()));
   }
-  if (offset > size) {
-    return luaL_error(lua, "Start offset %d greater than input length %d.",
-                      static_cast<int>(offset), static_cast<int>(size));
-  }
-  const bool all = limit == 0 && offset == 0;
-  if (all) limit = INT_MAX;
-  Unpacker unpacker(lua, bytes.substr(static_cast<std::size_t>(offset)));
-  int count = 0;
-  for (; unpacker.bytes_left() > 0 && count < limit; ++count) unpacker.Push();
-  if (all) return count;
-  luaL_checkstack(lua, 1, "in cmsgpack.unpack");
-  const std::size_t next = bytes.size() - unpacker.bytes_left();
-  lua_pushnumber(lua, unpacker.bytes_left() == 0 ? -1 : static_cast<lua_Number>(next));
-  lua_insert(lua, 2);
-  return count + 1;
+  std::string_view rest = bytes.substr(static_cast<std::size_t>(offset));
+  lua_settop(lua, 2);  // The second slot will hold the offset.
+  for (; limit > 0 && !rest.empty(); --limit) PushPacked(lua, rest);
+  lua_pushnumber(lua, rest.empty() ? -1 : static_cast<lua_Number>(bytes.size() - rest.size()));
+  lua_replace(lua, 2);
+  return lua_gettop(lua) - 1;
 }
 
 constexpr luaL_Reg kMessagePackFunctions[] = {
     {"pack", PackMessages},
-    {"unpack", [](lua_State* lua) { return UnpackSome(lua, 0, 0); }},
-    {"unpack_one", [](lua_State* lua) { return UnpackSome(lua, 1, luaL_optinteger(lua, 2, 0)); }},
+    {"unpack", UnpackAll},
+    {"unpack_one", [](lua_State* lua) { return UnpackPage(lua, 1, luaL_optinteger(lua, 2, 0)); }},
     {"unpack_limit",
      [](lua_State* lua) {
        const lua_Integer limit = luaL_checkinteger(lua, 2);
-       return UnpackSome(lua, limit, luaL_optinteger(lua, 3, 0));
+       return UnpackPage(lua, limit, luaL_optinteger(lua, 3, 0));
      }},
     {nullptr, nullptr}};
 

@@ -1,4 +1,6 @@
 // The table `redis`, and math.random as Redis has it.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -207,80 +209,72 @@ std::string LowerCase(std::string_view text) {
   return lower;
 }
 
-// The table of flags on top of the stack, up to its first nil.
-void ReadFunctionFlags(lua_State* lua, ScriptFlags& flags) {
-  for (int index = 1;; ++index) {
-    lua_rawgeti(lua, -1, index);
-    if (lua_isnil(lua, -1)) break;
-    if (!flags.Set(LowerCase(TextAt(lua, -1)))) RaiseError(lua, "unknown flag given");
-    lua_pop(lua, 1);
-  }
-  lua_pop(lua, 1);
+// The arguments of redis.register_function. In either form of the call, they end up at these
+// positions of the stack.
+enum RegistrationSlot { kNameSlot = 1, kCallbackSlot, kDescriptionSlot, kFlagsSlot };
+
+struct NamedArgument {
+  std::string_view name = {};
+  RegistrationSlot slot = kNameSlot;
+  int type = LUA_TSTRING;
+  std::string_view requirement = "given to redis.register_function must be a string";
+};
+
+constexpr NamedArgument kNamedArguments[] = {
+    {"function_name", kNameSlot},
+    {"description", kDescriptionSlot},
+    {"callback", kCallbackSlot, LUA_TFUNCTION,
+     "given to redis.register_function must be a function"},
+    {"flags", kFlagsSlot, LUA_TTABLE,
+     "to redis.register_function must be a table representing function flags"}};
+
+void Require(lua_State* lua, bool holds, std::string_view error) {
+  if (!holds) RaiseError(lua, error);
 }
 
-std::string StringArgument(lua_State* lua, std::string_view what) {
-  if (!lua_isstring(lua, -1)) {
-    RaiseError(lua,
-               std::string(what) + " argument given to redis.register_function must be a string");
+// Replaces the only argument, a table, by its fields.
+void SpreadNamedArguments(lua_State* lua) {
+  Require(lua, lua_istable(lua, 1),
+          "calling redis.register_function with a single argument is only applicable to Lua table "
+          "(representing named arguments).");
+  lua_settop(lua, kFlagsSlot + 1);
+  for (lua_pushnil(lua); lua_next(lua, 1) != 0;) {
+    Require(lua, lua_isstring(lua, -2),
+            "named argument key given to redis.register_function is not a string");
+    const auto* const argument =
+        std::ranges::find(kNamedArguments, LowerCase(TextAt(lua, -2)), &NamedArgument::name);
+    Require(lua, argument != std::end(kNamedArguments),
+            "unknown argument given to redis.register_function");
+    if ((lua_isstring(lua, -1) ? LUA_TSTRING : lua_type(lua, -1)) != argument->type) {
+      RaiseError(lua, fmt::format("{} argument {}", argument->name, argument->requirement));
+    }
+    lua_replace(lua, argument->slot + 1);
   }
-  return std::string(TextAt(lua, -1));
+  lua_remove(lua, 1);
 }
 
-// redis.register_function{function_name = ..., ...}: leaves the callback on top of the stack.
-ScriptFunction ReadNamedArguments(lua_State* lua) {
-  if (!lua_istable(lua, 1)) {
-    RaiseError(lua,
-               "calling redis.register_function with a single argument is only applicable to Lua "
-               "table (representing named arguments).");
-  }
-  std::optional<std::string> name;
+// Leaves the callback in its slot.
+ScriptFunction ReadRegistration(lua_State* lua) {
+  const bool is_named = lua_gettop(lua) == 1;
+  Require(lua, is_named || lua_gettop(lua) == 2,
+          "wrong number of arguments to redis.register_function");
+  is_named ? SpreadNamedArguments(lua) : lua_settop(lua, kFlagsSlot);
+
   ScriptFunction function;
-  lua_pushnil(lua);  // the callback
-  lua_pushnil(lua);
-  while (lua_next(lua, 1)) {
-    if (!lua_isstring(lua, -2)) {
-      RaiseError(lua, "named argument key given to redis.register_function is not a string");
-    }
-    // A number must stay one, or lua_next loses its place.
-    const std::string key =
-        lua_type(lua, -2) == LUA_TSTRING ? LowerCase(TextAt(lua, -2)) : std::string();
-    if (key == "function_name") {
-      name = StringArgument(lua, "function_name");
-    } else if (key == "description") {
-      function.description = StringArgument(lua, "description");
-    } else if (key == "callback") {
-      if (!lua_isfunction(lua, -1)) {
-        RaiseError(lua, "callback argument given to redis.register_function must be a function");
-      }
-      lua_pushvalue(lua, -1);
-      lua_replace(lua, 2);
-    } else if (key == "flags") {
-      if (!lua_istable(lua, -1)) {
-        RaiseError(lua,
-                   "flags argument to redis.register_function must be a table representing "
-                   "function flags");
-      }
-      ReadFunctionFlags(lua, function.flags);
-    } else {
-      RaiseError(lua, "unknown argument given to redis.register_function");
-    }
-    lua_pop(lua, 1);
+  for (int i = 1; lua_istable(lua, kFlagsSlot); ++i, lua_settop(lua, kFlagsSlot)) {
+    lua_rawgeti(lua, kFlagsSlot, i);
+    if (lua_isnil(lua, -1)) break;
+    Require(lua, function.flags.Set(LowerCase(TextAt(lua, -1))), "unknown flag given");
   }
-  if (!name) RaiseError(lua, "redis.register_function must get a function name argument");
-  if (lua_isnil(lua, 2)) RaiseError(lua, "redis.register_function must get a callback argument");
-  function.name = std::move(*name);
+  Require(lua, lua_isstring(lua, kNameSlot),
+          is_named ? "redis.register_function must get a function name argument"
+                   : "first argument to redis.register_function must be a string");
+  Require(lua, lua_isfunction(lua, kCallbackSlot),
+          is_named ? "redis.register_function must get a callback argument"
+                   : "second argument to redis.register_function must be a function");
+  function.name = TextAt(lua, kNameSlot);
+  if (!lua_isnil(lua, kDescriptionSlot)) function.description = TextAt(lua, kDescriptionSlot);
   return function;
-}
-
-// redis.register_function(name, callback)
-ScriptFunction ReadPositionalArguments(lua_State* lua) {
-  if (!lua_isstring(lua, 1)) {
-    RaiseError(lua, "first argument to redis.register_function must be a string");
-  }
-  if (!lua_isfunction(lua, 2)) {
-    RaiseError(lua, "second argument to redis.register_function must be a function");
-  }
-  return {.name = std::string(TextAt(lua, 1)), .description = std::nullopt, .flags = {}};
 }
 
 int RegisterFunction(lua_State* lua) {
@@ -288,11 +282,7 @@ int RegisterFunction(lua_State* lua) {
   if (run == nullptr || run->load == nullptr) {
     RaiseError(lua, "redis.register_function can only be called on FUNCTION LOAD command");
   }
-  const int count = lua_gettop(lua);
-  if (count < 1 || count > 2) {
-    RaiseError(lua, "wrong number of arguments to redis.register_function");
-  }
-  ScriptFunction function = count == 1 ? ReadNamedArguments(lua) : ReadPositionalArguments(lua);
+  ScriptFunction function = ReadRegistration(lua);
   if (!IsLibraryName(function.name)) {
     RaiseError(lua,
                "Library names can only contain letters, numbers, or underscores(_) and must be at "
@@ -303,7 +293,7 @@ int RegisterFunction(lua_State* lua) {
     RaiseError(lua, "Function already exists in the library");
   }
   lua_rawgeti(lua, LUA_REGISTRYINDEX, run->load->callbacks);
-  lua_pushvalue(lua, 2);
+  lua_pushvalue(lua, kCallbackSlot);
   lua_setfield(lua, -2, function.name.c_str());
   run->load->functions.push_back(std::move(function));
   return 0;

@@ -15,10 +15,6 @@ namespace {
 
 using Type = Reply::Type;
 
-void PushText(lua_State* lua, std::string_view text) {
-  lua_pushlstring(lua, text.data(), text.size());
-}
-
 // Puts the value on top into a new table as its field `name`.
 void PutIntoTable(lua_State* lua, const char* name) {
   lua_createtable(lua, 0, 1);

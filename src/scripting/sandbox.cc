@@ -26,83 +26,38 @@ int OnUnknownGlobal(lua_State* lua) {
                     lua_tostring(lua, 2));
 }
 
+// In a wrapper (see Wrap): runs the function of Lua that it replaces, in this call's frame.
+int CallOriginal(lua_State* lua) {
+  return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+}
+
+// For functions that read a table without its metatable. Of a guard they see the real table.
+int ReadBehindGuard(lua_State* lua) {
+  if (PushGuarded(lua, 1)) lua_replace(lua, 1);
+  return CallOriginal(lua);
+}
+
+int WriteUnlessGuarded(lua_State* lua) {
+  CheckWritable(lua, 1);
+  return CallOriginal(lua);
+}
+
+// A guard's own metatable is never shown.
 int GetMetatable(lua_State* lua) {
-  luaL_checkany(lua, 1);
-  if (!lua_getmetatable(lua, 1)) {
-    lua_pushnil(lua);
-    return 1;
-  }
-  if (PushGuarded(lua, 1)) {
-    lua_pop(lua, 1);
-    lua_getfield(lua, -1, "__metatable");
-    return 1;
-  }
-  luaL_getmetafield(lua, 1, "__metatable");  // pushes nothing when there is none
+  if (!PushGuarded(lua, 1)) return CallOriginal(lua);
+  if (!luaL_getmetafield(lua, 1, "__metatable")) lua_pushnil(lua);
   return 1;
 }
 
-int SetMetatable(lua_State* lua) {
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  luaL_argcheck(lua, lua_isnil(lua, 2) || lua_istable(lua, 2), 2, "nil or table expected");
-  CheckWritable(lua, 1);
-  if (luaL_getmetafield(lua, 1, "__metatable")) {
-    return luaL_error(lua, "cannot change a protected metatable");
-  }
-  lua_settop(lua, 2);
-  lua_setmetatable(lua, 1);
-  return 1;
-}
-
-int RawGet(lua_State* lua) {
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  luaL_checkany(lua, 2);
-  lua_settop(lua, 2);
-  if (PushGuarded(lua, 1)) lua_replace(lua, 1);
-  lua_rawget(lua, 1);
-  return 1;
-}
-
-int RawSet(lua_State* lua) {
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  luaL_checkany(lua, 2);
-  luaL_checkany(lua, 3);
-  CheckWritable(lua, 1);
-  lua_settop(lua, 3);
-  lua_rawset(lua, 1);
-  return 1;
-}
-
-int Next(lua_State* lua) {
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  lua_settop(lua, 2);
-  if (PushGuarded(lua, 1)) lua_replace(lua, 1);
-  if (lua_next(lua, 1)) return 2;
-  lua_pushnil(lua);
-  return 1;
-}
-
-int Pairs(lua_State* lua) {
-  luaL_checktype(lua, 1, LUA_TTABLE);
-  lua_pushvalue(lua, lua_upvalueindex(1));  // next
-  lua_pushvalue(lua, 1);
-  lua_pushnil(lua);
-  return 3;
-}
-
-// As Redis's: an error with a text is caught as that text.
+// As in Redis, an error reply is caught as its text.
 int ProtectedCall(lua_State* lua) {
-  luaL_checkany(lua, 1);
-  lua_pushboolean(lua, 1);
-  lua_insert(lua, 1);
-  if (lua_pcall(lua, lua_gettop(lua) - 2, LUA_MULTRET, 0) == 0) return lua_gettop(lua);
+  const int results = CallOriginal(lua);
+  if (lua_toboolean(lua, 1)) return results;
   LuaState::Of(lua).CheckStop(lua);
-  if (lua_istable(lua, -1)) {
-    lua_getfield(lua, -1, "err");
-    if (!lua_isstring(lua, -1)) lua_pop(lua, 1);
-  }
-  lua_pushboolean(lua, 0);
-  lua_insert(lua, -2);
-  return 2;
+  if (!lua_istable(lua, 2)) return results;
+  lua_getfield(lua, 2, "err");
+  lua_remove(lua, lua_isstring(lua, 3) ? 2 : 3);
+  return results;
 }
 
 // The handler runs after the call, not within the error: there nothing could stop it. Scripts have
@@ -143,7 +98,7 @@ int Resume(lua_State* lua) {
 
 // coroutine.wrap. The function that Lua returns expects its coroutine as the first upvalue.
 int WrapCoroutine(lua_State* lua) {
-  lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+  CallOriginal(lua);
   lua_getupvalue(lua, -1, 1);
   lua_insert(lua, -2);
   lua_pushcclosure(lua, Resume<2>, 2);
@@ -152,34 +107,19 @@ int WrapCoroutine(lua_State* lua) {
 
 // What a script does to the collector ends with it.
 int CollectGarbage(lua_State* lua) {
-  constexpr const char* kOptions[] = {"stop", "restart",  "collect",    "count",
-                                      "step", "setpause", "setstepmul", nullptr};
-  constexpr int kTasks[] = {LUA_GCSTOP, LUA_GCRESTART,  LUA_GCCOLLECT,   LUA_GCCOUNT,
-                            LUA_GCSTEP, LUA_GCSETPAUSE, LUA_GCSETSTEPMUL};
-  const int task = kTasks[luaL_checkoption(lua, 1, "collect", kOptions)];
-  const int argument = luaL_optint(lua, 2, 0);
   LuaState::Of(lua).collector_changed = true;
-  const int result = lua_gc(lua, task, argument);
-  if (task == LUA_GCSTEP) {
-    lua_pushboolean(lua, result);
-  } else if (task == LUA_GCCOUNT) {
-    lua_pushnumber(lua, result + lua_gc(lua, LUA_GCCOUNTB, 0) / 1024.0);
-  } else {
-    lua_pushnumber(lua, result);
-  }
-  return 1;
+  return CallOriginal(lua);
 }
 
+// Returns the function, or nil and the error.
 int CompileOrExplain(lua_State* lua, std::string_view text, const char* chunk_name) {
-  if (CompileText(lua, text, chunk_name, LuaState::Of(lua).run()->stop)) return 1;
   lua_pushnil(lua);
-  lua_insert(lua, -2);
-  return 2;
+  return CompileText(lua, text, chunk_name, LuaState::Of(lua).run()->stop) ? 1 : 2;
 }
 
 int LoadString(lua_State* lua) {
-  luaL_checkstring(lua, 1);
-  return CompileOrExplain(lua, TextAt(lua, 1), luaL_optstring(lua, 2, lua_tostring(lua, 1)));
+  const std::string_view text = CheckText(lua, 1);
+  return CompileOrExplain(lua, text, luaL_optstring(lua, 2, text.data()));
 }
 
 // Collects the text first, so that no script runs inside the parser.
@@ -200,11 +140,6 @@ int Load(lua_State* lua) {
   return CompileOrExplain(lua, text.view(), chunk_name);
 }
 
-void SetGlobal(lua_State* lua, const char* name, lua_CFunction function) {
-  lua_pushcfunction(lua, function);
-  lua_setglobal(lua, name);
-}
-
 void SetFunction(lua_State* lua, const char* name, lua_CFunction function) {
   lua_pushcfunction(lua, function);
   lua_setfield(lua, -2, name);
@@ -218,21 +153,23 @@ void Wrap(lua_State* lua, const char* name, lua_CFunction wrapper) {
 }
 
 void ChangeBaseFunctions(lua_State* lua) {
-  SetGlobal(lua, "getmetatable", GetMetatable);
-  SetGlobal(lua, "setmetatable", SetMetatable);
-  SetGlobal(lua, "rawget", RawGet);
-  SetGlobal(lua, "rawset", RawSet);
-  SetGlobal(lua, "next", Next);
-  lua_pushcfunction(lua, Next);
-  lua_pushcclosure(lua, Pairs, 1);
-  lua_setglobal(lua, "pairs");
-  SetGlobal(lua, "unpack", UnpackTable);
-  SetGlobal(lua, "pcall", ProtectedCall);
-  SetGlobal(lua, "xpcall", CallWithHandler);
-  SetGlobal(lua, "load", Load);
-  SetGlobal(lua, "loadstring", LoadString);
-  SetGlobal(lua, "collectgarbage", CollectGarbage);
   lua_pushvalue(lua, LUA_GLOBALSINDEX);
+  Wrap(lua, "getmetatable", GetMetatable);
+  Wrap(lua, "setmetatable", WriteUnlessGuarded);
+  Wrap(lua, "rawset", WriteUnlessGuarded);
+  Wrap(lua, "rawget", ReadBehindGuard);
+  Wrap(lua, "next", ReadBehindGuard);
+  Wrap(lua, "pcall", ProtectedCall);
+  Wrap(lua, "collectgarbage", CollectGarbage);
+  // `pairs` returns its upvalue as the iterator.
+  lua_getglobal(lua, "pairs");
+  lua_getglobal(lua, "next");
+  lua_setupvalue(lua, -2, 1);
+  lua_pop(lua, 1);
+  SetFunction(lua, "unpack", UnpackTable);
+  SetFunction(lua, "xpcall", CallWithHandler);
+  SetFunction(lua, "load", Load);
+  SetFunction(lua, "loadstring", LoadString);
   lua_getfield(lua, -1, "coroutine");
   Wrap(lua, "resume", Resume<1>);
   Wrap(lua, "wrap", WrapCoroutine);

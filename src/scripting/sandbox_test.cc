@@ -140,7 +140,7 @@ TEST_F(SandboxTest, StopEndsTableFunctions) {
 
 TEST_F(SandboxTest, StopEndsStringFunctions) {
   const std::string subject = "local s = '" + std::string(500'000, 'a') + "' ";
-  ExpectStop(subject + "s:find('[^" + std::string(500'000, 'b') + "]*')");
+  ExpectStop(subject + "s:find('.*.*.*b')");
   ExpectStop(subject + "s:gsub('', '" + Repeated("%0", 200'000) + "')");
 }
 

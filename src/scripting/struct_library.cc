@@ -1,12 +1,15 @@
-// `struct`: packs values into the bytes of a C struct and back. The format is that of Roberto
-// Ierusalimschy's struct 0.2; sizes are those of 64-bit Linux.
+// `struct`: packs values into the bytes of a C struct and back.
+//
+// StructLayout turns a format into fields with offsets. Every number, whether an integer or a
+// float, is then 64 bits that are stored in the field's size and byte order.
+// Source: the manual of Roberto Ierusalimschy's struct 0.2; sizes are those of 64-bit Linux.
 #include <algorithm>
 #include <bit>
 #include <cctype>
-#include <climits>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
+#include <optional>
 #include <string_view>
 
 #include "lua_libraries.h"
@@ -15,283 +18,193 @@
 namespace seshat {
 namespace {
 
-constexpr std::size_t kIntegerBytesMax = 32;
-constexpr int kAlignmentMax = 8;
+struct StructField {
+  enum class Kind { kSigned, kUnsigned, kFloat, kFiller, kBytes, kZeroEnded, kSetting, kUnknown };
+  using enum Kind;
 
-// Goes through a format. Byte order and alignment change on the way.
-class FormatReader {
+  char letter = 0;
+  Kind kind = kUnknown;
+  std::size_t size = 0;  // 0 for a string: that of the value
+  std::size_t offset = 0;
+  bool is_big_endian = false;
+
+  bool IsNumber() const { return kind <= kFloat; }
+  // The power of 256 that the byte at `index` has.
+  std::size_t WeightOf(std::size_t index) const { return is_big_endian ? size - 1 - index : index; }
+};
+
+// With the sizes that they have unless a number follows.
+constexpr StructField kStructOptions[] = {
+    {'b', StructField::kSigned, 1},   {'B', StructField::kUnsigned, 1},
+    {'h', StructField::kSigned, 2},   {'H', StructField::kUnsigned, 2},
+    {'i', StructField::kSigned, 4},   {'I', StructField::kUnsigned, 4},
+    {'l', StructField::kSigned, 8},   {'L', StructField::kUnsigned, 8},
+    {'T', StructField::kUnsigned, 8}, {'f', StructField::kFloat, 4},
+    {'d', StructField::kFloat, 8},    {'x', StructField::kFiller, 1},
+    {'c', StructField::kBytes, 1},    {'s', StructField::kZeroEnded},
+    {' ', StructField::kSetting},     {'<', StructField::kSetting},
+    {'>', StructField::kSetting},     {'!', StructField::kSetting}};
+
+// Reads the format in the first argument. Its mistakes are raised only as they are reached.
+class StructLayout {
  public:
-  FormatReader(lua_State* lua, const char* format) : lua_(lua), next_(format) {}
+  explicit StructLayout(lua_State* lua) : lua_(lua), rest_(luaL_checkstring(lua, 1)) {}
 
-  // Takes the next option; false at the end.
-  bool Next() {
+  // The next option, placed behind the `used` bytes that precede it.
+  std::optional<StructField> Next(std::size_t used) {
     LuaState::Of(lua_).CheckStop(lua_);
-    if (*next_ == '\0') return false;
-    option_ = *next_++;
-    size_ = ReadSize();
-    return true;
-  }
-  char option() const { return option_; }
-  // The option, or 'i' for any kind of integer.
-  char kind() const { return std::string_view("bBhHlLTI").contains(option_) ? 'i' : option_; }
-  // In bytes; 0 when it depends on the value, or for what is no value.
-  std::size_t size() const { return size_; }
+    if (rest_.empty()) return std::nullopt;
+    const char letter = rest_.front();
+    rest_.remove_prefix(1);
+    const auto* const known = std::ranges::find(kStructOptions, letter, &StructField::letter);
+    StructField field = known == std::end(kStructOptions) ? StructField{letter} : *known;
 
-  // The padding before this option at `position`.
-  std::size_t Padding(std::size_t position) const {
-    if (size_ == 0 || option_ == 'c') return 0;
-    const std::size_t size = std::min(size_, static_cast<std::size_t>(alignment_));
-    return (size - (position & (size - 1))) & (size - 1);
-  }
-
-  // Options that are no values: spaces, byte order, alignment.
-  void Control() {
-    switch (option_) {
-      case ' ':
-        return;
-      case '>':
-        order_ = std::endian::big;
-        return;
-      case '<':
-        order_ = std::endian::little;
-        return;
-      case '!':
-        alignment_ = ReadNumber(kAlignmentMax);
-        if (alignment_ <= 0 || !std::has_single_bit(static_cast<unsigned>(alignment_))) {
-          luaL_error(lua_, "alignment %d is not a power of 2", alignment_);
-        }
-        return;
-      default:
-        luaL_argerror(lua_, 1, lua_pushfstring(lua_, "invalid format option '%c'", option_));
+    if (letter == 'c' || letter == 'i' || letter == 'I') field.size = TakeNumber(field.size);
+    if (field.IsNumber() && field.size > 32) {
+      luaL_error(lua_, "integral size %d is larger than limit of 32", static_cast<int>(field.size));
     }
+    if (letter == '<' || letter == '>') is_big_endian_ = letter == '>';
+    if (letter == '!') alignment_max_ = TakeNumber(8);
+    if (!std::has_single_bit(alignment_max_)) {
+      luaL_error(lua_, "alignment %d is not a power of 2", static_cast<int>(alignment_max_));
+    }
+    // The format applies this mask to odd sizes too, although it does not align them.
+    const std::size_t mask =
+        field.IsNumber() ? std::clamp<std::size_t>(field.size, 1, alignment_max_) - 1 : 0;
+    field.offset = used + ((mask + 1 - (used & mask)) & mask);
+    field.is_big_endian = is_big_endian_;
+    return field;
   }
 
-  // From the machine's order to the format's, or back.
-  void Order(char* bytes, std::size_t size) const {
-    if (order_ != std::endian::native) std::reverse(bytes, bytes + size);
+  void RefuseUnknown(const StructField& field) const {
+    if (field.kind != StructField::kUnknown) return;
+    luaL_argerror(lua_, 1, lua_pushfstring(lua_, "invalid format option '%c'", field.letter));
   }
-  bool little() const { return order_ == std::endian::little; }
 
  private:
-  int ReadNumber(int otherwise) {
-    if (!IsDigit(*next_)) return otherwise;
+  std::size_t TakeNumber(std::size_t otherwise) {
+    const std::string_view digits = rest_.substr(0, rest_.find_first_not_of("0123456789"));
+    if (digits.empty()) return otherwise;
+    rest_.remove_prefix(digits.size());
     int number = 0;
-    while (IsDigit(*next_)) {
-      const int digit = *next_++ - '0';
-      if (number > (INT_MAX - digit) / 10) luaL_error(lua_, "integral size overflow");
-      number = 10 * number + digit;
+    if (std::from_chars(digits.data(), digits.data() + digits.size(), number).ec != std::errc()) {
+      luaL_error(lua_, "integral size overflow");
     }
-    return number;
-  }
-  static bool IsDigit(char c) { return c >= '0' && c <= '9'; }
-
-  std::size_t ReadSize() {
-    switch (option_) {
-      case 'B':
-      case 'b':
-      case 'x':
-        return 1;
-      case 'H':
-      case 'h':
-        return 2;
-      case 'L':
-      case 'l':
-      case 'T':
-      case 'd':
-        return 8;
-      case 'f':
-        return 4;
-      case 'c':
-        return static_cast<std::size_t>(ReadNumber(1));
-      case 'i':
-      case 'I': {
-        const int size = ReadNumber(4);
-        if (size > static_cast<int>(kIntegerBytesMax)) {
-          luaL_error(lua_, "integral size %d is larger than limit of %d", size,
-                     static_cast<int>(kIntegerBytesMax));
-        }
-        return static_cast<std::size_t>(size);
-      }
-      default:
-        return 0;
-    }
+    return static_cast<std::size_t>(number);
   }
 
   lua_State* const lua_;
-  const char* next_;
-  char option_ = 0;
-  std::size_t size_ = 0;
-  std::endian order_ = std::endian::native;
-  int alignment_ = 1;
+  std::string_view rest_;
+  bool is_big_endian_ = std::endian::native == std::endian::big;
+  std::size_t alignment_max_ = 1;
 };
 
-// What a C cast gives on x86 where the standard leaves it open.
-std::uint64_t IntegerBits(double number) {
-  constexpr double kHalf = 9223372036854775808.0;  // 2^63
-  if (number >= kHalf && number < 2 * kHalf) return static_cast<std::uint64_t>(number);
-  if (number >= -kHalf && number < kHalf) {
-    return static_cast<std::uint64_t>(static_cast<std::int64_t>(number));
+std::uint64_t BitsOfNumber(double number, const StructField& field) {
+  if (field.kind == StructField::kFloat) {
+    return field.size == 4 ? std::bit_cast<std::uint32_t>(static_cast<float>(number))
+                           : std::bit_cast<std::uint64_t>(number);
   }
-  return number < 0 ? std::uint64_t{1} << 63 : 0;
+  // Numbers out of range give what a cast gives on x86-64.
+  if (!(number < 0x1p64)) return 0;
+  if (number >= 0) return static_cast<std::uint64_t>(number);
+  return static_cast<std::uint64_t>(static_cast<std::int64_t>(std::max(number, -0x1p63)));
 }
 
-void PackInteger(std::uint64_t value, const FormatReader& format, LuaText& out) {
-  char bytes[kIntegerBytesMax];
-  for (std::size_t i = 0; i < format.size(); ++i, value >>= 8) {
-    bytes[format.little() ? i : format.size() - 1 - i] = static_cast<char>(value & 0xff);
+double NumberOfBytes(std::string_view bytes, const StructField& field) {
+  std::uint64_t bits = 0;
+  for (std::size_t i = 0; i < bytes.size(); ++i) {
+    const std::uint64_t byte = static_cast<unsigned char>(bytes[i]);
+    if (field.WeightOf(i) < 8) bits |= byte << (8 * field.WeightOf(i));
   }
-  out.Append({bytes, format.size()});
-}
-
-template <typename Float>
-void PackFloat(double number, const FormatReader& format, LuaText& out) {
-  char bytes[sizeof(Float)];
-  const auto value = static_cast<Float>(number);
-  std::memcpy(bytes, &value, sizeof(Float));
-  format.Order(bytes, sizeof(Float));
-  out.Append({bytes, sizeof(Float)});
+  if (field.kind == StructField::kUnsigned) return static_cast<double>(bits);
+  if (field.kind == StructField::kFloat) {
+    return field.size == 4 ? std::bit_cast<float>(static_cast<std::uint32_t>(bits))
+                           : std::bit_cast<double>(bits);
+  }
+  const std::size_t unused = 64 - 8 * std::clamp<std::size_t>(field.size, 1, 8);
+  return static_cast<double>(static_cast<std::int64_t>(bits << unused) >> unused);
 }
 
 int PackStruct(lua_State* lua) {
-  FormatReader format(lua, luaL_checkstring(lua, 1));
-  lua_pushnil(lua);  // errors call a missing value nil
+  StructLayout layout(lua);
+  lua_pushnil(lua);  // Errors then call a missing value nil.
   LuaText out(lua);
   int argument = 2;
-  while (format.Next()) {
-    for (std::size_t i = format.Padding(out.view().size()); i > 0; --i) out.Append('\0');
-    switch (format.kind()) {
-      case 'i':
-        PackInteger(IntegerBits(luaL_checknumber(lua, argument++)), format, out);
-        break;
-      case 'x':
-        out.Append('\0');
-        break;
-      case 'f':
-        PackFloat<float>(luaL_checknumber(lua, argument++), format, out);
-        break;
-      case 'd':
-        PackFloat<double>(luaL_checknumber(lua, argument++), format, out);
-        break;
-      case 'c':
-      case 's': {
-        luaL_checkstring(lua, argument);
-        const std::string_view text = TextAt(lua, argument++);
-        const std::size_t size = format.size() == 0 ? text.size() : format.size();
-        luaL_argcheck(lua, text.size() >= size, argument, "string too short");
-        out.Append(text.substr(0, size));
-        if (format.option() == 's') out.Append('\0');
-        break;
+  while (const std::optional<StructField> field = layout.Next(out.view().size())) {
+    layout.RefuseUnknown(*field);
+    while (out.view().size() < field->offset) out.Append('\0');
+    if (field->IsNumber()) {
+      const std::uint64_t bits = BitsOfNumber(luaL_checknumber(lua, argument++), *field);
+      for (std::size_t i = 0; i < field->size; ++i) {
+        const std::size_t weight = field->WeightOf(i);
+        out.Append(weight < 8 ? static_cast<char>(bits >> (8 * weight)) : '\0');
       }
-      default:
-        format.Control();
+    } else if (field->kind == StructField::kBytes || field->kind == StructField::kZeroEnded) {
+      const std::string_view text = CheckText(lua, argument++);
+      // As in Redis, the error names the argument after the short one.
+      luaL_argcheck(lua, text.size() >= field->size, argument, "string too short");
+      out.Append(field->size == 0 ? text : text.substr(0, field->size));
+    }
+    if (field->kind == StructField::kFiller || field->kind == StructField::kZeroEnded) {
+      out.Append('\0');
     }
   }
   out.Push();
   return 1;
 }
 
-double UnpackInteger(std::string_view bytes, const FormatReader& format) {
-  std::uint64_t value = 0;
-  for (std::size_t i = 0; i < bytes.size(); ++i) {
-    const char byte = bytes[format.little() ? bytes.size() - 1 - i : i];
-    value = value << 8 | static_cast<unsigned char>(byte);
-  }
-  if (std::isupper(static_cast<unsigned char>(format.option()))) return static_cast<double>(value);
-  if (!bytes.empty() && bytes.size() < 8) {
-    const std::uint64_t sign = ~std::uint64_t{0} << (8 * bytes.size() - 1);
-    if ((value & sign) != 0) value |= sign;
-  }
-  return static_cast<double>(static_cast<std::int64_t>(value));
-}
-
-template <typename Float>
-double UnpackFloat(const char* bytes, const FormatReader& format) {
-  char ordered[sizeof(Float)];
-  std::memcpy(ordered, bytes, sizeof(Float));
-  format.Order(ordered, sizeof(Float));
-  Float value;
-  std::memcpy(&value, ordered, sizeof(Float));
-  return value;
-}
-
-// "c0": the size is the number that was read last; takes it from the stack.
-std::size_t TakeSize(lua_State* lua, int& results, std::size_t bytes_left) {
-  if (results == 0 || !lua_isnumber(lua, -1)) {
-    luaL_error(lua, "format 'c0' needs a previous size");
-  }
-  const double size = lua_tonumber(lua, -1);
-  lua_pop(lua, 1);
-  --results;
-  luaL_argcheck(lua, size >= 0 && size <= static_cast<double>(bytes_left), 2,
-                "data string too short");
-  return static_cast<std::size_t>(size);
-}
-
 int UnpackStruct(lua_State* lua) {
-  FormatReader format(lua, luaL_checkstring(lua, 1));
-  luaL_checkstring(lua, 2);
-  const std::string_view data = TextAt(lua, 2);
+  StructLayout layout(lua);
+  const std::string_view data = CheckText(lua, 2);
   const lua_Integer first = luaL_optinteger(lua, 3, 1);
   luaL_argcheck(lua, first > 0, 3, "offset must be 1 or greater");
-  auto position = static_cast<std::size_t>(first) - 1;
-  int results = 0;
-  while (format.Next()) {
-    position += format.Padding(position);
-    std::size_t size = format.size();
-    luaL_argcheck(lua, size <= data.size() && position <= data.size() - size, 2,
-                  "data string too short");
+  const int arguments = lua_gettop(lua);
+  const auto slice = [&](std::size_t offset, double size) {
+    const bool fits =
+        offset <= data.size() && size >= 0 && size <= static_cast<double>(data.size() - offset);
+    luaL_argcheck(lua, fits, 2, "data string too short");
+    return data.substr(offset, static_cast<std::size_t>(size));
+  };
+
+  auto used = static_cast<std::size_t>(first - 1);
+  while (const std::optional<StructField> field = layout.Next(used)) {
+    std::string_view bytes = slice(field->offset, static_cast<double>(field->size));
     luaL_checkstack(lua, 2, "too many results");
-    const std::string_view rest = data.substr(position);
-    switch (format.kind()) {
-      case 'i':
-        lua_pushnumber(lua, UnpackInteger(rest.substr(0, size), format));
-        ++results;
-        break;
-      case 'x':
-        break;
-      case 'f':
-        lua_pushnumber(lua, UnpackFloat<float>(rest.data(), format));
-        ++results;
-        break;
-      case 'd':
-        lua_pushnumber(lua, UnpackFloat<double>(rest.data(), format));
-        ++results;
-        break;
-      case 'c':
-        if (size == 0) size = TakeSize(lua, results, rest.size());
-        lua_pushlstring(lua, rest.data(), size);
-        ++results;
-        break;
-      case 's': {
-        const std::size_t end = rest.find('\0');
-        if (end == std::string_view::npos) luaL_error(lua, "unfinished string in data");
-        lua_pushlstring(lua, rest.data(), end);
-        ++results;
-        size = end + 1;
-        break;
+    layout.RefuseUnknown(*field);
+    if (field->IsNumber()) {
+      lua_pushnumber(lua, NumberOfBytes(bytes, *field));
+    } else if (field->kind == StructField::kZeroEnded) {
+      const std::size_t zero = data.find('\0', field->offset);
+      if (zero == std::string_view::npos) luaL_error(lua, "unfinished string in data");
+      bytes = data.substr(field->offset, zero + 1 - field->offset);
+      PushText(lua, bytes.substr(0, bytes.size() - 1));
+    } else if (field->kind == StructField::kBytes) {
+      if (field->size == 0) {  // The previous result is the size, and is replaced.
+        if (lua_gettop(lua) == arguments || !lua_isnumber(lua, -1)) {
+          luaL_error(lua, "format 'c0' needs a previous size");
+        }
+        bytes = slice(field->offset, lua_tonumber(lua, -1));
+        lua_pop(lua, 1);
       }
-      default:
-        format.Control();
+      PushText(lua, bytes);
     }
-    position += size;
+    used = field->offset + bytes.size();
   }
-  lua_pushnumber(lua, static_cast<lua_Number>(position + 1));
-  return results + 1;
+  lua_pushnumber(lua, static_cast<lua_Number>(used + 1));
+  return lua_gettop(lua) - arguments;
 }
 
 int StructSize(lua_State* lua) {
-  FormatReader format(lua, luaL_checkstring(lua, 1));
-  std::size_t position = 0;
-  while (format.Next()) {
-    position += format.Padding(position);
-    if (format.option() == 's') luaL_argerror(lua, 1, "option 's' has no fixed size");
-    if (format.option() == 'c' && format.size() == 0) {
-      luaL_argerror(lua, 1, "option 'c0' has no fixed size");
-    }
-    if (!std::isalnum(static_cast<unsigned char>(format.option()))) format.Control();
-    position += format.size();
+  StructLayout layout(lua);
+  std::size_t used = 0;
+  while (const std::optional<StructField> field = layout.Next(used)) {
+    luaL_argcheck(lua, field->letter != 's', 1, "option 's' has no fixed size");
+    luaL_argcheck(lua, field->letter != 'c' || field->size > 0, 1, "option 'c0' has no fixed size");
+    // Unlike pack and unpack, size ignores unknown letters and digits.
+    if (std::isalnum(static_cast<unsigned char>(field->letter)) == 0) layout.RefuseUnknown(*field);
+    used = field->offset + field->size;
   }
-  lua_pushnumber(lua, static_cast<lua_Number>(position));
+  lua_pushnumber(lua, static_cast<lua_Number>(used));
   return 1;
 }
 

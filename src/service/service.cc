@@ -323,7 +323,7 @@ Permission Service::PermissionOf(std::string_view user,
     return denial->reason == Denial::Reason::kCommand ? Permission::kCommandDenied
                                                       : Permission::kKeyDenied;
   }
-  std::optional<std::vector<UsedKey>> keys;
+  const std::vector<UsedKey> keys = UsedKeysOf(*spec, arguments);
   for (const Selector& selector : rules->selectors()) {
     if (selector.AllowsToReadAllKeys() && !selector.Check(*spec, arguments, keys)) {
       return Permission::kGrantedForAllKeys;

@@ -1,7 +1,7 @@
 #include "seshat/types/stream_id.h"
 
-#include <cerrno>
-#include <cstdlib>
+#include <algorithm>
+#include <charconv>
 
 #include "seshat/base/big_endian.h"
 #include "seshat/base/integer_text.h"
@@ -13,21 +13,18 @@ namespace {
 constexpr std::uint64_t kHighest = std::numeric_limits<std::uint64_t>::max();
 constexpr std::size_t kTextBytesMax = 127;
 
-// Redis reads what is no usual integer as C does: blanks, a plus sign and zeros may stand before
-// it.
+// Redis allows blanks, a sign and zeros before the digits. It refuses only those negative numbers
+// that are written in the usual way, and takes the others modulo 2^64.
 std::optional<std::uint64_t> ParseUnsigned(std::string_view text) {
-  if (const std::optional<std::int64_t> number = ParseInteger(text)) {
-    if (*number < 0) return std::nullopt;
-    return static_cast<std::uint64_t>(*number);
-  }
-  const std::string terminated(text);
-  char* end = nullptr;
-  errno = 0;
-  const std::uint64_t number = std::strtoull(terminated.c_str(), &end, 10);
-  if (errno != 0 || text.empty() || end != terminated.c_str() + terminated.size()) {
-    return std::nullopt;
-  }
-  return number;
+  std::string_view digits =
+      text.substr(std::min(text.find_first_not_of(" \t\n\v\f\r"), text.size()));
+  const bool is_negative = digits.starts_with('-');
+  if (is_negative || digits.starts_with('+')) digits.remove_prefix(1);
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(digits.begin(), digits.end(), number);
+  if (error != std::errc() || end != digits.end()) return std::nullopt;
+  if (!is_negative) return number;
+  return ParseInteger(text) ? std::nullopt : std::optional(0 - number);
 }
 
 // "(" before an id that does not belong to the range.

@@ -2,14 +2,14 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <openssl/evp.h>
 
 #include <algorithm>
-#include <array>
+#include <numeric>
+#include <tuple>
 #include <utility>
 
 #include "seshat/base/ascii_case.h"
-#include "seshat/base/check.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/hmac.h"
 #include "seshat/commands/command_table.h"
@@ -54,33 +54,54 @@ bool ComesAfter(const Denial& one, const Denial& other) {
   return std::pair(one.reason, one.place) > std::pair(other.reason, other.place);
 }
 
-// A selector may be spread over several arguments.
-std::expected<std::vector<std::string>, std::string> JoinSelectors(Arguments rules) {
-  std::vector<std::string> joined;
-  std::optional<std::string_view> opened_by;
-  for (std::string_view rule : rules) {
-    if (!opened_by && rule.starts_with('(') && !rule.ends_with(')')) {
-      opened_by = rule;
-      joined.emplace_back(rule);
-    } else if (opened_by) {
-      joined.back().append(" ").append(rule);
-      if (rule.ends_with(')')) opened_by.reset();
-    } else {
-      joined.emplace_back(rule);
-    }
+// What a + or - rule refers to.
+struct CommandTarget {
+  std::vector<std::size_t> numbers = {};  // commands and subcommands
+  std::string_view first_argument = {};   // of +select|0, which has one number
+};
+
+// `name` is in lower case: "@all", "@read", "get", "config|get" or "select|0".
+std::expected<CommandTarget, std::string_view> FindCommandTarget(const CommandNames& names,
+                                                                 std::string_view name,
+                                                                 bool is_allowed) {
+  CommandTarget target;
+  const auto add_with_subcommands = [&](std::size_t number) {
+    target.numbers.push_back(number);
+    const auto [first, last] = names.SubcommandsOf(names.list()[number].name);
+    for (std::size_t i = first; i < last; ++i) target.numbers.push_back(i);
+  };
+  if (name == "@all") {
+    target.numbers.resize(names.list().size());
+    std::iota(target.numbers.begin(), target.numbers.end(), 0);
+    return target;
   }
-  if (!opened_by) return joined;
-  return std::unexpected(
-      fmt::format("Unmatched parenthesis in acl selector starting at '{}'.", *opened_by));
+  if (name.starts_with('@')) {
+    const AclCategory category = CategoryNamed(name.substr(1));
+    if (category == AclCategory::kNone) return std::unexpected(kUnknownCommand);
+    for (std::size_t i = 0; i < names.list().size(); ++i) {
+      if (Has(names.list()[i].categories, category)) add_with_subcommands(i);
+    }
+    return target;
+  }
+  if (const std::optional<std::size_t> number = names.Find(name)) {
+    add_with_subcommands(*number);
+    return target;
+  }
+
+  const std::string_view command = name.substr(0, name.rfind('|'));
+  const std::optional<std::size_t> number = names.Find(command);
+  if (!number || !is_allowed) return std::unexpected(kUnknownCommand);
+  if (command.contains('|')) return std::unexpected(kFirstArgumentOfSubcommand);
+  const std::string_view argument = name.substr(command.size() + 1);
+  if (argument.empty() || HasBlanks(argument)) return std::unexpected(kSyntaxError);
+  add_with_subcommands(*number);
+  if (target.numbers.size() > 1) return std::unexpected(kUnknownCommand);
+  target.first_argument = argument;
+  return target;
 }
 
-// In hex, lower case.
 std::string Sha256Hex(std::string_view text) {
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
-  unsigned int size = 0;
-  SESHAT_CHECK(EVP_Digest(text.data(), text.size(), digest.data(), &size, EVP_sha256(), nullptr) ==
-               1);
-  return fmt::format("{:02x}", fmt::join(std::span(digest).first(size), ""));
+  return ToHex(Sha256(text));
 }
 
 }  // namespace
@@ -98,54 +119,50 @@ std::string Denial::DetailedMessage(std::string_view user) const {
 // --- Selector
 
 Selector::Selector(const CommandNames& names) : names_(&names) {
-  SetAllCommands(false);
+  commands_.resize(names.list().size());
 }
 
 RuleProblem Selector::Apply(std::string_view rule) {
-  const auto is = [&](std::string_view word) { return EqualsIgnoringCase(rule, word); };
-  if (is("allkeys") || is("~*") || is("resetkeys")) {
-    has_all_keys_ = !is("resetkeys");
+  constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
+      {"allkeys", "~*"}, {"allchannels", "&*"}, {"allcommands", "+@all"}, {"nocommands", "-@all"}};
+  for (const auto& [alias, meaning] : kAliases) {
+    if (EqualsIgnoringCase(rule, alias)) rule = meaning;
+  }
+  if (rule == "~*" || EqualsIgnoringCase(rule, "resetkeys")) {
+    has_all_keys_ = rule == "~*";
     keys_.clear();
     return std::nullopt;
   }
-  if (is("allchannels") || is("&*") || is("resetchannels")) {
-    has_all_channels_ = !is("resetchannels");
+  if (rule == "&*" || EqualsIgnoringCase(rule, "resetchannels")) {
+    has_all_channels_ = rule == "&*";
     channels_.clear();
-    return std::nullopt;
-  }
-  if (is("allcommands") || is("+@all") || is("nocommands") || is("-@all")) {
-    SetAllCommands(is("allcommands") || is("+@all"));
     return std::nullopt;
   }
   if (rule.starts_with('~') || rule.starts_with('%')) return AddKeys(rule);
   if (rule.starts_with('&')) return AddChannels(rule.substr(1));
-  if (!rule.starts_with('+') && !rule.starts_with('-')) return kSyntaxError;
-  const bool is_allowed = rule.front() == '+';
-  std::string name(rule.substr(1));
-  std::ranges::transform(name, name.begin(), ToLower);
-  if (name.starts_with('@')) return SetCategory(name.substr(1), is_allowed);
-  return is_allowed ? AllowCommand(name) : ForbidCommand(name);
+  if (rule.starts_with('+') || rule.starts_with('-')) return AddCommandRule(std::string(rule));
+  return kSyntaxError;
 }
 
 RuleProblem Selector::AddKeys(std::string_view rule) {
   if (has_all_keys_) return kKeysAfterAll;
-  KeyPattern pattern{.glob = {}, .use = {.reads = true, .changes = true}};
   const std::size_t tilde = rule.find('~');
-  if (rule.front() == '%') {
-    pattern.use = {};
-    for (char c : rule.substr(1, tilde == std::string_view::npos ? tilde : tilde - 1)) {
-      bool& is_allowed = ToLower(c) == 'r' ? pattern.use.reads : pattern.use.changes;
-      if ((ToLower(c) != 'r' && ToLower(c) != 'w') || is_allowed) return kSyntaxError;
-      is_allowed = true;
-    }
-    if (tilde == std::string_view::npos || tilde == 1) return kSyntaxError;
-  }
-  pattern.glob = rule.substr(tilde + 1);
-  if (HasBlanks(pattern.glob)) return kSyntaxError;
-  auto known = std::ranges::find(keys_, pattern.glob, &KeyPattern::glob);
-  if (known == keys_.end()) known = keys_.insert(known, {.glob = pattern.glob, .use = {}});
-  known->use.reads |= pattern.use.reads;
-  known->use.changes |= pattern.use.changes;
+  if (tilde == std::string_view::npos || HasBlanks(rule)) return kSyntaxError;
+  constexpr std::tuple<std::string_view, bool, bool> kPrefixes[] = {{"", true, true},
+                                                                    {"%rw", true, true},
+                                                                    {"%wr", true, true},
+                                                                    {"%r", true, false},
+                                                                    {"%w", false, true}};
+  const auto* const prefix = std::ranges::find_if(kPrefixes, [&](const auto& each) {
+    return EqualsIgnoringCase(std::get<0>(each), rule.substr(0, tilde));
+  });
+  if (prefix == std::end(kPrefixes)) return kSyntaxError;
+  const auto [text, reads, changes] = *prefix;
+  const std::string glob(rule.substr(tilde + 1));
+  auto known = std::ranges::find(keys_, glob, &KeyPattern::glob);
+  if (known == keys_.end()) known = keys_.insert(known, {.glob = glob, .use = {}});
+  known->use.reads |= reads;
+  known->use.changes |= changes;
   // %R~* and %W~* together are shown as ~*, so they have to mean the same.
   const bool are_all = known->glob == "*" && known->use.reads && known->use.changes;
   return are_all ? Apply("allkeys") : std::nullopt;
@@ -158,74 +175,27 @@ RuleProblem Selector::AddChannels(std::string_view pattern) {
   return std::nullopt;
 }
 
-void Selector::SetAllCommands(bool are_allowed) {
-  commands_.assign(names_->list().size(), are_allowed);
-  first_arguments_.clear();
-  command_rules_ = {are_allowed ? "+@all" : "-@all"};
-}
-
-void Selector::SetCommand(std::size_t number, bool is_allowed) {
-  const CommandNames& names = *names_;
-  commands_[number] = is_allowed;
-  first_arguments_.erase(number);
-  const auto [first, last] = names.SubcommandsOf(names.list()[number].name);
-  for (std::size_t i = first; i < last; ++i) commands_[i] = is_allowed;
-}
-
-void Selector::NoteCommandRule(std::string rule) {
-  // The new rule stands for all earlier ones about the same, or about a part of it.
+RuleProblem Selector::AddCommandRule(std::string rule) {
+  std::ranges::transform(rule, rule.begin(), ToLower);
+  const bool is_allowed = rule.front() == '+';
   const std::string_view name = std::string_view(rule).substr(1);
+  const auto target = FindCommandTarget(*names_, name, is_allowed);
+  if (!target) return target.error();
+  for (const std::size_t number : target->numbers) {
+    if (target->first_argument.empty()) {
+      commands_[number] = is_allowed;
+      first_arguments_.erase(number);
+    } else {
+      first_arguments_[number].emplace(target->first_argument);
+    }
+  }
+  // The new rule stands for all earlier ones about the same, or about a part of it.
   std::erase_if(command_rules_, [&](std::string_view other) {
     other.remove_prefix(1);
-    return other == name || (other.starts_with(name) && other[name.size()] == '|');
+    return name == "@all" || other == name ||
+           (other.starts_with(name) && other[name.size()] == '|');
   });
   command_rules_.push_back(std::move(rule));
-}
-
-RuleProblem Selector::SetCategory(std::string_view category, bool is_allowed) {
-  const AclCategory wanted = CategoryNamed(category);
-  if (wanted == AclCategory::kNone) return kUnknownCommand;
-  NoteCommandRule(fmt::format("{}@{}", is_allowed ? '+' : '-', category));
-  const auto& names = names_->list();
-  for (std::size_t i = 0; i < names.size(); ++i) {
-    if (Has(names[i].categories, wanted)) SetCommand(i, is_allowed);
-  }
-  return std::nullopt;
-}
-
-RuleProblem Selector::ForbidCommand(std::string_view name) {
-  const std::optional<std::size_t> number = names_->Find(name);
-  if (!number) return kUnknownCommand;
-  NoteCommandRule(fmt::format("-{}", name));
-  SetCommand(*number, false);
-  return std::nullopt;
-}
-
-RuleProblem Selector::AllowCommand(std::string_view name) {
-  const CommandNames& names = *names_;
-  const std::string rule = fmt::format("+{}", name);
-  const std::size_t bar = name.rfind('|');
-  const std::optional<std::size_t> command = names.Find(name.substr(0, bar));
-  if (!command) return kUnknownCommand;
-  if (bar == std::string_view::npos) {
-    NoteCommandRule(rule);
-    SetCommand(*command, true);
-    return std::nullopt;
-  }
-  if (name.find('|') != bar) return kFirstArgumentOfSubcommand;
-  const std::string_view rest = name.substr(bar + 1);
-  if (rest.empty() || HasBlanks(rest)) return kSyntaxError;
-  const auto [first, last] = names.SubcommandsOf(name.substr(0, bar));
-  if (first != last) {
-    const std::optional<std::size_t> subcommand = names.Find(name);
-    if (!subcommand) return kUnknownCommand;
-    NoteCommandRule(rule);
-    SetCommand(*subcommand, true);
-    return std::nullopt;
-  }
-  NoteCommandRule(rule);
-  std::vector<std::string>& allowed = first_arguments_[*command];
-  if (std::ranges::find(allowed, rest) == allowed.end()) allowed.emplace_back(rest);
   return std::nullopt;
 }
 
@@ -241,20 +211,12 @@ bool Selector::MayRun(const CommandSpec& spec, Arguments arguments) const {
 }
 
 std::optional<Denial> Selector::Check(const CommandSpec& spec, Arguments arguments,
-                                      std::optional<std::vector<UsedKey>>& keys) const {
+                                      std::span<const UsedKey> keys) const {
   using Reason = Denial::Reason;
   if (!MayRun(spec, arguments)) return Denial{.reason = Reason::kCommand, .object = spec.full_name};
-  if (!has_all_keys_) {
-    if (!keys) keys = UsedKeysOf(spec, arguments);
-    for (std::size_t i = 0; i < keys->size(); ++i) {
-      const UsedKey& used = (*keys)[i];
-      const bool is_allowed = std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
-        return (pattern.use.reads || !used.use.reads) &&
-               (pattern.use.changes || !used.use.changes) &&
-               MatchesGlob(pattern.glob, used.key, LetterCase::kExact);
-      });
-      if (!is_allowed) return Denial{.reason = Reason::kKey, .place = i, .object = used.key};
-    }
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    if (!AllowsKey(keys[i]))
+      return Denial{.reason = Reason::kKey, .place = i, .object = keys[i].key};
   }
   const Arguments channels = ChannelsOf(spec, arguments);
   for (std::size_t i = 0; i < channels.size(); ++i) {
@@ -262,6 +224,14 @@ std::optional<Denial> Selector::Check(const CommandSpec& spec, Arguments argumen
     return Denial{.reason = Reason::kChannel, .place = i, .object = channels[i]};
   }
   return std::nullopt;
+}
+
+bool Selector::AllowsKey(const UsedKey& used) const {
+  return has_all_keys_ || std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
+           return (pattern.use.reads || !used.use.reads) &&
+                  (pattern.use.changes || !used.use.changes) &&
+                  MatchesGlob(pattern.glob, used.key, LetterCase::kExact);
+         });
 }
 
 bool Selector::AllowsEverything() const {
@@ -370,42 +340,54 @@ UserRules UserRules::Decode(const CommandNames& names, std::string_view row) {
 }
 
 std::optional<std::string> UserRules::Change(Arguments rules) {
-  const auto joined = JoinSelectors(rules);
-  if (!joined) return joined.error();
   UserRules changed = *this;
-  for (const std::string& rule : *joined) {
-    if (const RuleProblem problem = changed.Apply(rule)) {
-      return fmt::format("Error in ACL SETUSER modifier '{}': {}", rule, *problem);
+  std::optional<std::string> error;
+  for (auto first = rules.begin(), last = first; first != rules.end(); first = ++last) {
+    // A selector may be spread over several arguments. An unclosed one precedes all other errors.
+    if (first->starts_with('(')) {
+      last = std::find_if(first, rules.end(), [](auto rule) { return rule.ends_with(')'); });
+    }
+    if (last == rules.end()) {
+      return fmt::format("Unmatched parenthesis in acl selector starting at '{}'.", *first);
+    }
+    const std::string rule = fmt::format("{}", fmt::join(first, last + 1, " "));
+    if (const RuleProblem problem = changed.Apply(rule); problem && !error) {
+      error = fmt::format("Error in ACL SETUSER modifier '{}': {}", rule, *problem);
     }
   }
+  if (error) return error;
   changed.id_ = id_;  // also after `reset`
   *this = std::move(changed);
   return std::nullopt;
 }
 
 RuleProblem UserRules::Apply(std::string_view rule) {
-  const auto is = [&](std::string_view word) { return EqualsIgnoringCase(rule, word); };
-  if (rule.empty()) return std::nullopt;
-  if (is("on") || is("off")) {
-    is_on_ = is("on");
-  } else if (is("skip-sanitize-payload") || is("sanitize-payload")) {
-    checks_dumps_ = is("sanitize-payload");
-  } else if (is("nopass") || is("resetpass")) {
-    needs_no_password_ = is("nopass");
-    passwords_.clear();
-  } else if (std::string_view("><#!").contains(rule.front())) {
-    return ChangePassword(rule);
-  } else if (rule.starts_with('(') && rule.ends_with(')')) {
-    return AddSelector(rule.substr(1, rule.size() - 2));
-  } else if (is("clearselectors")) {
-    selectors_.erase(selectors_.begin() + 1, selectors_.end());
-  } else if (is("reset")) {
-    *this = UserRules(*names_);
-    checks_dumps_ = true;
-  } else {
-    return selectors_.front().Apply(rule);
+  using User = UserRules;
+  constexpr std::pair<std::string_view, void (*)(User&)> kKeywords[] = {
+      {"", [](User&) {}},
+      {"clearselectors", [](User& user) { user.selectors_ = {user.selectors_.front()}; }},
+      {"nopass", [](User& user) { user.ClearPasswords(/*accepts_any=*/true); }},
+      {"off", [](User& user) { user.is_on_ = false; }},
+      {"on", [](User& user) { user.is_on_ = true; }},
+      {"reset", [](User& user) { (user = User(*user.names_)).checks_dumps_ = true; }},
+      {"resetpass", [](User& user) { user.ClearPasswords(/*accepts_any=*/false); }},
+      {"sanitize-payload", [](User& user) { user.checks_dumps_ = true; }},
+      {"skip-sanitize-payload", [](User& user) { user.checks_dumps_ = false; }}};
+  for (const auto& [keyword, apply] : kKeywords) {
+    if (!EqualsIgnoringCase(rule, keyword)) continue;
+    apply(*this);
+    return std::nullopt;
   }
-  return std::nullopt;
+  if (rule.starts_with('(') && rule.ends_with(')')) {
+    return AddSelector(rule.substr(1, rule.size() - 2));
+  }
+  const bool is_password = std::string_view("><#!").contains(rule.front());
+  return is_password ? ChangePassword(rule) : selectors_.front().Apply(rule);
+}
+
+void UserRules::ClearPasswords(bool accepts_any) {
+  passwords_.clear();
+  needs_no_password_ = accepts_any;
 }
 
 RuleProblem UserRules::ChangePassword(std::string_view rule) {
@@ -439,7 +421,9 @@ RuleProblem UserRules::AddSelector(std::string_view rules) {
 }
 
 std::optional<Denial> UserRules::Check(const CommandSpec& spec, Arguments arguments) const {
-  std::optional<std::vector<UsedKey>> keys;
+  const bool needs_keys = !std::ranges::all_of(selectors_, &Selector::has_all_keys);
+  const std::vector<UsedKey> keys =
+      needs_keys ? UsedKeysOf(spec, arguments) : std::vector<UsedKey>();
   Denial last{.object = spec.full_name};
   for (const Selector& selector : selectors_) {
     const std::optional<Denial> denial = selector.Check(spec, arguments, keys);
@@ -501,11 +485,12 @@ std::optional<Reply> UserRules::DenialOfOtherKeys(const CommandSpec& spec,
                                                   Arguments arguments) const {
   if (spec.data.other_keys_error == nullptr) return std::nullopt;
   const std::string_view error = spec.data.other_keys_error(arguments);
-  std::optional<std::vector<UsedKey>> keys;
+  if (error.empty()) return std::nullopt;
+  const std::vector<UsedKey> keys = UsedKeysOf(spec, arguments);
   const auto allows = [&](const Selector& selector) {
     return selector.AllowsToReadAllKeys() && !selector.Check(spec, arguments, keys);
   };
-  if (error.empty() || std::ranges::any_of(selectors_, allows)) return std::nullopt;
+  if (std::ranges::any_of(selectors_, allows)) return std::nullopt;
   return Reply::Error(std::string(error));
 }
 

@@ -1,10 +1,12 @@
 // UserRules: what a user may do, and who may be that user: what ACL SETUSER says, as a value.
-// Source: Redis 7.0.15, acl.c.
+// Source: Redis's documentation of ACL SETUSER.
 #pragma once
 
 #include <cstddef>
 #include <map>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -48,7 +50,8 @@ class Selector {
   RuleProblem Apply(std::string_view rule);
 
   std::optional<Denial> Check(const CommandSpec& spec, Arguments arguments,
-                              std::optional<std::vector<UsedKey>>& keys) const;
+                              std::span<const UsedKey> keys) const;
+  bool has_all_keys() const { return has_all_keys_; }
   bool AllowsEverything() const;
   bool AllowsToReadAllKeys() const;
   bool AllowsChannel(std::string_view channel, bool is_pattern) const;
@@ -67,12 +70,8 @@ class Selector {
 
   RuleProblem AddKeys(std::string_view rule);
   RuleProblem AddChannels(std::string_view pattern);
-  RuleProblem AllowCommand(std::string_view name);
-  RuleProblem ForbidCommand(std::string_view name);
-  RuleProblem SetCategory(std::string_view category, bool is_allowed);
-  void SetAllCommands(bool are_allowed);
-  void SetCommand(std::size_t number, bool is_allowed);
-  void NoteCommandRule(std::string rule);
+  RuleProblem AddCommandRule(std::string rule);
+  bool AllowsKey(const UsedKey& used) const;
   bool MayRun(const CommandSpec& spec, Arguments arguments) const;
 
   const CommandNames* names_;
@@ -81,10 +80,10 @@ class Selector {
   bool has_all_channels_ = false;
   std::vector<std::string> channels_;
   // As they were given; the first is +@all or -@all.
-  std::vector<std::string> command_rules_;
+  std::vector<std::string> command_rules_ = {"-@all"};
   std::vector<bool> commands_;  // by CommandNames' numbers
   // +select|0: of a command that is forbidden otherwise.
-  std::map<std::size_t, std::vector<std::string>> first_arguments_;
+  std::map<std::size_t, std::set<std::string>> first_arguments_;
 };
 
 // Threads: a value type.
@@ -131,6 +130,7 @@ class UserRules {
   RuleProblem Apply(std::string_view rule);
   RuleProblem AddSelector(std::string_view rules);
   RuleProblem ChangePassword(std::string_view rule);
+  void ClearPasswords(bool accepts_any);
 
   const CommandNames* names_;
   std::string id_;

@@ -75,23 +75,21 @@ class RequestParser {
     std::size_t offset = 0;
     std::size_t bytes = 0;
   };
-  static constexpr std::size_t kUnknown = static_cast<std::size_t>(-1);
 
   Step ParseMultibulk(std::string_view request, const RequestLimits& limits, RequestBatch& batch);
-  Step ParseCount(std::string_view request, const RequestLimits& limits);
-  Step ParseBulkLength(std::string_view request, const RequestLimits& limits);
+  Step TakeCount(std::string_view line, const RequestLimits& limits);
+  Step TakeLength(std::string_view line, const RequestLimits& limits);
   Step ParseInline(std::string_view request, const RequestLimits& limits, RequestBatch& batch);
   Line FindLine(std::string_view request, char terminator, std::size_t bytes_max);
   Step Fail(std::string_view what);
   void StartNext();
 
   // All offsets count from the first byte of the request being parsed.
-  std::size_t position_ = 0;           // everything before it is parsed
-  std::size_t scanned_ = 0;            // everything before it was searched for a line's end
-  std::size_t line_end_ = 0;           // set by FindLine: where the terminator stands
-  std::size_t arguments_left_ = 0;     // 0: the count has not been read
-  std::size_t bulk_bytes_ = kUnknown;  // of the argument that begins at position_
-  std::vector<Piece> pieces_;          // arguments that are complete
+  std::size_t position_ = 0;  // where the next line begins; it may not have arrived yet
+  std::size_t scanned_ = 0;   // everything before it was searched for a line's end
+  std::size_t line_end_ = 0;  // set by FindLine: where the terminator stands
+  std::size_t argument_count_ = 0;
+  std::vector<Piece> pieces_;  // the arguments whose length is known
   std::size_t missing_ = 0;
   std::string error_;
 };
