@@ -1,6 +1,6 @@
 // The text is words, a version first, with a line for each primary:
 //
-//   VERSION OWNER SEQUENCE PHASE KEYS HOLDS-KEYS HOLDS-FIELDS [checked|unchecked]
+//   VERSION OWNER SEQUENCE PHASE KEYS SHIFTED-KEYS SHIFTED-FIELDS [checked|unchecked]
 //   SLOTS REPLICATION-ID OFFSET DATABASE [APPLIED-COUNT]
 //   [replicas HOST:PORT...]
 //   [groups]
@@ -8,7 +8,7 @@
 //   [json-commands]
 //   [filter FLAGS]
 //
-// The version is 2 with HoldMethod::kCommand, so that an importer that shifts times refuses it.
+// The version is 1 if the import shifts times, and otherwise 2.
 #include "checkpoint.h"
 
 #include <fmt/format.h>
@@ -42,13 +42,10 @@ bool ImportCheckpoint::IsWithinTransaction() const {
 
 std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   std::string text =
-      fmt::format("{} {} {} {} {} {:d} {:d}",
-                  checkpoint.hold_method == HoldMethod::kCommand ? 2 : 1, checkpoint.owner,
+      fmt::format("{} {} {} {} {} {:d} {:d} {}", checkpoint.shifts_times ? 1 : 2, checkpoint.owner,
                   checkpoint.sequence, kPhaseNames[static_cast<std::size_t>(checkpoint.phase)],
-                  checkpoint.key_count, checkpoint.holds_keys, checkpoint.holds_fields);
-  if (checkpoint.errors != ErrorRecord::kOfOldImporter) {
-    text += checkpoint.errors == ErrorRecord::kChecked ? " checked" : " unchecked";
-  }
+                  checkpoint.key_count, checkpoint.has_shifted_keys, checkpoint.has_shifted_fields,
+                  checkpoint.is_unchecked ? "unchecked" : "checked");
   for (const FollowedPrimary& primary : checkpoint.primaries) {
     const StreamPosition position = primary.position.value_or(StreamPosition{"?", 0, 0});
     text += fmt::format("\n{} {} {} {}", primary.slots, position.replication_id, position.offset,
@@ -64,7 +61,10 @@ std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint) {
   return text;
 }
 
-std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
+std::optional<ImportCheckpoint> DecodeCheckpoint(std::string text) {
+  const std::size_t first_line_end = std::min(text.find('\n'), text.size());
+  if (!text.substr(0, first_line_end).ends_with("checked"))
+    text.insert(first_line_end, " unchecked");
   const std::size_t filter_at = text.find(kFilterLine);
   std::istringstream in(
       text.substr(0, std::min({filter_at, text.find(kGroupsLine), text.find(kInexactStreamsLine),
@@ -76,13 +76,11 @@ std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text) {
     checkpoint.filter = text.substr(filter_at + kFilterLine.size());
   std::string version;
   std::string phase;
+  std::string errors;
   in >> version >> checkpoint.owner >> checkpoint.sequence >> phase >> checkpoint.key_count >>
-      checkpoint.holds_keys >> checkpoint.holds_fields;
-  checkpoint.errors = ErrorRecord::kOfOldImporter;
-  if (std::string errors; in.peek() == ' ' && in >> errors) {
-    checkpoint.errors = errors == "checked" ? ErrorRecord::kChecked : ErrorRecord::kUnchecked;
-  }
-  if (version == "2") checkpoint.hold_method = HoldMethod::kCommand;
+      checkpoint.has_shifted_keys >> checkpoint.has_shifted_fields >> errors;
+  checkpoint.shifts_times = version == "1";
+  checkpoint.is_unchecked = errors == "unchecked";
   const auto* const found = std::ranges::find(kPhaseNames, phase);
   if (found == std::end(kPhaseNames)) return std::nullopt;
   checkpoint.phase = static_cast<ImportPhase>(found - std::begin(kPhaseNames));

@@ -38,28 +38,14 @@ enum class ImportPhase {
   kCopy,     // keys get their real TTLs, and the target may have other keys
   kReplay,   // TTLs are held (held_expiry.h), and all keys are the import's
   kCutover,  // TTLs are being released
-  kFailed,   // as kReplay, but a command failed, so the target differs from the source
-};
-
-// How a replay keeps the target from expiring keys (held_expiry.h).
-enum class HoldMethod { kShift, kCommand };
-
-// Whether a command can have failed unnoticed, in a transaction whose replies were lost.
-enum class ErrorRecord {
-  kChecked,  // no: all transactions had SESHAT.ATOMIC
-  kUnchecked,
-  kOfOldImporter,  // as kUnchecked; and within a long transaction, a complete copy has no position
+  kFailed,   // as kReplay, but a command failed unchecked, so the target differs from the source
 };
 
 struct ImportCheckpoint {
   std::uint64_t owner = 0;     // random for each run
   std::uint64_t sequence = 0;  // counts the run's transactions
   ImportPhase phase = ImportPhase::kCopy;
-  HoldMethod hold_method = HoldMethod::kShift;
-  ErrorRecord errors = ErrorRecord::kChecked;
-  std::uint64_t key_count = 0;  // copied from snapshots
-  bool holds_keys = false;      // a key may have a held TTL
-  bool holds_fields = false;
+  std::uint64_t key_count = 0;                  // copied from snapshots
   std::vector<FollowedPrimary> primaries = {};  // none for files
   std::set<std::string> replicas = {};          // that the source has had, as HOST:PORT
   bool has_groups = false;                      // a stream has had a consumer group
@@ -67,12 +53,18 @@ struct ImportCheckpoint {
   bool has_json_commands = false;               // likewise
   std::string filter = {};                      // ImportFilter::Flags
 
+  // Only earlier releases set these. Such a copy can be kept as it is, or be erased.
+  bool shifts_times = false;  // instead of holding expiry; see held_expiry.h
+  bool has_shifted_keys = false;
+  bool has_shifted_fields = false;
+  bool is_unchecked = false;  // without SESHAT.ATOMIC, a command may have failed unnoticed
+
   bool CanResume() const;
   bool IsWithinTransaction() const;
   bool operator==(const ImportCheckpoint&) const = default;
 };
 
 std::string EncodeCheckpoint(const ImportCheckpoint& checkpoint);
-std::optional<ImportCheckpoint> DecodeCheckpoint(const std::string& text);
+std::optional<ImportCheckpoint> DecodeCheckpoint(std::string text);
 
 }  // namespace seshat

@@ -51,9 +51,7 @@ void CommandReplay::Replay(CommandWords words) {
       CheckSizes()) {
     out_.Add(words_);
     // FLUSHALL releases expiry.
-    if (name == "flushall" && rules_.hold_method == HoldMethod::kCommand) {
-      out_.Add({kExpiryCommand, "HOLD"});
-    }
+    if (name == "flushall") out_.Add({kExpiryCommand, "HOLD"});
   }
   out_.Select(database);
 }
@@ -149,7 +147,7 @@ bool CommandReplay::TranslateSet() {
 bool CommandReplay::TranslateExpire(std::string_view name) {
   if (words_.size() < 3) return Refuse(kMalformed);
   words_.resize(3);
-  if (!Hold(words_[2], UnitOfExpire(name), false)) return false;
+  if (!Hold(words_[2], UnitOfExpire(name))) return false;
   words_[0] = "PEXPIREAT";
   return true;
 }
@@ -157,7 +155,7 @@ bool CommandReplay::TranslateExpire(std::string_view name) {
 // A condition may have held for only some of the fields, so it stays.
 bool CommandReplay::TranslateFieldExpire(std::string_view name) {
   if (words_.size() < 3) return Refuse(kMalformed);
-  if (!Hold(words_[2], UnitOfExpire(name.substr(1)), true)) return false;
+  if (!Hold(words_[2], UnitOfExpire(name.substr(1)))) return false;
   words_[0] = "HPEXPIREAT";
   if (Is(3, "fields") && NumberAt(4) == std::ssize(words_) - 6) {
     std::rotate(words_.begin() + 3, words_.end() - 1, words_.end());  // it came last
@@ -180,7 +178,7 @@ bool CommandReplay::TranslateOptions(std::size_t first, bool is_of_fields) {
       std::rotate(words_.begin() + static_cast<std::ptrdiff_t>(i),
                   words_.begin() + static_cast<std::ptrdiff_t>(end), words_.end());
     } else if (IsAnyOf(words_[i], {"ex", "px", "exat", "pxat"}) && i + 1 < words_.size()) {
-      if (!Hold(words_[i + 1], words_[i], is_of_fields)) return false;
+      if (!Hold(words_[i + 1], words_[i])) return false;
       words_[i] = "PXAT";
       i += 2;
     } else if (IsAnyOf(words_[i], {"nx", "xx", "fnx", "fxx", "get"})) {
@@ -204,7 +202,7 @@ bool CommandReplay::TranslateTrimming(bool is_xadd) {
       i += Is(i + 1, "=") || Is(i + 1, "~") ? 3 : 2;
     } else if (Is(i, "nomkstream")) {
       ++i;
-    } else if ((Is(i, "acked") || Is(i, "delref")) && rules_.target.Has("xdelex")) {
+    } else if ((Is(i, "acked") || Is(i, "delref"))) {
       out_.batch().may_have_inexact_streams = true;
       NoteInexactStreams();
       ++i;
@@ -338,17 +336,14 @@ bool CommandReplay::CheckSizes() {
 }
 
 // Before Redis 7.0, a stream has relative times.
-bool CommandReplay::Hold(std::string& time, std::string_view unit, bool is_of_fields) {
+bool CommandReplay::Hold(std::string& time, std::string_view unit) {
   const std::optional<std::int64_t> number = ParseInteger(time);
   std::int64_t ms = 0;
   if (!number || __builtin_mul_overflow(*number, IsAnyOf(unit, {"ex", "exat"}) ? 1000 : 1, &ms) ||
       (IsAnyOf(unit, {"ex", "px"}) && __builtin_add_overflow(ms, WallClockNow().value, &ms))) {
     return Refuse(kMalformed);
   }
-  const std::optional<UnixMillis> held = HeldTime(UnixMillis{ms}, rules_.hold_method);
-  if (!held) return Refuse(fmt::format("has {}", kTimeCannotBeHeld));
-  time = std::to_string(held->value);
-  (is_of_fields ? out_.batch().holds_fields : out_.batch().holds_keys) = true;
+  time = std::to_string(HeldTime(UnixMillis{ms}).value);
   return true;
 }
 

@@ -53,7 +53,7 @@ class CommandReplay {
   void Select();
   void NoteInexactStreams();
   // Replaces a time in the unit of an option of SET with the held one, in milliseconds.
-  bool Hold(std::string& time, std::string_view unit, bool is_of_fields);
+  bool Hold(std::string& time, std::string_view unit);
   bool Is(std::size_t index, std::string_view word) const;
   std::optional<std::int64_t> NumberAt(std::size_t index) const;
   void Erase(std::size_t index, std::size_t count);

@@ -1,6 +1,5 @@
 #include "held_expiry.h"
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -17,6 +16,10 @@ constexpr std::int64_t kHoldMs = 15'000'000'000'000;  // 475 years
 
 bool IsHeld(UnixMillis time) {
   return time.value >= kHoldMs && time.value < 2 * kHoldMs;
+}
+
+UnixMillis ReleasedTime(UnixMillis time) {
+  return {time.value - kHoldMs};
 }
 
 // Threads: owned by its user.
@@ -68,41 +71,17 @@ void ReleaseFields(ServerClient& target, std::uint64_t database, const CommandWo
 
 void ReleaseShiftedTimes(ServerClient& target, const ImportCheckpoint& checkpoint,
                          ImportReport& report) {
-  if (!checkpoint.holds_keys && !checkpoint.holds_fields) return;
+  if (!checkpoint.has_shifted_keys && !checkpoint.has_shifted_fields) return;
   std::uint64_t count = 0;
   target.ScanKeys([&](std::uint64_t database, const CommandWords& names) {
-    if (checkpoint.holds_fields) ReleaseFields(target, database, names);
-    if (checkpoint.holds_keys) ReleaseKeys(target, database, names);
+    if (checkpoint.has_shifted_fields) ReleaseFields(target, database, names);
+    if (checkpoint.has_shifted_keys) ReleaseKeys(target, database, names);
     count += names.size();
     report.Progress("restoring TTLs: " + Counted(count, "key"));
   });
 }
 
 }  // namespace
-
-std::optional<UnixMillis> HeldTime(UnixMillis time, HoldMethod method) {
-  time = std::max(time, UnixMillis{1});  // 0 would mean no TTL
-  if (method == HoldMethod::kCommand) return time;
-  if (IsHeld(time)) return std::nullopt;
-  return time.value < kHoldMs ? UnixMillis{time.value + kHoldMs} : time;
-}
-
-UnixMillis ReleasedTime(UnixMillis time) {
-  return IsHeld(time) ? UnixMillis{time.value - kHoldMs} : time;
-}
-
-HoldMethod ChooseHoldMethod(ServerClient& target) {
-  CommandList probe;
-  probe.Add({"MULTI"});
-  probe.Add({kExpiryCommand, "STATUS"});
-  probe.Add({"DISCARD"});
-  std::vector<Reply> replies;
-  target.Retry([&](ServerLink& link) {
-    replies = link.Ask(probe);
-    if (replies[2].IsError()) link.Try({"EXEC"});  // aborts, for a user who lacks DISCARD
-  });
-  return replies[1].IsError() ? HoldMethod::kShift : HoldMethod::kCommand;
-}
 
 bool IsExpiryHeld(ServerClient& target) {
   const Reply status = target.Try(0, {kExpiryCommand, "STATUS"});
@@ -112,7 +91,7 @@ bool IsExpiryHeld(ServerClient& target) {
 
 void RequireHeldExpiry(ImportTarget& target) {
   const ImportCheckpoint& checkpoint = target.checkpoint().value();
-  if (checkpoint.hold_method != HoldMethod::kCommand || checkpoint.phase != ImportPhase::kReplay ||
+  if (checkpoint.phase != ImportPhase::kReplay ||
       target.client().Call(0, {kExpiryCommand, "STATUS"}).text == "held") {
     return;
   }
@@ -124,7 +103,7 @@ void RequireHeldExpiry(ImportTarget& target) {
 void ReleaseExpiry(ImportTarget& target, ImportReport& report) {
   ImportCheckpoint checkpoint = target.checkpoint().value();
   checkpoint.phase = ImportPhase::kCutover;
-  if (checkpoint.hold_method == HoldMethod::kShift) {
+  if (checkpoint.shifts_times) {
     target.Store(checkpoint);
     return ReleaseShiftedTimes(target.client(), checkpoint, report);
   }

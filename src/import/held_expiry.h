@@ -1,16 +1,14 @@
 // Held expiry. While commands are replayed, only the source may expire keys and fields: a target
 // that did so would lose a key whose PERSIST is still on its way.
 //
-// HoldMethod::kCommand: SESHAT.EXPIRY holds and releases expiry, each time in a transaction with
-// the checkpoint, so an importer that was taken over can do neither.
+// SESHAT.EXPIRY holds and releases expiry, each time in a transaction with the checkpoint, so an
+// importer that was taken over can do neither.
 //
-// HoldMethod::kShift is for a target without that command. It gets each time moved far into the
-// future, and the cutover scans all keys to move them back. Shifted times keep their order, and lie
-// in a range that no real time may use, so the scan can be repeated. The range ends below the limit
-// of HPEXPIREAT, 2^46.
+// An earlier release may have left a copy whose times are instead shifted far into the future. They
+// lie in a range that no real time uses, so the scan that moves them back can be repeated.
 #pragma once
 
-#include <optional>
+#include <algorithm>
 #include <string_view>
 
 #include "checkpoint.h"
@@ -23,19 +21,13 @@ namespace seshat {
 
 inline constexpr std::string_view kExpiryCommand = "SESHAT.EXPIRY";
 
-// Why HeldTime can fail.
-inline constexpr std::string_view kTimeCannotBeHeld =
-    "an expiration time between the years 2445 and 2920, which a replay reserves";
-
-// The time that the target gets.
-std::optional<UnixMillis> HeldTime(UnixMillis time, HoldMethod method);
-// Undoes a shift. Other times are unchanged.
-UnixMillis ReleasedTime(UnixMillis time);
+// The time that the target gets, for which 0 would mean no TTL.
+inline UnixMillis HeldTime(UnixMillis time) {
+  return std::max(time, UnixMillis{1});
+}
 
 // These throw ImportFailure.
 
-// The best method that the target offers to this user. Changes nothing.
-HoldMethod ChooseHoldMethod(ServerClient& target);
 // By SESHAT.EXPIRY. False if the target does not tell.
 bool IsExpiryHeld(ServerClient& target);
 // Fails if expiry was released during the replay of the target's checkpoint.

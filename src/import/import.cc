@@ -205,6 +205,7 @@ PassTotals CopySource(ImportRun& run, SourcePass& source) {
 Result<std::string> Import(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [&](ImportRun& run) {
     const auto began_at = std::chrono::steady_clock::now();
+    run.target.Require({"SESHAT.ATOMIC"});
     SourcePass source(run);
     // A file's checksum is at its end, so it is read once before anything is written.
     const bool replays = !options.server && CheckSource(run, source).commands > 0;
@@ -215,7 +216,8 @@ Result<std::string> Import(const ImportOptions& options) {
       RequireRunningExpiry(run);
       run.RaiseRevisions();
       run.target.Store({});
-      if (!options.replaces && run.target.EnableConditions()) {
+      if (!options.replaces) {
+        run.target.EnableConditions();
         run.rules.existing_keys = ExistingKeys::kRefuseAtomically;
       }
     }
@@ -229,6 +231,7 @@ Result<std::string> Import(const ImportOptions& options) {
 
 Result<std::string> DryRunImport(const ImportOptions& options) {
   return RunImport(options, kTargetPatience, [&](ImportRun& run) {
+    run.target.Require({"SESHAT.ATOMIC"});
     RequireNoEarlierReplay(run);
     if (options.server) WarnOfUnfollowableCommands(run);
     SourcePass source(run);

@@ -38,8 +38,6 @@ struct ImportBatch {
   std::shared_ptr<CommandSpool> long_transaction = {};
   std::uint64_t key_count = 0;
   std::uint64_t expired_count = 0;  // keys that were left out
-  bool holds_keys = false;
-  bool holds_fields = false;
   bool has_groups = false;
   bool may_have_inexact_streams = false;
   bool has_json_commands = false;

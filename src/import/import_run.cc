@@ -24,12 +24,19 @@ bool HasOnlyKeysOf(const ImportCheckpoint& checkpoint, ServerClient& target) {
 
 // The files of an AOF can be read again, but a complete copy of a server may be the only one.
 bool IsIncompleteCopy(const ImportCheckpoint& checkpoint) {
-  return checkpoint.phase == ImportPhase::kReplay && !checkpoint.CanResume() &&
-         (checkpoint.primaries.empty() || checkpoint.errors != ErrorRecord::kOfOldImporter);
+  return checkpoint.phase == ImportPhase::kReplay && !checkpoint.CanResume();
 }
 
 // What would make the result of any mode wrong.
 void CheckServers(ImportRun& run) {
+  const ImportCheckpoint earlier = run.target.checkpoint().value_or(ImportCheckpoint());
+  if (earlier.phase != ImportPhase::kCopy && (earlier.shifts_times || earlier.is_unchecked) &&
+      !run.options.abandons_source && !run.options.resyncs) {
+    FailImport(ErrorCode::kFailedPrecondition,
+               "an earlier release began this import without SESHAT.ATOMIC or SESHAT.EXPIRY; "
+               "--resync erases the target and copies again, and --cutover --force keeps the copy "
+               "as it is");
+  }
   // Only at the start, because a node that hangs must not delay a cutover.
   if (!run.target.checkpoint()) RequireOneTarget(run.target.client(), run.options.target);
   std::optional<ServerLink> source;
@@ -52,7 +59,6 @@ ImportRun::ImportRun(const ImportOptions& given, Duration patience)
     FailImport(ErrorCode::kInvalidArgument, "the target has no database {}",
                *options.selection.database);
   }
-  if (rules.target.Has("seshat.expiry")) rules.hold_method = ChooseHoldMethod(target.client());
   rules.existing_keys = options.replaces ? ExistingKeys::kReplace : ExistingKeys::kRefuse;
   rules.replaces_libraries = options.replaces;
   rules.refuse = [](const std::string& what) { FailImport(ErrorCode::kIo, "{}", what); };
@@ -70,17 +76,11 @@ void ImportRun::RaiseRevisions() {
 void ImportRun::RequireEmptyTarget() {
   const auto fail = [this](const std::string& what) {
     std::string name;
-    Reply info;
-    target.client().Retry([&](ServerLink& link) {
-      name = link.name();
-      info = link.Try({"INFO", "server"});
-    });
-    const bool is_foreign = !info.IsError() && InfoField(info, "seshat_version").empty();
+    target.client().Retry([&](ServerLink& link) { name = link.name(); });
     FailImport(ErrorCode::kFailedPrecondition,
-               "{} exists in the target {}, which must be empty for --follow or an AOF; {}", what,
-               name,
-               is_foreign ? "that server is not Seshat: are the source and --to swapped?"
-                          : "FLUSHALL and FUNCTION FLUSH empty it");
+               "{} exists in the target {}, which must be empty for --follow or an AOF; FLUSHALL "
+               "and FUNCTION FLUSH empty it",
+               what, name);
   };
   target.client().ScanKeys([&](std::uint64_t database, const CommandWords& names) {
     for (const std::string& name : names) {
@@ -101,6 +101,8 @@ void ImportRun::RequireSameFilter() const {
 
 void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
   const std::optional<ImportCheckpoint> earlier = target.checkpoint();
+  target.Require({"SESHAT.ATOMIC"});
+  target.Require({kExpiryCommand, "STATUS"});
   CommandList setup;
   if (!earlier || earlier->phase == ImportPhase::kCopy) {
     RequireEmptyTarget();
@@ -114,26 +116,17 @@ void ImportRun::BeginReplay(std::vector<FollowedPrimary> primaries) {
                "the target holds an earlier import that cannot be continued; --resync erases all "
                "its keys and starts again");
   }
-  if (rules.hold_method == HoldMethod::kCommand) {
-    setup.Add({kExpiryCommand, "HOLD"});
-  } else {
-    report.Notice(
-        "the target does not offer SESHAT.EXPIRY to this user, so restoring TTLs at the end will "
-        "scan all keys");
-  }
+  setup.Add({kExpiryCommand, "HOLD"});
   target.Store({.phase = ImportPhase::kReplay,
-                .hold_method = rules.hold_method,
                 .primaries = std::move(primaries),
                 .filter = rules.filter.Flags()},
                setup);
   // Another client may have written just before the hold began to refuse that.
-  if (rules.hold_method == HoldMethod::kCommand) {
-    try {
-      RequireEmptyTarget();
-    } catch (const ImportFailure&) {
-      Withdraw();
-      throw;
-    }
+  try {
+    RequireEmptyTarget();
+  } catch (const ImportFailure&) {
+    Withdraw();
+    throw;
   }
   UseReplayRules();
 }
@@ -146,7 +139,6 @@ void ImportRun::UseReplayRules() {
 void ImportRun::ResumeReplay() {
   if (!options.abandons_source) RequireHeldExpiry(target);
   rules.holds_times = true;
-  rules.hold_method = target.checkpoint()->hold_method;
 }
 
 void ImportRun::EndReplay() {
@@ -161,7 +153,7 @@ void ImportRun::Withdraw() {
   if (!is_unused && !(checkpoint && checkpoint->phase == ImportPhase::kCopy)) return;
   try {
     target.client().GiveUpAtOnce();
-    if (checkpoint->hold_method == HoldMethod::kCommand) {
+    if (checkpoint->phase != ImportPhase::kCopy) {
       // Not ReleaseExpiry: after a crash, its phase would let an empty copy be cut over.
       CommandList release;
       release.Add({kExpiryCommand, "RELEASE"});

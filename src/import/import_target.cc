@@ -14,7 +14,7 @@
 namespace seshat {
 namespace {
 
-// SESHAT.ATOMIC or its stand-in, and the removal of the guard.
+// SESHAT.ATOMIC, and the removal of the guard.
 constexpr std::size_t kCommandsBeforeBatch = 2;
 constexpr int kQueuingBreaksMax = 4;
 
@@ -95,23 +95,9 @@ TargetFacts ImportTarget::ReadFacts() {
   const Reply names = client_.Try(0, {"COMMAND", "LIST"});
   for (const Reply& name : names.items) facts.commands.insert(LowerCaseName(name.text));
   // The list also has the commands of a feature level that the cluster has not reached.
-  const auto is_unknown = [&](std::initializer_list<std::string_view> words) {
-    Reply queued;
-    client_.Retry([&](ServerLink& link) {
-      if (link.Try({"MULTI"}).IsError()) return;
-      queued = link.Try(words);
-      if (link.Try({"DISCARD"}).IsError()) link.Try({"EXEC"});  // aborts, after that error
-    });
-    return queued.text.starts_with("ERR unknown command");
-  };
-  if (is_unknown({"XDELEX", kCheckpointKey, "IDS", "1", "0"})) {
-    for (const char* const name : {"xackdel", "xdelex", "xnack"}) facts.commands.erase(name);
-  }
-  if (facts.commands.contains("seshat.tojson") && is_unknown({"SESHAT.TOJSON", kCheckpointKey})) {
+  if (facts.commands.contains("seshat.tojson") &&
+      QueueAndDiscard({"SESHAT.TOJSON", kCheckpointKey}).text.starts_with("ERR unknown command")) {
     facts.commands.erase("seshat.tojson");
-  }
-  if (client_.Try(0, {"JSON.TYPE", kCheckpointKey}).text.starts_with("ERR unknown command")) {
-    std::erase_if(facts.commands, IsJsonCommand);
   }
   facts.libraries = client_.Libraries();
   return facts;
@@ -148,8 +134,6 @@ void ImportTarget::Commit(const ImportBatch& batch) {
   }
   ImportCheckpoint next = checkpoint_.value();
   next.key_count += batch.key_count;
-  next.holds_keys |= batch.holds_keys;
-  next.holds_fields |= batch.holds_fields;
   next.has_groups |= batch.has_groups;
   next.may_have_inexact_streams |= batch.may_have_inexact_streams;
   next.has_json_commands |= batch.has_json_commands;
@@ -205,22 +189,31 @@ const std::string& ImportTarget::GuardIn(Slot slot) {
   return slot_guard_;
 }
 
-bool ImportTarget::IsAtomic() {
-  if (!is_atomic_) is_atomic_ = !client_.Try(0, {"SESHAT.ATOMIC"}).IsError();
-  return *is_atomic_;
+Reply ImportTarget::QueueAndDiscard(std::initializer_list<std::string_view> words) {
+  Reply queued;
+  client_.Retry([&](ServerLink& link) {
+    queued = link.Try({"MULTI"});
+    if (queued.IsError()) return;
+    queued = link.Try(words);
+    if (link.Try({"DISCARD"}).IsError()) link.Try({"EXEC"});  // aborts, after that error
+  });
+  return queued;
 }
 
-bool ImportTarget::EnableConditions() {
-  has_conditions_ = IsAtomic();
-  return has_conditions_;
+void ImportTarget::Require(std::initializer_list<std::string_view> words) {
+  const Reply reply = QueueAndDiscard(words);
+  if (!reply.IsError()) return;
+  std::string name;
+  client_.Retry([&](ServerLink& link) { name = link.name(); });
+  FailImport(ErrorCode::kFailedPrecondition, "the target {} refuses {}: {}\n{}", name,
+             *words.begin(), EscapedText(reply.text),
+             reply.text.starts_with("NOPERM")
+                 ? "Allow it to the target's user."
+                 : "--to must be Seshat 1.0 or later. Are the source and --to swapped?");
 }
 
 void ImportTarget::Transact(const ImportBatch& batch, std::optional<ImportCheckpoint> next) {
-  const bool is_atomic = IsAtomic();
   if (next) {
-    if (!is_atomic || next->errors == ErrorRecord::kOfOldImporter) {
-      next->errors = ErrorRecord::kUnchecked;
-    }
     next->owner = owner_;
     next->sequence = ++sequence_;
   }
@@ -238,11 +231,6 @@ void ImportTarget::Transact(const ImportBatch& batch, std::optional<ImportCheckp
   checkpoint_ = std::move(next);
   if (!batch.only_slot) stored_ = text;
   left_guard_ = batch.only_slot ? guard : "";
-  if (replies) return CheckReplies(batch, *replies);
-  if (!is_atomic && !batch.commands.empty()) {
-    report_.Notice(
-        "a batch was applied, but its replies were lost; check the result with --verify");
-  }
 }
 
 std::optional<Reply> ImportTarget::Attempt(ServerLink& link, const ImportBatch& batch,
@@ -274,11 +262,7 @@ std::optional<Reply> ImportTarget::Attempt(ServerLink& link, const ImportBatch& 
   CommandList begin;
   begin.Add({"SELECT", "0"});
   begin.Add({"MULTI"});
-  if (has_conditions_) {
-    begin.Add({"SESHAT.ATOMIC", "NX"});
-  } else {
-    *is_atomic_ ? begin.Add({"SESHAT.ATOMIC"}) : begin.Add({"SELECT", "0"});
-  }
+  has_conditions_ ? begin.Add({"SESHAT.ATOMIC", "NX"}) : begin.Add({"SESHAT.ATOMIC"});
   begin.Add({"DEL", guard});  // or SWAPDB would move it to another database
   link.Call(begin);
   if (!batch.commands.empty()) Queue(link, batch);
@@ -368,23 +352,6 @@ void ImportTarget::FailIfAnyExists(ServerLink& link, const ImportBatch& batch) {
       FailImport(ErrorCode::kUnavailable, "{}: the checkpoint has changed", link.name());
     }
     FailAsExisting(database, existing[0]);
-  }
-}
-
-// Without SESHAT.ATOMIC the other commands were applied, so the stream must not resume after them.
-void ImportTarget::CheckReplies(const ImportBatch& batch, const Reply& replies) {
-  for (std::size_t i = 0; kCommandsBeforeBatch + i < replies.items.size(); ++i) {
-    const Reply& reply = replies.items[kCommandsBeforeBatch + i];
-    if (!reply.IsError()) continue;
-    const bool is_of_batch = i < batch.commands.size();
-    if (is_of_batch && checkpoint_->phase == ImportPhase::kReplay) {
-      ImportCheckpoint failed = *checkpoint_;
-      failed.phase = ImportPhase::kFailed;
-      Store(failed);
-    }
-    FailImport(ErrorCode::kIo, "{} failed in the target: {}",
-               is_of_batch ? batch.commands.Describe(i) : "writing the checkpoint",
-               EscapedText(reply.text));
   }
 }
 

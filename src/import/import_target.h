@@ -53,8 +53,10 @@ class ImportTarget {
   CommandWords Existing(std::uint64_t database, const CommandWords& names);
 
   // From now on batches carry their own conditions, for SESHAT.ATOMIC NX, and their new keys are
-  // not looked up. False: the target lacks that command.
-  bool EnableConditions();
+  // not looked up.
+  void EnableConditions() { has_conditions_ = true; }
+  // Fails unless this user may send `words`, a command that every import or replay needs.
+  void Require(std::initializer_list<std::string_view> words);
 
   // Reads the checkpoint. The next transaction needs it to be unchanged.
   const std::optional<ImportCheckpoint>& Load();
@@ -86,10 +88,9 @@ class ImportTarget {
   void Queue(ServerLink& link, const ImportBatch& batch);
   static Refusal RefusalOf(const ServerLink& link, const ImportBatch& batch,
                            std::string_view error);
-  bool IsAtomic();
+  Reply QueueAndDiscard(std::initializer_list<std::string_view> words);
   bool HasOnlyCopiedKeys(ServerLink& link, std::uint64_t database);
   void FailIfAnyExists(ServerLink& link, const ImportBatch& batch);
-  void CheckReplies(const ImportBatch& batch, const Reply& replies);
   const std::string& GuardIn(Slot slot);
 
   ImportReport& report_;
@@ -100,12 +101,11 @@ class ImportTarget {
   std::map<std::uint64_t, std::int64_t> copied_;  // new keys, by database
   bool has_other_keys_ = false;
   bool has_conditions_ = false;
-  std::optional<bool> is_atomic_;  // the target has SESHAT.ATOMIC
-  bool is_in_doubt_ = false;       // an EXEC has had no reply, and may yet be applied
-  int queuing_breaks_ = 0;         // connections in a row that broke on the batch's commands
-  std::string stored_;             // the checkpoint's text in the target; empty: none
-  std::string slot_guard_;         // the last result of GuardIn
-  std::string left_guard_;         // one of those that is still in the target
+  bool is_in_doubt_ = false;  // an EXEC has had no reply, and may yet be applied
+  int queuing_breaks_ = 0;    // connections in a row that broke on the batch's commands
+  std::string stored_;        // the checkpoint's text in the target; empty: none
+  std::string slot_guard_;    // the last result of GuardIn
+  std::string left_guard_;    // one of those that is still in the target
 };
 
 }  // namespace seshat

@@ -35,7 +35,7 @@ TEST(RedisEndpointTest, ParsesUrls) {
   EXPECT_TRUE(ParseRedisUrl("VALKEYS://h")->uses_tls);
   for (const char* url : {"redis://", "redis://h:65536", "redis://h:1x", "unix:///s", "redis://h/x",
                           "redis://h/-1", "redis://::1", "redis://:a@b@h", "redis://u:1/2@h",
-                          "redis://u:1#2@h", "redis://h:0", "redis://h?db=1"}) {
+                          "redis://u:1#2@h", "redis://h:0", "redis:///0", "redis://h?db=1"}) {
     EXPECT_EQ(Parsed(url), "invalid") << url;
   }
 }
@@ -44,8 +44,8 @@ TEST(CheckpointTest, DecodesOnlyWhatItHasEncoded) {
   const ImportCheckpoint checkpoint{
       .owner = UINT64_MAX,
       .phase = ImportPhase::kReplay,
-      .holds_fields = true,
-      .primaries = {{"0-5,9-9", StreamPosition{"abc", 7, 3}}, {.slots = "6-8"}}};
+      .primaries = {{"0-5,9-9", StreamPosition{"abc", 7, 3}}, {.slots = "6-8"}},
+      .has_shifted_fields = true};
   const std::string text = EncodeCheckpoint(checkpoint);
 
   EXPECT_EQ(DecodeCheckpoint(text), checkpoint);
@@ -53,19 +53,6 @@ TEST(CheckpointTest, DecodesOnlyWhatItHasEncoded) {
   for (const std::string& other : {std::string(), "9" + text.substr(1), text + " x"}) {
     EXPECT_FALSE(DecodeCheckpoint(other)) << other;
   }
-}
-
-TEST(HeldExpiryTest, HoldingKeepsTheOrderAndReleasingCanBeRepeated) {
-  UnixMillis before;
-  for (const std::int64_t ms : {1'800'000'000'000, 14'999'999'999'999, 30'000'000'000'000}) {
-    const UnixMillis held = HeldTime({ms}, HoldMethod::kShift).value();
-    EXPECT_GT(held, before);
-    EXPECT_LT(held.value, std::int64_t{1} << 46);
-    EXPECT_EQ(ReleasedTime(held).value, ms);
-    EXPECT_EQ(ReleasedTime({ms}).value, ms);
-    before = held;
-  }
-  EXPECT_FALSE(HeldTime({15'000'000'000'000}, HoldMethod::kShift));
 }
 
 // The commands for the target, or the refusal.
@@ -88,13 +75,13 @@ std::string Replayed(const std::string& line, StreamRole role = StreamRole::kWho
 }
 
 TEST(CommandReplayTest, HoldsTimesAndRemovesConditions) {
-  EXPECT_EQ(Replayed("set nx xx ifdeq ex exat 2000000000 get"), "set nx xx PXAT 17000000000000");
-  EXPECT_EQ(Replayed("expireat k 2000000000 lt"), "PEXPIREAT k 17000000000000");
-  EXPECT_EQ(Replayed("msetex 1 px 1 xx pxat 2000000000000"), "msetex 1 px 1 PXAT 17000000000000");
+  EXPECT_EQ(Replayed("set nx xx ifdeq ex exat 2000000000 get"), "set nx xx PXAT 2000000000000");
+  EXPECT_EQ(Replayed("expireat k 2000000000 lt"), "PEXPIREAT k 2000000000000");
+  EXPECT_EQ(Replayed("msetex 1 px 1 xx pxat 2000000000000"), "msetex 1 px 1 PXAT 2000000000000");
   EXPECT_EQ(Replayed("hsetex k fields 1 ex 1 fnx pxat 2000000000000"),
-            "hsetex k PXAT 17000000000000 fields 1 ex 1");
+            "hsetex k PXAT 2000000000000 fields 1 ex 1");
   EXPECT_EQ(Replayed("hexpireat k 2000000000 fields 1 f gt"),
-            "HPEXPIREAT k 17000000000000 gt fields 1 f");
+            "HPEXPIREAT k 2000000000000 gt fields 1 f");
   EXPECT_EQ(Replayed("xadd k keepref idmp p i maxlen = 5 limit 9 1-1 limit 2"),
             "xadd k maxlen = 5 1-1 limit 2");
 }
@@ -102,7 +89,7 @@ TEST(CommandReplayTest, HoldsTimesAndRemovesConditions) {
 TEST(CommandReplayTest, ARelativeTimeCountsFromNow) {
   const UnixMillis earliest{WallClockNow().value + 100'000};
   const std::string command = Replayed("setex k 100 v");
-  const UnixMillis time = ReleasedTime({std::stoll(command.substr(command.rfind(' ')))});
+  const UnixMillis time{std::stoll(command.substr(command.rfind(' ')))};
 
   EXPECT_GE(time, earliest);
   EXPECT_LE(time.value, WallClockNow().value + 100'000);

@@ -62,7 +62,6 @@ void KeyDigester::OnLibrary(std::string_view code) {
 
 void KeyDigester::OnKey(const RdbKey& key) {
   digest_ = {.key = key};
-  if (key.expires_at && times_are_held_) digest_.key.expires_at = ReleasedTime(*key.expires_at);
   has_elements_ = false;
   string_start_.clear();
 }
@@ -118,7 +117,6 @@ void KeyDigester::OnField(std::string_view field, std::string_view value, UnixMi
   Measure(field);
   Measure(value);
   const bool has_ttl = expires_at.value != 0;
-  if (times_are_held_) expires_at = ReleasedTime(expires_at);
   if (has_ttl && expires_at <= now_) return;
   AddUnordered(HashOfText(value, HashOfText(field, 0)));
   if (has_ttl)

@@ -37,8 +37,8 @@ std::string DescribeDifference(const std::optional<KeyDigest>& source,
 // times, which also differ between Redis and its replicas. Threads: owned by its user.
 class KeyDigester final : public RdbVisitor {
  public:
-  KeyDigester(UnixMillis now, bool times_are_held, std::function<void(KeyDigest)> on_digest)
-      : now_(now), times_are_held_(times_are_held), on_digest_(std::move(on_digest)) {}
+  KeyDigester(UnixMillis now, std::function<void(KeyDigest)> on_digest)
+      : now_(now), on_digest_(std::move(on_digest)) {}
 
   // Code by name.
   const std::map<std::string, std::string>& libraries() const { return libraries_; }
@@ -60,7 +60,6 @@ class KeyDigester final : public RdbVisitor {
   void AddUnordered(std::uint64_t hash);
 
   const UnixMillis now_;
-  const bool times_are_held_;
   const std::function<void(KeyDigest)> on_digest_;
   std::map<std::string, std::string> libraries_;
   KeyDigest digest_;

@@ -81,10 +81,6 @@ void KeyWriter::OnRestoredKey(const RdbKey& key) {
 void KeyWriter::OnType(RdbType type) {
   type_ = type;
   string_bytes_ = 0;
-  if (type == RdbType::kJson && !rules_.target.Has("json.set")) {
-    type_ = RdbType::kOther;
-    OnUnsupported("the type JSON, which the target lacks (Seshat needs feature level 4)");
-  }
 }
 
 void KeyWriter::OnUnsupported(std::string_view what) {
@@ -117,10 +113,8 @@ bool KeyWriter::Accepts(std::string_view element) {
 
 bool KeyWriter::ConvertTime(UnixMillis& time) {
   if (!rules_.holds_times) return time > WallClockNow();
-  const std::optional<UnixMillis> held = HeldTime(time, rules_.hold_method);
-  if (!held) Refuse(kTimeCannotBeHeld);
-  time = held.value_or(time);
-  return held.has_value();
+  time = HeldTime(time);
+  return true;
 }
 
 void KeyWriter::Begin() {
@@ -168,7 +162,6 @@ void KeyWriter::OnKeyEnd() {
   if (has_begun_ && SkipsContent()) ++out_.batch().key_count;
   if (has_begun_ && key_.expires_at) {
     out_.Add({"PEXPIREAT", key_.name, std::to_string(key_.expires_at->value)});
-    out_.batch().holds_keys |= rules_.holds_times;
   }
   string_.clear();
   chunk_.clear();
@@ -201,7 +194,6 @@ void KeyWriter::EndString() {
   Begin();
   if (!key_.expires_at) return out_.AddString(key_.name, string_, IsConditional());
   AddSet({"SET", key_.name, string_, "PXAT", std::to_string(key_.expires_at->value)});
-  out_.batch().holds_keys |= rules_.holds_times;
   key_.expires_at.reset();
 }
 
@@ -247,7 +239,6 @@ void KeyWriter::EndChunk() {
   out_.Add(chunk_);
   for (const auto& [field, time] : field_times_) {
     out_.Add({"HPEXPIREAT", key_.name, std::to_string(time.value), "FIELDS", "1", field});
-    out_.batch().holds_fields |= rules_.holds_times;
   }
   chunk_.clear();
   chunk_bytes_ = 0;
@@ -266,7 +257,6 @@ void KeyWriter::OnField(std::string_view field, std::string_view value, UnixMill
   if (!Accepts(field) || !Accepts(value)) return;
   if (expires_at.value != 0) {
     if (!ConvertTime(expires_at)) return;
-    if (!rules_.target.Has("hpexpireat")) return Refuse("field TTLs, which the target lacks");
     field_times_.emplace_back(field, expires_at);
   }
   AddToChunk("HSET", {field, value});

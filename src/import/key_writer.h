@@ -36,7 +36,6 @@ struct WriteRules {
   bool replaces_libraries = false;
   // Else keys and fields that have expired are left out.
   bool holds_times = false;
-  HoldMethod hold_method = HoldMethod::kShift;
   // Is told of what the target cannot take. If it returns, that is left out.
   std::function<void(const std::string&)> refuse = {};
   // If set, it is called after each key, and decides where the batch ends.

@@ -62,7 +62,7 @@ std::uint64_t Verification::Run() {
 }
 
 void Verification::CompareKeysOfSource() {
-  KeyDigester digester(began_at_, false, [&](KeyDigest digest) { Add(std::move(digest)); });
+  KeyDigester digester(began_at_, [&](KeyDigest digest) { Add(std::move(digest)); });
   ReadSource(digester);
   ComparePage();
   SettleSuspects();
@@ -87,7 +87,7 @@ void Verification::End() {
 }
 
 std::map<std::string, std::string> Verification::CompareKeys() {
-  KeyDigester digester(began_at_, false, [&](KeyDigest digest) { Add(std::move(digest)); });
+  KeyDigester digester(began_at_, [&](KeyDigest digest) { Add(std::move(digest)); });
   ReadSource(digester);
   ComparePage();
   FindExtraKeys();
@@ -117,8 +117,7 @@ void Verification::ReadSource(KeyDigester& digester) {
 bool Verification::IsSkipped(const KeyDigest& digest) const {
   return run_.rules.filter.selection.skips_unsupported &&
          (digest.is_unsupported || digest.element_bytes_max > run_.rules.target.value_bytes_max ||
-          digest.string_bytes > kImportedStringBytesMax ||
-          (digest.type == RdbType::kJson && !run_.rules.target.Has("json.set")));
+          digest.string_bytes > kImportedStringBytesMax);
 }
 
 void Verification::Add(KeyDigest digest) {
@@ -137,9 +136,7 @@ void Verification::ReadDigests(ServerClient& client, std::uint64_t database,
                                const CommandWords& names, UnixMillis now, DigestsByName& digests) {
   const bool is_target = &client == &run_.target.client();
   if (is_target && database >= run_.rules.target.database_count) return;
-  const bool are_shifted =
-      is_target && times_are_held_ && run_.target.checkpoint()->hold_method == HoldMethod::kShift;
-  KeyDigester digester(now, are_shifted, [&](KeyDigest digest) {
+  KeyDigester digester(now, [&](KeyDigest digest) {
     if (!is_target && IsSkipped(digest)) return;
     const std::string name = digest.key.name;
     digests[name] = std::move(digest);

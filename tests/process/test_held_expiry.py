@@ -184,33 +184,3 @@ def test_a_follower_that_cannot_begin_or_is_flushed_leaves_no_hold(source, targe
     for key in KEYS:
         target.client().set(key, 1, pxat=5)
     assert target.client().dbsize() == 0
-
-
-def follow_with_shifted_times(source, target):
-    ask(source, f"SET k v PXAT {FAR_MS}")
-    with Follower(source, target) as follower:
-        follower.catch_up()
-        follower.wait_for_output("scan all keys")
-    assert ask(target, "PEXPIRETIME k") > FAR_MS
-    run_import(source, target, "--verify")
-    ask(source, f"HSETEX h PXAT {FAR_MS} FIELDS 1 a 1")
-
-
-def test_an_import_that_began_below_level_4_is_cut_over_after_the_upgrade(source, tmp_path):
-    with Cluster(tmp_path, count=1, environment={"SESHAT_FEATURE_LEVEL_MAX": "3"}) as cluster:
-        node = cluster.nodes[0]
-        follow_with_shifted_times(source, node)
-        node.stop()
-        del node.environment["SESHAT_FEATURE_LEVEL_MAX"]
-        node.start()
-        cluster.wait_ready()
-        wait_until(lambda: node.client().info("raft")["feature_level"] >= 4, 20, "the level rises")
-        run_import(source, node, "--cutover")
-        assert_same(source, node)
-
-
-def test_a_redis_can_be_the_target(source, tmp_path):
-    with start_source(REDIS_8, tmp_path / "target") as other:
-        follow_with_shifted_times(source, other)
-        run_import(source, other, "--cutover")
-        assert_same(source, other)

@@ -461,21 +461,6 @@ def test_a_forced_cutover_needs_no_source(source, target):
     assert content(target.client()) == {(0, b"k"): (b"v", FAR_MS)}
 
 
-def test_an_interrupted_cutover_is_finished_by_the_next(source, target):
-    """The first one fails when it has restored the TTLs of database 0."""
-    run_all(source.client(), [f"SET a v PXAT {FAR_MS}", "SELECT 1", f"SET b v PXAT {FAR_MS}"])
-    run_all(target.client(), [f"ACL SETUSER limited on nopass ~a %R~b ~{CHECKPOINT} +@all",
-                              "ACL SETUSER shifting on nopass ~* +@all -seshat.expiry"])
-    with Follower(source, url_of(target).replace("//", "//shifting@")) as follower:
-        follower.catch_up()
-    limited = url_of(target).replace("//", "//limited@")
-    assert "NOPERM" in run_import(source, limited, "--cutover", status=1)
-    assert run_all(target.client(), ["PEXPIRETIME a"]) == [FAR_MS]
-    assert "a cutover has begun" in run_import(source, target, "--follow", status=2)
-    run_import(source, target, "--cutover")
-    assert_same(source, target)
-
-
 def test_a_lost_backlog_asks_for_a_resync(source, target):
     client = source.client()
     target.client().set("foreign", "v")

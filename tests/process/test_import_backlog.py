@@ -157,27 +157,19 @@ def test_an_error_is_seen_although_its_reply_is_lost(first, source, small_target
     assert_same(source, small_target)
 
 
-def test_without_atomic_transactions_the_cutover_compares_all_keys(source, tmp_path):
-    with Cluster(tmp_path, count=1, extra=["--feature-level-max", "3"]) as cluster:
-        target = cluster.nodes[0]
-        with Gate(target, rb"RPUSH.*EXEC") as gate, Follower(source, gate.url) as follower:
-            gate.open(drops_replies=True)
-            follower.catch_up()
-            target.client().set("list", "planted")
-            source.client().rpush("list", "v")
-            follower.wait_for_output("replies were lost")
-        assert '"list" has another type' in run_import(source, target, *CUT_OVER, status=1)
-
-
-def test_a_checkpoint_of_66f91f9_is_resumed_and_never_erased(source, target):
+@pytest.mark.parametrize("first_line", ["1 7 9 replay 1 1 1", "1 7 9 replay 1 1 1 checked"])
+def test_a_copy_with_shifted_times_is_kept_only_by_force(source, target, first_line):
     source.client().set("k", "v", pxat=FAR_MS)
     copy(source, target)
     position = target.client().get(CHECKPOINT).split(b"\n")[-1]
-    run_all(target.client(), ["FLUSHALL", f"SET k v PXAT {FAR_MS + 15 * 10**12}",
-                              ("SET", CHECKPOINT, "1 7 9 replay 1 1 0\nall ? 0 0")])
-    assert "--resync" in run_import(source, target, "--follow", status=2)
-    target.client().set(CHECKPOINT, b"1 7 9 replay 1 1 0\n" + position)
-    run_all(source.client(), ["APPEND k w", "SET later v EX 900"])
-    copy(source, target)
-    run_import(source, target, *CUT_OVER)
-    assert_same(source, target)
+    shifted = FAR_MS + 15 * 10**12
+    run_all(target.client(), ["FLUSHALL", f"SET k v PXAT {shifted}", "HSET h f v",
+                              f"HPEXPIREAT h {shifted} FIELDS 1 f",
+                              ("SET", CHECKPOINT, first_line.encode() + b"\n" + position)])
+
+    for mode in "--follow", "--cutover", "--verify":
+        assert "--cutover --force" in run_import(source, target, mode, status=2)
+    run_import(source, target, "--cutover", "--force")
+
+    assert run_all(target.client(), ["PEXPIRETIME k", "HPEXPIRETIME h FIELDS 1 f", "DBSIZE"]) == [
+        FAR_MS, [FAR_MS], 2]

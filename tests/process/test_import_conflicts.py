@@ -79,7 +79,12 @@ def test_a_value_that_loses_its_first_pieces_is_not_published(source, target):
     assert target.client(db=2).dbsize() == 0
 
 
-def test_a_user_without_seshat_atomic_still_finds_existing_keys(source, target):
-    source.client().mset({"mine": "old", "other": "old"})
-    run_all(target.client(), ["SET mine new", "ACL SETUSER old on nopass ~* +@all -seshat.atomic"])
-    assert '"mine" exists' in run_import(source, url_of(target).replace("//", "//old@"), status=1)
+@pytest.mark.parametrize("command, flags", [("SESHAT.ATOMIC", []), ("SESHAT.ATOMIC", ["--dry-run"]),
+                                            ("SESHAT.EXPIRY", ["--follow"])])
+def test_a_user_without_the_importers_commands_is_refused(source, target, command, flags):
+    source.client().set("k", "v")
+    run_all(target.client(), [f"ACL SETUSER few on nopass ~* +@all -{command}"])
+
+    output = run_import(source, url_of(target).replace("//", "//few@"), *flags, status=2)
+
+    assert f"refuses {command}" in output and target.client().dbsize() == 0

@@ -105,13 +105,14 @@ def test_damaged_or_foreign_input_writes_nothing(source, target, tmp_path):
     assert content(target.client()) == {}
 
 
-def test_an_export_can_be_piped_but_a_backup_is_no_source(source, target, tmp_path):
+def test_an_export_can_be_piped_but_a_backup_is_no_source(target, tmp_path):
     target.client().set("k", "v")
     export = target.command_to_ask("export", "--to", "-")
     exported = run(export)
     assert b"1 key" in exported.stderr
-    run(command("-", source), input=exported.stdout)
-    assert_same(source, target)
+    target.client().flushall()
+    run(command("-", target), input=exported.stdout)
+    assert target.client().get("k") == b"v"
     with open("/dev/full", "wb") as full:
         assert b"incomplete" in run(export, 1, stdout=full).stderr
     run(target.command_to_ask("backup", "--to", tmp_path / "backups"))

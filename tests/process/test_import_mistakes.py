@@ -23,13 +23,14 @@ def as_user(server, rules):
     return url_of(server).replace("//", "//narrow@")
 
 
-def test_a_server_is_not_imported_into_itself(source):
-    run_all(source.client(), ["RPUSH l a b"])
+def test_a_server_is_not_imported_into_itself(source, target):
+    for server in source, target:
+        run_all(server.client(), ["RPUSH l a b"])
     with replica_of(source) as replica:
         for origin, to in [(source, source.url.replace("127.0.0.1", "localhost")),
-                           (replica, source), (source, as_user(source, "+@all -info"))]:
+                           (replica, source), (url_of(target), as_user(target, "+@all -info"))]:
             assert "target itself" in run_import(origin, to, "--scan", "--replace", status=2)
-    assert source.client().keys() == [b"l"]
+    assert source.client().keys() == target.client().keys() == [b"l"]
 
 
 def test_the_nodes_of_a_cluster_are_recognized(source, target, tmp_path):

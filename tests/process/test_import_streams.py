@@ -128,15 +128,6 @@ def test_bookkeeping_that_redis_does_not_replicate_is_a_remark(line, source, tar
     assert '"s" has other delivery counts' in run_import(source, target, "--verify")
 
 
-def test_a_target_below_level_4_refuses_them_before_writing(tmp_path):
-    with Cluster(tmp_path, count=1, extra=["--feature-level-max", "3"]) as cluster, \
-            start_source(REDIS_8, tmp_path / "source", "--appendonly", "yes") as source:
-        target = cluster.nodes[0]
-        run_all(source.client(), ["XADD s ACKED 1 f v", "XDELEX s IDS 1 1"])
-        assert "1 call of XDELEX" in run_import(source, target, "--dry-run")
-        assert "2 problems; nothing was written" in run_import(source.directory, target, status=1)
-
-
 def test_a_dry_run_warns_of_commands_that_would_stop_a_follower(source, target):
     with Follower(source, target) as follower:
         follower.catch_up()

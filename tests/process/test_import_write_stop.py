@@ -111,12 +111,3 @@ def test_the_target_refuses_other_writers_until_the_cutover(source, target):
             target.client().set("k", "other")
         run_import(source, target, *CUT_OVER)
     assert target.client().getset("k", "other") == b"v"
-
-
-def test_a_target_that_cannot_refuse_writers_is_compared(source, target):
-    source.client().set("k", "v")
-    run_all(target.client(), ["ACL SETUSER shifting on nopass ~* +@all -seshat.expiry"])
-    with Follower(source, url_of(target).replace("//", "//shifting@")) as follower:
-        follower.catch_up()
-        target.client().set("k", "other")
-        assert '"k" has another value' in run_import(source, target, *CUT_OVER, status=1)

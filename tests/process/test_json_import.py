@@ -7,7 +7,6 @@ import json
 import struct
 
 import pytest
-import redis
 
 from cluster import Cluster
 from redis_content import FAR_MS, run_all
@@ -164,19 +163,3 @@ def test_a_document_that_valkey_has_emptied_takes_further_updates(target):
     run_import(aof('JSON.MSET a $ {"n":1} b $ [1]', "JSON.DEL a n", "JSON.DEL b $[0]",
                    "JSON.SET a m 2", "JSON.ARRAPPEND b $ 2"), target)
     assert documents(target) == {"a": b'{"m":2}', "b": b"[2]"}
-
-
-def test_feature_level_3_takes_no_document(target, tmp_path):
-    payload = run_all(target.client(), ["JSON.SET a $ 1", "DUMP a"])[1]
-    with Cluster(tmp_path, 1, extra=["--feature-level-max", "3"]) as cluster:
-        old = cluster.node(1)
-        with pytest.raises(redis.ResponseError, match="unknown command"):
-            old.client().json().set("a", "$", 1)
-        with pytest.raises(redis.ResponseError, match="ReJSON-RL, which is not supported"):
-            old.client().restore("a", 0, payload)
-        for file, error in [(rdb(record("a", SMALL)), "feature level 4"),
-                            (aof("JSON.SET a $ 1"), "is not supported")]:
-            assert error in run_import(file, old, status=1)
-            assert "Left out 1 key" in run_import(file, old, "--skip-unsupported")
-        run_import("dump.rdb", old, "--skip-unsupported", "--verify")
-        assert old.client().dbsize() == 0

@@ -110,8 +110,6 @@ class Cutover {
   const ImportCheckpoint& checkpoint() const { return *run_.target.checkpoint(); }
   void RequireOnePrimary() const;
   void RequireFollowedStreams() const;
-  // Empty if the target has exactly what was sent to it.
-  std::string WhyTargetIsUntrusted() const;
   bool NeedsRepair() const;
   // Stops the writes, and makes sure that the target has them all. If it finds that keys must be
   // scanned first, it returns why.
@@ -207,14 +205,6 @@ void Cutover::RequireFollowedStreams() const {
   }
 }
 
-std::string Cutover::WhyTargetIsUntrusted() const {
-  if (checkpoint().errors != ErrorRecord::kChecked) {
-    return "a part of the copy was made without SESHAT.ATOMIC";
-  }
-  return checkpoint().hold_method == HoldMethod::kShift ? "the copy was made without SESHAT.EXPIRY"
-                                                        : "";
-}
-
 bool Cutover::NeedsRepair() const {
   return std::ranges::any_of(watch_.states(), [&](const SourceState& source) {
     return KeyRepair::IsNeeded(run_, source);
@@ -237,8 +227,7 @@ std::optional<std::string> Cutover::Synchronize() {
   if (std::ranges::any_of(repairs_, &KeyRepair::has_swapped_databases)) {
     return "the source has run SWAPDB during the cutover";
   }
-  const std::string distrust = WhyTargetIsUntrusted();
-  if (distrust.empty() && !selects_keys_ && !verification_ && !HasKeyCountsOf(sources)) {
+  if (!selects_keys_ && !verification_ && !HasKeyCountsOf(sources)) {
     have_counts_differed_ = true;
     return "the source and the target have different numbers of keys";
   }
@@ -248,7 +237,6 @@ std::optional<std::string> Cutover::Synchronize() {
   if (verification_) verification_->End();
   RequireNoDifference();
   if (!has_taken_over_) CatchUp(true);
-  if (!distrust.empty()) Compare(distrust);
   return std::nullopt;
 }
 
@@ -256,7 +244,7 @@ void Cutover::ScanKeys() {
   repairs_.clear();
   verification_.reset();
   CatchUp(false);
-  if (WhyTargetIsUntrusted().empty() && (selects_keys_ || have_counts_differed_)) {
+  if (selects_keys_ || have_counts_differed_) {
     run_.report.Notice("comparing all keys");
     try {
       verification_.emplace(run_, primaries_)

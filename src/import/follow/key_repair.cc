@@ -27,11 +27,9 @@ void ForEachPageOf(const Names& names, const std::function<void(const CommandWor
 }
 
 std::map<std::string, KeyDigest> DigestsOf(ServerClient& server, std::uint64_t database,
-                                           const CommandWords& names,
-                                           bool are_times_shifted = false) {
+                                           const CommandWords& names) {
   std::map<std::string, KeyDigest> digests;
-  KeyDigester digester({}, are_times_shifted,
-                       [&](const KeyDigest& each) { digests[each.key.name] = each; });
+  KeyDigester digester({}, [&](const KeyDigest& each) { digests[each.key.name] = each; });
   ReadKeys(server, database, names, digester);
   return digests;
 }
@@ -76,26 +74,21 @@ CommandWords SurplusDocuments(ServerClient& source, ServerClient& target, std::u
                        [](const Reply& type) { return !IsDocumentType(type); });
 }
 
-CommandWords CommandToCopy(ServerClient& source, std::uint64_t database, const std::string& name,
-                           HoldMethod method) {
+CommandWords CommandToCopy(ServerClient& source, std::uint64_t database, const std::string& name) {
   const std::optional<UnixMillis> expires_at =
       DigestsOf(source, database, {name})[name].key.expires_at;
-  const std::optional<UnixMillis> time = expires_at ? HeldTime(*expires_at, method) : UnixMillis();
-  if (!time)
-    FailImport(ErrorCode::kIo, "{} has {}", DescribeKey(database, name), kTimeCannotBeHeld);
+  const UnixMillis time = expires_at ? HeldTime(*expires_at) : UnixMillis();
   const Reply dump = source.Call(database, {"DUMP", name});
   if (dump.IsNull()) return {"DEL", name};
-  return {"RESTORE", name, std::to_string(time->value), dump.text, "REPLACE", "ABSTTL"};
+  return {"RESTORE", name, std::to_string(time.value), dump.text, "REPLACE", "ABSTTL"};
 }
 
 }  // namespace
 
 bool KeyRepair::IsNeeded(const ImportRun& run, const SourceState& source) {
   const ImportCheckpoint& checkpoint = run.target.checkpoint().value();
-  // Release 66f91f9 does not record groups.
-  const bool may_have_groups = checkpoint.has_groups || checkpoint.errors != ErrorRecord::kChecked;
   return run.rules.filter.selection.skips_unsupported || checkpoint.may_have_inexact_streams ||
-         checkpoint.has_json_commands || (may_have_groups && source.may_have_xdelex);
+         checkpoint.has_json_commands || (checkpoint.has_groups && source.may_have_xdelex);
 }
 
 KeyRepair::KeyRepair(ImportRun& run, SourcePrimary primary, StreamPosition start,
@@ -207,7 +200,7 @@ void KeyRepair::Repair(const std::function<void()>& check_source) {
     run_.target.Store(run_.target.checkpoint().value(), std::exchange(commands, {}));
   };
   const auto copy = [&](ServerClient& source, std::uint64_t database, const std::string& name) {
-    const CommandWords words = CommandToCopy(source, database, name, run_.rules.hold_method);
+    const CommandWords words = CommandToCopy(source, database, name);
     run_.report.Notice("copying " + DescribeKey(database, name) + " again");
     commands.Add({"SELECT", std::to_string(database)});
     commands.Add(words);
@@ -291,9 +284,7 @@ std::set<std::string> KeyRepair::CompareDocuments(ServerClient& source, std::uin
   constexpr std::int64_t kToleranceMs = 2000;
   if (!run_.target.checkpoint()->has_json_commands) return {};
   const CommandWords documents = SelectByReply(source, database, "TYPE", names, IsDocumentType);
-  std::map<std::string, KeyDigest> digests =
-      DigestsOf(run_.target.client(), database, documents,
-                run_.target.checkpoint()->hold_method == HoldMethod::kShift);
+  std::map<std::string, KeyDigest> digests = DigestsOf(run_.target.client(), database, documents);
   const CommandWords surplus = SurplusDocuments(source, run_.target.client(), database, names);
   std::set<std::string> differing(surplus.begin(), surplus.end());
   for (const auto& [name, digest] : DigestsOf(source, database, documents)) {

@@ -31,10 +31,9 @@ void RequireRestorableTarget(ImportRun& run) {
   probe.Add({"EXEC"});
   for (const Reply& reply : run.target.client().Ask(0, probe)) {
     if (!reply.IsError()) continue;
-    FailImport(
-        ErrorCode::kFailedPrecondition,
-        "the target must be Seshat at feature level 4, and take transactions on seshat:*: {}",
-        reply.text);
+    FailImport(ErrorCode::kFailedPrecondition,
+               "the target must be Seshat 1.0 or later, and take transactions on seshat:*: {}",
+               reply.text);
   }
 }
 
