@@ -100,7 +100,7 @@ ArchiveChecks::ArchiveChecks(SimScheduler& scheduler, const ClusterState& founde
   if (is_calm || random.Chance(3, 4)) options_.true_clock = &true_clock_;
   options_.on_lost_log = [this] { allows_gaps_ = true; };  // as when all replicas have moved
   fault_permille_ = 30 * random.Below(3);
-  holds_all_logs_ = is_patient && founded.feature_level >= kFeatureLevelResilient;
+  holds_all_logs_ = is_patient;
   allows_gaps_ = !is_calm || !holds_all_logs_;
 }
 

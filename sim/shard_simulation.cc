@@ -31,8 +31,7 @@ ClusterState FoundedWithShards(const SimOptions& options, Random& random) {
   ClusterState state = FoundedCluster(nodes);
   const bool archives = options.mode == SimMode::kArchive;
   if (archives) state.limits.key_bytes_max = TimedWrites::kKeyBytesMax;
-  if (random.Chance(1, 6)) state.feature_level = kFeatureLevelResilient;
-  if (random.Chance(1, archives ? 21 : 6)) state.feature_level = kFeatureLevelShards;
+  if (random.Chance(1, 4)) state.feature_level = kFeatureLevelLiveMin;
   state.shards.front().replicas.resize(std::min(nodes, kMembersMax));
   for (std::size_t i = 1; i < shards; ++i) {
     std::set<NodeId> chosen;
@@ -345,7 +344,7 @@ class ShardSimulation final : public SimWorld {
     scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(200));
     clients_->Stop();
     Await([this] { return FindUnrest(); });
-    if (!archive_ || map_->feature_level < kFeatureLevelResilient) return;
+    if (!archive_) return;
     Await([this, committed = archive_->Committed()]() -> std::optional<std::string> {
       if (archive_->HasRestored(committed)) return std::nullopt;
       return "the archive is behind";

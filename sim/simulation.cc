@@ -28,7 +28,7 @@ class Simulation final : public SimWorld {
     for (std::size_t i = 1; i <= options_.nodes; ++i) founders.push_back(NodeId(i));
     Populate(founders.size() + personality_.spare_nodes, [&](SimNodeOptions& node) {
       if (node.id <= founders.back()) node.configuration.voters = founders;
-      if (is_upgraded_late_) node.feature_level = kFeatureLevelResilient;
+      if (is_upgraded_late_) node.feature_level = kFeatureLevelLiveMin;
     });
     group_ = &Watch(kSimGroup, founders);
     clients_->OnSend([this](const CommandText& command) { write_census_.OnSent(command); });

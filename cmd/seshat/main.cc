@@ -22,7 +22,7 @@ std::string VersionText() {
   return fmt::format(
       "seshat {}\ncommit: {}\ndata formats: {} to {} (1 with seshat migrate)\n"
       "feature levels: {} to {}",
-      SESHAT_VERSION, BuildCommit(), kDataFormatMin, kDataFormatMax, kFeatureLevelMin.value(),
+      SESHAT_VERSION, BuildCommit(), kDataFormatMin, kDataFormatMax, kFeatureLevelLiveMin.value(),
       kFeatureLevelMax.value());
 }
 

@@ -92,14 +92,6 @@ CommandResult PrintMembers(const Result<v1::ListMembersResponse>& members, bool 
   return 0;
 }
 
-CommandResult RunNodeListAtAdmin(const Result<v1::StatusReport>& status, bool as_json) {
-  if (!status) return NoAnswer(status.error());
-  v1::ListMembersResponse members;
-  *members.mutable_nodes() = status->nodes();
-  *members.mutable_removed_nodes() = status->removed_nodes();
-  return PrintMembers(members, as_json);
-}
-
 CommandResult RunNodeAdd(const OperatorClient& asked, const NodeFlags& flags, bool as_json) {
   const AnswerAsJson to_json = MemberJson(asked, as_json);
   v1::AddMemberRequest request;
@@ -174,7 +166,7 @@ void AddNodeCommands(CLI::App& app) {
   const auto list = [](const OperatorClient& asked, bool as_json) {
     return PrintMembers(asked.ListMembers(), as_json);
   };
-  SetOperatorAction(*node.add_subcommand("list", "List the nodes"), list, RunNodeListAtAdmin);
+  SetOperatorAction(*node.add_subcommand("list", "List the nodes"), list);
 
   CLI::App& add = *node.add_subcommand("add", "Allow a new node to join the cluster");
   add_id(add, "node", flags->node, "N", "the id of the new node");

@@ -1,7 +1,6 @@
 #include "operator_commands.h"
 
 #include <fmt/format.h>
-#include <google/protobuf/util/json_util.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,7 +10,6 @@
 #include <memory>
 #include <utility>
 
-#include "seshat/admin/admin_client.h"
 #include "seshat/base/host_port.h"
 #include "seshat/base/try.h"
 #include "seshat/net/blocking_connection.h"
@@ -28,22 +26,11 @@ constexpr char kInstalledConfigFile[] = "/etc/seshat/seshat.toml";
 
 struct OperatorFlags {
   std::string address;
-  std::string admin_address;  // instead of `address`
   std::string config_file;
   std::string secret_file;
   TlsSettings tls;
   bool as_json = false;
 };
-
-Result<std::string> InternalAddressAtAdmin(const std::string& admin_address,
-                                           const TlsContext* tls) {
-  SESHAT_TRY_ASSIGN(const v1::StatusReport report, GetStatusAtAdmin(admin_address, tls));
-  for (const v1::MemberReport& member : report.nodes()) {
-    if (member.is_self() && !member.internal_address().empty()) return member.internal_address();
-  }
-  return MakeError(ErrorCode::kUnavailable,
-                   fmt::format("the node at {} is not a member of a cluster yet", admin_address));
-}
 
 // Without flags, finds the settings as `seshat serve` would find its own.
 Result<NodeConfig> OperatorConfigOf(const OperatorFlags& flags) {
@@ -65,25 +52,14 @@ Result<std::shared_ptr<TlsContext>> TlsOfOperator(const TlsSettings& settings) {
   return TlsContext::ForClient(settings);
 }
 
-Result<v1::StatusReport> ReadStatusPage(const OperatorFlags& flags) {
-  // The page needs no secret, so one that this user cannot read is no error.
-  const Result<NodeConfig> config = OperatorConfigOf(flags);
-  SESHAT_TRY_ASSIGN(const auto tls, TlsOfOperator(config ? config->tls : flags.tls));
-  return GetStatusAtAdmin(flags.admin_address, tls.get());
-}
-
 Result<OperatorClient> NodeToAsk(const OperatorFlags& flags) {
   SESHAT_TRY_ASSIGN(const NodeConfig config, OperatorConfigOf(flags));
   SESHAT_TRY_ASSIGN(const auto tls, TlsOfOperator(config.tls));
   Endpoint internal = config.internal_addr;
   // No certificate names a wildcard address.
   if (internal.IsWildcard()) internal.host = internal.host == "::" ? "::1" : "127.0.0.1";
-  std::string address = internal.ToString();
-  if (!flags.admin_address.empty()) {
-    SESHAT_TRY_ASSIGN(address, InternalAddressAtAdmin(flags.admin_address, tls.get()));
-  }
-  return OperatorClient(address, SharedSecrets(config.cluster_secret, config.next_cluster_secret),
-                        tls);
+  return OperatorClient(internal.ToString(),
+                        SharedSecrets(config.cluster_secret, config.next_cluster_secret), tls);
 }
 
 Result<BlockingConnection> DialNode(const OperatorClient& node) {
@@ -98,7 +74,7 @@ bool HasConnectionSettings(const OperatorFlags& flags) {
   const auto is_setting = [&](const auto& variable) {
     return std::ranges::count(kVariables, variable.first) > 0;
   };
-  return !(flags.address + flags.admin_address + flags.config_file + flags.secret_file).empty() ||
+  return !(flags.address + flags.config_file + flags.secret_file).empty() ||
          flags.tls != TlsSettings() ||
          std::ranges::any_of(EnvironmentSources().variables, is_setting);
 }
@@ -149,19 +125,14 @@ CommandResult WithConnectionReason(CommandResult result, const OperatorClient& n
 
 }  // namespace
 
-void SetOperatorAction(
-    CLI::App& command, std::function<CommandResult(const OperatorClient&, bool)> action,
-    std::function<CommandResult(const Result<v1::StatusReport>&, bool)> at_admin) {
+void SetOperatorAction(CLI::App& command,
+                       std::function<CommandResult(const OperatorClient&, bool)> action) {
   const auto flags = std::make_shared<OperatorFlags>();
   const CLI::Validator is_endpoint =
       Allow("HOST:PORT", [](const std::string& text) { return ParseEndpoint(text).has_value(); });
   AddOption(command, "--addr", flags->address, "H:P",
             "a node's internal address; default: SESHAT_INTERNAL_ADDR, else 127.0.0.1:7379")
       ->check(is_endpoint);
-  AddOption(command, "--admin", flags->admin_address, "H:P",
-            "a node's admin address, instead of --addr")
-      ->check(is_endpoint)
-      ->excludes("--addr");
   AddOption(command, "--cluster-secret-file", flags->secret_file, "F",
             "the file with the cluster secret; default: SESHAT_CLUSTER_SECRET_FILE");
   AddOption(command, "--tls-ca-cert-file", flags->tls.ca_cert_file, "F",
@@ -174,43 +145,16 @@ void SetOperatorAction(
             "a node's TOML file, for the defaults of the flags above; default: SESHAT_CONFIG, or "
             "without any of them /etc/seshat/seshat.toml");
   command.add_flag("--json", flags->as_json, "print JSON");
-  SetAction(
-      command,
-      [&command, flags, action = std::move(action),
-       at_admin = std::move(at_admin)]() -> CommandResult {
-        if (at_admin && !flags->admin_address.empty()) {
-          return at_admin(ReadStatusPage(*flags), flags->as_json);
-        }
-        if (NeedsInstalledConfig(*flags)) {
-          flags->config_file = kInstalledConfigFile;
-          command.get_option("--config")->add_result(flags->config_file);  // the action may read it
-        }
-        const Result<OperatorClient> node = NodeToAsk(*flags);
-        if (!node) return Fail(kExitUsage, node.error().message());
-        if (node->tls() != nullptr) SetRpcLog([](std::string_view) {});
-        return WithConnectionReason(action(*node, flags->as_json), *node);
-      });
-}
-
-Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address, const TlsContext* tls) {
-  SESHAT_TRY_ASSIGN(const AdminResponse page,
-                    AdminGet(admin_address, "/status", std::chrono::seconds(5), tls));
-  google::protobuf::util::JsonParseOptions options;
-  options.ignore_unknown_fields = true;
-  v1::StatusReport report;
-  if (page.status == 200 &&
-      google::protobuf::util::JsonStringToMessage(page.body, &report, options).ok() &&
-      report.node_id() != 0) {
-    return report;
-  }
-  if (page.status == 400 && page.body.contains("TLS")) {
-    return MakeError(ErrorCode::kFailedPrecondition,
-                     fmt::format("{} requires TLS; use --tls-ca-cert-file", admin_address));
-  }
-  return MakeError(ErrorCode::kFailedPrecondition,
-                   fmt::format("{} does not serve a node's /status (HTTP {}); use --addr with the "
-                               "node's internal address",
-                               admin_address, page.status));
+  SetAction(command, [&command, flags, action = std::move(action)]() -> CommandResult {
+    if (NeedsInstalledConfig(*flags)) {
+      flags->config_file = kInstalledConfigFile;
+      command.get_option("--config")->add_result(flags->config_file);  // the action may read it
+    }
+    const Result<OperatorClient> node = NodeToAsk(*flags);
+    if (!node) return Fail(kExitUsage, node.error().message());
+    if (node->tls() != nullptr) SetRpcLog([](std::string_view) {});
+    return WithConnectionReason(action(*node, flags->as_json), *node);
+  });
 }
 
 std::unexpected<CommandFailure> NoAnswer(const Error& why) {

@@ -14,15 +14,9 @@
 
 namespace seshat {
 
-// As SetAction. Adds the flags that name the node and the secret, and --json. If there is an
-// `at_admin`, it gets the page /status when --admin is given, instead of `action`. That needs no
-// secret.
-void SetOperatorAction(
-    CLI::App& command, std::function<CommandResult(const OperatorClient&, bool as_json)> action,
-    std::function<CommandResult(const Result<v1::StatusReport>&, bool as_json)> at_admin = {});
-
-// The page /status. Errors: those of AdminGet; kFailedPrecondition: no such page is served there.
-Result<v1::StatusReport> GetStatusAtAdmin(const std::string& admin_address, const TlsContext* tls);
+// As SetAction. Adds the flags that name the node and the secret, and --json.
+void SetOperatorAction(CLI::App& command,
+                       std::function<CommandResult(const OperatorClient&, bool as_json)> action);
 
 std::unexpected<CommandFailure> NoAnswer(const Error& why);
 

@@ -23,7 +23,7 @@ void AddCredentialProblems(const OperatorClient& asked, v1::StatusReport& report
   v1::InquiryRequest request;
   request.mutable_credentials();
   const Result<v1::InquiryResponse> response = asked.Inquire(request);
-  if (!response) return;  // an older release
+  if (!response) return;
   const auto add = [&](const std::string& problem) {
     report.add_problems(problem);
     report.set_healthy(false);
@@ -50,10 +50,6 @@ void AddCredentialProblems(const OperatorClient& asked, v1::StatusReport& report
 CommandResult RunStatus(const OperatorClient& node, bool as_json) {
   Result<v1::StatusReport> report = node.GetStatus();
   if (report && (node.has_secret() || node.tls() != nullptr)) AddCredentialProblems(node, *report);
-  if (!report && report.error().code() == ErrorCode::kUnavailable) {
-    // The address may be the node's admin address.
-    if (auto page = GetStatusAtAdmin(node.address(), node.tls())) report = std::move(page);
-  }
   if (!report) return NoAnswer(report.error());
   fmt::print("{}", as_json ? ToJson(*report) : ToTable(*report));
   return report->healthy() ? 0 : kExitFailure;

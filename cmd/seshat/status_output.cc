@@ -200,7 +200,6 @@ std::string ToTable(const v1::StatusReport& report) {
   out += Section("the balancer's latest steps",
                  {report.balancer_steps().begin(), report.balancer_steps().end()});
   out += ArchiveSection(report.archive());
-  // A node of an older release does not report it.
   const std::string& tolerance = report.fault_tolerance().summary();
   if (!tolerance.empty()) out += "\n" + tolerance + "\n";
   if (report.expiry_held()) {

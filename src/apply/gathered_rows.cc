@@ -120,9 +120,8 @@ GatheredRows::Shard& GatheredRows::Use(SlotRange slots) {
   if (!avoided_.empty() && avoided_.Overlaps({slots})) Stop({kAvoidedSlot, {}, {slots}});
   Shard& shard = ShardAt(access_.ShardOf(slots.first));
   shard.reads.slots.Add(slots);
-  if (shard.changes == nullptr) {
-    if (!options_.is_upgraded && !IsHeld(shard, slots)) Stop({kNeedsLocks});
-  } else if (shard.held != nullptr && !shard.applied->shard.Holds(options_.holder)) {
+  if (shard.changes != nullptr && shard.held != nullptr &&
+      !shard.applied->shard.Holds(options_.holder)) {
     Stop({kShardFailed, shard.id});  // another replica has confirmed the lock, or it was aborted
   }
   return shard;
@@ -312,13 +311,9 @@ bool GatheredRows::ScanShard(Shard& shard, const std::string& first, const std::
   std::uint32_t bytes_max = kScanBytesMin;
   for (std::string next = first; goes_on && !next.empty();) {
     v1::FetchRequest request;
-    if (options_.is_upgraded) {
-      request.mutable_scan()->set_first(next);
-      request.mutable_scan()->set_end(end);
-      request.mutable_scan()->set_bytes_max(bytes_max);
-    } else {
-      request.add_databases(static_cast<std::uint32_t>(DatabaseOf(first)));
-    }
+    request.mutable_scan()->set_first(next);
+    request.mutable_scan()->set_end(end);
+    request.mutable_scan()->set_bytes_max(bytes_max);
     const v1::FetchReply reply = Fetch(shard, request);
     for (const v1::Root& root : reply.roots()) {
       if (!goes_on || root.row().empty() || root.row_key() < first || root.row_key() >= end)

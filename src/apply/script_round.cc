@@ -228,10 +228,8 @@ Result<std::unique_ptr<ScriptRound>> ScriptRound::Begin(const StateStore& store,
 std::unique_ptr<ScriptRound> ScriptRound::Begin(const StateStore& store, GatheredRows& gathered,
                                                 const ReplicatedLimits& limits,
                                                 FeatureLevel level) {
-  const bool is_upgraded = gathered.options().is_upgraded;
-  const AppliedState applied{
-      .last_tree = GatheredRows::kLastTree,
-      .feature_level = is_upgraded ? std::max(level, kFeatureLevelBounded) : kFeatureLevelMin};
+  const AppliedState applied{.last_tree = GatheredRows::kLastTree,
+                             .feature_level = std::max(level, kFeatureLevelLiveMin)};
   std::unique_ptr<ScriptRound> round(
       new ScriptRound(std::make_unique<RoundRows>(store, kFirstDataGroup, &gathered), &gathered,
                       {.group = kFirstDataGroup, .limits = limits}, applied));

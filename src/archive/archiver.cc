@@ -65,7 +65,7 @@ class NodeArchiver final : public Archiver, public std::enable_shared_from_this<
   }
   MonotonicTime Now() const { return ports_.clock->Now(); }
   void FollowLeadership();
-  void UpdateRetention(bool is_archiving);
+  void UpdateRetention();
   std::string OnNotice(const v1::ArchiveCall& call);
   void OnFinished(const Status& status, std::uint64_t bytes);
   void SetProblem(const std::string& problem);
@@ -97,15 +97,13 @@ class NodeArchiver final : public Archiver, public std::enable_shared_from_this<
 void NodeArchiver::Tick() {
   const std::shared_ptr<const ClusterState> cluster = ports_.cluster->Get();
   if (!cluster->IsBootstrapped()) return;
-  const bool is_archiving = cluster->feature_level >= kFeatureLevelResilient;
-  UpdateRetention(is_archiving);
-  is_archiving ? FollowLeadership() : SetProblem("archiving starts at feature level 4");
+  UpdateRetention();
+  FollowLeadership();
   if (leader_ != nullptr) leader_->Tick();
-  if (is_archiving && Now() - noticed_at_ > options_.healthy_age_max) {
+  if (Now() - noticed_at_ > options_.healthy_age_max) {
     SetProblem("the system group has no leader, or its leader has no archive.url");
   }
   const MutexLock lock(mutex_);
-  if (!is_archiving) is_empty_ = true;
   std::erase_if(delayed_since_, [&](const auto& wait) { return !cluster->MoveOf(wait.first); });
 }
 
@@ -122,13 +120,12 @@ void NodeArchiver::FollowLeadership() {
   });
 }
 
-void NodeArchiver::UpdateRetention(bool is_archiving) {
+void NodeArchiver::UpdateRetention() {
   std::map<GroupId, LogIndex> own;
   for (const auto& [group, driver] : ports_.groups->All()) {
     const MutexLock lock(mutex_);
     const auto known = archived_.find(group);
     own[group] = known == archived_.end() ? LogIndex() : known->second;
-    if (!is_archiving) own[group] = LogIndex(UINT64_MAX);
   }
   ports_.retention->SetArchived(std::move(own));
 }

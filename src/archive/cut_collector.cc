@@ -196,8 +196,7 @@ UniqueFunction<void()> NodeCutCollector::DuringAttempt(std::uint64_t number,
 void NodeCutCollector::Begin() {
   const std::shared_ptr<GroupDriver> system = ports_.groups->Find(kSystemGroup);
   std::shared_ptr<const ClusterState> cluster = ports_.cluster->Get();
-  if (system == nullptr || !system->view().is_leader ||
-      cluster->feature_level < kFeatureLevelResilient) {
+  if (system == nullptr || !system->view().is_leader || !cluster->IsBootstrapped()) {
     return BeginAfter(options_.interval);
   }
   std::vector<GroupId> shards;

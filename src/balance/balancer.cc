@@ -123,16 +123,13 @@ void NodeBalancer::Round() {
   const GroupView& view = system->view();
   if (!view.is_leader) {
     survey_.reset();
-    // A version without shards answers with an error, which would be taken for a briefing.
-    if (state->shards.size() > 1 || state->CheckAllKnowShards()) Report(NodeId(view.leader));
-    return;
+    return Report(NodeId(view.leader));
   }
   const Term term(view.term);
   if (!survey_ || survey_->term() != term) survey_.emplace(options_, term, Overview().steps);
   survey_->Observe(state, now);
   Follow(survey_->OnReport(self_, MakeReport()));
   const bool is_due = now >= plan_at_ || state->shard_map_version != planned_version_;
-  if (!state->CheckAllKnowShards()) return;
   if (is_due && proposals_ == 0 && survey_->IsComplete()) TakeSteps(*state);
 }
 

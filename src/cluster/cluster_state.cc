@@ -50,17 +50,6 @@ bool ClusterState::HasEnded(GroupId group) const {
   return group <= last_group && FindShard(group) == nullptr && MoveOf(group) == nullptr;
 }
 
-Status ClusterState::CheckAllKnowShards() const {
-  for (const ClusterMember& member : members) {
-    // One that has not come yet is checked in its handshake.
-    if (member.store_id.empty() || member.feature_level_max >= kFeatureLevelShards) continue;
-    return MakeError(ErrorCode::kFailedPrecondition,
-                     "node " + std::to_string(member.id.value()) +
-                         " runs a version without shards: upgrade it first");
-  }
-  return {};
-}
-
 FeatureLevel ClusterState::SupportedLevel() const {
   if (members.empty()) return kFeatureLevelMin;
   return std::ranges::min_element(members, {}, &ClusterMember::feature_level_max)
@@ -68,7 +57,6 @@ FeatureLevel ClusterState::SupportedLevel() const {
 }
 
 EntryRules ClusterState::Rules() const {
-  if (feature_level < kFeatureLevelBounded) return {};
   std::uint64_t lowest = UINT64_MAX;
   for (const ClusterMember& member : members) {
     if (member.command_bytes_max != 0) lowest = std::min(lowest, member.command_bytes_max);
@@ -168,12 +156,8 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
                      .removed = {},
                      .shard_map_version = 1,
                      .shards = {std::move(shard)},
-                     .feature_level = kFeatureLevelMin,
                      .limits = limits};
-  if (state.SupportedLevel() >= kFeatureLevelBounded) state.feature_level = state.SupportedLevel();
-  if (state.feature_level < kFeatureLevelZones) {
-    for (ClusterMember& member : state.members) member.zone.clear();
-  }
+  state.feature_level = std::max(state.SupportedLevel(), kFeatureLevelLiveMin);
   return state;
 }
 
@@ -204,11 +188,17 @@ ClusterState RefoundedClusterState(const ClusterState& former, std::string clust
   return state;
 }
 
-ClusterStateSource::ClusterStateSource() : state_(std::make_shared<const ClusterState>()) {}
+ClusterStateSource::ClusterStateSource()
+    : state_(std::make_shared<const ClusterState>()), latest_(state_) {}
 
 std::shared_ptr<const ClusterState> ClusterStateSource::Get() const {
   MutexLock lock(mutex_);
   return state_;
+}
+
+std::shared_ptr<const ClusterState> ClusterStateSource::GetAtAnyLevel() const {
+  MutexLock lock(mutex_);
+  return latest_;
 }
 
 void ClusterStateSource::Subscribe(Listener listener) {
@@ -221,6 +211,8 @@ void ClusterStateSource::Publish(ClusterState state) {
   std::vector<std::shared_ptr<const Listener>> listeners;
   {
     MutexLock lock(mutex_);
+    latest_ = published;
+    if (published->feature_level < kFeatureLevelLiveMin) return;
     state_ = published;
     version_.fetch_add(1, std::memory_order_release);
     listeners = listeners_;

@@ -136,10 +136,8 @@ struct ReplicaStewardTest : testing::Test {
     ClusterMember member;
     member.id = NodeId(id);
     member.store_id = "store";
-    if (!zones.empty()) {
-      member.feature_level_max = kFeatureLevelZones;
-      member.zone = zones.substr(id - 1, 1);
-    }
+    member.feature_level_max = kFeatureLevelLiveMin;
+    if (!zones.empty()) member.zone = zones.substr(id - 1, 1);
     return member;
   }
   // Nodes 1 to 4, with so many shards without slots on `replicas`.

@@ -22,6 +22,7 @@ struct ShardChangesTest : testing::Test {
     members[1].id = NodeId(2);
     members[1].is_leaving = true;
     state = InitialClusterState("cluster", members, {});
+    state.feature_level = kFeatureLevelMin;
     slots.Add(SlotRange{Slot(0), Slot(99)});
     EXPECT_EQ(ChangeShards(Split(), state).integer, 2);
   }
@@ -41,14 +42,8 @@ struct ShardChangesTest : testing::Test {
   SlotSet slots;
 };
 
-TEST_F(ShardChangesTest, ShardsAndOlderVersionsExcludeEachOther) {
+TEST_F(ShardChangesTest, TheFirstSplitOfOldDataSetsLevel2) {
   EXPECT_EQ(state.feature_level, kFeatureLevelShards);
-
-  state.members[1].store_id = "reported";
-  ASSERT_FALSE(state.CheckAllKnowShards());
-  EXPECT_THAT(state.CheckAllKnowShards().error().message(), testing::HasSubstr("node 2 runs"));
-  state.members[1].feature_level_max = kFeatureLevelShards;
-  EXPECT_TRUE(state.CheckAllKnowShards());
 }
 
 TEST_F(ShardChangesTest, ACanceledMoveEndsWhenItsSourceConfirms) {

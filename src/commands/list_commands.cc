@@ -296,8 +296,7 @@ std::span<const CommandSpec> ListCommands() {
 
   constexpr auto kBlock = kWrites | CommandFlag::kBlocking;
   constexpr auto kBlockAdd = kBlock | CommandFlag::kDenyOom;
-  constexpr DataPolicy kPop{.no_script_before_level3 = true};
-  constexpr DataPolicy kMove{.no_script_before_level3 = true, .awaited_keys = AwaitSource};
+  constexpr DataPolicy kMove{.awaited_keys = AwaitSource};
 
   constexpr auto kAlways = Condition::kNone;
   constexpr auto kIfExists = Condition::kIfExists;
@@ -305,8 +304,8 @@ std::span<const CommandSpec> ListCommands() {
   static constexpr CommandSpec kCommands[] = {
       {"blmove", 6, kBlockAdd, kList, {1, 2, 1}, BLMove, {}, kMove},
       {"blmpop", -5, kBlock, kList, {.count_at = 2}, BLMPop},
-      {"blpop", -3, kBlock, kList, {1, -2, 1}, BPop<ListEnd::kLeft>, {}, kPop},
-      {"brpop", -3, kBlock, kList, {1, -2, 1}, BPop<ListEnd::kRight>, {}, kPop},
+      {"blpop", -3, kBlock, kList, {1, -2, 1}, BPop<ListEnd::kLeft>},
+      {"brpop", -3, kBlock, kList, {1, -2, 1}, BPop<ListEnd::kRight>},
       {"brpoplpush", 4, kBlockAdd, kList, {1, 2, 1}, BRPopLPush, {}, kMove},
       {"lindex", 3, kReads, kList, {1, 1, 1}, LIndex},
       {"linsert", 5, kGrows, kList, {1, 1, 1}, LInsert},

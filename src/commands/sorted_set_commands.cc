@@ -410,13 +410,12 @@ std::span<const CommandSpec> SortedSetCommands() {
 
   constexpr auto kBlock = kWrites | CommandFlag::kBlocking;
   constexpr auto kBlockFast = kBlock | CommandFlag::kFast;
-  constexpr DataPolicy kPop{.no_script_before_level3 = true};
   constexpr DataPolicy kRank{.arity_before_level3 = 3};
 
   static constexpr CommandSpec kCommands[] = {
       {"bzmpop", -5, kBlock, kSortedSet, {.count_at = 2}, BZMPop},
-      {"bzpopmax", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kDescending>, {}, kPop},
-      {"bzpopmin", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kAscending>, {}, kPop},
+      {"bzpopmax", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kDescending>},
+      {"bzpopmin", -3, kBlockFast, kSortedSet, {1, -2, 1}, BZPop<Direction::kAscending>},
       {"zadd", -4, kGrowsFast, kSortedSet, {1, 1, 1}, ZAdd<false>},
       {"zcard", 2, kReadsFast, kSortedSet, {1, 1, 1}, ZCard},
       {"zcount", 4, kReadsFast, kSortedSet, {1, 1, 1}, ZCount<By::kScore>},

@@ -322,13 +322,9 @@ Status RunningNode::OpenTransport() {
   }
   transport_ = *std::move(transport);
   inquiry_ = std::make_unique<ClusterInquiry>(
-      config_.node_id,
-      InquiryPorts{.clock = &clock_,
-                   .transport = transport_.get(),
-                   .members = [this] { return admission_->KnownNodes(); },
-                   .is_connected = [this](NodeId peer) { return transport_->Connected(peer); },
-                   .level = DescribeSelf(config_, identity_).feature_level_max,
-                   .level_of = [this](NodeId peer) { return admission_->LevelOf(peer); }});
+      config_.node_id, InquiryPorts{.clock = &clock_,
+                                    .transport = transport_.get(),
+                                    .members = [this] { return admission_->KnownNodes(); }});
   return {};
 }
 
@@ -644,7 +640,7 @@ void RunningNode::ServeInquiries() {
   inquiry_->AddHandler(DiagnosticsHandler(config_, *health_, metrics_, *service_));
   inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
     if (!request.has_credentials()) return;
-    *answer.mutable_credentials() = ReportCredentials(config_, *secrets_, certificates_.get());
+    *answer.mutable_credentials() = ReportCredentials(*secrets_, certificates_.get());
   });
   inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
     if (request.has_traffic()) *answer.mutable_traffic() = service_->ReportTraffic();

@@ -115,7 +115,7 @@ Result<ReplayedGroups> ReplayAll(const fs::path& data_dir, StorageEngine& engine
   SESHAT_TRY_ASSIGN(const auto system,
                     SystemStateMachine::Open(engine.state(), source, [](const StateVerdict&) {}));
   SESHAT_TRY(Replay(engine, kSystemGroup, *system, all));
-  all.cluster = *source.Get();
+  all.cluster = *source.GetAtAnyLevel();
   for (const GroupId group : engine.log().Groups()) {
     if (group == kSystemGroup) continue;
     SESHAT_TRY_ASSIGN(

@@ -211,7 +211,7 @@ Result<ClusterState> ConvertSystemGroup(const StateView& rows, const DirectoryRe
     entries[0].commands = entry.commands;
     return machine->Apply(std::move(entries));
   }));
-  return *cluster.Get();
+  return *cluster.GetAtAnyLevel();
 }
 
 Status ConvertDataGroup(const StateView& rows, const DirectoryReader* log,

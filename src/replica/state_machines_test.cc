@@ -38,13 +38,13 @@ ClusterState Founding() {
                                .client_address = "b:6379",
                                .internal_address = "b:7379",
                                .admin_address = "",
-                               .feature_level_max = FeatureLevel(1)},
+                               .feature_level_max = kFeatureLevelLiveMin},
                               {.id = NodeId(1),
                                .store_id = "",
                                .client_address = "a:6379",
                                .internal_address = "a:7379",
                                .admin_address = "",
-                               .feature_level_max = FeatureLevel(1)}},
+                               .feature_level_max = kFeatureLevelLiveMin}},
                              {});
 }
 

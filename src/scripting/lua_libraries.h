@@ -29,8 +29,6 @@ int UnpackTable(lua_State* lua);
 // Who sees the table `redis`: the text of EVAL, a function, or a library while it is loaded.
 enum class RedisTable { kEval, kFunction, kLoad };
 void PushRedisTable(lua_State* lua, RedisTable kind);
-// Sets REDIS_VERSION and REDIS_VERSION_NUM in the table on top of the stack.
-void SetRedisVersion(lua_State* lua, bool is_redis74);
 
 // Sets random and randomseed, as Redis has them, in the table on top of the stack.
 void AddRandomFunctions(lua_State* lua);

@@ -32,28 +32,11 @@ ScriptRun& RunOf(lua_State* lua, std::string_view name) {
   return *run;
 }
 
-std::string With17Digits(double number) {
-  std::array<char, 32> text;
-  const int size = std::snprintf(text.data(), text.size(), "%.17g", number);
-  return {text.data(), static_cast<std::size_t>(size)};
-}
-
-// Gives the doubles of a reply the text that they have in Redis 7.0.
-void PrintWith17Digits(Reply& reply) {
-  if (reply.type == Reply::Type::kDouble) reply = Reply::Decimal(With17Digits(reply.number));
-  for (Reply& item : reply.items) PrintWith17Digits(item);
-}
-
-bool HasWordingOf74(lua_State* lua) {
-  const ScriptRun* const run = LuaState::Of(lua).run();
-  return run == nullptr || run->host.IsRedis74();
-}
-
 // The arguments of redis.call as a command's. Their bytes are on the stack or in here.
 class CommandArguments {
  public:
   // Raises nothing; `error` is set when they cannot be sent.
-  CommandArguments(lua_State* lua, const ScriptHost& host) {
+  explicit CommandArguments(lua_State* lua) {
     const int count = lua_gettop(lua);
     if (count == 0) error = "Please specify at least one argument for this redis lib call";
     views_.reserve(static_cast<std::size_t>(count));
@@ -62,8 +45,7 @@ class CommandArguments {
       if (lua_type(lua, i) == LUA_TNUMBER) {
         // Lua would write 14 digits. Redis 7.4 drops the sign of zero.
         const double number = lua_tonumber(lua, i);
-        views_.emplace_back(numbers_.emplace_back(host.IsRedis74() ? FormatDouble(number + 0.0)
-                                                                   : With17Digits(number)));
+        views_.emplace_back(numbers_.emplace_back(FormatDouble(number + 0.0)));
       } else if (lua_type(lua, i) == LUA_TSTRING) {
         views_.push_back(TextAt(lua, i));
       } else {
@@ -83,13 +65,12 @@ class CommandArguments {
 // False when the reply, which is on top of the stack then, is an error.
 bool CallCommand(lua_State* lua) {
   ScriptRun& run = RunOf(lua, "redis.call/pcall");
-  const CommandArguments arguments(lua, run.host);
+  const CommandArguments arguments(lua);
   if (!arguments.error.empty()) {
     PushErrorReply(lua, "ERR " + std::string(arguments.error));
     return false;
   }
-  Reply reply = run.host.Call(arguments.views());
-  if (!run.host.IsRedis74()) PrintWith17Digits(reply);
+  const Reply reply = run.host.Call(arguments.views());
   lua_settop(lua, 0);
   PushReply(lua, reply, run.resp);
   return !reply.IsError();
@@ -107,7 +88,7 @@ int PCall(lua_State* lua) {
 
 int AclCheckCommand(lua_State* lua) {
   ScriptRun& run = RunOf(lua, "redis.acl_check_cmd");
-  const CommandArguments arguments(lua, run.host);
+  const CommandArguments arguments(lua);
   if (!arguments.error.empty()) RaiseError(lua, arguments.error);
   const std::optional<bool> allowed = run.host.MayCall(arguments.views());
   if (!allowed) RaiseError(lua, "Invalid command passed to redis.acl_check_cmd()");
@@ -121,7 +102,7 @@ int Log(lua_State* lua) {
   if (!lua_isnumber(lua, 1)) RaiseError(lua, "First argument must be a number (log level).");
   const double level = lua_tonumber(lua, 1);
   if (!(level > -1 && level < 4)) {
-    RaiseError(lua, HasWordingOf74(lua) ? "Invalid log level." : "Invalid debug level.");
+    RaiseError(lua, "Invalid log level.");
   }
   LuaText text(lua);
   for (int i = 2; i <= count; ++i) {
@@ -178,8 +159,7 @@ int StatusReply(lua_State* lua) {
 int SetRepl(lua_State* lua) {
   RunOf(lua, "redis.set_repl");
   if (lua_gettop(lua) != 1) {
-    RaiseError(lua, HasWordingOf74(lua) ? "redis.set_repl() requires one argument."
-                                        : "redis.set_repl() requires two arguments.");
+    RaiseError(lua, "redis.set_repl() requires one argument.");
   }
   const double flags = lua_tonumber(lua, 1);
   if (!(flags > -1 && flags < 4)) {
@@ -353,25 +333,22 @@ constexpr luaL_Reg kRunFunctions[] = {{"call", Call},
                                       {}};
 constexpr luaL_Reg kEvalFunctions[] = {
     {"breakpoint", Breakpoint}, {"debug", Debug}, {"replicate_commands", ReplicateCommands}, {}};
-constexpr NamedNumber kNumbers[] = {
-    {"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}};
+constexpr NamedNumber kNumbers[] = {{"LOG_DEBUG", 0},
+                                    {"LOG_VERBOSE", 1},
+                                    {"LOG_NOTICE", 2},
+                                    {"LOG_WARNING", 3},
+                                    {"REDIS_VERSION_NUM", 0x070400}};
 constexpr NamedNumber kReplicationFlags[] = {
     {"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}};
 
 }  // namespace
 
-void SetRedisVersion(lua_State* lua, bool is_redis74) {
-  lua_pushstring(lua, is_redis74 ? "7.4.0" : "7.0.15");
-  lua_setfield(lua, -2, "REDIS_VERSION");
-  lua_pushnumber(lua, is_redis74 ? 0x070400 : 0x07000F);
-  lua_setfield(lua, -2, "REDIS_VERSION_NUM");
-}
-
 void PushRedisTable(lua_State* lua, RedisTable kind) {
   lua_newtable(lua);
   lua_pushcfunction(lua, Log);
   lua_setfield(lua, -2, "log");
-  SetRedisVersion(lua, /*is_redis74=*/true);
+  lua_pushliteral(lua, "7.4.0");
+  lua_setfield(lua, -2, "REDIS_VERSION");
   SetNumbers(lua, kNumbers);
   if (kind == RedisTable::kLoad) return luaL_register(lua, nullptr, kLoadFunctions);
   luaL_register(lua, nullptr, kRunFunctions);

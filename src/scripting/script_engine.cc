@@ -146,7 +146,6 @@ class ScriptEngine::Core {
                                            const std::atomic<bool>* stop) {
     Forget(library.sha1);
     MakeRoom();
-    ShowVersionOf(host);
     LibraryLoad load;
     ScriptRun run{.host = host, .stop = stop, .load = &load};
     state_.BeginRun(run);
@@ -200,7 +199,6 @@ class ScriptEngine::Core {
   template <typename Push>
   Reply Execute(std::string_view name, int globals, const ScriptCall& call, ScriptHost& host,
                 const Push& push) {
-    ShowVersionOf(host);
     ScriptRun run{.host = host, .stop = call.stop, .random = RandomState(call.random_seed)};
     state_.BeginRun(run);
     Reply reply;
@@ -235,21 +233,6 @@ class ScriptEngine::Core {
     return "Error registering functions: " + (lua_istable(lua_, -1)
                                                   ? FieldText(lua_, "err")
                                                   : "ERR " + std::string(TextAt(lua_, -1)));
-  }
-
-  // Scripts tell by the version which commands they can call.
-  void ShowVersionOf(const ScriptHost& host) {
-    if (shows_redis74_ == host.IsRedis74()) return;
-    const bool is_shown = state_.Protect([&] {
-      for (const int variables :
-           {globals_.eval_variables, globals_.function_variables, globals_.load_variables}) {
-        lua_rawgeti(lua_, LUA_REGISTRYINDEX, variables);
-        lua_getfield(lua_, -1, "redis");
-        if (PushGuarded(lua_, -1)) SetRedisVersion(lua_, host.IsRedis74());
-        lua_settop(lua_, 0);
-      }
-    });
-    if (is_shown) shows_redis74_ = host.IsRedis74();
   }
 
   void UseGlobals(int globals) {
@@ -320,7 +303,6 @@ class ScriptEngine::Core {
   LuaState state_;
   lua_State* const lua_ = state_.lua();
   Globals globals_;
-  bool shows_redis74_ = true;
   std::list<Compiled> oldest_first_;
   std::unordered_map<std::string, std::list<Compiled>::iterator> places_;
 };

@@ -77,8 +77,8 @@ void CredentialSync::OnCaughtUp() {
   const std::shared_ptr<const UserRules> rules = routing.clients.users.default_user()->rules();
   const bool is_in_use = !rules->needs_no_password() && rules->Accepts(options.password);
   const bool has_row = routing.clients.users.DefaultHasRow();
-  // Until the level rises, a node uses its own file, or the row that a command has written.
-  if (state->feature_level < (has_row ? kFeatureLevelKeptReplies : kFeatureLevelBounded)) {
+  // Until the level rises, a node uses the row that a command has written.
+  if (has_row && state->feature_level < kFeatureLevelKeptReplies) {
     if (!is_in_use && !routing.clients.users.IsLoaded()) {
       routing.env.LogOfShard(LogLevel::kWarn, kFirstDataGroup,
                              "password_file does not match the cluster's user default, and can "
@@ -134,7 +134,6 @@ void CredentialSync::ReportFile() {
 
 void CredentialSync::CheckUsers() {
   if (is_asking_ || calls_.is_stopping()) return;
-  if (calls_.env().Cluster()->feature_level < kFeatureLevelResilient) return;
   const auto replica = calls_.routing().router.FindReplica(kFirstDataGroup).group;
   if (replica == nullptr || !(has_outdated_users_ || replica->ShouldBeBypassed())) return;
   is_asking_ = true;

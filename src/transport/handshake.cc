@@ -169,10 +169,7 @@ void FillChallenge(const LocalEnd& local, const v1::Hello& hello, std::string no
   challenge.set_bootstrap_hash(local.identity.bootstrap_hash);
   challenge.set_feature_level_min(local.identity.feature_level_min.value());
   challenge.set_feature_level_max(local.identity.feature_level_max.value());
-  if (std::min(local.identity.feature_level_max, FeatureLevel(hello.feature_level_max())) >=
-      kFeatureLevelResilient) {
-    challenge.set_next_proof(NextAcceptProof(local.secrets.next, hello, challenge));
-  }
+  challenge.set_next_proof(NextAcceptProof(local.secrets.next, hello, challenge));
   challenge.set_proof(AcceptProof(local.secrets.current, hello, challenge));
 }
 

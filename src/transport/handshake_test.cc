@@ -86,20 +86,6 @@ TEST(HandshakeTest, TwoEndsAgreeExactlyIfTheyHaveASecretInCommon) {
   }
 }
 
-TEST(HandshakeTest, TheNextSecretIsProvenOnlyIfBothEndsOfferLevel4) {
-  for (const bool is_dialer_older : {false, true}) {
-    LocalEnd dialer = MakeEnd(1, "a");
-    LocalEnd acceptor = MakeEnd(2, "a", "b");
-    (is_dialer_older ? dialer : acceptor).identity.feature_level_max = kFeatureLevelBounded;
-
-    const v1::Hello hello = MakeHello(dialer, 2);
-    const v1::Challenge challenge = MakeChallenge(acceptor, hello);
-
-    EXPECT_TRUE(challenge.next_proof().empty());
-    EXPECT_TRUE(CheckChallenge(dialer, hello, challenge));
-  }
-}
-
 TEST(HandshakeTest, WithoutASecretBothProofsAreEmpty) {
   const v1::Hello hello = MakeHello(MakeEnd(1), 2);
   const v1::Challenge challenge = MakeChallenge(MakeEnd(2), hello);

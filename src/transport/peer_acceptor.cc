@@ -265,9 +265,7 @@ Status InboundStream::HandleProof(const v1::Proof& proof) {
   v1::PeerMessage message;
   message.mutable_welcome();
   WriteHandshake(std::move(message));
-  const FeatureLevel level =
-      std::min(local_.identity.feature_level_max, FeatureLevel(hello_.feature_level_max()));
-  sends_beacons_ = kind_ == StreamKind::kControl && level >= kFeatureLevelResilient;
+  sends_beacons_ = kind_ == StreamKind::kControl;
   if (sends_beacons_) {
     const TransportOptions& options = context_->options;
     connection_->SetIdleInterval(std::min(options.beacon_interval, options.keepalive_interval));

@@ -97,17 +97,6 @@ v1::PeerMessage FrameMessage(std::string payload, bool more) {
   return message;
 }
 
-TEST_F(StrangePeerTest, APeerOfAnEarlierReleaseGetsEmptyKeepalivesInsteadOfBeacons) {
-  b.options.keepalive_interval = std::chrono::milliseconds(20);
-  b.Start();
-  RawPeer raw(b);
-  raw.hello_changes.set_feature_level_max(kFeatureLevelBounded.value());
-
-  raw.Enter(v1::PEER_CHANNEL_CONTROL);
-
-  EXPECT_EQ(raw.ReadBytes(8), LengthPrefix(0) + LengthPrefix(0));
-}
-
 TEST_F(StrangePeerTest, NothingFromAnOldPathArrivesAfterWhatTookTheNewOne) {
   b.Start();
   RawPeer old_path(b);

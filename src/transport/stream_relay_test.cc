@@ -182,15 +182,6 @@ TEST_F(StreamRelayTest, ARefusalOnTheDirectPathIsNotBypassed) {
   EXPECT_TRUE(source_.IsRefused(target_, "check the addresses"));
 }
 
-TEST_F(StreamRelayTest, NothingIsRelayedToANodeOfAnEarlierRelease) {
-  target_.identity.feature_level_max = kFeatureLevelBounded;
-  StartCut();
-
-  RelayToSpare();
-
-  EXPECT_EQ(CountEvents(""), 0U);
-}
-
 TEST_F(StreamRelayTest, TheReturnToTheDirectPathBreaksNoCall) {
   StartCut();
   ASSERT_TRUE(GoesThrough(relay_.id));

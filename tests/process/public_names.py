@@ -121,8 +121,6 @@ def names_of_metrics(node):
 
 
 def names_of_operator_commands(node, folder):
-    has_admin_flag_only = "--addr" not in run([node.binary, "node", "list", "--help"]).stdout
-    address = node.admin_address if has_admin_flag_only else node.internal_address
     for command, arguments in [("status", ""), ("node list", ""), ("node add", "1"),
                                ("node remove", "99"), ("node replace", "99 98"),
                                ("leader transfer", "--group 99"), ("snapshot create", ""),
@@ -131,8 +129,8 @@ def names_of_operator_commands(node, folder):
                                ("config unset", "timeout"), ("shard cancel", "99"), ("top", ""),
                                ("export", f"--to {folder}.rdb"),
                                ("diagnose", f"--to {folder}.tar.gz")]:
-        flag = "--admin" if has_admin_flag_only and command != "status" else "--addr"
-        output = run([node.binary, *command.split(), *arguments.split(), "--json", flag, address])
+        output = run([node.binary, *command.split(), *arguments.split(), "--json", "--addr",
+                      node.internal_address])
         if output.stdout:
             names = outer_names_of_json if command == "top" else names_of_json
             yield from names(command, output.stdout)

@@ -185,20 +185,6 @@ def hand_leadership_to(cluster, node):
         node.ask("leader", "transfer", "--group", group, "--to", node.id)
 
 
-def test_diagnostics_do_not_harm_old_nodes(tmp_path):
-    with old_cluster(tmp_path, 1) as cluster:
-        new, old, _ = cluster.nodes
-        assert new.stop() == 0
-        new.binary = BINARY
-        releases.start(cluster, [new])
-        command = ("diagnose", "--to", tmp_path / "out", "--replace")
-        missing = 2 if level_of(old) < 4 else 0
-        wait_until(lambda: new.ask(*command).stdout.count("missing (needs an upgrade") == missing,
-                   20, f"{missing} old nodes as missing")
-        assert "lost a peer" not in new.log_path.read_text().rpartition('"started"')[2]
-        assert old.client(password=PASSWORD).set("key", "value")
-
-
 @pytest.mark.parametrize("shards", [1, 4])
 def test_the_level_rises_after_the_last_node_and_nothing_is_lost(tmp_path, shards):
     with old_cluster(tmp_path, shards) as cluster:
@@ -242,7 +228,7 @@ def test_a_cluster_that_is_held_back_can_be_downgraded(tmp_path, shards):
         old_level = level_of(cluster.node(1))
         with Workload(cluster.nodes) as workload:
             for node in cluster.nodes:
-                restart(cluster, node, BINARY, workload, level_max=max(old_level, 2))
+                restart(cluster, node, BINARY, workload, level_max=old_level)
             for node in cluster.nodes:
                 assert node.ask("snapshot", "create").returncode == 0
                 assert level_of(node) == old_level
@@ -265,7 +251,4 @@ def test_the_release_connects_to_a_node_with_two_secrets(tmp_path):
             listed = run([binary, "node", "list", "--addr", node.internal_address, *node.extra])
             assert listed.returncode == 0, listed.stderr
         check = new.ask("secret", "check", "--timeout", 0)
-        if new.client().info("everything")["feature_level"] < 4:  # It knows only one secret.
-            assert check.returncode == 1 and "node 1: missing" in check.stdout
-        else:
-            assert check.returncode == 0 and "node 1: ok, two secrets" in check.stdout
+        assert check.returncode == 0 and "node 1: ok, two secrets" in check.stdout

@@ -1,11 +1,11 @@
-"""Operating a cluster by its admin addresses: the HTTP routes, and `--admin`."""
+"""Operating a cluster by the HTTP routes of its admin addresses."""
 
 import hashlib
 import hmac
 import json
 import time
 
-from cluster import Cluster, seshat, wait_until
+from cluster import Cluster, wait_until
 from network import Network
 from public_names import request
 
@@ -20,24 +20,6 @@ def post(node, path, headers=None):
 
 def member_ids(node):
     return [member["node_id"] for member in json.loads(node.admin("/status")[1])["nodes"]]
-
-
-def test_commands_take_an_admin_address(shared_cluster):
-    node = shared_cluster.node(2)
-    leader = shared_cluster.leader()
-
-    def answer(*arguments, flag="--admin"):
-        result = seshat(*arguments, "--json", flag, node.admin_address)
-        assert result.returncode == 0, result.stderr
-        return json.loads(result.stdout)
-
-    assert answer("status", flag="--addr")["node_id"] == 2
-    assert [member["is_self"] for member in answer("node", "list")["nodes"]] == [False, True, False]
-    assert answer("snapshot", "create")["node_id"] == 2
-    assert answer("node", "add", 7) == {"outcome": "done", "node_id": 2, "problem": ""}
-    assert answer("node", "remove", 7) == {"outcome": "done", "node_id": 2, "problem": ""}
-    moved = answer("leader", "transfer", "--group", "data")
-    assert (moved["group"], moved["group_id"], moved["node_id"]) == ("data", 1, leader.id)
 
 
 def test_a_transfer_names_the_leaders_admin_address_and_succeeds_there(shared_cluster):
@@ -102,11 +84,6 @@ def test_with_a_secret_a_post_needs_the_proof_for_its_route(tmp_path):
         assert post(node, "/snapshot", proving("/node/add"))[0] == 403
         assert post(node, "/snapshot", proving("/snapshot", b"t" * 32))[0] == 403
         assert post(node, "/snapshot", proving("/snapshot"))[0] == 200
-        assert seshat("status", "--addr", node.admin_address).returncode == 0
-        assert seshat("node", "list", "--admin", node.admin_address).returncode == 0
-        create = ["snapshot", "create", "--admin", node.admin_address]
-        assert seshat(*create).returncode == 2
-        assert seshat(*create, "--cluster-secret-file", secret).returncode == 0
 
 
 def test_without_a_secret_a_post_from_another_machine_is_refused(tmp_path):

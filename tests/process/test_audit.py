@@ -135,12 +135,6 @@ def test_a_flushing_script_that_loses_its_quorum_leaves_a_line(tmp_path):
                 assert connection.receive().text.startswith("UNKNOWN")
 
 
-def test_below_level_4_a_leader_reports_only_the_names_of_a_scripts_calls(tmp_path):
-    with (Cluster(tmp_path, count=1, extra=["--feature-level-max", "3"]) as cluster,
-          audited(cluster.nodes, ("default", "script", "flushdb", "", "ok"))):
-        send(cluster.node(1), "EVAL redis.call('flushdb') 0")
-
-
 def test_each_export_leaves_one_line(nodes, tmp_path):
     with audited(nodes, ("default", "resp", "sync", "", "ok")):
         run(["redis-cli", "-p", str(nodes[0].client_port), "--rdb", tmp_path / "sync.rdb"])

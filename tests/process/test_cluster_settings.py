@@ -193,15 +193,3 @@ def test_without_a_quorum_only_get_and_local_changes_work(tmp_path):
         assert result.returncode == 1 and "not applied" in result.stderr
         assert shown(node, LENGTH) == [("128", "default"), None]
         assert client.config_set(LENGTH, 7)
-
-
-def test_below_feature_level_4_config_set_stays_local(tmp_path):
-    with Cluster(tmp_path, 2, [*STANDALONE, "--feature-level-max", "3"]) as cluster:
-        node = cluster.node(1)
-
-        node.client().config_set(EVENTS, "Ex")
-        result = node.ask("config", "set", LENGTH, 5)
-
-        assert shown(node, EVENTS) == [("xE", "local"), None]
-        assert shown(cluster.node(2), EVENTS) == [None, ("", "default")]
-        assert result.returncode == 1 and "feature level 4" in result.stderr

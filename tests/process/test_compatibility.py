@@ -132,23 +132,6 @@ def test_only_a_compact_collection_is_scanned_in_one_call(client, add, scan, ele
     assert (cursor == b"0") == (len(items) == len(words)) == (count <= 128)
 
 
-def test_feature_level_3_keeps_its_results(tmp_path, connect):
-    with Cluster(tmp_path, count=1, extra=["--feature-level-max", "3"]) as cluster:
-        client = connect(cluster.node(1).client_port)
-        client.call("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
-        assert radix_tree(client) == (1, 1)
-        add_entries(client, 99, LARGE, "MAXLEN", "~", 5)
-        assert client.call("XLEN", "s") == 99
-        client.call("SADD", "c", *[f"m{i}" for i in range(65)])
-        assert len(client.call("SSCAN", "c", 0, "COUNT", 50)[1]) == 50
-        assert "unknown subcommand" in client.call("OBJECT", "IDLETIME", "c").text
-        client.pipeline([["RPUSH", "q", *["v" * 200] * 100], ["LTRIM", "q", -100, -1]] * 10)
-        usage = ["MEMORY", "USAGE", "q"]
-        assert client.call(*usage) > 5 * client.call(*usage, "SAMPLES", 0)  # with removed pages
-        client.pipeline([["MULTI"], ["SET", "k", "v"], ["OBJECT", "HELP"]])
-        assert len(client.call("EXEC")[1]) == 9
-
-
 @pytest.mark.parametrize("count", [0, 1, 9])
 def test_one_scan_covers_a_small_database(client, count):
     keys = [b"k%d" % i for i in range(count)]

@@ -122,18 +122,6 @@ def test_a_cluster_that_never_formed_lists_its_founders(tmp_path):
         cluster.__exit__()
 
 
-def test_only_nodes_that_offer_feature_level_4_ask_each_other(tmp_path):
-    cluster = Cluster(tmp_path)
-    new, _, held = cluster.nodes
-    held.environment["SESHAT_FEATURE_LEVEL_MAX"] = "3"
-    with cluster:
-        assert new.client().info("everything")["feature_level"] == 3
-        wait_until(lambda: "needs an upgrade" in diagnose(new, tmp_path / "out", [1, 2])[1][3], 20,
-                   "the reason why node 3 is missing")
-        _, missing = diagnose(held, tmp_path / "out", [3])
-        assert missing[1] == missing[2] == "feature_level_max of node 3 is below 4"
-
-
 def test_with_tls_it_needs_a_certificate_and_shows_no_private_key(tmp_path):
     keys = Certificates(tmp_path / "keys")
     with TlsCluster(tmp_path, keys, count=2) as cluster:

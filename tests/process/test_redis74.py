@@ -1,4 +1,4 @@
-"""What Redis 7.4 and later added: the TTLs of hash fields on a cluster, and the feature level."""
+"""What Redis 7.4 and later added: the TTLs of hash fields on a cluster."""
 
 import pytest
 import redis
@@ -175,45 +175,6 @@ def test_redis_restores_a_hash_with_field_ttls(shared_cluster, tmp_path):
         real.client().restore("dumped", 0, client.dump("dumped"))
 
         assert expiries(real.client(), "dumped") == wanted
-
-
-def test_new_behavior_waits_for_the_feature_level(tmp_path):
-    score = "redis.call('ZADD', 'z', 0.1, 'm') return redis.call('ZSCORE', 'z', 'm')"
-    ttl = "return redis.call('HTTL', 'h', 'FIELDS', 1, 'f')"
-    pop = "return redis.call('BLPOP', 'none', 0)"
-    with Cluster(tmp_path, count=1, environment={"SESHAT_FEATURE_LEVEL_MAX": "2"}) as cluster:
-        node = cluster.node(1)
-        client = node.client()
-        client.hset("h", "f", "v")
-        for call, error in [
-            (("HEXPIRE", "h", 1, "FIELDS", 1, "f"), "unknown command 'HEXPIRE'"),
-            (("ZRANK", "z", "m", "WITHSCORE"), "wrong number of arguments"),
-            (("HSCAN", "h", 0, "NOVALUES"), "syntax error"),
-            (("SET", "k", "v", "IFNE", "x"), "syntax error"),
-            (("EVAL", ttl, 0), "Unknown Redis command"),
-            (("EVAL", pop, 0), "not allowed from script"),
-            (("EVAL", "redis.call('XREAD', 'BLOCK', 1, 'STREAMS', 's', 0)", 0), "with BLOCK"),
-        ]:
-            with pytest.raises(redis.ResponseError, match=error):
-                client.execute_command(*call)
-        with pytest.raises(redis.ResponseError, match="unknown command 'DELEX'"):
-            client.pipeline().set("k", "v").execute_command("DELEX", "h").execute()
-        assert client.keys() == [b"h"]
-        assert client.eval(score, 0) == b"0.10000000000000001"
-        assert client.eval("return redis.REDIS_VERSION", 0) == b"7.0.15"
-
-        assert node.stop() == 0
-        del node.environment["SESHAT_FEATURE_LEVEL_MAX"]
-        node.start()
-        cluster.wait_ready()
-        wait_until(lambda: client.info("all")["feature_level"] >= 3, 20, "level 3")
-
-        # No write has told the shard of the new level yet.
-        assert client.execute_command("HTTL", "h", "FIELDS", 1, "f") == [-1]
-        assert client.eval(ttl, 0) == [-1]
-        assert client.eval(pop, 0) is None
-        assert client.eval(score, 0) == b"0.1"
-        assert client.eval("return redis.REDIS_VERSION", 0) == b"7.4.0"
 
 
 def test_waiting_consumers_are_listed(shared_cluster):

@@ -1,4 +1,4 @@
-"""What the releases stored opens whole, and no public name of any release is lost."""
+"""What the releases stored opens whole, and no public name of the previous one is lost."""
 
 import json
 import pathlib
@@ -7,6 +7,7 @@ import tarfile
 
 import public_names
 import pytest
+import redis
 import releases
 from cluster import Cluster, Node, free_ports, seshat, wait_until
 
@@ -36,6 +37,50 @@ def test_the_directories_of_killed_nodes_open_whole(tmp_path, release):
         assert reader.get("unapplied:b") == b"2"
         wait_until(lambda: client.info("everything")["feature_level"] > 3, 10, "a higher level")
         releases.assert_replicas_agree(cluster.nodes, shards=3)
+
+
+@EACH_RELEASE
+@pytest.mark.parametrize("missing", [1, 2, 3])
+def test_the_directories_open_whole_with_a_node_missing(tmp_path, release, missing):
+    expected = releases.unpack(release, tmp_path)["nodes"]
+
+    with releases.recorded_cluster(release, tmp_path) as cluster:
+        late = cluster.node(missing)
+        others = cluster.others(late)
+        releases.start(cluster, others)
+
+        assert releases.dump(others[0]) == expected
+        assert others[1].client().info("everything")["feature_level"] == 4
+        releases.start(cluster, [late])
+        wait_until(lambda: late.client().info("everything")["feature_level"] == 5, 10, "level 5")
+        assert releases.dump(late) == expected
+
+
+@EACH_RELEASE
+def test_one_directory_can_be_recovered(tmp_path, release):
+    expected = releases.unpack(release, tmp_path)["nodes"]
+    node = Node(1, tmp_path / "node-1", free_ports(3), None)
+
+    recovered = seshat("recover", "--data-dir", node.directory, "--accept-data-loss",
+                       "--accept-partial-transactions")
+
+    assert recovered.returncode == 0, recovered.stderr
+    try:
+        wait_until(node.start().is_ready, 30, "the recovered node")
+        assert releases.dump(node) == expected
+    finally:
+        node.stop()
+
+
+def test_a_minority_with_old_data_serves_nothing_and_says_why(tmp_path):
+    releases.unpack("66f91f9", tmp_path)
+
+    with releases.recorded_cluster("66f91f9", tmp_path) as cluster:
+        node = cluster.node(1).start()
+
+        wait_until(lambda: "waiting for a majority" in node.admin("/ready")[1], 20, "the reason")
+        with pytest.raises(redis.RedisError, match="not applied"):
+            node.client().set("k", "v")
 
 
 @EACH_RELEASE
@@ -74,10 +119,10 @@ def test_archives_replay_to_the_same_data(tmp_path, packed):
             assert releases.dump(node) == expected
 
 
-def test_every_public_name_of_every_release_is_still_there(tmp_path):
+def test_every_public_name_of_the_previous_release_is_still_there(tmp_path):
     released = {name for path in releases.RELEASES.glob("*/names.txt")
                 for name in path.read_text().splitlines() if not name.startswith("internal-")}
-    assert {"flag seshat node add --admin", "rpc Cluster/Status"} <= released
+    assert {"flag seshat node add --addr", "rpc Cluster/Status"} <= released
 
     with Cluster(tmp_path, extra=["--redis-mode", "hybrid"]) as cluster:
         names = public_names.collect(cluster, lambda path: (releases.ROOT / path).read_text(),
@@ -93,4 +138,4 @@ def test_version_gives_commit_formats_and_levels():
 
     assert first == "seshat " + re.search(r"&version (.+)", CHART.read_text())[1]
     assert re.fullmatch(r"[0-9a-f]{7,}(-dirty)?|unknown", fields.pop("commit"))
-    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "1 to 5"}
+    assert fields == {"data formats": "2 to 3 (1 with seshat migrate)", "feature levels": "4 to 5"}

@@ -236,13 +236,6 @@ def test_nodes_restart_join_and_export_halfway_through_a_rotation(tmp_path):
         assert len(first.status()["nodes"]) == 4
 
 
-def test_a_node_held_below_level_4_fails_the_check_of_two_secrets(tmp_path):
-    (tmp_path / "secret.next").write_text(NEW)
-    extra = [*secret_flag(tmp_path / "secret", OLD), "--feature-level-max", "3"]
-    with Cluster(tmp_path, count=1, extra=extra) as cluster:
-        await_problems(cluster.node(1), ["secret", "check"], "feature level 4", [1])
-
-
 def test_status_reports_secrets_that_would_fail_after_a_restart(tmp_path):
     cluster = Cluster(tmp_path, count=2)
     for node in cluster.nodes:

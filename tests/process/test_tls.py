@@ -365,10 +365,6 @@ def test_large_values_snapshots_joins_and_backups_work_over_tls(tmp_path, certif
         backup = first.ask("backup", "--to", tmp_path / "backup")
         assert backup.returncode == 0, backup.stderr
 
-        listed = seshat("node", "list", "--admin", first.admin_address, "--tls-ca-cert-file",
-                        certificates.ca)
-        assert joined.internal_address in listed.stdout
-        assert "requires TLS" in seshat("status", "--admin", first.admin_address).stderr
         assert "--tls-" in seshat("status", "--addr", first.internal_address).stderr
         anonymous = seshat("status", "--addr", first.internal_address, "--tls-ca-cert-file",
                            certificates.ca)

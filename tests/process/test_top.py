@@ -246,29 +246,6 @@ def test_cluster_mode_and_a_lost_quorum(tmp_path):
             False, True, True]
 
 
-def test_below_feature_level_4_only_the_traffic_is_shown(tmp_path):
-    with Cluster(tmp_path, count=1, extra=["--feature-level-max", "3"]) as cluster:
-        node = cluster.nodes[0]
-        wait_until(lambda: apply(node, [["SET", "k", "v"]]) and top(node)["keys"], 20, "the key")
-
-        scan = node.ask("top", "--big")
-        assert (scan.returncode, scan.stdout) == (1, "")
-        assert "feature level 4" in scan.stderr
-        assert "unknown subcommand" in call(node, "CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, 1).text
-
-
-def test_below_feature_level_4_object_freq_is_a_plain_read(tmp_path):
-    flags = ["--feature-level-max", "3", "--redis-mode", "cluster"]
-    with Cluster(tmp_path, count=2, extra=flags) as cluster:
-        frequency = ["OBJECT", "FREQ", "k"]
-        for node in cluster.nodes:
-            replies = send(node.client_port, [["CLIENT", "REDIRECT", "OFF"], ["DEL", "k"],
-                                              frequency, ["SET", "k", "v"], frequency])
-            assert replies[2] is None and "An LFU maxmemory policy" in replies[4].text
-        wait_until(lambda: {call(node, *frequency).text.split()[0] for node in cluster.nodes}
-                   == {"ERR", "MOVED"}, 20, "a redirection to the master")
-
-
 @pytest.mark.parametrize("flags", [["--limit", "0"], ["--limit", "101"], ["--depth", "2"],
                                    ["--depth", "-1", "--big"], ["--delimiter", "", "--big"]])
 def test_a_bad_flag_is_named(sharded, flags):

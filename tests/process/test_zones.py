@@ -168,16 +168,3 @@ def test_every_node_reports_a_shard_that_has_lost_all_its_nodes_and_none_that_ha
             assert gauges(node, "cluster_voters") == {"system": 3, "data": 3, "shard_2": 1}
             assert status_of(node)["fault_tolerance"]["summary"] == (
                 "A majority is lost: shard 2 has 0 of 1 voters up and needs 1.")
-
-
-def test_zones_are_recorded_only_from_feature_level_3(tmp_path):
-    with in_zones(tmp_path, "a", environment={"SESHAT_FEATURE_LEVEL_MAX": "2"}) as cluster:
-        node, = cluster.nodes
-        assert status_of(node)["nodes"][0]["zone"] == ""
-
-        node.stop()
-        del node.environment["SESHAT_FEATURE_LEVEL_MAX"]
-        node.start()
-
-        wait_until(lambda: [each["zone"] for each in status_of(node)["nodes"]] == ["a"], 10,
-                   "the zone recorded")

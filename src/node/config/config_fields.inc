@@ -88,7 +88,7 @@
  SESHAT_SECONDS(c.state_comparison_seconds, 1, 86'400)},
 {{"feature_level_max", "SESHAT_FEATURE_LEVEL_MAX", "--feature-level-max", false, "N",
   "keep the cluster's feature level from rising above N, so that a downgrade stays possible"},
- SESHAT_NUMBER(c.feature_level_max, kFeatureLevelShards.value(), kFeatureLevelMax.value())},
+ SESHAT_NUMBER(c.feature_level_max, kFeatureLevelLiveMin.value(), kFeatureLevelMax.value())},
 {{"tls.cert_file", "SESHAT_TLS_CERT_FILE", "--tls-cert-file", false, "F",
   "the certificate of this node, in PEM; turns TLS on for all four ports"},
  SESHAT_SETTER(return StorePath(t, "a file", c.tls.cert_file))},

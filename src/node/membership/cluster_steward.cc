@@ -172,7 +172,7 @@ MonotonicTime ClusterSteward::LastRound() const {
 }
 
 void ClusterSteward::Round() {
-  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->GetAtAnyLevel();
   dialer_.Update(*state, ports_.admission->Announced(*state), ports_.clock->Now());
   if (Status advanced = Advance(); !advanced) {
     has_failed_ = true;
@@ -190,13 +190,17 @@ Status ClusterSteward::Advance() {
     if (!may_open) return {};
     SESHAT_TRY(OpenSystemGroup());
   }
-  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->GetAtAnyLevel();
   if (!state->IsBootstrapped()) return AwaitState();
   SESHAT_TRY(AdoptClusterId(state->cluster_id));
   SESHAT_TRY(CheckNotRemoved(*state));
   SESHAT_TRY(CheckLevel(*state));
   SESHAT_TRY_ASSIGN(const bool matches, MatchesSettings(*state));
   if (!matches) return {};
+  if (state->feature_level < kFeatureLevelLiveMin) {
+    RaiseOldLevel(*state);
+    return {};
+  }
   if (!std::exchange(has_compared_limits_, true)) WarnOfIgnoredLimits(config_, state->limits);
   SESHAT_TRY(replicas_->Round());
   RegisterIfNeeded(*state);
@@ -423,9 +427,7 @@ void ClusterSteward::ProposeCluster() {
 
 void ClusterSteward::RegisterIfNeeded(const ClusterState& state) {
   ClusterMember own = OwnEntry();
-  // An older release would drop the field, and its membership row would differ.
-  if (state.feature_level >= kFeatureLevelBounded) own.command_bytes_max = command_bytes_max_;
-  if (state.feature_level < kFeatureLevelZones) own.zone.clear();
+  own.command_bytes_max = command_bytes_max_;
   const ClusterMember* const known = state.FindMember(config_.node_id);
   if (known != nullptr) {
     own.is_leaving = known->is_leaving;
@@ -454,9 +456,26 @@ Status ClusterSteward::CheckLevel(const ClusterState& state) const {
                   config_.feature_level_max, state.feature_level.value()));
 }
 
+// No shard opens and no client is served until this has succeeded. It needs only a quorum, so that
+// a lost node does not keep the data closed. The leader may speak for the absent members, because
+// no node below kFeatureLevelLiveMin is admitted any more.
+void ClusterSteward::RaiseOldLevel(const ClusterState& state) {
+  Report(
+      {fmt::format("the data is at feature level {}: waiting for a majority of the nodes to run "
+                   "this release",
+                   state.feature_level.value())});
+  if (!ports_.groups->registry().Find(kSystemGroup)->view().is_leader) return;
+  for (ClusterMember member : state.members) {
+    if (member.feature_level_max >= kFeatureLevelLiveMin) continue;
+    member.feature_level_max = kFeatureLevelLiveMin;
+    return Propose("raise the feature level", EncodeRegisterNode(member));
+  }
+  Propose("raise the feature level", EncodeRaiseFeatureLevel(kFeatureLevelLiveMin));
+}
+
 void ClusterSteward::RaiseLevelIfSupported(const ClusterState& state) {
   const FeatureLevel level = state.SupportedLevel();
-  if (level <= state.feature_level || level < kFeatureLevelBounded) return;
+  if (level <= state.feature_level) return;
   if (level.value() > config_.feature_level_max) return;
   if (!ports_.groups->registry().Find(kSystemGroup)->view().is_leader) return;
   // A member may have been downgraded since it registered.

@@ -115,6 +115,7 @@ class ClusterSteward {
   void RegisterIfNeeded(const ClusterState& state);
   // Errors: the cluster's level is above the configured feature_level_max.
   Status CheckLevel(const ClusterState& state) const;
+  void RaiseOldLevel(const ClusterState& state);
   void RaiseLevelIfSupported(const ClusterState& state);
   // Errors: the cluster has removed this node, or only waits for it to stop.
   Status CheckNotRemoved(const ClusterState& state) const;

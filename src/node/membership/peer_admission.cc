@@ -53,7 +53,7 @@ PeerAdmission::PeerAdmission(NodeId self, std::vector<NodeId> founders,
       remember_(std::move(remember)) {}
 
 Status PeerAdmission::Admit(const PeerHello& peer) {
-  const std::shared_ptr<const ClusterState> state = cluster_.Get();
+  const std::shared_ptr<const ClusterState> state = cluster_.GetAtAnyLevel();
   if (std::ranges::count(founders_, peer.node_id) > 0) {
     // Noted even of a peer that is refused: a node that is about to found must know of it.
     const MutexLock lock(mutex_);
@@ -74,7 +74,7 @@ void PeerAdmission::SetClusterId(std::string cluster_id) {
 }
 
 std::set<NodeId> PeerAdmission::KnownNodes() const {
-  const std::shared_ptr<const ClusterState> state = cluster_.Get();
+  const std::shared_ptr<const ClusterState> state = cluster_.GetAtAnyLevel();
   std::set<NodeId> nodes;
   for (const ClusterMember& member : state->members) nodes.insert(member.id);
   if (!nodes.empty()) return nodes;
@@ -92,13 +92,20 @@ std::string PeerAdmission::ClusterIdOf(NodeId peer) const {
 FeatureLevel PeerAdmission::LevelOf(NodeId peer) const {
   const MutexLock lock(mutex_);
   const auto known = levels_.find(peer);
-  return known == levels_.end() ? kFeatureLevelMin : known->second;
+  return known == levels_.end() ? kFeatureLevelLiveMin : known->second;
 }
 
 Status PeerAdmission::CheckMember(const PeerHello& peer, const ClusterState& state) {
   if (peer.node_id == self_) {
     return RefusePeer(fmt::format("node {} is this node's own id: two nodes are configured with it",
                                   self_.value()));
+  }
+  if (peer.identity.feature_level_max < kFeatureLevelLiveMin) {
+    return RefusePeer(fmt::format(
+        "node {} knows feature levels up to {}, and this release needs {}: stop all nodes before "
+        "you start this release, or upgrade to 1.0.0 first",
+        peer.node_id.value(), peer.identity.feature_level_max.value(),
+        kFeatureLevelLiveMin.value()));
   }
   if (!state.IsBootstrapped()) {
     if (MayConnectBefore(peer)) return {};

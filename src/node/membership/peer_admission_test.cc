@@ -152,11 +152,20 @@ TEST_F(PeerAdmissionTest, AnotherStoreIdThanRegisteredIsAWipedDisk) {
 
 TEST_F(PeerAdmissionTest, APeerThatDoesNotKnowTheClustersLevelIsRefused) {
   FoundCluster();
+  ClusterState state = *cluster_.Get();
+  state.feature_level = kFeatureLevelKeptReplies;
+  cluster_.Publish(state);
   PeerHello old = Hello(2, "s2");
-  old.identity.feature_level_min = FeatureLevel(0);
-  old.identity.feature_level_max = FeatureLevel(0);
+  old.identity.feature_level_max = kFeatureLevelResilient;
 
-  EXPECT_THAT(Refusal(old), HasSubstr("feature levels 0 to 0"));
+  EXPECT_THAT(Refusal(old), HasSubstr("feature levels 1 to 4"));
+}
+
+TEST_F(PeerAdmissionTest, APeerFromBeforeThePreviousReleaseIsToldHowToUpgrade) {
+  PeerHello old = Hello(2, "s2");
+  old.identity.feature_level_max = kFeatureLevelBounded;
+
+  EXPECT_THAT(Refusal(old), HasSubstr("stop all nodes"));
 }
 
 TEST_F(PeerAdmissionTest, TheClusterOfAPeerIsNotedEvenWhenItIsRefused) {

@@ -144,7 +144,6 @@ Status BackupRequests::CheckMajorities() const {
 Status BackupRequests::PinAtOneMoment(Purpose purpose, std::set<NodeId>& failed,
                                       v1::BeginBackupResponse& response) {
   response.Clear();
-  SESHAT_TRY(ports_.cluster->Get()->CheckAllKnowShards());
   SESHAT_TRY(CheckMajorities());
   response.set_backup(SystemRng().Next());
   const MonotonicTime start = ports_.clock->Now();

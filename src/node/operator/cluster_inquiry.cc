@@ -92,8 +92,6 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
       done(EncodeMissing("not a member"));
     } else if (node == self_) {
       OnCall(call, std::move(done));
-    } else if (const std::string why = WhyNotAsked(node); !why.empty()) {
-      done(EncodeMissing(why));
     } else {
       ports_.transport->Call(node, CallKind::kSnapshot, call, deadline, std::move(done));
     }
@@ -116,15 +114,6 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
     answer.set_node_id(node.value());
   }
   return response;
-}
-
-std::string ClusterInquiry::WhyNotAsked(NodeId peer) const {
-  if (ports_.level < kFeatureLevelResilient)
-    return fmt::format("feature_level_max of node {} is below 4", self_.value());
-  // Read first, because a peer has the lowest level until its handshake.
-  const bool is_connected = ports_.is_connected(peer);
-  if (ports_.level_of(peer) >= kFeatureLevelResilient) return {};
-  return is_connected ? "needs an upgrade to feature level 4" : "not connected";
 }
 
 void ClusterInquiry::OnCall(std::string call, UniqueFunction<void(std::string)> reply) {

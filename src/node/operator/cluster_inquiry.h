@@ -1,8 +1,7 @@
 // ClusterInquiry: asks all members a question in parallel, and answers the questions of others.
 //
 // It uses peer calls and no log, so it works without a quorum. The calls share the snapshot stream,
-// where a large answer delays no command. Both nodes must offer feature level 4 in their
-// handshakes. The cluster's level does not count, because it cannot rise without a quorum.
+// where a large answer delays no command.
 #pragma once
 
 #include <atomic>
@@ -37,10 +36,6 @@ struct InquiryPorts {
   const Clock* clock = nullptr;
   Transport* transport = nullptr;
   std::function<std::set<NodeId>()> members = {};
-  std::function<bool(NodeId)> is_connected = {};
-  // The highest level that this node offers, and that a peer offered in its latest handshake.
-  FeatureLevel level = kFeatureLevelMax;
-  std::function<FeatureLevel(NodeId)> level_of = {};
   Duration timeout = std::chrono::seconds(1);
 };
 
@@ -70,8 +65,6 @@ class ClusterInquiry final : public InquirySource {
 
  private:
   std::string Answer(std::string_view call) const;
-  // Empty: the peer may be called.
-  std::string WhyNotAsked(NodeId peer) const;
 
   const NodeId self_;
   const InquiryPorts ports_;

@@ -29,8 +29,6 @@ class ClusterInquiryTest : public testing::Test, public Transport {
     return {.clock = &clock_,
             .transport = this,
             .members = [this] { return members_; },
-            .is_connected = [](NodeId) { return true; },
-            .level_of = [](NodeId) { return kFeatureLevelResilient; },
             .timeout = timeout};
   }
 

@@ -5,16 +5,13 @@
 
 namespace seshat {
 
-v1::NodeCredentials ReportCredentials(const NodeConfig& config, const SecretMonitor& secrets,
+v1::NodeCredentials ReportCredentials(const SecretMonitor& secrets,
                                       const CertificateMonitor* certificates) {
   v1::NodeCredentials report;
   const ClusterSecrets loaded = secrets.secrets().Get();
   report.set_secret(SecretFingerprint(loaded.current));
   report.set_next_secret(SecretFingerprint(loaded.next));
   report.set_secret_failure(secrets.failure());
-  if (!loaded.next.empty() && config.feature_level_max < kFeatureLevelResilient.value()) {
-    report.set_secret_failure("a second secret needs feature level 4; remove feature_level_max");
-  }
   if (certificates == nullptr) return report;
   const std::shared_ptr<const TlsCredentials> tls = certificates->context()->credentials();
   for (const std::string& ca : tls->ca_fingerprints) report.add_trusted_cas(ca);

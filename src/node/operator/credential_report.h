@@ -8,7 +8,7 @@
 namespace seshat {
 
 // `certificates` is null without TLS.
-v1::NodeCredentials ReportCredentials(const NodeConfig& config, const SecretMonitor& secrets,
+v1::NodeCredentials ReportCredentials(const SecretMonitor& secrets,
                                       const CertificateMonitor* certificates);
 
 }  // namespace seshat

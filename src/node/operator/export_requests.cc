@@ -16,7 +16,6 @@
 namespace seshat {
 namespace {
 
-constexpr FeatureLevel kFeatureLevelExport = kFeatureLevelBounded;
 // As Redis's repl-timeout.
 constexpr std::chrono::seconds kClientStallMax{60};
 constexpr std::chrono::milliseconds kStopCheckInterval{100};
@@ -34,11 +33,6 @@ Status ExportRequests::CheckNotStopping() const {
 
 Status ExportRequests::Export(const v1::ExportRequest& request, const ExportSink& sink) {
   SESHAT_TRY(CheckNotStopping());
-  if (cluster_.Get()->feature_level < kFeatureLevelExport) {
-    return MakeError(ErrorCode::kFailedPrecondition,
-                     fmt::format("an export needs feature level {}: upgrade all nodes first",
-                                 kFeatureLevelExport.value()));
-  }
   v1::BeginBackupResponse pinned;
   SESHAT_TRY(backups_.BeginExport(pinned));
   Status written = WriteRdbFile(

@@ -119,11 +119,6 @@ std::optional<Status> RunTransfer(GroupDriver& driver, NodeId to) {
 // How soon a request that waits notices that the node stops.
 constexpr std::chrono::milliseconds kLookInterval{100};
 
-// An older node would stop at the command.
-MemberAnswer NeedsUpgrade() {
-  return {ControlOutcome::kRefused, "this needs feature level 4: upgrade all nodes first"};
-}
-
 SnapshotAnswer AnswerFrom(NodeId self, const Status& taken, const SnapshotKeeperStatus& status) {
   if (!taken) {
     const bool is_behind = taken.error().code() == ErrorCode::kUnavailable;
@@ -169,7 +164,6 @@ Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeI
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
                                         std::size_t replicas,
                                         const std::function<bool(NodeId)>& is_reachable) {
-  SESHAT_TRY(state.CheckAllKnowShards());
   const ShardPlacement* const shard = state.FindShard(request.shard);
   if (shard == nullptr) return BadRequest("there is no shard {}", request.shard.value());
   if (request.kind != ShardRequest::Kind::kMoveReplica) {
@@ -383,7 +377,6 @@ MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
 MemberAnswer OperatorRequests::CancelMove(GroupId shard) {
   if (!CatchUp()) return {ControlOutcome::kFailed, "the system group does not answer"};
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
-  if (state->feature_level < kFeatureLevelResilient) return NeedsUpgrade();
   const SlotMove* const move = state->MoveOf(shard);
   if (move == nullptr) {
     return {ControlOutcome::kRefused,
@@ -401,7 +394,6 @@ MemberAnswer OperatorRequests::CancelMove(GroupId shard) {
 MemberAnswer OperatorRequests::CorrectClock() {
   if (!CatchUp()) return {ControlOutcome::kFailed, "the system group does not answer"};
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
-  if (state->feature_level < kFeatureLevelResilient) return NeedsUpgrade();
   for (const ShardPlacement& shard : state->shards) {
     const Status majority = CheckMajority(
         shard, [this](NodeId node) { return node == self_ || ports_.is_connected(node); });

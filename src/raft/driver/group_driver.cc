@@ -509,7 +509,7 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   const std::size_t cache_bytes = ports.cache_bytes ? ports.cache_bytes->load() : SIZE_MAX;
   core_.LimitCache(group_.PartOf(std::min(group_.options.core.cached_bytes_max, cache_bytes)));
 
-  if (ports.may_go_quiet) core_.AllowQuiet(ports.entry_rules().level >= kFeatureLevelBounded);
+  core_.AllowQuiet(ports.may_go_quiet);
 
   GroupStatus status;
   status.group = group_.id;

@@ -73,7 +73,6 @@ struct StallingNode final : Transport {
                            .control = &control,
                            .repeater = &repeater,
                            .input_current_until = &input_current_until,
-                           .entry_rules = [] { return EntryRules{.level = kFeatureLevelBounded}; },
                            .may_go_quiet = may_go_quiet};
     driver = GroupDriver::Open(kGroup, options, ports, std::make_unique<EmptyMachine>()).value();
     groups.Add(kGroup, driver);

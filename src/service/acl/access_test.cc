@@ -25,11 +25,6 @@ using testing::StartsWith;
 
 class AccessTest : public testing::Test {
  protected:
-  static void SetLevel(TestNode& node, FeatureLevel level) {
-    ClusterState state = *node.cluster.Get();
-    state.feature_level = level;
-    node.cluster.Publish(std::move(state));
-  }
   static bool Accepts(TestNode& node, const std::string& password) {
     return TestClient(node).Run({"AUTH", password}) == "+OK\r\n";
   }
@@ -171,23 +166,6 @@ TEST_F(AccessTest, AclCommandsKeepTheClusterPasswordAndThenOverrideIt) {
   EXPECT_FALSE(Accepts(node_, "edited"));
 }
 
-TEST_F(AccessTest, TheFileIsNotStoredUntilTheFeatureLevelRises) {
-  ServiceOptions options;
-  options.password = "secret";
-  TestNode node(options, /*has_replica=*/false);
-  SetLevel(node, FeatureLevel(2));
-  node.AddReplica();
-  node.loop.Advance(std::chrono::seconds(1));
-  EXPECT_TRUE(Accepts(node, "secret"));
-  EXPECT_EQ(node.group->batches, 0U);
-
-  SetLevel(node, kFeatureLevelBounded);
-  node.loop.Advance(std::chrono::seconds(1));
-
-  EXPECT_TRUE(node.service().subsystems().clients.users.IsFileReported(
-      node.cluster.Get()->cluster_id, NodeId(1), {}));
-}
-
 TEST_F(AccessTest, ADamagedPasswordRowIsAnError) {
   const std::string row = ClusterPassword{"r", "c", {{"1", "f"}}}.Encode();
 
@@ -219,17 +197,6 @@ TEST_F(AccessTest, AnIdempotencyIdDependsOnTheNodesKey) {
   TestClient other(node);
 
   EXPECT_NE(BeginId(client_), BeginId(other));
-}
-
-TEST_F(AccessTest, AnIdempotencyIdFromAnEarlierLevelKeepsWorking) {
-  SetLevel(node_, FeatureLevel(2));
-  const std::string id = BeginId(client_);
-  EXPECT_EQ(id, "1");
-  EXPECT_EQ(Increment(client_, id), "+OK\r\n:1\r\n");
-
-  SetLevel(node_, kFeatureLevelBounded);
-
-  EXPECT_EQ(Increment(client_, id), "+OK\r\n:1\r\n");
 }
 
 TEST_F(AccessTest, AClientCannotNameTheSessionOfANode) {

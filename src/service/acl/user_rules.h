@@ -100,7 +100,7 @@ class UserRules {
   std::string Encode() const;
 
   // Tells a user from an earlier one of the same name. Empty for `default`, and for users that were
-  // created below kFeatureLevelResilient. No rule changes it.
+  // created below feature level 4. No rule changes it.
   const std::string& id() const { return id_; }
   void set_id(std::string id) { id_ = std::move(id); }
 

@@ -30,7 +30,7 @@ UserRules Users::DefaultWithoutRow(const ClusterPassword& password) const {
   return password.rules.empty() ? configured_default_ : UserRules::Decode(names_, password.rules);
 }
 
-Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments, FeatureLevel level) const {
+Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments) const {
   const std::string_view name = arguments[2];
   if (HasBlanks(name)) {
     return Reply::Error("ERR Usernames can't contain spaces or null characters");
@@ -43,21 +43,13 @@ Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments, FeatureLev
                       round.FindText(TextKind::kUser, kClusterPasswordName));
     SESHAT_TRY_ASSIGN(const ClusterPassword password, ClusterPassword::Decode(stored.value_or("")));
     rules = DefaultWithoutRow(password);
-  } else if (!known && level >= kFeatureLevelResilient) {
+  } else if (!known) {
     rules.set_id(fmt::format("{:016x}", round.NextSeed()));
   }
   if (const std::optional<std::string> problem = rules.Change(arguments.subspan(3))) {
     return ErrorQuoting("ERR " + *problem);
   }
   const std::string row = rules.Encode();
-  // An older leader would drop such a rule with the next change of the user, also a denial.
-  const auto names_json = [](const Selector& selector) {
-    const std::string commands = selector.Commands();
-    return commands.contains("@json") || commands.contains("+json.") || commands.contains("-json.");
-  };
-  if (level < kFeatureLevelResilient && std::ranges::any_of(rules.selectors(), names_json)) {
-    return Reply::Error("ERR ACL rules for JSON commands need feature level 4");
-  }
   if (name.size() + row.size() > kUserBytesMax) {
     return Reply::Error(
         fmt::format("ERR the name and the rules of a user may take {} bytes", kUserBytesMax));

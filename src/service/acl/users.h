@@ -75,9 +75,8 @@ class Users {
   Users(const CommandTable& commands, std::string_view password, std::string_view raw_password,
         bool default_is_fixed, OnChange on_change);
 
-  // ACL SETUSER and DELUSER, at the leader of the group that has the users. `level` is the
-  // cluster's. Errors: the store's.
-  Result<Reply> SetUser(ScriptRound& round, Arguments arguments, FeatureLevel level) const;
+  // ACL SETUSER and DELUSER, at the leader of the group that has the users.
+  Result<Reply> SetUser(ScriptRound& round, Arguments arguments) const;
   static Result<Reply> DeleteUsers(ScriptRound& round, Arguments names);
 
   // What the log changes. Connections of a user that is removed are closed; subscribers, when they

@@ -315,33 +315,10 @@ TEST_F(UsersTest, ASnapshotWithAnotherUserOfTheSameNameAndRulesClosesConnections
   EXPECT_EQ(TestClient(node_).Run({"AUTH", "bob", "any"}), "+OK\r\n");
 }
 
-TEST_F(UsersTest, TheJsonCategoryNeedsLevel4) {
+TEST_F(UsersTest, JsonCommandsHaveACategory) {
   const auto bob = Enter("bob", {"~*", "+@json"});
   EXPECT_EQ(bob->Run({"JSON.SET", "k", "$", "1"}), "+OK\r\n");
   EXPECT_THAT(bob->Run({"GET", "k"}), StartsWith("-NOPERM"));
-
-  ClusterState state = *node_.cluster.Get();
-  state.feature_level = kFeatureLevelBounded;
-  node_.cluster.Publish(std::move(state));
-
-  for (const char* rule : {"-@JSON", "(+json.get)"}) {
-    EXPECT_EQ(admin_.Run({"ACL", "SETUSER", "carol", "+@all", rule}),
-              "-ERR ACL rules for JSON commands need feature level 4\r\n");
-  }
-}
-
-TEST_F(UsersTest, BelowLevel4ASnapshotClosesTheConnectionsOfEveryChangedUser) {
-  ClusterState state = *node_.cluster.Get();
-  state.feature_level = kFeatureLevelBounded;
-  node_.cluster.Publish(std::move(state));
-  const auto bob = Enter("bob", {"+ping"});
-  const auto carol = Enter("carol", {"+@all"});
-  ASSERT_THAT(RowOf("bob"), StartsWith("on"));
-
-  InstallUser("bob", RowOf("carol"));
-
-  EXPECT_TRUE(bob->closed);
-  EXPECT_FALSE(carol->closed);
 }
 
 TEST_F(UsersTest, AScriptInFlightDoesNotGetTheRightsOfTheNextUserOfItsName) {

@@ -18,6 +18,8 @@
 
 namespace seshat {
 
+inline constexpr std::string_view kShownRedisVersion = "7.4.0";
+
 // Threads: thread-safe.
 struct Environment {
   Environment(const ServiceOptions& service_options, const ServicePorts& service_ports,
@@ -29,14 +31,11 @@ struct Environment {
 
   MonotonicTime Now() const { return ports.clock->Now(); }
   std::shared_ptr<const ClusterState> Cluster() const { return ports.cluster->Get(); }
-  // Whether all nodes know kFeatureLevelBounded.
-  bool IsUpgraded() const { return Cluster()->feature_level >= kFeatureLevelBounded; }
   bool KeepsAllReplies() const { return Cluster()->feature_level >= kFeatureLevelKeptReplies; }
   // For DropIfOverLimit.
   std::size_t StageReplyBytesMax() const {
     return KeepsAllReplies() ? SIZE_MAX : options.reply_bytes_max;
   }
-  std::string_view RedisVersion() const { return IsUpgraded() ? "7.4.0" : "7.0.15"; }
   Executor& NextReader() { return *ports.read_pool[next_reader_++ % ports.read_pool.size()]; }
   std::uint64_t NextSeed() { return Random(options.first_session + ++last_seed_).Next(); }
   // Looks the counter up each time, so it is not for hot paths.

@@ -28,8 +28,7 @@ bool ShouldAwaitMore(const Environment& env, std::span<const Arguments> requests
     const CommandSpec* const spec = env.commands.Find(arguments[0]);
     return spec != nullptr && Has(spec->flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
   };
-  return std::ranges::any_of(requests.first(kInspectedRequests), may_write) &&
-         env.Cluster()->feature_level >= kFeatureLevelResilient;
+  return std::ranges::any_of(requests.first(kInspectedRequests), may_write);
 }
 
 bool IsScriptCall(const CommandSpec* spec) {

@@ -201,7 +201,7 @@ bool Dispatcher::TakeAsync(const CommandSpec& spec, Arguments arguments) {
   if (table_->shards().empty()) return Answer(&spec, NotFoundedYet());
   auto* const async = BeginStage<AsyncStage>();
   async->Add(session_, spec, arguments);
-  if (IsPublish(spec) && MixesCommands()) messages_ = async;
+  if (IsPublish(spec)) messages_ = async;
   if (spec.node.amend != nullptr) last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   return true;
 }
@@ -234,12 +234,12 @@ bool Dispatcher::IsBeforeWrite() {
 }
 
 bool Dispatcher::NeverBlocks(const CommandSpec& spec, Arguments arguments) const {
-  return spec.data.blocks != nullptr && MixesCommands() && !AsksToBlock(spec, arguments);
+  return spec.data.blocks != nullptr && !AsksToBlock(spec, arguments);
 }
 
 bool Dispatcher::MayLogRead(const CommandSpec& spec, Arguments arguments) {
   // An earlier write of the stage would end the tracking of the key.
-  if (!MixesCommands() || session_.TracksReads()) return false;
+  if (session_.TracksReads()) return false;
   if (spec.full_name == "object|encoding") return false;  // it depends on this node's settings
   if (BytesOf(arguments) >
       std::min<std::size_t>(kTravelingBytesMax, table_->state().limits.value_bytes_max))
@@ -252,7 +252,7 @@ bool Dispatcher::MayLogMessage(Arguments arguments) {
   // Keyspace events and invalidations come from the log of each key's shard, in no common order.
   const bool has_key_events =
       env_.settings.keyspace_events.load() != 0 || session_.node->routing->events->wants_keys();
-  return MixesCommands() && !(has_key_events && table_->shards().size() > 1) &&
+  return !(has_key_events && table_->shards().size() > 1) &&
          BytesOf(arguments) <= kTravelingBytesMax &&
          !RefusalToPublish(env_.options.redis_mode, arguments[1]) && IsBeforeWrite();
 }
@@ -261,7 +261,7 @@ bool Dispatcher::MayLogQueuedMessages() {
   // A message that is sent after the transaction would follow those of its later scripts.
   bool publishes = false;
   for (const auto& [spec, arguments] : session_.multi.commands()) {
-    if (publishes && Has(spec->flags, CommandFlag::kRunsScripts)) return MixesCommands();
+    if (publishes && Has(spec->flags, CommandFlag::kRunsScripts)) return true;
     if (!IsPublish(*spec)) continue;
     if (RefusalToPublish(env_.options.redis_mode, arguments.view()[1])) return false;
     publishes = true;
@@ -293,7 +293,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
 
   PipelineRole role{.publishes = MayLogQueuedMessages()};
   QueuedTransaction transaction = EncodeQueued(session_, role.publishes);
-  role.only_reads = transaction.only_reads && MixesCommands();
+  role.only_reads = transaction.only_reads;
   role.is_tracked = transaction.runs_scripts && session_.TracksReads();
   if (auto denial = DenialInAtomic(multi, transaction)) return end(*std::move(denial));
   const auto route = RouteOf(transaction, *table_, env_.commands);
@@ -395,7 +395,7 @@ bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
   // When memory is short, a read is cheaper outside the log, where its reply can wait for room.
   if ((writes_ != nullptr || fan_out_ != nullptr) && !session_.record->memory.account().IsFull()) {
     if (Has(spec.flags, CommandFlag::kFast) && !is_long)
-      return TakeWrite(spec, arguments, {.only_reads = MixesCommands()});
+      return TakeWrite(spec, arguments, {.only_reads = true});
     if (MayLogRead(spec, arguments))
       return TakeWrite(spec, arguments, {.only_reads = true, .is_bounded = true});
   }

@@ -80,7 +80,6 @@ class Dispatcher {
   bool TakeRead(const CommandSpec& spec, Arguments arguments);
 
   // What may travel with the writes of its pipeline. Source: docs/design.md#pipelines.
-  bool MixesCommands() const { return table_->state().feature_level >= kFeatureLevelResilient; }
   bool IsBeforeWrite();
   bool NeverBlocks(const CommandSpec& spec, Arguments arguments) const;
   bool MayLogRead(const CommandSpec& spec, Arguments arguments);

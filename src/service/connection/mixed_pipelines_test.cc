@@ -413,25 +413,6 @@ TEST_F(MixedPipelinesTest, MessagesInARowDoNotWaitForEachOther) {
   EXPECT_EQ(group_.batches, 0U);
 }
 
-TEST_F(MixedPipelinesTest, BelowLevel4OnlyTheWritesAreLogged) {
-  ClusterState state = *node_.cluster.Get();
-  state.feature_level = kFeatureLevelBounded;
-  node_.cluster.Publish(std::move(state));
-  const Words write = {"SET", "k", "v"};
-
-  RunToEnd(node_, client_,
-           {write,
-            {"HGETALL", "h"},
-            write,
-            {"PUBLISH", "news", "1"},
-            write,
-            {"XREAD", "STREAMS", "x", "0"},
-            write});
-
-  EXPECT_EQ(group_.batches, 4U);
-  EXPECT_EQ(group_.machine->info()->commands_applied.load(), 4U);
-}
-
 using MixedPipelinesAcrossShardsTest = ShardsTest;
 
 TEST_F(MixedPipelinesAcrossShardsTest, APipelineGivesWhatItsCommandsGiveOneByOne) {

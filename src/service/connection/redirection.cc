@@ -24,9 +24,7 @@ RedirectedSlot SlotToRedirect(const Session& session, const RoutingTable& table,
   if (session.multi.is_open() || !session.multi.watched.empty() || session.retry.session != 0)
     return {};
   // The key's master knows no more about its use than any other node.
-  if (spec.run != nullptr && spec.node.on_each_node != nullptr &&
-      table.state().feature_level >= kFeatureLevelResilient)
-    return {};
+  if (spec.run != nullptr && spec.node.on_each_node != nullptr) return {};
   const std::vector<std::string_view> keys = KeysOf(spec, arguments);
   if (keys.empty()) return {};
   const Slot slot = SlotOf(keys.front());

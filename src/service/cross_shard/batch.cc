@@ -42,12 +42,10 @@ Future<CallStatus> Batch::Commit() {
   const MonotonicTime until = calls_.Now() + calls_.env().options.request_timeout;
   // The home has the sessions, scripts and users.
   SESHAT_CO_TRY_RESULT(co_await calls_.CatchUp(kHome));
-  if (setup_.is_upgraded) {
-    // In this order. With a term of another node, the batch would fence out that node's batches.
-    const GroupReplica home = calls_.routing().router.FindReplica(kHome);
-    setup_.terms.term = std::max(home.info->changes.applied()->term, Term(1));
-    if (!home.group->IsLeader()) co_return CallUnavailable("this node does not lead shard 1");
-  }
+  // In this order. With a term of another node, the batch would fence out that node's batches.
+  const GroupReplica home = calls_.routing().router.FindReplica(kHome);
+  setup_.terms.term = std::max(home.info->changes.applied()->term, Term(1));
+  if (!home.group->IsLeader()) co_return CallUnavailable("this node does not lead shard 1");
   for (bool waits = false;;) {
     const CallStatus attempt = co_await Attempt(waits);
     if (attempt) break;
@@ -96,7 +94,7 @@ Future<CallStatus> Batch::Attempt(bool waits) {
   // Scripts may use other keys than they name, so they run first to show which. Other commands
   // would only risk a second run.
   CommandScope scope = DeclaredScope();
-  if (waits || !has_scripts_ || has_watches_ || scope.texts || !setup_.is_upgraded) {
+  if (waits || !has_scripts_ || has_watches_ || scope.texts) {
     scope.Add(read_);
     SESHAT_CO_TRY_RESULT(co_await Lock(scope, waits));
   }
@@ -133,16 +131,14 @@ Future<CallStatus> Batch::Lock(const CommandScope& scope, bool waits) {
   ShardScopes scopes = reader_->table().Split(scope);
   const bool is_first = transaction_->scopes().empty();
   if (is_first) reader_->ForgetTimes();
-  if (!is_first || (setup_.is_upgraded && !waits)) return transaction_->Extend(std::move(scopes));
+  if (!is_first || !waits) return transaction_->Extend(std::move(scopes));
   scopes.try_emplace(kHome);
   return transaction_->Lock(std::move(scopes), waits);
 }
 
 Future<CallStatus> Batch::Prepare(bool is_first) {
   run_.emplace(calls_.env(), *scripts_, *reader_,
-               GatheredRows::Options{.is_upgraded = setup_.is_upgraded,
-                                     .holder = transaction_->id(),
-                                     .held = transaction_->scopes()});
+               GatheredRows::Options{.holder = transaction_->id(), .held = transaction_->scopes()});
   FetchRequests requests;
   std::map<GroupId, std::vector<BatchCommand*>> watchers;  // one for each watched key
   if (transaction_->scopes().empty()) {  // the replicas catch up, and tell the time
@@ -176,10 +172,7 @@ Future<CallStatus> Batch::Prepare(bool is_first) {
     reader_->NoteTime(group, {fetched.time_ms()});
     const std::vector<BatchCommand*>& commands = watchers[group];
     for (std::uint32_t i = 0; i < commands.size(); ++i) {
-      // Below level 3 a shard may not say which, but then the command is alone.
-      commands[i]->has_changed_watch |=
-          setup_.is_upgraded ? std::ranges::binary_search(fetched.changed_watches(), i)
-                             : fetched.watched_changed();
+      commands[i]->has_changed_watch |= std::ranges::binary_search(fetched.changed_watches(), i);
     }
   }
   co_return CallStatus();
@@ -248,8 +241,7 @@ Future<CallStatus> Batch::Fetch(FetchRequests requests) {
 }
 
 CallStatus Batch::CheckClocks(Duration elapsed) {
-  // At a lower level, clocks cannot be corrected.
-  if (times_.empty() || reader_->table().state().feature_level < kFeatureLevelResilient) return {};
+  if (times_.empty()) return {};
   if (!run_->rows().has_ttls() && !run_->writes().has_ttls()) return {};
   const auto [behind, ahead] = std::ranges::minmax(times_);
   const std::int64_t apart_ms = ahead.first.value - behind.first.value;

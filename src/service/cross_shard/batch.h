@@ -19,8 +19,7 @@ namespace seshat {
 class Batch {
  public:
   struct Setup {
-    bool is_upgraded = false;  // to kFeatureLevelBounded
-    BatchTerms terms = {};     // without the term
+    BatchTerms terms = {};  // without the term
     AvoidedSlots avoided = {};
     std::vector<TransactionId> delivered = {};  // earlier decisions, for the home to forget
   };

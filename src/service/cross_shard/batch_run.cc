@@ -17,7 +17,7 @@ namespace {
 constexpr std::size_t kBatchBytesTarget = 4 << 20;
 // A larger command that needs only one shard is sent there, so that its rows need not travel.
 constexpr std::uint64_t kGuestBudgetBytes = 16 << 20;
-// Below feature level 3 shards have no budget.
+// Until shard 1 has applied an entry with the cluster's budget.
 constexpr std::uint64_t kDefaultBudgetBytes = 8 * kTransactionBytesMax;
 
 }  // namespace
@@ -138,18 +138,12 @@ Status BatchRun::Keep(const BatchCommand& command) {
   SESHAT_TRY_ASSIGN(std::string reply, round_->EndGathered(is_repeatable ? CommandOrigin() : origin,
                                                            command.outcome.reply));
   if (is_repeatable || !command.keeps_reply) return {};
-  if (rows_.options().is_upgraded) {
-    v1::KeptReply& kept = *decision_.add_replies();
-    kept.set_session(origin.session);
-    kept.set_number(origin.number);
-    kept.set_answered_below(origin.answered_below);
-    if (round_->level() >= kFeatureLevelKeptReplies) kept.set_follows(origin.follows);
-    kept.set_reply(std::move(reply));
-  } else if (is_of_client) {
-    decision_.set_session(origin.session);
-    decision_.set_number(origin.number);
-    decision_.set_reply(std::move(reply));
-  }
+  v1::KeptReply& kept = *decision_.add_replies();
+  kept.set_session(origin.session);
+  kept.set_number(origin.number);
+  kept.set_answered_below(origin.answered_below);
+  if (round_->level() >= kFeatureLevelKeptReplies) kept.set_follows(origin.follows);
+  kept.set_reply(std::move(reply));
   return {};
 }
 

@@ -16,7 +16,6 @@ namespace seshat {
 // Threads: owned by the lane's executor.
 class CensusWalk {
  public:
-  // Pre: the cluster has kFeatureLevelResilient.
   CensusWalk(ShardCalls calls, int database, SlotSet slots)
       : calls_(std::move(calls)), database_(database), remaining_(std::move(slots)) {}
 

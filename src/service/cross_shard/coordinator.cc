@@ -42,11 +42,6 @@ bool Decode(BatchCommand& command, const CommandTable& table) {
   return may_write;
 }
 
-// Below feature level 3 a decision keeps one reply, and a shard reports watched keys together.
-bool MustRunAlone(const BatchCommand& command) {
-  return (command.decoded.origin.session & kClientSession) != 0 || !command.decoded.watched.empty();
-}
-
 CommandOutcome Unavailable(std::string why) {
   return CommandOutcome::NotApplied(Error(ErrorCode::kUnavailable, std::move(why)), kNoNode);
 }
@@ -111,10 +106,9 @@ Future<CallStatus> Coordinator::Serve() {
     });
   }
   while (!queue_.empty()) {
-    const bool is_upgraded = calls_.env().IsUpgraded();
     const std::shared_ptr<ShardGroup> home =
         calls_.routing().router.FindReplica(kFirstDataGroup).group;
-    if (calls_.is_stopping() || home == nullptr || (is_upgraded && !home->IsLeader())) {
+    if (calls_.is_stopping() || home == nullptr || !home->IsLeader()) {
       const CommandOutcome refusal = Unavailable(
           calls_.is_stopping() ? "this node is stopping" : "this node does not lead shard 1");
       while (!queue_.empty()) Finish(queue_.begin(), refusal);
@@ -127,28 +121,27 @@ Future<CallStatus> Coordinator::Serve() {
       break;
     }
     obstacles_->AddLeaderless();
-    std::vector<BatchCommand*> commands = TakeCommands(is_upgraded);
+    std::vector<BatchCommand*> commands = TakeCommands();
     if (commands.empty()) break;
     delay_.OnSent();
-    co_await RunBatch(std::move(commands), is_upgraded);
+    co_await RunBatch(std::move(commands));
   }
   is_busy_ = false;
   ArmTimer();
   co_return CallStatus();
 }
 
-std::vector<BatchCommand*> Coordinator::TakeCommands(bool is_upgraded) {
+std::vector<BatchCommand*> Coordinator::TakeCommands() {
   std::vector<BatchCommand*> taken;
   std::size_t bytes = 0;
   for (Request& request : queue_) {
     for (BatchCommand& command : std::span(request.commands).subspan(request.outcomes.size())) {
       if (!Admit(request, command)) break;
-      const bool is_alone = !is_upgraded && MustRunAlone(command);
       bytes += command.bytes.size();
-      if (!taken.empty() && (is_alone || bytes > kBatchRequestBytesMax)) return taken;
+      if (!taken.empty() && bytes > kBatchRequestBytesMax) return taken;
       taken.push_back(&command);
       ++request.in_batch;
-      if (is_alone || taken.size() == kBatchCommandsMax) return taken;
+      if (taken.size() == kBatchCommandsMax) return taken;
     }
   }
   return taken;
@@ -168,11 +161,10 @@ bool Coordinator::Admit(const Request& request, BatchCommand& command) const {
   return command.verdict.has_value();
 }
 
-Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded) {
+Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands) {
   const Environment& env = calls_.env();
   const MonotonicTime begun_at = env.Now();
-  Batch::Setup setup{.is_upgraded = is_upgraded,
-                     .terms = {.timeout = timeout_, .full_shards = obstacles_->FullShards()},
+  Batch::Setup setup{.terms = {.timeout = timeout_, .full_shards = obstacles_->FullShards()},
                      .avoided = obstacles_->Avoided(),
                      .delivered = std::exchange(delivered_, {})};
   Batch batch(calls_, scripts_, std::move(commands), setup);
@@ -188,7 +180,7 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands, bo
   if (!committed) {
     for (const auto& [shard, why] : batch.failures()) obstacles_->Add(shard, why);
     if (batch.failures().empty() && !committed.error().IsTurnedAway()) {
-      FailBatch(committed.error(), is_upgraded);
+      FailBatch(committed.error());
     }
     for (Request& request : queue_) request.in_batch = 0;
     co_return committed;
@@ -241,14 +233,11 @@ Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
   return awaiting;
 }
 
-void Coordinator::FailBatch(const CallFailure& failure, bool is_upgraded) {
+void Coordinator::FailBatch(const CallFailure& failure) {
   const Reply& error = failure.reply;
   CommandOutcome outcome = Unavailable(ReasonOf(error));
   if (failure.kind == CallFailure::Kind::kOutcomeUnknown) {
-    // Below feature level 3 no reply is kept, so the command must not be sent again.
-    outcome = is_upgraded
-                  ? CommandOutcome::Unknown(Error(ErrorCode::kOutcomeUnknown, ReasonOf(error)))
-                  : CommandOutcome::Applied(error);
+    outcome = CommandOutcome::Unknown(Error(ErrorCode::kOutcomeUnknown, ReasonOf(error)));
   }
   for (auto request = queue_.begin(); request != queue_.end();) {
     const std::size_t count = std::exchange(request->in_batch, 0);

@@ -1,7 +1,6 @@
 // Coordinator: takes the commands across shards of all nodes, and commits all that wait as one
 // Batch after another. Hot keys therefore make batches larger, not queues longer. It works on the
-// leader of shard 1; below feature level 3 each node's own does. Source:
-// docs/design.md#writes-across-shards.
+// leader of shard 1. Source: docs/design.md#writes-across-shards.
 #pragma once
 
 #include <atomic>
@@ -45,16 +44,16 @@ class Coordinator final : public CommandCoordinator,
   void Enqueue(Requests one);
   void Wake();
   Future<CallStatus> Serve();
-  std::vector<BatchCommand*> TakeCommands(bool is_upgraded);
+  std::vector<BatchCommand*> TakeCommands();
   // False: it has to wait.
   bool Admit(const Request& request, BatchCommand& command) const;
-  Future<CallStatus> RunBatch(std::vector<BatchCommand*> commands, bool is_upgraded);
+  Future<CallStatus> RunBatch(std::vector<BatchCommand*> commands);
   // The first `count` commands of the batch have outcomes. Returns the requests that are complete,
   // but await the delivery.
   Requests TakeOutcomes(std::size_t count);
   // The decision is delivered.
   void Forget(const TransactionId& decision);
-  void FailBatch(const CallFailure& failure, bool is_upgraded);
+  void FailBatch(const CallFailure& failure);
   // Gives the remaining commands the outcome `rest`, and removes the request.
   Requests::iterator Finish(Requests::iterator request, const CommandOutcome& rest);
   void ArmTimer();

@@ -45,7 +45,7 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     roots.emplace_back(source.root_key, gathered_.RootOf(source));
   }
   AddEvents(changed.events().changes);
-  const bool sets_hold = changed.has_changed_databases() && changed.AtLevel(kFeatureLevelResilient);
+  const bool sets_hold = changed.has_changed_databases();
   const StateBatch erasures =
       changed.has_changed_databases() ? changed.TakeBatch({}, {}).writes : StateBatch();
   for (auto& [row_key, row] : roots) {
@@ -54,8 +54,7 @@ void GatheredWrites::Take(Keyspace& changed, const std::vector<std::string>& com
     const std::uint64_t tree = row.empty() ? 0 : ReadHead(row).tree;
     has_ttls_ = has_ttls_ || (!row.empty() && ReadHead(row).NextChange() != UnixMillis());
     // The flush would remove staged pages.
-    const bool may_stage =
-        gathered_.options().is_upgraded && !IsFlushed(erasures, DatabaseOf(row_key));
+    const bool may_stage = !IsFlushed(erasures, DatabaseOf(row_key));
     v1::Root& root = *write.add_roots();
     root.set_row_key(std::move(row_key));
     root.set_row(std::move(row));
@@ -86,9 +85,8 @@ void GatheredWrites::AddTree(v1::Root& root, std::uint64_t tree, v1::Root change
   if (source != 0) {
     const GatheredRows::Tree& stored = gathered_.TreeOf(source);
     const bool is_own = stored.root_key == root.row_key();
-    const bool is_near =
-        gathered_.options().is_upgraded && gathered_.ShardOf(SlotOfRow(stored.root_key)) ==
-                                               gathered_.ShardOf(SlotOfRow(root.row_key()));
+    const bool is_near = gathered_.ShardOf(SlotOfRow(stored.root_key)) ==
+                         gathered_.ShardOf(SlotOfRow(root.row_key()));
     // Staging copies the whole tree, which is worth it only if the changes cannot be decided.
     is_there = (is_own || is_near) && (!may_stage || bytes < kTransactionBytesMax / 2);
     if (is_there) {
@@ -124,7 +122,6 @@ void GatheredWrites::AddEvents(const std::vector<KeyChange>& changes) {
     changed.set_database(static_cast<std::uint32_t>(change.database));
     changed.set_key(change.key);
     for (const KeyEvent& event : change.events) changed.add_events(event.kind + event.name);
-    if (!gathered_.options().is_upgraded) continue;
     changed.set_session(change.session);
     changed.set_number(change.number);
   }

@@ -64,8 +64,6 @@ void KeyScanner::Start(const v1::PrefixRule& rule) {
 
 Future<std::string> KeyScanner::Run(std::int64_t id, v1::PrefixRule rule) {
   if (calls_.table()->shards().empty()) co_return "the cluster has not been bootstrapped yet";
-  if (calls_.table()->state().feature_level < kFeatureLevelResilient)
-    co_return "a scan needs feature level 4; upgrade all nodes first";
   v1::CensusRequest request;
   *request.mutable_rule() = std::move(rule);
   for (int database = 0; database < kDatabaseCount; ++database) {

@@ -103,7 +103,7 @@ Future<bool> Obstacles::Probe(GroupId shard) {
   const Future<CallResult<Reply>> answer;
   Peek(calls_, shard, std::make_shared<PeekPromise>(PromiseOf(answer)));
   const CallResult<Reply> reply = co_await answer;
-  // It has ended, or is below feature level 3.
+  // It has ended.
   if (!reply && reply.error().IsTurnedAway()) co_return true;
   Obstacle& obstacle = by_shard_.at(shard);
   v1::FetchReply state;

@@ -152,15 +152,5 @@ TEST_F(ScriptLeasesTest, AnUnusedLeaseIsReleased) {
   EXPECT_TRUE(Leases().ids.empty());
 }
 
-TEST_F(ScriptLeasesTest, NoneIsRequestedBelowLevel4) {
-  ClusterState state = *node_.cluster.Get();
-  state.feature_level = kFeatureLevelBounded;
-  node_.cluster.Publish(std::move(state));
-
-  AcquireLease();
-
-  EXPECT_TRUE(Leases().ids.empty());
-}
-
 }  // namespace
 }  // namespace seshat

@@ -85,20 +85,18 @@ std::unexpected<CallFailure> ShardTransaction::Fail(GroupId group, CallFailure f
 // Without a term in its id, the home has its lock before any other shard. So where it has neither
 // lock nor decision, the transaction can never commit, and others may unlock.
 //
-// Waiting in several shards cannot deadlock. From feature level 3 on, whoever does so holds the
-// texts of shard 1 and so is alone. Below it, all wait in the order of the shards' ids.
+// Waiting in several shards cannot deadlock: whoever does so holds the texts of shard 1, and so is
+// alone.
 Future<CallStatus> ShardTransaction::Lock(ShardScopes scopes, bool waits) {
   waits_until_ = calls_.Now() + calls_.env().options.request_timeout;
   scopes_ = std::move(scopes);
   locks_everything_ = CoversAllSlots(scopes_);
-  const bool is_upgraded = calls_.env().IsUpgraded();
-  if (is_upgraded && waits && scopes_.size() > 1) scopes_[kFirstDataGroup].texts = true;
-  const bool in_order = !is_upgraded && (waits || scopes_.size() <= 2);
+  if (waits && scopes_.size() > 1) scopes_[kFirstDataGroup].texts = true;
   std::vector<Future<CallStatus>> at_once;
   CallTimeout timeout = NewTimeout();
   for (const auto& scope : scopes_) {
     const GroupId group = scope.first;
-    if (in_order || group == scopes_.begin()->first) {
+    if (group == scopes_.begin()->first) {
       SESHAT_CO_TRY_RESULT(co_await LockIn(group, /*extends=*/false, /*may_wait=*/true, timeout));
       timeout = NewTimeout();
     } else {
@@ -155,7 +153,7 @@ Future<CallStatus> ShardTransaction::LockIn(GroupId group, bool extends, bool ma
 
 Future<CallResult<Reply>> ShardTransaction::SendFetch(GroupId group, v1::FetchRequest& request) {
   if (locked_.contains(group)) *request.mutable_id() = ToProto(id_);
-  if (!request.roots().empty() && calls_.table()->state().feature_level >= kFeatureLevelResilient) {
+  if (!request.roots().empty()) {
     request.set_bytes_max(
         static_cast<std::uint32_t>(kFetchedChunksMax * calls_.env().options.move_chunk_bytes));
   }

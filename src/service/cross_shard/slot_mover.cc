@@ -43,17 +43,11 @@ constexpr std::int64_t kClockWaitMsMax = 500;
 constexpr std::size_t kStepEnvelopeBytes = std::size_t{64} << 10;
 
 // A step is one log entry, and an entry that a replica does not accept stops the shard.
-Status CheckStepSize(const Environment& env, std::size_t step_bytes) {
-  const bool is_upgraded = env.Cluster()->feature_level >= kFeatureLevelBounded;
-  const std::size_t message_bytes_max =
-      is_upgraded
-          ? kMessageBytesMax
-          : PeerPayloadBytesMax(std::max(env.options.request_bytes_max, kDefaultRequestBytesMax));
-  if (step_bytes + kStepEnvelopeBytes <= message_bytes_max) return {};
-  return MakeError(
-      ErrorCode::kResourceExhausted,
-      fmt::format("a key needs a message of {} bytes, and the limit is {}{}", step_bytes,
-                  message_bytes_max, is_upgraded ? "" : " below feature level 3"));
+Status CheckStepSize(std::size_t step_bytes) {
+  if (step_bytes + kStepEnvelopeBytes <= kMessageBytesMax) return {};
+  return MakeError(ErrorCode::kResourceExhausted,
+                   fmt::format("a key needs a message of {} bytes, and the limit is {}", step_bytes,
+                               kMessageBytesMax));
 }
 
 // Each coroutine gives OK, or an error reply that says why the attempt ends.
@@ -151,9 +145,7 @@ class SlotMover {
   Future<Reply> PurgeTarget(const AppliedState& source) {
     const std::size_t served_slots = kSlotCount - source.shard.foreign.Count();
     const std::size_t slots_per_part =
-        source.feature_level >= kFeatureLevelResilient
-            ? 1 + served_slots * kTombstonesPerStep / (1 + source.KeyCount())
-            : kSlotCount;
+        1 + served_slots * kTombstonesPerStep / (1 + source.KeyCount());
     Reply reply;
     for (SlotSet rest = move_.slots; !rest.empty();) {
       if (const Status current = CheckIsCurrent(); !current)
@@ -287,7 +279,7 @@ class SlotMover {
     SESHAT_TRY(CheckIsCurrent());
     SESHAT_TRY(copy_->Fill(env.options.move_chunk_bytes, *chunk.mutable_import()));
     const std::size_t bytes = chunk.ByteSizeLong();
-    SESHAT_TRY(CheckStepSize(env, bytes));
+    SESHAT_TRY(CheckStepSize(bytes));
     return bytes;
   }
 
@@ -323,10 +315,7 @@ class SlotMover {
       write.set_shard(group.value());
       hand_over_.set_takes(group == move_.to);
       *write.mutable_hand_over() = hand_over_;
-      if (group == move_.to &&
-          (source.holds_expiry || source.feature_level >= kFeatureLevelResilient)) {
-        write.set_holds_expiry(source.holds_expiry);
-      }
+      if (group == move_.to) write.set_holds_expiry(source.holds_expiry);
     }
     return decision;
   }
@@ -389,9 +378,7 @@ Future<Reply> PurgeForeignKeys(ShardCalls calls, GroupId group, TransactionId id
     reply = cursor ? Reply::Bulk(*cursor) : Reply::Error(cursor.error().message());
   }
   v1::ShardStep step = StepOf(id);
-  if (calls.env().Cluster()->feature_level >= kFeatureLevelResilient) {
-    step.set_purge_slots(slots.Encode());
-  }
+  step.set_purge_slots(slots.Encode());
   // Each step removes some keys, and answers where the next one goes on.
   while (reply.type == Reply::Type::kBulkString) {
     step.set_purge(reply.text);

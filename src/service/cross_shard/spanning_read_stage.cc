@@ -131,7 +131,6 @@ Future<CallStatus> SpanningReadStage::Read(Round& round) {
 }
 
 Future<CallStatus> SpanningReadStage::FetchAhead(Round& round) {
-  if (!round.rows.options().is_upgraded) co_return CallStatus();
   FetchRequests requests;
   for (const Open& open : std::span(open_).subspan(next_)) {
     if (unreadable_.Overlaps(open.slots)) continue;
@@ -227,7 +226,7 @@ Future<CallStatus> SpanningReadStage::Validate(Round& round) {
     const auto failure = round.remote->failures().find(shard);
     if (failure != round.remote->failures().end()) {
       OnShardFailed(round, shard, failure->second);
-    } else if (round.rows.options().is_upgraded) {
+    } else {
       round.locked[shard] = reads->slots;  // or changed
     }
   }

@@ -44,8 +44,7 @@ class SpanningReadStage final : public Stage {
   struct Round {
     explicit Round(const ShardCalls& calls)
         : reader(calls),
-          rows(*calls.env().ports.store, reader,
-               {.tier = ReadTier::kMemory, .is_upgraded = calls.env().IsUpgraded()}),
+          rows(*calls.env().ports.store, reader, {.tier = ReadTier::kMemory}),
           begun_at(calls.Now()) {}
 
     ShardReader reader;

@@ -300,10 +300,9 @@ Reply ClientTrackingInfo(Session& session, Arguments /*arguments*/) {
 // --- Idempotency.
 
 // An id is a random number from 2^52 to 2^53 - 1, which JavaScript and Lua represent exactly. Its
-// session is a hash of the id and the user's name, so the id is unknown to every other user. Lower
-// ids were issued below kFeatureLevelBounded. They have no owner and name their session directly.
+// session is a hash of the id and the user's name, so the id is unknown to every other user.
 constexpr std::uint64_t kOwnedIdMin = std::uint64_t{1} << 52;
-// Keeps hashed sessions apart from those that an id names directly.
+// Keeps hashed sessions apart from the counted ones that old data may hold.
 constexpr std::uint64_t kOwnedSession = std::uint64_t{1} << 62;
 
 // CLIENT IDEMPOTENCY id number. With BEGIN it goes to shard 1 instead.
@@ -324,9 +323,6 @@ std::optional<Reply> SetRetry(Session& session, Arguments arguments) {
 // The internal command for CLIENT IDEMPOTENCY BEGIN. Its reply is the new id.
 std::string EncodeBegin(const Session& session, int database, Arguments /*arguments*/) {
   Environment& env = session.node->env;
-  if (env.Cluster()->feature_level < kFeatureLevelBounded) {
-    return EncodeClientCommand(database, std::vector<std::string_view>{kBeginSession});
-  }
   const std::string random =
       HmacSha256(env.options.idempotency_key, std::to_string(env.NextSeed()));
   const std::uint64_t id = kOwnedIdMin + ReadBigEndian64(random) % kOwnedIdMin;
@@ -364,7 +360,6 @@ constexpr CommandSpec ControlCommand(std::string_view full_name, int arity, Comm
 }  // namespace
 
 std::uint64_t SessionOfId(std::string_view user, std::uint64_t id) {
-  if (id < kOwnedIdMin) return kClientSession | id;
   return kClientSession | kOwnedSession | ReadBigEndian64(HmacSha256(std::to_string(id), user));
 }
 

@@ -291,8 +291,6 @@ Reply ConfigSet(Session& session, Arguments arguments) {
 // --- Server-wide parameters become cluster settings, so they go through the system group.
 
 SettingsChange SharedPartOf(const Environment& env, const ConfigPlan& plan) {
-  const std::shared_ptr<const ClusterState> state = env.Cluster();
-  if (state->IsBootstrapped() && state->feature_level < kFeatureLevelResilient) return {};
   SettingsChange change;
   for (const auto& [key, text] : plan.values) {
     // Clients of Redis Cluster expect each node to have its own parameters, but any node may have

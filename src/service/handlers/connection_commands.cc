@@ -41,7 +41,7 @@ Reply Auth(Session& session, Arguments arguments) {
 
 Reply HelloReply(const Session& session) {
   return MapReply({{"server", "redis"},
-                   {"version", session.node->env.RedisVersion()},
+                   {"version", kShownRedisVersion},
                    {"proto", Reply::Integer(static_cast<int>(session.version))},
                    {"id", IntegerReply(session.record->id)},
                    {"mode", session.ModeName()},

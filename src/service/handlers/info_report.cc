@@ -80,7 +80,7 @@ class InfoReport {
     const std::int64_t uptime = WholeSeconds(node_.env.Now() - node_.env.started_at);
     const auto cluster = node_.env.Cluster();
     const ClusterMember* self = cluster->FindMember(node_.env.options.node);
-    Field("redis_version", node_.env.RedisVersion());
+    Field("redis_version", kShownRedisVersion);
     Field("redis_git_sha1", "00000000");
     Field("redis_git_dirty", 0);
     Field("redis_mode", session_.ModeName());
@@ -307,9 +307,9 @@ class InfoReport {
                               ? leaders.Masters()->SlotsOf(node_.env.options.node)
                               : SlotSet::All();
     for (const auto& [database, keys] : leaders.CountKeys(slots)) {
-      std::string counts = fmt::format("keys={},expires={},avg_ttl=0", keys.all, keys.with_expiry);
-      if (node_.env.IsUpgraded()) counts += fmt::format(",subexpiry={}", keys.with_field_ttls);
-      Field(fmt::format("db{}", database), counts);
+      Field(fmt::format("db{}", database),
+            fmt::format("keys={},expires={},avg_ttl=0,subexpiry={}", keys.all, keys.with_expiry,
+                        keys.with_field_ttls));
     }
   }
 

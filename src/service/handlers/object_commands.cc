@@ -47,9 +47,6 @@ Reply FrequenciesOfOthers(std::span<const Reply> replies) {
 
 Future<Reply> Frequency(const AsyncCall& call) {
   const Arguments arguments = call.command.arguments.view();
-  // It stays a plain read, because an older node would put a broadcast into its log.
-  if (call.calls.table()->state().feature_level < kFeatureLevelResilient)
-    co_return co_await RouteCommand(call.calls, call.client, call.database, arguments);
   Reply found = co_await ObjectExists(call);
   if (found.IsError()) co_return found;
   if (found.integer == 0) co_return Reply::Null();

@@ -147,8 +147,6 @@ Future<Reply> SwitchMaster(const AsyncCall& call) {
   const Arguments arguments = call.command.arguments.view();
   if (call.node->sentinel == nullptr) co_return SentinelIsOff();
   if (arguments[2] != env.options.sentinel_name) co_return NoSuchMaster();
-  // An older leader would take the command for a write.
-  if (!env.IsUpgraded()) co_return Reply::Error("ERR SENTINEL FAILOVER needs feature level 3");
   co_return co_await AskLeader(call.calls, kFirstDataGroup, *call.command.spec, arguments,
                                env.Now() + env.options.request_timeout);
 }

@@ -197,17 +197,6 @@ TEST(ClientCommandsTest, InfoCountsRefusalsByTheirReason) {
               HasSubstr("acl_access_denied_auth:1\r\nacl_access_denied_cmd:0\r\n"));
 }
 
-TEST(HelloTest, TheVersionIsThatOfRedis70UntilAllNodesAreUpgraded) {
-  TestNode node;
-  TestClient client(node);
-  ClusterState state = *node.cluster.Get();
-  state.feature_level = kFeatureLevelShards;
-  node.cluster.Publish(state);
-
-  EXPECT_THAT(client.Run({"HELLO"}), HasSubstr("7.0.15"));
-  EXPECT_THAT(client.Run({"INFO", "server"}), HasSubstr("redis_version:7.0.15"));
-}
-
 TEST(IdempotencyTest, ARetryOfTheSamePairGetsTheFirstReply) {
   TestNode node;
   TestClient client(node);

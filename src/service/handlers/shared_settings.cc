@@ -137,10 +137,6 @@ Future<Status> ShareSettings(std::shared_ptr<Subsystems> node, ShardCalls calls,
                              SettingsChange change) {
   std::shared_ptr<const ClusterState> state = node->env.Cluster();
   if (!state->IsBootstrapped()) co_return MakeError(ErrorCode::kUnavailable, kNoClusterState);
-  if (state->feature_level < kFeatureLevelResilient) {
-    co_return MakeError(ErrorCode::kFailedPrecondition,
-                        "cluster settings need feature level 4: upgrade all nodes first");
-  }
   const std::string command = EncodeSettingsChange(change);
   const Result<std::string> encoded = co_await CommitSettings(calls, command);
   if (!encoded) co_return std::unexpected(encoded.error());

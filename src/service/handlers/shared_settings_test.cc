@@ -97,18 +97,14 @@ TEST_F(SharedSettingsTest, ConfigSetSharesOnlyServerWideParametersInOneChange) {
   EXPECT_EQ(Value("slowlog-max-len"), Sourced("5", ParameterSource::kLocal));
 }
 
-TEST_F(SharedSettingsTest, ConfigSetIsLocalBelowLevel4AndInClusterAndHybridMode) {
-  ClusterState state = *node_.cluster.Get();
-  state.feature_level = kFeatureLevelBounded;
-  node_.cluster.Publish(state);
+TEST_F(SharedSettingsTest, ConfigSetIsLocalInClusterAndHybridMode) {
   TestNode in_cluster_mode(InMode(RedisMode::kCluster));
   TestNode in_hybrid_mode(InMode(RedisMode::kHybrid));
 
-  for (TestNode* node : {&node_, &in_cluster_mode, &in_hybrid_mode}) {
+  for (TestNode* node : {&in_cluster_mode, &in_hybrid_mode}) {
     EXPECT_EQ(TestClient(*node).Run({"CONFIG", "SET", "timeout", "5"}), "+OK\r\n");
     EXPECT_EQ(ValueOn(*node, "timeout"), Sourced("5", ParameterSource::kLocal));
   }
-  EXPECT_FALSE(Change("timeout", "6"));
 }
 
 TEST_F(SharedSettingsTest, ConfigSetOutlastsAnElection) {

@@ -120,7 +120,6 @@ constinit const CommandSpec kClusterSlotStats = {
     .full_name = "cluster|slot-stats",
     .arity = -4,
     .flags = kAnyTime | CommandFlag::kNoScript | CommandFlag::kNoMulti | CommandFlag::kAlone,
-    .level = kFeatureLevelResilient,
     .node = {.needs_survey = [](Arguments /*arguments*/) { return true; },
              .answer_locally = RefuseSlotStats,
              .serve_async = SlotStats}};

@@ -17,8 +17,6 @@ namespace {
 
 constexpr Duration kNodeTimeout = std::chrono::seconds(1);
 constexpr std::size_t kBroadcastBytesMax = 64 << 10;
-// Below it a node takes a request of several commands for writes.
-constexpr FeatureLevel kFeatureLevelBroadcastBatches = kFeatureLevelBounded;
 
 // A node without subscribers is awaited until its oldest unanswered request has this age. So a
 // healthy node counts even a subscriber that it has not announced yet.
@@ -103,8 +101,7 @@ Future<std::vector<Reply>> Broadcaster::Add(const CommandSpec& spec, Arguments a
                            .answered_below = sent_below});
   }
   // The replies of other commands may be large.
-  const bool may_share =
-      IsPublish(spec) && calls_.table()->state().feature_level >= kFeatureLevelBroadcastBatches;
+  const bool may_share = IsPublish(spec);
   while (next_ && (!may_share || next_->bytes + command.size() > kBroadcastBytesMax)) Send();
   if (!next_) next_ = std::make_shared<SharedCommands>();
   Future<std::vector<Reply>> replies;

@@ -39,7 +39,7 @@ class BroadcastTest : public testing::Test {
 };
 
 TEST_F(BroadcastTest, TheMessagesOfATurnShareARequestAndEachGetsItsOwnCount) {
-  SetLevel(kFeatureLevelBounded);
+  SetLevel(kFeatureLevelLiveMin);
 
   PublishInOneTurn();
 
@@ -54,7 +54,7 @@ TEST_F(BroadcastTest, TheMessagesOfATurnShareARequestAndEachGetsItsOwnCount) {
 }
 
 TEST_F(BroadcastTest, ANodeThatFailsCountsForNoMessage) {
-  SetLevel(kFeatureLevelBounded);
+  SetLevel(kFeatureLevelLiveMin);
   PublishInOneTurn();
 
   node_.transport.TakeCall().done(MakeError(ErrorCode::kUnavailable, "down"));
@@ -65,21 +65,13 @@ TEST_F(BroadcastTest, ANodeThatFailsCountsForNoMessage) {
 }
 
 TEST_F(BroadcastTest, ALargeMessageFollowsInARequestOfItsOwn) {
-  SetLevel(kFeatureLevelBounded);
+  SetLevel(kFeatureLevelLiveMin);
 
   PublishInOneTurn(std::string(1 << 20, 'x'));
 
   ASSERT_EQ(node_.transport.calls.size(), 4U);
   EXPECT_THAT(Answer({":0\r\n"}),
               testing::ElementsAre(EncodedCommand({"PUBLISH", "channel", "one"})));
-}
-
-TEST_F(BroadcastTest, NodesOfAnEarlierReleaseGetOneMessageAtATime) {
-  SetLevel(FeatureLevel(2));
-
-  PublishInOneTurn();
-
-  EXPECT_EQ(node_.transport.calls.size(), 4U);
 }
 
 TEST_F(BroadcastTest, ANodeDeliversTheMessagesOfARequestInOrder) {
@@ -105,7 +97,7 @@ TEST_F(BroadcastTest, ANodeDeliversTheMessagesOfARequestInOrder) {
 
 // Clients such as redis-py go on without waiting for the reply to SUBSCRIBE.
 TEST_F(BroadcastTest, MessagesFromOtherNodesDoNotDelayAFirstSubscription) {
-  SetLevel(kFeatureLevelBounded);
+  SetLevel(kFeatureLevelLiveMin);
   const ForwardRequest request{.group = kFirstDataGroup,
                                .commands = {EncodedCommand({"PUBLISH", "other", "1"})}};
   node_.service().OnCall(NodeId(2), EncodePeerRequest(request), [](const std::string&) {});
@@ -232,15 +224,6 @@ TEST_F(SlowNodesTest, ANodeSaysWhenItsLastSubscriberIsGoneAndAnnouncesTheNext) {
 
   EXPECT_EQ(FailNotices(), false);
   EXPECT_EQ(second_.Run({"SUBSCRIBE", "a"}), "");
-}
-
-TEST_F(SlowNodesTest, NodesOfAnEarlierReleaseGetNoNotice) {
-  SetLevel(kFeatureLevelBounded);
-
-  EXPECT_NE(first_.Run({"SUBSCRIBE", "a"}), "");
-  node_.loop.Advance(std::chrono::seconds(5));
-
-  EXPECT_EQ(FailNotices(), std::nullopt);
 }
 
 }  // namespace

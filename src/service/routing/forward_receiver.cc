@@ -105,9 +105,7 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   const CommandSpec* const spec = request.group == kSystemGroup || request.commands.empty()
                                       ? nullptr
                                       : Resolve(request.commands.front(), command);
-  // To older nodes OBJECT FREQ is a plain read, which a lock may send to the coordinator.
-  if (spec != nullptr && spec->node.on_each_node != nullptr &&
-      request.kind != ForwardKind::kCoordinated) {
+  if (spec != nullptr && spec->node.on_each_node != nullptr) {
     if (request.broadcasts)
       routing_.missed_messages.OnCount(*request.broadcasts, /*is_broadcast=*/true);
     return done(AnswerBroadcast(request));
@@ -118,9 +116,6 @@ void ForwardReceiver::Receive(NodeId from, ForwardRequest request, Done done) {
   const std::shared_ptr<ShardGroup>& group = replica.group;
   if (group == nullptr || routing_.env.stopping) return done(NotLeader(kNoNode));
   if (!group->IsLeader()) return done(NotLeader(group->Leader()));
-  // Below that level it would not keep the replies, so a command might run twice.
-  if (request.kind == ForwardKind::kCoordinated && !routing_.env.IsUpgraded())
-    return done(NotLeader(kNoNode));
   if (spec == nullptr || spec->node.on_leader == nullptr || request.commands.size() > 1)
     return Propose(std::move(request), replica, std::move(done));
 

@@ -27,7 +27,7 @@ enum class ForwardKind {
   kWrites = 0,
   kUpkeep = 1,       // writes that end what is under way: also a nearly full disk takes them
   kReads = 2,        // to any replica, from a node that has none. An empty reply: it needs the log
-  kCoordinated = 4,  // to shard 1, for its leader's Coordinator. Needs kFeatureLevelBounded
+  kCoordinated = 4,  // to shard 1, for its leader's Coordinator
 };
 
 // The requests with messages that a node has broadcast (MissedMessages).
@@ -83,7 +83,7 @@ struct EventPoll {
   Interest next_interest = Interest::kReplies;  // behind this page; if higher, it comes at once
 };
 
-// Whether a node has subscribers (SubscriberDirectory). Needs kFeatureLevelResilient.
+// Whether a node has subscribers (SubscriberDirectory).
 struct SubscriberNotice {
   NodeId node = {};
   std::uint64_t first_session = 0;
@@ -107,7 +107,7 @@ struct NodeQuestion {
   bool wants_shards = false;
   bool wants_script = false;
   std::optional<SubscriberNotice> subscribers = {};
-  std::string settings = {};  // for AdoptSettings; needs kFeatureLevelResilient
+  std::string settings = {};  // for AdoptSettings
   // These need kFeatureLevelKeptReplies.
   PauseState pause = {};  // Routing::Ask sets it
   std::optional<Invalidation> invalidation = {};

@@ -221,7 +221,7 @@ void ProposalGate::OnSent(bool is_round) {
 }
 
 bool ProposalGate::MustDrain() const {
-  return rounds_to_drain_ > 0 || routing_.env.Cluster()->feature_level < kFeatureLevelResilient;
+  return rounds_to_drain_ > 0;
 }
 
 bool ProposalGate::BeginRound() {

@@ -65,9 +65,7 @@ void RemoteScripts::Poll(NodeId node) {
     leader.is_poll_current = true;
     is_overdue = routing_.env.Now() - *leader.unanswered.begin() >= threshold;
   }
-  if (!is_overdue || routing_.env.Cluster()->feature_level < kFeatureLevelBounded) {
-    return OnPolled(node, nullptr);
-  }
+  if (!is_overdue) return OnPolled(node, nullptr);
   routing_.Ask(
       node, {.wants_script = true},
       [this, node, threshold](const std::optional<NodeAnswer>& answer) {

@@ -44,9 +44,7 @@ std::expected<const ShardRoute*, Reply> RoutingTable::Find(const CommandScope& s
   const std::size_t index =
       scope.texts || scope.slots.empty() ? 0 : shard_of_slot_[scope.slots.begin()->first.value()];
   // FLUSHALL must release held expiry in shard 1 too, even if that has no slots.
-  if (index != 0 && scope.slots.IsAll() && state_->feature_level >= kFeatureLevelResilient) {
-    return nullptr;
-  }
+  if (index != 0 && scope.slots.IsAll()) return nullptr;
   return state_->shards[index].slots.Contains(scope.slots) ? &shards_[index] : nullptr;
 }
 

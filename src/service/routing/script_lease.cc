@@ -61,10 +61,7 @@ bool ScriptLease::Covers(std::span<const std::string> commands) {
   if (now < valid_until_.load()) return true;
   // The leader of shard 1 has Raft's lease.
   const std::shared_ptr<ShardGroup> first = routing_.router.FindReplica(kFirstDataGroup).group;
-  if (first != nullptr && !first->IsLeader() &&
-      env.Cluster()->feature_level >= kFeatureLevelResilient) {
-    StartOnce(is_holding_, &ScriptLease::Hold);
-  }
+  if (first != nullptr && !first->IsLeader()) StartOnce(is_holding_, &ScriptLease::Hold);
   return false;
 }
 

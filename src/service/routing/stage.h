@@ -37,7 +37,6 @@ class StageOwner {
 
 // How a command travels with the writes of its pipeline.
 struct PipelineRole {
-  // These four are not set below kFeatureLevelResilient.
   bool only_reads = false;
   bool is_bounded = false;    // as in CommandOrigin
   bool never_blocks = false;  // it has no BLOCK option, so kBlocking and kAlone do not apply

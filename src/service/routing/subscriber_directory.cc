@@ -109,7 +109,6 @@ void SubscriberDirectory::Notify(NodeId node, const NodeQuestion& question,
 std::vector<NodeId> SubscriberDirectory::Recipients() const {
   const std::shared_ptr<const ClusterState> state = routing_.env.Cluster();
   std::vector<NodeId> nodes;
-  if (state->feature_level < kFeatureLevelResilient) return nodes;
   for (const ClusterMember& member : state->members) {
     if (member.id != routing_.env.options.node) nodes.push_back(member.id);
   }

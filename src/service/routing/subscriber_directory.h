@@ -18,7 +18,7 @@ namespace seshat {
 struct Routing;
 
 // Each node tells the others at its first subscription, and repeats its state every second, since
-// notices get lost and nodes restart. Below kFeatureLevelResilient it tells nothing.
+// notices get lost and nodes restart.
 // Threads: thread-safe. Lifetime: part of `routing`.
 class SubscriberDirectory {
  public:

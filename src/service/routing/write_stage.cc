@@ -85,7 +85,7 @@ void WriteStage::Add(const CommandSpec& spec, UnsentCommand unsent) {
   }
   origin.runs_scripts = runs_scripts;
   origin.is_monitored = runs_scripts && clients().monitors.any();
-  origin.lists_reads = unsent.role.is_tracked && env().IsUpgraded();
+  origin.lists_reads = unsent.role.is_tracked;
   if (unsent.role.is_tracked && !tracking_mark_) tracking_mark_ = clients().tracking.Mark();
   runs_scripts_ = runs_scripts_ || runs_scripts;
   origin.is_out_of_memory = runs_scripts && env().settings.IsOutOfMemory();
@@ -180,8 +180,7 @@ bool WriteStage::ServeHere() {
     }
     return true;
   }
-  // Below feature level 3 each node coordinates for its own clients.
-  if (!LeadsHere() && (!is_coordinated() || env().IsUpgraded())) return false;
+  if (!LeadsHere()) return false;
   if (const auto refusal = kind_ == ForwardKind::kWrites ? SpaceRefusal(env()) : std::nullopt) {
     RefuseGrowth(env().options.node, *refusal);
     if (open_.empty()) {
@@ -195,9 +194,7 @@ bool WriteStage::ServeHere() {
   for (const Open& open : open_) commands.push_back(open.command);
   UniqueFunction<void(std::vector<CommandOutcome>)> on_outcomes =
       std::bind_front(&WriteStage::OnOutcomes, Share(this));
-  // A coordinator below feature level 3 keeps no replies, so its commands cannot be sent again.
-  if (!is_coordinated() || env().IsUpgraded()) on_outcomes = AwaitReplica(std::move(on_outcomes));
-  auto done = lane().Bind(std::move(on_outcomes));
+  auto done = lane().Bind(AwaitReplica(std::move(on_outcomes)));
   if (is_coordinated()) {
     routing().coordinator->Submit(std::move(commands), deadline(), std::move(done));
   } else {
@@ -246,8 +243,7 @@ bool WriteStage::RefuseGrowth(NodeId leader, const Reply& error) {
 }
 
 bool WriteStage::MaySkipLog() const {
-  return open_.front().runs_scripts && !may_be_applied_ && first().session == lane().session() &&
-         env().IsUpgraded();
+  return open_.front().runs_scripts && !may_be_applied_ && first().session == lane().session();
 }
 
 void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {

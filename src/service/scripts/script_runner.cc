@@ -17,7 +17,6 @@
 #include "seshat/base/try.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
-#include "seshat/keyspace/redis_level.h"
 #include "seshat/replica/outcome_replies.h"
 #include "seshat/service/memory_limit.h"
 
@@ -100,11 +99,10 @@ Reply FlagNames(const ScriptFlags& flags) {
   return Reply::Set(std::move(names));
 }
 
-void CountCall(const Environment& env, v1::ScriptCalls& calls, const CommandSpec& spec,
-               const AuditedCall& call, const Reply& reply, Duration took) {
+void CountCall(v1::ScriptCalls& calls, const CommandSpec& spec, const AuditedCall& call,
+               const Reply& reply, Duration took) {
   const bool is_error = reply.IsError();
-  const bool is_audited = Has(spec.flags, CommandFlag::kAudited) &&
-                          env.Cluster()->feature_level >= kFeatureLevelResilient;
+  const bool is_audited = Has(spec.flags, CommandFlag::kAudited);
   const bool is_denied = is_audited && reply.text.starts_with(kDeniedInScript);
   const bool has_object = is_audited && spec.run != nullptr && spec.node.audited_object != nullptr;
   const std::string object = has_object ? spec.node.audited_object(call) : std::string();
@@ -155,7 +153,7 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     const MonotonicTime begun_at = env.Now();
     AccessTimes::Batch(runner_.clients_.access_times, begun_at).Touch(spec, arguments);
     Reply reply = Run(spec, arguments);
-    CountCall(env, runner_.calls_, spec,
+    CountCall(runner_.calls_, spec,
               {.arguments = arguments, .database = database_, .has_succeeded = !reply.IsError()},
               reply, env.Now() - begun_at);
     return reply;
@@ -175,13 +173,8 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     }
     if (spec.node.in_script != nullptr) return spec.node.in_script(*this, arguments);
     if (spec.run == nullptr || Has(spec.flags, CommandFlag::kNoScript)) return NotFromScripts();
-    if (spec.data.no_script_before_level3 && !IsRedis74()) return NotFromScripts();
     if (Has(spec.flags, CommandFlag::kDenyOom) && !may_use_memory_ && runner_.is_out_of_memory_) {
       return Reply::Error("OOM command not allowed when used memory > 'maxmemory'.");
-    }
-    if (AsksToBlock(spec, arguments) && !IsRedis74()) {
-      return Reply::Error(fmt::format(
-          "ERR {} command is not allowed with BLOCK option from scripts", spec.full_name));
     }
     if (Has(spec.flags, CommandFlag::kAudited)) AuditStart(spec);
     Reply reply = runner_.Take(runner_.round_->Call(spec, database_, arguments));
@@ -209,8 +202,6 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     runner_.Take(runner_.round_->CheckReads());
     if (runner_.round_->interruption()) runner_.stop().store(true, std::memory_order_relaxed);
   }
-
-  bool IsRedis74() const override { return level() >= kFeatureLevelRedis74; }
 
  private:
   FeatureLevel level() const { return runner_.round_->level(); }
@@ -317,7 +308,7 @@ Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands
 bool ScriptRunner::IsLinearizableRead(const ScriptRound& round, GroupId group,
                                       const ShardGroup& replica) const {
   // An entry raises the shard to the cluster's level, and then the round runs again.
-  if (env_.IsUpgraded() && round.level() < env_.Cluster()->feature_level) return false;
+  if (round.level() < env_.Cluster()->feature_level) return false;
   ReadPermit permit;
   if (round.needs_log() || !replica.TryLeaseRead(permit)) return false;
   // Entries of an earlier leader may have been applied meanwhile.
@@ -725,7 +716,7 @@ Reply ScriptRunner::RestoreLibraries(Arguments arguments) {
 // --- Users.
 
 Reply ScriptRunner::SetUser(Arguments arguments) {
-  return Take(clients_.users.SetUser(*round_, arguments, env_.Cluster()->feature_level));
+  return Take(clients_.users.SetUser(*round_, arguments));
 }
 
 Reply ScriptRunner::DeleteUsers(Arguments arguments) {

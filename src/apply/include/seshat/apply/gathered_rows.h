@@ -58,8 +58,6 @@ class GatheredRows final : public RowSource {
  public:
   struct Options {
     ReadTier tier = ReadTier::kAnywhere;
-    // False: other nodes may be below kFeatureLevelBounded, and serve only rows that are locked.
-    bool is_upgraded = true;
     TransactionId holder = {};
     ShardScopes held = {};  // by `holder`
   };

@@ -1,8 +1,8 @@
 // Archiver: a node's part in the continuous backup. Every node with an archive has one.
 //
 // It uploads the bases and segments that the system group's leader orders. On that leader it also
-// gives the orders, writes the manifests and deletes old objects. It does nothing below feature
-// level 4. Source: docs/design.md#the-archive.
+// gives the orders, writes the manifests and deletes old objects.
+// Source: docs/design.md#the-archive.
 #pragma once
 
 #include <chrono>

@@ -69,7 +69,6 @@ struct CutCollectorPorts {
 // Threads: thread-safe. Lifetime: it works until it is dropped or its executor stops.
 class CutCollector {
  public:
-  // Sends nothing below kFeatureLevelResilient.
   static std::shared_ptr<CutCollector> Start(NodeId self, const CutOptions& options,
                                              CutCollectorPorts ports);
   virtual ~CutCollector() = default;

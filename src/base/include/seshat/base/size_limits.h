@@ -21,8 +21,7 @@ constexpr std::size_t PeerPayloadBytesMax(std::size_t request_bytes_max) {
 // its envelope it stays below the 2 GiB of a protobuf message and of an LZ4 block.
 inline constexpr std::size_t kRowBytesMax = std::size_t{2000} << 20;
 
-// The largest message that a node accepts from a peer, and a backup from a node. Releases below
-// feature level 3 accept only PeerPayloadBytesMax of their own request limit.
+// The largest message that a node accepts from a peer, and a backup from a node.
 inline constexpr std::size_t kMessageBytesMax = kRowBytesMax + (std::size_t{8} << 20);
 static_assert(PeerPayloadBytesMax(kRowBytesMax) <= kMessageBytesMax);
 

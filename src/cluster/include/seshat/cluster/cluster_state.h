@@ -134,9 +134,6 @@ struct ClusterState {
   bool Wants(const SlotMove& move) const;
   // Whether there was such a shard, and is none any more.
   bool HasEnded(GroupId group) const;
-  // Call it before proposing a change of shards or a lock: an older version stops at such an entry.
-  // Errors: kFailedPrecondition, which names a member that runs such a version.
-  Status CheckAllKnowShards() const;
   // The highest level that every member has reported.
   FeatureLevel SupportedLevel() const;
   // What leaders write into new entries of data groups.
@@ -159,7 +156,7 @@ struct ClusterState {
 };
 
 // The founding state of a cluster with one shard that owns every slot and lives on every member.
-// It starts at the level that all members support, if that is kFeatureLevelBounded or higher.
+// It starts at the level that all members support.
 ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMember> members,
                                  const ReplicatedLimits& limits);
 
@@ -181,12 +178,14 @@ class ClusterStateSource {
 
   ClusterStateSource();
 
-  // Never null; before bootstrap an empty state.
+  // Never null. The state is empty before bootstrap, and also below kFeatureLevelLiveMin: no part
+  // of a node works with an older cluster, except the one that raises its level.
   std::shared_ptr<const ClusterState> Get() const SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<const ClusterState> GetAtAnyLevel() const SESHAT_EXCLUDES(mutex_);
   // Changes with every Publish: cheap to compare on a hot path.
   std::uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
-  // `listener` is called with every state published from now on, on the publisher's thread (the
+  // `listener` is called whenever Get changes from now on, on the publisher's thread (the
   // system group's apply executor): it must not block.
   void Subscribe(Listener listener) SESHAT_EXCLUDES(mutex_);
   // For the system group's state machine, and tests.
@@ -197,6 +196,7 @@ class ClusterStateSource {
 
   mutable Mutex mutex_;
   std::shared_ptr<const ClusterState> state_ SESHAT_GUARDED_BY(mutex_);
+  std::shared_ptr<const ClusterState> latest_ SESHAT_GUARDED_BY(mutex_);
   std::vector<std::shared_ptr<const Listener>> listeners_ SESHAT_GUARDED_BY(mutex_);
 };
 

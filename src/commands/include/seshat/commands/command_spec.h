@@ -148,7 +148,6 @@ struct DataPolicy {
   KeyFinder keys_before_level3 = nullptr;
   // What else differs below that level: the arity (0: the same), and whether scripts may call it.
   int arity_before_level3 = 0;
-  bool no_script_before_level3 = false;
   // From that level, this argument is exempt from limits.value_bytes_max: it is a whole value, and
   // the command checks each element. 0: none is.
   std::size_t payload_at = 0;

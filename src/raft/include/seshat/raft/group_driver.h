@@ -171,7 +171,7 @@ struct GroupPorts {
   // Whether a follower may let committed entries wait briefly, to apply them together. It never
   // does while a read waits. Called on the raft executor; must not block. Empty: it may not.
   std::function<bool()> may_delay_apply = {};
-  bool may_go_quiet = false;  // when it is idle, and `entry_rules` has kFeatureLevelBounded
+  bool may_go_quiet = false;                              // when it is idle
   const std::atomic<std::size_t>* cache_bytes = nullptr;  // lowers cached_bytes_max; may be null
   LogRetention* retention = nullptr;                      // null: no archive needs the log
   FatalHandler* fatal = nullptr;

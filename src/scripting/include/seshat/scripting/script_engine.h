@@ -34,8 +34,6 @@ class ScriptHost {
   virtual void Log(ScriptLogLevel level, std::string_view text) = 0;
   // Called at regular numbers of instructions. It may set ScriptCall::stop.
   virtual void OnProgress() {}
-  // False: numbers are printed with 17 digits and errors are worded as in Redis 7.0.
-  virtual bool IsRedis74() const { return true; }
 };
 
 struct ScriptLimits {
