@@ -32,7 +32,8 @@ add_subdirectory(proto)
 add_subdirectory(src/base)
 add_subdirectory(src/ports)
 foreach(layer telemetry net objects protocol scripting transport storage raft rdb keyspace types
-              commands apply replica cluster service balance archive admin rpc node offline import)
+              commands apply replica cluster clients routing cross_shard service balance archive
+              admin rpc config runtime operations node offline import)
   if(EXISTS ${CMAKE_SOURCE_DIR}/src/${layer}/CMakeLists.txt)
     add_subdirectory(src/${layer})
   endif()
@@ -40,7 +41,8 @@ endforeach()
 if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # In a batch of files, g++'s default budget for inlining ends before the smallest functions.
   # Raising it costs compile time, so only the layers that every command passes get more.
-  foreach(layer protocol storage raft keyspace types commands apply replica service)
+  foreach(layer protocol storage raft keyspace types commands apply replica clients routing
+                cross_shard service)
     target_compile_options(seshat_${layer} PRIVATE --param=inline-unit-growth=150
                                                    --param=max-inline-insns-auto=30)
   endforeach()

@@ -58,7 +58,7 @@ function(seshat_test name)
   target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} GTest::gmock GTest::gtest_main)
   # Tests that begin first: those of real disks take longest.
   set(cost 0)
-  if(layer MATCHES "^(storage|node|offline)$")
+  if(layer MATCHES "^(storage|node|offline|runtime)$")
     set(cost 100)
   endif()
   include(GoogleTest)

@@ -20,7 +20,7 @@ add_dependencies(seshat seshat_build_commit)
 target_sources(seshat PRIVATE ${build_commit})
 set_source_files_properties(${build_commit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(seshat PRIVATE seshat::admin seshat::net seshat::node seshat::offline seshat::rpc
-                                     seshat::import seshat::objects seshat::service
+                                     seshat::import seshat::objects seshat::operations
                                      seshat::service_proto fmt::fmt nlohmann_json::nlohmann_json Threads::Threads)
 target_compile_definitions(seshat PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")
 # RocksDB's own advice: less fragmentation under its allocation pattern. Sanitizers bring their own.

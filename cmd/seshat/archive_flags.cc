@@ -8,8 +8,8 @@
 #include "import_command.h"
 #include "output_paths.h"
 #include "seshat/base/try.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/objects/open_store.h"
+#include "seshat/runtime/real_ports.h"
 #include "seshat/storage/identity_file.h"
 #include "store_flags.h"
 

@@ -8,7 +8,7 @@
 
 #include "operator_commands.h"
 #include "seshat/cluster/clock_skew.h"
-#include "seshat/node/retry.h"
+#include "seshat/runtime/retry.h"
 
 namespace seshat {
 namespace {

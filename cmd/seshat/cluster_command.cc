@@ -27,9 +27,9 @@
 #include "seshat/admin/admin_client.h"
 #include "seshat/base/slot.h"
 #include "seshat/base/try.h"
+#include "seshat/clients/memory_limit.h"
 #include "seshat/net/tls_context.h"
 #include "seshat/objects/open_store.h"
-#include "seshat/service/memory_limit.h"
 #include "store_flags.h"
 
 namespace seshat {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "seshat/base/error.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 
 namespace seshat {
 

@@ -24,9 +24,9 @@
 #include "operator_commands.h"
 #include "output_paths.h"
 #include "seshat/base/try.h"
+#include "seshat/config/redis_import.h"
+#include "seshat/config/redis_table_check.h"
 #include "seshat/net/tls_context.h"
-#include "seshat/node/redis_import.h"
-#include "seshat/node/redis_table_check.h"
 #include "status_output.h"
 
 namespace seshat {

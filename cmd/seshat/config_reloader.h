@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "seshat/base/error.h"
+#include "seshat/config/node_config.h"
 #include "seshat/node/node.h"
-#include "seshat/node/node_config.h"
 
 namespace seshat {
 

@@ -18,9 +18,9 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/base/tls_settings.h"
 #include "seshat/base/try.h"
+#include "seshat/config/password_file.h"
 #include "seshat/import/import.h"
 #include "seshat/net/tls_context.h"
-#include "seshat/node/password_file.h"
 
 namespace seshat {
 namespace {

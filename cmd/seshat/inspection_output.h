@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 #include "seshat/offline/directory_inspection.h"
 
 namespace seshat {

@@ -14,8 +14,8 @@
 #include "seshat/base/try.h"
 #include "seshat/net/blocking_connection.h"
 #include "seshat/net/tls_context.h"
-#include "seshat/node/retry.h"
 #include "seshat/rpc/rpc_server.h"
+#include "seshat/runtime/retry.h"
 
 namespace seshat {
 namespace {

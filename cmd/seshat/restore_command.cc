@@ -23,11 +23,11 @@
 #include "seshat/admin/operator_output.h"
 #include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/offline/archive_restore.h"
 #include "seshat/offline/backup_objects.h"
 #include "seshat/offline/key_extraction.h"
 #include "seshat/offline/snapshot_restore.h"
+#include "seshat/runtime/real_ports.h"
 
 namespace seshat {
 namespace {

@@ -17,7 +17,7 @@
 #include "seshat/base/setting_text.h"
 #include "seshat/base/try.h"
 #include "seshat/net/tls_context.h"
-#include "seshat/node/retry.h"
+#include "seshat/runtime/retry.h"
 
 namespace seshat {
 namespace {

@@ -28,7 +28,7 @@
 #include "config_reloader.h"
 #include "service_notifier.h"
 #include "seshat/node/node.h"
-#include "seshat/node/real_ports.h"
+#include "seshat/runtime/real_ports.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {

@@ -7,7 +7,7 @@
 
 #include "member_progress.h"
 #include "operator_commands.h"
-#include "seshat/node/slot_list.h"
+#include "seshat/operations/slot_list.h"
 #include "status_output.h"
 
 namespace seshat {

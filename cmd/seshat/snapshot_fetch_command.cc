@@ -13,8 +13,8 @@
 #include "operator_commands.h"
 #include "output_paths.h"
 #include "seshat/base/try.h"
-#include "seshat/node/retry.h"
 #include "seshat/offline/directory_inspection.h"
+#include "seshat/runtime/retry.h"
 #include "seshat/storage/identity_file.h"
 #include "seshat/v1/snapshots.pb.h"
 

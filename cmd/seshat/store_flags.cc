@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "commands.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 #include "seshat/objects/open_store.h"
 
 namespace seshat {

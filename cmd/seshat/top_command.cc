@@ -13,7 +13,7 @@
 #include "seshat/admin/top_output.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
-#include "seshat/node/retry.h"
+#include "seshat/runtime/retry.h"
 #include "status_output.h"
 
 namespace seshat {

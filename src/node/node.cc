@@ -14,32 +14,11 @@
 #include <system_error>
 #include <vector>
 
-#include "config/component_options.h"
-#include "config/config_rewrite.h"
 #include "membership/cluster_steward.h"
 #include "membership/joining.h"
 #include "membership/listener_options.h"
 #include "membership/peer_admission.h"
 #include "membership/peer_dispatch.h"
-#include "operator/backup_requests.h"
-#include "operator/cluster_inquiry.h"
-#include "operator/cluster_timeline.h"
-#include "operator/credential_report.h"
-#include "operator/export_requests.h"
-#include "operator/node_console.h"
-#include "operator/node_diagnostics.h"
-#include "operator/node_health.h"
-#include "operator/operator_requests.h"
-#include "operator/setting_requests.h"
-#include "runtime/certificate_monitor.h"
-#include "runtime/disk_guard.h"
-#include "runtime/group_host.h"
-#include "runtime/node_archive.h"
-#include "runtime/node_memory.h"
-#include "runtime/open_files.h"
-#include "runtime/secret_monitor.h"
-#include "runtime/server_calls.h"
-#include "runtime/timeline_file.h"
 #include "seshat/admin/admin_server.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/byte_text.h"
@@ -48,9 +27,19 @@
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
 #include "seshat/base/unique_function.h"
-#include "seshat/node/data_directory.h"
-#include "seshat/node/real_ports.h"
-#include "seshat/node/retry.h"
+#include "seshat/clients/memory_limit.h"
+#include "seshat/config/component_options.h"
+#include "seshat/config/config_rewrite.h"
+#include "seshat/operations/backup_requests.h"
+#include "seshat/operations/cluster_inquiry.h"
+#include "seshat/operations/cluster_timeline.h"
+#include "seshat/operations/credential_report.h"
+#include "seshat/operations/export_requests.h"
+#include "seshat/operations/node_console.h"
+#include "seshat/operations/node_diagnostics.h"
+#include "seshat/operations/node_health.h"
+#include "seshat/operations/operator_requests.h"
+#include "seshat/operations/setting_requests.h"
 #include "seshat/ports/periodic_task.h"
 #include "seshat/ports/transport.h"
 #include "seshat/protocol/tcp_server.h"
@@ -58,7 +47,18 @@
 #include "seshat/raft/snapshot_sender.h"
 #include "seshat/rpc/operator_proof.h"
 #include "seshat/rpc/rpc_server.h"
-#include "seshat/service/memory_limit.h"
+#include "seshat/runtime/certificate_monitor.h"
+#include "seshat/runtime/data_directory.h"
+#include "seshat/runtime/disk_guard.h"
+#include "seshat/runtime/group_host.h"
+#include "seshat/runtime/node_archive.h"
+#include "seshat/runtime/node_memory.h"
+#include "seshat/runtime/open_files.h"
+#include "seshat/runtime/real_ports.h"
+#include "seshat/runtime/retry.h"
+#include "seshat/runtime/secret_monitor.h"
+#include "seshat/runtime/server_calls.h"
+#include "seshat/runtime/timeline_file.h"
 #include "seshat/service/service.h"
 #include "seshat/storage/storage_engine.h"
 #include "seshat/telemetry/audit_log.h"
@@ -553,18 +553,20 @@ Status RunningNode::StartListeners() {
   };
   const auto is_out_of_memory = [this] { return service_->IsAboveMaxMemory(); };
   const auto archive_status = [this] { return archive_->archiver().GetStatus(); };
-  health_ = std::make_unique<NodeHealth>(config_, identity_.store_id,
-                                         NodeHealthPorts{.clock = &clock_,
-                                                         .groups = &groups_->registry(),
-                                                         .cluster = &cluster_,
-                                                         .transport = transport_.get(),
-                                                         .steward = steward_.get(),
-                                                         .disk = &disk_,
-                                                         .balancer = balancer_.get(),
-                                                         .fitness = &groups_->fitness(),
-                                                         .is_expiry_held = is_expiry_held,
-                                                         .is_out_of_memory = is_out_of_memory,
-                                                         .archive_status = archive_status});
+  health_ = std::make_unique<NodeHealth>(
+      config_, identity_.store_id,
+      NodeHealthPorts{.clock = &clock_,
+                      .groups = &groups_->registry(),
+                      .cluster = &cluster_,
+                      .transport = transport_.get(),
+                      .obstacles = [this] { return steward_->Obstacles(); },
+                      .last_round = [this] { return steward_->LastRound(); },
+                      .disk = &disk_,
+                      .balancer = balancer_.get(),
+                      .fitness = &groups_->fitness(),
+                      .is_expiry_held = is_expiry_held,
+                      .is_out_of_memory = is_out_of_memory,
+                      .archive_status = archive_status});
   metrics_.SetRefresh([this] { health_->ExportMetrics(metrics_); });
   requests_ = std::make_unique<OperatorRequests>(
       config_.node_id,

@@ -5,13 +5,13 @@ seshat_layer(offline
     format1_conversion.cc key_extraction.cc migration.cc replay_directory.cc restore_time.cc
     snapshot_inspection.cc snapshot_restore.cc state_inspection.cc
     tarball.cc
-  PUBLIC seshat::archive seshat::cluster seshat::node
-  PRIVATE seshat::proto seshat::rpc seshat::service seshat::service_proto seshat::storage
+  PUBLIC seshat::archive seshat::cluster seshat::runtime
+  PRIVATE seshat::proto seshat::rpc seshat::service_proto seshat::storage
           absl::strings absl::time fmt::fmt PkgConfig::libarchive
   TESTS
     directory_inspection_test.cc offline_commands_test.cc restore_time_test.cc
     state_inspection_test.cc
-  TEST_LIBRARIES seshat_faulty_disk seshat_test_node)
+  TEST_LIBRARIES seshat::admin seshat::node seshat_faulty_disk seshat_test_node)
 if(TARGET offline_test)
   target_include_directories(offline_test PRIVATE ${SESHAT_SUPPORT}/node)
 endif()

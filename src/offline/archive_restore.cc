@@ -15,7 +15,7 @@
 #include "seshat/base/hmac.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
-#include "seshat/node/data_directory.h"
+#include "seshat/runtime/data_directory.h"
 
 namespace seshat {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "seshat/archive/clock_readings.h"
 #include "seshat/base/try.h"
-#include "seshat/node/real_ports.h"
-#include "seshat/node/retry.h"
+#include "seshat/runtime/real_ports.h"
+#include "seshat/runtime/retry.h"
 
 namespace seshat {
 namespace {

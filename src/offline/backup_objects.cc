@@ -16,7 +16,7 @@
 #include "seshat/base/byte_text.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
-#include "seshat/node/data_directory.h"
+#include "seshat/runtime/data_directory.h"
 #include "seshat/storage/replace_file.h"
 
 namespace seshat {

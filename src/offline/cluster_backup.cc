@@ -12,11 +12,11 @@
 
 #include "directory_rewrite.h"
 #include "seshat/base/try.h"
-#include "seshat/node/retry.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"
 #include "seshat/rpc/operator_client.h"
+#include "seshat/runtime/retry.h"
 #include "seshat/storage/scratch_directory.h"
 #include "seshat/storage/storage_engine.h"
 #include "seshat/v1/snapshots.pb.h"

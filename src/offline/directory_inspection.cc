@@ -10,9 +10,9 @@
 
 #include "seshat/base/byte_text.h"
 #include "seshat/base/try.h"
-#include "seshat/node/data_directory.h"
 #include "seshat/offline/state_inspection.h"
 #include "seshat/raft/group_audit.h"
+#include "seshat/runtime/data_directory.h"
 #include "seshat/storage/directory_reader.h"
 #include "seshat/storage/identity_file.h"
 #include "seshat/storage/snapshot_source.h"

@@ -9,10 +9,10 @@
 #include "seshat/base/byte_text.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
-#include "seshat/node/data_directory.h"
 #include "seshat/offline/directory_inspection.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/replica/data_state_machine.h"
+#include "seshat/runtime/data_directory.h"
 #include "seshat/storage/directory_reader.h"
 #include "seshat/storage/scratch_directory.h"
 

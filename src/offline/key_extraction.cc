@@ -9,7 +9,7 @@
 #include "replay_directory.h"
 #include "seshat/apply/rdb_records.h"
 #include "seshat/base/try.h"
-#include "seshat/node/data_directory.h"
+#include "seshat/runtime/data_directory.h"
 #include "seshat/storage/replace_file.h"
 
 namespace seshat {

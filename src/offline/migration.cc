@@ -14,10 +14,10 @@
 #include "format1_conversion.h"
 #include "seshat/base/try.h"
 #include "seshat/cluster/system_state_machine.h"
-#include "seshat/node/data_directory.h"
 #include "seshat/raft/group_beginning.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/state_audit.h"
+#include "seshat/runtime/data_directory.h"
 #include "seshat/storage/scratch_directory.h"
 #include "seshat/storage/snapshot_source.h"
 

@@ -12,9 +12,9 @@
 
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
-#include "seshat/node/data_directory.h"
+#include "seshat/clients/memory_limit.h"
 #include "seshat/raft/group_registry.h"
-#include "seshat/service/memory_limit.h"
+#include "seshat/runtime/data_directory.h"
 
 namespace seshat {
 

@@ -8,7 +8,7 @@
 #include <memory>
 #include <utility>
 
-#include "routing/shard_calls.h"
+#include "seshat/routing/shard_calls.h"
 
 namespace seshat {
 

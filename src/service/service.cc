@@ -10,24 +10,24 @@
 #include <variant>
 #include <vector>
 
-#include "clients/process_usage.h"
 #include "connection/client_connection.h"
 #include "credential_sync.h"
-#include "cross_shard/coordinator.h"
-#include "cross_shard/key_scanner.h"
-#include "cross_shard/shard_transaction.h"
-#include "cross_shard/shard_upkeep.h"
-#include "events/event_feeds.h"
 #include "handlers/node_commands.h"
 #include "handlers/shared_settings.h"
-#include "routing/forward_receiver.h"
-#include "routing/io_lane.h"
-#include "routing/redirected_invalidations.h"
-#include "routing/script_lease.h"
 #include "seshat/base/check.h"
+#include "seshat/clients/process_usage.h"
 #include "seshat/cluster/system_state_machine.h"
+#include "seshat/cross_shard/coordinator.h"
+#include "seshat/cross_shard/key_scanner.h"
+#include "seshat/cross_shard/shard_transaction.h"
+#include "seshat/cross_shard/shard_upkeep.h"
 #include "seshat/ports/periodic_task.h"
 #include "seshat/replica/outcome_replies.h"
+#include "seshat/routing/event_feeds.h"
+#include "seshat/routing/forward_receiver.h"
+#include "seshat/routing/io_lane.h"
+#include "seshat/routing/redirected_invalidations.h"
+#include "seshat/routing/script_lease.h"
 
 namespace seshat {
 namespace {

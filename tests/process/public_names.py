@@ -13,7 +13,7 @@ import urllib.request
 from cluster import PATIENCE, run, wait_until
 from releases import RELEASES, raw_client
 
-SETTINGS_TABLE = "src/node/config/config_fields.inc"
+SETTINGS_TABLE = "src/config/config_fields.inc"
 RPC_FILES = [f"proto/seshat/v1/{name}.proto" for name in
              ("cluster", "key_value", "snapshots", "inquiry", "console", "top")]
 CONSOLE_ROUTES = ["activity", "login", "nodes", "events", "slowlog", "clients", "cluster-slowlog",

@@ -19,7 +19,7 @@ target_link_libraries(seshat_test_shard PUBLIC seshat::apply seshat::test_suppor
 add_library(seshat_test_node STATIC service/test_node.cc service/test_ports.cc)
 target_include_directories(seshat_test_node PUBLIC service ${CMAKE_SOURCE_DIR}/src/service)
 target_link_libraries(seshat_test_node
-  PUBLIC seshat::proto seshat::scripting seshat::service seshat::test_support fmt::fmt)
+  PUBLIC seshat::cross_shard seshat::service seshat::test_support fmt::fmt)
 
 foreach(library seshat_test_shard seshat_test_node)
   target_compile_options(${library} PRIVATE -O0)

@@ -8,11 +8,11 @@
 #include "seshat/base/byte_text.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
+#include "seshat/clients/memory_limit.h"
 #include "seshat/cluster/system_state_machine.h"
-#include "seshat/node/data_directory.h"
 #include "seshat/ports/periodic_task.h"
 #include "seshat/raft/group_preload.h"
-#include "seshat/service/memory_limit.h"
+#include "seshat/runtime/data_directory.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {

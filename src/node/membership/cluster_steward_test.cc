@@ -5,9 +5,9 @@
 
 #include <map>
 
-#include "runtime/group_host.h"
-#include "seshat/node/real_ports.h"
 #include "seshat/ports/disk_meter.h"
+#include "seshat/runtime/group_host.h"
+#include "seshat/runtime/real_ports.h"
 #include "support/memory_snapshot_store.h"
 #include "support/memory_state_store.h"
 

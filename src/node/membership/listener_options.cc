@@ -5,9 +5,9 @@
 #include <string>
 #include <utility>
 
-#include "config/component_options.h"
 #include "seshat/base/size_limits.h"
-#include "seshat/service/memory_limit.h"
+#include "seshat/clients/memory_limit.h"
+#include "seshat/config/component_options.h"
 #include "seshat/telemetry/log.h"
 
 namespace seshat {

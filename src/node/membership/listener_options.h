@@ -5,7 +5,7 @@
 
 #include "membership/peer_dispatch.h"
 #include "seshat/base/cluster_secrets.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 #include "seshat/protocol/tcp_server.h"
 #include "seshat/transport/transport_options.h"
 

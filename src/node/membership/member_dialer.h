@@ -15,7 +15,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/cluster/cluster_state.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 
 namespace seshat {
 

@@ -18,7 +18,7 @@
 
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/cluster_state.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 #include "seshat/storage/identity_file.h"
 #include "seshat/transport/handshake_policy.h"
 

@@ -3,13 +3,14 @@
 #include <utility>
 
 #include "membership/cluster_steward.h"
-#include "runtime/node_archive.h"
 #include "seshat/balance/balancer.h"
 #include "seshat/base/check.h"
+#include "seshat/operations/cluster_inquiry.h"
 #include "seshat/raft/fitness_monitor.h"
 #include "seshat/raft/group_preload.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/raft/snapshot_sender.h"
+#include "seshat/runtime/node_archive.h"
 #include "seshat/service/service.h"
 #include "seshat/telemetry/log.h"
 

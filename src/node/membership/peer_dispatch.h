@@ -21,9 +21,6 @@ class NodeArchive;
 class Service;
 class SnapshotSender;
 
-// Begins the calls of ClusterInquiry. No protobuf message starts with a zero.
-inline constexpr std::string_view kInquiryMark{"\0I", 2};
-
 // Lifetime: all of it outlives the transport.
 struct PeerServices {
   GroupRegistry* groups = nullptr;

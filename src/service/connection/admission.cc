@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "clients/client_audit.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/clients/client_audit.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/replica/outcome_replies.h"
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "routing/node_calls.h"
+#include "seshat/routing/node_calls.h"
 
 namespace seshat {
 

@@ -6,7 +6,7 @@
 #include <map>
 
 #include "connection/session.h"
-#include "routing/stage.h"
+#include "seshat/routing/stage.h"
 
 namespace seshat {
 

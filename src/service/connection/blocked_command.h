@@ -10,8 +10,8 @@
 #include <optional>
 #include <variant>
 
-#include "events/event_feeds.h"
-#include "routing/stage.h"
+#include "seshat/routing/event_feeds.h"
+#include "seshat/routing/stage.h"
 
 namespace seshat {
 

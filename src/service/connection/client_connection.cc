@@ -10,7 +10,7 @@
 #include "connection/admission.h"
 #include "connection/preparation.h"
 #include "connection/redirection.h"
-#include "routing/request_traces.h"
+#include "seshat/routing/request_traces.h"
 
 namespace seshat {
 namespace {

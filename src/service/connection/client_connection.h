@@ -11,12 +11,12 @@
 #include <span>
 #include <string>
 
-#include "clients/access_times.h"
 #include "connection/blocked_command.h"
 #include "connection/dispatcher.h"
 #include "connection/login_gate.h"
-#include "flow/batch_delay.h"
+#include "seshat/clients/access_times.h"
 #include "seshat/resp/connection.h"
+#include "seshat/routing/batch_delay.h"
 
 namespace seshat {
 

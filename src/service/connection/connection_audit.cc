@@ -4,7 +4,7 @@
 #include <string_view>
 #include <utility>
 
-#include "clients/client_audit.h"
+#include "seshat/clients/client_audit.h"
 
 namespace seshat {
 

@@ -11,8 +11,8 @@
 #include <string>
 
 #include "connection/session.h"
-#include "routing/stage.h"
 #include "seshat/ports/auditor.h"
+#include "seshat/routing/stage.h"
 
 namespace seshat {
 

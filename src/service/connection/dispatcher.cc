@@ -11,13 +11,13 @@
 
 #include "connection/admission.h"
 #include "connection/redirection.h"
-#include "cross_shard/scattered_reads.h"
-#include "routing/broadcast.h"
-#include "routing/request_traces.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"
+#include "seshat/cross_shard/scattered_reads.h"
 #include "seshat/replica/outcome_replies.h"
+#include "seshat/routing/broadcast.h"
+#include "seshat/routing/request_traces.h"
 
 namespace seshat {
 namespace {

@@ -14,12 +14,12 @@
 #include "connection/queued_transaction.h"
 #include "connection/reply_writer.h"
 #include "connection/served_reply_stage.h"
-#include "cross_shard/fan_out_stage.h"
-#include "cross_shard/routing_stage.h"
-#include "cross_shard/spanning_read_stage.h"
-#include "routing/read_stage.h"
-#include "routing/write_stage.h"
 #include "seshat/base/random.h"
+#include "seshat/cross_shard/fan_out_stage.h"
+#include "seshat/cross_shard/routing_stage.h"
+#include "seshat/cross_shard/spanning_read_stage.h"
+#include "seshat/routing/read_stage.h"
+#include "seshat/routing/write_stage.h"
 
 namespace seshat {
 

@@ -13,7 +13,7 @@
 #include <optional>
 
 #include "connection/session.h"
-#include "routing/io_lane.h"
+#include "seshat/routing/io_lane.h"
 
 namespace seshat {
 

@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "clients/owned_arguments.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ids.h"
+#include "seshat/clients/owned_arguments.h"
 #include "seshat/commands/command_spec.h"
 
 namespace seshat {

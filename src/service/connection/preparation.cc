@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "connection/redirection.h"
-#include "cross_shard/scattered_reads.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/cross_shard/scattered_reads.h"
 
 namespace seshat {
 namespace {

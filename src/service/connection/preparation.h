@@ -4,8 +4,8 @@
 #pragma once
 
 #include "connection/session.h"
-#include "routing/io_lane.h"
-#include "routing/router.h"
+#include "seshat/routing/io_lane.h"
+#include "seshat/routing/router.h"
 
 namespace seshat {
 

@@ -4,10 +4,10 @@
 #include <optional>
 
 #include "connection/admission.h"
-#include "routing/node_calls.h"
-#include "routing/stage_messages.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/replica/proposal_batch.h"
+#include "seshat/routing/node_calls.h"
+#include "seshat/routing/stage_messages.h"
 #include "seshat/scripting/script_text.h"
 
 namespace seshat {

@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "cross_shard/scattered_reads.h"
 #include "seshat/base/host_port.h"
 #include "seshat/commands/command_table.h"
+#include "seshat/cross_shard/scattered_reads.h"
 
 namespace seshat {
 namespace {

@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "connection/session.h"
-#include "routing/router.h"
+#include "seshat/routing/router.h"
 
 namespace seshat {
 

@@ -7,10 +7,10 @@
 #include <string_view>
 #include <vector>
 
-#include "routing/read_stage.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/reply_delivery.h"
 #include "seshat/replica/outcome_replies.h"
+#include "seshat/routing/read_stage.h"
 
 namespace seshat {
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "connection/blocked_command.h"
-#include "routing/stage.h"
+#include "seshat/routing/stage.h"
 
 namespace seshat {
 

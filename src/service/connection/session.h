@@ -15,10 +15,10 @@
 #include <vector>
 
 #include "connection/multi_state.h"
-#include "events/event_feeds.h"
-#include "events/sentinel_watch.h"
-#include "routing/shard_calls.h"
-#include "scripts/script_runner.h"
+#include "seshat/routing/event_feeds.h"
+#include "seshat/routing/script_runner.h"
+#include "seshat/routing/sentinel_watch.h"
+#include "seshat/routing/shard_calls.h"
 
 namespace seshat {
 

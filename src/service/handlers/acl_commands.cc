@@ -12,11 +12,11 @@
 #include <utility>
 #include <vector>
 
-#include "clients/owned_arguments.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/clients/owned_arguments.h"
 #include "seshat/commands/command_inspection.h"
 #include "seshat/keyspace/error_replies.h"
 

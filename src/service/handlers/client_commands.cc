@@ -13,7 +13,6 @@
 
 #include "handlers/client_control.h"
 #include "handlers/node_commands.h"
-#include "routing/redirected_invalidations.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/big_endian.h"
@@ -21,6 +20,7 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
+#include "seshat/routing/redirected_invalidations.h"
 
 namespace seshat {
 namespace {

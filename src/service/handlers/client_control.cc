@@ -13,12 +13,12 @@
 #include <utility>
 #include <vector>
 
-#include "clients/command_text.h"
 #include "seshat/apply/data_command.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/clients/command_text.h"
+#include "seshat/clients/console_address.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
-#include "seshat/service/console_address.h"
 
 namespace seshat {
 namespace {

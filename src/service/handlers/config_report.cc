@@ -14,13 +14,13 @@
 #include <utility>
 #include <vector>
 
-#include "clients/parameters.h"
-#include "cross_shard/routing_stage.h"
 #include "handlers/node_commands.h"
 #include "handlers/shared_settings.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
 #include "seshat/base/integer_text.h"
+#include "seshat/clients/parameters.h"
+#include "seshat/cross_shard/routing_stage.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/replica/outcome_replies.h"

@@ -5,7 +5,7 @@
 #include <chrono>
 #include <string>
 
-#include "clients/process_usage.h"
+#include "seshat/clients/process_usage.h"
 #include "test_node.h"
 
 namespace seshat {

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "connection/admission.h"
-#include "events/sentinel_watch.h"
 #include "handlers/node_commands.h"
 #include "handlers/replication_report.h"
 #include "seshat/base/ascii_case.h"
@@ -17,6 +16,7 @@
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
+#include "seshat/routing/sentinel_watch.h"
 
 namespace seshat {
 namespace {

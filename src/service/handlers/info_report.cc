@@ -1,7 +1,6 @@
 // INFO: Redis's sections and fields, as far as they mean something here, and our own `# Raft`. A
 // field whose value would be invented is left out. LASTSAVE shows a part of the same.
 // Source: Redis 7.0.15, genRedisInfoString.
-#include <absl/strings/escaping.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -19,11 +18,12 @@
 #include <utility>
 #include <vector>
 
-#include "clients/process_usage.h"
 #include "handlers/node_commands.h"
 #include "handlers/replication_report.h"
 #include "seshat/base/ascii_case.h"
+#include "seshat/base/byte_text.h"
 #include "seshat/base/host_port.h"
+#include "seshat/clients/process_usage.h"
 
 namespace seshat {
 namespace {
@@ -86,7 +86,7 @@ class InfoReport {
     Field("redis_mode", session_.ModeName());
     Field("seshat_version", node_.env.options.seshat_version);
     Field("seshat_commit", node_.env.options.seshat_commit);
-    Field("seshat_cluster_id", absl::BytesToHexString(cluster->cluster_id));
+    Field("seshat_cluster_id", ToHex(cluster->cluster_id));
     Field("seshat_members",
           fmt::to_string(fmt::join(
               cluster->members | std::views::transform(&ClusterMember::client_address), ",")));

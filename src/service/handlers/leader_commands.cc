@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "handlers/node_commands.h"
-#include "routing/node_calls.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/replica/outcome_replies.h"
+#include "seshat/routing/node_calls.h"
 
 namespace seshat {
 namespace {

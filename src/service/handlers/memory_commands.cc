@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "clients/process_usage.h"
 #include "handlers/node_commands.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/clients/process_usage.h"
 
 namespace seshat {
 namespace {

@@ -15,9 +15,9 @@
 #include <utility>
 #include <vector>
 
-#include "cross_shard/routing_stage.h"
 #include "handlers/node_commands.h"
 #include "seshat/commands/argument_reading.h"
+#include "seshat/cross_shard/routing_stage.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/error_replies.h"
 

@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "clients/command_text.h"
 #include "connection/session.h"
+#include "seshat/clients/command_text.h"
 #include "seshat/commands/command_spec.h"
 #include "seshat/commands/command_table.h"
 #include "seshat/resp/reply.h"

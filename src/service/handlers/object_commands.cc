@@ -4,10 +4,10 @@
 #include <string_view>
 #include <vector>
 
-#include "cross_shard/routing_stage.h"
 #include "handlers/node_commands.h"
-#include "routing/node_calls.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/cross_shard/routing_stage.h"
+#include "seshat/routing/node_calls.h"
 
 namespace seshat {
 namespace {

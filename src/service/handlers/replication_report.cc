@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "clients/command_text.h"
+#include "seshat/clients/command_text.h"
 
 namespace seshat {
 namespace {

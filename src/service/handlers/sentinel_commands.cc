@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
-#include "events/sentinel_watch.h"
 #include "handlers/node_commands.h"
-#include "routing/node_calls.h"
 #include "seshat/base/host_port.h"
+#include "seshat/routing/node_calls.h"
+#include "seshat/routing/sentinel_watch.h"
 
 namespace seshat {
 namespace {

@@ -9,11 +9,11 @@
 #include <utility>
 #include <vector>
 
-#include "cross_shard/census_walk.h"
 #include "handlers/node_commands.h"
 #include "seshat/base/heavy_hitters.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/commands/argument_reading.h"
+#include "seshat/cross_shard/census_walk.h"
 
 namespace seshat {
 namespace {

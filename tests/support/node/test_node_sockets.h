@@ -10,7 +10,7 @@
 #include <cstdint>
 #include <thread>
 
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 
 namespace seshat {
 

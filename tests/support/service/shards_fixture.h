@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "cross_shard/shard_transaction.h"
 #include "seshat/cluster/shard_changes.h"
+#include "seshat/cross_shard/shard_transaction.h"
 #include "test_node.h"
 
 namespace seshat {

@@ -14,10 +14,10 @@
 
 #include "connection/session.h"
 #include "handlers/node_commands.h"
-#include "routing/peer_messages.h"
 #include "seshat/raft/group_registry.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/replica/shard_group.h"
+#include "seshat/routing/peer_messages.h"
 #include "seshat/service/service.h"
 #include "support/memory_state_store.h"
 #include "test_ports.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "seshat/base/error.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 #include "seshat/ports/auditor.h"
 
 namespace seshat {

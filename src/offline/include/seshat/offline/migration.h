@@ -12,7 +12,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 
 namespace seshat {
 

@@ -9,7 +9,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
-#include "seshat/node/node_config.h"
+#include "seshat/config/node_config.h"
 #include "seshat/offline/directory_inspection.h"
 
 namespace seshat {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "seshat/base/error.h"
-#include "seshat/service/service_options.h"
+#include "seshat/clients/service_options.h"
 
 namespace seshat {
 

@@ -18,13 +18,13 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/unique_function.h"
+#include "seshat/clients/observations.h"
+#include "seshat/clients/parameter_state.h"
+#include "seshat/clients/service_options.h"
 #include "seshat/cluster/shard_host.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/resp/connection.h"
 #include "seshat/resp/reply.h"
-#include "seshat/service/observations.h"
-#include "seshat/service/parameter_state.h"
-#include "seshat/service/service_options.h"
 
 namespace seshat {
 

@@ -1,0 +1,95 @@
+#include "seshat/operations/setting_requests.h"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <memory>
+#include <set>
+#include <string_view>
+#include <utility>
+
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/glob_pattern.h"
+#include "seshat/config/node_config.h"
+#include "seshat/config/redis_parameters.h"
+#include "seshat/telemetry/log.h"
+
+namespace seshat {
+namespace {
+
+// By ParameterSource.
+constexpr std::array kParameterSourceNames = {"default", "config", "cluster", "local"};
+
+std::string ParameterOfSetting(const std::string& setting) {
+  constexpr std::string_view kTablePrefix = "redis.";
+  std::string name;
+  for (const char letter : setting) name += ToLower(letter);
+  if (name == "log.level") return "loglevel";
+  if (name.starts_with(kTablePrefix)) name.erase(0, kTablePrefix.size());
+  std::string hyphenated = name;
+  std::ranges::replace(hyphenated, '_', '-');
+  const std::string_view current = RuntimeParameterName(hyphenated);
+  return current.empty() ? name : std::string(current);
+}
+
+void WarnOfNewOverrides(const Service& service, std::set<std::string>& warned) {
+  for (const ParameterState& state : service.DescribeParameters()) {
+    if (state.source != ParameterSource::kCluster || !state.overrides_config) continue;
+    if (!warned.insert(state.name).second) continue;
+    Log(LogLevel::kWarn, "config",
+        "a cluster setting overrides the configuration; `seshat config unset` removes it",
+        {{"setting", LogText::Shareable(state.name)}});
+  }
+}
+
+}  // namespace
+
+bool IsSettingName(const std::string& name) {
+  const std::string parameter = ParameterOfSetting(name);
+  return !RuntimeParameterName(parameter).empty() || parameter == "requirepass" ||
+         std::ranges::count(ConfigFields(), parameter, &ConfigField::key) > 0;
+}
+
+void RequestSettingChange(Service& service, const std::string& name,
+                          const std::optional<std::string>& value,
+                          UniqueFunction<void(Status)> done) {
+  const std::string parameter = ParameterOfSetting(name);
+  if (!value || !IsEffectiveRedisParameter(parameter)) {
+    return service.ChangeClusterSetting(parameter, value, std::move(done));
+  }
+  const Result<std::string> text = ToConfigSetValue(parameter, *value);
+  if (text) return service.ChangeClusterSetting(parameter, *text, std::move(done));
+  done(MakeError(ErrorCode::kInvalidArgument, "invalid value; allowed: " + text.error().message()));
+}
+
+void AnswerSettingsQuestion(const Service& service, const v1::InquiryRequest& request,
+                            v1::InquiryAnswer& answer) {
+  if (!request.has_settings()) return;
+  const std::string pattern = ParameterOfSetting(request.settings().pattern());
+  for (const ParameterState& state : service.DescribeParameters()) {
+    const std::string without_class = state.name.substr(0, state.name.find(' '));
+    if (!pattern.empty() && pattern != without_class &&
+        !MatchesGlob(pattern, state.name, LetterCase::kIgnored)) {
+      continue;
+    }
+    v1::SettingReport& report = *answer.add_settings();
+    report.set_name(state.name);
+    report.set_value(state.value);
+    report.set_source(kParameterSourceNames.at(static_cast<std::size_t>(state.source)));
+  }
+}
+
+void WarnOfOverriddenConfig(const Service& service) {
+  std::set<std::string> warned;
+  WarnOfNewOverrides(service, warned);
+}
+
+void WatchOverriddenConfig(ClusterStateSource& cluster, const Service& service) {
+  std::set<std::string> warned;
+  WarnOfNewOverrides(service, warned);
+  cluster.Subscribe([&service, warned](const std::shared_ptr<const ClusterState>& state) mutable {
+    if (!state->settings.entries.empty()) WarnOfNewOverrides(service, warned);
+  });
+}
+
+}  // namespace seshat

@@ -1,0 +1,44 @@
+#include "seshat/routing/call_result.h"
+
+#include <optional>
+#include <utility>
+
+#include "seshat/replica/outcome_replies.h"
+
+namespace seshat {
+
+std::unexpected<CallFailure> CallTurnedAway(TurnedAway why) {
+  CallFailure failure{CallFailure::Kind::kStillWaiting, ReplyOf(why)};
+  if (why == TurnedAway::kElsewhere) failure.kind = CallFailure::Kind::kMisrouted;
+  if (why == TurnedAway::kLocked) failure.kind = CallFailure::Kind::kLockLost;
+  return std::unexpected(std::move(failure));
+}
+
+std::unexpected<CallFailure> CallUnavailable(std::string_view why) {
+  return std::unexpected(CallFailure{CallFailure::Kind::kUnavailable, NotApplied(why)});
+}
+
+std::unexpected<CallFailure> CallUnavailable(const Error& why) {
+  return std::unexpected(CallFailure{CallFailure::Kind::kUnavailable, NotAppliedBecause(why)});
+}
+
+CallResult<Reply> ToCallResult(Reply answer) {
+  if (!answer.IsError()) return answer;
+  if (const std::optional<TurnedAway> why = WhyTurnedAway(answer)) return CallTurnedAway(*why);
+  using Kind = CallFailure::Kind;
+  const ReplyCode code = CodeOf(answer);
+  Kind kind = IsPermanent(answer) ? Kind::kPermanent : Kind::kUnavailable;
+  if (code == ReplyCode::kWritesRefused) kind = Kind::kDiskFull;
+  if (code == ReplyCode::kOutcomeUnknown) kind = Kind::kOutcomeUnknown;
+  return std::unexpected(CallFailure{kind, std::move(answer)});
+}
+
+Reply ToReply(CallResult<Reply> result) {
+  return std::move(result ? *result : result.error().reply);
+}
+
+Reply ToReply(CallStatus status) {
+  return status ? Reply::Ok() : std::move(status.error().reply);
+}
+
+}  // namespace seshat
