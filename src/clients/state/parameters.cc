@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <limits>
 #include <ranges>
@@ -12,6 +11,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/integer_text.h"
 #include "seshat/clients/command_text.h"
+#include "seshat/clients/parameter_table.h"
 #include "seshat/clients/subscriptions.h"
 
 namespace seshat {
@@ -20,58 +20,47 @@ namespace {
 constexpr std::string_view kIdleTimeout = "timeout";
 constexpr std::uint64_t kConfigSecondsMax = std::numeric_limits<std::int32_t>::max();
 
-// What CONFIG SET can change.
-struct Setting {
-  std::string_view name;
-  RuntimeSettings::Value RuntimeSettings::* value = nullptr;
-  bool is_bytes = false;  // taken with a unit, too
-  bool is_signed = false;
-};
-// Those that are no numbers.
-constexpr std::string_view kRedirect = "cluster-redirect";
-constexpr std::string_view kPipelineOrder = "pipeline-order";
-constexpr std::array<std::string_view, kLogLevelsOfRedis.size()> kLogLevelNames = {
-    "debug", "verbose", "notice", "warning"};
-
-// Some have an older name, which Redis shows as a parameter of its own.
-constexpr Setting kSettings[] = {
-    {"acllog-max-len", &RuntimeSettings::access_log_entries},
-    {"busy-reply-threshold", &RuntimeSettings::busy_after_ms},
-    {kRedirect, &RuntimeSettings::redirects},
-    {"hash-max-listpack-entries", &RuntimeSettings::hash_entries},
-    {"hash-max-listpack-value", &RuntimeSettings::hash_value_bytes, true},
-    {"hash-max-ziplist-entries", &RuntimeSettings::hash_entries},
-    {"hash-max-ziplist-value", &RuntimeSettings::hash_value_bytes, true},
-    {"latency-monitor-threshold", &RuntimeSettings::latency_above_ms},
-    {"list-compress-depth", &RuntimeSettings::list_blocks_not_compressed},
-    {"list-max-listpack-size", &RuntimeSettings::list_block_size, false, true},
-    {"list-max-ziplist-size", &RuntimeSettings::list_block_size, false, true},
-    {kLogLevelParameter, &RuntimeSettings::log_level},
-    {"lua-time-limit", &RuntimeSettings::busy_after_ms},
-    {kMemoryParameter, &RuntimeSettings::memory_bytes_max, true},
-    {kEventsParameter, &RuntimeSettings::keyspace_events},
-    {kPipelineOrder, &RuntimeSettings::orders_by_key},
-    {"set-max-intset-entries", &RuntimeSettings::set_entries},
-    {"set-max-listpack-entries", &RuntimeSettings::set_listpack_entries},
-    {"set-max-listpack-value", &RuntimeSettings::set_listpack_value_bytes},
-    {"slowlog-log-slower-than", &RuntimeSettings::slow_above_us, false, true},
-    {"slowlog-max-len", &RuntimeSettings::slow_log_entries},
-    {kIdleTimeout, &RuntimeSettings::idle_timeout_seconds},
-    {"tracking-table-max-keys", &RuntimeSettings::tracked_keys_max},
-    {"traffic-samples-per-second", &RuntimeSettings::samples_per_second},
-    {"zset-max-listpack-entries", &RuntimeSettings::sorted_set_entries},
-    {"zset-max-listpack-value", &RuntimeSettings::sorted_set_value_bytes, true},
-    {"zset-max-ziplist-entries", &RuntimeSettings::sorted_set_entries},
-    {"zset-max-ziplist-value", &RuntimeSettings::sorted_set_value_bytes, true},
+// The words that a parameter of some types takes. Each stands for its index.
+struct ParameterWords {
+  std::vector<std::string_view> words = {};
+  std::string_view error = {};
 };
 
-std::string TextOf(const Setting& setting, std::uint64_t value) {
-  if (setting.name == kEventsParameter) return EventKindsText(value);
-  if (setting.name == kRedirect) return value != 0 ? "yes" : "no";
-  if (setting.name == kPipelineOrder) return value != 0 ? "key" : "connection";
-  if (setting.name == kLogLevelParameter) return std::string(kLogLevelNames.at(value));
-  return setting.is_signed ? std::to_string(static_cast<std::int64_t>(value))
-                           : std::to_string(value);
+ParameterWords WordsOf(ParameterType type) {
+  if (type == ParameterType::kSwitch) return {{"no", "yes"}, "argument must be 'yes' or 'no'"};
+  if (type == ParameterType::kPipelineOrder) {
+    return {{"connection", "key"}, "argument(s) must be one of the following: connection, key"};
+  }
+  if (type != ParameterType::kLogLevel) return {};
+  return {{"debug", "verbose", "notice", "warning"},
+          "argument(s) must be one of the following: debug, verbose, notice, warning"};
+}
+
+std::string TextOf(const RedisParameter& parameter, std::uint64_t value) {
+  if (parameter.type == ParameterType::kEventKinds) return EventKindsText(value);
+  const auto [words, error] = WordsOf(parameter.type);
+  if (!words.empty()) return std::string(words.at(value));
+  return parameter.is_signed ? std::to_string(static_cast<std::int64_t>(value))
+                             : std::to_string(value);
+}
+
+// "100mb", as Redis takes it, also without a number: that is 0.
+std::optional<std::uint64_t> ParseRedisBytes(std::string_view text) {
+  constexpr std::pair<std::string_view, std::uint64_t> kUnits[] = {
+      {"", 1},          {"b", 1},        {"k", 1000},          {"kb", 1 << 10},
+      {"m", 1'000'000}, {"mb", 1 << 20}, {"g", 1'000'000'000}, {"gb", 1 << 30}};
+  const std::size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
+  const auto* const unit = std::ranges::find_if(kUnits, [&](const auto& candidate) {
+    return EqualsIgnoringCase(candidate.first, text.substr(digits));
+  });
+  if (unit == std::end(kUnits)) return std::nullopt;
+  std::uint64_t number = 0;
+  const bool fits =
+      digits == 0 || std::from_chars(text.data(), text.data() + digits, number).ec == std::errc();
+  if (!fits || number > std::numeric_limits<std::uint64_t>::max() / unit->second) {
+    return std::nullopt;
+  }
+  return number * unit->second;
 }
 
 struct OutputLimitsChange {
@@ -110,49 +99,37 @@ std::expected<std::vector<OutputLimitsChange>, std::string_view> ParseOutputLimi
   return changes;
 }
 
-std::expected<std::uint64_t, std::string_view> ParseLogLevel(std::string_view text) {
-  const auto* const level = std::ranges::find_if(
-      kLogLevelNames, [&](std::string_view name) { return EqualsIgnoringCase(name, text); });
-  if (level != kLogLevelNames.end()) return level - kLogLevelNames.begin();
-  return std::unexpected(
-      "argument(s) must be one of the following: debug, verbose, notice, warning");
-}
-
 // The value, or what is wrong with `text` in Redis's words.
-std::expected<std::uint64_t, std::string_view> ParseValue(const Setting& setting,
+std::expected<std::uint64_t, std::string_view> ParseValue(const RedisParameter& parameter,
                                                           std::string_view text) {
-  if (setting.name == kEventsParameter) return ParseEventKinds(text);
-  if (setting.name == kLogLevelParameter) return ParseLogLevel(text);
-  if (setting.name == kRedirect) {
-    if (EqualsIgnoringCase(text, "yes")) return 1;
-    if (EqualsIgnoringCase(text, "no")) return 0;
-    return std::unexpected("argument must be 'yes' or 'no'");
-  }
-  if (setting.name == kPipelineOrder) {
-    if (EqualsIgnoringCase(text, "key")) return 1;
-    if (EqualsIgnoringCase(text, "connection")) return 0;
-    return std::unexpected("argument(s) must be one of the following: connection, key");
+  if (parameter.type == ParameterType::kEventKinds) return ParseEventKinds(text);
+  if (const auto [words, error] = WordsOf(parameter.type); !words.empty()) {
+    for (std::size_t i = 0; i < words.size(); ++i) {
+      if (EqualsIgnoringCase(words[i], text)) return i;
+    }
+    return std::unexpected(error);
   }
   std::optional<std::uint64_t> value;
-  if (setting.is_bytes) {
+  if (parameter.type == ParameterType::kSize || parameter.type == ParameterType::kSizeOrPercent) {
     value = ParseRedisBytes(text);
     if (!value) return std::unexpected("argument must be a memory value");
   } else {
     value = ParseInteger(text);  // a negative one becomes too large
     if (!value) return std::unexpected("argument couldn't be parsed into an integer");
   }
-  if (setting.name == kIdleTimeout && *value > kConfigSecondsMax) {
+  if (parameter.name == kIdleTimeout && *value > kConfigSecondsMax) {
     return std::unexpected("argument must be between 0 and 2147483647 inclusive");
   }
-  if (!setting.is_signed && *value > std::numeric_limits<std::int64_t>::max()) {
+  if (!parameter.is_signed && *value > std::numeric_limits<std::int64_t>::max()) {
     return std::unexpected("argument must be between 0 and 9223372036854775807 inclusive");
   }
   return *value;
 }
 
-const Setting* FindSetting(std::string_view name) {
-  const auto* const setting = std::ranges::find(kSettings, name, &Setting::name);
-  return setting == std::end(kSettings) ? nullptr : setting;
+// Null unless RuntimeSettings has one value for it.
+const RedisParameter* FindSetting(std::string_view name) {
+  const RedisParameter* const parameter = FindRedisParameter(name);
+  return parameter != nullptr && parameter->setting != nullptr ? parameter : nullptr;
 }
 
 std::string KeyOfClientClass(std::size_t client_class) {
@@ -163,10 +140,10 @@ std::string KeyOfClientClass(std::size_t client_class) {
 
 std::string_view RuntimeParameterName(std::string_view name) {
   if (name == kOutputLimitsParameter) return kOutputLimitsParameter;
-  const Setting* const setting = FindSetting(name);
+  const RedisParameter* const setting = FindSetting(name);
   if (setting == nullptr) return {};
   // The current name comes first in the table.
-  return std::ranges::find(kSettings, setting->value, &Setting::value)->name;
+  return std::ranges::find(AllRedisParameters(), setting->setting, &RedisParameter::setting)->name;
 }
 
 std::vector<std::string> KeysOfParameter(std::string_view name) {
@@ -178,12 +155,22 @@ std::vector<std::string> KeysOfParameter(std::string_view name) {
 
 std::expected<ParameterValues, std::string_view> ParseParameter(std::string_view name,
                                                                 std::string_view text) {
+  const RedisParameter& parameter = *FindRedisParameter(name);
   ParameterValues values;
-  if (const Setting* const setting = FindSetting(name)) {
-    const auto value = ParseValue(*setting, text);
+  if (parameter.type == ParameterType::kSizeOrPercent && text.ends_with('%')) {
+    const std::optional<std::int64_t> percent = ParseInteger(text.substr(0, text.size() - 1));
+    if (!percent) return std::unexpected("argument must be a memory or percent value");
+    if (*percent > 100) return std::unexpected("percentage argument must be less or equal to 100");
+  } else if (parameter.type != ParameterType::kText &&
+             parameter.type != ParameterType::kOutputLimits) {
+    const auto value = ParseValue(parameter, text);
     if (!value) return std::unexpected(value.error());
-    values.emplace(name, text);
-    return values;
+    if (!parameter.HasEffect())
+      return ParameterValues{{std::string(name), TextOf(parameter, *value)}};
+    name = RuntimeParameterName(name);
+  }
+  if (parameter.type != ParameterType::kOutputLimits) {
+    return ParameterValues{{std::string(name), std::string(text)}};
   }
   const auto changes = ParseOutputLimits(text);
   if (!changes) return std::unexpected(changes.error());
@@ -200,7 +187,7 @@ bool IsServerWideParameter(std::string_view key) {
 }
 
 std::string CanonicalParameterValue(std::string_view key, const std::string& text) {
-  const Setting* const setting = FindSetting(key);
+  const RedisParameter* const setting = FindSetting(key);
   if (setting == nullptr) return text;
   const auto value = ParseValue(*setting, text);
   if (!value) return text;
@@ -211,8 +198,8 @@ std::string CanonicalParameterValue(std::string_view key, const std::string& tex
 }
 
 void StoreParameter(RuntimeSettings& settings, std::string_view key, const std::string& text) {
-  if (const Setting* const setting = FindSetting(key)) {
-    if (const auto value = ParseValue(*setting, text)) settings.*setting->value = *value;
+  if (const RedisParameter* const setting = FindSetting(key)) {
+    if (const auto value = ParseValue(*setting, text)) settings.*setting->setting = *value;
     return;
   }
   const auto changes = ParseOutputLimits(JoinOutputLimits({{std::string(key), text}}));
@@ -227,8 +214,9 @@ void StoreParameter(RuntimeSettings& settings, std::string_view key, const std::
 
 ParameterValues LoadParameters(const RuntimeSettings& settings) {
   ParameterValues values;
-  for (const Setting& setting : kSettings) {
-    values.emplace(RuntimeParameterName(setting.name), TextOf(setting, settings.*setting.value));
+  for (const RedisParameter& each : AllRedisParameters()) {
+    if (each.setting == nullptr) continue;
+    values.emplace(RuntimeParameterName(each.name), TextOf(each, settings.*each.setting));
   }
   for (std::size_t i = 0; i < kClientClassNames.size(); ++i) {
     const RuntimeSettings::ClassLimits& limits = settings.output_limits[i];
@@ -240,8 +228,9 @@ ParameterValues LoadParameters(const RuntimeSettings& settings) {
 
 std::map<std::string, std::string> ShowParameters(const RuntimeSettings& settings) {
   std::map<std::string, std::string> shown;
-  for (const Setting& setting : kSettings) {
-    shown.emplace(setting.name, TextOf(setting, settings.*setting.value));
+  for (const RedisParameter& each : AllRedisParameters()) {
+    shown.emplace(each.name, each.setting == nullptr ? std::string(each.usual)
+                                                     : TextOf(each, settings.*each.setting));
   }
   shown[kOutputLimitsParameter] = JoinOutputLimits(LoadParameters(settings));
   return shown;
@@ -255,24 +244,6 @@ std::string JoinOutputLimits(const ParameterValues& values) {
     text += fmt::format("{}{} {}", text.empty() ? "" : " ", kClientClassNames[i], limits->second);
   }
   return text;
-}
-
-std::optional<std::uint64_t> ParseRedisBytes(std::string_view text) {
-  constexpr std::pair<std::string_view, std::uint64_t> kUnits[] = {
-      {"", 1},          {"b", 1},        {"k", 1000},          {"kb", 1 << 10},
-      {"m", 1'000'000}, {"mb", 1 << 20}, {"g", 1'000'000'000}, {"gb", 1 << 30}};
-  const std::size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
-  const auto* const unit = std::ranges::find_if(kUnits, [&](const auto& candidate) {
-    return EqualsIgnoringCase(candidate.first, text.substr(digits));
-  });
-  if (unit == std::end(kUnits)) return std::nullopt;
-  std::uint64_t number = 0;
-  const bool fits =
-      digits == 0 || std::from_chars(text.data(), text.data() + digits, number).ec == std::errc();
-  if (!fits || number > std::numeric_limits<std::uint64_t>::max() / unit->second) {
-    return std::nullopt;
-  }
-  return number * unit->second;
 }
 
 }  // namespace seshat

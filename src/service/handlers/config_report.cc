@@ -18,7 +18,7 @@
 #include "handlers/shared_settings.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/base/glob_pattern.h"
-#include "seshat/base/integer_text.h"
+#include "seshat/clients/parameter_table.h"
 #include "seshat/clients/parameters.h"
 #include "seshat/cross_shard/routing_stage.h"
 #include "seshat/keyspace/error_replies.h"
@@ -32,86 +32,21 @@ namespace {
 constexpr std::string_view kPassword = "requirepass";
 constexpr std::string_view kHiddenPassword = "(hidden)";
 
-// Redis's parameters for what is done otherwise here, or not at all, with their usual values. They
-// can be set, so that programs which do so go on. Nothing depends on them.
-constexpr std::pair<std::string_view, std::string_view> kWithoutEffect[] = {
-    {"active-defrag-cycle-max", "25"},
-    {"active-defrag-cycle-min", "1"},
-    {"active-defrag-ignore-bytes", "104857600"},
-    {"active-defrag-max-scan-fields", "1000"},
-    {"active-defrag-threshold-lower", "10"},
-    {"active-defrag-threshold-upper", "100"},
-    {"active-expire-effort", "1"},
-    {"activedefrag", "no"},
-    {"activerehashing", "yes"},
-    {"aof-use-rdb-preamble", "yes"},
-    {"auto-aof-rewrite-min-size", "67108864"},
-    {"auto-aof-rewrite-percentage", "100"},
-    {"client-query-buffer-limit", "1073741824"},
-    {"dynamic-hz", "yes"},
-    {"hll-sparse-max-bytes", "3000"},
-    {"hz", "10"},
-    {"lazyfree-lazy-eviction", "no"},
-    {"lazyfree-lazy-expire", "no"},
-    {"lazyfree-lazy-server-del", "no"},
-    {"lazyfree-lazy-user-del", "no"},
-    {"lazyfree-lazy-user-flush", "no"},
-    {"lfu-decay-time", "1"},
-    {"lfu-log-factor", "10"},
-    {"max-new-connections-per-cycle", "10"},
-    {"max-new-tls-connections-per-cycle", "1"},
-    {"maxmemory-clients", "0"},
-    {"maxmemory-eviction-tenacity", "10"},
-    {"maxmemory-samples", "5"},
-    {"no-appendfsync-on-rewrite", "no"},
-    {"rdbcompression", "yes"},
-    {"repl-backlog-size", "1048576"},
-    {"repl-backlog-ttl", "3600"},
-    {"repl-timeout", "60"},
-    {"sanitize-dump-payload", "yes"},
-    {"save", ""},
-    {"stop-writes-on-bgsave-error", "yes"},
-    {"stream-node-max-bytes", "4096"},
-    {"tcp-keepalive", "300"},
-};
-
-// What Redis calls them, and what is true here: nothing is evicted, and every write is on the disks
-// of a majority.
 std::map<std::string, std::string> Parameters(const ServiceOptions& options,
                                               const ReplicatedLimits& limits,
                                               const RuntimeSettings& settings, bool has_password) {
   std::map<std::string, std::string> parameters{
-      {"acl-pubsub-default", "resetchannels"},
-      {"aclfile", ""},
-      {"aof-rewrite-cpulist", ""},
-      {"appendfsync", "always"},
-      {"appendonly", "yes"},
-      {"bgsave-cpulist", ""},
-      {"bio-cpulist", ""},
-      {"cluster-announce-human-nodename", ""},
       {"cluster-enabled", IsCluster(options.redis_mode) ? "yes" : "no"},
-      {"daemonize", "no"},
       {"databases", std::to_string(kDatabaseCount)},
       {"enable-debug-command", !options.debug_is_on     ? "no"
                                : options.debug_is_local ? "local"
                                                         : "yes"},
-      {"hide-user-data-from-log", "no"},
-      {"locale-collate", ""},
       {"maxclients", std::to_string(options.clients_max)},
-      {"maxmemory-policy", "noeviction"},
       {"proto-max-bulk-len", std::to_string(limits.value_bytes_max)},
       {"protected-mode", options.protected_mode ? "yes" : "no"},
       {std::string(kPassword), std::string(has_password ? kHiddenPassword : "")},
-      {"slave-read-only", "no"},
-      {"replica-read-only", "no"},
-      {"replicaof", ""},
-      {"server-cpulist", ""},
-      {"slaveof", ""},
-      {"stream-node-max-entries",
-       "100"},  // the blocks in which streams are trimmed to about a size
   };
   parameters.merge(ShowParameters(settings));
-  parameters.insert(std::begin(kWithoutEffect), std::end(kWithoutEffect));
   for (const auto& [name, value] : options.config_parameters) parameters[name] = value;
   return parameters;
 }
@@ -122,35 +57,6 @@ std::map<std::string, std::string> Parameters(const Subsystems& node) {
                  !node.clients.users.default_user()->rules()->needs_no_password());
   for (const auto& [name, value] : node.env.parameters.WithoutEffect()) parameters[name] = value;
   return parameters;
-}
-
-// A value of the same kind as the usual one, as Redis shows it, or what is wrong with `text`.
-std::expected<std::string, std::string_view> ParseLike(std::string_view name,
-                                                       std::string_view usual,
-                                                       std::string_view text) {
-  if (usual == "yes" || usual == "no") {
-    if (EqualsIgnoringCase(text, "yes")) return "yes";
-    if (EqualsIgnoringCase(text, "no")) return "no";
-    return std::unexpected("argument must be 'yes' or 'no'");
-  }
-  if (usual.empty()) return std::string(text);
-  const bool takes_percent = name == "maxmemory-clients";
-  if (!takes_percent && !name.ends_with("bytes") && !name.ends_with("size") &&
-      !name.ends_with("limit")) {
-    if (ParseInteger(text) >= 0) return std::string(text);
-    return std::unexpected("argument couldn't be parsed into an integer");
-  }
-  if (takes_percent && text.ends_with('%')) {
-    const std::optional<std::int64_t> percent = ParseInteger(text.substr(0, text.size() - 1));
-    if (!percent) return std::unexpected("argument must be a memory or percent value");
-    if (*percent > 100) {
-      return std::unexpected("percentage argument must be less or equal to 100");
-    }
-    return std::string(text);
-  }
-  const std::optional<std::uint64_t> number = ParseRedisBytes(text);
-  if (!number) return std::unexpected("argument must be a memory value");
-  return std::to_string(*number);
 }
 
 bool IsCurrentPassword(const Subsystems& node, std::string_view text) {
@@ -258,16 +164,11 @@ std::expected<ConfigPlan, Reply> PlanConfigSet(
 
   ConfigPlan plan;
   for (const auto& [name, text] : wanted) {
-    const auto* const ignored = std::ranges::find(
-        kWithoutEffect, name, &std::pair<std::string_view, std::string_view>::first);
-    if (const std::string_view current = RuntimeParameterName(name); !current.empty()) {
-      const auto values = ParseParameter(current, text);
+    const RedisParameter* const known = FindRedisParameter(name);
+    if (known != nullptr && !known->is_fixed) {
+      const auto values = ParseParameter(name, text);
       if (!values) return std::unexpected(SetFailed(name, values.error()));
       for (const auto& [key, value] : *values) plan.values[key] = value;
-    } else if (ignored != std::end(kWithoutEffect)) {
-      const auto value = ParseLike(name, ignored->second, text);
-      if (!value) return std::unexpected(SetFailed(name, value.error()));
-      plan.values[name] = *value;
     } else if (name == kPassword ? !allows_password(text) : parameters.at(name) != text) {
       return std::unexpected(SetFailed(name, WhyFixed(name)));
     }

@@ -2,10 +2,8 @@
 // places in RuntimeSettings.
 #pragma once
 
-#include <cstdint>
 #include <expected>
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,8 +22,9 @@ inline constexpr char kOutputLimitsParameter[] = "client-output-buffer-limit";
 // be set alone, so it has a key of its own: the name, a space and the class.
 using ParameterValues = std::map<std::string, std::string>;
 
-// Pre for both: `name` is a result of RuntimeParameterName, and not empty.
+// Pre: `name` is a result of RuntimeParameterName, and not empty.
 std::vector<std::string> KeysOfParameter(std::string_view name);
+// Pre:    FindRedisParameter knows `name`.
 // Errors: what is wrong with `text`, in Redis's words.
 std::expected<ParameterValues, std::string_view> ParseParameter(std::string_view name,
                                                                 std::string_view text);
@@ -42,8 +41,5 @@ ParameterValues LoadParameters(const RuntimeSettings& settings);
 std::map<std::string, std::string> ShowParameters(const RuntimeSettings& settings);
 // The value of client-output-buffer-limit for the classes in `values`.
 std::string JoinOutputLimits(const ParameterValues& values);
-
-// "100mb", as Redis takes it, also without a number: that is 0. Source: Redis 7.0.15, memtoull.
-std::optional<std::uint64_t> ParseRedisBytes(std::string_view text);
 
 }  // namespace seshat
