@@ -226,19 +226,9 @@ Status FinishTransactions(const RestorableCut& cut, StateStore& state) {
 ClusterState RestoredClusterState(const RestorableCut& cut, std::string cluster_id,
                                   std::vector<ClusterMember> members, std::size_t replicas) {
   ClusterState cluster =
-      RefoundedClusterState(cut.cluster, std::move(cluster_id), std::move(members));
-  cluster.last_group = cut.cluster.last_group;
+      RefoundedClusterState(cut.cluster, std::move(cluster_id), std::move(members), replicas);
   cluster.moves = cut.cluster.moves;
   cluster.correction = cut.cluster.correction;
-  replicas = cluster.ReplicasOfAShard(replicas);
-  for (ShardPlacement& shard : cluster.shards) {
-    if (shard.group == kFirstDataGroup) continue;
-    shard.replicas.resize(std::min(replicas, cluster.members.size()));
-    std::size_t turn = (shard.group.value() - 2) * shard.replicas.size();
-    for (NodeId& node : shard.replicas) node = cluster.members[turn++ % cluster.members.size()].id;
-    std::ranges::sort(shard.replicas);
-    shard.wanted = shard.replicas;
-  }
   return cluster;
 }
 

@@ -102,6 +102,7 @@ TEST(RefoundedClusterStateTest, SlotsAndSettingsStayAndEverythingElseIsTheNewMem
     expected.group = former.shards[i].group;
     expected.slots = former.shards[i].slots;
     expected.replicas = {NodeId(3), NodeId(9)};
+    if (i > 0) expected.wanted = expected.replicas;
     EXPECT_EQ(state.shards[i], expected);
   }
   EXPECT_EQ(state.feature_level, former.feature_level);

@@ -162,25 +162,35 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
 }
 
 ClusterState RefoundedClusterState(const ClusterState& former, std::string cluster_id,
-                                   std::vector<ClusterMember> members) {
+                                   std::vector<ClusterMember> members, std::size_t replicas) {
   ClusterState state;
   state.cluster_id = std::move(cluster_id);
   state.membership_version = former.membership_version + 1;
   state.members = std::move(members);
   std::ranges::sort(state.members, {}, &ClusterMember::id);
   state.shard_map_version = former.shard_map_version + 1;
+  state.last_group = former.last_group;
+  const std::size_t count = state.members.size();
   for (const ShardPlacement& shard : former.shards) {
-    ShardPlacement placed;
-    placed.group = shard.group;
-    placed.slots = shard.slots;
-    for (const ClusterMember& member : state.members) {
-      if (placed.replicas.size() < kMembersMax) {
-        placed.replicas.push_back(member.id);
-      } else if (shard.group == kFirstDataGroup) {
-        placed.learners.push_back(member.id);
+    ShardPlacement placed{.group = shard.group, .slots = shard.slots, .replicas = {}};
+    if (shard.group == kFirstDataGroup) {
+      for (const ClusterMember& member : state.members) {
+        (placed.replicas.size() < kMembersMax ? placed.replicas : placed.learners)
+            .push_back(member.id);
       }
+    } else {
+      const std::size_t first = (shard.group.value() - 2) * replicas;
+      for (std::size_t i = 0; i < replicas; ++i) {
+        placed.replicas.push_back(state.members[(first + i) % count].id);
+      }
+      std::ranges::sort(placed.replicas);
+      placed.wanted = placed.replicas;
     }
+    state.last_group = std::max(state.last_group, shard.group);
     state.shards.push_back(std::move(placed));
+    // The default depends on shard 1, which comes first.
+    if (shard.group == kFirstDataGroup)
+      replicas = std::min(state.ReplicasOfAShard(replicas), count);
   }
   state.feature_level = former.feature_level;
   state.limits = former.limits;

@@ -67,18 +67,7 @@ ClusterState RefoundWithShards(ClusterState former, const SlotsByShard& shards,
   for (const auto& [group, slots] : shards) {
     former.shards.push_back({.group = group, .slots = slots, .replicas = {}});
   }
-  ClusterState cluster = RefoundedClusterState(former, std::move(cluster_id), std::move(members));
-  cluster.last_group = std::max(former.last_group, cluster.shards.back().group);
-  replicas = cluster.ReplicasOfAShard(replicas);
-  std::size_t turn = 0;
-  for (ShardPlacement& shard : cluster.shards) {
-    if (shard.group == kFirstDataGroup) continue;
-    shard.replicas.resize(std::min(replicas, cluster.members.size()));
-    for (NodeId& node : shard.replicas) node = cluster.members[turn++ % cluster.members.size()].id;
-    std::ranges::sort(shard.replicas);
-    shard.wanted = shard.replicas;
-  }
-  return cluster;
+  return RefoundedClusterState(former, std::move(cluster_id), std::move(members), replicas);
 }
 
 DirectoryRewrite::DirectoryRewrite(std::filesystem::path data_dir, NodeIdentity marked,

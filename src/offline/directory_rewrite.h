@@ -60,8 +60,7 @@ using SlotsByShard = std::map<GroupId, SlotSet>;
 // Errors: kFailedPrecondition, naming the slots, unless each is in exactly one shard.
 Status CheckSlots(const SlotsByShard& shards);
 
-// As RefoundedClusterState, with `shards` in the place of the former ones. Each but shard 1 is on
-// `replicas` of the members, which take turns, or on all where they are fewer.
+// As RefoundedClusterState, with `shards` in the place of the former ones.
 ClusterState RefoundWithShards(ClusterState former, const SlotsByShard& shards,
                                std::string cluster_id, std::vector<ClusterMember> members,
                                std::size_t replicas);

@@ -161,10 +161,11 @@ ClusterState InitialClusterState(std::string cluster_id, std::vector<ClusterMemb
                                  const ReplicatedLimits& limits);
 
 // How the cluster of `former` goes on as another one, of these members: with its slots and
-// settings, and with every shard on every member. What it knew of nodes that came and went is
-// forgotten.
+// settings. Shard 1 is on all members. Each other shard is on `replicas` of them, as in
+// ReplicasOfAShard, chosen by its id alone so that a standby keeps its shards when others come and
+// go. Nodes that came and went, and moves in progress, are forgotten.
 ClusterState RefoundedClusterState(const ClusterState& former, std::string cluster_id,
-                                   std::vector<ClusterMember> members);
+                                   std::vector<ClusterMember> members, std::size_t replicas = 0);
 
 // Whether `node` is being removed and no shard names it any more. It hears of no further events, so
 // none of its clients may wait in a shard.
