@@ -44,7 +44,7 @@ void RoutingStage::TakeNext() {
   while (next_ < answers_.size() && answers_[next_].unsent == nullptr) ++next_;
   if (next_ == answers_.size()) return Finish();
   turn_ = {.until = calls_.Now() + env().options.request_timeout};
-  const std::optional<TurnedAway> why = answers_[next_].WhyTurnedAway();
+  const std::optional<TurnedAway> why = answers_[next_].outcome.turned_away;
   if (why == TurnedAway::kOverBound || why == TurnedAway::kNoRoom) return Finish();
   if (setup().owner != nullptr && reply_bytes_ >= kStageReplyBytesTarget) {
     answers_[next_].Replace(ReplyOf(TurnedAway::kNoRoom));
@@ -139,7 +139,7 @@ void RoutingStage::Send(GroupId group, const UnsentCommand& command) {
 
 void RoutingStage::OnAnswer(Answer answer) {
   if (answer.unsent != nullptr) command().may_be_applied |= answer.unsent->may_be_applied;
-  if (const std::optional<TurnedAway> why = answer.WhyTurnedAway()) return OnTurnedAway(*why);
+  if (const std::optional<TurnedAway> why = answer.outcome.turned_away) return OnTurnedAway(*why);
   if (Has(spec().flags, CommandFlag::kBlocking)) {
     if (const auto nothing = NothingYet::Decode(answer.Decoded())) return OnNothingYet(*nothing);
   }
@@ -177,7 +177,7 @@ void RoutingStage::Conclude(Answer answer) {
   LeaveLine();
   if (memory_ != nullptr) memory_->EndRead();
   // A client's own number stays valid when it is turned away. A copy may still be on its way.
-  if (command().may_be_applied && IsNotApplied(answer.Decoded())) {
+  if (command().may_be_applied && answer.outcome.IsNotApplied()) {
     answer = {.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated")};
   }
   reply_bytes_ += answer.ReplyBytes();

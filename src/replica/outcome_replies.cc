@@ -43,12 +43,16 @@ std::string ReasonOf(const Reply& error) {
 }
 
 bool IsNotApplied(const Reply& reply) {
-  const ReplyCode code = CodeOf(reply);
-  return code != ReplyCode::kOther && code != ReplyCode::kOutcomeUnknown;
+  return DecodeOutcome(reply).IsNotApplied();
 }
 
-bool IsPermanent(const Reply& error) {
-  return error.text.starts_with("ERR ");
+ReplyOutcome DecodeOutcome(std::string_view error) {
+  if (error.empty()) return {};
+  return {.is_error = true,
+          .code = CodeOf(error),
+          .is_permanent = error.starts_with("ERR "),
+          .turned_away = WhyTurnedAway(error),
+          .room_needed = RoomNeededBy(error)};
 }
 
 Reply AsNotApplied(Reply error) {

@@ -1,6 +1,5 @@
 #include "seshat/routing/call_result.h"
 
-#include <optional>
 #include <utility>
 
 #include "seshat/replica/outcome_replies.h"
@@ -24,12 +23,12 @@ std::unexpected<CallFailure> CallUnavailable(const Error& why) {
 
 CallResult<Reply> ToCallResult(Reply answer) {
   if (!answer.IsError()) return answer;
-  if (const std::optional<TurnedAway> why = WhyTurnedAway(answer)) return CallTurnedAway(*why);
+  const ReplyOutcome outcome = DecodeOutcome(answer);
+  if (outcome.turned_away) return CallTurnedAway(*outcome.turned_away);
   using Kind = CallFailure::Kind;
-  const ReplyCode code = CodeOf(answer);
-  Kind kind = IsPermanent(answer) ? Kind::kPermanent : Kind::kUnavailable;
-  if (code == ReplyCode::kWritesRefused) kind = Kind::kDiskFull;
-  if (code == ReplyCode::kOutcomeUnknown) kind = Kind::kOutcomeUnknown;
+  Kind kind = outcome.is_permanent ? Kind::kPermanent : Kind::kUnavailable;
+  if (outcome.code == ReplyCode::kWritesRefused) kind = Kind::kDiskFull;
+  if (outcome.IsUnknown()) kind = Kind::kOutcomeUnknown;
   return std::unexpected(CallFailure{kind, std::move(answer)});
 }
 

@@ -68,13 +68,14 @@ void Stage::Abandon() {
 void Stage::Settle(std::size_t index, Reply reply) {
   SESHAT_CHECK(!answers_[index].settled);
   answers_[index].settled = true;
-  answers_[index].reply = std::move(reply);
+  answers_[index].Replace(std::move(reply));
 }
 
 void Stage::SettleEncoded(std::size_t index, std::string encoded) {
   SESHAT_CHECK(!answers_[index].settled);
   answers_[index].settled = true;
   answers_[index].encoded = std::move(encoded);
+  answers_[index].outcome = DecodeOutcome(answers_[index].ErrorText());
 }
 
 void Stage::SettleAll(const Reply& reply) {

@@ -63,8 +63,7 @@ Future<Reply> StageMessages::Publish(const StageSetup& setup, std::vector<Stage:
   std::vector<AwaitedCount> counts;
   for (auto& [index, command] : commands_) {
     Stage::Answer& answer = answers[index];
-    if (!answer.encoded.empty()) answer.reply = answer.Decoded();
-    answer.encoded.clear();
+    if (!answer.encoded.empty()) answer.Replace(answer.Decoded());
     // PUBLISH does not depend on the log, but the writes of a client that has gone are given up.
     const bool is_skipped = answer.unsent != nullptr || (is_abandoned && answer.reply.IsError());
     for (const Message& message : command.messages) {
@@ -75,7 +74,7 @@ Future<Reply> StageMessages::Publish(const StageSetup& setup, std::vector<Stage:
         if (message.place && setup.client != nullptr) setup.client->may_have_unsent_messages = true;
         auto others = Broadcast(calls, *message.spec, message.arguments, message.number);
         if (!message.place) {
-          answer.reply = std::move(receivers);
+          answer.Replace(std::move(receivers));
           counts.push_back({&answer.reply, std::move(others)});
         } else if (has_item) {  // in a transaction, PUBLISH counts the receivers of one node
           answer.reply.items[*message.place] = std::move(receivers);

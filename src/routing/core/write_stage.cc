@@ -411,7 +411,7 @@ void WriteStage::PublishAndFinish() {
 
 void WriteStage::OnFinished() {
   if (!is_coordinated()) return;
-  const auto has_run = [](const Stage::Answer& answer) { return answer.ErrorText().empty(); };
+  const auto has_run = [](const Stage::Answer& answer) { return !answer.outcome.is_error; };
   env().Count("cross_shard_transactions_total",
               "Commands of this node's clients that the coordinator has run.",
               static_cast<std::size_t>(std::ranges::count_if(answers_, has_run)));
@@ -463,29 +463,27 @@ void WriteStage::OnShortage(const Open& open, std::size_t bytes) {
 void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   const bool is_of_lane = open.number.session == lane().session();
   Stage::Answer& answer = answers_[open.index];
-  const bool was_turned_away = answer.WhyTurnedAway().has_value();
+  const bool was_turned_away = answer.outcome.turned_away.has_value();
   reply_bytes_ += answer.ReplyBytes();
   // The commands behind a refused one are sent again like those that have found no room.
   if (has_refused_reply_ && was_turned_away) answer.Replace(ReplyOf(TurnedAway::kNoRoom));
-  if (const std::size_t bytes = RoomNeededBy(answer.ErrorText()); bytes > 0)
-    OnShortage(open, bytes);
+  if (answer.outcome.room_needed > 0) OnShortage(open, answer.outcome.room_needed);
   // The stored reply that a repeated command gets does not list the calls of its scripts.
-  if (open.runs_scripts && client() != nullptr &&
-      (may_be_applied_ || CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown)) {
+  if (open.runs_scripts && client() != nullptr && (may_be_applied_ || answer.outcome.IsUnknown())) {
     AuditLostScriptCalls(env(), *client(), *answer.spec);
   }
   // These refusals are not kept under a client's own number, so an earlier copy may still run.
   // Only another attempt can tell.
   if ((is_coordinated() || has_refused_reply_) && !is_of_lane && may_be_applied_ &&
-      !answer.WhyTurnedAway() && IsNotApplied(answer.Decoded())) {
-    const Reply refusal = answer.Decoded();
-    const bool may_pass = CodeOf(refusal) == ReplyCode::kNotApplied && !IsPermanent(refusal);
+      !answer.outcome.turned_away && answer.outcome.IsNotApplied()) {
+    const bool may_pass =
+        answer.outcome.code == ReplyCode::kNotApplied && !answer.outcome.is_permanent;
     answer.Replace(
         may_pass ? ReplyOf(TurnedAway::kBehind)
                  : OutcomeUnknown("a leader was lost, and the command could not be repeated"));
   }
   // Running the read again could show it a later write of its pipeline.
-  if (open.role.only_reads && CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown) {
+  if (open.role.only_reads && answer.outcome.IsUnknown()) {
     std::string reason = ReasonOf(answer.Decoded());
     if (reason.starts_with(kDroppedReplyPrefix)) reason.erase(0, kDroppedReplyPrefix.size());
     answer.Replace(Reply::Error("TRYAGAIN " + reason));
@@ -494,7 +492,7 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   if (refusal != refusals_.end() && (!open.asks_for_reply || was_turned_away)) {
     answer.Replace(std::move(refusal->second));
     turned_away_.push_back(open.number.number);  // the no-op may have been
-  } else if (answer.WhyTurnedAway()) {
+  } else if (answer.outcome.turned_away) {
     answer.unsent = std::make_unique<UnsentCommand>(
         UnsentCommand{.encoded = open.command.substr(0, open.origin_at),
                       .runs_scripts = open.runs_scripts,

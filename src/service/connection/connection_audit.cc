@@ -64,8 +64,8 @@ void ConnectionAudit::OnClosed(const Stage* stage) {
   for (std::size_t i = 0; !pending_.empty() && replies_ <= requests_; ++i, ++replies_) {
     const Stage::Answer* const answer =
         stage != nullptr && i < stage->answers().size() ? &stage->answers()[i] : nullptr;
-    const bool is_refused =
-        answer != nullptr && answer->settled && answer->reply.IsError() && !answer->WhyTurnedAway();
+    const bool is_refused = answer != nullptr && answer->settled && answer->reply.IsError() &&
+                            !answer->outcome.turned_away;
     // The stage may hold only a late step of EXEC, whose error says nothing about the others.
     const bool is_step = is_refused && pending_.front().place &&
                          (answer->spec == nullptr || !answer->spec->node.runs_queue);

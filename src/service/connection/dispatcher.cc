@@ -49,7 +49,7 @@ bool IsUnsent(const Stage::Answer& answer) {
 }
 
 bool IsOverBound(const Stage::Answer& answer) {
-  return IsUnsent(answer) && answer.WhyTurnedAway() == TurnedAway::kOverBound;
+  return IsUnsent(answer) && answer.outcome.turned_away == TurnedAway::kOverBound;
 }
 
 std::expected<const ShardRoute*, Reply> RouteOf(const QueuedTransaction& queued,
@@ -524,7 +524,7 @@ bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
   if (!HasUnsent(done)) return false;
   const auto next = std::ranges::find_if(done.answers(), IsUnsent);
   if (next == done.answers().end() || IsOverBound(*next) ||
-      next->WhyTurnedAway() == TurnedAway::kNoRoom) {
+      next->outcome.turned_away == TurnedAway::kNoRoom) {
     TakePostponed(done);
   } else {
     Route(done.TakeAnswers(), waits_until);

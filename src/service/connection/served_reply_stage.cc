@@ -40,12 +40,12 @@ void ServedReplyStage::Start() {
 }
 
 void ServedReplyStage::OnRead(Answer answer) {
-  if (answer.ErrorText().empty()) {
+  if (!answer.outcome.is_error) {
     answer.encoded.empty() ? Settle(0, std::move(answer.reply))
                            : SettleEncoded(0, std::move(answer.encoded));
     return Finish();
   }
-  const bool is_gone = CodeOf(answer.ErrorText()) == ReplyCode::kOutcomeUnknown;
+  const bool is_gone = answer.outcome.IsUnknown();
   if (!is_gone && !env().stopping && env().Now() < gives_up_at_) return StartSoon();
   SettleAll(OutcomeUnknown("the reply could not be read: " + ReasonOf(answer.Decoded())));
 }

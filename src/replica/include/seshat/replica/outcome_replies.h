@@ -2,10 +2,13 @@
 // nobody can say. Source: docs/design.md#retries.
 #pragma once
 
+#include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "seshat/base/error.h"
+#include "seshat/keyspace/shard_state.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -44,11 +47,26 @@ inline ReplyCode CodeOf(const Reply& reply) {
   return reply.IsError() ? CodeOf(reply.text) : ReplyCode::kOther;
 }
 
+// All that routing acts on in a reply. The default is that of a reply that is no error.
+struct ReplyOutcome {
+  bool is_error = false;
+  ReplyCode code = ReplyCode::kOther;
+  bool is_permanent = false;  // it is about the request, not about the state of a node or shard
+  std::optional<TurnedAway> turned_away = {};
+  std::size_t room_needed = 0;  // as in NoRoomFor
+
+  bool IsNotApplied() const { return code != ReplyCode::kOther && !IsUnknown(); }
+  bool IsUnknown() const { return code == ReplyCode::kOutcomeUnknown; }
+};
+// `error` is the text of an error reply, or empty.
+ReplyOutcome DecodeOutcome(std::string_view error);
+inline ReplyOutcome DecodeOutcome(const Reply& reply) {
+  return reply.IsError() ? DecodeOutcome(reply.text) : ReplyOutcome();
+}
+
 // The `why` of one of the errors above.
 std::string ReasonOf(const Reply& error);
 bool IsNotApplied(const Reply& reply);
-// Whether the error is about the request, and not about the state of a node or shard.
-bool IsPermanent(const Reply& error);
 // For the error of a step after which the client's command is certainly not applied, whatever has
 // become of the step itself.
 Reply AsNotApplied(Reply error);
