@@ -53,6 +53,15 @@ foreach(part sim cmd/seshat tests bench/native)
   endif()
 endforeach()
 
+# No command of a client passes through these, and -O1 compiles them a third faster.
+if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
+  foreach(target seshat seshat_admin seshat_balance seshat_config seshat_node seshat_operations)
+    if(TARGET ${target})
+      target_compile_options(${target} PRIVATE -O1)
+    endif()
+  endforeach()
+endif()
+
 # scripts/find-seeded-bugs builds a copy that has only the simulator.
 if(TARGET seshat)
   include(cmake/Install.cmake)
