@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <chrono>
 #include <utility>
 #include <vector>
 
@@ -128,13 +130,8 @@ Status OutboundStream::Call(std::string& request, MonotonicTime deadline, Done& 
           fmt::format("{} bytes are waiting for node {}", queue_.bytes(), peer_.value()));
     }
     ++next_call_id_;
-    PendingCall call{.done = std::move(done), .timer = std::nullopt};
-    if (deadline != kNever) {
-      call.timer = context_->timers.At(deadline, [weak = weak_from_this(), call_id] {
-        if (const auto stream = weak.lock()) stream->ExpireCall(call_id);
-      });
-    }
-    calls_.emplace(call_id, std::move(call));
+    calls_.emplace(call_id, PendingCall{.done = std::move(done), .deadline = deadline});
+    ScheduleExpiry(deadline);
     is_large = queue_.IsWorthAWrite();
   }
   is_large ? Flush() : FlushAfterTurn();
@@ -300,7 +297,6 @@ void OutboundStream::FinishCall(Payload reply) {
     call = std::move(place->second);
     calls_.erase(place);
   }
-  if (call.timer) context_->timers.Cancel(*call.timer);
   if (reply.broken) {
     call.done(MakeError(ErrorCode::kOutcomeUnknown,
                         fmt::format("node {} gave up the request", peer_.value())));
@@ -309,25 +305,42 @@ void OutboundStream::FinishCall(Payload reply) {
   }
 }
 
-void OutboundStream::ExpireCall(std::uint64_t call_id) {
-  Done done;
-  bool never_left = false;
+void OutboundStream::ScheduleExpiry(MonotonicTime when) {
+  if (when >= next_expiry_) return;
+  next_expiry_ = when;
+  context_->timers.At(when, [weak = weak_from_this(), when] {
+    if (const auto stream = weak.lock()) stream->ExpireCalls(when);
+  });
+}
+
+void OutboundStream::ExpireCalls(MonotonicTime scheduled_for) {
+  // Each run looks at all calls while it holds the lock.
+  constexpr Duration kIntervalMin = std::chrono::milliseconds(5);
+  std::vector<std::pair<Done, bool>> expired;
   {
     MutexLock lock(mutex_);
-    const auto place = calls_.find(call_id);
-    if (place == calls_.end()) return;
-    done = std::move(place->second.done);
-    calls_.erase(place);
-    never_left = queue_.Cancel(call_id);
+    if (scheduled_for != next_expiry_) return;  // an earlier timer has replaced this one
+    next_expiry_ = kNever;
+    const MonotonicTime now = context_->clock.Now();
+    MonotonicTime earliest = kNever;
+    for (auto place = calls_.begin(); place != calls_.end();) {
+      auto& [call_id, call] = *place;
+      if (call.deadline > now) {
+        earliest = std::min(earliest, call.deadline);
+        ++place;
+      } else {
+        expired.emplace_back(std::move(call.done), queue_.Cancel(call_id));
+        place = calls_.erase(place);
+      }
+    }
+    ScheduleExpiry(std::max(earliest, now + kIntervalMin));
   }
-  if (never_left) {
-    done(MakeError(
-        ErrorCode::kUnavailable,
-        fmt::format("the deadline passed before the request left for node {}", peer_.value())));
-  } else {
-    done(MakeError(
-        ErrorCode::kOutcomeUnknown,
-        fmt::format("the deadline passed without an answer from node {}", peer_.value())));
+  for (auto& [done, never_left] : expired) {
+    done(
+        MakeError(never_left ? ErrorCode::kUnavailable : ErrorCode::kOutcomeUnknown,
+                  fmt::format("the deadline passed {} node {}",
+                              never_left ? "before the request left for" : "without an answer from",
+                              peer_.value())));
   }
 }
 
@@ -354,7 +367,6 @@ void OutboundStream::OnDone() {
   metrics_.queue_bytes.Set(0);
   owner_->OnStreamEnd(*this, why);
   for (EndedCall& each : ended) {
-    if (each.call.timer) context->timers.Cancel(*each.call.timer);
     each.call.done(
         MakeError(each.never_left ? ErrorCode::kUnavailable : ErrorCode::kOutcomeUnknown,
                   fmt::format("the stream to node {} broke: {}", peer_.value(), why.message())));

@@ -74,7 +74,7 @@ class OutboundStream final : public PeerConnectionHandler,
   enum class Phase { kAwaitChallenge, kAwaitWelcome, kOpen };
   struct PendingCall {
     Done done;
-    std::optional<TimerQueue::Id> timer;
+    MonotonicTime deadline;
   };
 
   void PrepareHello(NodeId to);
@@ -84,7 +84,9 @@ class OutboundStream final : public PeerConnectionHandler,
   Status HandleChallenge(const v1::Challenge& challenge);
   Status HandleFrames(v1::FrameBatch& batch);
   void FinishCall(Payload reply);
-  void ExpireCall(std::uint64_t call_id);
+  // One timer serves all calls, so a call that is answered in time sets and cancels none.
+  void ScheduleExpiry(MonotonicTime when) SESHAT_REQUIRES(mutex_);
+  void ExpireCalls(MonotonicTime scheduled_for);
   void WriteHandshake(v1::PeerMessage message);
   // Writes what is queued, unless another thread does.
   void Flush();
@@ -126,6 +128,7 @@ class OutboundStream final : public PeerConnectionHandler,
   SendQueue queue_ SESHAT_GUARDED_BY(mutex_);
   std::uint64_t next_call_id_ SESHAT_GUARDED_BY(mutex_) = 1;
   std::unordered_map<std::uint64_t, PendingCall> calls_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime next_expiry_ SESHAT_GUARDED_BY(mutex_) = kNever;
 };
 
 }  // namespace seshat

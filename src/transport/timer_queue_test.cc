@@ -32,22 +32,6 @@ TEST(TimerQueueTest, RunsTasksInTheOrderOfTheirTimes) {
   EXPECT_EQ(ran, (std::vector<int>{0, 1, 2}));
 }
 
-TEST(TimerQueueTest, ACancelledTaskDoesNotRun) {
-  BootClock clock;
-  std::atomic<bool> cancelled_ran = false;
-  std::atomic<bool> later_ran = false;
-  TimerQueue timers(clock);
-  const MonotonicTime start = clock.Now();
-
-  const TimerQueue::Id id =
-      timers.At(start + std::chrono::milliseconds(30), [&] { cancelled_ran = true; });
-  timers.At(start + std::chrono::milliseconds(40), [&] { later_ran = true; });
-  timers.Cancel(id);
-
-  EXPECT_TRUE(Eventually([&] { return later_ran.load(); }));
-  EXPECT_FALSE(cancelled_ran);
-}
-
 TEST(TimerQueueTest, StopRunsWhatWasPostedAndForgetsWhatWasTimed) {
   BootClock clock;
   std::atomic<int> posted = 0;

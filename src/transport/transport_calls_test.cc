@@ -112,6 +112,32 @@ TEST_P(TransportCallTest, ACallWithoutAnAnswerIsUnknownAtItsDeadline) {
   EXPECT_EQ(Ask("y").get().value(), "re:y") << "the late answer belongs to nobody";
 }
 
+TEST_P(TransportCallTest, EachOfSeveralCallsEndsAtItsOwnDeadline) {
+  RecordingHandler::Reply to_patient;
+  std::vector<RecordingHandler::Reply> held;
+  b.handler.on_call = [&](NodeId, CallKind, std::string request, RecordingHandler::Reply reply) {
+    if (request == "release") {
+      to_patient("in time");
+      held.clear();
+      reply("released");
+    } else if (request == "patient") {
+      to_patient = std::move(reply);
+    } else {
+      held.push_back(std::move(reply));
+    }
+  };
+  Connect();
+
+  auto patient = Ask("patient", std::chrono::minutes(10));
+  auto later = Ask("later", std::chrono::milliseconds(400));
+  auto sooner = Ask("sooner", std::chrono::milliseconds(200));
+
+  EXPECT_EQ(CodeOf(sooner), ErrorCode::kOutcomeUnknown);
+  EXPECT_EQ(CodeOf(later), ErrorCode::kOutcomeUnknown);
+  EXPECT_EQ(Ask("release").get().value(), "released");
+  EXPECT_EQ(patient.get().value(), "in time");
+}
+
 TEST_P(TransportCallTest, ADroppedReplyBreaksTheCallAtOnce) {
   b.handler.on_call = [](NodeId, CallKind, std::string, RecordingHandler::Reply) {};
   Connect();
