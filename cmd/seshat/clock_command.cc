@@ -9,6 +9,7 @@
 #include "operator_commands.h"
 #include "seshat/cluster/clock_skew.h"
 #include "seshat/runtime/retry.h"
+#include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
 namespace {
@@ -42,7 +43,8 @@ Result<OperatorAnswer> ConfirmCorrection(const OperatorClient& asked) {
 }
 
 CommandResult RunClockCorrect(const OperatorClient& asked, bool as_json) {
-  auto answer = SendInTurn(Idempotent::kYes, [&] { return asked.CorrectClock(); });
+  auto answer =
+      SendInTurn(Idempotent::kYes, [&] { return asked.Change(v1::CorrectClockRequest()); });
   if (IsDone(answer)) answer = AwaitChange(asked, CorrectionProgress);
   if (IsDone(answer)) answer = ConfirmCorrection(asked);
   const AnswerAsJson to_json = [](const OperatorAnswer& given) {

@@ -26,7 +26,7 @@ OperatorAnswer TransferFailed(std::string problem) {
 Result<OperatorAnswer> FollowToLeader(const OperatorClient& node,
                                       const v1::TransferLeadershipRequest& request,
                                       v1::TransferLeadershipResponse& response) {
-  Result<OperatorAnswer> answer = node.TransferLeadership(request, response);
+  Result<OperatorAnswer> answer = node.Change(request, &response);
   for (int hop = 0; answer && answer->outcome == ControlOutcome::kNotLeader; ++hop) {
     if (answer->leader_address.empty()) {
       return TransferFailed(answer->problem + ", whose internal address is not known");
@@ -37,8 +37,7 @@ Result<OperatorAnswer> FollowToLeader(const OperatorClient& node,
                       "address of its own (advertise_internal_addr)?",
                       answer->problem, kHopsMax + 1));
     }
-    Result<OperatorAnswer> next =
-        node.At(answer->leader_address).TransferLeadership(request, response);
+    Result<OperatorAnswer> next = node.At(answer->leader_address).Change(request, &response);
     if (!next) {
       return TransferFailed(fmt::format("{}, and it could not be asked: {}", answer->problem,
                                         next.error().message()));

@@ -88,8 +88,7 @@ CommandResult RunSlotMove(const OperatorClient& asked, const ShardFlags& flags, 
   request.set_slots(flags.slots);
   request.set_to_shard(flags.to_shard);
   v1::MoveSlotsResponse response;
-  const auto answer =
-      SendInTurn(Idempotent::kNo, [&] { return asked.MoveSlots(request, response); });
+  const auto answer = SendInTurn(Idempotent::kNo, [&] { return asked.Change(request, &response); });
   return FollowMove(asked, answer, flags, flags.to_shard, as_json, response.move_id());
 }
 
@@ -97,7 +96,7 @@ CommandResult RunShardCancel(const OperatorClient& asked, const ShardFlags& flag
   v1::CancelMoveRequest request;
   request.set_shard_id(flags.shard);
   v1::CancelMoveResponse move;
-  auto answer = SendInTurn(Idempotent::kNo, [&] { return asked.CancelMove(request, move); });
+  auto answer = SendInTurn(Idempotent::kNo, [&] { return asked.Change(request, &move); });
   v1::ShardReport source;
   if (IsDone(answer)) {
     answer = AwaitChange(asked, [&](const v1::StatusReport& status) {
@@ -135,8 +134,7 @@ CommandResult RunShardSplit(const OperatorClient& asked, const ShardFlags& flags
   request.set_shard_id(flags.shard);
   request.set_slots(flags.slots);
   v1::SplitShardResponse response;
-  const auto answer =
-      SendInTurn(Idempotent::kNo, [&] { return asked.SplitShard(request, response); });
+  const auto answer = SendInTurn(Idempotent::kNo, [&] { return asked.Change(request, &response); });
   return FollowMove(asked, answer, flags, response.shard_id(), as_json, response.move_id());
 }
 

@@ -1,12 +1,15 @@
 #include "seshat/rpc/operator_client.h"
 
 #include <fmt/format.h>
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
 #include <grpcpp/completion_queue.h>
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/security/credentials.h>
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -98,9 +101,42 @@ Status StatusOfStep(const Result<OperatorAnswer>& answer) {
                    answer->problem);
 }
 
+// Each method of the operators' services has its own type of request.
+const google::protobuf::MethodDescriptor& MethodOf(const google::protobuf::Message& request) {
+  for (const auto* file :
+       {v1::StatusRequest::descriptor()->file(), v1::ExportRequest::descriptor()->file()}) {
+    const google::protobuf::ServiceDescriptor& service = *file->service(0);
+    for (int i = 0; i < service.method_count(); ++i) {
+      if (service.method(i)->input_type() == request.GetDescriptor()) return *service.method(i);
+    }
+  }
+  SESHAT_CHECK_MSG(false, "no method takes this request");
+}
+
+std::string PathOf(const google::protobuf::Message& request) {
+  const google::protobuf::MethodDescriptor& method = MethodOf(request);
+  return fmt::format("/{}/{}", method.service()->full_name(), method.name());
+}
+
+// Gives `take` the chunks of a stream, and cancels the call if it fails or a chunk is damaged.
+template <typename Chunk, typename Take>
+Status ReadChunks(grpc::ClientReader<Chunk>& reader, grpc::ClientContext& context,
+                  const Take& take) {
+  for (Chunk chunk; reader.Read(&chunk);) {
+    Status taken = ChunkChecksum(chunk.data()) == chunk.crc32()
+                       ? take(chunk)
+                       : MakeError(ErrorCode::kUnavailable, "a chunk was damaged on its way");
+    if (taken) continue;
+    context.TryCancel();
+    reader.Finish();
+    return taken;
+  }
+  return {};
+}
+
 }  // namespace
 
-void OperatorClient::Prove(const char* method, grpc::ClientContext& context) const {
+void OperatorClient::Prove(const std::string& method, grpc::ClientContext& context) const {
   const auto [current, next] = secrets();
   if (current.empty()) return;
   const auto since_epoch = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -110,10 +146,11 @@ void OperatorClient::Prove(const char* method, grpc::ClientContext& context) con
   context.AddMetadata(kNextProofKey, MakeOperatorProof(next, method, {since_epoch.count()}));
 }
 
-template <typename Request, typename Response>
-Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& request,
-                                            Response& response, Duration timeout) const {
-  grpc::TemplatedGenericStub<Request, Response> stub(ChannelTo(address_, tls()));
+Result<OperatorAnswer> OperatorClient::Call(const Message& request, Message& response,
+                                            Duration timeout) const {
+  SESHAT_CHECK(MethodOf(request).output_type() == response.GetDescriptor());
+  const std::string method = PathOf(request);
+  grpc::TemplatedGenericStub<Message, Message> stub(ChannelTo(address_, tls()));
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + timeout);
   Prove(method, context);
@@ -129,54 +166,59 @@ Result<OperatorAnswer> OperatorClient::Call(const char* method, const Request& r
   return AnswerOf(status, context, address_);
 }
 
-template <typename Response, typename Request>
-Result<Response> OperatorClient::Read(const char* method, const Request& request) const {
+template <typename Response>
+Result<Response> OperatorClient::Read(const Message& request) const {
   Response response;
-  const Result<OperatorAnswer> answer = Call(method, request, response, kStatusTimeout);
-  if (!answer) return std::unexpected(answer.error());
-  if (answer->outcome == ControlOutcome::kDone) return response;
-  return MakeError(ErrorCode::kUnavailable, answer->problem);
+  SESHAT_TRY_ASSIGN(const OperatorAnswer answer, Call(request, response, kStatusTimeout));
+  if (answer.outcome == ControlOutcome::kDone) return response;
+  return MakeError(ErrorCode::kUnavailable, answer.problem);
+}
+
+template <typename Response>
+Result<Response> OperatorClient::RunBackupStep(const Message& request, Duration timeout) const {
+  Response response;
+  SESHAT_TRY(StatusOfStep(Call(request, response, timeout)));
+  return response;
 }
 
 Result<v1::StatusReport> OperatorClient::GetStatus() const {
-  return Read<v1::StatusReport>("/seshat.v1.Cluster/Status", v1::StatusRequest());
+  return Read<v1::StatusReport>(v1::StatusRequest());
 }
 
 Result<v1::ListMembersResponse> OperatorClient::ListMembers() const {
-  return Read<v1::ListMembersResponse>("/seshat.v1.Cluster/ListMembers", v1::ListMembersRequest());
+  return Read<v1::ListMembersResponse>(v1::ListMembersRequest());
 }
 
 Result<v1::InquiryResponse> OperatorClient::Inquire(const v1::InquiryRequest& request) const {
-  return Read<v1::InquiryResponse>("/seshat.v1.Cluster/Inquire", request);
+  return Read<v1::InquiryResponse>(request);
 }
 
-Result<OperatorAnswer> OperatorClient::TransferLeadership(
-    const v1::TransferLeadershipRequest& request, v1::TransferLeadershipResponse& response) const {
-  return Call("/seshat.v1.Cluster/TransferLeadership", request, response, kChangeTimeout);
+Result<v1::ListShardsResponse> OperatorClient::ListShards() const {
+  return Read<v1::ListShardsResponse>(v1::ListShardsRequest());
+}
+
+Result<OperatorAnswer> OperatorClient::Change(const Message& request, Message* response) const {
+  const std::unique_ptr<Message> unwanted(google::protobuf::MessageFactory::generated_factory()
+                                              ->GetPrototype(MethodOf(request).output_type())
+                                              ->New());
+  return Call(request, response == nullptr ? *unwanted : *response, kChangeTimeout);
 }
 
 Result<OperatorAnswer> OperatorClient::TakeSnapshot(v1::TakeSnapshotResponse& response) const {
-  return Call("/seshat.v1.Snapshots/TakeSnapshot", v1::TakeSnapshotRequest(), response,
-              kSnapshotTimeout);
+  return Call(v1::TakeSnapshotRequest(), response, kSnapshotTimeout);
 }
 
 Result<v1::BeginBackupResponse> OperatorClient::BeginBackup() const {
-  v1::BeginBackupResponse response;
-  SESHAT_TRY(StatusOfStep(Call("/seshat.v1.Snapshots/BeginBackup", v1::BeginBackupRequest(),
-                               response, kSnapshotTimeout)));
-  return response;
+  return RunBackupStep<v1::BeginBackupResponse>(v1::BeginBackupRequest(), kSnapshotTimeout);
 }
 
 Result<v1::PinGroupsResponse> OperatorClient::PinGroups(const v1::PinGroupsRequest& request) const {
-  v1::PinGroupsResponse response;
-  SESHAT_TRY(StatusOfStep(Call("/seshat.v1.Snapshots/PinGroups", request, response, kPinTimeout)));
-  return response;
+  return RunBackupStep<v1::PinGroupsResponse>(request, kPinTimeout);
 }
 
 Result<v1::ReadRowsResponse> OperatorClient::ReadRows(const v1::ReadRowsRequest& request) const {
-  v1::ReadRowsResponse response;
-  SESHAT_TRY(
-      StatusOfStep(Call("/seshat.v1.Snapshots/ReadRows", request, response, kSnapshotTimeout)));
+  SESHAT_TRY_ASSIGN(v1::ReadRowsResponse response,
+                    RunBackupStep<v1::ReadRowsResponse>(request, kSnapshotTimeout));
   if (RowsChecksum(response) == response.crc32()) return response;
   return MakeError(ErrorCode::kUnavailable, "rows were damaged on their way");
 }
@@ -187,18 +229,9 @@ Status OperatorClient::ReadSnapshot(
   const std::unique_ptr<v1::Snapshots::Stub> stub =
       v1::Snapshots::NewStub(ChannelTo(address_, tls()));
   grpc::ClientContext context;
-  Prove("/seshat.v1.Snapshots/ReadSnapshot", context);
+  Prove(PathOf(request), context);
   const auto reader = stub->ReadSnapshot(&context, request);
-  v1::BackupChunk chunk;
-  while (reader->Read(&chunk)) {
-    Status taken = ChunkChecksum(chunk.data()) == chunk.crc32()
-                       ? take(chunk)
-                       : MakeError(ErrorCode::kUnavailable, "a chunk was damaged on its way");
-    if (taken) continue;
-    context.TryCancel();
-    reader->Finish();
-    return taken;
-  }
+  SESHAT_TRY(ReadChunks(*reader, context, take));
   const grpc::Status status = reader->Finish();
   switch (status.error_code()) {
     case grpc::StatusCode::OK:
@@ -214,95 +247,25 @@ Status OperatorClient::ReadSnapshot(
   }
 }
 
-template <typename Open>
-Status OperatorClient::ReadExport(const char* method, const Open& open,
-                                  const ExportSink& sink) const {
+template <typename Request, typename Open>
+Status OperatorClient::ReadExport(const Request& request, Open open, const ExportSink& sink) const {
   const std::unique_ptr<v1::Snapshots::Stub> stub =
       v1::Snapshots::NewStub(ChannelTo(address_, tls()));
   grpc::ClientContext context;
-  Prove(method, context);
-  const auto reader = open(*stub, context);
-  v1::ExportChunk chunk;
-  while (reader->Read(&chunk)) {
-    Status taken = ChunkChecksum(chunk.data()) == chunk.crc32()
-                       ? sink(chunk.data(), chunk.keys())
-                       : MakeError(ErrorCode::kUnavailable, "a chunk was damaged on its way");
-    if (taken) continue;
-    context.TryCancel();
-    reader->Finish();
-    return taken;
-  }
+  Prove(PathOf(request), context);
+  const auto reader = std::invoke(open, *stub, &context, request);
+  const auto take = [&](const v1::ExportChunk& chunk) { return sink(chunk.data(), chunk.keys()); };
+  SESHAT_TRY(ReadChunks(*reader, context, take));
   return StatusOfStep(AnswerOf(reader->Finish(), context, address_));
 }
 
 Status OperatorClient::Export(const v1::ExportRequest& request, const ExportSink& sink) const {
-  const auto open = [&](v1::Snapshots::Stub& stub, grpc::ClientContext& context) {
-    return stub.Export(&context, request);
-  };
-  return ReadExport("/seshat.v1.Snapshots/Export", open, sink);
+  return ReadExport(request, &v1::Snapshots::Stub::Export, sink);
 }
 
 Status OperatorClient::ReadExportPart(const v1::ExportPartRequest& request,
                                       const ExportSink& sink) const {
-  const auto open = [&](v1::Snapshots::Stub& stub, grpc::ClientContext& context) {
-    return stub.ReadExportPart(&context, request);
-  };
-  return ReadExport("/seshat.v1.Snapshots/ReadExportPart", open, sink);
-}
-
-Result<OperatorAnswer> OperatorClient::Change(const v1::AddMemberRequest& request) const {
-  v1::AddMemberResponse response;
-  return Call("/seshat.v1.Cluster/AddMember", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::Change(const v1::ReplaceMemberRequest& request) const {
-  v1::ReplaceMemberResponse response;
-  return Call("/seshat.v1.Cluster/ReplaceMember", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::Change(const v1::RemoveMemberRequest& request) const {
-  v1::RemoveMemberResponse response;
-  return Call("/seshat.v1.Cluster/RemoveMember", request, response, kChangeTimeout);
-}
-
-Result<v1::ListShardsResponse> OperatorClient::ListShards() const {
-  return Read<v1::ListShardsResponse>("/seshat.v1.Cluster/ListShards", v1::ListShardsRequest());
-}
-
-Result<OperatorAnswer> OperatorClient::SplitShard(const v1::SplitShardRequest& request,
-                                                  v1::SplitShardResponse& response) const {
-  return Call("/seshat.v1.Cluster/SplitShard", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::CancelMove(const v1::CancelMoveRequest& request,
-                                                  v1::CancelMoveResponse& response) const {
-  return Call("/seshat.v1.Cluster/CancelMove", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::CorrectClock() const {
-  v1::CorrectClockResponse response;
-  return Call("/seshat.v1.Cluster/CorrectClock", v1::CorrectClockRequest(), response,
-              kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::Change(const v1::SetSettingRequest& request) const {
-  v1::SetSettingResponse response;
-  return Call("/seshat.v1.Cluster/SetSetting", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::Change(const v1::UnsetSettingRequest& request) const {
-  v1::UnsetSettingResponse response;
-  return Call("/seshat.v1.Cluster/UnsetSetting", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::MoveSlots(const v1::MoveSlotsRequest& request,
-                                                 v1::MoveSlotsResponse& response) const {
-  return Call("/seshat.v1.Cluster/MoveSlots", request, response, kChangeTimeout);
-}
-
-Result<OperatorAnswer> OperatorClient::Change(const v1::MoveReplicaRequest& request) const {
-  v1::MoveReplicaResponse response;
-  return Call("/seshat.v1.Cluster/MoveReplica", request, response, kChangeTimeout);
+  return ReadExport(request, &v1::Snapshots::Stub::ReadExportPart, sink);
 }
 
 }  // namespace seshat

@@ -137,7 +137,7 @@ TEST_F(OperatorServicesTest, TheNodeIsAskedAndItsAnswersComeBack) {
   EXPECT_EQ(client.Change(add)->outcome, ControlOutcome::kDone);
   EXPECT_EQ(client.Change(replace)->outcome, ControlOutcome::kDone);
   EXPECT_EQ(client.Change(Removal(4))->outcome, ControlOutcome::kDone);
-  EXPECT_EQ(client.TransferLeadership(transfer, transferred)->outcome, ControlOutcome::kDone);
+  EXPECT_EQ(client.Change(transfer, &transferred)->outcome, ControlOutcome::kDone);
   EXPECT_EQ(client.TakeSnapshot(taken)->outcome, ControlOutcome::kDone);
 
   EXPECT_EQ(members->nodes(0).node_id(), 8);
@@ -161,7 +161,7 @@ TEST_F(OperatorServicesTest, EachOutcomeIsUnderstoodOnTheOtherSide) {
         ControlOutcome::kFailed, ControlOutcome::kUnknown}) {
     node_.outcome = outcome;
 
-    const Result<OperatorAnswer> answer = client.TransferLeadership(request, response);
+    const Result<OperatorAnswer> answer = client.Change(request, &response);
 
     ASSERT_TRUE(answer) << answer.error().message();
     EXPECT_EQ(answer->outcome, outcome);
@@ -214,7 +214,7 @@ TEST_F(OperatorServicesTest, WithASecretWhoDoesNotProveItIsRefused) {
          {stranger.Change(Removal(4)).error(), stranger.Change(v1::AddMemberRequest()).error(),
           stranger.Change(v1::ReplaceMemberRequest()).error(), stranger.GetStatus().error(),
           stranger.ListMembers().error(), stranger.TakeSnapshot(taken).error(),
-          stranger.TransferLeadership(v1::TransferLeadershipRequest(), transferred).error()}) {
+          stranger.Change(v1::TransferLeadershipRequest(), &transferred).error()}) {
       EXPECT_EQ(refusal.code(), ErrorCode::kPermissionDenied);
       EXPECT_THAT(refusal.message(), AllOf(HasSubstr(address), HasSubstr("--cluster-secret-file")));
     }

@@ -12,6 +12,10 @@
 #include "seshat/base/time.h"
 #include "seshat/rpc/export_source.h"
 
+namespace google::protobuf {
+class Message;
+}  // namespace google::protobuf
+
 namespace grpc {
 class ClientContext;
 }  // namespace grpc
@@ -21,23 +25,11 @@ namespace seshat {
 class TlsContext;
 
 namespace v1 {
-class AddMemberRequest;
-class CancelMoveRequest;
-class CancelMoveResponse;
 class InquiryRequest;
 class InquiryResponse;
 class ListMembersResponse;
 class ListShardsResponse;
-class MoveReplicaRequest;
-class MoveSlotsRequest;
-class MoveSlotsResponse;
-class RemoveMemberRequest;
-class ReplaceMemberRequest;
-class SplitShardRequest;
-class SplitShardResponse;
 class StatusReport;
-class TransferLeadershipRequest;
-class TransferLeadershipResponse;
 class ReadSnapshotRequest;
 class BackupChunk;
 class BeginBackupResponse;
@@ -46,8 +38,6 @@ class PinGroupsResponse;
 class ReadRowsRequest;
 class ReadRowsResponse;
 class TakeSnapshotResponse;
-class SetSettingRequest;
-class UnsetSettingRequest;
 }  // namespace v1
 
 // What a node made of a request.
@@ -83,9 +73,11 @@ class OperatorClient {
   Result<v1::StatusReport> GetStatus() const;
   Result<v1::ListMembersResponse> ListMembers() const;
   Result<v1::InquiryResponse> Inquire(const v1::InquiryRequest& request) const;
-  // The response is set when it is done.
-  Result<OperatorAnswer> TransferLeadership(const v1::TransferLeadershipRequest& request,
-                                            v1::TransferLeadershipResponse& response) const;
+  Result<v1::ListShardsResponse> ListShards() const;
+  // Calls the method of the Cluster service that takes this type of request. `response`, if given,
+  // has that method's type of response, and is set when the change is done.
+  Result<OperatorAnswer> Change(const google::protobuf::Message& request,
+                                google::protobuf::Message* response = nullptr) const;
   Result<OperatorAnswer> TakeSnapshot(v1::TakeSnapshotResponse& response) const;
   // Gives `take` the chunks of a snapshot, each checked, until it has all or `take` fails.
   // Errors: those of `take`; kUnavailable: it broke off, go on behind the last chunk; kNotFound:
@@ -99,32 +91,19 @@ class OperatorClient {
   // Errors: those of `sink` and of a backup's steps. Neither has a timeout.
   Status Export(const v1::ExportRequest& request, const ExportSink& sink) const;
   Status ReadExportPart(const v1::ExportPartRequest& request, const ExportSink& sink) const;
-  Result<OperatorAnswer> Change(const v1::AddMemberRequest& request) const;
-  Result<OperatorAnswer> Change(const v1::ReplaceMemberRequest& request) const;
-  Result<OperatorAnswer> Change(const v1::RemoveMemberRequest& request) const;
-  Result<v1::ListShardsResponse> ListShards() const;
-  Result<OperatorAnswer> SplitShard(const v1::SplitShardRequest& request,
-                                    v1::SplitShardResponse& response) const;
-  Result<OperatorAnswer> MoveSlots(const v1::MoveSlotsRequest& request,
-                                   v1::MoveSlotsResponse& response) const;
-  Result<OperatorAnswer> CancelMove(const v1::CancelMoveRequest& request,
-                                    v1::CancelMoveResponse& response) const;
-  Result<OperatorAnswer> CorrectClock() const;
-  Result<OperatorAnswer> Change(const v1::SetSettingRequest& request) const;
-  Result<OperatorAnswer> Change(const v1::UnsetSettingRequest& request) const;
-  Result<OperatorAnswer> Change(const v1::MoveReplicaRequest& request) const;
 
  private:
-  // Proves the secret for a call of `method` that begins now.
-  void Prove(const char* method, grpc::ClientContext& context) const;
-  template <typename Response, typename Request>
-  Result<Response> Read(const char* method, const Request& request) const;
-  template <typename Request, typename Response>
-  Result<OperatorAnswer> Call(const char* method, const Request& request, Response& response,
-                              Duration timeout) const;
+  using Message = google::protobuf::Message;
 
-  template <typename Open>
-  Status ReadExport(const char* method, const Open& open, const ExportSink& sink) const;
+  // Proves the secret for a call of `method` that begins now.
+  void Prove(const std::string& method, grpc::ClientContext& context) const;
+  Result<OperatorAnswer> Call(const Message& request, Message& response, Duration timeout) const;
+  template <typename Response>
+  Result<Response> Read(const Message& request) const;
+  template <typename Response>
+  Result<Response> RunBackupStep(const Message& request, Duration timeout) const;
+  template <typename Request, typename Open>
+  Status ReadExport(const Request& request, Open open, const ExportSink& sink) const;
 
   std::string address_;
   SharedSecrets cluster_secret_;
