@@ -81,14 +81,7 @@ std::vector<Future<Reply>> ShardViews::Read(int database, Arguments command) con
 
 Future<Reply> ShardViews::Send(NodeId node, const PinnedRead& read, Duration timeout) const {
   if (node == calls_.env().options.node) return ServePinnedRead(calls_, read);
-  Future<Reply> reply;
-  calls_.routing().Forward(
-      node, EncodePeerRequest(read), calls_.Now() + timeout,
-      calls_.lane().Bind([done = PromiseOf(reply)](const ForwardReply& answer) mutable {
-        done(answer.replies.size() == 1 ? DecodeForwardedReply(answer.replies.front())
-                                        : ReplyOf(TurnedAway::kElsewhere));
-      }));
-  return reply;
+  return calls_.RunOn(node, read, timeout, ReplyOf(TurnedAway::kElsewhere));
 }
 
 }  // namespace seshat

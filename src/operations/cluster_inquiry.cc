@@ -3,12 +3,12 @@
 #include <fmt/format.h>
 
 #include <cstdint>
+#include <future>
 #include <map>
 #include <memory>
 #include <set>
 
 #include "seshat/base/check.h"
-#include "seshat/base/mutex.h"
 
 namespace seshat {
 namespace {
@@ -25,36 +25,6 @@ std::string EncodeMissing(const std::string& why) {
   answer.set_missing(why);
   return answer.SerializeAsString();
 }
-
-// Shared with the calls, which may end after the inquiry.
-// Threads: thread-safe.
-class InquiryReplies {
- public:
-  using ByNode = std::map<NodeId, Result<std::string>>;
-
-  InquiryReplies(const Clock& clock, MonotonicTime deadline) : clock_(clock), deadline_(deadline) {}
-
-  void Add(NodeId node, Result<std::string> reply) SESHAT_EXCLUDES(mutex_) {
-    // The transport reports a timeout with the same code as a dropped call.
-    if (!reply && clock_.Now() >= deadline_) return;
-    const MutexLock lock(mutex_);
-    replies_.emplace(node, std::move(reply));
-    arrived_.NotifyOne();
-  }
-
-  ByNode Await(std::size_t count) SESHAT_EXCLUDES(mutex_) {
-    const MutexLock lock(mutex_);
-    while (replies_.size() < count && arrived_.WaitFor(mutex_, deadline_ - clock_.Now())) continue;
-    return std::exchange(replies_, {});
-  }
-
- private:
-  const Clock& clock_;
-  const MonotonicTime deadline_;
-  Mutex mutex_;
-  CondVar arrived_;
-  ByNode replies_ SESHAT_GUARDED_BY(mutex_);
-};
 
 }  // namespace
 
@@ -80,10 +50,14 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
   if (nodes.empty()) nodes = members;
 
   const MonotonicTime deadline = ports_.clock->Now() + ports_.timeout;
-  const auto pending = std::make_shared<InquiryReplies>(*ports_.clock, deadline);
+  // A call may end after the inquiry, or be dropped when the node stops.
+  using Promise = std::promise<Result<std::string>>;
+  std::map<NodeId, std::shared_ptr<Promise>> replies;
   for (const NodeId node : nodes) {
-    auto done = [pending, node](Result<std::string> reply) {
-      pending->Add(node, std::move(reply));
+    auto done = [promise = replies[node] = std::make_shared<Promise>(), clock = ports_.clock,
+                 deadline](Result<std::string> reply) {
+      // The transport reports a timeout with the same code as a dropped call.
+      if (reply || clock->Now() < deadline) promise->set_value(std::move(reply));
     };
     if (is_too_large) {
       done(EncodeMissing("the request is too large"));
@@ -96,17 +70,16 @@ v1::InquiryResponse ClusterInquiry::Ask(const v1::InquiryRequest& request) {
     }
   }
 
-  const InquiryReplies::ByNode replies = pending->Await(nodes.size());
   v1::InquiryResponse response;
   response.set_node_id(self_.value());
-  for (const NodeId node : nodes) {
+  for (const auto& [node, promise] : replies) {
     v1::InquiryAnswer& answer = *response.add_nodes();
-    const auto reply = replies.find(node);
-    if (reply == replies.end()) {
+    std::future<Result<std::string>> arrival = promise->get_future();
+    if (arrival.wait_for(deadline - ports_.clock->Now()) != std::future_status::ready) {
       answer.set_missing(kInquiryTimedOut);
-    } else if (!reply->second) {
-      answer.set_missing(WhyInquiryFailed(reply->second.error()));
-    } else if (!answer.ParseFromString(*reply->second)) {
+    } else if (const Result<std::string> reply = arrival.get(); !reply) {
+      answer.set_missing(WhyInquiryFailed(reply.error()));
+    } else if (!answer.ParseFromString(*reply)) {
       answer.Clear();
       answer.set_missing("the answer is malformed");
     }

@@ -22,8 +22,7 @@ Future<std::optional<bool>> SendInvalidation(ShardCalls calls, Invalidation inva
     if (!ClientRegistry::IsOfNode(invalidation.client, member.id)) continue;
     NodeQuestion question;
     question.invalidation = invalidation;
-    const Future<std::optional<NodeAnswer>> asked;
-    calls.routing().Ask(member.id, question, calls.lane().Bind(PromiseOf(asked)));
+    const Future<std::optional<NodeAnswer>> asked = calls.Ask(member.id, std::move(question));
     const std::optional<NodeAnswer> answer = co_await asked;
     if (!answer) exists.reset();
     if (answer && answer->has_client) co_return true;

@@ -101,6 +101,12 @@ Future<CallStatus> ShardCalls::CatchUp(GroupId group) const {
   return reply;
 }
 
+Future<std::optional<NodeAnswer>> ShardCalls::Ask(NodeId node, NodeQuestion question) const {
+  Future<std::optional<NodeAnswer>> answer;
+  routing().Ask(node, std::move(question), lane().Bind(PromiseOf(answer)));
+  return answer;
+}
+
 Future<Reply> ShardCalls::SleepUntil(MonotonicTime when) const {
   Future<Reply> reply;
   lane().PushAt(when, [done = PromiseOf(reply)]() mutable { done(Reply::Ok()); });

@@ -90,16 +90,10 @@ std::vector<NodeId> NodesOfFilters(const AsyncCall& call) {
 
 // Gives null if the node does not answer.
 Future<Reply> RunOnNode(const ShardCalls& calls, NodeId node, Arguments arguments) {
-  Future<Reply> reply;
   const ForwardRequest request{.group = kFirstDataGroup,
                                .commands = {EncodeClientCommand(0, arguments)},
                                .version = RespVersion::kResp3};
-  calls.routing().Forward(
-      node, EncodePeerRequest(request), calls.Now() + Routing::kQuestionTimeout,
-      calls.lane().Bind([done = PromiseOf(reply)](const ForwardReply& answer) mutable {
-        done(answer.replies.size() == 1 ? DecodeForwardedReply(answer.replies[0]) : Reply::Null());
-      }));
-  return reply;
+  return calls.RunOn(node, request, Routing::kQuestionTimeout, Reply::Null());
 }
 
 // Adds the numbers and appends the texts of the other nodes to `whole`, unless that is an error.
@@ -246,8 +240,7 @@ Future<Reply> KillOnNode(const AsyncCall& call, NodeId node) {
 Future<CallStatus> TellOfPause(ShardCalls calls, NodeId node, bool drains) {
   const MonotonicTime until = calls.Now() + kPauseDrainMax;
   for (;;) {
-    const Future<std::optional<NodeAnswer>> asked;
-    calls.routing().Ask(node, {}, calls.lane().Bind(PromiseOf(asked)));
+    const Future<std::optional<NodeAnswer>> asked = calls.Ask(node, {});
     const std::optional<NodeAnswer> answer = co_await asked;
     const bool is_draining =
         drains && answer && answer->has_writes_in_flight && answer->pause.left > Duration(0);

@@ -58,28 +58,19 @@ Future<Result<std::string>> CommitSettings(ShardCalls calls, std::string command
   }
 }
 
-// Gives whether `member` is to be asked again.
-Future<bool> OfferSettings(Subsystems& node, const ShardCalls& calls, NodeId member,
-                           const std::string& encoded) {
-  Future<bool> is_pending;
-  auto done = calls.lane().Bind(PromiseOf(is_pending));
-  if (member == node.env.options.node) {
-    done(!AdoptSettings(node, encoded));
-    return is_pending;
-  }
-  calls.routing().Ask(member, {.settings = encoded},
-                      [done = std::move(done)](const std::optional<NodeAnswer>& answer) mutable {
-                        done(answer && answer->is_adopting_settings);
-                      });
-  return is_pending;
-}
-
 // Never fails: a member that cannot be reached gets the settings from the log.
 Future<CallStatus> DeliverSettings(std::shared_ptr<Subsystems> node, ShardCalls calls,
                                    NodeId member, std::string encoded) {
   const MonotonicTime until = calls.Now() + kSettingsFeedWaitMax;
   for (;;) {
-    const bool is_pending = co_await OfferSettings(*node, calls, member, encoded);
+    bool is_pending = false;
+    if (member == node->env.options.node) {
+      is_pending = !AdoptSettings(*node, encoded);
+    } else {
+      const Future<std::optional<NodeAnswer>> asked = calls.Ask(member, {.settings = encoded});
+      const std::optional<NodeAnswer> answer = co_await asked;
+      is_pending = answer && answer->is_adopting_settings;
+    }
     if (!is_pending || calls.Now() >= until) co_return CallStatus();
     co_await calls.SleepUntil(calls.Now() + kSettingsRetryDelay);
   }

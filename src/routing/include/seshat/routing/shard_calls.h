@@ -58,6 +58,24 @@ class ShardCalls {
   Future<CallStatus> CatchUp(GroupId group) const;
   Future<Reply> SleepUntil(MonotonicTime when) const;
 
+  // As Routing::Ask.
+  Future<std::optional<NodeAnswer>> Ask(NodeId node, NodeQuestion question) const;
+  // Sends another node a request of one command that it runs for itself, without a leader or a log.
+  // Gives `if_silent` if no reply comes in time.
+  template <typename PeerCommand>
+  Future<Reply> RunOn(NodeId node, const PeerCommand& command, Duration timeout,
+                      Reply if_silent) const {
+    Future<Reply> reply;
+    auto on_answer = [done = PromiseOf(reply),
+                      if_silent = std::move(if_silent)](const ForwardReply& answer) mutable {
+      done(answer.replies.size() == 1 ? DecodeForwardedReply(answer.replies[0])
+                                      : std::move(if_silent));
+    };
+    routing().Forward(node, EncodePeerRequest(command), Now() + timeout,
+                      lane().Bind(std::move(on_answer)));
+    return reply;
+  }
+
   // A copy whose reads all go to another node while this node's disk is bad.
   ShardCalls Bypassing() const {
     ShardCalls calls = *this;
