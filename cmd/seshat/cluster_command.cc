@@ -24,11 +24,10 @@
 #include "certificate_directory.h"
 #include "commands.h"
 #include "port_owner.h"
-#include "seshat/admin/admin_client.h"
 #include "seshat/base/slot.h"
 #include "seshat/base/try.h"
 #include "seshat/clients/memory_limit.h"
-#include "seshat/net/tls_context.h"
+#include "seshat/net/http_client.h"
 #include "seshat/objects/open_store.h"
 #include "store_flags.h"
 
@@ -54,7 +53,7 @@ struct ClusterOptions {
 // The files of the nodes, and a client's certificate for the supervisor and the user.
 struct ClusterTls {
   TlsSettings nodes = {};
-  std::shared_ptr<const TlsContext> client = {};  // null: plain text
+  TlsSettings client = {};
 };
 
 struct ClusterNode {
@@ -256,10 +255,8 @@ Result<ClusterTls> PrepareTls(const std::filesystem::path& path) {
   SESHAT_TRY_ASSIGN(const IssuedCertificate node,
                     directory.Issue("node", {"localhost", "127.0.0.1", "::1"}, kDays));
   SESHAT_TRY_ASSIGN(const IssuedCertificate client, directory.Issue("client", {}, kDays));
-  ClusterTls tls{.nodes = {node.cert_file, node.key_file, directory.ca_cert_file()}};
-  SESHAT_TRY_ASSIGN(tls.client, TlsContext::ForClient(
-                                    {client.cert_file, client.key_file, directory.ca_cert_file()}));
-  return tls;
+  return ClusterTls{.nodes = {node.cert_file, node.key_file, directory.ca_cert_file()},
+                    .client = {client.cert_file, client.key_file, directory.ca_cert_file()}};
 }
 
 // For a command that the user may paste.
@@ -273,13 +270,13 @@ std::string ShellQuoted(const std::string& word) {
   return quoted + "'";
 }
 
-void SuggestCommands(const ClusterNode& node, const TlsContext* tls) {
-  if (tls == nullptr) {
+void SuggestCommands(const ClusterNode& node, const TlsSettings& tls) {
+  if (!tls.IsOn()) {
     return Say(fmt::format("try: redis-cli -p {} SET greeting hello", node.client_port));
   }
-  const std::string ca = ShellQuoted(tls->settings().ca_cert_file);
-  const std::string cert = ShellQuoted(tls->settings().cert_file);
-  const std::string key = ShellQuoted(tls->settings().key_file);
+  const std::string ca = ShellQuoted(tls.ca_cert_file);
+  const std::string cert = ShellQuoted(tls.cert_file);
+  const std::string key = ShellQuoted(tls.key_file);
   Say(fmt::format("try: redis-cli -p {} --tls --cacert {} --cert {} --key {} SET greeting hello",
                   node.client_port, ca, cert, key));
   Say(
@@ -333,6 +330,7 @@ class Supervisor {
   bool StartAll();
   void ReapChildren(bool is_stopping);
   void SignalAll(int number) const;
+  std::string AdminUrl(const ClusterNode& node) const;
   void AskWhetherReady();
   void StopAll();
   // True when a signal to end has come within `timeout_ms`.
@@ -341,6 +339,7 @@ class Supervisor {
 
   std::vector<ClusterNode> nodes_;
   const ClusterTls tls_;
+  HttpClient http_{tls_.client};
   int signal_descriptor_ = -1;
   bool has_said_ready_ = false;
   bool has_failed_ = false;
@@ -389,13 +388,18 @@ void Supervisor::SignalAll(int number) const {
   }
 }
 
+std::string Supervisor::AdminUrl(const ClusterNode& node) const {
+  return fmt::format("{}://127.0.0.1:{}/", tls_.client.IsOn() ? "https" : "http", node.admin_port);
+}
+
 void Supervisor::AskWhetherReady() {
   std::string waiting;
   for (ClusterNode& node : nodes_) {
     if (!node.is_running || node.is_ready) continue;
-    const Result<AdminResponse> answer =
-        AdminGet(fmt::format("127.0.0.1:{}", node.admin_port), "/ready", std::chrono::seconds(1),
-                 tls_.client.get());
+    const Result<HttpCallReply> answer = http_.Send({.method = "GET",
+                                                     .url = AdminUrl(node) + "ready",
+                                                     .is_direct = true,
+                                                     .timeout = std::chrono::seconds(1)});
     node.is_ready = answer && answer->status == 200;
     if (!node.is_ready) {
       waiting = fmt::format("node {} is not ready: {}", node.id,
@@ -405,9 +409,8 @@ void Supervisor::AskWhetherReady() {
   if (std::ranges::all_of(nodes_, &ClusterNode::is_ready)) {
     has_said_ready_ = true;
     Say("ready");
-    SuggestCommands(nodes_.front(), tls_.client.get());
-    Say(fmt::format("console: {}://127.0.0.1:{}/", tls_.client ? "https" : "http",
-                    nodes_.front().admin_port));
+    SuggestCommands(nodes_.front(), tls_.client);
+    Say("console: " + AdminUrl(nodes_.front()));
     return;
   }
   const auto now = std::chrono::steady_clock::now();

@@ -23,7 +23,7 @@ set_source_files_properties(console_files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSI
 
 seshat_layer(admin
   SOURCES
-    admin_client.cc admin_server.cc console_access.cc console_files.cc http_message.cc
+    admin_server.cc console_access.cc console_files.cc http_message.cc
     http_server.cc operator_output.cc request_pool.cc top_output.cc route_audit.cc
   PUBLIC seshat::base seshat::ports
   PRIVATE

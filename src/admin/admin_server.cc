@@ -18,7 +18,7 @@
 #include "http_server.h"
 #include "request_pool.h"
 #include "route_audit.h"
-#include "seshat/admin/admin_client.h"
+#include "seshat/admin/admin_response.h"
 #include "seshat/admin/operator_output.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"

@@ -1,4 +1,4 @@
-// The admin endpoint over real HTTP, by our own client and by raw sockets for what a client must
+// The admin endpoint over real HTTP, by libcurl and by raw sockets for what a client must
 // not send.
 #include "seshat/admin/admin_server.h"
 
@@ -12,7 +12,7 @@
 #include <future>
 #include <list>
 
-#include "seshat/admin/admin_client.h"
+#include "seshat/net/http_client.h"
 #include "seshat/v1/cluster.pb.h"
 
 namespace seshat {
@@ -80,8 +80,9 @@ class AdminServerTest : public ::testing::Test {
   }
   std::string Address() const { return "127.0.0.1:" + std::to_string(server_->port()); }
 
-  AdminResponse Get(const std::string& path) {
-    Result<AdminResponse> response = AdminGet(Address(), path, std::chrono::seconds(10));
+  HttpCallReply Get(const std::string& path) {
+    Result<HttpCallReply> response = HttpClient().Send(
+        {.method = "GET", .url = "http://" + Address() + path, .is_direct = true});
     if (!response) {
       ADD_FAILURE() << response.error().message();
       return {};
@@ -101,7 +102,7 @@ class AdminServerTest : public ::testing::Test {
 };
 
 TEST_F(AdminServerTest, GoodHealthIs200WithoutReasons) {
-  const AdminResponse response = Get("/health");
+  const HttpCallReply response = Get("/health");
 
   EXPECT_EQ(response.status, 200);
   EXPECT_EQ(response.body, "{\"status\":\"healthy\",\"reasons\":[]}\n");
@@ -110,7 +111,7 @@ TEST_F(AdminServerTest, GoodHealthIs200WithoutReasons) {
 TEST_F(AdminServerTest, BadReadinessIs503AndSaysWhyNot) {
   health_.ready.reasons = {"group data has no leader"};
 
-  const AdminResponse response = Get("/ready");
+  const HttpCallReply response = Get("/ready");
 
   EXPECT_EQ(response.status, 503);
   EXPECT_EQ(response.body,
@@ -124,14 +125,14 @@ TEST_F(AdminServerTest, LivenessIsItsOwnQuestion) {
 }
 
 TEST_F(AdminServerTest, MetricsAreServedAsText) {
-  const AdminResponse response = Get("/metrics");
+  const HttpCallReply response = Get("/metrics");
 
   EXPECT_EQ(response.status, 200);
   EXPECT_EQ(response.body, "a_metric 1\n");
 }
 
 TEST_F(AdminServerTest, UnknownPathIs404AndNamesTheKnownOnes) {
-  const AdminResponse response = Get("/nothing");
+  const HttpCallReply response = Get("/nothing");
 
   EXPECT_EQ(response.status, 404);
   EXPECT_THAT(response.body, HasSubstr("/metrics"));
@@ -231,7 +232,7 @@ TEST_F(AdminServerTest, WhileTheNodeStartsItIsLiveAndNothingElse) {
 
   EXPECT_EQ(Get("/live").status, 200);
   for (const char* path : {"/ready", "/health", "/metrics", "/status"}) {
-    const AdminResponse response = Get(path);
+    const HttpCallReply response = Get(path);
     EXPECT_EQ(response.status, 503) << path;
     EXPECT_THAT(response.body, HasSubstr("starting")) << path;
   }
@@ -242,23 +243,6 @@ TEST_F(AdminServerTest, ServesTheConsoleWithAStrictPolicy) {
               AllOf(HasSubstr("Content-Type: text/html; charset=utf-8\r\n"),
                     HasSubstr("default-src 'none'"), HasSubstr("frame-ancestors 'none'"),
                     HasSubstr("nosniff"), HasSubstr("<!doctype html>")));
-}
-
-TEST(AdminClientTest, NobodyListeningIsUnavailable) {
-  const Result<AdminResponse> response = AdminGet("127.0.0.1:1", "/live", std::chrono::seconds(10));
-
-  ASSERT_FALSE(response.has_value());
-  EXPECT_EQ(response.error().code(), ErrorCode::kUnavailable);
-  EXPECT_THAT(response.error().message(), HasSubstr("127.0.0.1:1"));
-}
-
-TEST(AdminClientTest, AnAddressWithoutPortIsInvalid) {
-  for (const char* address : {"", "host", "host:", ":1"}) {
-    const Result<AdminResponse> response = AdminGet(address, "/live", std::chrono::seconds(1));
-
-    ASSERT_FALSE(response.has_value()) << address;
-    EXPECT_EQ(response.error().code(), ErrorCode::kInvalidArgument) << address;
-  }
 }
 
 }  // namespace

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/parser.hpp>
-#include <boost/beast/http/string_body.hpp>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
@@ -69,18 +68,6 @@ std::string EncodeResponse(const HttpResponse& response, const HttpRequest& requ
       response.allow.empty() ? "" : fmt::format("Allow: {}\r\n", response.allow),
       request.keeps_alive ? "keep-alive" : "close",
       request.method == "HEAD" ? std::string_view() : std::string_view(response.body));
-}
-
-std::optional<HttpResponse> DecodeResponse(std::string_view bytes) {
-  http::response_parser<http::string_body> parser;
-  parser.body_limit(bytes.size());
-  parser.eager(true);
-  boost::beast::error_code error;
-  parser.put(boost::asio::buffer(bytes.data(), bytes.size()), error);
-  if (!error && !parser.is_done()) parser.put_eof(error);
-  if (error) return std::nullopt;
-  return HttpResponse{.status = static_cast<int>(parser.get().result_int()),
-                      .body = std::move(parser.get().body())};
 }
 
 struct HttpRequestParser::Library : http::request_parser<http::empty_body> {};

@@ -44,9 +44,6 @@ HttpResponse ErrorResponse(int status, std::string_view text);
 // The bytes to send, with the headers that restrict what a browser may do with them.
 std::string EncodeResponse(const HttpResponse& response, const HttpRequest& request);
 
-// The status and the body of a response that ends with `bytes`. None: it is not HTTP.
-std::optional<HttpResponse> DecodeResponse(std::string_view bytes);
-
 // Parses one request. Threads: owned by its user.
 class HttpRequestParser {
  public:

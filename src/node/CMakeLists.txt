@@ -9,5 +9,5 @@ seshat_layer(node
   TESTS
     membership/cluster_steward_test.cc membership/join_test.cc membership/member_dialer_test.cc
     membership/peer_admission_test.cc node_test.cc
-  TEST_LIBRARIES seshat::test_support)
+  TEST_LIBRARIES seshat::net seshat::test_support)
 target_compile_definitions(seshat_node PRIVATE SESHAT_VERSION="${PROJECT_VERSION}")

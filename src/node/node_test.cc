@@ -10,7 +10,7 @@
 #include <future>
 #include <thread>
 
-#include "seshat/admin/admin_client.h"
+#include "seshat/net/http_client.h"
 #include "seshat/rpc/operator_client.h"
 #include "seshat/v1/cluster.pb.h"
 #include "test_node_sockets.h"
@@ -22,8 +22,10 @@ using ::testing::AllOf;
 using ::testing::HasSubstr;
 
 bool IsReady(const Node& node) {
-  const Result<AdminResponse> answer =
-      AdminGet(node.addresses().admin.ToString(), "/ready", std::chrono::seconds(5));
+  const Result<HttpCallReply> answer =
+      HttpClient().Send({.method = "GET",
+                         .url = "http://" + node.addresses().admin.ToString() + "/ready",
+                         .is_direct = true});
   return answer && answer->status == 200;
 }
 
@@ -178,7 +180,8 @@ TEST_F(NodeTest, AFoundingMemberWaitsForTheOthersAndSaysForWhom) {
 
   const std::string admin = node->addresses().admin.ToString();
   EXPECT_TRUE(Eventually([&] {
-    const Result<AdminResponse> answer = AdminGet(admin, "/ready", std::chrono::seconds(5));
+    const Result<HttpCallReply> answer = HttpClient().Send(
+        {.method = "GET", .url = "http://" + admin + "/ready", .is_direct = true});
     return answer && answer->status == 503 &&
            answer->body.find("waiting for founding member 2") != std::string::npos;
   }));

@@ -82,7 +82,7 @@ Result<S3CredentialProvider::Session> S3CredentialProvider::AssumeRole(const Web
                                            {"Version", "2011-06-15"},
                                            {"WebIdentityToken", std::string(TrimBlanks(token))}});
   SESHAT_TRY_ASSIGN(const HttpCallReply reply,
-                    http_.Send({.method = "POST", .url = identity.sts_url, .body = form}));
+                    SendToS3(http_, {.method = "POST", .url = identity.sts_url, .body = form}));
   if (reply.status != 200) return std::unexpected(ErrorOfS3Reply(reply));
 
   pugi::xml_document document;

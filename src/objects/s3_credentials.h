@@ -5,11 +5,11 @@
 #include <string>
 #include <utility>
 
-#include "http_client.h"
 #include "s3_options.h"
 #include "s3_signature.h"
 #include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
+#include "seshat/net/http_client.h"
 
 namespace seshat {
 

@@ -52,4 +52,11 @@ Error ErrorOfS3Reply(const HttpCallReply& reply) {
   return {ClassifyS3Error(reply.status, code), message};
 }
 
+Result<HttpCallReply> SendToS3(HttpClient& http, const HttpCall& call) {
+  Result<HttpCallReply> reply = http.Send(call);
+  if (reply || reply.error().code() != ErrorCode::kPermissionDenied) return reply;
+  return MakeError(ErrorCode::kPermissionDenied,
+                   reply.error().message() + "; check --s3-ca-cert-file");
+}
+
 }  // namespace seshat

@@ -11,13 +11,13 @@
 #include <string_view>
 #include <utility>
 
-#include "http_client.h"
 #include "object_names.h"
 #include "s3_credentials.h"
 #include "s3_errors.h"
 #include "s3_signature.h"
 #include "seshat/base/hmac.h"
 #include "seshat/base/try.h"
+#include "seshat/net/http_client.h"
 
 namespace seshat {
 namespace {
@@ -51,7 +51,7 @@ class S3Store final : public ObjectStore {
  public:
   explicit S3Store(S3Options options)
       : options_(std::move(options)),
-        http_(options_.ca_cert_file),
+        http_({.ca_cert_file = options_.ca_cert_file}),
         credentials_(options_.credentials, http_) {}
 
   Status Put(std::string_view name, std::string_view content) override {
@@ -185,7 +185,7 @@ Result<HttpCallReply> S3Store::SendOnce(const S3Request& request) {
   if (request.method == "PUT") call.headers.emplace_back("content-type: application/octet-stream");
   if (!request.query.empty()) call.url += "?" + request.query;
   if (request.method == "GET" && request.query.empty()) call.reply_bytes_max = kStoredBytesMax;
-  return http_.Send(call);
+  return SendToS3(http_, call);
 }
 
 }  // namespace

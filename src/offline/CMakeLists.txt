@@ -11,7 +11,7 @@ seshat_layer(offline
   TESTS
     directory_inspection_test.cc offline_commands_test.cc restore_time_test.cc
     state_inspection_test.cc
-  TEST_LIBRARIES seshat::admin seshat::node seshat_faulty_disk seshat_test_node)
+  TEST_LIBRARIES seshat::net seshat::node seshat_faulty_disk seshat_test_node)
 if(TARGET offline_test)
   target_include_directories(offline_test PRIVATE ${SESHAT_SUPPORT}/node)
 endif()

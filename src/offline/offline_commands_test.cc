@@ -13,8 +13,8 @@
 
 #include "directory_rewrite.h"
 #include "faulty_disk.h"
-#include "seshat/admin/admin_client.h"
 #include "seshat/base/byte_text.h"
+#include "seshat/net/http_client.h"
 #include "seshat/node/node.h"
 #include "seshat/offline/directory_inspection.h"
 #include "seshat/rpc/operator_client.h"
@@ -83,8 +83,10 @@ void MakeCluster(const fs::path& root) {
   }
   for (const std::unique_ptr<Node>& node : nodes) {
     ASSERT_TRUE(Eventually([&] {
-      const Result<AdminResponse> ready =
-          AdminGet(node->addresses().admin.ToString(), "/ready", std::chrono::seconds(5));
+      const Result<HttpCallReply> ready =
+          HttpClient().Send({.method = "GET",
+                             .url = "http://" + node->addresses().admin.ToString() + "/ready",
+                             .is_direct = true});
       return ready && ready->status == 200;
     }));
   }

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "seshat/admin/admin_client.h"
+#include "seshat/admin/admin_response.h"
 
 namespace seshat {
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "seshat/admin/admin_client.h"
+#include "seshat/admin/admin_response.h"
 #include "seshat/base/byte_text.h"
 
 namespace seshat {

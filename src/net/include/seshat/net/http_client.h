@@ -8,9 +8,11 @@
 #include <utility>
 #include <vector>
 
+#include <chrono>
 #include "seshat/base/error.h"
 #include "seshat/base/mutex.h"
 #include "seshat/base/time.h"
+#include "seshat/base/tls_settings.h"
 
 namespace seshat {
 
@@ -20,7 +22,8 @@ struct HttpCall {
   std::vector<std::string> headers = {};  // "name: value"
   std::string_view body = {};             // of PUT and POST
   std::size_t reply_bytes_max = 16 << 20;
-  bool is_direct = false;  // it does not use the proxy that the environment names
+  bool is_direct = false;                // it does not use the proxy that the environment names
+  std::chrono::milliseconds timeout{0};  // 0: only a transfer that stalls is given up
 };
 
 struct HttpCallReply {
@@ -33,8 +36,9 @@ struct HttpCallReply {
 // It follows no redirects. Threads: thread-safe.
 class HttpClient {
  public:
-  // `ca_cert_file` empty: OpenSSL's default CAs, which SSL_CERT_FILE and SSL_CERT_DIR override.
-  explicit HttpClient(std::string ca_cert_file);
+  // Uses the three files of `tls`. Without a CA file, it trusts OpenSSL's default CAs, which
+  // SSL_CERT_FILE and SSL_CERT_DIR override.
+  explicit HttpClient(TlsSettings tls = {});
 
   // Errors: kUnavailable: no complete reply; kPermissionDenied: the server's certificate is not
   //         trusted; kIo: the reply is too long; kCancelled.
@@ -49,7 +53,7 @@ class HttpClient {
   MultiHandle TakeHandle();
   bool IsCanceled();
 
-  const std::string ca_cert_file_;
+  const TlsSettings tls_;
   Mutex mutex_;
   CondVar canceled_;
   bool is_canceled_ SESHAT_GUARDED_BY(mutex_) = false;

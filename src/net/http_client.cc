@@ -1,7 +1,6 @@
-#include "http_client.h"
+#include "seshat/net/http_client.h"
 
 #include <curl/curl.h>
-#include <fmt/format.h>
 #include <openssl/ssl.h>
 
 #include <optional>
@@ -23,7 +22,7 @@ CURLcode TrustSystemCas(CURL* /*easy*/, void* context, void* /*argument*/) {
 // One request, attached to a multi handle for its lifetime. Threads: owned by its caller.
 class CurlTransfer {
  public:
-  CurlTransfer(CURLM* multi, const HttpCall& call, const std::string& ca_cert_file)
+  CurlTransfer(CURLM* multi, const HttpCall& call, const TlsSettings& tls)
       : multi_(multi), reply_bytes_max_(call.reply_bytes_max) {
     for (const std::string& line : call.headers) {
       headers_ = curl_slist_append(headers_, line.c_str());
@@ -37,6 +36,7 @@ class CurlTransfer {
     Set(CURLOPT_NOSIGNAL, 1L);
     Set(CURLOPT_QUICK_EXIT, 1L);  // do not wait for a hung DNS lookup
     Set(CURLOPT_CONNECTTIMEOUT, kConnectSecondsMax);
+    Set(CURLOPT_TIMEOUT_MS, static_cast<long>(call.timeout.count()));
     Set(CURLOPT_LOW_SPEED_TIME, kStallSeconds);
     Set(CURLOPT_LOW_SPEED_LIMIT, kStallBytesPerSecond);
     Set(CURLOPT_BUFFERSIZE, 256L << 10);
@@ -45,8 +45,12 @@ class CurlTransfer {
     Set(CURLOPT_WRITEDATA, this);
     // libcurl's built-in locations of CAs are those of the distribution that built it.
     Set(CURLOPT_CAPATH, nullptr);
-    Set(CURLOPT_CAINFO, ca_cert_file.empty() ? nullptr : ca_cert_file.c_str());
-    if (ca_cert_file.empty()) Set(CURLOPT_SSL_CTX_FUNCTION, &TrustSystemCas);
+    Set(CURLOPT_CAINFO, tls.ca_cert_file.empty() ? nullptr : tls.ca_cert_file.c_str());
+    if (tls.ca_cert_file.empty()) Set(CURLOPT_SSL_CTX_FUNCTION, &TrustSystemCas);
+    if (!tls.cert_file.empty()) {
+      Set(CURLOPT_SSLCERT, tls.cert_file.c_str());
+      Set(CURLOPT_SSLKEY, tls.key_file.c_str());
+    }
     if (call.method == "HEAD") Set(CURLOPT_NOBODY, 1L);
     if (call.is_direct) Set(CURLOPT_NOPROXY, "*");
     if (call.method == "PUT" || call.method == "POST") {
@@ -91,8 +95,7 @@ class CurlTransfer {
     const char* const problem = problem_[0] != 0 ? problem_ : curl_easy_strerror(code);
     if (code == CURLE_WRITE_ERROR) return MakeError(ErrorCode::kIo, "the reply is too long");
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
-      return MakeError(ErrorCode::kPermissionDenied,
-                       fmt::format("{}; check --s3-ca-cert-file", problem));
+      return MakeError(ErrorCode::kPermissionDenied, problem);
     }
     if (code != CURLE_OK) return MakeError(ErrorCode::kUnavailable, problem);
     curl_easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &reply_.status);
@@ -115,7 +118,7 @@ class CurlTransfer {
 
 }  // namespace
 
-HttpClient::HttpClient(std::string ca_cert_file) : ca_cert_file_(std::move(ca_cert_file)) {
+HttpClient::HttpClient(TlsSettings tls) : tls_(std::move(tls)) {
   [[maybe_unused]] static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
 }
 
@@ -123,7 +126,7 @@ Result<HttpCallReply> HttpClient::Send(const HttpCall& call) {
   MultiHandle multi = TakeHandle();
   std::optional<Result<HttpCallReply>> reply;
   {
-    CurlTransfer transfer(multi.get(), call, ca_cert_file_);
+    CurlTransfer transfer(multi.get(), call, tls_);
     while (!reply && !IsCanceled()) reply = transfer.Advance();
   }
   if (!reply) return MakeError(ErrorCode::kCancelled, "canceled");
