@@ -5,13 +5,13 @@
 //     await client.read('GET', 'visits');
 //
 // A write that got no reply is sent again, to another node, with the same number: if it has been
-// applied already, its first reply comes back. Writes go one after the other. Needs ioredis 5.
+// applied already, its first reply comes back. Writes go one after the other. Needs ioredis 6.
 'use strict';
 const {setTimeout: sleep} = require('node:timers/promises');
 const Redis = require('ioredis');
 
 // The cluster's own errors; others are about the command.
-const TRY_AGAIN = /CLUSTERDOWN|TRYAGAIN|UNKNOWN outcome/;
+const TRY_AGAIN = /CLUSTERDOWN|LOADING|TRYAGAIN|UNKNOWN outcome/;
 
 class Seshat {
   constructor(nodes, {patienceMs = 30000, ...options} = {}) {

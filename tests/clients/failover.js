@@ -25,7 +25,7 @@ function ioredis() {
 }
 
 async function nodeRedis() {
-  const {createClient, createCluster, createSentinel} = require('redis-6');
+  const {createClient, createCluster, createSentinel} = require('redis');
   const create = {
     standalone: () => createClient({socket: nodes[0], password}),
     sentinel: () => createSentinel({

@@ -12,7 +12,7 @@ async function main() {
     try {
       await increment(nodes, Buffer.from('javascript'));
       ++done;
-    } catch (error) {
+    } catch {
       ++unknown;
     }
   }

@@ -58,9 +58,11 @@ const programs = {
 
   async 'sessions: express with connect-redis'() {
     const session = require('express-session');
-    const {default: RedisStore} = require('connect-redis');
+    // The package's name resolves only for `import`, which ignores NODE_PATH.
+    const {RedisStore} = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
     const app = require('express')();
-    const store = new RedisStore({client: new Redis(connection)});
+    const client = require('redis').createClient({socket: connection});
+    const store = new RedisStore({client: await client.connect()});
     app.use(session({store, secret: 's', resave: false, saveUninitialized: false}));
     app.get('/', (request, response) => {
       request.session.visits = (request.session.visits || 0) + 1;

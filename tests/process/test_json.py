@@ -159,8 +159,8 @@ def test_client_libraries_work_through_the_death_of_the_leader(sharded, node, cl
     client.json().set("a", "$.log", [])
     with contextlib.ExitStack() as stack:
         programs = [stack.enter_context(subprocess.Popen(
-            ["node", SCRIPT, package, str(node.client_port), "a"], env=NODE_ENVIRONMENT, text=True,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE)) for package in ("redis", "redis-6")]
+            ["node", SCRIPT, version, str(node.client_port), "a"], env=NODE_ENVIRONMENT, text=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE)) for version in ("2", "3")]
 
         def exercise(phase):
             for program in programs:
