@@ -1,17 +1,22 @@
 # Seshat's image: `docker build -t seshat .`. See docs/containers.md.
 ARG BASE_IMAGE=debian:12-slim
+ARG MICROMAMBA_IMAGE=mambaorg/micromamba:2
 
-FROM ${BASE_IMAGE} AS build
+FROM ${MICROMAMBA_IMAGE} AS micromamba
+
+FROM ${BASE_IMAGE} AS toolchain
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
 WORKDIR /src
 # The dependencies come first, so that a change of the sources does not install them again.
 COPY scripts/setup scripts/
 COPY packages packages
-RUN scripts/setup --yes run
+RUN scripts/setup --yes toolchain package
+
+FROM toolchain AS build
 COPY . .
 RUN SESHAT_TESTS=OFF scripts/build release seshat \
  && cmake --install build/release --prefix /out --strip \
- && deploy/image/list-dependencies /out \
- && packaging/write-licenses /out/bin/seshat /out/licenses
+ && deploy/image/collect-dependencies /out
 
 FROM ${BASE_IMAGE}
 LABEL org.opencontainers.image.title="Seshat" \
@@ -31,6 +36,7 @@ RUN cp -r /usr/local/share/seshat/dependencies/sources.list.d /etc/apt/ \
 COPY --chmod=0644 LICENSE /usr/local/share/seshat/
 COPY --from=build /out/licenses /usr/local/share/seshat/licenses
 COPY --chmod=0644 deploy/image/seshat.toml /etc/seshat/
+COPY --from=build /out/lib/seshat /usr/local/lib/seshat
 COPY --from=build /out/bin/seshat /usr/local/bin/
 # Fails if a library is missing.
 RUN seshat --version
