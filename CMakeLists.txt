@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 
 # The version is written only in the chart, because Helm cannot read it from another file.
 set(chart ${CMAKE_CURRENT_SOURCE_DIR}/deploy/helm/seshat/Chart.yaml)
@@ -12,6 +12,7 @@ project(seshat VERSION ${CMAKE_MATCH_1} LANGUAGES CXX)
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_VERIFY_INTERFACE_HEADER_SETS ON)
@@ -21,6 +22,7 @@ set(SESHAT_SANITIZE "" CACHE STRING "Sanitizers for every target: 'address,undef
 option(SESHAT_FUZZERS "Build the libFuzzer targets (clang only)" OFF)
 option(SESHAT_COVERAGE "Instrument for coverage reports" OFF)
 
+include(cmake/Compiler.cmake)
 include(cmake/Warnings.cmake)
 include(cmake/Dependencies.cmake)
 include(cmake/SeshatLayer.cmake)

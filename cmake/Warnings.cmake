@@ -1,6 +1,8 @@
 # Warnings are errors in every build; sanitizers and coverage are whole-program choices.
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Wold-style-cast
                     -Wcast-qual -Woverloaded-virtual -Wimplicit-fallthrough -Werror)
+# Debian's Abseil includes <ciso646>, which libstdc++ answers with a #warning.
+add_compile_options(-Wno-cpp)
 # Frame pointers cost nothing measurable and make every stack in production readable.
 add_compile_options(-fno-omit-frame-pointer)
 # __FILE__ is relative to the checkout, so that all clones share ccache's objects.
@@ -15,7 +17,7 @@ if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   # Asio 1.22 does not recognise clang's standard coroutines by itself.
   add_compile_definitions(ASIO_HAS_CO_AWAIT ASIO_HAS_STD_COROUTINE)
 else()
-  # g++ 12 reports false positives inside libstdc++ when it inlines std::string and std::optional.
+  # These depend on the optimizer, and report false positives inside std::string and std::optional.
   add_compile_options(-Wno-restrict -Wno-maybe-uninitialized -Wno-dangling-pointer
                       -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 endif()

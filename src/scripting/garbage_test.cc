@@ -68,7 +68,8 @@ TEST(GarbageTest, ScriptsOfRandomBytesGetAnAnswer) {
         text += words[random.Below(words.size())];
     }
     if (const auto script = ReadScript(text)) engine.Run(*script, {.stop = &stop}, host);
-    if (const auto library = ReadLibrary("#!lua name=a" + text)) engine.Load(*library, host, &stop);
+    if (const auto library = ReadLibrary("#!lua name=a" + text))
+      std::ignore = engine.Load(*library, host, &stop);
   }
   EXPECT_EQ(engine.Run(ReadScript("return 1").value(), {}, host), Reply::Integer(1));
 }

@@ -11,7 +11,6 @@
 namespace seshat {
 namespace {
 
-// Not std::inplace_merge, which does not compile with clang 19 and libstdc++ 12 under -Werror.
 template <typename Run, typename Range>
 Run Merged(const Run& one, const Range& other) {
   Run both;

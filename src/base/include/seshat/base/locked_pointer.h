@@ -1,6 +1,6 @@
 // A shared or weak pointer that one thread replaces while others copy it.
 //
-// Use it instead of std::atomic for these types. In libstdc++ 12, their load() releases its
+// Use it instead of std::atomic for these types. In libstdc++, their load() releases its
 // internal lock with relaxed order, which races with the next store() on arm64.
 #pragma once
 

@@ -3,9 +3,6 @@
 // A coroutine that returns a Future starts at once, and runs until it awaits a result that is not
 // there. It belongs to the callback that will resume it. If that callback is destroyed uncalled, as
 // when the node stops, the coroutine is destroyed, and so are all that await it.
-//
-// Within a co_await expression, pass variables. g++ 12 destroys a temporary there twice if it is
-// built with braces, or is a lambda that captures by value (GCC bug 99576).
 #pragma once
 
 #include <coroutine>
